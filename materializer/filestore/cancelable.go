@@ -65,7 +65,7 @@ func (u *upload) Commit() error {
 	defer s.cache.unpin(e)
 	ctx, cancel := s.requestContext()
 	defer cancel()
-	return s.cache.fill(ctx, e, true, func() error {
+	return s.cache.fill(s.life, e, true, func() error { // ctx could leave the temporary file open
 		if err := u.Object.Commit(); err != nil {
 			return err
 		}

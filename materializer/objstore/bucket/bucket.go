@@ -82,9 +82,33 @@ func (b *Bucket) Put(ctx context.Context, key string, content io.ReaderAt, size 
 	return b.do(ctx, "put", func() (int64, error) {
 		// Content-MD5 without chunked signatures is the form that all compatible stores accept.
 		o := minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true, PartSize: uint64(max(partSize, size/maxParts+1))}
-		info, err := b.client.Client.PutObject(ctx, b.o.Name, b.o.Prefix+key, io.NewSectionReader(content, 0, size), size, o)
-		return info.Size, err
+		done := make(chan error, 1)
+		go func() {
+			_, err := b.client.Client.PutObject(ctx, b.o.Name, b.o.Prefix+key, io.NewSectionReader(content, 0, size), size, o)
+			done <- err
+		}()
+		if err := awaitUpload(ctx, done); err != nil {
+			return 0, err
+		}
+		return size, nil
 	})
+}
+
+// abortWait is how long a canceled upload waits for the removal of its parts. The client library
+// ignores the context for that request, and keeps trying for a minute.
+const abortWait = 2 * time.Second
+
+func awaitUpload(ctx context.Context, done <-chan error) error {
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case <-done:
+	case <-time.After(abortWait):
+	}
+	return context.Cause(ctx)
 }
 
 // Get copies an object to w. The error wraps fs.ErrNotExist if the object does not exist.

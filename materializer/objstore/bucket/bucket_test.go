@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"io/fs"
@@ -92,6 +93,30 @@ func TestBucket(t *testing.T) {
 		must(t, b.Delete(t.Context(), entries[0]))
 		if entries, err := b.List(t.Context(), "a"); len(entries) != 0 || err != nil {
 			t.Error(entries, err)
+		}
+	})
+
+	t.Run("canceled upload", func(t *testing.T) {
+		b, proxy := open(t, s, func(o *Options) { o.Timeout = time.Hour })
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		aborts := make(chan context.Context, attempts)
+		proxy.Choose(func(r *http.Request) s3test.Fault {
+			if !r.URL.Query().Has("uploadId") {
+				return s3test.None
+			}
+			if cancel(); r.Method == http.MethodDelete {
+				aborts <- r.Context()
+			}
+			return s3test.Stall
+		})
+		if err := b.Put(ctx, "a/x", strings.NewReader(large), int64(len(large))); !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		select {
+		case <-(<-aborts).Done():
+			t.Error("Put has waited for the end of the stalled abort")
+		case <-time.After(100 * time.Millisecond):
 		}
 	})
 
