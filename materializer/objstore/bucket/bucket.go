@@ -105,7 +105,7 @@ func awaitUpload(ctx context.Context, done <-chan error) error {
 	case <-ctx.Done():
 	}
 	select {
-	case <-done:
+	case <-done: //nolint:errcheck // the cancellation is the result
 	case <-time.After(abortWait):
 	}
 	return context.Cause(ctx)
