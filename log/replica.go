@@ -249,10 +249,11 @@ func (r *replica) commit(step Step, c Checkpoint, entries, size int) error {
 	if err := step.Commit(c, r.ends); err != nil {
 		return fmt.Errorf("commit state: %w", err)
 	}
-	r.backlog.add(entries, r.appender.changes, size)
-	r.logged.add(entries, r.appender.changes, size)
+	changes := r.appender.changes
+	r.logged.add(entries, changes, size)
 	r.prefixes.add(r.appender.publish())
 	r.store.applied.Store(uint64(c.Index))
+	r.backlog.add(entries, changes, size) // after the index; see sync
 	r.appender.wake()
 	r.store.moved.broadcast()
 	r.metrics.written.Add(float64(written))
@@ -272,8 +273,8 @@ func (r *replica) sync() error {
 	if err := r.failure.err(); err != nil {
 		return err
 	}
+	r.backlog.clear() // first, so that an entry after c stays in the backlog and gets a checkpoint
 	c := Index(r.store.applied.Load())
-	r.backlog.clear()
 	if err := r.syncState(); err != nil {
 		return err
 	}

@@ -125,6 +125,26 @@ func TestDeletedPrefixIsGoneForReadersAtOnceAndFromDiskLater(t *testing.T) {
 	}
 }
 
+// An entry that a concurrent checkpoint misses gets the next one, even if nothing else is written.
+func TestDeletionDuringACheckpoint(t *testing.T) {
+	t.Parallel()
+	p, l := Partition{5, 0}, openTestLog(t, smallSegments(t.TempDir()))
+	fill(t, l, p, 3)
+	r, deleted := l.groups[0].replica, make(chan struct{})
+	r.prefixes.mu.Lock() // stops the entry just before it counts as applied
+	go func() {
+		defer close(deleted)
+		deleteBefore(t, l, p, 3)
+	}()
+	eventually(t, "the start has moved", func() bool { return l.Start(p) == 3 })
+	if err := r.sync(); err != nil {
+		t.Error(err)
+	}
+	r.prefixes.mu.Unlock()
+	<-deleted
+	eventually(t, "the segment is deleted", func() bool { return len(segmentFiles(t, l, p)) == 0 })
+}
+
 // The open segment must not keep what is before the start for ever, however little is written.
 func TestSegmentWithTheStartInItIsNotAppendedTo(t *testing.T) {
 	t.Parallel()
