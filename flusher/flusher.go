@@ -122,7 +122,7 @@ func (f *Flusher) submit(ctx context.Context, m startJob) (*job, error) {
 
 // Kill cancels a job and returns when it has ended: cancelled, or completed if it was just about to
 // be. The error is a *problem.Error UnknownJob if no such job is active. A restricted caller, which is
-// any but an administrator, cannot cancel a job for which a purge is waiting.
+// any but an administrator, gets Forbidden for a job for which a purge is waiting.
 func (f *Flusher) Kill(ctx context.Context, id string, restricted bool) error {
 	c, err := ask(ctx, f, func(reply chan<- cancellation) message { return cancelJob{id, restricted, reply} })
 	switch {

@@ -46,7 +46,7 @@ type Jobs interface {
 	Purge(
 		ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error,
 	) (id string, warnings []string, err error)
-	// Kill cancels a job; *problem.Error UnknownJob. restricted is false for an administrator.
+	// Kill cancels a job; *problem.Error UnknownJob or Forbidden. restricted is false for an administrator.
 	Kill(ctx context.Context, id string, restricted bool) error
 }
 

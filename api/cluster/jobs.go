@@ -98,7 +98,7 @@ func (j *Jobs) start(ctx context.Context, t *catalog.Table, q jobRequest) (strin
 	return id, err
 }
 
-// Kill cancels a job.
+// Kill calls flusher.Flusher.Kill on the leader. A leader of an older release ignores restricted.
 func (j *Jobs) Kill(ctx context.Context, id string, restricted bool) error {
 	return j.onLeader(ctx, func() error { return j.local.Kill(ctx, id, restricted) }, pathKill, jobRequest{Job: id, Restricted: restricted}, new(string))
 }

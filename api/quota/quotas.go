@@ -187,7 +187,7 @@ func (q *Quotas) meter(c *identity.Caller, of kind) *meter {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if m = q.meters[k]; m == nil {
-		if len(q.meters) >= max(mostMeters, q.kept+mostMeters/4) {
+		if len(q.meters) >= max(mostMeters, q.kept+mostMeters/4) { // held meters must not cause a scan for each new caller
 			q.forget()
 			q.kept = len(q.meters)
 		}

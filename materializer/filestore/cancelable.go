@@ -65,7 +65,7 @@ func (u *upload) Commit() error {
 	defer s.cache.unpin(e)
 	ctx, cancel := s.requestContext()
 	defer cancel()
-	return s.cache.fill(s.life, e, true, func() error { // ctx could leave the temporary file open
+	return s.cache.fill(s.life, e, true, func() error { // with ctx, fill could skip this and leave the file open
 		if err := u.Object.Commit(); err != nil {
 			return err
 		}

@@ -112,7 +112,7 @@ func (s *statement) plainQuery(ctx context.Context, q *composed, out result.Sink
 		err = s.CatchUp.Wait(ctx)
 	}
 	if err == nil {
-		if plan.NeedsRights() {
+		if plan.NeedsRights() { // false for COPY, whose other goroutine reads sources
 			s.sources = append(s.sources, plan)
 		}
 		err = s.Reads.Run(ctx, s.Statement, plan, s.Changes(), out)
