@@ -217,6 +217,7 @@ func (o *dirObject) Commit() error {
 	if err := errors.Join(err, o.file.Close()); err != nil {
 		return fmt.Errorf("sync data file %s: %w", o.name, errors.Join(err, o.dir.Delete(o.name+leftover)))
 	}
+	o.dir.cancelDeletion(o.name)
 	if err := o.dir.fs.Rename(o.dir.place(o.name+leftover), o.dir.place(o.name)); err != nil {
 		return fmt.Errorf("rename data file: %w", errors.Join(err, o.dir.Delete(o.name+leftover)))
 	}

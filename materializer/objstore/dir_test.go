@@ -175,6 +175,28 @@ func TestHoldPutsDeletionsOff(t *testing.T) {
 	}
 }
 
+func TestDeferredDeletionSparesANewObject(t *testing.T) {
+	for name, d := range stores(t) {
+		put(t, d, "data/replaced", "old")
+		put(t, d, "data/deleted", "old")
+		release := d.Hold()
+		if err := errors.Join(d.Delete("data/replaced"), d.Delete("data/deleted")); err != nil {
+			t.Fatal(err)
+		}
+		put(t, d, "data/replaced", "new")
+		aborted, err := d.Create("data/deleted")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(aborted.Abort(), release()); err != nil {
+			t.Fatal(err)
+		}
+		if got := list(t, d, "data"); !slices.Equal(got, []string{"data/replaced"}) {
+			t.Errorf("%s: the remaining objects are %q", name, got)
+		}
+	}
+}
+
 // deniedFS refuses to list lost+found, as the file system does for a user other than root.
 type deniedFS struct{ vfs.FS }
 

@@ -59,3 +59,11 @@ func (d *Dir) putOff(name string) bool {
 	d.holds.pending[name] = struct{}{}
 	return true
 }
+
+// cancelDeletion drops the deferred deletion of name, which would otherwise remove a new object at
+// that path. It waits for deletions that are in progress.
+func (d *Dir) cancelDeletion(name string) {
+	d.holds.mu.Lock()
+	defer d.holds.mu.Unlock()
+	delete(d.holds.pending, name)
+}
