@@ -3,7 +3,6 @@ package flusher
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 
@@ -161,26 +160,6 @@ func TestLateCommitIsFenced(t *testing.T) {
 		r.flush(f, table)
 		r.check(table)
 	})
-}
-
-func TestStartRemovesOnlyFilesOfFlushes(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, vfs.NewMem(), nil)
-	table := r.createTable(people(1))
-	foreign := []string{"data/monday/backup.json", "data/monday/data/default.t-9/1-a/a.parquet", "data/notes.txt"}
-	for _, path := range append([]string{"data/default.gone-9999/1-019b6f3a-7c00-7abc-8def-0123456789ab/a.parquet"}, foreign...) {
-		o, err := r.store().Create(path)
-		if err == nil {
-			err = o.Commit()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	r.withFlusher(func(f *Flusher) { r.flush(f, table) })
-	if paths, err := r.store().List("data"); err != nil || !slices.Equal(paths, foreign) {
-		t.Errorf("left are %v, %v; want %v", paths, err, foreign)
-	}
 }
 
 // A flush whose commit is in doubt keeps its folder: the next one must not write over files that

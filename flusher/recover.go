@@ -44,7 +44,11 @@ func (f *Flusher) hasRecovered() bool {
 // sent might still be on its way and name them: the tables they belong to are fenced first, so such
 // a commit is refused.
 func (f *Flusher) removeOrphans(ctx context.Context) error {
-	orphans, err := f.orphans()
+	paths, err := f.options.Store.List(manifest.DataFolder)
+	if err != nil {
+		return err
+	}
+	orphans, err := f.orphansAmong(paths)
 	if err != nil || len(orphans) == 0 {
 		return err
 	}
@@ -57,7 +61,7 @@ func (f *Flusher) removeOrphans(ctx context.Context) error {
 			}
 		}
 	}
-	if orphans, err = f.orphans(); err != nil {
+	if orphans, err = f.orphansAmong(orphans); err != nil {
 		return err
 	}
 	if orphans, err = f.deferPinned(orphans); err != nil {
@@ -88,8 +92,9 @@ func (f *Flusher) removeFiles(ctx context.Context, paths []string) error {
 	return nil
 }
 
-// orphans lists the data files in the store that no manifest names.
-func (f *Flusher) orphans() (orphans []string, err error) {
+// orphansAmong returns the data files that no manifest names. It omits those of tables whose creation
+// this node has not applied yet, because these cannot be fenced.
+func (f *Flusher) orphansAmong(paths []string) (orphans []string, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -99,12 +104,10 @@ func (f *Flusher) orphans() (orphans []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	paths, err := f.options.Store.List(manifest.DataFolder)
-	if err != nil {
-		return nil, err
-	}
 	for _, p := range paths {
-		if _, ok := named[p]; !ok && manifest.IsDataFile(p) {
+		id, _ := manifest.ParsePath(p)
+		created := v.Catalog().TableByID(id) != nil || v.Catalog().WasDropped(id)
+		if _, ok := named[p]; !ok && created && manifest.IsDataFile(p) {
 			orphans = append(orphans, p)
 		}
 	}
@@ -161,7 +164,7 @@ func (f *Flusher) dropped() (batches []*catalog.Batch, paths []string, err error
 		return nil, nil, err
 	}
 	for _, id := range tables {
-		if v.Catalog().TableByID(id) != nil {
+		if !v.Catalog().WasDropped(id) {
 			continue
 		}
 		files, err := manifest.Files(v, id)

@@ -171,7 +171,7 @@ func (f *Files) compare() (named []manifest.File, stale []string, err error) {
 	}
 	for _, path := range paths {
 		id, flush := manifest.ParsePath(path)
-		gone := v.Catalog().TableByID(id) == nil && last[id] == 0
+		gone := v.Catalog().WasDropped(id) && last[id] == 0
 		if !known[path] && manifest.IsDataFile(path) && !strings.HasSuffix(path, ".tmp") && (gone || flush <= last[id]) {
 			stale = append(stale, path)
 		}

@@ -81,4 +81,8 @@ func TestLateFilesAreUnused(t *testing.T) {
 	if got := slices.Collect(maps.Keys(f.unused.since)); !slices.Equal(got, []string{late}) {
 		t.Errorf("the unused files are %q", got)
 	}
+	// The catalog has yet to receive the definition of the new table.
+	if _, stale, err := f.compare(); err != nil || !slices.Equal(stale, []string{late}) {
+		t.Errorf("the stale files are %q (%v)", stale, err)
+	}
 }
