@@ -69,7 +69,7 @@ func batchValue(n int64) []byte {
 
 // produce sends records until ctx is done, and then waits for the outstanding responses.
 func (b *batches) produce(ctx context.Context) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.DefaultProduceTopic(b.topic), kgo.AllowAutoTopicCreation(),
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.DefaultProduceTopic(b.topic), kgo.AllowAutoTopicCreation(), kgo.AlwaysRetryEOF(),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(260_000),
 		kgo.MaxBufferedRecords(10), kgo.ProducerLinger(0), kgo.StopProducerOnDataLossDetected(), kgo.MetadataMinAge(200*time.Millisecond))
 	if err != nil {

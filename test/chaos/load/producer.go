@@ -52,6 +52,7 @@ func (p *producer) client(ctx context.Context, rate int) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(p.load.brokers(p.node)...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.StopProducerOnDataLossDetected(), kgo.DialTimeout(time.Second), kgo.MetadataMinAge(200*time.Millisecond),
 		kgo.ProduceRequestTimeout(callTime), kgo.RequestTimeoutOverhead(callTime),
+		kgo.AlwaysRetryEOF(), // otherwise a crash during a handshake is taken for a TLS mismatch
 		kgo.WithLogger(kgo.BasicLogger(p.load.options.Recorder.Log(p.name), kgo.LogLevelInfo, nil)))
 	if err != nil {
 		return err
