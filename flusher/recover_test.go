@@ -3,6 +3,7 @@ package flusher
 import (
 	"context"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -12,9 +13,19 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
-// firstFlushFile returns the path of a data file of a table's first flush.
-func firstFlushFile(t *catalog.Table) string {
-	return manifest.Folder(t, 1, "019b6f3a-7c00-7abc-8def-0123456789ab") + "/a.parquet"
+// fileOfFlush returns the path of a data file.
+func fileOfFlush(flush int64, t *catalog.Table) string {
+	return manifest.Folder(t, flush, "019b6f3a-7c00-7abc-8def-0123456789ab") + "/a.parquet"
+}
+
+func (r *rig) commitFlush(flush int64, t *catalog.Table) {
+	r.t.Helper()
+	commit := manifest.Commit{Table: t, Flush: flush, Files: []manifest.File{{Path: fileOfFlush(flush, t)}}}
+	batches, err := commit.Batches(r.view(), manifest.DefaultBatchBytes)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.mustWrite(batches[0].Mutations...)
 }
 
 func (r *rig) createFiles(paths ...string) {
@@ -45,7 +56,7 @@ func TestStartRemovesOnlyFilesOfFlushes(t *testing.T) {
 	r.drop(table)
 	foreign := []string{"data/monday/backup.json", "data/monday/data/default.t-9/1-a/a.parquet", "data/notes.txt"}
 	r.createFiles(foreign...)
-	r.createFiles(firstFlushFile(table))
+	r.createFiles(fileOfFlush(1, table))
 	r.wantFilesAfterRecovery(foreign...)
 }
 
@@ -55,14 +66,9 @@ func TestRecoveryKeepsTablesAheadOfTheCatalog(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, vfs.NewMem(), nil)
 	flushed := &catalog.Table{ID: catalog.FirstUserTable, Partitions: 1}
-	committed, received := firstFlushFile(flushed), firstFlushFile(&catalog.Table{ID: flushed.ID + 1})
+	committed, received := fileOfFlush(1, flushed), fileOfFlush(1, &catalog.Table{ID: flushed.ID + 1})
 	r.createFiles(committed, received)
-	commit := manifest.Commit{Table: flushed, Flush: 1, Files: []manifest.File{{Path: committed}}}
-	batches, err := commit.Batches(r.view(), manifest.DefaultBatchBytes)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.mustWrite(batches[0].Mutations...)
+	r.commitFlush(1, flushed)
 	r.wantFilesAfterRecovery(committed, received)
 	if files, err := manifest.Files(r.view(), flushed.ID); err != nil || len(files) != 1 {
 		t.Errorf("the manifest has the files %v (%v)", files, err)
@@ -83,10 +89,30 @@ func (w hookedWriter) Write(ctx context.Context, b *catalog.Batch) (materializer
 func TestRecoveryKeepsFilesThatArriveMeanwhile(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, vfs.NewMem(), nil)
-	r.createFiles(firstFlushFile(r.createTable(people(1))))
+	r.createFiles(fileOfFlush(1, r.createTable(people(1))))
 	other := people(1)
 	other.Name = "other"
-	unfenced := firstFlushFile(r.createTable(other))
+	unfenced := fileOfFlush(1, r.createTable(other))
 	r.change = func(o *Options) { o.Writer = hookedWriter{o.Writer, func() { r.createFiles(unfenced) }} }
 	r.wantFilesAfterRecovery(unfenced)
+}
+
+// A former leader can commit a flush during or after the cleanup that follows DROP TABLE.
+func TestCommitAfterADropIsForgotten(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, vfs.NewMem(), nil)
+	table := r.createTable(people(1))
+	r.drop(table)
+	r.change = func(o *Options) { o.Writer = hookedWriter{o.Writer, sync.OnceFunc(func() { r.commitFlush(2, table) })} }
+	r.withFlusher(func(f *Flusher) {
+		<-f.recovered
+		s := newScheduler(f)
+		s.tick(t.Context())
+		r.commitFlush(1, table)
+		s.tick(t.Context()) // races with the second commit
+		s.tick(t.Context())
+	})
+	if paths, err := manifest.AllPaths(r.view()); err != nil || len(paths) > 0 {
+		t.Errorf("the files %v are still listed (%v)", paths, err)
+	}
 }

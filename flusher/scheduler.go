@@ -24,6 +24,7 @@ type scheduler struct {
 	pruned  time.Time                 // when they were, with the old entries of the audit log
 	waiting map[log.TableID]time.Time // since when a table has unflushed changes, as far as seen
 	catalog uint64                    // version at the last check
+	commits log.Offset                // end of system.flushed at the last check
 
 	// where the logs of tables end that had no unflushed changes, all partitions together: as long as
 	// they end there nothing of the table needs to be read
@@ -55,15 +56,17 @@ func (s *scheduler) tick(life context.Context) {
 // check starts the flushes that are due. While the disk is full, they could only fail: then it
 // only frees space.
 func (s *scheduler) check(ctx context.Context) error {
-	due, catalog, err := s.due()
+	due, version, err := s.due()
 	if err != nil {
 		return err
 	}
-	if catalog != s.catalog {
+	// A flush can commit after its table was dropped.
+	commits := s.end(s.flusher.options.State.Catalog().TableByID(catalog.SystemFlushed))
+	if version != s.catalog || commits != s.commits {
 		if err := s.flusher.forgetDropped(ctx); err != nil {
 			return fmt.Errorf("forget dropped tables: %w", err)
 		}
-		s.catalog = catalog
+		s.catalog, s.commits = version, commits
 	}
 	s.flusher.recordLateEnds(ctx)
 	if full := s.flusher.full(); full || s.flusher.starved.Load() {

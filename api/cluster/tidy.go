@@ -138,8 +138,9 @@ func (f *Files) remove(ctx context.Context, paths []string) error {
 	return nil
 }
 
-// compare returns the files that manifests name, and those here that are neither named nor may be
-// by a commit to come: their tables are gone, or a flush of the same number was committed.
+// compare returns the files that manifests name, except for those of dropped tables. stale are the
+// local files that no manifest names or will need, because their table was dropped or a flush of the
+// same number was committed.
 func (f *Files) compare() (named []manifest.File, stale []string, err error) {
 	v, err := f.cluster.o.State.View()
 	if err != nil {
@@ -167,7 +168,9 @@ func (f *Files) compare() (named []manifest.File, stale []string, err error) {
 		for _, one := range files {
 			known[one.Path] = true
 		}
-		named = append(named, localFiles(v.Catalog(), files)...)
+		if !v.Catalog().WasDropped(id) {
+			named = append(named, localFiles(v.Catalog(), files)...)
+		}
 	}
 	for _, path := range paths {
 		id, flush := manifest.ParsePath(path)

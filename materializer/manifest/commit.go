@@ -242,6 +242,9 @@ func Forget(v *materializer.View, t log.TableID, limit int) ([]*catalog.Batch, e
 			}
 			m, err := table.KeyMutation(catalog.Remove, key)
 			m.Miss = catalog.Skip
+			if system == catalog.SystemFlushed { // if a flush commits meanwhile, Tables must find its files
+				m.Version = int64(r.Version)
+			}
 			ms = append(ms, m)
 			return err
 		})
