@@ -138,25 +138,6 @@ func runName(r log.Run) string {
 	return fmt.Sprintf("%s/%d/%d/%020d-%020d", logFolder, r.Partition.Table, r.Partition.ID, r.From, r.To)
 }
 
-// addFiles adds the data files that manifests name.
-func (s *session) addFiles() error {
-	tables, err := manifest.Tables(s.view)
-	if err != nil {
-		return err
-	}
-	for _, t := range tables {
-		files, err := manifest.Files(s.view, t)
-		if err != nil {
-			return err
-		}
-		for _, f := range files {
-			s.files[f.Path] = f
-			s.about.Parts = append(s.about.Parts, wire.BackupPart{Name: f.Path, Bytes: f.Bytes, Sha256: hex.EncodeToString(f.Checksum)})
-		}
-	}
-	return nil
-}
-
 // end releases what the session holds, once nothing of it is being sent; what is, breaks off. It is
 // idempotent.
 func (s *session) end() error {
@@ -200,7 +181,11 @@ func (p *Part) find(ctx context.Context) error {
 		if p.session.options.Ensure == nil {
 			return nil
 		}
-		return p.session.options.Ensure(ctx, []manifest.File{f})
+		err := p.session.options.Ensure(ctx, []manifest.File{f})
+		if err != nil && ctx.Err() == nil {
+			return p.abandonIfObsolete(err)
+		}
+		return err
 	}
 	_, run := p.session.runs[p.Name]
 	if _, state := p.session.states[p.Name]; !run && !state {
@@ -219,6 +204,8 @@ func (p *Part) Send(ctx context.Context, w io.Writer) (sum string, err error) {
 	if err := p.send(ctx, io.MultiWriter(w, h)); errors.Is(err, storage.ErrStale) {
 		p.server.lose(p.session)
 		return "", errLost(p.session.about.ID)
+	} else if _, isFile := p.session.files[p.Name]; isFile && errors.Is(err, fs.ErrNotExist) {
+		return "", p.abandonIfObsolete(err)
 	} else if err != nil {
 		return "", err
 	}
