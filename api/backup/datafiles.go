@@ -2,7 +2,6 @@ package backup
 
 import (
 	"encoding/hex"
-	"errors"
 	"slices"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -40,22 +39,22 @@ func (s *session) addFiles() error {
 	return nil
 }
 
-// abandonIfObsolete returns the error for a data file that is unavailable. If no table needs the file
-// any longer, no node will fetch or keep it, so the backup is ended instead of being resumed forever.
-func (p *Part) abandonIfObsolete(cause error) error {
+// abandonIfObsolete handles a missing or damaged data file. If no table needs the file any longer,
+// nothing will repair it, so the backup is ended with an error instead of being resumed forever.
+func (p *Part) abandonIfObsolete() error {
 	v, err := p.server.o.State.View()
 	if err != nil {
-		return errors.Join(cause, err)
+		return err
 	}
 	defer v.Close()
 	table, _ := manifest.ParsePath(p.Name)
 	files, err := neededFiles(v, table)
 	if err != nil || slices.ContainsFunc(files, func(f manifest.File) bool { return f.Path == p.Name }) {
-		return errors.Join(cause, err)
+		return err
 	}
 	if err := p.server.End(p.session.about.ID); err != nil {
 		return err
 	}
-	return problem.New(problem.NotFound, "the backup was abandoned: data file %s is missing, and has since been dropped or replaced", p.Name).
+	return problem.New(problem.NotFound, "the backup was abandoned: data file %s is missing or damaged, and has since been dropped or replaced", p.Name).
 		WithHint("begin another backup, which does not need the file")
 }

@@ -78,3 +78,28 @@ func TestBackupAfterDroppingATableWithALostFile(t *testing.T) {
 		})
 	}
 }
+
+func TestBackupAfterDroppingATableWithADamagedFile(t *testing.T) {
+	t.Parallel()
+	k, store := newTestServer(t, clock.NewManual(time.Time{}), time.Hour)
+	drop := createTableWithLostFile(t, k)
+	empty, err := store.Create(dataPart)
+	if err == nil {
+		err = empty.Commit()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := k.Part(t.Context(), mustBegin(t, k), dataPart)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	if _, err := p.Send(t.Context(), io.Discard); err != nil || !store.Held() { // the client rejects it
+		t.Errorf("before the drop: %v, held %v", err, store.Held())
+	}
+	drop()
+	if _, err := p.Send(t.Context(), io.Discard); !problem.Is(err, problem.NotFound) || store.Held() {
+		t.Errorf("after the drop: %v, held %v", err, store.Held())
+	}
+}

@@ -221,9 +221,11 @@ func (c *Client) fetch(ctx context.Context, dir, id string, p wire.BackupPart) (
 	if err != nil {
 		return p, fmt.Errorf("fetch %s: %w", p.Name, c.causeOf(ctx, id, err))
 	}
-	told := reply.Trailer.Get(TrailerSum)
-	if told != sum || p.Sha256 != "" && (p.Sha256 != sum || p.Bytes != n) {
+	if reply.Trailer.Get(TrailerSum) != sum {
 		return p, fmt.Errorf("fetch %s: %d bytes came that do not have the checksum of the server's", p.Name, n)
+	}
+	if p.Sha256 != "" && (p.Sha256 != sum || p.Bytes != n) {
+		return p, fmt.Errorf("fetch %s: the file is damaged on the server (wrong checksum); run kalam verify --url first", p.Name)
 	}
 	if err := os.Rename(path+unfinished, path); err != nil {
 		return p, err

@@ -228,7 +228,7 @@ func (b *Server) leave(s *session) {
 }
 
 func errUnknown(id string) error {
-	return problem.New(problem.NotFound, "there is no backup %q: the server was restarted, or nothing of it was fetched in a while", id).
+	return problem.New(problem.NotFound, "there is no backup %q: the server was restarted or has abandoned it", id).
 		WithHint("begin another one")
 }
 

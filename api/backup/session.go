@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -183,7 +184,7 @@ func (p *Part) find(ctx context.Context) error {
 		}
 		err := p.session.options.Ensure(ctx, []manifest.File{f})
 		if err != nil && ctx.Err() == nil {
-			return p.abandonIfObsolete(err)
+			return cmp.Or(p.abandonIfObsolete(), err)
 		}
 		return err
 	}
@@ -201,12 +202,17 @@ func (p *Part) Close() { p.server.leave(p.session) }
 // error if ctx or the backup ends.
 func (p *Part) Send(ctx context.Context, w io.Writer) (sum string, err error) {
 	h := sha256.New()
-	if err := p.send(ctx, io.MultiWriter(w, h)); errors.Is(err, storage.ErrStale) {
+	if err = p.send(ctx, io.MultiWriter(w, h)); errors.Is(err, storage.ErrStale) {
 		p.server.lose(p.session)
 		return "", errLost(p.session.about.ID)
-	} else if _, isFile := p.session.files[p.Name]; isFile && errors.Is(err, fs.ErrNotExist) {
-		return "", p.abandonIfObsolete(err)
-	} else if err != nil {
+	}
+	if f, ok := p.session.files[p.Name]; ok {
+		damaged := err == nil && !bytes.Equal(h.Sum(nil), f.Checksum)
+		if damaged || errors.Is(err, fs.ErrNotExist) {
+			err = cmp.Or(p.abandonIfObsolete(), err)
+		}
+	}
+	if err != nil {
 		return "", err
 	}
 	return hex.EncodeToString(h.Sum(nil)), nil
