@@ -163,7 +163,8 @@ type Part struct {
 	session *session
 }
 
-// Part returns a part of a backup under way. The caller closes it.
+// Part returns a part of a backup under way. The caller closes it. If the part is a data file that
+// cannot be fetched and that no table needs any longer, the backup ends and the error is NotFound.
 func (b *Server) Part(ctx context.Context, id, name string) (*Part, error) {
 	s, err := b.use(id)
 	if err != nil {
@@ -199,7 +200,8 @@ func (p *Part) find(ctx context.Context) error {
 func (p *Part) Close() { p.server.leave(p.session) }
 
 // Send writes all of the part to w and returns its SHA-256, hexadecimal. It ends early with an
-// error if ctx or the backup ends.
+// error if ctx or the backup ends. A missing or damaged data file that no table needs any longer ends
+// the backup with NotFound. Other damage is not an error: the caller compares the checksum.
 func (p *Part) Send(ctx context.Context, w io.Writer) (sum string, err error) {
 	h := sha256.New()
 	if err = p.send(ctx, io.MultiWriter(w, h)); errors.Is(err, storage.ErrStale) {
