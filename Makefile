@@ -11,7 +11,10 @@ SHELL       := /bin/bash
 GO      ?= go
 JOBS    ?= 2
 # -trimpath makes builds of a commit identical in any directory, so checkouts share the build cache.
-export GOFLAGS := $(strip -trimpath $(shell $(GO) env GOFLAGS))
+# The linker discards debug information, so the compilers need not produce it.
+export GOFLAGS      := $(strip -trimpath -gcflags=all=-dwarf=false $(shell $(GO) env GOFLAGS))
+export CGO_CFLAGS   ?= -O2
+export CGO_CXXFLAGS ?= -O2
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 # DuckDB's library links with -rdynamic, which exports all symbols and retains 10 MB of unused code.
 LDFLAGS := -s -w -X main.version=$(VERSION) -extldflags=-Wl,--no-export-dynamic,--gc-sections
@@ -177,7 +180,7 @@ $(BUNDLE): $(addprefix $(WEB)/,package-lock.json tsconfig.json build.js index.ht
 
 .PHONY: build
 build: compiler console ## build bin/kalam
-	$(GO) build -p $(JOBS) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/kalam
+	GOGC=400 $(GO) build -p $(JOBS) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/kalam
 
 DOCKER ?= docker
 COMMIT ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
