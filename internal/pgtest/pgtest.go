@@ -23,6 +23,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // startTimeout bounds the initialization and the start of a server on a busy machine.
@@ -50,9 +52,7 @@ func StartDurable(t testing.TB) *Server {
 
 func start(t testing.TB, durable bool) *Server {
 	t.Helper()
-	if os.Getenv("QUICK_TESTS") != "" {
-		t.Fatal("a test that needs PostgreSQL belongs in test/suite/full.txt")
-	}
+	suite.Needs(t, "PostgreSQL")
 	s, err := Launch(t.Context(), durable)
 	if err != nil {
 		t.Fatal(err)
