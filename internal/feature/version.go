@@ -17,6 +17,7 @@ const (
 	DerivedTables                // event tables, materialized views and queues
 	Lake                         // bounded history, PURGE, storages and Iceberg snapshots
 	Transactions                 // locks, unique and foreign keys, sequences and further column types
+	Safeguards                   // history and default privileges, purges of past versions, and exact values
 	next
 )
 
