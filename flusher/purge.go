@@ -44,10 +44,17 @@ type purgeRecord struct {
 	step    string
 	version int64 // of the row in system.purges; catalog.AnyVersion before it is written
 
-	Changes purgedOffsets `json:"changes,omitempty"` // all versions of the purged rows before Ends
+	Changes purgedOffsets `json:"changes,omitempty"` // the purged versions before Ends
 	Ends    []log.Offset  `json:"ends,omitempty"`
 	// KeepHistory is set if neither the table nor its views can hold a matching row.
 	KeepHistory bool `json:"keep_history,omitempty"`
+	// KeepViews is set if that is true of the views, although the table may hold dropped columns.
+	KeepViews bool `json:"keep_views,omitempty"`
+	// Traceable is set if Changes has all matching versions that views may have received.
+	Traceable bool `json:"traceable,omitempty"`
+	// Views has the traced views that are not clean yet. Other views lose all of their history.
+	Views    map[log.TableID]*viewTrace `json:"views,omitempty"`
+	PastOnly bool                       `json:"past_only,omitempty"` // see manifest.PurgeRequest
 	Erasure
 }
 
@@ -87,22 +94,24 @@ const (
 	purgePlan
 )
 
-// Purge selects the rows of t of which any version matches, and records a job that erases them. The
-// leader runs the job, but any node can start it. commit must write the mutations in one batch.
-// The first is the row of system.purges.
-func (f *Flusher) Purge(
-	ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error,
-) (id string, warnings []string, err error) {
+// Purge selects versions of rows, and records a job that erases them. The leader runs the job, but any
+// node can start it.
+func (f *Flusher) Purge(ctx context.Context, q manifest.PurgeRequest) (report manifest.PurgeReport, err error) {
 	if f.options.Purges == nil {
-		return "", nil, problem.New(problem.Unsupported, "this server runs no purges")
+		return report, problem.New(problem.Unsupported, "this server runs no purges")
 	}
 	if _, err := f.options.Purges.Barrier(ctx); err != nil {
-		return "", nil, err
+		return report, err
 	}
-	r, warnings, err := f.selectRows(ctx, t, match)
+	r, warnings, err := f.selectRows(ctx, q)
 	if err != nil {
-		return "", nil, err
+		return report, err
 	}
+	report = manifest.PurgeReport{Rows: r.status.Rows, Changes: manifest.Offsets(r.Changes).Count(), Warnings: warnings}
+	if q.Commit == nil {
+		return f.preview(ctx, q, r, report)
+	}
+	t := q.Table
 	r.step, r.version = purgeSteps()[0].name, catalog.AnyVersion
 	r.status = Status{
 		ID: newJobID(kindPurge, f.options.Clock), Kind: kindPurge, Namespace: t.Namespace, Table: t.Name, State: Created, Location: manifest.TableFolder(t),
@@ -110,13 +119,14 @@ func (f *Flusher) Purge(
 	}
 	ms, err := viewTable(f, catalog.SystemPurges, r.mutations)
 	if err == nil {
-		err = commit(ms)
+		err = q.Commit(ms)
 	}
 	if err != nil {
-		return "", nil, err
+		return report, err
 	}
 	f.wakePurges()
-	return r.status.ID, warnings, nil
+	report.Job = r.status.ID
+	return report, nil
 }
 
 // savePurge writes both rows of r, unless they have changed. A former leader therefore cannot undo

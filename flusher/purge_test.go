@@ -64,11 +64,13 @@ func startPurge(r *rig) (table *catalog.Table, job string) {
 	r.mustWrite(removal(r, table, "al"), person(r, table, "al", 3), person(r, table, "amy", 4))
 	r.change = func(o *Options) { o.Purges, o.Leads = &soloHost{Materializer: r.m}, func() bool { return false } }
 	r.withFlusher(func(f *Flusher) {
-		var err error
 		commit := func(ms []catalog.Mutation) error { return r.write(ms...) }
-		if job, _, err = f.Purge(r.t.Context(), table, func(r expr.Row) (bool, error) { return r.Column(1).Int() == 13, nil }, commit); err != nil {
+		match := func(r expr.Row) (bool, error) { return r.Column(1).Int() == 13, nil }
+		report, err := f.Purge(r.t.Context(), manifest.PurgeRequest{Table: table, Match: match, Commit: commit})
+		if err != nil {
 			r.t.Fatal(err)
 		}
+		job = report.Job
 	})
 	r.mustWrite(person(r, table, "ada", 5), person(r, table, "ada", 6))
 	return table, job

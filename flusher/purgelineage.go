@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -15,8 +16,11 @@ import (
 // lineage records which derived tables have ever read a table. A view whose query was replaced still
 // has rows of its former sources in its history.
 type lineage struct {
-	catalog *catalog.Catalog
-	reached map[log.TableID]bool // the table, and those that have read one of these
+	catalog  *catalog.Catalog
+	of       log.TableID
+	replaced map[log.TableID]bool   // the derived tables that may have had another query
+	queries  map[log.TableID]string // the first query of each
+	reached  map[log.TableID]bool   // the table, and those that have read one of these
 
 	// As of the last replayed change:
 	named   map[string]log.TableID
@@ -27,13 +31,12 @@ type lineage struct {
 // readLineage replays the logs of system.tables and system.views, which are never trimmed.
 func (f *Flusher) readLineage(ctx context.Context, c *catalog.Catalog, of log.TableID) (*lineage, error) {
 	l := &lineage{
-		catalog: c, reached: map[log.TableID]bool{of: true},
+		catalog: c, of: of, reached: map[log.TableID]bool{of: true}, replaced: map[log.TableID]bool{}, queries: map[log.TableID]string{},
 		named: map[string]log.TableID{}, views: map[string][]catalog.ViewUse{}, derived: map[log.TableID]*catalog.Derivation{},
 	}
 	var changes []row.Change
 	for _, p := range []log.Partition{{Table: catalog.SystemTables}, {Table: catalog.SystemViews}} {
-		scan := changeScan{flusher: f, ends: []log.Offset{f.options.Log.End(p)}}
-		if err := scan.eachInLog(ctx, p, 0, func(c *row.Change) error {
+		if err := f.eachInLog(ctx, p, 0, f.options.Log.End(p), func(c *row.Change) error {
 			c.Partition = p
 			changes = append(changes, *c)
 			return nil
@@ -52,27 +55,27 @@ func (f *Flusher) readLineage(ctx context.Context, c *catalog.Catalog, of log.Ta
 		}
 		l.spread()
 	}
+	if t := c.TableByID(of); t != nil {
+		for _, d := range c.DerivedFrom(t) {
+			l.reached[d.ID] = true
+			l.addQueries(d)
+		}
+	}
 	return l, nil
 }
 
-// everDerivedFrom returns the tables that are or were derived from t, each after its current sources.
-func (f *Flusher) everDerivedFrom(ctx context.Context, c *catalog.Catalog, t *catalog.Table) ([]*catalog.Table, error) {
-	l, err := f.readLineage(ctx, c, t.ID)
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range c.DerivedFrom(t) {
-		l.reached[d.ID] = true
-	}
+// tables returns the tables that are or were derived from the table, each after its current sources.
+func (l *lineage) tables() []*catalog.Table {
+	c := l.catalog
 	var all []*catalog.Table
 	dependents := map[log.TableID]int{} // a table has more than any of its readers
 	for _, id := range slices.Sorted(maps.Keys(l.reached)) {
-		if d := c.TableByID(id); d != nil && id != t.ID {
+		if d := c.TableByID(id); d != nil && id != l.of {
 			all, dependents[d.ID] = append(all, d), len(c.DerivedFrom(d))
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *catalog.Table) int { return cmp.Compare(dependents[b.ID], dependents[a.ID]) })
-	return all, nil
+	return all
 }
 
 // decode reads the definition that a change stores or deletes.
@@ -98,8 +101,18 @@ func (l *lineage) addTable(c *row.Change) error {
 	}
 	if l.named[t.QualifiedName()] = t.ID; t.Derived != nil {
 		l.derived[t.ID] = t.Derived
+		l.addQueries(&t)
 	}
 	return nil
+}
+
+func (l *lineage) addQueries(d *catalog.Table) {
+	for _, g := range d.Derived.Generations() {
+		query := fmt.Sprint(g.Query, string(g.Plan), g.Sources, g.Uses)
+		l.queries[d.ID] = cmp.Or(l.queries[d.ID], query)
+		readsPlainView := slices.ContainsFunc(g.Uses, func(use catalog.ViewUse) bool { return l.views[use.String()] != nil })
+		l.replaced[d.ID] = l.replaced[d.ID] || l.queries[d.ID] != query || readsPlainView
+	}
 }
 
 func (l *lineage) addView(c *row.Change) error {

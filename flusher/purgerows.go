@@ -19,12 +19,27 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// deleteRows deletes the selected rows that still exist, and adds their newer changes to the selection.
-func (p *purge) deleteRows(ctx context.Context) error {
+// cleanState removes the selected rows and the dropped columns from the current rows, and completes the
+// selection.
+func (p *purge) cleanState(ctx context.Context) error {
 	t := p.lookUp(p.table)
 	if t == nil || t.Kind == catalog.Stream {
 		return nil
 	}
+	if err := p.deleteRows(ctx, t); err != nil {
+		return err
+	}
+	_, err := viewTable(p.Flusher, t.ID, func(v *materializer.View, t *catalog.Table) (struct{}, error) {
+		return struct{}{}, p.reencodeRows(ctx, v, t)
+	})
+	if err != nil {
+		return err
+	}
+	return p.traceViews(ctx)
+}
+
+// deleteRows deletes the selected rows that still exist, and adds their newer changes to the selection.
+func (p *purge) deleteRows(ctx context.Context, t *catalog.Table) error {
 	// Each deletion expects a version, because an unrelated row may have taken the key. Rows that have
 	// changed meanwhile are locked for the next round.
 	ctx, locks := lock.NewRetries(ctx, func() {})
@@ -88,7 +103,7 @@ func (w *purgeWriter) send(ctx context.Context) error {
 // deleteCurrent extends the selection of a partition to v, and deletes the selected rows in v.
 func (w *purgeWriter) deleteCurrent(ctx context.Context, v *materializer.View, scan *changeScan, p log.PartitionID) error {
 	t, selected := scan.table, w.Changes[p]
-	if selected.IsEmpty() {
+	if selected.IsEmpty() || w.PastOnly {
 		return nil
 	}
 	err := scan.each(ctx, p, w.Ends[p], func(c *row.Change) error {
@@ -151,7 +166,13 @@ func (p *purge) removeChanges(ctx context.Context) error {
 		}
 	}
 	offsets := manifest.Offsets(p.Changes)
-	if p.Changes, p.Ends = nil, nil; offsets.Count() == 0 {
+	p.Changes, p.Ends = nil, nil
+	return p.removeOffsets(ctx, t, offsets)
+}
+
+// removeOffsets removes changes that have left the log from the history of t.
+func (p *purge) removeOffsets(ctx context.Context, t *catalog.Table, offsets manifest.Offsets) error {
+	if offsets.Count() == 0 {
 		return nil
 	}
 	return p.locks.with(ctx, t.ID, func() error {
@@ -218,6 +239,11 @@ func (p *purge) cut(ctx context.Context, t *catalog.Table) error {
 	if err := p.awaitReaders(ctx, t); err != nil {
 		return err
 	}
+	for id, end := range ends {
+		if err := p.keepPositions(ctx, log.Partition{Table: t.ID, ID: id}, end); err != nil {
+			return err
+		}
+	}
 	return p.writePlanned(ctx, t.ID, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
 		logs, err := r.logs(v, t)
 		starts := map[log.PartitionID]log.Start{}
@@ -243,14 +269,14 @@ func (p *purge) flushTo(ctx context.Context, t *catalog.Table, ends map[log.Part
 	}
 }
 
-// rewriteFiles replaces the data files that contain removed changes, or the former values of a
+// rewriteFiles replaces the data files that contain removed changes, or the values of a dropped or
 // converted column.
 func (p *purge) rewriteFiles(ctx context.Context) error {
 	for id := range p.Before {
 		// The first compaction may have begun before the removal. The second cannot have.
 		for i := 0; i < 2 && p.lookUp(id) != nil; i++ {
 			files, err := viewTable(p.Flusher, id, readTableFiles)
-			if err == nil && slices.ContainsFunc(files.Runs(), func(r manifest.Run) bool { return r.Kept < r.Rows || files.table.ConvertedSince(r.Files[0].Schema) }) {
+			if err == nil && files.holdErased() {
 				err = p.runJob(ctx, files.table, kindCompact)
 			}
 			if err != nil {
@@ -262,6 +288,11 @@ func (p *purge) rewriteFiles(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (t *tableFiles) holdErased() bool {
+	outdated := outdatedSchemas(t.table)
+	return slices.ContainsFunc(t.Runs(), func(r manifest.Run) bool { return r.Kept < r.Rows || outdated[r.Files[0].Schema] })
 }
 
 // unpin expires the Iceberg snapshots of a table, which keep its old files and need its history.

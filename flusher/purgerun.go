@@ -47,7 +47,9 @@ func (f *Flusher) runPurges(life context.Context) {
 			if running[id] == nil {
 				ctx, cancel := context.WithCancelCause(life)
 				running[id] = cancel
-				f.owned.Go(func() { (&purge{Flusher: f, marks: map[log.TableID]int64{}}).run(ctx, id) })
+				f.owned.Go(func() {
+					(&purge{Flusher: f, marks: map[log.TableID]int64{}, settled: map[log.TableID]*settledView{}}).run(ctx, id)
+				})
 			}
 		}
 	}
@@ -65,7 +67,8 @@ func (f *Flusher) wakePurges() {
 type purge struct {
 	*Flusher
 	*purgeRecord
-	marks map[log.TableID]int64 // see mark
+	marks   map[log.TableID]int64 // see mark
+	settled map[log.TableID]*settledView
 }
 
 type purgeAction struct {
@@ -75,7 +78,7 @@ type purgeAction struct {
 
 func purgeSteps() []purgeAction {
 	return []purgeAction{
-		{"delete", (*purge).deleteRows},
+		{"delete", (*purge).cleanState},
 		{"history", (*purge).removeChanges},
 		{"views", (*purge).cleanViews},
 		{"rewrite", (*purge).rewriteFiles},

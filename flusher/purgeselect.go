@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -62,14 +63,14 @@ func (s *changeScan) each(ctx context.Context, p log.PartitionID, from log.Offse
 			return err
 		}
 	}
-	return s.eachInLog(ctx, log.Partition{Table: s.table.ID, ID: p}, max(from, s.Flushed[p]), visit)
+	return s.flusher.eachInLog(ctx, log.Partition{Table: s.table.ID, ID: p}, max(from, s.Flushed[p]), s.ends[p], visit)
 }
 
-func (s *changeScan) eachInLog(ctx context.Context, p log.Partition, from log.Offset, visit func(*row.Change) error) error {
-	for end := s.ends[p.ID]; from < end; {
-		records, err := s.flusher.options.Log.Read(p, from, chunkBytes)
+func (f *Flusher) eachInLog(ctx context.Context, p log.Partition, from, end log.Offset, visit func(*row.Change) error) error {
+	for from < end {
+		records, err := f.options.Log.Read(p, from, chunkBytes)
 		if err == nil && len(records) == 0 { // the state is committed before the log is readable
-			_, err = s.flusher.options.Purges.Barrier(ctx)
+			_, err = f.options.Purges.Barrier(ctx)
 		}
 		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return fmt.Errorf("read partition %d from offset %d: %w", p.ID, from, err)
@@ -93,9 +94,6 @@ func (f *Flusher) scanPartitions(ctx context.Context, t *catalog.Table, read fun
 		if now.Schema().Version != t.Schema().Version {
 			return nil, problem.New(problem.VersionConflict, "%s was altered meanwhile", t.QualifiedName()).WithHint("run the statement again")
 		}
-		if err := checkPurgeable(v, now); err != nil {
-			return nil, err
-		}
 		return f.newChangeScan(ctx, v, now)
 	}
 	for p, attempts := log.PartitionID(0), 0; int(p) < t.Partitions; {
@@ -112,13 +110,20 @@ func (f *Flusher) scanPartitions(ctx context.Context, t *catalog.Table, read fun
 	return nil
 }
 
-// selectRows returns a record with the offsets of all versions of the matching rows.
-func (f *Flusher) selectRows(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error)) (r *purgeRecord, warnings []string, err error) {
-	r = &purgeRecord{table: t.ID, Changes: purgedOffsets{}}
+// selectRows returns a record with the offsets of the versions to erase.
+func (f *Flusher) selectRows(ctx context.Context, q manifest.PurgeRequest) (r *purgeRecord, warnings []string, err error) {
+	t := q.Table
+	upgraded, err := viewTable(f, t.ID, func(v *materializer.View, t *catalog.Table) (bool, error) {
+		return v.FeatureVersion() >= feature.Safeguards, checkPurgeable(v, t)
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	r = &purgeRecord{table: t.ID, Changes: purgedOffsets{}, PastOnly: q.PastOnly}
 	needed := map[log.PartitionID]int64{}
-	counterparts, gaps, deletions := map[keyChange]bool{}, false, false
+	counterparts, gaps, deletions, current := map[keyChange]bool{}, false, false, uint64(0)
 	err = f.scanPartitions(ctx, t, func(scan *changeScan, p log.PartitionID) error {
-		s := newSelection(t, match)
+		s := newSelection(q)
 		if err := s.search(ctx, scan, p); err != nil {
 			return err
 		}
@@ -126,27 +131,48 @@ func (f *Flusher) selectRows(ctx context.Context, t *catalog.Table, match func(e
 			counterparts[c] = true
 		}
 		r.Changes[p], r.Ends, r.Position = s.offsets, append(r.Ends, scan.ends[p]), scan.at.String()
-		if r.status.Rows += s.rows; s.rows > 0 {
-			needed[p] = s.lastDeletion()
+		r.status.Rows, current = r.status.Rows+s.rows, current+s.matching.GetCardinality()
+		if last := s.lastDeletion(); last >= 0 {
+			needed[p] = last
 		}
 		gaps, deletions = gaps || s.seen < scan.ends[p], deletions || s.deletions
 		return nil
 	})
-	switch {
-	case err != nil:
-	case r.status.Rows == 0 && t.ConvertedSince(1): // the search cannot see the former values
-	case r.status.Rows == 0 && gaps:
-		r.KeepHistory, err = viewTable(f, t.ID, f.gapsAreErased)
-	case r.status.Rows == 0:
-		r.KeepHistory = true
-	case deletions:
+	if err == nil {
+		err = f.setScope(ctx, r, t, gaps)
+	}
+	if err == nil && deletions {
 		warnings, err = f.warnOfOtherKeys(ctx, t, r.Changes, counterparts)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
+	r.Traceable = r.Traceable && upgraded
+	warnings = append(warnings, warnOfCurrentRows(t, current, upgraded)...)
 	lagging, err := viewTable(f, t.ID, func(v *materializer.View, t *catalog.Table) ([]string, error) { return warnOfConsumers(v, t, needed) })
 	return r, append(warnings, lagging...), cmp.Or(err, f.checkLinks(r))
+}
+
+// setScope decides how much of the histories of t and its views can stay. gaps tells whether changes
+// have been removed from the history of t.
+func (f *Flusher) setScope(ctx context.Context, r *purgeRecord, t *catalog.Table, gaps bool) (err error) {
+	r.Traceable = true
+	if gaps {
+		r.Traceable, err = viewTable(f, t.ID, f.gapsAreErased)
+	}
+	if err != nil || !r.Traceable || r.status.Rows > 0 {
+		return err
+	}
+	if len(outdatedSchemas(t)) == 0 {
+		r.KeepHistory, r.KeepViews = true, true
+		return nil
+	}
+	// A column cannot be dropped while a view reads it, so only an earlier query can have done so.
+	l, err := f.readLineage(ctx, f.options.Purges.Catalog(), t.ID)
+	if err == nil {
+		r.KeepViews = !slices.ContainsFunc(l.tables(), func(d *catalog.Table) bool { return l.replaced[d.ID] })
+	}
+	return err
 }
 
 // gapsAreErased reports whether only completed purges can have removed changes from the history of t.
@@ -160,19 +186,27 @@ func (f *Flusher) gapsAreErased(v *materializer.View, t *catalog.Table) (bool, e
 			return false, err
 		}
 	}
-	completed := 0
+	// A completed purge has also done the remaining work of those that ended before it was created.
+	var completed, abandoned int64
 	for r, err := range v.Scan(v.Catalog().TableByID(catalog.SystemJobs), 0, storage.Range{}) {
 		if err != nil {
 			return false, err
 		}
-		if s := decodeStatus(r.Row); s.Kind == kindPurge { // of any table, because t may have been renamed
-			if s.State != Completed {
-				return false, nil
-			}
-			completed++
+		s := decodeStatus(r.Row)
+		if s.Kind != kindPurge {
+			continue
+		}
+		switch of := manifest.ReadJob(v.Catalog(), r.Row.Column).Table(v.Catalog()); {
+		case of == nil || of.ID != t.ID:
+		case s.State == Completed:
+			completed = max(completed, s.Created)
+		case s.State.Ended():
+			abandoned = max(abandoned, s.Finished)
+		default:
+			return false, nil
 		}
 	}
-	return completed > 0 && completed < f.options.KeepJobs, nil // at the limit, a canceled job may have been pruned
+	return completed > abandoned, nil
 }
 
 // checkLinks returns an error if changes after the selection have left the history. They may have been
@@ -196,6 +230,10 @@ type selection struct {
 	offsets *roaring64.Bitmap
 	rows    int64
 
+	pastOnly bool
+	matching *roaring64.Bitmap // if pastOnly, the matching versions that have not been replaced
+	counted  *roaring64.Bitmap // if pastOnly, the last versions of the rows that have selected ones
+
 	incomplete map[uint64]bool         // hashes of the keys of rows whose first version did not match
 	chains     map[log.Offset][]uint64 // unselected versions of those keys, by the last of them
 
@@ -204,18 +242,22 @@ type selection struct {
 	counterparts map[log.Offset]keyChange // of the selected insertions and deletions
 }
 
-func newSelection(t *catalog.Table, match func(expr.Row) (bool, error)) *selection {
+func newSelection(q manifest.PurgeRequest) *selection {
 	return &selection{
-		table: t, match: match, offsets: roaring64.New(),
+		table: q.Table, match: q.Match, pastOnly: q.PastOnly, offsets: roaring64.New(), matching: roaring64.New(), counted: roaring64.New(),
 		incomplete: map[uint64]bool{}, chains: map[log.Offset][]uint64{}, counterparts: map[log.Offset]keyChange{},
 	}
 }
 
 func (s *selection) search(ctx context.Context, scan *changeScan, p log.PartitionID) error {
+	add := s.addMatching
+	if s.pastOnly {
+		add = s.addPast
+	}
 	err := scan.each(ctx, p, 0, func(c *row.Change) error {
 		s.seen, s.deletions = s.seen+1, s.deletions || c.Op == row.Deleted
-		err := s.addMatching(c)
-		if s.table.Kind != catalog.Stream && c.Op != row.Updated && s.offsets.Contains(uint64(c.Offset)) {
+		err := add(c)
+		if s.table.Kind != catalog.Stream && c.Op != row.Updated && (s.offsets.Contains(uint64(c.Offset)) || s.matching.Contains(uint64(c.Offset))) {
 			s.counterparts[c.Offset] = counterpart(c)
 		}
 		return err
@@ -241,11 +283,7 @@ func (s *selection) addMatching(c *row.Change) error {
 	if addSuccessor(s.offsets, c) || c.Op == row.Deleted {
 		return nil
 	}
-	r, err := s.table.DecodeRow(c.New)
-	if err != nil {
-		return err
-	}
-	if ok, err := s.match(&r); !ok || err != nil {
+	if ok, err := s.matches(c); !ok || err != nil {
 		return err
 	}
 	s.offsets.Add(uint64(c.Offset))
@@ -255,7 +293,47 @@ func (s *selection) addMatching(c *row.Change) error {
 	return nil
 }
 
-// addEarlier is the second pass. It adds the versions before the first matching one.
+// addPast is the first pass if pastOnly is set. It adds a matching version when c replaces it, and also
+// c if that is a deletion.
+func (s *selection) addPast(c *row.Change) error {
+	at, previous := uint64(c.Offset), uint64(c.Previous)
+	counted := c.HasPrevious && s.counted.CheckedRemove(previous)
+	follows := c.HasPrevious && s.matching.CheckedRemove(previous)
+	if follows {
+		s.offsets.Add(previous)
+		if !counted {
+			s.rows++
+		}
+	}
+	if c.Op == row.Deleted {
+		if follows {
+			s.offsets.Add(at)
+		}
+		return nil
+	}
+	if counted || follows {
+		s.counted.Add(at)
+	}
+	if ok, err := s.matches(c); !ok || err != nil {
+		return err
+	}
+	s.matching.Add(at)
+	if c.HasPrevious && !follows {
+		s.incomplete[xxhash.Sum64(c.Key)] = true
+	}
+	return nil
+}
+
+func (s *selection) matches(c *row.Change) (bool, error) {
+	r, err := s.table.DecodeRow(c.New)
+	if err != nil {
+		return false, err
+	}
+	return s.match(&r)
+}
+
+// addEarlier is the second pass. It adds the versions before a selected one, which would otherwise
+// appear never to have been replaced.
 func (s *selection) addEarlier(c *row.Change) error {
 	if !s.incomplete[xxhash.Sum64(c.Key)] {
 		return nil

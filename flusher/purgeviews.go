@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -107,24 +108,31 @@ func errBuilding(d *catalog.Table) error {
 }
 
 // cleanViews waits until the current rows of each derived table are free of the purged rows, and then
-// removes all of its replaced rows. Nothing records which of them came from the purged rows.
+// removes the versions that may stem from them.
 func (p *purge) cleanViews(ctx context.Context) error {
 	for {
 		c := p.options.Purges.Catalog()
 		t := c.TableByID(p.table)
-		if t == nil || p.KeepHistory {
+		if t == nil || p.KeepHistory || p.KeepViews {
 			return nil
 		}
 		// The list is read anew, because a view may be created over one that is not clean yet.
-		all, err := p.everDerivedFrom(ctx, c, t)
-		left := slices.DeleteFunc(all, func(d *catalog.Table) bool { return p.Before[d.ID] != nil })
-		if err != nil || len(left) == 0 {
+		l, err := p.readLineage(ctx, c, t.ID)
+		if err != nil {
 			return err
+		}
+		left := slices.DeleteFunc(l.tables(), func(d *catalog.Table) bool { return p.Before[d.ID] != nil })
+		if len(left) == 0 {
+			return nil
 		}
 		if err := p.settle(ctx, left[0], t); err != nil {
 			return err
 		}
-		if err := p.removeReplaced(ctx, left[0]); err != nil {
+		remove := p.removeReplaced
+		if p.Views[left[0].ID] != nil {
+			remove = p.removeTraced
+		}
+		if err := remove(ctx, left[0]); err != nil {
 			return err
 		}
 		if err := p.save(ctx); err != nil {
@@ -184,13 +192,68 @@ func (p *purge) checkDrained(v *materializer.View, q *catalog.Table) error {
 	return nil
 }
 
-func (p *purge) removeReplaced(ctx context.Context, d *catalog.Table) error {
+// removeTraced removes the changes of d that traceViews has selected.
+func (p *purge) removeTraced(ctx context.Context, d *catalog.Table) error {
+	trace := p.Views[d.ID]
+	delete(p.Views, d.ID)
+	if err := p.checkConsumed(d, trace.Deletions); err != nil {
+		return err
+	}
+	if err := p.cutAndNote(ctx, d); err != nil {
+		return err
+	}
+	offsets := manifest.Offsets(trace.Changes)
+	if trace.Shared && offsets.Count() > 0 { // AS OF must fail instead of omitting what other rows contributed
+		err := p.writePlanned(ctx, d.ID, func(v *materializer.View, d *catalog.Table) ([]*catalog.Batch, error) {
+			starts, err := manifest.HistoryStarts(v, d.ID)
+			if err != nil {
+				return nil, err
+			}
+			for part := range offsets {
+				starts[part] = manifest.HistoryStart{Offset: starts[part].Offset, Time: p.options.Log.Time()}
+			}
+			b, err := manifest.MoveHistoryStarts(v, d, starts)
+			return []*catalog.Batch{b}, err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return p.removeOffsets(ctx, d, offsets)
+}
+
+// settledView is a derived table at the time when its current rows were first found free of purged ones.
+// Retries keep it, or consumers of a busy view would never be seen to catch up.
+type settledView struct {
+	ends      map[log.PartitionID]log.Offset
+	deletions map[log.PartitionID]int64 // see unreadDeletions
+}
+
+// removeReplaced removes all replaced and deleted rows of d, once consumer groups have read the deletions.
+func (p *purge) removeReplaced(ctx context.Context, d *catalog.Table) (err error) {
+	s := p.settled[d.ID]
+	if s == nil {
+		if _, err := p.options.Purges.Barrier(ctx); err != nil {
+			return err
+		}
+		s = &settledView{ends: p.endsOf(d)}
+		if s.deletions, err = p.unreadDeletions(ctx, d); err != nil {
+			return err
+		}
+		p.settled[d.ID] = s
+	}
+	if err := p.checkConsumed(d, s.deletions); err != nil {
+		return err
+	}
 	if err := p.cutAndNote(ctx, d); err != nil {
 		return err
 	}
 	files, err := viewTable(p.Flusher, d.ID, readTableFiles)
 	if err != nil {
 		return err
+	}
+	for part := range files.logStarts {
+		files.logStarts[part] = s.ends[log.PartitionID(part)]
 	}
 	// The ID is part of the idempotency keys, so each attempt needs its own.
 	r := &runner{flusher: p.Flusher, job: &job{}, status: Status{ID: newJobID(kindPurge, p.options.Clock)}}

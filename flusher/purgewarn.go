@@ -10,10 +10,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // keyChange is an insertion or a deletion. An UPDATE of the primary key is stored as one of each with
@@ -61,34 +59,29 @@ func (f *Flusher) warnOfOtherKeys(ctx context.Context, t *catalog.Table, selecte
 		"to find such keys, run: SELECT * FROM CHANGES(%q.%q) WHERE _op <> 'update' AND _timestamp %s", t.Namespace, t.Name, when)}, nil
 }
 
-// warnOfConsumers returns a warning if a consumer group has not committed the last offset that it needs
-// in a partition. It names no group, because the caller may lack the right to see them.
-func warnOfConsumers(v *materializer.View, t *catalog.Table, needed map[log.PartitionID]int64) ([]string, error) {
-	const topic, partition, committed = 1, 2, 3
-	topics := []string{t.QualifiedName(), t.QualifiedName() + ".changes"}
-	for r, err := range v.Scan(v.Catalog().TableByID(catalog.SystemConsumerGroups), 0, storage.Range{}) {
-		if err != nil {
-			return nil, err
-		}
-		last, affected := needed[log.PartitionID(r.Row.Column(partition).Int())]
-		if affected && r.Row.Column(committed).Int() <= last && slices.Contains(topics, r.Row.Column(topic).Str()) {
-			return []string{"Kafka consumers of " + t.QualifiedName() + " may never receive the deletions; " +
-				"find them in system.consumer_groups, and remove the rows from their copies"}, nil
-		}
+// warnOfCurrentRows returns warnings about values that stay in the current rows of t.
+func warnOfCurrentRows(t *catalog.Table, matching uint64, upgraded bool) (warnings []string) {
+	if matching > 0 {
+		warnings = append(warnings, fmt.Sprintf("current versions are kept, and the condition matches %d of them; "+
+			"to erase their values, update or delete the rows and run the statement again", matching))
 	}
-	return nil, nil
+	if !upgraded && t.Kind != catalog.Stream && len(outdatedSchemas(t)) > 0 {
+		warnings = append(warnings, "the remaining rows may keep the values of dropped columns; purge the table again after all nodes are upgraded")
+	}
+	return warnings
 }
 
-// lastDeletion returns the offset at which all selected rows are deleted, or math.MaxInt64 if one exists.
+// lastDeletion returns the offset of the last selected deletion, or -1 if there is none. It returns
+// math.MaxInt64 if the purge has yet to delete a row.
 func (s *selection) lastDeletion() int64 {
-	existing := s.rows
-	for _, c := range s.counterparts {
+	existing, last := s.rows, int64(-1)
+	for at, c := range s.counterparts {
 		if c.op == row.Inserted {
-			existing--
+			existing, last = existing-1, max(last, int64(at))
 		}
 	}
-	if existing > 0 {
+	if existing > 0 && !s.pastOnly {
 		return math.MaxInt64
 	}
-	return int64(s.offsets.Maximum())
+	return last
 }

@@ -86,7 +86,7 @@ func (c *fileCompaction) scanHistory(
 		}
 		outdated.addChange(&r.Meta)
 		if start.Offset = r.Offset + 1; r.HasPrevious {
-			start.Time = at
+			start.Time = max(at, c.flusher.options.Log.Corrected(start.Time)) // a purge may have set a later one
 		}
 	}
 	return start, nil

@@ -30,6 +30,7 @@ func pluginsOf(s *step) []apply.Plugin {
 		{Feature: &versionFeature{state: s.m.all.features}, Watches: isClusterTable},
 		{Feature: &fenceFeature{state: s.m.all}, Watches: isClusterTable},
 		{Feature: &redefineFeature{step: s}, Op: catalog.Redefine},
+		{Feature: &reencodeFeature{step: s}, Op: catalog.Reencode},
 		{Feature: &catalogFeature{step: s}, Watches: changesCatalog},
 		{Feature: &idempotencyFeature{step: s}},
 	}

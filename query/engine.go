@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
@@ -42,10 +41,8 @@ type Jobs interface {
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
 	// Compact does the same for a compaction.
 	Compact(ctx context.Context, t *catalog.Table) (string, error)
-	// Purge starts a job that erases the rows of which any version matches. commit writes its rows.
-	Purge(
-		ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error,
-	) (id string, warnings []string, err error)
+	// Purge starts or previews a job that erases versions of rows.
+	Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.PurgeReport, error)
 	// Kill cancels a job; *problem.Error UnknownJob or Forbidden. restricted is false for an administrator.
 	Kill(ctx context.Context, id string, restricted bool) error
 }

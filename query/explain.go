@@ -26,6 +26,8 @@ func (e *Engine) explain(ctx context.Context, st call.Statement, x parse.Explain
 		err := e.explainOther(inner, x.Of, &told)
 		if err == nil && x.Analyze {
 			err = e.analyze(ctx, inner, x.Of, terms, &told)
+		} else if purge, ok := x.Of.(parse.Purge); ok {
+			err = e.explainPurge(ctx, inner, purge, &told)
 		}
 		if err != nil {
 			return st.Inner(err, inner.Text)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -14,15 +15,69 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
 
 // purge starts a purge and answers with the ID of its job.
 func (e *Engine) purge(ctx context.Context, st call.Statement, once write.Once, x parse.Purge) (none result.Table, sum Summary, err error) {
+	q, warnings, err := e.purgeRequest(ctx, st, x)
+	if err != nil {
+		return none, sum, err
+	}
+	jobs, err := e.flusher()
+	if err != nil {
+		return none, sum, err
+	}
+	var receipt materializer.WriteReceipt
+	q.Commit = func(ms []catalog.Mutation) (err error) {
+		receipt, err = e.commitPurge(ctx, st, once, q, ms)
+		return err
+	}
+	report, err := jobs.Purge(ctx, q)
+	if err == nil && receipt.Replayed {
+		report.Job, err = e.replayedPurge(receipt.Applied[0])
+	}
+	sum.Warnings = slices.Concat(warnings, report.Warnings)
+	return jobResult(report.Job), sum, err
+}
+
+// explainPurge runs the search of a purge, and describes what its job would erase.
+func (e *Engine) explainPurge(ctx context.Context, st call.Statement, x parse.Purge, out *read.Explanation) error {
+	q, warnings, err := e.purgeRequest(ctx, st, x)
+	if err != nil {
+		return err
+	}
+	jobs, err := e.flusher()
+	if err != nil {
+		return err
+	}
+	report, err := jobs.Purge(ctx, q)
+	if err != nil {
+		return err
+	}
+	out.Add("rows", "%d", report.Rows)
+	out.Add("changes", "%d", report.Changes)
+	out.Add("current rows deleted", "%d", report.Deleted)
+	if report.Unmatched > 0 {
+		out.Add("no longer matching", "%d, such as %s", report.Unmatched, strings.Join(report.UnmatchedKeys, ", "))
+	}
+	for _, name := range report.Truncated {
+		out.Add("loses all history", "%s", name)
+	}
+	for _, text := range slices.Concat(warnings, report.Warnings) {
+		out.Add("warning", "%s", text)
+	}
+	return nil
+}
+
+// purgeRequest checks that the caller can run a purge, and compiles its condition.
+func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Purge) (q manifest.PurgeRequest, warnings []string, err error) {
 	c := e.Materializer.Catalog()
 	t, err := st.Table(c, x.Table, identity.Own)
 	if err == nil {
@@ -32,40 +87,32 @@ func (e *Engine) purge(ctx context.Context, st call.Statement, once write.Once, 
 		err = e.Materializer.CheckErasable()
 	}
 	if err != nil {
-		return none, sum, err
+		return q, nil, err
 	}
-	match, err := purgeCondition(st, t, x.Where)
-	if err != nil {
-		return none, sum, err
+	if x.History && t.Kind == catalog.Stream && t.Topic == nil {
+		return q, nil, problem.New(problem.Unsupported, "%s is a stream: its rows have no past versions", t.QualifiedName()).
+			WithHint("PURGE FROM erases the rows themselves")
+	}
+	q = manifest.PurgeRequest{Table: t, PastOnly: x.History}
+	if q.Match, err = purgeCondition(st, t, x.Where); err != nil {
+		return q, nil, err
 	}
 	if t.Kind == catalog.User && !st.Caller.AllRows {
-		sum.Warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
+		warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
 	}
 	for _, place := range convertedColumns(t, x.Where) {
 		name := t.Schema().Columns[place].Name
-		match = withoutNulls(match, name, place)
-		sum.Warnings = append(sum.Warnings, fmt.Sprintf("the values that column %q had before its conversion are erased, but not searched; find rows that matched only then by another column", name))
+		q.Match = withoutNulls(q.Match, name, place)
+		warnings = append(warnings, fmt.Sprintf("the values that column %q had before its conversion are erased, but not searched; find rows that matched only then by another column", name))
 	}
-	if err := e.checkUnreferenced(ctx, st, t, match); err != nil {
-		return none, sum, err
+	if x.History {
+		return q, warnings, nil
 	}
 	if len(c.CascadesTo(t.ID)) > 0 {
-		sum.Warnings = append(sum.Warnings, "rows that foreign keys delete or change keep their history; purge them separately")
+		warnings = append(warnings, "rows that foreign keys delete or change keep their history; "+
+			"after this job, erase it with PURGE HISTORY FROM their tables, which keeps current rows")
 	}
-	jobs, err := e.flusher()
-	if err != nil {
-		return none, sum, err
-	}
-	var receipt materializer.WriteReceipt
-	id, warnings, err := jobs.Purge(ctx, t, match, func(ms []catalog.Mutation) (err error) {
-		receipt, err = e.commitPurge(ctx, st, once, t, ms)
-		return err
-	})
-	if err == nil && receipt.Replayed {
-		id, err = e.replayedPurge(receipt.Applied[0])
-	}
-	sum.Warnings = append(sum.Warnings, warnings...)
-	return jobResult(id), sum, err
+	return q, warnings, e.checkUnreferenced(ctx, st, t, q.Match)
 }
 
 // convertedColumns returns the columns in a condition that are NULL in the versions before a type change.
@@ -125,9 +172,13 @@ func (e *Engine) checkUnreferenced(ctx context.Context, st call.Statement, t *ca
 
 // commitPurge writes the job with an entry of the audit log, which omits the condition.
 func (e *Engine) commitPurge(
-	ctx context.Context, st call.Statement, once write.Once, t *catalog.Table, job []catalog.Mutation,
+	ctx context.Context, st call.Statement, once write.Once, q manifest.PurgeRequest, job []catalog.Mutation,
 ) (receipt materializer.WriteReceipt, err error) {
-	entry := audit.By(&st.Caller, "PURGE FROM", t.QualifiedName())
+	action := "PURGE FROM"
+	if q.PastOnly {
+		action = "PURGE HISTORY FROM"
+	}
+	entry := audit.By(&st.Caller, action, q.Table.QualifiedName())
 	entry.At, entry.Node = st.Now, uint64(e.Log.Node())
 	audited, err := entry.Mutation(e.Materializer.Catalog())
 	if err != nil {

@@ -186,7 +186,7 @@ func (s *Subscription) catchUp(ctx context.Context) error {
 			}
 			return nil
 		}
-		if err := s.changes.poll(s.budget()); problem.Is(err, problem.Trimmed) {
+		if err := s.registry.pollChanges(ctx, s.query.table, s.changes, s.budget()); problem.Is(err, problem.Trimmed) {
 			s.from = s.changes.position()
 			s.followTrim()
 			return nil
@@ -288,12 +288,15 @@ func (s *Subscription) emitPending() error {
 
 // emitChange appends the event of a change.
 func (s *Subscription) emitChange(r log.Record) error {
+	if s.replay != nil {
+		s.replay.SkipTo(r.Partition.ID, r.Offset+1)
+	}
+	if r.Data == nil { // purged
+		return nil
+	}
 	c, err := row.DecodeChange(r)
 	if err != nil {
 		return fmt.Errorf("decode change %d of partition %d of %s: %w", r.Offset, r.Partition.ID, s.tableName, err)
-	}
-	if s.replay != nil {
-		s.replay.SkipTo(r.Partition.ID, r.Offset+1)
 	}
 	return s.emitDecoded(&c, func() log.Position { return s.tagged(s.changes.cursor()) })
 }

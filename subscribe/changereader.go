@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/archive"
 )
 
 // tail is the part of *log.Tail that a changeReader uses.
@@ -19,10 +20,11 @@ type tail interface {
 // been read but not yet taken.
 type changeReader struct {
 	tail    tail
-	group   log.GroupID  // group of the table
-	pending []log.Record // whole entries, not yet taken
-	entry   log.Index    // entry of the last change taken
-	seen    uint32       // number of changes taken from that entry
+	files   *archive.Tail // replaces tail; see Registry.pollChanges
+	group   log.GroupID   // group of the table
+	pending []log.Record  // whole entries, not yet taken
+	entry   log.Index     // entry of the last change taken
+	seen    uint32        // number of changes taken from that entry
 }
 
 // newChangeReader returns a reader of t that starts after from. group is the table's Raft group.
@@ -75,9 +77,16 @@ func (r *changeReader) part() log.Part {
 
 // position returns the position up to which all changes have been taken. It is valid only while no
 // change is pending.
-func (r *changeReader) position() log.Position { return r.tail.Position() }
+func (r *changeReader) position() log.Position {
+	if r.files != nil {
+		return r.files.Position()
+	}
+	return r.tail.Position()
+}
 
 func (r *changeReader) close() {
-	r.tail.Close()
+	if r.tail != nil {
+		r.tail.Close()
+	}
 	r.pending = nil
 }

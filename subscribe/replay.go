@@ -39,11 +39,12 @@ func (s *Subscription) replayCursor() log.Position {
 	return s.tagged(log.PositionOf(part))
 }
 
-// openReplay opens a replay if the request begins at the earliest change, or at a position of a replay.
+// openReplay opens a replay if the request begins at the earliest change, at an offset that has left the
+// log, or at a position of a replay.
 func (s *Subscription) openReplay(ctx context.Context) error {
 	o, q, tag := &s.registry.options, &s.request, s.from.Tag()
 	resumes := tag > voidTag && tag != s.query.tag && o.Log.Lost(s.from) == nil
-	if o.Archive == nil || s.table < catalog.FirstUserTable || !resumes && !q.isFromEarliest() {
+	if o.Archive == nil || s.table < catalog.FirstUserTable || !resumes && !q.isFromEarliest() && !q.isFromFiles() {
 		return nil
 	}
 	view, err := o.Materializer.View()
@@ -57,6 +58,10 @@ func (s *Subscription) openReplay(ctx context.Context) error {
 	}
 	if s.replay, err = o.Archive.Replay(ctx, s.table); err != nil {
 		return err
+	}
+	if q.isFromFiles() && !s.replay.StartAt(*q.offset) {
+		return problem.New(problem.Trimmed, "offset %d has left the history of %s", *q.offset, s.tableName).
+			WithHint("from=earliest starts at the oldest change that is kept")
 	}
 	if s.from, s.inFiles = s.replay.Until(), !s.replay.Done(); s.inFiles {
 		s.from = log.Position{}
@@ -94,8 +99,9 @@ func (s *Subscription) seekReplay(ctx context.Context, search bool) (found bool,
 		return false, err
 	}
 	matches := func(b archive.Bookmark) bool { return bookmarked(s.query.tag, b) == s.from.Tag() }
-	if s.inFiles = !s.from.Covers(s.replay.Until()); !s.inFiles {
-		ends, err := o.Log.EndsAt(s.table, s.query.table.Partitions, s.from)
+	ends, err := s.registry.endsAt(s.query.table, s.from)
+	s.inFiles = !s.from.Covers(s.replay.Until()) && (err != nil || !matches(archive.BookmarkAt(ends)))
+	if !s.inFiles {
 		for id, end := range ends {
 			s.replay.SkipTo(log.PartitionID(id), end)
 		}

@@ -124,7 +124,7 @@ func (r *Registry) hasTag(p log.Position, t *catalog.Table, tag log.Tag) bool {
 	if p.Tag() == tag {
 		return true
 	}
-	ends, err := r.options.Log.EndsAt(t.ID, t.Partitions, p)
+	ends, err := r.endsAt(t, p)
 	return err == nil && p.Tag() == bookmarked(tag, archive.BookmarkAt(ends))
 }
 

@@ -116,8 +116,8 @@ func (r *Registry) interimQueries(ctx context.Context, vs *visibilityState, now 
 	if len(vs.watches) == 0 || now.table.Kind == catalog.Stream {
 		return nil, nil
 	}
-	var first *row.Change
-	if err := r.eachChange(now.table, from, func(c row.Change) bool { first = &c; return false }); err != nil || first == nil {
+	first, err := r.firstChange(ctx, now.table, from)
+	if err != nil || first == nil {
 		return nil, err
 	}
 	past := policy.Past{Position: r.options.Log.Position(), Rights: r.options.Materializer.Catalog().Rights()}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -54,6 +55,9 @@ func (q *Request) StartAt(text string) error {
 
 func (q *Request) isFromEarliest() bool { return q.Since != nil && *q.Since == Earliest }
 
+// isFromFiles reports whether q starts at an offset whose position is unknown, and needs a replay.
+func (q *Request) isFromFiles() bool { return q.Since != nil && q.offset != nil && q.From.IsZero() }
+
 // resolveStart sets q.From to the position that corresponds to q.Since in the log of the table that
 // find returns.
 func (r *Registry) resolveStart(ctx context.Context, q *Request, find func(*catalog.Catalog) (*catalog.Table, error)) error {
@@ -68,6 +72,12 @@ func (r *Registry) resolveStart(ctx context.Context, q *Request, find func(*cata
 	switch now := clock.Micros(r.options.Clock); {
 	case q.offset != nil:
 		at, err = r.positionBefore(ctx, t, *q.offset)
+		if r.mayBeArchived(t, err) {
+			at, err = r.options.Archive.PositionBefore(t, *q.offset)
+		}
+		if r.mayBeArchived(t, err) && archive.SkipsPurged(t) {
+			at, err = log.Position{}, nil // see isFromFiles
+		}
 	case *q.Since == Latest:
 		at = r.options.Log.Position()
 	case *q.Since == Earliest:
@@ -76,7 +86,7 @@ func (r *Registry) resolveStart(ctx context.Context, q *Request, find func(*cata
 		return problem.New(problem.PositionInvalid, "the time to start from is in the future").
 			WithHint("the server's time is %s; from=latest starts now", expr.IntOf(expr.TimestampTZ, now))
 	default:
-		at, err = r.options.Log.PositionAtTime(t.ID, t.Partitions, int64(*q.Since))
+		at, err = r.positionAtTime(ctx, t, int64(*q.Since))
 	}
 	q.From = &at
 	return err

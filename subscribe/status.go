@@ -59,7 +59,7 @@ func (r *Registry) status(q *storedQuery) Status {
 	if s.Position == nil {
 		return s
 	}
-	if ends, err := r.options.Log.EndsAt(t.ID, t.Partitions, *s.Position); err == nil {
+	if ends, err := r.endsAt(t, *s.Position); err == nil {
 		s.Behind = 0
 		for i, end := range ends {
 			s.Behind += int64(r.options.Log.End(log.Partition{Table: t.ID, ID: log.PartitionID(i)}) - end)

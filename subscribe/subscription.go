@@ -182,12 +182,11 @@ func (s *Subscription) attach() (err error) {
 
 // openLog starts reading the log after s.from.
 func (s *Subscription) openLog() error {
-	l := s.registry.options.Log
-	t, err := l.Tail(s.table, s.query.table.Partitions, s.from)
+	changes, err := s.registry.readChanges(s.query.table, s.from)
 	if err != nil {
 		return fmt.Errorf("tail %s after %s: %w", s.tableName, s.from, err)
 	}
-	s.changes = newChangeReader(t, l.GroupOf(log.Partition{Table: s.table}), s.from)
+	s.changes = changes
 	s.registry.metrics.behind.Inc()
 	return nil
 }

@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/flusher"
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 // Flusher runs flush jobs on this node: *flusher.Flusher.
@@ -19,9 +19,7 @@ type Flusher interface {
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
 	Compact(ctx context.Context, t *catalog.Table) (string, error)
 	CompactForReader(ctx context.Context, t *catalog.Table) (string, error)
-	Purge(
-		ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error,
-	) (id string, warnings []string, err error)
+	Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.PurgeReport, error)
 	Erase(ctx context.Context, e flusher.Erasure) error
 	Kill(ctx context.Context, id string, restricted bool) error
 }

@@ -9,23 +9,26 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/flusher"
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 const pathErase = "/peer/v1/erase"
 
 // Purge starts a purge. This node selects the rows, so the condition never leaves it.
-func (j *Jobs) Purge(
-	ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error,
-) (id string, warnings []string, err error) {
-	if err := j.cluster.Require(ctx, feature.Lake, "PURGE"); err != nil {
-		return "", nil, err
+func (j *Jobs) Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.PurgeReport, error) {
+	version, what := feature.Lake, "PURGE"
+	if q.PastOnly {
+		version, what = feature.Safeguards, "PURGE HISTORY"
 	}
-	return j.local.Purge(ctx, t, match, commit)
+	if q.Commit != nil {
+		if err := j.cluster.Require(ctx, version, what); err != nil {
+			return manifest.PurgeReport{}, err
+		}
+	}
+	return j.local.Purge(ctx, q)
 }
 
 // EraseEverywhere implements flusher.PurgeHost. It includes the members that do not vote.

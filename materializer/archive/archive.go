@@ -10,6 +10,7 @@ package archive
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
@@ -74,6 +75,7 @@ type Table struct {
 	history    map[log.PartitionID]manifest.HistoryStart
 	position   log.Position
 	expired    []log.Offset
+	purged     []log.Offset // where a purge has last cut the log
 }
 
 // Table returns the current history of a table. The error is problem.Trimmed if it was dropped.
@@ -92,7 +94,11 @@ func (a *Archive) Table(id log.TableID) (*Table, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.expired = append(t.expired, start.Expired)
+		purged, err := manifest.SpansEnd(v, log.Partition{Table: id, ID: p})
+		if err != nil {
+			return nil, err
+		}
+		t.expired, t.purged = append(t.expired, start.Expired), append(t.purged, purged)
 	}
 	if t.history, err = manifest.HistoryStarts(v, id); err != nil {
 		return nil, err
@@ -122,3 +128,16 @@ func (a *Archive) listing(v *materializer.View, t *catalog.Table) (*listing, err
 	a.listings.Add(t.ID, l)
 	return l, nil
 }
+
+// isCompleteFrom reports whether only purges have removed changes from an offset on.
+func (t *Table) isCompleteFrom(p log.PartitionID, at log.Offset) bool {
+	return at >= t.expired[p] && (t.removed[p] == nil || at >= t.history[p].Offset)
+}
+
+func (t *Table) removedCount(p log.PartitionID) int64 {
+	return t.removed.CountIn(p, manifest.Range{Last: t.flushed[p]})
+}
+
+// skipsPurged is false until a purge has stored positions. Before that, nodes of earlier releases may
+// have to compute the same bookmarks.
+func (t *Table) skipsPurged() bool { return SkipsPurged(t.definition) && slices.Max(t.purged) > 0 }

@@ -17,7 +17,13 @@ type Bookmark struct {
 
 func (b *Bookmark) add(p *replayPartition) {
 	b.Count += uint64(p.next)
-	for _, n := range [...]uint64{uint64(p.next), uint64(p.ahead), uint64(max(p.next, p.complete))} {
+	removed := p.ahead
+	if p.skips {
+		removed = 0
+	} else if p.next < p.purged {
+		removed = p.removed
+	}
+	for _, n := range [...]uint64{uint64(p.next), uint64(removed), uint64(max(p.next, p.complete))} {
 		b.Checksum = (b.Checksum + n + 1) * 0x9e3779b97f4a7c15
 		b.Checksum ^= b.Checksum >> 32
 	}
@@ -55,6 +61,10 @@ func (r *Replay) Seek(ctx context.Context, first, last uint64, matches func(Book
 			r.partitions[i].pending = nil
 		}
 	}()
+	// The change at the bookmark may have been purged, in which case the search would pass over it.
+	if at := log.Offset(first); r.table.skipsPurged() && matches(BookmarkAt([]log.Offset{at})) && r.StartAt(at) {
+		return true, nil
+	}
 	r.moveToRun(first)
 	for count := r.Bookmark().Count; ; {
 		if first <= count && count <= last && matches(r.Bookmark()) {

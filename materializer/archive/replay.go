@@ -28,6 +28,11 @@ type replayPartition struct {
 	pending   []row.Change // read from next on
 	ahead     int64        // number of removed offsets after next
 	complete  log.Offset   // start of the complete history
+
+	// A change before purged may have lost its old row, so any removal affects a reader there.
+	purged  log.Offset
+	removed int64 // number of all removed offsets
+	skips   bool  // purges do not affect the reader; see SkipsPurged
 }
 
 func errRemoved() error {
@@ -56,6 +61,7 @@ func (r *Replay) moveTo(offsets []log.Offset) {
 		id, p := log.PartitionID(i), &r.partitions[i]
 		p.next = t.nextKept(id, max(at, t.expired[id]))
 		p.ahead = t.removed.CountIn(id, manifest.Range{First: p.next, Last: max(p.next, t.flushed[id])})
+		p.purged, p.removed, p.skips = t.purged[id], t.removedCount(id), t.skipsPurged()
 		if t.removed[id] != nil {
 			p.complete = t.history[id].Offset
 		}
@@ -102,7 +108,7 @@ func (r *Replay) Done() bool {
 // overtakes the caller, it can Extend the replay and continue there.
 func (r *Replay) SkipTo(id log.PartitionID, next log.Offset) {
 	p := &r.partitions[id]
-	p.next, p.ahead = next, 0
+	p.next, p.ahead, p.purged = next, 0, 0
 }
 
 // Fill reads changes for Next. It also detects removals, so call it after every pause. It can be called
@@ -118,16 +124,42 @@ func (r *Replay) fill(ctx context.Context, d Detail) (failed error) {
 		if failed != nil && t.version == r.table.version { // otherwise a file may have been replaced
 			return failed
 		}
-		before := r.Bookmark()
-		r.table = t
-		if r.moveTo(r.offsets()); r.Bookmark() != before {
-			return errRemoved()
+		if err := r.follow(t); err != nil {
+			return err
 		}
 		if failed = r.read(ctx, d); failed == nil {
 			return nil
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// follow continues in a newer state of the history, unless a removal prevents that.
+func (r *Replay) follow(t *Table) error {
+	before, complete := r.Bookmark(), t.skipsPurged()
+	for i := range r.partitions {
+		id, p := log.PartitionID(i), &r.partitions[i]
+		complete = complete && t.isCompleteFrom(id, p.next)
+		if p.removed != t.removedCount(id) {
+			p.pending = nil
+		}
+	}
+	r.table = t
+	r.moveTo(r.offsets())
+	if !complete && r.Bookmark() != before {
+		return errRemoved()
+	}
+	return nil
+}
+
+// StartAt moves a new Replay to an offset, and reports whether it can. The table must have one partition
+// and satisfy SkipsPurged.
+func (r *Replay) StartAt(at log.Offset) bool {
+	ok := len(r.partitions) == 1 && SkipsPurged(r.table.definition) && r.table.isCompleteFrom(0, at)
+	if ok {
+		r.moveTo([]log.Offset{at})
+	}
+	return ok
 }
 
 func (r *Replay) read(ctx context.Context, d Detail) error {
@@ -153,7 +185,7 @@ func (p *replayPartition) insertFirstVersions(changes []row.Change) error {
 	for i := range changes {
 		switch c := &changes[i]; {
 		case c.Op == row.Inserted || c.Old != nil:
-		case c.Op == row.Updated && c.Offset < p.complete:
+		case c.Op == row.Updated && c.Offset < max(p.complete, p.purged):
 			c.Op = row.Inserted
 		default: // a removal is in progress, and the reader may have the old row
 			return errRemoved()

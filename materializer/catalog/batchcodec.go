@@ -118,7 +118,7 @@ func appendMutation(dst []byte, m, last *Mutation) []byte {
 			dst = binary.AppendUvarint(dst, uint64(a.Column))
 			dst = codec.AppendBytes(dst, expr.Encode(a.Expr))
 		}
-	case Remove, Check, Redefine:
+	case Remove, Check, Redefine, Reencode:
 	}
 	if m.Where != nil {
 		dst = codec.AppendBytes(dst, expr.Encode(m.Where))
@@ -286,7 +286,7 @@ func (r *BatchReader) read() {
 		for range d.Count(2) {
 			m.Set = append(m.Set, RawAssignment{Column: int(d.Uint16()), Expr: d.Bytes()})
 		}
-	case Remove, Check, Redefine:
+	case Remove, Check, Redefine, Reencode:
 	default:
 		d.Fail()
 	}

@@ -42,6 +42,11 @@ const (
 // Redefine is used by transactions that change definitions; see UseDefinitions and ExpectEnd.
 const Redefine MutationOp = 13
 
+// Reencode stores a row, if it exists, in the newest schema version, which discards the values of
+// dropped columns. It causes no change, and the row keeps its version. It requires feature.Safeguards,
+// and a batch without other operations.
+const Reencode MutationOp = 14
+
 // IsRowOp reports whether a mutation with this operation addresses a single row.
 func (op MutationOp) IsRowOp() bool { return op >= Insert && op <= Check }
 

@@ -197,8 +197,3 @@ func (e *Edit) ReplaceWithHiddenKey(old *Table) error {
 	}
 	return e.PutViews(c.ViewsOn(old.QualifiedName()))
 }
-
-// ConvertedSince reports whether a column of t has been replaced after a schema version.
-func (t *Table) ConvertedSince(version uint32) bool {
-	return slices.ContainsFunc(t.Schema().Columns, func(c row.Column) bool { return c.Replaces != 0 && t.Versions[version-1].ColumnByID(c.ID) < 0 })
-}

@@ -86,6 +86,8 @@ const (
 	SystemDefinitions log.TableID = 32
 	// SystemPurges holds the progress of unfinished purges. It has offsets, but no values of rows.
 	SystemPurges log.TableID = 33
+	// SystemLogPositions holds the Raft indexes of the changes that purges have taken out of the log.
+	SystemLogPositions log.TableID = 34
 	// SystemSequences holds the definitions of sequences, and SystemSequenceCounters how far their
 	// values are reserved.
 	SystemSequences        log.TableID = 41
@@ -108,7 +110,7 @@ func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable
 func isPerGroup(t log.TableID) bool {
 	switch t {
 	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLakeSnapshots,
-		SystemCluster, SystemDefinitions:
+		SystemCluster, SystemDefinitions, SystemLogPositions:
 		return true
 	}
 	return false
@@ -125,7 +127,7 @@ func (t *Table) groupPartitionOf(key []expr.Value) log.PartitionID {
 	switch t.ID {
 	case SystemCluster:
 		return partitionOfProperty(key[0].Str()) % log.PartitionID(t.Partitions) // a query can name any group
-	case SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts:
+	case SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLogPositions:
 		about.ID = log.PartitionID(key[1].Int())
 	default:
 	}
@@ -143,6 +145,8 @@ func BuiltinTables(groups int) []*Table {
 	}
 	all = append(all, systemTable(SystemPurges, "purges", 1, col("job", expr.Type{Kind: expr.Text}),
 		col("table_id", expr.Type{Kind: expr.BigInt}), col("step", expr.Type{Kind: expr.Text}), col("plan", expr.Type{Kind: expr.Blob})))
+	all = append(all, systemTable(SystemLogPositions, "log_positions", 3, col("table_id", expr.Type{Kind: expr.BigInt}),
+		col("partition", expr.Type{Kind: expr.Integer}), col("end_offset", expr.Type{Kind: expr.BigInt}), col("entries", expr.Type{Kind: expr.Blob})))
 	all = append(all, sequenceTables()...)
 	all = append(all, typesTable())
 	for _, t := range all {

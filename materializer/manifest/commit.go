@@ -231,7 +231,7 @@ func Forget(v *materializer.View, t log.TableID, limit int) ([]*catalog.Batch, e
 	var ms []catalog.Mutation
 	for _, system := range []log.TableID{
 		catalog.SystemDataFiles, catalog.SystemSuperseded, catalog.SystemLogStarts, catalog.SystemRemoved, catalog.SystemHistoryStarts,
-		catalog.SystemLakeSnapshots,
+		catalog.SystemLakeSnapshots, catalog.SystemLogPositions,
 		catalog.SystemFlushed, // last, because Tables finds the table by it
 	} {
 		table := v.Catalog().TableByID(system)

@@ -144,11 +144,16 @@ func (p *past) setEnds() error {
 }
 
 // endsWithoutLog returns the offsets at a position that has left the log. They are known only for the
-// start of the log and for Iceberg snapshots.
+// start of the log, for Iceberg snapshots, and where a purge has cut the log.
 func (p *past) endsWithoutLog(trimmed error) ([]log.Offset, error) {
 	ends := make([]log.Offset, p.Table.Partitions)
 	if p.Position.IsZero() {
 		return ends, nil
+	}
+	if !p.Table.IsMaterialized() { // a purge can leave the past of a view incomplete
+		if ends, err := manifest.EndsAt(p.view, p.log, p.Table, p.Position); !problem.Is(err, problem.Trimmed) {
+			return ends, err
+		}
 	}
 	snapshots, err := manifest.Snapshots(p.view, p.Table.ID)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 
 // Log is the part of the log that mirrors use.
 type Log interface {
+	manifest.Log
 	Scan(p log.Partition, from, end log.Offset) (*log.Scan, error)
 	End(p log.Partition) log.Offset
 	Written() uint64

@@ -7,10 +7,11 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// Purge is PURGE FROM Table WHERE Where.
+// Purge is PURGE [HISTORY] FROM Table WHERE Where.
 type Purge struct {
-	Table TableName
-	Where expr.Node
+	Table   TableName
+	Where   expr.Node
+	History bool
 }
 
 func (Purge) statement() {}
@@ -18,7 +19,11 @@ func (Purge) statement() {}
 // parsePurge has PostgreSQL's grammar read the statement as a DELETE.
 func parsePurge(p *Piece) (Statement, error) {
 	first := p.tokens.peek()
-	p.changes = slices.Concat([]change{{first.Start, first.End, "DELETE", hiddenNothing}}, p.changes)
+	x, end := Purge{}, first.End
+	if len(p.tokens) > 1 && p.tokens[1].Is("history") {
+		x.History, end = true, p.tokens[1].End
+	}
+	p.changes = slices.Concat([]change{{first.Start, end, "DELETE", hiddenNothing}}, p.changes)
 	stmt, err := parsePG(p)
 	if err != nil {
 		return nil, err
@@ -26,9 +31,8 @@ func parsePurge(p *Piece) (Statement, error) {
 	s, t := stmt.GetDeleteStmt(), translator{Piece: *p}
 	if s.GetWhereClause() == nil || len(s.GetUsingClause())+len(s.GetReturningList()) > 0 {
 		return nil, problem.New(problem.SyntaxError, "PURGE requires WHERE, and takes no other clause").At(1).
-			WithHint("write PURGE FROM table WHERE condition")
+			WithHint("write PURGE [HISTORY] FROM table WHERE condition")
 	}
-	var x Purge
 	if x.Table, err = t.tableName(s.Relation); err != nil {
 		return nil, err
 	}

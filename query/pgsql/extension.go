@@ -21,6 +21,9 @@ var (
 // grammar has failed on it.
 func isExtension(text string, rejected bool) bool {
 	first := parse.TokenAt(text, 0)
+	if first.Is("explain") {
+		return parse.TokenAt(text, first.End).Is("purge")
+	}
 	if first.Is("create") || first.Is("alter") || first.Is("drop") {
 		return slices.ContainsFunc(ownObjects, parse.TokenAt(text, first.End).Is)
 	}

@@ -111,3 +111,29 @@ func TestPurgeAfterConversions(t *testing.T) {
 		r.expect("SELECT id, email FROM t", `[[1 "a"]]`)
 	}
 }
+
+func TestPurgeErasesDroppedColumnsAndPastVersions(t *testing.T) {
+	r := newPurgeRig(t, 2, []int{1, 2, 3})
+	r.run(`CREATE TABLE t (id INTEGER PRIMARY KEY, card TEXT NOT NULL, name TEXT UNIQUE);
+		CREATE TABLE clicks (page TEXT, card TEXT) WITH (type = 'stream');
+		CREATE MATERIALIZED VIEW names AS SELECT name, count(*) AS n FROM t GROUP BY name;
+		CREATE MATERIALIZED VIEW former AS SELECT id, card AS label FROM t;
+		INSERT INTO t VALUES (1, 'MARK', 'a'), (2, 'MARK', 'OTHER'); INSERT INTO clicks VALUES ('a', 'MARK')`)
+	r.complete("FLUSH TABLE t", "FLUSH TABLE clicks")
+	r.run(`INSERT INTO t VALUES (3, 'MARK', 'c'); CREATE OR REPLACE MATERIALIZED VIEW former AS SELECT id, name AS label FROM t;
+		ALTER TABLE t DROP COLUMN card; ALTER TABLE clicks DROP COLUMN card; ALTER TABLE t ADD COLUMN n INTEGER DEFAULT 7;
+		UPDATE t SET name = 'b' WHERE id = 2`)
+	const rows = "SELECT *, _offset, _timestamp FROM t ORDER BY id"
+	before := r.rows(1, rows)
+	r.found(`\.parquet`, `/segments/`)
+	r.complete("PURGE FROM t WHERE false", "PURGE FROM clicks WHERE false")
+	if names := filesWith(t, r.dir, r.mark); len(names) > 0 {
+		t.Errorf("the dropped column is in %v", names)
+	}
+	r.expect("SELECT count(*) FROM CHANGES(names)", "[[5]]")
+	r.complete("PURGE HISTORY FROM t WHERE name = 'OTHER'")
+	r.expect(rows, before)
+	r.expect("SELECT * FROM t WHERE id = 1", `[[1 "a" 7]]`)
+	r.expect("SELECT count(*) FROM CHANGES(t)", "[[3]]")
+	r.verify()
+}

@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/url"
 	"strings"
@@ -173,12 +172,8 @@ func (b *Bucket) List(ctx context.Context, folder string) (entries []Entry, err 
 			}
 			entries = append(entries, Entry{Key: strings.TrimPrefix(o.Key, b.o.Prefix)})
 		}
-		for u := range b.client.ListIncompleteUploads(ctx, b.o.Name, prefix, true) {
-			if u.Err != nil {
-				err = fmt.Errorf("incomplete uploads: %w", u.Err)
-			}
-			entries = append(entries, Entry{Key: strings.TrimPrefix(u.Key, b.o.Prefix), Upload: u.UploadID})
-		}
+		uploads, err := b.listUploads(ctx, prefix)
+		entries = append(entries, uploads...)
 		return 0, err
 	})
 	if err != nil {

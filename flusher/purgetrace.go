@@ -1,0 +1,124 @@
+package flusher
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// viewTrace is what a purge removes from the history of a view.
+type viewTrace struct {
+	Changes purgedOffsets `json:"changes,omitempty"`
+	// Shared is set if other rows of the table may have contributed to these changes.
+	Shared bool `json:"shared,omitempty"`
+	// Deletions has the last deletion among them in each partition that another row may have caused.
+	Deletions map[log.PartitionID]int64 `json:"deletions,omitempty"`
+}
+
+// traceViews selects the versions of the rows of views that stem from the purged versions. It needs the
+// values of the latter, which must not be stored, so it runs before they leave the history.
+func (p *purge) traceViews(ctx context.Context) error {
+	c := p.options.Purges.Catalog()
+	t := c.TableByID(p.table)
+	if t == nil || !p.Traceable || p.KeepViews {
+		return nil
+	}
+	l, err := p.readLineage(ctx, c, t.ID)
+	if err != nil {
+		return err
+	}
+	paths := l.traces()
+	views := slices.DeleteFunc(l.tables(), func(d *catalog.Table) bool { return paths[d.ID] == nil })
+	if len(views) == 0 {
+		return nil
+	}
+	delete(paths, t.ID)
+	times := map[int64]bool{}
+	if complete, err := p.hashPurged(ctx, t, paths, times); err != nil || !complete {
+		return err
+	}
+	p.Views = map[log.TableID]*viewTrace{}
+	room := manifest.DefaultBatchBytes / 4 // in the plan
+	for _, d := range views {
+		trace, err := p.traceView(ctx, d, t, paths[d.ID], times)
+		if err != nil {
+			return err
+		}
+		encoded, err := trace.Changes.MarshalJSON()
+		if err != nil {
+			return err
+		}
+		if len(encoded) <= room {
+			p.Views[d.ID], room = trace, room-len(encoded)
+		}
+	}
+	return nil
+}
+
+// hashPurged fills copyPath.purged, and adds the timestamps of the selected changes to times. It returns
+// false if another purge has removed selected versions.
+func (p *purge) hashPurged(ctx context.Context, t *catalog.Table, paths map[log.TableID][]copyPath, times map[int64]bool) (complete bool, err error) {
+	var all []copyPath
+	for _, some := range paths {
+		for i := range some {
+			some[i].purged = map[uint64]bool{}
+		}
+		all = append(all, some...)
+	}
+	complete = true
+	err = p.scanPartitions(ctx, t, func(scan *changeScan, part log.PartitionID) error {
+		selected, removed := p.Changes[part], scan.Removed[part]
+		if selected.IsEmpty() {
+			return nil
+		}
+		complete = complete && (removed == nil || !removed.Intersects(selected))
+		return scan.each(ctx, part, log.Offset(selected.Minimum()), func(c *row.Change) error {
+			if !selected.Contains(uint64(c.Offset)) {
+				return nil
+			}
+			times[c.Timestamp] = true
+			if c.Op == row.Deleted {
+				return nil
+			}
+			r, err := t.DecodeRow(c.New)
+			if err != nil {
+				return err
+			}
+			for _, path := range all {
+				path.purged[hashColumns(&r, path.from)] = true
+			}
+			return nil
+		})
+	})
+	return complete, err
+}
+
+func (p *purge) traceView(ctx context.Context, d, t *catalog.Table, paths []copyPath, times map[int64]bool) (*viewTrace, error) {
+	if err := p.awaitDerived(ctx, d); err != nil {
+		return nil, err
+	}
+	trace := &viewTrace{Changes: purgedOffsets{}, Deletions: map[log.PartitionID]int64{}}
+	trace.Shared = slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.from, t) })
+	keyIsCopied := !slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.to, d) })
+	match := func(r expr.Row) (bool, error) {
+		return slices.ContainsFunc(paths, func(c copyPath) bool { return c.purged[hashColumns(r, c.to)] }), nil
+	}
+	return trace, p.scanPartitions(ctx, d, func(scan *changeScan, part log.PartitionID) error {
+		s := newSelection(manifest.PurgeRequest{Table: d, Match: match, PastOnly: true})
+		err := s.search(ctx, scan, part)
+		trace.Changes[part] = s.offsets
+		for at, c := range s.counterparts {
+			byJob := !p.PastOnly && c.timestamp >= p.status.Created
+			own := !trace.Shared && (byJob || times[c.timestamp]) || keyIsCopied && byJob
+			if c.op == row.Inserted && !own { // the counterpart of a deletion
+				trace.Deletions[part] = max(trace.Deletions[part], int64(at))
+			}
+		}
+		return err
+	})
+}

@@ -1,0 +1,62 @@
+package dataflow
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+)
+
+// CopiesOf returns the positions of the result columns that copy a column of a source. Every result
+// row to which a row of the source contributes values has that row's value in these columns.
+func (p *Program) CopiesOf(source, column int) []int {
+	op, places := p.sources[source], []int{column}
+	if op == nil {
+		return nil
+	}
+	for ; op.parent != nil; op = op.parent {
+		var next []int
+		for i := range op.parent.fields {
+			if slices.Contains(places, op.copiedTo(i)) {
+				next = append(next, i)
+			}
+		}
+		places = next
+	}
+	return places
+}
+
+// copiedTo returns the column of op that column i of its parent copies, or -1.
+func (op *operator) copiedTo(i int) int {
+	named := func(name string) int {
+		return slices.IndexFunc(op.fields, func(f expr.Field) bool { return f.Name == name })
+	}
+	switch parent := op.parent; parent.Op {
+	case Project:
+		if parent.Columns[i].Expr == nil {
+			return named(parent.Columns[i].Name)
+		}
+		n, _ := expr.Decode(parent.Columns[i].Expr) // Compile has decoded it before
+		if c, ok := n.(expr.Column); ok {
+			return named(c.Name)
+		}
+		return -1
+	case Group:
+		if i >= len(parent.Keys) {
+			return -1
+		}
+		return named(parent.Keys[i])
+	case InnerJoin, LeftJoin:
+		if op.port == right {
+			return max(-1, i-len(parent.fields)+len(op.fields))
+		}
+	case MarkJoin:
+		if op.port == right {
+			return -1
+		}
+	case Source, Filter, Union, Top, Expand, Temporal:
+	}
+	if i >= len(op.fields) {
+		return -1
+	}
+	return i
+}

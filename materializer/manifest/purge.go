@@ -1,0 +1,32 @@
+package manifest
+
+import (
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// PurgeRequest asks for a job that erases versions of the rows of a table.
+type PurgeRequest struct {
+	Table *catalog.Table
+	Match func(expr.Row) (bool, error)
+	// PastOnly selects the matching versions that were replaced or deleted, and the earlier versions of
+	// their rows. Otherwise all versions of a row are selected if one of them matches.
+	PastOnly bool
+	// Commit writes the rows of the job in one batch. The first is that of system.purges. If Commit is
+	// nil, the request is a preview, which changes nothing.
+	Commit func([]catalog.Mutation) error
+}
+
+// PurgeReport describes what a purge has selected.
+type PurgeReport struct {
+	Job           string // empty in a preview
+	Rows, Changes int64
+	Warnings      []string
+
+	// Only a preview has the following fields.
+
+	Deleted       int64    // current rows that the job would delete
+	Unmatched     int64    // those among them whose current version does not match
+	UnmatchedKeys []string // the first of their keys
+	Truncated     []string // the derived tables that would lose all of their history
+}

@@ -1,0 +1,63 @@
+package materializer
+
+import (
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// reencodeFeature applies catalog.Reencode.
+type reencodeFeature struct {
+	apply.Base
+	step apply.Step
+	rows []reencodedRow // of the current batch
+}
+
+type reencodedRow struct {
+	partition  storage.PartitionName
+	key, value []byte
+}
+
+// Plan implements apply.Feature.
+func (f *reencodeFeature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+	f.step.Report(catalog.Applied{})
+	at, err := f.step.Partition(t, m.Partition)
+	if err != nil {
+		return nil, err
+	}
+	value, err := f.step.Read(at, m.Key)
+	if err != nil || value == nil {
+		return nil, err
+	}
+	stored, timestamp, err := row.DecodeStored(value)
+	if err != nil {
+		return nil, err
+	}
+	r, err := t.DecodeRow(stored.Raw)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := row.Encode(nil, t.Schema(), r.Values())
+	if err != nil {
+		return refusalOf(err)
+	}
+	value = row.AppendStored(nil, stored.Version, timestamp, raw)
+	f.step.Stage(at, m.Key, value)
+	f.rows = append(f.rows, reencodedRow{at.Name, m.Key, value})
+	return nil, nil
+}
+
+// Rollback implements apply.Feature.
+func (f *reencodeFeature) Rollback() { f.rows = nil }
+
+// Accept implements apply.Feature.
+func (f *reencodeFeature) Accept(log.Appender) error {
+	for _, r := range f.rows {
+		f.step.Batch().Put(r.partition, r.key, r.value)
+	}
+	f.rows = nil
+	return nil
+}
