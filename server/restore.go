@@ -6,14 +6,14 @@ import (
 
 	"kalamlog.dev/kalam/api/backup"
 	"kalamlog.dev/kalam/internal/config"
-	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
 // Restore restores the backup in dir to the data directory of c, which must be empty. A server can
-// then be started on that directory. Restore updates progress as it runs.
-func Restore(ctx context.Context, dir string, c config.Config, logger *slog.Logger, progress *backup.Progress) (backup.Restored, error) {
+// then be started on that directory. Restore updates progress as it runs. For asCopy, see
+// backup.Target.
+func Restore(ctx context.Context, dir string, c config.Config, asCopy bool, logger *slog.Logger, progress *backup.Progress) (backup.Restored, error) {
 	c, err := withAbsoluteData(c)
 	if err != nil {
 		return backup.Restored{}, err
@@ -21,13 +21,6 @@ func Restore(ctx context.Context, dir string, c config.Config, logger *slog.Logg
 	features, err := openFeatures(c)
 	if err != nil {
 		return backup.Restored{}, err
-	}
-	about, err := backup.Describe(ctx, dir)
-	if err != nil {
-		return backup.Restored{}, err
-	}
-	if has, limit := feature.Version(about.FeatureVersion), features.Range().Max; has > limit {
-		return backup.Restored{}, &feature.TooNewError{What: "the backup in " + dir, Has: has, Supported: limit}
 	}
 	node := log.NodeID(c.Cluster.NodeID)
 	return backup.Restore(ctx, dir, backup.Target{
@@ -41,5 +34,7 @@ func Restore(ctx context.Context, dir string, c config.Config, logger *slog.Logg
 		SegmentBytes: int64(c.Storage.SegmentBytes),
 		Logger:       logger.With("part", "log"),
 		Progress:     progress,
+		MaxFeature:   features.Range().Max,
+		Copy:         asCopy,
 	})
 }

@@ -2,13 +2,11 @@ package backup
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -75,16 +73,8 @@ func encodeDescription(b wire.Backup) ([]byte, error) {
 	return append(raw, '\n'), nil
 }
 
-// Describe reads the description of the backup in dir, which may be an s3:// URL. It reads no part.
-func Describe(ctx context.Context, dir string) (wire.Backup, error) {
-	if inBucket(dir) {
-		r, err := openRepository(dir)
-		if err != nil {
-			return wire.Backup{}, err
-		}
-		defer r.Close()
-		return r.describe(ctx, r.name)
-	}
+// readDescription reads the description of the backup in a directory.
+func readDescription(dir string) (wire.Backup, error) {
 	path := filepath.Join(dir, descriptionFile)
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -199,11 +189,4 @@ func makeFolder(root, path string) error {
 		return err
 	}
 	return syncFolder(filepath.Dir(path))
-}
-
-// sumOf reads r and returns how much it was and its SHA-256.
-func sumOf(r io.Reader) (int64, string, error) {
-	h := sha256.New()
-	n, err := io.Copy(h, r)
-	return n, hex.EncodeToString(h.Sum(nil)), err
 }

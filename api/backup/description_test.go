@@ -35,7 +35,7 @@ func TestFlippedBitsInTheDescription(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, err := Describe(t.Context(), dir); err != nil || !reflect.DeepEqual(b, example()) {
+	if b, err := readDescription(dir); err != nil || !reflect.DeepEqual(b, example()) {
 		t.Fatalf("%+v, %v", b, err)
 	}
 	for i := range len(raw) * 8 {
@@ -49,7 +49,7 @@ func TestFlippedBitsInTheDescription(t *testing.T) {
 	if err := os.WriteFile(path, raw[:len(raw)/2], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err = Describe(t.Context(), dir)
+	_, err = readDescription(dir)
 	if d, ok := errors.AsType[*DamagedError](err); !ok || d.Path != path {
 		t.Errorf("half a description: %v", err)
 	}

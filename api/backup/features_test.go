@@ -27,7 +27,7 @@ func TestBackupNeedsItsFeatureVersion(t *testing.T) {
 		if raw, err := os.ReadFile(filepath.Join(dir, descriptionFile)); err != nil || !strings.HasPrefix(string(raw), c.format) {
 			t.Errorf("version %d is written as %s: %v", c.version, raw, err)
 		}
-		if _, err := Describe(t.Context(), dir); (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+		if _, err := readDescription(dir); (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("version %d is read with %v", c.version, err)
 		}
 	}

@@ -3,15 +3,17 @@ package backup
 import (
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/clock"
 )
 
-// Progress writes how far a long operation has come. A nil Progress writes nothing. It is used by
-// one goroutine.
+// Progress writes how far a long operation has come. A nil Progress writes nothing. Except for
+// print, it is used by one goroutine.
 type Progress struct {
+	mu    sync.Mutex // guards out
 	out   io.Writer
 	clock clock.Clock
 
@@ -33,7 +35,8 @@ func (m *Progress) begin(what string, parts []wire.BackupPart) {
 		return
 	}
 	now := m.clock.Now()
-	*m = Progress{out: m.out, clock: m.clock, what: what, parts: len(parts), began: now, told: now}
+	m.what, m.parts, m.began, m.told = what, len(parts), now, now
+	m.done, m.bytes, m.total = 0, 0, 0
 	for _, p := range parts {
 		m.total += p.Bytes
 	}
@@ -70,5 +73,14 @@ func (m *Progress) tell() {
 	if m.total > m.bytes {
 		line += fmt.Sprintf(", at least %.1f MiB to go", float64(m.total-m.bytes)/mib)
 	}
+	m.print(line)
+}
+
+func (m *Progress) print(line string) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	fmt.Fprintln(m.out, line)
 }

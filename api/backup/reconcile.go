@@ -16,6 +16,9 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
+// batchSize limits the mutations of one log entry.
+const batchSize = 1000
+
 // fenceWarnings has the consequence of each kind of unmet fence.
 var fenceWarnings = map[catalog.FenceKind]string{
 	catalog.AccessFence: "the Raft groups end on different sides of a change of privileges or definitions; review the privileges before you admit clients",
@@ -67,7 +70,6 @@ func (r *restore) reconcile(ctx context.Context, l *log.Restoring) (log.Position
 	if err := errors.Join(err, errOffsets, errProducers, v.Close()); err != nil {
 		return adopted, err
 	}
-	const batchSize = 1000
 	at, err := writeEach(ctx, materializer.NewWriter(l), slices.Collect(slices.Chunk(slices.Concat(ms, offsets, producers), batchSize))...)
 	return at.Max(adopted), err
 }

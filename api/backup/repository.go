@@ -6,12 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path"
 	"regexp"
 	"strings"
+	"time"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/materializer/objstore/bucket"
@@ -30,7 +30,12 @@ type repository struct {
 	*bucket.Bucket
 	url  string // of the backup
 	name string // of the backup
+
+	renewal time.Duration // see markerRenewal
 }
+
+// retryFor is how long a command waits for a store that is unavailable.
+const retryFor = 5 * time.Minute
 
 // inBucket is also true for mistyped and unsupported URLs, so that they never name a directory.
 func inBucket(location string) bool {
@@ -43,17 +48,17 @@ var backupURL = regexp.MustCompile(`^s3://([a-z0-9._-]+)((?:/\w[\w.:=-]*)*)/(\w[
 var partKey = regexp.MustCompile(`^` + partsFolder + `/[0-9a-f]{64}$`)
 
 // openRepository takes the endpoint, region and credentials from the environment.
-func openRepository(url string) (*repository, error) {
+func openRepository(url string, m *Progress) (*repository, error) {
 	parts := backupURL.FindStringSubmatch(url)
 	if parts == nil {
 		return nil, errors.New("the URL of a backup must have the form s3://bucket/name or s3://bucket/prefix/name, with letters, digits and _ . : = -")
 	}
 	b, err := bucket.New(bucket.Options{
-		Name: parts[1], Prefix: strings.TrimPrefix(parts[2], "/"), MetadataLookup: true,
+		Name: parts[1], Prefix: strings.TrimPrefix(parts[2], "/"), MetadataLookup: true, RetryFor: retryFor, Retrying: m.print,
 		Endpoint: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")),
 		Region:   cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
 	})
-	return &repository{Bucket: b, url: url, name: parts[3]}, err
+	return &repository{Bucket: b, url: url, name: parts[3], renewal: markerRenewal}, err
 }
 
 // names returns the names of the objects in a folder.
@@ -73,27 +78,9 @@ func (r *repository) put(ctx context.Context, folder string, content []byte) err
 	return r.Put(ctx, folder+"/"+r.name, bytes.NewReader(content), int64(len(content)))
 }
 
-// remove deletes the backup's object in a folder, even if ctx has ended.
+// remove deletes the backup's object in a folder.
 func (r *repository) remove(ctx context.Context, folder string) error {
-	return r.Delete(context.WithoutCancel(ctx), bucket.Entry{Key: folder + "/" + r.name})
-}
-
-// exclusively calls do while the backup has a marker in the folder own, unless the folder other has
-// a marker. Each side writes before it lists, so at least one of two sees the other.
-func (r *repository) exclusively(ctx context.Context, own, other string, do func() error) (err error) {
-	defer func() { err = cmp.Or(err, r.remove(ctx, own)) }()
-	if err := r.put(ctx, own, []byte("\n")); err != nil {
-		return err
-	}
-	others, err := r.names(ctx, other)
-	if err != nil {
-		return err
-	}
-	for name := range others {
-		return fmt.Errorf(`a command is %s the backup %s: wait for it or, if it was killed, run "kalam backup remove" for that backup`,
-			strings.TrimPrefix(other, "kalam-"), name)
-	}
-	return do()
+	return r.Delete(ctx, bucket.Entry{Key: folder + "/" + r.name})
 }
 
 func (r *repository) describe(ctx context.Context, name string) (wire.Backup, error) {
@@ -108,31 +95,10 @@ func (r *repository) describe(ctx context.Context, name string) (wire.Backup, er
 	return parseDescription(raw.Bytes(), name, finishedFolder+"/"+name)
 }
 
-// openPart opens a part of the backup in a directory or bucket. A read may report that it is missing.
-func openPart(ctx context.Context, location string, p wire.BackupPart) (io.ReadCloser, error) {
-	if !inBucket(location) {
-		f, err := os.Open(partPath(location, p.Name))
-		if err != nil {
-			return nil, err
-		}
-		return f, nil
-	}
-	r, err := openRepository(location)
-	if err != nil {
-		return nil, err
-	}
-	out, in := io.Pipe()
-	go func() { // ends when out is closed
-		defer r.Close()
-		in.CloseWithError(r.Get(ctx, partsFolder+"/"+p.Sha256, in))
-	}()
-	return out, nil
-}
-
 // Remove deletes a backup from a bucket, finished or not, and all parts that no other backup needs.
 // It returns the number of deleted parts.
-func Remove(ctx context.Context, url string) (parts int, err error) {
-	r, err := openRepository(url)
+func Remove(ctx context.Context, url string, m *Progress) (parts int, err error) {
+	r, err := openRepository(url, m)
 	if err != nil {
 		return 0, err
 	}
@@ -143,7 +109,7 @@ func Remove(ctx context.Context, url string) (parts int, err error) {
 	if err := r.remove(ctx, writingFolder); err != nil {
 		return 0, err
 	}
-	err = r.exclusively(ctx, removingFolder, writingFolder, func() (err error) {
+	err = r.exclusively(ctx, removingFolder, writingFolder, func(ctx context.Context) (err error) {
 		if err = r.remove(ctx, finishedFolder); err == nil {
 			parts, err = r.removeUnused(ctx)
 		}

@@ -1,10 +1,10 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"strings"
 	"time"
@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -37,6 +38,9 @@ type Target struct {
 	SegmentBytes int64        // likewise
 	Logger       *slog.Logger // default discards
 	Progress     *Progress    // nil: none
+
+	MaxFeature feature.Version // the newest feature version that the node accepts
+	Copy       bool            // the node gets neither the tokens nor the storages of the original
 }
 
 // Restored describes what Restore has made.
@@ -49,15 +53,25 @@ type Restored struct {
 }
 
 // Restore makes t.Dir the data directory of a node that has what the backup in dir has, and is the
-// only one of a new cluster. All of the backup is verified before anything is made. A restore that
-// was cut off is started again by the same call; until it is done nothing else opens the directory.
+// only one of a new cluster. A restore that was cut off is started again by the same call; until it
+// is done nothing else opens the directory.
 func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 	if t.Logger == nil {
 		t.Logger = slog.New(slog.DiscardHandler)
 	}
-	b, err := Verify(ctx, dir, t.Progress)
+	s, err := openSource(ctx, dir, t.Progress)
 	if err != nil {
 		return Restored{}, err
+	}
+	defer s.close()
+	b := s.about
+	if has := feature.Version(b.FeatureVersion); has > t.MaxFeature {
+		return Restored{}, &feature.TooNewError{What: "the backup in " + dir, Has: has, Supported: t.MaxFeature}
+	}
+	if s.bucket == nil { // parts in a bucket are downloaded only once
+		if err := s.verify(ctx); err != nil {
+			return Restored{}, err
+		}
 	}
 	if err := checkNotInNode(t.Dir); err != nil {
 		return Restored{}, err
@@ -76,8 +90,18 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 	if err := log.PrepareRestore(t.Dir); err != nil {
 		return Restored{}, err
 	}
-	r := &restore{from: dir, target: t, backup: b, identity: log.FirstIdentity(t.Node, t.Node)}
+	r := &restore{from: dir, source: s, target: t, backup: b, identity: log.FirstIdentity(t.Node, t.Node)}
 	r.identity.Cluster, r.identity.Groups = uuid.NewString(), b.Groups
+	done, err := r.run(ctx)
+	if errors.As(err, new(*DamagedError)) { // empties the directory for another backup
+		err = errors.Join(err, log.PrepareRestore(t.Dir))
+	}
+	return done, err
+}
+
+// run fills the prepared directory.
+func (r *restore) run(ctx context.Context) (Restored, error) {
+	t, b := r.target, r.backup
 	t.Progress.begin("restoring", b.Parts)
 	if err := r.copyFiles(ctx); err != nil {
 		return Restored{}, err
@@ -100,6 +124,7 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 // restore is one under way.
 type restore struct {
 	from     string
+	source   *source // nil in a recovery
 	target   Target
 	backup   wire.Backup
 	identity log.Identity
@@ -108,7 +133,7 @@ type restore struct {
 	inPlace  bool // a recovery, which leaves remote files in their storages
 }
 
-// copyFiles copies the data files, each checked once more.
+// copyFiles copies and verifies the data files.
 func (r *restore) copyFiles(ctx context.Context) error {
 	store := objstore.NewDir(vfs.Default, r.target.Dir)
 	for _, p := range r.backup.Parts {
@@ -118,26 +143,16 @@ func (r *restore) copyFiles(ctx context.Context) error {
 		if err := r.copyFile(ctx, store, p); err != nil {
 			return fmt.Errorf("restore %s: %w", p.Name, err)
 		}
-		r.target.Progress.part()
 	}
 	return nil
 }
 
 func (r *restore) copyFile(ctx context.Context, store *objstore.Dir, p wire.BackupPart) error {
-	f, err := openPart(ctx, r.from, p)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
 	o, err := store.Create(p.Name)
 	if err != nil {
 		return err
 	}
-	n, sum, err := sumOf(io.TeeReader(&progressReader{r: f, ctx: ctx, progress: r.target.Progress}, o))
-	if err == nil {
-		err = comparePart(partPath(r.from, p.Name), p, n, sum)
-	}
-	if err != nil {
+	if err := r.source.copy(ctx, o, p); err != nil {
 		return errors.Join(err, o.Abort())
 	}
 	return o.Commit()
@@ -181,15 +196,17 @@ func (r *restore) beginCluster(ctx context.Context, l *log.Restoring, gaps []log
 		}
 		at = at.Max(receipt.Position)
 	}
-	last, err := r.reconcile(ctx, l)
-	return at.Max(last), err
+	reconciled, err := r.reconcile(ctx, l)
+	if err != nil {
+		return at, err
+	}
+	separated, err := r.separate(ctx, l)
+	return at.Max(reconciled).Max(separated), err
 }
 
 // load takes up the log and the state of one group.
 func (r *restore) load(ctx context.Context, l *log.Restoring, group log.GroupID) (log.Gap, error) {
-	runs, fold := &partReader{restore: r, ctx: ctx}, &partReader{restore: r, ctx: ctx}
-	defer runs.close()
-	defer fold.close()
+	runs, fold := &partReader{source: r.source, ctx: ctx}, &partReader{source: r.source, ctx: ctx}
 	for _, p := range r.backup.Parts {
 		if p.Name == statePartOf(group) {
 			fold.parts = append(fold.parts, p)
@@ -205,7 +222,8 @@ func (r *restore) load(ctx context.Context, l *log.Restoring, group log.GroupID)
 			runs.parts = append(runs.parts, p)
 		}
 	}
-	return l.Load(group, log.SnapshotStream(runs, fold))
+	gap, err := l.Load(group, log.SnapshotStream(runs, fold))
+	return gap, cmp.Or(runs.finishPart(), fold.finishPart(), err)
 }
 
 // partitionOfRun reads the name that runName gave.
@@ -307,42 +325,4 @@ func (r *restore) rename(v *materializer.View) ([]catalog.Mutation, error) {
 		all = append(all, m)
 	}
 	return all, nil
-}
-
-// partReader reads parts one behind the other.
-type partReader struct {
-	restore *restore
-	ctx     context.Context
-	parts   []wire.BackupPart // still to be opened
-	file    io.ReadCloser
-}
-
-func (r *partReader) Read(p []byte) (int, error) {
-	for {
-		if r.file == nil {
-			if len(r.parts) == 0 {
-				return 0, io.EOF
-			}
-			var err error
-			if r.file, err = openPart(r.ctx, r.restore.from, r.parts[0]); err != nil {
-				return 0, err
-			}
-			r.parts = r.parts[1:]
-			r.restore.target.Progress.part()
-		}
-		n, err := (&progressReader{r: r.file, ctx: r.ctx, progress: r.restore.target.Progress}).Read(p)
-		if n > 0 || err != nil && !errors.Is(err, io.EOF) {
-			return n, err
-		}
-		if errors.Is(err, io.EOF) {
-			r.close()
-		}
-	}
-}
-
-func (r *partReader) close() {
-	if r.file != nil {
-		r.file.Close()
-		r.file = nil
-	}
 }

@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"time"
 
 	"kalamlog.dev/kalam/api/wire"
 )
 
 // fetchToBucket makes a backup in a repository, and uploads only the parts that it lacks.
 func (c *Client) fetchToBucket(ctx context.Context, url string) (b wire.Backup, err error) {
-	r, err := openRepository(url)
+	r, err := openRepository(url, c.Progress)
 	if err != nil {
 		return b, err
 	}
@@ -22,12 +21,12 @@ func (c *Client) fetchToBucket(ctx context.Context, url string) (b wire.Backup, 
 	} else if finished[r.name] {
 		return b, fmt.Errorf("%s is a finished backup: choose another name", url)
 	}
-	err = r.exclusively(ctx, writingFolder, removingFolder, func() (err error) {
+	err = r.exclusively(ctx, writingFolder, removingFolder, func(ctx context.Context) (err error) {
 		if b, err = c.begin(ctx, nil); err != nil {
 			return err
 		}
 		defer func() { // the next attempt begins a new backup
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupWait)
 			defer cancel()
 			c.release(ctx, b.ID)
 		}()
@@ -86,10 +85,15 @@ func (r *repository) upload(ctx context.Context, file string, p wire.BackupPart)
 
 // finish writes the description, unless the backup was removed while it was written.
 func (r *repository) finish(ctx context.Context, b wire.Backup) error {
-	if writing, err := r.names(ctx, writingFolder); err != nil {
+	stored, err := r.names(ctx, partsFolder)
+	if err != nil {
 		return err
-	} else if !writing[r.name] {
-		return fmt.Errorf("another command has removed or written %s", r.url)
+	}
+	if slices.ContainsFunc(b.Parts, func(p wire.BackupPart) bool { return !stored[p.Sha256] }) {
+		return fmt.Errorf("another command has removed parts of %s: run the backup again", r.url)
+	}
+	if _, err := r.marker(ctx, writingFolder); err != nil {
+		return err
 	}
 	raw, err := encodeDescription(b)
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path/filepath"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -14,39 +13,21 @@ import (
 // Verify reads all of the backup in dir and compares it with its checksums. The error is a
 // *DamagedError that names the first file that differs.
 func Verify(ctx context.Context, dir string, m *Progress) (wire.Backup, error) {
-	b, err := Describe(ctx, dir)
+	s, err := openSource(ctx, dir, m)
 	if err != nil {
-		return b, err
+		return wire.Backup{}, err
 	}
-	m.begin("verifying", b.Parts)
-	for _, p := range b.Parts {
-		if err := verifyPart(ctx, dir, p, m); err != nil {
-			return b, err
-		}
-		m.part()
-	}
-	m.end()
-	return b, nil
+	defer s.close()
+	return s.about, s.verify(ctx)
 }
 
-func verifyPart(ctx context.Context, dir string, p wire.BackupPart, m *Progress) error {
-	path := partPath(dir, p.Name)
-	if inBucket(dir) {
-		path = p.Name + " in " + partsFolder + "/" + p.Sha256
+func (s *source) verify(ctx context.Context) error {
+	s.progress.begin("verifying", s.about.Parts)
+	if err := s.copy(ctx, io.Discard, s.about.Parts...); err != nil {
+		return err
 	}
-	f, err := openPart(ctx, dir, p)
-	if errors.Is(err, fs.ErrNotExist) {
-		return &DamagedError{Path: path, Err: errors.New("it is missing")}
-	}
-	if err != nil {
-		return fmt.Errorf("read backup: %w", err)
-	}
-	defer f.Close()
-	n, sum, err := sumOf(&progressReader{r: f, ctx: ctx, progress: m})
-	if err != nil {
-		return fmt.Errorf("read %s: %w", path, err)
-	}
-	return comparePart(path, p, n, sum)
+	s.progress.end()
+	return nil
 }
 
 func comparePart(path string, p wire.BackupPart, n int64, sum string) error {

@@ -30,7 +30,7 @@ parts are uploaded. The variables AWS_ENDPOINT_URL and AWS_REGION select the sto
 	}
 	addServerFlags(cmd)
 	cmd.Flags().Bool("stale", false, "if the node has no majority, copy what it has, which may lack acknowledged writes")
-	cmd.AddCommand(&cobra.Command{
+	cmd.AddCommand(backupListCommand(), &cobra.Command{
 		Use:   "verify DIR",
 		Short: "Check every file of a backup against its checksum",
 		Args:  cobra.ExactArgs(1),
@@ -84,7 +84,7 @@ func runBackupVerify(cmd *cobra.Command, args []string) error {
 func runBackupRemove(cmd *cobra.Command, args []string) error {
 	ctx, stop := interruptible(cmd)
 	defer stop()
-	parts, err := backup.Remove(ctx, args[0])
+	parts, err := backup.Remove(ctx, args[0], progress(cmd))
 	if err == nil {
 		fmt.Fprintf(cmd.OutOrStdout(), "removed %s and %d unused parts\n", args[0], parts)
 	}

@@ -173,6 +173,7 @@ func offlineFlags(t *testing.T, s *served, backup string) map[string]flagCase {
 	a, b, d := filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "d")
 	return map[string]flagCase{
 		"kalam restore --data":      {[]string{"restore", backup, "--data", a}, "as node 1 "},
+		"kalam restore --copy":      {[]string{"restore", backup, "--data", a + "-copy", "--copy"}, "This is a copy"},
 		"kalam restore --node-id":   {[]string{"restore", backup, "--data", b, "--node-id", "5"}, "as node 5 "},
 		"kalam restore --config":    {[]string{"restore", backup, "--config", file}, "as node 9 "},
 		"kalam restore --log-level": {[]string{"restore", backup, "--data", d, "--log-level", "debug"}, "level=DEBUG"},

@@ -106,6 +106,31 @@ func (c *Catalog) RenewStorages() (all []Mutation, err error) {
 	return all, nil
 }
 
+// AbandonStorages returns batches that assign every table to the local storage, and then remove all
+// storages without deleting their objects. The data files must be local already.
+func (c *Catalog) AbandonStorages(now int64) (batches [][]Mutation, _ error) {
+	for _, t := range c.AllTables() {
+		if t.Options.Storage == "" {
+			continue
+		}
+		next := *t
+		next.Options.Storage, next.Revision, next.prepared = "", t.Revision+1, nil
+		ms, err := c.tableRows(&next, Upsert, nil, now)
+		if err != nil {
+			return nil, err
+		}
+		batches = append(batches, ms)
+	}
+	for _, s := range c.storages {
+		ms, err := c.ForgetStorage(s)
+		if err != nil {
+			return nil, err
+		}
+		batches = append(batches, ms)
+	}
+	return batches, nil
+}
+
 // applyStorage stores the definition in a row of system.credentials, or removes it if raw is nil.
 func (c *Catalog) applyStorage(id string, raw []byte) error {
 	old := c.StorageByID(id)

@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"time"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,9 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore/bucket"
 )
+
+// longestRetry is how long a query or a job waits for a store that has just begun to fail.
+const longestRetry = 10 * time.Second
 
 // remote is the client for one revision of a storage.
 type remote struct {
@@ -31,7 +35,7 @@ func (s *Store) remote(def *catalog.Storage) (*remote, error) {
 	b, err := bucket.New(bucket.Options{
 		Name: def.Bucket, Prefix: def.Prefix, Endpoint: def.Endpoint, Region: def.Region, URLStyle: def.URLStyle,
 		AccessKey: def.AccessKey, SecretKey: def.SecretKey, MetadataLookup: s.o.MetadataLookup,
-		Timeout: s.o.Timeout, Observe: s.metrics.observer(def),
+		Timeout: s.o.Timeout, RetryFor: min(s.o.Timeout, longestRetry), Observe: s.metrics.observer(def),
 	})
 	if err != nil {
 		return nil, problem.New(problem.InvalidDefinition, "storage %q: %v", def.Name, err)

@@ -31,15 +31,16 @@ type Options struct {
 	MetadataLookup       bool
 
 	Timeout time.Duration // that an attempt may make no progress, default 20 s
+	// RetryFor is how long an operation that makes no progress is repeated after transient errors.
+	RetryFor time.Duration
+	// Retrying receives a message before each pause. It may be nil.
+	Retrying func(message string)
 	// Observe is called after each operation that was not canceled. It may be nil.
 	Observe func(operation string, bytes int64, err error)
 }
 
-const (
-	attempts = 3
-	partSize = 16 << 20 // larger objects are uploaded in parts
-	maxParts = 10_000
-)
+// attempts is how often the client library sends a request before it returns an error.
+const attempts = 3
 
 // Bucket is a client of a bucket. It is safe for concurrent use.
 type Bucket struct {
@@ -75,51 +76,22 @@ func New(o Options) (*Bucket, error) {
 // Close closes idle connections. Operations in progress continue.
 func (b *Bucket) Close() { b.closeIdle() }
 
-// Put stores an object. The store verifies its checksum. After an error, the object or an
-// incomplete upload may exist.
-func (b *Bucket) Put(ctx context.Context, key string, content io.ReaderAt, size int64) error {
-	return b.do(ctx, "put", func() (int64, error) {
-		// Content-MD5 without chunked signatures is the form that all compatible stores accept.
-		o := minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true, PartSize: uint64(max(partSize, size/maxParts+1))}
-		done := make(chan error, 1)
-		go func() {
-			_, err := b.client.Client.PutObject(ctx, b.o.Name, b.o.Prefix+key, io.NewSectionReader(content, 0, size), size, o)
-			done <- err
-		}()
-		if err := awaitUpload(ctx, done); err != nil {
-			return 0, err
-		}
-		return size, nil
-	})
-}
-
-// abortWait is how long a canceled upload waits for the removal of its parts. The client library
-// ignores the context for that request, and keeps trying for a minute.
-const abortWait = 2 * time.Second
-
-func awaitUpload(ctx context.Context, done <-chan error) error {
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-	}
-	select {
-	case <-done: //nolint:errcheck // the cancellation is the result
-	case <-time.After(abortWait):
-	}
-	return context.Cause(ctx)
-}
-
-// Get copies an object to w. The error wraps fs.ErrNotExist if the object does not exist.
+// Get copies an object to w, and resumes an interrupted download. The error wraps fs.ErrNotExist if
+// the object does not exist.
 func (b *Bucket) Get(ctx context.Context, key string, w io.Writer) error {
-	to := &destination{w: w}
+	to, received := &destination{w: w}, int64(0)
 	err := b.do(ctx, "get", func() (int64, error) {
-		body, _, _, err := b.client.GetObject(ctx, b.o.Name, b.o.Prefix+key, minio.GetObjectOptions{})
+		var o minio.GetObjectOptions
+		if received > 0 {
+			o.Set("Range", fmt.Sprintf("bytes=%d-", received))
+		}
+		body, _, _, err := b.client.GetObject(ctx, b.o.Name, b.o.Prefix+key, o)
 		if err != nil {
 			return 0, err
 		}
 		defer body.Close()
 		n, err := io.Copy(to, body)
+		received += n
 		if to.err != nil {
 			err = nil
 		}
@@ -128,21 +100,39 @@ func (b *Bucket) Get(ctx context.Context, key string, w io.Writer) error {
 	return cmp.Or(to.err, err)
 }
 
-// ReadAt fills p, which must not be empty, with a range of an object.
+// ReadAt fills p, which must not be empty, with a range of an object. The error wraps fs.ErrNotExist
+// if the object or the range does not exist.
 func (b *Bucket) ReadAt(ctx context.Context, key string, p []byte, offset int64) error {
-	var o minio.GetObjectOptions
-	if err := o.SetRange(offset, offset+int64(len(p))-1); err != nil {
-		return err
-	}
 	return b.do(ctx, "get", func() (int64, error) {
+		var o minio.GetObjectOptions
+		if err := o.SetRange(offset, offset+int64(len(p))-1); err != nil {
+			return 0, err
+		}
 		body, _, _, err := b.client.GetObject(ctx, b.o.Name, b.o.Prefix+key, o)
 		if err != nil {
 			return 0, err
 		}
 		defer body.Close()
 		n, err := io.ReadFull(body, p)
+		p, offset = p[n:], offset+int64(n)
 		return int64(n), err
 	})
+}
+
+// Info describes an object.
+type Info struct {
+	Size     int64
+	Modified time.Time // by the clock of the store
+}
+
+// Stat describes an object. The error wraps fs.ErrNotExist if it does not exist.
+func (b *Bucket) Stat(ctx context.Context, key string) (info Info, err error) {
+	err = b.do(ctx, "get", func() (int64, error) {
+		o, err := b.client.StatObject(ctx, b.o.Name, b.o.Prefix+key, minio.StatObjectOptions{})
+		info = Info{Size: o.Size, Modified: o.LastModified}
+		return 0, err
+	})
+	return info, err
 }
 
 // destination records the error of a writer, which is not a failure of the store.
@@ -166,6 +156,7 @@ type Entry struct {
 func (b *Bucket) List(ctx context.Context, folder string) (entries []Entry, err error) {
 	prefix := b.o.Prefix + folder + "/"
 	err = b.do(ctx, "list", func() (_ int64, err error) {
+		entries = nil // of an earlier attempt
 		for o := range b.client.ListObjectsIter(ctx, b.o.Name, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
 			if o.Err != nil {
 				return 0, o.Err

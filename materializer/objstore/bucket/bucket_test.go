@@ -113,11 +113,7 @@ func TestBucket(t *testing.T) {
 		if err := b.Put(ctx, "a/x", strings.NewReader(large), int64(len(large))); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
-		select {
-		case <-(<-aborts).Done():
-			t.Error("Put has waited for the end of the stalled abort")
-		case <-time.After(100 * time.Millisecond):
-		}
+		<-(<-aborts).Done() // the stalled abort is given up
 	})
 
 	t.Run("error with status 200", func(t *testing.T) {

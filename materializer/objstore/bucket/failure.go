@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net/http"
 	"strings"
 	"time"
 
@@ -39,7 +40,7 @@ func (b *Bucket) do(ctx context.Context, operation string, run func() (int64, er
 			defer func() { <-b.trial }()
 		}
 	}
-	bytes, err := run()
+	bytes, err := b.retry(ctx, run)
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -59,8 +60,8 @@ func (b *Bucket) do(ctx context.Context, operation string, run func() (int64, er
 }
 
 func isMissing(err error) bool {
-	code := minio.ToErrorResponse(err).Code
-	return code == minio.NoSuchKey || code == minio.NoSuchUpload
+	r := minio.ToErrorResponse(err)
+	return r.Code == minio.NoSuchKey || r.Code == minio.NoSuchUpload || r.StatusCode == http.StatusRequestedRangeNotSatisfiable
 }
 
 // redact removes the keys from a message, because some stores quote the request.
