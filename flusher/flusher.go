@@ -146,7 +146,7 @@ func (f *Flusher) killStored(ctx context.Context, id string) error {
 		return err
 	case s.State == Failed:
 		return problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("it has failed: %s", s.Error)
-	case s.State.Ended(), s.Kind != kindFlush && s.Kind != kindCompact:
+	case s.State.Ended(), s.Kind != kindFlush && s.Kind != kindCompact && s.Kind != kindRepair:
 		return f.killPurge(ctx, id)
 	}
 	s.State, s.Error, s.Finished = Cancelled, errKilled.Error(), clock.Micros(f.options.Clock)

@@ -213,10 +213,7 @@ type flushedRow struct {
 
 // compare reports how the row differs from the change that it should hold.
 func (r *flushedRow) compare(t *catalog.Table, c *row.Change) error {
-	want := datafile.Meta{
-		Op: c.Op, Partition: c.Partition.ID, Offset: c.Offset, Timestamp: c.Timestamp, Previous: c.Previous, HasPrevious: c.HasPrevious,
-	}
-	if r.Meta != want {
+	if want := metaOf(c); r.Meta != want {
 		return fmt.Errorf("it holds %+v, the log %+v", r.Meta, want)
 	}
 	raw := c.New

@@ -38,7 +38,7 @@ const (
 type task struct {
 	kind  string
 	table log.TableID
-	full  bool // a compaction that also does work of little benefit
+	full  bool // a compaction that also does work of little benefit, or a repair that may lose data
 }
 
 // Status is a row of system.jobs. Times are in microseconds, 0 if not reached.

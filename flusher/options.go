@@ -90,6 +90,9 @@ type Options struct {
 	Replicate func(ctx context.Context, files []manifest.File) error
 	// Ensure fetches the data files that this node lacks. Default: it has all of them.
 	Ensure func(ctx context.Context, files []manifest.File) error
+	// RestoreFile verifies a data file, and replaces it with an intact copy if necessary. Default: all
+	// files are intact.
+	RestoreFile func(context.Context, manifest.File) (FileState, error)
 	// Purges enables Purge and Erase.
 	Purges PurgeHost
 
@@ -147,6 +150,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Ensure == nil {
 		o.Ensure = func(context.Context, []manifest.File) error { return nil }
+	}
+	if o.RestoreFile == nil {
+		o.RestoreFile = func(context.Context, manifest.File) (FileState, error) { return FileIntact, nil }
 	}
 	if o.Replicate == nil {
 		o.Replicate = func(context.Context, []manifest.File) error { return nil }

@@ -227,7 +227,7 @@ func (f *Flusher) interrupted() (list []interruptedJob, err error) {
 			return nil, fmt.Errorf("read system.jobs: %w", err)
 		}
 		s := decodeStatus(r.Row)
-		if s.Kind != kindFlush && s.Kind != kindCompact || s.State.Ended() {
+		if s.Kind != kindFlush && s.Kind != kindCompact && s.Kind != kindRepair || s.State.Ended() {
 			continue
 		}
 		own, err := ask(f.life, f, func(reply chan<- *Status) message { return readStatus{id: s.ID, reply: reply} })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -17,7 +18,12 @@ const throttleRows = 1024
 
 // rewrite replaces the runs of a step with one that has the newest schema and no removed rows. The
 // caller holds the lock of the table.
-func (c *fileCompaction) rewrite(ctx context.Context, old *tableFiles, s *compactionStep) (err error) {
+func (c *fileCompaction) rewrite(ctx context.Context, old *tableFiles, s *compactionStep) error {
+	return c.replace(ctx, old, s, func(w *fileSet) error { return c.copyRows(ctx, old, s, w) })
+}
+
+// replace is like rewrite, but fill supplies the rows.
+func (c *fileCompaction) replace(ctx context.Context, old *tableFiles, s *compactionStep, fill func(*fileSet) error) (err error) {
 	f := c.flusher
 	p := &plan{table: old.table, store: f.storeFor(ctx, nil), place: f.placeOf(old.catalog, old.table), number: old.Flush, total: s.kept}
 	if err := f.layOut(p); err != nil {
@@ -33,7 +39,7 @@ func (c *fileCompaction) rewrite(ctx context.Context, old *tableFiles, s *compac
 		}
 	}()
 	w := newFileSet(ctx, f, p)
-	files, err := w.finish(c.copyRows(ctx, old, s, w))
+	files, err := w.finish(fill(w))
 	if err != nil {
 		return err
 	}
@@ -114,6 +120,11 @@ func (r *router) flushed(old *flushedRow) error {
 	if err != nil {
 		return fmt.Errorf("encode offset %d of %s: %w", old.Offset, old.file.Path, err)
 	}
+	return r.encoded(old.Meta, raw)
+}
+
+// encoded routes a row of any schema version.
+func (r *router) encoded(m datafile.Meta, raw []byte) error {
 	current, err := r.plan.table.DecodeRow(raw)
 	if err == nil {
 		err = r.files.nextChunk(int64(len(raw)))
@@ -121,5 +132,5 @@ func (r *router) flushed(old *flushedRow) error {
 	if err != nil {
 		return err
 	}
-	return r.files.add(r.shard(current, old.Partition), old.Meta, current)
+	return r.files.add(r.shard(current, m.Partition), m, current)
 }

@@ -50,11 +50,15 @@ func (r *router) record(rec *log.Record) error {
 	if err != nil {
 		return fmt.Errorf("decode change at offset %d of partition %d: %w", c.Offset, c.Partition.ID, err)
 	}
-	m := datafile.Meta{
-		Op: c.Op, Partition: c.Partition.ID, Offset: c.Offset, Timestamp: c.Timestamp, Previous: c.Previous, HasPrevious: c.HasPrevious,
-	}
+	m := metaOf(&c)
 	r.superseded.addChange(&m)
 	return r.files.add(r.shard(row, c.Partition.ID), m, row)
+}
+
+func metaOf(c *row.Change) datafile.Meta {
+	return datafile.Meta{
+		Op: c.Op, Partition: c.Partition.ID, Offset: c.Offset, Timestamp: c.Timestamp, Previous: c.Previous, HasPrevious: c.HasPrevious,
+	}
 }
 
 // imageOf returns the row that a file has of a change: of a deleted one that which was.

@@ -74,6 +74,9 @@ func (r *runner) work(ctx context.Context) error {
 	if r.job.kind == kindCompact {
 		return r.inSlot(ctx, r.flusher.compacting, r.compact)
 	}
+	if r.job.kind == kindRepair {
+		return r.inSlot(ctx, r.flusher.compacting, r.repair)
+	}
 	return r.flusher.locks.with(ctx, r.job.table, func() error { return r.inSlot(ctx, r.flusher.slots, r.flush) })
 }
 

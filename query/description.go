@@ -96,6 +96,8 @@ func (p preparer) columns(ctx context.Context, st call.Statement, statement pars
 		return p.engine.writes.DescribeTake(st, x)
 	case parse.CreateToken:
 		return define.TokenColumns, nil
+	case parse.RepairTable:
+		return repairColumns, nil
 	case parse.CheckStorage:
 		return storageCheckColumns, nil
 	case parse.ResetOffsets:

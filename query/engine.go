@@ -39,7 +39,9 @@ import (
 type Jobs interface {
 	// Flush starts a flush of t, or answers with the one that runs. It returns the job's id.
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
-	// Compact does the same for a compaction.
+	// Repair replaces lost data files, waits for the job, and describes what it has given up.
+	Repair(ctx context.Context, t *catalog.Table, acceptLoss bool) (id, lost string, err error)
+	// Compact is like Flush for a compaction.
 	Compact(ctx context.Context, t *catalog.Table) (string, error)
 	// Purge starts or previews a job that erases versions of rows.
 	Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.PurgeReport, error)

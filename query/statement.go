@@ -179,6 +179,8 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		t, err = e.descriptions.Describe(st, x.Table)
 	case parse.FlushTable:
 		t, err = e.startJob(ctx, st, x.Table, Jobs.Flush)
+	case parse.RepairTable:
+		t, err = e.repairTable(ctx, st, x)
 	case parse.CompactTable:
 		t, err = e.startJob(ctx, st, x.Table, Jobs.Compact)
 	case parse.Purge:

@@ -13,6 +13,7 @@ func (s *Server) openBackups(context.Context) error {
 		State:   s.core.materializer,
 		Store:   s.store,
 		Ensure:  s.cluster.Files().Ensure,
+		Repair:  fileRepairs{s}.repairNow,
 		Clock:   s.clock,
 		Logger:  s.logger.With("part", "backup"),
 		Cluster: s.cluster.ID(),

@@ -28,6 +28,7 @@ func (s *Server) openCluster(ctx context.Context) (err error) {
 		Book:      s.peers.book,
 		Store:     s.local,
 		BackingUp: s.local.Held,
+		Lost:      s.repairs.Report,
 		NotReady:  &s.notReady,
 		FullPeers: &s.peers.full,
 		Logger:    s.logger.With("part", "cluster"),

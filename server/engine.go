@@ -22,7 +22,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		Writer:            s.core.writer,
 		DataDir:           s.config.Server.Data,
 		EnsureFiles:       s.cluster.Files().Ensure,
-		ReplaceFile:       s.cluster.Files().Replace,
+		ReplaceFile:       fileRepairs{s}.replace,
 		Logger:            s.logger.With("part", "query"),
 		Registerer:        s.metrics,
 		MaxPlans:          s.config.QueryCache.MaxPlans,

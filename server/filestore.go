@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/duck"
 )
 
 // storeOptions returns the options of a store that only reads.
@@ -30,6 +31,7 @@ func (s *Server) openStore(context.Context) (err error) {
 	o := storeOptions(s.config, s.core, s.local)
 	o.Cluster, o.Room, o.Logger, o.Registerer = s.cluster.ID(), s.core.log.Room, s.logger.With("part", "storage"), s.metrics
 	o.Free = func() int64 { return freeBytes(s.config.Server.Data) }
+	o.Lost = s.repairs.Report
 	o.Deletion = &filestore.Deletion{
 		Clock:         s.clock,
 		Leads:         s.core.log.Leads,
@@ -51,12 +53,17 @@ func (s *Server) closeStoreFirst(context.Context) error {
 	return nil
 }
 
-// openUncached opens the data files of a stopped server. It empties the cache, so that remote files
-// are read from their storages.
+// openUncached opens the data files of a stopped server. Remote files are read from their storages
+// into scratchCache, because the server's cache may have the last copy of one.
 func openUncached(c config.Config, core *core) (*filestore.Store, error) {
 	o := storeOptions(c, core, objstore.NewDir(vfs.Default, c.Server.Data))
-	o.EmptyCache = true
+	o.Cache, o.EmptyCache = objstore.NewDir(vfs.Default, scratchCache(c)), true
 	return filestore.Open(o)
+}
+
+// scratchCache is in a folder that a server empties when it starts.
+func scratchCache(c config.Config) string {
+	return filepath.Join(duck.TempDir(c.Server.Data), filestore.CacheFolder)
 }
 
 // storages returns the rows of system.storages.

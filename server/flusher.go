@@ -18,6 +18,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Spare:           s.core.log.Spare,
 		Room:            s.core.log.Room,
 		Leads:           s.core.log.Leads,
+		RestoreFile:     fileRepairs{s}.restore,
 		Replicate:       s.cluster.Files().Spread,
 		Ensure:          s.cluster.Files().Ensure,
 		Purges:          &purgeHost{Log: s.core.log, Materializer: s.core.materializer, server: s},
@@ -41,5 +42,6 @@ func (s *Server) openFlusher(context.Context) (err error) {
 	s.stores.add(s.flusher.Close)
 	s.jobs = s.cluster.Jobs(s.flusher)
 	s.engine.SetJobs(s.jobs)
+	fileRepairs{s}.start()
 	return nil
 }

@@ -35,7 +35,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Registerer:   s.metrics,
 		Gatherer:     s.metrics,
 		Cluster:      s.cluster,
-		Comparer:     clusterVerifier{comparer, s.cluster, s.store},
+		Comparer:     clusterVerifier{comparer, s.cluster, s.store, &s.repairs},
 		Backups:      s.backups,
 		Schemas:      s.schemas,
 		Iceberg:      s.newIcebergCatalog(),

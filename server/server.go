@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/timekeeper"
 	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/flusher/autorepair"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
@@ -62,6 +63,7 @@ type Server struct {
 	engine      *query.Engine
 	strategies  *shard.Registry
 	flusher     *flusher.Flusher
+	repairs     autorepair.Trigger
 	jobs        *cluster.Jobs
 	registry    *subscribe.Registry
 	callers     atomic.Pointer[callers.Watcher] // from registry; issuers use it once it is set

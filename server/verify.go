@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/api/compare"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/flusher/autorepair"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/log"
@@ -23,7 +25,7 @@ import (
 
 // missingFileHint explains a missing data file, for example on a follower that was killed just
 // after a flush.
-const missingFileHint = "a member of a cluster fetches missing data files from the other nodes when it starts"
+const missingFileHint = "a member of a cluster fetches missing data files from the other nodes when it starts, and REPAIR TABLE rebuilds them"
 
 // Verified is the result of Verify.
 type Verified struct {
@@ -56,7 +58,7 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 	if err != nil {
 		return v, err
 	}
-	defer func() { err = errors.Join(err, store.Close()) }()
+	defer func() { err = errors.Join(err, store.Close(), os.RemoveAll(scratchCache(c))) }()
 	history := flusher.NewHistory(view, core.log, store)
 	v.Position = view.Position()
 	v.Rows, v.Differences, err = materializer.Verify(ctx, view, history, progress)
@@ -117,15 +119,23 @@ type clusterVerifier struct {
 	replicas *compare.Comparer
 	cluster  *cluster.Cluster
 	store    *filestore.Store
+	repairs  *autorepair.Trigger
 }
 
-// Compare compares the replicas, and then checks the files on the nodes and in storages.
+// Compare compares the replicas, and then checks the files on the nodes and in storages. It waits
+// for the repairs that this starts.
 func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
 	result, err := v.replicas.Compare(ctx)
 	if err != nil {
 		return result, err
 	}
-	faults, err := v.cluster.CheckData(ctx, result.Nodes)
-	result.Problems = slices.Concat(result.Problems, faults, v.store.Verify(ctx))
+	var faults []string
+	outcomes := v.repairs.During(ctx, func() {
+		faults, err = v.cluster.CheckData(ctx, result.Nodes)
+		faults = append(faults, v.store.Verify(ctx)...)
+	})
+	if len(faults) > 0 {
+		result.Problems = slices.Concat(result.Problems, faults, outcomes)
+	}
 	return result, err
 }

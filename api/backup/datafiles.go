@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"encoding/hex"
 	"slices"
 
@@ -39,22 +40,32 @@ func (s *session) addFiles() error {
 	return nil
 }
 
-// abandonIfObsolete handles a missing or damaged data file. If no table needs the file any longer,
-// nothing will repair it, so the backup is ended with an error instead of being resumed forever.
-func (p *Part) abandonIfObsolete() error {
-	v, err := p.server.o.State.View()
-	if err != nil {
+// repairAndAbandon handles a missing or damaged data file. If the file is repaired or no table needs it
+// any longer, the backup ends with NotFound, so that the client begins one with the current files.
+func (p *Part) repairAndAbandon(ctx context.Context) error {
+	needed, err := p.isNeeded()
+	if err != nil || needed && p.server.o.Repair == nil {
 		return err
 	}
-	defer v.Close()
-	table, _ := manifest.ParsePath(p.Name)
-	files, err := neededFiles(v, table)
-	if err != nil || slices.ContainsFunc(files, func(f manifest.File) bool { return f.Path == p.Name }) {
-		return err
+	if needed {
+		if err := p.server.o.Repair(ctx, p.session.files[p.Name]); err != nil {
+			return err
+		}
 	}
 	if err := p.server.End(p.session.about.ID); err != nil {
 		return err
 	}
-	return problem.New(problem.NotFound, "the backup was abandoned: data file %s is missing or damaged, and has since been dropped or replaced", p.Name).
-		WithHint("begin another backup, which does not need the file")
+	return problem.New(problem.NotFound, "the backup was abandoned: data file %s was missing or damaged, and has since been dropped or replaced", p.Name).
+		WithHint("begin another backup")
+}
+
+func (p *Part) isNeeded() (bool, error) {
+	v, err := p.server.o.State.View()
+	if err != nil {
+		return false, err
+	}
+	defer v.Close()
+	table, _ := manifest.ParsePath(p.Name)
+	files, err := neededFiles(v, table)
+	return slices.ContainsFunc(files, func(f manifest.File) bool { return f.Path == p.Name }), err
 }

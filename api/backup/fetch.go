@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 // TrailerSum is the HTTP trailer with the SHA-256 of a part, hexadecimal.
@@ -38,10 +39,40 @@ type Client struct {
 // Fetch makes a backup in dir. If dir has one that was cut off, Fetch goes on with it. If the
 // server no longer keeps that one, Fetch begins another and takes over the parts that are the same
 // in both. It is an error if dir has a finished backup. dir may be an s3:// URL.
-func (c *Client) Fetch(ctx context.Context, dir string) (b wire.Backup, err error) {
+func (c *Client) Fetch(ctx context.Context, dir string) (wire.Backup, error) {
+	fetch := c.fetchToDirectory
 	if inBucket(dir) {
-		return c.fetchToBucket(ctx, dir)
+		fetch = c.fetchToBucket
 	}
+	repaired := map[log.TableID]int{}
+	for {
+		b, err := fetch(ctx, dir)
+		abandoned, ok := errors.AsType[*abandonedError](err)
+		if !ok || !manifest.IsDataFile(abandoned.part) {
+			return b, err
+		}
+		table, _ := manifest.ParsePath(abandoned.part)
+		if repaired[table] == maxRestarts {
+			return b, err
+		}
+		repaired[table]++
+		fmt.Fprintf(c.Out, "the server has ended the backup at data file %s; beginning another\n", abandoned.part)
+	}
+}
+
+// maxRestarts is how often a backup begins again for the data files of one table.
+const maxRestarts = 3
+
+// abandonedError reports that the server ended a backup while a part was being fetched. It does so
+// after it has repaired a data file.
+type abandonedError struct {
+	error
+	part string
+}
+
+func (e *abandonedError) Unwrap() error { return e.error }
+
+func (c *Client) fetchToDirectory(ctx context.Context, dir string) (b wire.Backup, err error) {
 	if err := checkNotInNode(dir); err != nil {
 		return b, err
 	}
@@ -209,6 +240,9 @@ func (c *Client) fetchParts(ctx context.Context, dir string, j *journal) error {
 // fetch makes one part whole and durable.
 func (c *Client) fetch(ctx context.Context, dir, id string, p wire.BackupPart) (wire.BackupPart, error) {
 	reply, err := c.do(ctx, http.MethodGet, "/v1/backup/"+id+"/"+p.Name)
+	if problem.Is(err, problem.NotFound) {
+		err = &abandonedError{err, p.Name}
+	}
 	if err != nil {
 		return p, err
 	}
@@ -219,7 +253,7 @@ func (c *Client) fetch(ctx context.Context, dir, id string, p wire.BackupPart) (
 	}
 	n, sum, err := receive(path+unfinished, &progressReader{r: reply.Body, ctx: ctx, progress: c.Progress})
 	if err != nil {
-		return p, fmt.Errorf("fetch %s: %w", p.Name, c.causeOf(ctx, id, err))
+		return p, fmt.Errorf("fetch %s: %w", p.Name, c.causeOf(ctx, id, p.Name, err))
 	}
 	if reply.Trailer.Get(TrailerSum) != sum {
 		return p, fmt.Errorf("fetch %s: %d bytes came that do not have the checksum of the server's", p.Name, n)
@@ -234,10 +268,13 @@ func (c *Client) fetch(ctx context.Context, dir, id string, p wire.BackupPart) (
 }
 
 // causeOf asks the server why a part broke off: a reply that has begun has no place for it.
-func (c *Client) causeOf(ctx context.Context, id string, broken error) error {
+func (c *Client) causeOf(ctx context.Context, id, part string, broken error) error {
 	if _, err := c.ask(ctx, http.MethodGet, "/v1/backup/"+id); problem.Is(err, problem.NotFound) {
 		p := problem.As(err)
-		return fmt.Errorf("%s (%s): %w", p.Message, p.Hint, broken)
+		return &abandonedError{fmt.Errorf("%s (%s): %w", p.Message, p.Hint, broken), part}
+	}
+	if manifest.IsDataFile(part) && errors.Is(broken, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("%w (if this persists, the file may be damaged: run kalam verify --url)", broken)
 	}
 	return broken
 }

@@ -31,10 +31,12 @@ type Store interface {
 
 // Options configures a Server.
 type Options struct {
-	Log     *log.Log // required
-	State   State    // required
-	Store   Store    // required: data files
-	Ensure  func(ctx context.Context, files []manifest.File) error
+	Log    *log.Log // required
+	State  State    // required
+	Store  Store    // required: data files
+	Ensure func(ctx context.Context, files []manifest.File) error
+	// Repair restores or replaces a missing or damaged data file. It may be nil.
+	Repair  func(context.Context, manifest.File) error
 	Clock   clock.Clock   // default the machine's
 	Logger  *slog.Logger  // default discards
 	Idle    time.Duration // after which a backup that nobody fetches is given up, default 15 min

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -164,7 +165,7 @@ type Part struct {
 }
 
 // Part returns a part of a backup under way. The caller closes it. If the part is a data file that
-// cannot be fetched and that no table needs any longer, the backup ends and the error is NotFound.
+// cannot be fetched, see repairAndAbandon.
 func (b *Server) Part(ctx context.Context, id, name string) (*Part, error) {
 	s, err := b.use(id)
 	if err != nil {
@@ -185,7 +186,7 @@ func (p *Part) find(ctx context.Context) error {
 		}
 		err := p.session.options.Ensure(ctx, []manifest.File{f})
 		if err != nil && ctx.Err() == nil {
-			return cmp.Or(p.abandonIfObsolete(), err)
+			return cmp.Or(p.repairAndAbandon(ctx), err)
 		}
 		return err
 	}
@@ -200,8 +201,8 @@ func (p *Part) find(ctx context.Context) error {
 func (p *Part) Close() { p.server.leave(p.session) }
 
 // Send writes all of the part to w and returns its SHA-256, hexadecimal. It ends early with an
-// error if ctx or the backup ends. A missing or damaged data file that no table needs any longer ends
-// the backup with NotFound. Other damage is not an error: the caller compares the checksum.
+// error if ctx or the backup ends. For a missing or damaged data file, see repairAndAbandon. The
+// caller compares the checksum.
 func (p *Part) Send(ctx context.Context, w io.Writer) (sum string, err error) {
 	h := sha256.New()
 	if err = p.send(ctx, io.MultiWriter(w, h)); errors.Is(err, storage.ErrStale) {
@@ -210,8 +211,8 @@ func (p *Part) Send(ctx context.Context, w io.Writer) (sum string, err error) {
 	}
 	if f, ok := p.session.files[p.Name]; ok {
 		damaged := err == nil && !bytes.Equal(h.Sum(nil), f.Checksum)
-		if damaged || errors.Is(err, fs.ErrNotExist) {
-			err = cmp.Or(p.abandonIfObsolete(), err)
+		if damaged || errors.Is(err, fs.ErrNotExist) || errors.Is(err, filestore.ErrChecksum) {
+			err = cmp.Or(p.repairAndAbandon(ctx), err)
 		}
 	}
 	if err != nil {
@@ -248,7 +249,7 @@ func (s *session) sendFile(w io.Writer, path string, checksum []byte) error {
 	r, err := s.options.Store.Open(path)
 	if errors.Is(err, fs.ErrNotExist) && problem.As(err) == nil {
 		return problem.New(problem.Internal, "data file %s is missing on the server", path).
-			WithHint("copy the file from a backup into the data directory, or drop the table").Because(err)
+			WithHint(manifest.RepairHint).Because(err)
 	}
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
@@ -143,6 +144,9 @@ func (f *Files) Ensure(ctx context.Context, named []manifest.File) error {
 			}
 		}
 		if err := f.fetch(ctx, one, from); err != nil {
+			if ctx.Err() == nil {
+				f.reportLost(one)
+			}
 			return cmp.Or(context.Cause(ctx), errUnavailable(one, err))
 		}
 	}
@@ -153,7 +157,7 @@ func (f *Files) Ensure(ctx context.Context, named []manifest.File) error {
 func errUnavailable(one file, cause error) error {
 	if errors.Is(cause, errLost) {
 		return problem.New(problem.Internal, "data file %s is lost: no node has an intact copy", one.Path).
-			WithHint("copy the file from a backup into the data directory of any node, or drop the table").Because(cause)
+			WithHint(manifest.RepairHint).Because(cause)
 	}
 	return problem.New(problem.Internal, "data file %s is not on this node and could not be fetched", one.Path).
 		WithHint("start the nodes that are down, or use another node").Because(cause)
@@ -299,6 +303,9 @@ func (f *Files) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	o, err := f.store.Open(path)
+	if errors.Is(err, fs.ErrNotExist) { // a storage may have lost it
+		o, err = f.store.Open(filestore.CacheFolder + "/" + path)
+	}
 	if err != nil {
 		status := http.StatusInternalServerError
 		if errors.Is(err, fs.ErrNotExist) {

@@ -56,6 +56,7 @@ func (f *Files) checkAll(ctx context.Context) error {
 	if bad = slices.DeleteFunc(bad, not(among(filesOf(named)))); len(bad) == 0 {
 		return nil
 	}
+	f.reportLost(bad...)
 	return fmt.Errorf("it has no intact copy of %s, such as %s", describeFiles(f.cluster.o.State, bad), bad[0].Path)
 }
 

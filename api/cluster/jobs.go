@@ -16,6 +16,8 @@ import (
 
 // Flusher runs flush jobs on this node: *flusher.Flusher.
 type Flusher interface {
+	StartRepair(ctx context.Context, t *catalog.Table, acceptLoss bool) (string, error)
+	AwaitRepair(ctx context.Context, id string) (lost string, err error)
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
 	Compact(ctx context.Context, t *catalog.Table) (string, error)
 	CompactForReader(ctx context.Context, t *catalog.Table) (string, error)
@@ -47,6 +49,9 @@ type jobRequest struct {
 	Compact bool `json:"compact,omitempty"` // the job to start is a compaction
 	Reader  bool `json:"reader,omitempty"`  // it is one that an Iceberg reader needs
 
+	Repair     bool `json:"repair,omitempty"` // the job to start is a repair
+	AcceptLoss bool `json:"accept_loss,omitempty"`
+
 	Restricted bool `json:"restricted,omitempty"` // the user who kills the job is not an administrator
 }
 
@@ -72,6 +77,9 @@ func (j *Jobs) CompactForReader(ctx context.Context, t *catalog.Table) (string, 
 }
 
 func (j *Jobs) startHere(ctx context.Context, t *catalog.Table, q jobRequest) (string, error) {
+	if q.Repair {
+		return j.local.StartRepair(ctx, t, q.AcceptLoss)
+	}
 	if q.Reader {
 		return j.local.CompactForReader(ctx, t)
 	}

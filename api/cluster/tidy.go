@@ -117,6 +117,7 @@ func (f *Files) tidyOnce(ctx context.Context, first bool) error {
 	}
 	lost, err := f.fetchAll(ctx, slices.DeleteFunc(filesOf(named), f.has), func([]file) {})
 	if err == nil && len(lost) > 0 {
+		f.reportLost(lost...)
 		err = fmt.Errorf("no other node has %s", describeFiles(f.cluster.o.State, lost))
 	}
 	return err

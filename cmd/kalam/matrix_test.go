@@ -197,6 +197,7 @@ func statements() map[string]need {
 		"Purge":          {access: identity.Own, sql: `PURGE FROM app.t WHERE false`},
 		"CompactTable":   {access: identity.Flush, sql: `COMPACT TABLE app.t`},
 		"FlushTable":     {access: identity.Flush, sql: `FLUSH TABLE app.t`},
+		"RepairTable":    {access: identity.Own, sql: `REPAIR TABLE app.t`},
 		"Grant":          {access: identity.Own, sql: `GRANT SELECT ON app.t TO other`},
 		"GrantRole":      {access: identity.Admin, sql: `GRANT other TO plain`},
 		"RotateTokenKey": {access: identity.Admin, sql: `ALTER TOKEN KEY ROTATE`},

@@ -148,6 +148,7 @@ func testOutage(t *testing.T, r *remoteRig) {
 	must(t, r.Put(t.Context(), r.Keys(t, r.folder)[0], "damaged"))
 	s.want(s.exits(1, "verify", "--url", s.url), "checksum differs")
 	s.stop()
+	must(t, r.Put(t.Context(), r.Keys(t, r.folder)[0], "damaged"))
 	s.want(s.exits(1, "verify", "--data", c.Server.Data, "--config", noLookup(t)), "missing or damaged")
 }
 

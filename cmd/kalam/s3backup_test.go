@@ -13,12 +13,7 @@ func TestBackupToBucket(t *testing.T) {
 	server := s3test.Start(t)
 	r := &remoteRig{Server: server, proxy: server.NewProxy(), folder: "tables"}
 	t.Cleanup(r.proxy.Close)
-	for name, value := range map[string]string{
-		"ENDPOINT_URL_S3": r.proxy.Endpoint, "REGION": s3test.Region, "EC2_METADATA_DISABLED": "true",
-		"ACCESS_KEY_ID": s3test.AccessKey, "SECRET_ACCESS_KEY": s3test.SecretKey, "SESSION_TOKEN": "",
-	} {
-		t.Setenv("AWS_"+name, value)
-	}
+	s3test.SetEnv(t, r.proxy.Endpoint)
 	const first, second = "s3://" + s3test.Bucket + "/b/first", "s3://" + s3test.Bucket + "/b/second"
 	c := testConfig(t.TempDir())
 	s := start(t, c)
@@ -42,7 +37,7 @@ func TestBackupToBucket(t *testing.T) {
 			t.Errorf("%s was copied again", key)
 		}
 		if key == "b/kalam-backups/second" {
-			return s3test.Unavailable
+			return s3test.Denied
 		}
 		return s3test.None
 	})

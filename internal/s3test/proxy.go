@@ -2,6 +2,7 @@ package s3test
 
 import (
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -19,6 +20,8 @@ const (
 	Stall             // never answer
 	LoseReply         // forward the request, but answer 503
 	ErrorBody         // answer 200 with an error document
+	Denied            // answer 403
+	CutBody           // close the connection after half of the response
 )
 
 // Proxy is an http.Handler that forwards requests to a Server, or injects faults.
@@ -74,6 +77,16 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case ErrorBody:
 		w.Header().Set("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT") // so that it can pass for an object
 		_, _ = io.WriteString(w, "<Error><Code>InternalError</Code><Message>injected</Message></Error>")
+		return
+	case Denied:
+		w.WriteHeader(http.StatusForbidden)
+		return
+	case CutBody:
+		whole := httptest.NewRecorder()
+		p.forward.ServeHTTP(whole, r)
+		maps.Copy(w.Header(), whole.Header())
+		w.WriteHeader(whole.Code)
+		_, _ = w.Write(whole.Body.Next((whole.Body.Len() + 1) / 2))
 		return
 	case Unavailable:
 	}

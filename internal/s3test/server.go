@@ -144,7 +144,7 @@ func (s *Server) Close() {
 
 // Put stores an object.
 func (s *Server) Put(ctx context.Context, key, content string) error {
-	_, err := s.Client.PutObject(ctx, Bucket, key, strings.NewReader(content), int64(len(content)), minio.PutObjectOptions{})
+	_, err := s.Client.PutObject(ctx, Bucket, key, strings.NewReader(content), int64(len(content)), minio.PutObjectOptions{DisableContentSha256: true})
 	return err
 }
 

@@ -69,12 +69,7 @@ func (u *upload) Commit() error {
 		if err := u.Object.Commit(); err != nil {
 			return err
 		}
-		f, err := s.o.Cache.Open(u.path)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		return u.to.explain(u.path, u.to.Put(ctx, keyOf(u.path), f, f.Size()))
+		return u.to.upload(ctx, s.o.Cache, u.path)
 	})
 }
 
@@ -82,7 +77,7 @@ func (u *upload) Commit() error {
 // the cache is too small, so that no setting prevents a move or a backup.
 func (s cancelable) Open(path string) (objstore.Reader, error) {
 	if !s.IsRemote(path) {
-		return s.Dir.Open(path)
+		return s.openLocal(path)
 	}
 	sum, err := inView(s.Store, func(v *materializer.View) ([]byte, error) { return manifest.Checksum(v, path) })
 	if err != nil {

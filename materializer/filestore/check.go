@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"slices"
 	"strings"
 
@@ -80,11 +79,12 @@ func (s *Store) verify(ctx context.Context, def *catalog.Storage) ([]string, err
 			s.cache.remove(files[i].Path)
 		}
 		damage := r.download(ctx, &files[i], io.Discard)
-		if !errors.Is(damage, fs.ErrNotExist) && !errors.Is(damage, errChecksum) {
+		if !isLoss(damage) {
 			return damage
 		}
 		listed, err := inView(s, func(v *materializer.View) ([]byte, error) { return manifest.Checksum(v, files[i].Path) })
 		if listed != nil { // it may have been compacted meanwhile
+			s.o.Lost(files[i].Path)
 			problems[i] = fmt.Sprintf("storage %s: %s/%s: %v", def.Name, def, keyOf(files[i].Path), damage)
 		}
 		return err

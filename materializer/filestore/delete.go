@@ -97,7 +97,7 @@ func (s *Store) collect(ctx context.Context, r *remote) error {
 
 // findGarbage schedules the deletion of garbage, and reports whether the cluster's folder is empty.
 func (s *Store) findGarbage(ctx context.Context, r *remote) (empty bool, err error) {
-	entries, err := r.List(ctx, string(r.place))
+	entries, err := s.listPlace(ctx, r)
 	if err != nil {
 		return false, err
 	}

@@ -116,14 +116,8 @@ func (s *Store) load(ctx context.Context, f *manifest.File) error {
 }
 
 func (s *Store) isIntact(f *manifest.File) bool {
-	r, err := s.o.Cache.Open(f.Path)
-	if err != nil {
-		return false
-	}
-	defer r.Close()
-	sum := sha256.New()
-	_, err = io.Copy(sum, io.NewSectionReader(r, 0, r.Size()))
-	return err == nil && bytes.Equal(sum.Sum(nil), f.Checksum)
+	intact, _ := hasIntact(s.o.Cache, f)
+	return intact
 }
 
 // download copies a file to w, and compares it with its checksum if that is known.
@@ -131,7 +125,7 @@ func (r *remote) download(ctx context.Context, f *manifest.File, w io.Writer) er
 	sum := sha256.New()
 	err := r.Get(ctx, keyOf(f.Path), io.MultiWriter(w, sum))
 	if err == nil && f.Checksum != nil && !bytes.Equal(sum.Sum(nil), f.Checksum) {
-		return errChecksum
+		return ErrChecksum
 	}
 	return err
 }

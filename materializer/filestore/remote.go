@@ -1,12 +1,11 @@
 package filestore
 
 import (
-	"time"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"strings"
+	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -23,6 +22,7 @@ type remote struct {
 	def     *catalog.Storage
 	place   manifest.Place // the only folder in which this cluster writes and deletes
 	garbage *garbage       // shared by all revisions
+	lost    func(path string)
 }
 
 func (s *Store) remote(def *catalog.Storage) (*remote, error) {
@@ -40,7 +40,7 @@ func (s *Store) remote(def *catalog.Storage) (*remote, error) {
 	if err != nil {
 		return nil, problem.New(problem.InvalidDefinition, "storage %q: %v", def.Name, err)
 	}
-	r := &remote{Bucket: b, def: def, place: manifest.PlaceIn(def, s.o.Cluster), garbage: &garbage{}}
+	r := &remote{Bucket: b, def: def, place: manifest.PlaceIn(def, s.o.Cluster), garbage: &garbage{}, lost: s.o.Lost}
 	if old != nil {
 		old.Close()
 		r.garbage = old.garbage
@@ -81,16 +81,18 @@ func (r *remote) probe(ctx context.Context) error {
 	return r.Delete(ctx, e)
 }
 
-var errChecksum = errors.New("its checksum differs from the manifest's")
+// ErrChecksum is the cause of errors about a damaged object.
+var ErrChecksum = errors.New("its checksum differs from the manifest's")
 
-// explain converts the error of an access to a file for users.
+// explain converts the error of an access to a file for users, and reports a lost file.
 func (r *remote) explain(path string, err error) error {
 	switch {
 	case err == nil, problem.As(err) != nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return err
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errChecksum):
+	case isLoss(err):
+		r.lost(path)
 		return problem.New(problem.Internal, "data file %s is missing or damaged in storage %q", path, r.def.Name).
-			WithHint("copy the file from a backup into the bucket, or drop the table").Because(err)
+			WithHint(manifest.RepairHint).Because(err)
 	}
 	return problem.New(problem.Overloaded, "storage %q is unavailable", r.def.Name).
 		WithHint("retry later; STORAGE CHECK shows the reason to administrators").Because(err)

@@ -46,6 +46,8 @@ type Options struct {
 	Room func() error
 	// Free returns the free space of the disk in bytes, negative if unknown. It may be nil.
 	Free func() int64
+	// Lost is told of files that seem to be missing or damaged. It must not block, and may be nil.
+	Lost func(path string)
 
 	Deletion   *Deletion             // nil: the Store deletes nothing from storages
 	Logger     *slog.Logger          // default none
@@ -75,6 +77,9 @@ func Open(o Options) (_ *Store, err error) {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Room == nil {
 		o.Room = func() error { return nil }
+	}
+	if o.Lost == nil {
+		o.Lost = func(string) {}
 	}
 	s := &Store{Dir: o.Local, o: o, remotes: map[string]*remote{}}
 	s.reserved = reservations{limit: o.CacheBytes, queries: map[string]int{}}
@@ -154,9 +159,13 @@ func (s *Store) Peek(ctx context.Context, f *manifest.File, read func(io.ReaderA
 	if err != nil {
 		return err
 	}
-	return read(rangeReader(func(p []byte, offset int64) error {
+	err = read(rangeReader(func(p []byte, offset int64) error {
 		return r.explain(f.Path, r.ReadAt(ctx, keyOf(f.Path), p, offset))
 	}))
+	if err != nil && ctx.Err() == nil && r.Failure() == nil { // ranges have no checksum
+		s.o.Lost(f.Path)
+	}
+	return err
 }
 
 type rangeReader func(p []byte, offset int64) error

@@ -49,6 +49,9 @@ type File struct {
 	Created  int64 // microseconds: when its flush was committed, after all of its changes
 }
 
+// RepairHint is the hint of errors about a missing or damaged File.
+const RepairHint = "the file is rebuilt automatically if possible, so retry; if the error persists, run REPAIR TABLE"
+
 // Range is [First, Last], both included.
 type Range struct {
 	First log.Offset `json:"first"`

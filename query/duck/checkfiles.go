@@ -32,9 +32,14 @@ type checkedFile struct {
 // DuckDB does not check the checksums of Parquet pages, so it would return a flipped bit as data.
 func (c *checkedFile) verify(ctx context.Context, db *DB, f *manifest.File) error {
 	stamp := objstore.StampOf(os.Stat(db.localPath(*f)))
-	// A file that has vanished may have been dropped or purged. DuckDB reports it.
-	if old := c.stamp.Load(); old != nil && (stamp == *old || stamp == objstore.Stamp{}) {
+	switch old := c.stamp.Load(); {
+	case old != nil && stamp == *old:
 		return nil
+	case old != nil && stamp == objstore.Stamp{}:
+		if lost := problem.As(db.replace(ctx, *f)); lost != nil {
+			return lost
+		}
+		return nil // it may have been dropped or purged, which DuckDB reports
 	}
 	err := db.checkFile(ctx, f)
 	if err == nil {
@@ -140,7 +145,7 @@ func damageOf(ctx context.Context, path string, f *manifest.File) (string, error
 
 func errDamaged(f *manifest.File, damage string, unmended error) error {
 	return problem.New(problem.Internal, "data file %s is damaged: %s", f.Path, damage).
-		WithHint("nothing of the table's flushed rows is shown; put the file back from a backup, kalam verify checks it").Because(unmended)
+		WithHint(manifest.RepairHint).Because(unmended)
 }
 
 // contextReader fails once its context has ended. It has no method but Read, so that io.CopyBuffer

@@ -17,7 +17,7 @@ func (ts tokens) isNative() bool {
 	}
 	rest := ts[1:]
 	switch word := first.Name(); word {
-	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "storage", "clear", "merge", "take", "refresh", "decode":
+	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "repair", "storage", "clear", "merge", "take", "refresh", "decode":
 		return true
 	case "execute", "set", "reset", "prepare", "deallocate":
 		return true
@@ -94,6 +94,8 @@ func (n *native) statement(word string) Statement {
 	case "compact":
 		n.expect("table")
 		return n.finish(CompactTable{Table: n.tableName()})
+	case "repair":
+		return n.repair()
 	case "storage":
 		n.expect("check")
 		return n.finish(CheckStorage{Name: n.identifier()})

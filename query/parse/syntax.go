@@ -179,6 +179,7 @@ func foreignSyntaxes() []foreignSyntax {
 		{"values ^ _", "write VALUES (value, ...), (value, ...)"},
 		{"set _ ^ _", "write SET column = value, ..."},
 		{"compact ^ _", "write COMPACT TABLE table"},
+		{"repair ^ _", "write REPAIR TABLE table [ACCEPT DATA LOSS]"},
 		{"flush ^ _", "write FLUSH TABLE table"},
 		{"kill ^ _", "write KILL JOB 'id' or KILL LIVE QUERY 'id'"},
 		{"^ replace into", "write INSERT OR REPLACE INTO"},

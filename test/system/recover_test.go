@@ -50,7 +50,7 @@ func TestRecoverWithADamagedFile(t *testing.T) {
 	c.insert(1, 0, 10)
 	path := c.flush(1)[0]
 	c.kill(1) // before a checkpoint references the file
-	intact := damageFile(t, filepath.Join(c.data(1), path))
+	damageFile(t, filepath.Join(c.data(1), path))
 	c.refused(1, "KALAM_CLUSTER_NODE_ID=2 kalam cluster recover", "those of node 1, cluster.node_id is 2")
 	c.refused(1, "KALAM_CLUSTER_GROUPS=2 kalam cluster recover", "have 3 Raft groups")
 	c.refused(1, "kalam cluster recover", "1 data file (app.m) of which it has no intact copy")
@@ -73,14 +73,11 @@ func TestRecoverWithADamagedFile(t *testing.T) {
 	if got := c.rows(3, "SELECT id FROM app.a"); got != "[[7]]" {
 		t.Errorf("app.a has %s", got)
 	}
-	c.refused(2, `kalam sql -c "SELECT * FROM app.m"`, "is lost: no node has an intact copy")
-	const lacks = ": it has no intact copy of 1 data file (app.m)"
-	c.verifyFails(2, "PROBLEM node 1"+lacks, "PROBLEM node 2"+lacks, "PROBLEM node 3"+lacks)
-	must(t, os.WriteFile(filepath.Join(c.data(1), path), intact, 0o600))
+	c.sql(2, "REPAIR TABLE app.m") // unless the new nodes have caused that already
 	c.wantRows(2, "[[10 45]]")
 	c.runbookStep(1, `kalam verify --url "$KALAM_URL"`)
-	damageFile(t, filepath.Join(c.data(3), path))
-	c.verifyFails(1, "PROBLEM node 3"+lacks)
+	damageFile(t, filepath.Join(c.data(3), strings.Trim(c.rows(3, "SELECT path FROM system.data_files"), `[]"`)))
+	c.verifyFails(1, "PROBLEM node 3: it has no intact copy of 1 data file (app.m)")
 }
 
 // Neither a removal nor a recovery leaves a damaged replica as the only one.

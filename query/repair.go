@@ -1,0 +1,35 @@
+package query
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+)
+
+var repairColumns = []Column{{Name: "job_id", Type: expr.Text.String()}, {Name: "lost", Type: expr.Text.String()}}
+
+// repairTable runs REPAIR TABLE. It needs ownership, because its messages count the rows of all users.
+func (e *Engine) repairTable(ctx context.Context, st call.Statement, x parse.RepairTable) (none result.Table, _ error) {
+	t, err := st.Table(e.Materializer.Catalog(), x.Table, identity.Own)
+	if err != nil {
+		return none, err
+	}
+	jobs, err := e.flusher()
+	if err != nil {
+		return none, err
+	}
+	if x.AcceptLoss {
+		e.Audit.Write(ctx, audit.By(&st.Caller, "REPAIR TABLE", t.QualifiedName()))
+	}
+	id, lost, err := jobs.Repair(ctx, t, x.AcceptLoss)
+	values := []expr.Value{expr.TextOf(id), {}}
+	if lost != "" {
+		values[1] = expr.TextOf(lost)
+	}
+	return result.Table{Columns: repairColumns, Rows: [][]expr.Value{values}}, err
+}
