@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"kalamlog.dev/kalam/api/wire"
 )
 
 // Effect is the SQL that commits together with the acknowledgement of a job. It may be empty.
@@ -18,7 +20,8 @@ type Effect struct {
 	Params []any  // shared by the statements
 }
 
-// Worker processes the jobs of a queue, which it decodes into T as Rows does.
+// Worker processes the jobs of a queue, which it decodes into T as Rows does. It renews the
+// lease of a job while Handle runs.
 type Worker[T any] struct {
 	Queue  string // a name as in Client.Table
 	Handle func(ctx context.Context, job T) (Effect, error)
@@ -26,12 +29,6 @@ type Worker[T any] struct {
 	// doubles with each attempt, up to a factor of 1,024.
 	RetryDelay time.Duration
 	OnError    func(error) // receives the errors that do not end Run; nil: they are logged
-}
-
-type lease struct {
-	Job      int64 `json:"_job"`
-	Offset   int64 `json:"_offset"`
-	Attempts int   `json:"_attempts"`
 }
 
 // Run processes one job at a time until ctx ends, the user changes or the server rejects the worker
@@ -74,29 +71,25 @@ func (w Worker[T]) process(ctx context.Context, c *Client, user *session, batch 
 	if len(leases) == 0 {
 		return err
 	}
-	exec := func(sql string, params ...any) error {
+	l := &leases[0]
+	l.queue = quoteTable(w.Queue)
+	l.exec = func(sql string, options ...Option) ([]wire.Result, error) {
 		asUser := option("user", forStatement, user.signIn)
-		_, err := c.Exec(context.WithoutCancel(ctx), sql, Params(params...), Unordered(), asUser)
-		return err
+		return c.Exec(context.WithoutCancel(ctx), sql, append(options, Unordered(), asUser)...)
 	}
-	l, queue := leases[0], quoteTable(w.Queue)
-	leased := fmt.Sprintf("WHERE _job = %d AND _offset = %d", l.Job, l.Offset)
 	var effect Effect
 	jobs, err := Rows[T](batch)
 	if err == nil {
-		effect, err = w.Handle(ctx, jobs[0])
+		if failed := l.during(ctx, func() { effect, err = w.Handle(ctx, jobs[0]) }); failed != nil {
+			w.OnError(fmt.Errorf("link: renew the lease of job %d of %s: %w", l.Job, w.Queue, failed))
+		}
 	}
 	if err == nil {
-		err = exec(fmt.Sprintf("BEGIN; DELETE FROM %s %s; %s\n; COMMIT", queue, leased, effect.SQL), effect.Params...)
+		err = l.acknowledge(effect)
 		if refusal, ok := errors.AsType[*Error](err); err == nil || ok && refusal.Code == "forbidden" && refusal.Statement == 2 {
 			return err // acknowledged, or the user cannot acknowledge any job
 		}
 	}
 	w.OnError(fmt.Errorf("link: job %d of %s: %w", l.Job, w.Queue, err))
-	delay := cmp.Or(w.RetryDelay, time.Second) << min(max(l.Attempts-1, 0), 10)
-	err = exec("UPDATE "+queue+" SET _due = now() + $1::INTERVAL "+leased, fmt.Sprintf("%d milliseconds", delay.Milliseconds()))
-	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == "version_conflict" {
-		return nil // the lease is lost
-	}
-	return err
+	return l.postpone(cmp.Or(w.RetryDelay, time.Second) << min(max(l.Attempts-1, 0), 10))
 }

@@ -34,7 +34,7 @@ func TestWorkerCommitsAnEffectOnce(t *testing.T) {
 		case 2:
 			id = 0
 		case 3:
-			_, err = c.Exec(ctx, `UPDATE "Q" SET _due = now()`)
+			_, err = c.Exec(ctx, `UPDATE "Q" SET _due = now(); TAKE 1 FROM "Q"; UPDATE "Q" SET _due = now()`) // another worker
 		default:
 			stop()
 			err = ctx.Err()
@@ -50,7 +50,7 @@ func TestWorkerCommitsAnEffectOnce(t *testing.T) {
 		t.Errorf("got the errors %q, want an outage and %q", reported, want)
 	}
 	ids, err := Collect(Each[int](c.Query(within(t), `SELECT id FROM t WHERE id > 0 UNION ALL SELECT id FROM "Q"`)))
-	if err != nil || !slices.Equal(ids, []int{4}) {
+	if err != nil || !slices.Equal(ids, []int{5}) {
 		t.Errorf("effects and jobs: %v, %v", ids, err)
 	}
 	for queue, code := range map[string]string{"nowhere": "unknown_table", "t": "unsupported"} {
@@ -58,6 +58,36 @@ func TestWorkerCommitsAnEffectOnce(t *testing.T) {
 		if err := w.Run(within(t), c); !strings.HasPrefix(err.Error(), code) {
 			t.Errorf("worker of %s: %v", queue, err)
 		}
+	}
+}
+
+func TestWorkerRenewsItsLease(t *testing.T) {
+	t.Parallel()
+	c := newClient(t, newServer(t).url)
+	_, err := c.Exec(within(t), `CREATE TABLE t (id BIGINT PRIMARY KEY);
+		CREATE QUEUE q WITH (lease = '500 milliseconds') AS SELECT id FROM t WHERE id = 0; INSERT INTO t VALUES (0)`)
+	must(t, err)
+	ctx, stop := context.WithCancel(within(t))
+	defer stop()
+	w := Worker[lease]{Queue: "q", OnError: func(err error) { t.Error(err) }}
+	w.Handle = func(ctx context.Context, job lease) (Effect, error) {
+		stop()
+		for event, err := range c.Subscribe(within(t), "SELECT id FROM q WHERE _due > $1", Params(job.Due)) {
+			must(t, err)
+			_, before := event.(*Initial)
+			if _, after := event.(*Insert); before || after {
+				break
+			}
+		}
+		_, err := c.Exec(ctx, "UPDATE q SET _due = now() + INTERVAL '1 hour'")
+		return Effect{"INSERT INTO t VALUES ($1)", []any{job.Attempts}}, err
+	}
+	if err := w.Run(ctx, c); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	ids, err := Collect(Each[int](c.Query(within(t), "SELECT id FROM t WHERE id > 0 UNION ALL SELECT id FROM q")))
+	if err != nil || !slices.Equal(ids, []int{1}) {
+		t.Errorf("effects and jobs: %v, %v", ids, err)
 	}
 }
 

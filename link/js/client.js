@@ -82,8 +82,8 @@ export class Client {
    * @param {StatementOptions} [options]
    * @returns {Promise<any>} a result with rows of the caller's type
    */
-  async query(sql, options) {
-    return single(await this.exec(sql, options));
+  query(sql, options) {
+    return this.session.deliveries.track(() => this.exec(sql, options).then(single));
   }
 
   /**
@@ -91,10 +91,12 @@ export class Client {
    * @param {StatementOptions} [options]
    * @returns {Promise<Result[]>}
    */
-  async exec(sql, options = {}) {
-    const request = statementOf(this, sql, options);
-    const sent = isOrdered(sql) ? this.session.writes.add(request, sharedOf(sql), options.signal) : this.session.send(request, options.signal);
-    return resultsOf(this, sent);
+  exec(sql, options = {}) {
+    return this.session.deliveries.track(async () => {
+      const request = statementOf(this, sql, options);
+      const sent = isOrdered(sql) ? this.session.writes.add(request, sharedOf(sql), options.signal) : this.session.send(request, options.signal);
+      return resultsOf(this, sent);
+    });
   }
 
   /**

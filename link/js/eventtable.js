@@ -53,12 +53,12 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
   }
 
   return {
-    append(...args) {
+    append: (...args) => client.session.deliveries.track(() => {
       const written = write(...args);
       const last = written.then((result) => result.last);
       writeResults.set(last, written);
       return last;
-    },
+    }),
 
     async read(stream, range = {}) {
       checkOptions('read', range, ['from', 'backward', 'limit', 'atLeast', 'signal']);

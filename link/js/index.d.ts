@@ -210,6 +210,14 @@ export interface LiveOptions {
   reverse?: boolean;
   /** For a stream: keeps only this many of the newest rows. */
   lastRows?: number;
+  /** A running result of the same client, whose current rows this one shows while it is loading. */
+  previous?: LiveRows<any>;
+}
+
+/** The options of `useLiveQuery`. */
+export interface LiveQueryOptions extends Omit<LiveOptions, 'previous'> {
+  /** When the arguments change, keeps the rows until the new query has its result. */
+  keepPreviousRows?: boolean;
 }
 
 export interface LiveState<R = Row> {

@@ -31,6 +31,8 @@ export class LiveRows {
   #confirmed = loading;
   /** @type {{ update: (rows: Row[]) => readonly Row[], write: Write }[]} */
   #overlays = [];
+  /** @type {{ session: Client['session'], state: typeof loading } | undefined} is shown until the query has a result */
+  #placeholder;
   #changed = false; // since the last render
 
   /**
@@ -39,8 +41,8 @@ export class LiveRows {
    * @param {LiveOptions} options
    */
   constructor(client, sql, options) {
-    checkOptions('live', options, ['params', 'namespace', 'pageSize', 'reverse', 'lastRows']);
-    const { params, namespace = client.settings.namespace, lastRows, pageSize } = options;
+    checkOptions('live', options, ['params', 'namespace', 'pageSize', 'reverse', 'lastRows', 'previous']);
+    const { params, namespace = client.settings.namespace, lastRows, pageSize, reverse, previous } = options;
     if (pageSize !== undefined && !(Number.isInteger(pageSize) && pageSize > 0 && pageSize <= maxPagedRows)) {
       throw new RangeError(`pageSize must be an integer from 1 to ${maxPagedRows}`);
     }
@@ -53,10 +55,14 @@ export class LiveRows {
     if (lastRows !== undefined && lastRows < 1) throw new RangeError('lastRows must be positive');
     if (sql !== null) checkStatement(sql);
     this.#client = client;
-    this.#options = { ...options };
+    this.#options = { pageSize, reverse };
     this.#request = sql === null ? undefined : parse(encode({ sql, params, namespace, last_rows: lastRows }));
+    if (sql !== null && previous instanceof LiveRows && previous.#client === client && client.liveSet.results.has(previous)) {
+      this.#confirmed = { ...loading, rows: previous.snapshot.rows, columns: previous.snapshot.columns };
+      this.#placeholder = { session: client.session, state: this.#confirmed };
+    }
     /** @type {Snapshot} */
-    this.snapshot = { ...loading, loadMore: this.loadMore, optimistic: this.optimistic };
+    this.snapshot = { ...this.#confirmed, loadMore: this.loadMore, optimistic: this.optimistic };
   }
 
   /** @param {(snapshot: Snapshot) => void} listener */
@@ -66,6 +72,7 @@ export class LiveRows {
     this.#listeners.set(entry, undefined);
     if (this.#request && !set.results.has(this)) {
       this.reset();
+      this.render();
       set.results.add(this);
       set.restart();
     }
@@ -99,8 +106,8 @@ export class LiveRows {
       throw new TypeError('optimistic takes a function of the rows, and the promise of a write');
     }
     const set = this.#client.liveSet;
-    if (set.results.has(this) && this.#list) {
-      this.#overlays.push({ update, write: set.writes.add(response) });
+    if (set.results.has(this) && this.#list && !this.#list.missingUntil) {
+      this.#overlays.push({ update, write: set.writes.add(response, this.#client.session.deliveries.of(response)) });
       this.#changed = true;
       set.update();
     }
@@ -117,7 +124,7 @@ export class LiveRows {
     this.#stopLoading();
     this.#limit = this.#options.pageSize ?? Infinity;
     this.#list = this.#listOf(this.#limit);
-    this.#discard(loading);
+    this.#discard(this.#placeholder?.session === this.#client.session ? this.#placeholder.state : loading);
   }
 
   /** @param {State['results']} results */
@@ -129,6 +136,7 @@ export class LiveRows {
     }
     const result = this.#list && results.get(this.#list);
     if (!result) return;
+    this.#placeholder = undefined;
     if (result.rows !== this.#source) {
       const rows = result.rows.slice(0, this.#limit);
       this.#source = result.rows;
@@ -148,10 +156,12 @@ export class LiveRows {
       if (this.#longer && lists.has(this.#longer.list)) this.#stopLoading(error);
       return;
     }
-    if (temporary) return this.#confirm({ status: this.#source ? 'reconnecting' : 'loading', error });
+    if (temporary && !this.#list.missingUntil) return this.#confirm({ status: this.#source ? 'reconnecting' : 'loading', error });
     this.#stopLoading(error);
-    this.#list = undefined;
-    this.#discard({ ...loading, status: 'error', error });
+    this.#placeholder = undefined;
+    if (!temporary) this.#list = undefined;
+    const repeated = this.#confirmed.error?.message === error.message;
+    this.#discard({ ...loading, status: 'error', error: repeated ? this.#confirmed.error : error });
   }
 
   /** Replaces the snapshot if anything has changed. */

@@ -12,6 +12,12 @@ import { pause } from './retry.js';
 
 const rowEvents = new Set(['subscribed', 'reset', 'row', 'insert', 'update', 'delete']);
 
+/**
+ * The errors that can mean a missing table, and for how many ms they are retried. The server does
+ * not tell a user without privileges whether a table exists.
+ */
+const missingTable = new Map([['unknown_table', Infinity], ['unknown_namespace', Infinity], ['forbidden', 300_000]]);
+
 /** The time in ms for which a change of the set waits for the first state of the previous request. */
 const answerWithin = 1000;
 
@@ -165,7 +171,10 @@ export class LiveSet {
    */
   #ended(list, error) {
     this.#client.seen.forgetIfLost(error);
-    const temporary = mayPass(error) || error.code === 'invalid_position';
+    const patience = missingTable.get(error.code);
+    if (patience) list.awaitTable(patience);
+    // A migration can pass through other errors, such as a missing grant on the new table.
+    const temporary = mayPass(error) || error.code === 'invalid_position' || performance.now() < list.missingUntil;
     if (temporary) this.#retry ??= setTimeout(() => this.restart(), pause(this.#client.settings.backoff, this.#failures++, error));
     this.#report([list], error, temporary);
   }

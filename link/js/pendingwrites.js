@@ -1,5 +1,6 @@
 import { covers } from './position.js';
 
+/** @import { Delivery } from './deliveries.js' */
 /** @import { Column, Row } from './index.js' */
 /** @import { LiveSet } from './liveset.js' */
 /** @import { Frontier } from './position.js' */
@@ -10,6 +11,7 @@ import { covers } from './position.js';
  * @typedef {object} Write
  * @property {number} number counts the writes in call order
  * @property {object} response
+ * @property {Delivery} [delivery] of its first request, if that is known
  * @property {string} [position] is set when the write is acknowledged; empty if the response has none
  * @property {string[]} [parts] the positions of its requests, if they are known
  * @property {ReturnType<typeof setTimeout>} [timer]
@@ -20,6 +22,7 @@ import { covers } from './position.js';
  * @typedef {object} State
  * @property {string} position
  * @property {Write[]} includes writes that were acknowledged before the state was requested
+ * @property {Set<Write>} [excludes] writes that had not reached the server when the state arrived
  * @property {Map<RowList, { rows: readonly Row[], columns: readonly Column[] }>} results
  */
 
@@ -57,12 +60,15 @@ export class PendingWrites {
     this.#seen = seen;
   }
 
-  /** @param {PromiseLike<any>} response */
-  add(response) {
+  /**
+   * @param {PromiseLike<any>} response
+   * @param {Delivery} [delivery]
+   */
+  add(response, delivery) {
     const shared = [...this.#pending].find((other) => other.response === response);
     if (shared) return shared; // its results are confirmed or rolled back together
     /** @type {Write} */
-    const write = { number: ++this.#count, response };
+    const write = { number: ++this.#count, response, delivery };
     this.#pending.add(write);
     (writeResults.get(response) ?? response).then((reply) => {
       if (!this.has(write)) return;
@@ -91,7 +97,8 @@ export class PendingWrites {
 
   /** @param {State} state */
   offer(state) {
-    this.#waiting.set(this.#count, state);
+    const excludes = new Set([...this.#pending].filter(({ delivery, position }) => delivery?.sent === false && position === undefined));
+    this.#waiting.set(this.#count, { ...state, excludes });
     this.#show();
   }
 
@@ -123,10 +130,16 @@ export class PendingWrites {
     this.#set.restart();
   }
 
-  /** Withdraws the writes that delay the latest state. */
+  /**
+   * Withdraws the writes that delay the latest state. A large write remains: fetch does not report
+   * its progress, but a slow upload is much more likely than a slow response.
+   */
   #unblock() {
     for (const waiting of [...this.#waiting].slice(-1)) {
-      for (const write of this.#pending) if (delays(write, waiting)) this.#end(write);
+      for (const write of this.#pending) {
+        if (write.delivery?.uploading) waiting[1].excludes?.add(write);
+        if (delays(write, waiting)) this.#end(write);
+      }
     }
     this.#show();
   }
@@ -166,7 +179,7 @@ function includes(state, write) {
  */
 function delays(write, [count, state]) {
   const precedes = write.parts?.length && !write.parts.some((part) => covers(state.position, part));
-  return write.number <= count && !precedes && !includes(state, write);
+  return write.number <= count && !state.excludes?.has(write) && !precedes && !includes(state, write);
 }
 
 /**

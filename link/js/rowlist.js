@@ -11,6 +11,8 @@ export class RowList {
   columns = [];
   /** @type {readonly Row[]} is replaced, never modified */
   rows = [];
+  /** While a table is missing, the performance.now() until which the query is retried; otherwise 0. */
+  missingUntil = 0;
   #integers;
   #convert = (/** @type {Row} */ row) => row;
   /** @type {Row[]} the rows of a query with ORDER BY */
@@ -45,12 +47,24 @@ export class RowList {
       else this.#changeByIndex(event, data);
     }
     this.position = position;
+    this.missingUntil = 0;
     if (columns === this.columns && frames.every(({ event }) => event === 'subscribed')) return;
     for (const oldest of this.#slots) {
       if (this.#slots.size <= (this.request.last_rows || Infinity)) break;
       this.#slots.delete(this.#take(oldest.text) ?? oldest);
     }
     this.rows = this.#ordered.concat(Array.from(this.#slots, ({ row }) => row));
+  }
+
+  /**
+   * Discards the rows, because a table does not exist.
+   * @param {number} ms for how long to retry, counted from the first such error
+   */
+  awaitTable(ms) {
+    this.missingUntil ||= performance.now() + ms;
+    this.position = '';
+    this.rows = [];
+    this.#clear();
   }
 
   /** @param {Column[]} columns */

@@ -1,4 +1,5 @@
 import { Deadline } from './deadline.js';
+import { Deliveries } from './deliveries.js';
 import { checkHeader, checkRefusedHeader, KalamError, refusalOf } from './error.js';
 import { parse } from './json.js';
 import { Lines } from './lines.js';
@@ -26,6 +27,7 @@ import { WriteQueue } from './writes.js';
 export class Session {
   /** @type {KalamError | undefined} why nothing is sent any more */
   ended;
+  deliveries = new Deliveries();
   /** @type {Set<AbortController>} */
   #calls = new Set();
 

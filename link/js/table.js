@@ -22,7 +22,8 @@ export function tableOf(client, name) {
    * @param {string} mode
    * @returns {Table['insert']}
    */
-  const writer = (mode) => (rows, options = {}) => write(client, `${path}?mode=${mode}`, { namespace, table, mode }, rows, options);
+  const writer = (mode) => (rows, options = {}) =>
+    client.session.deliveries.track(() => write(client, `${path}?mode=${mode}`, { namespace, table, mode }, rows, options));
   return {
     insert: writer('insert'), upsert: writer('upsert'), patch: writer('patch'), delete: writer('delete'),
     read: (key, options = {}) => read(client, path, key, options),

@@ -1,5 +1,5 @@
 import type { ComputedRef, MaybeRefOrGetter } from 'vue';
-import type { Client, Input, LiveActions, LiveOptions, LiveState, Row } from './index.js';
+import type { Client, Input, LiveActions, LiveQueryOptions, LiveState, Row } from './index.js';
 
 export type LiveRefs<R> = { readonly [K in keyof LiveState<R>]: ComputedRef<LiveState<R>[K]> } & LiveActions<R>;
 
@@ -10,5 +10,5 @@ export type LiveRefs<R> = { readonly [K in keyof LiveState<R>]: ComputedRef<Live
 export function useLiveQuery<R = Row>(
   client: Client,
   sql: MaybeRefOrGetter<string | null>,
-  options?: MaybeRefOrGetter<Omit<LiveOptions, 'params'> & { params?: MaybeRefOrGetter<readonly MaybeRefOrGetter<Input>[]> }>,
+  options?: MaybeRefOrGetter<Omit<LiveQueryOptions, 'params'> & { params?: MaybeRefOrGetter<readonly MaybeRefOrGetter<Input>[]> }>,
 ): LiveRefs<R>;

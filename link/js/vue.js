@@ -1,4 +1,5 @@
 import { computed, shallowRef, toValue, watch } from 'vue';
+import { Follower } from './follower.js';
 import { encode } from './json.js';
 
 /** @type {typeof import('./vue.js').useLiveQuery<any>} */
@@ -8,10 +9,10 @@ export const useLiveQuery = (client, sql, options = {}) => {
     return { ...given, params: toValue(given.params)?.map((param) => toValue(param)) };
   };
   const snapshot = shallowRef(client.live(null).snapshot);
-  watch(() => encode([toValue(sql), current()]), (_key, _former, onCleanup) => {
-    snapshot.value = client.live(null).snapshot; // remains if the arguments are invalid
-    onCleanup(client.live(toValue(sql), current()).subscribe((next) => (snapshot.value = next)));
-  }, { immediate: true });
+  const follower = new Follower(client, (next) => (snapshot.value = next));
+  watch(() => encode([toValue(sql), current()]), () => follower.follow(toValue(sql), current()), { immediate: true });
+  // Unlike onScopeDispose, this also ends the query after rendering on a server.
+  watch(() => 0, (_value, _former, onCleanup) => onCleanup(() => follower.stop()), { immediate: true });
   return {
     rows: computed(() => snapshot.value.rows),
     columns: computed(() => snapshot.value.columns),

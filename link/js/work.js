@@ -1,5 +1,6 @@
 import { KalamError, mayPass } from './error.js';
 import { quoteTable } from './eventtable.js';
+import { Lease } from './lease.js';
 import { checkOptions } from './options.js';
 import { pause, wait } from './retry.js';
 
@@ -19,32 +20,28 @@ export async function work(client, name, handle, options) {
   const { session } = client;
   const queue = quoteTable(name);
 
-  /** @type {Client['exec']} */
-  const exec = (sql, options) => (session.ended ? Promise.reject(session.ended) : client.exec(sql, options));
-
   /** @param {any} job */
   const process = async (job) => {
-    const leased = `WHERE _job = ${BigInt(job._job)} AND _offset = ${BigInt(job._offset)}`;
-    const delay = Math.round(retryDelay * 2 ** Math.min(job._attempts - 1, 10));
+    const lease = new Lease(client, session, queue, job);
+    const delay = retryDelay * 2 ** Math.min(job._attempts - 1, 10);
     let effect;
     try {
-      effect = (await handle(job)) ?? { sql: '' };
+      effect = (await lease.during(() => handle(job), onError)) ?? { sql: '' };
       if (typeof effect.sql !== 'string') throw new TypeError('a handler returns { sql, params } or nothing');
-      await exec(`BEGIN; DELETE FROM ${queue} ${leased}; ${effect.sql}\n; COMMIT`, { params: effect.params });
+      await lease.acknowledge(effect);
     } catch (error) {
       const cannotAcknowledge = effect && error instanceof KalamError && error.code === 'forbidden' && error.statement === 2;
       if (cannotAcknowledge) throw error;
       onError(error);
-      await exec(`UPDATE ${queue} SET _due = now() + $1::INTERVAL ${leased}`, { params: [`${delay} milliseconds`] }).catch((error) => {
-        if (error?.code !== 'version_conflict') throw error; // a conflict is a lost lease
-      });
+      await lease.postpone(delay);
     }
   };
 
   for (let failures = 0; !signal?.aborted;) {
     try {
+      if (session.ended) throw session.ended;
       // An aborted TAKE could still use up an attempt of a job, so it waits only briefly instead.
-      const [taken] = await exec(`TAKE 1 FROM ${queue} WAIT '2 seconds'`);
+      const [taken] = await client.exec(`TAKE 1 FROM ${queue} WAIT '2 seconds'`);
       if (taken?.rows[0]) await process(taken.rows[0]);
       failures = 0;
     } catch (error) {

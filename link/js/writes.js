@@ -11,6 +11,7 @@ import { unlessAborted, whenAborted } from './signal.js';
  * @property {object | undefined} shared the write in POST /v1/writes, without its body and key;
  *   undefined if it needs a request of its own
  * @property {AbortSignal | undefined} signal
+ * @property {import('./deliveries.js').Delivery} delivery
  * @property {number} called performance.now() at the call
  * @property {(reply: any) => void} resolve
  * @property {(error: unknown) => void} reject
@@ -46,19 +47,25 @@ export class WriteQueue {
    * @returns {Promise<any>}
    */
   add(request, shared, signal) {
-    if (this.#session.settings.ordered === false) return this.#session.send(request, signal);
+    const delivery = this.#session.deliveries.begin(request.body);
+    const answered = () => (delivery.uploading = false);
+    if (this.#session.settings.ordered === false) {
+      delivery.sent = true;
+      return this.#session.send(request, signal).finally(answered);
+    }
     if (!request.key || !request.body) shared = undefined;
-    const reply = new Promise((resolve, reject) => this.#waiting.push({ request, shared, signal, called: performance.now(), resolve, reject }));
+    const reply = new Promise((resolve, reject) => this.#waiting.push({ request, shared, signal, delivery, called: performance.now(), resolve, reject }));
     if (!this.#running) {
       this.#running = true;
       queueMicrotask(() => void this.#run());
     }
-    return unlessAborted(reply, signal);
+    return unlessAborted(reply, signal).finally(answered);
   }
 
   async #run() {
     while (this.#waiting.length > 0) {
       const writes = this.#waiting.splice(0, this.#count()).filter((write) => this.#isWanted(write));
+      for (const { delivery } of writes) delivery.sent = true;
       if (writes.length > 1) this.#waiting.unshift(...await this.#sendTogether(writes));
       else if (writes[0]) await this.#sendAlone(writes[0]);
     }

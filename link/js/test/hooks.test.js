@@ -11,45 +11,48 @@ const window = new Window();
 for (const name of ['window', 'document', 'navigator', 'Node', 'Element', 'SVGElement', 'Text', 'Comment']) globalThis[name] ??= window[name];
 
 const frameworks = {
-  async react(target, client, sql) {
+  async react(target, client, sql, keepPreviousRows, text) {
     const { createElement, StrictMode } = await import('react');
     const { useLiveQuery } = await import('kalam-link/react');
-    const List = ({ room }) => useLiveQuery(client, sql, { params: [room] }).rows.map((row) => row.id).join();
+    const List = ({ room }) => text(useLiveQuery(client, sql, { params: [room], keepPreviousRows }).rows);
     const root = (await import('react-dom/client')).createRoot(target);
     return { show: (room) => root.render(createElement(StrictMode, {}, createElement(List, { room }))), unmount: () => root.unmount() };
   },
 
-  async vue(target, client, sql) {
+  async vue(target, client, sql, keepPreviousRows, text) {
     const { createApp, reactive, ref } = await import('vue');
     const { useLiveQuery } = await import('kalam-link/vue');
     const room = ref('');
     const app = createApp({
       setup() {
-        const { rows } = useLiveQuery(reactive({ client }).client, sql, { params: [room] });
-        return () => rows.value.map((row) => row.id).join();
+        const { rows } = useLiveQuery(reactive({ client }).client, sql, { params: [room], keepPreviousRows });
+        return () => text(rows.value);
       },
     });
     app.mount(target);
     return { show: (value) => (room.value = value), unmount: () => app.unmount() };
   },
 
-  async svelte(target, client, sql) {
+  async svelte(target, client, sql, keepPreviousRows, text) {
     const { mount, unmount } = await import('svelte');
     const { js } = (await import('svelte/compiler')).compile(`<script>
       import { useLiveQuery } from 'kalam-link/svelte';
-      let { client, sql } = $props();
+      import { toStore } from 'svelte/store';
+      let { client, sql, text } = $props();
       let room = $state('');
       export const show = (value) => (room = value);
-      const live = $derived(useLiveQuery(client, sql, { params: [room] }));
-    </script><p>{$live.rows.map((row) => row.id).join()}</p>`, {});
+      const live = ${keepPreviousRows
+        ? 'useLiveQuery(client, toStore(() => ({ sql, params: [room], keepPreviousRows: true })))'
+        : '$derived(useLiveQuery(client, sql, { params: [room] }))'};
+    </script><p>{text($live.rows)}</p>`, {});
     const code = js.code.replace(/'((?:svelte|kalam-link)\/.*?)'/g, (_, name) => `'${import.meta.resolve(name)}'`);
-    const component = mount((await import(`data:text/javascript,${encodeURIComponent(code)}`)).default, { target, props: { client, sql } });
+    const component = mount((await import(`data:text/javascript,${encodeURIComponent(code)}`)).default, { target, props: { client, sql, text } });
     return { show: component.show, unmount: () => unmount(component) };
   },
 };
 
-for (const [name, start] of Object.entries(frameworks)) {
-  test(name, { timeout: 120_000 }, async (t) => {
+for (const [name, start, keep] of Object.entries(frameworks).flatMap((entry) => [[...entry, false], [...entry, true]])) {
+  test(`${name}, keepPreviousRows: ${keep}`, { timeout: 120_000 }, async (t) => {
     const client = new Client(process.env.KALAM_URL);
     const table = await newTable(client, '(id INT PRIMARY KEY, room TEXT)');
     await client.exec(`INSERT INTO ${table} VALUES (1, 'a'), (2, 'b')`);
@@ -57,13 +60,19 @@ for (const [name, start] of Object.entries(frameworks)) {
     const shows = async (text) => {
       while (target.textContent !== text) await setTimeout(5, undefined, { signal: t.signal });
     };
-    const component = await start(target, client, `SELECT id FROM ${table} WHERE room = $1 ORDER BY id LIMIT 9`);
+    const rendered = [];
+    const text = (rows) => {
+      rendered.push(rows.map((row) => row.id).join());
+      return rendered.at(-1);
+    };
+    const component = await start(target, client, `SELECT id FROM ${table} WHERE room = $1 ORDER BY id LIMIT 9`, keep, text);
     component.show('a');
     await shows('1');
     await client.table(table).insert({ id: 0, room: 'a' });
     await shows('0,1');
     component.show('b');
     await shows('2');
+    assert.equal(rendered.includes('', rendered.indexOf('1')), !keep);
     await component.unmount();
     assert.equal(client.liveSet.results.size, 0);
   });

@@ -87,6 +87,63 @@ export const tests = {
     });
   },
 
+  async 'optimistic changes outlast an upload'({ shared }) {
+    const root = new Client(shared, eager);
+    const name = await newTable(root, '(id INT PRIMARY KEY, body TEXT)');
+    let release = () => {};
+    const released = new Promise((resolve) => (release = () => resolve(null)));
+    const client = new Client(shared, { ...eager, fetch: async (url, init) => {
+      if (String(url).includes('/rows')) await released;
+      return fetch(url, init);
+    } });
+    const [table, live] = [client.table(name), client.live(`SELECT id FROM ${name} ORDER BY id LIMIT 9`)];
+    const add = (/** @type {string} */ id, /** @type {Promise<unknown>} */ write) => void live.optimistic((rows) => [...rows, { id }], write);
+    const after = (/** @type {number} */ id) => root.table(name).insert({ id }).then(() => until(live, () => ids(live).includes(`${id}`)));
+    await watching([live], () => {}, async () => {
+      await until(live);
+      const upload = table.insert({ id: 3, body: 'x'.repeat(300_000) });
+      add('own', table.insert({ id: 4 }));
+      await after(1);
+      add('derived', client.query(`INSERT INTO ${name} VALUES (5, '')`).then((result) => result));
+      add('large', upload);
+      await after(2);
+      equal(ids(live), '1,2,own,derived,large', 'during the upload');
+      release();
+      await until(live, () => ids(live) === '1,2,3,4,5');
+    }).finally(release);
+  },
+
+  async 'a live result recovers when its view is created again'({ shared }) {
+    const root = new Client(shared, eager);
+    const name = await newTable(root, '(id INT PRIMARY KEY)');
+    const create = (/** @type {number} */ id) =>
+      root.exec(`CREATE MATERIALIZED VIEW ${name}_v AS SELECT id FROM ${name} WHERE id = ${id}; GRANT SELECT, SUBSCRIBE ON ${name}_v TO authenticated`);
+    await root.table(name).insert([{ id: 1 }, { id: 2 }]);
+    const live = new Client(shared, { ...eager, token: await tokenOf(shared, 'reader') }).live(`SELECT id FROM ${name}_v`);
+    await watching([live], () => {}, async () => {
+      for (const id of [1, 2]) {
+        equal((await until(live, ({ status }) => status === 'error')).rows, [], 'without the view');
+        await create(id);
+        equal((await until(live, ({ rows }) => rows.length)).rows, [{ id }], 'with the view');
+        await root.exec(`DROP MATERIALIZED VIEW ${name}_v`);
+      }
+    });
+  },
+
+  async 'previous rows are not shown to another user'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id INT PRIMARY KEY)');
+    await client.table(name).insert({ id: 1 });
+    const previous = client.live(`SELECT id FROM ${name}`);
+    await watching([previous], () => {}, async () => {
+      await until(previous);
+      const next = client.live(`SELECT id FROM ${name} WHERE id > 1`, { previous });
+      equal([next.snapshot.status, ids(next)], ['loading', '1'], 'while loading');
+      client.setToken(await tokenOf(shared, 'stranger'));
+      equal((await until(next, () => true)).rows, [], 'after the change of user');
+    });
+  },
+
   async 'results that share an optimistic write are rolled back together'({ shared }) {
     const client = new Client(shared, eager);
     const sql = `SELECT id FROM ${await newTable(client, '(id INT PRIMARY KEY)')}`;

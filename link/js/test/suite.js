@@ -170,13 +170,30 @@ export const tests = {
     const flaky = new Client(shared, { ...eager, patience: 0, fetch: (...args) => (requests++ ? fetch(...args) : Promise.reject(new Error('down'))) });
     await flaky.work(queue, async ({ _attempts: n }) => {
       if (n === 1) throw new Error('handler');
-      if (n === 3) await client.exec(`UPDATE ${queue} SET _due = now()`);
-      if (n === 4) stop.abort();
+      if (n === 3) await client.exec(`UPDATE ${queue} SET _due = now(); TAKE 1 FROM ${queue}; UPDATE ${queue} SET _due = now()`); // another worker
+      if (n === 5) stop.abort();
       return { sql: `INSERT INTO ${name} VALUES ($1) -- comment`, params: [n === 2 ? 0 : n] };
     }, { signal: stop.signal, retryDelay: 1, onError: (error) => errors.push(error) });
     equal(errors.map((e) => e.code ?? e.message), ['down', 'handler', 'duplicate_key', 'version_conflict'], 'the errors');
-    equal((await client.query(`SELECT id FROM ${name} WHERE id > 0 UNION ALL SELECT id FROM ${queue}`)).rows, [{ id: 4n }], 'effects and jobs');
+    equal((await client.query(`SELECT id FROM ${name} WHERE id > 0 UNION ALL SELECT id FROM ${queue}`)).rows, [{ id: 5n }], 'effects and jobs');
     equal((await failure(client.work('nowhere', () => {}))).code, 'unknown_table', 'a permanent error');
+  },
+
+  async 'a worker renews its lease, and commits after the handler has extended it'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id INT PRIMARY KEY)');
+    const queue = `${name}_q`;
+    await client.exec(`CREATE QUEUE ${queue} WITH (lease = '500 milliseconds') AS SELECT id FROM ${name} WHERE id = 0; INSERT INTO ${name} VALUES (0)`);
+    const stop = new AbortController();
+    await client.work(queue, async (/** @type {any} */ job) => {
+      stop.abort();
+      for await (const { type } of client.subscribe(`SELECT id FROM ${queue} WHERE _due > $1`, { params: [job._due] })) {
+        if (type === 'row' || type === 'insert') break;
+      }
+      await client.exec(`UPDATE ${queue} SET _due = now() + INTERVAL '1 hour'`);
+      return { sql: `INSERT INTO ${name} VALUES (1)` };
+    }, { signal: stop.signal });
+    equal((await client.query(`SELECT id FROM ${name} WHERE id > 0 UNION ALL SELECT id FROM ${queue}`)).rows, [{ id: 1 }], 'effects and jobs');
   },
 
   async 'values are exact, both ways'({ shared }) {

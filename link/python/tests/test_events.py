@@ -40,16 +40,33 @@ def test_worker_commits_an_effect_once(root: Client, table: Callable[[str], str]
         if n == 1:
             raise ValueError("handler")
         if n == 3:
-            root.exec(f"UPDATE {queue} SET _due = now()")
-        if n == 4:
+            root.exec(f"UPDATE {queue} SET _due = now(); TAKE 1 FROM {queue}; UPDATE {queue} SET _due = now()")
+        if n == 5:
             stop.set()
         return Effect(f"INSERT INTO {name} VALUES ($1) -- comment", [0 if n == 2 else n])
 
     root.work(queue, handle, stop=stop, retry_delay=0.001, on_error=errors.append)
     assert [getattr(e, "code", str(e)) for e in errors] == ["handler", "duplicate_key", "version_conflict"]
-    assert root.query(f"SELECT id FROM {name} WHERE id > 0 UNION ALL SELECT id FROM {queue}").rows == [{"id": 4}]
+    assert root.query(f"SELECT id FROM {name} WHERE id > 0 UNION ALL SELECT id FROM {queue}").rows == [{"id": 5}]
     with pytest.raises(KalamError, match="unknown_table"):
         root.work("nowhere", handle)
+
+
+def test_worker_renews_its_lease(root: Client, table: Callable[[str], str]) -> None:
+    name = table("(id BIGINT PRIMARY KEY)")
+    queue, stop = f"{name}_q", threading.Event()
+    root.exec(f"CREATE QUEUE {queue} WITH (lease = '500 milliseconds') AS SELECT id FROM {name} WHERE id = 0")
+    root.table(name).insert({"id": 0})
+
+    def handle(job: Row) -> Effect:
+        stop.set()
+        with root.live(f"SELECT id FROM {queue} WHERE _due > $1", [job["_due"]]) as renewed:
+            next(snapshot for snapshot in renewed if snapshot.rows)
+        root.exec(f"UPDATE {queue} SET _due = now() + INTERVAL '1 hour'")
+        return Effect(f"INSERT INTO {name} VALUES (1)")
+
+    root.work(queue, handle, stop=stop)
+    assert root.query(f"SELECT id FROM {name} WHERE id > 0 UNION ALL SELECT id FROM {queue}").rows == [{"id": 1}]
 
 
 def test_take_does_not_delay_writes() -> None:

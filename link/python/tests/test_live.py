@@ -289,3 +289,47 @@ def test_an_overtaken_iterator_repeats_no_event(root: Client, table: MakeTable) 
         next(iter(subscription))
         with pytest.raises(RuntimeError, match="later loop"):
             next(kept)
+
+
+def test_a_result_recovers_when_its_view_is_created_again(root: Client, table: MakeTable) -> None:
+    name = table("(id INT PRIMARY KEY)")
+    create = f"CREATE MATERIALIZED VIEW {name}_v AS SELECT id FROM {name}"
+    root.exec(f"INSERT INTO {name} VALUES (1), (2); {create}")
+    with root.live(f"SELECT id FROM {name}_v") as live:
+        until(live, lambda s: len(s.rows) == 2)
+        root.exec(f"DROP MATERIALIZED VIEW {name}_v")
+        assert until(live, lambda s: s.status == "error").rows == []
+        root.exec(f"{create} WHERE id = 2")
+        assert ids(until(live, ids)) == "2"
+
+
+@sync_only
+def test_optimistic_changes_outlast_an_upload(
+    url: str, root: Client, table: MakeTable, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kalam_link.liveset._FINISH_WITHIN", 0.01)
+    name, release, queued = table("(id INT PRIMARY KEY, body TEXT)"), threading.Event(), threading.Semaphore(0)
+    attempt, order = root._transport.attempt, root._transport.session.writes
+    wait = order.wait
+
+    def announce(*args: Any) -> float | None:
+        queued.release()
+        return wait(*args)
+
+    def write(key: int, body: str) -> None:
+        with live.optimistic(lambda rows: [*rows, {"id": -key}]):
+            root.table(name).insert({"id": key, "body": body})
+
+    monkeypatch.setattr(root._transport, "attempt", lambda request: release.wait() and attempt(request))
+    monkeypatch.setattr(order, "enter", order.enter_line)
+    monkeypatch.setattr(order, "wait", announce)
+    with root.live(f"SELECT id FROM {name} ORDER BY id LIMIT 9") as live, ThreadPoolExecutor(2) as pool:
+        live.wait()
+        for row in (2, "x" * 100_000), (3, ""):
+            pool.submit(write, *row)
+            queued.acquire()
+        Client(url).table(name).insert({"id": 1})
+        during = until(live, lambda s: {"id": 1} in s.rows)
+        release.set()
+        assert ids(during) == "1,-2,-3"
+        until(live, lambda s: ids(s) == "1,2,3")

@@ -30,7 +30,8 @@ class _Live:
 
         update gets a copy of the rows and returns the changed list. It may be called repeatedly and
         from any thread. The stored rows replace the change, and an exception rolls it back.
-        The block delays all results of the client. After 5 s of delay, the change is withdrawn.
+        The block delays all results of the client. After 5 s of delay, the change is withdrawn,
+        unless its write is still being sent.
         """
         with self._set.writing() as write:
             with self._set.lock:
@@ -53,8 +54,9 @@ class _Live:
         return lambda: self.snapshot is not seen
 
     def _deliver(self) -> Snapshot:
-        snapshot = self.snapshot
-        if snapshot.status == "error" and snapshot.error:
+        with self._set.lock:
+            snapshot, recovering = self.snapshot, self._result.recovering
+        if snapshot.status == "error" and snapshot.error and not recovering:
             raise snapshot.error
         return snapshot
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
@@ -61,6 +62,7 @@ class LiveResult:
         self.longer: RowList | None = None  # replaces _list when it is loaded
         self.overlays: dict[Write, Overlay] = {}
         self._confirmed = Snapshot()
+        self.recovering = False  # the last error is the drop of a table while the result was live
         self._source: list[Row] | None = None  # the rows from which _confirmed was made
 
     def lists(self) -> list[RowList]:
@@ -90,13 +92,16 @@ class LiveResult:
 
     def fail(self, lists: list[RowList], error: Exception) -> None:
         # A page that fails by itself is not retried: it may exceed the limit of live queries.
-        if self.longer and (lists == [self.longer] or self._list.error):
+        if self.longer and (lists == [self.longer] or self._list.error or self._list.missing_until):
             self.longer.error, self.longer = error, None
             self.changed.send()
         if self._list not in lists:
             return
-        if self._list.error:
-            self._confirmed = Snapshot(status="error", error=error)
+        if self._list.error or self._list.missing_until:
+            dropped = self._list.missing_until == math.inf and self._source is not None
+            self.overlays, self.recovering = {}, dropped and not self._list.error
+            if self._list.error or self._confirmed.status != "error" or str(self._confirmed.error) != str(error):
+                self._confirmed = Snapshot(status="error", error=error)
         else:
             self._confirmed = replace(
                 self._confirmed, status="loading" if self._source is None else "reconnecting", error=error

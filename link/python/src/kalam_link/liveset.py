@@ -5,13 +5,16 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import functools
+import math
 import os
 import threading
+import time
 import weakref
 from collections.abc import Callable, Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 from .error import KalamError, may_pass
+from .order import Turn
 from .pendingwrites import PendingWrites, State, Write
 from .reconnect import reconnecting, renew
 from .retry import pause
@@ -39,6 +42,12 @@ _CONFIRM_WITHIN = 1.0
 _FINISH_WITHIN = 5.0
 """An unfinished write delays newer states by at most these seconds, and is then withdrawn."""
 
+_MISSING_TABLE = {"unknown_table": math.inf, "unknown_namespace": math.inf, "forbidden": 300.0}
+"""The errors that can mean a missing table, and for how many seconds they are retried.
+
+The server does not tell a user without privileges whether a table exists.
+"""
+
 
 class LiveSet:
     """Runs the live results of a client as one set of queries, which the server advances together.
@@ -52,6 +61,7 @@ class LiveSet:
         self.results: list[LiveResult] = []
         self._blocks = contextvars.ContextVar[tuple[Write, ...]]("optimistic", default=())
         self._context = contextvars.Context()  # in which the token function and on_retry run
+        transport.on_write = functools.partial(_note_write, self._blocks)
         self._reset()
         _sets.add(self)
 
@@ -254,6 +264,7 @@ class LiveSet:
         for i, changes in running.items():
             if position := consistent["queries"][i]:
                 lists[i].advance(changes, position)
+                lists[i].missing_until = 0
                 state.results[lists[i]] = lists[i].rows, changes.columns
         if len(state.results) == len(lists):
             self._failures = 0
@@ -270,7 +281,9 @@ class LiveSet:
 
         request = self._request
         self._transport.seen.forget_if_lost(error)
-        temporary = may_pass(error) or error.code == "invalid_position"
+        if error.code in _MISSING_TABLE:
+            rows.await_table(_MISSING_TABLE[error.code])
+        temporary = may_pass(error) or error.code == "invalid_position" or time.monotonic() < rows.missing_until
         if temporary and self._retried is not request:
             self._retried = request
             self._later(pause(self._failures, error), retry)
@@ -283,6 +296,11 @@ class LiveSet:
         for result in self.results:
             result.fail(lists, error)
         self._show()
+
+
+def _note_write(blocks: contextvars.ContextVar[tuple[Write, ...]], turn: Turn) -> None:
+    for write in blocks.get():
+        write.first = write.first or turn
 
 
 _sets = weakref.WeakSet[LiveSet]()

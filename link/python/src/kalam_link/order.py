@@ -27,6 +27,8 @@ class Turn:
         self.called = self.sent = time.monotonic()
         self.in_line = False  # it is sent when it is first, and later writes wait for it
         self.failing = False  # it is being retried
+        self.attempted = False  # the server may have received it
+        self.large = False  # its upload can take seconds on a slow link
         self.left = False
         self.ready = threading.Event()  # it may be sent
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from .order import Turn
 from .position import covers
 from .result import Column
 from .rowlist import RowList
@@ -17,6 +18,12 @@ class Write:
     number: int
     positions: list[str] = field(default_factory=list)
     finished: bool = False
+    first: Turn | None = None
+    """Of its first write, which the others follow."""
+
+    def unanswered(self) -> Turn | None:
+        """Return the first write, unless the block has had a response."""
+        return None if self.finished or self.positions or not self.first or self.first.left else self.first
 
 
 @dataclass
@@ -27,11 +34,15 @@ class State:
     earlier: list[Write]
     """Writes that had finished when the state was requested."""
     results: dict[RowList, tuple[list[Row], list[Column]]]
+    later: set[Write] = field(default_factory=set)
+    """Writes that had not reached the server when the state arrived."""
 
     def includes(self, write: Write) -> bool | None:
         """Report whether the rows include a write; None if they may include a part of it."""
         if write in self.earlier:
             return True
+        if write in self.later and not write.finished:
+            return False
         covered = {covers(self.position, position) for position in write.positions}
         return covered.pop() if write.finished and len(covered) == 1 else None
 
@@ -64,14 +75,19 @@ class PendingWrites:
         return [write for write in self.pending if write.finished]
 
     def offer(self, state: State) -> None:
+        state.later = {w for w in self.pending if (turn := w.unanswered()) and not turn.attempted}
         self._waiting[self._count] = state
 
     def delays(self) -> bool:
         return bool(self._waiting)
 
     def unblock(self) -> None:
-        """Remove the writes that delay the latest state."""
+        """Remove the writes that delay the latest state.
+
+        A large write remains, because a slow upload is much more likely than a slow response.
+        """
         for count, state in list(self._waiting.items())[-1:]:
+            state.later |= {w for w in self.pending if (turn := w.unanswered()) and (turn.large or not turn.attempted)}
             self.pending = {w for w in self.pending if w.number > count or state.includes(w) is not None}
 
     def withdraw(self, rows: RowList) -> None:

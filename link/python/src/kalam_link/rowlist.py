@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import re
+import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -65,7 +66,14 @@ class RowList:
         self.position = ""  # where the query resumes; empty before its initial rows are complete
         self.rows: list[Row] = []  # is replaced, never modified
         self.error: Exception | None = None  # has ended the query permanently
+        self.missing_until = 0.0  # while a table is missing, the time until which it is awaited
         self._numbers = itertools.count()
+        self._clear()
+
+    def await_table(self, seconds: float) -> None:
+        """Discard the rows, because a table does not exist. The first call sets the deadline."""
+        self.missing_until = self.missing_until or time.monotonic() + seconds
+        self.position, self.rows = "", []
         self._clear()
 
     def _clear(self) -> None:

@@ -74,6 +74,8 @@ class Transport:
         self.without_credentials = Session(others, None, timeout)
         self._pinned: ContextVar[list[Session]] = ContextVar("session")
         self._reserved: ContextVar[Turn | None] = ContextVar("turn", default=None)
+        self.on_write: Callable[[Turn], None] = lambda _: None
+        """Is called in the context of each ordered write, before it waits for its turn."""
         self.outage = Outage(f"{url.scheme}://{url.netloc.rpartition('@')[2]}", on_retry)
         self._connections = Connections(url, tls, timeout)
         self._patience, self._ordered, self._timeout = patience, ordered, timeout
@@ -100,6 +102,8 @@ class Transport:
         """Take the turn of the write that this context will send later. The caller leaves it."""
         turn = session.writes.enter_line() if writes and self._ordered else None
         self._reserved.set(turn)
+        if turn:
+            self.on_write(turn)
         return turn
 
     def close(self) -> None:
@@ -145,6 +149,8 @@ class Transport:
             return self._again(request, None)
         order, answered = request.session.writes, False
         turn = self._reserved.get() or order.enter()
+        turn.large = len(request.body or b"") > 64 << 10
+        self.on_write(turn)
         try:
             reply = self._again(request, turn)
             answered = True
@@ -163,7 +169,7 @@ class Transport:
         while True:
             if turn:
                 since = session.writes.wait(turn, self.patience)
-                failed = failed or since
+                failed, turn.attempted = failed or since, True
             began = time.monotonic()
             try:
                 return self.attempt(request)

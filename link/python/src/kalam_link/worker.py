@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from .error import KalamError, may_pass
+from .lease import Lease
 from .retry import pause
 from .values import Row
 
@@ -58,22 +59,19 @@ class Worker:
                 failures += 1
 
     def _process(self, job: Row) -> None:
-        leased = f"WHERE _job = {job['_job']:d} AND _offset = {job['_offset']:d}"
-        delay = f"{1000 * self.retry_delay * 2 ** min(job['_attempts'] - 1, 10):.0f} milliseconds"
+        lease = Lease(self.client, self.queue, job)
+        delay = self.retry_delay * 2 ** min(job["_attempts"] - 1, 10)
         effect = None
         try:
-            effect = _effect_of(self.handle(job))
-            self.client.exec(f"BEGIN; DELETE FROM {self.queue} {leased}; {effect.sql}\n; COMMIT", effect.params)
+            with lease.renewing(self._report):
+                effect = _effect_of(self.handle(job))
+            lease.acknowledge(effect.sql, effect.params)
             return
         except Exception as error:
             if effect and isinstance(error, KalamError) and (error.code, error.statement) == ("forbidden", 2):
                 raise  # the user cannot acknowledge any job
             self._report(error)
-        try:
-            self.client.exec(f"UPDATE {self.queue} SET _due = now() + $1::INTERVAL {leased}", [delay])
-        except KalamError as error:
-            if error.code != "version_conflict":  # a conflict is a lost lease
-                raise
+        lease.postpone(delay)
 
     def _report(self, error: Exception) -> None:
         if self.on_error:

@@ -1,0 +1,141 @@
+import { KalamError } from './error.js';
+import { wait } from './retry.js';
+import { resultsOf, single, statementOf } from './statement.js';
+
+/** @import { Client } from './client.js' */
+/** @import { StatementOptions } from './index.js' */
+/** @import { Session } from './session.js' */
+
+/** A job that ends within this many ms needs no request for its lease. */
+const quickJob = 100;
+const shortestRenewal = 1000;
+/** setTimeout overflows at about 25 days. */
+const longestPause = 86_400_000;
+
+/** @param {number} ms */
+const interval = (ms) => `${Math.round(ms)} milliseconds`;
+
+/** @param {unknown} error */
+const isConflict = (error) => error instanceof KalamError && error.code === 'version_conflict';
+
+/**
+ * A worker's hold on a job. Every update of the job changes its offset, but only TAKE counts an
+ * attempt, so the worker holds the job for as long as the number of attempts is the same.
+ */
+export class Lease {
+  #client;
+  #session;
+  #queue;
+  #job; // the handler can modify it
+  #taken;
+  #offset;
+  #held;
+
+  /**
+   * @param {Client} client
+   * @param {Session} session
+   * @param {string} queue is quoted
+   * @param {any} job
+   */
+  constructor(client, session, queue, job) {
+    this.#client = client;
+    this.#session = session;
+    this.#queue = queue;
+    this.#job = job;
+    this.#taken = { ...job };
+    this.#offset = BigInt(job._offset);
+    this.#held = `WHERE _job = ${BigInt(job._job)} AND _attempts = ${BigInt(job._attempts)}`;
+  }
+
+  /**
+   * Renews the lease while handle runs.
+   * @template T
+   * @param {() => T} handle
+   * @param {(error: unknown) => void} onError gets the error of the last renewal
+   */
+  async during(handle, onError) {
+    const done = new AbortController();
+    const renewing = this.#renew(done.signal);
+    try {
+      return await handle();
+    } finally {
+      done.abort();
+      const error = await renewing;
+      if (error) onError(error);
+    }
+  }
+
+  /**
+   * Deletes the job and commits the effect, unless another worker has taken the job.
+   * @param {{ sql: string, params?: StatementOptions['params'] }} effect
+   */
+  async acknowledge({ sql, params }) {
+    for (;;) {
+      try {
+        if (this.#session.ended) throw this.#session.ended;
+        return await this.#client.exec(`BEGIN; DELETE FROM ${this.#queue} ${this.#unchanged()}; ${sql}\n; COMMIT`, { params });
+      } catch (error) {
+        const tried = this.#offset;
+        if (isConflict(error)) this.#follow(await this.#row(`SELECT _offset FROM ${this.#queue} ${this.#held}`, { atLeast: 'latest' }));
+        if (this.#offset === tried) throw error;
+      }
+    }
+  }
+
+  /**
+   * Makes the job due after a delay, unless the lease is lost or the handler has updated it.
+   * @param {number} ms
+   */
+  async postpone(ms) {
+    await this.#row(`UPDATE ${this.#queue} SET _due = now() + $1::INTERVAL ${this.#unchanged()}`, { params: [interval(ms)] }).catch((error) => {
+      if (!isConflict(error)) throw error;
+    });
+  }
+
+  /**
+   * Extends the lease whenever less than 45 % of it remains, and returns the error of the last
+   * request. It does not shorten a lease that the handler has extended, and uses the server's clock.
+   * @param {AbortSignal} done
+   */
+  async #renew(done) {
+    const began = performance.now();
+    const sql = `UPDATE ${this.#queue} SET _due = now() + $1::INTERVAL ${this.#held} AND _due < now() + $2::INTERVAL RETURNING _offset`;
+    let [length, pause] = [0, quickJob];
+    let failure;
+    while (await wait(Math.min(pause, longestPause), done).then(() => true, () => false)) {
+      [pause, failure] = [length / 5 || shortestRenewal, undefined];
+      try {
+        if (length) {
+          this.#follow(await this.#row(sql, { params: [interval(length), interval(0.45 * length)] }));
+        } else {
+          const left = Date.parse(this.#taken._due) - Date.parse((await this.#row('SELECT now() AS now', {})).now);
+          length = Math.max(left + performance.now() - began, shortestRenewal);
+          pause = Math.max(left - 0.4 * length, 0);
+        }
+      } catch (error) {
+        failure = error;
+      }
+    }
+    return failure;
+  }
+
+  #unchanged() {
+    return `WHERE _job = ${BigInt(this.#taken._job)} AND _offset = ${this.#offset}`;
+  }
+
+  /** @param {any} row has the new offset; undefined if the statement has matched no job */
+  #follow(row) {
+    if (!row) return;
+    this.#offset = BigInt(row._offset);
+    Reflect.set(this.#job, '_offset', row._offset); // does not fail if the handler has frozen the job
+  }
+
+  /**
+   * Returns the first row of a statement, which does not wait for the client's other writes.
+   * @param {string} sql
+   * @param {StatementOptions} options
+   */
+  async #row(sql, options) {
+    return single(await resultsOf(this.#client, this.#session.send(statementOf(this.#client, sql, options)))).rows[0];
+  }
+}

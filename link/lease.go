@@ -1,0 +1,106 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"kalamlog.dev/kalam/api/wire"
+)
+
+const (
+	quickJob        = 100 * time.Millisecond // a job that ends sooner needs no request for its lease
+	shortestRenewal = time.Second
+)
+
+// lease is a worker's hold on a job. Every update of the job changes its offset, but only TAKE
+// counts an attempt, so the worker holds the job for as long as the number of attempts is the same.
+type lease struct {
+	Job      int64     `json:"_job"`
+	Offset   int64     `json:"_offset"`
+	Attempts int       `json:"_attempts"`
+	Due      time.Time `json:"_due"`
+
+	queue string // quoted
+	exec  func(sql string, options ...Option) ([]wire.Result, error)
+}
+
+func (l *lease) held() string {
+	return fmt.Sprintf("WHERE _job = %d AND _attempts = %d", l.Job, l.Attempts)
+}
+
+// during renews the lease while handle runs. It returns the error of the last renewal.
+func (l *lease) during(ctx context.Context, handle func()) (err error) {
+	ctx, stop := context.WithCancel(ctx)
+	ended := make(chan error)
+	go func() { ended <- l.renew(ctx) }()
+	defer func() {
+		stop()
+		err = <-ended
+	}()
+	handle()
+	return nil
+}
+
+// renew extends the lease whenever less than 45 % of it remains, until ctx ends. It does not
+// shorten a lease that the handler has extended, and compares times only on the server.
+func (l *lease) renew(ctx context.Context) (err error) {
+	var length time.Duration
+	waited := time.Duration(0)
+	for pause := quickJob; wait(ctx, pause) == nil; {
+		waited += pause
+		if length == 0 {
+			var now int64
+			pause = shortestRenewal
+			if err = l.scan(&now, "SELECT epoch_ms(now())"); err == nil {
+				left := l.Due.Sub(time.UnixMilli(now))
+				length = max(left+waited, shortestRenewal)
+				pause = max(left-length*2/5, 0)
+			}
+			continue
+		}
+		pause = length / 5
+		err = l.scan(&l.Offset, "UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL "+l.held()+" AND _due < now() + $2::INTERVAL RETURNING _offset",
+			Params(interval(length), interval(length/20*9)))
+	}
+	return err
+}
+
+// acknowledge deletes the job and commits the effect, unless another worker has taken the job.
+func (l *lease) acknowledge(effect Effect) error {
+	for {
+		tried := l.Offset
+		_, err := l.exec(fmt.Sprintf("BEGIN; DELETE FROM %s WHERE _job = %d AND _offset = %d; %s\n; COMMIT", l.queue, l.Job, tried, effect.SQL), Params(effect.Params...))
+		if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != "version_conflict" {
+			return err
+		}
+		if err := l.scan(&l.Offset, "SELECT _offset FROM "+l.queue+" "+l.held(), AtLeast("latest")); err != nil {
+			return err
+		}
+		if l.Offset == tried {
+			return err
+		}
+	}
+}
+
+// postpone makes the job due after a delay, unless the lease is lost or the handler has updated it.
+func (l *lease) postpone(delay time.Duration) error {
+	_, err := l.exec(fmt.Sprintf("UPDATE %s SET _due = now() + $1::INTERVAL WHERE _job = %d AND _offset = %d", l.queue, l.Job, l.Offset), Params(interval(delay)))
+	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == "version_conflict" {
+		return nil
+	}
+	return err
+}
+
+// scan sets n to the value that a statement returns, if it returns a row.
+func (l *lease) scan(n *int64, sql string, options ...Option) error {
+	results, err := l.exec(sql, options...)
+	if err == nil && len(results) > 0 && len(results[0].Rows) > 0 {
+		*n, err = strconv.ParseInt(string(results[0].Rows[0][0]), 10, 64)
+	}
+	return err
+}
+
+func interval(d time.Duration) string { return fmt.Sprintf("%d milliseconds", d.Milliseconds()) }

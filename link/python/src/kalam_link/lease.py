@@ -1,0 +1,121 @@
+"""A worker's hold on a job."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import functools
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any
+
+from .error import KalamError
+from .scope import Cancelled
+from .threads import later
+from .transport import SQL
+from .values import Row
+
+if TYPE_CHECKING:
+    from .client import Client
+
+_QUICK_JOB = 0.1
+"""A job that ends within these seconds needs no request for its lease."""
+
+_SHORTEST_RENEWAL = 1.0
+
+
+def _interval(seconds: float) -> str:
+    return f"{1000 * seconds:.0f} milliseconds"
+
+
+class Lease:
+    """The lease of a job. The name of the queue is quoted.
+
+    Every update of the job changes its offset, but only TAKE counts an attempt, so the worker holds
+    the job for as long as the number of attempts is the same.
+    """
+
+    def __init__(self, client: Client, queue: str, job: Row) -> None:
+        self._client, self._queue, self._job = client, queue, job  # the handler can modify job
+        self._id, self._offset, self._due = job["_job"], job["_offset"], job["_due"]
+        self._held = f"WHERE _job = {self._id:d} AND _attempts = {job['_attempts']:d}"
+        self._failure: Exception | None = None  # of the last renewal
+
+    @contextlib.contextmanager
+    def renewing(self, report: Callable[[Exception], None]) -> Iterator[None]:
+        """Renew the lease during a block. report gets the error of the last renewal."""
+        done = threading.Event()
+        thread = later(0, functools.partial(contextvars.copy_context().run, self._renew, done))
+
+        def finish() -> None:
+            done.set()
+            thread.join()
+            if self._failure:
+                report(self._failure)
+
+        try:
+            yield
+        except Exception:
+            finish()
+            raise
+        finally:
+            done.set()  # an interruption does not wait for a request
+        finish()
+
+    def acknowledge(self, sql: str, params: Sequence[Any]) -> None:
+        """Delete the job and commit the statements, unless another worker has taken the job."""
+        while True:
+            tried = self._offset
+            try:
+                self._client.exec(f"BEGIN; DELETE FROM {self._queue} {self._unchanged()}; {sql}\n; COMMIT", params)
+                return
+            except KalamError as error:
+                if error.code == "version_conflict":
+                    self._follow(self._rows(f"SELECT _offset FROM {self._queue} {self._held}", at_least="latest"))
+                if self._offset == tried:
+                    raise
+
+    def postpone(self, seconds: float) -> None:
+        """Make the job due after a delay, unless the lease is lost or the handler changed it."""
+        try:
+            self._rows(f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL {self._unchanged()}", _interval(seconds))
+        except KalamError as error:
+            if error.code != "version_conflict":
+                raise
+
+    def _renew(self, done: threading.Event) -> None:
+        """Extend the lease whenever less than 45 % of it remains, by the server's clock.
+
+        This does not shorten a lease that the handler has extended.
+        """
+        sql = (
+            f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL {self._held}"
+            " AND _due < now() + $2::INTERVAL RETURNING _offset"
+        )
+        began, length, pause = time.monotonic(), 0.0, _QUICK_JOB
+        while not done.wait(pause):
+            pause, self._failure = length / 5 or _SHORTEST_RENEWAL, None
+            try:
+                if length:
+                    self._follow(self._rows(sql, _interval(length), _interval(0.45 * length)))
+                else:
+                    left = (self._due - self._rows("SELECT now() AS now")[0]["now"]).total_seconds()
+                    length = max(left + time.monotonic() - began, _SHORTEST_RENEWAL)
+                    pause = max(left - 0.4 * length, 0)
+            except Cancelled:
+                return
+            except Exception as error:
+                self._failure = error
+
+    def _unchanged(self) -> str:
+        return f"WHERE _job = {self._id:d} AND _offset = {self._offset:d}"
+
+    def _follow(self, rows: list[Row]) -> None:
+        for row in rows:
+            self._offset = self._job["_offset"] = row["_offset"]
+
+    def _rows(self, sql: str, *params: str, at_least: str | None = None) -> list[Row]:
+        """Run a statement that does not wait for the client's other writes."""
+        statement = self._client._statement(sql, params, at_least)
+        return self._client._results(lambda: self._client._transport.post(SQL, statement))[0].rows
