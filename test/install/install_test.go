@@ -153,6 +153,8 @@ client.table('messages').insert(5);
 END
 node_modules/.bin/tsc --version >/dev/null 2>&1 || npm install -s typescript@5.9.3 || ! npm ping --fetch-retries=0 >/dev/null 2>&1
 [ ! -e node_modules/.bin/tsc ] || node_modules/.bin/tsc --noEmit --strict --module nodenext --target es2022 --lib es2022,dom app.ts
+npm install -s react@19 || ! npm ping --fetch-retries=0 >/dev/null 2>&1
+[ ! -e node_modules/react ] || node --input-type=module --eval "import { useLiveQuery } from 'kalam-link/react'"
 node --input-type=module --eval "
 import { Client } from 'kalam-link';
 console.log((await new Client('$URL').query('SELECT 41 + 1 AS n')).rows);"`, says: "[ { n: 42 } ]"},
@@ -183,7 +185,7 @@ tar xzOf *-amd64.tar.gz --wildcards '*/LICENSES-console.txt' | grep '^react '`)
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			w.run(t, dir, "ln "+w.dist+"/* .")
+			w.run(t, dir, "ln "+w.dist+"/* .; cp --remove-destination "+w.dist+"/*.tgz .") // npm pack overwrites it
 			if out := w.run(t, dir, user.before+way.Text+user.after); !strings.Contains(out, user.says) {
 				t.Errorf("it prints\n%s", out)
 			}
