@@ -49,7 +49,8 @@ type Options struct {
 	// FileCommand is a command that turns a Parquet or Arrow file into NDJSON: it gets the file as
 	// standard input and the format, parquet or arrow, as its last argument. {"kalam", "read-file"}
 	// is such a command. Without one the server refuses rows in these formats. They are read in a
-	// process of their own because a damaged file may take all of its memory.
+	// process of their own because a damaged file may take all of its memory. POST /v1/files/read,
+	// which the console uses to import files, passes the format detect, and needs kalam read-file.
 	FileCommand []string
 
 	// Version is the program's version, which metrics and the status of a cluster show. The default

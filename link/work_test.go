@@ -72,7 +72,7 @@ func TestWorkerRenewsItsLease(t *testing.T) {
 	w := Worker[lease]{Queue: "q", OnError: func(err error) { t.Error(err) }}
 	w.Handle = func(ctx context.Context, job lease) (Effect, error) {
 		stop()
-		for event, err := range c.Subscribe(within(t), "SELECT id FROM q WHERE _due > $1", Params(job.Due)) {
+		for event, err := range c.Subscribe(within(t), "SELECT id FROM q WHERE _due > $1", Params(job.Due)).Events() {
 			must(t, err)
 			_, before := event.(*Initial)
 			if _, after := event.(*Insert); before || after {

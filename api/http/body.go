@@ -27,6 +27,18 @@ const maxWindow = 8 << 20
 // client sends nothing for RequestLimits.ClientTimeout. A body whose Content-Length exceeds the
 // limit is rejected immediately. done releases the reader's resources.
 func (s *Server) body(c echo.Context, limit int64) (in io.Reader, done func(), err error) {
+	if in, done, err = s.binaryBody(c, limit); err != nil {
+		return nil, nil, err
+	}
+	if in, err = charset.UTF8(in, c.Request().Header.Get(echo.HeaderContentType)); err != nil {
+		done()
+		return nil, nil, err
+	}
+	return in, done, nil
+}
+
+// binaryBody is body without the conversion to UTF-8.
+func (s *Server) binaryBody(c echo.Context, limit int64) (in io.Reader, done func(), err error) {
 	r := c.Request()
 	if limit > 0 && r.ContentLength > limit {
 		return nil, nil, &http.MaxBytesError{Limit: limit}
@@ -41,10 +53,6 @@ func (s *Server) body(c echo.Context, limit int64) (in io.Reader, done func(), e
 	}
 	if limit > 0 {
 		in = http.MaxBytesReader(c.Response().Writer, io.NopCloser(in), limit)
-	}
-	if in, err = charset.UTF8(in, r.Header.Get(echo.HeaderContentType)); err != nil {
-		done()
-		return nil, nil, err
 	}
 	return in, done, nil
 }

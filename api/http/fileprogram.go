@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"os/exec"
-	"strings"
 	"sync"
 	"time"
 
@@ -27,6 +26,16 @@ type FileProgram struct {
 // TextColumnsVariable is the environment variable that tells a FileProgram which binary columns
 // contain text. It lists one column per line.
 const TextColumnsVariable = "TEXT_COLUMNS"
+
+// With DetectFormat as its format, a FileProgram reads any file as kalam load does, and writes a
+// description before the rows. The environment variable ParametersVariable has the query string.
+const (
+	DetectFormat       = "detect"
+	ParametersVariable = "PARAMETERS"
+)
+
+// MaxProgramError is the maximum length of a FileProgram's error message in bytes.
+const MaxProgramError = 500
 
 // Limits on concurrent file programs, in total and per user. A program runs for as long as its
 // client sends the file, so one user must not occupy all slots.
@@ -99,9 +108,8 @@ type fileRows struct {
 	free   func() // releases the slot; nil once it is released
 }
 
-// readFile starts a program that reads a body in format f. texts lists the columns of the file that
-// are loaded into TEXT columns.
-func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader, buf []byte, texts []string) (*fileRows, error) {
+// readFile starts a program that reads a body in format f. env is its environment.
+func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader, buf []byte, env []string) (*fileRows, error) {
 	if len(s.files.Command) == 0 {
 		return nil, problem.New(problem.Unsupported, "this server reads no %s", f).WithHint("send JSON, NDJSON or CSV, or use kalam load")
 	}
@@ -114,7 +122,7 @@ func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader,
 	ctx, end := context.WithCancel(ctx)
 	rows := &fileRows{cmd: exec.CommandContext(ctx, s.files.Command[0], args...), end: end, free: free}
 	rows.cmd.WaitDelay = time.Second // in case the client stops sending
-	rows.cmd.Dir, rows.cmd.Stdin, rows.cmd.Stderr, rows.cmd.Env = s.files.Dir, body, &rows.stderr, []string{TextColumnsVariable + "=" + strings.Join(texts, "\n")}
+	rows.cmd.Dir, rows.cmd.Stdin, rows.cmd.Stderr, rows.cmd.Env = s.files.Dir, body, &rows.stderr, append([]string{"TMPDIR=."}, env...)
 	out, err := rows.cmd.StdoutPipe()
 	if err == nil {
 		err = rows.cmd.Start()
@@ -147,7 +155,7 @@ func (r *fileRows) Next() ([]byte, error) {
 		return nil, p
 	}
 	message := bytes.TrimSpace(r.stderr.Bytes())
-	if at := bytes.LastIndexByte(message, '\n'); at >= 0 || len(message) == 0 || len(message) > 500 {
+	if at := bytes.LastIndexByte(message, '\n'); at >= 0 || len(message) == 0 || len(message) > MaxProgramError {
 		message = []byte("the file is damaged, or takes too much memory")
 	}
 	return nil, problem.New(problem.InvalidValue, "%s", message).Because(failed)

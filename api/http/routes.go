@@ -62,6 +62,7 @@ func (s *Server) ownRoutes() []route {
 		{http.MethodDelete, "/v1/sessions/:id", identity.Connect, s.closeSession, nil},
 		{http.MethodPost, "/v1/writes", identity.Connect, running.track(s.postWrites), nil},
 		{http.MethodPost, rowsRoute, identity.Write, s.inSlot(s.postRows), rowParameters},
+		{http.MethodPost, "/v1/files/read", identity.Create, s.previewFile, previewParameters},
 		{http.MethodGet, rowRoute, identity.Select, s.getRowWithColumns, []string{"at_least", "base64", "columns"}},
 		{http.MethodGet, "/v1/subscribe", identity.Subscribe, s.subscribe, live},
 		{http.MethodPost, "/v1/subscribe", identity.Subscribe, s.subscribe, nil},

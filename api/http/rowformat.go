@@ -127,9 +127,7 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 		} else if o.Shape.Into == "" {
 			csv.CheckNames = func(names []string) error { return checkLoneHeader(names, o, t) }
 		}
-		if o.Spelling.Decimal == "" {
-			csv.KindOf = func(name string) expr.Kind { return kindOfCell(name, o, t) }
-		}
+		csv.KindOf = func(name string) expr.Kind { return kindOfCell(name, o, t) }
 		f.csv = tabular.NewCSV(body, buf, s.limits.Row, csv)
 		if o.Lenient && o.Shape.Into == "" && len(o.Shape.Paths) == 0 {
 			if err := checkHeader(f.csv, t); err != nil {
@@ -138,7 +136,7 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 		}
 		rows = f.csv
 	case tabular.FormatParquet, tabular.FormatArrow:
-		file, err := s.readFile(ctx, f.format, body, buf, textColumns(o, t))
+		file, err := s.readFile(ctx, f.format, body, buf, []string{TextColumnsVariable + "=" + strings.Join(textColumns(o, t), "\n")})
 		if err != nil {
 			return nil, nil, err
 		}

@@ -208,18 +208,17 @@ func TestRepeatedUploadGetsTheFirstReply(t *testing.T) {
 	}
 }
 
-// A period that could be a thousands separator is never silently read as a decimal point, except in
-// Kalam's own CSV format: comma-separated cells, and a column that holds fractions.
+// A period that could be a thousands separator is never silently read as a decimal point.
 func TestPointThatMaySeparateThousands(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
 	s.sql(`CREATE TABLE amounts (id BIGINT PRIMARY KEY, n BIGINT, x DOUBLE, note TEXT, r REAL)`)
 	const path = "/v1/tables/default/amounts/rows?mode=upsert&format=csv"
 	for _, c := range []struct{ query, body, want, warning string }{
-		{"", "id;x\n1;25.000\n1;26.000", "null|26", `row 1: column "x": the point in "25.000"`},
-		{"&path.id=a&path.x=b", "a;b\n1; -1.250 ", "null|-1.25", `"-1.250"`},
+		{"", "id;x\n1;25.000\n1;26.000", "null|26", `"x" (25.000): read with a decimal point`},
+		{"&path.id=a&path.x=b", "a;b\n1; -1.250 ", "null|-1.25", "(-1.250)"},
 		{"", "id,n\n1,25.000", "25|null", "decimal=comma"},
-		{"", "id,x\n1,25.000", "null|25", ""},
+		{"", "id,x\n1,25.000", "null|25", "decimal=comma"},
 		{"", "id;n;x;note\n1;25.00;0.125;25.000", "25|0.125", ""},
 		{"&decimal=point", "id;n;x\n1;25.000;25.000", "25|25", ""},
 		{"&decimal=comma", "id;n;x\n1;25.000;25.000", "25000|25000", ""},
@@ -246,7 +245,7 @@ func TestAlteredValuesGetAWarning(t *testing.T) {
 	s.sql(`CREATE TABLE altered (d DECIMAL(10,2), r REAL, x DOUBLE, at TIMESTAMP, tz TIMESTAMPTZ) WITH (type = 'stream')`)
 	const path = "/v1/tables/default/altered/rows"
 	for _, c := range []struct{ column, value, warning string }{
-		{"d", "2.555", "is rounded to 2.56, because the column is a DECIMAL(10,2)"},
+		{"d", "2.5551", "is rounded to 2.56, because the column is a DECIMAL(10,2)"},
 		{"d", "-0.001", "is rounded to 0.00"},
 		{"d", "1e-5", "is rounded to 0.00"},
 		{"d", "2.55", ""},

@@ -65,6 +65,7 @@ func loadFlagCases(t *testing.T, s *served) map[string]flagCase {
 		"kalam load --dry-run":        {load(people, "a7", "--dry-run"), "CREATE TABLE a7 ("},
 		"kalam load --separator":      {load(people, "a8", "--separator", "semicolon"), `"id,zip,born,n" TEXT`},
 		"kalam load --quote":          {load(quotes, "a15", "--quote", "none"), `"""a""" TEXT`},
+		"kalam load --spaces":         {load(fileOf(t, "spaces.csv", []byte("a,b\n1, \"2\"\n")), "a_spaces", "--spaces", "skip"), "b BIGINT"},
 		"kalam load --encoding":       {load(russian, "a16", "--encoding", "windows-1251"), `"да" BIGINT`},
 		"kalam load --sheet":          {load(workbook, "a17", "--sheet", "none"), `no sheet "none"`},
 		"kalam load --skip":           {load(people, "a18", "--skip", "2"), "a18: 1 row"},

@@ -389,6 +389,7 @@ func routes() map[string]struct {
 		"get /v1/sql/running":                           {user, ""},
 		"delete /v1/sessions/{id}":                      {user, ""},
 		"post /v1/writes":                               {user, `{"writes": []}`},
+		"post /v1/files/read":                           {identity.Create, `{"id": 1}`},
 		"get /v1/auth/me":                               {user, ""},
 		"post /v1/auth/ticket":                          {user, ""},
 		"post /v1/auth/token":                           {identity.Impersonate, `{"user": "u1"}`},

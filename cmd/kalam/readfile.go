@@ -2,9 +2,11 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	httpapi "kalamlog.dev/kalam/api/http"
+	"kalamlog.dev/kalam/cmd/kalam/loader"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 )
@@ -23,7 +26,7 @@ const (
 	readFileSize   = 4 << 30
 )
 
-// readFileCommand is what a server runs for requests with Parquet or Arrow.
+// readFileCommand is what a server runs for requests with Parquet or Arrow, and for previews.
 func readFileCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "read-file FORMAT",
@@ -36,6 +39,9 @@ func readFileCommand() *cobra.Command {
 					return fmt.Errorf("limit the process: %w", err)
 				}
 			}
+			if args[0] == httpapi.DetectFormat {
+				return previewFile(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			}
 			if err := readFile(cmd.InOrStdin(), cmd.OutOrStdout(), tabular.Format(args[0])); err != nil {
 				message := err.Error()
 				if p := problem.As(err); p != nil {
@@ -47,6 +53,21 @@ func readFileCommand() *cobra.Command {
 			return nil
 		},
 	}
+}
+
+// previewFile reads a file as kalam load does. The server accepts an error of one short line.
+func previewFile(ctx context.Context, in io.Reader, out, stderr io.Writer) error {
+	w := bufio.NewWriterSize(out, 64<<10)
+	query, err := url.ParseQuery(os.Getenv(httpapi.ParametersVariable))
+	if err == nil {
+		err = loader.Preview(ctx, in, w, query)
+	}
+	if err := errors.Join(err, w.Flush()); err != nil {
+		message := strings.NewReplacer("\nhint: ", "; ", "\n", " ").Replace(err.Error())
+		fmt.Fprint(stderr, strings.ToValidUTF8(message[:min(len(message), httpapi.MaxProgramError)], ""))
+		return errSilent
+	}
+	return nil
 }
 
 func readFile(in io.Reader, out io.Writer, f tabular.Format) error {

@@ -25,6 +25,7 @@ type CSV struct {
 	source
 	separator byte
 	quote     Quote
+	spaces    Spaces
 	null      []string
 	begun     bool // the separator is known, and a line that names it has been skipped
 	width     int  // cells of the previous record
@@ -40,6 +41,7 @@ type CSV struct {
 	row       []byte
 
 	kindOf   func(name string) expr.Kind // nil once watched is set
+	decimal  Decimal
 	watched  []watchedColumn
 	warnings []string
 
@@ -51,12 +53,14 @@ type CSV struct {
 type CSVOptions struct {
 	Separator byte // 0: the most frequent one in the first line
 	Quote     Quote
+	Spaces    Spaces   // Cells keeps them unless this is SkipSpaces
 	Names     []string // of the columns, if the file does not begin with them
 	Null      []string // what stands for NULL beside the empty cell
 
 	// KindOf returns the type that the cells of a column will be read as. If it is set, Next refuses
 	// or warns of numbers such as 25.000 where the point may separate thousands.
-	KindOf func(name string) expr.Kind
+	KindOf  func(name string) expr.Kind
+	Decimal Decimal // settles such numbers
 
 	// CheckNames examines a header that no row follows, because it may be the only row. Next returns
 	// its error. May be nil.
@@ -67,12 +71,13 @@ type CSVOptions struct {
 type Cell struct {
 	Text   []byte
 	Quoted bool
+	Indent int32 // the number of skipped spaces before it
 }
 
 // NewCSV reads rows of at most maxRow bytes from r, using buf's memory first.
 func NewCSV(r io.Reader, buf []byte, maxRow int, o CSVOptions) *CSV {
 	c := &CSV{source: source{r: r, buf: buf[:0]}, separator: o.Separator, quote: o.Quote, width: len(o.Names), null: o.Null, maxRow: maxRow, next: 1}
-	c.kindOf, c.checkNames = o.KindOf, o.CheckNames
+	c.kindOf, c.checkNames, c.spaces, c.decimal = o.KindOf, o.CheckNames, o.Spaces, o.Decimal
 	for _, name := range o.Names {
 		c.names = append(c.names, jsontext.AppendString(nil, []byte(name)))
 	}
@@ -140,7 +145,7 @@ func (c *CSV) Next() ([]byte, error) {
 	if len(c.cells) != len(c.names) && !c.trimmed() {
 		return nil, c.wrongWidth()
 	}
-	if err := c.checkThousands(); err != nil {
+	if err := c.inspect(); err != nil {
 		return nil, err
 	}
 	if c.Take != nil && len(c.null) == 0 && c.Take(c.Record(), c.names, c.cells) {
@@ -219,7 +224,7 @@ func (c *CSV) begin() error {
 	if err := c.findSeparator(); err != nil || c.names != nil {
 		return err
 	}
-	if err := c.record(); err != nil {
+	if err := c.header(); err != nil {
 		c.begun = false // without a header no row can be skipped
 		return err
 	}
@@ -287,10 +292,13 @@ func (c *CSV) split() (end int, complete bool, err error) {
 	c.cells, c.text = c.cells[:0], c.text[:0]
 	text := c.buf[c.pos:]
 	for at := 0; ; at++ {
+		indent := c.indent(text[at:])
+		at += indent
 		v, n, ok, err := c.cell(text[at:])
 		if err != nil || !ok {
 			return 0, false, err
 		}
+		v.Indent = int32(indent)
 		c.cells = append(c.cells, v)
 		if at += n; at == len(text) || text[at] != c.separator {
 			if at > c.maxRow {

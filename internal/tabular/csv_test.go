@@ -46,7 +46,7 @@ func TestCSVFindsCells(t *testing.T) {
 		{text: "a\tb\n1\t\"\n2\t\"\n", options: CSVOptions{Quote: NoQuote}, want: []string{`{"a":"1","b":"\""}`, `{"a":"2","b":"\""}`}},
 		{text: "a\tb\n1\t\"\n2\t\"\n", options: CSVOptions{Quote: DoubleQuote}, want: []string{`{"a":"1","b":"\n2\u0009"}`}},
 		{text: "a,b\n'x,''y',\"\n", options: CSVOptions{Quote: SingleQuote}, want: []string{`{"a":"x,'y","b":"\""}`}},
-		{text: " a , b \n 1 , 2 \n", want: []string{`{"a":" 1 ","b":" 2 "}`}},
+		{text: " a , b \n 1 , 2 \n", want: []string{`{"a":"1 ","b":"2 "}`}},
 		{text: "a,b,\n1,2,\n", want: []string{`{"a":"1","b":"2"}`}},
 		{text: "a,b\n\"say \"\"hi\"\", and\",\"\"\"\"\n", want: []string{`{"a":"say \"hi\", and","b":"\""}`}},
 		{text: "a,b\n5\" pipe,c\\d\n", want: []string{`{"a":"5\" pipe","b":"c\\d"}`}},

@@ -19,6 +19,8 @@ type Number struct {
 	Group    byte   // first byte of the thousands separator; 0 if there is none
 	Fraction []byte // after the decimal separator
 	Exponent []byte // after the e, including its sign
+
+	Accounting bool // it is negative, and written as (7.25) or 7.25-
 }
 
 // Scan splits text into the parts of a number. Thousands separators are accepted only where they
@@ -28,9 +30,7 @@ func (d Decimal) Scan(text []byte) (n Number, ok bool) {
 	if d == Comma {
 		point, group = group, point
 	}
-	if len(text) > 0 && (text[0] == '-' || text[0] == '+') {
-		n.Sign, text = text[0], text[1:]
-	}
+	text = n.cutSign(text)
 	at := leadingDigits(text)
 	n.Digits = at
 	if size := groupSign(text[at:], group); size > 0 && at > 0 && at <= 3 && text[0] != '0' {
@@ -53,6 +53,25 @@ func (d Decimal) Scan(text []byte) (n Number, ok bool) {
 		}
 	}
 	return n, len(text) == 0 && n.Digits+len(n.Fraction) > 0
+}
+
+// cutSign sets the sign and returns the rest of text. Without a point or a comma, (7) and 7- are
+// more likely to be codes than amounts.
+func (n *Number) cutSign(text []byte) []byte {
+	const minus = "\u2212"
+	switch last := len(text) - 1; {
+	case last < 0:
+	case text[0] == '-' || text[0] == '+':
+		n.Sign = text[0]
+		return text[1:]
+	case text[0] == minus[0] && bytes.HasPrefix(text, []byte(minus)):
+		n.Sign = '-'
+		return text[len(minus):]
+	case (text[0] == '(' && text[last] == ')' || isDigit(text[0]) && text[last] == '-') && bytes.ContainsAny(text, ".,"):
+		n.Sign, n.Accounting = '-', true
+		return bytes.TrimPrefix(text[:last], []byte("("))
+	}
+	return text
 }
 
 // Append appends the number with a decimal point and without thousands separators.

@@ -14,6 +14,7 @@ import (
 type Options struct {
 	Separator byte // of CSV; 0: found out
 	Quote     Quote
+	Spaces    Spaces
 	Headless  bool // the first line of a CSV is a row
 	Null      []string
 	Spelling  Spelling
@@ -24,7 +25,7 @@ type Options struct {
 
 // CSV returns the options for reading a file of format f, which is FormatCSV or FormatTSV.
 func (o *Options) CSV(f Format) CSVOptions {
-	c := CSVOptions{Separator: o.Separator, Quote: o.Quote, Null: o.Null}
+	c := CSVOptions{Separator: o.Separator, Quote: o.Quote, Spaces: o.Spaces, Null: o.Null, Decimal: o.Spelling.Decimal}
 	if f == FormatTSV {
 		c.Separator, c.Null = cmp.Or(o.Separator, '\t'), append([]string{`\N`}, o.Null...)
 	}
@@ -43,6 +44,9 @@ var List = []Option{
 	{"separator", "What is between the cells of a CSV: comma, semicolon, tab, pipe, or another character. By default its first line decides.", setSeparator},
 	{"quote", "The character that encloses cells of a CSV: double, which is the default, single or none.", func(o *Options, _, v string) error {
 		return choose(&o.Quote, v, "quote", DoubleQuote, SingleQuote, NoQuote)
+	}},
+	{"spaces", "keep or skip the spaces at the start of a CSV cell. By default they are skipped if the header has one after every separator.", func(o *Options, _, v string) error {
+		return choose(&o.Spaces, v, "spaces", KeepSpaces, SkipSpaces)
 	}},
 	{"header", "false if a CSV has no line with the names of its columns. They are those of the table then, in their order.", setHeader},
 	{"null", "A text that stands for NULL in a CSV, beside the empty cell, such as NA. It may be given several times.", func(o *Options, _, v string) error {

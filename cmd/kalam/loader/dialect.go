@@ -35,6 +35,9 @@ func (s *source) findDialect(notes *notes) (tabular.CSVOptions, error) {
 	if o.Quote == "" && bytes.IndexByte(text, '"') < 0 && bytes.IndexByte(text, '\'') >= 0 {
 		o.Quote = s.findQuote(text, o, notes)
 	}
+	if o.Spaces == "" {
+		o.Spaces = s.findSpaces(text, o, notes)
+	}
 	return o, nil
 }
 

@@ -226,7 +226,7 @@ func (g *grid) row(r *record) *row {
 	g.multiline = g.multiline || bytes.IndexByte(r.text, '\n') >= 0 || bytes.IndexByte(r.text, '\r') >= 0
 	g.hashed = g.hashed[:0]
 	for i := range r.extent() {
-		g.hashed = append(append(g.hashed, r.cells[i].Text...), 0)
+		g.hashed = append(appendUnskipped(g.hashed, r.cells[i]), 0)
 	}
 	g.current.identify(g.hashed)
 	for i := range g.columns {

@@ -14,6 +14,7 @@ import (
 // interpretation is what decides, apart from the file, which values a row is written with.
 type interpretation struct {
 	Upsert  bool                `json:"upsert,omitempty"`
+	Spaces  tabular.Spaces      `json:"spaces,omitempty"` // as given
 	Null    []string            `json:"null,omitempty"`
 	Columns map[string]spelling `json:"columns,omitempty"` // by their name in the file
 }
@@ -26,7 +27,7 @@ type spelling struct {
 }
 
 func (j *job) interpretation() interpretation {
-	in := interpretation{Upsert: j.mode == rowjson.Upsert, Null: j.written.Null, Columns: make(map[string]spelling)}
+	in := interpretation{Upsert: j.mode == rowjson.Upsert, Spaces: j.written.Spaces, Null: j.written.Null, Columns: make(map[string]spelling)}
 	for i, key := range j.columnKeys() {
 		in.Columns[key] = j.spelling(&j.fields[i])
 	}
@@ -64,6 +65,8 @@ func (j *job) checkInterpretation() error {
 	case now.Upsert && !before.Upsert:
 		return invalid("--mode upsert cannot replace the rows of an earlier run, because the file has no key of %s", j.table).
 			WithHint("%s", startOver)
+	case before.Spaces != now.Spaces:
+		return invalid("an earlier run wrote rows of this file with another value of --spaces").WithHint("%s", replaceRows)
 	case slices.Equal(before.Null, now.Null) && maps.Equal(before.Columns, now.Columns):
 		return nil
 	}

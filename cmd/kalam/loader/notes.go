@@ -45,7 +45,7 @@ func shortened(text string) string {
 }
 
 // optionsAsFlags rewrites hints that name query parameters.
-var optionsAsFlags = strings.NewReplacer("quote=", "--quote ", "decimal=", "--decimal ", "dates=", "--dates ", "epoch=", "--epoch ")
+var optionsAsFlags = strings.NewReplacer("quote=", "--quote ", "spaces=", "--spaces ", "decimal=", "--decimal ", "dates=", "--dates ", "epoch=", "--epoch ")
 
 // explain returns an error whose text includes the hint of a problem.
 func explain(err error) error {

@@ -2,9 +2,11 @@ package loader
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/tabular"
@@ -30,6 +32,9 @@ type numbers struct {
 	coded        bool // a value such as 32E0134 may be a code
 	ordinals     bool // a value ends with a point
 	versions     versions
+
+	accounting int    // values such as (7.25)
+	negative   string // the first of them
 }
 
 // maxVersions is how many different values of a column are compared for trailing zeros.
@@ -107,7 +112,7 @@ func (s *numbers) add(text []byte) bool {
 		s.specials++
 		return true
 	}
-	if text[0] > '9' {
+	if text[0] > '9' && text[0] < utf8.RuneSelf {
 		return false
 	}
 	dots, commas := bytes.IndexByte(text, '.') >= 0, bytes.IndexByte(text, ',') >= 0
@@ -129,6 +134,10 @@ func (s *numbers) add(text []byte) bool {
 	}
 	if commas && !s.commas || dots && !s.dots && !s.commas || s.example == "" && n.Group != 0 {
 		s.example = shortened(string(text))
+	}
+	if n.Accounting {
+		s.accounting++
+		s.negative = cmp.Or(s.negative, shortened(string(text)))
 	}
 	s.count++
 	s.ordinals = s.ordinals || text[len(text)-1] == '.'

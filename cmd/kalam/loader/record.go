@@ -142,7 +142,7 @@ func (r *record) singleText(header *record) bool {
 
 // spacedCells reports whether each cell after the first is empty or begins with a space.
 func (r *record) spacedCells() bool {
-	return !slices.ContainsFunc(r.cells[1:], func(c tabular.Cell) bool { return len(c.Text) > 0 && c.Text[0] != ' ' })
+	return !slices.ContainsFunc(r.cells[1:], func(c tabular.Cell) bool { return len(c.Text) > 0 && c.Text[0] != ' ' && c.Indent == 0 })
 }
 
 // repeats reports whether the record is a copy of header, as in files that were concatenated.

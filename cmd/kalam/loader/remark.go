@@ -44,6 +44,9 @@ func (f *field) spellNumbers(given bool, remarks remarks) error {
 		case s.ordinals && !s.point.fractions && !given:
 			remarks.add(f, s.example, "stays TEXT, because a final point suggests an ordinal number; --type changes that")
 			return nil
+		case s.accounting == s.count && !s.dots && !given:
+			remarks.add(f, s.negative, "stays TEXT, because the values may be pairs or negative numbers; --decimal or --type changes that")
+			return nil
 		case f.column.versioned() && !given:
 			remarks.add(f, "", "stays TEXT, because versions such as 1.1 and 1.10 would be the same number; --type changes that")
 			return nil
@@ -62,7 +65,14 @@ func (f *field) spellNumbers(given bool, remarks remarks) error {
 	}
 	r := s.with(f.decimal)
 	doubt := s.dots && s.proven() == "" // each fraction may be a group of thousands
-	if !given && (s.commas || r.groups != 0 || doubt) {
+	if s.accounting > 0 {
+		remarks.add(f, s.negative, tabular.AccountingNote)
+	}
+	switch {
+	case given:
+	case doubt && !s.commas && r.groups == 0 && f.decimal == tabular.Point:
+		remarks.add(f, s.example, "%s", optionsAsFlags.Replace(tabular.DecimalPointNote))
+	case s.commas || r.groups != 0 || doubt:
 		groups := choice(r.groups == '.' || r.groups == ',', fmt.Sprintf(", and %q separates thousands", r.groups))
 		remarks.add(f, s.example, "read with a decimal %s%s; --decimal or --type changes that", f.decimal, groups)
 	}

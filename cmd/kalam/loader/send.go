@@ -83,7 +83,7 @@ func (j *job) send(ctx context.Context, progress *progress) (total sum, failure 
 func (j *job) query() url.Values {
 	query := url.Values{"mode": {string(j.mode)}}
 	for option, values := range j.Query {
-		if !slices.Contains([]string{"separator", "quote", "header", "null", "rows"}, option) && (j.shaped() || option != "decimal" && option != "dates") {
+		if !slices.Contains([]string{"separator", "quote", "spaces", "header", "null", "rows"}, option) && (j.shaped() || option != "decimal" && option != "dates") {
 			query[option] = values
 		}
 	}
