@@ -1,7 +1,6 @@
 // The tests run in this order and share one server. Those that change the sample data come later.
 import './world';
 import './text';
-import './files';
 import './cells';
 import './pages';
 import './session';
@@ -10,3 +9,4 @@ import './tables';
 import './streaming';
 import './access';
 import './locks';
+import './large';

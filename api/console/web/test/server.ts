@@ -1,6 +1,6 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,6 +8,8 @@ import { pipeline } from 'node:stream';
 import { Client } from 'kalam-link';
 
 export const password = 'correct hörse';
+
+const binary = process.env.KALAM_BINARY ?? '../../../bin/kalam';
 
 /** The real server, behind a TCP proxy that keeps its port during a restart. */
 export class Server {
@@ -28,7 +30,7 @@ export class Server {
     this.url = `http://127.0.0.1:${(this.#proxy.address() as AddressInfo).port}`;
     const flags = ['serve', '--data', this.#data, '--http', '127.0.0.1:0', '--kafka', '127.0.0.1:0'];
     flags.push('--postgres', '127.0.0.1:0');
-    const child = spawn(process.env.KALAM_BINARY ?? '../../../bin/kalam', flags, { env: this.settings });
+    const child = spawn(binary, flags, { env: this.settings });
     this.#process = child;
     let output = '';
     this.#port = await new Promise((resolve, reject) => {
@@ -51,6 +53,17 @@ export class Server {
     await this.kill();
     this.#proxy.close();
     rmSync(this.#data, { recursive: true });
+  }
+
+  /** Returns the file that `kalam export` writes. */
+  export(sql: string, name: string): Buffer {
+    const file = join(this.#data, name);
+    execFileSync(
+      binary,
+      ['export', sql, file, '--url', `http://root:${encodeURIComponent(password)}@127.0.0.1:${this.#port}`],
+      { stdio: 'pipe' },
+    );
+    return readFileSync(file);
   }
 
   async tokenOf(user: string): Promise<string> {

@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { identifier, literal } from '../src/text/sql';
 import { scenario } from './tab';
-import { root, rootToken, sql } from './world';
+import { root, rootToken, server, sql } from './world';
 
 scenario('rows are filtered, sorted, and shown as a user and as of a time', {}, async (tab) => {
   await tab.go('/tables?name=shop.orders');
@@ -132,12 +132,12 @@ scenario('a dropped file becomes a table, completely or not at all', { provokes:
       'latin1',
     ),
   );
-  await tab.see('"01.02.2026" is ambiguous');
+  await tab.see('read in the order dmy');
   await tab.audit('import');
-  await tab.submit('Import', { Dates: 'Day first' });
+  await tab.submit('Import', { Dates: 'Month first', Price: 'DECIMAL(18,2)' });
   await tab.row('Köln').waitFor();
-  assert.deepEqual(await sql('SELECT * FROM price_list WHERE id > 2'), [
-    [9007199254740993n, '01067', 'Köln', '1234.50', '2026-02-01'],
+  assert.deepEqual(await sql('SELECT * FROM price_list WHERE "ID" > 2'), [
+    [9007199254740993n, '01067', 'Köln', '1234.50', '2026-01-02'],
   ]);
 
   await tab.click('Import');
@@ -145,6 +145,7 @@ scenario('a dropped file becomes a table, completely or not at all', { provokes:
   await tab.top
     .getByLabel('File')
     .setInputFiles({ name: 'price_list.ndjson', mimeType: '', buffer: Buffer.from(lines.join('\n')) });
+  await tab.see('20,000 rows, 2 columns');
   await tab.click('Import');
   await tab.see('exists');
   assert.deepEqual(await sql('SELECT count(*) FROM price_list'), [[2n]]);
@@ -158,6 +159,16 @@ scenario('a dropped file becomes a table, completely or not at all', { provokes:
   await tab.see('Nothing was imported');
   await tab.submit('Import');
   await tab.see('of 20,000 rows');
+});
+
+scenario('a dropped workbook becomes a table', {}, async (tab) => {
+  const query = "SELECT 1 AS id, '007' AS code, DATE '2026-01-31' AS day";
+  await tab.go('/tables');
+  await tab.drop('book.xlsx', server.export(query, 'book.xlsx'));
+  await tab.see('1 row, 3 columns');
+  await tab.submit('Import');
+  await tab.row('007').waitFor();
+  assert.deepEqual(await sql('SELECT * FROM book'), [[1n, '007', '2026-01-31']]);
 });
 
 scenario('markup and quotes in names and data stay text', {}, async (tab) => {

@@ -88,3 +88,11 @@ export interface Consumption {
 export const useConsumption = (): UseQueryResult<Consumption[]> => useRows('SHOW CONSUMER GROUPS');
 
 export const totalLag = (rows: Consumption[]): number => rows.reduce((sum, { lag }) => sum + Number(lag), 0);
+
+/** The number of attempts after which a queue parks a job. */
+export function useAttempts(queue: Name): UseQueryResult<{ attempts: number }[]> {
+  return useRows(
+    `SELECT (definition->>'$.derived.queue.attempts')::INT AS attempts FROM system.tables WHERE namespace = ${literal(queue.schema)} AND name = ${literal(queue.name)}`,
+    { every: 60_000 },
+  );
+}

@@ -50,7 +50,7 @@ export function isTemporary(error: unknown): boolean {
 }
 
 export interface Call {
-  body?: string;
+  body?: string | Blob;
   signal?: AbortSignal;
   authorization?: string;
   idempotencyKey?: string;
@@ -64,7 +64,7 @@ export function send(
   const headers = {
     ...(authorization && { authorization }),
     ...(idempotencyKey && { 'idempotency-key': idempotencyKey }),
-    ...(body && { 'content-type': 'application/json' }),
+    ...(body && { 'content-type': body instanceof Blob ? 'application/octet-stream' : 'application/json' }),
   };
   return fetch(address + path, { method: body ? 'POST' : 'GET', headers, body, signal });
 }

@@ -1,12 +1,20 @@
 import { Graph, layout } from '@dagrejs/dagre';
 import { UsersRound, Workflow, ZoomIn, ZoomOut } from 'lucide-react';
 import { type ReactNode, useMemo, useState } from 'react';
-import { type Kind, type Relation, totalLag, useConsumption, useRelations, useViewStates } from '../api/catalog';
+import {
+  type Kind,
+  type Relation,
+  totalLag,
+  useAttempts,
+  useConsumption,
+  useRelations,
+  useViewStates,
+} from '../api/catalog';
 import { useRows } from '../api/poll';
 import { useActivity } from '../api/rates';
 import { href } from '../route';
 import { compact, count, duration, plural, rate } from '../text/format';
-import { fullName } from '../text/sql';
+import { fullName, qualified } from '../text/sql';
 import { IconButton, Input } from '../ui/controls';
 import { Header, hrefOf, icons, Scroll } from '../ui/layout';
 import { Badge, Empty, Loaded, Loading } from '../ui/status';
@@ -71,6 +79,22 @@ function arrange(
   return { places, paths, width: extent('x', size.width), height: extent('y', size.height) };
 }
 
+/** The jobs that wait for a worker. A user who may not read the queue sees nothing. */
+function Backlog({ queue }: { queue: Relation }): ReactNode {
+  const attempts = useAttempts(queue).data?.[0]?.attempts;
+  const jobs = useRows<{ due: bigint; parked: bigint }>(
+    attempts !== undefined &&
+      `SELECT count(*) FILTER (_attempts < ${attempts}) AS due, count(*) FILTER (_attempts >= ${attempts}) AS parked FROM ${qualified(queue)} WHERE _due <= now()`,
+    { every: 5000 },
+  ).data?.[0];
+  if (!jobs) return null;
+  return (
+    <span className={`badge ${jobs.due || jobs.parked ? 'warn' : 'good'}`}>
+      {compact(Number(jobs.due))} due{jobs.parked > 0 && `, ${compact(Number(jobs.parked))} parked`}
+    </span>
+  );
+}
+
 function useFlow(relations: Relation[]): { nodes: Node[]; edges: Edge[]; loading: boolean } {
   const activity = useActivity();
   const states = new Map(useViewStates().data?.map((state) => [fullName(state), state]));
@@ -87,7 +111,12 @@ function useFlow(relations: Relation[]): { nodes: Node[]; edges: Edge[]; loading
         lag {duration(view?.lag_seconds ?? 0)}
       </span>
     );
-    const status = view && (/^(current|behind)$/.test(view.state) ? lag : <Badge>{view.state}</Badge>);
+    const showsBacklog = relation.kind === 'queue' && (!view || view.state === 'current');
+    const status = showsBacklog ? (
+      <Backlog queue={relation} />
+    ) : (
+      view && (/^(current|behind)$/.test(view.state) ? lag : <Badge>{view.state}</Badge>)
+    );
     return {
       id,
       title: id,

@@ -1,12 +1,12 @@
 import { Inbox, RotateCcw } from 'lucide-react';
 import { type ReactNode, useState } from 'react';
-import { type Relation, useRelations, useViewStates } from '../api/catalog';
-import { useData, useRows } from '../api/poll';
+import { type Relation, useAttempts, useRelations, useViewStates } from '../api/catalog';
+import { useData } from '../api/poll';
 import type { Cell, Rows } from '../api/reply';
 import { may, useMe } from '../api/session';
 import { href, useRoute } from '../route';
 import { count, plural } from '../text/format';
-import { fullName, literal, qualified } from '../text/sql';
+import { fullName, isTruncated, previewItem, qualified, selectItem } from '../text/sql';
 import { Button, Segments } from '../ui/controls';
 import { Values } from '../ui/grid';
 import { Header, Picker } from '../ui/layout';
@@ -63,7 +63,15 @@ function Job({ queue, columns, row }: { queue: Relation; columns: Rows['columns'
   );
 }
 
-function QueueJobs({ queue, attempts }: { queue: Relation; attempts: number }): ReactNode {
+function QueueJobs({
+  queue,
+  columns,
+  attempts,
+}: {
+  queue: Relation;
+  columns: Rows['columns'];
+  attempts: number;
+}): ReactNode {
   const me = useMe();
   const table = qualified(queue);
   const parked = `_attempts >= ${attempts} AND _due <= now()`;
@@ -105,9 +113,13 @@ function QueueJobs({ queue, attempts }: { queue: Relation; attempts: number }): 
       <Paged
         key={state}
         noun="job"
-        select={(range) => `SELECT *, _offset FROM ${table} WHERE ${where} ORDER BY _job ${range}`}
+        select={(range) => `SELECT ${columns.map(previewItem)} FROM ${table} WHERE ${where} ORDER BY _job ${range}`}
+        whole={(row) =>
+          isTruncated(row) &&
+          `SELECT ${columns.map(selectItem)} FROM ${table} WHERE _job = ${BigInt(row[columns.findIndex(({ name }) => name === '_job')] ?? -1)}`
+        }
         total={`SELECT count(*) FROM ${table} WHERE ${where}`}
-        grid={({ columns }) => ({
+        grid={() => ({
           columns: columns.slice(0, -1),
           onOpen: (row) => open(<Job queue={queue} columns={columns} row={row} />),
         })}
@@ -121,10 +133,8 @@ function QueueJobs({ queue, attempts }: { queue: Relation; attempts: number }): 
 
 function Queue({ queue }: { queue: Relation }): ReactNode {
   const status = useViewStates().data?.find((view) => fullName(view) === fullName(queue));
-  const options = useRows<{ attempts: number }>(
-    `SELECT (definition->>'$.derived.queue.attempts')::INT AS attempts FROM system.tables WHERE namespace = ${literal(queue.schema)} AND name = ${literal(queue.name)}`,
-    { every: 60_000 },
-  );
+  const options = useAttempts(queue);
+  const described = useData(`SELECT *, _offset FROM ${qualified(queue)} LIMIT 0`, { every: 60_000 });
   return (
     <div className="pane">
       <Header title={fullName(queue)} note={status && <Badge>{status.state}</Badge>}>
@@ -133,7 +143,15 @@ function Queue({ queue }: { queue: Relation }): ReactNode {
         </a>
       </Header>
       {status?.message && <p className="banner">{status.message}</p>}
-      <Loaded from={options}>{([row]) => row && <QueueJobs queue={queue} attempts={row.attempts} />}</Loaded>
+      <Loaded from={options}>
+        {([row]) =>
+          row && (
+            <Loaded from={described}>
+              {({ columns }) => <QueueJobs queue={queue} columns={columns} attempts={row.attempts} />}
+            </Loaded>
+          )
+        }
+      </Loaded>
     </div>
   );
 }

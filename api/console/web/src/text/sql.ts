@@ -63,3 +63,15 @@ export function shownText(value: string, type: string): string {
     return `regexp_replace(replace(${value}::TEXT, 'inf', 'Infinity'), '[.]0$', '')`;
   return `${value}::TEXT`;
 }
+
+/** The number of characters that a cell of a grid shows. */
+export const maxCellLength = 200;
+
+/** Returns a select item with no more of a value than a cell needs. Keys stay complete. */
+export function previewItem({ name, type, key }: Column & { key?: number }): string {
+  if (key || !(isText(type) || isNested(type) || type === 'BLOB')) return selectItem({ name, type });
+  return `left(${isText(type) ? identifier(name) : shownText(identifier(name), type)}, ${maxCellLength + 1})`;
+}
+
+/** Reports whether `previewItem` may have truncated a value of a row. */
+export const isTruncated = (row: (string | null)[]): boolean => row.some((cell) => cell && cell.length > maxCellLength);

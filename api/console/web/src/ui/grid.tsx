@@ -6,7 +6,7 @@ import { type KeyboardEvent, type ReactNode, useLayoutEffect, useRef, useState }
 import type { Cell, Rows } from '../api/reply';
 import { pretty } from '../text/json';
 import { withMarks } from '../text/lines';
-import { isNested, isNumeric } from '../text/sql';
+import { isNested, isNumeric, maxCellLength } from '../text/sql';
 import { Code } from './code';
 import { Dialog, open } from './overlays';
 
@@ -22,10 +22,11 @@ interface Props extends Rows {
   onSort?: (column: string) => void;
   /** Called for a click or the Enter key. By default, a dialog shows the complete values. */
   onOpen?: (row: Cell[]) => void;
+  /** Returns the complete values of a row that is opened, or nothing if they cannot be read. */
+  complete?: (row: Cell[]) => Promise<Cell[] | undefined>;
 }
 
 const rowHeight = 34;
-const maxCellLength = 200;
 
 export function CellText({ cell }: { cell: Cell | undefined }): ReactNode {
   if (cell === null || cell === undefined) return <span className="null">NULL</span>;
@@ -56,7 +57,7 @@ export function Values({ columns, row }: { columns: Column[]; row: Cell[] }): Re
 }
 
 /** A table that renders only its visible rows. The arrow keys move the focus between them. */
-export function Grid({ label, columns, rows, sort, onSort, onOpen }: Props): ReactNode {
+export function Grid({ label, columns, rows, sort, onSort, onOpen, complete }: Props): ReactNode {
   const scroller = useRef<HTMLDivElement>(null);
   const [wanted, setActive] = useState(0);
   const active = Math.min(wanted, rows.length - 1);
@@ -73,7 +74,7 @@ export function Grid({ label, columns, rows, sort, onSort, onOpen }: Props): Rea
     scroller.current.querySelector<HTMLElement>(`tbody [aria-rowindex="${wanted + 2}"]`)?.focus();
   }, [wanted]);
 
-  const show =
+  const showValues =
     onOpen ??
     ((row: Cell[]) =>
       open(
@@ -81,6 +82,10 @@ export function Grid({ label, columns, rows, sort, onSort, onOpen }: Props): Rea
           <Values columns={columns} row={row} />
         </Dialog>,
       ));
+  async function show(row: Cell[]): Promise<void> {
+    const values = complete ? await complete(row) : row;
+    if (values) showValues(values);
+  }
   function press(event: KeyboardEvent, row: Cell[]): void {
     const step = { ArrowDown: 1, ArrowUp: -1, PageDown: 15, PageUp: -15, Home: -Infinity, End: Infinity, Enter: 0 }[
       event.key
@@ -88,7 +93,7 @@ export function Grid({ label, columns, rows, sort, onSort, onOpen }: Props): Rea
     if (step === undefined) return;
     event.preventDefault();
     const next = Math.max(0, Math.min(rows.length - 1, active + step));
-    if (step === 0) show(row);
+    if (step === 0) void show(row);
     else if (next !== active) {
       scroller.current?.focus(); // the current row may be removed from the document
       setActive(next);

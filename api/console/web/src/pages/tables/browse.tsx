@@ -3,10 +3,21 @@ import type { ReactNode } from 'react';
 import type { Relation, TableColumn } from '../../api/catalog';
 import { problemOf } from '../../api/http';
 import { query, usePoll } from '../../api/poll';
+import type { Cell } from '../../api/reply';
 import { useRoleNames } from '../../api/roles';
 import { may, useMe } from '../../api/session';
 import { go, href, useRoute } from '../../route';
-import { fullName, identifier, instant, literal, qualified, selectItem } from '../../text/sql';
+import {
+  fullName,
+  hasKey,
+  identifier,
+  instant,
+  isTruncated,
+  literal,
+  previewItem,
+  qualified,
+  selectItem,
+} from '../../text/sql';
 import { Button, Input } from '../../ui/controls';
 import { FormDialog, open } from '../../ui/overlays';
 import { Paged } from '../../ui/paged';
@@ -53,7 +64,8 @@ function Rows({ table, columns }: TableProps): ReactNode {
   const conditions = parseFilters(where)
     .map((filter) => condition(filter, columns))
     .join(' AND ');
-  const from = `FROM ${qualified(table)}${at ? ` AS OF TIMESTAMP ${instant(at)}` : ''}${conditions && `\nWHERE ${conditions}`}`;
+  const source = `FROM ${qualified(table)}${at ? ` AS OF TIMESTAMP ${instant(at)}` : ''}`;
+  const from = `${source}${conditions && `\nWHERE ${conditions}`}`;
   const names = columns.map(({ name }) => identifier(name));
   // Paging needs a total order.
   const key = columns
@@ -70,12 +82,23 @@ function Rows({ table, columns }: TableProps): ReactNode {
   const current = !user && !at && !table.kind.endsWith('view');
   const select = (list: string[], range: string): string =>
     runAs(user, `SELECT ${list.join(', ')}\n${from}\nORDER BY ${order}\n${range}`);
+  const system = isLog ? ['_offset', '_timestamp', '_partition'] : current ? ['_offset', '_timestamp'] : [];
+  function whole(row: Cell[], offset: number): string {
+    const list = [...columns.map(selectItem), ...system];
+    const identity = isLog
+      ? `_partition = ${BigInt(row.at(-1) ?? -1)} AND _offset = ${BigInt(row[columns.length] ?? -1)}`
+      : hasKey(columns.flatMap((column, i): [TableColumn, Cell][] => (column.key ? [[column, row[i] ?? null]] : [])));
+    return identity
+      ? runAs(user, `SELECT ${list.join(', ')} ${source} WHERE ${identity}`)
+      : select(list, `LIMIT 1 OFFSET ${offset}`);
+  }
   return (
     <Paged
       key={JSON.stringify([user, at, names])}
       noun="row"
       total={runAs(user, `SELECT count(*) ${from}`)}
-      select={(range) => select([...columns.map(selectItem), ...(current ? ['_offset', '_timestamp'] : [])], range)}
+      select={(range) => select([...columns.map(previewItem), ...system], range)}
+      whole={(row, offset) => isTruncated(row) && whole(row, offset)}
       grid={() => ({
         columns,
         sort: sorted && { column: sorted.name, descending: Boolean(descending) },
@@ -91,7 +114,7 @@ function Rows({ table, columns }: TableProps): ReactNode {
               table={table}
               columns={columns}
               row={row}
-              version={row[columns.length] ?? undefined}
+              version={(current && row[columns.length]) || undefined}
               written={row[columns.length + 1]}
               hasHistory={!user && !isLog && key.length > 0}
             />,

@@ -9,6 +9,15 @@ import { execute, FormDialog, open } from '../../ui/overlays';
 import { Paged } from '../../ui/paged';
 import { Empty } from '../../ui/status';
 
+const omitted = ' bytes; open the message to see them';
+
+/** Replaces a large value with its size, because a part of it could not be decoded. */
+const unlessLarge = (name: string): string =>
+  `CASE WHEN octet_length(${name}) > 4096 THEN encode(octet_length(${name})::TEXT || ${literal(omitted)}) ELSE ${name} END AS ${name}`;
+
+const decoded = (values: string[]): string =>
+  `DECODE SELECT _partition AS "partition", _offset AS "offset", timestamp, ${values.join(', ')}, headers`;
+
 function Produce({ topic }: { topic: Relation }): ReactNode {
   const bytes = (text: string): string => (text ? `encode(${literal(text)})` : 'NULL');
   return (
@@ -83,8 +92,10 @@ export function Messages({ topic }: { topic: Relation }): ReactNode {
       <Paged
         noun="message"
         total={`SELECT count(*) ${from}`}
-        select={(range) =>
-          `DECODE SELECT _partition AS "partition", _offset AS "offset", timestamp, key, value, headers ${from} ORDER BY ${order} ${range}`
+        select={(range) => `${decoded(['key', 'value'].map(unlessLarge))} ${from} ORDER BY ${order} ${range}`}
+        whole={([partition, offset, ...cells]) =>
+          cells.some((cell) => cell?.includes(omitted)) &&
+          `${decoded(['key', 'value'])} ${from} AND _partition = ${BigInt(partition ?? -1)} AND _offset = ${BigInt(offset ?? -1)}`
         }
         grid={({ columns }) => ({ columns: columns.map(({ name }) => ({ name, type: '' })) })}
         empty={<Empty icon={Rss} title={where === 'true' ? 'This topic has no messages' : 'No message matches'} />}
