@@ -151,7 +151,8 @@ func (s *scheduler) isDue(v *materializer.View, t *catalog.Table, seen map[log.T
 	seen[t.ID] = since
 	switch {
 	case u.rows >= int64(cmp.Or(t.Options.FlushRows, o.Rows)),
-		clock.Elapsed(since, now, min(time.Duration(o.Interval), compactionDelay(t))):
+		clock.Elapsed(since, now, min(time.Duration(o.Interval), compactionDelay(t))),
+		clock.Elapsed(since, now, time.Duration(historyOf(t))): // only flushed rows can leave the history
 		return true, nil
 	case o.Bytes == limit.Unlimited: // the log need not be read
 		return false, nil

@@ -13,7 +13,7 @@ func isTransactionalDDL(st parse.Statement) bool {
 	switch st.(type) {
 	case parse.CreateSchema, parse.DropSchema, parse.CreateTable, parse.CreateTableAs, parse.AlterTable, parse.DropTable, parse.DropSeveral,
 		parse.CreateIndex, parse.DropIndex, parse.CreateView, parse.DropView, parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy,
-		parse.Grant, parse.SetOwner, parse.CreateType, parse.AlterType, parse.DropType,
+		parse.Grant, parse.DefaultPrivileges, parse.SetOwner, parse.CreateType, parse.AlterType, parse.DropType,
 		parse.CreateSequence, parse.AlterSequence, parse.DropSequence, parse.Comment:
 		return true
 	}

@@ -70,6 +70,8 @@ func subjects(statement parse.Statement) (tables []parse.TableName, schemas []st
 			return nil, []string{x.Schema}
 		}
 		return []parse.TableName{x.Table}, nil
+	case parse.DefaultPrivileges:
+		return nil, x.Schemas
 	case parse.Grant:
 		return x.Tables, x.Schemas
 	}

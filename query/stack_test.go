@@ -88,7 +88,7 @@ func (s *stack) openLog(groups int) {
 }
 
 // ordinary is what the callers of as may do in the default schema.
-const ordinary = identity.OnTables &^ identity.Own
+const ordinary = identity.OnTables &^ (identity.Own | identity.History)
 
 // grant gives a role rights on a schema.
 func (s *stack) grant(role, schema string, a identity.Access) {

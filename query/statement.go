@@ -136,7 +136,6 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.DropView(ctx, st, once, x)
 	case parse.CreatePolicy:
 		sum, err = e.definitions.CreatePolicy(ctx, st, once, x)
-		sum.Warnings = append(sum.Warnings, define.UnprotectedReaders(st.Catalog(e.Materializer), st, x.Table)...)
 	case parse.AlterPolicy:
 		sum, err = e.definitions.AlterPolicy(ctx, st, once, x)
 	case parse.DropPolicy:
@@ -149,6 +148,8 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.DropRole(ctx, st, once, x)
 	case parse.Grant:
 		sum, err = e.definitions.Grant(ctx, st, once, x)
+	case parse.DefaultPrivileges:
+		sum, err = e.definitions.DefaultPrivileges(ctx, st, once, x)
 	case parse.SetOwner:
 		sum, err = e.definitions.SetOwner(ctx, st, once, x)
 	case parse.CreateToken:

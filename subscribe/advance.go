@@ -71,6 +71,8 @@ func (s *Subscription) advanceQuery(ctx context.Context) error {
 				return nil
 			}
 			err = s.refreshVisibility(ctx)
+		case s.lostHistory():
+			s.withdrawHistory()
 		case s.changeover != nil:
 			if err = s.changeOver(ctx); err == nil && s.hasEvents() {
 				return nil

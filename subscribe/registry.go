@@ -136,10 +136,14 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		}
 		return s.compile(table)
 	}
+	if err := s.authorizeStart(caller, s.visibility.Load().tables[0]); err != nil {
+		s.closeAll()
+		return nil, err
+	}
 	if statement.Result != nil {
-		err = s.startResult(q, compile)
+		err = s.startResult(s.request, compile)
 	} else {
-		err = s.start(ctx, q, compile)
+		err = s.start(ctx, s.request, compile)
 	}
 	if err == nil {
 		s.resume(ctx, row)

@@ -44,6 +44,8 @@ type Request struct {
 
 	offset *log.Offset // of the first change to send; it overrides the value of Since
 
+	withheld bool // authorizeStart has replaced From with a position that causes a reset
+
 	key  string // of the row that Name or ID refers to; set by store.resolve
 	mark mark   // as stored when the subscription begins
 }

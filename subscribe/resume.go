@@ -64,6 +64,8 @@ func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 	switch {
 	case s.resetReason == historyRemoved:
 		reason = historyRemoved + ", or " + otherQuery
+	case q.withheld:
+		reason = historyWithheld
 	case s.cannotReplay():
 		reason = notReplayable
 	case restored:

@@ -58,6 +58,7 @@ type Subscription struct {
 	inFiles        bool            // the next changes come from replay
 	bookmarksInLog bool            // positions from the log also carry the bookmark of replay
 
+	readsHistory bool   // it started in the past with the privilege to do so
 	authorizedAt uint64 // the catalog version with which passFence last checked the caller
 
 	authorizedBy atomic.Pointer[rights.Rights] // the newest that the subscription has taken into account

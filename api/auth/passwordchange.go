@@ -24,7 +24,7 @@ func checkPasswordRules(name, password string) error {
 	switch length := utf8.RuneCountInString(norm.NFC.String(password)); {
 	case length < minPassword || length > maxPassword:
 		return problem.New(problem.InvalidValue, "the password must have %d to %d characters", minPassword, maxPassword)
-	case strings.EqualFold(name, password):
+	case strings.EqualFold(name, password), strings.HasPrefix(name, idPrefix(foldName(password))):
 		return problem.New(problem.InvalidValue, "the password must differ from the user name")
 	}
 	return nil

@@ -82,28 +82,6 @@ func (s *Service) SignIn(ctx context.Context, name, password, address string) (S
 	return session, err
 }
 
-// accountName returns the role that a name refers to: the one with the exact name, the one in lower
-// case, or the only one that differs in case.
-func (s *Service) accountName(name string) string {
-	r := s.rights()
-	if !s.sessions.Enabled || r.Role(name) != nil || !signupName.MatchString(name) {
-		return name
-	}
-	lower, found := strings.ToLower(name), ""
-	if r.Role(lower) != nil {
-		return lower
-	}
-	for _, role := range r.Roles() {
-		if strings.EqualFold(role.Name, name) {
-			if found != "" {
-				return lower
-			}
-			found = role.Name
-		}
-	}
-	return cmp.Or(found, lower)
-}
-
 // Refresh returns a new access token and extends the session. The refresh token does not change.
 func (s *Service) Refresh(ctx context.Context, refreshToken, address string) (_ Session, err error) {
 	defer func() { s.noteRefusal("", address, err) }()

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,18 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/predicate"
 )
-
-// signupName matches the names that users can choose. It allows e-mail addresses, and excludes
-// Unicode look-alikes.
-var signupName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.+@-]*$`)
-
-// reservedNames have a special meaning in SQL or SASL, or suggest authority.
-var reservedNames = []string{
-	rights.Anonymous, "none", "token", "current_user", "current_role", "session_user", "admin", "administrator", "system", "kalam",
-}
 
 // SignUp creates a user, its membership in the sign-up role and a session atomically. A repeated
 // call with the same non-empty idempotency key signs the user in.
@@ -36,13 +24,14 @@ func (s *Service) SignUp(ctx context.Context, name, password, key, address strin
 			s.audit.Count(audit.Entry{Address: address, Action: signUpAction, Outcome: audit.Refused, Detail: p.Message})
 		}
 	}()
+	name = strings.TrimSpace(name)
 	if err := checkNewUser(name, password); err != nil {
 		return Session{}, err
 	}
 	if err := s.awaitSessions(ctx); err != nil {
 		return Session{}, err
 	}
-	name = strings.ToLower(name)
+	name = foldName(name)
 	id := sessionID(name, key)
 	session, err := s.createUser(ctx, id, name, password, address)
 	if err != nil && s.rights().Token(id) != nil {
@@ -52,9 +41,9 @@ func (s *Service) SignUp(ctx context.Context, name, password, key, address strin
 }
 
 func checkNewUser(name, password string) error {
-	if len(name) > catalog.MaxNameBytes || !signupName.MatchString(name) {
+	if !isPlain(name) && !isAddress(name) {
 		return problem.New(problem.InvalidValue, "the user name is not valid").
-			WithHint("use up to %d characters from a-z, 0-9 and _ . + @ -, and begin with a letter or digit", catalog.MaxNameBytes)
+			WithHint("use an e-mail address, or up to %d characters from a-z, 0-9 and _ . + @ - that begin with a letter or digit", catalog.MaxNameBytes)
 	}
 	return checkPasswordRules(name, password)
 }
@@ -71,26 +60,24 @@ func (s *Service) createUser(ctx context.Context, sessionID, name, password, add
 	if err != nil {
 		return Session{}, err
 	}
-	unavailable := problem.New(problem.DuplicateRole, "the user name %q is not available", name)
-	if taken, err := s.isTaken(name); err != nil {
-		return Session{}, err
-	} else if taken {
-		return Session{}, unavailable
-	}
-	all, err := createMember(c, &rights.Role{Name: name, CanLogin: true, Created: clock.Micros(s.clock)}, group)
+	id, err := s.newUserID(ctx, name)
 	if err != nil {
 		return Session{}, err
 	}
-	secrets, err := c.SetPassword(name, stored)
+	all, err := createMember(c, &rights.Role{Name: id, CanLogin: true, Created: clock.Micros(s.clock)}, group)
 	if err != nil {
 		return Session{}, err
 	}
-	session, err := s.startSession(ctx, sessionID, name, stored.Hash, append(all, secrets...))
-	if (problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateRole)) && s.rights().Exists(name) { // a concurrent sign-up
-		return Session{}, unavailable
+	secrets, err := c.SetPassword(id, stored)
+	if err != nil {
+		return Session{}, err
+	}
+	session, err := s.startSession(ctx, sessionID, id, stored.Hash, append(all, secrets...))
+	if (problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateRole)) && s.rights().Exists(id) { // a concurrent sign-up
+		return Session{}, errUnavailable(name)
 	}
 	if err == nil {
-		s.audit.Write(ctx, audit.Entry{User: name, Address: address, Action: signUpAction, Object: group})
+		s.audit.Write(ctx, audit.Entry{User: id, Address: address, Action: signUpAction, Object: group})
 	}
 	return session, err
 }
@@ -125,45 +112,4 @@ func checkSignupRole(r *rights.Rights, name string) error {
 			WithHint("use a role without LOGIN, SUPERUSER, BYPASSRLS, owned objects, or membership in monitor or impersonator")
 	}
 	return nil
-}
-
-// isTaken reports whether a lower-case name is reserved, or belongs or has belonged to someone.
-func (s *Service) isTaken(name string) (bool, error) {
-	if rights.IsPredefined(name) || slices.Contains(reservedNames, name) || s.hasReservedPrefix(name) ||
-		slices.ContainsFunc(s.rights().Roles(), func(r *rights.Role) bool { return strings.EqualFold(r.Name, name) }) {
-		return true, nil
-	}
-	if dropped, _, err := s.materializer.Credential(catalog.DroppedRoleKey(name)); err != nil || dropped != "" {
-		return true, err
-	}
-	view, err := s.materializer.View()
-	if err != nil {
-		return true, err
-	}
-	defer view.Close()
-	for _, t := range s.materializer.Catalog().Tables() {
-		if t.Kind != catalog.User {
-			continue
-		}
-		for _, err := range access.To(predicate.Of(t, nil, name), nil).Rows(view, false) {
-			return true, err
-		}
-	}
-	return false, nil
-}
-
-func (s *Service) hasReservedPrefix(name string) bool {
-	return slices.ContainsFunc(s.sessions.ReservedPrefixes, func(prefix string) bool {
-		return strings.HasPrefix(name, strings.ToLower(prefix))
-	})
-}
-
-// CheckForeignName returns an error if anyone could sign up with the name of a user who has no
-// account, and so take over that user's rows.
-func (s *Service) CheckForeignName(name string) error {
-	if s.sessions.SignupRole == "" || !signupName.MatchString(name) || s.hasReservedPrefix(strings.ToLower(name)) {
-		return nil
-	}
-	return problem.New(problem.BadRequest, "there is no user %q, and anyone could sign up with that name", name).
-		WithHint("while sign-up is enabled, use a name with a colon for a user without an account, such as %q", "app:"+name)
 }

@@ -56,5 +56,5 @@ func (a *access) checkTable(t *catalog.Table) error {
 		return problem.New(problem.Forbidden, "Iceberg readers cannot enforce the row security of %s", t.QualifiedName()).
 			WithHint("query it with SQL, or as a user with BYPASSRLS").Because(catalog.ErrDenied)
 	}
-	return nil
+	return a.catalog.RequireHistory(a.caller, t) // the files contain replaced and deleted rows
 }

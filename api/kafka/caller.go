@@ -106,8 +106,8 @@ func (o *ownTopics) find(name string) (*topic, errcode.Code) {
 	return t, errcode.None
 }
 
-// may reports whether the caller may use a topic. A topic has all rows and columns, so a caller
-// who may not see some of them may not consume it.
+// may reports whether the caller may use a topic. A topic has all rows, columns and past
+// versions, so a caller who may not see some of them may not consume it.
 func (o *ownTopics) may(t *topic) bool {
 	if o.caller.Admin {
 		return true
@@ -116,7 +116,8 @@ func (o *ownTopics) may(t *topic) bool {
 		return false
 	}
 	a := o.access
-	if a&identity.Consume != 0 && (!o.catalog.ShowsAllRows(o.caller, t.table) || o.catalog.StreamedColumns(o.caller, t.table) != nil) {
+	if a&identity.Consume != 0 && (!o.catalog.ShowsAllRows(o.caller, t.table) || o.catalog.StreamedColumns(o.caller, t.table) != nil ||
+		o.catalog.RequireHistory(o.caller, t.table) != nil) {
 		a &^= identity.Consume
 	}
 	if a&identity.Produce != 0 && o.catalog.ColumnRights(o.caller, t.table) != nil && o.mayProduce(t, 0) {

@@ -61,6 +61,7 @@ func TestReadersSeeTheSameInFiles(t *testing.T) {
 		CREATE TABLE members (member TEXT PRIMARY KEY, room TEXT); INSERT INTO members VALUES ('ann', 'r1');
 		CREATE TABLE clicks (page TEXT) WITH (type = 'stream', retention = '1s'); INSERT INTO clicks SELECT 'p' || range FROM range(50);
 		CREATE MATERIALIZED VIEW sizes WITH (retention = '1s') AS SELECT room, count(*) AS n FROM t GROUP BY room;
+		ALTER TABLE sizes DISABLE ROW LEVEL SECURITY;
 		CREATE USER ann PASSWORD 'a long password'; GRANT SELECT, SUBSCRIBE ON t, clicks, sizes TO ann;
 		INSERT INTO t SELECT range, 'r' || range % 3, [range, NULL] FROM range(300)`)
 	inserts := s.consumeAll("t", 300)

@@ -206,6 +206,9 @@ func statements() map[string]need {
 		"KillLiveQuery":  {access: user, sql: `KILL LIVE QUERY 'none'`, gives: "unknown_live_query"},
 		"Merge": {access: identity.Update | read, sql: `MERGE INTO app.t USING (SELECT 1 AS n) s ON t.id = s.n
 			WHEN MATCHED THEN UPDATE SET body = 'merged'`},
+
+		"DefaultPrivileges": {access: identity.Create, sql: `ALTER DEFAULT PRIVILEGES IN SCHEMA app GRANT SELECT ON TABLES TO other`},
+
 		"SetSetting":   {access: user, sql: `RESET ALL`},
 		"ShowSetting":  {access: user, sql: `SHOW ALL`},
 		"Prepare":      {access: read, sql: `PREPARE p AS SELECT * FROM app.t; DEALLOCATE p`},

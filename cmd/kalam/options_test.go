@@ -46,6 +46,10 @@ func TestTableOptions(t *testing.T) {
 		},
 		"history": func() { testHistory(s) },
 		"storage": func() { testStorageDefinitions(s) },
+		"private_history": func() {
+			s.sql(`CREATE TABLE moderated (id INT PRIMARY KEY) WITH (private_history = true); GRANT SELECT ON moderated TO public`)
+			s.want(s.statement(executeAs("ann", `FROM CHANGES(moderated)`)), "permission denied for the history")
+		},
 		"dead_letters": func() {
 			s.sql(`CREATE TABLE letters (id BIGINT PRIMARY KEY) WITH (dead_letters = true)`)
 			c, err := kgo.NewClient(kgo.SeedBrokers(s.kafka))

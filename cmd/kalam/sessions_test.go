@@ -87,7 +87,7 @@ func TestSignUp(t *testing.T) {
 	for _, name := range []string{"Root", "anonymous", "member", "kim", "Gone", "former", "sso-17"} {
 		s.want(s.authenticate("signup", name, goodPassword), "is not available")
 	}
-	for _, name := range []string{"", "ann ", "ann\n", "\u0430nn", "\u212aim", "app:ann", `a"b`, strings.Repeat("a", 64)} {
+	for _, name := range []string{"", " ", "a nn", "a\nnn", "a b@example.com", "\u0430nn", "\u212aim", "app:ann", `a"b`, strings.Repeat("a", 64)} {
 		s.want(s.authenticate("signup", name, goodPassword), "name is not valid")
 	}
 	for _, password := range []string{"1234567", "Annabelle", strings.Repeat("a", 257)} {

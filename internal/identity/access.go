@@ -38,20 +38,23 @@ const (
 
 	Admin // members of the cluster, backups, roles
 	Peer  // what nodes ask of each other
+
+	// History is granted on schemas and tables. It is last because tokens store these numbers.
+	History
 )
 
 const (
 	// Write is for whatever writes rows in several ways.
 	Write = Insert | Update | Delete
 	// OnTables are the rights that a table has.
-	OnTables = Select | Write | Subscribe | Consume | Produce | Flush | Own
+	OnTables = Select | Write | Subscribe | Consume | Produce | Flush | Own | History
 	// OnSchemas are the rights that a schema has: those on all of its tables, and Create.
 	OnSchemas = OnTables | Create
 )
 
 var accessNames = [...]string{
 	"PUBLIC", "CONNECT", "SELECT", "INSERT", "UPDATE", "DELETE", "SUBSCRIBE", "CONSUME", "PRODUCE", "FLUSH", "CREATE", "OWNER",
-	"MONITOR", "IMPERSONATE", "ADMIN", "PEER",
+	"MONITOR", "IMPERSONATE", "ADMIN", "PEER", "HISTORY",
 }
 
 // String returns the names of the rights, such as "SELECT, INSERT".

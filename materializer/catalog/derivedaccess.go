@@ -48,3 +48,26 @@ func (c *Catalog) CheckReplaceable(t *Table) *problem.Error {
 	return problem.New(problem.Forbidden, "the owner of %s may not read all rows of its sources", t.QualifiedName()).
 		WithHint("restore that privilege, change the owner, or drop the view")
 }
+
+// UnprotectedDependents returns the materialized views and queues without row security that read t
+// or its dead letters, directly or indirectly. The search ends at a view whose row security is
+// explicitly disabled, because its owner has published its rows.
+func (c *Catalog) UnprotectedDependents(t *Table) (found []*Table) {
+	all, names := c.dependents(), []string{t.QualifiedName(), TopicNamespace + "." + t.DeadLetterTopic()}
+	seen := map[*StoredView]bool{}
+	for i := 0; i < len(names); i++ { // names grows during the loop
+		for _, v := range all {
+			if _, uses := v.uses(names[i]); !uses || seen[v] {
+				continue
+			}
+			seen[v] = true
+			if v.table != nil && !c.HasRowSecurity(v.table) {
+				found = append(found, v.table)
+			}
+			if v.table == nil || v.table.RowSecurity != RowSecurityDisabled {
+				names = append(names, v.QualifiedName())
+			}
+		}
+	}
+	return found
+}

@@ -60,9 +60,11 @@ func (d *removals) token(id string) {
 	d.credential(credential.Token, id)
 }
 
-// rightsOn removes the grants on an object, and the policies if it is a table.
+// rightsOn removes the grants on an object, the policies of a table, and the default privileges in
+// a schema.
 func (d *removals) rightsOn(o rights.Object) {
 	d.grants(d.catalog.rights.GrantsOn(o))
+	d.grants(d.catalog.rights.DefaultsIn(o))
 	d.policies(o.Table)
 }
 

@@ -70,6 +70,8 @@ func (c *Catalog) hasObject(o rights.Object) bool {
 	switch {
 	case o.Schema == SystemNamespace:
 		return false
+	case o.IsFuture():
+		return c.rights.Exists(o.Part()) && (o.Schema == "" || c.HasNamespace(o.Schema))
 	case o.Table != 0:
 		t := c.TableByID(o.Table)
 		return t != nil && t.Namespace == o.Schema && o.View == "" &&
@@ -83,7 +85,8 @@ func (c *Catalog) hasObject(o rights.Object) bool {
 // checkRoleUnused rejects dropping a role that is still referenced.
 func (c *Catalog) checkRoleUnused(role string) error {
 	r := c.rights
-	if len(r.Grants(role))+len(r.Groups(role))+len(r.Members(role))+len(r.TokensOf(role))+len(r.PoliciesTo(role))+len(r.ACLsOf(role)) > 0 {
+	if len(r.Grants(role))+len(r.Groups(role))+len(r.Members(role))+len(r.TokensOf(role))+len(r.PoliciesTo(role))+len(r.ACLsOf(role))+
+		len(r.DefaultsNaming(role)) > 0 {
 		return concurrentChange("role %q was given something at the same time", role)
 	}
 	return nil
@@ -91,7 +94,7 @@ func (c *Catalog) checkRoleUnused(role string) error {
 
 // checkNoGrants rejects dropping an object that still has grants or policies.
 func (c *Catalog) checkNoGrants(o rights.Object) error {
-	if len(c.rights.GrantsOn(o))+len(c.rights.Policies(o.Table)) > 0 {
+	if len(c.rights.GrantsOn(o))+len(c.rights.Policies(o.Table))+len(c.rights.DefaultsIn(o)) > 0 {
 		return concurrentChange("the rights on %s were changed at the same time", c.nameOf(o))
 	}
 	return nil

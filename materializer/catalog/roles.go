@@ -138,6 +138,10 @@ func (c *Catalog) DropRole(name string) ([]Mutation, error) {
 		d.member(name, member)
 	}
 	d.grants(c.rights.Grants(name))
+	for _, g := range c.rights.DefaultsNaming(name) {
+		d.grants([]*rights.Grant{g})
+		d.skip() // one statement may drop both the creator and the grantee
+	}
 	for _, t := range c.rights.TokensOf(name) {
 		d.token(t.ID)
 	}

@@ -102,7 +102,7 @@ func (c *Catalog) HasName(namespace, name string) bool {
 
 // Privileges names the privileges of a grant as GRANT does.
 func (c *Catalog) Privileges(g *rights.Grant) string {
-	if c.Sequence(g.Schema, g.View) != nil {
+	if g.Table == rights.FutureSequences || g.Table == 0 && c.Sequence(g.Schema, g.View) != nil {
 		return sequencePrivileges(g.Access)
 	}
 	return g.Access.String()

@@ -107,6 +107,8 @@ type TableOptions struct {
 
 	// History is how long replaced and deleted rows are kept. The default is unlimited.
 	History limit.Duration `json:"history,omitempty"`
+	// PrivateHistory restricts replaced and deleted rows to the holders of identity.History.
+	PrivateHistory bool `json:"private_history,omitempty"`
 
 	// Storage names the storage of new data files. The default is the data directory.
 	Storage string `json:"storage,omitempty"`

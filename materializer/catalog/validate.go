@@ -235,7 +235,7 @@ func (t *Table) validateOptions() error {
 	if o.TTL < 0 || kept.Age < 0 || kept.Bytes < 0 || o.FlushRows < 0 {
 		return invalid("ttl, retention, retention_bytes and flush_rows must not be negative")
 	}
-	if o.History != 0 && t.Kind == Stream {
+	if (o.History != 0 || o.PrivateHistory) && t.Kind == Stream {
 		return invalid("a stream replaces no rows, so it has a ttl instead of a history")
 	}
 	if o.TTL > 0 && t.Kind != Stream {

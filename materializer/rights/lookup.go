@@ -2,6 +2,7 @@ package rights
 
 import (
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/log"
 )
@@ -22,7 +23,8 @@ func (r *Rights) GrantsOn(o Object) []*Grant {
 
 // GrantOf returns what was granted to a role itself on this very object, nil if nothing was.
 func (r *Rights) GrantOf(role string, o Object) *Grant {
-	for _, g := range r.Grants(role) {
+	all, _ := r.grantsByRole(o).Get(role)
+	for _, g := range all {
 		if g.On().is(o) {
 			return g
 		}
@@ -68,6 +70,17 @@ func (r *Rights) PoliciesTo(role string) []*Policy {
 			}
 		}
 		return true
+	})
+	return found
+}
+
+// RoleWithPrefix returns the first role whose name begins with prefix, or nil.
+func (r *Rights) RoleWithPrefix(prefix string) (found *Role) {
+	r.roles.Ascend(prefix, func(name string, role *Role) bool {
+		if strings.HasPrefix(name, prefix) {
+			found = role
+		}
+		return false
 	})
 	return found
 }

@@ -15,6 +15,7 @@ type Rights struct {
 	roles       cow.Map[string, *Role]
 	groups      cow.Map[string, []string] // the roles that a role is a member of
 	grants      cow.Map[string, []*Grant] // by role
+	defaults    cow.Map[string, []*Grant] // by role; see Future
 	policies    cow.Map[log.TableID, []*Policy]
 	tokens      cow.Map[string, *Token] // by id
 	acls        cow.Map[string, []*ACL] // by what they are about
@@ -33,7 +34,7 @@ func New() *Rights { return &Rights{cache: newEffectiveCache()} }
 func (r *Rights) Change(f func(n *Rights) error) (*Rights, error) {
 	n := &Rights{
 		roles: r.roles.Clone(), groups: r.groups.Clone(), grants: r.grants.Clone(), policies: r.policies.Clone(), tokens: r.tokens.Clone(),
-		acls: r.acls.Clone(), lockouts: r.lockouts.Clone(), closed: r.closed, signedSince: r.signedSince,
+		defaults: r.defaults.Clone(), acls: r.acls.Clone(), lockouts: r.lockouts.Clone(), closed: r.closed, signedSince: r.signedSince,
 	}
 	err := f(n)
 	n.cache = newEffectiveCache() // n is immutable from here on
@@ -68,7 +69,7 @@ func (r *Rights) PutMember(role, member string, is bool) {
 
 // PutGrant adds or replaces a grant by its row in system.grants; nil removes it.
 func (r *Rights) PutGrant(role string, on Object, row []expr.Value) error {
-	all, _ := r.grants.Get(role)
+	all, _ := r.grantsByRole(on).Get(role)
 	all = slices.DeleteFunc(slices.Clone(all), func(g *Grant) bool { return g.On().is(on) })
 	if row != nil {
 		g, err := grantOf(row)
@@ -77,7 +78,7 @@ func (r *Rights) PutGrant(role string, on Object, row []expr.Value) error {
 		}
 		all = append(all, g)
 	}
-	setOrDelete(&r.grants, role, all)
+	setOrDelete(r.grantsByRole(on), role, all)
 	return nil
 }
 

@@ -98,6 +98,14 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 			return nil, err
 		}
 	}
+	setsSecurity := func(action parse.Alteration) bool { return action.Kind == parse.SetRowSecurity }
+	if a.Table().RowSecurity == catalog.RowSecurityEnabled && slices.ContainsFunc(actions, setsSecurity) {
+		protected, warnings, err := a.protectDependents(c, t)
+		if err != nil {
+			return nil, err
+		}
+		claims, a.warnings = append(claims, protected...), append(a.warnings, warnings...)
+	}
 	a.recheckRetyped(c, t)
 	return join(claims)(a.settle(c, t, p))
 }

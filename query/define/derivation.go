@@ -289,8 +289,7 @@ func (d *derivation) protect(plan *read.Plan) error {
 	}
 	if d.old == nil {
 		t.RowSecurity = catalog.RowSecurityEnabled
-		d.warnings = append(d.warnings, "row security is enabled on "+t.QualifiedName()+
-			" because its query reads protected rows; other users need a policy, or ALTER TABLE ... DISABLE ROW LEVEL SECURITY")
+		d.warnings = append(d.warnings, protectedWarning(t))
 	} else if !d.catalog.HasRowSecurity(d.old) {
 		return problem.New(problem.InvalidDefinition, "the new query would show protected rows to the readers and dependents of %s", t.QualifiedName()).
 			WithHint("decide first with ALTER TABLE ... ENABLE ROW LEVEL SECURITY, or DISABLE")

@@ -40,9 +40,15 @@ func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once writ
 	if err := s.requireOptions(ctx, &d.table.Options); err != nil {
 		return sum, err
 	}
-	_, err = s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, _ error) {
+	var warnings []string
+	_, err = s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
 		if c.Version() != cat.Version() {
 			return nil, duck.ErrCatalogChanged
+		}
+		if d.old != nil && c.HasRowSecurity(d.old) {
+			if all, warnings, err = s.protectDependents(c, d.old); err != nil {
+				return nil, err
+			}
 		}
 		for _, source := range d.generation.Sources {
 			m, err := c.Unchanged(c.TableByID(source.Table))
@@ -58,7 +64,7 @@ func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once writ
 	if err == nil {
 		sum, err = s.awaitBuilt(ctx, name)
 	}
-	sum.Warnings = slices.Concat(d.warnings, sum.Warnings, UnprotectedReaders(e.Materializer.Catalog(), of, name))
+	sum.Warnings = slices.Concat(d.warnings, sum.Warnings, warnings)
 	return sum, err
 }
 
@@ -191,22 +197,29 @@ func checkAlterable(t *catalog.Table, actions []parse.Alteration) error {
 	return problem.New(problem.Unsupported, "%s is a %s: its query defines its columns and constraints", t.QualifiedName(), t.Noun())
 }
 
-// UnprotectedReaders returns warnings about the derived tables that show rows of the named table
-// regardless of its row policies.
-func UnprotectedReaders(c *catalog.Catalog, st call.Statement, name parse.TableName) (warnings []string) {
-	t, err := c.Table(st.NamespaceOf(name), name.Name)
-	if err != nil || !c.HasRowSecurity(t) {
-		return nil
-	}
-	uses := func(g *catalog.Generation) bool {
-		return slices.ContainsFunc(g.Uses, func(u catalog.ViewUse) bool { return u.Namespace == t.Namespace && u.Name == t.Name })
-	}
-	for _, reader := range c.DerivedTables() {
-		if slices.ContainsFunc(reader.Derived.Generations(), uses) && !c.HasRowSecurity(reader) && c.Sees(st.Caller, reader) {
-			warnings = append(warnings, "the policies of "+t.QualifiedName()+" do not apply to the "+reader.Noun()+" "+reader.QualifiedName()+", which needs its own")
+// protectDependents returns the mutations that enable row security on the materialized views and
+// queues that show rows of t, as if they had been created after t was protected.
+func (s *statement) protectDependents(c *catalog.Catalog, t *catalog.Table) (all []catalog.Mutation, warnings []string, err error) {
+	for _, dependent := range c.UnprotectedDependents(t) {
+		warning := "the policies of " + t.QualifiedName() + " do not apply to " + dependent.QualifiedName() + ", whose row security is disabled"
+		if dependent.RowSecurity != catalog.RowSecurityDisabled {
+			a := dependent.Alter()
+			a.SetRowSecurity(catalog.RowSecurityEnabled)
+			if all, err = join(all)(c.ReplaceTable(a.Table(), s.Now)); err != nil {
+				return nil, nil, err
+			}
+			warning = protectedWarning(dependent)
+		}
+		if c.Sees(s.Caller, dependent) {
+			warnings = append(warnings, warning)
 		}
 	}
-	return warnings
+	return all, warnings, nil
+}
+
+func protectedWarning(t *catalog.Table) string {
+	return "row security is enabled on " + t.QualifiedName() +
+		" because its query reads protected rows; other users need a policy, or ALTER TABLE ... DISABLE ROW LEVEL SECURITY"
 }
 
 // mayRefreshAs returns an error unless the caller may control a refresh that runs as owner. Membership

@@ -24,7 +24,7 @@ func (d *derivation) setOptions() error {
 		allowed = []string{"lease", "attempts", "ordered_by"}
 		d.table.Derived.Queue = &catalog.Queue{Lease: limit.Duration(defaultLease), Attempts: 5}
 	}
-	allowed = append(allowed, "decode", "budget", "sharding", "storage", "history", "retention", "retention_bytes", "flush_rows")
+	allowed = append(allowed, "decode", "budget", "sharding", "storage", "history", "private_history", "retention", "retention_bytes", "flush_rows")
 	for _, o := range d.Table.Options {
 		if !slices.Contains(allowed, o.Name) {
 			return problem.New(problem.InvalidDefinition, "unknown option %q of a %s", o.Name, d.table.Noun()).

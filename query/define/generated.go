@@ -141,7 +141,7 @@ func (g *generator) createSequence(c *row.Column, o parse.SequenceOptions) (*row
 	if err := cmp.Or(g.mayCreateIn(g.Catalog, t.Namespace), setSequenceOptions(&q, o)); err != nil {
 		return nil, err
 	}
-	return &row.Default{Func: row.NextValue, Sequence: q.ID, Identity: row.Identity(o.Identity)}, g.PutSequence(q)
+	return &row.Default{Func: row.NextValue, Sequence: q.ID, Identity: row.Identity(o.Identity)}, g.addSequence(&g.Edit, q)
 }
 
 // freeName returns the name that PostgreSQL would give the sequence of a column.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -19,6 +20,11 @@ import (
 // Grant runs GRANT and REVOKE of privileges. Owners and administrators may.
 func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, st parse.Grant) (result.Summary, error) {
 	s := &statement{e, of, once}
+	if !st.Revoke && st.Access&identity.History != 0 {
+		if err := s.Writer.Require(ctx, feature.Safeguards, "the privilege HISTORY"); err != nil {
+			return result.Summary{}, err
+		}
+	}
 	if !st.Revoke && slices.Contains(st.Schemas, catalog.TopicNamespace) { // there may be no topic yet
 		if err := s.createTopicSchema(ctx); err != nil {
 			return result.Summary{}, err
@@ -144,6 +150,9 @@ func (s *statement) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Obje
 	if st.Sequences {
 		return s.grantableSequences(c, st)
 	}
+	if st.InAll && s.Translated && !slices.Contains(st.Schemas, catalog.SystemNamespace) {
+		return s.existingTables(c, st)
+	}
 	var objects []rights.Object
 	for _, name := range st.Schemas {
 		if err := c.CheckNamespace(name); err != nil {
@@ -172,6 +181,40 @@ func (s *statement) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Obje
 	return objects, nil
 }
 
+// existingTables is grantable for ON ALL TABLES in PostgreSQL's dialect. A REVOKE by the owner of
+// the schema applies to the schema, so that it also removes a grant from Kalam's dialect.
+func (s *statement) existingTables(c *catalog.Catalog, st parse.Grant) (objects []rights.Object, _ error) {
+	var all []rights.Object
+	for _, t := range c.Tables() {
+		if t.Topic == nil || !t.Topic.Staging && !c.IsDeadLetters(t) {
+			all = append(all, t.Object())
+		}
+	}
+	for _, v := range c.StoredViews() {
+		all = append(all, v.Object())
+	}
+	for _, schema := range distinct(st.Schemas) {
+		if err := c.CheckNamespace(schema); err != nil {
+			return nil, err
+		}
+		if whole := (rights.Object{Schema: schema}); st.Revoke && c.RequireOwner(s.Caller, whole) == nil {
+			objects = append(objects, whole)
+			continue
+		}
+		for _, o := range all {
+			if o.Schema != schema {
+				continue
+			}
+			if c.RequireOwner(s.Caller, o) != nil { // its error would name a table that may be hidden
+				return nil, problem.New(problem.Forbidden, "must be owner of schema %s or of all its tables and views", schema).
+					WithHint("name the tables that you own")
+			}
+			objects = append(objects, o)
+		}
+	}
+	return objects, nil
+}
+
 // revoke takes rights from a role. As in PostgreSQL, a right that is revoked on a table is revoked on
 // its columns too, and ON ALL TABLES IN SCHEMA reaches the grants on single tables and views. Only
 // REVOKE ALL removes the role's rights.ColumnMarker.
@@ -189,10 +232,10 @@ func (s *statement) revoke(c *catalog.Catalog, role string, on rights.Object, st
 	all, err := c.Revoke(role, on, st.Access, s.Caller.Name)
 	for _, g := range c.Rights().Grants(role) {
 		within := g.Column != 0 && g.Table == on.Table
-		if st.InAll {
+		if st.InAll && on == (rights.Object{Schema: on.Schema}) {
 			within = g.On().Schema == on.Schema && g.On() != on && g.Access&identity.Own == 0 && c.Sequence(g.Schema, g.View) == nil
 		}
-		if err != nil || !within || g.Column == rights.ColumnMarker && st.Access != identity.OnTables&^identity.Own {
+		if err != nil || !within || g.Column == rights.ColumnMarker && st.Access|identity.History != identity.OnTables&^identity.Own {
 			continue
 		}
 		a := st.Access

@@ -33,6 +33,9 @@ func (e *Engine) defaultHistory(t *catalog.Table) {
 
 // requireOptions fails if a node of the cluster does not support the options of a table.
 func (e *Engine) requireOptions(ctx context.Context, o *catalog.TableOptions) error {
+	if o.PrivateHistory {
+		return e.Writer.Require(ctx, feature.Safeguards, "the option private_history")
+	}
 	if o.History == 0 {
 		return nil
 	}

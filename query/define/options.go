@@ -40,6 +40,10 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 		def.Options.Age, err = Duration(o)
 	case "history":
 		def.Options.History, err = history(o)
+	case "private_history":
+		if def.Options.PrivateHistory, err = strconv.ParseBool(strings.ToLower(o.Value)); err != nil {
+			return invalidOption(o, "true or false")
+		}
 	case "storage":
 		def.Options.Storage, err = e.storageName(o)
 	case "retention_bytes":
@@ -62,7 +66,7 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 			return problem.New(problem.InvalidDefinition, "option %q of a %s cannot be altered", o.Name, def.Noun()).WithHint("its CREATE statement sets the options of its query")
 		}
 		return problem.New(problem.InvalidDefinition, "unknown table option %q", o.Name).
-			WithHint("the options are type, partitions, partition_by, sharding, storage, ttl, history, retention, retention_bytes, flush_rows and dead_letters")
+			WithHint("the options are type, partitions, partition_by, sharding, storage, ttl, history, private_history, retention, retention_bytes, flush_rows and dead_letters")
 	}
 	return err
 }

@@ -44,14 +44,18 @@ func (s *statement) owner() (string, error) {
 	return "", problem.New(problem.Forbidden, "%s cannot own anything", s.Caller.Describe()).WithHint("let the token name a role, which then is the owner")
 }
 
-// ownedByCaller adds to mutations that create something those that make the caller its owner.
+// ownedByCaller adds to mutations that create something those that make the caller its owner
+// and grant the default privileges.
 func (s *statement) ownedByCaller(c *catalog.Catalog, o rights.Object, create []catalog.Mutation) ([]catalog.Mutation, error) {
 	owner, err := s.owner()
 	if err != nil {
 		return nil, err
 	}
 	own, err := c.SetOwner(o, owner, s.Caller.Name, s.Now)
-	return append(create, own...), err
+	if err != nil {
+		return nil, err
+	}
+	return join(append(create, own...))(s.defaultGrants(c, o, owner))
 }
 
 // mayReadAs decides whether the caller may make a view that reads with the rights of a role: who owns

@@ -20,7 +20,8 @@ import (
 // CreatePolicy runs CREATE POLICY.
 func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write.Once, st parse.CreatePolicy) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	var warnings []string
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, _ error) {
 		t, err := s.owned(c, st.Table)
 		if err != nil {
 			return nil, err
@@ -28,11 +29,18 @@ func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write
 		if policyOf(c, t, st.Name) != nil {
 			return nil, problem.New(problem.DuplicatePolicy, "policy %q for table %q already exists", st.Name, t.Name)
 		}
-		return s.statePolicy(c, catalog.Insert, &rights.Policy{
+		if t.RowSecurity != catalog.RowSecurityDisabled {
+			if all, warnings, err = s.protectDependents(c, t); err != nil {
+				return nil, err
+			}
+		}
+		return join(all)(s.statePolicy(c, catalog.Insert, &rights.Policy{
 			Table: t.ID, Name: st.Name, Restrictive: st.Restrictive, For: st.For, To: s.roles(st.To), Using: s.condition(st.Using), Check: s.condition(st.Check),
 			Schema: s.Namespace,
-		}, st.Using, st.Check)
+		}, st.Using, st.Check))
 	})
+	sum.Warnings = warnings
+	return sum, err
 }
 
 // AlterPolicy runs ALTER POLICY.

@@ -40,7 +40,10 @@ func (e *Engine) CreateSequence(ctx context.Context, of call.Statement, once wri
 		if err := cmp.Or(setSequenceOptions(&q, st.Options), s.setOwnedBy(d.Catalog, &q, st.Options.OwnedBy)); err != nil {
 			return err
 		}
-		if err := d.PutSequence(q); err != nil || q.Table != 0 {
+		if q.Table != 0 {
+			return call.At(s.addSequence(d, q), st.Sequence.Position)
+		}
+		if err := d.PutSequence(q); err != nil {
 			return call.At(err, st.Sequence.Position)
 		}
 		return d.Add(s.ownedByCaller(d.Catalog, q.Object(), nil))

@@ -91,6 +91,10 @@ func (e *Engine) showGrants(st call.Statement, role string) (result.Table, error
 			out.Rows = append(out.Rows, textsOf(role, kind, name, c.Privileges(g), g.By))
 		}
 	}
+	for _, g := range c.Rights().Defaults(func(g *rights.Grant) bool { return slices.Contains(roles, g.Role) }) {
+		object := strings.ToLower(g.FutureKind()) + " of " + g.Creator() + " in " + cmp.Or(g.Schema, "any schema")
+		out.Rows = append(out.Rows, textsOf(g.Role, "default", object, c.Privileges(g), g.By))
+	}
 	slices.SortFunc(out.Rows, func(a, b []expr.Value) int {
 		return cmp.Or(strings.Compare(a[0].Str(), b[0].Str()), strings.Compare(a[1].Str(), b[1].Str()), strings.Compare(a[2].Str(), b[2].Str()))
 	})

@@ -29,6 +29,13 @@ func (s *Script) privileges() {
 		name := "SCHEMA " + duck.Ident(schema)
 		s.grants(rights.Object{Schema: schema}, name, name)
 	}
+	for _, g := range s.Catalog.Rights().Defaults(func(*rights.Grant) bool { return true }) {
+		scope := duck.Ident(g.Creator())
+		if g.Schema != "" {
+			scope += " IN SCHEMA " + duck.Ident(g.Schema)
+		}
+		s.addf("ALTER DEFAULT PRIVILEGES FOR ROLE %s GRANT %s ON %s TO %s", scope, s.Catalog.Privileges(g), g.FutureKind(), duck.Ident(g.Role))
+	}
 }
 
 // grantsOn returns the grants on one column of an object, or on the object itself if column is 0,

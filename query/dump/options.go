@@ -95,6 +95,9 @@ func (o *options) table(t catalog.TableOptions) {
 	} else {
 		o.duration("history", time.Duration(t.History))
 	}
+	if t.PrivateHistory {
+		*o = append(*o, "private_history = true")
+	}
 	o.number("flush_rows", int64(t.FlushRows))
 	if t.DeadLetters {
 		*o = append(*o, "dead_letters = true")

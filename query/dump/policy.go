@@ -20,6 +20,9 @@ func (s *Script) security(t *catalog.Table) catalog.RowSecurity {
 	if t.Derived != nil && s.readsPlainViews(t) && slices.ContainsFunc(s.sources(generation(t).Uses), protected) {
 		return catalog.RowSecurityDisabled // the replacement in refreshAsOwner needs an explicit choice
 	}
+	if t.Derived != nil && slices.ContainsFunc(s.sources(generation(t).Uses), s.Catalog.HasRowSecurity) {
+		return catalog.RowSecurityDisabled // an earlier release left it open
+	}
 	return t.RowSecurity
 }
 

@@ -63,7 +63,14 @@ func (s *Script) All(ctx context.Context) error {
 	}
 	for _, t := range s.tables() {
 		s.indexes(t)
-		s.rowSecurity(t)
+		if s.security(t) == catalog.RowSecurityDisabled {
+			s.rowSecurity(t)
+		}
+	}
+	for _, t := range s.tables() { // enabling it also protects the dependents that are not disabled yet
+		if s.security(t) == catalog.RowSecurityEnabled {
+			s.rowSecurity(t)
+		}
 	}
 	for _, t := range s.tables() {
 		s.keys(t, false)

@@ -22,6 +22,10 @@ func CommandOf(text string) Command {
 		c.Object = words.granted().part().Of(text)
 		return c
 	}
+	if c.Tag == "ALTER" && words.peek().Is("default") {
+		c.Tag, c.Object = "ALTER DEFAULT PRIVILEGES", words.granted().part().Of(text)
+		return c
+	}
 	if c.Tag == "COMMENT" {
 		words.next()
 		c.Object = words.until("is").part().Of(text)

@@ -75,6 +75,9 @@ func (t *translator) grant(s *pg.GrantStmt) (Statement, error) {
 		g.Usage = slices.ContainsFunc(s.Privileges, func(n *pg.Node) bool { return n.GetAccessPriv().GetPrivName() == "usage" })
 	}
 	g.Access, err = t.privileges(s.Privileges, most&^identity.Own)
+	if s.IsGrant && len(s.Privileges) == 0 {
+		g.Access &^= identity.History // it is granted only by name
+	}
 	if err == nil {
 		err = t.columnPrivileges(&g, s.Privileges)
 	}

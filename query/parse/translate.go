@@ -67,6 +67,8 @@ func (t *translator) statement(n *pg.Node) (Statement, error) {
 		return t.comment(s.CommentStmt)
 	case *pg.Node_GrantStmt:
 		return t.grant(s.GrantStmt)
+	case *pg.Node_AlterDefaultPrivilegesStmt:
+		return t.defaultPrivileges(s.AlterDefaultPrivilegesStmt)
 	case *pg.Node_GrantRoleStmt:
 		return t.grantRole(s.GrantRoleStmt)
 	case *pg.Node_TruncateStmt:

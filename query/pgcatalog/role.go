@@ -46,6 +46,9 @@ func (s *snapshot) knownRoles() map[uint32]string {
 			names = append(names, p.To...)
 		}
 	}
+	for _, g := range s.defaultPrivileges() {
+		names = append(names, g.Role, g.Creator())
+	}
 	s.roles = map[uint32]string{}
 	for _, name := range names {
 		s.roles[roleOID(name)] = name

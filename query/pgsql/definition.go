@@ -190,6 +190,10 @@ func (d *definer) resolveObjects(n *pg.Node) bool {
 			g.Privileges = []*pg.Node{{Node: &pg.Node_AccessPriv{AccessPriv: &pg.AccessPriv{PrivName: "create"}}}}
 		}
 		d.objects(pg.ObjectType_OBJECT_SCHEMA, s.GrantStmt.Objects...)
+	case *pg.Node_AlterDefaultPrivilegesStmt:
+		for _, o := range s.AlterDefaultPrivilegesStmt.Options {
+			d.objects(pg.ObjectType_OBJECT_SCHEMA, o.GetDefElem().GetArg().GetList().GetItems()...)
+		}
 	case *pg.Node_AlterSeqStmt, *pg.Node_TruncateStmt, *pg.Node_RefreshMatViewStmt:
 	default:
 		return false

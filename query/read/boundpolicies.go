@@ -121,6 +121,12 @@ func hidesOtherUsers(c *call.Call, t *catalog.Table) bool {
 	return t.Kind == catalog.User && c.Restricted() != ""
 }
 
+// hidesStoredRows reports whether the files of t may have rows that the caller must not learn of,
+// apart from those that policies hide: the rows of other users, or replaced and deleted rows.
+func (s *snapshot) hidesStoredRows(c *call.Call, t *catalog.Table) bool {
+	return hidesOtherUsers(c, t) || s.catalog.RequireHistory(c.Caller, t) != nil
+}
+
 // wholeTables returns the tables of a plan whose rows the caller may all read without a view.
 // Information about the other tables, such as their size, must not be shown to the caller.
 func (p *Plan) wholeTables(c *catalog.Catalog, caller identity.Caller) []*catalog.Table {
@@ -133,7 +139,7 @@ func (p *Plan) wholeTables(c *catalog.Catalog, caller identity.Caller) []*catalo
 // visible to the caller. Other rows do not exist for the query.
 func (p *Plan) filteredSource(ctx context.Context, c *call.Call, snap *snapshot, s scan, source string) (string, error) {
 	using := snap.policies.condition(s)
-	if using == nil && !hidesOtherUsers(c, s.table) {
+	if using == nil && !snap.hidesStoredRows(c, s.table) {
 		return source, nil
 	}
 	if source == "" {

@@ -73,7 +73,7 @@ func (e *Engine) explainOnce(ctx context.Context, st call.Statement, p *Plan, ch
 	if err != nil {
 		return err
 	}
-	partial := slices.ContainsFunc(p.Tables, func(t *catalog.Table) bool { return hidesOtherUsers(st.Call, t) }) ||
+	partial := slices.ContainsFunc(p.Tables, func(t *catalog.Table) bool { return snap.hidesStoredRows(st.Call, t) }) ||
 		len(snap.policies) > 0 || !readsDirectly(snap.catalog, st.Caller, p.readings)
 	if !partial {
 		x.files(tables)

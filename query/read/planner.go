@@ -179,7 +179,7 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 		return c.Source(whole && !p.catalog.IsPrivate() && p.repeatable == nil), nil, p.need(reading{computed: c, whole: whole})
 	}
 	if v := p.catalog.StoredView(namespace, name); v != nil {
-		if err := p.need(reading{view: v}); err != nil {
+		if err := p.need(reading{view: v, past: at != nil}); err != nil {
 			return "", nil, err
 		}
 		if at.isChanges() {
@@ -192,7 +192,7 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 	if err != nil {
 		return "", nil, p.catalog.Missing(p.caller, identity.Select, namespace, name, err)
 	}
-	if err := p.need(reading{table: t, columns: p.reads[r]}); err != nil {
+	if err := p.need(reading{table: t, columns: p.reads[r], past: at != nil}); err != nil {
 		return "", nil, err
 	}
 	if !slices.Contains(p.plan.Tables, t) {

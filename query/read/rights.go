@@ -18,6 +18,7 @@ type reading struct {
 	view     *catalog.StoredView
 	computed *duck.Computed
 	whole    bool                // all rows of computed, not only those that the caller sees
+	past     bool                // the query asks for earlier rows of table or view
 	within   *catalog.StoredView // the view that names it; nil: the query itself does
 }
 
@@ -33,6 +34,16 @@ func (p *planner) need(r reading) error {
 
 // check returns an error if the caller may not read what r names.
 func (r *reading) check(c *catalog.Catalog, caller identity.Caller) error {
+	if err := r.checkSelect(c, caller); err != nil || !r.past {
+		return err
+	}
+	if r.view != nil {
+		return c.RequireViewHistory(caller, r.view)
+	}
+	return c.RequireHistory(caller, r.table)
+}
+
+func (r *reading) checkSelect(c *catalog.Catalog, caller identity.Caller) error {
 	switch {
 	case r.table != nil && r.columns == nil:
 		return c.Require(caller, identity.Select, r.table)

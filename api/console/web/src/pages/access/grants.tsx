@@ -24,6 +24,7 @@ export const privileges = [
   'CONSUME',
   'PRODUCE',
   'FLUSH',
+  'HISTORY',
   'CREATE',
 ];
 
@@ -122,6 +123,7 @@ export function Grants(): ReactNode {
               'Granted by': (grant) => grant.granted_by,
             }}
             actions={(grant) =>
+              grant.kind !== 'default' &&
               owns(objectOf(grant)) &&
               !grant.privileges.includes('OWNER') && <Button onClick={() => revoke(grant)}>Revoke</Button>
             }
