@@ -72,7 +72,10 @@ func (s publisherSteps) Write(ctx context.Context, b *catalog.Batch) (receipt ma
 
 func (r *lakeRig) publisher(step func() error) *lake.Publisher {
 	steps := publisherSteps{r, step}
-	return lake.New(lake.Options{Clock: r.clock, Log: steps, State: r.m, Writer: steps, Open: steps.open, Age: snapshotAge})
+	return lake.New(lake.Options{
+		Clock: r.clock, Log: steps, State: r.m, Writer: steps, Open: steps.open, Age: snapshotAge,
+		Cluster: "test", Upgraded: func() bool { return true },
+	})
 }
 
 // publish loads the table with a new publisher, which calls interrupt at the step with that number.

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/flusher/lake"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
@@ -22,8 +23,10 @@ func (s *Server) newIcebergCatalog() *iceberg.Catalog {
 	}
 	return &iceberg.Catalog{
 		Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Auth: s.auth, Compact: s.jobs.CompactForReader, TokenAge: age,
+		Flush: s.jobs.Flush,
 		Publisher: lake.New(lake.Options{
 			Clock: s.clock, Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Open: open, Age: age,
+			Cluster: s.cluster.ID(), Upgraded: func() bool { return s.core.writer.Has(feature.Safeguards) },
 		}),
 	}
 }

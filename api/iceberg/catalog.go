@@ -38,7 +38,8 @@ type Catalog struct {
 	Writer    *materializer.Writer
 	Auth      *auth.Service
 	Publisher *lake.Publisher
-	// Compact is flusher.Flusher.CompactForReader on the leader.
+	// Flush and Compact are Flush and CompactForReader of the leader's flusher.Flusher.
+	Flush    func(context.Context, *catalog.Table) (string, error)
 	Compact  func(context.Context, *catalog.Table) (string, error)
 	TokenAge time.Duration // of the credentials for files
 }
@@ -136,7 +137,7 @@ func (s *Catalog) Table(c echo.Context) error {
 	}})
 }
 
-// A request waits for a compaction with pauses that double up to lastPause, 13 seconds in total.
+// A request waits for a job with pauses that double up to lastPause, 13 seconds in total.
 const (
 	firstPause = 50 * time.Millisecond
 	lastPause  = 128 * firstPause
@@ -147,6 +148,10 @@ func (s *Catalog) load(ctx context.Context, t *catalog.Table) (*lake.Metadata, e
 	if err := s.Writer.Require(ctx, feature.Lake, "the Iceberg catalog"); err != nil {
 		return nil, err
 	}
+	if err := s.flushForFirstLoad(ctx, t); err != nil {
+		return nil, err
+	}
+	t = s.State.Catalog().TableByID(t.ID)
 	for pause := firstPause; t != nil; pause *= 2 {
 		metadata, err := s.Publisher.Load(ctx, t)
 		if !errors.Is(err, lake.ErrNeedsCompaction) {

@@ -23,8 +23,6 @@ const Root = "/iceberg/files"
 // Folder returns the path to which the names of a table's files are relative.
 func Folder(t log.TableID) string { return fmt.Sprintf("%s/%d/", Root, t) }
 
-func uri(t log.TableID, name string) string { return "s3:/" + Folder(t) + name }
-
 // dataName hides the path of a data file, whose shard may contain characters that readers escape in
 // different ways.
 func dataName(f *manifest.SnapshotFile) string {
@@ -94,11 +92,12 @@ func (p *Publisher) Open(ctx context.Context, t *catalog.Table, name string) (ob
 	if err != nil {
 		return nil, err
 	}
+	l, name := p.splitName(name)
 	if f := list.data[name]; f != nil {
 		return p.openData(ctx, f)
 	}
 	if name == metadataPrefix(unflushed(t))+metadataSuffix {
-		return openJSON(newMetadata(t, nil))
+		return openJSON(newMetadata(l, t, nil))
 	}
 	for i, s := range list.readable {
 		suffix, ok := strings.CutPrefix(name, metadataPrefix(s))
@@ -106,9 +105,9 @@ func (p *Publisher) Open(ctx context.Context, t *catalog.Table, name string) (ob
 			continue
 		}
 		if suffix == metadataSuffix { // without the other snapshots, which expire
-			return openJSON(newMetadata(t, list.readable[i:i+1]))
+			return openJSON(newMetadata(l, t, list.readable[i:i+1]))
 		}
-		if files, err := p.renderingOf(ctx, t, s); err != nil || files[suffix] != nil {
+		if files, err := p.renderingOf(ctx, l, t, s); err != nil || files[suffix] != nil {
 			return memoryFile{bytes.NewReader(files[suffix])}, err
 		}
 	}
@@ -136,12 +135,13 @@ func openJSON(m *Metadata) (objstore.Reader, error) {
 }
 
 type snapshotKey struct {
+	layout      layout
 	table       log.TableID
 	id, created int64
 }
 
-func (p *Publisher) renderingOf(ctx context.Context, t *catalog.Table, s *manifest.Snapshot) (rendering, error) {
-	if r, ok := p.rendered.get(snapshotKey{t.ID, s.ID, s.Created}); ok {
+func (p *Publisher) renderingOf(ctx context.Context, l layout, t *catalog.Table, s *manifest.Snapshot) (rendering, error) {
+	if r, ok := p.rendered.get(snapshotKey{l, t.ID, s.ID, s.Created}); ok {
 		return r, nil
 	}
 	release, err := p.takeTurn(ctx, t.ID)
@@ -149,12 +149,12 @@ func (p *Publisher) renderingOf(ctx context.Context, t *catalog.Table, s *manife
 		return nil, err
 	}
 	defer release()
-	return p.renderLocked(ctx, t, s)
+	return p.renderLocked(ctx, l, t, s)
 }
 
 // renderLocked is renderingOf for a caller that has the table's turn.
-func (p *Publisher) renderLocked(ctx context.Context, t *catalog.Table, s *manifest.Snapshot) (rendering, error) {
-	key := snapshotKey{t.ID, s.ID, s.Created}
+func (p *Publisher) renderLocked(ctx context.Context, l layout, t *catalog.Table, s *manifest.Snapshot) (rendering, error) {
+	key := snapshotKey{l, t.ID, s.ID, s.Created}
 	if r, ok := p.rendered.get(key); ok {
 		return r, nil
 	}
@@ -170,7 +170,7 @@ func (p *Publisher) renderLocked(ctx context.Context, t *catalog.Table, s *manif
 	if slices.ContainsFunc(files, func(f examinedFile) bool { return int64(f.deleted.GetCardinality()) != f.Deleted }) {
 		return nil, errNoFile(t)
 	}
-	r, err := render(s, t, files)
+	r, err := render(l, s, t, files)
 	if err == nil {
 		p.rendered.put(key, r)
 	}

@@ -53,20 +53,21 @@ func (r rendering) size() (n int) {
 
 // renderer builds a rendering.
 type renderer struct {
+	layout   layout
 	snapshot *manifest.Snapshot
 	table    *catalog.Table
 	files    rendering
 	list     []object
 }
 
-func render(s *manifest.Snapshot, t *catalog.Table, files []examinedFile) (rendering, error) {
-	r := &renderer{snapshot: s, table: t, files: rendering{}}
+func render(l layout, s *manifest.Snapshot, t *catalog.Table, files []examinedFile) (rendering, error) {
+	r := &renderer{layout: l, snapshot: s, table: t, files: rendering{}}
 	files = slices.DeleteFunc(files, func(f examinedFile) bool { return f.Deleted == f.Rows })
 	var data []object
 	for _, f := range files {
 		lower, upper := f.index.bounds(t.SchemaAt(s.Schema))
 		data = append(data, object{
-			"file_path": uri(t.ID, dataName(f.SnapshotFile)), "file_format": "PARQUET", "record_count": f.Rows, "file_size_in_bytes": f.Bytes,
+			"file_path": l.uri(t.ID, dataName(f.SnapshotFile)), "file_format": "PARQUET", "record_count": f.Rows, "file_size_in_bytes": f.Bytes,
 			"lower_bounds": lower, "upper_bounds": upper,
 		})
 	}
@@ -87,7 +88,7 @@ func render(s *manifest.Snapshot, t *catalog.Table, files []examinedFile) (rende
 }
 
 func (r *renderer) uri(suffix string) string {
-	return uri(r.table.ID, metadataPrefix(r.snapshot)+suffix)
+	return r.layout.uri(r.table.ID, metadataPrefix(r.snapshot)+suffix)
 }
 
 // bounds returns the entries of lower_bounds and upper_bounds.
@@ -107,7 +108,7 @@ func (r *renderer) addVectors(files []examinedFile) (deletes []object, err error
 		if f.Deleted == 0 {
 			continue
 		}
-		data := uri(r.table.ID, dataName(f.SnapshotFile))
+		data := r.layout.uri(r.table.ID, dataName(f.SnapshotFile))
 		file, length, err := puffin(data, f.deleted)
 		if err != nil {
 			return nil, err
@@ -130,14 +131,14 @@ func (r *renderer) addManifest(content int, files []object, rows int64) error {
 	}
 	id, entries := r.snapshot.ID, make([]object, len(files))
 	for i, f := range files {
-		f["content"], f["partition"] = content, object{}
+		f["content"], f["partition"], f["column_sizes"] = content, object{}, []object{}
 		entries[i] = object{"status": statusAdded, "snapshot_id": id, "sequence_number": id, "file_sequence_number": id, "data_file": f}
 	}
 	name, suffix, firstRow := "data", dataSuffix, any(0)
 	if content == contentDeletes {
 		name, suffix, firstRow = "deletes", deletesSuffix, nil
 	}
-	r.files[suffix], err = encodeAvro(entrySchema, entries, object{
+	r.files[suffix], err = encodeAvro(r.layout.entrySchema(), entries, object{
 		"schema": string(schema), "schema-id": r.snapshot.Schema, "partition-spec": "[]", "partition-spec-id": 0, "content": name,
 	})
 	r.list = append(r.list, object{

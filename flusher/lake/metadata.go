@@ -48,19 +48,19 @@ func unflushed(t *catalog.Table) *manifest.Snapshot {
 }
 
 // newMetadata returns metadata whose current snapshot is the last one.
-func newMetadata(t *catalog.Table, snapshots []*manifest.Snapshot) *Metadata {
+func newMetadata(l layout, t *catalog.Table, snapshots []*manifest.Snapshot) *Metadata {
 	current, schemas, entries, history, rows := unflushed(t), []object{}, []object{}, []object{}, int64(0)
 	described := map[uint32]bool{}
 	for _, current = range snapshots {
 		if !described[current.Schema] {
 			described[current.Schema], schemas = true, append(schemas, schemaOf(t, current.Schema))
 		}
-		entries, rows = append(entries, snapshotEntry(current)), max(rows, totalsOf(current).rows)
+		entries, rows = append(entries, snapshotEntry(l, current)), max(rows, totalsOf(current).rows)
 		history = append(history, object{"snapshot-id": current.ID, "timestamp-ms": current.Created / 1000})
 	}
 	m := object{
 		"format-version": 3, "table-uuid": uuid.NewSHA1(uuid.NameSpaceURL, fmt.Appendf(nil, "kalam:%d:%d", t.ID, t.Created)),
-		"location": strings.TrimSuffix(uri(t.ID, ""), "/"), "properties": object{},
+		"location": strings.TrimSuffix(l.uri(t.ID, ""), "/"), "properties": object{},
 		"last-sequence-number": current.ID, "last-updated-ms": current.Created / 1000, "next-row-id": rows,
 		"last-column-id":    datafile.LastFieldID, // ClickHouse rejects files with higher IDs
 		"current-schema-id": current.Schema, "schemas": schemas,
@@ -73,7 +73,7 @@ func newMetadata(t *catalog.Table, snapshots []*manifest.Snapshot) *Metadata {
 	} else {
 		m["current-snapshot-id"], m["refs"] = current.ID, object{"main": object{"snapshot-id": current.ID, "type": "branch"}}
 	}
-	return &Metadata{Location: uri(t.ID, metadataPrefix(current)+metadataSuffix), fields: m}
+	return &Metadata{Location: l.uri(t.ID, metadataPrefix(current)+metadataSuffix), fields: m}
 }
 
 // totals counts the files of a snapshot that have current rows. Readers do not see the others.
@@ -89,7 +89,7 @@ func totalsOf(s *manifest.Snapshot) (n totals) {
 }
 
 // snapshotEntry describes s as a replacement of the whole table, without a parent.
-func snapshotEntry(s *manifest.Snapshot) object {
+func snapshotEntry(l layout, s *manifest.Snapshot) object {
 	n := totalsOf(s)
 	summary := object{"operation": "overwrite", "kalam.position": s.Position}
 	for name, count := range map[string]int64{
@@ -99,6 +99,6 @@ func snapshotEntry(s *manifest.Snapshot) object {
 	}
 	return object{
 		"snapshot-id": s.ID, "sequence-number": s.ID, "timestamp-ms": s.Created / 1000, "schema-id": s.Schema,
-		"manifest-list": uri(s.Table, metadataPrefix(s)+listSuffix), "first-row-id": 0, "added-rows": n.rows, "summary": summary,
+		"manifest-list": l.uri(s.Table, metadataPrefix(s)+listSuffix), "first-row-id": 0, "added-rows": n.rows, "summary": summary,
 	}
 }

@@ -37,6 +37,9 @@ type Options struct {
 	Open func(context.Context, manifest.File) (objstore.Reader, error)
 	// Age is how long a snapshot is kept after Load has returned it as the current one.
 	Age time.Duration
+	// Cluster is the ID of the cluster, and Upgraded reports whether it has feature.Safeguards.
+	Cluster  string
+	Upgraded func() bool
 }
 
 // Publisher publishes snapshots and derives their files. It is safe for concurrent use.
@@ -77,20 +80,27 @@ func (p *Publisher) Load(ctx context.Context, t *catalog.Table) (*Metadata, erro
 		return nil, err
 	}
 	defer release()
+	l := p.currentLayout()
 	for range attempts {
 		var snapshots []*manifest.Snapshot
 		if snapshots, err = p.update(ctx, t); err == nil && len(snapshots) > 0 {
 			// An unavailable file must fail this request: DuckDB can hang if a manifest list fails.
-			_, err = p.renderLocked(ctx, t, snapshots[len(snapshots)-1])
+			_, err = p.renderLocked(ctx, l, t, snapshots[len(snapshots)-1])
 		}
 		if err == nil {
-			return newMetadata(t, snapshots), nil
+			return newMetadata(l, t, snapshots), nil
 		}
 		if !isRace(err) {
 			return nil, err
 		}
 	}
 	return nil, problem.New(problem.Overloaded, "%s changed repeatedly while it was published", t.QualifiedName()).WithHint("try again").Because(err)
+}
+
+// HasSnapshot reports whether t has a snapshot that can be read with its current columns.
+func (p *Publisher) HasSnapshot(t *catalog.Table) (bool, error) {
+	list, err := p.listSnapshots(t)
+	return err == nil && list.last() != nil, err
 }
 
 // isRace reports whether err results from a flush, retention, expiry, a purge or another node's

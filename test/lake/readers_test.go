@@ -245,7 +245,7 @@ func (l *lake) testChanges() {
 	const table, flush = "app.changes", "; FLUSH TABLE app.changes"
 	l.sql(`CREATE TABLE app.changes (id BIGINT PRIMARY KEY, n INT NOT NULL, body TEXT, made TIMESTAMP, x DOUBLE) WITH (partitions = 3, sharding = 'hash');
 		INSERT INTO app.changes SELECT i, i % 7, 'row ' || i, make_timestamp(i * 1000003), i / 3.0 FROM range(1000) r(i)`)
-	l.check(table, 0)
+	l.check(table, 1000)
 	l.job("UPDATE app.changes SET n = -1 WHERE id % 3 = 0; UPDATE app.changes SET n = -2 WHERE id % 6 = 0" + flush)
 	first := l.check(table, 1000)
 	l.job("DELETE FROM app.changes WHERE id % 10 = 0; INSERT INTO app.changes (id, n) VALUES (20, 99)" + flush)
