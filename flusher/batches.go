@@ -83,7 +83,7 @@ func (r *retention) unneeded(t *catalog.Table, p log.Partition) (log.Offset, err
 func (r *retention) oldBatches(t *catalog.Table, p log.Partition, most log.Offset) (log.Offset, error) {
 	deleted, err := r.flusher.options.State.Deleted(p)
 	age := t.Options.Retention.Or(r.flusher.options.Retention).Age
-	if err != nil || !t.Topic.Deletes() || age == limit.Unlimited {
+	if err != nil || !t.Topic.Deletes() || age == limit.Unlimited || r.flusher.options.Held(t.Created) {
 		return min(deleted, most), err
 	}
 	old, _, err := r.flusher.options.Log.OffsetAtTime(p, r.now()-time.Duration(age).Microseconds())

@@ -143,5 +143,5 @@ func (s *scheduler) isCompactionDue(ctx context.Context, v *materializer.View, t
 	if err != nil {
 		return false, err
 	}
-	return trim && files.mayTrim() || len(s.flusher.compactionSteps(ctx, files, files.Runs(), false)) > 0, nil
+	return trim && !s.flusher.options.Held(t.Created) && files.mayTrim() || len(s.flusher.compactionSteps(ctx, files, files.Runs(), false)) > 0, nil
 }

@@ -77,6 +77,9 @@ type Options struct {
 	Logger     *slog.Logger          // default none
 	Registerer prometheus.Registerer // gets the metrics kalam_flush_*; nil: none
 
+	// Held reports whether nothing may be deleted for its age from a table that was created at a time,
+	// because the clock is in doubt. Default: false.
+	Held func(created int64) bool
 	// Room returns why there is no disk space for a flush now, nil if there is. Default: there
 	// always is.
 	Room func() error
@@ -156,6 +159,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Replicate == nil {
 		o.Replicate = func(context.Context, []manifest.File) error { return nil }
+	}
+	if o.Held == nil {
+		o.Held = func(int64) bool { return false }
 	}
 	if o.Room == nil {
 		o.Room = func() error { return nil }

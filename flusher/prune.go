@@ -42,6 +42,9 @@ func (f *Flusher) isOldEntry() func(row.Row) bool {
 	const at, outcome = 1, 6
 	var done, refused int64
 	oldest := f.options.Clock.Now().Add(-time.Duration(f.options.AuditAge)).UnixMicro()
+	if f.options.Held(0) {
+		oldest = 0
+	}
 	return func(r row.Row) bool {
 		kept := &done
 		if r.Column(outcome).Str() == audit.Refused {

@@ -112,6 +112,9 @@ func (r *retention) limits(t *catalog.Table) limit.Retention {
 	if t.Topic != nil && t.Topic.Compacts() {
 		l.Age = min(l.Age, compactAfter, limit.Duration(compactionDelay(t)))
 	}
+	if r.flusher.options.Held(t.Created) {
+		l.Age = limit.Unlimited
+	}
 	return l
 }
 
@@ -376,6 +379,9 @@ func (r *retention) redate(v *materializer.View, t *catalog.Table) (*catalog.Bat
 
 // expire plans which data files of a stream go.
 func (r *retention) expire(v *materializer.View, t *catalog.Table) (*catalog.Batch, func(), error) {
+	if r.flusher.options.Held(t.Created) {
+		return nil, nil, nil
+	}
 	now := r.now()
 	b, files, err := manifest.Expire(v, t, now-time.Duration(ttl(t)).Microseconds(), now)
 	if b == nil || err != nil {

@@ -32,7 +32,7 @@ func (t *tableFiles) mayTrim() bool {
 // trimHistory removes the rows that were replaced or deleted longer ago than the table keeps them.
 func (c *fileCompaction) trimHistory(ctx context.Context) error {
 	files, err := viewTable(c.flusher, c.table, readTrimmable)
-	if err != nil || historyOf(files.table) == limit.Unlimited {
+	if err != nil || historyOf(files.table) == limit.Unlimited || c.flusher.options.Held(files.table.Created) {
 		return err
 	}
 	// A purge follows the history from the selected versions to the current rows.

@@ -16,6 +16,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Store:           s.store,
 		Cluster:         s.cluster.ID(),
 		Spare:           s.core.log.Spare,
+		Held:            s.timekeeper.Holds,
 		Room:            s.core.log.Room,
 		Leads:           s.core.log.Leads,
 		RestoreFile:     fileRepairs{s}.restore,

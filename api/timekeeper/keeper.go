@@ -48,6 +48,7 @@ type Keeper struct {
 	log     atomic.Pointer[log.Log] // nil until Start
 	stop    context.CancelFunc
 	running sync.WaitGroup
+	late    time.Time // see lateFile; constant after Start
 
 	// The rest belongs to Start, and then to the goroutine that it starts.
 	voters   []log.Member
@@ -85,7 +86,7 @@ func (k *Keeper) Clock() clock.Clock { return k.clock }
 func (k *Keeper) Start(ctx context.Context, l *log.Log) error {
 	k.log.Store(l)
 	// Earlier releases keep no record, and a clock that was behind leaves one that is too early.
-	k.latest = readRecord(k.o.Dir)
+	k.latest = readRecord(k.o.Dir, recordFile)
 	written := time.UnixMicro(l.Time())
 	if l.Time() > 0 && (k.latest.IsZero() || written.After(k.latest) && !written.After(k.o.System.Now())) {
 		k.latest = written
@@ -161,10 +162,8 @@ func (k *Keeper) settle(ctx context.Context) error {
 	if k.confirmed(now) {
 		k.latest = now
 	}
-	if gap := now.Sub(k.latest); !k.latest.IsZero() && k.o.MaxJump > 0 && gap > k.o.MaxJump {
-		return fmt.Errorf("the clock shows %s, but this node last ran on %s, which is more than "+
-			"server.max_clock_jump ago: correct the clock, or if it is right, start once with "+
-			"KALAM_SERVER_CONFIRM_DATE=%[1]s", dateOf(now), dateOf(k.latest))
+	if err := k.checkLateStart(now); err != nil {
+		return fmt.Errorf("check the time since the last run: %w", err)
 	}
 	k.trustOwn(now)
 	return nil

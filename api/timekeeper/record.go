@@ -23,8 +23,8 @@ func recordOf(t time.Time) string {
 }
 
 // readRecord returns the zero time if the file is missing or damaged.
-func readRecord(dir string) time.Time {
-	raw, _ := os.ReadFile(filepath.Join(dir, recordFile)) // an error fails the check below
+func readRecord(dir, name string) time.Time {
+	raw, _ := os.ReadFile(filepath.Join(dir, name)) // an error fails the check below
 	text, _, _ := strings.Cut(string(raw), " ")
 	if t, err := time.Parse(time.RFC3339, text); err == nil && recordOf(t) == string(raw) {
 		return t
@@ -33,6 +33,8 @@ func readRecord(dir string) time.Time {
 }
 
 // Record stores t as the time of the last run of the node in the data directory dir.
-func Record(dir string, t time.Time) error {
-	return synccount.WriteFile(vfs.Default, dir, recordFile, []byte(recordOf(t)))
+func Record(dir string, t time.Time) error { return writeRecord(dir, recordFile, t) }
+
+func writeRecord(dir, name string, t time.Time) error {
+	return synccount.WriteFile(vfs.Default, dir, name, []byte(recordOf(t)))
 }

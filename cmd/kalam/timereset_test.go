@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -92,11 +91,10 @@ func TestFirstStartChecksTheClock(t *testing.T) {
 	}
 	for _, dir := range []string{upgraded, upgraded, restored} {
 		n.settings["server.data"] = dir
-		if err := n.open(clockYear); err == nil || !strings.Contains(err.Error(), "max_clock_jump") {
-			t.Errorf("a start of %s a year later: %v", dir, err)
-		}
+		n.output = &output{}
+		openAll(t, []*clockedNode{n}, clockYear)
+		n.want(n.output.String(), lateWarning)
 	}
-	openAll(t, []*clockedNode{n}, 0)
 }
 
 func TestResetStopsViewsThatUseTheTime(t *testing.T) {

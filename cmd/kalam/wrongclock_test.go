@@ -132,21 +132,13 @@ func TestWrongClockOfASingleNode(t *testing.T) {
 	n.offset.Store(int64(clockYear))
 	n.writesAt(1, 0)
 
-	date := time.Now().Add(clockYear).UTC().Format(time.DateOnly)
-	if err := n.open(clockYear); err == nil || !strings.Contains(err.Error(), "KALAM_SERVER_CONFIRM_DATE=") {
-		t.Fatalf("a start a year later: %v", err)
-	}
 	openAll(t, []*clockedNode{n}, 0)
 	n.writesAt(2, 0)
 	n.offset.Store(int64(48 * time.Hour)) // a suspended machine
 	n.writesAt(3, 48*time.Hour)
 
-	n.settings["server.confirm_date"] = date
 	openAll(t, []*clockedNode{n}, clockYear)
 	n.writesAt(4, clockYear)
-	if err := n.open(2 * clockYear); err == nil {
-		t.Error("the confirmation of an earlier date still counts")
-	}
 }
 
 func TestRunWithAClockThatIsBehindIsNotTheLastRun(t *testing.T) {
@@ -158,6 +150,9 @@ func TestRunWithAClockThatIsBehindIsNotTheLastRun(t *testing.T) {
 	must(t, timekeeper.Record(n.settings["server.data"], time.Now().Add(-clockYear)))
 	openAll(t, []*clockedNode{n}, 0)
 	n.writesAt(1, 0)
+	if strings.Contains(n.output.String(), lateWarning) {
+		t.Error("the start counts as late")
+	}
 }
 
 func TestTimeThatHasLeaptIsReset(t *testing.T) {
@@ -235,13 +230,14 @@ func TestPastAfterAResetOfTheTime(t *testing.T) {
 }
 
 // lateStartSettings gives TestSettings a data directory that last ran a year ago, and a setting
-// without which the server would not start.
+// without which the server would keep its expired rows.
 func lateStartSettings(t *testing.T, name, value string) []setting {
 	n := newClockedNode(t, map[string]string{"cluster.groups": "1"})
 	openAll(t, []*clockedNode{n}, -clockYear)
+	n.expiringRow("old", "1 day")
 	n.close()
 	return []setting{
 		{"server.data", strconv.Quote(n.settings["server.data"]), nil},
-		{name, value, func(s *served) { s.want(s.cell(`SELECT 42`), "42") }},
+		{name, value, func(s *served) { s.await(`SELECT count(*) FROM old`, "0") }},
 	}
 }

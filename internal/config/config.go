@@ -50,8 +50,8 @@ type Server struct {
 	ProxyHeaders    string        `koanf:"proxy_headers" doc:"Kind of header that the trusted proxies set: \"x-forwarded\" or \"forwarded\". The other kind is ignored. Empty: either kind is accepted, and if a request has both, only the values on which they agree are used."`
 	Pprof           string        `koanf:"pprof" doc:"Address of the Go profiler, as host:port. It must be a loopback address. Empty: the profiler is disabled."`
 	ShutdownTimeout time.Duration `koanf:"shutdown_timeout" doc:"Maximum time that running requests have to finish after SIGTERM."`
-	MaxClockJump    time.Duration `koanf:"max_clock_jump" doc:"Maximum forward jump of the clock on a single node. The node ignores a larger jump, and refuses to start if more time than this has passed since its last run. The nodes of a cluster compare their clocks instead. 0: no limit."`
-	ConfirmDate     string        `koanf:"confirm_date" doc:"Today's date, as YYYY-MM-DD, to confirm that the clock is correct. The node then starts regardless of max_clock_jump, and resets the log's time if it is in the future. The setting has no effect on any other day."`
+	MaxClockJump    time.Duration `koanf:"max_clock_jump" doc:"Maximum forward jump of the clock on a single node. The node ignores a larger jump while it runs. If it was stopped for longer, it postpones the deletion of old data by a day. The nodes of a cluster compare their clocks instead. 0: no limit."`
+	ConfirmDate     string        `koanf:"confirm_date" doc:"Today's date, as YYYY-MM-DD, to confirm that the clock is correct. The node then deletes old data regardless of max_clock_jump, and resets the log's time if it is in the future. The setting has no effect on any other day."`
 }
 
 // TLS names the files with a node's certificates and keys. They are PEM files, and are read again
