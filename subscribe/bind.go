@@ -28,9 +28,9 @@ func bindParams(s *parse.SimpleSelect, params []expr.Value) (*parse.SimpleSelect
 	return bound, failed
 }
 
-// refuseRounding applies expr.RefuseRounding to the expressions of s. They may reference aggregates
+// exactTexts applies expr.ExactTexts to the expressions of s. They may reference aggregates
 // and aliases, and call caller functions such as jwt().
-func refuseRounding(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field, v visibility) *parse.SimpleSelect {
+func exactTexts(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field, v visibility) *parse.SimpleSelect {
 	if !slices.ContainsFunc(params, expr.IsFractionText) {
 		return s
 	}
@@ -45,14 +45,14 @@ func refuseRounding(s *parse.SimpleSelect, params []expr.Value, fields []expr.Fi
 		}
 		return one.Where, nil
 	}
-	checked := func(n expr.Node) expr.Node { return expr.RefuseRounding(n, params, fields, bind) }
+	exact := func(n expr.Node) expr.Node { return expr.ExactTexts(n, params, fields, bind) }
 	if s.Result == nil {
-		return mapExpressions(s, checked)
+		return mapExpressions(s, exact)
 	}
 	fields = slices.Clone(fields)
 	budget := expr.DefaultBudget()
 	compile := func(n expr.Node) *expr.Program { // nil on an error, which newLiveQuery reports
-		bound, err := bind(checked(n))
+		bound, err := bind(exact(n))
 		if n == nil || err != nil {
 			return nil
 		}
@@ -71,7 +71,7 @@ func refuseRounding(s *parse.SimpleSelect, params []expr.Value, fields []expr.Fi
 			fields = append(fields, expr.Field{Name: item.Alias, Type: p.Type()})
 		}
 	}
-	return mapExpressions(s, checked)
+	return mapExpressions(s, exact)
 }
 
 // widened applies expr.Widen to the per-row expressions of s. The grouping keys of a result are

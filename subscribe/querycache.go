@@ -52,7 +52,7 @@ func (s *parsedQuery) bind(params []expr.Value, fields []expr.Field, v visibilit
 		}
 		params = slices.Concat(params[:s.params], s.literals)
 	}
-	return bindParams(widened(refuseRounding(s.SimpleSelect, params, fields, v), params, fields), params)
+	return bindParams(widened(exactTexts(s.SimpleSelect, params, fields, v), params, fields), params)
 }
 
 // queryKey holds everything that distinguishes two live queries.

@@ -205,8 +205,6 @@ type compiler struct {
 	plainCasts bool // DuckDB's casts, not those of owncast.go
 	marks      marks
 	misread    *problem.Error // of the first text for which Program.Misread has one
-
-	rounded Value // of a textUse that an implicit cast would round
 }
 
 // operand is an expression whose names and types are resolved, and whose casts are explicit.
@@ -289,9 +287,9 @@ func (c *compiler) bindNode(n Node) (operand, error) {
 	switch n := n.(type) {
 	case Literal:
 		return c.bindLiteral(n)
-	case textUse:
-		x, err := c.bindLiteral(Literal{Value: n.value})
-		x.use = &n
+	case *textUse:
+		x, err := c.bindLiteral(Literal{Value: n.text})
+		x.use = n
 		return x, err
 	case Column:
 		return c.bindColumn(n)
@@ -448,8 +446,8 @@ func (c *compiler) castTo(x operand, to Type) (operand, error) {
 		c.marks.documents = append(c.marks.documents, x.val.list)
 		return c.convert(folded(document, typeOf(JSON), x), to), nil
 	}
-	if x.use != nil && x.use.rounds(to) {
-		c.rounded = x.use.value
+	if x.use != nil {
+		x.val = x.use.castTo(to)
 	}
 	v, err := castMode(x.val, x.typ, to, c.casting(x.typ, to))
 	if err != nil {

@@ -85,9 +85,6 @@ func (c *compiler) bindCall(n Call) (operand, error) {
 	if err != nil {
 		return operand{}, err
 	}
-	if n.Name == roundedText && len(xs) == 1 {
-		return operand{}, ErrRoundedText(xs[0].val)
-	}
 	if n.Name == attempt && len(xs) == 1 {
 		return c.bindAttempt(xs)
 	}

@@ -14,14 +14,14 @@ func WideOperators() [2][]string {
 }
 
 // Widen returns n with its integer parameters cast to BIGINT where they are operands of arithmetic,
-// as far as n still compiles then, after RefuseRounding. bind replaces the parameters and what else
+// as far as n still compiles then, after ExactTexts. bind replaces the parameters and what else
 // Compile does not take.
 func Widen(n Node, params []Value, fields []Field, bind func(Node) (Node, error)) Node {
 	switch n.(type) {
 	case nil, Literal, Param:
 		return n
 	}
-	n = RefuseRounding(n, params, fields, bind)
+	n = ExactTexts(n, params, fields, bind)
 	if !slices.ContainsFunc(params, func(v Value) bool { return v.kind == BigInt }) {
 		return n
 	}

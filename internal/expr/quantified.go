@@ -35,14 +35,6 @@ func (c *compiler) quantified(op string, all bool, x, list operand) (operand, er
 	if !ok && (list.literal || x.typ.Enum != nil) && list.typ.Elem.Kind == Text { // a parameter, whose texts adapt as literals do
 		elem, ok = x.typ, true
 	}
-	if ok && list.literal && !c.plainCasts && c.misread == nil {
-		c.misread = problem.As(CheckTextList(list.val, elem))
-	}
-	if ok && x.typ.Kind == Text && !x.literal && decidesText(elem.Kind) && !c.plainCasts && c.misread == nil {
-		// New statements are refused, as in DuckDB: it is unclear whether '007' equals 7.
-		c.misread = problem.New(problem.TypeMismatch, "TEXT and %s cannot be compared", elem).
-			WithHint("send the elements of the list as texts, or cast the text to %s", elem)
-	}
 	if list.typ.Elem.Kind == Null { // the list is empty or has only NULLs
 		elem, ok = x.typ, true
 	}

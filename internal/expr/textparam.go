@@ -1,188 +1,186 @@
 package expr
 
 import (
-	"math"
 	"slices"
 	"strconv"
 	"strings"
-
-	"kalamlog.dev/kalam/internal/problem"
 )
 
-// Replies have decimals as texts, so clients send them back as texts. A text takes the type of what
-// it meets, which would round "19.99" to 20 in quantity * $1. Such a use of a parameter is refused.
-// Making it exact instead would need the same inference of types here and in DuckDB.
+// Replies contain decimals as text, so clients send them back as text. Text takes the type of the
+// other operand, which would round "19.99" to 20 in quantity * $1. If that happens anywhere in an
+// expression, each use of a text parameter that would become an integer or a DECIMAL is replaced by
+// its number. Package duck applies the same rule to queries.
 
-// fractionDigits returns how many digits a number needs after the point, if v is the text of one.
-func fractionDigits(v Value) int {
+// fractionDigits returns the number of digits after the decimal point, without and with trailing
+// zeros. ok is false unless v is the text of a number, or a list of such texts and NULLs.
+func fractionDigits(v Value) (needed, written int, ok bool) {
+	if v.kind == List {
+		for _, e := range *v.list {
+			n, w, isNumber := fractionDigits(e)
+			if e.kind == List || !isNumber && !e.IsNull() {
+				return 0, 0, false
+			}
+			needed, written, ok = max(needed, n), max(written, w), ok || isNumber
+		}
+		return needed, written, ok
+	}
 	if v.kind != Text || len(v.str) > 1024 {
-		return 0
+		return 0, 0, false
 	}
 	text, exponent := strings.TrimLeft(strings.TrimSpace(v.str), "+-"), int64(0)
 	if e := strings.IndexAny(text, "eE"); e >= 0 {
 		var err error
 		if exponent, err = strconv.ParseInt(text[e+1:], 10, 16); err != nil {
-			return 0
+			return 0, 0, false
 		}
 		text = text[:e]
 	}
 	before, after, _ := strings.Cut(text, ".")
-	digits := strings.TrimRight(before+after, "0")
+	digits := before + after
 	if digits == "" || strings.Trim(digits, "0123456789") != "" {
-		return 0
+		return 0, 0, false
 	}
-	return max(len(digits)-len(before)-int(exponent), 0)
+	if significant := strings.TrimRight(digits, "0"); significant != "" {
+		needed = max(len(significant)-len(before)-int(exponent), 0)
+	}
+	return needed, max(len(after)-int(exponent), 0), true
 }
 
-// IsFractionText reports whether v is the text of a number that is not whole, such as "-1.25".
-func IsFractionText(v Value) bool { return fractionDigits(v) > 0 }
-
-// RoundsTo reports whether v is the text of a number that is rounded to limit when it gets the type
-// of limit. Otherwise comparing the two has the same result with and without rounding. ok is false
-// if limit is not an integer, a DECIMAL or NULL.
-func RoundsTo(v, limit Value) (rounds, ok bool) {
-	if !isInteger(limit.kind) && limit.kind != Decimal {
-		return false, limit.IsNull()
-	}
-	scale := 0
-	if limit.kind == Decimal {
-		scale = int(limit.scale)
-	}
-	x, err := strconv.ParseFloat(strings.TrimSpace(v.str), 64)
-	y, _ := strconv.ParseFloat(limit.String(), 64)
-	const half = 0.5 + 1e-6 // with a margin for the error of floats
-	return fractionDigits(v) > scale && (err != nil || math.Abs(x-y) <= half*math.Pow10(-scale)), true
+// IsNumberText reports whether v is the text of a number, or a list of such texts.
+func IsNumberText(v Value) bool {
+	_, _, ok := fractionDigits(v)
+	return ok
 }
 
-// ErrRoundedText returns the error for a text parameter that an implicit cast would round.
-func ErrRoundedText(v Value) *problem.Error {
-	return problem.New(problem.TypeMismatch, "the text parameter %q would be rounded to the type of what it is used with", shorten(v.str)).
-		WithHint("send a number, or cast the parameter, as in $1::NUMERIC or $1::NUMERIC[]")
+// IsFractionText is like IsNumberText, but requires a number that is not whole, such as "-1.25".
+func IsFractionText(v Value) bool {
+	needed, _, _ := fractionDigits(v)
+	return needed > 0
 }
 
-// CheckTextList returns an error if v is a list with a text that would be rounded to an integer.
-func CheckTextList(v Value, elem Type) error {
-	if v.kind != List || !isInteger(elem.Kind) {
-		return nil
+// keptScale limits the digits that a text adds to the scale of a DECIMAL operand. More would leave
+// too few before the decimal point.
+const keptScale = 18
+
+// NumberOfText returns the number that the text v stands for next to an operand of type t, and
+// whether t cannot hold its fraction. For a list of texts, it returns a list of numbers. The result
+// is NULL unless IsNumberText(v) holds and t is an integer type or a DECIMAL.
+func NumberOfText(v Value, t Type) (number Value, lossy bool) {
+	needed, written, ok := fractionDigits(v)
+	if !ok || !isInteger(t.Kind) && t.Kind != Decimal {
+		return Value{}, false
 	}
-	if i := slices.IndexFunc(*v.list, IsFractionText); i >= 0 {
-		return ErrRoundedText((*v.list)[i])
+	as := func(to Type) Value { // NULL if v does not fit
+		if v.kind == List {
+			to = listType(to)
+		}
+		converted, err := CastValue(v, to)
+		if err != nil {
+			return Value{}
+		}
+		return converted
 	}
-	return nil
+	scale := max(needed, min(written, keptScale))
+	var candidates []Type
+	if t.Kind == Decimal {
+		if same := as(t); needed <= int(t.Scale) && !same.IsNull() {
+			return same, false
+		}
+		scale = min(scale, max(keptScale, int(t.Scale)))
+	} else if needed == 0 {
+		candidates = []Type{typeOf(Integer), typeOf(BigInt)}
+	}
+	if scale < maxPrecision {
+		candidates = append(candidates, decimalType(maxPrecision, uint8(scale)))
+	}
+	for _, to := range append(candidates, typeOf(Double)) {
+		if number = as(to); !number.IsNull() {
+			return number, needed > 0
+		}
+	}
+	return Value{}, false
 }
 
-// textUse is one use of a parameter for which IsFractionText holds. It occurs only in the trees that
-// RefuseRounding compiles.
+// textUse is one use of a parameter for which IsNumberText holds. It occurs only in the trees that
+// ExactTexts compiles, and records the implicit cast that the compiler gives it.
 type textUse struct {
-	param Param
-	value Value
-	loose bool // it meets constants, as in coalesce($1, 0.0), and not a column
+	param  Param
+	text   Value
+	number Value // see NumberOfText
+	lossy  bool
 }
 
-func (textUse) node() {}
+func (*textUse) node() {}
 
-// rounds reports whether an implicit cast to t is refused. The scale of a DECIMAL column is accepted.
-func (u textUse) rounds(t Type) bool {
-	return isInteger(t.Kind) || t.Kind == Decimal && u.loose && fractionDigits(u.value) > int(t.Scale)
+// castTo records an implicit cast. It returns a text for which the cast succeeds if a number can
+// replace the use, so that the compiler reaches the remaining uses.
+func (u *textUse) castTo(t Type) Value {
+	if u.text.kind == List && t.Kind == List {
+		u.number, u.lossy = NumberOfText(u.text, *t.Elem)
+		return u.text
+	}
+	u.number, u.lossy = NumberOfText(u.text, t)
+	if u.number.IsNull() {
+		return u.text
+	}
+	return TextOf("0")
 }
 
-// roundedText is the name of a call that does not compile. Its argument is the text for the error.
-const roundedText = "rounded text"
-
-// RefuseRounding returns n, or an expression that does not compile if n would round a text parameter.
-// bind is as for Widen.
-func RefuseRounding(n Node, params []Value, fields []Field, bind func(Node) (Node, error)) Node {
+// ExactTexts returns n with numbers in place of text parameters if n would otherwise round one of
+// them. bind is as for Widen.
+func ExactTexts(n Node, params []Value, fields []Field, bind func(Node) (Node, error)) Node {
 	if n == nil || !slices.ContainsFunc(params, IsFractionText) {
 		return n
 	}
-	bound, err := bind(Rewrite(n, func(n Node) Node { return markTextUse(n, params) }))
+	marked := Rewrite(n, func(n Node) Node { return markTextUse(n, params) })
+	bound, err := bind(Rewrite(marked, compareElements))
 	if err != nil {
 		return n
 	}
-	c := compiler{fields: fields, meter: meter{budget: DefaultBudget()}}
-	_, _ = c.compile(bound, false) // the caller compiles the result and reports its errors
-	if c.rounded.IsNull() {
-		return n
-	}
-	return Call{Name: roundedText, Args: []Node{Literal{Value: c.rounded}}}
-}
-
-// markTextUse turns a parameter into a textUse, or adjusts the textUse nodes that n has as children.
-func markTextUse(n Node, params []Value) Node {
-	var alternatives []Node
-	switch x := n.(type) {
-	case Param:
-		if x.Number >= 1 && x.Number <= len(params) && IsFractionText(params[x.Number-1]) {
-			return textUse{param: x, value: params[x.Number-1]}
-		}
-	case Cast:
-		if use, ok := x.X.(textUse); ok { // rounding is what the user asks for
-			x.X = use.param
-		}
-		return x
-	case Binary:
-		if slices.Contains([]string{"=", "<>", "<", "<=", ">", ">=", "IS DISTINCT FROM", "IS NOT DISTINCT FROM"}, x.Op) {
-			x.L, x.R = compared(x.L, params, x.R), compared(x.R, params, x.L)
-		}
-		return x
-	case Between:
-		x.X = compared(x.X, params, x.Low, x.High)
-		return x
-	case In:
-		x.X = compared(x.X, params, x.List...)
-		return x
-	case Call:
-		if x.Name == "nullif" && len(x.Args) == 2 { // the result is the first argument as it is
-			x.Args = []Node{compared(x.Args[0], params, x.Args[1]), x.Args[1]}
-			return x
-		}
-		alternatives = x.Args
-	case Case:
-		alternatives = append(alternatives, x.Else)
-		for _, w := range x.Whens {
-			alternatives = append(alternatives, w.Then)
-		}
-	}
-	if len(alternatives) == 0 || slices.ContainsFunc(alternatives, isVariable) {
-		return n
-	}
-	return mapChildren(n, func(child Node) Node {
-		if use, ok := child.(textUse); ok {
-			use.loose = true
-			return use
-		}
-		return child
-	})
-}
-
-// compared adjusts a textUse that is compared with numeric constants, as in $1 > 0. It is accepted
-// only if rounding does not change the result.
-func compared(n Node, params []Value, limits ...Node) Node {
-	use, ok := n.(textUse)
-	if !ok {
-		return n
-	}
-	for _, l := range limits {
-		limit, constant := l.(Literal)
-		if p, ok := l.(Param); ok && p.Number >= 1 && p.Number <= len(params) {
-			limit.Value, constant = params[p.Number-1], true
-		}
-		rounds, ok := RoundsTo(use.value, limit.Value)
-		if !constant || !ok {
+	_, _ = Compile(bound, fields) // the caller compiles the result and reports its errors
+	lossy := false
+	exact := Rewrite(marked, func(n Node) Node {
+		use, ok := n.(*textUse)
+		switch {
+		case !ok:
 			return n
+		case use.number.IsNull():
+			return use.param
 		}
-		use.loose = use.loose || rounds
+		lossy = lossy || use.lossy
+		return Literal{Value: use.number}
+	})
+	if !lossy {
+		return n
 	}
-	if use.loose {
-		return use
-	}
-	return use.param
+	return exact
 }
 
-func isVariable(n Node) bool {
-	switch n.(type) {
-	case nil, Literal, Param, textUse:
-		return false
+// markTextUse turns a parameter into a textUse. A list becomes one only in ANY and ALL.
+func markTextUse(n Node, params []Value) Node {
+	mark := func(n Node, k Kind) Node {
+		if p, ok := n.(Param); ok && p.Number >= 1 && p.Number <= len(params) {
+			if v := params[p.Number-1]; v.kind == k && IsNumberText(v) {
+				return &textUse{param: p, text: v}
+			}
+		}
+		return n
 	}
-	return true
+	if b, ok := n.(Binary); ok {
+		if _, _, quantified := quantifier(b.Op); quantified {
+			b.R = mark(b.R, List)
+		}
+		return b
+	}
+	return mark(n, Text)
+}
+
+// compareElements turns x = ANY(ARRAY[a, b]) into x IN (a, b), which casts each element by itself.
+func compareElements(n Node) Node {
+	b, _ := n.(Binary)
+	array, _ := b.R.(Array)
+	if _, _, quantified := quantifier(b.Op); quantified && len(array.Elems) > 0 {
+		return In{X: b.L, List: array.Elems}
+	}
+	return n
 }

@@ -284,7 +284,7 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 		strict("log", "x", "x <= 0", "logarithm of a number that is not positive") + ", " +
 			strings.TrimPrefix(strict("log", "b, x", "x <= 0 OR b <= 0", "logarithm of a number that is not positive"), "CREATE MACRO log"),
 		"SET parquet_metadata_cache = true",
-		// refuseRounding prepares variants of a query that may not bind.
+		// exactTexts prepares variants of a query that may not bind.
 		"SET GLOBAL default_transaction_invalidation_policy = 'SYNTACTIC_ERRORS_DO_NOT_INVALIDATE'",
 		"SET lock_configuration = true",
 	} {

@@ -50,10 +50,17 @@ func (r *Rows) start(sql string, params []expr.Value) error {
 	if capi.Prepare(r.conn.conn, sql, &r.stmt) == capi.StateError {
 		return r.conn.failed(r.ctx, capi.PrepareError(r.stmt))
 	}
-	if err := r.conn.refuseRounding(r.ctx, r.stmt, sql, params); err != nil {
+	exact, params, err := r.conn.exactTexts(r.ctx, r.stmt, sql, params)
+	if err != nil {
 		return err
 	}
-	if err := bind(r.stmt, sql, params); err != nil {
+	if exact != sql {
+		capi.DestroyPrepare(&r.stmt)
+		if capi.Prepare(r.conn.conn, exact, &r.stmt) == capi.StateError {
+			return r.conn.failed(r.ctx, capi.PrepareError(r.stmt))
+		}
+	}
+	if err := bind(r.stmt, exact, params); err != nil {
 		return err
 	}
 	if capi.PendingPreparedStreaming(r.stmt, &r.pending) == capi.StateError {

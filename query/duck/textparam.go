@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	capi "github.com/duckdb/duckdb-go-bindings"
@@ -16,73 +15,129 @@ import (
 
 // DuckDB would round a text parameter such as "19.99" to the integer type that it meets. It tells at
 // most one type for a parameter, none in arithmetic, and none after a parameter without a type. So
-// variants of the query are prepared to find the uses that expr.RefuseRounding would refuse.
+// variants of the query are prepared to find the uses that expr.ExactTexts would replace.
 
-// maxExamined limits the uses that are examined in one query.
-const maxExamined = 32
+// maxExamined limits the bytes of the variants of one query. At least minExamined uses are examined.
+const (
+	maxExamined = 256 << 10
+	minExamined = 32
+)
 
 // integerOperand matches DuckDB's error for arithmetic of an integer with a UUID.
 var integerOperand = regexp.MustCompile(`'([-*%&|]|//|<<|>>)\((UUID, (INTEGER\w*|[A-Z]+INT)|(INTEGER\w*|[A-Z]+INT), UUID)\)'`)
 
-// refuseRounding returns an error if stmt, which is sql prepared, would round a text parameter to an
-// integer without being asked to.
-func (c *Conn) refuseRounding(ctx context.Context, stmt capi.PreparedStatement, sql string, params []expr.Value) error {
+// textUses finds the types that a prepared query gives to its text parameters.
+type textUses struct {
+	conn     *Conn
+	stmt     capi.PreparedStatement
+	sql      string
+	params   []expr.Value
+	places   []parse.Parameter
+	counts   map[int]int // of the places, by number
+	examined int
+}
+
+// exactTexts returns a query and its parameters with numbers in place of texts, if stmt, which is sql
+// prepared, would otherwise round one of them.
+func (c *Conn) exactTexts(ctx context.Context, stmt capi.PreparedStatement, sql string, params []expr.Value) (string, []expr.Value, error) {
 	if !slices.ContainsFunc(params, expr.IsFractionText) {
-		return nil
+		return sql, params, nil
 	}
-	sql = numberQuestions(sql)
-	places := parse.Parameters(sql)
-	if slices.ContainsFunc(places, func(p parse.Parameter) bool { return p.Number < 1 || p.Number > len(params) }) {
-		return nil // bind reports it
+	u := &textUses{conn: c, stmt: stmt, sql: numberQuestions(sql), params: params, counts: map[int]int{}}
+	u.places = parse.Parameters(u.sql)
+	for _, p := range u.places {
+		if p.Number < 1 || p.Number > min(len(params), int(capi.NParams(stmt))) {
+			return sql, params, nil // bind reports it
+		}
+		u.counts[p.Number]++
 	}
-	var uses []parse.Parameter
-	for _, p := range parse.ValueParameters(sql) {
-		v := params[p.Number-1]
-		if !expr.IsFractionText(v) || isCast(sql, p) {
+	uses, numbers, lossy := parse.ValueParameters(u.sql), map[parse.Parameter]expr.Value{}, false
+	for _, fractions := range []bool{true, false} { // whole numbers matter only if a fraction is lost
+		for _, p := range uses {
+			v := params[p.Number-1]
+			if v.Kind() != expr.Text || !expr.IsNumberText(v) || expr.IsFractionText(v) != fractions || isCast(u.sql, p) {
+				continue
+			}
+			t, err := u.typeOf(ctx, p)
+			if err != nil {
+				return "", nil, err
+			}
+			number, loses := expr.NumberOfText(v, t)
+			numbers[p], lossy = number, lossy || loses
+		}
+		if !lossy {
+			return sql, params, nil
+		}
+	}
+	sql, params = withNumbers(u.sql, params[:len(u.counts)], uses, numbers)
+	return sql, params, nil
+}
+
+// withNumbers gives each use its number, unless that is NULL. A parameter that is also used as text is
+// split in two. The others keep their names, which may be part of the names of columns.
+func withNumbers(sql string, params []expr.Value, uses []parse.Parameter, numbers map[parse.Parameter]expr.Value) (string, []expr.Value) {
+	isText, target := map[int]bool{}, map[int]int{}
+	for _, p := range uses {
+		isText[p.Number] = isText[p.Number] || numbers[p].IsNull()
+	}
+	params = slices.Clone(params)
+	var b strings.Builder
+	at := 0
+	for _, p := range uses {
+		switch {
+		case numbers[p].IsNull():
 			continue
+		case target[p.Number] != 0:
+		case isText[p.Number]:
+			params = append(params, numbers[p])
+			target[p.Number] = len(params)
+		default:
+			params[p.Number-1], target[p.Number] = numbers[p], p.Number
 		}
-		switch rounds, ok := roundsToLimit(sql, p, params); {
-		case !ok:
-			uses = append(uses, p)
-		case rounds:
-			return expr.ErrRoundedText(v)
-		}
+		fmt.Fprintf(&b, "%s$%d", sql[at:p.At], target[p.Number])
+		at = p.End
 	}
-	if len(places) == int(capi.NParams(stmt)) && !mayRound(stmt, params) {
-		return nil
-	}
-	for _, use := range uses[:min(len(uses), maxExamined)] {
-		for _, with := range []string{"$1", "CAST(NULL AS UUID)"} {
-			want, failure := c.typeOfParameter(variant(sql, places, params, use, with))
-			if isIntegerType(want) || integerOperand.MatchString(failure) {
-				return expr.ErrRoundedText(params[use.Number-1])
-			}
-			// Other errors end the transaction.
-			if failure != "" && !slices.Contains([]string{"Binder", "Catalog", "Parser"}, parseError(failure).Type) {
-				return c.failed(ctx, failure)
-			}
-			if want != capi.TypeInvalid || !inArithmetic(sql, use) {
-				break
-			}
-		}
-	}
-	return nil
+	return b.String() + sql[at:], params
 }
 
-// mayRound reports whether stmt has a text with a fraction whose type is an integer or unknown.
-func mayRound(stmt capi.PreparedStatement, params []expr.Value) bool {
-	for place := capi.IdxT(1); place <= capi.NParams(stmt); place++ {
-		n, err := parameterNumber(capi.ParameterName(stmt, place))
-		want := capi.ParamType(stmt, place)
-		if err == nil && n <= len(params) && expr.IsFractionText(params[n-1]) && (want == capi.TypeInvalid || isIntegerType(want)) {
-			return true
+// typeOf returns the integer or DECIMAL type to which a use is cast, or else the zero Type.
+func (u *textUses) typeOf(ctx context.Context, use parse.Parameter) (expr.Type, error) {
+	if u.counts[use.Number] == 1 {
+		if t, known := exactType(u.stmt, use.Number); known {
+			return t, nil
 		}
 	}
-	return false
+	u.examined++
+	if u.examined > max(minExamined, maxExamined/len(u.sql)) {
+		return expr.Type{}, nil
+	}
+	for _, with := range []string{"$1", "CAST(NULL AS UUID)"} {
+		t, known, failure := u.conn.typeOfParameter(variant(u.sql, u.places, u.params, use, with))
+		switch {
+		case integerOperand.MatchString(failure):
+			return expr.Type{Kind: expr.BigInt}, nil
+		case failure != "" && !slices.Contains([]string{"Binder", "Catalog", "Parser"}, parseError(failure).Type):
+			return t, u.conn.failed(ctx, failure) // other errors end the transaction
+		case known || !inArithmetic(u.sql, use):
+			return t, nil
+		}
+	}
+	return expr.Type{}, nil
 }
 
-func isIntegerType(t capi.Type) bool {
-	return parameterKind(t).IsInteger() || t == capi.TypeTinyInt || t == capi.TypeHugeInt || t == capi.TypeUBigInt
+// exactType returns the type of a parameter if it is an integer or a DECIMAL. known is false if stmt
+// determines no type.
+func exactType(stmt capi.PreparedStatement, number int) (t expr.Type, known bool) {
+	switch want := capi.ParamType(stmt, capi.IdxT(number)); {
+	case parameterKind(want).IsInteger() || want == capi.TypeTinyInt || want == capi.TypeHugeInt || want == capi.TypeUBigInt:
+		return expr.Type{Kind: expr.BigInt}, true
+	case want == capi.TypeDecimal:
+		decimal := capi.ParamLogicalType(stmt, capi.IdxT(number))
+		defer capi.DestroyLogicalType(&decimal)
+		return expr.Type{Kind: expr.Decimal, Precision: capi.DecimalWidth(decimal), Scale: capi.DecimalScale(decimal)}, true
+	default:
+		return t, want != capi.TypeInvalid
+	}
 }
 
 // following returns the first token after a parameter that is not a closing parenthesis.
@@ -98,56 +153,6 @@ func following(sql string, p parse.Parameter) parse.Token {
 func isCast(sql string, p parse.Parameter) bool {
 	t := following(sql, p)
 	return t.IsSymbol(":") || t.Is("as") && strings.HasSuffix(strings.TrimSpace(sql[:p.At]), "(")
-}
-
-// These match the constants around a parameter in $1 > 0, $1 BETWEEN -1 AND $2 and 0.0 < $1.
-const (
-	constant      = `(?:-?\d+(?:\.\d+)?|\$\d+|(?i:NULL))`
-	comparison    = `(?:[<>=]|[<>!]=|<>|IS\s+(?:NOT\s+)?DISTINCT\s+FROM)`
-	operandBegins = `(?:\b(?:WHERE|AND|OR|NOT|ON|WHEN|HAVING|SELECT)\s+|[(,]\s*)`
-	operandEnds   = `(?:\s+[a-z]|\s*(?:[),;]|$))`
-)
-
-var (
-	constants   = regexp.MustCompile(constant)
-	limitsAfter = regexp.MustCompile(`(?i)^\s*(` + comparison + `\s*` + constant +
-		`|(?:NOT\s+)?BETWEEN\s+` + constant + `\s+AND\s+` + constant +
-		`|(?:NOT\s+)?IN\s*\((?:\s*` + constant + `\s*,)*\s*` + constant + `\s*\))` + operandEnds)
-	limitBefore = regexp.MustCompile(`(?i)` + operandBegins + `(` + constant + `)\s*` + comparison + `\s*$`)
-	beginsAlone = regexp.MustCompile(`(?i)` + operandBegins + `$`)
-	endsAlone   = regexp.MustCompile(`(?i)^` + operandEnds)
-)
-
-// roundsToLimit is expr.RoundsTo for the constants that a use of a parameter is compared with. ok is
-// false if it is not compared with numeric constants.
-func roundsToLimit(sql string, p parse.Parameter, params []expr.Value) (rounds, ok bool) {
-	const near = 128
-	before, after := sql[max(0, p.At-near):p.At], sql[p.End:]
-	var match []string
-	if beginsAlone.MatchString(before) {
-		match = limitsAfter.FindStringSubmatch(after)
-	} else if endsAlone.MatchString(after) {
-		match = limitBefore.FindStringSubmatch(before)
-	}
-	if match == nil {
-		return false, false
-	}
-	for _, text := range constants.FindAllString(match[1], -1) {
-		digits, negative := strings.CutPrefix(text, "-")
-		limit, _ := expr.ParseNumber(digits) // NULL if it is none
-		if negative {
-			limit, _ = expr.Constant(expr.Unary{Op: "-", X: expr.Literal{Value: limit}})
-		}
-		if n, err := strconv.Atoi(text[1:]); text[0] == '$' && err == nil && n >= 1 && n <= len(params) {
-			limit = params[n-1]
-		}
-		to, numeric := expr.RoundsTo(params[p.Number-1], limit)
-		if !numeric {
-			return false, false
-		}
-		rounds = rounds || to
-	}
-	return rounds, true
 }
 
 // arithmeticSigns are the characters of the operators that convert a text to an integer.
@@ -175,14 +180,15 @@ func variant(sql string, places []parse.Parameter, params []expr.Value, use pars
 	return b.String() + sql[at:]
 }
 
-// typeOfParameter prepares sql and returns the type of its first parameter, or DuckDB's error.
-func (c *Conn) typeOfParameter(sql string) (_ capi.Type, failure string) {
+// typeOfParameter prepares sql and returns exactType of its first parameter, or DuckDB's error.
+func (c *Conn) typeOfParameter(sql string) (t expr.Type, known bool, failure string) {
 	var stmt capi.PreparedStatement
 	defer capi.DestroyPrepare(&stmt)
 	if capi.Prepare(c.conn, sql, &stmt) == capi.StateError {
-		return capi.TypeInvalid, capi.PrepareError(stmt)
+		return t, false, capi.PrepareError(stmt)
 	}
-	return capi.ParamType(stmt, 1), ""
+	t, known = exactType(stmt, 1)
+	return t, known, ""
 }
 
 // constantSQL returns a constant that binds as a parameter with the value v does.

@@ -28,7 +28,7 @@ func (e *Engine) Describe(ctx context.Context, c *call.Call, query string) (colu
 	if p.FindsColumns() || p.planner.Questions > 0 {
 		return nil, problem.New(problem.Unsupported, "a query with ? or with PIVOT without IN cannot be described").WithHint("write $1, and list the values of PIVOT")
 	}
-	err = p.withParameters(call.Statement{Call: c, Text: query}, func(st call.Statement) error {
+	err = p.withParameters(call.Statement{Call: c, Text: query}, func(p *Plan, st call.Statement) error {
 		snap, bound, err := e.openForColumns(ctx, st.Call, p)
 		if err != nil {
 			return err

@@ -53,7 +53,7 @@ func (p *duckProfile) plan() []duckOperator {
 // none can.
 func (e *Engine) explainDuck(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, analyze bool, x *Explanation) error {
 	before := *x
-	return p.withParameters(st, func(st call.Statement) error {
+	return p.withParameters(st, func(p *Plan, st call.Statement) error {
 		*x = before
 		return e.explainOnce(ctx, st, p, changes, analyze, x)
 	})

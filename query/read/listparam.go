@@ -141,7 +141,7 @@ func (p *Plan) typedLists(params []expr.Value) []expr.Value {
 		case t.Kind.IsJSON():
 			params[n-1], _ = params[n-1].Document()
 		case holdsTexts(params[n-1], t):
-			if v, err := expr.CastInput(params[n-1], t); err == nil {
+			if v, err := castTexts(params[n-1], t); err == nil {
 				params[n-1] = v
 			}
 		}
@@ -149,23 +149,22 @@ func (p *Plan) typedLists(params []expr.Value) []expr.Value {
 	return params
 }
 
-// checkTextLists refuses a list of texts that typedLists would round.
-func (p *Plan) checkTextLists(params []expr.Value) error {
-	for i, v := range params {
-		if t := p.lists[i+1]; t.Kind == expr.List {
-			if err := expr.CheckTextList(v, *t.Elem); err != nil {
-				return err
-			}
-		}
+// castTexts converts a text or a list of texts to the type t, or to numbers if t would round them.
+func castTexts(v expr.Value, t expr.Type) (expr.Value, error) {
+	element := t
+	if t.Kind == expr.List {
+		element = *t.Elem
 	}
-	return nil
+	if number, lossy := expr.NumberOfText(v, element); lossy {
+		return number, nil
+	}
+	return expr.CastInput(v, t)
 }
 
 // holdsTexts reports whether v is a text, or a list of texts, where t has another type.
 func holdsTexts(v expr.Value, t expr.Type) bool {
 	if t.Kind != expr.List {
-		rounded := t.Kind.IsInteger() && expr.IsFractionText(v) // package duck refuses such a text
-		return t.Kind != expr.Text && v.Kind() == expr.Text && !rounded
+		return t.Kind != expr.Text && v.Kind() == expr.Text
 	}
 	return t.Elem.Kind != expr.Text && v.Kind() == expr.List && slices.ContainsFunc(v.List(), isText)
 }
@@ -187,11 +186,8 @@ func (p *Plan) withLists(st call.Statement, run func(call.Statement) error) erro
 		return first
 	}
 	c, i := *st.Call, numbers[0]-1
-	if err := expr.CheckTextList(c.Params[i], t); err != nil {
-		return err
-	}
 	c.Params = slices.Clone(c.Params)
-	if c.Params[i], err = expr.CastInput(c.Params[i], expr.Type{Kind: expr.List, Elem: &t}); err != nil {
+	if c.Params[i], err = castTexts(c.Params[i], expr.Type{Kind: expr.List, Elem: &t}); err != nil {
 		return first
 	}
 	st.Call = &c

@@ -152,7 +152,7 @@ func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, cha
 	if err := p.misread(st.Call); err != nil {
 		return err
 	}
-	return p.withParameters(st, func(st call.Statement) error {
+	return p.withParameters(st, func(p *Plan, st call.Statement) error {
 		return e.retrying(ctx, p, out, func(out result.Sink, own duck.Quota) error {
 			return e.overSnapshot(ctx, st.Within(own), p, changes, out)
 		})
@@ -160,14 +160,21 @@ func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, cha
 }
 
 // withParameters calls run, and calls it again if DuckDB needs other types for the parameters.
-func (p *Plan) withParameters(st call.Statement, run func(call.Statement) error) error {
+func (p *Plan) withParameters(st call.Statement, run func(*Plan, call.Statement) error) error {
 	if err := p.checkArrays(st.Params); err != nil {
 		return err
 	}
-	if err := p.checkTextLists(st.Params); err != nil {
-		return err
+	attempt := func(p *Plan) error {
+		return p.withLists(st, func(st call.Statement) error {
+			return p.withIntegers(st, func(st call.Statement) error { return run(p, st) })
+		})
 	}
-	err := p.withLists(st, func(st call.Statement) error { return p.withIntegers(st, run) })
+	err := attempt(p)
+	if problem.Is(err, problem.TypeMismatch) { // which DuckDB reports before it returns a row
+		if q := p.withInLists(st.Params); q != nil {
+			err = attempt(q)
+		}
+	}
 	return p.explainLists(err, st.Params)
 }
 

@@ -171,7 +171,7 @@ func (r *stateRead) compileItems(c *call.Call) error {
 		if r.places[i] >= 0 {
 			continue
 		}
-		fixed, err := c.Fix(expr.RefuseRounding(n, c.Params, r.table.Fields(), c.Fix))
+		fixed, err := c.Fix(expr.ExactTexts(n, c.Params, r.table.Fields(), c.Fix))
 		if err != nil {
 			return errLeave
 		}

@@ -1,12 +1,12 @@
 package differential
 
 import (
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/problem"
 )
 
 const pricedRows = `INSERT OR REPLACE INTO priced VALUES (1, 3, 18.50, '1.10'), (2, 1, 2.75, 'beta'), (3, 2, 1.10, '1.1')`
@@ -24,19 +24,21 @@ func pathsOf(condition string) []string {
 	}
 }
 
-// fractionTexts checks that a text parameter is not rounded to an integer on any path, and that it
-// gives PostgreSQL's answer where it is accepted.
+// fractionTexts checks that a text parameter is not rounded on any path: the answer is PostgreSQL's
+// for the number.
 func (c *comparer) fractionTexts(t *testing.T) {
 	c.both(`CREATE TABLE priced (id INT PRIMARY KEY, qty INT, price NUMERIC(10,2), s TEXT)`)
 	c.exec(pricedRows)
 	c.postgres.MustExec(strings.Replace(pricedRows, "OR REPLACE", "", 1))
-	refused := func(params []expr.Value, statements ...string) {
+	check := func(postgres string, params []expr.Value, statements ...string) {
+		want := postgresAnswer("dec", c.postgres.MustExec(postgres))
 		for _, sql := range statements {
-			if got, err := c.decimalAnswer(sql, params); !problem.Is(err, problem.TypeMismatch) {
-				t.Errorf("%s with %v gives %v, %v", sql, params, got, err)
+			if got, err := c.decimalAnswer(sql, params); err != nil || !maps.Equal(got, want) {
+				t.Errorf("%s with %v gives %v, %v; want %v", sql, params, got, err, want)
 			}
 		}
 	}
+	const matching = "SELECT id, 0 FROM priced WHERE "
 	for condition, params := range map[string][]string{
 		"qty > $1": {"2.6"}, "id = $1": {"1.2"}, "qty = $1 OR s = $1": {"1.1"}, "$1 <> '' AND qty > $1": {"1.5"},
 		"($1 IS NULL OR qty >= $1)": {"2.4"}, "qty * $1 > $2": {"1.5", "4"}, "qty * $2 > $1": {"4.5", "2"},
@@ -46,15 +48,29 @@ func (c *comparer) fractionTexts(t *testing.T) {
 		"price > $1 * 100": {"0.13"}, "price * (1 - $1) > 2": {"0.25"}, "qty - $1 > 1": {"0.75"}, "price >= $1 AND $1 > 0": {"0.4"},
 		"qty * $1 > 4": {"1.5"}, "price > $1 AND $1 >= 0.0": {"-0.04"}, "(price = $1 OR 0.0 = $1)": {"0.04"}, "$1 > 0.5": {"0.54"}, "$1 IN (1.0, NULL)": {"1.04"},
 		"price = $1 OR $1 IS NOT DISTINCT FROM 0.0": {"0.04"}, "price = $1 OR $1 IN (0.0, -1.0)": {"0.04"},
+		"price > $1": {"2.749"}, "price = $1": {"2.751"}, "$1 >= 0.0 AND price > $1": {"12.5"}, "qty = ANY(ARRAY[$1, $2])": {"2.6", "1"},
+		"price IN ($1, $2)": {"2.749", "18.5"}, "qty BETWEEN $1 AND $2": {"1.2", "2.96"}, "$1 * 100 < $2": {"0.5", "100000"},
+		"greatest(qty, $1) > 2": {"2.4"}, "nullif(qty, $1) > 0": {"1.2"}, "CASE qty WHEN $1 THEN false ELSE true END": {"1.2"},
+		"CASE WHEN id = 1 THEN $1 ELSE qty END > 2": {"2.4"}, "price * coalesce($1, 1) > 3": {"1.4"}, "qty > $1 AND id < $2": {"1.6", "3"},
+		"qty - $1 - $2 > 1": {"0.6", "0.35"}, "abs(qty - $1) < $2": {"2.5", "0.51"}, "-qty < $1": {"-1.6"}, "qty > $1 AND $1::INT = 3": {"2.6"},
+		"qty < $1": {"1.0000000000000000000001"}, "id NOT IN ($1, $2)": {"1.2", "2.0"}, "qty <= $1": {"3000000000.5"},
 	} {
-		refused(texts(params...), pathsOf(condition)...)
+		literal := strings.NewReplacer("s = $1", "s = $1::TEXT", "$1 <> ''", "true", "|| $2", "|| 'it''s'").Replace(condition)
+		for i, p := range params {
+			literal = strings.ReplaceAll(literal, fmt.Sprint("$", i+1), p)
+		}
+		check(matching+literal, texts(params...), pathsOf(condition)...)
 	}
-	refused([]expr.Value{expr.ListOf(texts("3.4"))}, pathsOf("qty = ANY($1)")...)
-	const sum = "SELECT id, sum(qty) * $1 AS v FROM priced GROUP BY id"
-	refused(texts("19.99"), sum, "LIVE "+sum, "SELECT id, qty * ? FROM priced", "SELECT id, qty * $1 AS v FROM priced WHERE id = 1",
-		"UPDATE priced SET price = qty * $1", "UPDATE priced SET price = coalesce($1, 0.0)",
-		"UPDATE priced SET price = CASE WHEN qty > 9 THEN 0.0 ELSE $1 END",
-		"UPDATE priced SET price = qty * $1 FROM (SELECT 1) q", "INSERT INTO priced (id, price) SELECT 9, qty * $1 FROM priced WHERE id = 1")
+	for _, condition := range []string{"qty = ANY($1)", "abs(qty) <> ALL($1)", "qty > ALL($1)", "price = ANY($1)"} {
+		list := []expr.Value{expr.ListOf(texts("1", "2.749", "1.1"))}
+		check(matching+strings.Replace(condition, "$1", "ARRAY[1, 2.749, 1.1]", 1), list, pathsOf(condition)...)
+	}
+	const sum, returning = "SELECT id, sum(qty) * $1 AS v FROM priced GROUP BY id", " RETURNING id, price; " + pricedRows
+	check("SELECT id, qty * 19.99 FROM priced", texts("19.99"), sum, "LIVE "+sum, "SELECT id, qty * ? FROM priced",
+		"SELECT id, qty * $1 AS v FROM priced WHERE id IN (1, 2, 3)", "UPDATE priced SET price = qty * $1"+returning,
+		"UPDATE priced SET price = qty * coalesce($1, 0.0)"+returning, "UPDATE priced SET price = qty * $1 FROM (SELECT 1) q"+returning,
+		"UPDATE priced SET price = qty * CASE WHEN qty > 9 THEN 0.0 ELSE $1 END"+returning,
+		"INSERT OR REPLACE INTO priced (id, price) SELECT id, qty * $1 FROM priced"+returning)
 
 	for condition, param := range map[string]string{
 		"qty * $1::NUMERIC = 59.97": "19.99", "qty > CAST($1 AS NUMERIC)": "2.6", "price > $1": "2.75", "s = $1": "1.1",

@@ -70,15 +70,14 @@ func (c *comparer) parameters(t *testing.T) {
 		}},
 		{"2", []expr.Value{expr.ListOf([]expr.Value{expr.TextOf("7")})}, []string{"s = ANY($1)", "NOT s <> ALL($1)"}},
 		{"1", []expr.Value{expr.ListOf(integers(7))}, []string{"s::BIGINT = ANY($1) AND i = 5"}},
+		{"1", []expr.Value{expr.ListOf(integers(10, 7))}, []string{
+			"s = ANY($1) AND i = 5", "NOT trim(s) <> ALL($1) AND i = 5", "(s != ALL($1) OR i = 5)", "s=ANY($1) AND i + 5 = ANY($1)",
+		}},
+		{"2", []expr.Value{expr.ListOf([]expr.Value{expr.BoolOf(false)})}, []string{"o->>'done' = ANY($1)"}},
 		{"1", nil, []string{"i & 4", "i - 2", "o->>'done'", "length(s) - 1"}},
 	} {
 		for _, condition := range test.conditions {
 			c.matchesOne(t, condition, test.params, test.id)
-		}
-	}
-	for _, sql := range []string{"SELECT id FROM bound", "DELETE FROM bound"} {
-		if _, err := c.run(sql + " WHERE s = ANY([7])"); !problem.Is(err, problem.TypeMismatch) {
-			t.Errorf("%s compares a text with a list of numbers: %v", sql, err)
 		}
 	}
 	c.ambiguousParameters(t)
@@ -116,29 +115,6 @@ func (c *comparer) ambiguousParameters(t *testing.T) {
 		if !problem.Is(err, code) || !strings.Contains(problem.As(err).Hint, hint) {
 			t.Errorf("%s gives %v; want %v with the hint %q", sql, err, code, hint)
 		}
-	}
-	numbers := expr.ListOf(integers(7, 10))
-	for condition, hint := range map[string]string{
-		"s = ANY($1)": "as texts", "s <> ALL($1)": "as texts", "NOT (s = ANY($1))": "as texts", "trim(s) <> ALL($1)": "",
-	} {
-		for _, sql := range []string{
-			"SELECT DISTINCT id FROM bound WHERE <e>",
-			"SELECT id FROM bound WHERE id = 1 AND <e>",
-			"SELECT (SELECT max(v) FROM unnest($1) u(v)) FROM bound WHERE <e>",
-			"UPDATE bound SET i = list_max($1) WHERE <e>",
-			"UPDATE bound SET j = to_json($1) WHERE <e>",
-			"DELETE FROM bound WHERE <e>",
-			"DELETE FROM bound USING (SELECT 1) q WHERE <e>",
-		} {
-			sql = strings.ReplaceAll(sql, "<e>", condition)
-			_, err := c.run(sql, numbers)
-			check(sql, err, problem.TypeMismatch, hint)
-		}
-		sub, _, err := c.subscribe("SELECT id FROM bound WHERE "+condition, numbers)
-		if err == nil {
-			sub.Close()
-		}
-		check("a live query with "+condition, err, problem.TypeMismatch, "as texts")
 	}
 	for _, sql := range []string{
 		"SELECT d + $1, $1 * 86400000 FROM bound",
