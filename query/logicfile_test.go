@@ -44,8 +44,13 @@ func readLogicFile(t *testing.T, path string) *logicFile {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return parseLogicFile(t, path, string(text))
+}
+
+func parseLogicFile(t *testing.T, path, text string) *logicFile {
+	t.Helper()
 	f := &logicFile{name: strings.TrimSuffix(filepath.Base(path), ".sql")}
-	for i, line := range strings.Split(string(text), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		if err := f.add(fmt.Sprintf("%s:%d", path, i+1), strings.TrimRight(line, " ")); err != nil {
 			t.Fatal(err)
 		}

@@ -32,10 +32,10 @@ func TestTypesUnderViewsAndPoliciesKeepTheirMeaning(t *testing.T) {
 	} {
 		alter := "ALTER TABLE t ALTER C TYPE " + c.to
 		for _, use := range [][2]string{
-			{"CREATE POLICY p ON t USING (c IS NULL)", alter},
-			{"CREATE POLICY p ON other USING (id IN (SELECT id FROM t WHERE c IS NULL))", alter + "; DROP POLICY p ON other"},
-			{"CREATE VIEW v AS SELECT id FROM t WHERE c IS NULL", alter},
-			{"CREATE VIEW i AS SELECT c FROM t; CREATE VIEW v AS FROM i", "CREATE OR REPLACE VIEW i AS SELECT unused AS c FROM t"},
+			{"CREATE POLICY p ON t USING (c::TEXT > '')", alter},
+			{"CREATE POLICY p ON other USING (id IN (SELECT id FROM t WHERE c::TEXT > ''))", alter + "; DROP POLICY p ON other"},
+			{"CREATE VIEW v AS SELECT id FROM t WHERE c::TEXT > ''", alter},
+			{"CREATE VIEW i AS SELECT c FROM t; CREATE VIEW v AS SELECT c::TEXT AS s FROM i", "CREATE OR REPLACE VIEW i AS SELECT unused AS c FROM t"},
 		} {
 			s.exec(fmt.Sprintf("CREATE TABLE t (id INT PRIMARY KEY, c %s, unused %s, free INT); %s", c.from, c.to, use[0]))
 			if _, err := s.run(use[1]); c.allowed && err != nil || !c.allowed && !problem.Is(err, problem.DependentObjects) {
@@ -57,8 +57,17 @@ func TestIndirectChangesOfViewsAndPoliciesAreRefused(t *testing.T) {
 		{"CREATE VIEW v AS SELECT a.id FROM t a JOIN t b USING (c)", retype},
 		{"CREATE VIEW v AS SELECT to_json(t) AS j FROM t", retype},
 		{"CREATE VIEW v AS SELECT max(COLUMNS('^c')) FROM t", retype},
-		{"CREATE VIEW v AS SELECT c FROM t", retype + ", ADD CHECK (id > 0)"},
+		{"CREATE VIEW v AS SELECT c FROM t WHERE c > 5", retype + ", ADD CHECK (id > 0)"},
 		{"CREATE VIEW v AS SELECT c FROM t", "ALTER TABLE t DROP c, ADD c TEXT"},
+		{"CREATE VIEW v AS SELECT id, c FROM t ORDER BY 2 LIMIT 1", retype},
+		{"CREATE VIEW v AS SELECT c AS n FROM t ORDER BY n LIMIT 1", retype},
+		{"CREATE VIEW v AS SELECT c FROM t ORDER BY ALL LIMIT 1", retype},
+		{"CREATE VIEW v AS WITH q AS (SELECT c AS n FROM t) SELECT max(n) AS m FROM q", retype},
+		{"CREATE VIEW v AS SELECT c FROM t UNION SELECT 7", retype},
+		{"CREATE VIEW v AS SELECT id FROM t WHERE '07' IN (SELECT c FROM t)", retype},
+		{"CREATE VIEW v AS SELECT id FROM t WHERE (SELECT c FROM t) < '5'", retype},
+		{"CREATE VIEW i AS SELECT c AS n FROM t; CREATE VIEW v AS FROM i WHERE n < '5'", retype},
+		{"CREATE VIEW v AS SELECT (c + 1) // 2 AS n FROM t", "ALTER TABLE t ALTER c TYPE DOUBLE"},
 		{"CREATE POLICY p ON t FOR INSERT WITH CHECK (c < '5')", retype},
 		{"CREATE POLICY p ON t USING (EXISTS (SELECT 1 FROM m WHERE k = c))", retype},
 		{"CREATE POLICY p ON t USING (c <= (SELECT k FROM m WHERE name = current_user_id()))", "ALTER TABLE m ALTER k TYPE TEXT"},
@@ -68,7 +77,7 @@ func TestIndirectChangesOfViewsAndPoliciesAreRefused(t *testing.T) {
 			"CREATE OR REPLACE VIEW i AS SELECT {'b': c, 'a': id} AS p FROM t",
 		},
 		{
-			"CREATE VIEW i AS SELECT c FROM t; CREATE VIEW v AS FROM i; ALTER TABLE t ALTER c TYPE BIGINT",
+			"CREATE VIEW i AS SELECT c FROM t; CREATE VIEW v AS SELECT c << 40 AS n FROM i; ALTER TABLE t ALTER c TYPE BIGINT",
 			"CREATE OR REPLACE VIEW i AS SELECT c::INT AS c FROM t",
 		},
 	} {
@@ -107,4 +116,32 @@ func TestHiddenChangesOfTypeAreRefused(t *testing.T) {
 		}
 	}
 	s.exec("ALTER TABLE h ALTER n TYPE DECIMAL(18,0); CREATE OR REPLACE VIEW plain AS SELECT s FROM h WHERE id > 0")
+}
+
+func TestViewsFollowATypeChange(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec("CREATE TABLE other (id INT PRIMARY KEY, n INT); INSERT INTO other VALUES (1, 1)")
+	const text, decimal = "ALTER TABLE t ALTER n TYPE TEXT", "ALTER TABLE t ALTER n TYPE DECIMAL(12,2)"
+	for _, c := range []struct{ view, change, want string }{
+		{"SELECT id, n FROM t", text, "TEXT 30,5"},
+		{"SELECT id, n FROM t", "BEGIN; " + text + "; COMMIT", "TEXT 30,5"},
+		{"SELECT id, n FROM t", text + ", ADD CHECK (id > 0), ADD more INT", "TEXT 30,5"},
+		{"SELECT * FROM t WHERE id = 1 AND n IS NOT NULL ORDER BY id", "ALTER TABLE t ADD later INT; " + text, "TEXT 30"},
+		{"WITH q AS (SELECT n AS m FROM t) SELECT m AS n, count(*) AS c, count(m) AS d FROM q GROUP BY m", text, "TEXT 30,5"},
+		{"SELECT t.n FROM t JOIN other o ON o.n = t.id", text, "TEXT 30"},
+		{"SELECT sum(n * 2) AS n FROM t WHERE n > 5", decimal, "DECIMAL(38,2) 60.00"},
+		{"SELECT coalesce(n, 0) AS n FROM t WHERE n BETWEEN 1 AND 50 ORDER BY n LIMIT 1", "ALTER TABLE t ALTER n TYPE DOUBLE", "DOUBLE 5.0"},
+		{"SELECT n FROM t", "CREATE POLICY p ON t USING (n >= 0); " + decimal, "DECIMAL(12,2) 5.00,30.00"},
+		{"SELECT n FROM t", "CREATE OR REPLACE VIEW v AS SELECT 'x' || n AS n FROM t", "TEXT x30,x5"},
+	} {
+		s.exec("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 30), (2, 5); CREATE VIEW v AS " + c.view +
+			"; CREATE VIEW above (x) AS SELECT n FROM v")
+		if _, err := s.run(c.change); err != nil {
+			t.Errorf("%s; %s: %v", c.view, c.change, err)
+		} else if got := s.exec("DESCRIBE above").rows[0][1] + " " + s.exec("SELECT string_agg(x, ',' ORDER BY x) FROM above").rows[0][0]; got != c.want {
+			t.Errorf("%s; %s: got %s, want %s", c.view, c.change, got, c.want)
+		}
+		s.exec("DROP TABLE t CASCADE")
+	}
 }

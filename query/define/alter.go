@@ -88,12 +88,12 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 	if _, err := c.ReplaceTable(a.Table(), a.Now); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(a.checkTableChange(ctx, c, t, a.Schema()), a.checkTranslations(c, t)); err != nil {
+	views, err := a.followTableChange(ctx, c, t, a.Schema())
+	if err := cmp.Or(err, a.checkTranslations(c, t)); err != nil {
 		return nil, err
 	}
 	var claims []catalog.Mutation
 	if !t.Options.DeadLetters {
-		var err error
 		if claims, err = a.claimDeadLetters(ctx, c, a.Table(), c.OwnerOf(t.Object())); err != nil {
 			return nil, err
 		}
@@ -107,7 +107,7 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 		claims, a.warnings = append(claims, protected...), append(a.warnings, warnings...)
 	}
 	a.recheckRetyped(c, t)
-	return join(claims)(a.settle(c, t, p))
+	return join(append(claims, views...))(a.settle(c, t, p))
 }
 
 // settle returns the mutations that store the altered table and build its new keys, or errUnproven.

@@ -11,29 +11,53 @@ import (
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/read"
 )
 
 // Views and policies are stored as text and bound again for each use. The checks in this file refuse
 // the changes of columns that would give that text another meaning.
 
-// checkTableChange returns an error if a view or policy forbids that t gets the columns of next.
-func (s *statement) checkTableChange(ctx context.Context, c *catalog.Catalog, t *catalog.Table, next *row.Schema) error {
-	var retyped []string
+// followTableChange returns the mutations that adapt views when t gets the columns of next, or an error
+// if a view or policy forbids the change.
+func (s *statement) followTableChange(ctx context.Context, c *catalog.Catalog, t *catalog.Table, next *row.Schema) ([]catalog.Mutation, error) {
+	var retyped []read.TypeChange
 	for _, old := range t.Schema().Columns {
 		i := slices.IndexFunc(next.Columns, func(o row.Column) bool { return o.ID == old.ID })
 		if i < 0 || s.keepsReaders(old, next.Columns[i]) {
 			continue
 		}
-		if err := policy.CheckColumn(c, t, old.Name, false); err != nil {
-			return err
+		change := read.TypeChange{Namespace: t.Namespace, Name: t.Name, Column: old.Name, From: old.Type}
+		if !s.Translated { // PostgreSQL refuses every change under a view or policy
+			change.To = next.Columns[i].Type
 		}
-		retyped = append(retyped, old.Name)
+		affects := func(condition string) bool { return s.Reads.AffectsCondition(ctx, change, condition) }
+		if err := policy.CheckType(c, t, old.Name, affects); err != nil {
+			return nil, err
+		}
+		retyped = append(retyped, change)
 	}
 	changed := slices.Concat(columnsNotIn(t.Schema(), next), columnsNotIn(next, t.Schema()))
 	if err := s.Reads.CheckColumnChange(ctx, c, t.Namespace, t.Name, changed); err != nil {
-		return err
+		return nil, err
 	}
-	return s.Reads.CheckTypeChange(ctx, c, t.Namespace, t.Name, retyped)
+	return s.retypeViews(ctx, c, retyped)
+}
+
+// retypeViews returns the mutations that give views the types that result from changes.
+func (s *statement) retypeViews(ctx context.Context, c *catalog.Catalog, changes []read.TypeChange) (all []catalog.Mutation, err error) {
+	views, err := s.Reads.FollowTypes(ctx, s.Call, c, changes)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range views {
+		if strings.Contains(v.Query, translatedView) {
+			return nil, dependsOnType("view "+v.QualifiedName(), changes[0].Column)
+		}
+		if all, err = join(all)(c.CreateView(v, true, v.Created)); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // keepsReaders reports whether views and policies may use a column that changes. In PostgreSQL's dialect
@@ -56,16 +80,16 @@ func columnsNotIn(s, other *row.Schema) (names []string) {
 	return names
 }
 
-// checkViewChange returns an error if another view forbids that next replaces old. retyped is the
-// result of retypedColumns. Policies cannot read views.
-func (s *statement) checkViewChange(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView, retyped []string) error {
+// followViewChange is like followTableChange when the view next replaces old. retyped is the result of
+// retypedColumns. Policies cannot read views.
+func (s *statement) followViewChange(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView, retyped []read.TypeChange) ([]catalog.Mutation, error) {
 	if err := s.Reads.CheckColumnChange(ctx, c, old.Namespace, old.Name, movedColumns(old, next)); err != nil {
-		return err
+		return nil, err
 	}
 	if err := s.Reads.CheckColumnOrder(ctx, c, old, next); err != nil {
-		return err
+		return nil, err
 	}
-	return s.Reads.CheckTypeChange(ctx, c, old.Namespace, old.Name, retyped)
+	return s.retypeViews(ctx, c, retyped)
 }
 
 // movedColumns returns the columns of both definitions of a view, from the first that differs.
@@ -78,25 +102,25 @@ func movedColumns(old, next *catalog.StoredView) []string {
 }
 
 // retypedColumns returns the columns of old that have a type with another meaning in next.
-func (s *statement) retypedColumns(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView) (names []string) {
+func (s *statement) retypedColumns(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView) (changes []read.TypeChange) {
 	special := old.Query != next.Query && (hasSpecialTexts(c, old) || hasSpecialTexts(c, next))
 	for _, before := range s.currentColumns(ctx, c, old) {
 		i := slices.Index(next.ColumnNames(), before.Name)
+		if i < 0 {
+			continue
+		}
+		change := read.ViewTypeChange(old, before.Name, before, next.Columns[i])
 		texts := strings.Contains(before.Type, "TEXT") || strings.Contains(before.Type, "JSON")
-		if i >= 0 && (special && texts || before.Enum != next.Columns[i].Enum) {
-			names = append(names, before.Name)
+		hidden := special && texts || before.Enum != next.Columns[i].Enum
+		if !hidden && (before.Type == next.Columns[i].Type || change.To.Kind != expr.Null && keepsMeaning(change.From, change.To)) {
 			continue
 		}
-		if i < 0 || before.Type == next.Columns[i].Type {
-			continue
+		if hidden || s.Translated {
+			change.To = expr.Type{}
 		}
-		from, errFrom := viewColumnType(before.Type)
-		to, errTo := viewColumnType(next.Columns[i].Type)
-		if errFrom != nil || errTo != nil || !keepsMeaning(from, to) {
-			names = append(names, before.Name)
-		}
+		changes = append(changes, change)
 	}
-	return names
+	return changes
 }
 
 // hasSpecialTexts reports whether the texts of v may have a collation or be an ENUM, which the types
@@ -114,15 +138,6 @@ func hasSpecialTexts(c *catalog.Catalog, v *catalog.StoredView) bool {
 		}
 	}
 	return false
-}
-
-// viewColumnType parses the type of a view's column, where NUMERIC is that of a table's column.
-func viewColumnType(name string) (expr.Type, error) {
-	t, err := expr.ParseType(name)
-	if strings.TrimRight(name, "[]") == "NUMERIC" {
-		t = t.AsColumn()
-	}
-	return t, err
 }
 
 // currentColumns returns the columns of v with the types that they have now. The stored types may be

@@ -31,7 +31,7 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 	if err != nil {
 		return result.Summary{}, s.Inner(err, st.Query.Text)
 	}
-	var retyped []string
+	var retyped []read.TypeChange
 	if old := cat.StoredView(home, st.View.Name); old != nil && st.Replace && cat.RequireOwner(s.Caller, old.Object()) == nil {
 		retyped = s.retypedColumns(ctx, cat, old, def)
 	}
@@ -40,11 +40,12 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 			return nil, duck.ErrCatalogChanged
 		}
 		old := c.StoredView(def.Namespace, def.Name)
+		var readers []catalog.Mutation
 		if old != nil && st.Replace {
 			if err := c.RequireOwner(s.Caller, old.Object()); err != nil {
 				return nil, err
 			}
-			if err := s.checkViewChange(ctx, c, old, def, retyped); err != nil {
+			if readers, err = s.followViewChange(ctx, c, old, def, retyped); err != nil {
 				return nil, err
 			}
 			def.Owner, def.Comment = old.Owner, old.Comment
@@ -54,7 +55,7 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 		}
 		all, err := c.CreateView(def, st.Replace, s.Now)
 		if err != nil || old != nil {
-			return all, call.At(err, st.View.Position)
+			return append(all, readers...), call.At(err, st.View.Position)
 		}
 		return s.ownedByCaller(c, def.Object(), all)
 	})

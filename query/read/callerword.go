@@ -16,7 +16,7 @@ var callerWords = []string{"current_user", "current_role", "session_user", "user
 
 // checkCallerWords refuses a query in which such a word may be captured. The word user is a common
 // name of columns. It is refused only if the query also spells that column differently, which suggests
-// that two things are meant, and in a new view.
+// that two things are meant, and in a new view that does more than list it.
 func (p *planner) checkCallerWords() error {
 	var checked []string // each check reads the whole query, so it runs once for each word
 	for _, c := range p.Columns {
@@ -27,7 +27,7 @@ func (p *planner) checkCallerWords() error {
 		checked = append(checked, word)
 		at, captured := c.At, p.defines(word)
 		if word == "user" {
-			p.plan.capturesUser = p.plan.capturesUser || captured
+			p.plan.capturesUser = p.plan.capturesUser || captured && !p.onlyLists(word)
 			if captured = slices.ContainsFunc(p.Columns, p.isQuotedUser); !captured {
 				at, captured = p.selfComparison(word)
 			}
@@ -37,6 +37,33 @@ func (p *planner) checkCallerWords() error {
 		}
 	}
 	return nil
+}
+
+// onlyLists reports whether an unqualified word occurs only as a whole item of the outermost select
+// list, GROUP BY or ORDER BY, without an alias. No condition then depends on it.
+func (p *planner) onlyLists(word string) bool {
+	var last parse.Token
+	depth := 0
+	for t := range parse.Tokens(p.Text) {
+		switch {
+		case t.IsSymbol("(") || t.IsSymbol("["):
+			depth++
+		case t.IsSymbol(")") || t.IsSymbol("]"):
+			depth--
+		case t.Is("intersect") || t.Is("except"): // these compare the items
+			return false
+		case t.Is(word) && !last.IsSymbol("."):
+			next := parse.TokenAt(p.Text, t.End)
+			begins := last.IsSymbol(",") || slices.ContainsFunc([]string{"select", "distinct", "by"}, last.Is)
+			ends := next.IsSymbol(",") || next.Kind == parse.TokenEnd ||
+				slices.ContainsFunc([]string{"from", "having", "order", "limit", "asc", "desc"}, next.Is)
+			if depth > 0 || !begins || !ends {
+				return false
+			}
+		}
+		last = t
+	}
+	return true
 }
 
 // isBareWord reports whether c is written without quotes and without a table.

@@ -34,6 +34,8 @@ type planner struct {
 	bytes    parse.ResultColumns // likewise
 	reads    map[*references.Table]*columnReads
 	narrowed bool // columns are hidden from this view or one in it; see laterColumns
+
+	assumed []TypeChange // see FollowTypes
 }
 
 // numberParameters renumbers the parameters of a query that does not use all parameters of the

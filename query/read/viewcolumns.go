@@ -32,10 +32,11 @@ func (p *planner) laterColumns(r *references.Table, namespace, name string, colu
 	return later
 }
 
-// resolveAsCreated is resolve without the later columns.
+// resolveAsCreated is resolve without the later columns, and with the assumed types.
 func (p *planner) resolveAsCreated(ctx context.Context, r *references.Table, at *moment, namespace, name string) (string, []scan, error) {
 	later := p.laterColumns(r, namespace, name, p.allColumnNames(namespace, name))
-	if len(later) == 0 {
+	clauses := p.assumedTypes(namespace, name, later)
+	if len(later) == 0 && clauses == "" {
 		return p.resolve(ctx, r, at, namespace, name)
 	}
 	// A condition with such a name is about a column of another table.
@@ -46,8 +47,10 @@ func (p *planner) resolveAsCreated(ctx context.Context, r *references.Table, at 
 	for i, c := range later {
 		later[i] = duck.Ident(c)
 	}
-	p.narrowed = true
-	before := "(SELECT * EXCLUDE (" + strings.Join(later, ", ") + ") FROM "
+	if len(later) > 0 {
+		p.narrowed, clauses = true, " EXCLUDE ("+strings.Join(later, ", ")+")"+clauses
+	}
+	before := "(SELECT *" + clauses + " FROM "
 	return before + sql + ")", shifted(scans, len(before)), err
 }
 
@@ -73,23 +76,6 @@ func (e *Engine) CheckColumnChange(ctx context.Context, c *catalog.Catalog, name
 		}
 		return problem.New(problem.DependentObjects, "view %s depends on whether %s.%s has a column %q", p.within.QualifiedName(), namespace, name, column).
 			WithHint("drop the view first, or replace it by one that names its columns: without #2, t(a, b), name.upper() or PIVOT without GROUP BY")
-	})
-}
-
-// CheckTypeChange returns an error if a view reads one of the columns of a table or view, which are
-// about to get types with another meaning.
-func (e *Engine) CheckTypeChange(ctx context.Context, c *catalog.Catalog, namespace, name string, columns []string) error {
-	if len(columns) == 0 {
-		return nil
-	}
-	return e.eachViewOf(ctx, c, namespace, name, func(p *planner, use catalog.ViewUse) error {
-		for _, column := range columns {
-			if slices.Contains(use.Columns, column) || p.unrecordedRead(namespace, name, []string{column}, nil) != "" {
-				return problem.New(problem.DependentObjects, "view %s depends on the type of column %q of %s.%s", p.within.QualifiedName(), column, namespace, name).
-					WithHint("drop the view first, and create it again after the change")
-			}
-		}
-		return nil
 	})
 }
 

@@ -74,35 +74,41 @@ type syntaxTree struct {
 // Of parses a query with DuckDB and returns its Shape. It rejects a query that is not a SELECT, and
 // functions and tables that no caller may use.
 func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
+	shape, _, err := analyze(ctx, db, text)
+	return shape, err
+}
+
+// analyze is like Of, but also returns the syntax tree.
+func analyze(ctx context.Context, db *duck.DB, text string) (*Shape, any, error) {
 	pivots := parse.Pivots(text)
 	text, clauses, err := parse.AsOfClauses(text)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	text, changes, err := parse.ChangesCalls(text)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	raw, err := db.SyntaxTree(ctx, named(text, pivots))
 	if e, ok := errors.AsType[*duck.Error](err); ok && isOutOfMemory(e.Type) {
-		return nil, errParserMemory().Because(err)
+		return nil, nil, errParserMemory().Because(err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("parse query: %w", err)
+		return nil, nil, fmt.Errorf("parse query: %w", err)
 	}
 	var tree syntaxTree
 	if err := json.Unmarshal([]byte(raw), &tree); err != nil {
-		return nil, fmt.Errorf("decode syntax tree: %w", err)
+		return nil, nil, fmt.Errorf("decode syntax tree: %w", err)
 	}
 	if tree.Error {
-		return nil, tree.problem(text, pivots)
+		return nil, nil, tree.problem(text, pivots)
 	}
 	if len(tree.Statements) != 1 {
-		return nil, problem.New(problem.SyntaxError, "expected one statement")
+		return nil, nil, problem.New(problem.SyntaxError, "expected one statement")
 	}
 	var root any
 	if err := json.Unmarshal(tree.Statements[0], &root); err != nil {
-		return nil, fmt.Errorf("decode syntax tree: %w", err)
+		return nil, nil, fmt.Errorf("decode syntax tree: %w", err)
 	}
 	relocate(root, pivots)
 	w := &walker{Shape: &Shape{Text: text, AsOf: clauses, Changes: changes, Pivots: pivots}}
@@ -112,7 +118,7 @@ func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
 	}
 	w.collect(root)
 	w.Nulls = nullsOf(member(root.(map[string]any), "node"), nullScope{})
-	return w.Shape, w.err
+	return w.Shape, root, w.err
 }
 
 func isOutOfMemory(errorType string) bool { return strings.EqualFold(errorType, "out of memory") }
