@@ -24,7 +24,7 @@ const (
 )
 
 // integerOperand matches DuckDB's error for arithmetic of an integer with a UUID.
-var integerOperand = regexp.MustCompile(`'([-*%&|]|//|<<|>>)\((UUID, (INTEGER\w*|[A-Z]+INT)|(INTEGER\w*|[A-Z]+INT), UUID)\)'`)
+var integerOperand = regexp.MustCompile(`'([-*%&|]|//|<<|>>|mod)\((UUID, (INTEGER\w*|[A-Z]+INT)|(INTEGER\w*|[A-Z]+INT), UUID)\)'`)
 
 // textUses finds the types that a prepared query gives to its text parameters.
 type textUses struct {
@@ -111,18 +111,31 @@ func (u *textUses) typeOf(ctx context.Context, use parse.Parameter) (expr.Type, 
 	if u.examined > max(minExamined, maxExamined/len(u.sql)) {
 		return expr.Type{}, nil
 	}
-	for _, with := range []string{"$1", "CAST(NULL AS UUID)"} {
-		t, known, failure := u.conn.typeOfParameter(variant(u.sql, u.places, u.params, use, with))
-		switch {
-		case integerOperand.MatchString(failure):
-			return expr.Type{Kind: expr.BigInt}, nil
-		case failure != "" && !slices.Contains([]string{"Binder", "Catalog", "Parser"}, parseError(failure).Type):
-			return t, u.conn.failed(ctx, failure) // other errors end the transaction
-		case known || !inArithmetic(u.sql, use):
-			return t, nil
-		}
+	t, failure := u.probe(use, func(p parse.Parameter) bool { return p == use })
+	if isHarmless(failure) && u.counts[use.Number] > 1 && strings.Contains(failure, "GROUP BY") { // which repeats the use
+		t, failure = u.probe(use, func(p parse.Parameter) bool { return p.Number == use.Number })
 	}
-	return expr.Type{}, nil
+	if !isHarmless(failure) {
+		return t, u.conn.failed(ctx, failure)
+	}
+	return t, nil
+}
+
+// isHarmless reports whether the transaction continues after the result of a preparation.
+func isHarmless(failure string) bool {
+	return failure == "" || slices.Contains([]string{"Binder", "Catalog", "Parser"}, parseError(failure).Type)
+}
+
+// probe is typeOf with the variants in which only the chosen places are not constants.
+func (u *textUses) probe(use parse.Parameter, chosen func(parse.Parameter) bool) (_ expr.Type, failure string) {
+	t, known, failure := u.conn.typeOfParameter(u.variant(chosen, "$1"))
+	if known || !isHarmless(failure) || !inArithmetic(u.sql, use) {
+		return t, failure
+	}
+	if _, _, failure = u.conn.typeOfParameter(u.variant(chosen, "CAST(NULL AS UUID)")); integerOperand.MatchString(failure) {
+		return expr.Type{Kind: expr.BigInt}, ""
+	}
+	return t, failure
 }
 
 // exactType returns the type of a parameter if it is an integer or a DECIMAL. known is false if stmt
@@ -149,11 +162,17 @@ func following(sql string, p parse.Parameter) parse.Token {
 	return t
 }
 
-// isCast reports whether a use of a parameter may be the operand of an explicit cast.
+// isCast reports whether a use of a parameter is the whole operand of an explicit cast.
 func isCast(sql string, p parse.Parameter) bool {
-	t := following(sql, p)
-	return t.IsSymbol(":") || t.Is("as") && strings.HasSuffix(strings.TrimSpace(sql[:p.At]), "(")
+	t, before := following(sql, p), strings.TrimRight(sql[:p.At], "( \t\r\n")
+	if t.Is("as") {
+		return strings.EqualFold(before[max(0, len(before)-len("cast")):], "cast")
+	}
+	return t.IsSymbol(":") && strings.Count(sql[p.End:t.Start], ")") <= strings.Count(sql[len(before):p.At], "(")
 }
+
+// inMod matches the text before an argument of mod.
+var inMod = regexp.MustCompile(`(?i)\bmod\s*(\(([^()]|\([^()]*\))*,)?$`)
 
 // arithmeticSigns are the characters of the operators that convert a text to an integer.
 const arithmeticSigns = "-*%/&|<>"
@@ -161,23 +180,23 @@ const arithmeticSigns = "-*%/&|<>"
 // inArithmetic reports whether a use of a parameter may be an operand of arithmetic that takes a text.
 func inArithmetic(sql string, p parse.Parameter) bool {
 	before, after := strings.TrimRight(sql[:p.At], "( \t\r\n"), following(sql, p)
-	return before != "" && strings.ContainsAny(before[len(before)-1:], arithmeticSigns) ||
+	return before != "" && strings.ContainsAny(before[len(before)-1:], arithmeticSigns) || inMod.MatchString(before) ||
 		after.Kind == parse.TokenSymbol && strings.ContainsAny(after.Text, arithmeticSigns)
 }
 
-// variant returns sql with the text with in place of use, and constants in the other places.
-func variant(sql string, places []parse.Parameter, params []expr.Value, use parse.Parameter, with string) string {
+// variant returns the query with the text with in the chosen places, and constants in the others.
+func (u *textUses) variant(chosen func(parse.Parameter) bool, with string) string {
 	var b strings.Builder
 	at := 0
-	for _, p := range places {
+	for _, p := range u.places {
 		text := with
-		if p != use {
-			text = constantSQL(params[p.Number-1])
+		if !chosen(p) {
+			text = constantSQL(u.params[p.Number-1])
 		}
-		b.WriteString(sql[at:p.At] + " " + text + " ")
+		b.WriteString(u.sql[at:p.At] + " " + text + " ")
 		at = p.End
 	}
-	return b.String() + sql[at:]
+	return b.String() + u.sql[at:]
 }
 
 // typeOfParameter prepares sql and returns exactType of its first parameter, or DuckDB's error.

@@ -53,6 +53,7 @@ func (c *comparer) fractionTexts(t *testing.T) {
 		"greatest(qty, $1) > 2": {"2.4"}, "nullif(qty, $1) > 0": {"1.2"}, "CASE qty WHEN $1 THEN false ELSE true END": {"1.2"},
 		"CASE WHEN id = 1 THEN $1 ELSE qty END > 2": {"2.4"}, "price * coalesce($1, 1) > 3": {"1.4"}, "qty > $1 AND id < $2": {"1.6", "3"},
 		"qty - $1 - $2 > 1": {"0.6", "0.35"}, "abs(qty - $1) < $2": {"2.5", "0.51"}, "-qty < $1": {"-1.6"}, "qty > $1 AND $1::INT = 3": {"2.6"},
+		"mod(qty, $1) = 0": {"1.5"}, "(qty * $1)::INT = 7": {"2.4"}, "least(qty, $1)::FLOAT8 > 2": {"2.4"},
 		"qty < $1": {"1.0000000000000000000001"}, "id NOT IN ($1, $2)": {"1.2", "2.0"}, "qty <= $1": {"3000000000.5"},
 	} {
 		literal := strings.NewReplacer("s = $1", "s = $1::TEXT", "$1 <> ''", "true", "|| $2", "|| 'it''s'").Replace(condition)
@@ -67,6 +68,7 @@ func (c *comparer) fractionTexts(t *testing.T) {
 	}
 	const sum, returning = "SELECT id, sum(qty) * $1 AS v FROM priced GROUP BY id", " RETURNING id, price; " + pricedRows
 	check("SELECT id, qty * 19.99 FROM priced", texts("19.99"), sum, "LIVE "+sum, "SELECT id, qty * ? FROM priced",
+		"SELECT id, qty * ($1) AS v FROM priced", "SELECT id, qty * $1 FROM priced GROUP BY id, qty * $1",
 		"SELECT id, qty * $1 AS v FROM priced WHERE id IN (1, 2, 3)", "UPDATE priced SET price = qty * $1"+returning,
 		"UPDATE priced SET price = qty * coalesce($1, 0.0)"+returning, "UPDATE priced SET price = qty * $1 FROM (SELECT 1) q"+returning,
 		"UPDATE priced SET price = qty * CASE WHEN qty > 9 THEN 0.0 ELSE $1 END"+returning,

@@ -71,7 +71,7 @@ func (c *comparer) parameters(t *testing.T) {
 		{"2", []expr.Value{expr.ListOf([]expr.Value{expr.TextOf("7")})}, []string{"s = ANY($1)", "NOT s <> ALL($1)"}},
 		{"1", []expr.Value{expr.ListOf(integers(7))}, []string{"s::BIGINT = ANY($1) AND i = 5"}},
 		{"1", []expr.Value{expr.ListOf(integers(10, 7))}, []string{
-			"s = ANY($1) AND i = 5", "NOT trim(s) <> ALL($1) AND i = 5", "(s != ALL($1) OR i = 5)", "s=ANY($1) AND i + 5 = ANY($1)",
+			"s = ANY($1) AND i = 5", "NOT trim(s) <> ALL($1) AND i = 5", "(s != ALL($1) OR i = 5)", "s=ANY($1) AND i * 2 = ANY($1)",
 		}},
 		{"2", []expr.Value{expr.ListOf([]expr.Value{expr.BoolOf(false)})}, []string{"o->>'done' = ANY($1)"}},
 		{"1", nil, []string{"i & 4", "i - 2", "o->>'done'", "length(s) - 1"}},
