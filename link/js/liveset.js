@@ -106,9 +106,13 @@ export class LiveSet {
       }
     } catch (error) {
       if (signal.aborted) return;
+      this.#request.abort();
+      if (error instanceof KalamError && error.code === 'forbidden') { // a dropped table may have had the user's only grant
+        for (const list of this.#lists()) this.#ended(list, error);
+        return;
+      }
       // New queries may have taken the set past a limit, so the others try again without them.
       const added = this.#lists().filter((list) => !list.position);
-      this.#request.abort();
       this.restart();
       this.#report(added.length > 0 ? added : this.#lists(), error, false);
     }

@@ -125,9 +125,17 @@ export const tests = {
         equal((await until(live, ({ status }) => status === 'error')).rows, [], 'without the view');
         await create(id);
         equal((await until(live, ({ rows }) => rows.length)).rows, [{ id }], 'with the view');
-        await root.exec(`DROP MATERIALIZED VIEW ${name}_v`);
+        await root.exec(`DROP MATERIALIZED VIEW ${name}_v CASCADE`);
       }
     });
+  },
+
+  async 'a live result recovers after its user has had no grant at all'({ shared }) {
+    const name = await newTable(new Client(shared, eager), '(id INT PRIMARY KEY)');
+    const refusals = [new Response('{"error": {"code": "forbidden", "message": ""}}', { status: 403 })];
+    const live = new Client(shared, { ...eager, fetch: async (url, init) => refusals.shift() ?? fetch(url, init) }).live(`SELECT id FROM ${name}`);
+    await until(live);
+    equal(refusals.length, 0, 'unused refusals');
   },
 
   async 'previous rows are not shown to another user'({ shared }) {

@@ -297,7 +297,7 @@ def test_a_result_recovers_when_its_view_is_created_again(root: Client, table: M
     root.exec(f"INSERT INTO {name} VALUES (1), (2); {create}")
     with root.live(f"SELECT id FROM {name}_v") as live:
         until(live, lambda s: len(s.rows) == 2)
-        root.exec(f"DROP MATERIALIZED VIEW {name}_v")
+        root.exec(f"DROP MATERIALIZED VIEW {name}_v CASCADE")
         assert until(live, lambda s: s.status == "error").rows == []
         root.exec(f"{create} WHERE id = 2")
         assert ids(until(live, ids)) == "2"
@@ -333,3 +333,19 @@ def test_optimistic_changes_outlast_an_upload(
         release.set()
         assert ids(during) == "1,-2,-3"
         until(live, lambda s: ids(s) == "1,2,3")
+
+
+def test_a_result_recovers_after_its_user_has_had_no_grant(
+    root: Client, table: MakeTable, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name, stream = table("(id INT PRIMARY KEY)"), root._transport.stream
+
+    def refuse(*_: object) -> None:
+        monkeypatch.setattr(root._transport, "stream", stream)
+        raise KalamError({"code": "forbidden", "message": ""}, 403)
+
+    with root.live(f"SELECT id FROM {name}") as live:
+        live.wait()
+        monkeypatch.setattr(root._transport, "stream", refuse)
+        root.exec(f"DROP TABLE {name} CASCADE; CREATE TABLE {name} (id INT PRIMARY KEY); INSERT INTO {name} VALUES (1)")
+        assert ids(until(live, ids)) == "1"

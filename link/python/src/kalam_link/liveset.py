@@ -211,6 +211,12 @@ class LiveSet:
                     pass
             except Exception as error:
                 with self._current(session):
+                    if isinstance(error, KalamError) and error.code == "forbidden":
+                        # A dropped table may have had the user's only grant.
+                        self._replaceable.set()
+                        for rows in self._lists():
+                            self._ended(rows, error)
+                        return
                     # New queries may have taken the set past a limit; the others try again.
                     added = [rows for rows in self._lists() if not rows.position]
                     self._fail(added or self._lists(), error, temporary=False)
