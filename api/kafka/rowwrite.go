@@ -219,6 +219,7 @@ func (w *rowWrite) blames(err error) bool {
 		return false
 	default:
 	}
+	p = rowrecord.Explain(&w.batch.Mutations[r.Mutation], p)
 	w.bad = append(w.bad, badRecord{w.records[r.Mutation], int(w.header.Records), p})
 	w.records = slices.Delete(w.records, r.Mutation, r.Mutation+1)
 	w.batch.Mutations = slices.Delete(w.batch.Mutations, r.Mutation, r.Mutation+1)

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
@@ -32,7 +33,7 @@ func sizeOf(mutations []catalog.Mutation) rowsSize {
 	const framing = 8 // bytes of a mutation beside its key and row
 	size := rowsSize{rows: len(mutations)}
 	for i := range mutations {
-		size.bytes += framing + len(mutations[i].Key) + len(mutations[i].Row)
+		size.bytes += framing + mutations[i].Size()
 	}
 	return size
 }
@@ -83,6 +84,12 @@ func (w *rowWrite) stage(ctx context.Context) error {
 	}
 	if err := w.draft(ctx); err != nil {
 		return err
+	}
+	for i := range w.batch.Mutations {
+		// The row of a Patch may be in an earlier batch of the transaction, so only the commit checks it.
+		if m := &w.batch.Mutations[i]; m.Op == catalog.Patch {
+			m.Where, m.Miss = expr.Literal{Value: expr.BoolOf(false)}, catalog.Skip
+		}
 	}
 	if err := w.try(nil); err != nil {
 		return err

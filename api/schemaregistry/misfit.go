@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 )
@@ -27,8 +28,7 @@ func (s *subject) misfit(in *schema.Schema) string {
 
 func (s *subject) misfitOf(names []string, open bool) string {
 	table := s.table.Schema()
-	holdsRow := func(name string) bool { return payload.HoldsRow(table, name) }
-	if slices.Contains(names, "op") && slices.ContainsFunc(names, holdsRow) {
+	if connect.IsEnvelope(table, names) {
 		return "" // an envelope, whose rows are checked when they arrive
 	}
 	columns := table.Columns

@@ -94,9 +94,16 @@ func (d *decoder) begin() {
 	d.version, d.read, d.watcher.found = nil, nil, nil
 }
 
+// NullDocument is the value with which decoders of other formats pass the document null to a JSON
+// column, because null itself means NULL. It is not valid JSON, so no valid row contains it.
+const NullDocument = "NullDocument"
+
 // enter decodes the value of a column.
 func (d *decoder) enter(place int, value []byte) error {
 	v, err := d.spelling.Value(value, d.columns[place].Type)
+	if string(value) == NullDocument && d.columns[place].Type.Kind.IsJSON() {
+		v, err = expr.CastValue(expr.TextOf("null"), d.columns[place].Type)
+	}
 	if err != nil {
 		return expr.InColumn(d.columns[place].Name, err)
 	}

@@ -64,6 +64,10 @@ type Drafter struct {
 	// the whole table.
 	Columns *catalog.ColumnRights
 
+	// Keep lists the positions of columns that an upsert leaves unchanged. If there are any, the row
+	// must exist.
+	Keep []int
+
 	decoder *decoder
 	drafter *catalog.Drafter
 }
@@ -204,6 +208,12 @@ func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (catal
 	op := catalog.Upsert
 	if d.Mode == Insert || cond.Absent {
 		op = catalog.Insert
+	}
+	if len(d.Keep) > 0 {
+		if op == catalog.Insert {
+			return catalog.Mutation{}, problem.New(problem.InvalidValue, "a new row has no stored values to keep")
+		}
+		return d.drafter.Replace(values, set, d.Keep)
 	}
 	m, row, err := d.drafter.Put(op, values, set)
 	if err == nil && cond.Exists {

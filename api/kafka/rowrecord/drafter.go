@@ -67,15 +67,14 @@ func (d *Drafter) Draft(r *recordbatch.Record) (catalog.Mutation, error) {
 	if err != nil {
 		return catalog.Mutation{}, err
 	}
-	c, err := d.changeOf(value)
+	c, err := d.changeOf(value, len(r.Value) > 0 && r.Value[0] == 0)
 	switch {
 	case err != nil:
 		return catalog.Mutation{}, err
 	case c.row == nil:
 		return d.delete(c.old)
 	}
-	m, _, err := d.put.Draft(c.row)
-	return m, err
+	return d.write(c)
 }
 
 // text returns a key or value as JSON without space around it, nil for null.

@@ -57,6 +57,13 @@ func described(t testing.TB, table *catalog.Table, m *catalog.Mutation) string {
 		}
 		return fmt.Sprint("remove ", key)
 	}
+	if m.Op == catalog.Patch {
+		text := "patch"
+		for _, a := range m.Set {
+			text += fmt.Sprintf(" %s=%s", table.Schema().Columns[a.Column].Name, a.Expr.(expr.Literal).Value)
+		}
+		return text
+	}
 	row, err := table.DecodeRow(m.Row)
 	if err != nil {
 		t.Fatal(err)

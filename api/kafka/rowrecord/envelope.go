@@ -2,42 +2,44 @@ package rowrecord
 
 import (
 	"bytes"
+	"cmp"
+	"maps"
+	"slices"
 
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// Members of what wraps a row. Kafka Connect puts a row beside its schema, Debezium and the topics
-// of changes have the row before and after a change.
+// The members of the object in which Kafka Connect's JsonConverter sends a value with its schema.
 const (
 	schemaMember  = "schema"
 	payloadMember = "payload"
-	beforeMember  = "before"
-	afterMember   = "after"
-	opMember      = "op"
 )
 
 // change is what a record's value does to a row.
 type change struct {
 	row []byte // the new one, nil if it is deleted
 	old []byte // of one that is deleted, if the value has it
+
+	complete bool // the row comes from a snapshot, so it has no placeholders
 }
 
 // changeOf unwraps a value, nil for null. An object is taken for a wrapped row only if it could not
-// be a row of the table.
-func (d *Drafter) changeOf(value []byte) (change, error) {
+// be a row of the table. decoded is true if a registered schema has already been applied.
+func (d *Drafter) changeOf(value []byte, decoded bool) (change, error) {
 	if value == nil {
 		return change{}, nil
 	}
 	if len(value) == 0 || value[0] != '{' {
 		return change{}, problem.New(problem.InvalidValue, "the value is no row: a JSON object is due, not %q", jsontext.Shortened(value))
 	}
-	if !bytes.Contains(value, []byte(`"`+payloadMember+`"`)) && !bytes.Contains(value, []byte(`"`+opMember+`"`)) {
+	if !bytes.Contains(value, []byte(`"`+payloadMember+`"`)) && !bytes.Contains(value, []byte(`"`+connect.Op+`"`)) {
 		return change{row: value}, nil
 	}
 	members := membersOf(value)
-	var schema *connectSchema
-	if payload, ok := d.payload(members); ok {
+	var schema *connect.Schema
+	if payload, ok := payloadOf(members, &d.values, d.isColumn); ok {
 		if string(payload) == "null" {
 			return change{}, nil
 		}
@@ -47,19 +49,21 @@ func (d *Drafter) changeOf(value []byte) (change, error) {
 		}
 		value, members = payload, membersOf(payload)
 	}
-	_, before := members[beforeMember]
-	_, after := members[afterMember]
-	op, ok := members[opMember]
-	if !ok || !before && !after || d.isColumn(beforeMember) || d.isColumn(afterMember) {
-		row, err := d.plain(value, schema)
+	if !connect.IsEnvelope(d.schema, slices.Collect(maps.Keys(members))) {
+		row, err := schema.Row(d.schema, value)
 		return change{row: row}, err
 	}
-	c, err := changeOfOp(jsontext.Unquote(op), members[beforeMember], members[afterMember])
+	before, after := schema.Member(connect.Before), schema.Member(connect.After)
+	if schema == nil && !decoded && membersOf(members[connect.Source])["connector"] != nil { // only Debezium names one
+		after = connect.ImpliedSchema(d.schema)
+		before = after
+	}
+	c, err := changeOfOp(jsontext.Unquote(members[connect.Op]), members[connect.Before], members[connect.After])
 	if err == nil {
-		c.row, err = d.plain(c.row, schema.field(afterMember))
+		c.row, err = after.Row(d.schema, c.row)
 	}
 	if err == nil {
-		c.old, err = d.plain(c.old, schema.field(beforeMember))
+		c.old, err = before.Row(d.schema, c.old)
 	}
 	return c, err
 }
@@ -80,13 +84,21 @@ func membersOf(object []byte) map[string][]byte {
 	return members
 }
 
-// payload returns what an object has beside its schema, if that is what it is.
-func (d *Drafter) payload(members map[string][]byte) ([]byte, bool) {
+// payloadOf returns the payload of an object, if the object is a value with its schema. isColumn
+// reports whether a member could be a column instead.
+func payloadOf(members map[string][]byte, cache *schemas, isColumn func(string) bool) ([]byte, bool) {
 	payload, ok := members[payloadMember]
-	if _, schema := members[schemaMember]; !ok || len(members) > 2 || len(members) == 2 && !schema || d.isColumn(payloadMember) {
+	text, hasSchema := members[schemaMember]
+	switch {
+	case !ok || len(members) > 2 || len(members) == 2 && !hasSchema:
 		return nil, false
+	case !isColumn(payloadMember) || hasSchema && !isColumn(schemaMember):
+		return payload, true
 	}
-	return payload, true
+	// Both are columns. The object is a row, unless its schema describes a row with these columns.
+	schema, err := cache.parse(text)
+	row := cmp.Or(schema.Member(connect.After), schema)
+	return payload, err == nil && row.Member(payloadMember) != nil && row.Member(schemaMember) != nil
 }
 
 // changeOfOp reads the whole change of a row.
@@ -94,9 +106,9 @@ func changeOfOp(op string, before, after []byte) (change, error) {
 	switch op {
 	case "c", "r", "u":
 		if len(after) > 0 && after[0] == '{' {
-			return change{row: after}, nil
+			return change{row: after, complete: op == "r"}, nil
 		}
-		return change{}, problem.New(problem.InvalidValue, "a change with the op %q has no row in %q", op, afterMember)
+		return change{}, problem.New(problem.InvalidValue, "a change with the op %q has no row in %q", op, connect.After)
 	case "d":
 		if len(before) == 0 || before[0] != '{' {
 			before = nil
@@ -109,4 +121,8 @@ func changeOfOp(op string, before, after []byte) (change, error) {
 func (d *Drafter) isColumn(name string) bool {
 	i, ok := d.schema.Column(name)
 	return ok && d.schema.Columns[i].Name == name
+}
+
+func (d *Drafter) isKeyColumn(name string) bool {
+	return slices.ContainsFunc(d.schema.Key, func(i int) bool { return d.schema.Columns[i].Name == name })
 }

@@ -112,7 +112,7 @@ func (d *Drafter) unwrapKey(raw []byte, column int) ([]byte, error) {
 		return raw, nil
 	}
 	members := membersOf(raw)
-	payload, ok := d.payload(members)
+	payload, ok := payloadOf(members, &d.keys, d.isKeyColumn)
 	if !ok || len(payload) == 0 || string(payload) == "null" {
 		return raw, nil
 	}
@@ -121,11 +121,11 @@ func (d *Drafter) unwrapKey(raw []byte, column int) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case payload[0] == '{':
-		return d.plain(payload, schema)
+		return schema.Row(d.schema, payload)
 	case schema == nil:
 		return raw, nil
 	}
-	return d.meaning(schema, d.schema.Columns[column].Name, payload)
+	return schema.Value(d.schema.Columns[column].Type, payload)
 }
 
 func (k keyValues) set(i int, v []byte) {

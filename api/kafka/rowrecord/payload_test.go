@@ -130,6 +130,12 @@ func TestPayloadValuesInColumns(t *testing.T) {
 		{"TIME", connect("Time", -1), "!out of range"},
 		{"TIMESTAMP", connect("NanoTimestamp", -1), "1969-12-31 23:59:59.999999"},
 		{"TIMESTAMPTZ", connect("Timestamp", 1767225600000), "2026-01-01 00:00:00+00"},
+		{"INTERVAL", connect("MicroDuration", 90000000), "00:01:30"},
+		{"JSON", avro(avroJSON, "\x08null"), "null"},
+		{"TEXT", avro(`{"type":"bytes","connect.name":"io.debezium.data.Bits","connect.parameters":{"length":"4"}}`, "\x02\x05"), "0101"},
+		{"DECIMAL(10,2)", avro(`{"type":"record","name":"D","connect.name":"io.debezium.data.VariableScaleDecimal",
+			"fields":[{"name":"scale","type":"int"},{"name":"value","type":"bytes"}]}`, "\x04\x02}"), "1.25"},
+		{"DECIMAL(10,2)", proto3(`message VariableScaleDecimal { int32 scale = 1; bytes value = 2; } VariableScaleDecimal v = 1;`, `v {scale: 2 value: "}"}`), "1.25"},
 		{"BIGINT", connect("MicroTimestamp", 5), "5"},
 	} {
 		typ, options, _ := strings.Cut(c.column, " ")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/avro"
 
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/materializer/row"
@@ -18,7 +19,7 @@ import (
 // Connect's sinks.
 const (
 	JSONProperty = "connect.name"
-	JSONType     = "io.debezium.data.Json"
+	JSONType     = connect.JSON
 )
 
 // ColumnProperty of an Avro field has the name of its column if no field can have that name.
@@ -95,7 +96,7 @@ func (c *avroCompiler) newReader(n *avro.SchemaNode, namespace string) (avroRead
 		return readDouble, nil
 	case "string":
 		if n.Props[JSONProperty] == JSONType {
-			return readJSONText, nil
+			return ofBytes(readJSON), nil
 		}
 		return readString, nil
 	case "bytes":
@@ -363,14 +364,6 @@ func readString(dst []byte, in *binaryInput) ([]byte, error) {
 		return dst, err
 	}
 	return jsontext.AppendString(dst, b), nil
-}
-
-func readJSONText(dst []byte, in *binaryInput) ([]byte, error) {
-	b, err := in.sized()
-	if err != nil {
-		return dst, err
-	}
-	return readJSON(dst, b)
 }
 
 func appendBase64(dst, b []byte) ([]byte, error) {

@@ -3,6 +3,7 @@ package payload
 import (
 	"github.com/twmb/avro"
 
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -44,6 +45,16 @@ func (b *avroBinder) bind(n *avro.SchemaNode, at level, to target) avroReader {
 	case n.Type == "array" && to.kind() == expr.List:
 		return arrayReader(b.bind(n.Items, columnLevel, to.element()))
 	}
+	if s := connectSchemaOf(n, to); s != nil {
+		read := b.readers[n]
+		return func(dst []byte, in *binaryInput) ([]byte, error) {
+			out, err := read(dst, in)
+			if err != nil {
+				return out, err
+			}
+			return to.convert(s, out, len(dst))
+		}
+	}
 	if read := columnReader(n, to); read != nil {
 		return read
 	}
@@ -54,13 +65,17 @@ func isRecord(n *avro.SchemaNode) bool { return n.Type == "record" || n.Type == 
 
 func (b *avroBinder) row(n *avro.SchemaNode, at level) avroReader {
 	members := make([]member, len(n.Fields))
+	names := make([]string, len(n.Fields))
 	for i := range n.Fields {
-		f := &n.Fields[i]
-		name, below := fieldName(f), columnLevel
-		if at == topLevel && HoldsRow(b.columns, name) {
+		names[i] = fieldName(&n.Fields[i])
+	}
+	isEnvelope := at == topLevel && connect.IsEnvelope(b.columns, names)
+	for i, name := range names {
+		below := columnLevel
+		if isEnvelope && connect.HoldsRow(name) {
 			below = rowLevel
 		}
-		members[i] = member{memberPrefix(i, name), b.bind(&f.Type, below, targetOf(b.columns, name))}
+		members[i] = member{memberPrefix(i, name), b.bind(&n.Fields[i].Type, below, targetOf(b.columns, name))}
 	}
 	return recordReader(members)
 }
@@ -84,25 +99,21 @@ func columnReader(n *avro.SchemaNode, to target) avroReader {
 		if to.kind() == expr.Text { // even if it is annotated as JSON
 			return readString
 		}
-	case "int", "long":
-		return connectTimeReader(n, to.kind())
+		if n.Props[JSONProperty] == JSONType {
+			return ofBytes(to.appendDocument)
+		}
 	}
 	return nil
 }
 
-// connectTimeReader returns the reader of a date or time type of Kafka Connect or Debezium. It
-// returns nil for other types, and for columns that store the number itself.
-func connectTimeReader(n *avro.SchemaNode, column expr.Kind) avroReader {
+// connectSchemaOf returns the logical type of Kafka Connect or Debezium that must be converted for
+// a column, or nil.
+func connectSchemaOf(n *avro.SchemaNode, to target) *connect.Schema {
 	name, _ := n.Props[JSONProperty].(string)
-	t, ok := ConnectTimeOf(name)
-	if !ok || column != expr.Date && column != expr.Time && column != expr.Timestamp && column != expr.TimestampTZ {
+	if !to.needsConversion(name) || n.OkLogicalType() && logicalReader(n) != nil {
 		return nil
 	}
-	return ofLong(func(i int64) (expr.Value, error) {
-		v, valid := t.Value(i)
-		if !valid {
-			return v, errInstant
-		}
-		return v, nil
-	})
+	parameters, _ := n.Props["connect.parameters"].(map[string]any)
+	length, _ := parameters["length"].(string)
+	return &connect.Schema{Name: name, Parameters: map[string]string{"length": length}}
 }

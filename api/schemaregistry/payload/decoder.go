@@ -3,8 +3,10 @@ package payload
 import (
 	"fmt"
 
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -25,7 +27,7 @@ func NewDecoder(s *schema.Schema, columns *row.Schema) (*Decoder, error) {
 	case schema.Protobuf:
 		return newProtobufDecoder(s, columns)
 	case schema.JSON:
-		return &Decoder{title: "JSON", read: readJSON}, nil
+		return &Decoder{title: "JSON", read: jsonReader(s.Text, columns)}, nil
 	}
 	return nil, fmt.Errorf("payloads of type %q are unknown", s.Type)
 }
@@ -49,6 +51,14 @@ func (d *Decoder) Append(dst, body []byte) ([]byte, error) {
 		return dst, problem.New(problem.InvalidValue, "the payload is not what its %s schema says: %s", d.title, err).Because(err)
 	}
 	return out, nil
+}
+
+// appendDocument appends a string that is annotated as JSON text.
+func (t target) appendDocument(dst, text []byte) ([]byte, error) {
+	if t.kind().IsJSON() && (string(text) == "null" || string(text) == connect.Placeholder) {
+		return t.convert(&connect.Schema{Name: connect.JSON}, jsontext.AppendString(dst, text), len(dst))
+	}
+	return readJSON(dst, text)
 }
 
 func readJSON(dst, body []byte) ([]byte, error) {

@@ -258,13 +258,21 @@ func (f *messageField) appendSymbol(dst []byte, n protoreflect.EnumNumber) []byt
 
 // value appends one value, of a list an element.
 func (in *messageInput) value(dst []byte, f *messageField, raw []byte) ([]byte, error) {
+	out, err := in.plainValue(dst, f, raw)
+	if err != nil || f.logical == nil {
+		return out, err
+	}
+	return f.to.convert(f.logical, out, len(dst))
+}
+
+func (in *messageInput) plainValue(dst []byte, f *messageField, raw []byte) ([]byte, error) {
 	if f.message != nil {
 		return in.read(dst, f.message, raw)
 	}
 	switch f.kind {
 	case protoreflect.StringKind:
 		if f.json {
-			return readJSON(dst, raw)
+			return f.to.appendDocument(dst, raw)
 		}
 		return jsontext.AppendString(dst, raw), nil
 	case protoreflect.BytesKind:

@@ -49,12 +49,7 @@ func recordNames(n *avro.SchemaNode) (lists [][]string) {
 
 func messageNames(messages protoreflect.MessageDescriptors) (lists [][]string) {
 	for i := range messages.Len() {
-		fields := messages.Get(i).Fields()
-		names := make([]string, fields.Len())
-		for j := range names {
-			names[j] = columnOf(fields.Get(j))
-		}
-		lists = append(lists, names)
+		lists = append(lists, columnsOf(messages.Get(i)))
 	}
 	return lists
 }

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/materializer/row"
@@ -38,6 +39,9 @@ type messageField struct {
 
 	text  bool        // it is stored as TEXT
 	bytes bytesWriter // nil means base64
+
+	to      target
+	logical *connect.Schema // converts the value for to; may be nil
 }
 
 // valueReader appends a message, of which it gets the bytes.

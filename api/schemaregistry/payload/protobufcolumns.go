@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -30,10 +31,11 @@ func (c protobufCompiler) bind(columns *row.Schema) (protobufCompiler, error) {
 
 func (t *messageType) bind(columns *row.Schema, rows protobufCompiler) (err error) {
 	defaults := dynamicpb.NewMessage(t.descriptor)
+	isEnvelope := connect.IsEnvelope(columns, columnsOf(t.descriptor))
 	for i := range t.fields {
 		f, declared := &t.fields[i], t.descriptor.Fields().Get(i)
 		name := columnOf(declared)
-		if f.message != nil && !f.object && HoldsRow(columns, name) {
+		if f.message != nil && !f.object && isEnvelope && connect.HoldsRow(name) {
 			f.message = rows[f.message.name]
 			continue
 		}
@@ -58,6 +60,7 @@ func (f *messageField) bind(declared protoreflect.FieldDescriptor, to target) {
 	}
 	f.bytes, f.text = to.bytes(), to.kind() == expr.Text
 	f.json = f.json && !f.text
+	f.to, f.logical = to, logicalTypeOf(declared, to)
 	if f.message == nil {
 		return
 	}
@@ -66,6 +69,29 @@ func (f *messageField) bind(declared protoreflect.FieldDescriptor, to target) {
 		f.message = &messageType{known: wrappedField(messageField{kind: protoreflect.BytesKind, bytes: f.bytes})}
 	case "google.protobuf.StringValue":
 		json := !f.text && parameterOf(declared, JSONProperty) == JSONType
-		f.message = &messageType{known: wrappedField(messageField{kind: protoreflect.StringKind, json: json})}
+		f.message = &messageType{known: wrappedField(messageField{kind: protoreflect.StringKind, json: json, to: to})}
 	}
+}
+
+func columnsOf(m protoreflect.MessageDescriptor) []string {
+	names := make([]string, m.Fields().Len())
+	for i := range names {
+		names[i] = columnOf(m.Fields().Get(i))
+	}
+	return names
+}
+
+// logicalTypeOf returns the logical type of Kafka Connect or Debezium that must be converted for a
+// column, or nil. Kafka Connect's converter keeps only the last part of a struct's name, and omits
+// the name of a scalar type.
+func logicalTypeOf(f protoreflect.FieldDescriptor, to target) *connect.Schema {
+	if f.Message() != nil && f.Message().Name() == "VariableScaleDecimal" && to.needsConversion(connect.VariableDecimal) {
+		return &connect.Schema{Name: connect.VariableDecimal}
+	}
+	outer, nested := f.Parent().Parent().(protoreflect.MessageDescriptor)
+	fromDebezium := nested && outer.Name() == "Envelope" && outer.Fields().ByName(connect.Source) != nil && outer.Fields().ByName(connect.After) != nil
+	if fromDebezium && to.kind().IsJSON() && parameterOf(f, JSONProperty) == "" {
+		return &connect.Schema{Name: connect.JSON}
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package payload
 import (
 	"unicode/utf8"
 
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
@@ -34,14 +35,30 @@ func keyTarget(columns *row.Schema) target {
 	return target{c, &c.Type}
 }
 
-// HoldsRow reports whether a field contains the row before or after a change, as in Debezium's
-// envelope.
-func HoldsRow(columns *row.Schema, field string) bool {
-	if field != "before" && field != "after" {
+// needsConversion reports whether t cannot store the plain form of the logical type with this name.
+func (t target) needsConversion(name string) bool {
+	switch name {
+	case "", connect.JSON:
 		return false
+	case connect.VariableDecimal:
+		return t.column != nil && !t.kind().IsJSON()
+	case connect.Bits, connect.Point:
+		return t.kind() == expr.Text
 	}
-	i, ok := columns.Column(field)
-	return !ok || columns.Columns[i].Name != field
+	return connect.IsTemporal(t.kind())
+}
+
+// convert replaces the JSON value in dst[start:], which has the logical type s, with its form for t.
+func (t target) convert(s *connect.Schema, dst []byte, start int) ([]byte, error) {
+	convert := s.Value
+	if t.typ != &t.column.Type {
+		convert = s.Element
+	}
+	v, err := convert(*t.typ, dst[start:])
+	if err != nil {
+		return dst, expr.InColumn(t.column.Name, err)
+	}
+	return append(dst[:start], v...), nil
 }
 
 func (t target) kind() expr.Kind {

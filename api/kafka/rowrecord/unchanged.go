@@ -1,0 +1,36 @@
+package rowrecord
+
+import (
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+const unchangedHint = "set REPLICA IDENTITY FULL on the source table, so that Debezium sends unchanged values"
+
+// write drafts the new row of a change. If the row has Debezium's placeholder for unchanged values,
+// the mutation is a Patch of the other columns.
+func (d *Drafter) write(c change) (m catalog.Mutation, err error) {
+	d.put.Keep = nil
+	if !c.complete {
+		if c.row, d.put.Keep, err = connect.CutPlaceholders(d.schema, c.row); err != nil {
+			return m, err
+		}
+	}
+	for _, i := range d.put.Keep {
+		if d.table.Kind == catalog.Stream || d.table.Kind == catalog.Events || d.table.HasHiddenKey() || d.schema.IsKey(i) {
+			return m, problem.New(problem.InvalidValue, "column %q has Debezium's placeholder for an unchanged value, but the record identifies no stored row",
+				d.schema.Columns[i].Name).WithHint(unchangedHint)
+		}
+	}
+	m, _, err = d.put.Draft(c.row)
+	return m, err
+}
+
+// Explain returns the reason to report for a record whose mutation m was refused with p.
+func Explain(m *catalog.Mutation, p *problem.Error) *problem.Error {
+	if m.Op != catalog.Patch || p.Code != problem.KeyNotFound {
+		return p
+	}
+	return problem.New(p.Code, "the record has Debezium's placeholder for an unchanged value, but %s", p.Message).WithHint(unchangedHint)
+}
