@@ -19,6 +19,7 @@ type groupEvents struct {
 func (e groupEvents) LeaderUpdated(info raftio.LeaderInfo) {
 	now := Leader{Replica: ReplicaID(info.LeaderID), Term: info.Term}
 	if g := e.log.groups[info.ShardID-1]; !g.removed.Load() && g.leader.set(now) {
+		g.silentTicks.Store(0)
 		e.log.options.Logger.Info("a leader is elected", "group", info.ShardID, "node", now.Node(), "term", now.Term)
 	}
 }

@@ -75,6 +75,8 @@ type group struct {
 	sending        sync.Map           // a *sync.Mutex for each ReplicaID, held during a transfer to it
 	incoming       *incoming          // receives replicas
 	timeoutNow     timeoutNowRepeater // repeats the leader's request to take over
+	forwarded      forwardedProposals // delayed while this node resigns
+	silentTicks    atomic.Int64       // maintenance ticks since the last message from a leader
 
 	saved      savedLog    // tracks the contents of the Raft log
 	rolledBack atomic.Bool // the Raft log lacks acknowledged entries

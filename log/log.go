@@ -162,6 +162,7 @@ type Log struct {
 	space       *space
 	transfers   *transfers
 	lease       lease
+	onIsolated  isolationHooks
 	opened      atomic.Bool // Open has returned
 	reporting   sync.Mutex  // held while opened is set, or what Open waits for is reported
 	unwatch     func()      // stops watchReadiness; nil if it does not run

@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -83,10 +84,31 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	return m, errors.Join(errs...)
 }
 
-// watch adds what the segments of groups tell of themselves.
+// watchFlag registers a gauge of g that is 1 while isSet returns true.
+func (m *metrics) watchFlag(g *group, name, help string, isSet func() bool) error {
+	return m.registerer.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "kalam", Subsystem: "log", Name: name, Help: help, ConstLabels: prometheus.Labels{"group": fmt.Sprint(g.id)},
+	}, func() float64 {
+		if isSet() {
+			return 1
+		}
+		return 0
+	}))
+}
+
+// watch registers the gauges that are read from groups.
 func (m *metrics) watch(groups []*group) error {
 	if m.registerer == nil {
 		return nil
+	}
+	for _, g := range groups {
+		err := errors.Join(
+			m.watchFlag(g, "has_leader", "1 while this node is in contact with a leader of the Raft group.", g.hasLeader),
+			m.watchFlag(g, "is_leader", "1 while this node leads the Raft group.", g.leads),
+		)
+		if err != nil {
+			return err
+		}
 	}
 	return m.registerer.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Namespace: "kalam", Subsystem: "log", Name: "segments_kept_bytes",

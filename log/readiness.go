@@ -26,6 +26,7 @@ func (l *Log) watchReadiness() (stop func()) {
 			case <-tick.C:
 			}
 			l.reportStart()
+			l.checkIsolation()
 			l.yieldIfLeaving(ctx)
 			dropping = l.reportDropping(ctx, groups, dropping)
 		}

@@ -21,13 +21,14 @@ func (t filteringTransport) Create(c config.NodeHostConfig, handle raftio.Messag
 	transport := t.TransportFactory.Create(c, func(b raftpb.MessageBatch) {
 		n := 0
 		for i := range b.Requests {
-			admit, before := t.filter(&b.Requests[i])
+			m := &b.Requests[i]
+			admit, before := t.filter(m)
 			if before != nil {
 				first := b
 				first.Requests = []raftpb.Message{*before}
 				handle(first)
 			}
-			if !admit {
+			if !admit || m.Type == raftpb.Propose && t.hasGroup(m) && t.groups[m.ShardID-1].forwarded.delay(&b, m, handle) {
 				continue
 			}
 			if n < i {
@@ -41,13 +42,18 @@ func (t filteringTransport) Create(c config.NodeHostConfig, handle raftio.Messag
 	return replicaTransport{ITransport: transport, groups: t.groups}
 }
 
+func (t filteringTransport) hasGroup(m *raftpb.Message) bool {
+	return m.ShardID != 0 && m.ShardID <= uint64(len(t.groups))
+}
+
 // filter reports whether m may be passed to dragonboat. It also returns a message to deliver before
 // m, or nil.
 func (t filteringTransport) filter(m *raftpb.Message) (admit bool, before *raftpb.Message) {
-	if m.ShardID == 0 || m.ShardID > uint64(len(t.groups)) {
+	if !t.hasGroup(m) {
 		return true, nil
 	}
 	g := t.groups[m.ShardID-1]
+	g.observeLeader(m)
 	if !g.admits(m) {
 		return false, nil
 	}

@@ -200,11 +200,25 @@ func (s *Server) run(ctx context.Context) {
 		failed = s.awaitRemoval(ctx)
 	} else {
 		_ = s.httpPort.Close() // it may be the listener that failed
+		s.resign(context.WithoutCancel(ctx))
 		s.stopServing()
 	}
 	s.err = errors.Join(failed, s.stores.close())
 	if s.err == nil {
 		s.logger.Info("stopped", "took", s.clock.Now().Sub(began))
+	}
+}
+
+// resign transfers this node's Raft groups to other nodes. It precedes the wait for running
+// requests, because Kafka clients can use no other node while this one leads.
+func (s *Server) resign(ctx context.Context) {
+	s.http.Drain()
+	s.notReady.Set("shutdown", "the server is shutting down") // other nodes do not transfer groups back
+	if s.core.log.Err() != nil {
+		return
+	}
+	if err := s.core.log.Resign(ctx); err != nil {
+		s.logger.Info("stopping without a leadership transfer", "reason", err)
 	}
 }
 

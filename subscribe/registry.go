@@ -53,6 +53,7 @@ func New(o Options) *Registry {
 		r.store = newStore(r)
 	}
 	o.Materializer.OnCatalogChange(r.followCatalog)
+	o.Log.OnIsolated(r.dismissAll)
 	return r
 }
 
@@ -88,6 +89,9 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	}
 	if err := q.check(); err != nil {
 		return nil, err
+	}
+	if why := r.options.Log.Isolated(); why != nil {
+		return nil, why
 	}
 	row, err := r.store.resolve(&q, caller)
 	if err != nil {
@@ -198,6 +202,9 @@ func (r *Registry) add(ctx context.Context, s *Subscription) (before *Subscripti
 	defer r.mu.Unlock()
 	if r.mu.closed {
 		return nil, shuttingDown()
+	}
+	if why := r.options.Log.Isolated(); why != nil { // dismissAll may have run since the request began
+		return nil, why
 	}
 	before = r.mu.subscriptions[s.id]
 	r.mu.subscriptions[s.id] = s

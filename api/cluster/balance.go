@@ -35,7 +35,7 @@ func (b *balancer) look(ctx context.Context, states map[log.NodeID]State) {
 	if len(leaders) == 1 {
 		return
 	}
-	maps.DeleteFunc(states, func(_ log.NodeID, st State) bool { return !st.Ready || st.DiskFull })
+	maps.DeleteFunc(states, func(_ log.NodeID, st State) bool { return !st.Ready || st.DiskFull || st.Waiting != "" })
 	live := slices.Sorted(maps.Keys(states))
 	if !slices.Equal(leaders, b.leaders) || !slices.Equal(live, b.live) {
 		b.leaders, b.live, b.calm = leaders, live, 0

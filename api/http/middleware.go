@@ -75,6 +75,9 @@ func (s *Server) observe(next echo.HandlerFunc) echo.HandlerFunc {
 		if needsHSTS(r) {
 			header.Set(echo.HeaderStrictTransportSecurity, "max-age=31536000") // one year
 		}
+		if s.log.Isolated() != nil { // a load balancer can then choose another node
+			header.Set(echo.HeaderConnection, "close")
+		}
 		s.metrics.inFlight.Inc()
 		defer func() {
 			s.metrics.inFlight.Dec()

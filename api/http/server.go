@@ -210,6 +210,7 @@ func New(o Options) (*Server, error) {
 		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
 		return w
 	}
+	o.Log.OnIsolated(s.hijacked.dismissSockets)
 	s.echo = s.router()
 	if len(o.CORSOrigins) > 0 {
 		s.echo.Pre(crossOriginHeaders(o.CORSOrigins))

@@ -64,6 +64,9 @@ func (s *Server) subscribe(c echo.Context) error {
 	if request.Poll != nil && request.Queries == nil {
 		return s.poll(c, request)
 	}
+	if why := s.log.Isolated(); why != nil {
+		return refuseStream(c, why)
+	}
 	caller := s.watchCaller(r)
 	// The stream outlives the request's context, which ends when this function returns.
 	lifetime := callers.NewContext(context.Background(), caller)

@@ -58,7 +58,7 @@ type socket struct {
 	sessionOrder writeOrder // like order, but by session instead of by table
 
 	work         sync.WaitGroup // requests and live queries
-	shuttingDown chan struct{}  // closed when the server shuts down
+	shuttingDown chan struct{}  // closed by dismiss
 
 	mu struct {
 		sync.Mutex
@@ -106,6 +106,11 @@ func (s *Server) webSocket(c echo.Context) error {
 		return nil
 	}
 	defer s.hijacked.remove(k)
+	if why := s.log.Isolated(); why != nil { // a browser cannot read the reason for a refused upgrade
+		k.dismiss(why)
+		k.abort()
+		return nil
+	}
 	caller.Follow(k)
 	k.CallerChanged(caller.Ended()) // the login may have ended before Follow
 	k.serve(context.WithValue(ctx, connectionKey{}, ctx))
@@ -334,14 +339,22 @@ func (k *socket) run(f func()) {
 	})
 }
 
-// shutdown notifies the client that the server is shutting down, answers the requests in progress
-// and closes the connection.
+// shutdown implements hijackedConn.
 func (k *socket) shutdown() {
+	k.dismiss(problem.New(problem.ShuttingDown, "the server is shutting down").WithHint("reconnect, and resume live queries after their last positions"))
+}
+
+// dismiss tells the client why it must reconnect, answers the requests in progress and closes the
+// connection. Only the first call has an effect.
+func (k *socket) dismiss(why *problem.Error) {
 	k.mu.Lock()
+	repeated := k.mu.draining
 	k.mu.draining = true
 	k.mu.Unlock()
+	if repeated {
+		return
+	}
 	close(k.shuttingDown)
-	why := problem.New(problem.ShuttingDown, "the server is shutting down").WithHint("reconnect, and resume live queries after their last positions")
 	if k.send(encode(wire.ErrorReply{Error: wireError(why)})) != nil {
 		return
 	}

@@ -100,6 +100,11 @@ func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte)
 		return k.queryRefusal(f.id, err)
 	}
 	defer sub.Close()
+	select {
+	case <-k.shuttingDown: // the node was isolated while the query started
+		return k.refusal(f.id, errShuttingDown())
+	default:
+	}
 	var buf []byte
 	for {
 		d, err := sub.Next(ctx)

@@ -370,6 +370,11 @@ func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
 
 // dispatch handles a request on behalf of the client, with the rights that it has now.
 func (c *conn) dispatch(ctx context.Context, k *apiKey, q kmsg.Request) (kmsg.Response, error) {
+	// librdkafka asks no other broker for metadata while it has a connection. The request is still
+	// answered, because franz-go takes a connection without any response for a configuration error.
+	if k.access != identity.Public && c.s.o.Log.Isolated() != nil && !c.s.leads() {
+		c.peer.refused = true
+	}
 	if refusal, err := c.s.refreshRights(ctx, q); refusal != nil || err != nil {
 		return refusal, err
 	}

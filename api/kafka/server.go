@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/limit"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
@@ -38,6 +39,7 @@ type Log interface {
 	ResetAt() int64
 	Corrected(stored int64) int64
 	Barrier(ctx context.Context) (log.Position, error)
+	Isolated() *problem.Error
 	HasLease() bool
 	LeaseHolds() bool
 	RenewLease(ctx context.Context) error
@@ -222,6 +224,11 @@ func New(o Options) (*Server, error) {
 	}
 	s.sessions = newFetchSessions(o.Clock, o.SessionBytes, s.metrics)
 	s.ctx, s.drain = context.WithCancel(context.Background())
+	if o.Registerer != nil {
+		if err := o.Registerer.Register(lagCollector{s}); err != nil {
+			return nil, fmt.Errorf("register Kafka metrics: %w", err)
+		}
+	}
 	if o.Definitions != nil {
 		o.Definitions.SetBroker(sqlBroker{s})
 	}

@@ -8,6 +8,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
+      - alert: KalamNoLeader
+        expr: min by (job, instance) (kalam_log_has_leader) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no leader: check the other nodes and the network between them"
       - alert: KalamDiskFull
         expr: kalam_log_disk_full == 1
         labels: {severity: critical}

@@ -76,6 +76,19 @@ tests:
           - exp_labels: {severity: warning, job: kalam, instance: behind, group: "1"}
             exp_annotations: {summary: "behind is 50000 entries behind the others"}
 
+  - name: leaders
+    interval: 1m
+    input_series:
+      - {series: 'kalam_log_has_leader{job="kalam", instance="isolated", group="1"}', values: "1x10"}
+      - {series: 'kalam_log_has_leader{job="kalam", instance="isolated", group="2"}', values: "1 0x9"}
+      - {series: 'kalam_log_has_leader{job="kalam", instance="electing", group="1"}', values: "1 1 0 1x7"}
+    alert_rule_test:
+      - alertname: KalamNoLeader
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kalam, instance: isolated}
+            exp_annotations: {summary: "isolated has no leader: check the other nodes and the network between them"}
+
   - name: requests and jobs
     interval: 1m
     input_series:

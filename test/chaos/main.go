@@ -1,8 +1,8 @@
 // Command kalam-chaos runs real servers under load and injects host and disk faults, one at a time.
 // It then checks the responses that clients received: no acknowledged write is lost, no write is
 // applied twice, and every reader receives every change once and in order. It prints a table of the
-// faults and exits with status 1 if a guarantee was violated. It requires root, iproute2, nftables
-// and /dev/fuse.
+// faults and exits with status 1 if a guarantee was violated. It requires root, iproute2, nftables,
+// kcat and /dev/fuse.
 package main
 
 import (

@@ -9,6 +9,7 @@ func networkFaults() []*fault {
 	return []*fault{
 		{name: "isolate-leader", nodes: 3, majority: true, short: true, inject: isolateLeader},
 		{name: "isolate-follower", nodes: 3, majority: true, inject: isolateFollower},
+		{name: "isolate-readers", nodes: 3, majority: true, short: true, inject: isolateReaders},
 		{name: "deaf-leader", nodes: 3, majority: true, inject: deafLeader},
 		{name: "mute-leader", nodes: 3, majority: true, inject: muteLeader},
 		{name: "majority-ring", nodes: 3, majority: true, inject: majorityRing},
