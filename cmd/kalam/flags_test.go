@@ -68,7 +68,7 @@ func TestFlags(t *testing.T) {
 	s.stop()
 	offline := offlineFlags(t, s, backup)
 	for _, name := range []string{ // restore makes what verify reads
-		"kalam restore --data", "kalam restore --node-id", "kalam restore --config", "kalam restore --log-level",
+		"kalam restore --data", "kalam restore --node-id", "kalam restore --config", "kalam restore --log-level", "kalam restore --copy",
 		"kalam verify --data", "kalam verify --config", "kalam verify --log-level",
 	} {
 		checkFlag(t, name, offline[name])
