@@ -87,7 +87,7 @@ func (p *Preview) PinOutcome(ms []catalog.Mutation, mutation int) {
 }
 
 // HasDeferred reports whether the mutations leave constraints to be checked at the commit.
-func (p *Preview) HasDeferred() bool { return p.step != nil && p.step.constraints.HasDeferred() }
+func (p *Preview) HasDeferred() bool { return p.step != nil && p.step.constraints.Deferred() > 0 }
 
 // recordKeys is the part of record for constraints. It precedes the rest.
 func (p *Preview) recordKeys(s *step) {

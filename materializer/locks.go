@@ -48,7 +48,7 @@ func (w *Writer) awaitLocks(ctx context.Context, batches ...*catalog.Batch) (loc
 	if w.locking == nil {
 		return lock.Pass{}, nil
 	}
-	defining := w.locking.definitionClaims(batches[0])
+	defining := w.definitionClaims(ctx, batches[0])
 	before, guarded := w.locking.Catalog(), false
 	var admission Admission
 	pass, err := w.locking.locks.Admit(ctx, batches, func() (all []lock.Claim) {

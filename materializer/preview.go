@@ -35,11 +35,12 @@ type Preview struct {
 	step    *step       // nil until the first mutation
 	table   log.TableID // of the first mutation
 	parent  *Preview    // the one that this was tried on, or nil
-	changes []row.Change
+	changes []*row.Change
 	places  []int                         // for each of Applied that is Done, the index of its change
 	last    map[catalog.Address]previewed // the changed rows, and the counters of their streams
 	volume  int                           // as in step
 
+	keyBytes  int  // of changes
 	hasEvents bool // last has counters
 
 	ignoresKeys bool
@@ -73,6 +74,7 @@ func (p *Preview) Add(b *catalog.Batch) error {
 	if len(b.Mutations) == 0 {
 		return nil
 	}
+	defer p.trim()
 	err := p.fold(b)
 	if refusal, ok := errors.AsType[*catalog.Refusal](err); ok {
 		refusal.Mutation += len(p.Applied)
@@ -95,6 +97,7 @@ func (p *Preview) Try(b *catalog.Batch) (*Preview, error) {
 	if len(b.Mutations) == 0 {
 		return tried, nil
 	}
+	defer p.trim()
 	if err := p.fold(b); err != nil {
 		return nil, err
 	}
@@ -233,16 +236,16 @@ func (p *Preview) record(s *step) {
 			p.last[catalog.Address{Partition: id, Key: string(stream)}], p.hasEvents = previewed{state: version}, true
 		}
 		d.change.Timestamp = p.now
-		p.changes = append(p.changes, d.change)
+		p.changes, p.keyBytes = append(p.changes, new(d.change)), p.keyBytes+len(d.change.Key)
 	}
 }
 
 // Change returns the change of the mutation with an index, which must be Done. Its Offset is the
 // one that it gets if nobody else writes to the partition. Index and Batch are not known yet.
-func (p *Preview) Change(mutation int) row.Change { return p.changes[p.places[mutation]] }
+func (p *Preview) Change(mutation int) *row.Change { return p.changes[p.places[mutation]] }
 
 // Changes returns the changes of the mutations that are Done and of their cascades, in order.
-func (p *Preview) Changes() []row.Change { return p.changes }
+func (p *Preview) Changes() []*row.Change { return p.changes }
 
 // Row returns the row that the mutations would leave under a key. changed is false if they would
 // not touch the key. A row that they would delete has no Raw.
@@ -254,7 +257,7 @@ func (p *Preview) Row(t *catalog.Table, partition log.PartitionID, key []byte) (
 		}
 		return KeyedRow{}, false, nil
 	}
-	c := &p.changes[last.change]
+	c := p.changes[last.change]
 	r = KeyedRow{Key: c.Key, Raw: c.New, Version: c.Offset, Timestamp: p.now}
 	if c.Op != row.Deleted {
 		r.Row, err = t.DecodeRow(c.New)

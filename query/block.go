@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"unsafe"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -97,6 +98,7 @@ func (b *block) statement(ctx context.Context, c call.Call, piece parse.Piece, o
 		}
 	}
 	c.Definitions, c.Snapshot = b.tx, b.snapshot
+	defer func() { b.tx.EndStatement() }()
 	return b.engine.run(ctx, &c, piece, b.tx.Terms(&c), out)
 }
 
@@ -221,6 +223,9 @@ func (b *block) save(name string) error {
 	if len(b.savepoints) == maxSavepoints || s.bytes > maxSavepointBytes {
 		return problem.New(problem.NotAtomic, "a transaction can have at most %d savepoints, with %d MiB of settings", maxSavepoints, maxSavepointBytes>>20).
 			WithHint("release those that are no longer needed")
+	}
+	if err := b.tx.ReserveSavepoints(s.bytes + cap(b.savepoints)*int(unsafe.Sizeof(s))); err != nil {
+		return err
 	}
 	b.savepoints = append(b.savepoints, s)
 	return nil

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
@@ -32,6 +33,7 @@ import (
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/txbudget"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -83,6 +85,8 @@ type Options struct {
 	StatementTimeout time.Duration
 	// MaxTransactions limits the interactive transactions of each user; default no limit.
 	MaxTransactions int
+	// TransactionMemory is the budget of all interactive transactions; default no limit.
+	TransactionMemory size.Bytes
 	// IdleTransaction is the time after which an idle transaction is rolled back; default never.
 	IdleTransaction time.Duration
 	// LockPeers reaches the other nodes; nil: there are none.
@@ -175,6 +179,7 @@ type Engine struct {
 	jobs         atomic.Pointer[Jobs]
 	kafka        atomic.Pointer[broker.Broker]
 	open         openTransactions
+	budget       *txbudget.Budget
 	backends     backends
 	stopLocks    func()
 	stopViews    func()
@@ -194,6 +199,7 @@ func New(o Options) (*Engine, error) {
 		return nil, fmt.Errorf("clear temporary files: %w", err)
 	}
 	e := &Engine{Options: o, sessions: cache.NewSessions(o.MaxRegistrations, o.RegistrationTTL), policies: policy.New(o.Materializer, o.Log, o.Clock)}
+	e.budget = txbudget.New(o.TransactionMemory)
 	e.statements = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kalam_query_statements_total", Help: "Statements run, by the way they took."}, []string{"way"})
 	e.unflushed = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "kalam_query_unflushed_changes_total", Help: "Changes that were read from the log into memory before they were flushed: ahead of queries, or because a query waited for them.",
@@ -221,7 +227,7 @@ func New(o Options) (*Engine, error) {
 	e.stopLocks = o.Materializer.StartLocks(o.Log, o.Writer, o.LockPeers)
 	e.sequences = sequence.New(sequence.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Clock: o.Clock, Peers: o.SequencePeers})
 	o.IDs.Counters = e.sequences
-	e.writes = write.New(write.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Policies: e.policies, Statements: e.statements, Sequences: e.sequences})
+	e.writes = write.New(write.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Policies: e.policies, Statements: e.statements, Sequences: e.sequences, Budget: e.budget})
 	e.descriptions = &describe.Engine{Log: o.Log, Sequences: e.sequences, Materializer: o.Materializer, Reads: e.reads}
 	e.definitions = define.New(define.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
@@ -19,7 +21,9 @@ func (e *Engine) register() error {
 	if e.Registerer == nil {
 		return nil
 	}
-	if err := errors.Join(e.Registerer.Register(e.statements), e.Registerer.Register(e.unflushed)); err != nil {
+	memory := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "kalam_query_transaction_bytes", Help: "Estimated memory of the open transactions."},
+		func() float64 { return float64(e.budget.Used()) })
+	if err := errors.Join(e.Registerer.Register(memory), e.Registerer.Register(e.statements), e.Registerer.Register(e.unflushed)); err != nil {
 		return fmt.Errorf("register metrics: %w", err)
 	}
 	return errors.Join(

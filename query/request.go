@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/describe"
@@ -28,6 +29,8 @@ type Request struct {
 	// of the statements together, if it is shorter than the engine's; 0: the engine's
 	Timeout time.Duration
 	Quota   Quota // of each query, within the engine's
+	// UserMemory limits the open transactions of the caller on this node together; 0: no limit.
+	UserMemory size.Bytes
 	// runs nothing: each result has the statement's columns, no rows, and Summary.Params
 	Describe bool
 	// Postgres selects PostgreSQL's dialect. Reads then include all writes that any node has acknowledged.

@@ -50,7 +50,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) err
 	c := &call.Call{
 		Caller: caller, Params: r.Params, Now: clock.Micros(e.Clock), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
 		CatchUp: e.Log.NewCatchUp(), Types: e.Materializer, Local: b.localState(), Timeout: r.Timeout, Describe: r.Describe,
-		Postgres: r.Postgres, ParamTypes: r.ParamTypes, LiteralStyle: r.LiteralStyle,
+		Postgres: r.Postgres, ParamTypes: r.ParamTypes, LiteralStyle: r.LiteralStyle, UserMemory: r.UserMemory,
 	}
 	c.Drawn, c.Caller.Login.Temporary = &c.Local.Drawn, c.Local.Temporary
 	c.Renewed = renewal(ctx, c, r.Renew)

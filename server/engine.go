@@ -31,6 +31,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		Threads:           s.config.Limits.QueryThreads,
 		StatementTimeout:  s.config.Limits.Statement,
 		MaxTransactions:   s.config.Limits.Transactions,
+		TransactionMemory: s.config.Limits.Memory / 4,
 		IdleTransaction:   s.config.Limits.IdleTransaction,
 		SequencePeers:     s.cluster.SequencePeers(),
 		LockPeers:         s.cluster.LockPeers(s.core.materializer.Locks()),

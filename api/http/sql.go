@@ -57,7 +57,7 @@ func (s *Server) sqlRequest(c echo.Context, w wire.SQLRequest) (q query.Request,
 	if q.Quota, err = queryQuota(w); err != nil {
 		return q, err
 	}
-	q.Quota = q.Quota.Within(query.Quota{Memory: own.QueryMemory})
+	q.Quota, q.UserMemory = q.Quota.Within(query.Quota{Memory: own.QueryMemory}), own.QueryMemory
 	if strings.TrimSpace(w.SQL) == "" {
 		return q, problem.New(problem.BadRequest, "sql is missing").WithHint(`send {"sql": "SELECT 1"}`)
 	}

@@ -164,6 +164,8 @@ func (st *statement) standsAlone() bool {
 	switch st.tag {
 	case "", "DECLARE CURSOR", "VACUUM", "DISCARD ALL", "SUBSCRIBE", "TAKE", "FLUSH", "COMPACT", "REPAIR", "PURGE", "KILL", "CLEAR", "STORAGE", "CREATE TOKEN":
 		return true
+	case "CREATE INDEX", "DROP INDEX":
+		return findOuter(st.sql, "concurrently").Is("concurrently")
 	}
 	return st.controlsBlock()
 }

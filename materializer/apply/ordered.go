@@ -20,6 +20,7 @@ type Ordered struct {
 	name    storage.PartitionName
 	stored  storage.Reader // nil: there are no stored keys
 	writes  btree.Map[string, []byte]
+	staged  int // see Memory
 	cleared bool
 	err     error
 }
@@ -70,7 +71,16 @@ type Undo struct {
 func (o *Ordered) Stage(key, value []byte) Undo {
 	u := Undo{in: o, key: string(key)}
 	u.value, u.written = o.writes.Set(u.key, value)
+	if !u.written {
+		o.staged += len(key)
+	}
 	return u
+}
+
+// Memory estimates the bytes that the writes of Stage occupy.
+func (o *Ordered) Memory() int {
+	const entry = 100
+	return o.staged + o.writes.Len()*entry
 }
 
 // Run reverts the write.
@@ -79,6 +89,7 @@ func (u Undo) Run() {
 		u.in.writes.Set(u.key, u.value)
 	} else {
 		u.in.writes.Delete(u.key)
+		u.in.staged -= len(u.key)
 	}
 }
 

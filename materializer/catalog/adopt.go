@@ -18,12 +18,12 @@ type NewerCopy struct {
 // NewerCopies returns the changes in copies that c, the catalog of the first group, lacks.
 func (c *Catalog) NewerCopies(copies *Catalog) (all []NewerCopy) {
 	for _, t := range copies.AllTables() {
-		if old := c.TableByID(t.ID); t.ID > c.lastID || old != nil && old.defined < t.defined {
+		if old := c.TableByID(t.ID); !c.wasAssigned(t.ID) || old != nil && old.defined < t.defined {
 			all = append(all, NewerCopy{t.ID, t})
 		}
 	}
 	for _, id := range copies.dropped.Keys() {
-		if id > c.lastID || c.TableByID(id) != nil {
+		if !c.wasAssigned(id) || c.TableByID(id) != nil {
 			all = append(all, NewerCopy{ID: id})
 		}
 	}
@@ -58,7 +58,7 @@ func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
 			err = a.add(a.catalog.DropTableCascade(old))
 		case old != nil:
 			err = a.alter(old, *n.Table)
-		case n.ID <= c.lastID: // dropped above
+		case c.wasAssigned(n.ID): // dropped above
 		case gone(n):
 			err = a.reserve(n.ID)
 		case a.catalog.checkDerived(n.Table) != nil:

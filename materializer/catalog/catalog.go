@@ -15,7 +15,7 @@ import (
 // concurrent use.
 type Catalog struct {
 	version    uint64
-	lastID     log.TableID // highest ID ever assigned to a table
+	lastID     log.TableID // highest ID ever assigned in order
 	namespaces []string    // sorted
 	tables     tables
 	views      cow.Map[string, *StoredView] // by nameKey
@@ -27,6 +27,9 @@ type Catalog struct {
 	groups  int                        // number of Raft groups in the cluster
 	copies  bool                       // it holds the definition copies of a group other than the first
 	dropped cow.Map[log.TableID, bool] // if copies: the tables that the group has dropped
+
+	temporaryIDs cow.Map[log.TableID, struct{}] // all that were ever assigned
+	temporaryRun uint64                         // see OnlyTemporarySince
 
 	committed *Catalog // nil unless it is private
 }
@@ -54,6 +57,7 @@ func (c *Catalog) clone() *Catalog {
 	n.views = c.views.Clone()
 	n.enums = c.enums.Clone()
 	n.dropped = c.dropped.Clone()
+	n.temporaryIDs = c.temporaryIDs.Clone()
 	return &n
 }
 
@@ -115,7 +119,7 @@ func (c *Catalog) TableByID(id log.TableID) *Table {
 }
 
 // WasDropped reports whether a table with the given ID has existed and no longer does.
-func (c *Catalog) WasDropped(id log.TableID) bool { return id <= c.lastID && c.TableByID(id) == nil }
+func (c *Catalog) WasDropped(id log.TableID) bool { return c.wasAssigned(id) && c.TableByID(id) == nil }
 
 // HasTable reports whether Table would find the name. For a missing name it is cheaper than Table,
 // which searches for a similar name to suggest.

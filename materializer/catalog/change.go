@@ -23,7 +23,7 @@ func IsCatalogTable(t log.TableID) bool {
 func (c *Catalog) Apply(change *row.Change) (n *Catalog, changed log.TableID, err error) {
 	n = c.clone()
 	if !n.IsPrivate() {
-		n.version++
+		n.countChange(change)
 	}
 	switch change.Partition.Table {
 	case SystemNamespaces:
@@ -117,7 +117,7 @@ func (c *Catalog) applyTable(change *row.Change) (log.TableID, error) {
 	t.private, t.isNew = c.IsPrivate(), c.IsPrivate() && c.committed.TableByID(t.ID) == nil
 	t.Prepare()
 	c.tables.put(t)
-	c.lastID = max(c.lastID, t.ID)
+	c.assign(t.ID)
 	return t.ID, nil
 }
 
@@ -144,7 +144,7 @@ func (c *Catalog) checkTable(old, t *Table) error {
 		return err
 	}
 	if old == nil {
-		if t.ID <= c.lastID {
+		if c.wasAssigned(t.ID) {
 			return concurrentChange("the catalog was changed at the same time")
 		}
 		return nil
@@ -203,14 +203,14 @@ func sameColumns(a, b []row.Column) bool {
 	})
 }
 
-// applyHistory records the highest table ID ever used.
+// applyHistory records that a table ID has been used.
 func (c *Catalog) applyHistory(key []byte) error {
 	values, err := row.DecodeKey(c.TableByID(SystemSchemaHistory).Schema(), key)
 	if err != nil {
 		return err
 	}
 	if values[0].Kind() == expr.BigInt {
-		c.lastID = max(c.lastID, log.TableID(values[0].Int()))
+		c.assign(log.TableID(values[0].Int()))
 	}
 	return nil
 }

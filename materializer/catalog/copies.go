@@ -77,7 +77,7 @@ func (c *Catalog) HasCopy(t *Table) bool {
 // IsStaleCopy reports whether copies has a table that c has dropped, as opposed to one whose
 // creation this node has not applied yet.
 func (c *Catalog) IsStaleCopy(id log.TableID, copies *Catalog) bool {
-	return copies.TableByID(id) != nil && c.TableByID(id) == nil && id <= c.lastID
+	return copies.TableByID(id) != nil && c.WasDropped(id)
 }
 
 // AwaitsDefinition reports whether err, an error from reading t, means only that t has never been

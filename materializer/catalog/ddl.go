@@ -102,12 +102,12 @@ func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, erro
 	return append(all, tables...), err
 }
 
-// CreateTable returns the new table and the mutations of CREATE TABLE. It ignores def.ID and
+// CreateTable returns the new table and the mutations of CREATE TABLE. It replaces def.ID and
 // def.Created, and assigns column IDs if all of them are zero. Kind defaults to Shared, and
 // Partitions to DefaultPartitions. It does not modify def.
 func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []Mutation, error) {
 	t := *def
-	t.ID, t.Created, t.FormerNames, t.prepared = c.nextID(def), now, nil, nil
+	t.ID, t.Created, t.FormerNames, t.prepared = c.nextID(def, now), now, nil, nil
 	if t.Kind == "" {
 		t.Kind = Shared
 	}

@@ -33,13 +33,26 @@ func DefaultName(table string, columns []string, suffix string) string {
 	return strings.ToValidUTF8(table, "") + "_" + suffix
 }
 
-// CheckKeyable returns an error if t cannot take part in unique constraints and foreign keys.
+// CheckKeyable returns an error unless t can take part in both unique constraints and foreign keys.
 func (t *Table) CheckKeyable() error {
-	if t.Kind != Shared && t.Kind != User || t.Derived != nil || t.Topic != nil || t.Namespace == SystemNamespace {
-		return problem.New(problem.Unsupported, "%s cannot take part in a unique constraint or a foreign key", t.QualifiedName()).
+	if t.Kind == Events {
+		return problem.New(problem.Unsupported, "the event table %s cannot take part in a foreign key", t.QualifiedName()).
 			WithHint("only tables of the types shared and user can")
 	}
+	if t.Kind != Shared && t.Kind != User || t.Derived != nil || t.Topic != nil || t.Namespace == SystemNamespace {
+		return problem.New(problem.Unsupported, "%s cannot take part in a unique constraint or a foreign key", t.QualifiedName()).
+			WithHint("tables of the types shared and user can, and event tables can have unique constraints")
+	}
 	return nil
+}
+
+// CheckKeyKind returns an error if t cannot have a unique constraint, or else a foreign key. A unique
+// constraint of an event table requires feature.Safeguards.
+func (t *Table) CheckKeyKind(unique bool) error {
+	if unique && t.Kind == Events {
+		return nil
+	}
+	return t.CheckKeyable()
 }
 
 // validateKeys verifies that the keys can be computed from the newest schema.
@@ -51,7 +64,7 @@ func (t *Table) validateKeys() error {
 		if k.ID == 0 || k.ID > t.LastIndex || slices.ContainsFunc(t.Keys[:i], func(o *Key) bool { return o.ID == k.ID || o.Name == k.Name }) {
 			return invalid("constraint %q of %s appears twice", k.Name, t.QualifiedName())
 		}
-		if err := cmp.Or(t.CheckKeyable(), checkIdentifier("constraint", k.Name), t.validateParts(k)); err != nil {
+		if err := cmp.Or(t.CheckKeyKind(k.IsUnique()), checkIdentifier("constraint", k.Name), t.validateParts(k)); err != nil {
 			return err
 		}
 	}

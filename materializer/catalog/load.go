@@ -72,6 +72,6 @@ func (l Loader) Add(table log.TableID, key []byte, r row.Stored) error {
 	}
 	t.Prepare()
 	c.tables.put(t)
-	c.lastID = max(c.lastID, t.ID)
+	c.assign(t.ID)
 	return nil
 }

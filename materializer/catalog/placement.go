@@ -28,7 +28,7 @@ func (c *Catalog) PlaceWithSchema(def *Table, nearCatalog bool) {
 
 // nextID returns the ID for a new table, which determines its Raft group. A derived table is placed
 // with its first source that is not a topic, and a table with a foreign key with its parent.
-func (c *Catalog) nextID(t *Table) log.TableID {
+func (c *Catalog) nextID(t *Table, now int64) log.TableID {
 	id, group := c.lastID+1, t.group
 	for _, k := range t.Keys {
 		if k.References != nil && k.References.Table != 0 {
@@ -40,6 +40,9 @@ func (c *Catalog) nextID(t *Table) log.TableID {
 			group = c.GroupOf(log.Partition{Table: s.Table})
 			break
 		}
+	}
+	if isTemporaryID(t.ID) && identity.IsTemporary(t.Namespace) {
+		return c.nextTemporaryID(t, group, now)
 	}
 	for group != 0 && c.GroupOf(log.Partition{Table: id}) != group {
 		id++

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"reflect"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
@@ -37,6 +38,18 @@ func (t *Table) OnlyIndexesBuiltSince(old *Table) bool {
 		}
 	}
 	return t.Revision == revision
+}
+
+// PresentsRowsAs reports whether t differs from an earlier definition at most in indexes, constraints
+// and comments. Those can change while transactions use the table.
+func (t *Table) PresentsRowsAs(old *Table) bool {
+	essence := func(t Table) Table {
+		t.Indexes, t.LastIndex, t.Keys, t.Checks, t.Comments = nil, 0, nil, nil, nil
+		t.Versions = []*row.Schema{{Version: t.Schema().Version, Columns: t.Schema().Columns}}
+		t.Revision, t.prepared, t.defined, t.keysLag = 0, nil, 0, false
+		return t
+	}
+	return t.OnlyIndexesBuiltSince(old) || reflect.DeepEqual(essence(*t), essence(*old))
 }
 
 // UseDefinitions returns the mutation after which a batch uses the definitions that it has written.

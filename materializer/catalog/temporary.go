@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // WithoutTemporary returns a copy of c without the objects of sessions. It is only for reading definitions.
@@ -30,4 +32,57 @@ func (c *Catalog) WithoutTemporary() *Catalog {
 		}
 	}
 	return n
+}
+
+// isTemporaryRow reports whether the row of a catalog table with a key describes a temporary object.
+func (c *Catalog) isTemporaryRow(table log.TableID, key []byte) bool {
+	values, err := row.DecodeKey(c.TableByID(table).Schema(), key)
+	if err != nil {
+		return false
+	}
+	switch table {
+	case SystemNamespaces, SystemTables, SystemViews, SystemSequences, SystemTypes:
+		return identity.IsTemporary(values[0].Str())
+	case SystemGrants:
+		return identity.IsTemporary(values[1].Str())
+	case SystemSchemaHistory, SystemPolicies:
+		return isTemporaryID(log.TableID(values[0].Int()))
+	}
+	return false
+}
+
+// ChangesOnlyTemporary reports whether mutations leave all permanent definitions and privileges unchanged.
+func (c *Catalog) ChangesOnlyTemporary(mutations []Mutation) bool {
+	return !slices.ContainsFunc(mutations, func(m Mutation) bool {
+		return IsCatalogTable(m.Partition.Table) && m.Op.IsRowOp() && m.Op != Check && !c.isTemporaryRow(m.Partition.Table, m.Key)
+	})
+}
+
+// countChange advances the version.
+func (c *Catalog) countChange(change *row.Change) {
+	c.version++
+	if IsCatalogTable(change.Partition.Table) && c.isTemporaryRow(change.Partition.Table, change.Key) {
+		c.temporaryRun++
+	} else {
+		c.temporaryRun = 0
+	}
+}
+
+// OnlyTemporarySince reports whether only temporary objects have changed since an earlier version. It
+// may overlook a newer copy of a table's definition in another Raft group.
+func (c *Catalog) OnlyTemporarySince(version uint64) bool {
+	return version <= c.version && c.version-version <= c.temporaryRun
+}
+
+// ViewsDefinedBy returns the views that the mutations write.
+func (c *Catalog) ViewsDefinedBy(mutations []Mutation) (all []*StoredView) {
+	for _, m := range mutations {
+		if m.Partition.Table != SystemViews || m.Row == nil {
+			continue
+		}
+		if v, err := decodeView(c.TableByID(SystemViews), m.Row); err == nil {
+			all = append(all, v)
+		}
+	}
+	return all
 }

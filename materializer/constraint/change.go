@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/row"
@@ -94,7 +95,7 @@ func (f *Enforcer) update(at catalog.TableKey, c *row.Change, before, after *row
 	if old.Prefix != nil {
 		f.claimValue(at, old, lock.Update)
 		// While the key is built, another row may have the entry.
-		if e := at.Key.Entry(old, c.Partition.ID, c.Key); at.Key.Guard == nil || bytes.Equal(f.store(at).Get(e.Key), e.Value) {
+		if e := at.Key.Entry(old, c.Partition.ID, c.Key); at.Key.Guard == nil || !f.isTaken(at, e) {
 			f.undo = append(f.undo, f.store(at).Stage(e.Key, nil))
 		}
 	}
@@ -109,12 +110,18 @@ func (f *Enforcer) update(at catalog.TableKey, c *row.Change, before, after *row
 	return nil
 }
 
+// isTaken reports whether another row has the key of an entry.
+func (f *Enforcer) isTaken(at catalog.TableKey, entry storage.Entry) bool {
+	holder := f.store(at).Get(entry.Key)
+	return holder != nil && !bytes.Equal(holder, entry.Value)
+}
+
 // add stages an entry. A strict key is checked at once, and any other gets an event.
 func (f *Enforcer) add(at catalog.TableKey, v catalog.KeyValue, entry storage.Entry) error {
 	s, e := f.store(at), f.newEvent(at, added, v)
 	if e.entry = entry.Key; !at.Key.IsStrict() {
 		f.open = append(f.open, e)
-	} else if holder := s.Get(entry.Key); holder != nil && !bytes.Equal(holder, entry.Value) {
+	} else if f.isTaken(at, entry) {
 		if at.Table.Options.DeadLetters { // the holder may be a record that is rejected itself
 			return cmp.Or[error](f.checkAll(f.open), f.violation(at, &e))
 		}
@@ -196,6 +203,11 @@ func (f *Enforcer) arbitrate(t *catalog.Table, d *codec.Decoder) (o Outcome, err
 	r, err := decode(t, d.Src)
 	if err != nil {
 		return o, problem.New(problem.BadRequest, "a row that does not decode").Because(err)
+	}
+	if t.Kind == catalog.Events && r != nil { // a key may use the version
+		if *r, err = eventstream.WithVersion(f.step, t, *r); err != nil {
+			return o, err
+		}
 	}
 	for _, k := range keys {
 		at := catalog.TableKey{Table: t, Key: k}
@@ -291,6 +303,11 @@ func (f *Enforcer) buildRow(at catalog.TableKey, b Build, e storage.Entry) error
 	}
 	if err != nil || v.Prefix == nil {
 		return err
+	}
+	if c := f.step.Candidate(); c.IsPrivate() && c.Committed().TableByID(at.Table.ID).KeyByID(b.Key) != nil {
+		// A preview validates a key that has its entries. A staged copy would hide concurrent deletions.
+		f.open = append(f.open, f.newEvent(at, added, v))
+		return nil
 	}
 	return f.add(at, v, at.Key.Entry(v, b.Partition.ID, e.Key))
 }

@@ -122,8 +122,8 @@ func (f *Enforcer) Finish(commits bool) (*problem.Error, error) {
 	return f.result(err)
 }
 
-// HasDeferred reports whether any checks are postponed.
-func (f *Enforcer) HasDeferred() bool { return len(f.deferred) > 0 }
+// Deferred returns the number of postponed checks.
+func (f *Enforcer) Deferred() int { return len(f.deferred) }
 
 // result separates rejections from failures. A failed read invalidates any other result.
 func (f *Enforcer) result(err error) (*problem.Error, error) {

@@ -117,6 +117,28 @@ func (f *feature) reserve(t *catalog.Table, m *catalog.RawMutation) error {
 	return nil
 }
 
+// WithVersion returns a new event as it would be appended now.
+func WithVersion(step apply.Step, t *catalog.Table, r row.Row) (row.Row, error) {
+	if r.Column(t.VersionColumn()).Int() != catalog.NextVersion {
+		return r, nil
+	}
+	values := r.Values()
+	key, err := row.AppendKey(nil, t.Schema(), values)
+	if err != nil {
+		return r, err
+	}
+	last, err := Version(step, t, key)
+	if err != nil {
+		return r, err
+	}
+	values[t.VersionColumn()] = expr.IntOf(expr.BigInt, last+1)
+	raw, err := row.Encode(nil, t.Schema(), values)
+	if err != nil {
+		return r, err
+	}
+	return t.DecodeRow(raw)
+}
+
 func setVersion(t *catalog.Table, m *catalog.RawMutation, version int64) error {
 	r, err := t.DecodeRow(m.Row)
 	if err != nil {

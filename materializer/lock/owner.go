@@ -44,6 +44,13 @@ func (m *Manager) NewOwner(user string, kind Kind) *Owner {
 // ID identifies the owner in the results of Manager.Waits.
 func (o *Owner) ID() int64 { return o.identity.ID }
 
+// Memory estimates the bytes that the locks occupy on this node and on the leader. The owner's own
+// records do not shrink before Release.
+func (o *Owner) Memory() int {
+	const record = 160
+	return o.bytes + cap(o.undo)*record
+}
+
 // Holds reports whether the owner has a lock that satisfies c.
 func (o *Owner) Holds(c Claim) bool { return o.held[c.Address] >= c.Mode }
 

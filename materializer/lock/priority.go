@@ -10,7 +10,7 @@ const adminWait = time.Minute
 
 type priorityKey struct{}
 
-// WithPriority returns a context for an administrator. If it waits for the exclusive lock of a table
+// WithPriority returns a context for an administrator. If it waits to alter a table
 // for adminWait, the transactions of ordinary users that are in its way lose their locks.
 func WithPriority(ctx context.Context) context.Context {
 	return context.WithValue(ctx, priorityKey{}, true)
@@ -33,7 +33,7 @@ func (t *table) obstacles() (ids []int64) {
 		}
 	}
 	t.each(func(h *holder) {
-		if g := h.waiting; h.admin && g != nil && g.Partition.ID == tablePartition && g.Mode == Update && time.Since(g.since) >= adminWait {
+		if g := h.waiting; h.admin && g != nil && g.Partition.ID == tablePartition && g.Mode >= NoKeyUpdate && h.awaited == nil && time.Since(g.since) >= adminWait {
 			follow(h)
 		}
 	})

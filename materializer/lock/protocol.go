@@ -37,6 +37,7 @@ type Wait struct {
 const (
 	opAcquire = "acquire"
 	opTry     = "try"
+	opAwait   = "await" // see AwaitWriters
 	opRelease = "release"
 	opUnlock  = "unlock"
 	opConfirm = "confirm"

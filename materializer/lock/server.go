@@ -36,7 +36,7 @@ type guardedTable struct {
 
 func (s *server) serve(ctx context.Context, r *Request) (reply Reply, err error) {
 	switch r.Op {
-	case opAcquire, opTry:
+	case opAcquire, opTry, opAwait:
 		if err = s.prepare(ctx, r); err == nil {
 			reply.Busy, err = s.table.acquire(ctx, r)
 		}

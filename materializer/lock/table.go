@@ -30,6 +30,8 @@ type holder struct {
 	unlocked int     // the mark of the last opUnlock; a request with a lower one was abandoned
 	behind   *holder // the holder of the same session whose waits block this one
 	partner  bool    // another holder is behind this one
+
+	awaited map[*holder]bool // of opAwait: its only blockers; it blocks nobody
 }
 
 // entry is the lock of one address.
@@ -38,10 +40,14 @@ type entry struct{ granted, queue []*grant }
 // grant is a lock that a holder has or waits for.
 type grant struct {
 	Claim
-	holder *holder
-	mark   int
-	since  time.Time
-	done   chan error // receives the end of the wait
+	holder  *holder
+	mark    int
+	*queued // nil unless it has had to wait
+}
+
+type queued struct {
+	since time.Time
+	done  chan error // receives the end of the wait
 }
 
 func newTable() *table {
@@ -49,6 +55,9 @@ func newTable() *table {
 }
 
 func (g *grant) conflicts(other *grant) bool {
+	if g.holder.awaited != nil || other.holder.awaited != nil {
+		return g.holder.awaited[other.holder]
+	}
 	return g.holder != other.holder && g.Mode.conflicts(other.Mode) && (g.holder.Kind != Write || other.holder.Kind != Write)
 }
 
@@ -124,6 +133,9 @@ func (t *table) acquire(ctx context.Context, r *Request) (busy []int, _ error) {
 		if g.Partition.ID != advisoryPartition {
 			h.tables[g.Partition.Table] = true
 		}
+		if r.Op == opAwait {
+			h.awaited = t.writersOf(g.Partition.Table)
+		}
 		e := t.locks[g.Address]
 		if e == nil {
 			e = new(entry)
@@ -149,7 +161,7 @@ func (t *table) wait(ctx context.Context, e *entry, g *grant, timeout time.Durat
 		e.add(g)
 		return nil
 	}
-	g.since, g.done = now(), make(chan error, 1)
+	g.queued = &queued{now(), make(chan error, 1)}
 	e.queue, h.waiting = append(e.queue, g), g
 	ifWaiting := func(f func()) func() {
 		return func() {
@@ -207,7 +219,7 @@ func (t *table) release(id int64, mark int) {
 	t.cancel(h, errNotLeader)
 	for n := len(h.grants) - 1; n >= 0 && h.grants[n].mark >= mark; n-- {
 		g, e := h.grants[n], t.locks[h.grants[n].Address]
-		h.grants, e.granted = h.grants[:n], without(e.granted, g)
+		h.grants, e.granted = slices.Delete(h.grants, n, n+1), without(e.granted, g)
 		t.advance(g.Address)
 	}
 	if mark == 0 {

@@ -14,7 +14,7 @@ type Limits struct {
 	Connections int           `json:"connections,omitempty"`  // that stay: WebSockets and streams of events
 	LiveQueries int           `json:"live_queries,omitempty"` // at a time
 	Body        size.Bytes    `json:"body,omitempty"`         // of a request
-	QueryMemory size.Bytes    `json:"query_memory,omitempty"` // of each query
+	QueryMemory size.Bytes    `json:"query_memory,omitempty"` // of each query, and of all open transactions
 	Statement   time.Duration `json:"statement,omitempty"`    // the statements of a request together, in nanoseconds
 }
 

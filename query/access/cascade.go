@@ -37,6 +37,6 @@ func (p *Pending) settleCascades(i int) {
 		if c.HasPrevious && !p.Changed(at) {
 			p.pins[at] = int64(c.Previous)
 		}
-		p.count(c.Partition.Table).add(at, c)
+		p.count(c.Partition.Table).add(at, &c)
 	}
 }

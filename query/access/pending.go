@@ -28,6 +28,8 @@ type Pending struct {
 	tables  map[log.TableID]*written
 	pins    map[catalog.Address]int64 // expected versions, problem.NoVersion for no row
 
+	keysOf   *catalog.Catalog // see AdoptKeys
+	operands int              // see Memory
 	now      int64
 	expected []catalog.Mutation
 	appended map[int]bool // the mutations to which Settle has assigned the next version of a stream
@@ -37,7 +39,7 @@ type Pending struct {
 // microseconds.
 func NewPending(b *catalog.Batch, state *materializer.Materializer, now int64) *Pending {
 	return &Pending{
-		Batch: b, Memo: map[any]any{}, state: state, now: now, preview: state.NewPreview(now),
+		Batch: b, Memo: map[any]any{}, state: state, now: now, preview: state.NewPreview(now), keysOf: state.Catalog(),
 		tables: map[log.TableID]*written{}, pins: map[catalog.Address]int64{}, appended: map[int]bool{},
 	}
 }
@@ -49,6 +51,7 @@ func (p *Pending) Add(mutations []catalog.Mutation) {
 		p.count(mutations[i].Partition.Table)
 	}
 	p.expectCascades(mutations)
+	p.operands += operandMemory(mutations)
 }
 
 // Catalog returns the newest catalog with the definitions that the transaction has changed.
@@ -108,7 +111,7 @@ func (p *Pending) settleFrom(from int) {
 }
 
 // settleDone pins the row of a mutation that makes a change, unless an earlier one has changed it.
-func (p *Pending) settleDone(place int, m *catalog.Mutation, c row.Change) {
+func (p *Pending) settleDone(place int, m *catalog.Mutation, c *row.Change) {
 	w, at := p.tables[m.Partition.Table], m.Address()
 	if t := p.Catalog().TableByID(at.Partition.Table); t != nil && t.Kind == catalog.Stream {
 		w.all = append(w.all, &writtenRow{last: c})

@@ -38,7 +38,10 @@ func (p *Pending) Mark() Mark { return Mark{len(p.Batch.Mutations), len(p.expect
 // Truncate returns to an earlier state. If that removes mutations, it evaluates the others again, and
 // fails if another client has changed one of their rows.
 func (p *Pending) Truncate(m Mark) (err error) {
-	expected := p.expected[:m.expected:m.expected]
+	expected := p.expected
+	if m.expected < len(expected) {
+		expected = slices.Clone(expected[:m.expected])
+	}
 	if m.mutations < len(p.Batch.Mutations) {
 		kept, admit := p.Batch.Mutations[:m.mutations], p.preview.Admit
 		p.Batch.Mutations = nil

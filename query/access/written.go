@@ -27,10 +27,10 @@ type written struct {
 // writtenRow is a row that a transaction has changed.
 type writtenRow struct {
 	committed []byte // the row before the transaction, nil if there was none
-	last      row.Change
+	last      *row.Change
 }
 
-func (w *written) add(at catalog.Address, c row.Change) {
+func (w *written) add(at catalog.Address, c *row.Change) {
 	row := w.rows[at]
 	if row == nil {
 		row = &writtenRow{committed: c.Old}
@@ -143,7 +143,7 @@ func (o *writtenOrder) current(t *catalog.Table, r storage.Range) Rows {
 }
 
 func (w *writtenRow) row(t *catalog.Table) (out Row, err error) {
-	c := &w.last
+	c := w.last
 	out.Partition, out.Key, out.Raw, out.Version, out.Timestamp = c.Partition.ID, c.Key, c.New, c.Offset, c.Timestamp
 	out.Row, err = t.DecodeRow(c.New)
 	return out, err
@@ -260,7 +260,7 @@ func (p *Pending) Changes(t *catalog.Table, paths []*Path) (iter.Seq[row.Change]
 	rows, err := p.tables[t.ID].on(paths)
 	return func(yield func(row.Change) bool) {
 		for _, row := range rows {
-			if !yield(row.last) {
+			if !yield(*row.last) {
 				return
 			}
 		}

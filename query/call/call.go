@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
@@ -39,6 +40,8 @@ type Call struct {
 	Actor *identity.Caller
 	// Renewed waits for CatchUp and returns Caller as of then. It is nil if there is nothing to wait for.
 	Renewed func() (identity.Caller, error)
+
+	UserMemory size.Bytes // see query.Request
 
 	Local    *Local        // nil for the server's own queries
 	Timeout  time.Duration // of the request; 0: none

@@ -29,6 +29,10 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 	if c := s.Catalog(s.Materializer); s.needsSteps(c, st) {
 		return s.alterInSteps(ctx, c, st)
 	}
+	ctx, err := s.alterContext(ctx, st)
+	if err != nil {
+		return result.Summary{}, err
+	}
 	return s.alterTable(ctx, st, false)
 }
 

@@ -27,7 +27,7 @@ func (e *Engine) Comment(ctx context.Context, of call.Statement, once write.Once
 	if err := s.Writer.Require(ctx, feature.Transactions, "COMMENT ON"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.edit(ctx, func(d *catalog.Edit) error { return call.At(s.comment(d, st), st.Name.Position) })
+	return s.edit(s.admitWriters(ctx), func(d *catalog.Edit) error { return call.At(s.comment(d, st), st.Name.Position) })
 }
 
 func (s *statement) comment(d *catalog.Edit, st parse.Comment) error {

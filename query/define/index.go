@@ -18,6 +18,10 @@ import (
 // disconnects. In a transaction, it is built after the commit.
 func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.Once, st parse.CreateIndex) (result.Summary, error) {
 	s := &statement{e, of, once}
+	ctx, err := s.indexConcurrently(ctx, st.Table, st.Name)
+	if err != nil {
+		return result.Summary{}, err
+	}
 	exists, name := false, st.Name
 	position, err := s.propose(ctx, s.once, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, err := s.ownTable(c, st.Table)
@@ -82,6 +86,10 @@ func (s *statement) resolveParts(t *catalog.Table, k *catalog.Key, st parse.Key)
 // DropIndex runs DROP INDEX.
 func (e *Engine) DropIndex(ctx context.Context, of call.Statement, once write.Once, st parse.DropIndex) (result.Summary, error) {
 	s := &statement{e, of, once}
+	// A unique index needs the exclusive lock, because the ON CONFLICT of an open transaction may use it.
+	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Index), st.Index.Name); ix != nil && st.Concurrently {
+		ctx = s.admitWriters(ctx)
+	}
 	return s.alter(ctx, s.dropIndex(st))
 }
 

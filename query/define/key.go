@@ -51,7 +51,7 @@ func (a *alteration) addKeys(ctx context.Context, c *catalog.Catalog, action par
 			if unique != (k.References == nil) {
 				continue
 			}
-			if err := cmp.Or(a.requireKeys(ctx), a.Table().CheckKeyable()); err != nil {
+			if err := a.checkKey(ctx, unique); err != nil {
 				return err
 			}
 			err := a.addKey(c, k)
@@ -61,6 +61,15 @@ func (a *alteration) addKeys(ctx context.Context, c *catalog.Catalog, action par
 		}
 	}
 	return nil
+}
+
+// checkKey returns an error if the table cannot get a unique constraint, or else a foreign key.
+func (a *alteration) checkKey(ctx context.Context, unique bool) error {
+	t := a.Table()
+	if err := cmp.Or(a.requireKeys(ctx), t.CheckKeyKind(unique)); err != nil || t.Kind != catalog.Events {
+		return err
+	}
+	return a.Writer.Require(ctx, feature.Safeguards, "a unique constraint of an event table")
 }
 
 func (a *alteration) addKey(c *catalog.Catalog, st parse.Key) (err error) {

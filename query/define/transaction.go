@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/write"
@@ -50,8 +51,11 @@ func (e *Engine) planLocked(ctx context.Context, b *catalog.Batch, f change) (er
 	return err
 }
 
-// place chooses the Raft group of a new table.
+// place chooses the Raft group and the range of IDs of a new table.
 func (s *statement) place(c *catalog.Catalog, def *catalog.Table) {
+	if s.Writer.Has(feature.Safeguards) {
+		def.UseTemporaryID()
+	}
 	if s.PlaceBySchema {
 		c.PlaceWithSchema(def, s.transaction() != nil)
 	}

@@ -36,7 +36,7 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 		retyped = s.retypedColumns(ctx, cat, old, def)
 	}
 	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
-		if c.Version() != cat.Version() {
+		if !c.OnlyTemporarySince(cat.Version()) {
 			return nil, duck.ErrCatalogChanged
 		}
 		old := c.StoredView(def.Namespace, def.Name)

@@ -153,10 +153,19 @@ func (o *opening) view() (*materializer.View, error) {
 	if err != nil {
 		return nil, fmt.Errorf("take view: %w", err)
 	}
-	if v.Catalog().Version() != o.Catalog {
+	if !o.fits(v.Catalog()) {
 		return nil, errors.Join(ErrCatalogChanged, v.Close())
 	}
 	return v, nil
+}
+
+// fits reports whether the plan of the read is valid in c. The temporary objects of other sessions can
+// change too often for it to be planned again each time.
+func (o *opening) fits(c *catalog.Catalog) bool {
+	return c.Version() == o.Catalog || c.OnlyTemporarySince(o.Catalog) && !slices.ContainsFunc(o.tables, func(t *catalog.Table) bool {
+		now := c.TableByID(t.ID)
+		return now == nil || now.Revision != t.Revision
+	})
 }
 
 // join begins the read if the mirrors show v already, or a newer view if the read has one table.

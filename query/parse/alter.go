@@ -14,6 +14,8 @@ type AlterTable struct {
 	IfExists bool
 	Noun     string // "view" or "index" in place of TABLE, else empty
 	Actions  []Alteration
+
+	Concurrently bool // of CREATE UNIQUE INDEX
 }
 
 // AlterationKind says what an Alteration does.

@@ -24,6 +24,8 @@ type DropIndex struct {
 	Index    TableName
 	IfExists bool
 	Cascade  bool
+
+	Concurrently bool
 }
 
 // PartStyle is what follows a column or an expression in CREATE INDEX.
@@ -53,7 +55,7 @@ func (t *translator) createIndex(s *pg.IndexStmt) (Statement, error) {
 	}
 	k.Sources = takeIndexSources(s)
 	if k.Parts, k.Where, err = t.indexElements(s.IndexParams, s.WhereClause); s.Unique {
-		return AlterTable{Table: table, Actions: []Alteration{{Kind: AddKey, Keys: []Key{k}, Lenient: s.IfNotExists}}}, err
+		return AlterTable{Table: table, Actions: []Alteration{{Kind: AddKey, Keys: []Key{k}, Lenient: s.IfNotExists}}, Concurrently: s.Concurrent}, err
 	}
 	return CreateIndex{Name: s.Idxname, IfNotExists: s.IfNotExists, Table: table, Key: k}, err
 }
@@ -102,5 +104,5 @@ func dropIndex(s *pg.DropStmt) (Statement, error) {
 	if len(path) == 2 {
 		name.Namespace = path[0]
 	}
-	return DropIndex{Index: name, IfExists: s.MissingOk, Cascade: s.Behavior == pg.DropBehavior_DROP_CASCADE}, nil
+	return DropIndex{Index: name, IfExists: s.MissingOk, Cascade: s.Behavior == pg.DropBehavior_DROP_CASCADE, Concurrently: s.Concurrent}, nil
 }

@@ -295,7 +295,7 @@ func (g *guard) settle(c *catalog.Catalog, b *catalog.Batch, p *materializer.Pre
 		}
 		var err error
 		if a.Done {
-			err = g.done(t, i, m, p.Change(i), again)
+			err = g.done(t, i, m, *p.Change(i), again)
 		} else {
 			err = g.skipped(t, i, p)
 		}

@@ -43,7 +43,7 @@ func (p *Permit) Outdated() bool {
 		return false
 	}
 	t := c.TableByID(p.table.ID)
-	if t == nil || !t.OnlyIndexesBuiltSince(p.table) {
+	if t == nil || !t.PresentsRowsAs(p.table) {
 		return true
 	}
 	before, now := p.catalog.Rights(), c.Rights()

@@ -53,7 +53,7 @@ func (e *Engine) openRepeatable(ctx context.Context, c *call.Call, p *Plan, chan
 func (p *Plan) checkDefinitions(then *catalog.Catalog) error {
 	for _, t := range p.Tables {
 		old := then.TableByID(t.ID)
-		if old == nil || !t.OnlyIndexesBuiltSince(old) || !slices.Equal(then.Rights().Policies(t.ID), p.planner.catalog.Rights().Policies(t.ID)) {
+		if old == nil || !t.PresentsRowsAs(old) || !slices.Equal(then.Rights().Policies(t.ID), p.planner.catalog.Rights().Policies(t.ID)) {
 			return errNotRepeatable("the definition of a table")
 		}
 	}

@@ -91,7 +91,7 @@ func (c *changer) add(address catalog.Mutation, evaluate bool) error {
 	if c.expressions += m.ExpressionSize(); c.expressions > maxExpressionBytes {
 		return c.tooMany()
 	}
-	return nil
+	return c.Interactive().reserve(len(c.batch.Mutations), c.bytes/2) // bytes counts each row twice
 }
 
 // searchAllowance returns the budget of a search. It can be cancelled, so the number of rows has no

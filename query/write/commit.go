@@ -45,7 +45,9 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 		once.User, once.Key = c.Caller.Name, rand.Text()
 	}
 	b := once.Batch(c)
+	changes.Seal()
 	b.Mutations = slices.Concat(checks, changes.Batch.Mutations)
+	changes.Batch.Mutations = b.Mutations[len(checks):] // frees the other copy
 	receipt, err = x.engine.Writer.Write(lock.Exempt(ctx), &b)
 	if once.Note(receipt); err != nil {
 		return receipt, x.explain(ctx, err, len(checks))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -45,11 +46,15 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 	}
 	mutations = append(slices.Clip(mutations), catalog.UseDefinitions())
 	err := errUnlocked
-	for claims := materializer.TableClaims(c, mutations); errors.Is(err, errUnlocked); claims = x.missing {
-		if err := x.lockCatalog(ctx, c, claims...); err != nil {
+	claims := append(x.engine.Writer.DependencyClaims(c, mutations), materializer.ChangeClaims(ctx, c, mutations)...)
+	for ; errors.Is(err, errUnlocked); claims = x.missing {
+		if err := x.lockDefinitions(ctx, c, claims...); err != nil {
 			return err
 		}
 		err = x.tx.changes.Evaluate(mutations)
+	}
+	if _, refused := errors.AsType[*catalog.Refusal](err); refused && !x.Catalog().OnlyTemporarySince(c.Version()) {
+		return duck.ErrCatalogChanged
 	}
 	if err != nil {
 		return err
@@ -57,12 +62,15 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 	return x.count(mutations...)
 }
 
-// lockCatalog locks the catalog and then claims. It fails if c is outdated by then.
-func (x *Interactive) lockCatalog(ctx context.Context, c *catalog.Catalog, claims ...lock.Claim) error {
-	if err := x.Lock(ctx, append([]lock.Claim{materializer.CatalogClaim()}, claims...)...); err != nil {
+// lockDefinitions takes the locks of a statement that was planned with c. It fails if c was outdated
+// before the transaction had them.
+func (x *Interactive) lockDefinitions(ctx context.Context, c *catalog.Catalog, claims ...lock.Claim) error {
+	missing := x.owner.Missing(claims)
+	if err := x.Lock(ctx, missing...); err != nil {
 		return err
 	}
-	if x.relies = true; x.Catalog() != c {
+	x.relies = x.relies || len(claims) > 0
+	if len(missing) > 0 && x.Catalog() != c {
 		return duck.ErrCatalogChanged
 	}
 	if !c.IsPrivate() {
@@ -72,7 +80,8 @@ func (x *Interactive) lockCatalog(ctx context.Context, c *catalog.Catalog, claim
 }
 
 // Freeze precedes a validation of the rows of t, a table of c. It excludes other writers, and makes
-// the commit fail if one has written nevertheless.
+// the commit fail if one has written nevertheless. A concurrent validation admits them, unless the
+// transaction has altered t: they would not obey a constraint that it has added.
 func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog.Table) error {
 	if t.IsNew() {
 		return nil
@@ -80,7 +89,11 @@ func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog
 	if c.GroupOf(log.Partition{Table: t.ID}) != c.GroupOf(log.Partition{Table: catalog.SystemTables}) {
 		return materializer.ErrOutsideCatalogGroup
 	}
-	if err := x.lockCatalog(ctx, c, lock.OnTable(t.ID, lock.Update)); err != nil {
+	claims := []lock.Claim{materializer.CatalogClaim(), materializer.AlterClaim(ctx, t)}
+	if identity.IsTemporary(t.Namespace) {
+		claims = claims[1:]
+	}
+	if err := x.lockDefinitions(ctx, c, claims...); err != nil || !x.owner.Holds(lock.OnTable(t.ID, lock.Update)) {
 		return err
 	}
 	for i := range log.PartitionID(t.Partitions) {

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/retry"
+	"kalamlog.dev/kalam/query/txbudget"
 )
 
 // Options configures an Engine. All fields are required.
@@ -29,6 +30,7 @@ type Options struct {
 	Reads        *read.Engine // finds rows that only a query can find
 	Policies     *policy.Engine
 	Sequences    *sequence.Service
+	Budget       *txbudget.Budget
 	Statements   *prometheus.CounterVec // counts the batches that were written
 }
 

@@ -308,7 +308,7 @@ func (in *inserter) add(row []expr.Value) error {
 	}
 	in.batch.Mutations = append(in.batch.Mutations, m)
 	in.bytes += len(m.Key) + len(m.Row)
-	return nil
+	return in.Interactive().reserve(len(in.batch.Mutations), in.bytes)
 }
 
 // draftQuery adds the mutations of the rows that a query returns.

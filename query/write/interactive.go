@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/txbudget"
 )
 
 // maxInteractiveBytes bounds the mutations of an Interactive, so that they fit into one log entry.
@@ -41,6 +43,9 @@ type Interactive struct {
 	epoch   string              // see ExpectEpoch
 
 	modes []constraint.Mode // of SET CONSTRAINTS
+
+	account        *txbudget.Account
+	savepointBytes int
 }
 
 var errTransactionSize = problem.New(problem.NotAtomic, "a transaction can write at most %d rows and %d MiB", maxInteractiveRows, maxInteractiveBytes>>20).
@@ -56,6 +61,8 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 	}
 	x := &Interactive{engine: e, tx: e.begin(Script{Call: c}), owner: e.Materializer.Locks().NewOwner(c.Caller.Name, lock.Transaction)}
 	x.tx.interactive, x.owner.Admin = x, c.Caller.Admin
+	x.account = e.Budget.Open(&c.Caller)
+	x.account.UserLimit = c.UserMemory
 	x.tx.changes.Admit(func(claims []lock.Claim) error {
 		if x.missing = slices.DeleteFunc(x.owner.Missing(claims), func(c lock.Claim) bool { return x.awaited[c] }); len(x.missing) > 0 {
 			return errUnlocked
@@ -69,7 +76,7 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 func (x *Interactive) Terms(c *call.Call) Terms {
 	now := x.tx.state.Catalog().Rights() // before the check, so that the next one sees a concurrent revocation
 	x.demoted = len(x.tx.changes.Batch.Mutations) > 0 && x.isDemoted(&c.Caller)
-	x.rights = now
+	x.rights, x.account.UserLimit = now, c.UserMemory
 	x.tx.caller, x.tx.catchUp = c.Caller, c.CatchUp
 	return Terms{Transaction: x.tx}
 }
@@ -111,7 +118,7 @@ func (x *Interactive) Lock(ctx context.Context, claims ...lock.Claim) error {
 
 // add evaluates the mutations of a statement under their locks, and sends its result.
 func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
-	if err := ret.checkUncommitted(); err != nil {
+	if err := cmp.Or(ret.checkUncommitted(), x.reserveFor(b.Mutations)); err != nil {
 		return err
 	}
 	from := len(x.tx.changes.Batch.Mutations)
@@ -129,6 +136,9 @@ func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b
 		}
 		if s.permit.Outdated() || x.Catalog().Outdates(before, t) {
 			return duck.ErrCatalogChanged
+		}
+		if x.tx.changes.AdoptKeys() != nil {
+			return materializer.ErrDefinitionsChanged // the cause is an earlier statement
 		}
 		err = x.evaluate(ctx, s, *b, ret != nil, searched)
 	}
@@ -189,7 +199,7 @@ func (x *Interactive) count(mutations ...catalog.Mutation) error {
 	if x.tx.written > maxInteractiveBytes || len(p.Changes()) > maxInteractiveRows {
 		return errTransactionSize
 	}
-	return err
+	return cmp.Or(err, x.account.Reserve(x.memory()))
 }
 
 func (x *Interactive) answer(ctx context.Context, s *statement, r heldResult) (err error) {
@@ -218,6 +228,7 @@ func (x *Interactive) Savepoint() Savepoint {
 // RollbackTo undoes the changes and releases the locks that followed a savepoint.
 func (x *Interactive) RollbackTo(ctx context.Context, s Savepoint) error {
 	x.tx.permits, x.tx.written, x.tx.preview = x.tx.permits[:s.permits], s.written, nil
+	defer x.EndStatement()
 	x.modes = s.modes
 	x.relies = x.relies && s.locks > 0
 	x.owner.ReleaseFrom(ctx, s.locks)
@@ -227,5 +238,8 @@ func (x *Interactive) RollbackTo(ctx context.Context, s Savepoint) error {
 	return nil
 }
 
-// Rollback releases the locks. It does nothing after Commit.
-func (x *Interactive) Rollback(ctx context.Context) { x.owner.Release(ctx) }
+// Rollback releases the locks and the memory. It does nothing after Commit.
+func (x *Interactive) Rollback(ctx context.Context) {
+	x.account.Set(0)
+	x.owner.Release(ctx)
+}

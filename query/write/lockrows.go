@@ -205,6 +205,9 @@ func (l *rowLocker) rowsOf(keys []expr.Value) (rows []lockedRow, _ error) {
 
 // lockAll locks candidates in order until it has as many as the query wants, and returns those.
 func (l *rowLocker) lockAll(ctx context.Context, found []candidate) (locked []candidate, _ error) {
+	if err := l.x.reserve(min(len(found), l.wanted), 0); err != nil {
+		return nil, err
+	}
 	for len(found) > 0 && len(locked) < l.wanted {
 		n := min(len(found), l.wanted-len(locked))
 		next := slices.DeleteFunc(slices.Clone(found[:n]), l.excluded)

@@ -265,7 +265,7 @@ func (m *merger) take(values []expr.Value) error {
 		return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
 			WithHint("narrow it to at most %d rows and %d MiB", maxAtomicRows, maxAtomicBytes>>20)
 	}
-	return nil
+	return m.Interactive().reserve(len(m.batch.Mutations), m.bytes)
 }
 
 // draft returns the mutation for one row of the query. values begins with the values of the action

@@ -55,7 +55,7 @@ func (x *Interactive) ForRows(ctx context.Context, all []catalog.Mutation, t *ca
 		if all, size = append(all, m), size+m.Size(); len(all) > maxInteractiveRows || size > maxInteractiveBytes {
 			return errTransactionSize.WithHint("this statement writes every row of %s", t.QualifiedName())
 		}
-		return err
+		return cmp.Or(err, x.reserve(len(all), size))
 	})
 	return all, err
 }

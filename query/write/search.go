@@ -407,7 +407,7 @@ func (s *searcher) found(values []expr.Value) error {
 		return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
 			WithHint("narrow it to at most %d rows and %d MiB", maxAtomicRows, maxAtomicBytes>>20)
 	}
-	return nil
+	return s.Interactive().reserve(len(s.rows), s.bytes)
 }
 
 func (s *searcher) computedValue(c row.Column, v expr.Value) (expr.Value, error) {

@@ -209,7 +209,7 @@ func (x *Transaction) changed(ctx context.Context, r heldResult, w *writing) err
 		if !x.preview.Applied[i].Done {
 			continue
 		}
-		if err := w.changed(ctx, x.preview.Change(i), i-first); err != nil {
+		if err := w.changed(ctx, *x.preview.Change(i), i-first); err != nil {
 			return uncommitted(err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // schedule runs the statements of several sessions in a fixed order.
@@ -59,22 +60,28 @@ func (s *schedule) step(t *testing.T, name, sql string, mustEnd bool) map[string
 // Each statement of testdata/isolation.txt must wait, fail or return rows as in PostgreSQL.
 func TestIsolation(t *testing.T) {
 	t.Parallel()
-	compareSchedule(t, "testdata/isolation.txt")
+	compareSchedule(t, "testdata/isolation.txt", false)
 }
 
 func TestKeyScenarios(t *testing.T) {
 	t.Parallel()
-	compareSchedule(t, "testdata/keys.txt")
+	compareSchedule(t, "testdata/keys.txt", false)
 }
 
-func compareSchedule(t *testing.T, file string) {
+func TestDefinitionLocks(t *testing.T) {
+	suite.Needs(t, "PostgreSQL")
+	t.Parallel()
+	compareSchedule(t, "testdata/definitionlocks.txt", true)
+}
+
+func compareSchedule(t *testing.T, file string, postgres bool) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	server, pg := startServer(t), pgtest.Start(t)
-	ours := newSchedule(func() session { return server.session(t) }, "SELECT count(*) FROM system.lock_waits")
+	ours := newSchedule(func() session { return server.sessionIn(t, postgres) }, "SELECT count(*) FROM system.lock_waits")
 	theirs := newSchedule(func() session {
 		s := postgresSession(t, pg)
 		s("SET deadlock_timeout = '1h'")

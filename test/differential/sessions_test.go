@@ -48,11 +48,17 @@ func postgresSession(t *testing.T, pg *pgtest.Server) session {
 
 func (s *server) session(t *testing.T) session {
 	t.Helper()
+	return s.sessionIn(t, false)
+}
+
+// sessionIn opens a session in Kalam's or PostgreSQL's dialect.
+func (s *server) sessionIn(t *testing.T, postgres bool) session {
+	t.Helper()
 	c := s.engine.OpenSession()
 	t.Cleanup(func() { c.Close(s.ctx) })
 	return func(sql string) string {
 		var out printedRows
-		err := c.Run(s.ctx, query.Request{SQL: sql}, &out)
+		err := c.Run(s.ctx, query.Request{SQL: sql, Postgres: postgres}, &out)
 		if p := problem.As(err); p != nil {
 			return errorclass.SQLState(p) + messageMark + p.Message
 		} else if err != nil {

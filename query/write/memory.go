@@ -1,0 +1,53 @@
+package write
+
+import "kalamlog.dev/kalam/materializer/catalog"
+
+// A statement reserves memory for its rows while it collects them, because their evaluation and their
+// locks need several times as much. At its end, the size of the transaction replaces the reservation.
+
+// memory estimates the bytes that the transaction occupies.
+func (x *Interactive) memory() int {
+	const (
+		perPermit = 300
+		copies    = 2 // a mutation and its encoding
+	)
+	return x.tx.changes.Memory() + x.owner.Memory() + x.tx.written*copies + len(x.tx.permits)*perPermit + x.savepointBytes
+}
+
+// reserve makes room for the rows of the current statement, which have some bytes in total. x may be nil.
+func (x *Interactive) reserve(rows, bytes int) error {
+	const (
+		perRow = 900
+		copies = 3 // also the new row
+	)
+	if x == nil {
+		return nil
+	}
+	return x.account.Reserve(x.account.Held() + rows*perRow + bytes*copies)
+}
+
+// reserveFor is reserve for complete mutations.
+func (x *Interactive) reserveFor(mutations []catalog.Mutation) error {
+	bytes := 0
+	for i := range mutations {
+		bytes += mutations[i].Size()
+	}
+	return x.reserve(len(mutations), bytes)
+}
+
+// ReserveSavepoints sets the memory that the caller needs for all savepoints.
+func (x *Interactive) ReserveSavepoints(bytes int) error {
+	err := x.account.Reserve(x.memory() - x.savepointBytes + bytes)
+	if err == nil {
+		x.savepointBytes = bytes
+	}
+	return err
+}
+
+// EndStatement must follow each statement, unless that has ended the transaction. x may be nil.
+func (x *Interactive) EndStatement() {
+	if x != nil {
+		x.missing = nil
+		x.account.Set(x.memory())
+	}
+}

@@ -1,0 +1,108 @@
+package system
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"sync"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/test/process"
+)
+
+// capMemory moves a server into a new cgroup below that of the test. It needs root, and with cgroup
+// version 2 a delegated memory controller.
+func capMemory(t *testing.T, s *process.Server, bytes int) error {
+	own, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return err
+	}
+	parent, limit := "", "memory.max"
+	if m := regexp.MustCompile(`:memory:(.*)`).FindSubmatch(own); m != nil {
+		parent, limit = "memory"+string(m[1]), "memory.limit_in_bytes"
+	} else if m := regexp.MustCompile(`0::(.*)`).FindSubmatch(own); m != nil {
+		parent = string(m[1])
+	}
+	dir := filepath.Join("/sys/fs/cgroup", parent, "kalam-test-"+strconv.Itoa(s.PID()))
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	t.Cleanup(func() {
+		s.Kill()
+		os.Remove(dir)
+	})
+	if err := os.WriteFile(filepath.Join(dir, limit), []byte(strconv.Itoa(bytes)), 0o644); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(s.PID())), 0o644)
+}
+
+// Together, the transactions would need twice the memory that the server has.
+func TestTransactionsUnderMemoryCap(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	const limit, sessions, rows = 512 << 20, 12, 90_000
+	c := newClusterRig(t)
+	c.peers = nil
+	c.env = func(int) []string { return []string{"KALAM_LIMITS_MEMORY=512MiB", "GOGC=", "GOMEMLIMIT="} }
+	c.start(1)
+	s := c.servers[1]
+	if err := capMemory(t, s, limit); err != nil {
+		t.Logf("without a cgroup, only the peak of the resident memory is checked: %v", err)
+	}
+	c.sql(1, "CREATE TABLE t (id int PRIMARY KEY, a int, b text, c numeric(8,2), d bool)")
+	connect := func() *pgtest.Conn {
+		return pgtest.ConnectTo(t, "postgres://root@"+s.Postgres+"/kalam?sslmode=disable")
+	}
+	insert := func(n int) string {
+		return fmt.Sprintf("INSERT INTO t (id) SELECT generate_series(%d, %d);", n*rows, (n+1)*rows-1)
+	}
+	run := func(conn *pgtest.Conn, sql string) {
+		t.Helper()
+		if _, err := conn.Exec(sql); err != nil {
+			t.Fatalf("%s: %v", sql, err)
+		}
+	}
+
+	var all sync.WaitGroup
+	admitted := make(chan *pgtest.Conn, sessions)
+	for n := range sessions {
+		conn := connect()
+		all.Go(func() {
+			if _, err := conn.Exec("BEGIN;" + insert(n)); err == nil {
+				admitted <- conn
+			} else if pgtest.SQLState(err) != "53200" {
+				t.Errorf("session %d: %v", n, err)
+			}
+		})
+	}
+	all.Wait()
+	if len(admitted) != 1 {
+		t.Fatalf("%d transactions were admitted, want 1", len(admitted))
+	}
+	large := <-admitted
+	run(large, insert(sessions)) // alone, it may exceed the budget
+	run(connect(), "BEGIN; INSERT INTO t (id) VALUES (-1); COMMIT")
+	run(large, "COMMIT")
+	if got := (&diskRig{t: t, server: s}).metric("kalam_query_transaction_bytes"); got != "0" {
+		t.Errorf("the transactions have ended, but hold %s bytes", got)
+	}
+
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	kib := func(name string) int {
+		n, _ := strconv.Atoi(string(regexp.MustCompile(name + `:\s*(\d+)`).FindSubmatch(status)[1]))
+		return n
+	}
+	peak := kib("VmHWM") - kib("RssFile") // the kernel can evict the program's code
+	t.Logf("peak: %d MiB", peak>>10)
+	if peak<<10 > limit {
+		t.Error("the server has exceeded limits.memory")
+	}
+}
