@@ -158,6 +158,11 @@ func (a *applier) put(t *catalog.Table, op row.ChangeOp, m *catalog.RawMutation)
 		return effect{op: op, row: m.Row}, nil
 	}
 	a.load(t, row)
+	for i, v := range a.values {
+		if c := &t.Schema().Columns[i]; c.Trimmed && c.Trim(v) != v {
+			return refuse(problem.New(problem.InvalidValue, "the type of column %q has changed during the write", c.Name).WithHint("repeat the write"))
+		}
+	}
 	return a.encode(t, op)
 }
 
@@ -240,7 +245,7 @@ func (a *applier) evaluate(t *catalog.Table, row expr.Row, c row.Column, encoded
 		return expr.Value{}, err
 	}
 	if v.IsNull() || program.Type().Equal(c.Type) {
-		return v, nil
+		return c.Trim(v), nil
 	}
 	if err := a.meter().Spend(expr.CastCost(v, c.Type)); err != nil {
 		return expr.Value{}, err

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/indexing"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
@@ -64,6 +65,33 @@ func (v *View) ScanKey(t *catalog.Table, ix *catalog.Index, r storage.Range, eac
 		}
 	}
 	return nil
+}
+
+// HasKey implements catalog.StoredKeys.
+func (m *Materializer) HasKey(of catalog.TableKey, value catalog.KeyValue) (found bool, _ error) {
+	if of.Key.ID == 0 {
+		at, ok := constraint.Parent(of, value, nil)
+		if !ok {
+			return false, nil
+		}
+		version, err := m.VersionAt(at)
+		return version != problem.NoVersion, err
+	}
+	v, err := m.View()
+	if err != nil {
+		return false, err
+	}
+	defer v.Close()
+	t := v.Catalog().TableByID(of.Table.ID)
+	if t.KeyByID(of.Key.ID) == nil { // a transaction has yet to commit it
+		return false, nil
+	}
+	entries := storage.Range{Start: value.Prefix, End: storage.After(value.Prefix)}
+	err = v.ScanKey(t, &catalog.Index{ID: of.Key.ID}, entries, func(IndexedRow, log.PartitionID) bool {
+		found = true
+		return false
+	})
+	return found, err
 }
 
 // Keys yields the keys of a partition of t and the size of their rows, from a key on.

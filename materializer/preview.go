@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
@@ -117,6 +118,9 @@ func (p *Preview) fold(b *catalog.Batch) error {
 	s := p.step
 	if s.catalog = p.catalogFor(b); p.private.err != nil {
 		return p.private.err
+	}
+	if p.state.features.Active() < feature.Safeguards {
+		dropExactValues(s.catalog, b)
 	}
 	if err := s.reader.Reset(catalog.EncodeBatch(b)); err != nil {
 		return err

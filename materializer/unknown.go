@@ -85,8 +85,11 @@ func compileUnsure(t *catalog.Table, n expr.Node, a expr.Allowance) error {
 }
 
 // checkKnown refuses a batch with a function or operator that does not exist, so that no input
-// can make apply stop.
+// can make apply stop. During an upgrade, it first removes what only this release knows.
 func (w *Writer) checkKnown(ctx context.Context, b *catalog.Batch) error {
+	if w.catalog != nil && !w.Has(feature.Safeguards) {
+		dropExactValues(w.catalog(), b)
+	}
 	check := func(m *catalog.Mutation, n expr.Node) error {
 		if w.catalog == nil || expr.SurelyKnown(n) {
 			return nil

@@ -108,7 +108,7 @@ func (t *CopyFrom) run(ctx context.Context, p *postgres, piece parse.Piece, out 
 		insert.Columns = append(insert.Columns, c.Name)
 	}
 	c, terms := *p.Call, p.terms
-	c.Host, c.Translated = p.host, true
+	c.Host, c.Translated, c.Defaults = p.host, true, p.localDefaults()
 	c.Postgres, terms.Steps = false, t.Steps || !t.Atomic && terms.Transaction == nil && p.Local.Settings.CopyInSteps
 	open := func() (write.Source, error) { return t.Open(ctx, columns) }
 	err = p.engine.writes.Copy(ctx, call.Statement{Call: &c, Text: piece.Text()}, terms, insert, open, out)

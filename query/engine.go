@@ -226,7 +226,7 @@ func New(o Options) (*Engine, error) {
 	}
 	e.stopLocks = o.Materializer.StartLocks(o.Log, o.Writer, o.LockPeers)
 	e.sequences = sequence.New(sequence.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Clock: o.Clock, Peers: o.SequencePeers})
-	o.IDs.Counters = e.sequences
+	o.IDs.Counters, o.IDs.Keys = e.sequences, o.Materializer
 	e.writes = write.New(write.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Policies: e.policies, Statements: e.statements, Sequences: e.sequences, Budget: e.budget})
 	e.descriptions = &describe.Engine{Log: o.Log, Sequences: e.sequences, Materializer: o.Materializer, Reads: e.reads}
 	e.definitions = define.New(define.Options{

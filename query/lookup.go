@@ -138,7 +138,7 @@ func completeKey(caller identity.Caller, t *catalog.Table, key []expr.Value) ([]
 		if w.IsNull() {
 			return nil, problem.New(problem.NotNull, "key column %q is NULL", c.Name)
 		}
-		out[i] = w
+		out[i] = c.Trim(w)
 	}
 	if t.Kind == catalog.User && !caller.AllRows && out[0].Str() != caller.Name {
 		return nil, problem.New(problem.Forbidden, "these are the rows of another user")
@@ -148,6 +148,10 @@ func completeKey(caller identity.Caller, t *catalog.Table, key []expr.Value) ([]
 
 // row reads a row that the caller may see by its key.
 func (e *Engine) row(t *catalog.Table, may *catalog.ColumnRights, key []expr.Value, seen *policy.Bound) (Row, error) {
+	key, err := t.StoredKey(e.Materializer, key)
+	if err != nil {
+		return Row{}, err
+	}
 	p, raw, err := access.AddressOf(t, key)
 	if err != nil {
 		return Row{}, err

@@ -72,6 +72,9 @@ func (p *postgres) execute(ctx context.Context, piece parse.Piece, st *translati
 	}
 	c := *p.Call
 	c.Host, c.Translated, c.Unscaled = p.host, true, st.Unscaled
+	if st.Analyzed {
+		c.Defaults = p.localDefaults()
+	}
 	if c.Postgres = false; !p.Describe {
 		if c.Params, err = p.params(st); err != nil {
 			return err

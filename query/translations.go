@@ -6,8 +6,10 @@ import (
 	"strings"
 	"weak"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
@@ -28,6 +30,8 @@ type translations struct {
 	basis  translationBasis
 	byText map[string]*translation
 	bytes  int
+
+	defaults map[*row.Default]expr.Node // see pgsql.LocalDefault
 }
 
 type translationBasis struct {
@@ -67,14 +71,20 @@ func (p *postgres) translate(piece parse.Piece) (*translation, error) {
 	return p.translateText(piece, piece.Text())
 }
 
-func (p *postgres) translateText(piece parse.Piece, text string) (t *translation, err error) {
-	c := p.visibleCatalog()
+// translations returns the session's cache, which it empties if that is out of date or full.
+func (p *postgres) translations(c *catalog.Catalog) *translations {
 	basis := translationBasis{weak.Make(c), p.Caller.Name, p.Caller.Login.Token, p.Caller.Login.Role, p.context(), p.style().Notation}
 	cache, _ := p.Local.Translations.(*translations)
 	if cache == nil || cache.basis != basis || cache.bytes > maxTranslationBytes {
-		cache = &translations{basis: basis, byText: map[string]*translation{}}
+		cache = &translations{basis: basis, byText: map[string]*translation{}, defaults: map[*row.Default]expr.Node{}}
 		p.Local.Translations = cache
 	}
+	return cache
+}
+
+func (p *postgres) translateText(piece parse.Piece, text string) (t *translation, err error) {
+	c := p.visibleCatalog()
+	cache := p.translations(c)
 	style := *cmp.Or(p.LiteralStyle, new(p.style()))
 	if t = cache.byText[text]; t != nil && t.style == style && slices.Equal(t.declared, p.ParamTypes) {
 		return t, nil

@@ -190,7 +190,7 @@ func (b *Budget) CompileFilter(n Node, fields []Field) (*Program, error) {
 
 // CompileStored is the function CompileStored, but charges b.
 func (b *Budget) CompileStored(n Node, fields []Field) (*Program, error) {
-	return (&compiler{fields: fields, stored: true, plainCasts: true, meter: meter{budget: b}}).compile(n, false)
+	return (&compiler{fields: fields, stored: true, plainCasts: true, inexact: true, meter: meter{budget: b}}).compile(n, false)
 }
 
 // Constant is the function Constant, but charges b.

@@ -24,6 +24,9 @@ func CastTyped(v Value, from, to Type) (Value, error) {
 type casting struct {
 	try bool // elements of a list that cannot be cast become NULL
 	own bool // use the casts of owncast.go
+
+	exact   bool // use the rules of exactcast.go
+	inArray bool // the value is in a JSON array, where DuckDB reads no names of time zones
 }
 
 func castValue(v Value, t Type, how casting) (Value, error) {
@@ -118,11 +121,10 @@ func castable(from, to Type) error {
 // cast converts v from its static type to another type, for which castable must have returned nil.
 func cast(v Value, from, to Type) (Value, error) { return castMode(v, from, to, casting{}) }
 
-// tryCast is castMode, but returns NULL instead of an error, also for elements of lists.
-func tryCast(v Value, from, to Type, how casting) Value {
+// tryCast is castMode, but returns NULL for an invalid value, also for elements of lists.
+func tryCast(v Value, from, to Type, how casting) (Value, error) {
 	how.try = true
-	r, _ := castElement(v, from, to, how)
-	return r
+	return castElement(v, from, to, how)
 }
 
 // castMode is cast with options.
@@ -137,13 +139,17 @@ func castMode(v Value, from, to Type, how casting) (Value, error) {
 	case how.own && isOwnCast(v.kind, to.Kind):
 		return ownCast(v, to)
 	case to.Kind == JSONB:
-		return castToJSONB(v)
+		return how.scaled(castToJSONB(v))
 	case v.kind == JSONB:
-		return castFromJSONB(v, to, how.try)
+		return castFromJSONB(v, to, how)
 	case v.kind == JSON && to.Kind == Text:
 		return TextOf(v.str), nil
 	case v.kind == JSON:
-		return castFromJSON(v.str, to, how.try)
+		return castFromJSON(v.str, to, how)
+	case how.exact && to.Kind == Text && from.base().Kind == JSON:
+		return TextOf(joinDocuments(v, "NULL")), nil
+	case how.exact && to.Kind == JSON && from.Elem != nil && from.Elem.Kind.IsJSON():
+		return JSONOf(joinDocuments(v, "null")), nil
 	case to.Kind == Text:
 		return TextOf(string(appendTextAs(nil, v, from))), nil
 	case to.Kind == JSON:
@@ -151,7 +157,7 @@ func castMode(v Value, from, to Type, how casting) (Value, error) {
 	case v.kind == Text && to.Kind == List:
 		return castTextToList(v.str, to, how)
 	case v.kind == Text:
-		return castText(v, to)
+		return how.fromText(v.str, to)
 	case v.kind == List:
 		return castList(v, from, to, how)
 	case isNumeric(v.kind) || v.kind == Bool:
@@ -163,7 +169,7 @@ func castMode(v Value, from, to Type, how casting) (Value, error) {
 // castElement casts an element of a list. If that fails and how.try is set, it returns NULL.
 func castElement(v Value, from, to Type, how casting) (Value, error) {
 	r, err := castMode(v, from, to, how)
-	if err != nil && how.try {
+	if how.ignores(err) {
 		return Value{}, nil
 	}
 	return r, err

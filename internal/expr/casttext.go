@@ -144,6 +144,13 @@ func parseUUID(s string) (hi, lo uint64, ok bool) {
 // castTextToList reads a list such as [a, b, NULL]. Elements may be quoted with ' or ", and a
 // backslash escapes the next character.
 func castTextToList(s string, to Type, how casting) (Value, error) {
+	if how.exact && to.Elem.Kind == JSON {
+		if array := strings.TrimSpace(s); ValidJSON(s) && array[0] == '[' {
+			return documentsOf(array), nil
+		} else if how.try {
+			return Value{}, invalidText(s, to)
+		}
+	}
 	parts, ok := splitList(s)
 	if !ok {
 		return Value{}, invalidText(s, to).WithHint("write it as [a, b, c]")

@@ -292,9 +292,9 @@ func finder(vs []Value) func(Value) bool {
 		case p == PhysicalBytes && vs[0].kind != Interval:
 			set := make(map[string]struct{}, len(vs))
 			for _, v := range vs {
-				set[v.str] = struct{}{}
+				set[WithoutScales(v).str] = struct{}{}
 			}
-			return func(v Value) bool { _, ok := set[v.str]; return ok }
+			return func(v Value) bool { _, ok := set[WithoutScales(v).str]; return ok }
 		case p.isInt() || p == PhysicalBool:
 			set := make(map[uint64]struct{}, len(vs))
 			for _, v := range vs {

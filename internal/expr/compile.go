@@ -203,6 +203,7 @@ type compiler struct {
 	stored     bool // see CompileStored
 	local      bool // see CompileLocal
 	plainCasts bool // DuckDB's casts, not those of owncast.go
+	inexact    bool // without the rules of exactcast.go
 	marks      marks
 	misread    *problem.Error // of the first text for which Program.Misread has one
 }
@@ -414,17 +415,20 @@ func (c *compiler) bindCast(n Cast) (operand, error) {
 	}
 	err = castable(x.typ, n.Type)
 	switch from, to := x.typ, n.Type; {
+	case problem.Is(err, problem.TypeMismatch) && n.Try && to.Kind == List && !c.inexact:
+		c.marks.exact = true
+		return fold1(x, to, func(v Value) (Value, error) { return withNullElements(v, to), nil }), nil
 	case problem.Is(err, problem.TypeMismatch) && n.Try:
 		return fold1(x, to, func(Value) (Value, error) { return Value{}, nil }), nil
 	case err != nil:
 		return operand{}, err
 	case n.Try:
-		refuse, how := c.refusal(x, to), c.casting(from, to)
+		refuse, how := c.refusal(x, to), c.casting(x, to)
 		return fold1(c.chargedCast(x, to), to, func(v Value) (Value, error) {
-			if refuse(v) != nil {
+			if !how.exact && refuse(v) != nil {
 				return Value{}, nil //nolint:nilerr // that is what TRY_CAST is for
 			}
-			return tryCast(v, from, to, how), nil
+			return tryCast(v, from, to, how)
 		}), nil
 	}
 	c.noteMisread(x, n.Type)
@@ -449,7 +453,7 @@ func (c *compiler) castTo(x operand, to Type) (operand, error) {
 	if x.use != nil {
 		x.val = x.use.castTo(to)
 	}
-	v, err := castMode(x.val, x.typ, to, c.casting(x.typ, to))
+	v, err := castMode(x.val, x.typ, to, c.casting(x, to))
 	if err != nil {
 		return operand{}, err
 	}
@@ -478,6 +482,9 @@ func (c *compiler) refusal(x operand, to Type) func(Value) error {
 	from := x.typ
 	if from.Kind == JSON && holdsDates(to) && !c.plainCasts {
 		c.marks.casts = true
+		return func(v Value) error { return checkYears(v, to) }
+	}
+	if from.Kind == Text && to.Kind == List && !c.inexact {
 		return func(v Value) error { return checkYears(v, to) }
 	}
 	for from.Kind == List && to.Kind == List && from.Elem != nil && to.Elem != nil {
@@ -515,7 +522,7 @@ func (c *compiler) convert(x operand, to Type) operand {
 		x.literal = false
 		return x
 	}
-	refuse, how := c.refusal(x, to), c.casting(from, to)
+	refuse, how := c.refusal(x, to), c.casting(x, to)
 	y := fold1(c.chargedCast(x, to), to, func(v Value) (Value, error) {
 		r, err := castMode(v, from, to, how)
 		if err == nil {

@@ -79,7 +79,7 @@ func TestDifferentialTextCasts(t *testing.T) {
 			differ := 0
 			for i, v := range values {
 				got := "∅"
-				if r := tryCast(v, typeOf(Text), to, casting{}); r.kind != Null {
+				if r, _ := tryCast(v, typeOf(Text), to, casting{}); r.kind != Null {
 					got = string(appendTextAs(nil, r, to))
 				}
 				if got != want[i] && !wrongInDuckDB(texts[i], want[i], to) {
@@ -157,7 +157,7 @@ func TestDifferentialZonedText(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, v := range values {
-		r := tryCast(v, typeOf(Text), typeOf(TimestampTZ), casting{})
+		r, _ := tryCast(v, typeOf(Text), typeOf(TimestampTZ), casting{})
 		if r.kind != Null && r.String() != want[i] || r.kind == Null && want[i] != "∅" && !strings.ContainsAny(texts[i][1:], "ZTnixE") && !wordAfterTime.MatchString(texts[i]) {
 			t.Errorf("CAST(%q AS TIMESTAMPTZ): got %s, want %s", texts[i], r, want[i])
 		}

@@ -107,12 +107,18 @@ func (f JSONBFunction) bind(c *compiler, name string, xs []operand) (operand, er
 		}
 		args[i] = c.charged(x, jsonPrice)
 	}
+	converts := letters == "a" // the others get their numbers from JSONB arguments
+	trims := converts && c.inexact
+	c.marks.exact = c.marks.exact || converts
 	list := applyN(args, listType(Type{}), func(vs []Value) (Value, error) { return ListOf(slices.Clone(vs)), nil })
 	return c.paying(typeOf(f.Result), func(b *Budget, v arguments) (Value, error) {
 		if f.parameters != "a*" && slices.ContainsFunc(*v[0].list, Value.IsNull) {
 			return Value{}, nil
 		}
 		r, err := f.eval(b, *v[0].list)
+		if trims {
+			r = WithoutScales(r)
+		}
 		return r, cmp.Or(err, checkTextSize(len(r.str)), b.Spend(costOf(r)))
 	}, list), nil
 }

@@ -12,8 +12,8 @@ import (
 
 // parseJSONB converts JSON text to its normal form.
 func parseJSONB(text string) (Value, error) {
-	key, err := JSONBKey(nil, text)
-	return JSONBOfKey(key), err
+	key, err := appendJSONBKey(nil, text, true)
+	return jsonbOfKey(key), err
 }
 
 func castToJSONB(v Value) (Value, error) {
@@ -27,22 +27,30 @@ func castToJSONB(v Value) (Value, error) {
 	return r, err
 }
 
-func castFromJSONB(v Value, to Type, try bool) (Value, error) {
+func castFromJSONB(v Value, to Type, how casting) (Value, error) {
 	switch {
 	case to.Kind == Text || to.Kind == JSON:
 		return Value{kind: to.Kind, str: v.str}, nil
 	case isNumeric(to.Kind) && jsonbType(v.str) == "number":
 		return castText(TextOf(v.str), to)
 	}
-	if err := checkYears(JSONOf(v.str), to); err != nil {
+	if err := checkYears(JSONOf(v.str), to); err != nil && (!how.exact || !how.try) {
 		return Value{}, err
 	}
-	return castFromJSON(v.str, to, try)
+	return castFromJSON(v.str, to, how)
 }
 
-// AppendToJSONB appends the JSON that to_jsonb makes of v, but not in normal form.
-func AppendToJSONB(dst []byte, v Value) []byte {
+// AppendToJSONB appends the JSON that to_jsonb makes of v, but not in normal form. A decimal
+// keeps its scale, unless that is at least the scale with which a plain NUMERIC is padded.
+func AppendToJSONB(dst []byte, v Value) []byte { return appendDocument(dst, v, plainScale) }
+
+// AppendWithScales is like AppendToJSONB, but every decimal keeps its scale.
+func AppendWithScales(dst []byte, v Value) []byte { return appendDocument(dst, v, maxPrecision+1) }
+
+func appendDocument(dst []byte, v Value, paddedScale uint8) []byte {
 	switch k := v.kind; {
+	case k == Decimal && v.scale >= paddedScale:
+		return bytes.TrimSuffix(bytes.TrimRight(appendText(dst, v), "0"), []byte("."))
 	case k == Decimal || k == hugeInt:
 		return appendText(dst, v)
 	case k == Blob:
@@ -57,7 +65,7 @@ func AppendToJSONB(dst []byte, v Value) []byte {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = AppendToJSONB(dst, e)
+		dst = appendDocument(dst, e, paddedScale)
 	}
 	return append(dst, ']')
 }

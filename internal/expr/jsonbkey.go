@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// A JSONB value is JSON text in normal form. Its sort key is a reversible encoding whose bytes are
-// ordered as PostgreSQL orders the values. Indexes and views store sort keys, so the format is fixed:
+// A JSONB value is JSON text in normal form. Its sort key encodes all but the scales of its numbers, in
+// the order that PostgreSQL gives the values. Indexes and views store sort keys, so the format is fixed:
 //
 //	string    tag, each byte plus 1, 0
 //	number    tag, 4 bytes of biased exponent, significant digits, 0; inverted if it is negative
@@ -37,13 +37,14 @@ const (
 	maxPadding   = 40 // zeros; a number that needs more is written with an exponent
 )
 
-// JSONBKey appends the sort key of a JSON text. If a number is out of range, it returns an error
-// together with a key in which the exponent is clamped.
-func JSONBKey(dst []byte, text string) ([]byte, error) {
+// appendJSONBKey appends the sort key of a JSON text. If a number is out of range, it returns an error
+// together with a key in which the exponent is clamped. With scales, numbers keep the zeros at the end
+// of their fractions, and the result is only suitable for jsonbOfKey.
+func appendJSONBKey(dst []byte, text string, scales bool) ([]byte, error) {
 	if !ValidJSON(text) {
 		return nil, problem.New(problem.InvalidValue, "%q is not valid JSON", shorten(text))
 	}
-	e := keyEncoder{in: jsonScan{s: text}, out: slices.Grow(dst, len(text)+16)}
+	e := keyEncoder{in: jsonScan{s: text}, out: slices.Grow(dst, len(text)+16), scales: scales}
 	e.value()
 	if key := e.out[len(dst):]; key[0] == keyArray && len(key) == 5 {
 		return append(e.out[:len(dst)], keyEmptyRoot), nil
@@ -55,6 +56,8 @@ type keyEncoder struct {
 	in  jsonScan
 	out []byte
 	err error
+
+	scales bool
 }
 
 func (e *keyEncoder) value() {
@@ -92,17 +95,24 @@ func (e *keyEncoder) number(raw string) {
 	}
 	whole, fraction, _ := strings.Cut(text, ".")
 	digits := strings.TrimLeft(whole+fraction, "0")
+	scale := len(fraction) - exponent
+	exponent = len(digits) - scale
+	if !e.scales || scale <= 0 {
+		digits = strings.TrimRight(digits, "0")
+	} else if digits == "" {
+		digits, exponent, negative = strings.Repeat("0", 1+min(scale, len(fraction)+maxPadding)), 1, false
+	}
 	if digits == "" {
 		e.out = append(e.out, keyZero)
 		return
 	}
-	if exponent += len(digits) - len(fraction); max(exponent, -exponent) > maxExponent {
+	if max(exponent, -exponent) > maxExponent {
 		exponent = max(-maxExponent, min(exponent, maxExponent))
 		e.err = problem.New(problem.OutOfRange, "%s is out of the range of JSONB", shorten(raw))
 	}
 	start := len(e.out)
 	e.out = binary.BigEndian.AppendUint32(append(e.out, keyPositive), uint32(exponent+exponentBias))
-	e.out = append(append(e.out, strings.TrimRight(digits, "0")...), 0)
+	e.out = append(append(e.out, digits...), 0)
 	if negative {
 		invert(e.out[start:])
 		e.out[start] = keyNegative
@@ -162,8 +172,8 @@ func (e *keyEncoder) sort(members []keyMember) int {
 	return len(members)
 }
 
-// JSONBOfKey returns the value that has a sort key, or NULL if the key is malformed.
-func JSONBOfKey(key []byte) Value {
+// jsonbOfKey returns the value that has a sort key, or NULL if the key is malformed.
+func jsonbOfKey(key []byte) Value {
 	d := keyDecoder{in: decoder{src: key}, out: make([]byte, 0, len(key)+len(key)/2)}
 	if d.value(0); d.in.err != nil {
 		return Value{}

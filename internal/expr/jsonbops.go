@@ -8,8 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// The functions in this file take JSON in normal form, in which equal values have equal text. The
-// empty string stands for a missing value.
+// The functions in this file take JSON in normal form. The empty string stands for a missing value.
 
 // jsonMember is a member of an object, or an element of an array, whose name is empty.
 type jsonMember struct{ name, raw string }
@@ -111,7 +110,7 @@ func jsonbContains(b *Budget, doc, part string) (Value, error) {
 	if doc[0] == '[' && !isContainer(part) {
 		part = "[" + part + "]"
 	}
-	if found := containsPart(b, doc, part); !b.Exceeded() {
+	if found := containsPart(b, trimScales(doc), trimScales(part)); !b.Exceeded() {
 		return BoolOf(found), nil
 	}
 	return Value{}, b.err()
@@ -301,7 +300,7 @@ func buildObject(_ *Budget, v []Value) (Value, error) {
 		if k := pair[0].kind; k == Null || k == List || k.IsJSON() {
 			return Value{}, jsonbError("the key of an object must be a scalar that is not null")
 		}
-		members = append(members, jsonMember{jsonbText(string(AppendToJSONB(nil, pair[0]))).str, string(AppendToJSONB(nil, pair[1]))})
+		members = append(members, jsonMember{jsonbText(string(AppendWithScales(nil, pair[0]))).str, string(AppendToJSONB(nil, pair[1]))})
 	}
 	return parseJSONB(containerOf('{', members))
 }

@@ -94,7 +94,7 @@ func appendReal(dst []byte, f float64) []byte {
 
 // castFromJSON casts a JSON value to a type: null becomes NULL and an array a list. Strings are
 // read strictly as numbers, and leniently as other types.
-func castFromJSON(s string, to Type, try bool) (Value, error) {
+func castFromJSON(s string, to Type, how casting) (Value, error) {
 	sc := jsonScan{s: s}
 	c := sc.peek()
 	start := sc.pos
@@ -108,13 +108,20 @@ func castFromJSON(s string, to Type, try bool) (Value, error) {
 	case to.Kind == Text:
 		return cast(TextOf(jsonText(raw)), typeOf(Text), to)
 	case to.Kind == JSONB:
-		return parseJSONB(raw)
+		return how.scaled(parseJSONB(raw))
+	case to.Kind == JSON && how.exact:
+		return JSONOf(string(appendCompact(nil, raw))), nil
+	case to.Kind == Decimal && how.exact && (c == '-' || isDigit(c)):
+		return castText(TextOf(raw), to)
+	case to.Kind == Blob && how.exact && c != '"':
+		return blobOfJSON(raw), nil
 	case to.Kind == List && c == '[':
-		return castFromArray(raw, to, try)
+		how.inArray = true
+		return castFromArray(raw, to, how)
 	case c == '"' && (isNumeric(to.Kind) && to.Kind != Decimal || to.Kind == Bool):
 		return castStrict(unquoteJSON(raw), to)
 	case c == '"' && to.Kind != List:
-		return castText(TextOf(unquoteJSON(raw)), to)
+		return how.fromText(unquoteJSON(raw), to)
 	case isNumeric(to.Kind) || to.Kind == Bool:
 		if v, ok := jsonScalar(raw); ok {
 			if v.kind == Text {
@@ -126,13 +133,13 @@ func castFromJSON(s string, to Type, try bool) (Value, error) {
 	return Value{}, problem.New(problem.InvalidValue, "JSON %s is not a %s", shorten(raw), to)
 }
 
-func castFromArray(raw string, to Type, try bool) (Value, error) {
+func castFromArray(raw string, to Type, how casting) (Value, error) {
 	var out []Value
 	var err error
 	sc := jsonScan{s: raw}
 	sc.array(0, func(_ int, elem string) bool {
 		var v Value
-		if v, err = castFromJSON(elem, *to.Elem, try); err != nil && try {
+		if v, err = castFromJSON(elem, *to.Elem, how); how.ignores(err) {
 			v, err = Value{}, nil
 		}
 		out = append(out, v)

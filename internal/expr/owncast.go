@@ -19,12 +19,12 @@ import (
 //
 // Expressions that earlier releases have stored keep DuckDB's casts (stored.go).
 
-// Convert is CastValue with the casts that expressions use.
+// Convert is CastValue with the casts of this file. A number in JSONB keeps its scale.
 func Convert(v Value, t Type) (Value, error) {
 	if isOwnCast(v.kind, t.Kind) {
 		return ownCast(v, t)
 	}
-	return castValue(v, t, casting{own: true})
+	return castValue(v, t, casting{own: true, exact: t.HoldsJSONB()})
 }
 
 // HasOwnCast reports whether Convert and CastValue differ for values of one type that are cast to

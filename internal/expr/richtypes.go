@@ -26,7 +26,7 @@ func (v Value) SortKey() string {
 	if v.kind == Interval {
 		return intervalKey(v)
 	}
-	key, _ := JSONBKey(nil, v.str) // a JSONB value is valid
+	key, _ := appendJSONBKey(nil, v.str, false) // a JSONB value is valid
 	return string(key)
 }
 

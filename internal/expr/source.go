@@ -17,6 +17,12 @@ type Source struct {
 // Reads reports whether s names a column. s may be nil.
 func (s *Source) Reads(column string) bool { return s != nil && slices.Contains(s.Columns, column) }
 
+// NamesZone reports whether s converts a time to a given zone. Its translation does not show that if
+// the zone is UTC. s may be nil.
+func (s *Source) NamesZone() bool { return s != nil && zoneConversion().MatchString(s.SQL) }
+
+var zoneConversion = lazyRegexp(`AT TIME ZONE|\btimezone\(`)
+
 // Renamed returns s with another name for a column. s may be nil.
 func (s *Source) Renamed(column, to string) *Source {
 	if s.Reads(column) {

@@ -11,6 +11,9 @@ import (
 // maxPrecision is the greatest number of digits of a Decimal.
 const maxPrecision = 38
 
+// plainScale is the scale of a NUMERIC column that was declared without digits.
+const plainScale = 10
+
 // Type is an SQL type. The zero Type is the type of NULL. Use Equal to compare types.
 type Type struct {
 	Kind      Kind  `json:"kind"`
@@ -116,7 +119,7 @@ func (t Type) AsColumn() Type {
 	case t.Kind == List && t.Elem != nil:
 		return listType(t.Elem.AsColumn())
 	case t.Kind == Decimal:
-		return Type{Kind: Decimal, Precision: maxPrecision, Scale: 10, Width: 1}
+		return Type{Kind: Decimal, Precision: maxPrecision, Scale: plainScale, Width: 1}
 	}
 	return t
 }

@@ -301,6 +301,8 @@ func Canonical(v Value) Value {
 	switch {
 	case isFloat(v.kind) && v.float() == 0:
 		v.lo = 0
+	case v.kind == JSONB:
+		v.str = trimScales(v.str)
 	case v.kind == Interval:
 		return canonicalInterval(v)
 	case v.kind == List:

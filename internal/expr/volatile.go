@@ -49,6 +49,16 @@ func (s Session) Call(n Call) (v Value, ok bool, err error) {
 	return v, true, err
 }
 
+// Calls reports whether an expression calls a function of a kind.
+func Calls(n Node, kind FunctionKind) (found bool) {
+	Rewrite(n, func(n Node) Node {
+		f, ok := n.(Call)
+		found = found || ok && FunctionKindOf(f.Name) == kind
+		return n
+	})
+	return found
+}
+
 // claim evaluates jwt(path).
 func (s Session) claim(n Call) (Value, error) {
 	wrong := problem.New(problem.TypeMismatch, "jwt takes the path of a claim as a constant text").WithHint("write jwt('sub') or jwt('app.tenant')")

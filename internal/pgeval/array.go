@@ -115,7 +115,7 @@ func arraySearch(all bool) expr.Evaluator {
 
 func notDistinct(x, y expr.Value) bool {
 	if x.Kind() == expr.JSONB && y.Kind() == expr.JSONB { // comparing would parse both
-		return x.Str() == y.Str()
+		return expr.WithoutScales(x).Str() == expr.WithoutScales(y).Str()
 	}
 	if x.Kind().IsInteger() && y.Kind().IsInteger() {
 		return x.Int() == y.Int()

@@ -87,7 +87,7 @@ func wallClock(t time.Time) time.Time {
 
 // fromWallClock is the inverse of wallClock.
 func fromWallClock(wall time.Time, zone *time.Location) time.Time {
-	return wall.Add(-time.Duration(pgvalue.LocalOffset(wall.Unix(), zone)) * time.Second).In(zone)
+	return wall.Add(-time.Duration(expr.LocalOffset(wall.Unix(), zone)) * time.Second).In(zone)
 }
 
 func midnight(year int, month time.Month, day int) time.Time {

@@ -62,7 +62,7 @@ func (st Style) appendDateTime(dst []byte, v expr.Value) []byte {
 	case k == expr.Date:
 		t = time.Unix(n*secondsPerDay, 0)
 	case k == expr.TimestampTZ:
-		offset = offsetAt(t.Unix(), st.Zone)
+		offset = expr.OffsetAt(t.Unix(), st.Zone)
 	}
 	t = t.Add(time.Duration(offset) * time.Second).UTC()
 	clock := uint64(n%day+offset*second+8*day) % day
@@ -350,7 +350,7 @@ func (f *timeFields) offsetAt(local int64, zone *time.Location) (offset int64, e
 			return 0, errFormat
 		}
 	}
-	return LocalOffset(local, zone), err
+	return expr.LocalOffset(local, zone), err
 }
 
 func (f *timeFields) value(zone *time.Location) (expr.Value, error) {

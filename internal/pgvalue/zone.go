@@ -72,23 +72,6 @@ func parseOffset(text string) (seconds int64, ok bool) {
 	return seconds, hours != "" && h < 16 && m < 60 && s < 60
 }
 
-func offsetAt(unix int64, zone *time.Location) int64 {
-	if zone == nil || zone == time.UTC {
-		return 0
-	}
-	_, offset := time.Unix(unix, 0).In(zone).Zone()
-	return int64(offset)
-}
-
-// LocalOffset returns the seconds east of Greenwich at a local time, given in seconds since 1970. A time
-// that a transition skips has the earlier offset, and one that it repeats has the later offset.
-func LocalOffset(local int64, zone *time.Location) int64 {
-	if after := offsetAt(local+secondsPerDay, zone); offsetAt(local-after, zone) == after {
-		return after
-	}
-	return offsetAt(local-secondsPerDay, zone)
-}
-
 func appendOffset(dst []byte, seconds int64) []byte {
 	sign := byte('+')
 	if seconds < 0 {

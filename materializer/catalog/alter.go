@@ -16,6 +16,8 @@ import (
 type Alteration struct {
 	// Stepwise makes SetType set row.Column.Stepwise, which needs feature.Lake.
 	Stepwise bool
+	// KeepsScales does the same for row.Column.KeepsScales, which needs feature.Safeguards.
+	KeepsScales bool
 
 	before  *row.Schema // the columns of the unaltered table
 	table   Table       // the new definition; its newest columns are in schema
@@ -84,10 +86,10 @@ func (a *Alteration) nextColumnID() (id uint32) {
 	return id
 }
 
-// SetSpelling sets row.Column.Spelling, if the column exists.
-func (a *Alteration) SetSpelling(name, spelling string) {
-	if c, _, _ := a.column(name); c != nil && c.Spelling != spelling {
-		c.Spelling, a.columns = spelling, true
+// SetSpelling sets row.Column.Spelling and Trimmed, if the column exists.
+func (a *Alteration) SetSpelling(name, spelling string, trimmed bool) {
+	if c, _, _ := a.column(name); c != nil && (c.Spelling != spelling || c.Trimmed != trimmed) {
+		c.Spelling, c.Trimmed, a.columns = spelling, trimmed, true
 	}
 }
 
@@ -178,6 +180,7 @@ func (a *Alteration) SetType(name string, t expr.Type) error {
 	if err := checkWidening(name, c.Type, t, a.schema.IsKey(place)); err != nil {
 		return err
 	}
+	c.KeepsScales = a.KeepsScales && t.Kind == expr.JSONB
 	if c.Default, err = convertedDefault(c, t); err != nil {
 		return err
 	}
@@ -198,7 +201,9 @@ func convertedDefault(c *row.Column, t expr.Type) (*row.Default, error) {
 		return c.Default, nil
 	}
 	v, _, err := expr.DecodeValue(c.Default.Literal)
-	if err == nil {
+	if err == nil && c.KeepsScales && t.Kind == expr.JSONB {
+		v, err = expr.CastExact(v, t)
+	} else if err == nil {
 		v, err = expr.CastTyped(v, c.Type, t)
 	}
 	return &row.Default{Literal: expr.AppendValue(nil, v)}, err

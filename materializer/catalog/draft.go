@@ -20,6 +20,8 @@ import (
 type Drafter struct {
 	// Numbers supplies the defaults that come from sequences.
 	Numbers Numbers
+	// Defaults supplies those that depend on the time zone.
+	Defaults row.LocalDefaults
 
 	table   *Table
 	schema  *row.Schema
@@ -32,6 +34,8 @@ type Drafter struct {
 	row     []expr.Value    // reused
 	memory  slab            // for keys and rows
 
+	paddedKeys []*Key // see Table.paddedKeys
+
 	generated []int           // see Table.GeneratedColumns
 	programs  []*expr.Program // of generated
 	budget    *expr.Budget
@@ -43,6 +47,7 @@ func NewDrafter(t *Table, caller identity.Caller, now int64, ids *IDs) *Drafter 
 	s := t.Schema()
 	d := &Drafter{table: t, schema: s, caller: caller, now: now, ids: ids, keyOf: make([]bool, len(s.Columns))}
 	d.Numbers.IDs, d.generated = ids, t.GeneratedColumns()
+	d.paddedKeys = t.paddedKeys()
 	for _, c := range s.Key {
 		d.keyOf[c] = true
 	}
@@ -72,6 +77,9 @@ func (d *Drafter) Put(op MutationOp, values []expr.Value, set []bool) (Mutation,
 		}
 	}
 	r, err := d.complete(values, set)
+	if err == nil {
+		err = d.matchPadding(r)
+	}
 	if err == nil && d.generated != nil {
 		err = d.generate(r)
 	}
@@ -147,6 +155,9 @@ func (d *Drafter) Locate(values []expr.Value, set []bool) (log.Partition, []byte
 		}
 		row[i] = v
 	}
+	if err := d.matchPadding(row); err != nil {
+		return log.Partition{}, nil, err
+	}
 	return d.locate(row)
 }
 
@@ -214,17 +225,21 @@ func (d *Drafter) columnValue(c *row.Column, v expr.Value, given bool) (expr.Val
 	if c.Default == nil {
 		return expr.Value{}, nil
 	}
-	v, err := d.defaultValue(c.Default)
+	v, err := d.defaultValue(c)
 	if err != nil {
 		return expr.Value{}, err
 	}
-	if v.Kind() == expr.Text { // the name of the user or a claim, in a column of any type
+	if v.Kind() == expr.Text || c.Type.HoldsJSONB() { // such as a claim, in a column of any type
 		return assignInput(*c, v)
 	}
 	return AssignColumn(*c, v)
 }
 
-func (d *Drafter) defaultValue(def *row.Default) (expr.Value, error) {
+func (d *Drafter) defaultValue(c *row.Column) (expr.Value, error) {
+	if local := d.Defaults.Of(c); local != nil {
+		return local()
+	}
+	def := c.Default
 	if def.Func == "" {
 		v, _, err := expr.DecodeValue(def.Literal)
 		return v, err
@@ -236,7 +251,7 @@ func (d *Drafter) defaultValue(def *row.Default) (expr.Value, error) {
 	if def.Func == expr.ClaimFunction {
 		s.Claim = d.caller.Login.Claim
 	}
-	n := def.Call()
+	n := c.DefaultCall()
 	if f, ok := n.(expr.Call); ok {
 		if v, ok, err := s.Call(f); ok {
 			return v, err
@@ -297,7 +312,7 @@ func AssignColumn(c row.Column, v expr.Value) (expr.Value, error) {
 	if err != nil {
 		return expr.Value{}, expr.InColumn(c.Name, err)
 	}
-	return out, nil
+	return c.Trim(out), nil
 }
 
 // castColumn converts v for comparison with column c. A value that is too long for the column
@@ -307,7 +322,7 @@ func castColumn(c row.Column, v expr.Value) (expr.Value, error) {
 	if err != nil {
 		return expr.Value{}, expr.InColumn(c.Name, err)
 	}
-	return out, nil
+	return c.Trim(out), nil
 }
 
 func notNull(t *Table, c row.Column) error {

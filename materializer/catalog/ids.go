@@ -22,6 +22,8 @@ const (
 type IDs struct {
 	// Counters must be set before a row is drafted that needs a sequence.
 	Counters Counters
+	// Keys must be set before a row is drafted that has a char(n) key from an earlier release.
+	Keys StoredKeys
 
 	node int64
 	last atomic.Int64 // milliseconds << snowflakeSeqBits | sequence of the newest ID

@@ -41,10 +41,20 @@ func (t *Table) ValueOf(k *Key, r *row.Row, eval Evaluator) (v KeyValue, err err
 			return KeyValue{}, err
 		}
 	}
+	for _, i := range k.trims() {
+		v.Parts[i] = row.TrimSpaces(v.Parts[i])
+	}
 	if k.NullsEqual || !slices.ContainsFunc(v.Parts, expr.Value.IsNull) {
 		v.Prefix, err = encodeParts(v.Parts)
 	}
 	return v, err
+}
+
+func (k *Key) trims() []int {
+	if k.References == nil {
+		return nil
+	}
+	return k.References.Trims
 }
 
 // encodeParts encodes values as an index does, followed by a hash of whatever an index would omit.
@@ -96,7 +106,7 @@ func (t *Table) Holder(entry []byte) Address {
 // so a reader must specify all their columns.
 func (t *Table) KeyIndexes() (all []*Index) {
 	for _, k := range t.Keys {
-		if k.Guard != nil || t.keysLag || t.private || len(k.Parts) > maxIndexedColumns || !k.IsPlain() {
+		if k.Guard != nil || t.keysLag || t.private || len(k.Parts) > maxIndexedColumns || !k.IsPlain() || k.trims() != nil {
 			continue
 		}
 		ix := &Index{ID: k.ID, Name: k.Name, Ready: true}

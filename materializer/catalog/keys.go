@@ -76,6 +76,10 @@ type Reference struct {
 	OnDelete  Action   `json:"on_delete,omitempty"`
 	OnUpdate  Action   `json:"on_update,omitempty"`
 	Sets      []uint32 `json:"sets,omitempty"` // the columns that OnDelete sets; nil: all
+
+	// Trims has the positions in Key.Parts whose trailing spaces are ignored, because only the
+	// referenced column is row.Column.Trimmed.
+	Trims []int `json:"trims,omitempty"`
 }
 
 // Action determines what happens to the rows that reference a deleted or updated value.

@@ -65,10 +65,29 @@ func (d *Default) Call() expr.Node {
 	return expr.Call{Name: d.Func}
 }
 
+// DefaultCall is like Default.Call, but its result can be assigned to c.
+func (c *Column) DefaultCall() expr.Node {
+	if c.Type.Kind == expr.Time && c.Default.Func == "now" { // a TIMESTAMPTZ has no cast to TIME
+		return expr.Call{Name: "localtimestamp"}
+	}
+	return c.Default.Call()
+}
+
 // DefaultsFromToken reports whether a default depends on any part of the caller's token other than
 // the user name.
 func (s *Schema) DefaultsFromToken() bool {
 	return slices.ContainsFunc(s.Columns, func(c Column) bool {
 		return c.Default != nil && (c.Default.Func == expr.ClaimFunction || c.Default.Func == "current_role")
 	})
+}
+
+// LocalDefaults supplies the defaults whose values depend on the time zone of a session. It may be nil.
+type LocalDefaults func(*Column) func() (expr.Value, error)
+
+// Of returns the function that computes the default of c, or nil if the stored default applies.
+func (l LocalDefaults) Of(c *Column) func() (expr.Value, error) {
+	if l == nil || c.Default == nil {
+		return nil
+	}
+	return l(c)
 }

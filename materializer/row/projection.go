@@ -64,6 +64,8 @@ func AddedDefault(versions []*Schema, c Column) expr.Value {
 type Cast struct {
 	From *expr.Type
 	To   expr.Type
+
+	KeepsScales bool // see Column
 }
 
 // Casts returns the conversions of a column from the first of versions that has it to the last.
@@ -77,7 +79,7 @@ func Casts(versions []*Schema, column uint32) (casts []Cast) {
 		switch c, last := &s.Columns[i], len(casts)-1; {
 		case before == nil || before.Plain().Equal(c.Type.Plain()):
 		case c.Stepwise:
-			casts = append(casts, Cast{From: before, To: c.Type})
+			casts = append(casts, Cast{From: before, To: c.Type, KeepsScales: c.KeepsScales})
 		case last >= 0:
 			casts[last].To = c.Type
 		default:
@@ -92,9 +94,12 @@ func Casts(versions []*Schema, column uint32) (casts []Cast) {
 func Widen(v expr.Value, casts []Cast) expr.Value {
 	for _, c := range casts {
 		var err error
-		if c.From != nil {
+		switch {
+		case c.KeepsScales:
+			v, err = expr.CastExact(v, c.To)
+		case c.From != nil:
 			v, err = expr.CastTyped(v, *c.From, c.To)
-		} else {
+		default:
 			v, err = expr.CastValue(v, c.To)
 		}
 		if err != nil {

@@ -30,11 +30,15 @@ type Column struct {
 	// Stepwise makes type changes from this version on convert the values of the preceding type.
 	// Without it, a value is cast directly from the type in which it was written.
 	Stepwise bool `json:"stepwise,omitempty"`
+	// KeepsScales makes a change from JSON to JSONB in this version keep the scales of numbers.
+	KeepsScales bool `json:"keeps_scales,omitempty"`
 
 	Generated *Generation `json:"generated,omitempty"`
 
 	// Spelling is "varchar" or "bpchar" if a text was declared with that type in PostgreSQL's dialect.
 	Spelling string `json:"spelling,omitempty"`
+	// Trimmed marks a char(n) column in which no current value ends with a space.
+	Trimmed bool `json:"trimmed,omitempty"`
 	// Replaces is the Number of the column whose values were converted into this one, or 0.
 	Replaces uint32 `json:"replaces,omitempty"`
 }

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -54,6 +55,8 @@ type Call struct {
 	LiteralStyle *pgvalue.Style // see query.Request
 
 	Host func(context.Context) duck.Host // of PostgreSQL's catalog; nil in Kalam's dialect
+
+	Defaults row.LocalDefaults // nil in Kalam's dialect
 }
 
 // Statement is one statement of a call. It is immutable, small and passed by value.

@@ -22,7 +22,7 @@ func (a *alteration) addColumn(action parse.Alteration) error {
 	if err != nil {
 		return err
 	}
-	if err := a.AddColumn(row.Column{Name: c.Name, Type: c.Type, NotNull: c.NotNull && def != nil, Default: first, Spelling: a.spelling(c)}); err != nil {
+	if err := a.AddColumn(row.Column{Name: c.Name, Type: c.Type, NotNull: c.NotNull && def != nil, Default: first, Spelling: a.spelling(c), Trimmed: a.trims(c)}); err != nil {
 		return err
 	}
 	if c.NotNull && def == nil {
@@ -53,13 +53,16 @@ func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, 
 	if def == nil {
 		return def, nil
 	}
-	if def.Func != "" && (!a.Translated || calls(c.Default, expr.Random)) {
+	if def.Func != "" && (!a.Translated || expr.Calls(c.Default, expr.Random)) {
 		a.warnings = append(a.warnings, fmt.Sprintf("existing rows have NULL in column %q, because its default is not a constant; UPDATE can fill them", c.Name))
 		return def, nil
 	}
 	v, _, err := expr.DecodeValue(def.Literal)
-	if def.Func != "" {
-		v, err = a.Constant(def.Call())
+	column := row.Column{Type: c.Type, Default: def, Trimmed: a.trims(c)}
+	if local := a.Defaults.Of(&column); local != nil {
+		v, err = local()
+	} else if def.Func != "" {
+		v, err = a.Constant(column.DefaultCall())
 	}
 	if err == nil {
 		v, err = expr.AssignValue(v, c.Type)
@@ -67,7 +70,7 @@ func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, 
 	if err != nil {
 		return nil, expr.InColumn(c.Name, err)
 	}
-	return &row.Default{Literal: expr.AppendValue(nil, v), Source: def.Source}, nil
+	return &row.Default{Literal: a.literal(column.Trim(v)), Source: def.Source}, nil
 }
 
 // maxAddedBytes bounds addedBytes. Older rows do not store these defaults, so no limit on writes has

@@ -212,7 +212,8 @@ func (a *alteration) apply(action parse.Alteration) (err error) {
 		if action.Using != nil {
 			return problem.New(problem.Unsupported, "USING can only convert the rows of shared and user tables")
 		}
-		a.SetSpelling(name, a.spelling(action.Column))
+		a.SetSpelling(name, a.spelling(action.Column), a.trims(action.Column) && (a.fills || !a.mustTrim(a.Schema(), action)))
+		a.KeepsScales = a.Writer.Has(feature.Safeguards)
 		return a.SetType(name, action.Column.Type)
 	case parse.SetDefault:
 		return a.setDefault(action)

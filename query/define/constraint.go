@@ -32,6 +32,9 @@ func (s *statement) constraint(t *catalog.Table, schema *row.Schema, c parse.Che
 		return k, problem.New(problem.TypeMismatch, "a CHECK is a condition, not %s", program.Type()).At(c.Position)
 	}
 	k.Expr = expr.Encode(program.ToStore(c.Expr))
+	if err := s.adaptCasts(schema.Fields(), &k.Expr); err != nil {
+		return k, err
+	}
 	if k.Name != "" {
 		return k, nil
 	}

@@ -70,7 +70,7 @@ func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, er
 	if slices.ContainsFunc(program.Columns(), func(i int) bool { return slices.Contains(p.converted, t.Fields()[i].Name) }) {
 		return nil, problem.New(problem.Unsupported, "USING cannot read a column that the same statement has converted").WithHint("use two statements")
 	}
-	random := calls(n, expr.Random)
+	random, trims := expr.Calls(n, expr.Random), p.trims(a.Column)
 	return func(r *row.Row) (v expr.Value, err error) {
 		if random {
 			program, err = compile()
@@ -81,7 +81,7 @@ func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, er
 		if err != nil {
 			return v, err
 		}
-		return catalog.AssignColumn(row.Column{Name: a.Name, Type: a.Column.Type}, v)
+		return catalog.AssignColumn(row.Column{Name: a.Name, Type: a.Column.Type, Trimmed: trims}, v)
 	}, program.Misread()
 }
 
@@ -89,7 +89,7 @@ func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, er
 func (p *stepper) convert(ctx context.Context, a parse.Alteration) error {
 	t := p.table()
 	_, place, err := visibleColumn(t.Schema(), a.Name)
-	if err != nil || a.Using == nil && p.widens(p.x.Catalog(), t, a) {
+	if err != nil || a.Using == nil && !p.mustTrim(t.Schema(), a) && p.widens(p.x.Catalog(), t, a) {
 		return err
 	}
 	if a.Column.Type, err = p.ResolveType(a.Column.Type); err != nil {
@@ -127,6 +127,9 @@ func (p *stepper) checkUnchanged(ctx context.Context, t *catalog.Table, place in
 	return p.x.Scan(ctx, t, func(_ catalog.Mutation, r *row.Row) error {
 		v, err := value(r)
 		widened, failed := expr.CastTyped(r.Column(place), t.Fields()[place].Type, a.Column.Type)
+		if a.Column.Type.Kind == expr.JSONB {
+			widened, failed = expr.CastExact(r.Column(place), a.Column.Type)
+		}
 		if err == nil && (failed != nil || !bytes.Equal(expr.AppendValue(nil, v), expr.AppendValue(nil, widened))) {
 			return errChanged
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -145,7 +146,7 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 	if g.Refresh > 0 {
 		g.UserColumn = order[0]
 	} else {
-		if d.planned, err = viewplan.Build(d.catalog, g.Home, g.Query, order, d.Queue); err != nil {
+		if d.planned, err = viewplan.Build(d.catalog, g.Home, g.Query, order, d.Queue, d.Writer.Has(feature.Safeguards)); err != nil {
 			return d.withRefreshHint(problem.As(err))
 		}
 		g.Plan, g.Sources = d.planned.Plan, d.planned.Sources

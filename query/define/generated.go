@@ -113,7 +113,8 @@ func (g *generator) generation(schema *row.Schema, def parse.ColumnDef) (*row.Ge
 	if err != nil {
 		return nil, g.Locate(err)
 	}
-	return &row.Generation{Source: expr.Encode(def.Generated), Expr: expr.Encode(p.ToStore(n))}, nil
+	stored := &row.Generation{Source: expr.Encode(def.Generated), Expr: expr.Encode(p.ToStore(n))}
+	return stored, g.adaptCasts(schema.Fields(), &stored.Expr)
 }
 
 func (g *generator) useSequence(argument expr.Node) (*row.Default, error) {

@@ -73,6 +73,13 @@ func (s *statement) resolveParts(t *catalog.Table, k *catalog.Key, st parse.Key)
 	if k.Parts, k.Where, err = write.KeyParts(t, st.Parts, st.Where); err != nil {
 		return err
 	}
+	expressions := []*[]byte{&k.Where}
+	for i := range k.Parts {
+		expressions = append(expressions, &k.Parts[i].Expr)
+	}
+	if err := s.adaptCasts(t.Schema().Fields(), expressions...); err != nil {
+		return err
+	}
 	for i, style := range st.Styles {
 		k.Parts[i].Class, k.Parts[i].Desc, k.Parts[i].NullsFirst = style.Class, style.Desc, style.NullsFirst
 	}

@@ -96,6 +96,8 @@ func (a *alteration) addKey(c *catalog.Catalog, st parse.Key) (err error) {
 		k.Parts = write.PerUser(t, k.Parts)
 	} else if err := a.reference(c, t, &k, st.References); err != nil {
 		return err
+	} else {
+		a.matchPadding(c, t, &k)
 	}
 	if i := slices.IndexFunc(a.guards, func(g *catalog.Key) bool { return guards(*g, k) }); i >= 0 {
 		k.ID = a.guards[i].ID

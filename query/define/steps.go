@@ -36,14 +36,14 @@ func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 				return true
 			}
 		}
-		return a.Using != nil || s.Translated && (addsComputed(t, a) || dropsStoredKey(t, a) || a.Kind == parse.SetType && !s.widens(c, t, a))
+		return a.Using != nil || s.Translated && (addsComputed(t, a) || dropsStoredKey(t, a) || a.Kind == parse.SetType && (!s.widens(c, t, a) || s.mustTrim(t.Schema(), a)))
 	})
 }
 
 // addsComputed reports whether an action adds a column whose value differs between rows.
 func addsComputed(t *catalog.Table, a parse.Alteration) bool {
 	_, exists := t.Schema().Column(a.Name)
-	return a.Kind == parse.AddColumn && !exists && (isGenerated(a.Column) || calls(a.Column.Default, expr.Random))
+	return a.Kind == parse.AddColumn && !exists && (isGenerated(a.Column) || expr.Calls(a.Column.Default, expr.Random))
 }
 
 func dropsStoredKey(t *catalog.Table, a parse.Alteration) bool {

@@ -134,7 +134,7 @@ func (s *statement) schema(st parse.CreateTable) (*row.Schema, error) {
 			return nil, call.At(err, c.Position)
 		}
 		schema.Columns = append(schema.Columns, row.Column{
-			ID: uint32(i + 1), Name: c.Name, Type: c.Type, NotNull: c.NotNull, Default: def, Spelling: s.spelling(c),
+			ID: uint32(i + 1), Name: c.Name, Type: c.Type, NotNull: c.NotNull, Default: def, Spelling: s.spelling(c), Trimmed: s.trims(c),
 		})
 	}
 	for _, name := range st.Key {
@@ -155,20 +155,10 @@ func (s *statement) spelling(c parse.ColumnDef) string {
 	return c.Spelling
 }
 
-// calls reports whether an expression calls a function of a kind.
-func calls(n expr.Node, kind expr.FunctionKind) (found bool) {
-	expr.Rewrite(n, func(n expr.Node) expr.Node {
-		f, ok := n.(expr.Call)
-		found = found || ok && expr.FunctionKindOf(f.Name) == kind
-		return n
-	})
-	return found
-}
-
 // expressionDefault returns the default of a column if it is valid and depends on the time or on
 // random values, but not on the caller.
 func (s *statement) expressionDefault(c parse.ColumnDef) *row.Default {
-	if !calls(c.Default, expr.Clock) && !calls(c.Default, expr.Random) || calls(c.Default, expr.Caller) {
+	if !expr.Calls(c.Default, expr.Clock) && !expr.Calls(c.Default, expr.Random) || expr.Calls(c.Default, expr.Caller) {
 		return nil
 	}
 	n, err := s.FixCalls(expr.Cast{X: c.Default, Type: c.Type.Plain()})
@@ -210,7 +200,7 @@ func (s *statement) columnDefault(c parse.ColumnDef) (*row.Default, error) {
 	if v.IsNull() {
 		return nil, nil //nolint:nilnil // DEFAULT NULL is none
 	}
-	return &row.Default{Literal: expr.AppendValue(nil, v), Source: s.source(c.Source)}, nil
+	return &row.Default{Literal: s.literal(v), Source: s.source(c.Source)}, nil
 }
 
 // functionDefault returns the default of a column if it is a function, else nil. A function of the

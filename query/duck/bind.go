@@ -36,7 +36,7 @@ func bindOne(stmt capi.PreparedStatement, sql string, place capi.IdxT, params []
 	}
 	given := params[n-1]
 	want := capi.ParamType(stmt, place)
-	if want == capi.TypeBlob && takesJSON(stmt, place) {
+	if want == capi.TypeBit && takesJSON(stmt, place) {
 		want = capi.TypeVarchar
 	}
 	v, err := coerceText(given, want)

@@ -23,23 +23,27 @@ type callback struct {
 	name    string
 	result  expr.Type
 	prepare func(types []expr.Type, constants []expr.Value) (evaluator, error)
+
+	parameters []expr.Type               // nil: any
+	unary      func(*reader) rowFunction // replaces prepare if it is not nil
 }
 
 type evaluator func(expr.Row) (expr.Value, error)
 
 var callbacks = sync.OnceValue(func() (all []callback) {
 	for _, f := range expr.JSONBFunctions() {
-		all = append(all, callback{f.Name, expr.Type{Kind: f.Result}, func(types []expr.Type, constants []expr.Value) (evaluator, error) {
+		all = append(all, callback{name: f.Name, result: expr.Type{Kind: f.Result}, prepare: func(types []expr.Type, constants []expr.Value) (evaluator, error) {
 			program, err := f.Compile(types, constants)
 			return program.Eval, err
 		}})
 	}
 	for _, f := range expr.Extensions() {
-		all = append(all, callback{f.Name, f.Result, func(_ []expr.Type, constants []expr.Value) (evaluator, error) {
+		all = append(all, callback{name: f.Name, result: f.Result, prepare: func(_ []expr.Type, constants []expr.Value) (evaluator, error) {
 			return f.Caller(constants), nil
 		}})
 	}
-	return append(all, callback{hostCallback, expr.Type{Kind: expr.Text}, prepareHostCall})
+	all = append(all, jsonbCallbacks()...)
+	return append(all, callback{name: hostCallback, result: expr.Type{Kind: expr.Text}, prepare: prepareHostCall})
 })
 
 // portionBytes bounds the results that wait in Go's memory, which no limit of DuckDB covers.
@@ -121,22 +125,28 @@ const OwnError = "kalam "
 type rowFunction func(row int) (expr.Value, error)
 
 func castRows(in capi.Vector, to expr.Type) rowFunction {
-	r := argumentReader(in)
+	r := argumentReader(in, to)
 	return func(row int) (expr.Value, error) {
 		v := r.value(row)
 		if to.Kind == expr.JSONB && (v.Kind() == expr.Text || v.Kind() == expr.JSON) {
 			return v, nil // results.put parses it
 		}
-		return expr.Convert(v, to)
+		return expr.CastExact(v, to)
 	}
 }
 
 func callRows(f callback, chunk capi.DataChunk) rowFunction {
+	if f.unary != nil && capi.DataChunkGetColumnCount(chunk) == 0 {
+		return func(int) (expr.Value, error) { return expr.Value{}, nil }
+	}
 	args := &argumentRow{}
 	types := make([]expr.Type, capi.DataChunkGetColumnCount(chunk))
 	constants := make([]expr.Value, len(types))
 	for i := range types {
-		r := argumentReader(capi.DataChunkGetVector(chunk, capi.IdxT(i)))
+		r := argumentReader(capi.DataChunkGetVector(chunk, capi.IdxT(i)), f.result)
+		if f.unary != nil {
+			return f.unary(r)
+		}
 		args.readers = append(args.readers, r)
 		types[i], constants[i] = r.inspect(int(capi.DataChunkGetSize(chunk)))
 	}
@@ -157,8 +167,13 @@ type argumentRow struct {
 
 func (a *argumentRow) Column(i int) expr.Value { return a.readers[i].value(a.row) }
 
-func argumentReader(v capi.Vector) *reader {
-	r := (&reader{room: new(rowRoom(math.MaxInt64)), appendJSON: expr.AppendToJSONB}).child(capi.VectorGetColumnType(v))
+// argumentReader returns the reader for an argument of a function or cast with the given result.
+func argumentReader(v capi.Vector, result expr.Type) *reader {
+	appendJSON := expr.AppendWithScales
+	if result.Kind == expr.JSONB {
+		appendJSON = expr.AppendToJSONB
+	}
+	r := (&reader{room: new(rowRoom(math.MaxInt64)), appendJSON: appendJSON}).child(capi.VectorGetColumnType(v))
 	r.load(v)
 	return r
 }
@@ -186,7 +201,7 @@ type results struct {
 }
 
 func newResults(v capi.Vector) *results {
-	t, _ := expr.ParseType(argumentReader(v).name) // only column types are registered
+	t, _ := expr.ParseType(argumentReader(v, expr.Type{}).name) // only column types are registered
 	r := &results{typ: t, writer: newWriter(t)}
 	r.writer.load(v)
 	return r
@@ -204,9 +219,9 @@ func (r *results) put(row int, v expr.Value) (err error) {
 	}
 	out := append(binary.NativeEndian.AppendUint32(r.strings, uint32(row)), 0, 0, 0, 0)
 	start := len(out)
-	if r.typ.Kind != expr.JSONB {
+	if r.typ.Kind != expr.JSONB || v.Kind() == expr.Blob { // see comparableRows
 		out = append(out, v.Str()...)
-	} else if out, err = expr.JSONBKey(out, v.Str()); out == nil || err != nil && v.Kind() == expr.Text {
+	} else if out, err = expr.PackJSONB(append(out, noPadding), v.Str()); out == nil || err != nil && v.Kind() == expr.Text {
 		return err
 	}
 	binary.NativeEndian.PutUint32(out[start-4:], uint32(len(out)-start))

@@ -91,12 +91,12 @@ func (d *DB) readDate(text string, kind expr.Kind) (int64, error) {
 	if p := expr.CheckCast(text, to); p != nil {
 		return 0, errors.New(p.Message)
 	}
-	v, err := expr.CastValue(expr.TextOf(text), to)
+	v, err := expr.CastExact(expr.TextOf(text), to)
 	if err == nil {
 		return v.Int(), nil
 	}
-	if n, ok := d.readZoned(text, kind); ok {
-		return n, nil
+	if errors.Is(err, expr.ErrZoneRules) {
+		return d.readZoned(strings.TrimSpace(text))
 	}
 	if kind == expr.Date {
 		return 0, fmt.Errorf("invalid date field format: \"%s\"", text)
@@ -104,35 +104,15 @@ func (d *DB) readDate(text string, kind expr.Kind) (int64, error) {
 	return 0, fmt.Errorf("invalid timestamp field format: \"%s\"", text) // as DuckDB says it
 }
 
-// readZoned reads a time that is followed by the name of a time zone, which package expr does not
-// know. A date and a TIMESTAMP are what the clocks there show.
-func (d *DB) readZoned(text string, kind expr.Kind) (int64, bool) {
-	text = strings.TrimSpace(text)
+// readZoned reads a TIMESTAMPTZ that ends with a time zone whose rules package expr lacks.
+func (d *DB) readZoned(text string) (moment int64, _ error) {
 	space := strings.LastIndexByte(text, ' ')
-	if space < 0 || !strings.Contains(text[:space], ":") {
-		return 0, false
-	}
 	local, err := expr.CastValue(expr.TextOf(text[:space]), expr.Type{Kind: expr.Timestamp})
 	if err != nil {
-		return 0, false
+		return 0, err
 	}
-	there, zone := int64(0), text[space+1:]
-	if kind != expr.TimestampTZ && (zone[0] == '+' || zone[0] == '-') {
-		_, err = expr.CastValue(expr.TextOf(text[:space]+zone), expr.Type{Kind: expr.Timestamp})
-	} else {
-		there, err = d.inZone(local, zone)
-	}
-	if err != nil || kind == expr.TimestampTZ {
-		return there, err == nil
-	}
-	v, err := expr.CastValue(local, expr.Type{Kind: kind})
-	return v.Int(), err == nil
-}
-
-// inZone returns the moment at which the clocks of a time zone show a time.
-func (d *DB) inZone(local expr.Value, zone string) (moment int64, err error) {
 	err = d.maintain(func(c *Conn) error {
-		rows, err := c.Query(context.Background(), "SELECT epoch_us(timezone($1, $2))", []expr.Value{expr.TextOf(zone), local})
+		rows, err := c.Query(context.Background(), "SELECT epoch_us(timezone($1, $2))", []expr.Value{expr.TextOf(text[space+1:]), local})
 		if err != nil {
 			return err
 		}

@@ -111,7 +111,13 @@ func (r *reader) of(t capi.LogicalType) *reader {
 	case capi.TypeUnion:
 		r.union(t)
 	case capi.TypeBlob:
-		r.blob(capi.LogicalTypeGetAlias(t) == "JSONB")
+		r.blob("BLOB", expr.BlobOf)
+	case capi.TypeBit:
+		if capi.LogicalTypeGetAlias(t) == "JSONB" {
+			r.blob("JSONB", func(bits []byte) expr.Value { return expr.UnpackJSONB(packedIn(bits)) })
+		} else {
+			r.rare(id)
+		}
 	case capi.TypeVarchar:
 		r.text(capi.LogicalTypeGetAlias(t) == "JSON")
 	default:
@@ -263,12 +269,9 @@ func (r *reader) text(isJSON bool) {
 	r.decode = func(row int) expr.Value { return expr.TextOf(r.copyText(r.bytes(row))) }
 }
 
-// blob sets up the reader for BLOB, which also stores the sort keys of JSONB.
-func (r *reader) blob(isJSONB bool) {
-	valueOf := expr.BlobOf
-	if r.name = "BLOB"; isJSONB {
-		r.name, valueOf = "JSONB", expr.JSONBOfKey
-	}
+// blob sets up the reader for a type whose values are made from bytes.
+func (r *reader) blob(name string, valueOf func([]byte) expr.Value) {
+	r.name = name
 	r.decode = func(row int) expr.Value { return valueOf(r.bytes(row)) }
 }
 

@@ -42,7 +42,7 @@ func heldColumns(t *catalog.Table, names []string) string {
 // literalType is the type of a parameter that accepts a string literal, but no other text.
 var literalType = expr.Type{}
 
-// queryType returns the type that queries see, which the caller must destroy. A JSONB is its sort key.
+// queryType returns the type that queries see, which the caller must destroy.
 func queryType(t expr.Type) capi.LogicalType {
 	if t.Kind == expr.Interval {
 		return capi.CreateLogicalType(capi.TypeInterval)
@@ -53,7 +53,7 @@ func queryType(t expr.Type) capi.LogicalType {
 	if t.Kind != expr.JSONB {
 		return columnType(t)
 	}
-	return aliased(capi.TypeBlob, "JSONB")
+	return aliased(capi.TypeBit, "JSONB")
 }
 
 func aliased(t capi.Type, alias string) capi.LogicalType {
@@ -165,7 +165,7 @@ func registerCallbacks(c *Conn) (err error) {
 		err = errors.Join(err, addFunction(c, name, implementation, parameters...))
 	}
 	for _, f := range callbacks() {
-		add(f.name, f.name)
+		add(f.name, f.name, f.parameters...)
 	}
 	for _, op := range expr.JSONBOperators() {
 		add(op.StandIn, op.Function)
@@ -193,8 +193,6 @@ func registerCallbacks(c *Conn) (err error) {
 const richMacros = `
 CREATE MACRO kalam_json(x) AS replace_type(x, NULL::JSONB, NULL::JSON);
 CREATE MACRO kalam_jsonb(x) AS replace_type(x, NULL::JSON, NULL::JSONB);
-CREATE MACRO kalam_document(x) AS kalam_json(x)::JSON;
-CREATE MACRO kalam_try_document(x) AS TRY_CAST(kalam_json(x) AS JSON);
 CREATE MACRO kalam_label(x, model) AS cast_to_type(x, model);
 CREATE MACRO kalam_text_label(x, model) AS replace_type(x, NULL::VARCHAR, model);
 CREATE MACRO kalam_least(l) AS list_min(l);

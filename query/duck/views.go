@@ -189,6 +189,9 @@ func projectColumn(t *catalog.Table, then *row.Schema, name string) string {
 	value := Ident(then.Columns[place].Name)
 	for _, c := range row.Casts(versions, column.ID) {
 		value = "CAST(" + value + " AS " + c.To.String() + ")"
+		if c.To.Kind == expr.JSONB && !c.KeepsScales {
+			value = comparableFunction + "(" + value + ")"
+		}
 	}
 	return "CAST(" + value + " AS " + column.Type.InDuckDB() + ")"
 }

@@ -112,6 +112,9 @@ func visibleNames(t *catalog.Table, places []int) (names []string) {
 
 // columnDefault returns the default of c, and warns unless a constant parses to the stored value.
 func (s *Script) columnDefault(t *catalog.Table, c row.Column) string {
+	if c.Default.Func == "now" && c.Default.Source.NamesZone() {
+		return "CAST(now() AS TIMESTAMP)" // a plain now() would follow the session's time zone
+	}
 	if c.Default.Func != "" {
 		return expr.SQL(c.Default.Call())
 	}

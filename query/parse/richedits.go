@@ -191,7 +191,7 @@ func isColumnIn(names map[string]bool, operand tokens) bool {
 	return names[folded(operand[len(operand)-1])]
 }
 
-// cast makes casts of nested types go through JSON. DuckDB's C API cannot register them for JSONB.
+// cast makes casts of nested types go through a function. DuckDB's C API cannot register them for JSONB.
 func (e *richEditor) cast(c castSite) {
 	to, last, after := e.at(c.typ), e.at(c.end-1), c.typ+1
 	if e.at(after).IsSymbol("(") {
@@ -204,7 +204,12 @@ func (e *richEditor) cast(c castSite) {
 		return e.operandStart(c.end)
 	}
 	switch list := e.at(after).IsSymbol("["); {
-	case to.Is("jsonb") && (list || last.Kind == TokenString || last.Kind == TokenParam || last.IsSymbol("?") || last.Is("null")):
+	case to.Is("jsonb") && (last.Kind == TokenString || last.Kind == TokenParam || last.IsSymbol("?") || last.Is("null")):
+	case to.Is("jsonb") && list:
+		fromTexts := e.at(c.end-4).Is("text") && e.at(c.end-3).IsSymbol("[") // DuckDB's cast is faster
+		if !fromTexts && !e.at(after+2).IsSymbol("[") {
+			e.wrap(start(), c.end, "kalam_documents(", ")")
+		}
 	case to.Is("jsonb") && e.at(c.open-1).Is("try_cast"):
 		e.wrap(start(), c.end, "kalam_try_document(", ")")
 	case to.Is("jsonb"):
@@ -305,7 +310,7 @@ func WithoutRichEdits(name string) string {
 		if end := e.partner[i+1]; t.isAny("kalam_least kalam_greatest") && end > i+3 {
 			return WithoutRichEdits(name[:t.Start] + t.Text[len("kalam_"):] + name[e.all[i+3].Start:e.all[end].Start] + name[e.all[end].End:])
 		}
-		if end := e.partner[i+1]; t.isAny("kalam_json kalam_jsonb kalam_label kalam_text_label kalam_document kalam_try_document") && end > i+2 {
+		if end := e.partner[i+1]; t.isAny("kalam_json kalam_jsonb kalam_label kalam_text_label kalam_document kalam_documents kalam_try_document") && end > i+2 {
 			rest := e.all[e.arguments(i + 1)[0][1]].Start
 			return WithoutRichEdits(name[:t.Start] + name[e.all[i+2].Start:rest] + name[e.all[end].End:])
 		}

@@ -76,6 +76,8 @@ func (s *snapshot) columnDefault(c *class, a Column, pretty bool) string {
 		return s.restate(Expression, c, dump.Generation(*stored), pretty, a.Column)
 	case q != nil:
 		return "nextval(" + literal(s.relationName(q.Namespace, q.Name)) + "::regclass)"
+	case stored.Default.Func != "" && stored.Default.Source.NamesZone():
+		return "(" + stored.Default.Source.SQL + ")"
 	case stored.Default.Func != "":
 		return s.restate(Expression, c, expr.SQL(stored.Default.Call()), pretty, a.Column)
 	}

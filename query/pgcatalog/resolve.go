@@ -68,7 +68,7 @@ func tableColumns(t *catalog.Table) (all []Column) {
 		if added != nil {
 			key = !c.Hidden && added.Uses(s, i)
 		}
-		own := Column{Column: pgvalue.Column{Name: c.Name, Type: columnType(&c)}, Hidden: c.Hidden, NotNull: t.IsNotNull(i), Key: key}
+		own := Column{Column: pgvalue.Column{Name: c.Name, Type: columnType(&c)}, Hidden: c.Hidden, NotNull: t.IsNotNull(i), Key: key, Trimmed: c.Trimmed}
 		if !c.Hidden {
 			own.Table, own.Number = tableOID(t), columnNumber(s, c.ID)
 		}

@@ -40,6 +40,7 @@ type Relation struct {
 type Column struct {
 	pgvalue.Column
 	Hidden, NotNull, Key bool
+	Trimmed              bool // see row.Column
 }
 
 // DatabaseOID identifies Database.

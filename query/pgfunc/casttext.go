@@ -52,7 +52,7 @@ func (e *Env) textFormat(x Expr) (_ Expr, err error) {
 	case t.OID == pgvalue.Record && t.Fields != nil:
 		return e.recordText(x)
 	case t.Held.Kind == expr.Text && t.Held.Enum == nil:
-		return heldAs(x, text), nil
+		return heldAs(Padded(x), text), nil
 	case isRegType(t):
 		x, err = e.callScalar(t.Definition().Name+"out", x)
 		return heldAs(x, text), err

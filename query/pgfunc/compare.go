@@ -88,7 +88,7 @@ func (e *Env) comparand(x Expr, t pgvalue.Type) (Expr, error) {
 		return x, nil
 	}
 	x, err := e.Coerce(x, t, Implicit)
-	if err == nil && t.OID == pgvalue.BPChar {
+	if err == nil && t.OID == pgvalue.BPChar && !x.Trimmed {
 		return e.castToText(x)
 	}
 	return x, err

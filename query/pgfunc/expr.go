@@ -23,6 +23,8 @@ type Expr struct {
 	Null bool
 	// Param points to the type of a parameter. Coercing an unknown parameter sets it.
 	Param *pgvalue.Type
+	// Trimmed marks a char(n) whose values have no trailing spaces.
+	Trimmed bool
 
 	fromVector bool // an array that was cast from a vector, and so begins at 0
 }

@@ -116,7 +116,7 @@ func asJSONB(f emitter) emitter {
 // jsonItem converts x to JSON unless the builders can do so from its value alone.
 func (e *Env) jsonItem(x Expr) (Expr, error) {
 	if isIntegerType(x.Type) || categoryOf(x.Type) == 'S' || oneOf(x.Type, pgvalue.Bool, pgvalue.JSON, pgvalue.JSONB) {
-		return x, nil
+		return Padded(x), nil
 	}
 	return e.toJSON(x)
 }
@@ -135,7 +135,7 @@ func (e *Env) separatedJSON(x Expr, separator string) (_ Expr, err error) {
 		}
 	}
 	shape, shapeErr := pgeval.Shape(x.Type, e.Notation)
-	r, err := e.zoneFor(x.Type).spell("pg_to_json$Z($*)", Call{Args: []Expr{x, textLiteral(shape), textLiteral(separator)}})
+	r, err := e.zoneFor(x.Type).spell("pg_to_json$Z($*)", Call{Args: []Expr{Padded(x), textLiteral(shape), textLiteral(separator)}})
 	return exprOf(pgvalue.JSON, r.SQL), cmp.Or(shapeErr, err)
 }
 

@@ -8,8 +8,8 @@ import (
 
 func patternSignatures() []Signature {
 	var o overloadSet
-	o.scalar("~~ !~~ ~~* !~~*", "text bpchar", "(T, text) bool", like)
-	o.scalar("~ !~ ~* !~*", "text bpchar", "(T, text) bool", regexpOperator)
+	o.scalar("~~ !~~ ~~* !~~*", "text bpchar", "(T, text) bool", withPadding(like))
+	o.scalar("~ !~ ~* !~*", "text bpchar", "(T, text) bool", withPadding(regexpOperator))
 	o.scalar("like_escape", "", "(text, text) text", escaping(pgeval.LikeEscape))
 	o.scalar("similar_to_escape", "", "(text, text?) text", escaping(pgeval.SimilarToEscape))
 	o.template("substring", "", "(text, text) text", "pg_regexp_substring($*, '')")

@@ -6,7 +6,7 @@ func textSignatures() []Signature {
 	o.scalar("||", "", "(text, anynonarray) text", converting((*Env).castToText, spelled("CAST($1 || $2 AS TEXT)")))
 	o.scalar("||", "", "(anynonarray, text) text", converting((*Env).castToText, spelled("CAST($1 || $2 AS TEXT)")))
 	o.template("length char_length character_length", "", "(text) int4", "CAST(length($1) AS INTEGER)")
-	o.template("octet_length", "text bpchar", "(T) int4", "CAST(strlen($1) AS INTEGER)")
+	o.scalar("octet_length", "text bpchar", "(T) int4", withPadding(spelled("CAST(strlen($1) AS INTEGER)")))
 	o.template("bit_length", "", "(text) int4", "CAST(8 * strlen($1) AS INTEGER)")
 	o.template("lower md5", "", "(text) text", "$n($1)")
 	o.template("upper initcap reverse", "", "(text) text", "pg_$n($1)")

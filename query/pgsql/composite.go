@@ -56,7 +56,7 @@ func (a *analyzer) record(fields []target) typed {
 	}
 	t, items := pgvalue.Builtin(pgvalue.Record), make([]string, len(fields))
 	for i, f := range fields {
-		x := a.known(f.typed)
+		x := pgfunc.Padded(a.known(f.typed))
 		t.Fields, items[i] = append(t.Fields, pgvalue.Column{Name: f.name, Type: x.Type}), fieldName(i)+" := "+x.SQL
 	}
 	return typed{SQL: "struct_pack(" + strings.Join(items, ", ") + ")", Type: t}

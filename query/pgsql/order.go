@@ -5,6 +5,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
+	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgfunc"
 )
@@ -76,6 +77,36 @@ func (a *analyzer) orderBy(list []*pg.Node, q *query, s *scope) []pgfunc.Sort {
 	return each(list, func(n *pg.Node) pgfunc.Sort {
 		return a.sorted(n.GetSortBy(), a.key(n.GetSortBy().Node, q, s, "ORDER BY"))
 	})
+}
+
+// sortedStably returns q with a sort that keeps the order of ties. PostgreSQL expands set-returning
+// functions after sorting, so the elements of a row stay together and in order.
+func (a *analyzer) sortedStably(q *query) *query {
+	if slices.ContainsFunc(q.targets, func(t target) bool { return t.effect != nil }) {
+		return q
+	}
+	inner := *q
+	inner.targets, inner.order, inner.with, inner.tail = slices.Clone(q.targets), nil, "", ""
+	place := func(by pgfunc.Sort) int {
+		return slices.IndexFunc(inner.targets, func(t target) bool { return t.SQL == by.SQL })
+	}
+	for _, by := range q.order {
+		if place(by) < 0 {
+			inner.targets = append(inner.targets, target{typed: by.Expr, name: "key"})
+		}
+	}
+	outer := a.wrap(&inner)
+	for _, by := range q.order {
+		outer.order = append(outer.order, pgfunc.Sort{Expr: outer.targets[place(by)].typed, Direction: by.Direction})
+	}
+	outer.order = append(outer.order, pgfunc.Sort{Expr: of(pgvalue.Int8, "row_number() OVER ()")})
+	outer.targets, outer.with, outer.tail = outer.targets[:len(q.targets)], q.with, q.tail
+	for i, t := range q.targets {
+		if t.Type.OID == pgvalue.Unknown { // the context still determines its type
+			outer.targets[i] = t
+		}
+	}
+	return outer
 }
 
 // sortList translates the ORDER BY of an aggregate or window.

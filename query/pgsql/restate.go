@@ -56,6 +56,7 @@ func require(condition bool) {
 // begin returns the tree of a query, and starts its analysis.
 func (r *restater) begin(text string) *pg.Node {
 	r.a, r.found = newAnalyzer(text, r.Options), map[*pg.Node]*pg.Node{}
+	r.a.defines = true
 	return queryTree(text)
 }
 

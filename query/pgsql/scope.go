@@ -57,9 +57,10 @@ type column struct {
 	field   string  // the name in a table's row type, which an alias does not change
 	hidden  bool
 	notNull bool
+	trimmed bool // see pgfunc.Expr
 }
 
-func (c *column) value() typed { return typed{SQL: c.sql, Type: c.Type} }
+func (c *column) value() typed { return typed{SQL: c.sql, Type: c.Type, Trimmed: c.trimmed} }
 
 func visible(columns []*column) []*column {
 	return slices.DeleteFunc(slices.Clone(columns), func(c *column) bool { return c.hidden })

@@ -66,6 +66,9 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	if (q.distinct || len(q.group) > 0) && slices.ContainsFunc(q.targets, func(t target) bool { return t.effect != nil }) {
 		a.unsupported(-1, "a function that changes the session in a query with DISTINCT or GROUP BY")
 	}
+	if s.unnests && len(q.order) > 0 && !q.distinct && len(st.LockingClause) == 0 {
+		return a.sortedStably(q)
+	}
 	return q
 }
 
@@ -149,7 +152,9 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 		a.checkRecursion(self, q.targets)
 	}
 	term := func(t *query, chained bool) string {
-		t = a.convert(t, func(i int, x typed) typed { return a.coerce(x, q.targets[i].Type, pgfunc.Implicit, -1) }, false)
+		t = a.convert(t, func(i int, x typed) typed {
+			return pgfunc.Unpadded(a.coerce(x, q.targets[i].Type, pgfunc.Implicit, -1))
+		}, false)
 		if t.with+t.tail == "" && len(t.order) == 0 && (t.set == "" || chained) {
 			return t.String()
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
@@ -121,13 +120,11 @@ func (d *definer) value(n *pg.Node, name string) (sql string, source *pg.Node) {
 	if c == nil {
 		d.fail(-1, problem.UnknownColumn, "column %q of relation %q does not exist", name, d.scope.sources[0].name)
 	}
-	env := d.env
-	d.env.Zone = time.UTC // the engine evaluates a default without a session
-	call := pgfunc.Generator(d.expr(n, d.scope), c.Type)
-	if d.env.Zone, env.Zone = env.Zone, d.Zone; call != "" {
-		return call, n
+	if sql := d.computedInUTC(n, c.Column); sql != "" {
+		return sql, n
 	}
-	x := d.expr(n, d.scope)
+	x, env := d.expr(n, d.scope), d.env
+	env.Zone = d.Zone
 	if strings.HasPrefix(x.SQL, "nextval(") { // the engine recognizes only the plain call
 		return x.SQL, nil
 	}

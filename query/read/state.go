@@ -81,6 +81,9 @@ func (e *Engine) readState(ctx context.Context, c *call.Call, p *Plan, changes *
 		if err == nil {
 			err = r.run(ctx, e.Materializer, p.catalog, changes)
 		}
+		if errors.Is(err, expr.ErrZoneRules) {
+			return nil, errLeave
+		}
 		if err != nil || e.Policies.Current(r.seen) {
 			return r, err
 		}

@@ -244,6 +244,10 @@ func (b *block) distinct() {
 		for i := range b.items {
 			keys = union(keys, b.share(b.items[i].value))
 		}
+		if slices.ContainsFunc(keys, b.hasScales) && !b.queue { // another first row would be another job
+			b.rel = above(b.rel, dataflow.Node{Op: dataflow.Top, Keys: keys, Limit: 1})
+			return
+		}
 		b.rel = &relation{Node: dataflow.Node{Op: dataflow.Group, Keys: keys}, inputs: []*relation{b.rel}, symbols: keys}
 	} else if len(b.DistinctOn) > 0 {
 		for _, n := range b.DistinctOn {

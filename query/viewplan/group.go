@@ -1,6 +1,7 @@
 package viewplan
 
 import (
+	"maps"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -21,6 +22,13 @@ func (b *block) group() {
 		}
 	}
 	symbols := n.Keys
+	for _, text := range slices.Sorted(maps.Keys(groups)) {
+		if key := groups[text]; b.hasScales(key) {
+			groups[text] = b.symbol(b.typeOf(ref(key)))
+			n.Aggregates = append(n.Aggregates, dataflow.Aggregate{Func: "first", Arg: key, Name: groups[text]})
+			symbols = union(symbols, groups[text])
+		}
+	}
 	for i := range b.Terms {
 		if t := &b.Terms[i]; t.Kind == parse.AggregateTerm {
 			a := b.aggregate(t)
@@ -33,6 +41,10 @@ func (b *block) group() {
 	b.rel, b.groups = &relation{Node: n, inputs: []*relation{b.rel}, symbols: symbols}, groups
 	b.where(expr.Replace(b.Having, b.bindHaving))
 }
+
+// hasScales reports whether a group must take the value of a key from one of its rows. The keys of
+// dataflow.Group lack the scales of the numbers in JSONB.
+func (p *planner) hasScales(key string) bool { return p.exact && p.typeOf(ref(key)).HoldsJSONB() }
 
 // bindHaving binds a part of HAVING, in which a grouped expression takes precedence over an alias,
 // and an alias over any other column.

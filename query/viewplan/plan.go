@@ -44,6 +44,7 @@ type planner struct {
 	sources   []catalog.Source
 	nodes     int
 	queue     bool // each new row ID becomes a job
+	exact     bool // see Build
 }
 
 // refusal is the reason why a query cannot be planned.
@@ -60,8 +61,8 @@ func check(err error) {
 }
 
 // Build plans a query. order has the position in the select list for each column of the result. The
-// error is a *problem.Error Unsupported.
-func Build(c *catalog.Catalog, namespace, sql string, order []int, queue bool) (result Result, err error) {
+// error is a *problem.Error Unsupported. exact tells that the cluster has feature.Safeguards.
+func Build(c *catalog.Catalog, namespace, sql string, order []int, queue, exact bool) (result Result, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			why, ok := cause.(refusal)
@@ -76,7 +77,7 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int, queue bool) (
 	}
 	q, err := parse.ParseRelational(sql)
 	check(err)
-	p := &planner{catalog: c, namespace: namespace, queue: queue}
+	p := &planner{catalog: c, namespace: namespace, queue: queue, exact: exact}
 	b := p.query(q, nil, nil)
 	if len(b.outputs) != len(order) {
 		refuse("its select list expands to other columns than in a SELECT")
@@ -153,7 +154,13 @@ func (p *planner) compileOnly(n expr.Node) *expr.Program {
 
 func (p *planner) typeOf(n expr.Node) expr.Type { return p.compile(n).Type() }
 
-func (p *planner) encode(n expr.Node) []byte { return expr.Encode(p.compile(n).ToStore(n)) }
+func (p *planner) encode(n expr.Node) []byte {
+	n = p.compile(n).ToStore(n)
+	if !p.exact {
+		n = expr.WithoutExactCasts(n)
+	}
+	return expr.Encode(n)
+}
 
 // commonType returns the type to which two values are converted for UNION or for a comparison.
 func (p *planner) commonType(a, b expr.Node) expr.Type {

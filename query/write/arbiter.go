@@ -115,7 +115,7 @@ func conjuncts(where []byte) (all []catalog.KeyPart) {
 		return nil
 	}
 	n, _ := expr.Decode(where) // KeyParts has encoded it
-	for _, c := range expr.Conjuncts(n) {
+	for _, c := range expr.Conjuncts(expr.WithoutExactCasts(n)) {
 		all = append(all, catalog.KeyPart{Expr: []byte(expr.SQL(c))})
 	}
 	return all
@@ -123,8 +123,13 @@ func conjuncts(where []byte) (all []catalog.KeyPart) {
 
 func isSubset(some, all []catalog.KeyPart) bool {
 	return !slices.ContainsFunc(some, func(p catalog.KeyPart) bool {
-		return !slices.ContainsFunc(all, func(o catalog.KeyPart) bool { return o.Column == p.Column && bytes.Equal(o.Expr, p.Expr) })
+		return !slices.ContainsFunc(all, func(o catalog.KeyPart) bool { return o.Column == p.Column && sameExpression(o.Expr, p.Expr) })
 	})
+}
+
+// sameExpression ignores whether the expressions were stored before feature.Safeguards.
+func sameExpression(a, b []byte) bool {
+	return bytes.Equal(a, b) || bytes.Equal(expr.EncodedWithoutExactCasts(a), expr.EncodedWithoutExactCasts(b))
 }
 
 func (in *inserter) errNoTarget() error {

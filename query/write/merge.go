@@ -306,7 +306,7 @@ func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (c
 			}
 			n, values = expr.Literal{Value: v}, values[1:]
 			m.bytes += v.Size()
-		} else if n, err = defaultFor(c, &m.drafter.Numbers); err != nil {
+		} else if n, err = m.defaultFor(c, &m.drafter.Numbers); err != nil {
 			return out, err
 		}
 		if n, err = m.FixCalls(n); err != nil {

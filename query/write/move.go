@@ -28,8 +28,10 @@ type mover struct {
 
 func newMover(s *statement, t *catalog.Table) *mover {
 	n := len(t.Schema().Columns)
+	drafter := s.newDrafter(t)
+	drafter.KeepPadding() // so that an update can remove it
 	return &mover{
-		statement: s, drafter: s.newDrafter(t), schema: t.Schema(),
+		statement: s, drafter: drafter, schema: t.Schema(),
 		given: map[int]expr.Node{}, row: make([]expr.Value, n), set: make([]bool, n),
 		targets: map[catalog.Address]catalog.Address{},
 	}

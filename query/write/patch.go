@@ -30,7 +30,7 @@ type patcher struct {
 	keys     bool            // columns of the key may be set
 	budget   *expr.Budget    // for compiling values; nil until the first one
 
-	// computed has the columns that are set to DEFAULT and have a sequence or an expression.
+	// computed has the columns that are set to DEFAULT and have a sequence, an expression or a local default.
 	computed []int
 	source   catalog.Numbers
 }
@@ -58,7 +58,7 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 		return err
 	}
 	n := set.Value
-	if c := &s.Columns[place]; n == nil && (c.Sequence() != "" || c.Generated != nil) {
+	if c := &s.Columns[place]; n == nil && (c.Sequence() != "" || c.Generated != nil || p.Defaults.Of(c) != nil) {
 		p.computed, p.source = append(p.computed, place), p.numbers()
 		return nil
 	}
@@ -75,7 +75,8 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 	if err != nil {
 		return err
 	}
-	if readsDay(program.Type(), t) && len(program.Columns()) > 0 || expr.HasOwnCast(program.Type(), t) {
+	if readsDay(program.Type(), t) && len(program.Columns()) > 0 || expr.HasOwnCast(program.Type(), t) ||
+		t.HoldsJSONB() && expr.HasExactCast(program.Type(), t) {
 		// A value without a cast is converted at apply as the first release did it, which accepts
 		// '1/2/24' as a date and rounds 0.575 to 0.57.
 		bound = expr.Cast{X: bound, Type: t.Plain()}
@@ -176,7 +177,7 @@ func defaultNode(c row.Column) expr.Node {
 	case expr.FunctionKindOf(c.Default.Func) == expr.Caller && c.Type.Kind != expr.Text:
 		return expr.Cast{X: c.Default.Call(), Type: c.Type}
 	case c.Default.Func != "":
-		return c.Default.Call()
+		return c.DefaultCall()
 	}
 	v, _, err := expr.DecodeValue(c.Default.Literal)
 	if err != nil {
@@ -214,7 +215,7 @@ func (p *patcher) patch(m catalog.Mutation, row []expr.Value) (catalog.Mutation,
 		out.Set = append(out.Set, catalog.Assignment{Column: place, Expr: p.programs[i].ToStore(n)})
 	}
 	for _, place := range p.computed {
-		n, err := defaultFor(p.table.Schema().Columns[place], &p.source)
+		n, err := p.defaultFor(p.table.Schema().Columns[place], &p.source)
 		if err != nil {
 			return out, err
 		}

@@ -21,7 +21,7 @@ func (s *statement) numbers() catalog.Numbers {
 
 func (s *statement) newDrafter(t *catalog.Table) *catalog.Drafter {
 	d := catalog.NewDrafter(t, s.Caller, s.Now, s.IDs)
-	d.Numbers = s.numbers()
+	d.Numbers, d.Defaults = s.numbers(), s.Defaults
 	return d
 }
 
@@ -188,7 +188,11 @@ func (in *inserter) checkGenerated(place int) error {
 }
 
 // defaultFor is defaultNode for one row: it takes the next value if the default is a sequence.
-func defaultFor(c row.Column, numbers *catalog.Numbers) (expr.Node, error) {
+func (s *statement) defaultFor(c row.Column, numbers *catalog.Numbers) (expr.Node, error) {
+	if local := s.Defaults.Of(&c); local != nil {
+		v, err := local()
+		return expr.Literal{Value: v}, err
+	}
 	if c.Sequence() == "" {
 		return defaultNode(c), nil
 	}

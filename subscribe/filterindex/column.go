@@ -87,7 +87,7 @@ func (c *column[F]) cost(l *expr.Limit) int {
 		}
 	case isText(l.Values[0]):
 		for _, v := range l.Values {
-			most = max(most, c.texts.cost(v.Str()))
+			most = max(most, c.texts.cost(expr.WithoutScales(v).Str()))
 		}
 	default:
 		for _, v := range l.Values {
@@ -109,7 +109,7 @@ func (c *column[F]) find(found []F, v expr.Value) []F {
 		}
 		return c.spans.find(found, orderOf(v))
 	}
-	s := v.Str()
+	s := expr.WithoutScales(v).Str()
 	if len(c.texts) > 0 {
 		found = c.texts.appendTo(found, s)
 	}

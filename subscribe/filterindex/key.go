@@ -19,7 +19,7 @@ func isText(v expr.Value) bool { return v.Kind().Physical() == expr.PhysicalByte
 func textsOf(values []expr.Value) []string {
 	out := make([]string, len(values))
 	for i, v := range values {
-		out[i] = v.Str()
+		out[i] = expr.WithoutScales(v).Str()
 	}
 	slices.Sort(out)
 	return slices.Compact(out)

@@ -77,8 +77,11 @@ func (g *groups) groupOf(row expr.Row) (*group, error) {
 		if room -= v.Size(); room < 0 {
 			return nil, ErrLargeRow
 		}
-		v = expr.Canonical(v)
-		g.key, g.values = expr.AppendValue(g.key, v), append(g.values, v)
+		key := expr.Canonical(v)
+		if !p.Type().HoldsJSONB() { // a group shows the scales of its first row
+			v = key
+		}
+		g.key, g.values = expr.AppendValue(g.key, key), append(g.values, v)
 	}
 	if known := g.byKey[string(g.key)]; known != nil {
 		return known, nil

@@ -36,14 +36,22 @@ type server struct {
 	engine  *query.Engine
 	flusher *flusher.Flusher
 	live    *subscribe.Registry
+
+	features *feature.State
 }
 
 func startServer(t *testing.T) *server {
 	t.Helper()
+	return startServerAt(t, feature.Latest)
+}
+
+func startServerAt(t *testing.T, version feature.Version) *server {
+	t.Helper()
 	s := &server{t: t, ctx: identity.NewContext(t.Context(), identity.Root)}
 	dir := t.TempDir()
 	features := feature.NewState(feature.Options{})
-	s.must(features.Activate(feature.Latest))
+	s.must(features.Activate(version))
+	s.features = features
 	state, err := materializer.New(materializer.Options{Features: features, Backend: func(beforeDurable func() error) (storage.Backend, error) {
 		return pebble.Open(pebble.Options{Dir: filepath.Join(dir, "state"), BeforeDurable: beforeDurable})
 	}})

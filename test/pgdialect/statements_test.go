@@ -22,7 +22,9 @@ func must(t testing.TB, err error) {
 }
 
 // startKalam returns the URL of a new server.
-func startKalam(t testing.TB) string {
+func startKalam(t testing.TB) string { return urlOf(startProcess(t)) }
+
+func startProcess(t testing.TB) *process.Server {
 	binary := os.Getenv("KALAM_BINARY")
 	if binary == "" {
 		t.Fatal("set KALAM_BINARY to the result of make build")
@@ -30,6 +32,10 @@ func startKalam(t testing.TB) string {
 	s, err := process.Start(t.Context(), process.Options{Binary: binary, Data: t.TempDir()})
 	must(t, err)
 	t.Cleanup(s.Kill)
+	return s
+}
+
+func urlOf(s *process.Server) string {
 	return "postgres://root@" + s.Postgres + "/kalam?sslmode=disable"
 }
 

@@ -1,0 +1,26 @@
+package row
+
+import (
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+)
+
+// IsChar reports whether c has PostgreSQL's type char(n).
+func (c *Column) IsChar() bool { return c.Spelling == "bpchar" && c.Type.Width > 0 }
+
+// Trim returns a value of c as it is stored.
+func (c *Column) Trim(v expr.Value) expr.Value {
+	if c.Trimmed {
+		return TrimSpaces(v)
+	}
+	return v
+}
+
+// TrimSpaces removes the trailing spaces of a text, and returns other values unchanged.
+func TrimSpaces(v expr.Value) expr.Value {
+	if v.Kind() != expr.Text {
+		return v
+	}
+	return expr.TextOf(strings.TrimRight(v.Str(), " "))
+}

@@ -1,0 +1,60 @@
+package query
+
+import (
+	"sync"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/pgsql"
+)
+
+// localDefaults returns the defaults of one statement in the session's time zone.
+func (p *postgres) localDefaults() row.LocalDefaults {
+	var known map[*row.Default]func() (expr.Value, error)
+	return func(c *row.Column) func() (expr.Value, error) {
+		d, storedIn := c.Default, "UTC"
+		if d.Func == "" && d.Source != nil {
+			storedIn = d.Source.Zone
+		}
+		if p.zone().String() == storedIn {
+			return nil
+		}
+		if known == nil {
+			known = map[*row.Default]func() (expr.Value, error){}
+		}
+		f, ok := known[d]
+		if !ok {
+			f = p.localDefault(c)
+			known[d] = f
+		}
+		return f
+	}
+}
+
+func (p *postgres) localDefault(c *row.Column) func() (expr.Value, error) {
+	visible := p.visibleCatalog()
+	cache := p.translations(visible)
+	n, ok := cache.defaults[c.Default]
+	if !ok {
+		n = pgsql.LocalDefault(c, p.options(visible))
+		cache.defaults[c.Default] = n
+	}
+	if n == nil {
+		return nil
+	}
+	evaluate := func() (expr.Value, error) {
+		fixed, err := p.FixCalls(n)
+		if err != nil {
+			return expr.Value{}, err
+		}
+		program, err := expr.CompileLocal(fixed, nil)
+		if err != nil {
+			return expr.Value{}, err
+		}
+		return program.Eval(expr.Values(nil))
+	}
+	if expr.Calls(n, expr.Random) {
+		return evaluate
+	}
+	return sync.OnceValues(evaluate)
+}
