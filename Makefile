@@ -13,8 +13,10 @@ JOBS    ?= 2
 # -trimpath makes builds of a commit identical in any directory, so checkouts share the build cache.
 # The linker discards debug information, so the compilers need not produce it.
 export GOFLAGS      := $(strip -trimpath -gcflags=all=-dwarf=false $(shell $(GO) env GOFLAGS))
-export CGO_CFLAGS   ?= -O2
 export CGO_CXXFLAGS ?= -O2
+# Pebble links a zstd library that Kalam never calls, and whose forced inlining takes two minutes to
+# compile. PostgreSQL's parser sets -g itself, and variable tracking is the expensive part of that.
+export CGO_CFLAGS   ?= -O2 -DZSTD_NO_INLINE -fno-var-tracking
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 # DuckDB's library links with -rdynamic, which exports all symbols and retains 10 MB of unused code.
 LDFLAGS := -s -w -X main.version=$(VERSION) -extldflags=-Wl,--no-export-dynamic,--gc-sections
@@ -225,39 +227,45 @@ $(SBOM):
 demo: build data ## run the main use case on real data, check every count, and exit
 	$(GO) run ./cmd/kalam-demo -binary $(BIN) -dataset $(DATA)/package/data $(if $(SERVE),-serve)
 
-# The test suite has two parts, and each test is in exactly one. `make test` skips these packages,
-# which are slow or need other programs, and the individual tests in test/suite/full.txt.
-FULL_PACKAGES := ./test/... ./deployments ./internal/pgtest ./materializer/storage/redis ./materializer/objstore/bucket
-# SLOW=no omits these packages and the slow tests of full.txt, so that CI stays within 35 minutes.
-OMITTED = $(if $(filter no,$(SLOW)),./test/system ./test/install)
 # The number of packages tested concurrently. Tests spend part of their time waiting, so this can
 # exceed the number of cores.
-TEST_JOBS ?= 3
-# make lint runs vet.
-TEST_FLAGS = -p $(TEST_JOBS) -vet=off -timeout 25m
-SUITE      = GO=$(GO) FULL_PACKAGES='$(FULL_PACKAGES)' KALAM_BINARY=$(CURDIR)/$(BIN) test/suite/run.sh
+TEST_JOBS ?= 4
+# make lint runs vet. The slowest packages are listed so that they start first.
+TEST_FLAGS = -p $(TEST_JOBS) -vet=off -timeout 50m
+SLOWEST    = ./cmd/kalam ./query ./log
+SUITE      = GO=$(GO) test/suite/run.sh
 
-# test and test-rest list their slowest packages explicitly, so that these start first.
 .PHONY: test
 test: MAY_INSTALL := no
 test: build ## run the quick tests, which need neither root nor other programs
-	$(SUITE) quick $(TEST_FLAGS) ./query ./cmd/kalam ./log
 	@[ -e $(COMPILER_PATH)/ld ] || echo "install the linker mold to save about half a minute for each package that links DuckDB"
-	@$(SUITE) report
-
-.PHONY: test-all
-test-all: test-tools test test-rest ## install all test dependencies and run all tests
+	$(SUITE) quick $(TEST_FLAGS) $(SLOWEST)
 
 .PHONY: test-tools
 test-tools: compiler linker kcat curl redis postgres s3 newer-redis deployment-tools strace network-tools node python lake-readers postgres-clients $(SBOM) chromium
 
-.PHONY: test-rest
-test-rest: test-tools build ## run only the tests that make test skips
+.PHONY: test-all test-rest
+test-all: test-tools build ## install all test dependencies and run all tests
+test-rest: test-tools test ## run make test, then the tests that it skips, except the exhaustive ones
+test-rest: export EXHAUSTIVE = no
+test-all test-rest:
 	@npm ping --fetch-retries=0 >/dev/null 2>&1 || echo "npm's registry cannot be reached: unless TypeScript is cached the types of link/js are NOT checked" >&2
 	NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) \
-	  OMIT='$(OMITTED)' $(SUITE) rest $(TEST_FLAGS) $(filter-out $(OMITTED),./test/system ./test/linktest ./test/console ./test/install)
+	  $(SUITE) $(@:test-%=%) $(TEST_FLAGS) -p 3 ./test/system ./test/linktest $(SLOWEST) ./test/console ./test/install
 	@[ "$$(id -u)" = 0 ] || echo "NOT RUN: the tests of full disks, network faults and the installation with systemd need root" >&2
 	@[ "$$(id -u)" = 0 ] && [ -e /dev/fuse ] || echo "NOT RUN: the tests of test/chaos/faultfs need root and /dev/fuse" >&2
+
+RACE ?= ./log/... ./materializer/... ./subscribe/... ./api/kafka/...
+
+.PHONY: race
+race: compiler ## run the quick tests of the packages in RACE with the race detector
+	$(GO) test -race -short -p $(JOBS) -vet=off -timeout 30m $(RACE)
+
+FUZZTIME ?= 10s
+
+.PHONY: fuzz
+fuzz: compiler ## run each fuzz target for FUZZTIME=10s; ONLY= selects packages or targets by a pattern
+	GO=$(GO) test/suite/fuzz.sh $(FUZZTIME) '$(ONLY)'
 
 MINUTES ?= 5
 

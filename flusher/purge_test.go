@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -94,6 +95,7 @@ func runPurge(r *rig, job string, broken *fault, lost error) (s Status) {
 
 // TestPurgeCrashAtEveryStep crashes before each file operation, and before and after each write.
 func TestPurgeCrashAtEveryStep(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	for n := 0; ; n++ {
 		mem, broken := vfs.NewCrashableMem(), &fault{left: n, crash: true}

@@ -18,6 +18,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/filestore"
@@ -119,6 +120,7 @@ func anyTable(log.TableID) bool { return true }
 var stride = flag.Int("stride", 7, "TestStorage crashes at every n-th step")
 
 func TestStorage(t *testing.T) {
+	suite.Needs(t, "SeaweedFS")
 	t.Parallel()
 	server := s3test.Start(t)
 	t.Run("deletion", func(t *testing.T) { testDeletion(t, server) })

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
@@ -81,6 +82,7 @@ func checkDamage(t *testing.T, s *script, image *vfs.MemFS, path, what string) (
 }
 
 func TestBitFlipsInSegmentsAreFoundOrHarmless(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	rng := seed.Rand(t)
 	s := makeScript(rng, 40)

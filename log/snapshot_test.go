@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // saveSnapshot writes v as the stream that earlier releases sent through Raft.
@@ -56,6 +57,7 @@ func snapshotOf(t *testing.T, s *script) []byte {
 // The state that is emptied for the new one must not be taken for a state: that it is not whole is
 // all it may say.
 func TestPowerLossAtEveryOperationOfARestore(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	rng := seed.Rand(t)
 	restoreEverywhere(t, makeScript(rng, 16), rng, func(err error) bool { return errors.Is(err, errIncomplete) })

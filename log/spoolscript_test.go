@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
@@ -115,6 +116,7 @@ func TestScriptsUseSpools(t *testing.T) {
 }
 
 func TestPowerLossAtEveryOperationWithSpools(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	rng := seed.Rand(t)
 	losePowerEverywhere(t, makeCutScript(rng, 12).withSpools(rng), rng)

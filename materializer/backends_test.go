@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -49,6 +50,7 @@ func otherBackends(t *testing.T, test func(t *testing.T, newStore func() backend
 // random moments. The state must always be that of an entry whose segments are durable, as a whole,
 // and in the end what Pebble has.
 func TestBackendsAgree(t *testing.T) {
+	suite.Needs(t, "redis-server")
 	entries := crashHistory(t, rand.New(rand.NewPCG(3, 3)))
 	states := [][]string{}
 	undisturbed := openRig(t, vfs.NewCrashableMem())
@@ -96,6 +98,7 @@ func TestBackendsAgree(t *testing.T) {
 // TestSnapshotsBetweenBackends restores a snapshot of Pebble's state into each backend, and one of
 // that into Pebble.
 func TestSnapshotsBetweenBackends(t *testing.T) {
+	suite.Needs(t, "redis-server")
 	from := filled(t)
 	want := dumpState(t, from.m)
 	otherBackends(t, func(t *testing.T, newStore func() backendOpener) {
@@ -123,6 +126,7 @@ func TestSnapshotsBetweenBackends(t *testing.T) {
 
 // TestCutOffRestoreOverBackends is TestSnapshotCutOff over each backend.
 func TestCutOffRestoreOverBackends(t *testing.T) {
+	suite.Needs(t, "redis-server")
 	raw := filled(t).snapshot()
 	empty := dumpState(t, newLedger(t).m)
 	otherBackends(t, func(t *testing.T, newStore func() backendOpener) {
@@ -182,6 +186,7 @@ func TestSnapshotOverrun(t *testing.T) {
 // TestModelOverBackends is TestModel's random batches over each backend, compared with the maps and
 // with the fold of the changes.
 func TestModelOverBackends(t *testing.T) {
+	suite.Needs(t, "redis-server")
 	otherBackends(t, func(t *testing.T, newStore func() backendOpener) {
 		testModel(t, func() *ledger { return openLedgerOver(t, newStore()) })
 	})

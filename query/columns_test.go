@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/pgtest"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 const columnTables = `CREATE SCHEMA app; CREATE USER ann; CREATE ROLE staff; GRANT staff TO ann;
@@ -137,6 +138,7 @@ func drawGrants(r *rand.Rand) string {
 // TestColumnPrivilegesAgainstPostgreSQL gives a user random column privileges on both servers. Each
 // statement must be refused by both or have the same result. Kalam keeps its plans meanwhile.
 func TestColumnPrivilegesAgainstPostgreSQL(t *testing.T) {
+	suite.Needs(t, "PostgreSQL")
 	t.Parallel()
 	s, pg, r := openStack(t), pgtest.Start(t).Connect(t), seed.Rand(t)
 	s.exec(columnTables)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestLogic runs the files of testdata/logic, whose form logicFile tells. Whatever part of the rows
@@ -33,6 +34,13 @@ func TestLogic(t *testing.T) {
 	t.Run("modes", func(t *testing.T) {
 		for _, m := range append(tempers(), temper{name: "remote", split: true}) {
 			t.Run(m.name, func(t *testing.T) {
+				switch m.name {
+				case hot: // the only mode that runs the queries without tables
+				case "flushed":
+					suite.Long(t)
+				default:
+					suite.Exhaustive(t)
+				}
 				t.Parallel()
 				s := openStack(t)
 				s.remote = m.name == "remote"

@@ -16,6 +16,7 @@ import (
 
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -173,6 +174,7 @@ func (s *stack) verifyAll() string {
 // during other writes. Rounds alternate between one and three Raft groups, and every third one has
 // a stream and views on views.
 func TestRandomMaterializedViews(t *testing.T) {
+	suite.Exhaustive(t)
 	const views = 7
 	rng := seed.Rand(t)
 	for round := range seed.Count(t, 4) {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
@@ -47,6 +48,7 @@ func dateAtoms(texts ...string) []string {
 // in views and in CREATE TABLE AS, and as live queries and CHECK evaluate it. What binds more
 // tightly is as in PostgreSQL.
 func TestOneMeaning(t *testing.T) {
+	suite.Exhaustive(t)
 	rng := seed.Rand(t)
 	m := newMeaning(t)
 	dates := dateAtoms("w", "(SELECT w)", "(SELECT max(v) FROM (VALUES ('2024-05-01'), ('2024-04-30')) z(v))", "coalesce(w, '2024-05-01')", "(w || '')", "CASE WHEN id < 3 THEN w END")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // prunedColumn is a column of every ordered type, with values that lie apart, are equal in other
@@ -136,6 +137,7 @@ var filesRead = regexp.MustCompile(`default\.p: (\d+) of (\d+) data files`)
 // TestPruningLosesNoRow asks random queries over many data files with random rows, some of which
 // were replaced or deleted since.
 func TestPruningLosesNoRow(t *testing.T) {
+	suite.Exhaustive(t)
 	s := openStack(t)
 	f := s.withFlusher()
 	r := &pruneRig{stack: s, Rand: seed.Rand(t), columns: prunedColumns()}

@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/pgtest"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -78,6 +79,7 @@ func overtakings() []overtaking {
 // A transaction that another client overtakes has the results and leaves the rows that it does in
 // PostgreSQL when it runs before or after that client.
 func TestOvertakenTransactionsCommitWhatTheyRead(t *testing.T) {
+	suite.Needs(t, "PostgreSQL")
 	t.Parallel()
 	const (
 		schema = "CREATE TABLE head (id INT PRIMARY KEY, v INT); CREATE INDEX ON head (v); CREATE TABLE e (id INT PRIMARY KEY, v INT)"

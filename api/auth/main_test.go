@@ -18,6 +18,11 @@ import (
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
 
+func TestMain(m *testing.M) {
+	credential.WeakenForTests()
+	m.Run()
+}
+
 // rig is a state with users, and a clock that the test moves.
 type rig struct {
 	t       testing.TB

@@ -4,6 +4,11 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"kalamlog.dev/kalam/internal/credential"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	credential.WeakenForTests()
+	goleak.VerifyTestMain(m)
+}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -55,6 +56,7 @@ func (k *stack) kcat(args ...string) []string {
 }
 
 func TestKcatLists(t *testing.T) {
+	suite.Needs(t, "kcat")
 	t.Parallel()
 	k := startStack(t, nil)
 	k.sensors(3)
@@ -74,6 +76,7 @@ func TestKcatLists(t *testing.T) {
 }
 
 func TestKcatConsumes(t *testing.T) {
+	suite.Needs(t, "kcat")
 	t.Parallel()
 	k := startStack(t, nil)
 	sensors := k.sensors(1)
@@ -110,6 +113,7 @@ func TestKcatConsumes(t *testing.T) {
 
 // Two runs of one group: the second goes on where the first ended, across a restart of the server.
 func TestKcatGroup(t *testing.T) {
+	suite.Needs(t, "kcat")
 	t.Parallel()
 	k := startStack(t, nil)
 	sensors := k.sensors(2)
@@ -128,6 +132,7 @@ func TestKcatGroup(t *testing.T) {
 // librdkafka before 2.6.1, which Debian's kcat has, answers a challenge of SCRAM with another nonce
 // than RFC 5802 asks for.
 func TestKcatSignsIn(t *testing.T) {
+	suite.Needs(t, "kcat")
 	t.Parallel()
 	k := closedStack(t)
 	k.put(k.sensors(1), 7)

@@ -19,6 +19,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/logstart"
@@ -645,6 +646,7 @@ func (k *stack) retain(t *catalog.Table, offset log.Offset) {
 }
 
 func TestTrimmedLog(t *testing.T) {
+	suite.Needs(t, "kcat")
 	t.Parallel()
 	k := startStack(t, nil)
 	sensors := k.sensors(1)

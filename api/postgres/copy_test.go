@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // copyFrom returns the tag, or the SQLSTATE and the context up to the quoted input.
@@ -51,6 +52,7 @@ const (
 )
 
 func TestCopyAgainstPostgreSQL(t *testing.T) {
+	suite.Needs(t, "PostgreSQL")
 	c := start(t).connect(t)
 	pg, err := pgx.Connect(t.Context(), pgtest.Start(t).URL())
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -24,6 +25,7 @@ func TestProtocol(t *testing.T) {
 
 // TestProtocolOfPostgreSQL checks the expected answers. With -rewrite, it records them.
 func TestProtocolOfPostgreSQL(t *testing.T) {
+	suite.Needs(t, "PostgreSQL")
 	t.Parallel()
 	runProtocol(t, pgtest.Start(t).URL())
 }

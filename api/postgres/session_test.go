@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -21,6 +22,7 @@ func TestSessions(t *testing.T) {
 
 // TestSessionsOfPostgreSQL checks the expected answers.
 func TestSessionsOfPostgreSQL(t *testing.T) {
+	suite.Needs(t, "PostgreSQL")
 	t.Parallel()
 	runDialogs(t, pgtest.Start(t).URL(), "settings", "locks", "snapshots", "temporary")
 }

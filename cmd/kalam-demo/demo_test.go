@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/manual/page"
 )
 
@@ -25,6 +26,7 @@ func TestDemo(t *testing.T) {
 	if os.Getenv("KALAM_BINARY") == "" {
 		t.Skip(`"make test" builds the server`)
 	}
+	fixture.Binary(t) // ties a cached result to the binary
 	for _, b := range page.RunBy(t, root, "README.md") {
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", "set -euo pipefail\n"+makeShort+b.Text)
 		cmd.Dir = root

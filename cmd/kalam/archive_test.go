@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -55,6 +56,7 @@ func (s *served) replayAll(user, sql string) (events string) {
 }
 
 func TestReadersSeeTheSameInFiles(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, room TEXT NOT NULL, tags INT[]) WITH (partitions = 3, retention = '1s');
@@ -108,6 +110,7 @@ func TestFetchFromFilesHasMinBytes(t *testing.T) {
 }
 
 func TestReadersOfBoundedHistory(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE clicks (page TEXT) WITH (type = 'stream', ttl = '1s', partitions = 1); INSERT INTO clicks VALUES ('a'); FLUSH TABLE clicks;
@@ -158,6 +161,7 @@ Fetch v12 Topic=clicks FetchOffset=0 -> Error=OFFSET_OUT_OF_RANGE`)
 }
 
 func TestPositionsThatOutliveTheLog(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE t (id INT PRIMARY KEY) WITH (partitions = 2); INSERT INTO t VALUES (1), (2)`)
@@ -174,6 +178,7 @@ func TestPositionsThatOutliveTheLog(t *testing.T) {
 }
 
 func TestReadersSeeTheirHistoryStarts(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	c.Cluster.Groups, c.Cluster.SpreadTables = 3, true
@@ -192,6 +197,7 @@ func TestReadersSeeTheirHistoryStarts(t *testing.T) {
 }
 
 func TestTopicsAreNotServedFromFiles(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.script("topic brief 1 retention.ms=1000\nProduce v9 Topic=brief Records={Values=[a b]}")

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -16,6 +17,7 @@ import (
 const atOnce = "4"
 
 func TestMain(m *testing.M) {
+	credential.WeakenForTests()
 	if len(os.Args) > 1 && os.Args[1] == "read-file" { // servers of the tests run this program for it
 		os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}

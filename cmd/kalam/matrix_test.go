@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // The matrix says for every statement, route, message of a WebSocket, API key of Kafka's protocol and
@@ -50,6 +51,7 @@ type matrix struct{ *served }
 // TestMatrix has a server on which everybody signs in with the own name as password. Its parts are
 // in files that begin with matrix.
 func TestMatrix(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	c.Limits.AddressRequests = 0 // the test sends more than people do

@@ -7,11 +7,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestGeneratedTypes reads values of every column type with each client, and has the compiler of its
 // language check them against the generated types. The programs are in testdata/types.
 func TestGeneratedTypes(t *testing.T) {
+	suite.Needs(t, "node")
 	t.Parallel()
 	r := newTypeRig(t)
 	r.post(0)

@@ -15,6 +15,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 const (
@@ -25,6 +26,7 @@ const (
 
 // TestS3 runs servers with tables in a real object store.
 func TestS3(t *testing.T) {
+	suite.Needs(t, "SeaweedFS")
 	t.Parallel()
 	server := s3test.Start(t)
 	for name, test := range map[string]func(*testing.T, *remoteRig){

@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestBackupToBucket(t *testing.T) {
+	suite.Needs(t, "SeaweedFS")
 	server := s3test.Start(t)
 	r := &remoteRig{Server: server, proxy: server.NewProxy(), folder: "tables"}
 	t.Cleanup(r.proxy.Close)

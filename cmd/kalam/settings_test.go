@@ -26,6 +26,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 	"kalamlog.dev/kalam/test/fixture"
 )
@@ -115,6 +116,7 @@ func TestSettings(t *testing.T) {
 
 // TestRedisSettings is the part of TestSettings that needs redis-server.
 func TestRedisSettings(t *testing.T) {
+	suite.Needs(t, "redis-server")
 	t.Parallel()
 	server := redistest.Start(t, redistest.Durable...)
 	checkSettings(t, redisSettings(server.URL(), server))

@@ -6,9 +6,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestBackupWithoutAMajority(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	nodes := newClockedCluster(t)
 	openAll(t, nodes, 0, 0, 0)

@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
 // TestBackendsServe writes, restarts and verifies with each backend.
 func TestBackendsServe(t *testing.T) {
+	suite.Needs(t, "redis-server")
 	for _, backend := range config.Backends() {
 		t.Run(backend, func(t *testing.T) {
 			c := testConfig(filepath.Join(t.TempDir(), "data"))
@@ -65,6 +67,7 @@ func TestBackendIsKept(t *testing.T) {
 
 // TestRedisThatCannotBeUsed fails the start, with the reason.
 func TestRedisThatCannotBeUsed(t *testing.T) {
+	suite.Needs(t, "redis-server")
 	forgets := redistest.Start(t, "--appendonly", "no")
 	for address, reason := range map[string]string{
 		"redis://127.0.0.1:1": "connection refused",
@@ -80,6 +83,7 @@ func TestRedisThatCannotBeUsed(t *testing.T) {
 
 // TestRedisGoesAway: the server acknowledges nothing more and ends, with the reason.
 func TestRedisGoesAway(t *testing.T) {
+	suite.Needs(t, "redis-server")
 	redis := redistest.Start(t, redistest.Durable...)
 	c := testConfig(t.TempDir())
 	c.Storage.Backend, c.Storage.Redis = config.BackendRedis, redis.URL()

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // reset restarts n with the right clock and today's date confirmed.
@@ -34,6 +35,7 @@ func leapingNode(t *testing.T, settings map[string]string) *clockedNode {
 }
 
 func TestResetHoldsOnNodesThatKeepRunning(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	nodes := newClockedCluster(t)
 	openAll(t, nodes, clockYear, clockYear, clockYear)

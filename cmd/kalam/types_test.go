@@ -19,6 +19,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/link"
 	"kalamlog.dev/kalam/test/fixture"
 )
@@ -61,6 +62,7 @@ func valuesOfTypes() map[expr.Kind]columnValues {
 // TestEveryTypeThroughEveryInterface writes values of every column type through each interface, and
 // checks that each interface returns them unchanged.
 func TestEveryTypeThroughEveryInterface(t *testing.T) {
+	suite.Needs(t, "node")
 	t.Parallel()
 	r := newTypeRig(t)
 	_, before := r.poll(`SELECT * FROM every`, "")

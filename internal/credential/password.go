@@ -28,6 +28,13 @@ const (
 // sign-in pays for it.
 const mostCost = 4 * memoryKiB * passes
 
+// newHashKiB is the memory cost of new password hashes.
+var newHashKiB uint32 = memoryKiB
+
+// WeakenForTests makes new password hashes cheap to compute, and therefore easy to crack. Call it only
+// from TestMain, before any test runs.
+func WeakenForTests() { newHashKiB = 64 }
+
 // hashing has one element for each password that is being hashed. Any user may change a password, and
 // all that do so at once would take more memory than there is.
 var hashing = make(chan struct{}, 2)
@@ -39,7 +46,7 @@ func HashPassword(password string) string {
 	defer func() { <-hashing }()
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // never fails
-	return written(salt, argon2.IDKey([]byte(norm.NFC.String(password)), salt, passes, memoryKiB, lanes, hashBytes))
+	return written(salt, argon2.IDKey([]byte(norm.NFC.String(password)), salt, passes, newHashKiB, lanes, hashBytes))
 }
 
 // Fingerprint returns the same hash of a secret each time, if the place where it is kept is the same.
@@ -60,7 +67,7 @@ func HashOfNothing() string {
 // written returns a hash in the PHC string format.
 func written(salt, sum []byte) string {
 	encode := base64.RawStdEncoding.EncodeToString
-	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, memoryKiB, passes, lanes, encode(salt), encode(sum))
+	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, newHashKiB, passes, lanes, encode(salt), encode(sum))
 }
 
 // CheckPassword reports whether a password has the hash that HashPassword returned, today or in an

@@ -5,7 +5,7 @@
 //	result, err := pg.Exec("SELECT id + $1 FROM t", "1") // pgtest.SQLState(err) is its error code
 //
 // Starting a server takes about a second, so a test starts one and uses it for all of its cases.
-// 'make test-all' installs PostgreSQL. 'make test' must not need it: see test/suite/full.txt.
+// 'make test-all' installs PostgreSQL. In 'make test', Start skips the test.
 package pgtest
 
 import (

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/pgtest"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // samples has valid and invalid input, separated by bars, for lists of types.
@@ -64,6 +65,7 @@ func state(err error) string {
 }
 
 func TestAgainstPostgreSQL(t *testing.T) {
+	suite.Needs(t, "PostgreSQL")
 	pg, err := pgconn.Connect(t.Context(), pgtest.Start(t).URL())
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // Every server has this bucket, and accepts only these keys.
@@ -42,6 +43,7 @@ type Server struct {
 // Start starts a server that stops at the end of the test.
 func Start(t testing.TB) *Server {
 	t.Helper()
+	suite.Needs(t, "SeaweedFS")
 	s, err := Launch(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -27,7 +27,7 @@ func Long(t testing.TB) {
 	}
 }
 
-// Exhaustive omits a test from make test and from CI, which sets KALAM_EXHAUSTIVE=no. It is meant for
+// Exhaustive omits a test from make test and from CI, which sets EXHAUSTIVE=no. It is meant for
 // sweeps and random runs over behavior that other tests also cover.
 func Exhaustive(t testing.TB) {
 	t.Helper()
@@ -44,4 +44,4 @@ func Size[T any](sample, full T) T {
 	return sample
 }
 
-func isExhaustive() bool { return !testing.Short() && os.Getenv("KALAM_EXHAUSTIVE") != "no" }
+func isExhaustive() bool { return !testing.Short() && os.Getenv("EXHAUSTIVE") != "no" }

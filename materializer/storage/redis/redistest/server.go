@@ -14,6 +14,8 @@ import (
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // Server is a redis-server with a directory of its own. It listens only on a Unix socket, and is
@@ -159,6 +161,7 @@ var installing sync.Mutex
 // runs as root.
 func path(t testing.TB) string {
 	t.Helper()
+	suite.Needs(t, "redis-server")
 	installing.Lock()
 	defer installing.Unlock()
 	if found, err := exec.LookPath("redis-server"); err == nil {

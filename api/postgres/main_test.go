@@ -1,0 +1,12 @@
+package postgres_test
+
+import (
+	"testing"
+
+	"kalamlog.dev/kalam/internal/credential"
+)
+
+func TestMain(m *testing.M) {
+	credential.WeakenForTests()
+	m.Run()
+}
