@@ -31,7 +31,7 @@ const (
 var (
 	// plainName matches the names that can be their own user ID. It excludes Unicode look-alikes, and
 	// the separators in the names of users without accounts.
-	plainName = regexp.MustCompile(`^\w([\w.+@-]*|[\w.+'-]*@[\w.-]+)$`)
+	plainName = regexp.MustCompile(`^\w[\w.+@-]*$`)
 	// emailAddress matches the unquoted addresses of RFC 5322, with letters of any script.
 	emailAddress = regexp.MustCompile(`^` + addressAtom + `(\.` + addressAtom + `)*@` + domainLabel + `(\.` + domainLabel + `)*$`)
 	// generatedID matches an idPrefix that is followed by a number.

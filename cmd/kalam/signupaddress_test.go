@@ -15,8 +15,8 @@ func TestSignUpWithAddresses(t *testing.T) {
 	s := start(t, c)
 	s.sql(`CREATE TABLE notes (owner TEXT PRIMARY KEY DEFAULT current_user_id()); GRANT SELECT, INSERT ON notes TO authenticated;
 		CREATE POLICY p ON notes USING (owner = current_user_id())`)
-	const pat = "pat.o'neil@example.com"
-	for i, address := range []string{pat, pat, pat, "jos\u00e9=1@m\u00fcnchen.example", strings.Repeat("a", 64) + "@example.com"} {
+	const pat, oneil = "pat@example.com", "pat.o'neil@example.com"
+	for i, address := range []string{pat, pat, pat, oneil, "jos\u00e9=1@m\u00fcnchen.example", strings.Repeat("a", 64) + "@example.com"} {
 		id := s.startSession("signup", " "+address+" ").User
 		session := s.startSession("signin", strings.ToUpper(address)+" ")
 		if session.User != id || (id == address) != (i == 0) {
@@ -28,7 +28,9 @@ func TestSignUpWithAddresses(t *testing.T) {
 		s.sql(`DROP USER "` + id + `"`)
 		s.want(s.body(http.MethodPost, "/v1/auth/token", `{"user": "`+id+`"}`), "anyone could sign up")
 	}
-	s.want(s.body(http.MethodPost, "/v1/auth/token", `{"user": "app|pat@example.com"}`), `"token"`)
+	for _, foreign := range []string{"app|" + pat, oneil} {
+		s.want(s.body(http.MethodPost, "/v1/auth/token", `{"user": "`+foreign+`"}`), `"token"`)
+	}
 }
 
 func TestAccessFormsWaitForAllNodes(t *testing.T) {
