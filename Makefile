@@ -423,7 +423,7 @@ $(PREVIOUS):
 	mv $@.part/bin/kalam $@ && rm -rf $@.part
 
 .PHONY: chaos
-chaos: build $(if $(SHORT)$(LIST),,$(PREVIOUS) s3) ## inject server, network and disk faults under load and check responses; needs root
+chaos: build kcat $(if $(SHORT)$(LIST),,$(PREVIOUS) s3) ## inject server, network and disk faults under load and check responses; needs root
 	$(call need,ip,iproute2)
 	$(call need,nft,nftables)
 	$(GO) build -p $(JOBS) -o bin/kalam-chaos ./test/chaos
