@@ -129,7 +129,7 @@ func TestRetentionOptions(t *testing.T) {
 		{"a TTL, else unlimited", catalog.TableOptions{TTL: 2 * hour, Retention: unlimited}, catalog.Stream, limit.Retention{Age: 2 * hour, Bytes: limit.Unlimited}},
 		{"a TTL of no stream", catalog.TableOptions{TTL: 1e9}, catalog.Shared, ofServer},
 	} {
-		r := retention{flusher: &Flusher{options: Options{Retention: ofServer}}}
+		r := retention{flusher: &Flusher{options: Options{Retention: ofServer, Held: func(int64) bool { return false }}}}
 		table := &catalog.Table{ID: catalog.FirstUserTable, Kind: c.kind, Options: c.options}
 		if got := r.limits(table); got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
