@@ -3,7 +3,9 @@ package flusher
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 
@@ -103,6 +105,8 @@ func (f *Flusher) scanPartitions(ctx context.Context, t *catalog.Table, read fun
 		}
 		if attempts++; err == nil {
 			p++
+		} else if errors.Is(err, fs.ErrNotExist) && problem.As(err) == nil {
+			return problem.New(problem.Internal, "a data file of %s is missing", t.QualifiedName()).WithHint(manifest.RepairHint).Because(err)
 		} else if !problem.Is(err, problem.Trimmed) || attempts >= t.Partitions+5 {
 			return err
 		}
@@ -146,6 +150,9 @@ func (f *Flusher) selectRows(ctx context.Context, q manifest.PurgeRequest) (r *p
 	}
 	if err != nil {
 		return nil, nil, err
+	}
+	if !r.Traceable && len(f.options.Purges.Catalog().DerivedFrom(t)) > 0 {
+		warnings = append(warnings, "the views of "+t.QualifiedName()+" lose all of their history, because that of the table is incomplete")
 	}
 	r.Traceable = r.Traceable && upgraded
 	warnings = append(warnings, warnOfCurrentRows(t, current, upgraded)...)

@@ -103,7 +103,7 @@ func (p *purge) traceView(ctx context.Context, d, t *catalog.Table, paths []copy
 		return nil, err
 	}
 	trace := &viewTrace{Changes: purgedOffsets{}, Deletions: map[log.PartitionID]int64{}}
-	trace.Shared = slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.from, t) })
+	shared := slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.from, t) })
 	keyIsCopied := !slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.to, d) })
 	match := func(r expr.Row) (bool, error) {
 		return slices.ContainsFunc(paths, func(c copyPath) bool { return c.purged[hashColumns(r, c.to)] }), nil
@@ -112,9 +112,12 @@ func (p *purge) traceView(ctx context.Context, d, t *catalog.Table, paths []copy
 		s := newSelection(manifest.PurgeRequest{Table: d, Match: match, PastOnly: true})
 		err := s.search(ctx, scan, part)
 		trace.Changes[part] = s.offsets
+		// The earlier versions of a key may stem from other rows, which a consumer may still hold.
+		inherited := len(s.incomplete) > 0
+		trace.Shared = trace.Shared || shared || inherited
 		for at, c := range s.counterparts {
 			byJob := !p.PastOnly && c.timestamp >= p.status.Created
-			own := !trace.Shared && (byJob || times[c.timestamp]) || keyIsCopied && byJob
+			own := !inherited && (!shared && (byJob || times[c.timestamp]) || keyIsCopied && byJob)
 			if c.op == row.Inserted && !own { // the counterpart of a deletion
 				trace.Deletions[part] = max(trace.Deletions[part], int64(at))
 			}

@@ -71,6 +71,22 @@ func TestPurgeWaitsForDeletionsThatItCannotKeep(t *testing.T) {
 	}
 }
 
+func TestPurgeWaitsIfAKeyOfAViewHadAnotherRow(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, g INT); INSERT INTO t VALUES (2, 7);
+		CREATE MATERIALIZED VIEW v WITH (partitions = 1) AS SELECT DISTINCT ON (g) g, id FROM t ORDER BY g, id DESC`)
+	const commit = "OffsetCommit v8 Group=g Generation=-1 Topic=v Offset=%d"
+	s.script(commit, 1)
+	s.sql(`INSERT INTO t VALUES (1, 7); DELETE FROM t WHERE id = 2; PURGE FROM t WHERE id = 1`)
+	s.await(`SELECT count(*) FROM system.jobs WHERE error LIKE 'a Kafka consumer group%'`, "1")
+	s.script("Fetch v12 Topic=v FetchOffset=1 -> Offsets=[1 2]")
+	s.want(s.answer(`EXPLAIN PURGE FROM t WHERE false`), "lose all of their history")
+	s.script(commit, 3)
+	s.await(`SELECT count(*) FROM system.purges`, "0")
+	s.wantAnswer(`SELECT count(*) FROM CHANGES(v)`, `[[0]]`)
+}
+
 func TestPurgeHistoryAndPreview(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
