@@ -28,7 +28,7 @@ func (e *Engine) DefaultPrivileges(ctx context.Context, of call.Statement, once 
 		for _, on := range objects {
 			for _, role := range distinct(s.roles(st.Action.Roles)) {
 				if st.Action.Revoke {
-					all, err = join(all)(c.Revoke(role, on, st.Action.Access, s.Caller.Name))
+					all, err = join(all)(c.Revoke(role, on, s.withStreaming(st.Action.Access), s.Caller.Name))
 				} else {
 					all, err = join(all)(c.Grant(role, on, st.Action.Access, s.Caller.Name, s.Now))
 				}

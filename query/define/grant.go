@@ -229,6 +229,7 @@ func (s *statement) revoke(c *catalog.Catalog, role string, on rights.Object, st
 	if st.Usage && slices.ContainsFunc(c.Rights().Grants(role), func(g *rights.Grant) bool { return g.Schema == on.Schema && (g.On() != on || g.Access&^st.Access != 0) }) {
 		return nil, problem.New(problem.Unsupported, "%s has privileges in schema %s, and needs no USAGE to use them", role, on.Schema).WithHint("revoke those privileges")
 	}
+	st.Access = s.withStreaming(st.Access)
 	all, err := c.Revoke(role, on, st.Access, s.Caller.Name)
 	for _, g := range c.Rights().Grants(role) {
 		within := g.Column != 0 && g.Table == on.Table
@@ -245,6 +246,18 @@ func (s *statement) revoke(c *catalog.Catalog, role string, on rights.Object, st
 		all, err = join(all)(c.Revoke(role, g.On(), a, s.Caller.Name))
 	}
 	return all, err
+}
+
+// withStreaming returns the privileges that a REVOKE of a removes. PostgreSQL's clients grant the
+// streaming privileges with ALL but cannot list them, so they follow their SQL counterparts.
+func (s *statement) withStreaming(a identity.Access) identity.Access {
+	if s.Translated && a&identity.Select != 0 {
+		a |= identity.Subscribe | identity.Consume
+	}
+	if s.Translated && a&identity.Write != 0 {
+		a |= identity.Produce
+	}
+	return a
 }
 
 // checkRevocable refuses to revoke rights on a table or on its columns that the role would keep

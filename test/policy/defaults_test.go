@@ -38,6 +38,14 @@ func TestGrantOnAllTables(t *testing.T) {
 	w.postgres("", reads, "[[false]]")
 }
 
+func TestRevokeInPostgresDialectEndsStreaming(t *testing.T) {
+	t.Parallel()
+	w := &world{node: startNode(t), token: token("")}
+	w.postgres("", `CREATE USER zoe; CREATE TABLE a (id int); GRANT ALL ON a TO zoe;
+		REVOKE SELECT, INSERT, UPDATE, DELETE ON a FROM zoe`, "")
+	w.postgres("", "SHOW GRANTS FOR zoe", `"default.a","FLUSH"`)
+}
+
 func TestDefaultPrivileges(t *testing.T) {
 	t.Parallel()
 	const alter = "ALTER DEFAULT PRIVILEGES "
