@@ -38,7 +38,7 @@ func (p *postgres) visibleCatalog() *catalog.Catalog {
 func (p *postgres) view(c *catalog.Catalog) *pgcatalog.View {
 	return &pgcatalog.View{
 		Catalog: c, Caller: p.Caller, Path: p.Local.Settings.Path(p.Namespace), Temporary: p.Caller.Login.Temporary,
-		Computed: p.engine.reads.Computed, SessionRows: p.sessionRows,
+		Computed: p.engine.reads.Computed, SessionRows: p.sessionRows, Dumping: !p.Local.Settings.RowSecurity(),
 	}
 }
 

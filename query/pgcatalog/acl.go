@@ -117,11 +117,24 @@ func acl(granted map[string]identity.Access, possible, owner string) (all []stri
 	return all
 }
 
+// omitsGrants reports whether a dump must not contain the privileges on c. pg_dump omits topics and
+// queues, and the policies of a materialized view, which its grantees would then read in full.
+func (s *snapshot) omitsGrants(c *class) bool {
+	t := c.table
+	return s.Dumping && t != nil && (t.Topic != nil || t.IsQueue() || t.Derived != nil && s.Catalog.HasRowSecurity(t))
+}
+
 func (s *snapshot) classACL(c *class) []string {
+	if s.omitsGrants(c) {
+		return nil
+	}
 	return acl(s.granted(c), either(c.sequence != nil, onSequences, onTables), c.owner)
 }
 
 func (s *snapshot) columnACL(c *class, stored *row.Column) []string {
+	if s.omitsGrants(c) {
+		return nil
+	}
 	return acl(s.grantedOnColumn(nil, c, stored), onColumns, c.owner)
 }
 

@@ -21,6 +21,8 @@ type View struct {
 	Path []string
 	// Temporary is the namespace of pg_temp, which need not exist yet. It is empty without a session.
 	Temporary string
+	// Dumping is set while row_security is off, as in the sessions of pg_dump.
+	Dumping bool
 	// Computed returns one of the server's computed tables, or nil.
 	Computed func(namespace, name string) *duck.Computed
 	// SessionRows returns the rows of a relation that describes the session, such as pg_settings, in

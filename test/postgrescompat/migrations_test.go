@@ -89,6 +89,18 @@ func TestDumpKeepsRowOwners(t *testing.T) {
 		COPY (SELECT _user, id FROM ONLY public.t ORDER BY 1) TO STDOUT`), "ann\t1\nroot\t1")
 }
 
+func TestDumpDoesNotOpenAProtectedView(t *testing.T) {
+	t.Parallel()
+	s := startKalam(t)
+	s.psql(`CREATE USER ann; CREATE TABLE t (owner text PRIMARY KEY);
+		CREATE MATERIALIZED VIEW shown AS SELECT * FROM t; CREATE MATERIALIZED VIEW limited AS SELECT * FROM t;
+		CREATE POLICY p ON limited USING (owner = current_user); GRANT SELECT ON shown, limited TO ann`)
+	s.equal(s.psql(`SELECT relacl IS NULL FROM pg_class WHERE relname = 'limited'`), "f")
+	if dump := s.dump("--schema-only"); !strings.Contains(dump, "shown TO ann") || strings.Contains(dump, "limited TO ann") {
+		t.Error(dump)
+	}
+}
+
 func TestTruncatePrivilege(t *testing.T) {
 	t.Parallel()
 	s := startKalam(t)
