@@ -231,7 +231,7 @@ demo: build data ## run the main use case on real data, check every count, and e
 # exceed the number of cores.
 TEST_JOBS ?= 4
 # make lint runs vet. The slowest packages are listed so that they start first.
-TEST_FLAGS = -p $(TEST_JOBS) -vet=off -timeout 50m
+TEST_FLAGS = -p $(TEST_JOBS) -toolexec 'env GOGC=400' -vet=off -timeout 50m
 SLOWEST    = ./cmd/kalam ./query ./log
 SUITE      = GO=$(GO) test/suite/run.sh
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -176,6 +177,7 @@ func crashSnapshots(t *testing.T, server *s3test.Server, stride int, stall bool)
 }
 
 func TestSnapshotCrashAtEveryStep(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	crashSnapshots(t, nil, 1, false)
 }

@@ -7,9 +7,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestSessions(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	ctx, s := within(t), newServer(t) // the test's name enables sign-up
 	root := newClient(t, strings.Replace(s.url, "://", "://root:secret@", 1))

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // counter is a row that writers change at random.
@@ -23,6 +24,7 @@ type counter struct {
 // Each write takes effect once, each change is told once, and what a live query has told adds up to
 // what SELECT gives.
 func TestNothingLostNothingTwice(t *testing.T) {
+	suite.Long(t)
 	seed := seed.Of(t)
 	s := newServer(t)
 	c := newClient(t, s.url)

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestPipelined writes and reads on a shared WebSocket as without one.
@@ -22,6 +24,7 @@ func TestPipelined(t *testing.T) {
 // TestPipelinedCrash has many goroutines write while the server is killed and started again: each row is
 // there once.
 func TestPipelinedCrash(t *testing.T) {
+	suite.Long(t)
 	s := newServer(t)
 	c := newClient(t, s.url, Pipelined(), OnRetry(func(error) {}))
 	table := newTable(t, c, "(id BIGINT PRIMARY KEY, n INTEGER)")

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestTokensAreRenewed follows a live query for longer than any of its tokens is valid.
 func TestTokensAreRenewed(t *testing.T) {
+	suite.Long(t)
 	root := shared(t)
 	table := newTable(t, root, "(id BIGINT PRIMARY KEY)")
 	_, err := root.Exec(within(t), `GRANT SUBSCRIBE ON `+table+` TO authenticated`)

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestWrites(t *testing.T) {
@@ -251,6 +253,7 @@ func TestPatience(t *testing.T) {
 // Who sends too much waits as long as the server asks, for requests and live queries. In a
 // browser, a live query takes three requests, which this limit never allows in a row.
 func TestRateLimited(t *testing.T) {
+	suite.Long(t)
 	root := shared(t)
 	name := newTable(t, root, "(id BIGINT PRIMARY KEY)")
 	user := "busy" + strings.ToLower(rand.Text())

@@ -4,9 +4,11 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestJoinedChecksumsAreThatOfAllBytes(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	rng := seed.Rand(t)
 	data := make([]byte, 1<<20)

@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // network is the listeners of nodes 1 to n, each with a Net of its own.
@@ -213,6 +214,7 @@ func compareNodes(t *testing.T, logs []*Log) {
 // Nodes that stop one after the other, as in a restart of the whole cluster under load, bring those
 // that lack a few writes up to date from their logs.
 func TestRestartOfAllCopiesNoReplica(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}

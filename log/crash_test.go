@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // atOperation calls do before the k-th operation on a file system, counted from 0; do's error is
@@ -65,6 +66,7 @@ func losePowerEverywhere(t *testing.T, s *script, rng *rand.Rand) {
 }
 
 func TestPowerLossWhileRecoveringFromPowerLoss(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	rng := seed.Rand(t)
 	for i := range 60 {
@@ -92,6 +94,7 @@ func TestPowerLossWhileRecoveringFromPowerLoss(t *testing.T) {
 var errInjected = errors.New("injected")
 
 func TestFailureOfEveryOperation(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	rng := seed.Rand(t)
 	failEverywhere(t, makeCutScript(rng, 12), rng)

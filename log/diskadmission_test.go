@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestEntriesStopAtHalfOfTheReserve(t *testing.T) {
@@ -91,6 +92,7 @@ func (f *fakeFiles) Delete(path string) error {
 }
 
 func TestDataFilesThatTheLeaderLacksAreDeleted(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	files := &fakeFiles{named: map[string]int64{"kept": 1, "dropped": 2}}
 	o := testOptions(t.TempDir())

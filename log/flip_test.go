@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // childEnv names the directory that a child process of this test binary opens; see TestOpenInChild.
@@ -123,6 +124,7 @@ type flip struct {
 }
 
 func TestBitFlipsInRaftFilesLoseNothing(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	image := crashImage(t, 200)
 	clean := filepath.Join(t.TempDir(), "clean")

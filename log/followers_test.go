@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // While a replica is sent, the others go on writing. What they write stays in their Raft logs until
@@ -60,6 +62,7 @@ func TestWritesDuringAReplicaAreSentFromTheLog(t *testing.T) {
 // The others go on writing while a node installs a replica, however long it takes, and the node does
 // not need another one.
 func TestWritesGoOnWhileAReplicaIsInstalled(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}

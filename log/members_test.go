@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // membersOf returns what l says of the members.
@@ -110,6 +111,7 @@ func TestClusterGrowsFromOne(t *testing.T) {
 // A node that has lost everything comes back as another replica, while writes go on; its old
 // replica can never be used again.
 func TestReplacedNode(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}

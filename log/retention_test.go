@@ -17,6 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // deleteBefore deletes the changes of p before offset, as whoever decides on retention does. A
@@ -251,6 +252,7 @@ func TestRunningTailIsToldThatItWasOvertaken(t *testing.T) {
 // Readers race with deletion: each sees dense offsets up to the point where it is told that it is
 // too late.
 func TestReadersBesideDeletion(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	rng := seed.Rand(t)
 	p := Partition{5, 0}
@@ -535,6 +537,7 @@ func fingerprint(t testing.TB, dir string) string {
 
 // An idle log writes nothing, opens nothing, and a partition without changes has no folder.
 func TestIdleLogCostsNothing(t *testing.T) {
+	suite.Long(t)
 	dir := t.TempDir()
 	l := openTestLog(t, smallSegments(dir))
 	fill(t, l, Partition{5, 0}, 50)
@@ -567,6 +570,7 @@ func TestIdleLogCostsNothing(t *testing.T) {
 
 // The Raft log gives its files back after checkpoints, under load too.
 func TestRaftLogStaysSmall(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	o := testOptions(dir)

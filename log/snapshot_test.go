@@ -66,6 +66,7 @@ func TestPowerLossAtEveryOperationOfARestore(t *testing.T) {
 // A snapshot lacks what the leader has deleted, so an old state that finds the new segments may
 // miss changes that it has. It must say so, until the snapshot is restored again.
 func TestPowerLossAtEveryOperationOfARestoreAfterDeletions(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	rng := seed.Rand(t)
 	restoreEverywhere(t, makeCutScript(rng, 16), rng, func(err error) bool {

@@ -123,6 +123,7 @@ func TestPowerLossAtEveryOperationWithSpools(t *testing.T) {
 }
 
 func TestFailureOfEveryOperationWithSpools(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	rng := seed.Rand(t)
 	failEverywhere(t, makeCutScript(rng, 10).withSpools(rng), rng)

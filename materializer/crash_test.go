@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -131,6 +132,7 @@ func crashHistory(t *testing.T, rng *rand.Rand) [][][]byte {
 // whose segments are not durable; and the entries after it must lead to where an undisturbed run
 // leads.
 func TestCrash(t *testing.T) {
+	suite.Long(t)
 	entries := crashHistory(t, rand.New(rand.NewPCG(3, 3)))
 	states := [][]string{}
 	undisturbed := openRig(t, vfs.NewCrashableMem())

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 )
@@ -11,6 +12,7 @@ import (
 // TestKeyFilter writes keys until the filters are full: none of them is ever new, and most others
 // are.
 func TestKeyFilter(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	var all keyFilters
 	id := log.Partition{Table: 1000, ID: 3}
@@ -53,6 +55,7 @@ func TestKeyFilter(t *testing.T) {
 
 // TestKeyFiltersMakeRoom has the filter of the partition that is written to outlive the others.
 func TestKeyFiltersMakeRoom(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	var all keyFilters
 	fill := func(table log.TableID, keys int) *part {

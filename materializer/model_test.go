@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -103,7 +104,10 @@ func drawMutation(t *rapid.T, l *ledger, users *catalog.Table) modelMutation {
 
 // TestModel applies random batches to the materializer and to maps. The changes, folded, must give
 // the rows too.
-func TestModel(t *testing.T) { testModel(t, func() *ledger { return newLedger(t) }) }
+func TestModel(t *testing.T) {
+	suite.Long(t)
+	testModel(t, func() *ledger { return newLedger(t) })
+}
 
 func testModel(t *testing.T, open func() *ledger) {
 	t.Helper()
@@ -248,6 +252,7 @@ func (l *ledger) dump() []string {
 // TestSteps applies the same entries in steps of different sizes: results, changes and state must
 // be the same.
 func TestSteps(t *testing.T) {
+	suite.Long(t)
 	seed.Rapid(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		h := drawHistory(rt, newLedger(t))

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
@@ -192,6 +193,7 @@ func TestTransactionsAsRows(t *testing.T) {
 
 // A large transaction becomes rows in several steps, and its marker comes last.
 func TestLargeTransaction(t *testing.T) {
+	suite.Long(t)
 	l := newTopicLedger(t)
 	const records = 10_000
 	batches := kafkastate.ReleaseBytes/len(batch(1, 0, 0, records, true)) + 2

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
@@ -80,6 +81,7 @@ func TestRecordedViews(t *testing.T) {
 
 // TestViewsAcrossCrashes crashes again and again, and continues from what has survived.
 func TestViewsAcrossCrashes(t *testing.T) {
+	suite.Long(t)
 	entries, rng := recordedViews(t), rand.New(rand.NewPCG(5, 6))
 	whole, r := openRig(t, vfs.NewCrashableMem()), openRig(t, vfs.NewCrashableMem())
 	whole.run(entries, 0, func(int) {})

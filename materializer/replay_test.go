@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -35,6 +36,7 @@ type firstUse struct {
 // Remembered.Since is answered from it; the memory never exceeds its bounds and accounts for every
 // key.
 func TestReplaysAreExact(t *testing.T) {
+	suite.Long(t)
 	seed.Rapid(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		r := &replayRig{t: t, rt: rt, fs: vfs.NewMem(), first: map[string]firstUse{}}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -140,6 +141,7 @@ func TestSnapshotCutOff(t *testing.T) {
 }
 
 func TestSnapshotDamage(t *testing.T) {
+	suite.Long(t)
 	raw := filled(t).snapshot()
 	l := newLedger(t)
 	for at := 0; at < len(raw); at += 1 + len(raw)/300 {

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -32,6 +33,7 @@ func leastAllocated(f func(run int)) uint64 {
 // Changing one table must not copy or list the others. Memory shows it where time would depend on
 // what else the machine does.
 func TestCostOfCatalogChange(t *testing.T) {
+	suite.Long(t)
 	l := newLedger(t)
 	table := func(kind string, run int) *catalog.Table {
 		found, err := l.m.Catalog().Table("app", fmt.Sprintf("%s%d", kind, run))

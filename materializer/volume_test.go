@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -12,6 +13,7 @@ import (
 // TestBatchOfLargeRows: a small batch that would change very much is refused whole, and one within
 // the bound applies although its rows are too many to be looked up together.
 func TestBatchOfLargeRows(t *testing.T) {
+	suite.Long(t)
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
 	large := str(strings.Repeat("x", 1<<20))

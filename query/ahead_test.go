@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // awaitAhead waits until so many changes were read ahead.
@@ -42,6 +44,7 @@ func (s *stack) awaitAhead(changes float64) {
 // ahead. Every statement leaves the sum of v at 0 and the number of rows at a multiple of 1,000, so a
 // query that saw a part of one, or a row twice, would notice.
 func TestReadAhead(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	f := s.withFlusher()
 	s.exec("CREATE TABLE t (k BIGINT PRIMARY KEY, v BIGINT, name TEXT) WITH (partitions = 2)")
@@ -94,6 +97,7 @@ func TestReadAhead(t *testing.T) {
 
 // TestReadAheadOfDroppedTables drops tables while they are read ahead.
 func TestReadAheadOfDroppedTables(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	for range 5 {
 		s.exec("CREATE TABLE t (k INTEGER PRIMARY KEY, a TEXT) WITH (partitions = 1); INSERT INTO t SELECT i, 'a' || i FROM range(30000) r(i)")
@@ -107,6 +111,7 @@ func TestReadAheadOfDroppedTables(t *testing.T) {
 
 // TestReadAheadWithLittleMemory loads more than may stay in memory. The largest columns are dropped.
 func TestReadAheadWithLittleMemory(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.must(s.Close())
 	s.memory = "32MB"

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 )
@@ -43,6 +44,7 @@ func (s *stack) same(all, none *Engine, queries ...string) {
 // TestBatches reads columns of every type from batches, in all of their vectors, while rows are
 // changed, removed and flushed.
 func TestBatches(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	f := s.withFlusher()
 	all, none := s.batched()
@@ -83,6 +85,7 @@ func TestBatches(t *testing.T) {
 
 // TestFewTexts reads columns with few different texts, which batches keep once for each vector.
 func TestFewTexts(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	all, none := s.batched()
 	s.exec("CREATE TABLE t (k INTEGER PRIMARY KEY, few TEXT, many TEXT, several TEXT, wide TEXT, b BLOB, j JSON) WITH (partitions = 1)")
@@ -111,6 +114,7 @@ func TestFewTexts(t *testing.T) {
 // TestBatchesWithLittleMemory reads more than may stay in memory, from several queries at once,
 // some of which have a DuckDB of their own.
 func TestBatchesWithLittleMemory(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.must(s.Close())
 	s.tail, s.memory = 1, "32MB"

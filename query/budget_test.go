@@ -11,10 +11,12 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestStatementsHaveABudget has statements whose parts are affordable one by one.
 func TestStatementsHaveABudget(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT, tags TEXT[]); INSERT INTO t (id, body) SELECT i, 'x' FROM range(2000) r(i)`)
 	const large = "repeat('x', 5000000)"
@@ -43,6 +45,7 @@ func TestStatementsHaveABudget(t *testing.T) {
 }
 
 func TestExceededBudgetOpensNoRows(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT); CREATE TABLE bans (id INT PRIMARY KEY, body TEXT);
 		INSERT INTO t VALUES (1, 'x'); INSERT INTO bans VALUES (1, 'x'); CREATE USER ann; GRANT SELECT, DELETE ON t TO ann`)
@@ -104,6 +107,7 @@ func TestSlowReadersLeaveConnectionsAndMemoryToOthers(t *testing.T) {
 }
 
 func TestQueryWhoseThreadsLackMemoryRunsWithOne(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	var c collect
 	s.must(s.Run(as("root"), Request{
@@ -116,6 +120,7 @@ func TestQueryWhoseThreadsLackMemoryRunsWithOne(t *testing.T) {
 }
 
 func TestSelectsAgreeOnAPolicyOverBudget(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT); INSERT INTO t VALUES (1, 'x'), (2, 'y'); CREATE USER ann;
 		GRANT SELECT ON t TO ann; CREATE POLICY p ON t USING (starts_with(repeat(body, 34000000), 'x'))`)

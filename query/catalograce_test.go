@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
@@ -109,6 +110,7 @@ func TestReturningWhileTheTableIsAltered(t *testing.T) {
 
 // The row has the body "secret" only while u has no right to it.
 func TestWritesShowNoVersionFromAfterAWithdrawal(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := openStack(t)
 	s.exec(guardedTable + "; CREATE POLICY p ON s.o USING (false); " + withdrawals[2][1])

@@ -201,6 +201,7 @@ func outcomeOf(count int64, rows [][]string) string {
 
 // TestColumnPrivilegesInDuckDBSyntax covers the ways to name a column that PostgreSQL does not have.
 func TestColumnPrivilegesInDuckDBSyntax(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := openStack(t)
 	at := s.exec(columnTables + "; GRANT SELECT (id, a, n) ON app.t TO ann").summary.Position

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/lock"
 )
 
@@ -116,6 +117,7 @@ const (
 )
 
 func TestMigration(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	a, other := s.migrator("root"), s.migrator("root")
 	a.script(migrationSetup + beforeMigration)

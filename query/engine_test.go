@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -96,6 +97,7 @@ func TestSearchedUpdateOfManyRows(t *testing.T) {
 // TestReadsSeeEveryAcknowledgedWrite reads after each write, by key and with DuckDB, from another
 // goroutine.
 func TestReadsSeeEveryAcknowledgedWrite(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec("CREATE TABLE c (id INTEGER PRIMARY KEY, n INTEGER); INSERT INTO c VALUES (1, 0)")
 	for i := 1; i <= 200; i++ {
@@ -193,6 +195,7 @@ func TestLookup(t *testing.T) {
 
 // TestConcurrentDDL creates, fills, reads and drops tables at the same time.
 func TestConcurrentDDL(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	var wg sync.WaitGroup
 	for w := range 16 {
@@ -253,6 +256,7 @@ func TestFilesOfOlderSchemas(t *testing.T) {
 
 // TestHostileQueries makes sure that no query, however deep or long, takes the process down.
 func TestHostileQueries(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec("CREATE TABLE t (id INTEGER PRIMARY KEY, a TEXT); INSERT INTO t VALUES (1, 'x')")
 	const n = 50_000

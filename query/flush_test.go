@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
@@ -110,6 +111,7 @@ func (m model) step(s *stack, r *rand.Rand) {
 // TestEachRowCountsOnceWhateverIsFlushed makes random changes, flushes at random moments and
 // compares with a model.
 func TestEachRowCountsOnceWhateverIsFlushed(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	f := s.withFlusher()
 	s.exec("CREATE TABLE t (k INTEGER PRIMARY KEY, n INTEGER) WITH (partitions = 3)")

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestLongLists: what a client may make long takes work that grows as its length does. Were each
 // value compared with all others, this test would not end.
 func TestLongLists(t *testing.T) {
+	suite.Long(t)
 	const n = 100_000
 	s := openStack(t)
 	s.exec("CREATE TABLE k (id INT PRIMARY KEY, v TEXT); INSERT INTO k SELECT i, 'v' || i FROM range(1000) r(i)")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // hostileTables are things that FROM must not read.
@@ -258,6 +259,7 @@ func hostile() []string {
 // TestHostileStatements: each is refused in words, to an ordinary user and to an administrator, and
 // the server goes on with the same DuckDB.
 func TestHostileStatements(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec("CREATE TABLE t (k INTEGER PRIMARY KEY); INSERT INTO t VALUES (1)")
 	before, got := s.reads.DB(), 0
@@ -288,6 +290,7 @@ func TestHostileStatements(t *testing.T) {
 // TestRowsOfOthersStayHidden asks for another user's rows in every way that may be thought to go
 // around the filter.
 func TestRowsOfOthersStayHidden(t *testing.T) {
+	suite.Long(t)
 	t.Run("user", func(t *testing.T) {
 		s := openStack(t)
 		s.exec("CREATE TABLE u (k INTEGER PRIMARY KEY, v TEXT) WITH (type = 'user')")

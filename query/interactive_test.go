@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -31,6 +32,7 @@ func (s *stack) dialog(user string) func(sql string, params ...expr.Value) strin
 }
 
 func TestNoKindOfWriterNeedsRetries(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := openStack(t)
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 0); CREATE POLICY p ON t USING (v >= 0)")

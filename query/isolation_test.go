@@ -13,6 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -33,6 +34,7 @@ import (
 //   - A key that bob has in a shared table is taken, as in PostgreSQL: ann inserts none of his.
 //   - Who may flush a table sees how many rows its jobs have written: ann may not.
 func TestIsolation(t *testing.T) {
+	suite.Long(t)
 	setRapid(t, 60)
 	p := newIsolated(t)
 	for _, text := range isolationSeeds() {

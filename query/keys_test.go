@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // violated runs SQL that must violate a constraint, and returns the error.
@@ -25,6 +26,7 @@ func (s *stack) wantLines(sql, want string) {
 }
 
 func TestKeysAreAddedOnline(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, groups := range []int{1, 3} {
 		s := openGroups(t, groups)

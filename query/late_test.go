@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestLateFailure: a row that fails after others were sent is named, also where several threads
 // work on the query and DuckDB stops the others.
 func TestLateFailure(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	for i := range 60 {
 		_, err := s.run("SELECT CASE WHEN range = 900000 THEN CAST('x' || range AS INT) ELSE range END AS x FROM range(1000000)")

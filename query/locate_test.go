@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/query/duck"
 )
 
@@ -25,6 +26,7 @@ func (s *stack) viewText(table string) string {
 // TestDeadRowsByPlace reads tables until their dead rows are asked for by file and row number, and
 // compares with what was shown before.
 func TestDeadRowsByPlace(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	f := s.withFlusher()
 	// DuckDB's own name for a row's number must not be taken for it

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -36,6 +37,7 @@ func (r *recorder) ProposeTo(ctx context.Context, group log.GroupID, batch []byt
 
 // TestEveryOperator has every operator and every kind of derived table on the same sources.
 func TestEveryOperator(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	r := &recorder{Log: s.log}
 	s.must(s.Close())

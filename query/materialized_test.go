@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // withSystemClock replaces the engine by one in which time passes.
@@ -42,6 +43,7 @@ func TestViewChangesInTheEntryOfTheWrite(t *testing.T) {
 
 // TestReadersNeverSeeAPartialResult has views that need many entries for each transaction.
 func TestReadersNeverSeeAPartialResult(t *testing.T) {
+	suite.Long(t)
 	for _, groups := range []int{1, 3} {
 		s := openGroups(t, groups)
 		s.exec(`CREATE TABLE one (id INT PRIMARY KEY); CREATE TABLE t (id INT PRIMARY KEY, n INT);
@@ -78,6 +80,7 @@ func TestViewThatFallsTooFarBehindStops(t *testing.T) {
 }
 
 func TestViewsFollowTheTime(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t).withSystemClock()
 	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMPTZ);
 		CREATE MATERIALIZED VIEW recent AS SELECT id FROM t WHERE ts BETWEEN now() - INTERVAL '1 hour' AND now();

@@ -65,6 +65,7 @@ func TestOneMeaning(t *testing.T) {
 
 // TestOneRefusal compares dates with texts such as '1/5/24' in all of these ways. Each refuses.
 func TestOneRefusal(t *testing.T) {
+	suite.Long(t)
 	rng := seed.Rand(t)
 	m := newMeaning(t)
 	m.exec("INSERT INTO d SELECT * FROM t")

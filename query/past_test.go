@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -22,6 +23,7 @@ type remembered struct {
 // TestThePastIsExact compares AS OF with remembered states, while the table is flushed, half
 // flushed, and its log gone.
 func TestThePastIsExact(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.Clock = clock.System{}
 	f := s.withFlusher()

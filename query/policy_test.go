@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -24,6 +25,7 @@ func openChat(t *testing.T) *stack {
 
 // TestPoliciesAreBound compares the condition that a caller gets with what it should be.
 func TestPoliciesAreBound(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	ann := identity.Caller{Name: "ann"}
 	token := identity.Caller{Name: "u1", Login: identity.Login{Foreign: true, Role: "editor", Claims: `{"rooms":{"first":3},"admin":true}`}}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/policy"
@@ -31,6 +32,7 @@ func (s *stack) storeLegacyPolicy(table, name, using string) {
 }
 
 func TestPoliciesOfEarlierReleases(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	const (
 		own     = "member = current_user_id()"
@@ -93,6 +95,7 @@ func TestLegacyHavingFailsClosed(t *testing.T) {
 }
 
 func TestLegacyPatternsMatchTheWholeText(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, c := range []struct{ using, then, want string }{
 		{"name ~ current_user_id()", "SELECT 1", "1"},

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -46,6 +47,7 @@ func policyCondition(r *rand.Rand, depth int) string {
 // TestPoliciesOnEveryPath draws policies and rows. Each way to the rows must show, and change, those
 // that DuckDB finds for an administrator who writes the policies into the WHERE.
 func TestPoliciesOnEveryPath(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := openStack(t)
 	s.exec(`CREATE TABLE docs (id INTEGER PRIMARY KEY, owner TEXT, room INTEGER, level INTEGER, body TEXT);

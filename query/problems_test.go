@@ -4,11 +4,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestErrorsShowNothingBelow: what fails while rows are read from data files, from the tail, or as
 // a transaction has left them, tells nothing of where they lie.
 func TestErrorsShowNothingBelow(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	f := s.withFlusher()
 	s.exec("CREATE TABLE b (k INTEGER PRIMARY KEY, body TEXT, n BIGINT) WITH (partitions = 1); CREATE VIEW v AS SELECT * FROM b WHERE k >= 0")

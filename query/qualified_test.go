@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestSchemaOfAColumnIsNotIgnored(t *testing.T) {
@@ -42,6 +43,7 @@ func TestSchemaOfAColumnIsNotIgnored(t *testing.T) {
 }
 
 func TestSubqueriesDoNotCaptureOuterNames(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := openStack(t)
 	s.exec(`CREATE TABLE customer (id INT PRIMARY KEY, org INT, body TEXT); INSERT INTO customer VALUES (1, 10, 'a'), (2, 20, 'b');

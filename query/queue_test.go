@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // lease returns the condition that identifies the lease of a taken job.
@@ -90,6 +91,7 @@ func TestLeaseOfADroppedQueue(t *testing.T) {
 }
 
 func TestQueuesMissNoJobs(t *testing.T) {
+	suite.Long(t)
 	s := openGroups(t, 3)
 	s.exec("CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE b (id INT PRIMARY KEY)")
 	if _, err := s.run("CREATE QUEUE q AS SELECT id FROM a JOIN b USING (id)"); !problem.Is(err, problem.Unsupported) {

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestGreedyQueriesEndAlone: a query that would take all memory is refused; those that run beside
 // it get their answers.
 func TestGreedyQueriesEndAlone(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.must(s.Close())
 	s.memory = "100MB"
@@ -48,6 +50,7 @@ func TestGreedyQueriesEndAlone(t *testing.T) {
 // TestLimitsOfOneQuery: a query is bounded by its own limits, however much memory there is, and by
 // the server's for each query.
 func TestLimitsOfOneQuery(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY, name TEXT); INSERT INTO t SELECT i, 'name ' || i FROM range(1000) r(i)")
 	const hungry = "SELECT length(string_agg(repeat(name, 30), '')) FROM t, range(300)" // 80 MB

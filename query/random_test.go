@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestRandomQueries makes random tables, writes, flushes and queries, and runs each statement in a
@@ -21,6 +22,7 @@ import (
 // row of partition 3 for live. What is left after shrinking is an INSERT, a flush, a DELETE and a
 // SELECT that still shows the row.
 func TestRandomQueries(t *testing.T) {
+	suite.Long(t)
 	setRapid(t, 12)
 	s := openStack(t)
 	s.shrink()

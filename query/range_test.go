@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/indexing"
@@ -112,6 +113,7 @@ func randomQuery(rng *rand.Rand) (sql string, exact bool) {
 // TestRangeReadsEqualDuckDB runs random queries over random rows both ways, with and without
 // indexes.
 func TestRangeReadsEqualDuckDB(t *testing.T) {
+	suite.Long(t)
 	s, rng := openStack(t), seed.Rand(t)
 	s.exec(`CREATE TABLE r (room TEXT, day DATE, id INTEGER, n BIGINT, f DOUBLE, d DECIMAL(10,2), note TEXT, seen TIMESTAMPTZ, PRIMARY KEY (room, day, id))`)
 	rows := make([]string, 150)

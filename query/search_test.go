@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestTransfersKeepTheSum moves money between accounts in statements whose condition reads an
 // account with a subquery: no account may go below zero, and the sum stays.
 func TestTransfersKeepTheSum(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec("CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER)")
 	s.exec("INSERT INTO accounts SELECT range, 50 FROM range(6)")
@@ -39,6 +41,7 @@ func TestTransfersKeepTheSum(t *testing.T) {
 // TestSearchedCountersEndWithTheExactSum increments by values that a query reads, which is exact
 // only if what was read still holds when it is written.
 func TestSearchedCountersEndWithTheExactSum(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec("CREATE TABLE c (id TEXT PRIMARY KEY, n INTEGER); INSERT INTO c VALUES ('a', 0), ('b', 0)")
 	const writers, each = 8, 10

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
@@ -35,6 +36,7 @@ func (s *stack) both(sql string, params ...expr.Value) (usual, duckdb string, by
 // TestKeyReadsEqualDuckDB compares the two ways over keys of every type and conditions of many
 // forms.
 func TestKeyReadsEqualDuckDB(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	keyed := 0
 	for typ, literals := range map[string][]string{

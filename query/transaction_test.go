@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestTransactionsMoveMoneyWhole transfers between accounts in transactions that a constraint
 // refuses when an account would go below zero, some of them with a statement that searches its row.
 // Each transfer is also noted: notes and balances must agree.
 func TestTransactionsMoveMoneyWhole(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec("CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER CHECK (balance >= 0)); CREATE TABLE notes (id TEXT PRIMARY KEY DEFAULT ulid(), a INTEGER, n INTEGER)")
 	s.exec("INSERT INTO accounts SELECT range, 20 FROM range(5)")
@@ -50,6 +52,7 @@ func TestTransactionsMoveMoneyWhole(t *testing.T) {
 // TestTransactionsReadWhatTheyWrote: a query in a transaction takes a value that the transaction
 // has just changed, while others do the same. It must be the value that the row really gets.
 func TestTransactionsReadWhatTheyWrote(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec("CREATE TABLE c (id INTEGER PRIMARY KEY, n INTEGER, seen INTEGER); INSERT INTO c VALUES (1, 0, 0), (2, 0, 0)")
 	const clients, each = 6, 8

@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/predicate"
@@ -18,6 +19,7 @@ import (
 // Four times the statements allocate four times the memory, not sixteen times. The test is not
 // parallel, because it counts the allocations of the process.
 func TestTransactionsCostLinearWork(t *testing.T) {
+	suite.Long(t)
 	s := openStack(t)
 	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, v INT); CREATE INDEX ON t (v); INSERT INTO t VALUES (-1, -1);
 		CREATE TABLE members (name TEXT, room INT, PRIMARY KEY (name, room));
@@ -84,6 +86,7 @@ func TestQueriesGetTheChangesWithinTheirConditions(t *testing.T) {
 
 // Random statements give the same results and rows in a transaction as one by one.
 func TestTransactionsEqualTheirStatements(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s, random := openStack(t), seed.Rand(t)
 	for _, name := range []string{"together", "apart"} {

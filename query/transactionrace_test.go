@@ -148,6 +148,7 @@ func TestTransactionsIgnoreWritesToOtherRows(t *testing.T) {
 // Transactions number rows by a counter while other clients increment it without a pause. None of
 // them fails, and no number is given twice.
 func TestTransactionsNumberRowsUnderContention(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := openStack(t)
 	s.exec("CREATE TABLE head (id TEXT PRIMARY KEY, v INT); CREATE TABLE e (v INT PRIMARY KEY); INSERT INTO head VALUES ('a', 0)")
@@ -187,6 +188,7 @@ func TestTransactionsNumberRowsUnderContention(t *testing.T) {
 
 // TRUNCATE is one batch as long as the rows fit into one. Beyond that its error says what is gone.
 func TestTruncateIsAtomicUpToTheLimitOfABatch(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s, hook := openHooked(t)
 	s.exec("CREATE TABLE few (PRIMARY KEY (id)) AS SELECT range AS id FROM range(2500)")

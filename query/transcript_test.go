@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -34,6 +35,9 @@ func TestTranscripts(t *testing.T) {
 				continue // both would write one file at the same time
 			}
 			t.Run(fmt.Sprintf("%s/groups=%d", name, groups), func(t *testing.T) {
+				if groups > 1 {
+					suite.Long(t)
+				}
 				t.Parallel()
 				s := openGroups(t, groups)
 				session := s.OpenSession()

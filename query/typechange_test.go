@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestTypesUnderViewsAndPoliciesKeepTheirMeaning(t *testing.T) {
@@ -47,6 +48,7 @@ func TestTypesUnderViewsAndPoliciesKeepTheirMeaning(t *testing.T) {
 }
 
 func TestIndirectChangesOfViewsAndPoliciesAreRefused(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := openStack(t)
 	const retype = "ALTER TABLE t ALTER c TYPE TEXT"
@@ -119,6 +121,7 @@ func TestHiddenChangesOfTypeAreRefused(t *testing.T) {
 }
 
 func TestViewsFollowATypeChange(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := openStack(t)
 	s.exec("CREATE TABLE other (id INT PRIMARY KEY, n INT); INSERT INTO other VALUES (1, 1)")

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -86,6 +87,7 @@ func TestTransactionsRunAgainWhenTheirPoliciesChange(t *testing.T) {
 
 // The row has the body "secret" only while u is no member, so no write of u may return or quote it.
 func TestWritesShowNoVersionThatThePoliciesHid(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := openStack(t)
 	s.exec(raceRooms)

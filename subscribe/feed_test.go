@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -319,6 +320,7 @@ func runSleepyClient(ctx context.Context, r *rig, rnd *rand.Rand, c *testClient,
 
 // TestCoalesce compares the rows that coalescing subscribers have at every cursor with the log.
 func TestCoalesce(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	rnd := seed.Rand(t)
 	r := newRig(t, Options{Progress: 5 * time.Millisecond, BufferBytes: 4000})

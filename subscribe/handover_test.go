@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // TestStreamWithoutGaps subscribes to a stream to which one writer appends consecutive numbers. No
 // subscriber may miss one, whenever it starts.
 func TestStreamWithoutGaps(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour, BufferBytes: 400})
 	table := r.create("s", catalog.Stream, 3, 1, "id BIGINT")

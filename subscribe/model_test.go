@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -273,6 +274,7 @@ func lines(rows map[string]string) string {
 // cursors and resume, and the node restarts in between. At every cursor a subscriber must have the
 // rows that the log has there, and no change may come twice.
 func TestModel(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	rnd := seed.Rand(t)
 	r := newStoringRig(t, Options{Progress: 5 * time.Millisecond, BufferBytes: 2000, StoreInterval: 10 * time.Millisecond})

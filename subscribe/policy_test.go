@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -212,6 +213,7 @@ func TestChangedPolicies(t *testing.T) {
 // she enters and leaves rooms. What she has in the end is what she may see, no row comes twice or goes
 // twice, and nothing of the room that she never enters is told.
 func TestPolicyModel(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	random := seed.Rand(t)
 	for range seed.Count(t, 4) {

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
@@ -172,6 +173,7 @@ func (r *replayRig) wantSame(got, want []received) {
 }
 
 func TestReplayEqualsLog(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	r := newReplayRig(t, 4)
 	for _, flush := range []struct{ batches, width int }{{5, 10}, {5, 80_000}, {40, 10}} {
@@ -230,6 +232,7 @@ func TestReplayIsOvertakenByRetention(t *testing.T) {
 }
 
 func TestReplayFromLogResumesInFiles(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	r := newReplayRig(t, 3)
 	for range 3 {

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -447,6 +448,7 @@ func (c *resultClient) run(ctx context.Context, r *rig, rnd *rand.Rand) {
 // random moments and resume, and the node restarts in between. At every position a subscriber must
 // have what a plain evaluation of the rows at that position gives.
 func TestResultModel(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	rnd := seed.Rand(t)
 	r := newStoringRig(t, Options{Progress: 5 * time.Millisecond, BufferBytes: 2000, StoreInterval: 10 * time.Millisecond})

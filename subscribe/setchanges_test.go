@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -207,6 +208,7 @@ func (m *versionModel) follow(ctx context.Context, q Request, way int) ([]Event,
 // TestEventsShowOnlySelectableVersions follows all kinds of live queries while messages and
 // memberships change. No event may have a version that ann's SELECT never showed.
 func TestEventsShowOnlySelectableVersions(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	random := seed.Rand(t)
 	for round := range seed.Count(t, 3) {

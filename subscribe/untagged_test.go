@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -50,6 +51,7 @@ func (r *rig) getsReset(ctx context.Context, q Request) bool {
 }
 
 func TestResumeWithoutTagAfterRulesChange(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	type step func(*rig, *catalog.Table)
 	enable := func(r *rig, t *catalog.Table) { r.setRowSecurity(t, catalog.RowSecurityEnabled) }

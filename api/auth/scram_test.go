@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -61,6 +62,7 @@ func bySCRAM(t *testing.T, s *Service, m credential.Mechanism, name, password st
 }
 
 func TestSCRAM(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	r := newRig(t)
 	s := r.service(nil)
@@ -279,6 +281,7 @@ func TestBrokenExchanges(t *testing.T) {
 
 // A proof is a guess like any other.
 func TestGuessesBySCRAM(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	r := newRig(t)
 	r.create("bob", "secret")

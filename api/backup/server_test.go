@@ -16,6 +16,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -218,6 +219,7 @@ func TestLostViewsAreSaid(t *testing.T) {
 
 // A restored catalog could never catch up with a copy of a definition that it lacks.
 func TestBackupRefusesAGroupAheadOfTheCatalog(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	open := func(before func() error) (storage.Backend, error) {
 		return pebble.Open(pebble.Options{Dir: t.TempDir(), BeforeDurable: before})

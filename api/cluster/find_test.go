@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -94,6 +95,7 @@ func find(t *testing.T, s FindOptions, waits bool) (log.Identity, error) {
 }
 
 func TestPlaceOfAnEmptyDirectory(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	first := []log.NodeID{1, 2, 3}
 	empty := func(node log.NodeID) *member { return &member{state: State{Node: node, First: first}} }

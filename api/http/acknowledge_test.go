@@ -6,11 +6,13 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestAcknowledgementOfAnotherStartHasNoEffect acknowledges, for bob's query, positions that were
 // delivered to ann, and to bob before a reset. Some are at or after his own in the log.
 func TestAcknowledgementOfAnotherStartHasNoEffect(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	const void = "0.0.100000000000000000"
 	for _, groups := range []int{1, 3} {

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func (s *stack) asArrow(sql string) answer {
@@ -62,6 +63,7 @@ func TestArrowOfEveryType(t *testing.T) {
 // TestEndlessResults reads the first megabytes of unbounded results. A server that buffered them
 // would send nothing.
 func TestEndlessResults(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
 	for _, format := range []string{"application/json", mediaNDJSON, "text/csv", mediaArrow, mediaParquet} {

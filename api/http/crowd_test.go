@@ -17,6 +17,7 @@ import (
 	"github.com/coder/websocket"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // One client must not affect others. Each of these tests has a second client whose live query must
@@ -79,6 +80,7 @@ func (c *sseClient) await(event, text string) error {
 }
 
 func TestClientsThatNeverReadAreCutOffAlone(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for timeout := 2 * time.Second; ; timeout *= 2 {
 		began, err := cutOffSlowClients(t, timeout)
@@ -156,6 +158,7 @@ func TestGarbageEndsItsConnectionAlone(t *testing.T) {
 }
 
 func TestSocketThatStopsWithinAMessage(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
 	for timeout := 500 * time.Millisecond; ; timeout *= 2 {
@@ -201,6 +204,7 @@ func TestFilterThatFailsEndsItsQueryAlone(t *testing.T) {
 }
 
 func TestManyClientsAtOnce(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
 	const clients = 2000

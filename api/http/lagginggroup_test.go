@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -50,6 +51,7 @@ func TestFilledTableWaitsForItsGroup(t *testing.T) {
 // The table's group has a fence and a later row, and the revocation arrives afterwards, as on a
 // follower that lags in the first group.
 func TestRowsBehindAFenceAreWithheld(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	root := newStackOfGroups(t, RequestLimits{}, 3)
 	root.sql(`CREATE USER ann; CREATE TABLE docs (id INT PRIMARY KEY, body TEXT); GRANT SELECT, SUBSCRIBE ON docs TO ann;

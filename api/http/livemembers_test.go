@@ -7,12 +7,14 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestLiveQueriesHideValuesBetweenMemberships gives a row a value only while ann is not a member of
 // its room. It covers every transport and kind of query, with the tables in one Raft group and in
 // two.
 func TestLiveQueriesHideValuesBetweenMemberships(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, groups := range []int{1, 3} {
 		t.Run(fmt.Sprint(groups, " groups"), func(t *testing.T) {

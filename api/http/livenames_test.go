@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // store polls a named live query once.
@@ -67,6 +68,7 @@ func TestAnonymousVisitorsDoNotShareLiveQueries(t *testing.T) {
 }
 
 func TestStoredLiveQueriesAreLimited(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	root, ann, bob := newTeam(t)
 	root.sql("ALTER USER ann SET (live_queries = 3)")

@@ -15,6 +15,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -151,6 +152,7 @@ func randomRow(rnd *rand.Rand) string {
 // client's result at a position must equal that of SELECT as of that position, in values, names and
 // types.
 func TestLiveResultsEqualSelect(t *testing.T) {
+	suite.Long(t)
 	rnd := seed.Rand(t)
 	s := newStack(t, RequestLimits{})
 	s.sql(`CREATE TABLE m (id BIGINT PRIMARY KEY, room TEXT, small SMALLINT, i INTEGER, big BIGINT, d DECIMAL(10,2), f DOUBLE, r REAL, ok BOOLEAN, due DATE, sent TIMESTAMP,

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // setClient maintains the rows of a set of live queries.
@@ -94,6 +95,7 @@ func (c *setClient) consistent() string {
 // Writers never pause, so this also checks that the queries meet under load. Two clients share the
 // results, and one of them reconnects.
 func TestSetEqualsSelectAtItsPositions(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	root := newStack(t, RequestLimits{})
 	root.sql(`CREATE USER ann; CREATE TABLE a (id INT PRIMARY KEY, n INT); CREATE TABLE b (id INT PRIMARY KEY, n INT);

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // leaks matches implementation details: the names of mirrors and of the engine, files and Go
@@ -20,6 +21,7 @@ var leaks = regexp.MustCompile(`(?i)_kalam|\b(table|tail|full|written)_\d+|parqu
 // Kalam's errors for them. Each statement is preceded by the message of PostgreSQL 15 and annotated
 // with its SQLSTATE as postgres=...; 00000 means success.
 func TestMistakes(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
 	datadriven.RunTest(t, "testdata/mistakes.txt", func(t *testing.T, d *datadriven.TestData) string {

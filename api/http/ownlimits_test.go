@@ -10,11 +10,13 @@ import (
 
 	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // TestOwnLimits exceeds the limits of a user, and those of an unauthenticated address.
 func TestOwnLimits(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
 	s.sql(`CREATE USER ann PASSWORD 'secret' WITH (connections = 1, live_queries = 2, body = '1KiB', query_memory = '16MiB')`)

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // randomParam returns JSON in which most arrays have elements of one kind, and so are lists.
@@ -81,6 +82,7 @@ func sameValue(sent, got any) bool {
 
 // TestParametersComeBack sends parameters of all shapes through a query and into a JSON column.
 func TestParametersComeBack(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s, rng := newStack(t, RequestLimits{}), seed.Rand(t)
 	s.sql(`CREATE TABLE docs (id INT PRIMARY KEY, j JSON); INSERT INTO docs VALUES (1, NULL)`)

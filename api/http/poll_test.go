@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -39,6 +40,7 @@ func eventsOf(reply wire.PollReply) string {
 }
 
 func TestPollsLoseAndRepeatNothing(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
 	const query, rows = "SELECT id FROM app.items WHERE id % 2 = 0", 400
@@ -147,6 +149,7 @@ func TestPollRefusals(t *testing.T) {
 
 // TestPollReachesThePresent resumes with a backlog that is larger than one delivery.
 func TestPollReachesThePresent(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
 	const query, rows = "SELECT * FROM app.items", 20

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/subscribe"
 )
 
@@ -123,6 +124,7 @@ func TestLateSocketRequestsAreUnauthorized(t *testing.T) {
 
 // TestCredentialsAreRenewed opens streams with a token that expires soon unless it is renewed.
 func TestCredentialsAreRenewed(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	root := newItems(t, RequestLimits{})
 	root.sql("GRANT SUBSCRIBE ON SCHEMA app TO authenticated")

@@ -10,11 +10,13 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestResultLimit checks that a JSON document ends with an error once it is too large, whether or
 // not sending has started. The limit does not apply to other formats.
 func TestResultLimit(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, most := range []int64{1000, 2 * bufferBytes} {
 		s := newStack(t, RequestLimits{Result: most})

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // resumeModel models a live query client and all state that can change while it is disconnected.
@@ -89,6 +90,7 @@ var modelChanges = []modelChange{
 // TestResumeModel disconnects a live query, changes something, resumes it and compares the rows of
 // its client with those of SELECT.
 func TestResumeModel(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	m := newResumeModel(t)
 	m.connect(false)

@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 const ordersPath = "/v1/tables/default/orders/rows"
@@ -23,6 +24,7 @@ func newOrders(t *testing.T) *stack {
 
 // Every file format produces the same rows.
 func TestRowsInAllFormats(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	const want = `1|"Ann; \"A\""|"1234.50"|"2024-12-31"|"2023-11-14T22:13:20.5Z"|{"a":1}|["x"]` + "\n" + `2|""|null|null|null|null|null`
 	for _, c := range []struct{ name, query, contentType, body string }{

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/api/errorclass"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 const itemsPath = "/v1/tables/app/items/rows"
@@ -306,6 +307,7 @@ func (s *stack) checkError(a answer, what string, code problem.Code) wire.Error 
 
 // TestStreamedBodyNeedsLittleMemory writes a body much larger than the server may buffer.
 func TestStreamedBodyNeedsLittleMemory(t *testing.T) {
+	suite.Long(t)
 	s := newStack(t, RequestLimits{})
 	s.sql(`CREATE SCHEMA app; CREATE TABLE app.events (v BIGINT, text TEXT) WITH (type = 'stream')`)
 	row := `{"v":1,"text":"` + strings.Repeat("x", 10_000) + `"}` + "\n"

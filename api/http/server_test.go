@@ -17,6 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestRouterErrorsHaveTheOneShape(t *testing.T) {
@@ -116,6 +117,7 @@ func TestSilentClientsAreCutOff(t *testing.T) {
 
 // A statement may run longer than the client timeout, because the client has nothing to send.
 func TestClientTimeoutIsNotForStatements(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newStack(t, RequestLimits{ClientTimeout: 200 * time.Millisecond})
 	run := func() error {

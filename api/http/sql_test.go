@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/api/errorclass"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestSQLReply(t *testing.T) {
@@ -58,6 +59,7 @@ func TestSQLParams(t *testing.T) {
 
 // TestSQLLimits checks that a request can limit the memory and threads of its queries.
 func TestSQLLimits(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
 	ask := func(limits, sql string) answer {

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/ingest"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // conflict checks that an error identifies the conflicting row and its version, which is "" if the
@@ -127,6 +128,7 @@ func TestWriteAnswersWithVersion(t *testing.T) {
 // TestCompareAndSetLosesNothing has clients increment a few rows by reading and then writing with
 // If-Match or _offset, retrying on conflict. The final sum must be exact.
 func TestCompareAndSetLosesNothing(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
 	s.sql(`CREATE SCHEMA app; CREATE TABLE app.counters (id BIGINT PRIMARY KEY, n BIGINT NOT NULL)`)
@@ -174,6 +176,7 @@ func (s *stack) increment(path string, id int, bySQL bool) bool {
 }
 
 func TestAtomicBodies(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
 	rows := func(from, n int) string {
@@ -216,6 +219,7 @@ func TestAtomicBodies(t *testing.T) {
 // TestAtomicStatements checks that a statement affecting many rows is atomic or rejected, unless
 // the request allows it to run in steps.
 func TestAtomicStatements(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
 	s.sql(`CREATE SCHEMA app; CREATE TABLE app.t (id BIGINT PRIMARY KEY, n BIGINT NOT NULL, pad TEXT)`)

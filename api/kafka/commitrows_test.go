@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -173,6 +174,7 @@ func TestCommitOfAnOlderReleaseIsCompleted(t *testing.T) {
 
 // Too many rows are refused when they arrive, or at the commit if they came on several connections.
 func TestTransactionWithTooManyRows(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	k := startStack(t, nil)
 	table := k.createTable("iot", "texts", 1, 0, column("s", expr.Text))

@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // inNewGroup is inGroup with the newer protocol.
@@ -144,6 +145,7 @@ func TestNewerGroupByRegularExpression(t *testing.T) {
 // Consumers are moved to the newer protocol and back one by one, while they read: nothing is read
 // twice, and nothing is missing.
 func TestGroupChangesItsProtocol(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for name, balancer := range map[string]kgo.GroupBalancer{"eager": kgo.RangeBalancer(), "cooperative": kgo.CooperativeStickyBalancer()} {
 		t.Run(name, func(t *testing.T) {

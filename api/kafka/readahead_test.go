@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -128,6 +129,7 @@ func TestReadingAheadInATable(t *testing.T) {
 }
 
 func TestReadingAheadInParallel(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	k := startStack(t, nil)
 	const rows, each, partitions = 160_000, 10_000, 5

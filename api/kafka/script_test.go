@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/kafka/script"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func (k *stack) runScript(text string) error {
@@ -16,6 +17,7 @@ func (k *stack) runScript(text string) error {
 
 // "make kafka-scripts" runs the same scripts against Apache Kafka.
 func TestScripts(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	files := must(filepath.Glob("testdata/scripts/*.txt"))(t)
 	if len(files) == 0 {

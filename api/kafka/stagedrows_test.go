@@ -8,11 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
 // Rows of a transaction are in their table when it has committed, once, and never if it is aborted.
 func TestTransactionsOfRows(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	k := startStack(t, nil)
 	events := k.createTable("iot", "events", 1, 0, column("n", expr.BigInt))

@@ -131,6 +131,7 @@ func TestCopyIsLikeInsert(t *testing.T) {
 }
 
 func TestCopyInTransactionsAndSteps(t *testing.T) {
+	suite.Long(t)
 	c := start(t).connect(t)
 	numbers := func(first, n int) string {
 		var b strings.Builder

@@ -16,6 +16,7 @@ import (
 )
 
 func TestSessions(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	runDialogs(t, start(t).url(), "settings", "locks", "snapshots", "temporary", "differences")
 }

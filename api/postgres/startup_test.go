@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/certificate"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
 func TestAuthentication(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t)
 	root := s.connectAs(t, "postgres", "") // any name is root until there are users

@@ -13,6 +13,7 @@ import (
 )
 
 func TestTransactionDialogs(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, file := range []string{"memory", "concurrent", "eventkeys"} {
 		t.Run(file, func(t *testing.T) {
@@ -54,6 +55,7 @@ func TestUserMemoryCoversAllSessions(t *testing.T) {
 
 // As in PostgreSQL, the statement does not begin the implicit transaction of a pipeline.
 func TestConcurrentIndexInPipeline(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t)
 	a, b := s.connect(t), s.connect(t)

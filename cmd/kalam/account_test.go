@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // accountFlags uses the flags of kalam user and kalam token on s, which has the user ann.
@@ -135,6 +136,7 @@ func TestTokenKey(t *testing.T) {
 // TestRepeatedAccounts repeats statements with their idempotency keys, as they were and with another
 // password.
 func TestRepeatedAccounts(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	send := func(key, sql string, params ...any) string {

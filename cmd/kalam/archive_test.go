@@ -101,6 +101,7 @@ func TestReadersSeeTheSameInFiles(t *testing.T) {
 }
 
 func TestFetchFromFilesHasMinBytes(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT) WITH (partitions = 1, retention = '1s'); INSERT INTO t VALUES (1, ''), (2, '')`)

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -30,6 +31,7 @@ const profiles = `CREATE USER ann PASSWORD 'ann'; CREATE SCHEMA app;
 
 // TestColumnPrivileges tries the interfaces other than SQL, which package query tests.
 func TestColumnPrivileges(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	c.Limits.AddressRequests, c.Auth.RootPassword = 0, "root"

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -30,6 +31,7 @@ func shownBy() map[string]string {
 // TestDecisions looks for what each of docs/decisions promises in a server as users start it. A new
 // decision needs a case here, or a test of its own.
 func TestDecisions(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	peers := fixture.FreeAddress(t)
 	s := startWith(t, []setting{{"cluster.peers", `["1=` + peers + `"]`, nil}})

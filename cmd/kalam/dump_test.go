@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func definitionFlagCases(s *served) map[string]flagCase {
@@ -42,6 +43,7 @@ func (s *served) succeed(stdin string, args ...string) (out, warnings string) {
 }
 
 func TestDump(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	c.Compaction.History = limit.Duration(time.Hour) // must not affect the loaded tables

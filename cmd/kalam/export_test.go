@@ -13,6 +13,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/xuri/excelize/v2"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func exportFlagCases(t *testing.T, s *served) map[string]flagCase {
@@ -64,6 +66,7 @@ func withoutPosition(reply string) string {
 
 // A result that fails midway leaves no file behind.
 func TestExportLeavesNoPart(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, nil)
 	dir := t.TempDir()

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -29,6 +30,7 @@ type flagCase struct {
 
 // TestFlags uses every flag of every command. A new flag needs a case here.
 func TestFlags(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, nil)
 	s.sql(`CREATE SCHEMA app; CREATE TABLE app.t (id BIGINT PRIMARY KEY); CREATE USER ann`)

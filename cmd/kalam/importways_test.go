@@ -6,10 +6,13 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // kalam load, the row API and the preview of the console store the same values with the same notes.
 func TestWaysToImportAgree(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	asFlags := strings.NewReplacer("spaces=", "--spaces ", "decimal=", "--decimal ")

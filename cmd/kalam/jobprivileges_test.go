@@ -1,6 +1,10 @@
 package main
 
-import "testing"
+import (
+	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
+)
 
 func TestJobPrivilegesFollowARenamedTable(t *testing.T) {
 	t.Parallel()
@@ -30,6 +34,7 @@ func TestJobPrivilegesFollowARenamedTable(t *testing.T) {
 }
 
 func TestJobPrivilegesDuringAPurge(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	config := testConfig(t.TempDir())
 	config.Compaction.Bandwidth = 1 << 10

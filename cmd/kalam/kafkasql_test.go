@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // answer returns the rows of the last statement as JSON, or the code of the error.
@@ -71,6 +73,7 @@ func TestConsumerGroupsInSQL(t *testing.T) {
 
 // Two of the nodes do not coordinate groups.
 func TestConsumerGroupsInSQLOnEveryNode(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	nodes := newClockedCluster(t)
 	for _, n := range nodes {

@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // kafkaUser returns a client of the server's Kafka listener.
@@ -45,6 +47,7 @@ func startWithRoot(t *testing.T) (*served, func(sql string)) {
 // TestUsersByKafka makes a user, gives it a right and takes that back, as kafka-configs.sh and
 // kafka-acls.sh do, and signs it in wherever there is a door.
 func TestUsersByKafka(t *testing.T) {
+	suite.Long(t)
 	s, must := startWithRoot(t)
 	must("CREATE SCHEMA app; CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1)")
 	root := s.kafkaUser(scram.Auth{User: "root", Pass: "root"}.AsSha512Mechanism())

@@ -14,12 +14,14 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/link"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
 // A retry succeeds and is not written again, even if the table no longer accepts its rows.
 func TestKafkaRetryAfterAlterTable(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE SCHEMA app; CREATE TABLE app.strict (id INT, v INT) WITH (type = 'stream', partitions = 1);
@@ -45,6 +47,7 @@ const (
 )
 
 func TestKafkaTransactionsAreWholeInLiveQueriesAndFiles(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	s := start(t, c)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 const lateWarning = "postpones the deletion of old data"
@@ -16,6 +18,7 @@ func (n *clockedNode) expiringRow(table, ttl string) {
 }
 
 func TestLateStartPostponesDeletions(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	n := newClockedNode(t, map[string]string{"cluster.groups": "1", "server.confirm_date": time.Now().Format(time.DateOnly)})
 	must(t, n.open(0))

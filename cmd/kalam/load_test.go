@@ -11,6 +11,8 @@ import (
 	"github.com/xuri/excelize/v2"
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // fileOf writes a file into a folder of the test.
@@ -84,6 +86,7 @@ func loadFlagCases(t *testing.T, s *served) map[string]flagCase {
 
 // The same rows arrive, however the file was saved.
 func TestLoadOfFilesAsTheyAreSaved(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, nil)
 	text := "Name;Größe;Datum\r\nZoë;1,75;31.12.2024\r\n\"Müller; Ann\";;1.2.2024\r\n"
@@ -120,6 +123,7 @@ func TestLoadOfFilesAsTheyAreSaved(t *testing.T) {
 }
 
 func TestLoadSetsBadRowsAside(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, nil)
 	s.sql(`CREATE TABLE prices (id BIGINT PRIMARY KEY, price DECIMAL(6,2) CHECK (price > 0))`)

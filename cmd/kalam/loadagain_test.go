@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/cmd/kalam/loader"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // numberedRows returns a CSV of n rows without a key.
@@ -77,6 +78,7 @@ func TestLoadAgainWritesWhatIsMissing(t *testing.T) {
 }
 
 func TestLoadAgainAfterTheTableHasChanged(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, nil)
 	path, other := fileOf(t, "t.csv", []byte(numberedRows(3))), fileOf(t, "other.csv", []byte("name,n\nx,10\ny,11\n"))
@@ -106,6 +108,7 @@ func TestLoadAgainAfterTheTableHasChanged(t *testing.T) {
 }
 
 func TestLoadAgainInOtherModes(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, nil)
 	for _, price := range []string{"20", "30", "20"} {
@@ -216,6 +219,7 @@ func TestLoadOfRotatedFiles(t *testing.T) {
 }
 
 func TestLaterFileDoesNotChangeWithTheTypesOfTheFirst(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, nil)
 	first, second := fileOf(t, "a.csv", []byte("id,zip\n1,12345\n")), fileOf(t, "b.csv", []byte("id,zip\n2,00501\n"))

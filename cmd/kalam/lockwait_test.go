@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // sqlAs runs statements as a user whose password is x.
@@ -102,6 +103,7 @@ func TestDemotionStopsUnfinishedChanges(t *testing.T) {
 }
 
 func TestRevocationOnTheSourceStopsASteppedInsert(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE USER ann PASSWORD 'x'; CREATE USER bob; CREATE TABLE t (id INT PRIMARY KEY); GRANT INSERT ON t TO ann`)

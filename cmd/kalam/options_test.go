@@ -9,11 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestTableOptions makes a table with each option of WITH (...) and looks for what it changes. The
 // server tells which there are: a new one needs a case here.
 func TestTableOptions(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, []setting{{"s3.metadata_lookup", "false", nil}, {"storage.segment_bytes", `"1MiB"`, nil}, {"server.kafka", `"127.0.0.1:0"`, nil}})
 	const started = `SELECT max(start_offset) > 0 FROM system.log_starts JOIN system.tables ON table_id = id WHERE name = `

@@ -3,9 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestLackOfMemoryWhileParsing(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	c.Limits.QueryMemory = 64 << 20

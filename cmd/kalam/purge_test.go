@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // purgeRows completes a purge of t, and returns the query in its warning, if there is one.
@@ -20,6 +22,7 @@ func purgeRows(s *served, where string) (query string) {
 }
 
 func TestPurgeWarnsOfOtherKeys(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, n INT) WITH (partitions = 4); INSERT INTO t VALUES (1, 1), (2, 2), (3, 3)`)
@@ -36,6 +39,7 @@ func TestPurgeWarnsOfOtherKeys(t *testing.T) {
 }
 
 func TestPurgeAndLaggingReaders(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE t (id INT PRIMARY KEY) WITH (partitions = 1); INSERT INTO t VALUES (1), (2); CREATE MATERIALIZED VIEW v AS SELECT id FROM t`)
@@ -62,6 +66,7 @@ func TestPurgeAndLaggingReaders(t *testing.T) {
 }
 
 func TestPurgeWithoutMatches(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE t (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW v AS SELECT id FROM t`)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 type polledChange struct {
@@ -45,6 +47,7 @@ func (s *served) wantEvents(from, want string, header ...string) []polledChange 
 const purgedEvents = `CREATE TABLE t (stream TEXT, version BIGINT, PRIMARY KEY (stream, version)) WITH (type = 'events', partitions = %d)`
 
 func TestCatchUpSubscriptionsSurvivePurges(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	s := start(t, c)
@@ -110,6 +113,7 @@ func TestEveryPositionSurvivesAPurge(t *testing.T) {
 }
 
 func TestPurgeResetsOnlyReadersThatMayHaveItsRows(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE t (id INT PRIMARY KEY) WITH (partitions = 1); INSERT INTO t VALUES (1), (2), (3)`)

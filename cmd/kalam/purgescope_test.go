@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // purge runs a statement, waits for its job, and returns its reply.
@@ -17,6 +19,7 @@ func (s *served) purge(sql string) string {
 }
 
 func TestPurgeKeepsOtherChangesOfViews(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, name TEXT, boss INT); CREATE TABLE o (id INT PRIMARY KEY, uid INT);
@@ -50,6 +53,7 @@ func TestPurgeKeepsOtherChangesOfViews(t *testing.T) {
 }
 
 func TestPurgeWaitsForDeletionsThatItCannotKeep(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for name, query := range map[string]string{"no copied column": `SELECT id + 1 AS next FROM t`, "shared value": `SELECT town FROM t`} {
 		t.Run(name, func(t *testing.T) {
@@ -88,6 +92,7 @@ func TestPurgeWaitsIfAKeyOfAViewHadAnotherRow(t *testing.T) {
 }
 
 func TestPurgeHistoryAndPreview(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE users (id INT PRIMARY KEY); INSERT INTO users VALUES (1), (2); CREATE USER ann;

@@ -5,9 +5,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestIfNotExistsOnSeveralNodesAtOnce(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	nodes := newClockedCluster(t)
 	openAll(t, nodes, 0, 0, 0)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // postRows sends a file to a table and returns the reply.
@@ -32,6 +34,7 @@ func (s *served) postRows(path, contentType string, body []byte) string {
 
 // Requests bring Parquet and Arrow too. A damaged file is refused and takes nothing down.
 func TestFilesInRequests(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, nil)
 	s.sql(`CREATE TABLE things (id BIGINT PRIMARY KEY, name TEXT, price DECIMAL(12,2), at TIMESTAMP)`)

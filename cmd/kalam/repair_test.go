@@ -84,6 +84,7 @@ func TestLostLocalFileIsRepaired(t *testing.T) {
 }
 
 func TestRepairAcceptsDataLoss(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	s := start(t, c)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // smallBackup makes a backup with every kind of part and returns where it is, and what the rows
@@ -104,6 +105,7 @@ func refused(t *testing.T, dir, path, what string) {
 // A backup is restored to another number, into another backend, and a backup of what was restored
 // is restored again: the log jumps twice.
 func TestRestoreOfARestore(t *testing.T) {
+	suite.Long(t)
 	for _, groups := range []int{1, 3} {
 		t.Run(fmt.Sprintf("groups=%d", groups), func(t *testing.T) { restoreTwice(t, groups) })
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // issueTokens returns a signed token, an API token, and the access and refresh tokens of a session.
@@ -38,6 +39,7 @@ func (s *served) wantAccepted(want bool, tokens []string) {
 }
 
 func TestRestoredClusterHasItsOwnKey(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c, backup := testConfig(t.TempDir()), t.TempDir()
 	c.Sessions.Enabled = true
@@ -59,6 +61,7 @@ func TestRestoredClusterHasItsOwnKey(t *testing.T) {
 }
 
 func TestCopyNeverUsesTheStorages(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	r, c, backup := newMemoryRig(t), testConfig(t.TempDir()), t.TempDir()
 	c.Cluster.Groups, c.Cluster.SpreadTables = 3, true
@@ -84,6 +87,7 @@ func TestCopyNeverUsesTheStorages(t *testing.T) {
 }
 
 func TestRestoreDownloadsOnce(t *testing.T) {
+	suite.Long(t)
 	const backup = "s3://" + s3test.Bucket + "/p/mon"
 	r, data := newMemoryRig(t), t.TempDir()
 	s3test.SetEnv(t, r.proxy.Endpoint)

@@ -10,9 +10,11 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestNamedQueriesAfterRestore(t *testing.T) {
+	suite.Long(t)
 	c := testConfig(filepath.Join(t.TempDir(), "data"))
 	c.Cluster.Groups, c.Cluster.SpreadTables = 3, true
 	s := start(t, c)

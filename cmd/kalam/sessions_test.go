@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 const goodPassword = "correct horse"
@@ -61,6 +62,7 @@ func signupSettings() []setting {
 }
 
 func TestSignUp(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	c.Sessions.SignupRole = "member"

@@ -43,6 +43,7 @@ type setting struct {
 // outside. Those that do not stand in each other's way share a server. A new setting needs a case
 // here.
 func TestSettings(t *testing.T) {
+	suite.Long(t)
 	servers := map[string][]setting{
 		"doors": doorSettings(t), "tables": tableSettings(t), "limits": limitSettings(), "flush": flushSettings(), "retention": retentionSettings(),
 		"memory": memorySettings(), "queries": querySettings(), "bbolt": bboltSettings(), "groups": groupSettings(t), "join": joinSettings(t), "tls": tlsSettings(t),

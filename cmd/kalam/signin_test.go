@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // as returns the address of s with a user.
@@ -18,6 +19,7 @@ func (s *served) as(user string) string { return strings.Replace(s.url, "://", "
 // TestRootPasswordOfTheSettings goes through the ways to sign in with kalam sql, on a server whose
 // settings have root's password, now one and now another.
 func TestRootPasswordOfTheSettings(t *testing.T) {
+	suite.Long(t)
 	dir := t.TempDir()
 	c := testConfig(filepath.Join(dir, "data"))
 	c.Log.Level = "debug"
@@ -94,6 +96,7 @@ func basic(name, password string) string {
 // TestFirstMinute starts a server that other machines can reach and sets root's password by the
 // link that it prints, the second one after a restart.
 func TestFirstMinute(t *testing.T) {
+	suite.Long(t)
 	c := testConfig(t.TempDir())
 	c.Server.HTTP, c.Server.Kafka = "0.0.0.0:0", ""
 	link := regexp.MustCompile(`(?m)^kalam setup http://localhost:\d+/#setup=(\S+)$`)

@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestSignUpWithAddresses(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := testConfig(t.TempDir())
 	c.Sessions.SignupRole = "authenticated"

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/cmd/kalam/livetable/tty"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -46,6 +47,7 @@ func subscribeFlags(s *served) map[string]flagCase {
 
 // A live query on a terminal is a table that follows the writes of others until Ctrl-C.
 func TestSubscribeOnATerminal(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	s := startWith(t, nil)
 	s.sql(`CREATE TABLE games (id BIGINT PRIMARY KEY, player TEXT, score INTEGER); INSERT INTO games VALUES (1, 'ann', 10), (2, 'bob', 7)`)

@@ -76,6 +76,7 @@ func TestResetHoldsOnNodesThatKeepRunning(t *testing.T) {
 }
 
 func TestFirstStartChecksTheClock(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	n := newClockedNode(t, map[string]string{"cluster.groups": "1"})
 	openAll(t, []*clockedNode{n}, 0)
@@ -112,6 +113,7 @@ func TestResetStopsViewsThatUseTheTime(t *testing.T) {
 }
 
 func TestStoredTimesAgeFromAReset(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	n := leapingNode(t, map[string]string{"limits.idempotency_age": "1h", "audit.age": "1s"})
 	n.sql(`CREATE TABLE s (v BIGINT) WITH (type = 'stream', ttl = '1 hour');
@@ -193,6 +195,7 @@ func (n *clockedNode) committed() string {
 }
 
 func TestKafkaAfterAReset(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	n := newClockedNode(t, map[string]string{"server.max_clock_jump": "0", "server.kafka": "127.0.0.1:0"})
 	openAll(t, []*clockedNode{n}, 0)

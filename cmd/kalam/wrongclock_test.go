@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam"
 	"kalamlog.dev/kalam/api/timekeeper"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -105,6 +106,7 @@ func (n *clockedNode) writesAt(id int, offset time.Duration) {
 }
 
 func TestWrongClockInACluster(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	nodes := newClockedCluster(t)
 	openAll(t, nodes, clockYear, 0, 0)
@@ -156,6 +158,7 @@ func TestRunWithAClockThatIsBehindIsNotTheLastRun(t *testing.T) {
 }
 
 func TestTimeThatHasLeaptIsReset(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	n := newClockedNode(t, map[string]string{"server.max_clock_jump": "0"})
 	openAll(t, []*clockedNode{n}, 0)
@@ -197,6 +200,7 @@ func TestTimeThatHasLeaptIsReset(t *testing.T) {
 
 // The past stays the same when the clock reaches the timestamps of a leap, and when the log is gone.
 func TestPastAfterAResetOfTheTime(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	n := newClockedNode(t, map[string]string{"server.max_clock_jump": "0", "cluster.groups": "1"})
 	openAll(t, []*clockedNode{n}, 0)

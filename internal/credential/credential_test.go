@@ -3,9 +3,12 @@ package credential
 import (
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestPasswords(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	hash := HashPassword("correct horse")
 	if hash == HashPassword("correct horse") {

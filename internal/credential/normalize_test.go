@@ -4,9 +4,12 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/argon2"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestPasswordsAreNormalized(t *testing.T) {
+	suite.Long(t)
 	const composed, decomposed = "caf\u00e9", "cafe\u0301"
 	hash := HashPassword(decomposed)
 	for password, want := range map[string]bool{composed: true, decomposed: true, "cafe\u0300": false} {

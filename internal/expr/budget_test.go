@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func repeated(s string, n int64) Node {
@@ -62,6 +63,7 @@ func expensiveExpressions() map[string]Node {
 
 // TestExpensiveExpressionsAreRefused also checks that the refusal comes before the allocation.
 func TestExpensiveExpressionsAreRefused(t *testing.T) {
+	suite.Long(t)
 	for name, n := range expensiveExpressions() {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -80,6 +82,7 @@ func TestExpensiveExpressionsAreRefused(t *testing.T) {
 }
 
 func TestBudgetBoundsAllRowsTogether(t *testing.T) {
+	suite.Long(t)
 	for _, c := range []struct {
 		n    Node
 		fits bool

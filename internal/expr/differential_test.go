@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // oracle is a DuckDB that holds the generator's rows in table t.
@@ -200,6 +201,7 @@ func failsSomewhere(n Node, fields []Field, rows []Values) bool {
 }
 
 func TestDifferentialFilters(t *testing.T) {
+	suite.Long(t)
 	drawn := seed.Of(t)
 	for _, mild := range []bool{false, true} {
 		g := generate(drawn, 300, mild)
@@ -378,6 +380,7 @@ func (g *generator) firstDifference(got, want []string, n Node) string {
 }
 
 func TestDifferentialProjections(t *testing.T) {
+	suite.Long(t)
 	drawn := seed.Of(t)
 	for _, mild := range []bool{false, true} {
 		g := generate(drawn, 120, mild)

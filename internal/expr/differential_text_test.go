@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // castTexts makes texts that are nearly numbers, dates and times.
@@ -58,6 +59,7 @@ func (o *oracle) table(name, column, typ string, values []Value) {
 }
 
 func TestDifferentialTextCasts(t *testing.T) {
+	suite.Long(t)
 	g := newGenerator(seed.Of(t), 1)
 	o := newOracle(t, g)
 	texts := castTexts(g, seed.Count(t, 4000))
@@ -165,6 +167,7 @@ func TestDifferentialZonedText(t *testing.T) {
 }
 
 func TestDifferentialFloatText(t *testing.T) {
+	suite.Long(t)
 	g := newGenerator(seed.Of(t), 1)
 	o := newOracle(t, g)
 	for _, k := range []Kind{Real, Double} {
@@ -197,6 +200,7 @@ func TestDifferentialFloatText(t *testing.T) {
 
 // TestDifferentialCharacters compares the case and the white space of every character.
 func TestDifferentialCharacters(t *testing.T) {
+	suite.Long(t)
 	o := newOracle(t, newGenerator(1, 1))
 	rows, err := o.column("SELECT concat(i, ':', lower(chr(i::INTEGER)), upper(chr(i::INTEGER)), trim(chr(i::INTEGER)), '.') " +
 		"FROM range(1, 1114112) r(i) WHERE i NOT BETWEEN 55296 AND 57343 ORDER BY i")

@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 type panickingRow struct{}
@@ -116,6 +117,7 @@ func (g *untyped) evaluateAndStore(n Node, fields []Field) (err error) {
 }
 
 func TestNoExpressionPanics(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	g, fields := newUntyped(t)
 	evaluated, places := 0, map[string]bool{}

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestDifferentialSums compares sums and averages with DuckDB's. Other rows were added to each Sum
 // and removed again.
 func TestDifferentialSums(t *testing.T) {
+	suite.Long(t)
 	drawn := seed.Of(t)
 	for _, mild := range []bool{false, true} {
 		g := generate(drawn, 300, mild)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestValueText(t *testing.T) {
@@ -67,6 +68,7 @@ func TestAccessorsPanicOnOtherKinds(t *testing.T) {
 }
 
 func TestInt128AgainstBig(t *testing.T) {
+	suite.Long(t)
 	g := newGenerator(seed.Of(t), 0)
 	random := func() int128 {
 		u := int128{hi: int64(g.Uint64()), lo: g.Uint64()}

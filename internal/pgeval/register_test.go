@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func call(name string, args ...expr.Value) expr.Node {
@@ -44,6 +45,7 @@ func sampleValues() map[expr.Kind][]expr.Value {
 
 // Kalam's dialect can call the functions with arguments that the translation never generates.
 func TestNoArgumentCausesAPanic(t *testing.T) {
+	suite.Long(t)
 	rng, samples := seed.Rand(t), sampleValues()
 	for _, f := range expr.Extensions() {
 		for range seed.Count(t, 200) {
@@ -67,6 +69,7 @@ func TestNoArgumentCausesAPanic(t *testing.T) {
 }
 
 func TestExpensiveCallsAreRefused(t *testing.T) {
+	suite.Long(t)
 	text := expr.TextOf
 	long, huge := text(strings.Repeat("a", 100_000)), expr.IntOf(expr.Integer, math.MaxInt32)
 	list := expr.ListOf(slices.Repeat([]expr.Value{text("a")}, 10_000))

@@ -18,6 +18,7 @@ import (
 	"github.com/parquet-go/parquet-go/compress"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func parquetOf[T any](t *testing.T, rows []T, options ...parquet.WriterOption) *Parquet {
@@ -161,6 +162,7 @@ func TestRareTypes(t *testing.T) {
 
 // An Arrow file that is cut off never looks complete, nor does a stream that is cut within a message.
 func TestArrowThatIsCutOffIsNotComplete(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for name, allowed := range map[string]int{"pyarrow.arrow": 0, "pyarrow.arrows": 2} { // after the schema and the dictionary
 		raw, err := os.ReadFile("testdata/" + name)

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // recycle returns the contents of a file after an earlier release has overwritten old with a log.
@@ -159,6 +161,7 @@ func (image recycledImage) entriesWith(t *testing.T, log []byte) (uint64, error)
 // If a power loss leaves any sector of an entry unwritten, the whole entry is discarded, and the
 // records of the older log do not reappear.
 func TestPowerLossInARecycledLog(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	image := newRecycledImage(t)
 	if got, err := image.entriesWith(t, image.after); got != recycledEntries || err != nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
@@ -69,6 +70,7 @@ func shapesFile(t testing.TB, shapes []shape, rows int64) string {
 }
 
 func TestEncodingsSuitTheData(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	db, file := openDuckDB(t), shapesFile(t, shapes, 30_000)
 	for _, shape := range shapes {
@@ -88,6 +90,7 @@ func TestEncodingsSuitTheData(t *testing.T) {
 
 // The special values are in the middle of a row group. The column "spills" stops repeating before them.
 func TestFloatDictionariesKeepNaNAndNegativeZero(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	const rows = 300_000
 	special := map[int64]float64{rows / 2: -7, rows/2 + 1: math.NaN(), rows/2 + 2: math.Copysign(0, -1)}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
@@ -26,6 +27,7 @@ func (r *countingReader) ReadAt(b []byte, at int64) (int, error) {
 }
 
 func TestRowsAt(t *testing.T) {
+	suite.Long(t)
 	const total = 20_000
 	schema := flightsSchema()
 	schema.Columns = append(schema.Columns, row.Column{ID: 99, Name: "stops", Type: list(scalar(expr.Text))})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
@@ -18,6 +19,7 @@ import (
 // DuckDB skips by their statistics, with the same filters over a table that has all rows of the
 // file.
 func TestDuckDBPrunesNoRowItShouldFind(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	cases := typeCases()
 	path := filepath.Join(t.TempDir(), "f.parquet")

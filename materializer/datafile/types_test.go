@@ -13,6 +13,7 @@ import (
 	_ "github.com/duckdb/duckdb-go/v2"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
@@ -194,6 +195,7 @@ func openDuckDB(t testing.TB) *sql.DB {
 }
 
 func TestDuckDBReadsEveryTypeExactly(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	cases := typeCases()
 	_, file, rows := typesFile(t, cases)

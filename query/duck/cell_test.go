@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestQuotaWithin(t *testing.T) {
@@ -107,6 +108,7 @@ func TestBrokenCellsEnd(t *testing.T) {
 // TestCellsSpillWithinTheRoom: without room for temporary files, a query that spills is ended in a
 // cell too.
 func TestCellsSpillWithinTheRoom(t *testing.T) {
+	suite.Long(t)
 	errFull := errors.New("no room")
 	var full atomic.Bool
 	full.Store(true)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // smallConn returns a connection to a database with little memory.
@@ -60,6 +62,7 @@ func TestPlanningEndsAtTheDeadline(t *testing.T) {
 }
 
 func TestLargeResultsAreStreamedWithinTheMemoryLimit(t *testing.T) {
+	suite.Long(t)
 	rows, err := smallConn(t).Query(t.Context(), "SELECT repeat('x', 5000) FROM range(100000)", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -73,6 +76,7 @@ func TestLargeResultsAreStreamedWithinTheMemoryLimit(t *testing.T) {
 }
 
 func TestComputedValuesCountTowardsTheMemoryLimit(t *testing.T) {
+	suite.Long(t)
 	c := smallConn(t)
 	for _, sql := range []string{
 		"SELECT repeat('x', 3000000) FROM range(20000)",

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestJSONHasOneLimitOfDepth(t *testing.T) {
@@ -27,6 +28,7 @@ func TestJSONHasOneLimitOfDepth(t *testing.T) {
 }
 
 func TestDeepJSONIsRefused(t *testing.T) {
+	suite.Long(t)
 	c := connWith(t, "256MiB")
 	const deep = `(repeat('[', 200000) || '"INT"' || repeat(']', 200000))`
 	for _, call := range []string{

@@ -11,12 +11,14 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/log"
 )
 
 // TestLive compares the SQL function with random sets, while other sets are added and removed and
 // the garbage collector runs.
 func TestLive(t *testing.T) {
+	suite.Long(t)
 	db, err := Open(Options{DataDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)

@@ -6,11 +6,14 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestSpillStopsWithoutRoom: a query that spills is ended while there is no room for temporary
 // files, others go on, and with room it runs.
 func TestSpillStopsWithoutRoom(t *testing.T) {
+	suite.Long(t)
 	errFull := errors.New("no room")
 	var full atomic.Bool
 	db, err := Open(Options{DataDir: t.TempDir(), MemoryLimit: "40MB", Threads: 1, Room: func() error {
@@ -57,6 +60,7 @@ func TestSpillStopsWithoutRoom(t *testing.T) {
 // TestSpillLimit: a query whose temporary files would exceed the limit fails, a smaller one does
 // not.
 func TestSpillLimit(t *testing.T) {
+	suite.Long(t)
 	db, err := Open(Options{DataDir: t.TempDir(), MemoryLimit: "40MB", SpillLimit: "20MB", Threads: 2})
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestStatements prints what statements parse to.
@@ -159,6 +160,7 @@ func printProblem(err error) string {
 
 // TestHostileText makes sure that no text ends the process, however deep or long it is.
 func TestHostileText(t *testing.T) {
+	suite.Long(t)
 	const n = 200_000
 	for name, sql := range map[string]string{
 		"parentheses": "SELECT " + strings.Repeat("(", n) + "1" + strings.Repeat(")", n),

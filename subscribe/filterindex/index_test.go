@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -186,6 +187,7 @@ func (f *filter) matches(t testing.TB, row expr.Row) bool {
 // TestFindsAllThatMatch adds and removes random conditions. For random rows, it compares the result
 // of a lookup with that of evaluating every condition.
 func TestFindsAllThatMatch(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	g := &generator{Rand: seed.Rand(t), fields: fields()}
 	var index Index[*filter]

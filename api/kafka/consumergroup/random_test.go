@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // Consumers come, go, crash, dawdle and miss answers, and topics grow. No partition may ever be read
 // by two of them, and once there is peace each is read by one.
 func TestNobodyReadsTwice(t *testing.T) {
+	suite.Long(t)
 	r := seed.Rand(t)
 	for range seed.Count(t, 300) {
 		s := &street{hall: newHall(t, topics{"a": r.Int32N(8) + 1, "b": r.Int32N(8)}), r: r}

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 // TestLargeSchemas gives the parsers the deepest and widest schemas that fit: they answer, with an
 // error or not, and do not take the server down.
 func TestLargeSchemas(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	deep := func(open, inner, end string) string {
 		n := (maxText - len(inner)) / (len(open) + len(end))

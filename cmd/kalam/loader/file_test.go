@@ -21,6 +21,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/ulikunitz/xz"
 	"github.com/xuri/excelize/v2"
+
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func TestEncodings(t *testing.T) {
@@ -96,6 +98,7 @@ func TestCompressedAndForeignFiles(t *testing.T) {
 }
 
 func TestCompressedParquetHasALimit(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	frame := func(text string) string {
 		return packed(t, text, func(w io.Writer) (io.WriteCloser, error) { return zstd.NewWriter(w) })

@@ -13,6 +13,7 @@ import (
 	"github.com/xuri/excelize/v2"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/internal/tabular"
 )
 
@@ -98,6 +99,7 @@ func mayBeSkipped(lines [][]string, n, header int, named bool) bool {
 }
 
 func TestRectangularFilesLoseNoLine(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	r := seed.Rand(t)
 	for range seed.Count(t, 600) {

@@ -9,6 +9,7 @@ import (
 	"testing/iotest"
 	"time"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/internal/tabular"
 )
 
@@ -48,6 +49,7 @@ func inferenceWork(t *testing.T, rows int) (size, read int, allocations float64)
 // Inference reads each row once, and does not try types by conversions that fail: each of these
 // would allocate an error. The test is not parallel, because it counts the allocations of the process.
 func TestInferenceDoesLittleWorkForEachRow(t *testing.T) {
+	suite.Long(t)
 	const rows = 35_000 // more than sampleBytes
 	size, read, allocations := inferenceWork(t, rows)
 	size2, read2, allocations2 := inferenceWork(t, 2*rows)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/suite"
 )
 
 func must(t *testing.T, err error) {
@@ -42,6 +43,7 @@ func put(t *testing.T, b *Bucket, key, content string) error {
 }
 
 func TestBucket(t *testing.T) {
+	suite.Long(t)
 	s := s3test.Start(t)
 	large := strings.Repeat("0123456", partSize/6)
 

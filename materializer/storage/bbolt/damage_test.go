@@ -20,6 +20,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -229,6 +230,7 @@ func copyDir(from, to string) string {
 // TestDamage damages a sound store in one place at a time. The store must report the damage, end
 // the process, or have all of its contents unchanged. That must also be so after further writes.
 func TestDamage(t *testing.T) {
+	suite.Long(t)
 	dir := t.TempDir()
 	sound(t, filepath.Join(dir, "sound"))
 	outcomes := map[string]int{}

@@ -5,11 +5,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/storagetest"
 )
 
 func TestConformance(t *testing.T) {
+	suite.Long(t)
 	storagetest.Run(t, func(*testing.T) func() (storage.Backend, error) {
 		fs := vfs.NewMem()
 		return func() (storage.Backend, error) { return Open(Options{Dir: "state", FS: fs}) }
@@ -17,6 +19,7 @@ func TestConformance(t *testing.T) {
 }
 
 func TestConformanceOnDisk(t *testing.T) {
+	suite.Long(t)
 	storagetest.Run(t, func(t *testing.T) func() (storage.Backend, error) {
 		dir := t.TempDir()
 		return func() (storage.Backend, error) { return Open(Options{Dir: dir, MemtableBytes: 64 << 10}) }

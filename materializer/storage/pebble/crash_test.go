@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -18,6 +19,7 @@ import (
 // the padding of the same write, which must not be older than the last Sync, nor newer than the
 // last call of the hook.
 func TestCrash(t *testing.T) {
+	suite.Long(t)
 	for _, percent := range []int{0, 50, 100} {
 		t.Run(fmt.Sprintf("keep %d%%", percent), func(t *testing.T) {
 			t.Parallel()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -139,6 +140,7 @@ func kindOf(name string) string {
 // TestBitFlips flips one bit at a time in every kind of file. The store must report the damage, or
 // have all of its contents unchanged.
 func TestBitFlips(t *testing.T) {
+	suite.Long(t)
 	damage(t, 120, func(rng *rand.Rand, content []byte) []byte {
 		if len(content) > 0 {
 			content[rng.IntN(len(content))] ^= 1 << rng.IntN(8)
@@ -150,6 +152,7 @@ func TestBitFlips(t *testing.T) {
 // TestCheckFindsEveryFlip: Check also finds damage in data that no read needs, such as a value that
 // was overwritten.
 func TestCheckFindsEveryFlip(t *testing.T) {
+	suite.Long(t)
 	fs, want := sound(t)
 	names, err := fs.List("state")
 	if err != nil {
@@ -193,6 +196,7 @@ func checkStore(t *testing.T, fs vfs.FS) error {
 
 // TestTruncation cuts files short.
 func TestTruncation(t *testing.T) {
+	suite.Long(t)
 	damage(t, 40, func(rng *rand.Rand, content []byte) []byte {
 		if len(content) > 0 {
 			content = content[:rng.IntN(len(content))]
@@ -203,6 +207,7 @@ func TestTruncation(t *testing.T) {
 
 // TestZeroedBlocks replaces a part of a file by zeros, as a lost write does.
 func TestZeroedBlocks(t *testing.T) {
+	suite.Long(t)
 	damage(t, 40, func(rng *rand.Rand, content []byte) []byte {
 		if len(content) > 0 {
 			at := rng.IntN(len(content))

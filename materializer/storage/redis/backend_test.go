@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 	"kalamlog.dev/kalam/materializer/storage/storagetest"
@@ -17,6 +18,7 @@ import (
 )
 
 func TestConformance(t *testing.T) {
+	suite.Long(t)
 	server := redistest.Start(t, redistest.Durable...)
 	var stores atomic.Int64
 	for _, keys := range []int{0, 40} {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 	"kalamlog.dev/kalam/materializer/storage/synccount"
@@ -147,6 +148,7 @@ func putBack(t *testing.T, from string, server *redistest.Server) {
 // TestDamagedFile flips bits in the append-only file. After that the server does not start, or the
 // store reports damage, or all data is as it was.
 func TestDamagedFile(t *testing.T) {
+	suite.Long(t)
 	server, dir := redistest.Start(t, redistest.Durable...), t.TempDir()
 	b := open(t, server, dir)
 	check(t, b.CreatePartition("p"), b.CreatePartition("q"))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/storagetest"
 	"kalamlog.dev/kalam/materializer/storage/synccount"
@@ -22,6 +23,7 @@ func memoryOptions(m *memory) Options {
 }
 
 func TestConformance(t *testing.T) {
+	suite.Long(t)
 	for _, keys := range []int{0, 1, 5} {
 		t.Run(fmt.Sprintf("flush at %d", keys), func(t *testing.T) {
 			storagetest.Run(t, func(*testing.T) func() (storage.Backend, error) {
