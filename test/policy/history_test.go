@@ -20,6 +20,8 @@ func withDeletedComment(t *testing.T) *world {
 		INSERT INTO t VALUES (1, '` + hiddenMark + `'), (2, '2'); TABLE m`).Position
 	w.admin("FLUSH TABLE t")
 	w.awaitJobs()
+	// A first load after the deletion would flush a second file, and DuckDB would then have no statistics.
+	w.request("", http.MethodGet, "/iceberg/v1/namespaces/s/tables/t", "")
 	w.admin("DELETE FROM t WHERE id = 1; TABLE m")
 	return w
 }
