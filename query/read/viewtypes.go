@@ -43,7 +43,7 @@ func (t TypeChange) isNumeric() bool {
 		case t.Kind == expr.Decimal:
 			return int(t.Precision - t.Scale), int(t.Precision)
 		case t.Kind.IsInteger():
-			return int(t.Kind.Digits()), int(t.Kind.Digits())
+			return t.Kind.Digits(), t.Kind.Digits()
 		}
 		return 0, 0
 	}
