@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/manual/page"
 	"kalamlog.dev/kalam/test/process"
 )
@@ -168,6 +169,7 @@ print(kalam_link.Client('$URL').query('SELECT 41 + 1 AS n').rows)"`, says: "[{'n
 // TestInstall checks that every installation method in docs/install.md yields a component that
 // works outside the checkout.
 func TestInstall(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.env = append(w.env, "URL="+w.url)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/suite"
 	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/process"
 )
@@ -232,6 +233,7 @@ func (f *flipImage) verify(dir string) error {
 // path, return an error, or return correct results. It must never return missing or wrong rows. If
 // the server starts, kalam verify may report the damage, but must not crash.
 func TestBitFlips(t *testing.T) {
+	suite.Exhaustive(t)
 	t.Parallel()
 	seed := seed.Of(t)
 	f := newFlipImage(t)
