@@ -21,6 +21,11 @@ type schedule struct {
 
 const sessionNames = "abc"
 
+// postgresWaits counts only the waits among the scheduled sessions. CREATE INDEX CONCURRENTLY also
+// waits briefly for the snapshot of this query, and any statement may wait for autovacuum.
+const postgresWaits = `SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pg_blocking_pids(pid) &&
+	ARRAY(SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid())`
+
 func newSchedule(open func() session, waiting string) *schedule {
 	s := &schedule{sessions: map[string]session{}, monitor: open(), waiting: waiting, running: map[string]chan string{}}
 	for name := range strings.SplitSeq(sessionNames, "") {
@@ -86,7 +91,7 @@ func compareSchedule(t *testing.T, file string, postgres bool) {
 		s := postgresSession(t, pg)
 		s("SET deadlock_timeout = '1h'")
 		return s
-	}, "SELECT count(*) FROM pg_stat_activity WHERE pg_blocking_pids(pid) <> '{}'")
+	}, postgresWaits)
 	for i, line := range strings.Split(string(text), "\n") {
 		if strings.HasPrefix(line, "== ") {
 			line = "a: DELETE FROM t; INSERT INTO t VALUES (1, 100), (2, 200)"
