@@ -100,6 +100,7 @@ const (
 // commitOnce reports in again that the entry was surely not taken and may be by a further attempt.
 func (p *proposer) commitOnce(b *bundle, first bool) (_ statemachine.Result, again bool, err error) {
 	elected := p.leader.another() // before the entry is on its way
+	timeout := p.limits.timeout + time.Duration(len(b.entry))*time.Second/sendRate
 	var rs *dragonboat.RequestState
 	propose := func() { rs, err = p.host.Propose(p.session, b.command, proposalTimeout) }
 	if first {
@@ -113,7 +114,7 @@ func (p *proposer) commitOnce(b *bundle, first bool) (_ statemachine.Result, aga
 	case err != nil:
 		return statemachine.Result{}, dragonboat.IsTempError(err), err
 	}
-	r, err := p.awaitEntry(rs, elected, p.limits.timeout+time.Duration(len(b.entry))*time.Second/sendRate)
+	r, err := p.awaitEntry(rs, elected, timeout)
 	if err != nil {
 		return statemachine.Result{}, false, err
 	}

@@ -71,7 +71,7 @@ func (r *rig) propose(c committed) ([]byte, error) {
 	if data = r.replica.spooler.write(e); r.failed != nil {
 		return nil, r.failed
 	}
-	return data, fileio.ReplaceFile(r.fs, path, data)
+	return data, fileio.ReplaceFile(r.fs, path, slices.Clone(data)) // a vfs.File may modify what it writes
 }
 
 // removeSpools does what the maintenance does when Raft's log is compacted as far as it can be.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,13 +19,30 @@ import (
 
 // setting is a Cluster as a test wants it.
 type setting struct {
+	mu      sync.Mutex
 	brokers []Broker
 	leader  int32
 	term    uint64
 }
 
-func (s *setting) Brokers() ([]Broker, error)        { return s.brokers, nil }
-func (s *setting) Leader() (node int32, term uint64) { return s.leader, s.term }
+// change runs a function that modifies s while a server uses it.
+func (s *setting) change(modify func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	modify()
+}
+
+func (s *setting) Brokers() ([]Broker, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.brokers), nil
+}
+
+func (s *setting) Leader() (node int32, term uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.leader, s.term
+}
 
 func (s *setting) Replicas(context.Context) ([]Replica, error) {
 	return []Replica{{Node: s.leader, Votes: true}}, nil
@@ -137,7 +156,7 @@ func TestEpochsOfBeforeARestore(t *testing.T) {
 			RowMutation(catalog.Upsert, materializer.GapRow(1, log.Gap{After: at, To: at + 1}))
 		k.write([]catalog.Mutation{must(row, err)(t)})
 		k.put(sensors, 4, 5)
-		c.term = TermAfterRestore(c.term) + 3
+		c.change(func() { c.term = TermAfterRestore(c.term) + 3 })
 	}
 	now := k.server.epoch()
 	if now <= 7 {

@@ -87,7 +87,7 @@ func TestOffsetsOfTransactions(t *testing.T) {
 	if offsets, codes := k.stableOffsets("g", 0, 1, 2); !slices.Equal(codes, []errcode.Code{88, 88, 88}) || offsets[0] != -1 {
 		t.Errorf("stable offsets while some are pending: %v, errors %v", offsets, codes)
 	}
-	c.term++ // another coordinator goes on
+	c.change(func() { c.term++ }) // another coordinator goes on
 	overtaken := k.transactionOf(7, 2, txn.PrepareCommit)
 	k.transactionOf(7, 2, txn.Ongoing)
 	if code := k.server.transactions.EndOffsets(asRoot(t), "g", overtaken); code == errcode.None {

@@ -78,6 +78,9 @@ func TestRandomRequests(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s version %d: %v", key.name, version, err)
 		}
+		if pending, ok := response.(*promise); ok {
+			<-pending.done
+		}
 		response.SetVersion(version)
 		if err := decoded.ResponseKind().ReadFrom(response.AppendTo(nil)); err != nil {
 			t.Fatalf("%s version %d answers what does not decode: %v", key.name, version, err)

@@ -121,7 +121,7 @@ func TestGroupsWhereTheLeaderSpeaksNoKafka(t *testing.T) {
 	if code := k.simpleCommit("g", "iot.sensors", 0, 0, ""); code != errcode.None {
 		t.Errorf("the deputy refuses a commit: error %d", code)
 	}
-	c.brokers[0].Down = false
+	c.change(func() { c.brokers[0].Down = false })
 	if got := find(); got != 1 {
 		t.Errorf("node %d coordinates after the first is back", got)
 	}

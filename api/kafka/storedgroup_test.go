@@ -27,7 +27,7 @@ func TestClassicGroupOutlivesItsCoordinator(t *testing.T) {
 	poll(t, c, 2)
 	_, before := c.GroupMetadata()
 	for range 2 {
-		cluster.term++
+		cluster.change(func() { cluster.term++ })
 		k.heartbeat(c)
 		if _, now := c.GroupMetadata(); now != before {
 			t.Errorf("generation %d, before %d", now, before)

@@ -15,7 +15,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(magic))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		fs := vfs.NewMem()
-		if err := WriteFile(fs, "", name, raw); err != nil {
+		if err := WriteFile(fs, "", name, bytes.Clone(raw)); err != nil { // a vfs.File may modify what it writes
 			t.Fatal(err)
 		}
 		generation, err := Read(fs, "")
