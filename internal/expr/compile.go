@@ -204,6 +204,7 @@ type compiler struct {
 	local      bool // see CompileLocal
 	plainCasts bool // DuckDB's casts, not those of owncast.go
 	inexact    bool // without the rules of exactcast.go
+	inInput    bool // within a call of postgresInput
 	marks      marks
 	misread    *problem.Error // of the first text for which Program.Misread has one
 }
@@ -365,6 +366,9 @@ func (c *compiler) bindColumn(n Column) (operand, error) {
 	}
 	x := computed(c.fields[i].Type.Plain(), func(row Row) (Value, error) { return row.Column(i), nil })
 	x.column, x.source = i, i+1
+	if c.inInput && x.typ.HoldsJSONB() {
+		return c.inputDocument(x), nil
+	}
 	return x, nil
 }
 

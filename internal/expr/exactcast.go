@@ -75,6 +75,19 @@ func (how casting) scaled(v Value, err error) (Value, error) {
 	return v, err
 }
 
+// postgresInput is the function with which PostgreSQL's dialect casts a text.
+const postgresInput = "pg_input"
+
+// inputDocument adapts a JSONB column from which postgresInput gets its text. An older definition
+// such as (doc->>'n')::int reads it without scales, so that it continues to accept 2.0.
+func (c *compiler) inputDocument(x operand) operand {
+	c.marks.exact = true
+	if !c.inexact {
+		return x
+	}
+	return strict1(x, x.typ, func(v Value) (Value, error) { return WithoutScales(v), nil })
+}
+
 // fromText casts a text to a scalar.
 func (how casting) fromText(s string, to Type) (Value, error) {
 	if how.exact && how.try {

@@ -81,6 +81,10 @@ func (c *compiler) bindCall(n Call) (operand, error) {
 	if isMarker(n) {
 		return c.bindMarked(n)
 	}
+	if n.Name == postgresInput && !c.inInput {
+		c.inInput = true
+		defer func() { c.inInput = false }()
+	}
 	xs, err := c.bindAll(n.Args)
 	if err != nil {
 		return operand{}, err

@@ -106,3 +106,21 @@ func TestValuesDuringUpgrade(t *testing.T) {
 		INSERT INTO c VALUES ('ab '), ('cd ') ON CONFLICT DO NOTHING`)
 	s.expectRows("SELECT code FROM c ORDER BY 1", "[[ab] [cd]]")
 }
+
+func TestOlderDefinitionsCastScaledNumbers(t *testing.T) {
+	t.Parallel()
+	s := startServerAt(t, feature.Transactions)
+	c := s.connect()
+	const columns = `(id int PRIMARY KEY, d jsonb CHECK ((d->>'q')::int > 0), q int GENERATED ALWAYS AS ((d->>'q')::int) STORED)`
+	c.MustExec("CREATE TABLE older " + columns)
+	c.MustExec("CREATE UNIQUE INDEX ON older (((d->>'q')::int))")
+	c.MustExec("CREATE MATERIALIZED VIEW v AS SELECT id, d, (d->>'q')::int AS q FROM older")
+	s.must(s.features.Activate(feature.Safeguards))
+
+	c.MustExec(`INSERT INTO older VALUES (1, '{"q": 2.0}'), (2, '{"q": 2}') ON CONFLICT (((d->>'q')::int)) DO NOTHING`)
+	s.expectRows("SELECT older.q, v.q, v.d FROM older LEFT JOIN v USING (id)", `[[2 2 {"q": 2.0}]]`)
+	c.MustExec("CREATE TABLE newer " + columns)
+	if _, err := c.Exec(`INSERT INTO newer VALUES (1, '{"q": 2.0}')`); err == nil {
+		t.Error("a new definition accepts 2.0 as an integer, unlike PostgreSQL")
+	}
+}
