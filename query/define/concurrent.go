@@ -24,10 +24,10 @@ func (s *statement) admitWriters(ctx context.Context) context.Context {
 // indexConcurrently returns the context for creating an index. Outside a transaction, it first waits
 // for the table's current writers, so that their duplicates fail a unique index and not their commits.
 func (s *statement) indexConcurrently(ctx context.Context, table parse.TableName, index string) (context.Context, error) {
+	ctx = s.admitWriters(ctx)
 	if s.transaction() != nil {
 		return ctx, nil
 	}
-	ctx = s.admitWriters(ctx)
 	c := s.Materializer.Catalog()
 	if t, err := s.ownTable(c, table); err == nil && materializer.IsConcurrent(ctx) && c.IndexedTable(t.Namespace, index) == nil {
 		if err := s.Materializer.Locks().AwaitWriters(ctx, s.Caller.Name, t.ID); err != nil {
@@ -40,7 +40,7 @@ func (s *statement) indexConcurrently(ctx context.Context, table parse.TableName
 
 // alterContext returns the context for ALTER TABLE.
 func (s *statement) alterContext(ctx context.Context, st parse.AlterTable) (context.Context, error) {
-	if st.Concurrently {
+	if st.CreatesIndex && s.transaction() == nil {
 		return s.indexConcurrently(ctx, st.Table, st.Actions[0].Keys[0].Name)
 	}
 	if slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool {

@@ -15,7 +15,7 @@ type AlterTable struct {
 	Noun     string // "view" or "index" in place of TABLE, else empty
 	Actions  []Alteration
 
-	Concurrently bool // of CREATE UNIQUE INDEX
+	CreatesIndex bool // the statement is CREATE UNIQUE INDEX
 }
 
 // AlterationKind says what an Alteration does.

@@ -55,7 +55,7 @@ func (t *translator) createIndex(s *pg.IndexStmt) (Statement, error) {
 	}
 	k.Sources = takeIndexSources(s)
 	if k.Parts, k.Where, err = t.indexElements(s.IndexParams, s.WhereClause); s.Unique {
-		return AlterTable{Table: table, Actions: []Alteration{{Kind: AddKey, Keys: []Key{k}, Lenient: s.IfNotExists}}, Concurrently: s.Concurrent}, err
+		return AlterTable{Table: table, Actions: []Alteration{{Kind: AddKey, Keys: []Key{k}, Lenient: s.IfNotExists}}, CreatesIndex: true}, err
 	}
 	return CreateIndex{Name: s.Idxname, IfNotExists: s.IfNotExists, Table: table, Key: k}, err
 }
