@@ -2,6 +2,7 @@ package define
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -144,38 +145,32 @@ func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
 	if err != nil || !ok || sel.OneTable == nil {
 		return
 	}
-	var types []expr.Type
+	var sources []row.Column
 	for _, item := range sel.OneTable.Items {
-		types = append(types, typesOf(item, table.Schema())...)
+		sources = append(sources, selectedColumns(item, table.Schema())...)
 	}
-	if len(types) != len(columns) {
+	if len(sources) != len(columns) {
 		return
 	}
-	for i, t := range types {
-		if t.Plain().Equal(columns[i].Type) {
-			columns[i].Type = t
+	for i, c := range sources {
+		if c.Type.Plain().Equal(columns[i].Type) {
+			columns[i].Type, columns[i].Spelling = c.Type, c.Spelling
 		}
 	}
 }
 
-// typesOf returns the declared types of the columns that an item of a select list stands for; that
-// of an expression is the zero Type.
-func typesOf(item parse.SelectItem, schema *row.Schema) []expr.Type {
-	if !item.Star {
-		if c, ok := item.Expr.(expr.Column); ok {
-			if place, ok := schema.Column(c.Name); ok {
-				return []expr.Type{schema.Columns[place].Type}
-			}
-		}
-		return make([]expr.Type, 1)
+// selectedColumns returns the columns that an item of a select list stands for, or one zero Column
+// for an expression.
+func selectedColumns(item parse.SelectItem, schema *row.Schema) []row.Column {
+	if item.Star {
+		return slices.DeleteFunc(slices.Clone(schema.Columns), func(c row.Column) bool { return c.Hidden })
 	}
-	var types []expr.Type
-	for _, c := range schema.Columns {
-		if !c.Hidden {
-			types = append(types, c.Type)
+	if c, ok := item.Expr.(expr.Column); ok {
+		if place, ok := schema.Column(c.Name); ok {
+			return []row.Column{schema.Columns[place]}
 		}
 	}
-	return types
+	return make([]row.Column, 1)
 }
 
 // columnType returns the type in which a table stores a column of a query.
