@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/remote"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // The length of a password that an application's user chooses, in characters.
@@ -24,7 +25,7 @@ func checkPasswordRules(name, password string) error {
 	switch length := utf8.RuneCountInString(norm.NFC.String(password)); {
 	case length < minPassword || length > maxPassword:
 		return problem.New(problem.InvalidValue, "the password must have %d to %d characters", minPassword, maxPassword)
-	case strings.EqualFold(name, password), strings.HasPrefix(name, idPrefix(foldName(password))):
+	case strings.EqualFold(name, password), strings.HasPrefix(name, rights.IDPrefix(password)):
 		return problem.New(problem.InvalidValue, "the password must differ from the user name")
 	}
 	return nil

@@ -31,7 +31,7 @@ func (s *Service) SignUp(ctx context.Context, name, password, key, address strin
 	if err := s.awaitSessions(ctx); err != nil {
 		return Session{}, err
 	}
-	name = foldName(name)
+	name = rights.FoldName(name)
 	id := sessionID(name, key)
 	session, err := s.createUser(ctx, id, name, password, address)
 	if err != nil && s.rights().Token(id) != nil {

@@ -3,14 +3,10 @@ package auth
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-
-	"golang.org/x/text/unicode/norm"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -22,7 +18,6 @@ import (
 
 const (
 	maxAddressBytes = 254 // RFC 5321
-	idHeadBytes     = 38  // of an address in a generated ID, which must fit catalog.MaxNameBytes
 
 	addressAtom = `[\pL\pM\pN!#$%&'*+/=?^_{|}~\x60-]+`
 	domainLabel = `[\pL\pN][\pL\pM\pN-]*`
@@ -34,7 +29,7 @@ var (
 	plainName = regexp.MustCompile(`^\w[\w.+@-]*$`)
 	// emailAddress matches the unquoted addresses of RFC 5322, with letters of any script.
 	emailAddress = regexp.MustCompile(`^` + addressAtom + `(\.` + addressAtom + `)*@` + domainLabel + `(\.` + domainLabel + `)*$`)
-	// generatedID matches an idPrefix that is followed by a number.
+	// generatedID matches a rights.IDPrefix that is followed by a number.
 	generatedID = regexp.MustCompile(`#[0-9a-f]{16}-\d+$`)
 )
 
@@ -51,15 +46,6 @@ func isAddress(name string) bool {
 	return len(name) <= maxAddressBytes && emailAddress.MatchString(name)
 }
 
-// foldName returns the form in which the names of users are compared.
-func foldName(name string) string { return strings.ToLower(norm.NFC.String(name)) }
-
-// idPrefix returns the beginning of all IDs that are generated for a folded address.
-func idPrefix(address string) string {
-	sum := sha256.Sum256([]byte(address))
-	return fmt.Sprintf("%s#%x-", strings.ToValidUTF8(address[:min(len(address), idHeadBytes)], ""), sum[:8])
-}
-
 // accountName returns the role that a name refers to: the one with the exact name, the one that has
 // signed up with it, or the only one that differs in case.
 func (s *Service) accountName(name string) string {
@@ -71,8 +57,8 @@ func (s *Service) accountName(name string) string {
 	if r.Role(name) != nil || !isPlain(name) && !isAddress(name) {
 		return name
 	}
-	folded, found := foldName(name), ""
-	if role := cmp.Or(r.Role(folded), r.RoleWithPrefix(idPrefix(folded))); role != nil {
+	folded, found := rights.FoldName(name), ""
+	if role := cmp.Or(r.Role(folded), r.RoleOfAddress(folded)); role != nil {
 		return role.Name
 	}
 	for _, role := range r.Roles() {
@@ -94,7 +80,7 @@ func (s *Service) newUserID(ctx context.Context, name string) (string, error) {
 		used, err = s.wasUsed(name)
 	}
 	for n := 1; err == nil && used && isAddress(name); n++ {
-		id = idPrefix(name) + strconv.Itoa(n)
+		id = rights.IDPrefix(name) + strconv.Itoa(n)
 		used, err = s.wasUsed(id)
 	}
 	switch {
@@ -116,7 +102,7 @@ func errUnavailable(name string) error {
 func (s *Service) isTaken(name string) bool {
 	r := s.rights()
 	return rights.IsPredefined(name) || slices.Contains(reservedNames, name) || s.hasReservedPrefix(name) ||
-		r.RoleWithPrefix(idPrefix(name)) != nil ||
+		r.RoleOfAddress(name) != nil ||
 		slices.ContainsFunc(r.Roles(), func(role *rights.Role) bool { return strings.EqualFold(role.Name, name) })
 }
 

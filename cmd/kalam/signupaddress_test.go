@@ -27,7 +27,11 @@ func TestSignUpWithAddresses(t *testing.T) {
 		s.want(s.body(http.MethodPost, "/v1/sql", `{"sql": "INSERT INTO notes DEFAULT VALUES; SELECT count(*) FROM notes"}`,
 			"Authorization", "Bearer "+session.Token), `"rows":[[1]]`)
 		s.want(s.authenticate("signup", address, goodPassword), "is not available")
-		s.sql(`DROP USER "` + id + `"`)
+		name := address
+		if len(name) > 63 { // too long for an identifier
+			name = id
+		}
+		s.sql(`ALTER USER "` + name + `" NOLOGIN; DROP USER "` + name + `"`)
 		s.want(s.body(http.MethodPost, "/v1/auth/token", `{"user": "`+id+`"}`), "anyone could sign up")
 	}
 	for _, foreign := range []string{"app|" + pat, oneil} {

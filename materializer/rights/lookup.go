@@ -2,7 +2,6 @@ package rights
 
 import (
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/log"
 )
@@ -70,17 +69,6 @@ func (r *Rights) PoliciesTo(role string) []*Policy {
 			}
 		}
 		return true
-	})
-	return found
-}
-
-// RoleWithPrefix returns the first role whose name begins with prefix, or nil.
-func (r *Rights) RoleWithPrefix(prefix string) (found *Role) {
-	r.roles.Ascend(prefix, func(name string, role *Role) bool {
-		if strings.HasPrefix(name, prefix) {
-			found = role
-		}
-		return false
 	})
 	return found
 }
