@@ -199,6 +199,19 @@ func (r *Restoring) ProposeAll(ctx context.Context, id GroupID, batches [][]byte
 	return answers
 }
 
+// EraseSegments deletes the segments of a partition whose start has been moved to its end.
+func (r *Restoring) EraseSegments(id Partition) error {
+	p, err := r.log.partition(id)
+	if err != nil {
+		return err
+	}
+	g, start := r.log.groupOf(id), *p.start.Load()
+	if err := errors.Join(g.sealActive(p, start.Offset), g.replica.sync()); err != nil {
+		return err
+	}
+	return g.erasePrefix(prefix{part: p, start: start}, start.Offset)
+}
+
 // Finish makes everything durable and the Raft logs that go with it, whose terms follow term, and
 // closes the log.
 func (r *Restoring) Finish(term uint64) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,6 +29,11 @@ const stateUnfinished = "unfinished"
 func List(ctx context.Context, location string, m *Progress) (all []Listed, err error) {
 	if inBucket(location) {
 		all, err = listBucket(ctx, location, m)
+		parent, name := path.Split(strings.TrimSuffix(location, "/"))
+		if len(all) == 0 && err == nil && parent != "s3://" { // the location may be a backup itself
+			siblings, _ := listBucket(ctx, parent, m) // the credentials need not cover the parent
+			all = slices.DeleteFunc(siblings, func(b Listed) bool { return b.Name != name })
+		}
 	} else {
 		all, err = listDirectory(location)
 	}

@@ -2,11 +2,13 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 // separate gives the new cluster its own signing key, so that the original accepts none of its
@@ -20,7 +22,12 @@ func (r *restore) separate(ctx context.Context, l *log.Restoring) (log.Position,
 	if err != nil {
 		return log.Position{}, err
 	}
-	return writeEach(ctx, r.state.Writer(l), batches...)
+	at, err := writeEach(ctx, r.state.Writer(l), batches...)
+	if err != nil || !r.target.Copy {
+		return at, err
+	}
+	erased, err := r.eraseOldKeys(ctx, l, now)
+	return at.Max(erased), err
 }
 
 func (r *restore) separateReplacement(now int64) ([][]catalog.Mutation, error) {
@@ -44,4 +51,38 @@ func (r *restore) separateCopy(now int64) ([][]catalog.Mutation, error) {
 	}
 	storages, err := c.AbandonStorages(now)
 	return slices.AppendSeq(storages, slices.Chunk(revoked, batchSize)), err
+}
+
+// eraseOldKeys removes the history of system.credentials, from which the administrator of a copy could
+// take the original's keys.
+func (r *restore) eraseOldKeys(ctx context.Context, l *log.Restoring, now int64) (log.Position, error) {
+	p := log.Partition{Table: catalog.SystemCredentials}
+	b, err := r.trimToEnd(p, now)
+	if err != nil {
+		return log.Position{}, err
+	}
+	at, err := writeEach(ctx, r.state.Writer(l), b.Mutations)
+	if err == nil {
+		err = l.EraseSegments(p)
+	}
+	if err == nil && r.state.CheckErasable() == nil {
+		err = r.state.EraseStore(ctx)
+	}
+	return at, err
+}
+
+// trimToEnd returns the batch that removes all changes of a system table's partition from the log.
+func (r *restore) trimToEnd(p log.Partition, now int64) (_ *catalog.Batch, err error) {
+	v, err := r.state.View()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, v.Close()) }()
+	end, err := v.End(p)
+	if err != nil {
+		return nil, err
+	}
+	c := v.Catalog()
+	start := log.Start{Offset: end, Index: v.Position().Part(c.GroupOf(p)).Index}
+	return manifest.MoveStarts(v, c.TableByID(p.Table), map[log.PartitionID]log.Start{p.ID: start}, now)
 }

@@ -60,6 +60,21 @@ func TestRestoredClusterHasItsOwnKey(t *testing.T) {
 	}
 }
 
+func filesWithText(t *testing.T, dir, text string) (paths []string) {
+	t.Helper()
+	must(t, filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		if strings.Contains(string(content), text) {
+			paths = append(paths, path)
+		}
+		return err
+	}))
+	return paths
+}
+
 func TestCopyNeverUsesTheStorages(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
@@ -76,7 +91,15 @@ func TestCopyNeverUsesTheStorages(t *testing.T) {
 	})
 	c.Server.Data = t.TempDir()
 	s.exits(0, "restore", backup, "--data", c.Server.Data, "--copy")
+	if len(filesWithText(t, backup, s3test.SecretKey)) == 0 {
+		t.Fatal("the search does not find the storage's key in the backup")
+	}
+	if found := filesWithText(t, c.Server.Data, s3test.SecretKey); len(found) > 0 {
+		t.Errorf("the copy has the storage's key in %v", found)
+	}
 	s = start(t, c)
+	s.exits(0, "backup", t.TempDir(), "--url", s.url)
+	s.sql(`CREATE USER ann PASSWORD 'a long password'`)
 	s.sql(`INSERT INTO r VALUES (100, 1); ALTER TABLE other ADD COLUMN n INT; INSERT INTO other VALUES (1, 1)`)
 	s.await(`SELECT state FROM system.jobs WHERE id = '`+s.cell(`COMPACT TABLE r`)+`'`, "completed")
 	s.wantAnswer(remoteSum, `[["100 110"]]`)
@@ -133,6 +156,9 @@ func TestBackupList(t *testing.T) {
 		s.exits(0, "backup", location+"/fri", "--url", s.url)
 		if got := s.exits(0, "backup", "list", location); !want.MatchString(got) {
 			t.Errorf("%s:\n%s", location, got)
+		}
+		if got := s.exits(0, "backup", "list", location+"/thu"); strings.Count(got, "complete") != 1 {
+			t.Errorf("%s/thu:\n%s", location, got)
 		}
 	}
 }
