@@ -23,12 +23,22 @@ type lease struct {
 	Attempts int       `json:"_attempts"`
 	Due      time.Time `json:"_due"`
 
-	queue string // quoted
-	exec  func(sql string, options ...Option) ([]wire.Result, error)
+	updated error  // the conflict that has revealed an update by the handler
+	queue   string // quoted
+	exec    func(sql string, options ...Option) ([]wire.Result, error)
 }
 
 func (l *lease) held() string {
 	return fmt.Sprintf("WHERE _job = %d AND _attempts = %d", l.Job, l.Attempts)
+}
+
+func (l *lease) unchanged() string {
+	return fmt.Sprintf("WHERE _job = %d AND _offset = %d", l.Job, l.Offset)
+}
+
+func isConflict(err error) bool {
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && refusal.Code == "version_conflict"
 }
 
 // during renews the lease while handle runs. It returns the error of the last renewal.
@@ -48,7 +58,7 @@ func (l *lease) during(ctx context.Context, handle func()) (err error) {
 // shorten a lease that the handler has extended, and compares times only on the server.
 func (l *lease) renew(ctx context.Context) (err error) {
 	var length time.Duration
-	waited := time.Duration(0)
+	waited, slow := time.Duration(0), false
 	for pause := quickJob; wait(ctx, pause) == nil; {
 		waited += pause
 		if length == 0 {
@@ -57,23 +67,35 @@ func (l *lease) renew(ctx context.Context) (err error) {
 			if err = l.scan(&now, "SELECT epoch_ms(now())"); err == nil {
 				left := l.Due.Sub(time.UnixMilli(now))
 				length = max(left+waited, shortestRenewal)
-				pause = max(left-length*2/5, 0)
+				pause = length / 10
 			}
 			continue
 		}
-		pause = length / 5
-		err = l.scan(&l.Offset, "UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL "+l.held()+" AND _due < now() + $2::INTERVAL RETURNING _offset",
-			Params(interval(length), interval(length/20*9)))
+		pause, slow = length/5, true
+		err = l.whileHeld(func() error { return l.extend(length, length/20*9) })
+	}
+	// The acknowledgement gets almost a whole lease, because a renewal would invalidate it.
+	if slow && err == nil && l.updated == nil {
+		err = l.extend(length, length/10*9)
+	}
+	if isConflict(err) {
+		return nil
 	}
 	return err
 }
 
-// acknowledge deletes the job and commits the effect, unless another worker has taken the job.
-func (l *lease) acknowledge(effect Effect) error {
+// extend restores the length of the lease if less than a minimum remains.
+func (l *lease) extend(length, minimum time.Duration) error {
+	return l.scan(&l.Offset, "UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL "+l.unchanged()+" AND _due < now() + $2::INTERVAL RETURNING _offset",
+		Params(interval(length), interval(minimum)))
+}
+
+// whileHeld repeats a write for as long as it conflicts with an update by the handler.
+func (l *lease) whileHeld(write func() error) error {
 	for {
 		tried := l.Offset
-		_, err := l.exec(fmt.Sprintf("BEGIN; DELETE FROM %s WHERE _job = %d AND _offset = %d; %s\n; COMMIT", l.queue, l.Job, tried, effect.SQL), Params(effect.Params...))
-		if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != "version_conflict" {
+		err := write()
+		if !isConflict(err) {
 			return err
 		}
 		if err := l.scan(&l.Offset, "SELECT _offset FROM "+l.queue+" "+l.held(), AtLeast("latest")); err != nil {
@@ -82,13 +104,29 @@ func (l *lease) acknowledge(effect Effect) error {
 		if l.Offset == tried {
 			return err
 		}
+		l.updated = err
 	}
+}
+
+// acknowledge deletes the job and commits the effect, unless another worker has taken the job. A
+// handler that has updated its job and has no effect has postponed it.
+func (l *lease) acknowledge(effect Effect) error {
+	return l.whileHeld(func() error {
+		if l.updated != nil && effect.SQL == "" {
+			return l.updated
+		}
+		_, err := l.exec(fmt.Sprintf("BEGIN; DELETE FROM %s %s; %s\n; COMMIT", l.queue, l.unchanged(), effect.SQL), Params(effect.Params...))
+		return err
+	})
 }
 
 // postpone makes the job due after a delay, unless the lease is lost or the handler has updated it.
 func (l *lease) postpone(delay time.Duration) error {
-	_, err := l.exec(fmt.Sprintf("UPDATE %s SET _due = now() + $1::INTERVAL WHERE _job = %d AND _offset = %d", l.queue, l.Job, l.Offset), Params(interval(delay)))
-	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == "version_conflict" {
+	if l.updated != nil {
+		return nil
+	}
+	_, err := l.exec("UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL "+l.unchanged(), Params(interval(delay)))
+	if isConflict(err) {
 		return nil
 	}
 	return err

@@ -91,6 +91,28 @@ func TestWorkerRenewsItsLease(t *testing.T) {
 	}
 }
 
+func TestPostponedJobRemains(t *testing.T) {
+	t.Parallel()
+	c := newClient(t, newServer(t).url)
+	_, err := c.Exec(within(t), `CREATE TABLE t (id BIGINT PRIMARY KEY); CREATE QUEUE q AS SELECT id FROM t; INSERT INTO t VALUES (7)`)
+	must(t, err)
+	ctx, stop := context.WithCancel(within(t))
+	defer stop()
+	w := Worker[lease]{Queue: "q", OnError: func(error) {}}
+	w.Handle = func(ctx context.Context, _ lease) (Effect, error) {
+		stop()
+		_, err := c.Exec(ctx, "UPDATE q SET _due = '2100-01-01'")
+		return Effect{}, err
+	}
+	if err := w.Run(ctx, c); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	ids, err := Collect(Each[int](c.Query(within(t), "SELECT id FROM q WHERE _due = '2100-01-01'")))
+	if err != nil || !slices.Equal(ids, []int{7}) {
+		t.Errorf("jobs: %v, %v", ids, err)
+	}
+}
+
 func TestTakeDoesNotDelayWrites(t *testing.T) {
 	for sql, ordered := range map[string]bool{`/* c */ TAKE 1 FROM "update;x";`: false, "TAKE 1 FROM q; DELETE FROM t": true} {
 		if _, r, err := shared(t).statement(sql, nil); err != nil || r.writes != ordered || r.key == "" {

@@ -30,6 +30,8 @@ export class Lease {
   #taken;
   #offset;
   #held;
+  /** @type {unknown} the conflict that has revealed an update by the handler */
+  #updated;
 
   /**
    * @param {Client} client
@@ -66,20 +68,16 @@ export class Lease {
   }
 
   /**
-   * Deletes the job and commits the effect, unless another worker has taken the job.
+   * Deletes the job and commits the effect, unless another worker has taken the job. A handler that
+   * has updated its job and has no effect has postponed it.
    * @param {{ sql: string, params?: StatementOptions['params'] }} effect
    */
-  async acknowledge({ sql, params }) {
-    for (;;) {
-      try {
-        if (this.#session.ended) throw this.#session.ended;
-        return await this.#client.exec(`BEGIN; DELETE FROM ${this.#queue} ${this.#unchanged()}; ${sql}\n; COMMIT`, { params });
-      } catch (error) {
-        const tried = this.#offset;
-        if (isConflict(error)) this.#follow(await this.#row(`SELECT _offset FROM ${this.#queue} ${this.#held}`, { atLeast: 'latest' }));
-        if (this.#offset === tried) throw error;
-      }
-    }
+  acknowledge({ sql, params }) {
+    return this.#whileHeld(async () => {
+      if (this.#session.ended) throw this.#session.ended;
+      if (this.#updated && !sql) throw this.#updated;
+      await this.#client.exec(`BEGIN; DELETE FROM ${this.#queue} ${this.#unchanged()}; ${sql}\n; COMMIT`, { params });
+    });
   }
 
   /**
@@ -87,6 +85,7 @@ export class Lease {
    * @param {number} ms
    */
   async postpone(ms) {
+    if (this.#updated) return;
     await this.#row(`UPDATE ${this.#queue} SET _due = now() + $1::INTERVAL ${this.#unchanged()}`, { params: [interval(ms)] }).catch((error) => {
       if (!isConflict(error)) throw error;
     });
@@ -99,14 +98,13 @@ export class Lease {
    */
   async #renew(done) {
     const began = performance.now();
-    const sql = `UPDATE ${this.#queue} SET _due = now() + $1::INTERVAL ${this.#held} AND _due < now() + $2::INTERVAL RETURNING _offset`;
     let [length, pause] = [0, quickJob];
     let failure;
     while (await wait(Math.min(pause, longestPause), done).then(() => true, () => false)) {
       [pause, failure] = [length / 5 || shortestRenewal, undefined];
       try {
         if (length) {
-          this.#follow(await this.#row(sql, { params: [interval(length), interval(0.45 * length)] }));
+          await this.#whileHeld(() => this.#extend(length, 0.45));
         } else {
           const left = Date.parse(this.#taken._due) - Date.parse((await this.#row('SELECT now() AS now', {})).now);
           length = Math.max(left + performance.now() - began, shortestRenewal);
@@ -116,7 +114,38 @@ export class Lease {
         failure = error;
       }
     }
-    return failure;
+    // The acknowledgement gets almost a whole lease, because a renewal would invalidate it.
+    if (length && !failure && !this.#updated && performance.now() - began > 0.1 * length) {
+      await this.#extend(length, 0.9).catch(() => {}); // the acknowledgement reports a lasting error
+    }
+    return isConflict(failure) ? undefined : failure;
+  }
+
+  /**
+   * Restores the length of the lease if less than a share of it remains.
+   * @param {number} length
+   * @param {number} share
+   */
+  async #extend(length, share) {
+    const sql = `UPDATE ${this.#queue} SET _due = now() + $1::INTERVAL ${this.#unchanged()} AND _due < now() + $2::INTERVAL RETURNING _offset`;
+    this.#follow(await this.#row(sql, { params: [interval(length), interval(share * length)] }));
+  }
+
+  /**
+   * Repeats a write for as long as it conflicts with an update by the handler.
+   * @param {() => Promise<void>} write
+   */
+  async #whileHeld(write) {
+    for (;;) {
+      try {
+        return await write();
+      } catch (error) {
+        const tried = this.#offset;
+        if (isConflict(error)) this.#follow(await this.#row(`SELECT _offset FROM ${this.#queue} ${this.#held}`, { atLeast: 'latest' }));
+        if (this.#offset === tried) throw error;
+        this.#updated = error;
+      }
+    }
   }
 
   #unchanged() {

@@ -196,6 +196,19 @@ export const tests = {
     equal((await client.query(`SELECT id FROM ${name} WHERE id > 0 UNION ALL SELECT id FROM ${queue}`)).rows, [{ id: 1 }], 'effects and jobs');
   },
 
+  async 'a job remains if its handler postpones it and has no effect'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id INT PRIMARY KEY)');
+    const queue = `${name}_q`;
+    await client.exec(`CREATE QUEUE ${queue} AS SELECT id FROM ${name}; INSERT INTO ${name} VALUES (0)`);
+    const stop = new AbortController();
+    await client.work(queue, async () => {
+      stop.abort();
+      await client.exec(`UPDATE ${queue} SET _due = '2100-01-01'`);
+    }, { signal: stop.signal, onError() {} });
+    equal((await client.query(`SELECT id FROM ${queue} WHERE _due = '2100-01-01'`)).rows, [{ id: 0 }], 'the jobs');
+  },
+
   async 'values are exact, both ways'({ shared }) {
     const client = new Client(shared, { ...eager, readOwnWrites: true });
     const name = await newTable(client, '(id BIGINT PRIMARY KEY, n INTEGER, m DECIMAL(20,2), x TEXT, j JSON, l BIGINT[])');

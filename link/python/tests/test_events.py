@@ -52,6 +52,19 @@ def test_worker_commits_an_effect_once(root: Client, table: Callable[[str], str]
         root.work("nowhere", handle)
 
 
+def test_postponed_job_remains(root: Client, table: Callable[[str], str]) -> None:
+    name = table("(id BIGINT PRIMARY KEY)")
+    queue, stop = f"{name}_q", threading.Event()
+    root.exec(f"CREATE QUEUE {queue} AS SELECT id FROM {name}; INSERT INTO {name} VALUES (0)")
+
+    def handle(_: Row) -> None:
+        stop.set()
+        root.exec(f"UPDATE {queue} SET _due = '2100-01-01'")
+
+    root.work(queue, handle, stop=stop, on_error=lambda _: None)
+    assert root.query(f"SELECT id FROM {queue} WHERE _due = '2100-01-01'").rows == [{"id": 0}]
+
+
 def test_worker_renews_its_lease(root: Client, table: Callable[[str], str]) -> None:
     name = table("(id BIGINT PRIMARY KEY)")
     queue, stop = f"{name}_q", threading.Event()

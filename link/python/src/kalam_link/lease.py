@@ -29,6 +29,10 @@ def _interval(seconds: float) -> str:
     return f"{1000 * seconds:.0f} milliseconds"
 
 
+def _is_conflict(error: Exception) -> bool:
+    return isinstance(error, KalamError) and error.code == "version_conflict"
+
+
 class Lease:
     """The lease of a job. The name of the queue is quoted.
 
@@ -41,6 +45,7 @@ class Lease:
         self._id, self._offset, self._due = job["_job"], job["_offset"], job["_due"]
         self._held = f"WHERE _job = {self._id:d} AND _attempts = {job['_attempts']:d}"
         self._failure: Exception | None = None  # of the last renewal
+        self._updated: KalamError | None = None  # the conflict that has revealed an update by the handler
 
     @contextlib.contextmanager
     def renewing(self, report: Callable[[Exception], None]) -> Iterator[None]:
@@ -51,7 +56,7 @@ class Lease:
         def finish() -> None:
             done.set()
             thread.join()
-            if self._failure:
+            if self._failure and not _is_conflict(self._failure):
                 report(self._failure)
 
         try:
@@ -64,24 +69,26 @@ class Lease:
         finish()
 
     def acknowledge(self, sql: str, params: Sequence[Any]) -> None:
-        """Delete the job and commit the statements, unless another worker has taken the job."""
-        while True:
-            tried = self._offset
-            try:
-                self._client.exec(f"BEGIN; DELETE FROM {self._queue} {self._unchanged()}; {sql}\n; COMMIT", params)
-                return
-            except KalamError as error:
-                if error.code == "version_conflict":
-                    self._follow(self._rows(f"SELECT _offset FROM {self._queue} {self._held}", at_least="latest"))
-                if self._offset == tried:
-                    raise
+        """Delete the job and commit the statements, unless another worker has taken the job.
+
+        A handler that has updated its job and has no statements has postponed it.
+        """
+
+        def write() -> None:
+            if self._updated and not sql:
+                raise self._updated
+            self._client.exec(f"BEGIN; DELETE FROM {self._queue} {self._unchanged()}; {sql}\n; COMMIT", params)
+
+        self._while_held(write)
 
     def postpone(self, seconds: float) -> None:
         """Make the job due after a delay, unless the lease is lost or the handler changed it."""
+        if self._updated:
+            return
         try:
             self._rows(f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL {self._unchanged()}", _interval(seconds))
         except KalamError as error:
-            if error.code != "version_conflict":
+            if not _is_conflict(error):
                 raise
 
     def _renew(self, done: threading.Event) -> None:
@@ -89,16 +96,12 @@ class Lease:
 
         This does not shorten a lease that the handler has extended.
         """
-        sql = (
-            f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL {self._held}"
-            " AND _due < now() + $2::INTERVAL RETURNING _offset"
-        )
         began, length, pause = time.monotonic(), 0.0, _QUICK_JOB
         while not done.wait(pause):
             pause, self._failure = length / 5 or _SHORTEST_RENEWAL, None
             try:
                 if length:
-                    self._follow(self._rows(sql, _interval(length), _interval(0.45 * length)))
+                    self._while_held(functools.partial(self._extend, length, 0.45))
                 else:
                     left = (self._due - self._rows("SELECT now() AS now")[0]["now"]).total_seconds()
                     length = max(left + time.monotonic() - began, _SHORTEST_RENEWAL)
@@ -107,6 +110,32 @@ class Lease:
                 return
             except Exception as error:
                 self._failure = error
+        # The acknowledgement gets almost a whole lease, because a renewal would invalidate it.
+        if length and not self._failure and not self._updated and time.monotonic() - began > 0.1 * length:
+            with contextlib.suppress(Cancelled, Exception):  # the acknowledgement reports a lasting error
+                self._extend(length, 0.9)
+
+    def _extend(self, length: float, share: float) -> None:
+        """Restore the length of the lease if less than a share of it remains."""
+        sql = (
+            f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL {self._unchanged()}"
+            " AND _due < now() + $2::INTERVAL RETURNING _offset"
+        )
+        self._follow(self._rows(sql, _interval(length), _interval(share * length)))
+
+    def _while_held(self, write: Callable[[], None]) -> None:
+        """Repeat a write for as long as it conflicts with an update by the handler."""
+        while True:
+            tried = self._offset
+            try:
+                write()
+                return
+            except KalamError as error:
+                if _is_conflict(error):
+                    self._follow(self._rows(f"SELECT _offset FROM {self._queue} {self._held}", at_least="latest"))
+                if self._offset == tried:
+                    raise
+                self._updated = error
 
     def _unchanged(self) -> str:
         return f"WHERE _job = {self._id:d} AND _offset = {self._offset:d}"
