@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 
@@ -75,4 +76,15 @@ func TestFilePreviewOptionsAndErrors(t *testing.T) {
 			t.Errorf("%q with %q: got %s, want %s", c.file, c.query, got, c.want)
 		}
 	}
+}
+
+func TestContinuedLoadReadsSpacesAlike(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	path := fileOf(t, "u.csv", []byte("n, sku\n1, A\n"))
+	s.load(path, "--spaces", "keep")
+	must(t, os.WriteFile(path, []byte("n, sku\n1, A\n2, B\n"), 0o600))
+	s.want(s.loadFails(path), "continue with --spaces keep")
+	s.load(path, "--spaces", "keep")
+	s.wantAnswer(`SELECT sku FROM u ORDER BY n`, `[[" A"],[" B"]]`)
 }

@@ -13,10 +13,10 @@ import (
 
 // interpretation is what decides, apart from the file, which values a row is written with.
 type interpretation struct {
-	Upsert  bool                `json:"upsert,omitempty"`
-	Spaces  tabular.Spaces      `json:"spaces,omitempty"` // as given
-	Null    []string            `json:"null,omitempty"`
-	Columns map[string]spelling `json:"columns,omitempty"` // by their name in the file
+	Upsert      bool                `json:"upsert,omitempty"`
+	SkipsSpaces bool                `json:"skips_spaces,omitempty"`
+	Null        []string            `json:"null,omitempty"`
+	Columns     map[string]spelling `json:"columns,omitempty"` // by their name in the file
 }
 
 // spelling is how one column is read. For a TEXT column it has what the options ask for.
@@ -27,7 +27,7 @@ type spelling struct {
 }
 
 func (j *job) interpretation() interpretation {
-	in := interpretation{Upsert: j.mode == rowjson.Upsert, Spaces: j.written.Spaces, Null: j.written.Null, Columns: make(map[string]spelling)}
+	in := interpretation{Upsert: j.mode == rowjson.Upsert, SkipsSpaces: j.source.csv.Spaces == tabular.SkipSpaces, Null: j.written.Null, Columns: make(map[string]spelling)}
 	for i, key := range j.columnKeys() {
 		in.Columns[key] = j.spelling(&j.fields[i])
 	}
@@ -65,8 +65,12 @@ func (j *job) checkInterpretation() error {
 	case now.Upsert && !before.Upsert:
 		return invalid("--mode upsert cannot replace the rows of an earlier run, because the file has no key of %s", j.table).
 			WithHint("%s", startOver)
-	case before.Spaces != now.Spaces:
-		return invalid("an earlier run wrote rows of this file with another value of --spaces").WithHint("%s", replaceRows)
+	case now.SkipsSpaces && !before.SkipsSpaces && slices.ContainsFunc(j.fields, func(f field) bool { return f.typ.Kind == expr.Text }):
+		return invalid("an earlier run kept the spaces after the separators of this file").
+			WithHint("continue with --spaces keep; or %s", startOver)
+	case before.SkipsSpaces && !now.SkipsSpaces:
+		return invalid("an earlier run skipped the spaces after the separators of this file").
+			WithHint("continue with --spaces skip; or %s", startOver)
 	case slices.Equal(before.Null, now.Null) && maps.Equal(before.Columns, now.Columns):
 		return nil
 	}
