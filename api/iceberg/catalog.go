@@ -131,10 +131,15 @@ func (s *Catalog) Table(c echo.Context) error {
 	endpoint := remote.Scheme(r) + "://" + remote.Host(r) + "/" // ClickHouse needs the slash
 	const region = "us-east-1"                                  // clients would otherwise look one up
 	c.Response().Header().Set(echo.HeaderCacheControl, "no-store")
-	return c.JSON(http.StatusOK, echo.Map{"metadata-location": metadata.Location, "metadata": metadata, "config": echo.Map{
+	config := echo.Map{
 		"s3.endpoint": endpoint, "s3.path-style-access": "true", "s3.region": region, "client.region": region,
 		"s3.access-key-id": "kalam", "s3.secret-access-key": "unused", "s3.session-token": token,
-	}})
+	}
+	// Without a prefix, DuckDB confuses the credentials of tables with equal names in two catalogs.
+	credentials := []echo.Map{{"prefix": metadata.Prefix(), "config": config}}
+	return c.JSON(http.StatusOK, echo.Map{
+		"metadata-location": metadata.Location, "metadata": metadata, "config": config, "storage-credentials": credentials,
+	})
 }
 
 // A request waits for a job with pauses that double up to lastPause, 13 seconds in total.

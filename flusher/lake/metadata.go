@@ -22,6 +22,9 @@ type Metadata struct {
 // MarshalJSON returns the format of the Iceberg specification.
 func (m *Metadata) MarshalJSON() ([]byte, error) { return json.Marshal(m.fields) }
 
+// Prefix returns the beginning of the URIs of the table's files.
+func (m *Metadata) Prefix() string { return fmt.Sprint(m.fields["location"], "/") }
+
 // PresentTimeAsLong changes the type time to long, for engines that lack it. Both are stored as
 // 64-bit integers, so the files are the same.
 func (m *Metadata) PresentTimeAsLong() { replaceTime(m.fields["schemas"]) }

@@ -196,6 +196,10 @@ func (p *Publisher) publish(ctx context.Context, t *catalog.Table, previous *man
 	})
 }
 
+// firstSnapshotLead backdates a snapshot without a predecessor. Its flush is often caused by the query
+// that reads it, and DuckDB fails unless some snapshot precedes its transaction.
+const firstSnapshotLead = time.Minute
+
 // newSnapshot dates a snapshot by its flush, because readers ignore or reject a snapshot that is
 // newer than their query.
 func newSnapshot(t *catalog.Table, m *manifest.Manifest, at log.Position, previous *manifest.Snapshot) *manifest.Snapshot {
@@ -209,6 +213,9 @@ func newSnapshot(t *catalog.Table, m *manifest.Manifest, at log.Position, previo
 	for i, f := range m.Files {
 		s.Files[i] = manifest.SnapshotFile{Path: f.Path, Schema: f.Schema, Rows: f.Rows, Bytes: f.Bytes, Checksum: f.Checksum}
 		s.Created = max(s.Created, f.Created)
+	}
+	if previous == nil {
+		s.Created -= firstSnapshotLead.Microseconds()
 	}
 	return s
 }

@@ -16,15 +16,15 @@ func TestTwoClustersInOneReader(t *testing.T) {
 	first, second := start(t, t.TempDir()), start(t, t.TempDir())
 	duckdb, token := first.startReader("duckdb", first.analyst("app")), second.analyst("app")
 	first.job(twoRows)
-	second.sql("CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (40)")
+	second.sql("CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (40); CREATE TABLE app.unflushed AS SELECT 7 AS id")
 	if a, b := first.load("app.t").List, second.load("app.t").List; path.Dir(a) == path.Dir(b) {
 		t.Fatalf("%s and %s have the same location", a, b) // DuckDB would hang
 	}
 	code := fmt.Sprintf(`import duckdb
 duckdb.sql("ATTACH '' AS other (TYPE iceberg, ENDPOINT '%s/iceberg', TOKEN '%s')")
-for source in "lake.app.t", "other.app.t", "(SELECT id FROM lake.app.t UNION SELECT id FROM other.app.t)":
+for source in "(SELECT id FROM lake.app.t UNION SELECT id FROM other.app.t)", "lake.app.t", "other.app.t", "other.app.unflushed":
     print(duckdb.execute("SELECT sum(id) FROM " + source).fetchall()[0][0])`, second.URL, token)
-	if got := (&lake{server: first}).ask(duckdb, map[string]any{"code": code}); got != "3\n40\n43\n" {
+	if got := (&lake{server: first}).ask(duckdb, map[string]any{"code": code}); got != "43\n3\n40\n7\n" {
 		t.Errorf("DuckDB prints %s", got)
 	}
 }
