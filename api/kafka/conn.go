@@ -372,7 +372,7 @@ func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
 func (c *conn) dispatch(ctx context.Context, k *apiKey, q kmsg.Request) (kmsg.Response, error) {
 	// librdkafka asks no other broker for metadata while it has a connection. The request is still
 	// answered, because franz-go takes a connection without any response for a configuration error.
-	if k.access != identity.Public && c.s.o.Log.Isolated() != nil && !c.s.leads() {
+	if k.access != identity.Public && c.s.isIsolated() {
 		c.peer.refused = true
 	}
 	if refusal, err := c.s.refreshRights(ctx, q); refusal != nil || err != nil {

@@ -14,6 +14,7 @@ import (
 const (
 	debeziumInsert = `{"op":"c","after":{"id":1,"name":"large","heat":1.5}}`
 	debeziumUpdate = `{"op":"u","after":{"id":1,"name":"__debezium_unavailable_value","heat":2.5}}`
+	debeziumNewKey = `{"op":"c","after":{"id":1,"name":"__debezium_unavailable_value","heat":2.5}}`
 )
 
 func (k *stack) wantLargeValueKept() {
@@ -29,7 +30,10 @@ func TestDebeziumUpdateKeepsLargeValues(t *testing.T) {
 	k := startStack(t, nil)
 	k.sensors(1)
 	w := k.dial()
-	r := w.produce("iot.sensors", 0, rowBatch(-1, 0, debeziumUpdate))
+	if r := w.produce("iot.sensors", 0, rowBatch(-1, 0, debeziumUpdate)); r.ErrorCode != errcode.None {
+		t.Fatalf("the repeated update of a deleted row: %+v", r)
+	}
+	r := w.produce("iot.sensors", 0, rowBatch(-1, 0, debeziumNewKey))
 	if r.ErrorCode != errcode.InvalidRecord || !strings.Contains(*r.ErrorMessage, "REPLICA IDENTITY FULL") {
 		t.Fatalf("without a stored row: %+v", r)
 	}
@@ -51,10 +55,10 @@ func TestDebeziumUpdateInTransaction(t *testing.T) {
 		}
 		return errors.Join(err, c.EndTransaction(t.Context(), kgo.TryCommit))
 	}
-	if commit("first", debeziumUpdate) == nil {
-		t.Error("an update without a stored row was committed")
+	if commit("first", debeziumNewKey) == nil {
+		t.Error("a placeholder without a stored row was committed")
 	}
-	if err := commit("second", debeziumInsert, debeziumUpdate); err != nil {
+	if err := commit("second", debeziumUpdate, debeziumInsert, debeziumUpdate); err != nil {
 		t.Fatal(err)
 	}
 	k.wantLargeValueKept()

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/internal/clock"
 )
 
 // errLagging ends the connection of a producer on a node that cannot catch up. An error code would
@@ -51,6 +53,13 @@ func (s *Server) refreshRights(ctx context.Context, q kmsg.Request) (kmsg.Respon
 	// A producer that wants no acknowledgment may have closed its connection already.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
+	s.wg.Go(func() { // the client of an isolated node should not wait before it moves
+		for clock.Sleep(ctx, time.Second) {
+			if s.isIsolated() {
+				cancel()
+			}
+		}
+	})
 	err := s.o.Log.RenewLease(ctx)
 	switch {
 	case err == nil:
@@ -60,3 +69,6 @@ func (s *Server) refreshRights(ctx context.Context, q kmsg.Request) (kmsg.Respon
 	}
 	return refusalWith(q, code), nil
 }
+
+// isIsolated reports whether clients should move to another broker.
+func (s *Server) isIsolated() bool { return s.o.Log.Isolated() != nil && !s.leads() }

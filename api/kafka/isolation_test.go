@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"context"
+	"errors"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,4 +27,18 @@ func TestIsolatedNodeClosesConnections(t *testing.T) {
 		t.Error("the response lists no brokers")
 	}
 	w.closed()
+}
+
+func TestIsolatedNodeDoesNotHoldProducers(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, func(o *Options) {
+		o.Cluster = leaderlessCluster{o.Cluster}
+		o.Log = &leaseless{Log: isolatedLog{o.Log}, renew: func(ctx context.Context) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}}
+	})
+	if _, err := k.server.refreshRights(t.Context(), produceTo("t")); !errors.Is(err, context.Canceled) {
+		t.Errorf("the request has waited for its timeout: %v", err)
+	}
 }

@@ -194,10 +194,24 @@ func (w *rowWrite) commit(ctx context.Context) (int64, error) {
 		return w.firstOffset(err)
 	}
 	applied := receipt.Applied
+	w.logSkippedUpdates(applied)
 	if w.records[0] < 0 {
 		applied = applied[1:]
 	}
 	return int64(kafkastate.OffsetIn(w.topic.partition(w.part.Partition), applied)), nil
+}
+
+// logSkippedUpdates reports the updates that had neither all values nor a stored row.
+func (w *rowWrite) logSkippedUpdates(applied []catalog.Applied) {
+	skipped := 0
+	for i := range min(len(applied), len(w.batch.Mutations)) {
+		if w.batch.Mutations[i].Op == catalog.Patch && !applied[i].Done {
+			skipped++
+		}
+	}
+	if skipped > 0 {
+		w.server.o.Logger.Warn("kafka: skipped partial updates of missing rows", "topic", w.topic.name, "records", skipped)
+	}
 }
 
 // once reports whether the batch is written or refused at the first attempt. If it may take several,

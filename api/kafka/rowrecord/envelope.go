@@ -23,6 +23,7 @@ type change struct {
 	old []byte // of one that is deleted, if the value has it
 
 	complete bool // the row comes from a snapshot, so it has no placeholders
+	update   bool // the row existed in the source
 }
 
 // changeOf unwraps a value, nil for null. An object is taken for a wrapped row only if it could not
@@ -106,7 +107,7 @@ func changeOfOp(op string, before, after []byte) (change, error) {
 	switch op {
 	case "c", "r", "u":
 		if len(after) > 0 && after[0] == '{' {
-			return change{row: after, complete: op == "r"}, nil
+			return change{row: after, complete: op == "r", update: op == "u"}, nil
 		}
 		return change{}, problem.New(problem.InvalidValue, "a change with the op %q has no row in %q", op, connect.After)
 	case "d":

@@ -139,3 +139,14 @@ func TestRowsThatResembleDebezium(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdateNeedsAPrimaryKey(t *testing.T) {
+	t.Parallel()
+	for kind, refused := range map[catalog.TableKind]bool{catalog.Shared: true, catalog.Stream: false} {
+		table := tableOf(t, kind, 1, "k UUID", "n INTEGER")
+		table.Schema().Columns[0] = catalog.WithHiddenKey(table.Schema()).Columns[0]
+		if got := drafted(t, table, nil, `{"op":"u","after":{"n":2}}`); strings.Contains(got, "without a primary key") != refused {
+			t.Errorf("%s: %s", kind, got)
+		}
+	}
+}
