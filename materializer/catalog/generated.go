@@ -25,7 +25,7 @@ func compileGenerated(b *expr.Budget, s *row.Schema, place int) (*expr.Program, 
 	if err != nil {
 		return nil, invalid("the expression of column %q does not decode", s.Columns[place].Name).Because(err)
 	}
-	return b.Compile(n, s.Fields())
+	return b.CompileStored(n, s.Fields())
 }
 
 // CheckAssignable returns an error if a user may not give c a value.
