@@ -31,6 +31,8 @@ func TestSignUpWithAddresses(t *testing.T) {
 		if len(name) > 63 { // too long for an identifier
 			name = id
 		}
+		s.want(s.statement(`CREATE USER "`+name+`"`), "duplicate_role")
+		s.sql(`CREATE USER IF NOT EXISTS "` + name + `"; REVOKE authenticated FROM "` + name + `"`)
 		s.sql(`ALTER USER "` + name + `" NOLOGIN; DROP USER "` + name + `"`)
 		s.want(s.body(http.MethodPost, "/v1/auth/token", `{"user": "`+id+`"}`), "anyone could sign up")
 	}

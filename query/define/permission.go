@@ -16,10 +16,15 @@ func (s *statement) requireAdmin(what string) error {
 	return problem.New(problem.Forbidden, "only administrators %s", what).WithHint("%s is none", s.Caller.Describe())
 }
 
-// role returns the role that a name in the statement stands for: CURRENT_USER is the caller.
+// role returns the role that a name in the statement stands for: CURRENT_USER is the caller, and
+// an address is the user who has signed up with it.
 func (s *statement) role(name string) string {
 	if name == parse.CurrentUser {
 		return s.Caller.Name
+	}
+	r := s.Materializer.Catalog().Rights()
+	if user := r.RoleOfAddress(name); user != nil && !r.Exists(name) {
+		return user.Name
 	}
 	return name
 }

@@ -35,8 +35,11 @@ func (e *Engine) CreateRole(ctx context.Context, of call.Statement, once write.O
 	}
 	var warnings []string
 	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
-		if st.IfNotExists && c.Rights().Exists(st.Name) {
+		if st.IfNotExists && c.Rights().Exists(s.role(st.Name)) {
 			return nil, nil
+		}
+		if user := c.Rights().RoleOfAddress(st.Name); user != nil {
+			return nil, problem.New(problem.DuplicateRole, "user %q has already signed up, with the ID %q", st.Name, user.Name)
 		}
 		all, err := c.CreateRole(role)
 		if err == nil {
@@ -89,7 +92,7 @@ func join(all []catalog.Mutation) func([]catalog.Mutation, error) ([]catalog.Mut
 // everything.
 func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.Once, st parse.AlterRole) (result.Summary, error) {
 	s := &statement{e, of, once}
-	name := s.account(st.Name)
+	name := s.role(st.Name)
 	if err := s.mayAlterRole(name, st.Options); err != nil {
 		return result.Summary{}, err
 	}
@@ -121,15 +124,6 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 	})
 	sum.Warnings = optionWarnings(st.Options)
 	return sum, err
-}
-
-// account is like role, but also accepts the address of a user who has a generated ID.
-func (s *statement) account(name string) string {
-	r := s.Materializer.Catalog().Rights()
-	if user := r.RoleOfAddress(name); user != nil && !r.Exists(name) {
-		return user.Name
-	}
-	return s.role(name)
 }
 
 // mayAlterRole decides who may change a role. Whoever only has a user's token, or acts for the user,
@@ -226,7 +220,7 @@ func (e *Engine) DropRole(ctx context.Context, of call.Statement, once write.Onc
 	}
 	return s.drop(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
 		for _, name := range st.Names {
-			name = s.account(name)
+			name = s.role(name)
 			if st.IfExists && !c.Rights().Exists(name) {
 				continue
 			}

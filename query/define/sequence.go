@@ -211,11 +211,15 @@ func (s *statement) restartSequences(d *catalog.Edit, t *catalog.Table) error {
 func (s *statement) grantableSequences(c *catalog.Catalog, st parse.Grant) (objects []rights.Object, err error) {
 	names := slices.Clone(st.Tables)
 	for _, schema := range st.Schemas {
-		if err := cmp.Or(c.CheckNamespace(schema), c.RequireOwner(s.Caller, rights.Object{Schema: schema})); err != nil {
+		if err := c.CheckNamespace(schema); err != nil {
 			return nil, err
 		}
 		for _, q := range c.SequencesIn(schema) {
-			names = append(names, parse.TableName{Namespace: schema, Name: q.Name})
+			name := parse.TableName{Namespace: schema, Name: q.Name}
+			if _, err := s.ownSequence(c, name); err != nil { // it would name a sequence that may be hidden
+				return nil, problem.New(problem.Forbidden, "must be owner of schema %s or of all its sequences", schema)
+			}
+			names = append(names, name)
 		}
 	}
 	for _, name := range names {

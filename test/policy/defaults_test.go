@@ -36,6 +36,11 @@ func TestGrantOnAllTables(t *testing.T) {
 	w.postgres("", reads, "[[true]]")
 	w.postgres(w.token, "REVOKE ALL ON ALL TABLES IN SCHEMA own FROM other", "")
 	w.postgres("", reads, "[[false]]")
+
+	const onSequences = "GRANT USAGE ON ALL SEQUENCES IN SCHEMA own TO other"
+	w.postgres(w.token, "CREATE TABLE own.c (id serial); "+onSequences, "")
+	w.postgres("", "CREATE SEQUENCE own.foreign_owner", "")
+	w.postgres(w.token, onSequences, "must be owner of schema")
 }
 
 func TestRevokeInPostgresDialectEndsStreaming(t *testing.T) {
