@@ -71,7 +71,7 @@ func (p *postgres) execute(ctx context.Context, piece parse.Piece, st *translati
 		}
 	}
 	c := *p.Call
-	c.Host, c.Translated, c.Unscaled = p.host, true, st.Unscaled
+	c.Host, c.Translated, c.Unscaled, c.Chars = p.host, true, st.Unscaled, st.Chars
 	if st.Analyzed {
 		c.Defaults = p.localDefaults()
 	}

@@ -24,3 +24,9 @@ func TrimSpaces(v expr.Value) expr.Value {
 	}
 	return expr.TextOf(strings.TrimRight(v.Str(), " "))
 }
+
+// Char describes a char(n) column in the result of a query.
+type Char struct {
+	Width   uint32
+	Trimmed bool // no value ends with a space
+}

@@ -158,6 +158,9 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		} else if c.Type, err = columnType(d.catalog, shown[place]); err != nil {
 			return err
 		}
+		if char, ok := d.chars()[place]; ok { // without the length, which its source may outgrow
+			c.Spelling, c.Trimmed = "bpchar", char.Trimmed
+		}
 		c.Hidden = c.Name == catalog.UserColumn
 		c.NotNull = c.Hidden
 		d.columns = append(d.columns, c)

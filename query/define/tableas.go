@@ -2,7 +2,6 @@ package define
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -126,6 +125,9 @@ func (s *statement) columnsAs(ctx context.Context, c *catalog.Catalog, st *parse
 		st.Table.Columns = append(st.Table.Columns, parse.ColumnDef{Name: column.Name, Type: t})
 	}
 	keepLengths(st.Table.Columns, plan)
+	for i, c := range s.chars() {
+		st.Table.Columns[i].Spelling, st.Table.Columns[i].Type.Width = "bpchar", c.Width
+	}
 	for _, i := range s.Unscaled {
 		st.Table.Columns[i].Type = st.Table.Columns[i].Type.AsColumn()
 	}
@@ -145,32 +147,38 @@ func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
 	if err != nil || !ok || sel.OneTable == nil {
 		return
 	}
-	var sources []row.Column
+	var types []expr.Type
 	for _, item := range sel.OneTable.Items {
-		sources = append(sources, selectedColumns(item, table.Schema())...)
+		types = append(types, typesOf(item, table.Schema())...)
 	}
-	if len(sources) != len(columns) {
+	if len(types) != len(columns) {
 		return
 	}
-	for i, c := range sources {
-		if c.Type.Plain().Equal(columns[i].Type) {
-			columns[i].Type, columns[i].Spelling = c.Type, c.Spelling
+	for i, t := range types {
+		if t.Plain().Equal(columns[i].Type) {
+			columns[i].Type = t
 		}
 	}
 }
 
-// selectedColumns returns the columns that an item of a select list stands for, or one zero Column
-// for an expression.
-func selectedColumns(item parse.SelectItem, schema *row.Schema) []row.Column {
-	if item.Star {
-		return slices.DeleteFunc(slices.Clone(schema.Columns), func(c row.Column) bool { return c.Hidden })
+// typesOf returns the declared types of the columns that an item of a select list stands for; that
+// of an expression is the zero Type.
+func typesOf(item parse.SelectItem, schema *row.Schema) []expr.Type {
+	if !item.Star {
+		if c, ok := item.Expr.(expr.Column); ok {
+			if place, ok := schema.Column(c.Name); ok {
+				return []expr.Type{schema.Columns[place].Type}
+			}
+		}
+		return make([]expr.Type, 1)
 	}
-	if c, ok := item.Expr.(expr.Column); ok {
-		if place, ok := schema.Column(c.Name); ok {
-			return []row.Column{schema.Columns[place]}
+	var types []expr.Type
+	for _, c := range schema.Columns {
+		if !c.Hidden {
+			types = append(types, c.Type)
 		}
 	}
-	return make([]row.Column, 1)
+	return types
 }
 
 // columnType returns the type in which a table stores a column of a query.

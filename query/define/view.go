@@ -94,6 +94,9 @@ func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st p
 			keepDeclared(shown, one.Items, t.Schema())
 		}
 	}
+	for i := range shown {
+		shown[i].Char = s.chars()[i].Width
+	}
 	columns, err := viewColumns(shown, st.Columns)
 	if err != nil {
 		return nil, err

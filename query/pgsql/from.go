@@ -80,6 +80,7 @@ func (a *analyzer) table(r *pg.RangeVar) from {
 	for _, c := range rel.Columns {
 		own := &column{Column: c.Column, sql: src.alias + "." + quote(c.Name), of: src, field: c.Name, hidden: c.Hidden, notNull: c.NotNull}
 		own.trimmed = c.Trimmed && !a.defines && !a.stores // a definition outlives the mark
+		a.readsPadded = a.readsPadded || c.Type.OID == pgvalue.BPChar && !c.Trimmed
 		if src.columns = append(src.columns, own); c.Key {
 			src.key = append(src.key, own)
 		}

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 )
@@ -59,6 +60,8 @@ type Statement struct {
 	DropAtCommit string
 	// Unscaled has the positions of the columns of CREATE TABLE AS that are numeric without a scale.
 	Unscaled []int
+	// Chars has the char(n) columns of a new view or of CREATE TABLE AS, by position.
+	Chars map[int]row.Char
 }
 
 // Effect is a column that the engine computes for each row. SQL returns its arguments in the columns
@@ -85,6 +88,8 @@ type analyzer struct {
 	defines   bool                         // the statement is a definition
 	stores    bool                         // the query belongs to a new relation
 	intercept func(*pg.Node, *scope) typed // replaces expr for a restater
+
+	readsPadded bool // a relation has a char(n) column that may hold trailing spaces
 }
 
 func newAnalyzer(text string, o Options) *analyzer {

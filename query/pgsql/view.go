@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
 )
@@ -82,6 +83,7 @@ func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
 	for i, name := range words(names) {
 		q.targets[i].name = name
 	}
+	a.out.Chars = a.charColumns(q)
 	labels := q.labels()
 	for i, t := range q.targets {
 		a.check(-1, pgfunc.CheckStorable(t.Type))
@@ -90,6 +92,16 @@ func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
 		}
 	}
 	return q
+}
+
+func (a *analyzer) charColumns(q *query) map[int]row.Char {
+	all := map[int]row.Char{}
+	for i, c := range q.columns() {
+		if c.Type.OID == pgvalue.BPChar && c.Type.Held.Width > 0 {
+			all[i] = row.Char{Width: c.Type.Held.Width, Trimmed: q.targets[i].Trimmed || c.Table != 0 && !a.readsPadded}
+		}
+	}
+	return all
 }
 
 func options(list []*pg.Node) string {

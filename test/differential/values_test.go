@@ -22,7 +22,7 @@ func TestValues(t *testing.T) {
 			s.flush(name)
 			continue
 		}
-		if strings.HasPrefix(line, "CREATE MATERIALIZED VIEW") { // PostgreSQL would not maintain it
+		if strings.Contains(line, " MATERIALIZED VIEW ") { // PostgreSQL would not maintain it
 			kalam.MustExec(line)
 			postgres.MustExec(strings.Replace(line, "MATERIALIZED", "", 1))
 			continue
