@@ -87,4 +87,7 @@ func TestContinuedLoadReadsSpacesAlike(t *testing.T) {
 	s.want(s.loadFails(path), "continue with --spaces keep")
 	s.load(path, "--spaces", "keep")
 	s.wantAnswer(`SELECT sku FROM u ORDER BY n`, `[[" A"],[" B"]]`)
+
+	s.sql(`CREATE TABLE keyed (n INT, sku TEXT PRIMARY KEY); INSERT INTO keyed VALUES (0, ' A')`)
+	s.want(s.loadFails(fileOf(t, "keyed.csv", []byte("n, sku\n1, A\n")), "--mode", "upsert"), "begin with a space")
 }

@@ -232,7 +232,10 @@ func (j *job) openRejects(ctx context.Context) (err error) {
 // run sends the rows and reports what became of them.
 func (j *job) run(ctx context.Context) error {
 	var total sum
-	err := j.openRejects(ctx)
+	err := j.checkSpacedKeys(ctx)
+	if err == nil {
+		err = j.openRejects(ctx)
+	}
 	if err == nil {
 		j.parameters = j.query()
 		err = j.resume(ctx)
