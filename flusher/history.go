@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -264,7 +265,8 @@ func (h *History) open(f *manifest.File) (objstore.Reader, error) {
 	}
 	if !bytes.Equal(sum.Sum(nil), f.Checksum) {
 		objstore.Distrust(o)
-		return nil, errors.Join(fmt.Errorf("%s is damaged: its checksum is not the manifest's", f.Path), o.Close())
+		damaged := problem.New(problem.Internal, "%s is damaged: its checksum is not the manifest's", f.Path).WithHint(manifest.RepairHint)
+		return nil, errors.Join(damaged, o.Close())
 	}
 	h.checked[f.Path] = true
 	return o, nil

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/minio/minio-go/v7"
@@ -81,6 +83,22 @@ func TestLostLocalFileIsRepaired(t *testing.T) {
 	s.wantAnswer(`SELECT count(DISTINCT value)::INT FROM kafka.clicks`, `[[2]]`)
 	s.stop()
 	s.exits(0, "verify", "--data", c.Server.Data)
+}
+
+func TestIcebergServesNoDamagedFile(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	s := start(t, c)
+	s.sql(`CREATE TABLE r (id INT PRIMARY KEY, e TEXT); INSERT INTO r SELECT range, md5(range::TEXT) FROM range(1000)`)
+	s.flush("r", 1)
+	path := parquetFiles(c.Server.Data)[0]
+	content, err := os.ReadFile(path)
+	must(t, err)
+	content[len(content)/2] ^= 1
+	must(t, os.WriteFile(path, content, 0o600))
+	load := func() string { return s.body(http.MethodGet, "/iceberg/v1/namespaces/default/tables/r", "") }
+	s.want(load(), "missing or damaged")
+	s.until("the file is rebuilt", func() bool { return strings.Contains(load(), `"total-records":"1000"`) })
 }
 
 func TestRepairAcceptsDataLoss(t *testing.T) {
