@@ -3,6 +3,7 @@ package flusher
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -26,6 +27,9 @@ func (f *Flusher) preview(ctx context.Context, q manifest.PurgeRequest, r *purge
 		for _, d := range l.tables() {
 			if !r.KeepViews && (!r.Traceable || traces[d.ID] == nil) {
 				report.Truncated = append(report.Truncated, d.QualifiedName())
+			} else if !r.KeepViews && slices.ContainsFunc(traces[d.ID], func(c copyPath) bool { return !hasKey(c.from, q.Table) }) {
+				report.Warnings = append(report.Warnings, d.QualifiedName()+" lacks the table's key, so its rows with equal values also lose "+
+					"their past versions; the job waits until its consumer groups have read their deletions")
 			}
 		}
 		if q.Table.Kind == catalog.Stream {
