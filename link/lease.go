@@ -23,8 +23,9 @@ type lease struct {
 	Attempts int       `json:"_attempts"`
 	Due      time.Time `json:"_due"`
 
-	updated error  // the conflict that has revealed an update by the handler
-	queue   string // quoted
+	length  time.Duration // of the lease, if the handler has used a notable part of it
+	updated error         // the conflict that has revealed an update by the handler
+	queue   string        // quoted
 	exec    func(sql string, options ...Option) ([]wire.Result, error)
 }
 
@@ -58,7 +59,7 @@ func (l *lease) during(ctx context.Context, handle func()) (err error) {
 // shorten a lease that the handler has extended, and compares times only on the server.
 func (l *lease) renew(ctx context.Context) (err error) {
 	var length time.Duration
-	waited, slow := time.Duration(0), false
+	waited := time.Duration(0)
 	for pause := quickJob; wait(ctx, pause) == nil; {
 		waited += pause
 		if length == 0 {
@@ -71,12 +72,8 @@ func (l *lease) renew(ctx context.Context) (err error) {
 			}
 			continue
 		}
-		pause, slow = length/5, true
+		pause, l.length = length/5, length
 		err = l.whileHeld(func() error { return l.extend(length, length/20*9) })
-	}
-	// The acknowledgement gets almost a whole lease, because a renewal would invalidate it.
-	if slow && err == nil && l.updated == nil {
-		err = l.extend(length, length/10*9)
 	}
 	if isConflict(err) {
 		return nil
@@ -84,7 +81,7 @@ func (l *lease) renew(ctx context.Context) (err error) {
 	return err
 }
 
-// extend restores the length of the lease if less than a minimum remains.
+// extend restores the length of the lease if less than a minimum remains, or returns a conflict.
 func (l *lease) extend(length, minimum time.Duration) error {
 	return l.scan(&l.Offset, "UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL "+l.unchanged()+" AND _due < now() + $2::INTERVAL RETURNING _offset",
 		Params(interval(length), interval(minimum)))
@@ -93,8 +90,8 @@ func (l *lease) extend(length, minimum time.Duration) error {
 // whileHeld repeats a write for as long as it conflicts with an update by the handler.
 func (l *lease) whileHeld(write func() error) error {
 	for {
-		tried := l.Offset
 		err := write()
+		tried := l.Offset
 		if !isConflict(err) {
 			return err
 		}
@@ -114,6 +111,9 @@ func (l *lease) acknowledge(effect Effect) error {
 	return l.whileHeld(func() error {
 		if l.updated != nil && effect.SQL == "" {
 			return l.updated
+		}
+		if effect.SQL != "" && l.length > 0 { // a later renewal would invalidate the transaction
+			_ = l.extend(l.length, l.length/10*9) // the transaction reports a lasting error
 		}
 		_, err := l.exec(fmt.Sprintf("BEGIN; DELETE FROM %s %s; %s\n; COMMIT", l.queue, l.unchanged(), effect.SQL), Params(effect.Params...))
 		return err

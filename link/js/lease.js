@@ -30,6 +30,7 @@ export class Lease {
   #taken;
   #offset;
   #held;
+  #length = 0; // of the lease, if the handler has used a notable part of it
   /** @type {unknown} the conflict that has revealed an update by the handler */
   #updated;
 
@@ -76,6 +77,8 @@ export class Lease {
     return this.#whileHeld(async () => {
       if (this.#session.ended) throw this.#session.ended;
       if (this.#updated && !sql) throw this.#updated;
+      // The effect gets almost a whole lease, because a later renewal would invalidate its transaction.
+      if (sql && this.#length) await this.#extend(this.#length, 0.9).catch(() => {}); // the transaction reports a lasting error
       await this.#client.exec(`BEGIN; DELETE FROM ${this.#queue} ${this.#unchanged()}; ${sql}\n; COMMIT`, { params });
     });
   }
@@ -114,15 +117,12 @@ export class Lease {
         failure = error;
       }
     }
-    // The acknowledgement gets almost a whole lease, because a renewal would invalidate it.
-    if (length && !failure && !this.#updated && performance.now() - began > 0.1 * length) {
-      await this.#extend(length, 0.9).catch(() => {}); // the acknowledgement reports a lasting error
-    }
+    if (performance.now() - began > 0.1 * length) this.#length = length;
     return isConflict(failure) ? undefined : failure;
   }
 
   /**
-   * Restores the length of the lease if less than a share of it remains.
+   * Restores the length of the lease if less than a share of it remains, and otherwise has a conflict.
    * @param {number} length
    * @param {number} share
    */

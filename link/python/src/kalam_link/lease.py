@@ -45,6 +45,7 @@ class Lease:
         self._id, self._offset, self._due = job["_job"], job["_offset"], job["_due"]
         self._held = f"WHERE _job = {self._id:d} AND _attempts = {job['_attempts']:d}"
         self._failure: Exception | None = None  # of the last renewal
+        self._length = 0.0  # of the lease, if the handler has used a notable part of it
         self._updated: KalamError | None = None  # the conflict that has revealed an update by the handler
 
     @contextlib.contextmanager
@@ -77,6 +78,9 @@ class Lease:
         def write() -> None:
             if self._updated and not sql:
                 raise self._updated
+            if sql and self._length:  # a later renewal would invalidate the transaction
+                with contextlib.suppress(KalamError):  # the transaction reports a lasting error
+                    self._extend(self._length, 0.9)
             self._client.exec(f"BEGIN; DELETE FROM {self._queue} {self._unchanged()}; {sql}\n; COMMIT", params)
 
         self._while_held(write)
@@ -110,13 +114,11 @@ class Lease:
                 return
             except Exception as error:
                 self._failure = error
-        # The acknowledgement gets almost a whole lease, because a renewal would invalidate it.
-        if length and not self._failure and not self._updated and time.monotonic() - began > 0.1 * length:
-            with contextlib.suppress(Cancelled, Exception):  # the acknowledgement reports a lasting error
-                self._extend(length, 0.9)
+        if time.monotonic() - began > 0.1 * length:
+            self._length = length
 
     def _extend(self, length: float, share: float) -> None:
-        """Restore the length of the lease if less than a share of it remains."""
+        """Restore the length of the lease if less than a share of it remains, or raise a conflict."""
         sql = (
             f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL {self._unchanged()}"
             " AND _due < now() + $2::INTERVAL RETURNING _offset"
@@ -126,11 +128,11 @@ class Lease:
     def _while_held(self, write: Callable[[], None]) -> None:
         """Repeat a write for as long as it conflicts with an update by the handler."""
         while True:
-            tried = self._offset
             try:
                 write()
                 return
             except KalamError as error:
+                tried = self._offset
                 if _is_conflict(error):
                     self._follow(self._rows(f"SELECT _offset FROM {self._queue} {self._held}", at_least="latest"))
                 if self._offset == tried:
