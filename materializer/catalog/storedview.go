@@ -37,7 +37,10 @@ type ViewColumn struct {
 	Source string `json:"source"`         // its name in the query's result
 	Type   string `json:"type"`           // at the time the view was created
 	Enum   string `json:"enum,omitempty"` // the qualified name of the enum that TEXT stands for
-	Char   uint32 `json:"char,omitempty"` // n if it is a char(n) in PostgreSQL's dialect
+
+	// Char marks PostgreSQL's type bpchar. Width is its length, or 0 if it has none.
+	Char  bool   `json:"char,omitempty"`
+	Width uint32 `json:"width,omitempty"`
 }
 
 // ViewUse is a table or view that a StoredView reads, together with the columns that it needs.

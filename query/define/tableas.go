@@ -126,7 +126,8 @@ func (s *statement) columnsAs(ctx context.Context, c *catalog.Catalog, st *parse
 	}
 	keepLengths(st.Table.Columns, plan)
 	for i, c := range s.chars() {
-		st.Table.Columns[i].Spelling, st.Table.Columns[i].Type.Width = "bpchar", c.Width
+		column := &st.Table.Columns[i]
+		column.Spelling, column.Type.Width = "bpchar", max(c.Width, column.Type.Width)
 	}
 	for _, i := range s.Unscaled {
 		st.Table.Columns[i].Type = st.Table.Columns[i].Type.AsColumn()

@@ -95,7 +95,8 @@ func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st p
 		}
 	}
 	for i := range shown {
-		shown[i].Char = s.chars()[i].Width
+		char, ok := s.chars()[i]
+		shown[i].Char, shown[i].Width = ok, char.Width
 	}
 	columns, err := viewColumns(shown, st.Columns)
 	if err != nil {

@@ -110,8 +110,8 @@ func (v *View) viewColumns(stored *catalog.StoredView) (all []Column) {
 	oid := hashedOID("view", stored.QualifiedName())
 	for i, c := range stored.Columns {
 		t := pgvalue.OfName(c.Type)
-		if c.Char > 0 {
-			t.OID, t.Held.Width = pgvalue.BPChar, c.Char
+		if c.Char {
+			t.OID, t.Held.Width = pgvalue.BPChar, c.Width
 		}
 		if namespace, name, _ := strings.Cut(c.Enum, "."); v.Catalog.Enum(namespace, name) != nil {
 			t = pgvalue.Of(t.Held.WithEnum(v.Catalog.Enum(namespace, name)))

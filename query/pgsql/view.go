@@ -31,6 +31,11 @@ func (a *analyzer) tableAs(s *pg.CreateTableAsStmt) string {
 		return "CREATE MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
 	}
 	q := a.stored(s.Query, s.Into.ColNames)
+	if a.readsPadded { // it may read a view, whose length is outdated after its source is widened
+		for i := range a.out.Chars {
+			a.out.Chars[i] = row.Char{}
+		}
+	}
 	a.out.Unscaled = a.unscaledColumns(s.Query, q)
 	if s.Into.SkipData {
 		q.tail = " LIMIT 0"
@@ -97,7 +102,7 @@ func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
 func (a *analyzer) charColumns(q *query) map[int]row.Char {
 	all := map[int]row.Char{}
 	for i, c := range q.columns() {
-		if c.Type.OID == pgvalue.BPChar && c.Type.Held.Width > 0 {
+		if c.Type.OID == pgvalue.BPChar {
 			all[i] = row.Char{Width: c.Type.Held.Width, Trimmed: q.targets[i].Trimmed || c.Table != 0 && !a.readsPadded}
 		}
 	}

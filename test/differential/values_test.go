@@ -124,3 +124,14 @@ func TestOlderDefinitionsCastScaledNumbers(t *testing.T) {
 		t.Error("a new definition accepts 2.0 as an integer, unlike PostgreSQL")
 	}
 }
+
+func TestCopyOfAViewWithAWidenedSource(t *testing.T) {
+	t.Parallel()
+	s := startServer(t)
+	c := s.connect()
+	for sql := range strings.SplitSeq(`CREATE TABLE t (code char(2)); CREATE VIEW v AS TABLE t; ALTER TABLE t ALTER code TYPE char(4);
+		INSERT INTO t VALUES ('abcd'); CREATE TABLE copied AS TABLE v`, ";") {
+		c.MustExec(sql)
+	}
+	s.expectRows("SELECT code FROM copied", "[[abcd]]")
+}
