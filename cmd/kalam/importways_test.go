@@ -90,4 +90,6 @@ func TestContinuedLoadReadsSpacesAlike(t *testing.T) {
 
 	s.sql(`CREATE TABLE keyed (n INT, sku TEXT PRIMARY KEY); INSERT INTO keyed VALUES (0, ' A')`)
 	s.want(s.loadFails(fileOf(t, "keyed.csv", []byte("n, sku\n1, A\n")), "--mode", "upsert"), "begin with a space")
+	s.sql(`CREATE TABLE keyless AS FROM keyed`)
+	s.want(s.loadFails(fileOf(t, "keyless.csv", []byte("n, sku\n1, A\n"))), "begin with a space")
 }

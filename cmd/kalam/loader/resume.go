@@ -19,10 +19,16 @@ func (j *job) appends() bool {
 	if j.mode != rowjson.Upsert {
 		return j.mode == rowjson.Insert
 	}
+	return !j.hasKey()
+}
+
+// hasKey reports whether the file provides the table's primary key.
+func (j *job) hasKey() bool {
 	key := j.table.names(func(c tableColumn) bool { return c.key })
-	return len(key) == 0 || !j.shaped() && slices.ContainsFunc(key, func(name string) bool {
+	missing := func(name string) bool {
 		return !slices.ContainsFunc(j.fields, func(f field) bool { return f.name == name })
-	})
+	}
+	return len(key) > 0 && (j.shaped() || !slices.ContainsFunc(key, missing))
 }
 
 // resume finds out which rows earlier runs have written or set aside, and begins the journal. It

@@ -31,15 +31,15 @@ func (s *source) findSpaces(text []byte, o tabular.CSVOptions, decided *notes) t
 }
 
 // checkSpacedKeys refuses to skip spaces unasked if the table has keys that were loaded with them. The
-// rows of the file would not match those keys.
+// rows of the file would not match those keys. Without a key, all columns identify a row.
 func (j *job) checkSpacedKeys(ctx context.Context) error {
 	if j.created || j.written.Spaces != "" || j.source.csv.Spaces != tabular.SkipSpaces {
 		return nil
 	}
-	for _, key := range j.table.names(func(c tableColumn) bool { return c.key && c.typ.Kind == expr.Text }) {
+	for _, key := range j.table.names(func(c tableColumn) bool { return (c.key || !j.hasKey()) && c.typ.Kind == expr.Text }) {
 		// A user who cannot read the table can still load it.
 		if rows, _ := j.sql(ctx, fmt.Sprintf("SELECT 1 FROM %s WHERE %s LIKE ' %%' LIMIT 1", j.table, name(key))); len(rows) > 0 {
-			return invalid("values of the key %q in %s begin with a space, but the spaces of this file would be skipped", key, j.table).
+			return invalid("values of %q in %s begin with a space, but the spaces of this file would be skipped", key, j.table).
 				WithHint("continue with --spaces keep, or confirm with --spaces skip")
 		}
 	}
