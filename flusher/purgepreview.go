@@ -29,7 +29,7 @@ func (f *Flusher) preview(ctx context.Context, q manifest.PurgeRequest, r *purge
 				report.Truncated = append(report.Truncated, d.QualifiedName())
 			} else if !r.KeepViews && slices.ContainsFunc(traces[d.ID], func(c copyPath) bool { return !hasKey(c.from, q.Table) }) {
 				report.Warnings = append(report.Warnings, d.QualifiedName()+" lacks the table's key, so its rows with equal values also lose "+
-					"their past versions; the job waits until its consumer groups have read their deletions")
+					"their past versions, and AS OF will not reach before the purge; the job waits until its consumer groups have read their deletions")
 			}
 		}
 		if q.Table.Kind == catalog.Stream {

@@ -51,7 +51,7 @@ func (s lakeFiles) open(ctx context.Context, f manifest.File) (objstore.Reader, 
 // verify checks a local file, unless it is unchanged since the last check. It replaces a damaged one.
 func (s lakeFiles) verify(ctx context.Context, f manifest.File) error {
 	stamp := s.store.Stamp(f.Path)
-	if last, _ := s.verified.Get(f.Path); last == stamp { // or the file is missing, which Open reports
+	if last, ok := s.verified.Get(f.Path); ok && last == stamp {
 		return nil
 	}
 	intact, err := s.store.Restore(ctx, &f)

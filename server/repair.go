@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/autorepair"
@@ -14,7 +15,7 @@ import (
 type fileRepairs struct{ *Server }
 
 func (s fileRepairs) start() {
-	s.repairs.Start(autorepair.Options{TableOf: s.tableOf, Repair: s.repairTable, Clock: s.clock, Logger: s.logger.With("part", "flusher")})
+	s.repairs.Start(autorepair.Options{TableOf: s.tableOf, Repair: s.repairWithOwnCopies, Clock: s.clock, Logger: s.logger.With("part", "flusher")})
 	s.stores.add(s.repairs.Close)
 }
 
@@ -34,6 +35,25 @@ func (s fileRepairs) tableOf(path string) *catalog.Table {
 
 func (s fileRepairs) repairTable(ctx context.Context, t *catalog.Table) error {
 	_, _, err := s.jobs.Repair(ctx, t, false)
+	return err
+}
+
+// repairWithOwnCopies also restores the local files of this node. The job checks only the leader's.
+func (s fileRepairs) repairWithOwnCopies(ctx context.Context, t *catalog.Table) error {
+	if err := s.repairTable(ctx, t); err != nil {
+		return err
+	}
+	v, err := s.core.materializer.View()
+	if err != nil {
+		return err
+	}
+	files, err := manifest.Files(v, t.ID)
+	err = errors.Join(err, v.Close())
+	for _, f := range files {
+		if err == nil && !s.store.IsRemote(f.Path) && s.tableOf(f.Path) != nil {
+			_, err = s.restore(ctx, f)
+		}
+	}
 	return err
 }
 

@@ -91,6 +91,13 @@ func TestPurgeWaitsIfAKeyOfAViewHadAnotherRow(t *testing.T) {
 	s.wantAnswer(`SELECT count(*) FROM CHANGES(v)`, `[[0]]`)
 }
 
+func TestPreviewNamesViewsWithoutTheKey(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, n INT); CREATE MATERIALIZED VIEW v AS SELECT n FROM t; INSERT INTO t VALUES (1, 1)`)
+	s.want(s.answer(`EXPLAIN PURGE FROM t WHERE id = 1`), "default.v lacks the table")
+}
+
 func TestPurgeHistoryAndPreview(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()

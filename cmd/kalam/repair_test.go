@@ -92,10 +92,7 @@ func TestIcebergServesNoDamagedFile(t *testing.T) {
 	s.sql(`CREATE TABLE r (id INT PRIMARY KEY, e TEXT); INSERT INTO r SELECT range, md5(range::TEXT) FROM range(1000)`)
 	s.flush("r", 1)
 	path := parquetFiles(c.Server.Data)[0]
-	content, err := os.ReadFile(path)
-	must(t, err)
-	content[len(content)/2] ^= 1
-	must(t, os.WriteFile(path, content, 0o600))
+	flipMiddleBit(t, path)
 	load := func() string { return s.body(http.MethodGet, "/iceberg/v1/namespaces/default/tables/r", "") }
 	s.want(load(), "missing or damaged")
 	s.until("the file is rebuilt", func() bool { return strings.Contains(load(), `"total-records":"1000"`) })
@@ -158,4 +155,29 @@ func TestRepairInACluster(t *testing.T) {
 	r.loseObjects(t)
 	follower.exits(0, "backup", t.TempDir(), "--url", follower.url)
 	follower.wantAnswer(remoteSum, `[["99 109"]]`)
+}
+
+func flipMiddleBit(t *testing.T, path string) {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	must(t, err)
+	content[len(content)/2] ^= 1
+	must(t, os.WriteFile(path, content, 0o600))
+}
+
+func TestFollowerRepairsItsOwnCopy(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	nodes := newClockedCluster(t)
+	openAll(t, nodes, 0, 0, 0)
+	nodes[0].sql(`CREATE TABLE r (id INT PRIMARY KEY); INSERT INTO r SELECT range FROM range(100)`)
+	nodes[0].flush("r", 1)
+	leader, _ := strconv.Atoi(nodes[0].cell(`SELECT max(node) FROM system.jobs`))
+	follower := nodes[leader%3]
+	follower.await(`SELECT count(*) FROM system.data_files`, "1")
+	follower.until("the file has arrived", func() bool { return len(parquetFiles(follower.settings["server.data"])) > 0 })
+	flipMiddleBit(t, parquetFiles(follower.settings["server.data"])[0])
+	const preview = `EXPLAIN PURGE FROM r WHERE id = 1`
+	follower.want(follower.statement(preview), "REPAIR TABLE")
+	follower.until("the copy is replaced", func() bool { return strings.Contains(follower.statement(preview), "current rows deleted") })
 }
