@@ -118,7 +118,7 @@ class Lease:
             self._length = length
 
     def _extend(self, length: float, share: float) -> None:
-        """Restore the length of the lease if less than a share of it remains, or raise a conflict."""
+        """Restore the lease if less than a share of its length remains, or raise a conflict."""
         sql = (
             f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL {self._unchanged()}"
             " AND _due < now() + $2::INTERVAL RETURNING _offset"
