@@ -42,10 +42,9 @@ func wait(ctx context.Context, d time.Duration) error {
 	defer whenOnline(func() { timer.Reset(0) })()
 	select {
 	case <-timer.C:
-		return nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+	return context.Cause(ctx) // also if both were ready
 }
 
 // finalError makes again return its error at once.
