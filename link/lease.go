@@ -123,7 +123,7 @@ func (l *lease) acknowledge(effect Effect) error {
 // postpone makes the job due after a delay, unless the lease is lost or the handler has updated it.
 func (l *lease) postpone(delay time.Duration) error {
 	if l.updated != nil {
-		return nil
+		return nil //nolint:nilerr // the update of the handler remains
 	}
 	_, err := l.exec("UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL "+l.unchanged(), Params(interval(delay)))
 	if isConflict(err) {
