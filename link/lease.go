@@ -13,6 +13,7 @@ import (
 const (
 	quickJob        = 100 * time.Millisecond // a job that ends sooner needs no request for its lease
 	shortestRenewal = time.Second
+	extendedAfter   = 2 // renewals that a handler outlasts if its update was an extension
 )
 
 // lease is a worker's hold on a job. Every update of the job changes its offset, but only TAKE
@@ -23,10 +24,11 @@ type lease struct {
 	Attempts int       `json:"_attempts"`
 	Due      time.Time `json:"_due"`
 
-	length  time.Duration // of the lease, if the handler has used a notable part of it
-	updated error         // the conflict that has revealed an update by the handler
-	queue   string        // quoted
-	exec    func(sql string, options ...Option) ([]wire.Result, error)
+	length    time.Duration // of the lease, if the handler has used a notable part of it
+	updated   error         // the conflict that has revealed an update by the handler
+	outlasted int           // renewals since then
+	queue     string        // quoted
+	exec      func(sql string, options ...Option) ([]wire.Result, error)
 }
 
 func (l *lease) held() string {
@@ -73,6 +75,9 @@ func (l *lease) renew(ctx context.Context) (err error) {
 			continue
 		}
 		pause, l.length = length/5, length
+		if l.updated != nil {
+			l.outlasted++
+		}
 		err = l.whileHeld(func() error { return l.extend(length, length/20*9) })
 	}
 	if isConflict(err) {
@@ -106,10 +111,10 @@ func (l *lease) whileHeld(write func() error) error {
 }
 
 // acknowledge deletes the job and commits the effect, unless another worker has taken the job. A
-// handler that has updated its job and has no effect has postponed it.
+// handler that returns no effect soon after updating its job has postponed it.
 func (l *lease) acknowledge(effect Effect) error {
 	return l.whileHeld(func() error {
-		if l.updated != nil && effect.SQL == "" {
+		if l.updated != nil && effect.SQL == "" && l.outlasted < extendedAfter {
 			return l.updated
 		}
 		if effect.SQL != "" && l.length > 0 { // a later renewal would invalidate the transaction

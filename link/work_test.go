@@ -120,3 +120,35 @@ func TestTakeDoesNotDelayWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestExtendedJobIsAcknowledged(t *testing.T) {
+	t.Parallel()
+	c := newClient(t, newServer(t).url)
+	_, err := c.Exec(within(t), `CREATE TABLE t (id BIGINT PRIMARY KEY);
+		CREATE QUEUE q WITH (lease = '500 milliseconds') AS SELECT id FROM t; INSERT INTO t VALUES (0)`)
+	must(t, err)
+	ctx, stop := context.WithCancel(within(t))
+	defer stop()
+	w := Worker[lease]{Queue: "q", OnError: func(err error) { t.Error(err) }}
+	w.Handle = func(ctx context.Context, _ lease) (Effect, error) {
+		stop()
+		_, err := c.Exec(ctx, "UPDATE q SET _due = now() + INTERVAL '1 second'")
+		renewals := 0
+		for event, err := range c.Subscribe(within(t), "SELECT _due FROM q").Events() {
+			must(t, err)
+			if _, ok := event.(*Update); ok {
+				renewals++
+			}
+			if renewals > extendedAfter {
+				break
+			}
+		}
+		return Effect{}, err
+	}
+	if err := w.Run(ctx, c); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	if ids, err := Collect(Each[int](c.Query(within(t), "SELECT id FROM q"))); err != nil || len(ids) > 0 {
+		t.Errorf("jobs: %v, %v", ids, err)
+	}
+}

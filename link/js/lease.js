@@ -9,6 +9,8 @@ import { resultsOf, single, statementOf } from './statement.js';
 /** A job that ends within this many ms needs no request for its lease. */
 const quickJob = 100;
 const shortestRenewal = 1000;
+/** A handler outlasts this many renewals if its update was an extension. */
+const extendedAfter = 2;
 /** setTimeout overflows at about 25 days. */
 const longestPause = 86_400_000;
 
@@ -33,6 +35,7 @@ export class Lease {
   #length = 0; // of the lease, if the handler has used a notable part of it
   /** @type {unknown} the conflict that has revealed an update by the handler */
   #updated;
+  #outlasted = 0; // renewals since then
 
   /**
    * @param {Client} client
@@ -70,13 +73,13 @@ export class Lease {
 
   /**
    * Deletes the job and commits the effect, unless another worker has taken the job. A handler that
-   * has updated its job and has no effect has postponed it.
+   * returns no effect soon after updating its job has postponed it.
    * @param {{ sql: string, params?: StatementOptions['params'] }} effect
    */
   acknowledge({ sql, params }) {
     return this.#whileHeld(async () => {
       if (this.#session.ended) throw this.#session.ended;
-      if (this.#updated && !sql) throw this.#updated;
+      if (this.#updated && !sql && this.#outlasted < extendedAfter) throw this.#updated;
       // The effect gets almost a whole lease, because a later renewal would invalidate its transaction.
       if (sql && this.#length) await this.#extend(this.#length, 0.9).catch(() => {}); // the transaction reports a lasting error
       await this.#client.exec(`BEGIN; DELETE FROM ${this.#queue} ${this.#unchanged()}; ${sql}\n; COMMIT`, { params });
@@ -107,6 +110,7 @@ export class Lease {
       [pause, failure] = [length / 5 || shortestRenewal, undefined];
       try {
         if (length) {
+          if (this.#updated) this.#outlasted++;
           await this.#whileHeld(() => this.#extend(length, 0.45));
         } else {
           const left = Date.parse(this.#taken._due) - Date.parse((await this.#row('SELECT now() AS now', {})).now);

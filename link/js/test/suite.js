@@ -196,6 +196,23 @@ export const tests = {
     equal((await client.query(`SELECT id FROM ${name} WHERE id > 0 UNION ALL SELECT id FROM ${queue}`)).rows, [{ id: 1 }], 'effects and jobs');
   },
 
+  async 'a job without an effect is acknowledged if its handler extends the lease and continues'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id INT PRIMARY KEY)');
+    const queue = `${name}_q`;
+    await client.exec(`CREATE QUEUE ${queue} WITH (lease = '500 milliseconds') AS SELECT id FROM ${name}; INSERT INTO ${name} VALUES (0)`);
+    const stop = new AbortController();
+    await client.work(queue, async () => {
+      stop.abort();
+      await client.exec(`UPDATE ${queue} SET _due = now() + INTERVAL '1 second'`);
+      let renewals = 0;
+      for await (const { type } of client.subscribe(`SELECT _due FROM ${queue}`)) {
+        if (type === 'update' && ++renewals === 3) break;
+      }
+    }, { signal: stop.signal });
+    equal((await client.query(`SELECT id FROM ${queue}`)).rows, [], 'the jobs');
+  },
+
   async 'a job remains if its handler postpones it and has no effect'({ shared }) {
     const client = new Client(shared, eager);
     const name = await newTable(client, '(id INT PRIMARY KEY)');

@@ -65,6 +65,26 @@ def test_postponed_job_remains(root: Client, table: Callable[[str], str]) -> Non
     assert root.query(f"SELECT id FROM {queue} WHERE _due = '2100-01-01'").rows == [{"id": 0}]
 
 
+def test_extended_job_is_acknowledged(root: Client, table: Callable[[str], str]) -> None:
+    name = table("(id BIGINT PRIMARY KEY)")
+    queue, stop = f"{name}_q", threading.Event()
+    root.exec(f"CREATE QUEUE {queue} WITH (lease = '500 milliseconds') AS SELECT id FROM {name}")
+    root.table(name).insert({"id": 0})
+
+    def handle(_: Row) -> None:
+        stop.set()
+        root.exec(f"UPDATE {queue} SET _due = now() + INTERVAL '1 second'")
+        times = set()
+        with root.live(f"SELECT _due FROM {queue}") as renewed:
+            for snapshot in renewed:
+                times |= {row["_due"] for row in snapshot.rows}
+                if len(times) > 3:
+                    return
+
+    root.work(queue, handle, stop=stop)
+    assert root.query(f"SELECT id FROM {queue}").rows == []
+
+
 def test_worker_renews_its_lease(root: Client, table: Callable[[str], str]) -> None:
     name = table("(id BIGINT PRIMARY KEY)")
     queue, stop = f"{name}_q", threading.Event()

@@ -24,6 +24,9 @@ _QUICK_JOB = 0.1
 
 _SHORTEST_RENEWAL = 1.0
 
+_EXTENDED_AFTER = 2
+"""A handler outlasts this many renewals if its update was an extension."""
+
 
 def _interval(seconds: float) -> str:
     return f"{1000 * seconds:.0f} milliseconds"
@@ -47,6 +50,7 @@ class Lease:
         self._failure: Exception | None = None  # of the last renewal
         self._length = 0.0  # of the lease, if the handler has used a notable part of it
         self._updated: KalamError | None = None  # the conflict that has revealed an update by the handler
+        self._outlasted = 0  # renewals since then
 
     @contextlib.contextmanager
     def renewing(self, report: Callable[[Exception], None]) -> Iterator[None]:
@@ -72,11 +76,11 @@ class Lease:
     def acknowledge(self, sql: str, params: Sequence[Any]) -> None:
         """Delete the job and commit the statements, unless another worker has taken the job.
 
-        A handler that has updated its job and has no statements has postponed it.
+        A handler that returns no statements soon after updating its job has postponed it.
         """
 
         def write() -> None:
-            if self._updated and not sql:
+            if self._updated and not sql and self._outlasted < _EXTENDED_AFTER:
                 raise self._updated
             if sql and self._length:  # a later renewal would invalidate the transaction
                 with contextlib.suppress(KalamError):  # the transaction reports a lasting error
@@ -105,6 +109,7 @@ class Lease:
             pause, self._failure = length / 5 or _SHORTEST_RENEWAL, None
             try:
                 if length:
+                    self._outlasted += self._updated is not None
                     self._while_held(functools.partial(self._extend, length, 0.45))
                 else:
                     left = (self._due - self._rows("SELECT now() AS now")[0]["now"]).total_seconds()
