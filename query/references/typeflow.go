@@ -32,9 +32,10 @@ func (r Retyped) Affects(ctx context.Context, db *duck.DB, query string) (bool, 
 			f.foreign[ref.at] = s != nil && s.table != nil && !r.In(s.table) && !strings.EqualFold(s.alias, r.Column)
 		}
 	}
+	statement, _ := root.(map[string]any)
 	for known := 0; known < len(f.names) && !f.affected; {
 		known = len(f.names)
-		f.carries(root)
+		f.result(member(statement, "node"))
 	}
 	return f.affected, nil
 }
@@ -58,6 +59,20 @@ var duplicateSuffix = regexp.MustCompile(`[_:]\d+$`)
 func (f *typeFlow) isCarrier(name string) bool {
 	name = strings.ToLower(name)
 	return f.names[name] || f.names[duplicateSuffix.ReplaceAllString(name, "")] || strings.ContainsAny(name, "(-")
+}
+
+// result follows a query whose rows are those of the view. A set operation there only converts its
+// operands to the new type of the view's column, unless it compares them.
+func (f *typeFlow) result(n map[string]any) {
+	appends := n["setop_type"] == "UNION" && n["setop_all"] == true && len(objects(n["modifiers"])) == 0
+	if n["type"] != "SET_OPERATION_NODE" || !appends && !f.Numeric {
+		f.carries(n)
+		return
+	}
+	f.members(n, "children", "left", "right")
+	for _, operand := range append(objects(n["children"]), member(n, "left"), member(n, "right")) {
+		f.result(operand)
+	}
 }
 
 // carries reports whether the type of a node's value may follow that of the column.
