@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -57,7 +58,9 @@ func (r *round) refresh(ctx context.Context) error {
 	f.task.Kind, f.Rows = matview.BeginRefresh, func(values []expr.Value) error { return f.row(ctx, values) }
 	limited, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
-	err := r.query(limited, c.RefreshedQuery(r.table, g), f)
+	v := c.RefreshedQuery(r.table, g)
+	v.Query = parse.WholeNumbers(v.Query)
+	err := r.query(limited, v, f)
 	if err != nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
 		err = problem.New(problem.TooExpensive, "the refresh takes longer than %s", refreshTimeout)
 	}

@@ -23,12 +23,12 @@ func read(c *catalog.Catalog, p *rights.Policy) (*parsed, error) {
 	var err error
 	p = Restated(c, p)
 	if p.Using != "" {
-		if out.using, err = Condition(c, t, p.Schema, p.Using, true); err != nil {
+		if out.using, err = Condition(c, t, p.Schema, parse.WholeNumbers(p.Using), true); err != nil {
 			return nil, err
 		}
 	}
 	if p.Check != "" {
-		out.check, err = Condition(c, t, p.Schema, p.Check, true)
+		out.check, err = Condition(c, t, p.Schema, parse.WholeNumbers(p.Check), true)
 	}
 	return out, err
 }

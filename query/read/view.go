@@ -25,7 +25,7 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	if len(p.plan.Views) == maxViews {
 		return "", nil, problem.New(problem.Unsupported, "the query opens more than %d views", maxViews)
 	}
-	sh, err := references.Of(ctx, p.db, queryOf(v))
+	sh, err := references.Of(ctx, p.db, parse.WholeNumbers(queryOf(v)))
 	if err != nil {
 		return "", nil, inView(err, v)
 	}

@@ -119,6 +119,14 @@ func TestOlderDefinitionsCastScaledNumbers(t *testing.T) {
 
 	c.MustExec(`INSERT INTO older VALUES (1, '{"q": 2.0}'), (2, '{"q": 2}') ON CONFLICT (((d->>'q')::int)) DO NOTHING`)
 	s.expectRows("SELECT older.q, v.q, v.d FROM older LEFT JOIN v USING (id)", `[[2 2 {"q": 2.0}]]`)
+	c.MustExec(`CREATE VIEW plain AS SELECT (d->>'q')::int AS a, (d#>>'{q}')::bigint AS b FROM older`)
+	c.MustExec(`CREATE MATERIALIZED VIEW periodic WITH (refresh = '1 hour') AS SELECT (d->>'q')::int AS q FROM older`)
+	s.expectRows("SELECT * FROM plain, periodic", "[[2 2 2]]")
+	c.MustExec("CREATE USER reader")
+	c.MustExec("GRANT SELECT ON older TO reader")
+	c.MustExec(`ALTER TABLE older ENABLE ROW LEVEL SECURITY`)
+	c.MustExec(`CREATE POLICY p ON older USING ((d->>'q')::int = 2)`)
+	s.expectRows("EXECUTE AS USER 'reader' (SELECT id FROM older)", "[[1]]")
 	c.MustExec("CREATE TABLE newer " + columns)
 	if _, err := c.Exec(`INSERT INTO newer VALUES (1, '{"q": 2.0}')`); err == nil {
 		t.Error("a new definition accepts 2.0 as an integer, unlike PostgreSQL")
