@@ -15,9 +15,12 @@ import (
 	"kalamlog.dev/kalam/api/ingest/rowjson"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/pgeval"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/result"
 )
 
 // headerOption is the prefix of query parameters that set a column to the value of a request
@@ -128,6 +131,7 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 			csv.CheckNames = func(names []string) error { return checkLoneHeader(names, o, t) }
 		}
 		csv.KindOf = func(name string) expr.Kind { return kindOfCell(name, o, t) }
+		csv.SpacedKeys = func() bool { return s.hasSpacedKeys(ctx, t) }
 		f.csv = tabular.NewCSV(body, buf, s.limits.Row, csv)
 		if o.Lenient && o.Shape.Into == "" && len(o.Shape.Paths) == 0 {
 			if err := checkHeader(f.csv, t); err != nil {
@@ -149,6 +153,21 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 		}
 	}
 	return tabular.Shaped(rows, &o.Shape), done, nil
+}
+
+// hasSpacedKeys reports whether the caller sees a key of t that begins with a space.
+func (s *Server) hasSpacedKeys(ctx context.Context, t *catalog.Table) (found bool) {
+	var keys []string
+	for _, place := range t.Schema().Key {
+		if c := t.Schema().Columns[place]; c.Type.Kind == expr.Text && !c.Hidden {
+			keys = append(keys, pgeval.Quote(c.Name))
+		}
+	}
+	if len(keys) > 0 { // a caller who cannot read the table can still write it
+		_ = s.engine.Run(ctx, query.Request{SQL: tabular.SpacedKeysQuery(pgeval.Quote(t.Namespace)+"."+pgeval.Quote(t.Name), keys)},
+			result.Rows(func([]expr.Value) error { found = true; return nil }))
+	}
+	return found
 }
 
 // kindOfCell returns the kind of the column of t that receives the named field, or Null if there is

@@ -46,6 +46,7 @@ type CSV struct {
 	warnings []string
 
 	checkNames func(names []string) error
+	spacedKeys func() bool
 }
 
 // CSVOptions say how a file is written. The zero value has it found out, and takes the first line
@@ -65,6 +66,8 @@ type CSVOptions struct {
 	// CheckNames examines a header that no row follows, because it may be the only row. Next returns
 	// its error. May be nil.
 	CheckNames func(names []string) error
+	// SpacedKeys reports whether SpacedKeysQuery finds a row. Spaces are then kept by default.
+	SpacedKeys func() bool
 }
 
 // Cell is one value of a record.
@@ -78,6 +81,7 @@ type Cell struct {
 func NewCSV(r io.Reader, buf []byte, maxRow int, o CSVOptions) *CSV {
 	c := &CSV{source: source{r: r, buf: buf[:0]}, separator: o.Separator, quote: o.Quote, width: len(o.Names), null: o.Null, maxRow: maxRow, next: 1}
 	c.kindOf, c.checkNames, c.spaces, c.decimal = o.KindOf, o.CheckNames, o.Spaces, o.Decimal
+	c.spacedKeys = o.SpacedKeys
 	for _, name := range o.Names {
 		c.names = append(c.names, jsontext.AppendString(nil, []byte(name)))
 	}

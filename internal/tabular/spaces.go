@@ -3,6 +3,7 @@ package tabular
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"unicode"
 )
 
@@ -28,6 +29,12 @@ func SpacedText(cells []Cell) bool {
 	return Spaced(cells) && slices.ContainsFunc(cells[1:], func(c Cell) bool { return bytes.ContainsFunc(c.Text, unicode.IsLetter) })
 }
 
+// SpacedKeysQuery returns a query for a row that was loaded with its spaces. The same row would get
+// another key if they were skipped. The names are quoted.
+func SpacedKeysQuery(table string, textKeys []string) string {
+	return "SELECT 1 AS found FROM " + table + " WHERE " + strings.Join(textKeys, " LIKE ' %' OR ") + " LIKE ' %' LIMIT 1"
+}
+
 // header reads the record with the names, and decides on the spaces of the rows.
 func (c *CSV) header() error {
 	if c.spaces != "" {
@@ -35,7 +42,7 @@ func (c *CSV) header() error {
 	}
 	c.spaces = SkipSpaces
 	err := c.record()
-	if Spaced(c.cells) {
+	if Spaced(c.cells) && (c.spacedKeys == nil || !c.spacedKeys()) {
 		c.warnings = append(c.warnings, SkippedSpacesNote)
 	} else {
 		c.spaces = ""

@@ -129,7 +129,14 @@ func (j *job) prepare(ctx context.Context, f *file) (err error) {
 	if j.table == nil && (j.mode == rowjson.Patch || j.mode == rowjson.Delete) {
 		return fmt.Errorf("there is no table %s.%s", j.namespace, j.name)
 	}
+	unstudied := *j
 	found, err := j.study(ctx, f)
+	if err == nil && j.mustKeepSpaces(ctx) {
+		*j = unstudied
+		j.written.Spaces = tabular.KeepSpaces
+		j.notes.add("%s", optionsAsFlags.Replace(tabular.KeptSpacesNote))
+		found, err = j.study(ctx, f)
+	}
 	if found == nil {
 		return err
 	}
@@ -232,10 +239,7 @@ func (j *job) openRejects(ctx context.Context) (err error) {
 // run sends the rows and reports what became of them.
 func (j *job) run(ctx context.Context) error {
 	var total sum
-	err := j.checkSpacedKeys(ctx)
-	if err == nil {
-		err = j.openRejects(ctx)
-	}
+	err := j.openRejects(ctx)
 	if err == nil {
 		j.parameters = j.query()
 		err = j.resume(ctx)

@@ -3,7 +3,6 @@ package loader
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -30,20 +29,21 @@ func (s *source) findSpaces(text []byte, o tabular.CSVOptions, decided *notes) t
 	return ""
 }
 
-// checkSpacedKeys refuses to skip spaces unasked if the table has keys that were loaded with them. The
-// rows of the file would not match those keys. Without a key, all columns identify a row.
-func (j *job) checkSpacedKeys(ctx context.Context) error {
-	if j.created || j.written.Spaces != "" || j.source.csv.Spaces != tabular.SkipSpaces {
-		return nil
+// mustKeepSpaces reports whether spaces would be skipped by default although the table has keys that
+// were loaded with them. Without a key, all columns identify a row.
+func (j *job) mustKeepSpaces(ctx context.Context) bool {
+	if j.table == nil || j.written.Spaces != "" || j.source.csv.Spaces != tabular.SkipSpaces {
+		return false
 	}
-	for _, key := range j.table.names(func(c tableColumn) bool { return (c.key || !j.hasKey()) && c.typ.Kind == expr.Text }) {
-		// A user who cannot read the table can still load it.
-		if rows, _ := j.sql(ctx, fmt.Sprintf("SELECT 1 FROM %s WHERE %s LIKE ' %%' LIMIT 1", j.table, name(key))); len(rows) > 0 {
-			return invalid("values of %q in %s begin with a space, but the spaces of this file would be skipped", key, j.table).
-				WithHint("continue with --spaces keep, or confirm with --spaces skip")
-		}
+	keys := j.table.names(func(c tableColumn) bool { return (c.key || !j.hasKey()) && c.typ.Kind == expr.Text })
+	if len(keys) == 0 {
+		return false
 	}
-	return nil
+	for i, key := range keys {
+		keys[i] = name(key)
+	}
+	rows, _ := j.sql(ctx, tabular.SpacedKeysQuery(j.table.String(), keys)) // a user who cannot read the table can still load it
+	return len(rows) > 0
 }
 
 // appendUnskipped appends the text that a cell has if its spaces are kept. Rows are identified by
