@@ -58,6 +58,8 @@ type Call struct {
 	Host func(context.Context) duck.Host // of PostgreSQL's catalog; nil in Kalam's dialect
 
 	Defaults row.LocalDefaults // nil in Kalam's dialect
+
+	Usage *Usage // of the running statement; may be nil
 }
 
 // Statement is one statement of a call. It is immutable, small and passed by value.
