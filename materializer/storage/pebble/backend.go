@@ -39,6 +39,7 @@ type Backend struct {
 	partitions atomic.Pointer[partitionSet] // each set is immutable
 
 	busy       busyPartitions
+	idle       idleCompactor
 	readers    *readers
 	syncing    sync.Mutex // one Sync at a time
 	generation uint64     // number of the last Sync; guarded by syncing
@@ -75,6 +76,7 @@ func Open(o Options) (*Backend, error) {
 	}
 	compactions.begin()
 	b.db, b.scheduler = db, compactions
+	b.idle.start(b)
 	if err := errors.Join(b.loadPartitions(), b.checkSyncCount()); err != nil {
 		return nil, errors.Join(fmt.Errorf("open state store %s: %w", o.Dir, err), b.Close())
 	}
@@ -295,5 +297,6 @@ func (b *Backend) shut() bool {
 	}
 	b.closed = true
 	close(b.closing)
+	b.idle.stop()
 	return true
 }

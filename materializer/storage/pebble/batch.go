@@ -215,6 +215,7 @@ func (t *batch) commitLocked() error {
 	}
 	t.leave()
 	t.b.busy.add(t.used)
+	t.b.idle.written.Add(int64(t.writes.Len()))
 	if err := t.b.db.Apply(t.writes, pebbledb.NoSync); err != nil {
 		return fmt.Errorf("commit batch: %w", err)
 	}

@@ -65,6 +65,9 @@ func (o *Options) cramped() bool {
 	return err == nil && usage.AvailBytes < uint64(o.MinFreeBytes/2)
 }
 
+// baseLevelBytes is the target size of the level into which L0 is compacted.
+const baseLevelBytes = 64 << 20
+
 // storeOptions returns Pebble's options. FormatNewest is necessary because older table formats have
 // no checksum for the footer.
 func (b *Backend) storeOptions(o Options, compactions *scheduler) *pebbledb.Options {
@@ -81,7 +84,7 @@ func (b *Backend) storeOptions(o Options, compactions *scheduler) *pebbledb.Opti
 		L0CompactionThreshold:       16,
 		L0StopWritesThreshold:       64,
 		MaxManifestFileSize:         manifestBytes,
-		LBaseMaxBytes:               64 << 20,
+		LBaseMaxBytes:               baseLevelBytes,
 		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, 2 },
 		Logger:                      logger{o.Logger},
 		EventListener:               b.listener(fs, compactions),
@@ -113,6 +116,7 @@ func (b *Backend) listener(fs *hookedFS, compactions *scheduler) *pebbledb.Event
 				compactions.flushed()
 			}
 		},
+		CompactionBegin: b.idle.compactionBegins,
 		BackgroundError: func(err error) {
 			b.logger.Error("state store: background work failed", "error", err)
 			if pebbledb.IsCorruptionError(err) || flush != nil && errors.Is(err, flush) {

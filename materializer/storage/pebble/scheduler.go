@@ -1,6 +1,8 @@
 package pebble
 
 import (
+	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,7 +27,7 @@ type scheduler struct {
 	done sync.WaitGroup
 
 	lookups atomic.Int64 // since the last flush
-	urgent  atomic.Int32 // callers of Erase, whose compactions do not wait for writes to end
+	urgent  atomic.Int32 // Erase and idleCompactor, whose compactions do not wait for writes to end
 
 	// mu guards the fields below. The only method of db that is called while mu is held is
 	// GetAllowedWithoutPermission, which takes no lock.
@@ -170,7 +172,7 @@ func (s *scheduler) grantOne() bool {
 		return false
 	}
 	waiting, _ := s.db.GetWaitingCompaction()
-	if waiting && s.db.Schedule(s) {
+	if waiting && s.schedule() {
 		return true
 	}
 	s.mu.Lock()
@@ -181,6 +183,17 @@ func (s *scheduler) grantOne() bool {
 	s.refused = waiting // if TrySchedule has returned false meanwhile, it has also filled wake
 	s.mu.Unlock()
 	return false
+}
+
+// schedule starts the waiting compaction. If that belongs to a call of Compact that was cancelled
+// meanwhile, Pebble 2.1 discards it, releases its locks and panics. The store remains usable.
+func (s *scheduler) schedule() bool {
+	defer func() {
+		if r := recover(); r != nil && !strings.Contains(fmt.Sprint(r), "did not find manual compaction") {
+			panic(r)
+		}
+	}()
+	return s.db.Schedule(s)
 }
 
 // Done implements pebbledb.CompactionGrantHandle.
