@@ -190,7 +190,7 @@ type Limits struct {
 	Transactions       int           `koanf:"transactions" doc:"Maximum number of open interactive transactions of each user on a node. 0: no limit."`
 	IdleTransaction    time.Duration `koanf:"idle_transaction" doc:"Time without a request after which an open transaction is rolled back and loses its locks. 0: no limit."`
 	ExpressionSteps    int           `koanf:"expression_steps" doc:"Number of evaluation steps that the expressions of one write may use in addition to a per-row allowance. A step takes about a nanosecond. The total for a write is limited to 32 times this value."`
-	Memory             size.Bytes    `koanf:"memory" doc:"Target for the server's total memory use. A value below 4GiB lowers the defaults of query_memory, subscribers, storage.cache and storage.undo_bytes. 0: the container's memory limit, or the machine's memory."`
+	Memory             size.Bytes    `koanf:"memory" doc:"Target for the server's total memory use. A value below 4GiB lowers the defaults of query_memory, subscribers and storage.undo_bytes. 0: the container's memory limit, or the machine's memory."`
 	QueryMemory        size.Bytes    `koanf:"query_memory" doc:"Maximum DuckDB memory for all queries combined."`
 	QuerySpill         size.Bytes    `koanf:"query_spill" doc:"Maximum disk space for query data that does not fit in query_memory. It applies separately to the rows of cursors. 0: limited only by min_free."`
 	QueryThreads       int           `koanf:"query_threads" doc:"Number of DuckDB threads. 0: one per core."`
@@ -220,7 +220,7 @@ type Storage struct {
 	Backend           string     `koanf:"backend" doc:"Storage backend for the current rows: pebble, bbolt or redis. A data directory keeps the backend with which it was created."`
 	Redis             string     `koanf:"redis" doc:"Address of the Redis server: redis://[user:password@]host:port/db, rediss://... for TLS, or unix:///path."`
 	RedisPrefix       string     `koanf:"redis_prefix" doc:"Prefix of the keys in Redis. It is followed by a slash and the replica number, which equals node_id until the node is replaced."`
-	Cache             size.Bytes `koanf:"cache" doc:"Size of the cache for current rows that were read from disk. Applies only to the pebble backend."`
+	Cache             size.Bytes `koanf:"cache" doc:"Size of the cache for current rows that were read from disk. Applies only to the pebble backend. Unless it is set, it follows limits.memory: 16MiB of 512MiB, 128MiB of 2GiB, 896MiB of 8GiB."`
 	UndoBytes         size.Bytes `koanf:"undo_bytes" doc:"Maximum memory for replaced rows that long-running reads still need. At this limit, the oldest read fails. Applies only to the bbolt and redis backends."`
 	SegmentBytes      size.Bytes `koanf:"segment_bytes" doc:"Size at which a log segment file is closed and a new one is started."`
 	BudgetFrom        []string   `koanf:"budget_from" doc:"Log entries, each as \"group:index\", starting at which writes from earlier releases are rejected if they exceed the default expression budget. Set this if the server cannot replay such a write. The server logs the value to use."`

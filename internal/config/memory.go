@@ -24,6 +24,9 @@ func AvailableMemory() size.Bytes {
 // leastMemory is the smallest valid limits.memory.
 const leastMemory = 256 << 20
 
+// mostCache is the largest default of storage.cache.
+const mostCache = 64 << 30
+
 // Share returns the given fraction of Memory in whole MiB, but at least 1 MiB and at most most.
 func (l Limits) Share(divisor int, most size.Bytes) size.Bytes {
 	if l.Memory == 0 {
@@ -32,7 +35,8 @@ func (l Limits) Share(divisor int, most size.Bytes) size.Bytes {
 	return min(max(l.Memory/size.Bytes(divisor)&^(1<<20-1), 1<<20), most)
 }
 
-// fitMemory lowers the budgets that are not set to their shares of Limits.Memory.
+// fitMemory lowers the budgets that are not set to their shares of Limits.Memory. Only the cache
+// also grows with it.
 func (c *Config) fitMemory(isSet func(name string) bool) {
 	for _, b := range []struct {
 		name    string
@@ -48,6 +52,10 @@ func (c *Config) fitMemory(isSet func(name string) bool) {
 		if !isSet(b.name) {
 			*b.budget = max(c.Limits.Share(b.divisor, *b.budget), min(b.least, *b.budget))
 		}
+	}
+	if !isSet("storage.cache") {
+		spare := c.Limits.Memory - max(c.Limits.QueryMemory, 1<<30)
+		c.Storage.Cache = max(c.Storage.Cache, min(spare/8&^(1<<20-1), mostCache))
 	}
 }
 

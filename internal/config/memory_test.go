@@ -14,7 +14,11 @@ func TestBudgetsFollowTheAvailableMemory(t *testing.T) {
 	}{
 		{0, "", [5]size.Bytes{1024, 256, 64, 128, 0}},
 		{512 << 20, "", [5]size.Bytes{128, 32, 16, 32, 272}},
-		{8 << 30, "", [5]size.Bytes{1024, 256, 64, 128, 6048}},
+		{8 << 30, "", [5]size.Bytes{1024, 256, 896, 128, 5216}},
+		{1 << 30, "", [5]size.Bytes{256, 64, 32, 64, 576}},
+		{2 << 30, "", [5]size.Bytes{512, 128, 128, 128, 1120}},
+		{8 << 30, "KALAM_STORAGE_CACHE=64MiB", [5]size.Bytes{1024, 256, 64, 128, 6048}},
+		{8 << 30, "KALAM_LIMITS_QUERY_MEMORY=6GiB", [5]size.Bytes{6144, 256, 256, 128, 2048}},
 		{8 << 30, "KALAM_LIMITS_MEMORY=512MiB", [5]size.Bytes{128, 32, 16, 32, 272}},
 		{512 << 20, "KALAM_LIMITS_QUERY_MEMORY=1GiB", [5]size.Bytes{1024, 32, 16, 32, 128}},
 		{512 << 20, "KALAM_LIMITS_MEMORY_PER_QUERY=200MiB", [5]size.Bytes{200, 32, 16, 32, 200}},
