@@ -103,6 +103,10 @@ deployment-tools: ## install the tools that validate the deployment files
 	  micromamba create -y -q -p $(CURDIR)/.tools/deployments -c conda-forge docker-compose kubernetes-client kubernetes-server etcd >/dev/null || true
 	@[ -x $(DEPLOYMENT_TOOLS)/docker-compose ] || echo "Compose and Kubernetes cannot be installed without micromamba: their files are NOT checked" >&2
 
+.PHONY: sysbench
+sysbench:
+	$(call need,sysbench,sysbench)
+
 .PHONY: strace
 strace:
 	$(call need,strace,strace)
@@ -387,7 +391,7 @@ format: $(LINT) ## format all Go files
 	$(LINT) fmt ./...
 
 .PHONY: bench
-bench: build data s3 $(JUDGES) ## run the benchmarks in docs/benchmarks.md; takes minutes
+bench: build data s3 sysbench $(JUDGES) ## run the benchmarks in docs/benchmarks.md; takes minutes
 	$(GO) run ./bench -binary $(BIN) -dataset $(DATA)/package/data
 	$(GO) test -run '^$$' -bench 'Filters|FanOut|Recompile' ./subscribe
 

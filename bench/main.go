@@ -51,6 +51,7 @@ func main() {
 	turns := flag.Int("turns", 3, "`number` of turns that each peer and each broker has with a work")
 	judges := flag.String("judges", ".cache/kafka-judges", "`directory` of Apache Kafka, as \"make kafka-compat\" fetches it")
 	dir := flag.String("dir", "", "`directory` for the data of the servers; empty: the temporary directory")
+	oltp := oltpFlags()
 	flag.Usage = printUsage
 	switch {
 	case len(os.Args) == 2 && os.Args[1] == emptyCommand:
@@ -68,7 +69,7 @@ func main() {
 	}
 	b := &bench{
 		binary: *binary, before: *before, set: dataset.Open(*data), flights: *flights, rows: *rows, works: *works, turns: *turns, each: *each,
-		out: os.Stdout, parent: *dir, judges: *judges, viewRows: *viewRows, viewJoin: *viewJoin,
+		out: os.Stdout, parent: *dir, judges: *judges, viewRows: *viewRows, viewJoin: *viewJoin, oltp: *oltp,
 	}
 	exitOn(b.run(ctx, *only))
 }
@@ -113,6 +114,7 @@ type bench struct {
 
 	viewRows int
 	viewJoin int
+	oltp     oltpOptions
 
 	server  *process.Server
 	loaded  bool // the flights and airports are loaded and flushed
@@ -157,6 +159,10 @@ func (b *bench) measurements() []measurement {
 		{"json-write", "p50 and p99 of one client's writes, beside PostgreSQL", b.jsonWork((*jsonRun).write)},
 		{"json-group", "GROUP BY over these rows, beside DuckDB on its own file", b.jsonWork((*jsonRun).group)},
 		{"json-fetch", "a new consumer of these rows, beside Apache Kafka", b.jsonWork((*jsonRun).fetch)},
+		{"oltp-forum", "short statements of three ORMs, beside PostgreSQL", b.oltpWork("forum", (*oltpRun).loadSQL, (*oltpRun).forum)},
+		{"oltp-live", "time to open a live query by key and by index", b.oltpWork("forum", (*oltpRun).loadSQL, (*oltpRun).live)},
+		{"oltp-sysbench", "sysbench, read-only and read-write, beside PostgreSQL", b.oltpWork("sysbench", (*oltpRun).loadSysbench, (*oltpRun).sysbench)},
+		{"oltp-tpcc", "a mix of transactions like TPC-C, beside PostgreSQL", b.oltpWork("tpcc", (*oltpRun).loadSQL, (*oltpRun).tpcc)},
 		{"mixed", "latencies under writers, views, live queries, a dashboard and compaction at once", b.mixed},
 		{"scale", "time and memory of a table with views and constraints, as it grows tenfold", b.scale},
 		{"restart", "start after kill -9 with 300,000 and 3,000,000 rows", b.restart},

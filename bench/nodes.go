@@ -22,6 +22,9 @@ import (
 // whenTold disables the automatic flushes of a server.
 var whenTold = []string{"KALAM_FLUSH_ROWS=0", "KALAM_FLUSH_INTERVAL=0", "KALAM_FLUSH_BYTES=0"}
 
+// fixedCache makes the peak memory of a server independent of the memory of the machine.
+const fixedCache = "KALAM_STORAGE_CACHE=64MiB"
+
 // startLimit is how long a server may take to start.
 const startLimit = 60 * time.Second
 

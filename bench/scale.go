@@ -21,7 +21,7 @@ func loadFacts(c *client, from, to int) error {
 
 // scale loads a table with three constraints and two views in ten steps, on a server with default settings.
 func (b *bench) scale(ctx context.Context) error {
-	s, err := b.fresh(ctx)
+	s, err := b.fresh(ctx, fixedCache)
 	if err != nil {
 		return err
 	}

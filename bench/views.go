@@ -37,7 +37,7 @@ func awaitView(ctx context.Context, s *process.Server, name string, want int) er
 
 // views measures the cost of materialized views on a server with default settings.
 func (b *bench) views(ctx context.Context) error {
-	s, err := b.fresh(ctx)
+	s, err := b.fresh(ctx, fixedCache)
 	if err != nil {
 		return err
 	}

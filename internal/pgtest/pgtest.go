@@ -36,6 +36,9 @@ type Server struct {
 	dir  string
 	port string // on the loopback interface, for a durable server
 	stop func()
+
+	keep     bool     // Stop leaves dir
+	settings []string // name=value
 }
 
 // Start starts a server and returns when it accepts connections.
@@ -65,12 +68,9 @@ func start(t testing.TB, durable bool) *Server {
 func Launch(ctx context.Context, durable bool) (s *Server, err error) {
 	s = &Server{stop: func() {}}
 	if durable {
-		l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
-		if err != nil {
+		if s.port, err = freePort(ctx); err != nil {
 			return nil, err
 		}
-		_, s.port, _ = net.SplitHostPort(l.Addr().String())
-		l.Close()
 	}
 	if s.dir, err = os.MkdirTemp("", "pg"); err != nil { // the path of a socket must be short
 		return nil, err
@@ -82,10 +82,36 @@ func Launch(ctx context.Context, durable bool) (s *Server, err error) {
 	return s, nil
 }
 
-// Stop ends the server and removes its data.
+// LaunchIn starts a durable server in an existing directory with an absolute path, and with settings
+// of the form name=value. It reuses the data that an earlier server has left there.
+func LaunchIn(ctx context.Context, dir string, settings ...string) (s *Server, err error) {
+	s = &Server{dir: dir, keep: true, settings: append(settings, "unix_socket_directories="), stop: func() {}}
+	if s.port, err = freePort(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.start(ctx); err != nil {
+		s.Stop()
+		return nil, fmt.Errorf("start PostgreSQL: %w", err)
+	}
+	return s, nil
+}
+
+func freePort(ctx context.Context) (string, error) {
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
+	defer l.Close()
+	_, port, err := net.SplitHostPort(l.Addr().String())
+	return port, err
+}
+
+// Stop ends the server and removes its data, unless LaunchIn has started it.
 func (s *Server) Stop() {
 	s.stop()
-	_ = os.RemoveAll(s.dir)
+	if !s.keep {
+		_ = os.RemoveAll(s.dir)
+	}
 }
 
 func (s *Server) start(ctx context.Context) error {
@@ -102,8 +128,10 @@ func (s *Server) start(ctx context.Context) error {
 	data := filepath.Join(s.dir, "data")
 	initdb := exec.CommandContext(ctx, filepath.Join(bin, "initdb"), "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
 	initdb.Dir, initdb.SysProcAttr = s.dir, &syscall.SysProcAttr{Credential: account}
-	if out, err := initdb.CombinedOutput(); err != nil {
-		return fmt.Errorf("initdb: %w\n%s", err, out)
+	if _, err := os.Stat(data); err != nil {
+		if out, err := initdb.CombinedOutput(); err != nil {
+			return fmt.Errorf("initdb: %w\n%s", err, out)
+		}
 	}
 
 	var output bytes.Buffer
@@ -111,6 +139,9 @@ func (s *Server) start(ctx context.Context) error {
 		"-c", "timezone=UTC", "-c", "jit=off", "-c", "autovacuum=off", "-c", "shared_buffers=32MB", "-c", "log_min_messages=fatal")
 	if s.port != "" {
 		server.Args = append(server.Args, "-h", "127.0.0.1", "-p", s.port, "-c", "fsync=on", "-c", "shared_buffers=128MB")
+	}
+	for _, setting := range s.settings {
+		server.Args = append(server.Args, "-c", setting)
 	}
 	server.Dir, server.Stdout, server.Stderr = s.dir, &output, &output
 	server.SysProcAttr = &syscall.SysProcAttr{Credential: account, Pdeathsig: syscall.SIGQUIT}

@@ -1,0 +1,210 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// comparedResults is the number of executions whose results are compared. PostgreSQL chooses
+	// between custom and generic plans after five.
+	comparedResults = 10
+	forumEpoch      = 1_700_000_000 // as in load.sql
+)
+
+// forumValue returns a parameter of a kind that statements.sql names, for a forum with rows comments.
+func forumValue(kind string, rows int, random *rand.Rand) string {
+	upTo := func(n int) string { return strconv.Itoa(1 + random.IntN(n)) }
+	users, posts, forums := rows/250, rows/10, 20
+	switch kind {
+	case "comment":
+		return upTo(rows)
+	case "post":
+		return upTo(posts)
+	case "user":
+		return upTo(users)
+	case "forum":
+		return upTo(forums)
+	case "slug":
+		return "forum-" + upTo(forums)
+	case "name":
+		return "user" + upTo(users)
+	case "email":
+		return "User" + upTo(users) + "@example.com"
+	case "lower-email":
+		return "user" + upTo(users) + "@example.com"
+	case "time":
+		return time.Unix(forumEpoch+int64(random.IntN(rows)), 0).UTC().Format(time.RFC3339)
+	}
+	return kind
+}
+
+// parameters returns a generator of parameters. Its sequence depends only on s and the turn.
+func (r *oltpRun) parameters(s statement, turn int) func() [][]byte {
+	random := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(s.name))), uint64(turn)))
+	return func() (values [][]byte) {
+		for _, kind := range s.params {
+			values = append(values, []byte(forumValue(kind, r.oltp.rows, random)))
+		}
+		return values
+	}
+}
+
+// selected returns the statements of a file that -match selects.
+func (r *oltpRun) selected(path string) []statement {
+	return slices.DeleteFunc(readStatements(path), func(s statement) bool { return !r.oltp.match.MatchString(s.name) })
+}
+
+// latency repeats do for one turn, and returns its median time in microseconds.
+func (r *oltpRun) latency(next func() [][]byte, do func(params [][]byte) error) (float64, error) {
+	var times []time.Duration
+	for end := time.Now().Add(r.each / 32); len(times) == 0 || time.Now().Before(end); {
+		params := next()
+		began := time.Now()
+		if err := do(params); err != nil {
+			return 0, err
+		}
+		times = append(times, time.Since(began))
+	}
+	return 1000 * summarise(times, 0).at(.5), nil
+}
+
+// forum measures each statement. If one fails, it measures the others but reports no mean.
+func (r *oltpRun) forum(ctx context.Context) (failed error) {
+	ratios := samples{}
+	for _, s := range r.selected("forum/statements.sql") {
+		measured, err := r.measureStatement(ctx, s)
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", s.name, err))
+			continue
+		}
+		r.compare(s.name, "µs", measured)
+		for name := range measured {
+			ratios.add(name, measured.median(name)/measured.median(postgreSQL))
+		}
+	}
+	if failed != nil || len(ratios) == 0 {
+		return failed
+	}
+	for _, db := range r.databases[1:] {
+		mean, highest := geometricMean(ratios[db.name]), slices.Max(ratios[db.name])
+		r.report(db.name+", geometric mean of the ratios", mean, "%.2f   (budget: at most 1.5)", mean)
+		r.report(db.name+", highest ratio", highest, "%.2f   (budget: at most 4)", highest)
+	}
+	return nil
+}
+
+func geometricMean(all []float64) float64 {
+	var logs float64
+	for _, x := range all {
+		logs += math.Log(x)
+	}
+	return math.Exp(logs / float64(len(all)))
+}
+
+func (r *oltpRun) measureStatement(ctx context.Context, s statement) (samples, error) {
+	var want []string
+	for _, db := range r.databases {
+		got, err := r.prepareAndSample(ctx, db, s)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("%s: %w", db.name, err)
+		case len(got) == 0:
+			return nil, fmt.Errorf("%s returns no rows", db.name)
+		case db.name == postgreSQL:
+			want = got
+		case len(got) != len(want):
+			return nil, fmt.Errorf("%s returns %d rows, PostgreSQL %d", db.name, len(got), len(want))
+		}
+		for i := range got {
+			if got[i] != want[i] {
+				return nil, fmt.Errorf("%s returns %s, PostgreSQL %s", db.name, got[i], want[i])
+			}
+		}
+	}
+	return r.alternate(r.databases, func(db *database, turn int) (float64, error) {
+		return r.latency(r.parameters(s, turn), func(params [][]byte) error {
+			_, err := db.conn.ExecPrepared(ctx, s.name, params, nil, nil).Close()
+			return err
+		})
+	})
+}
+
+// prepareAndSample prepares s, and returns the rows of several executions as text.
+func (r *oltpRun) prepareAndSample(ctx context.Context, db *database, s statement) (rows []string, err error) {
+	sql, anyOrder := strings.CutPrefix(s.sql, "-- any order\n")
+	if _, err := db.conn.Prepare(ctx, s.name, sql, nil); err != nil {
+		return nil, err
+	}
+	next := r.parameters(s, r.turns)
+	for range comparedResults {
+		params := next()
+		result := db.conn.ExecPrepared(ctx, s.name, params, nil, nil).Read()
+		if result.Err != nil {
+			return nil, result.Err
+		}
+		for _, values := range result.Rows {
+			rows = append(rows, fmt.Sprintf("%q for %s", values, params))
+		}
+	}
+	if anyOrder {
+		slices.Sort(rows)
+	}
+	return rows, nil
+}
+
+// live measures the time from connecting until a live query has sent its initial rows.
+func (r *oltpRun) live(ctx context.Context) error {
+	ours := r.databases[1:]
+	for _, s := range r.selected("forum/live.sql") {
+		measured, err := r.alternate(ours, func(db *database, turn int) (float64, error) {
+			c := newClient(db.kalam.URL)
+			return r.latency(r.parameters(s, turn), func(params [][]byte) error {
+				return c.awaitReady(ctx, strings.ReplaceAll(s.sql, "$1", string(params[0])))
+			})
+		})
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.name, err)
+		}
+		for _, db := range ours {
+			took := measured.median(db.name)
+			r.report(db.name+", "+s.name, took, "%7.0f µs", took)
+		}
+	}
+	return nil
+}
+
+// awaitReady opens a live query, and closes it after its initial rows, of which there must be some.
+func (c *client) awaitReady(ctx context.Context, sql string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+"/v1/subscribe?sql="+url.QueryEscape(sql), http.NoBody)
+	if err != nil {
+		return err
+	}
+	res, err := c.send(req)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	var seen []string
+	for lines := bufio.NewScanner(res.Body); lines.Scan(); seen = append(seen, lines.Text()) {
+		if lines.Text() != "event: ready" {
+			continue
+		}
+		if !slices.Contains(seen, "event: row") {
+			return errors.New("the live query has no initial rows")
+		}
+		return nil
+	}
+	return fmt.Errorf("the live query has ended: %s: %s", res.Status, seen)
+}
