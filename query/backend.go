@@ -2,9 +2,11 @@ package query
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/setting"
@@ -44,10 +46,13 @@ type visibleSettings struct {
 // backends has the sessions of this node by their process IDs.
 type backends struct{ sync.Map }
 
-// add gives s a random ID, so that it is unlikely to name a session of another node.
+// newProcessID returns a random ID, so that it is unlikely to name a session of another node.
+func newProcessID() uint32 { return 1 + rand.Uint32N(math.MaxInt32) }
+
+// add gives s an unused ID.
 func (b *backends) add(s *Session) {
 	for taken := true; taken; {
-		s.pid = 1 + rand.Uint32N(math.MaxInt32)
+		s.pid = newProcessID()
 		_, taken = b.LoadOrStore(s.pid, s)
 	}
 }
@@ -80,7 +85,7 @@ func (b *backend) Reported() map[string]string { return b.visible.Load().reporte
 func (b *backend) record(piece parse.Piece, now int64) {
 	const longest = 1024
 	text := piece.Text()
-	if word := piece.FirstWord(); word == "create" || word == "alter" || word == "execute" || word == "explain" {
+	if word := piece.FirstWord(); word == "create" || word == "alter" || word == "execute" || word == "explain" || word == "purge" {
 		text = strings.ToUpper(word)
 	}
 	b.mu.Lock()
@@ -90,25 +95,24 @@ func (b *backend) record(piece parse.Piece, now int64) {
 
 // controls reports whether the caller may see and interrupt s, whose backend is locked.
 func (p *postgres) controls(s *Session) bool {
-	c, other := &p.Caller, &s.caller
-	return s == p.session() || c.Admin || c.Name == other.Name && c.Name != rights.Anonymous &&
-		c.Login.Scope == nil && c.Login.Foreign == other.Login.Foreign && c.Login.Since == other.Login.Since
+	return s == p.session() || activity.OwnerOf(&s.caller).Allows(&p.Caller)
 }
 
 var errTerminated = problem.New(problem.Cancelled, "terminating connection due to administrator command").WithState("57P01")
 
-// signal interrupts a connection of this node, and reports whether it exists.
+// signal interrupts a connection or a running request of this node, and reports whether it exists.
 func (p *postgres) signal(pid int64, fatal error) (bool, error) {
 	found, _ := p.engine.backends.Load(uint32(pid))
-	s, ok := found.(*Session)
-	if !ok {
-		return false, nil
+	s, _ := found.(*Session)
+	var interrupt func(error)
+	var allowed bool
+	if s != nil {
+		s.backend.mu.Lock()
+		interrupt, allowed = s.interrupt, p.controls(s)
+		s.backend.mu.Unlock()
 	}
-	s.backend.mu.Lock()
-	interrupt, allowed := s.interrupt, p.controls(s)
-	s.backend.mu.Unlock()
 	if interrupt == nil {
-		return false, nil
+		return p.engine.activity.Kill(&p.Caller, func(r activity.Running) bool { return int64(r.ProcessID) == pid }), nil
 	}
 	if !allowed {
 		return false, problem.New(problem.Forbidden, "only administrators can interrupt the sessions of other users")
@@ -119,27 +123,46 @@ func (p *postgres) signal(pid int64, fatal error) (bool, error) {
 	return true, nil
 }
 
-// activity returns the rows of pg_stat_activity.
-func (p *postgres) activity() (rows []map[string]string) {
+// activity returns the rows of pg_stat_activity: the connections, and the running statements of the
+// other interfaces.
+func (p *postgres) activity() []map[string]string {
+	rows := map[uint32]map[string]string{}
 	for _, found := range p.engine.backends.Range {
 		s, _ := found.(*Session)
 		s.backend.mu.Lock()
 		if s.interrupt != nil && p.controls(s) {
-			rows = append(rows, s.row(s.Status()))
+			rows[s.pid] = s.row(s.Status())
 		}
 		s.backend.mu.Unlock()
 	}
-	return rows
+	for _, r := range p.engine.activity.Running(&p.Caller) {
+		row, started := rows[r.ProcessID], expr.IntOf(expr.TimestampTZ, r.Started.UnixMicro()).String()
+		if row == nil {
+			row = activityRow(r.ProcessID, r.Owner.Name, r.Interface, started)
+			rows[r.ProcessID] = row
+			if r.Address != "" {
+				row["client_addr"] = r.Address
+			}
+		}
+		row["state"], row["query"], row["query_start"] = "active", r.Text(), started
+		row["query_id"] = strconv.FormatInt(int64(r.Piece.ShapeID()), 10)
+	}
+	return slices.Collect(maps.Values(rows))
+}
+
+// activityRow returns the columns of pg_stat_activity that do not depend on the statement.
+func activityRow(pid uint32, user, application, started string) map[string]string {
+	return map[string]string{
+		"datid": strconv.Itoa(pgcatalog.DatabaseOID), "datname": pgcatalog.Database, "pid": strconv.Itoa(int(pid)), "backend_type": "client backend",
+		"usename": user, "usesysid": strconv.Itoa(int(pgcatalog.RoleOID(user))), "application_name": application, "backend_start": started,
+	}
 }
 
 // row describes a backend that is locked.
 func (b *backend) row(status Status) map[string]string {
-	row := map[string]string{
-		"datid": strconv.Itoa(pgcatalog.DatabaseOID), "datname": pgcatalog.Database, "pid": strconv.Itoa(int(b.pid)), "usename": b.caller.Name, "backend_type": "client backend",
-		"application_name": b.visible.Load().ApplicationName, "query": strings.ToValidUTF8(string(b.statement), ""),
-		"backend_start": expr.IntOf(expr.TimestampTZ, b.started).String(),
-		"state":         [...]string{Idle: "idle", InTransaction: "idle in transaction", Failed: "idle in transaction (aborted)"}[status],
-	}
+	row := activityRow(b.pid, b.caller.Name, b.visible.Load().ApplicationName, expr.IntOf(expr.TimestampTZ, b.started).String())
+	row["query"] = strings.ToValidUTF8(string(b.statement), "")
+	row["state"] = [...]string{Idle: "idle", InTransaction: "idle in transaction", Failed: "idle in transaction (aborted)"}[status]
 	if b.active.Load() {
 		row["state"] = "active"
 	}

@@ -45,7 +45,7 @@ var errFailed = problem.New(problem.FailedTransaction, "an earlier statement of 
 // localState returns the state of b's session, or a new one if b is nil.
 func (b *block) localState() *call.Local {
 	if b == nil {
-		return new(call.Local)
+		return &call.Local{ProcessID: newProcessID()}
 	}
 	return b.local
 }

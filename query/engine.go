@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/sequence"
+	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/define"
@@ -83,6 +84,8 @@ type Options struct {
 	RegistrationTTL time.Duration
 	// of a request's statements together, default none
 	StatementTimeout time.Duration
+	// SlowStatement is the duration from which a statement is logged; default never.
+	SlowStatement time.Duration
 	// MaxTransactions limits the interactive transactions of each user; default no limit.
 	MaxTransactions int
 	// TransactionMemory is the budget of all interactive transactions; default no limit.
@@ -181,6 +184,7 @@ type Engine struct {
 	open         openTransactions
 	budget       *txbudget.Budget
 	backends     backends
+	activity     *activity.Tracker
 	stopLocks    func()
 	stopViews    func()
 	sequences    *sequence.Service
@@ -199,6 +203,7 @@ func New(o Options) (*Engine, error) {
 		return nil, fmt.Errorf("clear temporary files: %w", err)
 	}
 	e := &Engine{Options: o, sessions: cache.NewSessions(o.MaxRegistrations, o.RegistrationTTL), policies: policy.New(o.Materializer, o.Log, o.Clock)}
+	e.activity = &activity.Tracker{Clock: o.Clock, Logger: o.Logger, Slow: o.SlowStatement}
 	e.budget = txbudget.New(o.TransactionMemory)
 	e.statements = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kalam_query_statements_total", Help: "Statements run, by the way they took."}, []string{"way"})
 	e.unflushed = prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -206,7 +211,7 @@ func New(o Options) (*Engine, error) {
 	}, []string{"read"})
 	system := describe.System{
 		Log: o.Log, Materializer: o.Materializer, Logger: o.Logger, Sessions: e.sessions, Settings: o.Settings, Storages: o.Storages, Subscriptions: o.Subscriptions, Caches: e.caches,
-		Clock: o.Clock,
+		Clock: o.Clock, Activity: e.activity,
 	}
 	var err error
 	e.reads, err = read.New(read.Options{

@@ -36,7 +36,7 @@ func (e *Engine) executeAs(ctx context.Context, st call.Statement, terms write.T
 	if err := e.check(ctx, &c, nil, pieces); err != nil {
 		return within(st, x, pieces, err)
 	}
-	err = e.runAll(identity.NewContext(ctx, caller), &c, nil, pieces, terms, out)
+	err = e.runAll(identity.NewContext(ctx, caller), &c, nil, pieces, terms, nil, out)
 	return within(st, x, pieces, err)
 }
 

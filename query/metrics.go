@@ -23,7 +23,9 @@ func (e *Engine) register() error {
 	}
 	memory := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "kalam_query_transaction_bytes", Help: "Estimated memory of the open transactions."},
 		func() float64 { return float64(e.budget.Used()) })
-	if err := errors.Join(e.Registerer.Register(memory), e.Registerer.Register(e.statements), e.Registerer.Register(e.unflushed)); err != nil {
+	slow := prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "kalam_query_slow_statements_total", Help: "Statements that took at least log.slow_statement."},
+		func() float64 { return float64(e.activity.Logged()) })
+	if err := errors.Join(e.Registerer.Register(slow), e.Registerer.Register(memory), e.Registerer.Register(e.statements), e.Registerer.Register(e.unflushed)); err != nil {
 		return fmt.Errorf("register metrics: %w", err)
 	}
 	return errors.Join(

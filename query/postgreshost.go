@@ -13,7 +13,8 @@ import (
 func (p *postgres) host(ctx context.Context) duck.Host {
 	o := p.options(p.visibleCatalog())
 	return o.Catalog.Open(pgcatalog.Server{
-		Zone: p.zone(), DefaultPartitions: p.engine.DefaultPartitions, Size: p.engine.descriptions.Size,
+		Activity: p.engine.activity,
+		Zone:     p.zone(), DefaultPartitions: p.engine.DefaultPartitions, Size: p.engine.descriptions.Size,
 		Position: func(q *catalog.Sequence) (int64, bool, error) {
 			at, err := p.engine.sequences.Position(ctx, q)
 			return at.Value, at.Called, err

@@ -29,5 +29,6 @@ func readsOnly(p parse.Piece) bool {
 	}
 	parsed, err := parse.Parse(p)
 	_, reads := read.QueryOf(parsed.Statement)
-	return err != nil || reads
+	_, kills := parsed.Statement.(parse.KillQuery) // it must not wait for the write that it cancels
+	return err != nil || reads || kills
 }

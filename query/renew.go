@@ -43,7 +43,7 @@ func (e *Engine) renewalAs(by *call.Call, user string) func() (identity.Caller, 
 // lags may have accepted credentials that were revoked through another node.
 func renewed(st call.Statement, statement parse.Statement) (call.Statement, error) {
 	switch statement.(type) {
-	case parse.Show, parse.Describe, parse.ClearCache, parse.Subscribe: // these work without a majority
+	case parse.Show, parse.Describe, parse.ClearCache, parse.ClearStatistics, parse.KillQuery, parse.Subscribe: // these work without a majority
 		return st, nil
 	}
 	if st.Renewed == nil {

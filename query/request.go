@@ -43,6 +43,8 @@ type Request struct {
 	Task Task
 	// makes a repeated request's writes take effect once; scoped by caller
 	IdempotencyKey string
+	// Interface names the protocol in system.running_statements; default "internal".
+	Interface string
 	// SessionName is the session as the client has named it. A retry must name the same one.
 	SessionName string
 	// is called before the result of each write that an earlier request has made; may be nil

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -28,7 +28,7 @@ func (e *Engine) Run(ctx context.Context, r Request, out Sink) error {
 }
 
 // request runs a request in the transaction block of its session, which may be nil.
-func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) error {
+func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) (err error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok || caller.Name == "" {
 		return problem.New(problem.Forbidden, "the request has no user")
@@ -42,13 +42,16 @@ func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) err
 	if r.Timeout <= 0 || e.StatementTimeout > 0 && r.Timeout > e.StatementTimeout {
 		r.Timeout = e.StatementTimeout
 	}
+	var cancel context.CancelFunc
 	if r.Timeout > 0 {
-		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
-		defer cancel()
+	} else {
+		ctx, cancel = context.WithCancel(ctx)
 	}
+	defer cancel()
+	now := e.Clock.Now()
 	c := &call.Call{
-		Caller: caller, Params: r.Params, Now: clock.Micros(e.Clock), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
+		Caller: caller, Params: r.Params, Now: now.UnixMicro(), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
 		CatchUp: e.Log.NewCatchUp(), Types: e.Materializer, Local: b.localState(), Timeout: r.Timeout, Describe: r.Describe,
 		Postgres: r.Postgres, ParamTypes: r.ParamTypes, LiteralStyle: r.LiteralStyle, UserMemory: r.UserMemory,
 	}
@@ -62,11 +65,18 @@ func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) err
 	if err := e.check(ctx, c, b, pieces); err != nil {
 		return err
 	}
+	var tracked *activity.Request
+	if _, translates := r.Task.(*LiveQuery); len(pieces) > 0 && !r.Describe && !translates {
+		client := activity.Client{Owner: activity.OwnerOf(&caller), Interface: cmp.Or(r.Interface, "internal"), Address: caller.Login.Address, ProcessID: c.Local.ProcessID}
+		tracked = e.activity.Start(client, pieces, now, cancel, out)
+		c.Usage, out = &tracked.Usage, tracked
+		defer func() { err = tracked.Finish(err) }()
+	}
 	if err := e.Log.Reach(ctx, r.AtLeast); err != nil {
 		return call.AsProblem(ctx, err)
 	}
 	once := e.once(&r, &caller)
-	err = e.runAll(ctx, c, b, pieces, write.Terms{Once: once, Steps: r.NotAtomic}, out)
+	err = e.runAll(ctx, c, b, pieces, write.Terms{Once: once, Steps: r.NotAtomic}, tracked, out)
 	return e.recall(ctx, c, r.SQL, pieces, once, err)
 }
 
@@ -78,12 +88,13 @@ func (e *Engine) check(ctx context.Context, c *call.Call, b *block, pieces []par
 	return cmp.Or(checkTransactions(pieces), checkLasting(c, pieces))
 }
 
-// runAll runs the statements of a batch, whose terms are those of each of them.
-func (e *Engine) runAll(ctx context.Context, c *call.Call, b *block, pieces []parse.Piece, terms write.Terms, out Sink) error {
+// runAll runs the statements of a batch, whose terms are those of each of them. tracked may be nil.
+func (e *Engine) runAll(ctx context.Context, c *call.Call, b *block, pieces []parse.Piece, terms write.Terms, tracked *activity.Request, out Sink) error {
 	batch := terms.Once
 	for i := 0; i < len(pieces); i++ {
+		tracked.Next(i)
 		terms.Once = batch.Statement(i + 1)
-		x := transaction{call: c, once: terms.Once, pieces: pieces, first: i, last: i, out: out}
+		x := transaction{call: c, once: terms.Once, pieces: pieces, first: i, last: i, out: out, tracked: tracked}
 		var err error
 		switch word := parse.TransactionWord(pieces[i]); {
 		case c.Describe && (word != "" || b == nil || b.status() == Idle):

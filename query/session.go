@@ -47,6 +47,7 @@ func (e *Engine) OpenSession() *Session {
 	local.Temporary, s.dropTemporary = e.definitions.ReserveTemporary()
 	s.copySettings()
 	e.backends.add(s)
+	local.ProcessID = s.pid
 	return s
 }
 

@@ -26,11 +26,8 @@ func (p *postgres) functions(name string) []pgfunc.Signature {
 	case "current_setting":
 		return []pgfunc.Signature{{Declaration: currentSetting, Emit: p.inlineSetting}}
 	case "pg_backend_pid":
-		var pid uint32
-		if p.inline(name); p.session() != nil {
-			pid = p.session().pid
-		}
-		return []pgfunc.Signature{{Declaration: "pg_backend_pid() int4", Template: fmt.Sprintf("CAST(%d AS INTEGER)", pid)}}
+		p.inline(name)
+		return []pgfunc.Signature{{Declaration: "pg_backend_pid() int4", Template: fmt.Sprintf("CAST(%d AS INTEGER)", p.Local.ProcessID)}}
 	}
 	return nil
 }
@@ -73,6 +70,8 @@ func effects(name string) []string {
 		return []string{"pg_sleep(float8) void"}
 	case "pg_cancel_backend", "pg_terminate_backend":
 		return []string{name + "(int4) bool"}
+	case "pg_stat_statements_reset":
+		return []string{name + "(oid?, oid?, int8?) void"}
 	case "pg_advisory_unlock_all":
 		return []string{name + "() void"}
 	}
@@ -128,6 +127,8 @@ func (p *postgres) runEffect(ctx context.Context, name string, args []expr.Value
 		return p.signalBackend(args[0].Int(), nil)
 	case "pg_terminate_backend":
 		return p.signalBackend(args[0].Int(), errTerminated)
+	case "pg_stat_statements_reset":
+		return void, clearStatistics(p.engine.activity, p.Caller, args...)
 	case "pg_advisory_unlock_all":
 		p.Local.Advisory.UnlockAll(ctx)
 		return void, nil

@@ -190,6 +190,10 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.killJob(ctx, st, x)
 	case parse.KillLiveQuery:
 		sum, err = e.killLiveQuery(ctx, st, once, x)
+	case parse.KillQuery:
+		sum, err = killQuery(e.activity, st.Caller, x.ID)
+	case parse.ClearStatistics:
+		err = clearStatistics(e.activity, st.Caller)
 	case parse.ClearCache:
 		err = e.clearCache(st)
 	case parse.Subscribe:
@@ -210,7 +214,8 @@ func (e *Engine) show(ctx context.Context, st call.Statement, x parse.Show, term
 
 func mayBeInTransaction(st parse.Statement) bool {
 	switch st.(type) {
-	case parse.Select, parse.Decode, parse.Insert, parse.Update, parse.Delete, parse.Merge, parse.Truncate, parse.Explain, parse.Show, parse.ShowCreate, parse.Describe:
+	case parse.Select, parse.Decode, parse.Insert, parse.Update, parse.Delete, parse.Merge, parse.Truncate, parse.Explain, parse.Show, parse.ShowCreate, parse.Describe,
+		parse.KillQuery:
 		return true
 	}
 	return false

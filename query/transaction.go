@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -58,6 +59,7 @@ type transaction struct {
 	pieces      []parse.Piece // of the request
 	first, last int           // places of BEGIN and of the end
 	out         Sink
+	tracked     *activity.Request // may be nil
 }
 
 // lastOf returns the place of the COMMIT or ROLLBACK that ends the transaction begun at first.
@@ -98,10 +100,12 @@ func (e *Engine) transact(ctx context.Context, x transaction) error {
 // runIn runs the statements once.
 func (e *Engine) runIn(ctx context.Context, x transaction, tx *write.Transaction) error {
 	for i := x.first + 1; i < x.last; i++ {
+		x.tracked.Advance(i)
 		if err := e.run(ctx, x.call, x.pieces[i], write.Terms{Transaction: tx}, tx); err != nil {
 			return x.blame(ctx, i, tx.Blame(ctx, err))
 		}
 	}
+	x.tracked.Advance(x.last)
 	return nil
 }
 
@@ -120,6 +124,7 @@ func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
 	replayed := false
 	x.once.OnReplay = func() { replayed = true }
 	for i := x.first; i <= x.last; i++ {
+		x.tracked.Advance(i)
 		if err := b.run(ctx, x.call, x.pieces[i], x.once, held); err != nil {
 			return x.blame(ctx, i, err)
 		}

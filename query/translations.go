@@ -104,6 +104,9 @@ func (p *postgres) translateText(piece parse.Piece, text string) (t *translation
 	}
 	if size := len(text) + len(t.SQL) + 64*len(t.Params); t.Analyzed && !p.volatile && size < maxTranslationBytes/4 {
 		t.source, _ = parse.SplitVerbatim(text) // piece would keep the whole request in memory
+		for i := range t.source {
+			t.source[i].KeepShapeID()
+		}
 		cache.byText[text], cache.bytes = t, cache.bytes+size
 	}
 	return t, nil

@@ -30,6 +30,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		RegistrationTTL:   time.Duration(s.config.SessionCache.TTLSeconds) * time.Second,
 		Threads:           s.config.Limits.QueryThreads,
 		StatementTimeout:  s.config.Limits.Statement,
+		SlowStatement:     s.config.Log.SlowStatement,
 		MaxTransactions:   s.config.Limits.Transactions,
 		TransactionMemory: s.config.Limits.Memory / 4,
 		IdleTransaction:   s.config.Limits.IdleTransaction,

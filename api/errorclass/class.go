@@ -169,6 +169,8 @@ func ofState(code problem.Code) Class {
 		return Class{http.StatusGatewayTimeout, "57014"}
 	case problem.Cancelled:
 		return Class{statusClientClosedRequest, "57014"}
+	case problem.Killed:
+		return Class{http.StatusConflict, "57014"}
 	case problem.Overloaded:
 		return Class{http.StatusServiceUnavailable, "53000"}
 	case problem.RateLimited:

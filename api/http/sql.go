@@ -46,6 +46,10 @@ func (s *Server) sql(c echo.Context) error {
 func (s *Server) sqlRequest(c echo.Context, w wire.SQLRequest) (q query.Request, err error) {
 	own := s.ownLimits(c)
 	q = query.Request{Session: sessionOf(c.Request().Context()), SQL: w.SQL, Namespace: w.Namespace, NotAtomic: w.Atomic != nil && !*w.Atomic, Describe: w.Describe}
+	q.Interface = "http"
+	if c.Request().Context().Value(connectionKey{}) != nil {
+		q.Interface = "websocket"
+	}
 	if q.Postgres = w.Dialect == "postgres"; !q.Postgres && w.Dialect != "" && w.Dialect != "kalam" {
 		return q, problem.New(problem.BadRequest, "there is no dialect %q", w.Dialect).WithHint("use kalam or postgres")
 	}

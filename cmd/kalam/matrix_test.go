@@ -205,7 +205,10 @@ func statements() map[string]need {
 		"RotateTokenKey": {access: identity.Admin, sql: `ALTER TOKEN KEY ROTATE`},
 		"Insert":         {access: identity.Insert, sql: `INSERT INTO app.t VALUES (1, 'two') ON CONFLICT DO NOTHING`},
 		"KillJob":        {access: user, sql: `KILL JOB 'none'`, gives: "unknown_job"},
+		"KillQuery":      {access: user, sql: `KILL QUERY 1`, gives: "not_found"},
 		"KillLiveQuery":  {access: user, sql: `KILL LIVE QUERY 'none'`, gives: "unknown_live_query"},
+
+		"ClearStatistics": {access: identity.Admin, sql: `CLEAR STATISTICS`},
 		"Merge": {access: identity.Update | read, sql: `MERGE INTO app.t USING (SELECT 1 AS n) s ON t.id = s.n
 			WHEN MATCHED THEN UPDATE SET body = 'merged'`},
 
@@ -300,7 +303,7 @@ func forEverybody() []string {
 		"system.materialized_views", "system.view_errors", "system.dependencies", "system.table_activity", "system.history_starts",
 		"system.namespaces", "system.tables", "system.views", "system.jobs", "system.live_queries", "system.roles", "system.role_members",
 		"system.grants", "system.tokens", "system.acls", "system.columns", "system.indexes", "system.sessions", "system.subscriptions", "system.users",
-		"system.comments", "information_schema.sequences",
+		"system.comments", "system.running_statements", "system.statement_statistics", "information_schema.sequences",
 		"information_schema.table_constraints", "information_schema.key_column_usage", "information_schema.schemata",
 		"information_schema.tables", "information_schema.views", "information_schema.columns", "information_schema.column_privileges",
 	}

@@ -197,6 +197,10 @@ func doorSettings(t *testing.T) []setting {
 		{"log.level", `"debug"`, func(s *served) {
 			s.until("the log has a line for debugging", func() bool { return strings.Contains(s.output.String(), `"level":"DEBUG"`) })
 		}},
+		{"log.slow_statement", `"1ns"`, func(s *served) {
+			s.sql(`SELECT 'a value' AS logged`)
+			s.until("the statement is logged", func() bool { return strings.Contains(s.output.String(), "SELECT $1 AS logged") })
+		}},
 		{"log.format", `"json"`, func(s *served) { s.want(s.output.String(), `{"time":`) }},
 		{"session_cache.max_registrations_per_session", "3", func(s *served) {
 			s.await(`SELECT capacity FROM system.caches WHERE cache = 'sessions'`, "3")

@@ -246,6 +246,8 @@ func (s Storage) BudgetEntries() (map[uint32]uint64, error) {
 type Log struct {
 	Level  string `koanf:"level" doc:"Minimum severity of the messages that are logged to standard error: debug, info, warn or error."`
 	Format string `koanf:"format" doc:"Format of log messages: text or json."`
+
+	SlowStatement time.Duration `koanf:"slow_statement" doc:"Minimum duration of the SQL statements that are logged, without their values. 0: none are logged."`
 }
 
 // Default returns the configuration of a server that is started without a configuration file,
@@ -274,6 +276,6 @@ func Default() Config {
 			Subscriber: 1 << 20, Subscribers: 256 << 20, LiveResult: 16 << 20, MinFree: 256 << 20, IdempotencyMax: 1_000_000, IdempotencyAge: 24 * time.Hour,
 		},
 		Storage: Storage{Backend: BackendPebble, RedisPrefix: "kalam", Cache: 64 << 20, UndoBytes: 128 << 20, SegmentBytes: 64 << 20, DefaultPartitions: 4},
-		Log:     Log{Level: "info", Format: "text"},
+		Log:     Log{Level: "info", Format: "text", SlowStatement: time.Second},
 	}
 }

@@ -161,6 +161,7 @@ func (c Config) ranges() []error {
 		within("limits.address_live_queries", c.Limits.AddressLiveQueries, 0, 1e9),
 		within("limits.address_total_requests", c.Limits.TotalRequests, 0, 1e9),
 		within("limits.address_total_connections", c.Limits.TotalConnections, 0, 1e9),
+		within("log.slow_statement", c.Log.SlowStatement, 0, most),
 		within("limits.statement", c.Limits.Statement, 0, most),
 		within("limits.query_memory", c.Limits.QueryMemory, 64<<20, large),
 		within("limits.expression_steps", c.Limits.ExpressionSteps, 1<<16, 1<<34),

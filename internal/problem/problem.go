@@ -97,6 +97,7 @@ const (
 	TooExpensive Code = "too_expensive" // an expression needs more steps or bytes than its budget
 	Timeout      Code = "timeout"       // it took too long; a write may have been done
 	Cancelled    Code = "cancelled"     // the caller has cancelled or disconnected
+	Killed       Code = "killed"        // by KILL QUERY or pg_cancel_backend; do not retry
 	Overloaded   Code = "overloaded"    // there are too many requests; try again later
 	RateLimited  Code = "rate_limited"  // this caller sends too many; try again after Retry
 	NotReady     Code = "not_ready"     // the node is starting; nothing was written

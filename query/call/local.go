@@ -19,6 +19,8 @@ type Local struct {
 	Drawn    catalog.Drawn
 	// Translations is a cache of package query.
 	Translations any
+	// ProcessID is the result of pg_backend_pid.
+	ProcessID uint32
 
 	// Session is the *query.Session. Without one, it and the following fields are zero.
 	Session      any

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/sequence"
+	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/read"
 )
@@ -27,6 +28,7 @@ type System struct {
 	Clock         clock.Clock
 	Logger        *slog.Logger
 	Sessions      *cache.Sessions
+	Activity      *activity.Tracker
 	Settings      []Setting
 	Storages      func() []Storage      // called for each query of them; nil: there are none
 	Subscriptions func() []Subscription // likewise

@@ -47,14 +47,8 @@ func (s *System) storages(*catalog.Catalog) (rows [][]expr.Value) {
 		}
 		return expr.IntOf(expr.BigInt, n)
 	}
-	text := func(s string) expr.Value {
-		if s == "" {
-			return expr.Value{}
-		}
-		return expr.TextOf(s)
-	}
 	for _, one := range s.Storages() {
-		rows = append(rows, append(textsOf(one.Name, one.Kind, one.Place), size(one.Bytes), size(one.Free), text(one.Endpoint), text(one.Error)))
+		rows = append(rows, append(textsOf(one.Name, one.Kind, one.Place), size(one.Bytes), size(one.Free), nonEmpty(one.Endpoint), nonEmpty(one.Error)))
 	}
 	return rows
 }

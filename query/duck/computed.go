@@ -27,6 +27,8 @@ type Computed struct {
 	Stored bool
 	// Private means that the rows may quote user data, so Shows also applies to monitoring roles.
 	Private bool
+	// RowsFor replaces Rows and Shows in a Private table whose values depend on the caller.
+	RowsFor func(caller identity.Caller) [][]expr.Value
 	// Hosted, if not nil, returns the column names of a table that Read.Host supplies.
 	Hosted func() []string
 
@@ -85,6 +87,9 @@ func (t *Computed) fill(ctx context.Context, conn *Conn, c *catalog.Catalog) err
 
 // fillFor puts the rows that a caller sees into a table of the connection's transaction.
 func (t *Computed) fillFor(ctx context.Context, conn *Conn, c *catalog.Catalog, caller identity.Caller) error {
+	if t.RowsFor != nil {
+		return t.put(ctx, conn, "temp", "main", t.RowsFor(caller))
+	}
 	rows := slices.DeleteFunc(t.Rows(c), func(row []expr.Value) bool { return !t.Shows(c, caller, row) })
 	return t.put(ctx, conn, "temp", "main", rows)
 }

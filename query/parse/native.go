@@ -102,6 +102,9 @@ func (n *native) statement(word string) Statement {
 	case "kill":
 		return n.kill()
 	case "clear":
+		if n.accept("statistics") {
+			return n.finish(ClearStatistics{})
+		}
 		n.expect("cache")
 		return n.finish(ClearCache{})
 	case "show":
@@ -164,6 +167,9 @@ func (n *native) definition(word string) Statement {
 func (n *native) kill() Statement {
 	if n.accept("job") {
 		return n.finish(KillJob{ID: n.literal()})
+	}
+	if n.accept("query") {
+		return n.finish(KillQuery{ID: n.literal()})
 	}
 	n.expect("live")
 	n.expect("query")

@@ -23,6 +23,8 @@ type Piece struct {
 
 	normal *NormalForm // see WithNormalForm
 	passes []pass      // how text was made of the statement as it was sent
+
+	shapeID uint64 // see KeepShapeID
 }
 
 // newPiece returns the statement that has the given tokens in sql[from:].

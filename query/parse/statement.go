@@ -260,6 +260,15 @@ type KillJob struct{ ID string }
 // KillLiveQuery is KILL LIVE QUERY 'ID'.
 type KillLiveQuery struct{ ID string }
 
+// KillQuery is KILL QUERY ID.
+type KillQuery struct{ ID string }
+
+// ClearStatistics is CLEAR STATISTICS.
+type ClearStatistics struct{}
+
+func (KillQuery) statement()       {}
+func (ClearStatistics) statement() {}
+
 // ClearCache is CLEAR CACHE.
 type ClearCache struct{}
 

@@ -181,7 +181,7 @@ func foreignSyntaxes() []foreignSyntax {
 		{"compact ^ _", "write COMPACT TABLE table"},
 		{"repair ^ _", "write REPAIR TABLE table [ACCEPT DATA LOSS]"},
 		{"flush ^ _", "write FLUSH TABLE table"},
-		{"kill ^ _", "write KILL JOB 'id' or KILL LIVE QUERY 'id'"},
+		{"kill ^ _", "write KILL QUERY id, KILL JOB 'id' or KILL LIVE QUERY 'id'"},
 		{"^ replace into", "write INSERT OR REPLACE INTO"},
 		{"insert ^ ignore", "write INSERT OR IGNORE INTO"},
 		{"insert ^ _", "write INSERT INTO table"},

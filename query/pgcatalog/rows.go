@@ -40,7 +40,7 @@ var generators = map[string]func(*snapshot, *rows){
 	"pg_statio_user_tables": tableStatistics, "pg_stat_all_indexes": indexStatistics, "pg_stat_user_indexes": indexStatistics,
 
 	"pg_cursors": sessionRows, "pg_locks": sessionRows, "pg_prepared_statements": sessionRows, "pg_settings": sessionRows,
-	"pg_stat_activity": sessionRows,
+	"pg_stat_activity": sessionRows, "pg_stat_statements": pgStatStatements, "pg_available_extensions": pgAvailableExtensions,
 
 	"character_sets": characterSets, "check_constraints": checkConstraints, "column_privileges": columnPrivileges, "columns": standardColumns,
 	"constraint_column_usage": constraintColumnUsage, "enabled_roles": enabledRoles, "information_schema_catalog_name": catalogName,
@@ -142,6 +142,8 @@ func valueOf(x any, t *expr.Type) expr.Value {
 		return expr.TextOf(fmt.Sprint(x))
 	case t.Kind == expr.Real:
 		return expr.FloatOf(t.Kind, v.Convert(reflect.TypeFor[float32]()).Float())
+	case t.Kind == expr.Double:
+		return expr.FloatOf(t.Kind, v.Convert(reflect.TypeFor[float64]()).Float())
 	case v.CanUint():
 		return expr.IntOf(t.Kind, int64(v.Uint()))
 	default:

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/dump"
 )
@@ -28,6 +29,8 @@ type Server struct {
 	Standalone func(*catalog.StoredView) (string, error)
 	// Restate returns a definition in PostgreSQL's dialect.
 	Restate func(Definition) string
+	// Activity may be nil.
+	Activity *activity.Tracker
 }
 
 // snapshot has the objects that the caller may know. Relations and functions read nothing else, so

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	pg "github.com/pganalyze/pg_query_go/v6"
+
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 )
@@ -28,6 +30,15 @@ func isExtension(text string, rejected bool) bool {
 		return slices.ContainsFunc(ownObjects, parse.TokenAt(text, first.End).Is)
 	}
 	return slices.ContainsFunc(ownStatements, first.Is) || rejected && slices.ContainsFunc(extendedStatements, first.Is)
+}
+
+// installsStatements reports whether a statement creates the built-in extension pg_stat_statements, or
+// comments on it as pg_dump's output does.
+func installsStatements(n *pg.Node) bool {
+	if c := n.GetCommentStmt(); c.GetObjtype() == pg.ObjectType_OBJECT_EXTENSION {
+		return c.GetObject().GetString_().GetSval() == pgcatalog.StatementsExtension
+	}
+	return n.GetCreateExtensionStmt().GetExtname() == pgcatalog.StatementsExtension
 }
 
 const historyHint = "AS OF and CHANGES belong to Kalam's dialect: use kalam sql or POST /v1/sql"

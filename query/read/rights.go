@@ -51,7 +51,7 @@ func (r *reading) checkSelect(c *catalog.Catalog, caller identity.Caller) error 
 		return r.columns.check(c, caller, r.table)
 	case r.view != nil:
 		return c.RequireOnView(caller, identity.Select, r.view)
-	case r.whole && !catalog.Watches(caller), !r.whole && r.computed.Shows == nil && r.computed.Hosted == nil:
+	case r.whole && !catalog.Watches(caller), !r.whole && r.computed.Shows == nil && r.computed.RowsFor == nil && r.computed.Hosted == nil:
 		return catalog.DeniedSystem(r.computed.Namespace + "." + r.computed.Name)
 	}
 	return nil

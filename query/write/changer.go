@@ -53,6 +53,7 @@ func (c *changer) run(ctx context.Context) error {
 		return checkLeaseFree(c.table, c.Text)
 	}
 	if fixed {
+		c.Usage.Read("key", int64(len(keys)))
 		return c.byKey(ctx, keys, left.NeedsRecheck())
 	}
 	err := c.bySearch(ctx, left)
@@ -120,7 +121,9 @@ func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 	}
 	w := &writing{statement: c.statement, table: c.table, returning: c.returning}
 	c.search, c.batch.found = expr.NewBudget(searchAllowance()), true
-	for row, err := range c.Changes().Rows(access.To(left, nil), v, false) {
+	path, before := access.To(left, nil), c.looked
+	defer func() { recordSearch(c.Usage, path, left, int64(c.looked-before)) }()
+	for row, err := range c.Changes().Rows(path, v, false) {
 		if err != nil {
 			return err
 		}

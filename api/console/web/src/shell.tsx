@@ -11,6 +11,7 @@ import {
   SquareTerminal,
   Sun,
   Table2,
+  Timer,
   Waves,
   Workflow,
 } from 'lucide-react';
@@ -32,6 +33,7 @@ const pages = [
   { path: 'queues', title: 'Queues', icon: Inbox, load: () => import('./pages/queues') },
   { path: 'live', title: 'Live queries', icon: Radio, load: () => import('./pages/live') },
   { path: 'lake', title: 'Lake', icon: Waves, load: () => import('./pages/lake') },
+  { path: 'statements', title: 'Statements', icon: Timer, load: () => import('./pages/statements') },
   { path: 'jobs', title: 'Jobs', icon: ListChecks, load: () => import('./pages/jobs') },
   { path: 'access', title: 'Access', icon: ShieldCheck, load: () => import('./pages/access/access') },
 ];

@@ -9,4 +9,5 @@ import './tables';
 import './streaming';
 import './access';
 import './locks';
+import './statements';
 import './large';

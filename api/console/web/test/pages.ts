@@ -16,6 +16,7 @@ export const pages: [name: string, route: string, text: string][] = [
   ['live', '/live', 'dashboard'],
   ['lake', '/lake', '0.parquet'],
   ['jobs', '/jobs', 'completed'],
+  ['statements', '/statements', 'SELECT'],
   ['users', '/access', 'bob'],
   ['grants', '/access?tab=grants', 'shop.customers.name'],
   ['policies', '/access?tab=policies', 'own_orders'],

@@ -1,0 +1,19 @@
+package postgres_test
+
+import "testing"
+
+func TestKillQueryOfConnection(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	a, b := s.connect(t), s.connect(t)
+	mustExec(t, a, "SELECT pg_advisory_lock(1)")
+	for _, sql := range []string{"SELECT pg_sleep(1000)", "SELECT pg_advisory_lock(1)"} {
+		waiting := b.PgConn().Exec(t.Context(), sql)
+		from := " FROM system.running_statements WHERE interface = 'postgres' AND query = '" + sql + "'"
+		awaitValue(t, a, "SELECT count(*)"+from, "1")
+		mustExec(t, a, "KILL QUERY "+firstValue(t, a, "SELECT id"+from))
+		hasState(t, waiting.Close(), "57014")
+	}
+	mustExec(t, b, "SELECT pg_sleep(0)")
+	returns(t, b, "SELECT calls || ' ' || errors FROM pg_stat_statements WHERE query = 'SELECT pg_sleep($1)'", "2 1")
+}

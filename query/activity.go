@@ -1,0 +1,39 @@
+package query
+
+import (
+	"strconv"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/activity"
+	"kalamlog.dev/kalam/query/pgcatalog"
+)
+
+// killQuery runs KILL QUERY.
+func killQuery(t *activity.Tracker, caller identity.Caller, id string) (Summary, error) {
+	n, err := strconv.ParseInt(id, 10, 64)
+	if err != nil || !t.Kill(&caller, func(r activity.Running) bool { return r.ID == n }) {
+		return Summary{}, problem.New(problem.NotFound, "there is no running statement %q on this node", id).
+			WithHint("system.running_statements lists the statements that you can cancel")
+	}
+	return Summary{RowCount: 1}, nil
+}
+
+// clearStatistics runs CLEAR STATISTICS or pg_stat_statements_reset. The optional arguments are a
+// user, a database and a query ID, for each of which 0 selects all.
+func clearStatistics(t *activity.Tracker, caller identity.Caller, args ...expr.Value) error {
+	if !caller.Admin {
+		return problem.New(problem.Forbidden, "only administrators can clear the statement statistics")
+	}
+	t.Reset(func(total *activity.Total) bool {
+		own := [...]int64{int64(pgcatalog.RoleOID(total.Owner.Name)), pgcatalog.DatabaseOID, total.QueryID}
+		for i, arg := range args {
+			if arg.Int() != 0 && arg.Int() != own[i] {
+				return false
+			}
+		}
+		return true
+	})
+	return nil
+}
