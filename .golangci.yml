@@ -64,7 +64,7 @@ linters:
       ignore-constants: ['/internal/expr\.[a-z]'] # kinds that no column has
       ignore-types: # in switches over these a default stands for the members without a case
         - ^(github\.com/(apache|parquet-go|pganalyze|tidwall)/|google\.golang\.org/protobuf/|reflect\.)
-        - /(api/kafka/coordinator\.groupState|test/chaos/history\.(Kind|Outcome)|internal/expr\.(FunctionKind|Place)|internal/problem\.Code|link\.use)$
+        - /(api/kafka/coordinator\.groupState|test/chaos/history\.(Kind|Outcome)|internal/expr\.(FunctionKind|Place)|internal/problem\.(Code|Reason)|link\.use)$
         - /(materializer/catalog\.(MutationOp|Mismatch)|query/parse\.(AlterationKind|TokenKind|hidden)|subscribe\.EventType)$
     forbidigo:
       analyze-types: true

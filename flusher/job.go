@@ -60,6 +60,8 @@ type Status struct {
 	Started  int64
 	Finished int64
 	Node     uint64
+
+	deposed bool // a change of leader has interrupted it; not stored
 }
 
 // job is one run of a task. The actor creates it; its own goroutine runs it.

@@ -234,7 +234,7 @@ func (f *Flusher) interrupted() (list []interruptedJob, err error) {
 		if err != nil {
 			return nil, errors.Join(err, context.Cause(f.life))
 		}
-		if own == nil || own.Error == errDeposed.Error() {
+		if own == nil || own.deposed {
 			list = append(list, interruptedJob{s, manifest.ReadJob(v.Catalog(), r.Row.Column).Table(v.Catalog())})
 		}
 	}

@@ -164,6 +164,7 @@ func (r *runner) finish(ctx context.Context, err error) {
 		}
 	case errors.Is(err, errDeposed): // it stays active in system.jobs, so that the leader repeats it
 		r.status.State, r.status.Error, r.status.Finished = Failed, err.Error(), r.now()
+		r.status.deposed = true
 		r.tell()
 		return
 	case errors.Is(err, errDropped):

@@ -30,6 +30,9 @@ type Error struct {
 	RowsKept   int64 // of a write that is stored in steps: number of rows stored before the error
 	Conflict   *wire.Conflict
 	Constraint string // name of the violated constraint; may be empty
+
+	Schema, Table string // of the violated constraint; may be empty
+	Column        string // whose value is NULL or invalid; may be empty
 }
 
 func (e *Error) Error() string {
@@ -44,6 +47,7 @@ func newError(w *wire.Error, status int) *Error {
 	e := &Error{
 		Code: w.Code, Message: w.Message, Hint: w.Hint, SQLState: w.SQLState, Status: status,
 		Position: w.Position, Statement: w.Statement, Conflict: w.Conflict, Constraint: w.Constraint,
+		Schema: w.Schema, Table: w.Table, Column: w.Column,
 		RetryAfter: time.Duration(w.RetryAfter * float64(time.Second)),
 	}
 	if w.RowsKept != nil {

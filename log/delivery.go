@@ -83,7 +83,7 @@ func (p *proposer) commit(b *bundle) (statemachine.Result, error) {
 		case <-p.failure.done:
 			return result, errFailed(p.failure.err())
 		case <-late:
-			return result, problem.New(problem.Overloaded, "the group did not take the write; nothing was written").
+			return result, problem.New(problem.Overloaded, "the group did not take the write").NothingWritten().
 				WithHint("retry; if it goes on, see whether a majority of the nodes is up").Because(err)
 		}
 	}

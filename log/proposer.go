@@ -123,7 +123,7 @@ func (p *proposer) close() {
 }
 
 func errClosing() error {
-	return problem.New(problem.ShuttingDown, "the server is shutting down; nothing was written").WithHint("retry elsewhere or later")
+	return problem.New(problem.ShuttingDown, "the server is shutting down").NothingWritten().WithHint("retry elsewhere or later")
 }
 
 // propose is Log.Propose.
@@ -262,25 +262,25 @@ func (p *proposer) abandon(ctx context.Context, w *proposal) (Receipt, error) {
 func errNotSent(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	if errors.Is(cause, context.DeadlineExceeded) {
-		return problem.New(problem.Overloaded, "the write waited too long for its turn; nothing was written").
+		return problem.New(problem.Overloaded, "the write waited too long for its turn").NothingWritten().
 			WithHint("retry with a longer timeout").Because(cause)
 	}
-	return problem.New(problem.Cancelled, "the caller went away before the write was sent; nothing was written").Because(cause)
+	return problem.New(problem.Cancelled, "the caller went away before the write was sent").NothingWritten().Because(cause)
 }
 
 func errUnknown(cause error) error {
-	return problem.New(problem.Timeout, "the write was not confirmed in time; its outcome is unknown").
+	return problem.New(problem.Timeout, "the write was not confirmed in time; its outcome is unknown").WithReason(problem.OutcomeUnknown).
 		WithHint("repeat it with the same idempotency key, or read back what it should have written").Because(cause)
 }
 
 // errFailed is what a node answers that is about to end: others take the write, and so may this one when it
 // has started again.
 func errFailed(cause error) error {
-	message := "the node's storage has failed, and it ends"
+	p := problem.New(problem.ShuttingDown, "the node's storage has failed, and it ends")
 	if errors.Is(cause, ErrRemoved) {
-		message = "this node was removed from its cluster; nothing was written"
+		p = problem.New(problem.ShuttingDown, "this node was removed from its cluster").NothingWritten()
 	}
-	return problem.New(problem.ShuttingDown, "%s", message).WithHint("ask another node, or see the server's log").Because(cause)
+	return p.WithHint("ask another node, or see the server's log").Because(cause)
 }
 
 // send proposes bundle after bundle until the proposer closes.

@@ -55,7 +55,8 @@ func TestEntryThatNobodyCommits(t *testing.T) {
 	}
 	p.start(nil)
 	defer p.close()
-	if _, err := p.propose(testContext(t), []byte("batch"), ProposeOptions{}); !problem.Is(err, problem.Timeout) || !errors.Is(err, dragonboat.ErrTimeout) {
+	if _, err := p.propose(testContext(t), []byte("batch"), ProposeOptions{}); !problem.Is(err, problem.Timeout) ||
+		!problem.HasReason(err, problem.OutcomeUnknown) || !errors.Is(err, dragonboat.ErrTimeout) {
 		t.Errorf("the entry: %v", err)
 	}
 }

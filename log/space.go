@@ -178,7 +178,7 @@ func (s *space) admit(n int, frees bool) error {
 	}
 	err := s.refuse(free)
 	if err != nil && frees {
-		err = problem.New(problem.DiskFull, "less than half of limits.min_free is left on the disk of the data directory; nothing was written").
+		err = problem.New(problem.DiskFull, "less than half of limits.min_free is left on the disk of the data directory").NothingWritten().
 			WithHint("enlarge the disk, remove other files from it, or restart the node with a lower limits.min_free")
 	}
 	if err != nil {
@@ -191,7 +191,7 @@ func (s *space) admit(n int, frees bool) error {
 // refuse returns the error for a write that would leave free bytes, or nil if it is allowed.
 func (s *space) refuse(free int64) error {
 	if s.arePeersFull() {
-		return problem.New(problem.DiskFull, "too few nodes have free space on their disks; nothing was written").
+		return problem.New(problem.DiskFull, "too few nodes have free space on their disks").NothingWritten().
 			WithHint("free some space on them; writes go on by themselves then")
 	}
 	if s.free.Load() < 0 || !s.full() && free >= s.need.Load() {
@@ -201,7 +201,7 @@ func (s *space) refuse(free int64) error {
 }
 
 func errFull(dir string) error {
-	return problem.New(problem.DiskFull, "the disk of the data directory is full; nothing was written").
+	return problem.New(problem.DiskFull, "the disk of the data directory is full").NothingWritten().
 		WithHint("free some space or inodes in %s, lower a retention or drop a table; writes go on by themselves then", dir)
 }
 

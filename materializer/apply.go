@@ -187,7 +187,7 @@ func (a *applier) encode(t *catalog.Table, op row.ChangeOp) (effect, error) {
 	}
 	row, err := row.Encode(a.row[:0], t.Schema(), a.values)
 	if err != nil {
-		p, err := refusalOf(err)
+		p, err := refusalOf(t.ExplainNull(err, a.values))
 		return effect{refused: p}, err
 	}
 	a.row = row
@@ -214,7 +214,28 @@ func (a *applier) patch(t *catalog.Table, cur row.Stored, m *catalog.RawMutation
 		}
 		a.values[place] = v
 	}
-	return a.encode(t, row.Updated)
+	e, err := a.encode(t, row.Updated)
+	if p := e.refused; p != nil && p.Reason == problem.NullValue && assignsConstant(t, m, p.Column) {
+		e.refused = t.NullAssigned(p.Column, a.values) // the same error as if the proposer had found it
+	}
+	return e, err
+}
+
+// assignsConstant reports whether m sets a column to a value that does not depend on the row.
+func assignsConstant(t *catalog.Table, m *catalog.RawMutation, column string) bool {
+	for _, set := range m.Set {
+		if t.SchemaAt(m.Schema).Columns[set.Column].Name == column {
+			n, err := expr.Decode(set.Expr)
+			constant := err == nil
+			expr.Rewrite(n, func(n expr.Node) expr.Node {
+				_, isColumn := n.(expr.Column)
+				constant = constant && !isColumn
+				return n
+			})
+			return constant
+		}
+	}
+	return false
 }
 
 // assigned finds the place in the newest schema of a column that a Patch written in an older
@@ -270,7 +291,7 @@ func (a *applier) checked(t *catalog.Table, e effect) (effect, error) {
 			return effect{refused: p}, err
 		}
 		if v.Kind() == expr.Bool && !v.Bool() {
-			return refuse(c.Violation(t))
+			return refuse(c.Violation(t, row.Values()))
 		}
 	}
 	return e, nil

@@ -95,7 +95,7 @@ func (w *Writer) prepare(ctx context.Context, b *catalog.Batch) (log.GroupID, er
 }
 
 // ErrOutsideCatalogGroup refuses a transaction whose definitions and rows are in different groups.
-var ErrOutsideCatalogGroup = problem.New(problem.NotAtomic, "a transaction that changes definitions can write or validate rows only in the Raft group of the catalog; nothing was written").
+var ErrOutsideCatalogGroup = problem.New(problem.NotAtomic, "a transaction that changes definitions can write or validate rows only in the Raft group of the catalog").NothingWritten().
 	WithHint("run the definitions outside the transaction")
 
 // notAtomic refuses to write to two tables at once that live in different groups.
@@ -109,7 +109,7 @@ func (m *Materializer) notAtomic(a, b log.TableID) error {
 		}
 		return fmt.Sprintf("the table with id %d", id)
 	}
-	return problem.New(problem.NotAtomic, "%s and %s live in different Raft groups and cannot be written to at once; nothing was written", name(a), name(b)).
+	return problem.New(problem.NotAtomic, "%s and %s live in different Raft groups and cannot be written to at once", name(a), name(b)).NothingWritten().
 		WithHint("write to one table at a time, or create the tables in one schema without cluster.spread_tables")
 }
 
@@ -149,7 +149,7 @@ func (w *Writer) copyTo(ctx context.Context, group log.GroupID, freesSpace bool)
 		_, err = decodeResult(receipt.Result)
 	}
 	if problem.Is(err, problem.Timeout) { // of the copy, which does no harm; nothing else was sent
-		return problem.New(problem.Overloaded, "Raft group %d does not answer; nothing was written", group).WithHint("retry").Because(err)
+		return problem.New(problem.Overloaded, "Raft group %d does not answer", group).NothingWritten().WithHint("retry").Because(err)
 	}
 	return err
 }

@@ -60,7 +60,7 @@ func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID) error {
 		err = w.writeAccessFence(ctx, group, w.state.position())
 	}
 	if problem.Is(err, problem.Timeout) {
-		return problem.New(problem.Overloaded, "this change needs all Raft groups, and one does not respond; nothing was written").
+		return problem.New(problem.Overloaded, "this change needs all Raft groups, and one does not respond").NothingWritten().
 			WithHint("retry, or ask another node").Because(err)
 	}
 	return err
@@ -76,7 +76,7 @@ func (w *Writer) fenceAfter(ctx context.Context, group log.GroupID) error {
 		all.Go(func() error { return w.writeAccessFence(ctx, g.id, written) })
 	}
 	if err := all.Wait(); err != nil {
-		return problem.New(problem.Timeout, "the change was written, but not every Raft group has confirmed it").
+		return problem.New(problem.Timeout, "the change was written, but not every Raft group has confirmed it").WithReason(problem.Incomplete).
 			WithHint("repeat the statement until it succeeds, so that it also takes effect on lagging nodes").Because(err)
 	}
 	return nil

@@ -68,7 +68,7 @@ func (w *Writer) awaitLocks(ctx context.Context, batches ...*catalog.Batch) (loc
 		err = admission.Renew(ctx)
 	}
 	if isRedefined(before, w.locking.Catalog(), batches) {
-		err = problem.New(problem.Overloaded, "the table was altered before the write got its locks; nothing was written").
+		err = problem.New(problem.Overloaded, "the table was altered before the write got its locks").NothingWritten().
 			WithHint("try again").Because(ErrRedefined)
 	}
 	if err != nil {

@@ -59,11 +59,23 @@ func appendRefused(dst []byte, p *problem.Error, r *catalog.Refusal) []byte {
 	dst = binary.AppendUvarint(dst, uint64(r.Mutation))
 	dst = codec.AppendBytes(dst, r.Key)
 	dst = binary.AppendVarint(dst, r.Version)
-	if p.Constraint == "" && r.Table == 0 {
+	fields := optionalFields(p, r)
+	if r.Table == 0 && !slices.ContainsFunc(fields, func(f *string) bool { return *f != "" }) {
 		return dst
 	}
-	dst = binary.AppendUvarint(codec.AppendBytes(dst, p.Constraint), uint64(r.Table))
-	return codec.AppendBytes(dst, r.Detail)
+	dst = binary.AppendUvarint(dst, uint64(r.Table))
+	for _, f := range fields {
+		dst = codec.AppendBytes(dst, *f)
+	}
+	if e, ok := errors.AsType[*catalog.Evidence](p); ok {
+		return e.Append(dst)
+	}
+	return dst
+}
+
+// optionalFields lists the texts that not every refusal has, in the order of their encoding.
+func optionalFields(p *problem.Error, r *catalog.Refusal) []*string {
+	return []*string{&r.Detail, &p.State, &p.Schema, &p.Table, &p.Column, &p.Constraint, (*string)(&p.Reason), &p.Subject}
 }
 
 // appendResult encodes a batch that was applied, now or at an earlier time.
@@ -213,7 +225,13 @@ func decodeResult(raw []byte) (result, error) {
 		p := &problem.Error{Code: problem.Code(d.Bytes()), Message: string(d.Bytes()), Hint: string(d.Bytes())}
 		r := &catalog.Refusal{Mutation: int(d.UpTo(math.MaxInt32)), Key: string(d.Bytes()), Version: d.Varint()}
 		if len(d.Src) > 0 {
-			p.Constraint, r.Table, r.Detail = string(d.Bytes()), log.TableID(d.Uint32()), string(d.Bytes())
+			r.Table = log.TableID(d.Uint32())
+			for _, f := range optionalFields(p, r) {
+				*f = string(d.Bytes())
+			}
+		}
+		if len(d.Src) > 0 {
+			r.Evidence = catalog.DecodeEvidence(&d)
 		}
 		if !d.Bad {
 			return result{}, catalog.WithRefusal(p, r)

@@ -169,6 +169,6 @@ func (m *Materializer) ChangedSince(id log.TableID, timestamp int64) bool {
 func ErrAlreadyApplied(done string, refused *problem.Error) *problem.Error {
 	p := problem.New(problem.AlreadyApplied, "an earlier request with this idempotency key %s; its answer cannot be repeated: %s", done, refused.Message).
 		WithHint("these changes have taken effect: do not send them again with a new key").At(refused.Position)
-	p.Statement = refused.Statement
+	p.Statement, p.Object = refused.Statement, refused.Object
 	return p
 }

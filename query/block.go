@@ -121,7 +121,7 @@ func (b *block) control(ctx context.Context, c *call.Call, x parse.Transaction, 
 	case idle && x.Word == parse.BeginWord:
 		return b.begin(ctx, c, b.local.Settings.Modes().With(x))
 	case idle && (ends && !x.Chain || x.Word == parse.SetConstraintsWord || c.Postgres && x.Word == parse.SetModesWord):
-		sum.Warnings = []string{"there is no transaction in progress"}
+		sum.Warnings = []string{result.NoTransactionWarning}
 	case idle:
 		return problem.New(problem.NoTransaction, "this %s statement needs a transaction", strings.ToUpper(x.Word)).WithHint("run BEGIN first")
 	case ends:
@@ -129,7 +129,7 @@ func (b *block) control(ctx context.Context, c *call.Call, x parse.Transaction, 
 	case b.failed != nil && (b.tx == nil || x.Word != parse.RollbackToWord):
 		return b.failed
 	case x.Word == parse.BeginWord:
-		sum.Warnings = []string{"there is already a transaction in progress"}
+		sum.Warnings = []string{result.InTransactionWarning}
 		return b.adjust(ctx, x)
 	case x.Word == parse.SetConstraintsWord:
 		return b.tx.SetConstraints(ctx, c, x.Constraints, x.Deferred)

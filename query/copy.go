@@ -113,5 +113,5 @@ func (t *CopyFrom) run(ctx context.Context, p *postgres, piece parse.Piece, out 
 	open := func() (write.Source, error) { return t.Open(ctx, columns) }
 	err = p.engine.writes.Copy(ctx, call.Statement{Call: &c, Text: piece.Text()}, terms, insert, open, out)
 	t.Failure, _ = errors.AsType[*write.CopyError](err)
-	return withApplyState(err)
+	return p.disclose(err)
 }

@@ -3,7 +3,6 @@ package query
 import (
 	"cmp"
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -101,8 +100,8 @@ func (p *postgres) runTranslated(ctx context.Context, c *call.Call, st *translat
 	if err := checkWritable(c, st.piece); err != nil {
 		return err
 	}
-	err := withApplyState(p.engine.runOnce(ctx, c, st.piece, p.terms, out))
-	if q := problem.As(err); q != nil && q.Code == problem.SyntaxError && strings.Contains(q.Message, pgfunc.LambdaItem) {
+	err := p.disclose(p.engine.runOnce(ctx, c, st.piece, p.terms, out))
+	if q := problem.As(err); q != nil && q.Reason == problem.UnexpectedToken && strings.HasPrefix(q.Subject, pgfunc.LambdaItem) {
 		return problem.New(problem.Unsupported, "this subquery or operation on the elements of an array is supported only in a query").Because(err)
 	}
 	if q := problem.As(err); q != nil && q.Position > 0 && st.Analyzed {
@@ -111,19 +110,12 @@ func (p *postgres) runTranslated(ctx context.Context, c *call.Call, st *translat
 	return st.piece.WithOriginalPosition(err)
 }
 
-var tooLong = regexp.MustCompile(`" has \d+ characters, \S+ holds \d+( \(row \d+\))?$`)
-
-// withApplyState restores the SQLSTATE of two errors. Of the errors of apply, only the code and the
-// message are known.
-func withApplyState(err error) error {
-	switch p := problem.As(err); {
-	case p == nil:
-	case p.Code == problem.OutOfRange && tooLong.MatchString(p.Message):
-		return p.WithState("22001")
-	case p.Code == problem.InvalidValue && p.Message == "division by zero":
-		return p.WithState("22012")
+// disclose releases the values of a row that was refused before it reached the log.
+func (p *postgres) disclose(err error) error {
+	if err == nil {
+		return nil
 	}
-	return err
+	return p.Catalog(p.engine.Materializer).Disclose(p.Caller, err)
 }
 
 // params converts the parameters that do not have their types yet, as those of HTTP.

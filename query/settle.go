@@ -36,7 +36,7 @@ func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error)
 		commit := once.Statement(i + 1)
 		receipt, err := e.outcome(ctx, c, commit)
 		if err != nil {
-			return problem.New(problem.Timeout, "the outcome of the COMMIT is still unknown").WithHint("repeat the request, on any node").Because(err)
+			return problem.New(problem.Timeout, "the outcome of the COMMIT is still unknown").WithReason(problem.OutcomeUnknown).WithHint("repeat the request, on any node").Because(err)
 		}
 		if !receipt.Replayed {
 			continue

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -25,7 +24,7 @@ func unfinished(err error, done string, node log.NodeID) error {
 		return nil
 	}
 	p := problem.As(leaderless(err))
-	cause := strings.TrimSuffix(p.Message, "; nothing was written") // true only of the last step
+	cause := p.BareMessage() // only the last step has written nothing
 	hint := "repeat the command to complete it"
 	if p.Code == problem.DiskFull {
 		hint = "free disk space, then " + hint

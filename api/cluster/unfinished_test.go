@@ -32,7 +32,7 @@ func (f *failingSteps) next(ctx context.Context) error {
 		f.step++
 	}
 	if f.step == f.fail+1 {
-		return problem.New(problem.DiskFull, "the disk is full; nothing was written")
+		return problem.New(problem.DiskFull, "the disk is full").NothingWritten()
 	}
 	return ctx.Err()
 }

@@ -52,7 +52,8 @@ func problemOfRouter(err *echo.HTTPError) *problem.Error {
 // wireError converts p to its wire format.
 func wireError(p *problem.Error) wire.Error {
 	w := wire.Error{
-		Code: string(p.Code), Message: p.Message, Hint: p.Hint, SQLState: errorclass.SQLState(p), Constraint: p.Constraint,
+		Code: string(p.Code), Message: p.Message, Hint: p.Hint, SQLState: errorclass.SQLState(p),
+		Schema: p.Schema, Table: p.Table, Column: p.Column, Constraint: p.Constraint,
 		Position: p.Position, Statement: p.Statement, RowsKept: p.Kept, RetryAfter: math.Ceil(p.Retry.Seconds()*1000) / 1000,
 	}
 	if c := p.Conflict; c != nil {

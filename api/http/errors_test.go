@@ -127,7 +127,7 @@ func TestErrorsOfTransactions(t *testing.T) {
 			t.Errorf("%s: %s, want %s", sql, a.body, state)
 		}
 	}
-	if w := wireError(&problem.Error{Code: problem.ForeignKey, Constraint: "c"}); w.SQLState != "23503" || w.Constraint != "c" {
+	if w := wireError(&problem.Error{Code: problem.ForeignKey, Object: problem.Object{Constraint: "c"}}); w.SQLState != "23503" || w.Constraint != "c" {
 		t.Errorf("got %+v", w)
 	}
 }

@@ -330,7 +330,5 @@ func inRow(n int64, err error) error {
 	if p == nil {
 		return err
 	}
-	q := *p
-	q.Message = tabular.RowPrefix(n) + p.Message
-	return &q
+	return p.WithPrefix(tabular.RowPrefix(n))
 }

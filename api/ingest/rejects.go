@@ -38,7 +38,7 @@ func NewRejects(t, target *catalog.Table, caller identity.Caller, now int64, ids
 
 // mutation returns the mutation that stores the text of invalid row number n.
 func (r *Rejects) mutation(n int64, text []byte, reason *problem.Error) (catalog.Mutation, error) {
-	message := strings.TrimPrefix(reason.Message, tabular.RowPrefix(n)) // the number has its own column
+	message := reason.BareMessage() // the number has its own column
 	if reason.Hint != "" {
 		message += " (" + reason.Hint + ")"
 	}

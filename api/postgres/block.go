@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
 )
 
 // block adds implicit transactions and the lifetime of portals to the session's transaction.
@@ -77,7 +78,7 @@ func (b *block) control(ctx context.Context, st *statement, out query.Sink) (tag
 	case b.implicit && (st.control != parse.CommitWord && st.control != parse.RollbackWord || chains(sql)):
 		return "", problem.New(problem.NoTransaction, "this %s statement can only be used in transaction blocks", tag)
 	case b.implicit:
-		b.conn.notice(noTransactionWarning)
+		b.conn.notice(result.NoTransactionWarning)
 	case b.failed && tag == "COMMIT": // but if the client has seen no error, as after a timeout, COMMIT fails
 		sql, tag = "ROLLBACK"+sql[parse.TokenAt(sql, 0).End:], "ROLLBACK"
 	}

@@ -10,6 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/api/errorclass"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/pgerror"
+	"kalamlog.dev/kalam/query/result"
 )
 
 var (
@@ -17,7 +19,13 @@ var (
 	errShutdown      = problem.New(problem.ShuttingDown, "terminating connection because the server is shutting down")
 	errCancelled     = problem.New(problem.Cancelled, "canceling statement due to user request")
 	errAborted       = problem.New(problem.FailedTransaction, "current transaction is aborted, commands ignored until end of transaction block")
-	errResultChanged = problem.New(problem.Unsupported, "cached plan must not change result type")
+	errResultChanged = problem.New(problem.Unsupported, "cached plan must not change result type").WithReason(resultChanged)
+)
+
+// These reasons identify errors that pass through the engine, which copies them.
+const (
+	resultChanged problem.Reason = "result changed"
+	enoughRows    problem.Reason = "enough rows"
 )
 
 // pgError returns an error with an SQLSTATE.
@@ -27,11 +35,6 @@ func pgError(state, format string, args ...any) *problem.Error {
 
 // violation returns the error for a message that the protocol does not allow.
 func violation(format string, args ...any) *problem.Error { return pgError("08P01", format, args...) }
-
-// isError is errors.Is for an error that may have passed through the engine, which copies it.
-func isError(err error, target *problem.Error) bool {
-	return problem.Is(err, target.Code) && problem.As(err).Message == target.Message
-}
 
 // after converts the position of an error in a statement to one in the text that begins with prefix.
 func after(prefix string, err error) error {
@@ -49,21 +52,16 @@ func withoutPosition(err error) error {
 	return err
 }
 
-// withUnknownOutcome distinguishes a write that the log has not confirmed, as after the loss of the
-// leader, from other timeouts. Drivers take 57014 to mean that the statement had no effect.
-func withUnknownOutcome(p *problem.Error) *problem.Error {
-	if p.Code != problem.Timeout || !strings.Contains(p.Message, "outcome is unknown") {
-		return p
-	}
-	return p.WithState("40003").WithHint("check whether the write took effect before you repeat it")
-}
-
 // sendError sends err with the severity ERROR or FATAL. The cause of a server fault is only logged.
 func (c *conn) sendError(severity string, err error) {
-	p := withUnknownOutcome(errorclass.Problem(err))
+	p := pgerror.Translate(errorclass.Problem(err))
 	m := &pgproto3.ErrorResponse{
 		Severity: severity, SeverityUnlocalized: severity, Code: errorclass.SQLState(p), Message: cString(p.Message),
-		Hint: cString(p.Hint), Position: int32(p.Position), ConstraintName: cString(p.Constraint),
+		Hint: cString(p.Hint), Position: int32(p.Position),
+		SchemaName: cString(p.Schema), TableName: cString(p.Table), ColumnName: cString(p.Column), ConstraintName: cString(p.Constraint),
+	}
+	if p.Table != "" && c.session != nil {
+		m.Detail = cString(pgerror.Detail(p, c.session.Style()))
 	}
 	if e, ok := errors.AsType[*contextError](err); ok {
 		m.Where = cString(e.where)
@@ -72,23 +70,20 @@ func (c *conn) sendError(severity string, err error) {
 		c.server.Logger.Error("statement failed", "client", c.address, "error", err, "cause", p.Err)
 		m.Hint = cmp.Or(m.Hint, "the server's log has the cause")
 	}
-	if isError(p, errResultChanged) {
+	if p.Reason == resultChanged {
 		m.Routine = "RevalidateCachedQuery" // tells drivers to prepare the statement again
 	}
-	nameViolated(m)
 	c.server.metrics.errors.WithLabelValues(m.Code).Inc()
 	c.sendText(m)
 }
-
-const noTransactionWarning = "there is no transaction in progress"
 
 // notice sends a warning.
 func (c *conn) notice(text string) {
 	m := &pgproto3.NoticeResponse{Severity: "WARNING", SeverityUnlocalized: "WARNING", Code: "01000", Message: cString(text)}
 	switch text {
-	case noTransactionWarning:
+	case result.NoTransactionWarning:
 		m.Code = "25P01"
-	case "there is already a transaction in progress":
+	case result.InTransactionWarning:
 		m.Code = "25001"
 	}
 	if c.session.Sends("warning") {

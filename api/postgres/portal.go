@@ -52,7 +52,7 @@ func (p *portal) close() {
 var (
 	errCannotRun   = problem.New(problem.WrongState, "the portal cannot be run")
 	errForwardOnly = problem.New(problem.WrongState, "cursor can only scan forward").WithHint("declare it with SCROLL")
-	errEnoughRows  = problem.New(problem.Cancelled, "the client needs no more rows")
+	errEnoughRows  = problem.New(problem.Cancelled, "the client needs no more rows").WithReason(enoughRows)
 	// errChangedMeanwhile replaces errResultChanged, after which drivers would repeat the statement.
 	errChangedMeanwhile = pgError("40003", "the result type changed while the statement ran; it may have taken effect")
 )
@@ -83,9 +83,9 @@ func (p *portal) stream(ctx context.Context, out *rowWriter, alone bool) (outcom
 	}
 	p.started, p.failed = true, true // it must not fetch from itself
 	o, err := out.conn.execute(ctx, p.statement, p.params, out)
-	if isError(err, errEnoughRows) {
+	if problem.HasReason(err, enoughRows) {
 		err = nil
-	} else if alone && !reads && isError(err, errResultChanged) {
+	} else if alone && !reads && problem.HasReason(err, resultChanged) {
 		err = errChangedMeanwhile
 	}
 	p.tag, p.failed, o.suspended = o.tag, err != nil, out.limit > 0 && out.sent == out.limit

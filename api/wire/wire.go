@@ -113,6 +113,12 @@ type Error struct {
 	Constraint string `json:"constraint,omitempty"`
 
 	Conflict *Conflict `json:"conflict,omitempty"` // the row that a refused write met
+
+	// the table of a violated constraint
+	Schema string `json:"schema,omitempty"`
+	Table  string `json:"table,omitempty"`
+	// the column whose value is NULL or invalid
+	Column string `json:"column,omitempty"`
 }
 
 // Conflict tells about the row for which a write was refused: duplicate_key, key_not_found,

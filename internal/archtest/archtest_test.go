@@ -44,6 +44,12 @@ var forOthers = map[string][]string{
 const client = "link"
 
 func TestImportsPointDown(t *testing.T) {
+	eachFile(t, func(pkg, path string) { checkFile(t, pkg, path) })
+}
+
+// eachFile visits the Go files of the module, except for tests.
+func eachFile(t *testing.T, visit func(pkg, path string)) {
+	t.Helper()
 	root := filepath.Join("..", "..")
 	seen := 0
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -61,7 +67,7 @@ func TestImportsPointDown(t *testing.T) {
 			return err
 		}
 		seen++
-		checkFile(t, filepath.ToSlash(pkg), path)
+		visit(filepath.ToSlash(pkg), path)
 		return nil
 	})
 	if err != nil {

@@ -2,6 +2,7 @@ package expr
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -75,7 +76,7 @@ func InColumn(name string, err error) error {
 		return fmt.Errorf("column %q: %w", name, err)
 	}
 	c := *p
-	c.Message = fmt.Sprintf("column %q: %s", name, p.Message)
+	c.Message, c.Column = fmt.Sprintf("column %q: %s", name, p.Message), name
 	return &c
 }
 
@@ -111,7 +112,8 @@ func fitText(v Value, t Type) (Value, error) {
 	}
 	end := byteOf(v.str, int64(most))
 	if strings.Trim(v.str[end:], " ") != "" {
-		return Value{}, problem.New(problem.OutOfRange, "%q has %d characters, %s holds %d", shorten(v.str), size, t.Declared(), most).WithState("22001")
+		return Value{}, problem.New(problem.OutOfRange, "%q has %d characters, %s holds %d", shorten(v.str), size, t.Declared(), most).
+			WithState("22001").WithReason(problem.VarcharTooLong).About(strconv.Itoa(most))
 	}
 	return TextOf(v.str[:end]), nil
 }

@@ -332,5 +332,5 @@ func outOfRange(v Value, to Type) error {
 }
 
 func invalidText(s string, to Type) *problem.Error {
-	return problem.New(problem.InvalidValue, "%q is not a valid %s", shorten(s), to)
+	return problem.New(problem.InvalidValue, "%q is not a valid %s", shorten(s), to).About(shorten(s))
 }

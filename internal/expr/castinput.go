@@ -81,7 +81,7 @@ func checkYear(s string, t Type) *problem.Error {
 		return nil
 	}
 	return problem.New(problem.InvalidValue, "%q is not a valid %s: the year comes first and needs four digits", shorten(s), t).
-		WithHint("write it as YYYY-MM-DD")
+		About(shorten(s)).WithHint("write it as YYYY-MM-DD")
 }
 
 // CheckCast refuses the cast of a constant text that DuckDB would read as another day than its

@@ -389,7 +389,7 @@ func (c *compiler) find(name string) int {
 }
 
 func (c *compiler) unknownColumn(name string) error {
-	p := problem.New(problem.UnknownColumn, "column %q does not exist", shorten(name))
+	p := problem.New(problem.UnknownColumn, "column %q does not exist", shorten(name)).About(shorten(name))
 	names := make([]string, len(c.fields))
 	for i, f := range c.fields {
 		names[i] = f.Name

@@ -127,7 +127,8 @@ func wrongArguments(name string, xs []operand) error {
 	for i, x := range xs {
 		types[i] = x.typ.Declared()
 	}
-	p := problem.New(problem.TypeMismatch, "no function %s(%s)", name, strings.Join(types, ", "))
+	list := strings.Join(types, ", ")
+	p := problem.New(problem.TypeMismatch, "no function %s(%s)", name, list).WithReason(problem.WrongArguments).About(list)
 	if f := functionOf(name); f != nil && f.about != "" {
 		return p.WithHint("it is %s: check the number and types of the arguments, or cast them", f.call)
 	}

@@ -32,7 +32,7 @@ func (c *compiler) bindUnary(n Unary) (operand, error) {
 }
 
 func unknownOperator(op string) error {
-	return problem.New(problem.UnknownFunction, "operator %s is not supported", shorten(op))
+	return problem.New(problem.UnknownFunction, "operator %s is not supported", shorten(op)).WithReason(problem.UnknownOperator)
 }
 
 // isBool binds x IS [NOT] TRUE and x IS [NOT] FALSE, which are never NULL.

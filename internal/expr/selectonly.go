@@ -81,7 +81,7 @@ func unknownFunction(name string) *problem.Error {
 	if kind := FunctionKindOf(name); kind != "" && kind != Refused {
 		return p.Because(&SelectOnly{What: "function " + name, Name: name, Kind: kind})
 	}
-	p = problem.New(problem.UnknownFunction, "function %q does not exist", shorten(name))
+	p = problem.New(problem.UnknownFunction, "function %q does not exist", shorten(name)).About(shorten(name))
 	if instead := InsteadOf(name); instead != "" {
 		return p.WithHint("%s", instead)
 	}
@@ -98,7 +98,7 @@ func CheckSelectFunction(function string) *problem.Error {
 	case Refused:
 		return problem.New(problem.Forbidden, "function %s is not allowed", function)
 	case "":
-		p := problem.New(problem.UnknownFunction, "function %q does not exist", shorten(function))
+		p := problem.New(problem.UnknownFunction, "function %q does not exist", shorten(function)).About(shorten(function))
 		if instead := InsteadOf(function); instead != "" {
 			return p.WithHint("%s", instead)
 		}

@@ -5,8 +5,10 @@
 package problem
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -115,12 +117,23 @@ type Error struct {
 	Kept      *int64    // rows stored of a stream that failed; nil: it was no stream
 	Conflict  *Conflict // the row that has caused the error; nil: none
 
-	Constraint string // name of the violated constraint; may be empty
-	State      string // an SQLSTATE that is more specific than that of Code; may be empty
+	Object
+	State string // an SQLSTATE that is more specific than that of Code; may be empty
+
+	// Code that handles an error uses these fields, and never inspects Message or Hint.
+	Reason  Reason
+	Subject string // the unknown name or the invalid text, unless Reason defines it; may be empty
 
 	Retry time.Duration // after which trying again makes sense; 0: not known
 
 	Err error // the cause, for the log of the server; users do not see it
+
+	bare string // see BareMessage
+}
+
+// Object names what an error is about. Each field may be empty.
+type Object struct {
+	Schema, Table, Column, Constraint string
 }
 
 // Conflict describes the row that has caused DuplicateKey, KeyNotFound or VersionConflict.
@@ -155,6 +168,44 @@ func (e *Error) WithState(state string) *Error {
 	c.State = state
 	return &c
 }
+
+// On returns a copy of e that names an object.
+func (e *Error) On(o Object) *Error {
+	c := *e
+	c.Object = o
+	return &c
+}
+
+// WithReason returns a copy of e with a Reason.
+func (e *Error) WithReason(r Reason) *Error {
+	c := *e
+	c.Reason = r
+	return &c
+}
+
+// About returns a copy of e with a Subject. It does not retain subject.
+func (e *Error) About(subject string) *Error {
+	c := *e
+	c.Subject = strings.Clone(subject)
+	return &c
+}
+
+// WithPrefix returns a copy of e whose message begins with a context, such as a row number.
+func (e *Error) WithPrefix(prefix string) *Error {
+	c := *e
+	c.Message, c.bare = prefix+e.Message, e.Message
+	return &c
+}
+
+// NothingWritten returns a copy of e whose message adds that the write had no effect.
+func (e *Error) NothingWritten() *Error {
+	c := *e
+	c.Message, c.bare = e.Message+"; nothing was written", e.Message
+	return &c
+}
+
+// BareMessage returns the message as it was before the last WithPrefix or NothingWritten.
+func (e *Error) BareMessage() string { return cmp.Or(e.bare, e.Message) }
 
 // At returns a copy of e with a 1-based character position in the statement.
 func (e *Error) At(position int) *Error {

@@ -347,7 +347,7 @@ func (c *CSV) broken(format string, args ...any) *problem.Error {
 	p := problem.New(problem.InvalidValue, format, args...)
 	p.Message = "line " + strconv.FormatInt(c.begins, 10) + ": " + p.Message
 	if c.rows > 0 {
-		p.Message = RowPrefix(c.rows) + p.Message
+		return p.WithPrefix(RowPrefix(c.rows))
 	}
 	return p
 }

@@ -169,7 +169,7 @@ func (s *JSON) take(n int) []byte {
 }
 
 func (s *JSON) tooLarge() *problem.Error {
-	return problem.New(problem.BodyTooLarge, "%sit is larger than %d bytes", RowPrefix(s.rows), s.maxRow).
+	return problem.New(problem.BodyTooLarge, "it is larger than %d bytes", s.maxRow).WithPrefix(RowPrefix(s.rows)).
 		WithHint("limits.row is the most that a row may take")
 }
 
@@ -184,7 +184,6 @@ func (s *JSON) endless(err error) error {
 
 // broken reports bad JSON at buf[at].
 func (s *JSON) broken(at int, format string, args ...any) *problem.Error {
-	p := problem.New(problem.BadJSON, format, args...)
-	p.Message = RowPrefix(s.rows) + p.Message
+	p := problem.New(problem.BadJSON, format, args...).WithPrefix(RowPrefix(s.rows))
 	return p.WithHint("byte %d of the body", s.base+int64(at)+1)
 }

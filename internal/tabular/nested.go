@@ -151,7 +151,7 @@ func (n *Nested) take() ([]byte, error) {
 	n.text = n.text[:0]
 	err := n.pass(func(part []byte) error {
 		if len(n.text)+len(part) > n.maxRow {
-			return problem.New(problem.BodyTooLarge, "%sit is larger than %d bytes", RowPrefix(n.rows), n.maxRow)
+			return problem.New(problem.BodyTooLarge, "it is larger than %d bytes", n.maxRow).WithPrefix(RowPrefix(n.rows))
 		}
 		n.text = append(n.text, part...)
 		return nil

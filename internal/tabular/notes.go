@@ -80,7 +80,7 @@ func (c *CSV) inspect() error {
 		case !comma:
 			w.settled = !w.integer
 		case w.integer && c.separator != ',':
-			return problem.New(problem.InvalidValue, "%scolumn %s: the point in %q may precede a fraction or separate thousands", RowPrefix(c.rows), c.names[w.place], text).
+			return problem.New(problem.InvalidValue, "column %s: the point in %q may precede a fraction or separate thousands", c.names[w.place], text).WithPrefix(RowPrefix(c.rows)).
 				WithHint("say which: decimal=point or decimal=comma")
 		case w.doubtful == "":
 			w.doubtful = string(text)

@@ -49,7 +49,7 @@ func (s *shaped) Next() ([]byte, error) {
 	}
 	if !expr.ValidJSON(string(event)) {
 		s.invalid = event
-		return nil, problem.New(problem.BadJSON, "%sit is not valid JSON", RowPrefix(s.Rows()))
+		return nil, problem.New(problem.BadJSON, "it is not valid JSON").WithPrefix(RowPrefix(s.Rows()))
 	}
 	s.row = s.shape.append(s.row[:0], event)
 	return s.row, nil

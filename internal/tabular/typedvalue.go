@@ -21,7 +21,7 @@ import (
 type badValue string
 
 func (b badValue) at(row int64) error {
-	return problem.New(problem.InvalidValue, "%s%s", RowPrefix(row), string(b))
+	return problem.New(problem.InvalidValue, "%s", string(b)).WithPrefix(RowPrefix(row))
 }
 
 // nanosecondNote is the Column.Note of times that are more precise than the types of tables.

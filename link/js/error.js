@@ -17,6 +17,9 @@ export class KalamError extends Error {
     this.hint = /** @type {string} */ (error.hint ?? '');
     this.sqlstate = /** @type {string} */ (error.sqlstate ?? '');
     this.constraint = /** @type {string} */ (error.constraint ?? '');
+    this.schema = /** @type {string} */ (error.schema ?? '');
+    this.table = /** @type {string} */ (error.table ?? '');
+    this.column = /** @type {string} */ (error.column ?? '');
     this.status = status;
     this.statement = Number(error.statement ?? 0);
     this.retryAfter = Number(error.retry_after ?? 0);

@@ -379,6 +379,12 @@ export class KalamError extends Error {
   readonly sqlstate: string;
   /** The name of the violated constraint, or "". */
   readonly constraint: string;
+  /** The schema of the violated constraint, or "". */
+  readonly schema: string;
+  /** The table of the violated constraint, or "". */
+  readonly table: string;
+  /** The column whose value is NULL or invalid, or "". */
+  readonly column: string;
   /**
    * HTTP status; 0 if the error ended a live query or came after the results of earlier statements.
    */

@@ -93,15 +93,15 @@ func (t *Table) validateChecks() error {
 }
 
 // Violation returns the error for a row of t that violates c.
-func (c Constraint) Violation(t *Table) *problem.Error {
+func (c Constraint) Violation(t *Table, values []expr.Value) *problem.Error {
 	if c.Guard != nil {
 		c.Name, c.NotNull = c.Guard.Name, c.Guard.NotNull
 	}
 	if c.NotNull != "" {
-		return problem.New(problem.NotNull, "column %q of %s is NOT NULL", c.NotNull, t.QualifiedName())
+		return t.notNull(c.NotNull, values)
 	}
 	p := problem.New(problem.CheckViolation, "the row breaks constraint %q of %s", c.Name, t.QualifiedName())
-	p.Constraint = c.Name
+	p.Object, p.Reason, p.Err = t.ConstraintObject(c.Name), problem.CheckFailed, t.RowEvidence(values)
 	if n, err := c.Node(); err == nil {
 		return p.WithHint("the constraint is CHECK %s", expr.SQL(n))
 	}

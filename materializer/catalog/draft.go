@@ -93,7 +93,7 @@ func (d *Drafter) Put(op MutationOp, values []expr.Value, set []bool) (Mutation,
 	}
 	encoded, err := row.Encode(d.memory.free, d.schema, r)
 	if err != nil {
-		return m, r, err
+		return m, r, d.table.ExplainNull(err, r)
 	}
 	m.Row = d.memory.keep(encoded)
 	return m, r, nil
@@ -118,7 +118,7 @@ func (d *Drafter) Patch(values []expr.Value, set []bool) (Mutation, error) {
 			return Mutation{}, err
 		}
 		if v.IsNull() && c.NotNull {
-			return Mutation{}, notNull(d.table, c)
+			return Mutation{}, d.missingValue(c.Name, nil)
 		}
 		m.Set = append(m.Set, Assignment{Column: i, Expr: expr.Literal{Value: v}})
 	}
@@ -151,7 +151,7 @@ func (d *Drafter) Locate(values []expr.Value, set []bool) (log.Partition, []byte
 			return log.Partition{}, nil, err
 		}
 		if v.IsNull() {
-			return log.Partition{}, nil, notNull(d.table, c)
+			return log.Partition{}, nil, d.missingValue(c.Name, nil)
 		}
 		row[i] = v
 	}
@@ -195,7 +195,7 @@ func (d *Drafter) complete(values []expr.Value, set []bool) ([]expr.Value, error
 			return nil, err
 		}
 		if v.IsNull() && c.NotNull {
-			return nil, notNull(d.table, *c)
+			return nil, d.missingValue(c.Name, d.failingRow(row[:i], values, set))
 		}
 		if !own {
 			row, own = d.scratch(), true
@@ -310,6 +310,9 @@ func assignInput(c row.Column, v expr.Value) (expr.Value, error) {
 func AssignColumn(c row.Column, v expr.Value) (expr.Value, error) {
 	out, err := expr.AssignValue(v, c.Type)
 	if err != nil {
+		if c.Spelling == "bpchar" && problem.HasReason(err, problem.VarcharTooLong) {
+			err = problem.As(err).WithReason(problem.CharTooLong)
+		}
 		return expr.Value{}, expr.InColumn(c.Name, err)
 	}
 	return c.Trim(out), nil
@@ -325,7 +328,25 @@ func castColumn(c row.Column, v expr.Value) (expr.Value, error) {
 	return c.Trim(out), nil
 }
 
-func notNull(t *Table, c row.Column) error {
-	return problem.New(problem.NotNull, "column %q of %s is NOT NULL", c.Name, t.QualifiedName()).
-		WithHint("give %q a value, or create the column with a DEFAULT", c.Name)
+func (d *Drafter) missingValue(column string, values []expr.Value) error {
+	return d.table.notNull(column, values).WithHint("give %q a value, or create the column with a DEFAULT", column)
+}
+
+// failingRow completes a row that has NULL after the columns in done. It returns nil if another
+// value is invalid too.
+func (d *Drafter) failingRow(done, values []expr.Value, set []bool) []expr.Value {
+	all := make([]expr.Value, len(d.schema.Columns))
+	for i := copy(all, done) + 1; i < len(all); i++ {
+		if c := &d.schema.Columns[i]; c.Generated == nil {
+			v, err := d.columnValue(c, values[i], set[i])
+			if err != nil {
+				return nil
+			}
+			all[i] = v
+		}
+	}
+	if d.generated != nil && d.generate(all) != nil {
+		return nil
+	}
+	return all
 }

@@ -23,7 +23,7 @@ func (d *Drafter) Replace(values []expr.Value, set []bool, keep []int) (Mutation
 			return Mutation{}, err
 		}
 		if v.IsNull() && c.NotNull {
-			return Mutation{}, notNull(d.table, *c)
+			return Mutation{}, d.missingValue(c.Name, nil)
 		}
 		m.Set = append(m.Set, Assignment{Column: i, Expr: expr.Literal{Value: v.Clone()}})
 	}

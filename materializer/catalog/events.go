@@ -39,7 +39,7 @@ func eventVersion(c *row.Column, v expr.Value, given bool) (expr.Value, error) {
 	v, err := assignInput(*c, v)
 	if err == nil && v.Int() < 1 {
 		err = problem.New(problem.OutOfRange, "column %q is %d, but the versions of a stream begin at 1", c.Name, v.Int()).
-			WithHint("omit the version to append at the end")
+			On(problem.Object{Column: c.Name}).WithHint("omit the version to append at the end")
 	}
 	return v, err
 }

@@ -32,9 +32,11 @@ func compileGenerated(b *expr.Budget, s *row.Schema, place int) (*expr.Program, 
 func CheckAssignable(c *row.Column) error {
 	switch {
 	case c.Generated != nil:
-		return problem.New(problem.GeneratedAlways, "column %q is a generated column and only accepts DEFAULT", c.Name)
+		return problem.New(problem.GeneratedAlways, "column %q is a generated column and only accepts DEFAULT", c.Name).
+			On(problem.Object{Column: c.Name})
 	case c.Identity() == row.Always:
 		return problem.New(problem.GeneratedAlways, "column %q is GENERATED ALWAYS AS IDENTITY and only accepts DEFAULT", c.Name).
+			On(problem.Object{Column: c.Name}).
 			WithHint("INSERT accepts a value with OVERRIDING SYSTEM VALUE")
 	}
 	return nil

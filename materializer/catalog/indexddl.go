@@ -41,7 +41,7 @@ func (c *Catalog) createIndex(t *Table, ix *Index, columns []string) ([]Mutation
 	for _, column := range columns {
 		place, ok := t.Schema().Column(column)
 		if !ok {
-			return nil, withSuggestion(problem.New(problem.UnknownColumn, "column %q of %s does not exist", column, t.QualifiedName()), column, t.visible())
+			return nil, withSuggestion(problem.New(problem.UnknownColumn, "column %q of %s does not exist", column, t.QualifiedName()).About(column), column, t.visible())
 		}
 		ix.Columns = append(ix.Columns, t.Schema().Columns[place].ID)
 	}

@@ -11,8 +11,10 @@ import (
 )
 
 // Redact removes the values of columns that the caller may not read from the error of a rejected
-// batch. These are the key of the row and any values that the evaluation of a CHECK quotes.
+// batch. These are the key of the row and any values that the evaluation of a CHECK quotes. It
+// includes Disclose.
 func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
+	err = c.Disclose(caller, err)
 	refusal, ok := errors.AsType[*Refusal](err)
 	if ok && refusal.Table != 0 {
 		return c.WithDetail(caller, err)
@@ -50,6 +52,7 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 		}) {
 			return err
 		}
+		q.Reason, q.Subject, q.Column = "", "", ""
 		q.Message = "a value or a constraint of " + t.QualifiedName() + " cannot be evaluated for the row"
 		q.Hint = "the details are shown to users who may read all columns of its constraints"
 	default:
@@ -59,7 +62,9 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 }
 
 // WithDetail adds the values that have violated a key to err, if the caller may read their whole table.
+// It includes Disclose.
 func (c *Catalog) WithDetail(caller identity.Caller, err error) error {
+	err = c.Disclose(caller, err)
 	refusal, ok := errors.AsType[*Refusal](err)
 	if !ok || refusal.Detail == "" {
 		return err

@@ -19,15 +19,24 @@ type Refusal struct {
 	// Detail quotes values of Table; see Catalog.WithDetail.
 	Table  log.TableID
 	Detail string
+
+	Evidence *Evidence // nil unless a constraint is violated
 }
 
 func (r *Refusal) Error() string { return fmt.Sprintf("mutation %d, key %s", r.Mutation, r.Key) }
+
+func (r *Refusal) Unwrap() error {
+	if r.Evidence == nil {
+		return nil
+	}
+	return r.Evidence
+}
 
 // AsIfAbsent converts the error p of a rejected mutation of t to the error for a row that does not
 // exist. It still reveals that the key is unavailable for a new row.
 func (r *Refusal) AsIfAbsent(t *Table, m *Mutation, p *problem.Error) error {
 	if p.Code == problem.DuplicateKey {
-		p = &problem.Error{Code: p.Code, Message: p.Message, Constraint: p.Constraint}
+		p = &problem.Error{Code: p.Code, Message: p.Message, Object: p.Object, Reason: p.Reason}
 	} else {
 		p = DescribeMismatch(KeyAbsent, t, row.Stored{}, &RawMutation{Key: m.Key, Version: m.Version})
 	}
@@ -71,8 +80,7 @@ func DescribeMismatch(why Mismatch, t *Table, cur row.Stored, m *RawMutation) *p
 	}
 	switch why {
 	case KeyExists:
-		p := problem.New(problem.DuplicateKey, "key %s already exists in %s", key, name)
-		p.Constraint = t.PrimaryKeyName()
+		p := t.duplicateKey(m.Key)
 		if len(t.SequenceKeyColumns()) > 0 {
 			return p.WithHint("if the key was generated, advance its sequence with setval; only an upsert that specifies the key replaces the row")
 		}

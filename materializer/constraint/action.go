@@ -183,8 +183,12 @@ func (f *Enforcer) endAction(at catalog.TableKey, c child, err error) error {
 		return err
 	}
 	hidden := problem.New(p.Code, "foreign key %q cannot change a row of %s", at.Key.Name, at.Table.QualifiedName())
-	hidden.Constraint = p.Constraint
-	return hidden.Because(&catalog.Refusal{Mutation: c.cause.place, Table: at.Table.ID, Detail: p.Message})
+	hidden.Object, hidden.State = p.Object, p.State
+	evidence, violated := errors.AsType[*catalog.Evidence](err)
+	if violated {
+		hidden.Reason = p.Reason
+	}
+	return hidden.Because(&catalog.Refusal{Mutation: c.cause.place, Table: at.Table.ID, Detail: p.Message, Evidence: evidence})
 }
 
 // rewrite sets the referencing columns of a child, which may change its primary key.
@@ -209,7 +213,7 @@ func (f *Enforcer) rewrite(at catalog.TableKey, c child, raw []byte) error {
 		return err
 	}
 	if err != nil {
-		return err
+		return t.ExplainNull(err, values)
 	}
 	return f.write(t, m.Op, m.Address(), m.Row)
 }

@@ -153,7 +153,8 @@ func (f *Enforcer) checkMatch(at catalog.TableKey, v catalog.KeyValue) error {
 	if r == nil || !r.MatchFull || v.Prefix != nil || v.Parts == nil || !slices.ContainsFunc(r.Order, func(i int) bool { return !v.Parts[i].IsNull() }) {
 		return nil
 	}
-	return f.violation(at, new(f.newEvent(at, added, v))).WithHint("MATCH FULL requires that all columns are NULL, or none")
+	return f.violation(at, new(f.newEvent(at, added, v))).WithReason(problem.PartlyNull).
+		WithHint("MATCH FULL requires that all columns are NULL, or none")
 }
 
 // valueOf is Table.ValueOf with an error that quotes no value.
@@ -164,22 +165,33 @@ func (f *Enforcer) valueOf(at catalog.TableKey, r *row.Row) (catalog.KeyValue, e
 	}
 	p := problem.As(err)
 	return v, problem.New(p.Code, "index %q of %s cannot be computed for a row", at.Key.Label(), at.Table.QualifiedName()).
-		Because(&catalog.Refusal{Mutation: f.newEvent(at, added, v).place, Table: at.Table.ID, Detail: p.Message})
+		WithState(p.State).Because(&catalog.Refusal{Mutation: f.newEvent(at, added, v).place, Table: at.Table.ID, Detail: p.Message})
 }
 
-// violation returns the error for e. Only the Detail of its Refusal has values.
+// violation returns the error for e. Only its Refusal has values.
 func (f *Enforcer) violation(at catalog.TableKey, e *event) *problem.Error {
 	name, table, quoted := at.Key.Label(), at.Table.QualifiedName(), at
 	var p *problem.Error
 	switch {
 	case at.Key.IsUnique():
 		p = problem.New(problem.DuplicateKey, "a duplicate value violates unique constraint %q of %s", name, table)
+		p.Reason = problem.DuplicateValue
+		if f.built > 0 {
+			p.Reason = problem.ExistingDuplicate
+		}
 	case e.kind == added:
 		p = problem.New(problem.ForeignKey, "foreign key %q of %s references a row that does not exist", name, table)
+		p.Reason = problem.MissingParent
 	default:
 		p = problem.New(problem.ForeignKey, "foreign key %q of %s still references the row", name, table)
+		p.Reason = problem.StillReferenced
+	}
+	if !at.Key.IsUnique() {
 		if to := f.step.Candidate().Target(at.Table, at.Key); to.Key != nil {
-			quoted = to
+			p.Subject = to.Table.Name
+			if e.kind != added {
+				quoted = to
+			}
 		}
 	}
 	places := at.Table.ShownParts(at.Key)
@@ -188,6 +200,23 @@ func (f *Enforcer) violation(at catalog.TableKey, e *event) *problem.Error {
 		values[i] = fmt.Sprintf("%.100s", e.value.Parts[place].String())
 	}
 	detail := "(" + strings.Join(quoted.Table.PartNames(quoted.Key, places), ", ") + ") = (" + strings.Join(values, ", ") + ")"
-	p.Constraint = name
-	return p.Because(&catalog.Refusal{Mutation: e.place, Table: quoted.Table.ID, Detail: detail})
+	evidence := quoted.Table.KeyEvidence(quoted.Key, places, e.value.Parts)
+	if at.Table.Kind == catalog.User && p.Reason == problem.MissingParent && e.entry != nil {
+		evidence.Owner = f.ownerOf(at, e.entry) // a reference to a shared table does not include the user
+	}
+	p.Object = at.Table.ConstraintObject(name)
+	return p.Because(&catalog.Refusal{Mutation: e.place, Table: quoted.Table.ID, Detail: detail, Evidence: evidence})
+}
+
+// ownerOf returns the user whose row of a user table has an entry, or "".
+func (f *Enforcer) ownerOf(at catalog.TableKey, entry []byte) string {
+	holder := f.store(at).Get(entry)
+	if holder == nil {
+		return ""
+	}
+	key, err := row.DecodeKey(at.Table.Schema(), []byte(at.Table.Holder(holder).Key))
+	if err != nil {
+		return ""
+	}
+	return key[0].String()
 }

@@ -122,7 +122,7 @@ func (s *Service) ask(ctx context.Context, q *catalog.Sequence, r Request) (repl
 		case err == nil:
 			return reply, nil
 		case unknown && r.Set != nil:
-			return Reply{}, problem.New(problem.Timeout, "sequence %s may or may not have been set", r.Name).Because(err)
+			return Reply{}, problem.New(problem.Timeout, "sequence %s may or may not have been set", r.Name).WithReason(problem.OutcomeUnknown).Because(err)
 		case !unknown && !problem.Is(err, problem.Overloaded):
 			return Reply{}, err
 		case !clock.Sleep(ctx, leaderPoll):

@@ -163,19 +163,14 @@ func (s Statement) Locate(err error) error {
 	if p != nil && p.Code == problem.UnknownColumn {
 		return parse.ExplainUnknownColumn(s.Text, p)
 	}
-	if p != nil && p.Code == problem.InvalidValue {
-		text, _, _ := strings.Cut(strings.TrimPrefix(p.Message, `"`), `" is not a valid `)
-		return At(err, parse.LocateText(s.Text, text))
+	switch {
+	case p == nil || p.Subject == "" || p.Reason != "" || p.Column != "":
+	case p.Code == problem.InvalidValue:
+		return At(err, parse.LocateText(s.Text, p.Subject))
+	case p.Code == problem.UnknownFunction:
+		return At(err, parse.Locate(s.Text, p.Subject))
 	}
-	if p == nil || p.Position != 0 || p.Code != problem.UnknownFunction {
-		return err
-	}
-	_, rest, ok := strings.Cut(p.Message, `"`)
-	if !ok {
-		return err
-	}
-	name, _, _ := strings.Cut(rest, `"`)
-	return At(err, parse.Locate(s.Text, name))
+	return err
 }
 
 // Inner turns the position that an error has in a part of the statement into its position in the
@@ -203,5 +198,5 @@ func UnknownColumn(fields []expr.Field, name string, position int) error {
 	if _, err := expr.Compile(expr.Column{Name: name}, fields); err != nil {
 		return At(err, position)
 	}
-	return problem.New(problem.UnknownColumn, "column %q does not exist", name).At(position)
+	return problem.New(problem.UnknownColumn, "column %q does not exist", name).About(name).At(position)
 }

@@ -86,7 +86,7 @@ func (e *Engine) Rebuild(ctx context.Context, of call.Statement, once write.Once
 		case err != nil:
 			return nil, err
 		case t.Derived.Active == nil:
-			return nil, problem.New(problem.InvalidDefinition, "%s is still being built", t.QualifiedName()).WithHint("DROP MATERIALIZED VIEW cancels that")
+			return nil, problem.New(problem.InvalidDefinition, "%s is still being built", t.QualifiedName()).WithReason(problem.Incomplete).WithHint("DROP MATERIALIZED VIEW cancels that")
 		case st.Cancel && t.Derived.Next == nil:
 			return nil, nil
 		case st.Cancel:

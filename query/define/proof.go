@@ -169,8 +169,10 @@ func brokenBy(t *catalog.Table, c catalog.Constraint) error {
 		return errNotEmpty(t)
 	}
 	if c.NotNull != "" {
-		return problem.New(problem.NotNull, "column %q of %s holds NULL in rows that exist", c.NotNull, t.QualifiedName())
+		return problem.New(problem.NotNull, "column %q of %s holds NULL in rows that exist", c.NotNull, t.QualifiedName()).
+			On(t.ColumnObject(c.NotNull)).WithReason(problem.ExistingNull)
 	}
 	return problem.New(problem.CheckViolation, "rows that exist break constraint %q of %s", c.Name, t.QualifiedName()).
+		On(t.ConstraintObject(c.Name)).WithReason(problem.ExistingFailure).
 		WithHint("find them with WHERE NOT %s, or add the constraint NOT VALID", describe.Condition(c))
 }

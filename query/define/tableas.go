@@ -97,6 +97,12 @@ func asNamed(err error, unseen, def *catalog.Table) error {
 	}
 	q := *p
 	q.Message, q.Kept = strings.ReplaceAll(p.Message, unseen.QualifiedName(), def.QualifiedName()), nil
+	if q.Table == unseen.Name {
+		q.Schema, q.Table = def.Namespace, def.Name
+	}
+	if q.Constraint == unseen.PrimaryKeyName() {
+		q.Constraint = def.PrimaryKeyName()
+	}
 	return &q
 }
 

@@ -7,8 +7,8 @@ import (
 	"kalamlog.dev/kalam/query/duck"
 )
 
-// CodeOf returns Kalam's error code for a DuckDB error.
-func CodeOf(e *duck.Error) problem.Code {
+// codeOf returns Kalam's error code for a DuckDB error.
+func codeOf(e *duck.Error) problem.Code {
 	switch e.Subtype {
 	case "SYNTAX_ERROR":
 		return problem.SyntaxError
@@ -64,8 +64,8 @@ func binderCode(message string) problem.Code {
 	return problem.SyntaxError
 }
 
-// Advice joins the lines of DuckDB's advice into one, and shortens long lists of candidates.
-func Advice(text string) string {
+// advice joins the lines of DuckDB's advice into one, and shortens long lists of candidates.
+func advice(text string) string {
 	const most = 4
 	var lines []string
 	for l := range strings.SplitSeq(text, "\n") {
@@ -79,8 +79,8 @@ func Advice(text string) string {
 	return strings.Join(lines, " ")
 }
 
-// NameIn returns the n-th quoted name of a message.
-func NameIn(message string, n int) string {
+// nameIn returns the n-th quoted name of a message.
+func nameIn(message string, n int) string {
 	parts := strings.Split(message, `"`)
 	if len(parts) < 2*n {
 		return ""

@@ -12,12 +12,14 @@ import (
 )
 
 // phrase maps a DuckDB error message to a Kalam error. In message and hint, $1 expands to the first
-// capture group of match.
+// capture group of match. What message quotes first is the Subject of the error.
 type phrase struct {
 	match         *regexp.Regexp
 	code          problem.Code
 	message, hint string
 }
+
+const notComparable = `$1 and $2 cannot be compared`
 
 // phrases are tried in order.
 var phrases = []phrase{
@@ -59,7 +61,7 @@ var phrases = []phrase{
 	{regexp.MustCompile(`(?s)^(?:invalid )?time field (?:format|value out of range): "(.*?)"`), problem.InvalidValue, `"$1" is not a valid TIME`, `write it as HH:MM:SS[.ffffff]`},
 	{
 		regexp.MustCompile(`^Cannot compare values of type (.+) and (?:type )?(.+?)(?: in .*)? - an explicit cast is required`), problem.TypeMismatch,
-		`$1 and $2 cannot be compared`, `cast one of them: CAST(... AS $2)`,
+		notComparable, `cast one of them: CAST(... AS $2)`,
 	},
 	{
 		regexp.MustCompile(`^Cannot extract field '(.+?)' from expression "(.+?)" because it is not`), problem.UnknownColumn,
@@ -98,8 +100,8 @@ var (
 	functionState = regexp.MustCompile(`^((0A|21|22|3D|3F|42|54)[0-9A-Z]{3})?$`)
 )
 
-// Reword returns the Kalam error that replaces a DuckDB message, or nil if there is no translation.
-func Reword(message string) *problem.Error {
+// reword returns the Kalam error that replaces a DuckDB message, or nil if there is no translation.
+func reword(message string) *problem.Error {
 	if own, ok := strings.CutPrefix(message, duck.OwnError); ok {
 		code, text, _ := strings.Cut(own, ": ")
 		code, state, _ := strings.Cut(code, " ")
@@ -113,7 +115,10 @@ func Reword(message string) *problem.Error {
 			continue
 		}
 		fill := func(template string) string { return string(w.match.ExpandString(nil, template, message, m)) }
-		p := problem.New(w.code, "%s", fill(w.message))
+		p := problem.New(w.code, "%s", fill(w.message)).About(fill(nameIn(w.message, 1)))
+		if w.message == notComparable && fill("$2") == "TEXT" {
+			p.Reason, p.Subject = problem.ComparedWithText, fill("$1")
+		}
 		if w.code == problem.Ambiguous && message[m[4]:m[5]] == message[m[6]:m[7]] {
 			return p.WithHint("each table needs a name of its own: FROM t AS a, t AS b")
 		}
@@ -140,16 +145,16 @@ func meantType(name string) string {
 	return ""
 }
 
-// NoFunction returns the error for a function or operator that does not accept the given argument
+// noFunction returns the error for a function or operator that does not accept the given argument
 // types.
-func NoFunction(message, candidates string) *problem.Error {
+func noFunction(message, candidates string) *problem.Error {
 	call := strings.TrimSuffix(strings.TrimPrefix(message, "No function matches the given name and argument types '"), "'")
 	return notTaking(call, candidates)
 }
 
-// NoChoice returns the error for a call that DuckDB considers ambiguous, usually because its
+// noChoice returns the error for a call that DuckDB considers ambiguous, usually because its
 // arguments are strings.
-func NoChoice(message, candidates string) *problem.Error {
+func noChoice(message, candidates string) *problem.Error {
 	_, rest, _ := strings.Cut(message, `function call "`)
 	call, _, _ := strings.Cut(rest, `". In order`)
 	return notTaking(call, candidates)
@@ -157,6 +162,10 @@ func NoChoice(message, candidates string) *problem.Error {
 
 func notTaking(call, candidates string) *problem.Error {
 	name, arguments, _ := strings.Cut(strings.TrimSuffix(call, ")"), "(")
+	return wrongArguments(name, arguments, candidates).WithReason(problem.WrongArguments).About(arguments)
+}
+
+func wrongArguments(name, arguments, candidates string) *problem.Error {
 	if name == "+" && strings.Contains(arguments, "TEXT") {
 		return problem.New(problem.UnknownFunction, "operator does not exist: %s", strings.ReplaceAll(arguments, ", ", " + ")).
 			WithHint("|| joins texts; to add numbers cast the text: CAST(... AS INTEGER)")
@@ -204,9 +213,9 @@ const operatorLetters = "+-*/<>=~!@#%^&|?"
 // filePath matches the paths of data files.
 var filePath = regexp.MustCompile(`["']?(?:[\w.-]*/)+[^\s"']*\.parquet["']?`)
 
-// Clean replaces DuckDB's type names in a message with Kalam's, and removes the names of data files
+// clean replaces DuckDB's type names in a message with Kalam's, and removes the names of data files
 // and internal views.
-func Clean(m string) string {
+func clean(m string) string {
 	m = filePath.ReplaceAllString(m, "a data file")
 	return engineWords.Replace(m)
 }

@@ -228,15 +228,14 @@ func (n *native) fail(err error) {
 
 func (n *native) unexpected() {
 	if n.tok.Kind == TokenEnd {
-		n.fail(problem.New(problem.SyntaxError, "syntax error at end of input").At(charPosition(n.text, len(n.text))))
+		n.fail(errUnexpectedEnd.At(charPosition(n.text, len(n.text))))
 		return
 	}
 	if n.secret != nil && n.secret(n.tok) {
 		n.fail(problem.New(problem.SyntaxError, "syntax error").At(charPosition(n.text, n.tok.Start)).WithHint("%s", n.secretHint()))
 		return
 	}
-	n.fail(problem.New(problem.SyntaxError, "syntax error at or near \"%s\"", n.tok.Text).
-		At(charPosition(n.text, n.tok.Start)))
+	n.fail(unexpectedToken(n.tok.Text).At(charPosition(n.text, n.tok.Start)))
 }
 
 func (n *native) accept(word string) bool {

@@ -136,7 +136,7 @@ func (t *translator) prefix(e *pg.A_Expr) (expr.Node, error) {
 // unknownOperator returns the error for an operator that package expr does not support. A SELECT
 // may support it.
 func (t *translator) unknownOperator(e *pg.A_Expr, symbol string) error {
-	p := problem.New(problem.UnknownFunction, "operator %s does not exist", near(symbol)).At(t.at(e.Location))
+	p := problem.New(problem.UnknownFunction, "operator %s does not exist", near(symbol)).WithReason(problem.UnknownOperator).At(t.at(e.Location))
 	if expr.FunctionKindOf(symbol) != "" {
 		return p.Because(&expr.SelectOnly{What: "operator " + symbol, Kind: expr.Plain})
 	}

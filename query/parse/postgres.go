@@ -92,7 +92,7 @@ func pgProblem(p Piece, err error) error {
 	if position <= 0 || strings.Contains(e.Message, "end of input") {
 		position = charPosition(p.text, len(p.text))
 	}
-	return problem.New(problem.SyntaxError, "%s", p.asWritten(e)).At(position)
+	return GrammarError(p.asWritten(e)).At(position)
 }
 
 // asWritten returns the message of a syntax error with the user's token in place of its stand-in.

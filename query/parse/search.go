@@ -1,8 +1,6 @@
 package parse
 
 import (
-	"strings"
-
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -30,7 +28,7 @@ type Search struct {
 // expression, beyond stores the error in s.Beyond and returns nil.
 func (s *Search) beyond(err error) error {
 	// DuckDB has more operators, such as ^.
-	operator := problem.Is(err, problem.UnknownFunction) && strings.HasPrefix(problem.As(err).Message, "operator ")
+	operator := problem.HasReason(err, problem.UnknownOperator)
 	if !operator && !problem.Is(err, problem.Unsupported) && !problem.Is(err, problem.UnknownType) && s.From.Empty() && s.With.Empty() {
 		return err
 	}

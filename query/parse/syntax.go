@@ -11,13 +11,13 @@ import (
 // ExplainSyntax adds a hint to a syntax error that says what was probably meant. If the statement
 // is merely incomplete, it moves the error to the end.
 func ExplainSyntax(text string, p *problem.Error) *problem.Error {
-	if p.Code != problem.SyntaxError || p.Hint != "" || !strings.HasPrefix(p.Message, "syntax error at") {
+	if p.Hint != "" || p.Reason != problem.UnexpectedToken && p.Reason != problem.UnexpectedEnd {
 		return p
 	}
 	m := mistakeAt(text, p.Position)
 	if m.at == len(m.tokens)-1 && unfinished(text) {
 		m.at++
-		p = problem.New(problem.SyntaxError, "syntax error at end of input").At(charPosition(text, len(text)))
+		p = errUnexpectedEnd.At(charPosition(text, len(text)))
 	}
 	return p.WithHint("%s", m.hint())
 }
@@ -37,8 +37,7 @@ func unfinished(text string) bool {
 		return false
 	}
 	_, err = parsePG(&pieces[0])
-	p := problem.As(err)
-	return p != nil && strings.Contains(p.Message, "end of input")
+	return problem.HasReason(err, problem.UnexpectedEnd)
 }
 
 // mistake is a statement with a syntax error. tokens[at] is the token that the grammar did not

@@ -11,12 +11,8 @@ import (
 // of the name in the statement's text, and a hint if the user probably meant something other than a
 // column.
 func ExplainUnknownColumn(text string, p *problem.Error) *problem.Error {
-	parts := strings.Split(p.Message, `"`)
-	if p.Code != problem.UnknownColumn || len(parts) < 3 {
-		return p
-	}
-	name := parts[1]
-	if strings.Contains(p.Message, " in table ") && len(parts) > 4 {
+	name := p.Subject
+	if p.Code != problem.UnknownColumn || name == "" || p.Reason == problem.NotInTable {
 		return p
 	}
 	if p.Position == 0 {

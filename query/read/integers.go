@@ -42,7 +42,8 @@ func (p *Plan) withIntegers(st call.Statement, run func(call.Statement) error) e
 }
 
 func refusesBigInt(err error) bool {
-	return problem.Is(err, problem.UnknownFunction) && strings.Contains(problem.As(err).Message, "BIGINT")
+	return problem.Is(err, problem.UnknownFunction) && problem.HasReason(err, problem.WrongArguments) &&
+		strings.Contains(problem.As(err).Subject, "BIGINT")
 }
 
 // mixedParameters returns the numbers of the parameters that must stay BIGINT, because DuckDB gives

@@ -176,13 +176,12 @@ func isText(v expr.Value) bool { return v.Kind() == expr.Text }
 // expression. DuckDB reports that error before it returns a row.
 func (p *Plan) withLists(st call.Statement, run func(call.Statement) error) error {
 	first := run(st)
-	if !problem.Is(first, problem.TypeMismatch) {
+	if !problem.HasReason(first, problem.ComparedWithText) {
 		return first
 	}
-	name, compared := strings.CutSuffix(problem.As(first).Message, " and TEXT cannot be compared")
-	t, err := expr.ParseType(name)
+	t, err := expr.ParseType(problem.As(first).Subject)
 	numbers := p.untypedLists(st.Params)
-	if !compared || err != nil || len(numbers) != 1 {
+	if err != nil || len(numbers) != 1 {
 		return first
 	}
 	c, i := *st.Call, numbers[0]-1

@@ -2,9 +2,9 @@ package read
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/suggest"
 	"kalamlog.dev/kalam/query/duck"
@@ -19,71 +19,17 @@ func (p *Plan) readProblem(err error) error {
 	if !errors.As(err, &e) {
 		return err
 	}
-	q := p.translate(e).Because(err)
+	q := duckerror.Translate(e, duckerror.Scope{Suggest: p.meantColumn, Missing: p.missingIn}).Because(err)
 	if at := p.position(e.Position); at > 0 {
 		q = q.At(at)
 	}
 	if q.Code != problem.UnknownColumn {
 		return q
 	}
-	name := duckerror.NameIn(q.Message, 1)
-	if q.Position == 0 && name != "" {
-		q = q.At(parse.Locate(p.Text, name))
+	if q.Position == 0 && q.Subject != "" {
+		q = q.At(parse.Locate(p.Text, q.Subject))
 	}
 	return parse.ExplainUnknownColumn(p.Text, q)
-}
-
-// translate returns a problem for an error of DuckDB, without a position.
-func (p *Plan) translate(e *duck.Error) *problem.Error {
-	message, rest, _ := strings.Cut(duckerror.Clean(e.Message), "\n")
-	message, _, _ = strings.Cut(message, "'. You might")
-	message = strings.TrimRight(strings.TrimSpace(message), ".!")
-	switch {
-	case e.Type == "INTERNAL" || e.Type == "FATAL":
-		return problem.New(problem.Internal, "DuckDB failed on this query").WithHint("please report the query")
-	case e.IsDamage():
-		return problem.New(problem.Internal, "a data file of this query is damaged").
-			WithHint("repeat the query: the node then replaces the file, or names it if there is no intact copy")
-	case e.Type == "Out of Memory" && e.Quota.Memory > 0:
-		return problem.New(problem.OutOfMemory, "the query needs more memory than it may take: %s", e.Quota.Memory).
-			WithHint("narrow it, or raise the lowest of memory_limit in the request, query_memory of the user or token, and limits.memory_per_query")
-	case e.Subtype == "COLUMN_NOT_FOUND":
-		return problem.New(problem.UnknownColumn, "column %q does not exist", e.Name).WithHint("%s", p.meantColumn(e.Name, e.Candidates))
-	case strings.Contains(message, "does not have a column named"):
-		return problem.New(problem.UnknownColumn, "column %q does not exist in table %q", duckerror.NameIn(message, 2), duckerror.NameIn(message, 1)).
-			WithHint("%s", p.meantColumn(duckerror.NameIn(message, 2), ""))
-	case strings.HasPrefix(message, "Referenced table"):
-		if q := p.missingIn(duckerror.NameIn(message, 1), e.Position); q != nil {
-			return q
-		}
-		q := problem.New(problem.UnknownTable, "table %q is not part of this query", duckerror.NameIn(message, 1))
-		if known := duckerror.NameIn(rest, 1); known != "" {
-			return q.WithHint("columns here may be qualified with %q", known)
-		}
-		return q
-	case e.Subtype == "MISSING_ENTRY" && strings.Contains(e.Entry, "Function"):
-		q := problem.New(problem.UnknownFunction, "function %q does not exist", e.Name)
-		if instead := expr.InsteadOf(e.Name); instead != "" {
-			return q.WithHint("%s", instead)
-		}
-		if near := suggest.Closest(e.Name, strings.Split(strings.ReplaceAll(e.Candidates, " ", ""), ",")); near != "" {
-			return q.WithHint("did you mean %q?", near)
-		}
-		return q
-	case strings.HasPrefix(message, "No function matches"):
-		return duckerror.NoFunction(message, rest)
-	case strings.HasPrefix(message, "Could not choose a best candidate"):
-		return duckerror.NoChoice(message, rest)
-	}
-	message, column, named := strings.Cut(message, " when casting from source column ")
-	q := duckerror.Reword(message)
-	if q == nil {
-		q = problem.New(duckerror.CodeOf(e), "%s", message).WithHint("%s", duckerror.Advice(rest))
-	}
-	if named && column != "SUBQUERY" {
-		return problem.As(expr.InColumn(column, q))
-	}
-	return q
 }
 
 // missingIn returns a problem if the query uses a column that a table does not have, otherwise nil.
@@ -104,7 +50,7 @@ func (p *Plan) missingIn(table string, at int) *problem.Error {
 		}
 		for _, t := range p.Tables {
 			if _, ok := columnIn(ref, t, names[len(names)-1:]); !ok && strings.EqualFold(t.Name, ref.Name) {
-				return problem.New(problem.UnknownColumn, "column %q does not exist in table %q", column, table).WithHint("%s", p.meantColumn(column, ""))
+				return duckerror.NotInTable(column, table).WithHint("%s", p.meantColumn(column, ""))
 			}
 		}
 	}
@@ -134,25 +80,10 @@ func (p *Plan) nearest(name, candidates string) string {
 			}
 		}
 	}
-	_, err := expr.Compile(expr.Column{Name: strings.ToLower(name)}, fieldsNamed(names))
-	if q := problem.As(err); q != nil {
-		if _, quoted, ok := strings.Cut(q.Hint, `"`); ok {
-			near, _, _ := strings.Cut(quoted, `"`)
-			return near
-		}
+	if slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) }) {
+		return ""
 	}
-	return ""
-}
-
-// fieldsNamed returns fields with the given names, for functions that only look at names.
-func fieldsNamed(names []string) []expr.Field {
-	fields := make([]expr.Field, 0, len(names))
-	for _, n := range names {
-		if n != "" {
-			fields = append(fields, expr.Field{Name: n, Type: expr.Type{Kind: expr.Text}})
-		}
-	}
-	return fields
+	return suggest.Closest(name, names)
 }
 
 // explainSameNames replaces the error with which DuckDB refuses a table that has two columns whose

@@ -144,14 +144,11 @@ func (t *syntaxTree) problem(text string, pivots []parse.Pivot) error {
 	if err != nil {
 		at = len(text)
 	}
-	p := duckerror.Reword(t.Message)
-	if p == nil {
-		p = problem.New(problem.SyntaxError, "%s", t.Message)
-	}
+	p := duckerror.Syntax(t.Message)
 	switch {
-	case strings.HasSuffix(t.Message, `near "["`):
+	case p.Subject == "[":
 		p = p.WithHint("names are quoted like \"this\"")
-	case strings.HasSuffix(t.Message, `near ","`) && isBehindLimit(text[:min(at, len(text))]):
+	case p.Subject == "," && isBehindLimit(text[:min(at, len(text))]):
 		p = problem.New(problem.SyntaxError, "LIMIT takes one number").WithHint("write LIMIT 10 OFFSET 5")
 	}
 	return parse.ExplainSyntax(text, p.At(parse.CharPosition(text, unnamed(at, pivots))))

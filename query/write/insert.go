@@ -12,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duckerror"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -132,7 +131,7 @@ func (in *inserter) inRow(err error, i int) error {
 	if p == nil {
 		return err
 	}
-	if place, ok := in.schema.Column(duckerror.NameIn(p.Message, 1)); ok && p.Position == 0 {
+	if place, ok := in.schema.Column(p.Column); ok && p.Position == 0 {
 		p = p.At(parse.ValuePosition(in.Text, i, slices.Index(in.places, place)))
 	}
 	if len(in.Rows) == 1 {

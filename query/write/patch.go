@@ -144,8 +144,9 @@ func (p *patcher) check(s *row.Schema, place int, n expr.Node, excluded bool, po
 	if problem.Is(err, problem.InvalidValue) || problem.Is(err, problem.OutOfRange) {
 		err = expr.InColumn(c.Name, err)
 	}
-	if err == nil && v.IsNull() && c.NotNull {
-		err = problem.New(problem.NotNull, "column %q of %s must not be NULL", c.Name, p.table.QualifiedName())
+	// PostgreSQL refuses NULL only if the statement finds a row, which it quotes. Apply does the same.
+	if err == nil && v.IsNull() && c.NotNull && (!p.Translated || p.keys) {
+		err = p.table.NullAssigned(c.Name, nil)
 	}
 	return program, call.At(err, position)
 }

@@ -34,7 +34,7 @@ func needsQuery(err error) bool {
 	// DuckDB's function of the same name may accept other arguments. Its strftime, for example,
 	// accepts them in either order.
 	if problem.Is(err, problem.TypeMismatch) {
-		return strings.HasPrefix(problem.As(err).Message, "no function ")
+		return problem.HasReason(err, problem.WrongArguments)
 	}
 	return problem.Is(err, problem.UnknownFunction) || problem.Is(err, problem.UnknownType) || problem.Is(err, problem.Unsupported) && problem.As(err).Position == 0
 }
@@ -125,7 +125,7 @@ func (s *searcher) run(ctx context.Context) error {
 // explainAggregate rewords the error of a search whose SET clause has an aggregate. DuckDB
 // complains about the first column of the query, which the user has not written.
 func explainAggregate(err error) error {
-	if p := problem.As(err); p != nil && p.Code == problem.Grouping && p.Position == 0 && strings.Contains(p.Message, offsetColumn) {
+	if p := problem.As(err); p != nil && p.Code == problem.Grouping && p.Position == 0 && strings.Contains(p.Subject, offsetColumn) {
 		return problem.New(problem.Grouping, "SET cannot contain aggregates").WithHint("use a subquery: SET a = (SELECT max(a) FROM ...)")
 	}
 	return err
@@ -412,16 +412,11 @@ func (s *searcher) found(values []expr.Value) error {
 
 func (s *searcher) computedValue(c row.Column, v expr.Value) (expr.Value, error) {
 	v, err := expr.CastInput(v, c.Type)
-	if p := problem.As(err); p != nil {
-		q := *p
-		q.Message = "column \"" + c.Name + "\": " + p.Message
-		return v, &q
-	}
 	if err != nil {
-		return v, err
+		return v, expr.InColumn(c.Name, err)
 	}
-	if v.IsNull() && c.NotNull {
-		return v, problem.New(problem.NotNull, "column %q of %s must not be NULL", c.Name, s.table.QualifiedName())
+	if v.IsNull() && c.NotNull && (!s.Translated || s.mover != nil) { // see patcher.check
+		return v, s.table.NullAssigned(c.Name, nil)
 	}
 	row, err := result.Keep([]expr.Value{v})
 	if err != nil {

@@ -134,7 +134,7 @@ func (c *cutter) flush(kind partKind) {
 func (c *cutter) rejection(place int, r *row, fault error) []byte {
 	reason := fault.Error()
 	if p := problem.As(fault); p != nil {
-		reason = strings.TrimPrefix(p.Message, tabular.RowPrefix(int64(place+1))) + choice(p.Hint != "", " ("+optionsAsFlags.Replace(p.Hint)+")")
+		reason = p.BareMessage() + choice(p.Hint != "", " ("+optionsAsFlags.Replace(p.Hint)+")")
 	}
 	object := []byte(`{"row":` + strconv.Itoa(place+1))
 	for _, m := range [][2]string{{"source", c.namespace + "." + c.name}, {"reason", reason}, {"text", cut(r.String(), maxRow/8)}} {

@@ -125,7 +125,7 @@ func (o *objects) next() (*row, error) {
 		o.current.fault = err
 	} else if !o.whole {
 		if _, err := jsontext.Members(object, o.member); problem.As(err) != nil {
-			o.current.fault = invalid("%s%s", tabular.RowPrefix(o.reader.Rows()), problem.As(err).Message)
+			o.current.fault = invalid("%s", problem.As(err).Message).WithPrefix(tabular.RowPrefix(o.reader.Rows()))
 		}
 	}
 	o.current.identify(o.current.object)

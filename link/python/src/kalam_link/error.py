@@ -33,6 +33,12 @@ class KalamError(Exception):
         self.sqlstate: str = error.get("sqlstate", "")
         self.constraint: str = error.get("constraint", "")
         """The name of the violated constraint; may be empty."""
+        self.schema: str = error.get("schema", "")
+        """The schema of the violated constraint; may be empty."""
+        self.table: str = error.get("table", "")
+        """The table of the violated constraint; may be empty."""
+        self.column: str = error.get("column", "")
+        """The column whose value is NULL or invalid; may be empty."""
         self.status = status
         """HTTP status; 0 if the error ended a live query or came after earlier statements."""
         self.statement: int = error.get("statement", 0)
