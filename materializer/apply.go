@@ -28,6 +28,8 @@ type applier struct {
 	allowance expr.Allowance // of the batch; zero: no limit
 	budget    expr.Budget
 	overdrawn func() // not nil: the batch goes on without a limit if it exceeds its budget
+
+	visible func(row []byte) (bool, error) // see Preview.Visible; nil when the log is applied
 }
 
 // apply folds m over the row it addresses. The error reports damage; what the user did wrong is
@@ -117,6 +119,14 @@ func (a *applier) check(t *catalog.Table, cur row.Stored, m *catalog.RawMutation
 
 // condition evaluates m.where over the current row.
 func (a *applier) condition(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (catalog.Mismatch, *problem.Error, error) {
+	if a.visible != nil {
+		if ok, err := a.visible(cur.Raw); err != nil {
+			p, err := refusalOf(err)
+			return catalog.NoMismatch, p, err
+		} else if !ok {
+			return catalog.ConditionFalse, nil, nil
+		}
+	}
 	row, err := t.DecodeRow(cur.Raw)
 	if err != nil {
 		return catalog.NoMismatch, nil, err

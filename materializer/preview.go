@@ -27,6 +27,10 @@ type Preview struct {
 	// it fails, so does that call.
 	Admit func([]lock.Claim) error
 
+	// Visible, if set, receives the encoded row before the Where of a mutation is evaluated on it. If
+	// it returns false, so does the condition. mutation is an index in the batch of Add or Try.
+	Visible func(mutation int, row []byte) (bool, error)
+
 	// Commits makes Add check the deferred constraints too.
 	Commits bool
 
@@ -128,6 +132,10 @@ func (p *Preview) fold(b *catalog.Batch) error {
 	if err := p.load(b); err != nil {
 		s.overlay.rollback()
 		return err
+	}
+	if p.Visible != nil {
+		s.applier.visible = func(row []byte) (bool, error) { return p.Visible(s.place, row) }
+		defer func() { s.applier.visible = nil }()
 	}
 	s.watched = nil // the catalog may have changed
 	s.claiming, s.claims = p.Admit != nil, s.claims[:0]

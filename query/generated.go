@@ -74,7 +74,11 @@ func (e *Engine) Generated(ctx context.Context, table log.TableID, written []cat
 		if err != nil {
 			return g, err
 		}
-		values, shown := make([]expr.Value, len(places)), seen.Shows(&r)
+		shown, err := seen.Shows(&r)
+		if err != nil {
+			return g, err
+		}
+		values := make([]expr.Value, len(places))
 		for i, place := range places {
 			if shown || place == version {
 				values[i] = r.Column(place).Clone()

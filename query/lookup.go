@@ -160,7 +160,9 @@ func (e *Engine) row(t *catalog.Table, may *catalog.ColumnRights, key []expr.Val
 	if err != nil {
 		return Row{}, err
 	}
-	if !seen.Shows(&row.Row) {
+	if shown, err := seen.Shows(&row.Row); err != nil {
+		return Row{}, err
+	} else if !shown {
 		return Row{}, materializer.NoSuchKey(t, raw)
 	}
 	columns := t.Schema().Columns

@@ -89,7 +89,7 @@ func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request,
 	if err != nil {
 		return 0
 	}
-	vs, err := r.evaluateVisibility(ctx, owner, t, nil, func() {})
+	vs, err := r.evaluateVisibility(ctx, owner, t, q, statement, nil, func() {})
 	if err != nil {
 		return 0
 	}

@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/access"
 )
 
 // changeover sends a subscriber the difference that a change of its visibility causes. The
@@ -87,7 +86,7 @@ func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) erro
 	c.interim = slices.DeleteFunc(c.interim, func(q *liveQuery) bool { return q.bound.text == c.before.bound.text })
 	s.checkVisibility()
 	if t.Kind != catalog.Stream {
-		c.rows = newDifference(view, t, c.before, c.now, len(c.interim) > 0)
+		c.rows = s.registry.newDifference(view, t, c.before, c.now, len(c.interim) > 0)
 	} else if c.streamRows, err = newStreamRows(newStreamSource(&s.registry.options, view, t.ID), c.now); err != nil {
 		return err
 	}
@@ -109,8 +108,8 @@ func (c *changeover) read(ctx context.Context, b *batch, maxBytes int) (done boo
 			return b.size() < maxBytes, err
 		})
 	}
-	return c.rows.each(ctx, func(part *differencePart, r access.Row) (bool, error) {
-		err := c.compare(b, part, r.Key, r.Row, metadataOf(r.Partition, r.KeyedRow))
+	return c.rows.each(ctx, func(part *differencePart, p log.PartitionID, r materializer.KeyedRow) (bool, error) {
+		err := c.compare(b, part, r.Key, r.Row, metadataOf(p, r))
 		return b.size() < maxBytes, err
 	})
 }

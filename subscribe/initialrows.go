@@ -17,22 +17,19 @@ type initialRows interface {
 
 // newInitialRows returns a reader of the rows at v. The rows of a keyed table come from its current
 // state, those of a stream from the log and the data files.
-func newInitialRows(o *Options, v *materializer.View, q *liveQuery, lastRows int) (initialRows, error) {
+func (r *Registry) newInitialRows(v *materializer.View, q *liveQuery, lastRows int) (initialRows, error) {
 	stream := q.table.Kind == catalog.Stream
 	switch {
 	case stream && lastRows > 0:
-		return newLastStreamRows(newStreamSource(o, v, q.table.ID), q, lastRows)
+		return newLastStreamRows(newStreamSource(&r.options, v, q.table.ID), q, lastRows)
 	case stream:
-		return newStreamRows(newStreamSource(o, v, q.table.ID), q)
+		return newStreamRows(newStreamSource(&r.options, v, q.table.ID), q)
 	}
-	scan, err := newTableScan(v, q)
-	if err != nil {
-		return nil, err
-	}
+	scan := r.newTableScan(v, q.rowsPath(v))
 	if lastRows > 0 {
-		return &lastTableRows{scan: scan, n: lastRows}, nil
+		return &lastTableRows{scan: scan, query: q, n: lastRows}, nil
 	}
-	return &tableRows{scan: scan}, nil
+	return &tableRows{scan: scan, query: q}, nil
 }
 
 // checkEvery is the number of rows between checks of a reader's context.

@@ -11,10 +11,11 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// lastTableRows reads the n most recently changed rows of a keyed table, oldest first. The table is
-// ordered by key, so it scans all rows once and stores only the locations of the newest ones.
+// lastTableRows reads the n most recently changed rows of a keyed table, oldest first. No index
+// has that order, so it reads all candidates and stores only the locations of the newest ones.
 type lastTableRows struct {
 	scan    *tableScan
+	query   *liveQuery
 	n       int
 	found   rowHeap
 	scanned bool
@@ -28,7 +29,7 @@ func (n *lastTableRows) read(ctx context.Context, b *batch, maxBytes int) (bool,
 		n.scanned = true
 		slices.SortFunc(n.found, rowRef.compare)
 	}
-	q := n.scan.query
+	q := n.query
 	for len(n.found) > 0 && b.size() < maxBytes {
 		at := n.found[0]
 		r, err := n.scan.view.Row(q.table, at.partition, at.key)
@@ -45,7 +46,7 @@ func (n *lastTableRows) read(ctx context.Context, b *batch, maxBytes int) (bool,
 
 // consider records a matching row if it is among the newest so far.
 func (n *lastTableRows) consider(p log.PartitionID, r materializer.KeyedRow) (bool, error) {
-	ok, err := n.scan.query.match(r.Row)
+	ok, err := n.query.match(r.Row)
 	if !ok || err != nil {
 		return true, err
 	}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/subscribe/filterindex"
 	"kalamlog.dev/kalam/subscribe/result"
@@ -27,6 +28,7 @@ type liveQuery struct {
 	limits     []*expr.Limit       // of the simple conditions, for the filter index
 	outputs    []output            // the selected columns
 	plan       *result.Plan        // nil: the matching rows are sent directly
+	order      []access.Order      // of plan; nil: no index can have it
 	coalesce   bool                // events carry the data needed to merge them
 	versions   *versions           // shared by all versions of the query
 	key        queryKey            // of the first version in the query cache

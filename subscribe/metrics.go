@@ -12,6 +12,7 @@ type metrics struct {
 	attached prometheus.Gauge
 	behind   prometheus.Gauge
 	errors   prometheus.Counter
+	rowsRead prometheus.Counter
 	events   map[EventType]prometheus.Counter
 }
 
@@ -34,13 +35,16 @@ func newMetrics(registerer prometheus.Registerer, backlog func() float64) *metri
 		errors: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "kalam_subscribe_errors_total", Help: "Subscriptions that were refused or ended by an error.",
 		}),
+		rowsRead: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "kalam_subscribe_rows_read_total", Help: "Rows that live queries have read from keyed tables.",
+		}),
 		events: make(map[EventType]prometheus.Counter),
 	}
 	for _, t := range eventTypes() {
 		m.events[t] = byType.WithLabelValues(string(t))
 	}
 	if registerer != nil {
-		registerer.MustRegister(byType, m.active, m.attached, m.behind, m.errors, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		registerer.MustRegister(byType, m.active, m.attached, m.behind, m.errors, m.rowsRead, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "kalam_subscribe_waiting_bytes", Help: "Memory of events that subscribers have not taken yet, or are being sent.",
 		}, backlog))
 	}

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/seed"
@@ -50,25 +49,7 @@ func chatOn(r *rig) chat {
 }
 
 // indexRooms makes an index over the rooms of the messages, before there are any.
-func (c chat) indexRooms() {
-	c.t.Helper()
-	now := clock.Micros(clock.System{})
-	for _, step := range []func(*catalog.Catalog, *catalog.Table) ([]catalog.Mutation, error){
-		func(all *catalog.Catalog, t *catalog.Table) ([]catalog.Mutation, error) {
-			return all.CreateIndex(t, "rooms", []string{"room"}, now)
-		},
-		func(all *catalog.Catalog, t *catalog.Table) ([]catalog.Mutation, error) {
-			return all.IndexBuilt(t, t.Index("rooms"), now)
-		},
-	} {
-		all := c.state.Catalog()
-		mutations, err := step(all, all.TableByID(c.messages.ID))
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		c.write(mutations...)
-	}
-}
+func (c chat) indexRooms() { c.index(c.messages, "room") }
 
 func (c chat) say(id int, room, body string) { c.write(c.put(c.messages, id, room, body)) }
 

@@ -37,7 +37,7 @@ func (r *Registry) reconstructQuery(ctx context.Context, q *liveQuery, vs *visib
 			continue
 		}
 		past := policy.Past{Position: m.position, Time: since, Rights: m.rules.catalog.Rights()}
-		bound, err := r.policies.Earlier(ctx, m.rules.caller, q.table, past)
+		bound, err := vs.engine.Earlier(ctx, m.rules.caller, q.table, past)
 		if err != nil || slices.ContainsFunc(bound.Sets, func(s policy.Set) bool { return !m.rules.sameFor(now, []*catalog.Table{s.Table}) }) {
 			continue
 		}

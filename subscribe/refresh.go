@@ -46,7 +46,7 @@ func (s *Subscription) refreshVisibility(ctx context.Context) error {
 	if t == nil {
 		return nil // followCatalog ends it
 	}
-	now, err := s.registry.evaluateVisibility(ctx, s.caller.Caller(), t, s.visibility.Load(), s.alarm)
+	now, err := s.registry.evaluateVisibility(ctx, s.caller.Caller(), t, &s.request, s.statement, s.visibility.Load(), s.alarm)
 	if err != nil {
 		s.stale.Store(true)
 		return err

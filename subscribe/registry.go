@@ -44,7 +44,7 @@ type Registry struct {
 // New returns a Registry without subscriptions. The log must be open. Call Close to release it.
 func New(o Options) *Registry {
 	o = o.withDefaults()
-	r := &Registry{options: o, callers: callers.New(o.Materializer, o.Clock), policies: policy.New(o.Materializer, o.Log, o.Clock)}
+	r := &Registry{options: o, callers: callers.New(o.Materializer, o.Clock), policies: policy.New(o.Materializer, o.Log, o.Clock).Complete()}
 	r.queries.cluster = o.Cluster
 	r.metrics = newMetrics(o.Registerer, func() float64 { return float64(r.backlog.Load()) })
 	r.mu.subscriptions, r.mu.feeds = make(map[string]*Subscription), make(map[log.TableID]*feed)
@@ -120,7 +120,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		return nil, err
 	}
 	r.store.takeOver(&q, row)
-	s := &Subscription{id: cmp.Or(q.key, rand.Text()), registry: r, request: q, owner: caller.Name, resumed: q.From != nil}
+	s := &Subscription{id: cmp.Or(q.key, rand.Text()), registry: r, request: q, statement: statement, owner: caller.Name, resumed: q.From != nil}
 	s.mu.mark = q.mark
 	s.authorizedBy.Store(r.options.Materializer.Catalog().Rights())
 	s.done, s.wakeup = make(chan struct{}), make(chan struct{}, 1)
@@ -175,7 +175,7 @@ func (r *Registry) openVisibility(ctx context.Context, s *Subscription, caller i
 	if err != nil {
 		return err
 	}
-	vs, err := r.evaluateVisibility(ctx, caller, t, nil, s.alarm)
+	vs, err := r.evaluateVisibility(ctx, caller, t, &s.request, s.statement, nil, s.alarm)
 	s.visibility.Store(vs)
 	return err
 }

@@ -32,7 +32,7 @@ func (s *Subscription) followName(ctx context.Context, c *catalog.Catalog) error
 	if err != nil {
 		return err
 	}
-	now, err := s.registry.evaluateVisibility(ctx, caller, t, nil, s.alarm)
+	now, err := s.registry.evaluateVisibility(ctx, caller, t, &s.request, s.statement, nil, s.alarm)
 	if err != nil {
 		s.stale.Store(true)
 		return err

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
@@ -17,6 +18,7 @@ import (
 type resultBuild struct {
 	view    *materializer.View
 	scan    *tableScan
+	order   []access.Order    // see resultPath
 	changed *log.Tail         // changes before the view; nil: none, or all were read
 	old     map[string][]byte // rows at the earlier position, by identityOf; nil: no match
 	bytes   int               // size of old
@@ -37,9 +39,8 @@ func (r *liveResult) startBuild() error {
 	if r.query, err = r.query.recompile(table); err != nil {
 		return err
 	}
-	if r.build.scan, err = newTableScan(view, r.query); err != nil {
-		return err
-	}
+	path, order := r.query.resultPath(view)
+	r.build.scan, r.build.order = r.registry.newTableScan(view, path), order
 	r.output.Reset(r.query.plan, r.reserve)
 	r.started = true
 	return nil
@@ -84,7 +85,7 @@ func (r *liveResult) continueBuild(ctx context.Context) ([]result.Change, error)
 	if _, err := b.scan.each(ctx, r.addRow); err != nil {
 		return nil, err
 	}
-	for id, raw := range b.old { // rows that were deleted since
+	for id, raw := range b.old { // rows that the scan has not visited
 		if err := r.addOldRow(id, raw); err != nil {
 			return nil, err
 		}
@@ -160,10 +161,22 @@ func (r *liveResult) addRow(p log.PartitionID, row materializer.KeyedRow) (bool,
 	if !ok || err != nil {
 		return true, err
 	}
+	if r.endsPart(id, row) {
+		return true, errSkipPart
+	}
 	if err := r.add(id, row.Row); err != nil {
 		return false, err
 	}
 	return true, r.checkMemory()
+}
+
+// endsPart reports whether the result needs neither a matching row nor those after it in its part.
+func (r *liveResult) endsPart(id string, row materializer.KeyedRow) bool {
+	order := r.build.order
+	if len(order) == len(r.query.order) {
+		id = "" // a tie with any key may follow
+	}
+	return order != nil && r.output.Excludes(id, row.Row) && !mayBeMisplaced(row.Row, order)
 }
 
 func (r *liveResult) addOldRow(id string, raw []byte) error {

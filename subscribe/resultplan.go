@@ -45,5 +45,8 @@ func (q *liveQuery) compileResult(s scope) (err error) {
 		}
 		q.plan.Order = append(q.plan.Order, key)
 	}
+	if len(names.order) == len(r.OrderBy) {
+		q.order = names.order
+	}
 	return nil
 }

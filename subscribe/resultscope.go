@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/subscribe/result"
 )
@@ -17,8 +18,9 @@ import (
 type resultScope struct {
 	scope
 	items  []parse.SelectItem
-	keys   []string     // GROUP BY as SQL; nil: rows are not grouped
-	groups []expr.Field // keys, then aggregates
+	keys   []string       // GROUP BY as SQL; nil: rows are not grouped
+	groups []expr.Field   // keys, then aggregates
+	order  []access.Order // the items of ORDER BY that an index can have
 
 	expanded int // size of the expressions that replaced aliases and column numbers
 }
@@ -186,6 +188,9 @@ func (s *resultScope) orderKey(o parse.OrderItem) (result.OrderKey, error) {
 	}
 	if s.keys == nil {
 		key.Program, err = s.expression(n)
+		if err == nil && s.isColumn(n) && sortsLikeIndex(key.Program.Type()) {
+			s.order = append(s.order, access.Order{Place: key.Program.Columns()[0], Desc: o.Desc, NullsFirst: o.NullsFirst})
+		}
 		return key, err
 	}
 	if n, err = s.overGroup(n); err == nil {

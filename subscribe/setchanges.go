@@ -128,7 +128,7 @@ func (r *Registry) interimQueries(ctx context.Context, vs *visibilityState, now 
 	var interim []*liveQuery
 	for _, c := range slices.Backward(changes) {
 		past.Position = withPart(past.Position, log.Part{Group: c.part.Group, Index: c.part.Index - 1})
-		bound, err := r.policies.Earlier(ctx, vs.caller, now.table, past)
+		bound, err := vs.engine.Earlier(ctx, vs.caller, now.table, past)
 		if err != nil {
 			return nil, err
 		}

@@ -37,6 +37,7 @@ type Subscription struct {
 	// The following fields belong to the running Next. While Next is not running, mu guards them.
 
 	query         *liveQuery
+	statement     *parsedQuery
 	compile       func(*catalog.Table) (*liveQuery, error) // recompiles the request's text
 	subscribedDue bool                                     // Subscribed is still to be sent
 	// result replaces the fields below for queries with aggregates or ORDER BY.
@@ -151,7 +152,7 @@ func (s *Subscription) openInitialRows(ctx context.Context) error {
 		return fmt.Errorf("wait for the view's position: %w", err)
 	}
 	s.checkVisibility()
-	rows, err := newInitialRows(&s.registry.options, s.view, s.query, s.request.LastRows)
+	rows, err := s.registry.newInitialRows(s.view, s.query, s.request.LastRows)
 	s.initial = rows
 	return err
 }

@@ -7,12 +7,15 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// tableRows reads all rows of a keyed table, in key order within each partition.
-type tableRows struct{ scan *tableScan }
+// tableRows reads the matching rows of a keyed table.
+type tableRows struct {
+	scan  *tableScan
+	query *liveQuery
+}
 
 func (s *tableRows) read(ctx context.Context, b *batch, maxBytes int) (bool, error) {
 	return s.scan.each(ctx, func(p log.PartitionID, r materializer.KeyedRow) (bool, error) {
-		err := s.scan.query.emitInitialRow(b, r.Row, metadataOf(p, r))
+		err := s.query.emitInitialRow(b, r.Row, metadataOf(p, r))
 		return b.size() < maxBytes, err
 	})
 }

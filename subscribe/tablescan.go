@@ -2,95 +2,92 @@ package subscribe
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"github.com/prometheus/client_golang/prometheus"
+
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/query/access"
 )
 
-// tableScan reads the current rows of a keyed table in steps, one partition at a time.
+// tableScan reads the rows of an access path in steps, and keeps no iterator open between them. It
+// reads one part at a time: a key, or a range in one partition.
 type tableScan struct {
-	view       *materializer.View
-	query      *liveQuery
-	partitions []log.PartitionID // still to be read, the current one first
-	keys       storage.Range     // key range to read in each partition
-	next       []byte            // next key to read; nil: keys.Start
+	view     *materializer.View
+	path     *access.Path
+	rowsRead prometheus.Counter
+	begun    int          // number of parts
+	part     *access.Path // the rest of the current part, or nil
 }
 
-// newTableScan returns a scan of the rows at v that q could match.
-func newTableScan(v *materializer.View, q *liveQuery) (*tableScan, error) {
-	s := &tableScan{view: v, query: q}
-	if q.bound.owner != "" {
-		return s, s.limitToUser(expr.TextOf(q.bound.owner))
-	}
-	s.partitions = allPartitions(q.table)
-	return s, nil
+// errSkipPart is returned by a visitor that needs no more rows of the current part.
+var errSkipPart = errors.New("subscribe: skip the rest of the part")
+
+func (r *Registry) newTableScan(v *materializer.View, p *access.Path) *tableScan {
+	return &tableScan{view: v, path: p, rowsRead: r.metrics.rowsRead}
 }
 
-func allPartitions(t *catalog.Table) []log.PartitionID {
-	all := make([]log.PartitionID, t.Partitions)
-	for p := range all {
-		all[p] = log.PartitionID(p)
+// nextPart begins the next part, and reports whether there is one.
+func (s *tableScan) nextPart() bool {
+	p, i := *s.path, s.begun
+	switch {
+	case i < len(p.Keys):
+		p.Keys = p.Keys[i : i+1]
+	case p.Keys != nil || i >= len(p.Ranges)*len(p.Partitions):
+		return false
+	case p.Index != nil && p.Table.KeyByID(p.Index.ID) != nil: // all partitions share its entries
+		if i >= len(p.Ranges) {
+			return false
+		}
+		p.Ranges = []storage.Range{p.Ranges[i]}
+	default:
+		p.Partitions = []log.PartitionID{p.Partitions[i/len(p.Ranges)]}
+		p.Ranges = []storage.Range{p.Ranges[i%len(p.Ranges)]}
 	}
-	return all
-}
-
-// limitToUser limits the scan to the rows of one user. The user is the first column of the key, and
-// determines the partition.
-func (s *tableScan) limitToUser(user expr.Value) error {
-	prefix, err := row.EncodeKey(nil, []expr.Value{user})
-	if err != nil {
-		return fmt.Errorf("encode user: %w", err)
-	}
-	s.keys = storage.Range{Start: prefix, End: storage.After(prefix)}
-	key := make([]expr.Value, len(s.query.table.Schema().Key))
-	key[0] = user
-	s.partitions = allPartitions(s.query.table) // in case the partition depends on more of the key
-	if p, err := s.query.table.PartitionOf(key); err == nil {
-		s.partitions = []log.PartitionID{p}
-	}
-	return nil
+	s.part, s.begun = &p, i+1
+	return true
 }
 
 // each calls visit for each row until visit returns false. It returns true after the last row.
-func (s *tableScan) each(ctx context.Context, visit func(p log.PartitionID, r materializer.KeyedRow) (more bool, err error)) (done bool, err error) {
-	for len(s.partitions) > 0 {
-		more, err := s.visitPartition(ctx, visit)
-		if err != nil || !more {
-			return false, err
+// After ctx ends, the next call continues where this one stopped.
+func (s *tableScan) each(ctx context.Context, visit func(log.PartitionID, materializer.KeyedRow) (more bool, err error)) (done bool, err error) {
+	visited := 0
+	defer func() { s.rowsRead.Add(float64(visited)) }()
+	for s.part != nil || s.nextPart() {
+		for row, err := range s.part.Rows(s.view, false) {
+			if err != nil {
+				return false, fmt.Errorf("scan %s: %w", s.path.Table.QualifiedName(), err)
+			}
+			visited++
+			more, err := visit(row.Partition, row.KeyedRow)
+			if errors.Is(err, errSkipPart) {
+				break
+			}
+			if err == nil && visited%checkEvery == 0 {
+				err = context.Cause(ctx)
+			}
+			if err != nil || !more {
+				s.continueAfter(row.Entry)
+				return false, err
+			}
 		}
-		s.partitions, s.next = s.partitions[1:], nil
+		s.part = nil
 	}
 	return true, nil
 }
 
-// visitPartition calls visit for the remaining rows of the first partition.
-func (s *tableScan) visitPartition(ctx context.Context, visit func(log.PartitionID, materializer.KeyedRow) (bool, error)) (more bool, err error) {
-	p, keys, visited := s.partitions[0], s.keys, 0
-	if s.next != nil {
-		keys.Start = s.next
+// continueAfter removes an entry, and those that were read before it, from the current part.
+func (s *tableScan) continueAfter(entry []byte) {
+	switch {
+	case s.part.Keys != nil:
+		s.part = nil
+	case s.part.Ranges[0].Reverse:
+		s.part.Ranges[0].End = slices.Clone(entry)
+	default:
+		s.part.Ranges[0].Start = append(slices.Clone(entry), 0)
 	}
-	for row, err := range s.view.Scan(s.query.table, p, keys) {
-		if err != nil {
-			return false, fmt.Errorf("scan partition %d of %s: %w", p, s.query.table.QualifiedName(), err)
-		}
-		if visited++; visited%checkEvery == 0 && ctx.Err() != nil {
-			s.next = slices.Clone(row.Key)
-			return false, context.Cause(ctx)
-		}
-		more, err := visit(p, row)
-		if err != nil {
-			return false, err
-		}
-		if !more {
-			s.next = append(slices.Clone(row.Key), 0)
-			return false, nil
-		}
-	}
-	return true, nil
 }

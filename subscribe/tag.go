@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 // fingerprint is a hash of everything that determines the rows of a query at a position, except the
@@ -41,7 +42,7 @@ func (q *liveQuery) tagged(p log.Position) log.Position { return p.WithTag(q.tag
 func (sh boundQuery) fingerprint(t *catalog.Table, schema *row.Schema) fingerprint {
 	h := hasher{hash: sha256.New(), schema: schema}
 	h.add(t.ID, t.Created, sh.owner, len(sh.items))
-	h.addNode(sh.policy)
+	h.addNode(policy.Portable(sh.policy))
 	h.addNode(sh.where)
 	for _, item := range sh.items {
 		h.add(item.Alias)

@@ -19,6 +19,7 @@ import (
 type visibilityState struct {
 	visibility
 	caller identity.Caller
+	engine *policy.Engine   // binds the policies for the rows that the query can match
 	rules  []*rights.Policy // the policies that apply to the caller
 	sets   []policy.Set     // results of the policies' subqueries
 	tables []*catalog.Table // definitions of the subscribed table and those of sets
@@ -36,10 +37,14 @@ type visibilityState struct {
 // that makes the change calls alarm, which must be fast and must not take a lock of a feed or a
 // subscription. before is the subscription's previous state, or nil. The new state reuses its
 // watches if it needs the same ones, and the calling code must call replace.
-func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Caller, t *catalog.Table, before *visibilityState, alarm func()) (*visibilityState, error) {
+func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Caller, t *catalog.Table, q *Request, statement *parsedQuery, before *visibilityState, alarm func()) (*visibilityState, error) {
 	vs := &visibilityState{caller: caller}
 	vs.owner = ownerOf(t, caller)
 	vs.callerInfo = callerInfo{r.options.Materializer.Catalog().StreamedColumns(caller, t), &vs.caller}
+	vs.engine = r.policies
+	if r.options.Materializer.Catalog().HasRowSecurity(t) {
+		vs.engine = r.policies.Among(statement.candidates(q, t, vs.visibility))
+	}
 	inherits := before != nil && before.catchUp()
 	if inherits {
 		vs.sets, vs.watches = before.sets, before.watches
@@ -50,7 +55,7 @@ func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Calle
 		if len(vs.watches) > 0 {
 			vs.checked = r.options.Log.Position()
 		}
-		bound, err := r.policies.For(ctx, caller, t, identity.Select)
+		bound, err := vs.engine.For(ctx, caller, t, identity.Select)
 		if err == nil && len(vs.watches) > 0 {
 			vs.readBy, err = r.awaitState(ctx)
 		}

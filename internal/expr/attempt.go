@@ -1,5 +1,7 @@
 package expr
 
+import "errors"
+
 // attempt is the name of the calls that Attempt makes. No function has this name.
 const attempt = "\x00attempt"
 
@@ -26,6 +28,9 @@ func orNull(x operand) operand {
 		v, err := eval(row)
 		if b, ok := row.(*Budget); ok && b.exceeded {
 			return Value{}, b.err()
+		}
+		if err != nil && errors.As(err, new(ProbeError)) {
+			return Value{}, err
 		}
 		if err != nil {
 			return Value{}, nil //nolint:nilerr // that is what it is for

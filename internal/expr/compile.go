@@ -313,6 +313,8 @@ func (c *compiler) bindNode(n Node) (operand, error) {
 		return c.bindCall(n)
 	case Array:
 		return c.bindArray(n)
+	case Probe:
+		return c.bindProbe(n)
 	}
 	return operand{}, problem.New(problem.Unsupported, "this kind of expression is not supported")
 }

@@ -37,6 +37,9 @@ func mapChildren(n Node, fn func(Node) Node) Node {
 	case Call:
 		x.Args = mapAll(x.Args, fn)
 		return x
+	case Probe:
+		x.Args = mapAll(x.Args, fn)
+		return x
 	case Array:
 		x.Elems = mapAll(x.Elems, fn)
 		return x

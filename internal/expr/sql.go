@@ -66,6 +66,8 @@ func appendSQL(dst []byte, n Node) []byte {
 		}
 		dst = append(append(dst, callName(n.Name)...), '(')
 		return append(appendSQLs(dst, n.Args), ')')
+	case Probe:
+		return appendSQL(dst, Call{Name: n.Set.Name(), Args: n.Args})
 	case Array:
 		return append(appendSQLs(append(dst, "ARRAY["...), n.Elems), ']')
 	}

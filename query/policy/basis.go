@@ -2,6 +2,7 @@ package policy
 
 import (
 	"context"
+	"crypto/sha256"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -67,11 +68,11 @@ func (e *Engine) Valid(ctx context.Context, sets []Set) bool {
 // survives reports whether a change removes no value from the result of q and, if strict, adds none.
 func (q *subquery) survives(c *row.Change, strict bool) bool {
 	before, after := *q, *q
-	before.found, after.found = found{}, found{}
+	before.found, after.found = newFound(), newFound()
 	if !before.change(c.Old, 1) || !after.change(c.New, 1) {
 		return false
 	}
-	return before.found.same(&after.found) || !strict && before.found.rows() == 0
+	return before.found.same(&after.found) || !strict && before.found.rows == 0
 }
 
 // basis has the sets that the writes of a transaction rely on: the earliest of each subquery.
@@ -87,7 +88,13 @@ type basisKey struct{}
 type subqueryKey struct {
 	table  log.TableID
 	strict bool
-	nodes  string // encoded condition and columns
+	schema uint32
+	nodes  [sha256.Size]byte // hash of the condition and the columns
+}
+
+func (q *subquery) key() subqueryKey {
+	text := expr.SQL(expr.Array{Elems: append([]expr.Node{q.where}, q.columns...)})
+	return subqueryKey{q.of.ID, q.strict, q.of.Schema().Version, sha256.Sum256([]byte(text))}
 }
 
 // relyOn adds sets to the basis of the engine's transaction.
@@ -101,11 +108,7 @@ func (e *Engine) relyOn(sets []Set) {
 		e.changes.Memo[basisKey{}] = b
 	}
 	for _, s := range sets {
-		nodes := expr.Encode(s.read.where)
-		for _, c := range s.Columns {
-			nodes = append(nodes, expr.Encode(c)...)
-		}
-		if key := (subqueryKey{s.Table.ID, s.read.strict, string(nodes)}); !b.known[key] {
+		if key := s.read.key(); !b.known[key] {
 			b.known[key], b.sets = true, append(b.sets, s)
 		}
 	}

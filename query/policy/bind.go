@@ -27,11 +27,26 @@ type binding struct {
 	known   []Set // the first ones, if they were read already
 	values  int   // in sets
 	queries int   // subqueries that were begun
+	depth   int   // subqueries that were begun and are not finished
+
+	looksUp  bool  // subqueries may become lookups
+	previous []Set // of an earlier binding of the same policies
 }
 
 // bind works out what the policies of a table leave to a caller, as of one moment. old is what they
 // left earlier, or nil.
 func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.TableID, a identity.Access, old *Bound) (*Bound, error) {
+	b, err := e.tryBind(ctx, caller, table, a, old)
+	if errors.Is(err, errNeedsValues) {
+		if b, err = e.Complete().tryBind(ctx, caller, table, a, nil); err == nil {
+			b.needsValues = true
+		}
+	}
+	return b, err
+}
+
+// tryBind is like bind, but may fail with errNeedsValues.
+func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log.TableID, a identity.Access, old *Bound) (*Bound, error) {
 	v, err := e.state.View()
 	if err != nil {
 		return nil, err
@@ -52,7 +67,12 @@ func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.Ta
 	if !b.catalog.HasPoliciesFor(e.subject(caller), t) {
 		return out, nil
 	}
-	if old != nil && old.version == out.version && b.renew(old) {
+	renewable := old != nil && old.version == out.version
+	if renewable {
+		b.previous, out.needsValues = old.Sets, old.needsValues
+	}
+	b.looksUp = !e.complete && !out.needsValues
+	if renewable && e.changes == nil && b.renew(old) {
 		*out = *old
 		out.Sets = b.known
 		return out, nil

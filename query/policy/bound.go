@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"errors"
+
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -11,7 +13,7 @@ type Bound struct {
 	// A row exists for the caller if Using is true for it, and may be written if Check is true for
 	// the new row. Both are set if Limited is, and else nil. Neither can fail: where a policy cannot
 	// be evaluated, as for a text that is no number, it does not hold. An error would tell what is in
-	// the row.
+	// the row. They may contain an expr.Probe, which fails if it cannot read its table.
 	Using, Check expr.Node
 	// Limited reports whether the caller is subject to policies.
 	Limited bool
@@ -22,6 +24,7 @@ type Bound struct {
 	using, check expr.Filter // compiled for the table's newest schema
 	values       int         // in Using and Check, from Sets
 	version      uint64      // of the catalog
+	needsValues  bool        // see errNeedsValues
 }
 
 // Set is what the subquery of a policy has read: the values that Columns have in the rows of Table
@@ -38,18 +41,22 @@ type Set struct {
 }
 
 // Shows reports whether a row of the table exists for the caller. row has the newest schema.
-func (b *Bound) Shows(row expr.Row) bool { return holds(b.using, row) }
+func (b *Bound) Shows(row expr.Row) (bool, error) { return holds(b.using, row) }
 
-// Evaluate is like Shows, but returns an error if the policies exceed their budget on the row.
+// Evaluate is like Shows, but also fails if the policies exceed their budget on the row.
 func (b *Bound) Evaluate(row expr.Row) (bool, error) { return b.using.Match(row) }
 
 // Admits reports whether the caller may write a row. row has the newest schema.
-func (b *Bound) Admits(row expr.Row) bool { return holds(b.check, row) }
+func (b *Bound) Admits(row expr.Row) (bool, error) { return holds(b.check, row) }
 
 // Filter returns the compiled Using, which tells where the rows can be.
 func (b *Bound) Filter() expr.Filter { return b.using }
 
-func holds(f expr.Filter, row expr.Row) bool {
+// holds fails only if a lookup does. Any other error could quote the row, and hides it.
+func holds(f expr.Filter, row expr.Row) (bool, error) {
 	ok, err := f.Match(row)
-	return ok && err == nil
+	if _, unread := errors.AsType[expr.ProbeError](err); unread {
+		return false, err
+	}
+	return ok, nil
 }

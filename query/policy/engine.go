@@ -4,8 +4,10 @@ import (
 	"context"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -23,15 +25,21 @@ type Engine struct {
 	past    *Past           // of Earlier; nil: subqueries read the present rows
 	// owner is set by Through. Its roles choose the policies instead of the caller's.
 	owner *identity.Caller
+
+	complete    bool      // see Complete
+	among       []expr.In // see Among
+	amongDigest string
 }
 
 // shared is what an Engine has in common with those that In returns.
 type shared struct {
-	state   *materializer.Materializer
-	log     *log.Log
-	clock   clock.Clock
-	retries *retry.Queues // of Write
-	writes  inFlight
+	state    *materializer.Materializer
+	log      *log.Log
+	clock    clock.Clock
+	retries  *retry.Queues // of Write
+	writes   inFlight
+	results  sharedResults
+	rowsRead atomic.Int64
 
 	mu      sync.RWMutex
 	version uint64 // of the catalog that what follows belongs to
@@ -53,6 +61,8 @@ type boundKey struct {
 	privileges identity.Access
 	schemas    string
 	owner      string // of the view through which the table is read
+	complete   bool
+	among      string
 }
 
 // These are the most Bounds that are remembered, and the most values in them. When there are more
@@ -73,13 +83,14 @@ func New(m *materializer.Materializer, l *log.Log, c clock.Clock) *Engine {
 // as well, for the new rows too. Of Insert, Using is what existing rows must fulfil that stand in
 // the way. The subqueries of policies need no grant, and see the rows that the caller sees.
 //
-// The error is a *problem.Error if a policy cannot be evaluated any more, or reads too many rows.
+// The error is a *problem.Error if a policy cannot be evaluated any more.
 func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Table, a identity.Access) (Bound, error) {
 	c := e.newestCatalog()
 	if !c.HasPoliciesFor(e.subject(&caller), t) {
 		return Bound{}, nil
 	}
 	key := boundKey{table: t.ID, access: a, name: caller.Name, role: caller.Login.Role, foreign: caller.Login.Foreign, claims: caller.Login.Claims}
+	key.complete, key.among = e.complete, e.amongDigest
 	if e.owner != nil {
 		key.owner = e.owner.Name
 	}
@@ -99,14 +110,22 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 		return Bound{}, err
 	}
 	e.remember(c.Version(), key, b)
+	if e.complete && e.among == nil && b.values <= maxEager { // a short list is better than a lookup
+		key.complete = false
+		e.remember(c.Version(), key, b)
+	}
 	return *b, nil
 }
+
+// RowsRead returns the number of rows that subqueries have read from their tables.
+func (e *Engine) RowsRead() int64 { return e.rowsRead.Load() }
 
 // Through returns the engine for the tables that a view reads. As in PostgreSQL, its For applies the
 // policies of the view's owner, also in subqueries, and evaluates them with the caller's identity.
 func (e *Engine) Through(v *catalog.StoredView) *Engine {
-	owner := e.newestCatalog().PolicySubject(v)
-	return &Engine{shared: e.shared, changes: e.changes, owner: &owner}
+	next := *e
+	next.owner = new(e.newestCatalog().PolicySubject(v))
+	return &next
 }
 
 // subject returns the caller whose roles decide which policies apply.
@@ -155,6 +174,14 @@ func (e *Engine) remember(version uint64, key boundKey, b *Bound) {
 	}
 	e.bound[key] = b
 	e.values += b.values
+}
+
+// forget empties the cache of Bounds.
+func (e *Engine) forget() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	clear(e.bound)
+	e.values = 0
 }
 
 // begin forgets what belongs to an older catalog. The caller holds mu.

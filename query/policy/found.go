@@ -1,161 +1,149 @@
 package policy
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"hash/maphash"
+	"iter"
+	"maps"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/result"
 )
 
-// found is what a subquery has found. It is immutable once it is complete.
+// found is the result of a subquery: the number of rows for each tuple without NULL. A copy must
+// call fork before it calls add.
 type found struct {
-	groups []group // sorted
-	nulls  int     // rows in which a value is NULL
+	base   *counts // shared with earlier versions if recent is not nil
+	recent counts  // added to base
+
+	size     int // tuples with a positive count
+	negative int // tuples with a negative count
+	nulls    int // rows in which a value is NULL
+	rows     int // including nulls
+	bytes    int // approximate memory
+
+	// These are sums of hashes of the tuples. digest is the same on all nodes. A user could choose
+	// values that make it collide, so only secret decides whether two results are equal.
+	digest, secret uint64
 }
 
-// group is the rows that have the same values, none of which is NULL.
-type group struct {
-	values []expr.Value
-	rows   int
-}
+// counts maps the keyOf a tuple to a number of rows other than 0.
+type counts map[string]int
 
-func compareGroups(a, b group) int { return slices.CompareFunc(a.values, b.values, expr.Compare) }
-
-// rows returns the number of rows that were found.
-func (f *found) rows() int {
-	n := f.nulls
-	for _, g := range f.groups {
-		n += g.rows
+func (c counts) add(key string, rows int) {
+	if n := c[key] + rows; n != 0 {
+		c[key] = n
+	} else {
+		delete(c, key)
 	}
-	return n
 }
 
-// same reports whether a condition that asks for the values of f is the one that asks for those of g.
-func (f *found) same(g *found) bool {
-	return (f.nulls > 0) == (g.nulls > 0) && slices.EqualFunc(f.groups, g.groups, func(a, b group) bool { return compareGroups(a, b) == 0 })
+// tupleBytes is the approximate size of an entry of counts, without its key.
+const tupleBytes = 56
+
+var secretSeed = maphash.MakeSeed()
+
+// keyOf encodes a tuple. All integers become BIGINT.
+func keyOf(tuple []expr.Value) string {
+	key := make([]byte, 0, 64)
+	for _, v := range tuple {
+		if v.Kind().IsInteger() {
+			v = expr.IntOf(expr.BigInt, v.Int())
+		}
+		key = expr.AppendValue(key, v)
+	}
+	return string(key)
 }
 
-// renew finds out what has become of the sets that an older Bound was made from, up to the first that
-// gives other values: those behind it may ask for something else now. It reports whether all give the
-// same. After an error it reports false: who binds the policies then meets it again, and says which
-// policy it is about.
-func (b *binding) renew(old *Bound) (same bool) {
-	for _, s := range old.Sets {
-		ends, err := b.ends(s.Table)
+// appendTuple appends the values of a key to tuple.
+func appendTuple(tuple []expr.Value, key string) ([]expr.Value, error) {
+	for rest := []byte(key); len(rest) > 0; {
+		v, n, err := expr.DecodeValue(rest)
 		if err != nil {
-			return false
+			return nil, err
 		}
-		same := true
-		if !slices.Equal(ends, s.ends) {
-			q := *s.read
-			if !b.follow(&q, s.ends, ends) && b.scan(&q) != nil {
-				return false
-			}
-			same = q.found.same(&s.read.found) && (!q.scalar || q.found.rows() <= 1)
-			s.read, s.ends = &q, ends
-		}
-		if b.known = append(b.known, s); !same {
-			return false
-		}
+		tuple, rest = append(tuple, v), rest[n:]
 	}
-	return true
+	return tuple, nil
 }
 
-// maxFollowed is how many changes of a table are read rather than its rows.
-const maxFollowed = 10_000
+func newFound() found { return found{base: &counts{}} }
 
-// follow brings what q has found up to date with the changes of its table between two positions, which
-// the log has. It reports false if that is not possible, or if the rows are found quickly by a key or
-// an index.
-func (b *binding) follow(q *subquery, from, to []log.Offset) bool {
-	if q.path.Limited() || len(q.programs) == 0 || len(from) != len(to) {
-		return false
+// maxRecent is the number of changed tuples from which fork copies the whole result.
+const maxRecent = 1024
+
+// fork makes f independent of the result that it was copied from.
+func (f *found) fork() {
+	changed := f.recent
+	f.recent = counts{}
+	if len(changed) <= min(maxRecent, f.size) {
+		maps.Copy(f.recent, changed)
+		return
 	}
-	changes := 0
-	for i := range to {
-		if to[i] < from[i] {
-			return false
-		}
-		if changes += int(to[i] - from[i]); changes > maxFollowed {
-			return false
-		}
+	f.base = new(maps.Clone(*f.base))
+	for key, rows := range changed {
+		f.base.add(key, rows)
 	}
-	q.found.groups = slices.Clone(q.found.groups) // the old ones are in use
-	apply := func(c row.Change) bool { return q.change(c.Old, -1) && q.change(c.New, 1) }
-	for i := range to {
-		if !b.eachChange(log.Partition{Table: q.of.ID, ID: log.PartitionID(i)}, from[i], to[i], apply) {
-			return false
-		}
-	}
-	return len(q.found.groups) <= maxValues
 }
 
-// eachChange calls apply for the changes of a partition between two offsets. It reports whether the
-// log has all of them and apply has accepted each.
-func (b *binding) eachChange(p log.Partition, from, to log.Offset, apply func(row.Change) bool) bool {
-	const readBytes = 64 << 10
-	for from < to {
-		records, err := b.log.Read(p, from, readBytes)
-		if err != nil || len(records) == 0 {
-			return false
-		}
-		for _, r := range records {
-			if r.Offset == to {
-				return true
-			}
-			if r.Offset != from {
-				return false
-			}
-			from++
-			change, err := row.DecodeChange(r)
-			if err != nil || !apply(change) {
-				return false
-			}
-		}
+func (f *found) count(key string) int { return (*f.base)[key] + f.recent[key] }
+
+// add adds one row with a tuple if rows is 1, and removes one if it is -1.
+func (f *found) add(key string, rows int) {
+	before := f.count(key)
+	if f.recent != nil {
+		f.recent.add(key, rows)
+	} else {
+		f.base.add(key, rows)
 	}
-	return true
+	f.rows += rows
+	switch min(before, before+rows) {
+	case -1:
+		f.negative -= rows
+	case 0:
+		sum := sha256.Sum256([]byte(key))
+		f.size += rows
+		f.bytes += rows * (len(key) + tupleBytes)
+		f.digest += uint64(rows) * binary.BigEndian.Uint64(sum[:])
+		f.secret += uint64(rows) * maphash.Bytes(secretSeed, sum[:])
+	}
 }
 
-// change adds or removes an encoded row, nil for none.
-func (q *subquery) change(raw []byte, rows int) bool {
-	if raw == nil {
-		return true
-	}
-	row, err := q.of.DecodeRow(raw)
-	if err != nil {
-		return false
-	}
-	ok, err := q.matches(&row)
-	if err != nil || !ok {
-		return err == nil
-	}
-	values, ok, err := q.valuesOf(&row)
-	if err != nil {
-		return false
-	}
-	if !ok {
-		q.found.nulls += rows
-		return q.found.nulls >= 0
-	}
-	g := group{values, rows}
-	place, known := slices.BinarySearchFunc(q.found.groups, g, compareGroups)
-	switch {
-	case known:
-		g = q.found.groups[place]
-		if g.rows += rows; g.rows == 0 {
-			q.found.groups = slices.Delete(q.found.groups, place, place+1)
-		} else {
-			q.found.groups[place] = g
+// isValid reports whether all removed rows were also added.
+func (f *found) isValid() bool { return f.negative == 0 && f.nulls >= 0 }
+
+// same reports whether f and g produce the same condition.
+func (f *found) same(g *found) bool {
+	return (f.nulls > 0) == (g.nulls > 0) && f.size == g.size && f.secret == g.secret
+}
+
+// keys yields the keys of the tuples, in no particular order.
+func (f *found) keys() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for key, rows := range *f.base {
+			if rows+f.recent[key] > 0 && !yield(key) {
+				return
+			}
 		}
-	case rows < 0:
-		return false
-	default:
-		if g.values, err = result.Keep(values); err != nil {
-			return false
+		for key, rows := range f.recent {
+			if rows > 0 && (*f.base)[key] == 0 && !yield(key) {
+				return
+			}
 		}
-		q.found.groups = slices.Insert(q.found.groups, place, g)
 	}
-	return true
+}
+
+// sorted returns the tuples in ascending order.
+func (f *found) sorted() ([][]expr.Value, error) {
+	tuples := make([][]expr.Value, 0, f.size)
+	for key := range f.keys() {
+		tuple, err := appendTuple(nil, key)
+		if err != nil {
+			return nil, err
+		}
+		tuples = append(tuples, tuple)
+	}
+	slices.SortFunc(tuples, func(a, b []expr.Value) int { return slices.CompareFunc(a, b, expr.Compare) })
+	return tuples, nil
 }

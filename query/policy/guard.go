@@ -1,11 +1,11 @@
 package policy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -60,7 +60,6 @@ func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *catalog.B
 	var refused error
 	err := Repeat(ctx, func() bool {
 		g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*catalog.Table]*bounds{}}
-		g.alone = reads && len(b.Mutations) == 1 && e.changes == nil
 		catalog := e.newestCatalog()
 		out, refused = g.run(catalog, b, reads, now)
 		if errors.Is(refused, row.ErrDamaged) && catalog != e.newestCatalog() {
@@ -83,9 +82,10 @@ func (g *guard) run(catalog *catalog.Catalog, b *catalog.Batch, reads bool, now 
 	g.out = &Guarded{Mutations: b.Mutations}
 	if reads { // else none is changed
 		g.out.Mutations, g.out.pinned = slices.Clone(g.out.Mutations), make([]bool, len(b.Mutations))
+		g.filters = make([]rowFilter, len(b.Mutations))
 	}
 	for i := range g.out.Mutations {
-		if err := g.propose(catalog, &g.out.Mutations[i]); err != nil {
+		if err := g.propose(catalog, i); err != nil {
 			return nil, err
 		}
 	}
@@ -98,11 +98,6 @@ func (g *guard) run(catalog *catalog.Catalog, b *catalog.Batch, reads bool, now 
 	tried := *b
 	tried.Mutations = g.out.Mutations
 	p, err := g.preview(&tried, now)
-	if g.seen != nil && (err != nil || p.Applied[0].Done && p.Changes()[0].Previous != *g.seen) {
-		// another row may have been looked at than the one that the caller sees
-		g.alone, g.seen = false, nil
-		return g.run(catalog, b, reads, now)
-	}
 	if err != nil {
 		return nil, g.Hide(g.ctx, g.caller, &tried, err)
 	}
@@ -145,17 +140,19 @@ func (e *Engine) insertsRead(ctx context.Context, caller identity.Caller, b *cat
 // guard is the work of one Guard.
 type guard struct {
 	*Engine
-	ctx    context.Context //nolint:containedctx // a guard lives as long as its call
-	caller identity.Caller
-	kind   Kind
-	tables map[*catalog.Table]*bounds
-	out    *Guarded
-	sets   []Set // of all bounds
+	ctx     context.Context //nolint:containedctx // a guard lives as long as its call
+	caller  identity.Caller
+	kind    Kind
+	tables  map[*catalog.Table]*bounds
+	out     *Guarded
+	sets    []Set       // of all bounds
+	filters []rowFilter // one for each mutation
+}
 
-	// A batch that changes a single row need not be told who sees it: that is looked up before. To send
-	// the condition along takes long if it lists many values.
-	alone bool
-	seen  *log.Offset // version of the row, which the caller sees; nil: not looked up, or not seen
+// rowFilter decides whether the row of a mutation exists for the caller. The zero value accepts all.
+type rowFilter struct {
+	table *catalog.Table
+	bound *Bound
 }
 
 // bounds are what the policies of a table leave for each kind of change. Those that nothing has asked
@@ -213,7 +210,8 @@ func (g *guard) bound(known **Bound, t *catalog.Table, a identity.Access) (*Boun
 // propose checks the row that a mutation brings, and makes rows that the caller does not see be no
 // match for it. They are left out before anything else is evaluated over them: an error would tell
 // what is in them.
-func (g *guard) propose(c *catalog.Catalog, m *catalog.Mutation) error {
+func (g *guard) propose(c *catalog.Catalog, place int) error {
+	m := &g.out.Mutations[place]
 	t := c.TableByID(m.Partition.Table)
 	if t == nil {
 		return nil
@@ -228,8 +226,8 @@ func (g *guard) propose(c *catalog.Catalog, m *catalog.Mutation) error {
 		if err != nil {
 			return err
 		}
-		if !b.Admits(&row) {
-			return violation(t)
+		if ok, err := b.Admits(&row); !ok {
+			return cmp.Or(err, violation(t))
 		}
 		if m.Op == catalog.Upsert && m.Version >= 0 { // a hidden row has no version to guess
 			seen, err := g.bound(&g.boundsOf(t).seen, t, identity.Select)
@@ -237,7 +235,7 @@ func (g *guard) propose(c *catalog.Catalog, m *catalog.Mutation) error {
 				return err
 			}
 			if seen.Limited {
-				m.Where = g.visible(t, seen, m)
+				g.filter(place, t, seen)
 			}
 		}
 	case catalog.Patch:
@@ -245,32 +243,38 @@ func (g *guard) propose(c *catalog.Catalog, m *catalog.Mutation) error {
 		if err != nil || !b.Limited {
 			return err
 		}
-		m.Where = g.visible(t, b, m)
+		g.filter(place, t, b)
 	case catalog.Remove:
 		b, err := g.removes(t)
 		if err != nil || !b.Limited {
 			return err
 		}
-		m.Where = g.visible(t, b, m)
+		g.filter(place, t, b)
 	default:
 	}
 	return nil
 }
 
-// visible returns the condition of a mutation for the rows that the caller sees.
-func (g *guard) visible(t *catalog.Table, b *Bound, m *catalog.Mutation) expr.Node {
-	if g.alone {
-		if row, _, err := g.state.Row(t, m.Partition.ID, m.Key); err == nil && b.Shows(&row.Row) {
-			g.seen = &row.Version
-			return m.Where
-		}
+// filter makes the preview of a mutation match only a row that b shows. settle then pins the
+// mutation to that row, or disables it.
+func (g *guard) filter(place int, t *catalog.Table, b *Bound) {
+	g.filters[place] = rowFilter{t, b}
+	if m := &g.out.Mutations[place]; m.Where == nil { // the preview asks only before a condition
+		m.Where = truth(true)
 	}
-	using := b.using.ToStore(b.Using)
-	if m.Where == nil {
-		return using
+}
+
+// isVisible implements materializer.Preview.Visible.
+func (g *guard) isVisible(place int, raw []byte) (bool, error) {
+	f := g.filters[place]
+	if f.bound == nil {
+		return true, nil
 	}
-	// AND evaluates its right side if the left one is NULL, so that must be false.
-	return expr.Binary{Op: "AND", L: expr.Unary{Op: "IS TRUE", X: using}, R: m.Where}
+	row, err := f.table.DecodeRow(raw)
+	if err := cmp.Or(err, g.ctx.Err()); err != nil {
+		return false, err
+	}
+	return f.bound.Evaluate(&row)
 }
 
 func violation(t *catalog.Table) error {
@@ -336,8 +340,8 @@ func (g *guard) updated(t *catalog.Table, asked *catalog.Mutation, change *row.C
 	if err != nil {
 		return err
 	}
-	if !b.Admits(&row) {
-		return violation(t)
+	if ok, err := b.Admits(&row); !ok {
+		return cmp.Or(err, violation(t))
 	}
 	if asked.Op != catalog.Upsert {
 		return nil
@@ -346,8 +350,8 @@ func (g *guard) updated(t *catalog.Table, asked *catalog.Mutation, change *row.C
 	if err != nil {
 		return err
 	}
-	if !b.Shows(&old) {
-		return hiddenRow(t)
+	if ok, err := b.Shows(&old); !ok {
+		return cmp.Or(err, hiddenRow(t))
 	}
 	return nil
 }
@@ -372,6 +376,10 @@ func (g *guard) skipped(t *catalog.Table, place int, p *materializer.Preview) er
 		if m.Op == catalog.Patch {
 			m.Set = nil
 		}
+	case catalog.Upsert:
+		if g.filters[place].bound != nil {
+			m.Where = truth(false)
+		}
 	case catalog.Insert:
 		if !g.replaces(place) || p.Applied[place-1].Done {
 			return nil
@@ -390,8 +398,8 @@ func (g *guard) skipped(t *catalog.Table, place int, p *materializer.Preview) er
 		if err != nil {
 			return err
 		}
-		if !b.Shows(&row.Row) {
-			return hiddenRow(t)
+		if ok, err := b.Shows(&row.Row); !ok {
+			return cmp.Or(err, hiddenRow(t))
 		}
 	default:
 	}
@@ -419,8 +427,12 @@ func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *catalog.Ba
 	if failed != nil {
 		return failed
 	}
-	if row, _, failed := e.state.Row(t, m.Partition.ID, m.Key); failed != nil || seen.Shows(&row.Row) {
+	row, _, failed := e.state.Row(t, m.Partition.ID, m.Key)
+	if failed != nil {
 		return err
+	}
+	if shown, failed := seen.Shows(&row.Row); shown || failed != nil {
+		return cmp.Or(failed, err)
 	}
 	return refusal.AsIfAbsent(t, m, problem.As(err))
 }

@@ -5,18 +5,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/predicate"
-	"kalamlog.dev/kalam/query/result"
 )
 
 const (
-	// maxLooked is how many rows of a table a subquery reads, maxValues how many values it may give.
-	maxLooked = 100_000
-	maxValues = 10_000
+	// maxListed is the number of values up to which a result becomes a list of constants.
+	maxListed = 10_000
 	// maxQueries is how many subqueries the policies of a table may have, with the nested ones.
 	maxQueries = 1000
 )
@@ -33,6 +29,8 @@ func (b *binding) member(t *catalog.Table, m parse.Membership, values []expr.Nod
 	if b.queries++; b.queries > maxQueries {
 		return nil, errTooManyQueries
 	}
+	b.depth++
+	defer func() { b.depth-- }()
 	visible, err := b.visibleIn(of)
 	if err != nil {
 		return nil, err
@@ -52,16 +50,22 @@ func (b *binding) member(t *catalog.Table, m parse.Membership, values []expr.Nod
 		return nil, err
 	}
 	if n := len(b.sets); n < len(b.known) {
-		q.found = b.known[n].read.found
+		q.found, q.lookup = b.known[n].read.found, b.known[n].read.lookup
 		b.sets = append(b.sets, b.known[n])
-	} else if err := b.collect(q); err != nil {
+	} else if err := b.collect(t, q); err != nil {
 		return nil, err
 	}
-	b.values += len(q.found.groups)
-	if q.scalar {
+	b.values += min(q.found.size, maxBoundValues/4) // one result must not displace all others
+	switch {
+	case q.lookup != nil:
+		return expr.Probe{Set: q.lookup, Args: q.values}, nil
+	case q.found.size > maxListed && q.probes:
+		return q.probe(), nil
+	case q.scalar:
 		return q.value()
 	}
-	return q.condition(t), nil
+	tuples, err := q.found.sorted()
+	return q.condition(t, tuples), err
 }
 
 // subquery looks for the values of columns in the rows of a table.
@@ -82,7 +86,13 @@ type subquery struct {
 	alike    []bool          // whether the value has the type of the column
 	filter   expr.Filter     // where, compiled
 	path     *access.Path    // to the rows
-	found    found
+	probes   bool            // there are values, and canProbe holds for each and its column
+	keyed    bool            // a lookup is possible
+
+	found  found
+	looked int           // rows on the path
+	lookup *lookup       // replaces found, if it is not nil
+	shared *sharedResult // from which found derives, or nil
 }
 
 // restrict adds a condition to that of the subquery.
@@ -125,6 +135,7 @@ func (q *subquery) matches(row expr.Row) (bool, error) {
 // compile checks the expressions, and moves values that are the same for all rows into the
 // condition of the subquery: these are better looked for than read.
 func (q *subquery) compile(t *catalog.Table) error {
+	probes := true
 	for i := 0; i < len(q.columns); i++ {
 		p, err := expr.Compile(q.columns[i], q.of.Fields())
 		if err != nil {
@@ -155,7 +166,9 @@ func (q *subquery) compile(t *catalog.Table) error {
 			}
 		}
 		q.programs, q.alike = append(q.programs, p), append(q.alike, p.Type().Equal(x.Type()))
+		probes = probes && canProbe(p.Type(), x.Type())
 	}
+	q.probes = probes && len(q.values) > 0
 	return nil
 }
 
@@ -167,99 +180,6 @@ func (q *subquery) neverNull(p *expr.Program) bool {
 	}
 	_, plain := q.columns[0].(expr.Column)
 	return plain
-}
-
-// collect reads the values, and notes what they were read from.
-func (b *binding) collect(q *subquery) error {
-	s := Set{Table: q.of, Columns: q.columns, Where: q.where, read: q, changes: b.changes.Count(q.of)}
-	if isTruth(q.where, true) {
-		s.Where = nil
-	}
-	var err error
-	if q.filter, err = expr.CompileWhere(s.Where, q.of.Fields()); err != nil {
-		return err
-	}
-	q.path = access.To(predicate.Filtered(q.of, q.filter, ""), nil)
-	if s.ends, err = b.ends(q.of); err != nil {
-		return err
-	}
-	b.sets = append(b.sets, s)
-	if err := b.scan(q); err != nil || b.past == nil {
-		return err
-	}
-	return b.rewind(q, s.ends)
-}
-
-// ends returns where the partitions of a table end in the view.
-func (b *binding) ends(t *catalog.Table) ([]log.Offset, error) {
-	ends := make([]log.Offset, t.Partitions)
-	for i := range ends {
-		var err error
-		if ends[i], err = b.view.End(log.Partition{Table: t.ID, ID: log.PartitionID(i)}); err != nil {
-			return nil, err
-		}
-	}
-	return ends, nil
-}
-
-// scan reads the values from the rows of the view.
-func (b *binding) scan(q *subquery) error {
-	q.found = found{}
-	looked, places := 0, map[string]int{}
-	for row, err := range b.changes.Rows(q.path, b.view, false) {
-		if err != nil {
-			return err
-		}
-		if looked++; looked%256 == 0 && b.ctx.Err() != nil {
-			return b.ctx.Err()
-		}
-		if looked > maxLooked {
-			return problem.New(problem.Unsupported, "its subquery looks at more than %d rows of %s", maxLooked, q.of.QualifiedName()).
-				WithHint("CREATE INDEX on the columns of %s that its WHERE compares", q.of.QualifiedName())
-		}
-		if ok, err := q.matches(&row.Row); err != nil {
-			return err
-		} else if !ok {
-			continue
-		}
-		if err := q.take(&row.Row, places); err != nil {
-			return err
-		}
-		if len(q.programs) == 0 && b.past == nil { // rewind needs the number of rows
-			break
-		}
-	}
-	slices.SortFunc(q.found.groups, compareGroups)
-	return nil
-}
-
-// take notes the values of a row that fulfils the condition. places has those of the groups by their
-// encoded values.
-func (q *subquery) take(row expr.Row, places map[string]int) error {
-	values, ok, err := q.valuesOf(row)
-	if err != nil {
-		return err
-	}
-	if !ok {
-		q.found.nulls++
-		return nil
-	}
-	var key []byte
-	for _, v := range values {
-		key = expr.AppendValue(key, v)
-	}
-	if place, known := places[string(key)]; known {
-		q.found.groups[place].rows++
-		return nil
-	}
-	if len(q.found.groups) == maxValues {
-		return problem.New(problem.Unsupported, "its subquery gives more than %d values of %s", maxValues, q.of.QualifiedName()).
-			WithHint("a policy is for callers who are members of fewer; who may see all rows gets a policy of their own, or BYPASSRLS")
-	}
-	places[string(key)] = len(q.found.groups)
-	kept, err := result.Keep(values) // the row's memory is that of many rows
-	q.found.groups = append(q.found.groups, group{kept, 1})
-	return err
 }
 
 // valuesOf returns the values of the columns in a row. ok is false if one is NULL or fails: an error
@@ -285,34 +205,35 @@ func (q *subquery) valuesOf(row expr.Row) (values []expr.Value, ok bool, err err
 
 // value returns the result of a scalar subquery, which is NULL if it has found no row.
 func (q *subquery) value() (expr.Node, error) {
-	if q.found.rows() > 1 {
+	if q.found.rows > 1 {
 		return nil, problem.New(problem.Cardinality, "more than one row of %s returned by a subquery used as an expression", q.of.QualifiedName()).
 			WithHint("compare with IN (SELECT ...) if there may be several")
 	}
-	if len(q.found.groups) == 0 {
-		return q.literal(0, expr.Value{}), nil
+	tuples, err := q.found.sorted()
+	if len(tuples) == 0 {
+		return q.literal(0, expr.Value{}), err
 	}
-	return q.literal(0, q.found.groups[0].values[0]), nil
+	return q.literal(0, tuples[0][0]), nil
 }
 
 // condition says that the values of a row of t were found.
-func (q *subquery) condition(t *catalog.Table) expr.Node {
+func (q *subquery) condition(t *catalog.Table, tuples [][]expr.Value) expr.Node {
 	switch {
 	case len(q.values) == 0:
-		return truth(len(q.found.groups) > 0)
-	case !q.exists && len(q.found.groups) == 0 && q.found.nulls == 0:
+		return truth(len(tuples) > 0)
+	case !q.exists && len(tuples) == 0 && q.found.nulls == 0:
 		return truth(false) // even of NULL
 	case !q.exists:
-		list := q.list(0, q.found.groups)
+		list := q.list(0, tuples)
 		if q.found.nulls > 0 {
 			list = append(list, expr.Literal{})
 		}
 		return expr.In{X: q.values[0], List: list}
-	case len(q.found.groups) == 0:
+	case len(tuples) == 0:
 		return truth(false)
 	}
 	// EXISTS is never NULL
-	parts := []expr.Node{q.among(0, q.found.groups)}
+	parts := []expr.Node{q.among(0, tuples)}
 	for _, x := range q.values {
 		if c, ok := x.(expr.Column); ok {
 			if place, known := t.Schema().Column(c.Name); known && t.Schema().Columns[place].NotNull {
@@ -326,26 +247,26 @@ func (q *subquery) condition(t *catalog.Table) expr.Node {
 
 // among says that the values from number i on are those of one of the rows, which are sorted: a = 1 AND b IN (2, 3)
 // OR a = 2 AND b IN (2).
-func (q *subquery) among(i int, rows []group) expr.Node {
+func (q *subquery) among(i int, rows [][]expr.Value) expr.Node {
 	if i == len(q.values)-1 {
 		return expr.In{X: q.values[i], List: q.list(i, rows)}
 	}
 	var groups []expr.Node
 	for len(rows) > 0 {
-		n := slices.IndexFunc(rows, func(r group) bool { return expr.Compare(r.values[i], rows[0].values[i]) != 0 })
+		n := slices.IndexFunc(rows, func(r []expr.Value) bool { return expr.Compare(r[i], rows[0][i]) != 0 })
 		if n < 0 {
 			n = len(rows)
 		}
-		first := expr.Binary{Op: "=", L: q.values[i], R: q.literal(i, rows[0].values[i])}
+		first := expr.Binary{Op: "=", L: q.values[i], R: q.literal(i, rows[0][i])}
 		groups, rows = append(groups, all([]expr.Node{first, q.among(i+1, rows[:n])})), rows[n:]
 	}
 	return some(groups)
 }
 
-func (q *subquery) list(i int, rows []group) []expr.Node {
+func (q *subquery) list(i int, rows [][]expr.Value) []expr.Node {
 	list := make([]expr.Node, len(rows))
 	for n, row := range rows {
-		list[n] = q.literal(i, row.values[i])
+		list[n] = q.literal(i, row[i])
 	}
 	return list
 }

@@ -23,7 +23,9 @@ type Past struct {
 // Earlier returns what the SELECT policies of t left to a caller at an earlier moment. The error is
 // a *problem.Error Trimmed if the log does not reach back that far.
 func (e *Engine) Earlier(ctx context.Context, caller identity.Caller, t *catalog.Table, at Past) (Bound, error) {
-	b, err := (&Engine{shared: e.shared, past: &at}).bind(ctx, &caller, t.ID, identity.Select, nil)
+	then := e.Complete()
+	then.past = &at
+	b, err := then.bind(ctx, &caller, t.ID, identity.Select, nil)
 	if err != nil {
 		return Bound{}, err
 	}
@@ -37,16 +39,14 @@ func (b *binding) rewind(q *subquery, ends []log.Offset) error {
 	if err != nil {
 		return err
 	}
-	// old rows are added before new ones are removed, so that no count becomes negative
-	for _, undo := range []func(row.Change) bool{
-		func(c row.Change) bool { return c.Timestamp < b.past.Time || q.change(c.Old, 1) },
-		func(c row.Change) bool { return c.Timestamp < b.past.Time || q.change(c.New, -1) },
-	} {
-		for i, end := range ends {
-			if starts[i] > end || !b.eachChange(log.Partition{Table: q.of.ID, ID: log.PartitionID(i)}, starts[i], end, undo) {
-				return problem.New(problem.Trimmed, "the earlier rows of %s are no longer known", q.of.QualifiedName())
-			}
-		}
+	q.found.fork()
+	undo := func(c row.Change) bool { return c.Timestamp < b.past.Time || q.change(c.Old, 1) && q.change(c.New, -1) }
+	known := true
+	for i, end := range ends {
+		known = known && starts[i] <= end && b.eachChange(log.Partition{Table: q.of.ID, ID: log.PartitionID(i)}, starts[i], end, undo)
+	}
+	if !known || !q.found.isValid() {
+		return problem.New(problem.Trimmed, "the earlier rows of %s are no longer known", q.of.QualifiedName())
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func mayFail(t *catalog.Table, n expr.Node) bool {
 // operatorMayFail is mayFail for the root of n alone.
 func operatorMayFail(t *catalog.Table, n expr.Node) bool {
 	switch n := n.(type) {
-	case expr.Column, expr.Literal:
+	case expr.Column, expr.Literal, expr.Probe:
 		return false
 	case expr.Cast:
 		_, constant := n.X.(expr.Literal)

@@ -16,7 +16,9 @@ func (e *Engine) In(changes *access.Pending) *Engine {
 	if changes == e.changes {
 		return e
 	}
-	return &Engine{shared: e.shared, changes: changes, owner: e.owner}
+	next := *e
+	next.changes = changes
+	return &next
 }
 
 // newestCatalog returns the catalog, including the definitions of the engine's transaction.
@@ -47,13 +49,14 @@ func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *c
 		if err == nil && !slices.ContainsFunc(b.Sets, changed) {
 			return b, nil
 		}
+		own = &b
 	} else if own != nil && own.version == e.state.Catalog().Version() && e.Current(own) && !slices.ContainsFunc(own.Sets, changed) {
 		return *own, nil
 	}
 	if err := e.changes.Settle(); err != nil {
 		return Bound{}, err
 	}
-	own, err := e.bind(ctx, &caller, t.ID, key.access, nil)
+	own, err := e.bind(ctx, &caller, t.ID, key.access, own)
 	if err != nil {
 		return Bound{}, err
 	}
@@ -62,13 +65,17 @@ func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *c
 }
 
 // preview works out what a batch would do after the changes of the transaction, if there is one.
-func (e *Engine) preview(b *catalog.Batch, now int64) (*materializer.Preview, error) {
-	if e.changes == nil {
-		return e.state.Preview(b, now)
+func (g *guard) preview(b *catalog.Batch, now int64) (*materializer.Preview, error) {
+	if g.changes == nil {
+		p := g.state.NewPreview(now)
+		p.Visible = g.isVisible
+		return p, p.Add(b)
 	}
-	earlier, err := e.changes.Preview()
+	earlier, err := g.changes.Preview()
 	if err != nil {
 		return nil, err
 	}
+	earlier.Visible = g.isVisible
+	defer func() { earlier.Visible = nil }()
 	return earlier.Try(b)
 }

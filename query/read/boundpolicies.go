@@ -39,7 +39,7 @@ func (e *Engine) bindPolicies(ctx context.Context, c *call.Call, p *Plan, change
 		}
 		return err
 	}
-	policies := e.Policies.In(changes)
+	policies := e.Policies.In(changes).Complete()
 	for _, t := range p.Tables {
 		if err := bind(policies, t, ""); err != nil {
 			return nil, err
@@ -84,6 +84,8 @@ type snapshot struct {
 	policies boundPolicies
 	catalog  *catalog.Catalog // holds the caller's privileges
 	shared   bool             // pivot queries also read its views
+
+	sets map[expr.ProbeSet]string // see tableOf
 }
 
 // maxReopens is the maximum number of times that a snapshot is reopened because a table that the
@@ -147,7 +149,11 @@ func (p *Plan) filteredSource(ctx context.Context, c *call.Call, snap *snapshot,
 	}
 	var conditions []string
 	if using != nil {
-		conditions = append(conditions, expr.ForDuckDB(expr.WithDuckTypes(using, s.table.Fields())))
+		var err error
+		if source, using, err = snap.joinProbes(ctx, source, expr.WithDuckTypes(using, s.table.Fields())); err != nil {
+			return "", err
+		}
+		conditions = append(conditions, expr.ForDuckDB(using))
 	}
 	if !s.listed {
 		conditions = append(conditions, p.safeConditions(c, s)...)

@@ -161,8 +161,8 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 	if c.looked++; c.looked%64 == 0 && ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if !c.seen.Shows(&row.Row) {
-		return nil
+	if shown, err := c.seen.Shows(&row.Row); !shown {
+		return err
 	}
 	if ok, err := c.filter.Match(c.search.Over(&row.Row)); err != nil || !ok {
 		return err

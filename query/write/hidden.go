@@ -18,7 +18,11 @@ func (s *statement) isHidden(t *catalog.Table, at *catalog.Mutation, version int
 	if problem.Is(err, problem.KeyNotFound) {
 		return false, nil
 	}
-	return err == nil && row.Version == log.Offset(version) && !may.Shows(&row.Row), err
+	if err != nil || row.Version != log.Offset(version) {
+		return false, err
+	}
+	shown, err := may.Shows(&row.Row)
+	return !shown, err
 }
 
 // currentRow returns the row of a mutation, including the changes of the transaction.

@@ -255,7 +255,11 @@ func (l *rowLocker) excluded(c candidate) bool {
 			return false
 		}
 		row, err := l.currentRow(r.of.table, &r.Mutation)
-		return err != nil || !r.of.may.Shows(&row.Row)
+		if err != nil {
+			return true
+		}
+		shown, err := r.of.may.Shows(&row.Row)
+		return err != nil || !shown
 	})
 }
 

@@ -33,7 +33,10 @@ func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 		return false, err
 	}
 	row, err := t.DecodeRow(raw)
-	if err != nil || seen.Shows(&row) {
+	if err != nil {
+		return false, err
+	}
+	if shown, err := seen.Shows(&row); shown || err != nil {
 		return false, err
 	}
 	if !w.replayed {

@@ -55,18 +55,27 @@ func (k *OrderKey) compare(a, b expr.Value) int {
 	return order
 }
 
-// put adds a row to the set, or replaces the row that has the same id.
-func (p *Plan) put(to set, id string, in expr.Row) error {
+// sortable returns a row with only its id and sort values, which refer to the memory of in.
+func (p *Plan) sortable(id string, in expr.Row) (*row, error) {
 	r, room := &row{id: id}, MaxRowBytes
 	for i := range p.Order {
 		v, err := p.Order[i].Program.Eval(in)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if room -= v.Size(); room < 0 {
-			return ErrLargeRow
+			return nil, ErrLargeRow
 		}
 		r.sort = append(r.sort, p.Order[i].Program.Type().Ranked(v))
+	}
+	return r, nil
+}
+
+// put adds a row to the set, or replaces the row that has the same id.
+func (p *Plan) put(to set, id string, in expr.Row) error {
+	r, err := p.sortable(id, in)
+	if err != nil {
+		return err
 	}
 	if !to.accepts(r) {
 		to.remove(id)
@@ -75,7 +84,6 @@ func (p *Plan) put(to set, id string, in expr.Row) error {
 	for i, v := range r.sort {
 		r.sort[i] = v.Clone()
 	}
-	var err error
 	if r.json, err = p.Encode(nil, in); err != nil {
 		return err
 	}

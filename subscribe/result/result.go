@@ -4,6 +4,7 @@ import "kalamlog.dev/kalam/internal/expr"
 
 // Result is the incrementally maintained result of a query. It is not safe for concurrent use.
 type Result struct {
+	plan     *Plan
 	set      set
 	operator operator
 }
@@ -15,6 +16,7 @@ func New(p *Plan) *Result { return &Result{set: newSet(p)} }
 // been compiled for a new schema of the table. After these rows are added, at least reserve leading
 // rows, or values of a min or max, can be removed before ErrRebuild occurs.
 func (r *Result) Reset(p *Plan, reserve int) {
+	r.plan = p
 	r.set.reset(reserve)
 	r.operator = ungrouped{plan: p, output: r.set}
 	if p.Grouping != nil {
@@ -24,6 +26,13 @@ func (r *Result) Reset(p *Plan, reserve int) {
 
 // Add adds a matching row of the table. The id must be unique among the rows.
 func (r *Result) Add(id string, row expr.Row) error { return r.operator.add(id, row) }
+
+// Excludes reports whether Add would discard a row, and all that sort after it, because enough rows
+// precede it. The plan must have no Grouping.
+func (r *Result) Excludes(id string, row expr.Row) bool {
+	x, err := r.plan.sortable(id, row)
+	return err == nil && !r.set.accepts(x)
+}
 
 // Remove removes a row. The values must be those that were passed to Add.
 func (r *Result) Remove(id string, row expr.Row) error { return r.operator.remove(id, row) }

@@ -56,12 +56,33 @@ const dump = "SELECT id, tenant, owner, room, n, body FROM docs"
 // PostgreSQL. Both must return and change the same rows, and refuse the same statements.
 func TestPoliciesAgreeWithPostgreSQL(t *testing.T) {
 	t.Parallel()
-	d := drawer{seed.Rand(t), statements()}
+	comparePolicies(t, statements(), "")
+}
+
+// TestLargeSubqueriesAgreeWithPostgreSQL gives ann so many rooms that statements look them up, and
+// that scans join them.
+func TestLargeSubqueriesAgreeWithPostgreSQL(t *testing.T) {
+	t.Parallel()
+	g := statements()
+	g["statement"] = slices.DeleteFunc(g["statement"], func(sql string) bool { return sql == "SELECT id FROM rooms" })
+	g["guard"] = slices.DeleteFunc(g["guard"], func(sql string) bool { return !strings.Contains(sql, "room") })
+	g["guard"] = append(g["guard"],
+		"EXISTS (SELECT 1 FROM members m WHERE m.room = docs.room AND m.member = docs.owner)",
+		"body::BIGINT + 1 IN (SELECT id FROM rooms)", "id IN (SELECT id FROM rooms)")
+	g["set"] = append(g["set"], "room = {98-101}")
+	comparePolicies(t, g, `CREATE INDEX ON members (room);
+		INSERT INTO rooms SELECT i, 'a' FROM generate_series(100, 10200) g(i);
+		INSERT INTO members SELECT i, i, 'ann' FROM generate_series(100, 10200) g(i);`)
+}
+
+// comparePolicies runs random statements of a grammar. extra runs after the tables are created.
+func comparePolicies(t *testing.T, g grammar, extra string) {
+	d := drawer{seed.Rand(t), g}
 	kalam, pg := startNode(t), pgtest.Start(t).Connect(t)
 	pg.MustExec(postgresRoles)
 	for round := range seed.Count(t, 8) {
 		docs := d.rows("docs", 1, 12, "{values}")
-		setup := tables + docs + d.neighbors()
+		setup := tables + extra + docs + d.neighbors()
 		for i := range 1 + d.IntN(5) {
 			setup += d.policy(fmt.Sprint("p", i), func(bool, bool) string { return "{condition}" })
 		}

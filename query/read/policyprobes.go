@@ -1,0 +1,56 @@
+package read
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// joinProbes replaces each expr.Probe in a condition with a column, and returns source with these
+// columns added. A subquery could not replace it, because DuckDB allows none within TRY.
+func (s *snapshot) joinProbes(ctx context.Context, source string, condition expr.Node) (_ string, _ expr.Node, err error) {
+	condition = expr.Rewrite(condition, func(n expr.Node) expr.Node {
+		probe, ok := n.(expr.Probe)
+		if !ok || err != nil {
+			return n
+		}
+		var table string
+		if table, err = s.tableOf(ctx, probe.Set); err != nil {
+			return n
+		}
+		found := expr.Column{Name: rand.Text()} // which no column of the table has
+		result, args := expr.Case{Else: found}, make([]string, len(probe.Args))
+		for i, x := range probe.Args {
+			args[i] = expr.ForDuckDB(expr.Attempt(x))
+			// The condition evaluates x again, so that it fails where the probe would.
+			result.Whens = append(result.Whens, expr.When{Cond: expr.Unary{Op: "IS NULL", X: x}, Then: expr.Literal{Value: expr.BoolOf(false)}})
+		}
+		source = fmt.Sprintf("(SELECT *, (%s) IN (SELECT * FROM %s) AS %s FROM %s)", strings.Join(args, ", "), table, expr.SQL(found), source)
+		return result
+	})
+	return source, condition, err
+}
+
+// tableOf returns the name of a temporary table with the tuples of a set.
+func (s *snapshot) tableOf(ctx context.Context, set expr.ProbeSet) (string, error) {
+	if name, ok := s.sets[set]; ok {
+		return name, nil
+	}
+	values, ok := set.(*policy.ValueSet)
+	if !ok {
+		return "", fmt.Errorf("read: DuckDB cannot evaluate a %T", set)
+	}
+	name, err := s.Store(ctx, values.Types, values.Tuples())
+	if err != nil {
+		return "", err
+	}
+	if s.sets == nil {
+		s.sets = map[expr.ProbeSet]string{}
+	}
+	s.sets[set] = name
+	return name, nil
+}

@@ -1,0 +1,202 @@
+package subscribe
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// index creates an index on an empty table.
+func (r *rig) index(t *catalog.Table, columns ...string) {
+	r.t.Helper()
+	name, c := t.Name+"_"+strings.Join(columns, "_"), r.state.Catalog()
+	mutations, err := c.CreateIndex(c.TableByID(t.ID), name, columns, 1)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.write(mutations...)
+	c = r.state.Catalog()
+	t = c.TableByID(t.ID)
+	if mutations, err = c.IndexBuilt(t, t.Index(name), 1); err != nil {
+		r.t.Fatal(err)
+	}
+	r.write(mutations...)
+}
+
+// putRows writes n rows in one batch.
+func (r *rig) putRows(t *catalog.Table, n int, row func(i int) []any) {
+	mutations := make([]catalog.Mutation, n)
+	for i := range mutations {
+		mutations[i] = r.put(t, row(i)...)
+	}
+	r.write(mutations...)
+}
+
+// rowsRead returns the number of rows that live queries and their policies have read.
+func (r *rig) rowsRead() int {
+	families, _ := r.metrics.Gather()
+	for _, f := range families {
+		if f.GetName() == "kalam_subscribe_rows_read_total" {
+			return int(f.GetMetric()[0].GetCounter().GetValue()) + int(r.registry.policies.RowsRead())
+		}
+	}
+	r.t.Fatal("the metric is missing")
+	return 0
+}
+
+// readsAtMost fails if f reads no rows, or more than most.
+func (r *rig) readsAtMost(most int, what string, f func()) {
+	r.t.Helper()
+	before := r.rowsRead()
+	f()
+	if n := r.rowsRead() - before; n == 0 || n > most {
+		r.t.Errorf("%s: read %d rows, want 1 to %d", what, n, most)
+	}
+}
+
+// rowEventsUntil returns the sorted events with rows, and the last event, which has a given type.
+func rowEventsUntil(t *testing.T, s *Subscription, last EventType) (rows []string, end received) {
+	t.Helper()
+	for _, end = range until(t, s, func(e received) bool { return e.Type == last }) {
+		if end.Type != Subscribed && end.Type != Ready && end.Type != Progress {
+			data, _, _ := strings.Cut(end.Data, `"timestamp"`)
+			rows = append(rows, string(end.Type)+data)
+		}
+	}
+	slices.Sort(rows)
+	return rows, end
+}
+
+// TestQueriesOpenByKeyAndIndex compares each query with one whose columns, marked with #, are
+// expressions, which need a scan. The small buffer interrupts the reading of initial rows.
+func TestQueriesOpenByKeyAndIndex(t *testing.T) {
+	t.Parallel()
+	r := newStoringRig(t, Options{Progress: time.Hour, BufferBytes: 1024})
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "org BIGINT", "score BIGINT", "flag BIGINT")
+	r.index(table, "org", "id")
+	r.index(table, "score")
+	r.index(table, "flag")
+	r.putRows(table, 4000, func(i int) []any {
+		if i%100 == 0 {
+			return []any{i, i % 10, nil, 0}
+		}
+		return []any{i, i % 10, i % 199, 0}
+	})
+	for _, c := range []struct {
+		Request
+		most int
+	}{
+		{Request{SQL: "SELECT id FROM t WHERE id# = 21"}, 1},
+		{Request{SQL: "SELECT id FROM t WHERE id# IN (1, 2, 3, 4, 5, 6, -1)", Name: "named"}, 6},
+		{Request{SQL: "SELECT id FROM t WHERE id# >= 3950"}, 50},
+		{Request{SQL: "SELECT id FROM t WHERE org# IN (2, 3) AND id# < 500"}, 100},
+		{Request{SQL: "SELECT id FROM t WHERE org# = 2", LastRows: 3}, 400},
+		{Request{SQL: "SELECT count(*) AS n, max(score) AS m FROM t WHERE org# = 2"}, 400},
+		{Request{SQL: "SELECT id FROM t ORDER BY id# DESC LIMIT 20"}, 160},
+		{Request{SQL: "SELECT id FROM t WHERE org# = 2 ORDER BY id# DESC LIMIT 10 OFFSET 10"}, 160},
+		{Request{SQL: "SELECT id FROM t WHERE org# = 2 AND id# < 3000 ORDER BY id# DESC LIMIT 20"}, 160},
+		{Request{SQL: "SELECT id FROM t ORDER BY score# DESC LIMIT 30"}, 250},
+		{Request{SQL: "SELECT id FROM t ORDER BY score# NULLS FIRST LIMIT 50"}, 300},
+		{Request{SQL: "SELECT id FROM t ORDER BY flag# LIMIT 20"}, 160},
+		{Request{SQL: "SELECT id FROM t ORDER BY flag# DESC LIMIT 20"}, 4000}, // ties are in ascending order
+		{Request{SQL: "SELECT -id AS id FROM t WHERE org# = 2 ORDER BY id LIMIT 5"}, 400},
+	} {
+		scan := Request{SQL: strings.ReplaceAll(c.SQL, "#", " + 0"), LastRows: c.LastRows, Snapshot: true}
+		want, _ := rowEventsUntil(t, r.subscribe(testContext(t), scan), Ready)
+		c.SQL, c.Snapshot = strings.ReplaceAll(c.SQL, "#", ""), true
+		r.readsAtMost(c.most, c.SQL, func() {
+			if got, _ := rowEventsUntil(t, r.subscribe(testContext(t), c.Request), Ready); len(got) == 0 || !slices.Equal(got, want) {
+				t.Errorf("%s:\ngot  %v\nwant %v", c.SQL, got, want)
+			}
+		})
+	}
+}
+
+func TestTopRowsRefillAndResumeInKeyOrder(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
+	r.putRows(table, 3000, func(i int) []any { return []any{i} })
+	const sql = "SELECT id FROM t ORDER BY id LIMIT 1"
+	s := r.subscribe(testContext(t), Request{SQL: sql, Snapshot: true})
+	_, ready := rowEventsUntil(t, s, Ready)
+	var removals []catalog.Mutation
+	for i := range 200 {
+		removals = append(removals, r.remove(table, i))
+	}
+	r.write(removals...)
+	check := func(s *Subscription) {
+		got := fmt.Sprint(until(t, s, func(e received) bool { return e.Type == Inserted }))
+		if !strings.Contains(got, `{"id":0}`) || !strings.Contains(got, `{"id":200}`) {
+			t.Errorf("got %s, want row 200 to replace row 0", got)
+		}
+	}
+	r.readsAtMost(300, "refill", func() { check(s) })
+	r.restart()
+	r.readsAtMost(200, "resume", func() { check(r.subscribe(testContext(t), Request{SQL: sql, From: &ready.Cursor})) })
+}
+
+func TestTopRowsWithTruncatedIndexEntries(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "name TEXT")
+	r.index(table, "name")
+	r.putRows(table, 100, func(i int) []any {
+		return []any{i, fmt.Sprintf("%s%02d", strings.Repeat("x", catalog.MaxIndexedText), (i+1)%100)}
+	})
+	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t ORDER BY name LIMIT 1", Snapshot: true})
+	if got, _ := rowEventsUntil(t, s, Ready); !strings.Contains(got[0], `{"id":99}`) {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestPolicyWithManyParents(t *testing.T) {
+	t.Parallel()
+	c := chatOn(newStoringRig(t, Options{Progress: time.Hour}))
+	c.indexRooms()
+	c.putRows(c.members, 10_100, func(i int) []any { return []any{"ann", fmt.Sprint("r", i)} })
+	c.putRows(c.messages, 2000, func(i int) []any { return []any{100 + i, "secret", "hidden"} })
+	c.say(1, "r1", "old")
+	c.say(2, "attic", "mine")
+	open := func(q Request) *Subscription { return c.subscribe(as(testContext(t), "ann"), q) }
+	want := func(s *Subscription, last, events string) {
+		t.Helper()
+		if got := told(t, s, last); got != events {
+			t.Fatalf("got %q, want %q", got, events)
+		}
+	}
+	var some *Subscription
+	c.readsAtMost(1010, "two rooms", func() {
+		some = open(Request{SQL: "SELECT body FROM messages WHERE room IN ('r1', 'attic')", Snapshot: true})
+		want(some, "ready", "row old, ready")
+	})
+	request := Request{SQL: "SELECT body FROM messages", Snapshot: true, Name: "all"}
+	all := open(request)
+	want(all, "ready", "row old, ready")
+	c.readsAtMost(20, "changed memberships", func() {
+		c.join("ann", "attic")
+		want(some, "mine", "insert mine")
+		want(all, "mine", "insert mine")
+		c.leave("ann", "r1")
+		want(some, "old", "delete old")
+		want(all, "old", "delete old")
+	})
+	// This version exists only while ann is no member.
+	c.leave("ann", "r2")
+	c.say(3, "r2", "hidden")
+	c.say(3, "r2", "late")
+	c.join("ann", "r2")
+	want(all, "late", "insert late")
+
+	at, _ := all.sent()
+	c.restart()
+	c.say(4, "r4", "more")
+	want(open(Request{SQL: request.SQL, From: &at}), "more", "ready, insert more")
+	c.leave("ann", "attic")
+	request.From = &at
+	want(open(request), "mine", "ready, insert more, delete mine")
+}
