@@ -176,7 +176,7 @@ func (r *indexRig) check() {
 		for p := range t.Partitions {
 			var have, want []string
 			var last *IndexedRow
-			for row, err := range v.ScanIndex(t, ix, log.PartitionID(p), storage.Range{}) {
+			for row, err := range v.ScanIndex(t, ix, log.PartitionID(p), storage.Range{}, false) {
 				if err != nil {
 					r.t.Fatal(err)
 				}

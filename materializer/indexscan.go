@@ -24,43 +24,81 @@ type IndexedRow struct {
 	Cut bool
 }
 
-// ScanIndex yields the rows of a partition of t in the order of an index of t that is Usable; r
-// limits it to a range of entries (see AppendIndexed). An error ends it.
-func (v *View) ScanIndex(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r storage.Range) iter.Seq2[IndexedRow, error] {
-	return func(yield func(IndexedRow, error) bool) {
-		var chunk []byte
-		for e, err := range v.groupOf(log.Partition{Table: t.ID, ID: p}).scan(t, statekey.Index(t.ID, ix.ID, p), r) {
+// Entries yields a range of the stored entries of a Usable index in a partition of t, or those of the
+// rows if ix is nil. An error ends it.
+func (v *View) Entries(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r storage.Range) iter.Seq2[storage.Entry, error] {
+	return func(yield func(storage.Entry, error) bool) {
+		for e, err := range v.groupOf(log.Partition{Table: t.ID, ID: p}).scan(t, entriesOf(t, ix, p), r) {
 			if err != nil {
-				yield(IndexedRow{}, explain(t, err))
-				return
+				err = explain(t, err)
 			}
-			var rw IndexedRow
-			var key []byte
-			chunk, rw.Entry, e.Value = keep(chunk, e)
-			e.Key = rw.Entry
-			if key, rw.Cut, err = catalog.KeyOfEntry(e); err == nil {
-				rw.KeyedRow, err = v.Row(t, p, key)
-				if problem.Is(err, problem.KeyNotFound) {
-					err = fmt.Errorf("index %s of %s has an entry without a row: %w", ix.Name, t.QualifiedName(), row.ErrDamaged)
-				}
-			}
-			if !yield(rw, err) || err != nil {
+			if !yield(e, err) {
 				return
 			}
 		}
 	}
 }
 
-// ScanKey is like ScanIndex for one of catalog.Table.KeyIndexes, which all partitions share. It calls
-// each until that returns false.
-func (v *View) ScanKey(t *catalog.Table, ix *catalog.Index, r storage.Range, each func(IndexedRow, log.PartitionID) bool) error {
+func entriesOf(t *catalog.Table, ix *catalog.Index, p log.PartitionID) storage.PartitionName {
+	if ix == nil {
+		return t.StatePartition(p)
+	}
+	for _, plan := range t.IndexPlans() {
+		if plan.ID == ix.ID {
+			return plan.Partitions[p]
+		}
+	}
+	return statekey.Index(t.ID, ix.ID, p)
+}
+
+// RowOf returns the row for a copy of one of Entries. With covering, a row of an index has only Key and
+// Entry, unless it is Cut.
+func (v *View) RowOf(t *catalog.Table, ix *catalog.Index, p log.PartitionID, e storage.Entry, covering bool) (r IndexedRow, err error) {
+	r.Entry = e.Key
+	if ix == nil {
+		r.KeyedRow, err = keyedRow(t, e.Key, e.Value)
+		return r, err
+	}
+	if r.Key, r.Cut, err = catalog.KeyOfEntry(e); err != nil || covering && !r.Cut {
+		return r, err
+	}
+	r.KeyedRow, err = v.Row(t, p, r.Key)
+	if problem.Is(err, problem.KeyNotFound) {
+		err = fmt.Errorf("index %s of %s has an entry without a row: %w", ix.Name, t.QualifiedName(), row.ErrDamaged)
+	}
+	return r, err
+}
+
+// ScanIndex yields RowOf for each of Entries.
+func (v *View) ScanIndex(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r storage.Range, covering bool) iter.Seq2[IndexedRow, error] {
+	return func(yield func(IndexedRow, error) bool) {
+		var chunk []byte
+		for e, err := range v.Entries(t, ix, p, r) {
+			var found IndexedRow
+			if err == nil {
+				chunk, e = e.CopyTo(chunk)
+				found, err = v.RowOf(t, ix, p, e, covering)
+			}
+			if !yield(found, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// ScanKey is like ScanIndex for the entries of a key, which all partitions share. It calls each until
+// that returns false.
+func (v *View) ScanKey(t *catalog.Table, ix *catalog.Index, r storage.Range, covering bool, each func(IndexedRow, log.PartitionID) bool) error {
 	for e, err := range v.groupOf(log.Partition{Table: t.ID}).scan(t, statekey.Key(t.ID, ix.ID), r) {
 		if err != nil {
 			return explain(t, err)
 		}
 		at := t.Holder(e.Value)
-		found, err := v.Row(t, at.Partition.ID, []byte(at.Key))
-		if err != nil || !each(IndexedRow{KeyedRow: found, Entry: bytes.Clone(e.Key)}, at.Partition.ID) {
+		found := IndexedRow{KeyedRow: KeyedRow{Key: []byte(at.Key)}, Entry: bytes.Clone(e.Key), Cut: len(e.Key) >= catalog.MaxIndexedText}
+		if !covering || found.Cut {
+			found.KeyedRow, err = v.Row(t, at.Partition.ID, found.Key)
+		}
+		if err != nil || !each(found, at.Partition.ID) {
 			return err
 		}
 	}
@@ -87,7 +125,7 @@ func (m *Materializer) HasKey(of catalog.TableKey, value catalog.KeyValue) (foun
 		return false, nil
 	}
 	entries := storage.Range{Start: value.Prefix, End: storage.After(value.Prefix)}
-	err = v.ScanKey(t, &catalog.Index{ID: of.Key.ID}, entries, func(IndexedRow, log.PartitionID) bool {
+	err = v.ScanKey(t, &catalog.Index{ID: of.Key.ID}, entries, true, func(IndexedRow, log.PartitionID) bool {
 		found = true
 		return false
 	})

@@ -198,9 +198,6 @@ func keyedRow(t *catalog.Table, key, raw []byte) (KeyedRow, error) {
 	return KeyedRow{Key: key, Row: row, Raw: state.Raw, Version: state.Version, Timestamp: timestamp}, nil
 }
 
-// scanChunk is how much memory Scan takes at a time for the rows it hands out.
-const scanChunk = 32 << 10
-
 // Scan yields the rows of a partition of t in key order; r limits it to encoded keys, from
 // storage.Range's Start to before its End. An error ends it.
 func (v *View) Scan(t *catalog.Table, p log.PartitionID, r storage.Range) iter.Seq2[KeyedRow, error] {
@@ -212,9 +209,8 @@ func (v *View) Scan(t *catalog.Table, p log.PartitionID, r storage.Range) iter.S
 				yield(KeyedRow{}, explain(t, err))
 				return
 			}
-			var key, raw []byte
-			chunk, key, raw = keep(chunk, e)
-			row, err := keyedRow(t, key, raw)
+			chunk, e = e.CopyTo(chunk)
+			row, err := keyedRow(t, e.Key, e.Value)
 			if !yield(row, err) || err != nil {
 				return
 			}
@@ -222,16 +218,15 @@ func (v *View) Scan(t *catalog.Table, p log.PartitionID, r storage.Range) iter.S
 	}
 }
 
-// keep copies e behind what is in chunk, or into a new chunk if there is no room: callers may hold
-// on to rows, and one chunk for many is cheap.
-func keep(chunk []byte, e storage.Entry) (grown, key, value []byte) {
-	n := len(e.Key) + len(e.Value)
-	if cap(chunk)-len(chunk) < n {
-		chunk = make([]byte, 0, max(n, min(4*cap(chunk), scanChunk)))
+// Cursor returns the same state for many small reads by one goroutine. It must be closed soon, and
+// before v.
+func (v *View) Cursor() *View {
+	c := &View{catalog: v.catalog, groups: make([]*groupView, len(v.groups))}
+	for i, g := range v.groups {
+		c.groups[i] = new(*g)
+		c.groups[i].snapshot = storage.CursorOf(g.snapshot)
 	}
-	at := len(chunk)
-	chunk = append(append(chunk, e.Key...), e.Value...)
-	return chunk, chunk[at : at+len(e.Key) : at+len(e.Key)], chunk[at+len(e.Key) : at+n : at+n]
+	return c
 }
 
 // Close releases the view. It is idempotent.

@@ -111,8 +111,8 @@ func (b *block) takeSnapshot() error {
 	if err != nil {
 		return err
 	}
-	b.snapshot = &call.Snapshot{Catalog: v.Catalog(), Position: v.Position()}
-	return v.Close()
+	b.snapshot = call.NewSnapshot(v)
+	return nil
 }
 
 func (b *block) control(ctx context.Context, c *call.Call, x parse.Transaction, once write.Once, sum *Summary) error {
@@ -284,6 +284,7 @@ func (b *block) abort(ctx context.Context, cause error) {
 		b.uncount()
 		b.local.Settings.End(false)
 		b.local.Advisory.ReleaseFrom(ctx, 0)
+		b.snapshot.Close()
 		b.local.DropAtCommit, b.snapshot = nil, nil
 	}
 	b.tx, b.savepoints, b.failed = nil, nil, cause

@@ -96,6 +96,8 @@ type Options struct {
 	LockPeers lock.Peers
 	// SequencePeers does the same for sequences.
 	SequencePeers sequence.Peers
+	// SmallTable is the number of rows up to which a table is scanned without DuckDB; default none.
+	SmallTable int
 	// DuckDB's, default GOMAXPROCS
 	Threads int
 	// see duck.Options
@@ -217,7 +219,7 @@ func New(o Options) (*Engine, error) {
 	e.reads, err = read.New(read.Options{
 		Log: o.Log, Materializer: o.Materializer, Clock: o.Clock, Logger: o.Logger, MaxPlans: o.MaxPlans, PerQuery: o.PerQuery,
 		Tables:     func() []*duck.Computed { return append(system.Tables(), pgcatalog.Tables()...) },
-		Statements: e.statements, Policies: e.policies,
+		Statements: e.statements, Policies: e.policies, SmallTable: o.SmallTable,
 		Duck: duck.Options{
 			DataDir: o.DataDir, Threads: o.Threads, MemoryLimit: o.MemoryLimit, SpillLimit: o.SpillLimit, MaxConnections: o.MaxConcurrent, TailRows: o.TailRows,
 			Room: o.Room, Ensure: o.EnsureFiles, Replace: o.ReplaceFile, Remote: o.Remote, Batched: e.countBatched,

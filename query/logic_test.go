@@ -32,10 +32,10 @@ func TestLogic(t *testing.T) {
 		})}
 	}
 	t.Run("modes", func(t *testing.T) {
-		for _, m := range append(tempers(), temper{name: "remote", split: true}) {
+		for _, m := range append(tempers(), temper{name: "remote", split: true}, temper{name: short}) {
 			t.Run(m.name, func(t *testing.T) {
 				switch m.name {
-				case hot: // the only mode that runs the queries without tables
+				case hot, short: // the only modes that run the queries without tables
 				case "flushed":
 					suite.Long(t)
 				default:
@@ -45,6 +45,10 @@ func TestLogic(t *testing.T) {
 				s := openStack(t)
 				s.remote = m.name == "remote"
 				s.shrink()
+				s.reads.OnlyDuckDB = m.name == hot
+				if m.name == short {
+					s.reads.SmallTable = 2000
+				}
 				r := &logicRig{stack: s, tempered: newTempered(s, m)}
 				for _, f := range files {
 					t.Run(f.name, func(t *testing.T) { r.file(t, f) })
@@ -53,6 +57,9 @@ func TestLogic(t *testing.T) {
 		}
 	})
 }
+
+// short is the mode that avoids DuckDB wherever it can. The mode hot uses only DuckDB.
+const short = "short"
 
 // expectedFile is a file with DuckDB's answers, which are worked out once for all modes.
 type expectedFile struct {
@@ -108,7 +115,7 @@ func (r *logicRig) file(t *testing.T, f *expectedFile) {
 			names = append(names, regexp.QuoteMeta(m[1]))
 			tables = regexp.MustCompile(`(?i)\b(` + strings.Join(names, "|") + `)\b`)
 		}
-		if isRead(s.sql) && r.name != hot && !tables.MatchString(s.sql) {
+		if isRead(s.sql) && r.name != hot && r.name != short && !tables.MatchString(s.sql) {
 			continue // it reads no table
 		}
 		run := r.tempered.run

@@ -23,9 +23,10 @@ type postgres struct {
 	*call.Call
 	terms write.Terms
 	// volatile is set if the translation contains a value that context does not cover.
-	volatile bool
-	inlined  []string // the parts of the session whose values it contains
-	warnings []string
+	volatile  bool
+	inlined   []string // the parts of the session whose values it contains
+	constants []constantParam
+	warnings  []string
 }
 
 func (p *postgres) run(ctx context.Context, piece parse.Piece, out Sink) error {
@@ -134,9 +135,11 @@ func (p *postgres) params(st *translation) (values []expr.Value, err error) {
 
 // constantParam returns a parameter for a translation that contains its value. A description has none.
 func (p *postgres) constantParam(number int) expr.Value {
-	if p.volatile = true; number > len(p.Params) {
+	if number > len(p.Params) {
+		p.volatile = true
 		return expr.Value{}
 	}
+	p.constants = append(p.constants, constantParam{number, p.Params[number-1].Clone()})
 	return p.Params[number-1]
 }
 

@@ -187,7 +187,7 @@ func TestWideReadsAreDuckDBs(t *testing.T) {
 		"SELECT * FROM wide WHERE id > 10400 AND id < 10410":           "range",
 		"SELECT * FROM wide ORDER BY n LIMIT 3":                        "duckdb",
 		"SELECT * FROM wide WHERE n = 1":                               "duckdb",
-		"SELECT ID, N AS Nn FROM wide WHERE id = 5":                    "duckdb",
+		"SELECT ID, N AS Nn FROM wide WHERE id = 5":                    "key",
 		`SELECT ID, N AS "Nn" FROM Wide WHERE Id = 5`:                  "key",
 		"SELECT * FROM wide WHERE id IN (1, 5, 20000)":                 "key",
 		"SELECT * FROM wide WHERE id BETWEEN 5 AND 6 ORDER BY n, id":   "range",

@@ -18,11 +18,24 @@ import (
 // translation is a statement in PostgreSQL's dialect that is ready to run.
 type translation struct {
 	*pgsql.Statement
-	source   []parse.Piece // the text under which it is cached
-	piece    parse.Piece
-	columns  []Column
-	declared []uint32
-	style    pgvalue.Style // of its literals
+	source    []parse.Piece // the text under which it is cached
+	piece     parse.Piece
+	columns   []Column
+	declared  []uint32
+	style     pgvalue.Style // of its literals
+	constants []constantParam
+}
+
+// constantParam is a parameter whose value is part of a translation.
+type constantParam struct {
+	number int
+	value  expr.Value
+}
+
+// fits reports whether t is valid for the parameters of p.
+func (t *translation) fits(p *postgres) bool {
+	return slices.Equal(t.declared, p.ParamTypes) && (p.Describe ||
+		!slices.ContainsFunc(t.constants, func(c constantParam) bool { return c.number > len(p.Params) || p.Params[c.number-1] != c.value }))
 }
 
 // translations caches the translations of a session, which depend on its privileges and settings.
@@ -86,7 +99,7 @@ func (p *postgres) translateText(piece parse.Piece, text string) (t *translation
 	c := p.visibleCatalog()
 	cache := p.translations(c)
 	style := *cmp.Or(p.LiteralStyle, new(p.style()))
-	if t = cache.byText[text]; t != nil && t.style == style && slices.Equal(t.declared, p.ParamTypes) {
+	if t = cache.byText[text]; t != nil && t.style == style && t.fits(p) {
 		return t, nil
 	}
 	t = &translation{declared: slices.Clone(p.ParamTypes), style: style}
@@ -95,6 +108,7 @@ func (p *postgres) translateText(piece parse.Piece, text string) (t *translation
 	if err != nil {
 		return nil, err
 	}
+	t.constants = p.constants
 	pieces, err := parse.Split(t.SQL)
 	if err != nil {
 		return nil, unnumbered(err)

@@ -46,6 +46,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		Subscriptions:     s.subscriptions,
 		DefaultHistory:    s.config.Compaction.History,
 		DefaultPartitions: s.config.Storage.DefaultPartitions,
+		SmallTable:        s.config.Storage.SmallTableRows,
 		PlaceBySchema:     !s.config.Cluster.SpreadTables,
 		DecodePayload:     func(ctx context.Context, payload []byte) ([]byte, error) { return s.schemas.Decode(ctx, payload, nil) },
 		CheckForeignName:  func(name string) error { return s.auth.CheckForeignName(name) },

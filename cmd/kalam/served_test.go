@@ -59,6 +59,7 @@ func testConfig(dir string) config.Config {
 	c.S3.MetadataLookup = false
 	c.Server.Data, c.Server.HTTP, c.Server.Kafka = dir, "127.0.0.1:0", "127.0.0.1:0"
 	c.Server.Postgres = ""
+	c.Storage.SmallTableRows = 0 // scans check the data files
 	return c
 }
 

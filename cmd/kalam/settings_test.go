@@ -238,6 +238,11 @@ func secretFile(t *testing.T) string {
 
 func tableSettings(*testing.T) []setting {
 	return []setting{
+		{"storage.small_table_rows", "1", func(s *served) {
+			s.sql(`CREATE TABLE small (n INT); INSERT INTO small VALUES (1)`)
+			s.want(s.sql(`EXPLAIN SELECT * FROM small`), "if the table is small")
+			s.want(s.sql(`INSERT INTO small VALUES (2); EXPLAIN SELECT * FROM small`), "DuckDB")
+		}},
 		{"storage.default_partitions", "2", func(s *served) {
 			s.sql(`CREATE TABLE t (id TEXT PRIMARY KEY, body TEXT)`)
 			s.await(`SELECT partitions FROM system.tables WHERE name = 't'`, "2")

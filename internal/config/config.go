@@ -225,6 +225,7 @@ type Storage struct {
 	SegmentBytes      size.Bytes `koanf:"segment_bytes" doc:"Size at which a log segment file is closed and a new one is started."`
 	BudgetFrom        []string   `koanf:"budget_from" doc:"Log entries, each as \"group:index\", starting at which writes from earlier releases are rejected if they exceed the default expression budget. Set this if the server cannot replay such a write. The server logs the value to use."`
 	DefaultPartitions int        `koanf:"default_partitions" doc:"Number of partitions for a table that is created without WITH (partitions = n)."`
+	SmallTableRows    int        `koanf:"small_table_rows" doc:"Number of rows up to which a query scans a table without DuckDB. 0: DuckDB runs all scans."`
 }
 
 // BudgetEntries returns the indexes in BudgetFrom by Raft group, or an error if one is malformed.
@@ -275,7 +276,7 @@ func Default() Config {
 			AddressRequests: 100, AddressConnections: 100, AddressLiveQueries: 200, QueryMemory: 1 << 30,
 			Subscriber: 1 << 20, Subscribers: 256 << 20, LiveResult: 16 << 20, MinFree: 256 << 20, IdempotencyMax: 1_000_000, IdempotencyAge: 24 * time.Hour,
 		},
-		Storage: Storage{Backend: BackendPebble, RedisPrefix: "kalam", Cache: 64 << 20, UndoBytes: 128 << 20, SegmentBytes: 64 << 20, DefaultPartitions: 4},
+		Storage: Storage{Backend: BackendPebble, RedisPrefix: "kalam", Cache: 64 << 20, UndoBytes: 128 << 20, SegmentBytes: 64 << 20, DefaultPartitions: 4, SmallTableRows: 2000},
 		Log:     Log{Level: "info", Format: "text", SlowStatement: time.Second},
 	}
 }

@@ -178,6 +178,7 @@ func (c Config) ranges() []error {
 		within("storage.undo_bytes", c.Storage.UndoBytes, 1<<20, large),
 		within("storage.segment_bytes", c.Storage.SegmentBytes, 1<<20, 4<<30),
 		within("storage.default_partitions", c.Storage.DefaultPartitions, 1, 1024),
+		within("storage.small_table_rows", c.Storage.SmallTableRows, 0, 10_000),
 		within("server.max_clock_jump", c.Server.MaxClockJump, 0, most),
 		within("server.shutdown_timeout", c.Server.ShutdownTimeout, time.Millisecond, most),
 	}

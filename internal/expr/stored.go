@@ -85,3 +85,11 @@ func (c *compiler) casting(x operand, to Type) casting {
 	c.marks.exact = c.marks.exact || needsExactCast(x, to)
 	return casting{own: !c.plainCasts, exact: !c.inexact}
 }
+
+// Unmarked returns a result of ToStore without the calls that ToStore has added.
+func Unmarked(n Node) Node {
+	if call, ok := n.(Call); ok && isMarker(call) && call.Name != exactQuotient {
+		return Unmarked(call.Args[0])
+	}
+	return n
+}

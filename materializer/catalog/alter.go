@@ -39,6 +39,7 @@ func (a *Alteration) Table() *Table {
 	t := a.table
 	if a.columns {
 		t.Versions = append(slices.Clone(t.Versions), a.schema)
+		t.renewComputed(a.before)
 	}
 	return &t
 }

@@ -177,6 +177,13 @@ func checkReplacement(old, t *Table) error {
 
 // checkIndexedTypes rejects type changes that would alter the encoding of index entries.
 func checkIndexedTypes(old, t *Table) error {
+	for _, ix := range t.Indexes {
+		if ix.Computed && ix.ID <= old.LastIndex {
+			if err := ix.expression().CheckEntries(old.Schema(), t.Schema()); err != nil {
+				return err
+			}
+		}
+	}
 	for _, ix := range old.Indexes {
 		if !slices.ContainsFunc(t.Indexes, func(o *Index) bool { return o.ID == ix.ID }) {
 			continue

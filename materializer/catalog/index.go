@@ -29,8 +29,11 @@ type Index struct {
 	Primary bool     `json:"primary,omitempty"` // see SyncPrimaryIndex
 
 	// Declared is set if CREATE INDEX had more than a list of columns. Columns then has the leading
-	// plain columns. If there are none, the index has no entries.
+	// plain columns. If there are none, the index has no entries, unless it is Computed.
 	Declared *Key `json:"declared,omitempty"`
+	// Computed tells that the entries have the value of the first part of Declared, which is an
+	// expression. It requires feature.Safeguards.
+	Computed bool `json:"computed,omitempty"`
 
 	lagging bool // see markLagging
 }
@@ -39,7 +42,7 @@ type Index struct {
 func (ix *Index) Usable() bool { return ix.Ready && !ix.lagging && !ix.IsUnused() }
 
 // IsUnused reports whether ix is only a definition, without entries.
-func (ix *Index) IsUnused() bool { return ix.Declared != nil && len(ix.Columns) == 0 }
+func (ix *Index) IsUnused() bool { return ix.Declared != nil && len(ix.Columns) == 0 && !ix.Computed }
 
 // Declaration describes an index of t in the form of a key.
 func (t *Table) Declaration(ix *Index) *Key {
@@ -107,7 +110,7 @@ func (t *Table) checkIndexed(ix *Index) error {
 		return problem.New(problem.Unsupported, "%s is a stream: it has no current rows that an index could find", t.QualifiedName())
 	}
 	if ix.Declared != nil {
-		if err := t.validateParts(ix.Declared); err != nil || ix.IsUnused() {
+		if err := t.validateParts(ix.Declared); err != nil || len(ix.Columns) == 0 {
 			return err
 		}
 	}
@@ -132,6 +135,7 @@ func (t *Table) checkIndexed(ix *Index) error {
 type IndexPlan struct {
 	*Index
 	positions  []int
+	program    *expr.Program           // of a Computed index
 	Partitions []storage.PartitionName // by partition of the table
 }
 
@@ -145,6 +149,9 @@ func (t *Table) newIndexPlans() []*IndexPlan {
 			continue
 		}
 		p := &IndexPlan{Index: ix, positions: t.IndexedColumns(ix)}
+		if ix.Computed {
+			p.program, _ = expr.CompileStored(t.PartNode(ix.Declared.Parts[0]), t.Schema().Fields()) // nil fails for each row
+		}
 		for i := range t.Partitions {
 			p.Partitions = append(p.Partitions, statekey.Index(t.ID, ix.ID, log.PartitionID(i)))
 		}
@@ -173,6 +180,9 @@ const (
 // entry[:split], and the remainder is its value.
 func (ix *IndexPlan) AppendEntry(dst []byte, r *row.Row, key []byte) (entry []byte, split int, err error) {
 	flags := 0
+	if ix.Computed {
+		dst = ix.appendComputed(dst, *r)
+	}
 	for _, place := range ix.positions {
 		v := r.Column(place)
 		if v.IsNull() {
@@ -237,6 +247,17 @@ func AppendIndexed(dst []byte, v expr.Value) ([]byte, error) {
 	}
 	v, _ = truncateText(v)
 	return row.AppendKeyColumn(append(dst, indexedValue), v)
+}
+
+// CutIndexed decodes the first column of an entry that is not truncated.
+func CutIndexed(t expr.Type, entry []byte) (v expr.Value, rest []byte, ok bool) {
+	switch {
+	case len(entry) == 0:
+		return v, nil, false
+	case entry[0] == indexedNull:
+		return v, entry[1:], true
+	}
+	return row.CutKeyColumn(t, entry[1:])
 }
 
 // IndexedValues returns the prefix of the entries that start with prefix and have a value in the

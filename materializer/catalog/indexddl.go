@@ -16,8 +16,9 @@ func (c *Catalog) CreateIndex(t *Table, name string, columns []string, now int64
 	return c.createIndex(t, &Index{Name: name, Created: now}, columns)
 }
 
-// DeclareIndex is CreateIndex for an index that has more than a list of columns.
-func (c *Catalog) DeclareIndex(t *Table, name string, k *Key, now int64) ([]Mutation, error) {
+// DeclareIndex is CreateIndex for an index that has more than a list of columns. computes allows
+// Index.Computed.
+func (c *Catalog) DeclareIndex(t *Table, name string, k *Key, computes bool, now int64) ([]Mutation, error) {
 	var columns []string
 	for _, p := range k.Parts[:min(len(k.Parts), maxIndexedColumns-1)] {
 		if k.Method != "" && k.Method != "hash" || p.Expr != nil || !row.CanBeIndexed(t.ColumnOf(p).Type.Kind) || slices.Contains(columns, t.ColumnOf(p).Name) {
@@ -25,7 +26,7 @@ func (c *Catalog) DeclareIndex(t *Table, name string, k *Key, now int64) ([]Muta
 		}
 		columns = append(columns, t.ColumnOf(p).Name)
 	}
-	return c.createIndex(t, &Index{Name: name, Created: now, Declared: k}, columns)
+	return c.createIndex(t, &Index{Name: name, Created: now, Declared: k, Computed: computes && t.canCompute(k)}, columns)
 }
 
 func (c *Catalog) createIndex(t *Table, ix *Index, columns []string) ([]Mutation, error) {
@@ -34,7 +35,7 @@ func (c *Catalog) createIndex(t *Table, ix *Index, columns []string) ([]Mutation
 	}
 	next := *t
 	next.LastIndex++
-	ix.ID, ix.Ready = next.LastIndex, t.IsNew() || len(columns) == 0
+	ix.ID, ix.Ready = next.LastIndex, t.IsNew() || len(columns) == 0 && !ix.Computed
 	if t.Kind == User && len(columns) > 0 && !slices.ContainsFunc(columns, func(c string) bool { return t.Schema().Spelling(c) == UserColumn }) {
 		columns = append([]string{UserColumn}, columns...)
 	}

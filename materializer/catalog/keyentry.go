@@ -102,11 +102,15 @@ func (t *Table) Holder(entry []byte) Address {
 	return Address{log.Partition{Table: t.ID, ID: log.PartitionID(binary.BigEndian.Uint16(entry))}, string(entry[2:])}
 }
 
-// KeyIndexes returns the keys of t that readers can use like indexes. They lack the rows with NULL,
-// so a reader must specify all their columns.
+// IsReadable reports whether readers may look rows up in the entries of k.
+func (t *Table) IsReadable(k *Key) bool {
+	return k.Guard == nil && !t.keysLag && !t.private && len(k.Parts) <= maxIndexedColumns && k.trims() == nil
+}
+
+// KeyIndexes returns the keys of t that readers can use like indexes. They lack the rows with NULL.
 func (t *Table) KeyIndexes() (all []*Index) {
 	for _, k := range t.Keys {
-		if k.Guard != nil || t.keysLag || t.private || len(k.Parts) > maxIndexedColumns || !k.IsPlain() || k.trims() != nil {
+		if !t.IsReadable(k) || !k.IsPlain() {
 			continue
 		}
 		ix := &Index{ID: k.ID, Name: k.Name, Ready: true}

@@ -132,7 +132,7 @@ func DecodeKey(s *Schema, key []byte) ([]expr.Value, error) {
 func DecodeKeyInto(buffer []expr.Value, s *Schema, key []byte) ([]expr.Value, error) {
 	values := buffer[:0]
 	for _, c := range s.Key {
-		v, rest, ok := keyColumn(s.Columns[c].Type, key)
+		v, rest, ok := CutKeyColumn(s.Columns[c].Type, key)
 		if !ok {
 			return nil, fmt.Errorf("key column %q: %w", s.Columns[c].Name, ErrDamaged)
 		}
@@ -145,7 +145,8 @@ func DecodeKeyInto(buffer []expr.Value, s *Schema, key []byte) ([]expr.Value, er
 	return values, nil
 }
 
-func keyColumn(t expr.Type, key []byte) (v expr.Value, rest []byte, ok bool) {
+// CutKeyColumn decodes the first column of an encoded key.
+func CutKeyColumn(t expr.Type, key []byte) (v expr.Value, rest []byte, ok bool) {
 	if !CanBeKey(t.Kind) {
 		return v, nil, false
 	}

@@ -53,6 +53,18 @@ func (p PartitionName) Check() error {
 // Entry is a key and its value. It is valid until the next step of the iteration.
 type Entry struct{ Key, Value []byte }
 
+// CopyTo copies e to the end of chunk, or into a new chunk if there is no room. Chunks grow to 32 KiB,
+// so that many entries need few allocations.
+func (e Entry) CopyTo(chunk []byte) (grown []byte, copied Entry) {
+	n := len(e.Key) + len(e.Value)
+	if cap(chunk)-len(chunk) < n {
+		chunk = make([]byte, 0, max(n, 128, min(4*cap(chunk), 32<<10)))
+	}
+	at := len(chunk)
+	chunk = append(append(chunk, e.Key...), e.Value...)
+	return chunk, Entry{chunk[at : at+len(e.Key) : at+len(e.Key)], chunk[at+len(e.Key) : at+n : at+n]}
+}
+
 // Range limits a scan to the keys from Start up to, but not including, End. Nil means no limit.
 // With Reverse the highest key comes first.
 type Range struct {
@@ -110,6 +122,25 @@ type Snapshot interface {
 	Reader
 	Close() error
 }
+
+// CursorSource is implemented by snapshots that serve many small reads faster through a cursor.
+type CursorSource interface {
+	// Cursor returns the same state for brief use by one goroutine. It must be closed before the
+	// snapshot.
+	Cursor() Snapshot
+}
+
+// CursorOf returns a cursor of s, also if s is not a CursorSource.
+func CursorOf(s Snapshot) Snapshot {
+	if source, ok := s.(CursorSource); ok {
+		return source.Cursor()
+	}
+	return borrowed{s}
+}
+
+type borrowed struct{ Reader }
+
+func (borrowed) Close() error { return nil }
 
 // Backend is a store. It is safe for concurrent use. Writes are atomic. They are visible on return
 // and durable after Sync. A backend may make writes durable before Sync, for example when a

@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
@@ -21,12 +22,31 @@ type Path struct {
 	Ordered    bool              // rows come in the order asked for
 	User       string            // only this user's rows of a user table; empty: those of all
 
-	listed int  // leading columns that the condition fixes
-	ranged bool // and it limits the one behind them
+	// The caller may set these two fields.
+	Covering bool // rows may lack Raw and Row; see Covers and DecodeEntry
+	Wanted   int  // the number of rows after which the caller will probably stop, or 0
+
+	unique   bool // each range has at most one row
+	computed bool // Index has expressions or a condition
+	listed   int  // leading columns that the condition fixes
+	ranged   bool // and it limits the one behind them
 }
 
 // Limited reports whether the condition leaves out a part of the table.
 func (p *Path) Limited() bool { return p.listed > 0 || p.ranged }
+
+// String returns the name of the path in EXPLAIN.
+func (p *Path) String() string {
+	switch {
+	case p.Keys != nil:
+		return "key read"
+	case p.Index != nil:
+		return "index " + p.Index.Name
+	case p.Limited():
+		return "key range"
+	}
+	return "rows in the order of the key"
+}
 
 // Order is a column to sort by. NULLs come last unless NullsFirst, whatever the direction.
 type Order struct {
@@ -36,45 +56,78 @@ type Order struct {
 }
 
 // To returns the best path to the rows that a condition leaves, in the order asked for. Whole keys
-// are best. Otherwise To takes the key or the index of which the condition fixes the most leading
-// columns; among equals the one whose next column is limited, then one that has the order, then the
-// key.
+// are best, then unique constraints. Otherwise To takes the key or the index of which the condition
+// fixes the most leading columns; among equals the one whose next column is limited, then one that has
+// the order, then the key.
 func To(r *predicate.Rows, order []Order) *Path {
 	t := r.Table
-	s := t.Schema()
-	if keys, ok := r.Keys(); ok {
-		return ToKeys(t, keys...)
+	best := Through(nil, r, order)
+	if best.Keys != nil {
+		return best
 	}
-	best := (&space{schema: s, columns: s.Key}).path(r, order)
-	for _, ix := range t.Indexes {
-		if !ix.Usable() {
+	for _, ix := range slices.Concat(t.Indexes, t.KeyIndexes()) {
+		if !ix.Usable() || ix.Computed {
 			continue
 		}
-		sp := &space{schema: s, columns: t.IndexedColumns(ix), index: ix}
-		if p := sp.path(r, order); p.Limited() || p.Ordered && len(order) > 0 {
-			if p.compare(best, len(order) > 0) > 0 {
-				best = p
-			}
-		}
-	}
-	for _, ix := range t.KeyIndexes() {
-		p := (&space{schema: s, columns: t.IndexedColumns(ix), index: ix}).path(r, nil)
-		if p.Ordered = len(order) == 0; p.listed == len(ix.Columns) && p.compare(best, len(order) > 0) > 0 {
+		p := Through(ix, r, order)
+		if p != nil && (p.Limited() || p.Ordered && len(order) > 0) && p.compare(best, len(order) > 0) > 0 {
 			best = p
 		}
 	}
-	best.Table, best.Partitions, best.User = t, r.Partitions(), r.User()
 	return best
 }
 
+// Through returns the path through an index, or through the key if ix is nil. The result is nil if ix
+// belongs to a constraint and may lack some of the rows.
+func Through(ix *catalog.Index, r *predicate.Rows, order []Order) *Path {
+	t := r.Table
+	sp := &space{schema: t.Schema(), columns: t.Schema().Key, index: ix}
+	var constraint *catalog.Key
+	if ix != nil {
+		sp.columns, constraint = t.IndexedColumns(ix), t.KeyByID(ix.ID)
+	} else if keys, ok := r.Keys(); ok {
+		return ToKeys(t, keys...)
+	}
+	if constraint != nil && slices.ContainsFunc(sp.columns, func(place int) bool { return sp.nullable(r, place) }) {
+		return nil
+	}
+	p := sp.path(r, order)
+	p.Table, p.Partitions, p.User = t, r.Partitions(), r.User()
+	p.unique = constraint != nil && constraint.IsStrict() && p.listed == len(sp.columns)
+	return p
+}
+
+// ToComputed returns the path through an index that has expressions or a condition. parts has the
+// possible values for each of its parts, in order. In a transaction, the path also leads to all
+// changed rows.
+func ToComputed(t *catalog.Table, ix *catalog.Index, parts [][]expr.Value) *Path {
+	sp := &space{index: ix}
+	p := &Path{Table: t, Index: ix, computed: true, listed: len(parts)}
+	prefixes := [][]byte{nil}
+	for _, values := range parts {
+		prefixes = sp.extend(prefixes, values)
+	}
+	if ix.Computed {
+		prefixes, p.Partitions = append(prefixes, catalog.IndexedFailures()), predicate.Filtered(t, nil, "").Partitions()
+	}
+	for _, prefix := range prefixes {
+		p.Ranges = append(p.Ranges, storage.Range{Start: prefix, End: storage.After(prefix)})
+	}
+	return p
+}
+
+// Shape returns the number of leading columns that the condition fixes, whether it limits the next
+// one, and whether the fixed ones identify a row.
+func (p *Path) Shape() (fixed int, ranged, unique bool) { return p.listed, p.ranged, p.unique }
+
 // ToKeys returns the path to the rows with some keys.
 func ToKeys(t *catalog.Table, keys ...[]expr.Value) *Path {
-	return &Path{Table: t, Keys: keys, listed: len(t.Schema().Key)}
+	return &Path{Table: t, Keys: keys, unique: true, listed: len(t.Schema().Key)}
 }
 
 // compare is positive if p is the better path.
 func (p *Path) compare(q *Path, sorted bool) int {
-	c := cmp.Or(cmp.Compare(p.listed, q.listed), compareBools(p.ranged, q.ranged))
+	c := cmp.Or(compareBools(p.unique, q.unique), cmp.Compare(p.listed, q.listed), compareBools(p.ranged, q.ranged))
 	if c == 0 && sorted {
 		c = compareBools(p.Ordered, q.Ordered)
 	}

@@ -1,9 +1,7 @@
 package access
 
 import (
-	"bytes"
 	"iter"
-	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
@@ -11,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // Row is a row that was found by a path.
@@ -41,8 +38,11 @@ func (p *Path) Rows(v *materializer.View, sorted bool) Rows {
 				continue
 			}
 			for _, partition := range p.Partitions {
-				for row, err := range p.scan(v, partition, r) {
-					if !yield(row, err) || err != nil {
+				for row, err := range v.ScanIndex(p.Table, p.Index, partition, r, p.Covering) {
+					if err == nil && p.isForeign(&row) {
+						continue
+					}
+					if !yield(Row{row, partition}, err) || err != nil {
 						return
 					}
 				}
@@ -74,7 +74,7 @@ func (p *Path) byKey(v *materializer.View) Rows {
 func (p *Path) byConstraint(v *materializer.View) Rows {
 	return func(yield func(Row, error) bool) {
 		for i, more := 0, true; more && i < len(p.Ranges); i++ {
-			if err := v.ScanKey(p.Table, p.Index, p.Ranges[i], func(row materializer.IndexedRow, partition log.PartitionID) bool {
+			if err := v.ScanKey(p.Table, p.Index, p.Ranges[i], p.Covering, func(row materializer.IndexedRow, partition log.PartitionID) bool {
 				more = p.isForeign(&row) || yield(Row{row, partition}, nil)
 				return more
 			}); err != nil {
@@ -98,73 +98,4 @@ func AddressOf(t *catalog.Table, key []expr.Value) (log.PartitionID, []byte, err
 	}
 	raw, err := row.EncodeKey(nil, key)
 	return p, raw, err
-}
-
-// scan yields the rows of a range of one partition. An index that does not begin with the user has
-// rows of others between them.
-func (p *Path) scan(v *materializer.View, partition log.PartitionID, r storage.Range) Rows {
-	return func(yield func(Row, error) bool) {
-		if p.Index != nil {
-			for row, err := range v.ScanIndex(p.Table, p.Index, partition, r) {
-				if err == nil && p.isForeign(&row) {
-					continue
-				}
-				if !yield(Row{row, partition}, err) {
-					return
-				}
-			}
-			return
-		}
-		for row, err := range v.Scan(p.Table, partition, r) {
-			if !yield(Row{materializer.IndexedRow{KeyedRow: row, Entry: row.Key}, partition}, err) {
-				return
-			}
-		}
-	}
-}
-
-// head is the next row of a partition.
-type head struct {
-	row  Row
-	next func() (Row, error, bool)
-}
-
-func (h *head) advance() (ok bool, err error) {
-	h.row, err, ok = h.next()
-	return ok, err
-}
-
-// merge yields the rows of a range in its order over all partitions. It reports whether more may be
-// yielded.
-func (p *Path) merge(v *materializer.View, r storage.Range, yield func(Row, error) bool) bool {
-	var heads []*head
-	for _, partition := range p.Partitions {
-		next, stop := iter.Pull2(p.scan(v, partition, r))
-		defer stop()
-		h := &head{next: next}
-		if ok, err := h.advance(); err != nil {
-			yield(Row{}, err)
-			return false
-		} else if ok {
-			heads = append(heads, h)
-		}
-	}
-	for len(heads) > 0 {
-		first := 0
-		for i, h := range heads {
-			if c := bytes.Compare(h.row.Entry, heads[first].row.Entry); c != 0 && (c > 0) == r.Reverse {
-				first = i
-			}
-		}
-		if !yield(heads[first].row, nil) {
-			return false
-		}
-		if ok, err := heads[first].advance(); err != nil {
-			yield(Row{}, err)
-			return false
-		} else if !ok {
-			heads = slices.Delete(heads, first, first+1)
-		}
-	}
-	return true
 }

@@ -161,5 +161,5 @@ func (sp *space) order() []int {
 // nullable reports whether rows with NULL in a column may be among those looked for.
 func (sp *space) nullable(r *predicate.Rows, place int) bool {
 	l := r.Column(place)
-	return !sp.schema.Columns[place].NotNull && (l == nil || !l.Listed && !l.Ranged)
+	return !sp.schema.Columns[place].NotNull && (l == nil || !l.Listed && !l.Ranged || l.IsNull())
 }

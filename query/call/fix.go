@@ -29,7 +29,7 @@ func (c *Call) FixCalls(n expr.Node) (expr.Node, error) {
 		if !ok {
 			return c.ResolveCast(n)
 		}
-		v, ok, err := c.functions().Call(call)
+		v, ok, err := c.Functions().Call(call)
 		if err != nil {
 			failed = err
 		}
@@ -41,8 +41,8 @@ func (c *Call) FixCalls(n expr.Node) (expr.Node, error) {
 	return out, failed
 }
 
-// functions returns what the functions depend on whose results are the call's.
-func (c *Call) functions() expr.Session {
+// Functions returns the context of the functions that depend on the caller or the clock.
+func (c *Call) Functions() expr.Session {
 	return expr.Session{Now: c.Now, User: c.Caller.Name, Role: c.Caller.Role(), Claim: c.Caller.Login.Claim, IDs: c.IDs}
 }
 

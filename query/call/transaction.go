@@ -1,9 +1,6 @@
 package call
 
-import (
-	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
-)
+import "kalamlog.dev/kalam/materializer/catalog"
 
 // Definitions is a source of catalogs.
 type Definitions interface{ Catalog() *catalog.Catalog }
@@ -14,10 +11,4 @@ func (c *Call) Catalog(committed Definitions) *catalog.Catalog {
 		return c.Definitions.Catalog()
 	}
 	return committed.Catalog()
-}
-
-// Snapshot is the state that all queries of a REPEATABLE READ transaction see.
-type Snapshot struct {
-	Catalog  *catalog.Catalog
-	Position log.Position
 }

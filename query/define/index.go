@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -44,7 +45,7 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 	}
 	sum := result.Summary{Position: position}
 	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Table), name); ix != nil && !exists && ix.IsUnused() {
-		sum.Warnings = []string{fmt.Sprintf("index %q is recorded but not used: only the leading plain columns of a btree or hash index speed up queries", name)}
+		sum.Warnings = []string{fmt.Sprintf("index %q is recorded but not used: only the leading columns or the first expression of a btree or hash index speed up queries", name)}
 	}
 	return sum, err
 }
@@ -65,7 +66,7 @@ func (s *statement) createIndex(c *catalog.Catalog, t *catalog.Table, name strin
 	if err := s.resolveParts(t, k, st); err != nil {
 		return nil, err
 	}
-	return c.DeclareIndex(t, name, k, s.Now)
+	return c.DeclareIndex(t, name, k, s.Writer.Has(feature.Safeguards), s.Now)
 }
 
 // resolveParts gives k the columns, expressions and options of st.

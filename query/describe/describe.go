@@ -106,6 +106,9 @@ func indexState(ix *catalog.Index) string {
 // indexedColumns lists the columns of an index that users know of.
 func indexedColumns(t *catalog.Table, ix *catalog.Index) string {
 	var names []string
+	if ix.Computed {
+		names = t.PartNames(ix.Declared, []int{0})
+	}
 	for _, place := range t.IndexedColumns(ix) {
 		if c := t.Schema().Columns[place]; !c.Hidden {
 			names = append(names, c.Name)

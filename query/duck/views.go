@@ -45,6 +45,20 @@ func VisibleColumns(t *catalog.Table) []string {
 	return names
 }
 
+// EmptyTable returns a subquery without rows that has the columns of a table's view or full view.
+func EmptyTable(t *catalog.Table, full bool) string {
+	var items []string
+	for _, c := range t.Schema().Columns {
+		if full || !c.Hidden {
+			items = append(items, "CAST(NULL AS "+c.Type.InDuckDB()+") AS "+Ident(c.Name))
+		}
+	}
+	if full {
+		items = append(items, "NULL::INTEGER AS _partition, NULL::BIGINT AS _offset, NULL::TIMESTAMPTZ AS _timestamp, NULL::TEXT AS _op")
+	}
+	return "(SELECT " + strings.Join(items, ", ") + " LIMIT 0)"
+}
+
 func allColumns(t *catalog.Table) []string {
 	var names []string
 	for _, c := range t.Schema().Columns {

@@ -189,9 +189,16 @@ func (n *native) explain() Statement {
 		return nil
 	}
 	at, rest := n.tok.Start, n.rest()
-	inner, err := parseStatement(&rest)
+	var inner Statement
+	var err error
+	if start, _ := rest.tokens.lockingQuery(); start == 0 || rest.FirstWord() == "select" {
+		rest, err = rest.withoutLocking()
+	}
+	if err == nil {
+		inner, err = parseStatement(&rest)
+	}
 	if err != nil {
-		n.fail(shift(err, -(charPosition(n.text, len(n.text)-len(rest.text)) - 1)))
+		n.fail(shift(err, -(charPosition(n.text, at) - 1)))
 		return nil
 	}
 	e.Of, n.changes = inner, moved(rest.changes, at)

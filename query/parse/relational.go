@@ -10,11 +10,17 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// Relational is a query with joins and subqueries, from which incremental views are planned. Its
+// Relational is a query with joins and subqueries, which packages bind and viewplan take. Its
 // names are not resolved; see SplitColumn.
 type Relational struct {
 	With  []Relation    // each has an Alias and a Query
 	Union []*Relational // the operands of UNION; Distinct is set unless it is UNION ALL
+
+	Recursive         bool // WITH RECURSIVE
+	Intersect, Except bool // in place of UNION
+	Values            [][]expr.Node
+	// Respelled is set on the outermost query if DuckDB may show an alias differently.
+	Respelled bool
 
 	From                   *Relation
 	Items                  []SelectItem // the Alias of table.* is the table
@@ -40,6 +46,7 @@ type Relation struct {
 
 	Left, Right *Relation
 	Preserved   *Relation // Left or Right in an outer join, else nil
+	Full        bool
 	On          expr.Node
 	Using       []string
 }
@@ -48,7 +55,12 @@ type Relation struct {
 const marker = "\x01"
 
 // ParseRelational parses a query. The message of an error names what is not supported.
-func ParseRelational(sql string) (*Relational, error) {
+func ParseRelational(sql string) (*Relational, error) { return parseRelational(sql, false) }
+
+// ParseIncremental is like ParseRelational, but rejects the syntax that incremental views lack.
+func ParseIncremental(sql string) (*Relational, error) { return parseRelational(sql, true) }
+
+func parseRelational(sql string, incremental bool) (*Relational, error) {
 	pieces, err := Split(sql)
 	if err != nil || len(pieces) != 1 {
 		return nil, lacks("this syntax")
@@ -68,13 +80,18 @@ func ParseRelational(sql string) (*Relational, error) {
 	if err != nil {
 		return nil, lacks("syntax beyond PostgreSQL's (" + problem.As(err).Message + ")")
 	}
-	return (&translator{Piece: p}).relationalQuery(stmt.GetSelectStmt())
+	t := &translator{Piece: p, incremental: incremental}
+	r, err := t.relationalQuery(stmt.GetSelectStmt())
+	if err == nil {
+		r.Respelled = respelled(p.tokens, t.aliases)
+	}
+	return r, err
 }
 
 func lacks(what string) error { return problem.New(problem.Unsupported, "it uses %s", what) }
 
-// beyondRelational names the first clause of q that a Relational cannot have, or returns "".
-func beyondRelational(q *pg.SelectStmt) string {
+// beyondIncremental names the first clause of q that only incremental views lack, or returns "".
+func beyondIncremental(q *pg.SelectStmt) string {
 	switch {
 	case q == nil || len(q.ValuesLists) > 0:
 		return "VALUES"
@@ -84,6 +101,15 @@ func beyondRelational(q *pg.SelectStmt) string {
 		return "SELECT without FROM"
 	case q.WithClause.GetRecursive():
 		return "WITH RECURSIVE"
+	}
+	return ""
+}
+
+// beyondRelational names the first clause of q that a Relational cannot have, or returns "".
+func beyondRelational(q *pg.SelectStmt) string {
+	switch {
+	case q == nil || q.IntoClause != nil || len(q.LockingClause) > 0:
+		return "this kind of statement"
 	case q.LimitOption == pg.LimitOption_LIMIT_OPTION_WITH_TIES:
 		return "WITH TIES"
 	case slices.ContainsFunc(q.GroupClause, func(n *pg.Node) bool { return n.GetGroupingSet() != nil }):
@@ -95,10 +121,13 @@ func beyondRelational(q *pg.SelectStmt) string {
 }
 
 func (t *translator) relationalQuery(q *pg.SelectStmt) (*Relational, error) {
+	if what := beyondIncremental(q); what != "" && t.incremental {
+		return nil, lacks(what)
+	}
 	if what := beyondRelational(q); what != "" {
 		return nil, lacks(what)
 	}
-	r := new(Relational)
+	r := &Relational{Recursive: q.WithClause.GetRecursive()}
 	defer func(outer *Relational) { t.relational = outer }(t.relational)
 	t.relational = r
 	for _, n := range q.WithClause.GetCtes() {
@@ -109,15 +138,20 @@ func (t *translator) relationalQuery(q *pg.SelectStmt) (*Relational, error) {
 		}
 		r.With = append(r.With, Relation{Alias: cte.Ctename, Columns: names(cte.Aliascolnames), Query: inner})
 	}
-	var errs [5]error
-	if q.Op == pg.SetOperation_SETOP_UNION {
+	var errs [6]error
+	for _, row := range q.ValuesLists {
+		values, err := t.nodes(row.GetList().GetItems())
+		r.Values, r.Items, errs[2] = append(r.Values, values), []SelectItem{{Star: true}}, cmp.Or(errs[2], err)
+	}
+	if q.Op != pg.SetOperation_SETOP_NONE {
+		r.Intersect, r.Except = q.Op == pg.SetOperation_SETOP_INTERSECT, q.Op == pg.SetOperation_SETOP_EXCEPT
 		r.Union, r.Distinct, r.Items = make([]*Relational, 2), !q.All, []SelectItem{{Star: true}}
 		r.Union[0], errs[0] = t.relationalQuery(q.Larg)
 		r.Union[1], errs[1] = t.relationalQuery(q.Rarg)
 	} else {
 		errs[0], errs[1] = t.fromAndItems(r, q), t.relationalClauses(r, q)
 	}
-	r.OrderBy, errs[2] = t.orderItems(q.SortClause)
+	r.OrderBy, errs[5] = t.orderItems(q.SortClause)
 	r.Limit, errs[3] = bound(q.LimitCount, "LIMIT")
 	r.Offset, errs[4] = bound(q.LimitOffset, "OFFSET")
 	return r, cmp.Or(errs[:]...)
@@ -137,6 +171,9 @@ func (t *translator) fromAndItems(r *Relational, q *pg.SelectStmt) error {
 	for _, n := range q.TargetList {
 		target := n.GetResTarget()
 		if fields := target.Val.GetColumnRef().GetFields(); len(fields) > 0 && fields[len(fields)-1].GetAStar() != nil {
+			if len(fields) > 2 && !t.incremental {
+				return lacks("* after a schema and a table")
+			}
 			r.Items = append(r.Items, SelectItem{Star: true, Alias: names(fields)[max(0, len(fields)-2)]})
 			continue
 		}
@@ -145,6 +182,7 @@ func (t *translator) fromAndItems(r *Relational, q *pg.SelectStmt) error {
 			return err
 		}
 		r.Items = append(r.Items, SelectItem{Expr: x, Alias: target.Name})
+		t.aliases = append(t.aliases, SelectItem{Alias: target.Name})
 	}
 	return nil
 }
@@ -178,8 +216,11 @@ func (t *translator) relation(n *pg.Node) (_ *Relation, err error) {
 		alias, r.Table.Namespace = v.Alias, v.Schemaname
 		r.Table.Name, err = t.tableIn(v.Schemaname, v.Relname, t.relationIndex(v))
 		r.Alias = v.Relname
+		if v.Catalogname != "" && !t.incremental {
+			return nil, lacks("a table name with three parts")
+		}
 	case *pg.Node_RangeSubselect:
-		if from.RangeSubselect.Lateral {
+		if from.RangeSubselect.Lateral && t.incremental {
 			return nil, lacks("a LATERAL subquery")
 		}
 		alias = from.RangeSubselect.Alias
@@ -205,14 +246,14 @@ func (t *translator) relation(n *pg.Node) (_ *Relation, err error) {
 
 func (t *translator) joinRelation(j *pg.JoinExpr) (*Relation, error) {
 	switch {
-	case j.Jointype == pg.JoinType_JOIN_FULL:
+	case j.Jointype == pg.JoinType_JOIN_FULL && t.incremental:
 		return nil, lacks("a FULL JOIN")
 	case j.IsNatural:
 		return nil, lacks("a NATURAL JOIN")
 	case j.Alias != nil:
 		return nil, lacks("an alias for a join")
 	}
-	r := &Relation{Using: names(j.UsingClause)}
+	r := &Relation{Using: names(j.UsingClause), Full: j.Jointype == pg.JoinType_JOIN_FULL}
 	var errs [3]error
 	r.Left, errs[0] = t.relation(j.Larg)
 	r.Right, errs[1] = t.relation(j.Rarg)

@@ -17,11 +17,13 @@ type TermKind int
 
 // The kinds of Term, with the fields that they use.
 const (
-	AggregateTerm TermKind = iota // Name, Args, Distinct, Filter
-	RowNumberTerm                 // Args are PARTITION BY; Order
-	ExistsTerm                    // Query
-	InTerm                        // Args[0] IN Query
-	ScalarTerm                    // Query
+	AggregateTerm  TermKind = iota // Name, Args, Distinct, Filter, Order
+	RowNumberTerm                  // Args are PARTITION BY; Order
+	ExistsTerm                     // Query
+	InTerm                         // Args[0] IN Query
+	ScalarTerm                     // Query
+	QuantifiedTerm                 // Args[0] Name Query, where Name is an operator such as "< ALL"
+	ArrayTerm                      // Query
 )
 
 // Term is an aggregate, a window function or a subquery in a Relational.
@@ -54,12 +56,18 @@ func SplitColumn(c expr.Column) (table, name string) {
 	return "", c.Name
 }
 
-func relationalColumn(c *pg.ColumnRef) (expr.Node, error) {
+// ColumnPath returns all parts of the name of a column in a result of ParseRelational.
+func ColumnPath(c expr.Column) []string { return strings.Split(c.Name, "\x00") }
+
+func (t *translator) relationalColumn(c *pg.ColumnRef) (expr.Node, error) {
 	path := names(c.Fields)
 	if slices.Contains(path, "") {
 		return nil, lacks("* within an expression")
 	}
-	return expr.Column{Name: strings.Join(path[max(0, len(path)-2):], "\x00")}, nil
+	if t.incremental {
+		path = path[max(0, len(path)-2):]
+	}
+	return expr.Column{Name: strings.Join(path, "\x00")}, nil
 }
 
 // term adds a Term, unless r has an equal one, and returns the column that stands for it.
@@ -74,11 +82,11 @@ func (r *Relational) term(t Term) expr.Node {
 // callTerm translates a call of an aggregate or a window function.
 func (t *translator) callTerm(f *pg.FuncCall, name string) (expr.Node, error) {
 	term := Term{Name: name, Distinct: f.AggDistinct}
-	var errs [2]error
+	var errs [3]error
 	switch {
 	case f.Over != nil && name != "row_number":
 		return nil, lacks("the window function " + name)
-	case len(f.AggOrder) > 0:
+	case len(f.AggOrder) > 0 && t.incremental, f.AggWithinGroup:
 		return nil, lacks(name + " with ORDER BY")
 	case f.Over != nil:
 		term.Kind = RowNumberTerm
@@ -87,6 +95,7 @@ func (t *translator) callTerm(f *pg.FuncCall, name string) (expr.Node, error) {
 	default:
 		term.Args, errs[0] = t.nodes(f.Args)
 		term.Filter, errs[1] = t.optional(f.AggFilter)
+		term.Order, errs[2] = t.orderItems(f.AggOrder)
 	}
 	return t.relational.term(term), cmp.Or(errs[:]...)
 }
@@ -101,11 +110,29 @@ func (t *translator) subqueryTerm(s *pg.SubLink) (_ expr.Node, err error) {
 	case s.SubLinkType == pg.SubLinkType_ANY_SUBLINK && (len(op) == 0 || op[0] == "="):
 		term.Kind = InTerm
 		term.Args, err = t.nodes([]*pg.Node{s.Testexpr})
-	default:
+	case t.incremental:
 		err = lacks("ANY, ALL or ARRAY with a subquery")
+	case s.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK:
+		term.Kind = ArrayTerm
+	default:
+		symbol := cmp.Or(t.replaced(int(s.Location)), strings.Join(op, "."))
+		term.Kind, term.Name = QuantifiedTerm, symbol+" "+strings.TrimSuffix(s.SubLinkType.String(), "_SUBLINK")
+		term.Args, err = t.nodes([]*pg.Node{s.Testexpr})
 	}
 	if err == nil {
 		term.Query, err = t.relationalQuery(s.Subselect.GetSelectStmt())
 	}
 	return t.relational.term(term), err
+}
+
+// RecordFunction builds the records of PostgreSQL's dialect. In a Relational, its arguments have no names.
+const RecordFunction = "struct_pack"
+
+func (t *translator) recordCall(f *pg.FuncCall) (expr.Node, error) {
+	values := make([]*pg.Node, len(f.Args))
+	for i, arg := range f.Args {
+		values[i] = arg.GetNamedArgExpr().GetArg()
+	}
+	args, err := t.nodes(values)
+	return expr.Call{Name: RecordFunction, Args: args}, err
 }

@@ -186,7 +186,7 @@ type SelectItem struct {
 //   - Simple is set for SELECT items FROM one table [WHERE condition] [LIMIT n], if package expr
 //     can evaluate its expressions. Live queries need this structure. If Simple is nil, WhyNot says
 //     why.
-//   - OneTable is set for the queries that may be answered without DuckDB, with the names of
+//   - OneTable is set for plain queries of one table, with the names of
 //     columns that DuckDB would return.
 type Select struct {
 	Text     string

@@ -20,7 +20,9 @@ type translator struct {
 	others   bool     // columns may belong to other tables too: Column{"table.column"}
 	scope    *scope   // of the condition of a policy, which may have subqueries; else nil
 
-	relational *Relational // collects terms; nil outside of ParseRelational
+	relational  *Relational  // collects terms; nil outside of ParseRelational
+	incremental bool         // see ParseIncremental
+	aliases     []SelectItem // of all its select lists
 
 	aggregate  bool             // a call was found that may be one of an aggregate function
 	aggregates *[]AggregateCall // collects these calls; nil: they are translated like others
@@ -128,7 +130,7 @@ func (t *translator) optional(n *pg.Node) (expr.Node, error) {
 // columnRef translates a possibly qualified column name.
 func (t *translator) columnRef(c *pg.ColumnRef) (expr.Node, error) {
 	if t.relational != nil {
-		return relationalColumn(c)
+		return t.relationalColumn(c)
 	}
 	if t.scope != nil {
 		return t.scope.column(t, c)

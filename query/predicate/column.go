@@ -25,6 +25,9 @@ type Column struct {
 	High   []byte // exclusive upper bound; nil: unbounded
 }
 
+// IsNull reports whether the column must be NULL.
+func (c *Column) IsNull() bool { return len(c.Values) == 1 && c.Values[0].IsNull() }
+
 // take applies the limit of one condition. It reports whether the condition is true for exactly the
 // rows that have one of Values.
 func (c *Column) take(l *expr.Limit) (whole bool) {
@@ -62,7 +65,7 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 // list restricts the column to the values of a limit. A REAL column is not restricted, because
 // several of its values may equal one listed value.
 func (c *Column) list(values []expr.Value) (whole bool) {
-	if c.Type.Kind == expr.Real || !row.CanBeIndexed(c.Type.Kind) {
+	if !c.canList() {
 		return false
 	}
 	own := make([]expr.Value, 0, len(values))
@@ -78,6 +81,8 @@ func (c *Column) list(values []expr.Value) (whole bool) {
 	c.keep(own)
 	return true
 }
+
+func (c *Column) canList() bool { return c.Type.Kind != expr.Real && row.CanBeIndexed(c.Type.Kind) }
 
 func (c *Column) from(key []byte) {
 	c.Ranged = true

@@ -58,6 +58,30 @@ func Filtered(t *catalog.Table, where expr.Filter, user string) *Rows {
 	return r
 }
 
+// Narrow applies the limit of a further condition to a column.
+func (r *Rows) Narrow(place int, l *expr.Limit) {
+	r.column(place).take(l)
+	r.recheck = true
+}
+
+// NarrowToNull applies IS NULL to a column that is not part of the key. Its list of values is then
+// NULL alone, which only package access understands.
+func (r *Rows) NarrowToNull(place int) {
+	r.column(place).keep([]expr.Value{{}})
+	r.recheck = true
+}
+
+// AssumeValues restricts a column to one or two unknown values, and AssumeRange to an unknown range.
+// The rows then serve only to choose a path, and cannot be narrowed further.
+func (r *Rows) AssumeValues(place, n int) {
+	if c := r.column(place); c.canList() && (!c.Listed || len(c.Values) > n) {
+		c.Listed, c.Values = true, []expr.Value{expr.BoolOf(false), expr.BoolOf(true)}[:n]
+	}
+}
+
+// AssumeRange is like AssumeValues.
+func (r *Rows) AssumeRange(place int) { r.column(place).Ranged = true }
+
 // Column returns the constraints on the column at an index in the schema, or nil if the condition
 // does not constrain it.
 func (r *Rows) Column(place int) *Column {

@@ -27,6 +27,8 @@ type Options struct {
 	PerQuery     duck.Quota              // limits of each query, zero if queries share everything
 	Statements   *prometheus.CounterVec  // counts statements by how they were answered
 	Policies     *policy.Engine
+	SmallTable   int  // see exec.Env
+	OnlyDuckDB   bool // for tests: no query runs on keys and indexes
 }
 
 // Engine answers queries. It is safe for concurrent use.

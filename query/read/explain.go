@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -36,65 +37,90 @@ func (e *Engine) Explain(ctx context.Context, st call.Statement, p *Plan, change
 	if err := e.CheckRights(st.Call, p); err != nil {
 		return err
 	}
-	if p.state != nil {
-		if err := e.explainState(ctx, st, p, changes, analyze, x); !errors.Is(err, errLeave) {
-			return err
-		}
+	c := st.Catalog(e.Materializer)
+	whole := p.wholeTables(c, st.Caller)
+	seesAll := len(whole) == len(p.Tables) && readsDirectly(c, st.Caller, p.readings)
+	err := e.explainShort(ctx, st, p, changes, analyze, seesAll, x)
+	why, ok := errors.AsType[*exec.Fallback](err)
+	if !ok {
+		return st.Locate(err)
 	}
 	x.Add("path", "DuckDB over the tail and the data files")
-	if err := e.explainFiles(x, p.wholeTables(st.Catalog(e.Materializer), st.Caller)); err != nil {
+	if seesAll {
+		x.Add("reason", "%s", why.Reason)
+	}
+	if seesAll && why.Index != "" {
+		x.Add("hint", "%s", why.Index)
+	}
+	if p, err = e.asOfSnapshot(ctx, st.Call, p); err == nil {
+		err = e.explainFiles(x, whole)
+	}
+	if err != nil {
 		return err
 	}
 	return e.explainDuck(ctx, st, p, changes, analyze, x)
 }
 
-// explainState is Explain for a query that the state can answer. The error is errLeave if it does not.
-func (e *Engine) explainState(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, analyze bool, x *Explanation) error {
-	r, err := e.newStateRead(ctx, st.Call, p.state, changes)
+// explainShort is Explain for package exec. Unless the caller sees all rows, the result does not depend
+// on how many there are.
+func (e *Engine) explainShort(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, analyze, seesAll bool, x *Explanation) error {
+	var r shortRead
+	if err := e.prepareShort(ctx, st.Call, p, changes, &r); err != nil {
+		return err
+	}
+	seesAll = seesAll && len(r.policies) == 0
+	plan, err := r.program.Explain(ctx, r.env, seesAll)
 	if err != nil {
 		return err
 	}
-	if !analyze {
-		x.Path(r.Path, r.sorted())
-		return nil
+	if _, err := e.columnsOf(ctx, st, p, r.variant); err != nil {
+		return fallback(err.Error())
 	}
-	start := e.Clock.Now()
-	var rows string
-	if st.Catalog(e.Materializer).ShowsAllRows(st.Caller, r.Table) {
-		err = r.run(ctx, e.Materializer, p.catalog, changes)
-		rows = fmt.Sprintf("%d, of %d looked at", r.answered(), r.looked)
-	} else {
-		// Hidden rows count among those that are looked at, and may hand the query over to DuckDB.
-		n := 0
-		err = e.Run(ctx, st, p, changes, result.Rows(func([]expr.Value) error { n++; return nil }))
-		rows = strconv.Itoa(n)
+	start, rows := e.Clock.Now(), ""
+	if analyze {
+		if rows, err = e.analyzeShort(ctx, st, p, &r, seesAll); err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return err
+	switch {
+	case !readsDirectly(st.Catalog(e.Materializer), st.Caller, p.readings):
+		x.Add("path", "keys and indexes")
+		x.Add("plan", "shown to those who see all rows of the tables")
+	case plan.Path != nil:
+		x.Path(plan.Path, plan.Sorted)
+	default:
+		x.Add("path", "keys and indexes")
+		x.Add("plan", "%s", plan.Plan)
 	}
-	x.Path(r.Path, r.sorted())
-	x.Add("rows", "%s", rows)
-	x.Add("time", "%s", e.Clock.Now().Sub(start))
+	if analyze {
+		x.Add("rows", "%s", rows)
+		x.Add("time", "%s", e.Clock.Now().Sub(start))
+	}
 	return nil
+}
+
+// analyzeShort runs a query, and describes its number of rows.
+func (e *Engine) analyzeShort(ctx context.Context, st call.Statement, p *Plan, r *shortRead, seesAll bool) (_ string, err error) {
+	if seesAll && st.Snapshot == nil {
+		r.Result, err = r.program.Attempt(ctx, r.env)
+		return fmt.Sprintf("%d, of %d looked at", r.rows(), r.Read), err
+	}
+	n := 0
+	err = e.Run(ctx, st, p, r.env.Changes, result.Rows(func([]expr.Value) error { n++; return nil }))
+	return strconv.Itoa(n), err
 }
 
 // Path adds how the rows are found in the state. sorted says that they are sorted afterwards.
 func (x *Explanation) Path(p *access.Path, sorted bool) {
-	switch {
-	case p.Keys != nil:
-		x.Add("path", "key read")
-	case p.Index != nil:
-		x.Add("path", "index %s", p.Index.Name)
-	case p.Limited():
-		x.Add("path", "key range")
-	default:
-		x.Add("path", "rows in the order of the key")
-	}
+	x.Add("path", "%s", p)
 	x.Add("table", "%s", p.Table.QualifiedName())
 	if p.Keys != nil {
 		x.Add("keys", "%d", len(p.Keys))
 	} else {
 		x.Add("ranges", "%d in %d of %d partitions", len(p.Ranges), len(p.Partitions), p.Table.Partitions)
+	}
+	if p.Covering {
+		x.Add("columns", "from the index alone")
 	}
 	if sorted {
 		x.Add("order", "sorted afterwards")

@@ -42,7 +42,6 @@ func (e *Engine) planPivots(ctx context.Context, c *call.Call, p *planner) error
 		if err != nil {
 			return call.At(unplaced(err), p.Position(pivot.Start))
 		}
-		v.state = nil
 		p.plan.include(v)
 		p.plan.pivots = append(p.plan.pivots, pivotValues{references.EnumOf(pivot), v, p.Position(pivot.Start)})
 		p.plan.edits = append(p.plan.edits, edit{at: pivot.Start, end: pivot.Start, with: "("}, edit{at: pivot.End, end: pivot.End, with: references.BehindPivot(pivot)})

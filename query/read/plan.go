@@ -14,6 +14,7 @@ import (
 // DuckDB. It is immutable.
 type Plan struct {
 	Text     string // as the user wrote it
+	source   string // Text with its AS OF clauses
 	sql      string // Text for DuckDB, with the names of the tables' views
 	edits    []edit // changes that make sql of Text, in order
 	Tables   []*catalog.Table
@@ -26,7 +27,7 @@ type Plan struct {
 	capturesUser bool                  // see CheckCallerWords
 	lists        map[int]expr.Type     // by the number of a parameter, see listParameters
 	shared       []int                 // parameters that are JSON in some of their places
-	state        *statePlan            // plan for the state, nil if it cannot answer the query
+	short        *shortText            // for package exec
 	planner      *planner              // makes plans for texts with other literals
 	Views        []*catalog.StoredView // views that the query reads, each as often as it is used
 	Uses         []catalog.ViewUse     // tables and views that Text itself names
@@ -35,7 +36,7 @@ type Plan struct {
 	pivots       []pivotValues         // pivots whose columns must be found first
 	clock        bool                  // the query may ask for the time
 	enums        []*expr.Enum          // that casts name
-	namesTypes   bool                  // a cast names a type that is not built in, so the plan is not cached
+	unknownType  bool                  // a cast names a type that the caller does not see, so the plan is not cached
 }
 
 // edit replaces Text[at:end] by with.

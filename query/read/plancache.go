@@ -6,6 +6,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/call"
@@ -23,10 +24,11 @@ type planKey struct {
 	namespace string
 	// who sent a text with literals that has no normal form: replies say whether a plan was known,
 	// and would tell others what was sent
-	user    string
-	watches bool // the caller does over the server, and reads its tables whole
-	private bool // the plan is for uncommitted definitions or a snapshot, and is never cached
-	reader  *reader
+	user     string
+	watches  bool   // the caller does over the server, and reads its tables whole
+	private  bool   // the plan is for uncommitted definitions, and is never cached
+	composed string // not empty for the query of a write; see PlanSearch
+	reader   *reader
 }
 
 // Prepared is a statement that is ready to run. It is immutable.
@@ -68,11 +70,11 @@ func newPlanCache(size int) (*PlanCache, error) {
 	return &PlanCache{plans: plans}, nil
 }
 
-// find returns the plan for a key. It removes the plan instead if tables has other definitions than
-// the plan was made with.
-func (c *PlanCache) find(k planKey, tables cache.Tables) (*Prepared, bool) {
+// find returns the plan for a key. It removes the plan instead if the catalog has other definitions
+// than the plan was made with.
+func (c *PlanCache) find(k planKey, of *call.Call, catalog *catalog.Catalog) (*Prepared, bool) {
 	p, ok := c.plans.Get(k)
-	if ok && !p.current(tables) {
+	if ok && (!p.current(of.Tables(catalog)) || !p.hasSameEnums(of, catalog)) {
 		ok = false
 		c.plans.Remove(k)
 		c.Counts.Schema.Add(1)
@@ -94,6 +96,13 @@ func (p *Prepared) current(tables cache.Tables) bool {
 		now, err := tables.Table(t.Namespace, t.Name)
 		return err != nil || now != t
 	}) && !slices.ContainsFunc(p.Query.Views, func(v *catalog.StoredView) bool { return tables.StoredView(v.Namespace, v.Name) != v })
+}
+
+// hasSameEnums reports whether the types in casts are those that the caller would get now.
+func (p *Prepared) hasSameEnums(c *call.Call, catalog *catalog.Catalog) bool {
+	return p.Query == nil || !slices.ContainsFunc(p.Query.enums, func(e *expr.Enum) bool {
+		return catalog.Version() != p.Query.catalog || catalog.ResolveEnum(c.Caller, "", e) != e
+	})
 }
 
 // Len returns the number of plans in the cache.
@@ -130,7 +139,7 @@ func (p *Prepared) fits(n parse.NormalForm) bool {
 	if p.spots, ok = spotsOf(p.Query.edits, n.Bounds); ok {
 		p.literals, ok = literalsOf(p.Query.literals, n.Bounds)
 	}
-	return (ok || n.Key == "") && !p.Query.namesTypes && len(p.Query.past)+len(p.Query.pivots) == 0
+	return (ok || n.Key == "") && !p.Query.unknownType && len(p.Query.past)+len(p.Query.pivots) == 0
 }
 
 // spotsOf returns the spots of edits in the bounds of a text's tokens. ok is false if an edit
@@ -184,7 +193,7 @@ func (p *Prepared) at(piece parse.Piece, n parse.NormalForm, catalog uint64) (*P
 		return &Prepared{Parsed: p.Parsed, Query: &read}, nil
 	}
 	out := &Prepared{Parsed: piece.Query(), Query: &read}
-	read.Text = piece.Text()
+	read.Text, read.source = piece.Text(), piece.Text()
 	read.edits = make([]edit, len(p.spots))
 	for i, s := range p.spots {
 		read.edits[i] = p.Query.edits[i]
@@ -194,21 +203,6 @@ func (p *Prepared) at(piece parse.Piece, n parse.NormalForm, catalog uint64) (*P
 	for i, l := range p.literals {
 		read.literals[i] = n.Bounds[l]
 	}
-	if err := read.apply(); err != nil {
-		return nil, err
-	}
-	if read.state == nil {
-		return out, nil
-	}
-	// The plan for the state contains the literals, so it has to be made again.
-	var err error
-	if out.Parsed, err = parse.Parse(piece); err != nil {
-		return nil, err
-	}
-	if sel, ok := QueryOf(out.Statement); ok {
-		again := *read.planner
-		again.plan = &read
-		read.state = again.statePlan(sel)
-	}
-	return out, nil
+	read.short = new(shortText)
+	return out, read.apply()
 }

@@ -35,6 +35,7 @@ type planner struct {
 	reads    map[*references.Table]*columnReads
 	narrowed bool // columns are hidden from this view or one in it; see laterColumns
 
+	short   *shortPlans
 	assumed []TypeChange // see FollowTypes
 }
 

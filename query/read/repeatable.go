@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
 )
 
 // hasPast reports whether a REPEATABLE READ transaction reads t as of its position. System tables have
@@ -27,6 +28,15 @@ func (p *planner) snapshotMoment(t *catalog.Table) *moment {
 		return nil
 	}
 	return &moment{isPosition: true, value: expr.Literal{Value: expr.TextOf(p.repeatable.Position.String())}}
+}
+
+// asOfSnapshot returns the plan with which DuckDB reads the snapshot of a call. A cached plan reads the
+// current rows.
+func (e *Engine) asOfSnapshot(ctx context.Context, c *call.Call, p *Plan) (*Plan, error) {
+	if c.Snapshot == nil || p.planner.repeatable != nil {
+		return p, nil
+	}
+	return e.Plan(ctx, c, c.Catalog(e.Materializer), parse.Select{Text: p.source})
 }
 
 // openRepeatable is openWhole for a call that may have a Snapshot.

@@ -13,8 +13,8 @@ import (
 // nameEnums replaces the names of enums in casts. DuckDB reports those that do not exist.
 func (p *planner) nameEnums(name func(*expr.Enum) string) {
 	for _, use := range parse.TypeUses(p.Text) {
-		p.plan.namesTypes = true
 		e := p.catalog.ResolveEnum(p.caller, p.namespace, use.Name)
+		p.plan.unknownType = p.plan.unknownType || e == nil
 		if e != nil {
 			p.plan.enums = append(p.plan.enums, e)
 			p.plan.edits = append(p.plan.edits, edit{at: use.Start, end: use.End, with: name(e)})

@@ -2,6 +2,7 @@ package read
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -28,8 +29,8 @@ func (e *Engine) Prepare(ctx context.Context, c *call.Call, piece parse.Piece) (
 	}
 	catalog := c.Catalog(e.Materializer)
 	key, normal := keyOf(r, c, piece)
-	key.private = catalog.IsPrivate() || c.Snapshot != nil
-	if p, ok := e.Plans.find(key, c.Tables(catalog)); ok {
+	key.private = catalog.IsPrivate()
+	if p, ok := e.Plans.find(key, c, catalog); ok {
 		p, err = p.at(piece, normal, catalog.Version())
 		return p, true, err
 	}
@@ -47,6 +48,10 @@ func (e *Engine) Prepare(ctx context.Context, c *call.Call, piece parse.Piece) (
 			e.Plans.keep(key, p)
 		}
 		return p, false, nil
+	}
+	if c.Snapshot != nil { // see asOfSnapshot
+		c = new(*c)
+		c.Snapshot = nil
 	}
 	if p.Query, err = e.Plan(ctx, c, catalog, sel); err != nil {
 		return nil, false, call.Statement{Text: parsed.Text}.Inner(err, sel.Text)
@@ -80,6 +85,29 @@ func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 	return e.plan(ctx, c, catalog, sel, nil)
 }
 
+// PlanSearch is like Plan for the query that a write composes, and uses the cache.
+func (e *Engine) PlanSearch(ctx context.Context, c *call.Call, sel parse.Select) (*Plan, error) {
+	r, err := e.reader()
+	if err != nil {
+		return nil, err
+	}
+	cat := c.Catalog(e.Materializer)
+	key := planKey{
+		text: sel.Text, namespace: c.Namespace, user: c.Caller.Name, watches: catalog.Watches(c.Caller), reader: r,
+		private: cat.IsPrivate() || c.Snapshot != nil, composed: fmt.Sprint(sel.Internal, sel.Bytes),
+	}
+	if p, ok := e.Plans.find(key, c, cat); ok {
+		plan := *p.Query
+		plan.catalog = cat.Version()
+		return &plan, nil
+	}
+	p := new(Prepared)
+	if p.Query, err = e.Plan(ctx, c, cat, sel); err == nil && p.fits(parse.NormalForm{}) {
+		e.Plans.keep(key, p)
+	}
+	return p.Query, err
+}
+
 // PlanStored plans the query of v without the columns that its tables have gained since.
 func (e *Engine) PlanStored(ctx context.Context, c *call.Call, catalog *catalog.Catalog, v *catalog.StoredView) (*Plan, error) {
 	return e.plan(ctx, c, catalog, parse.Select{Text: v.Query}, v)
@@ -96,7 +124,8 @@ func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 	}
 	p := &planner{reader: r, catalog: catalog, caller: c.Caller, within: within, namespace: c.Namespace, Shape: sh, internal: sel.Internal, bytes: sel.Bytes}
 	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock}
-	p.repeatable = c.Snapshot
+	p.repeatable, p.short, p.plan.short = c.Snapshot, new(shortPlans), new(shortText)
+	p.plan.source = sel.Text
 	p.numberParameters()
 	if err := e.planPivots(ctx, c, p); err != nil {
 		return nil, err
@@ -108,9 +137,6 @@ func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 		if err := parse.CheckDepth(p.plan.sql); err != nil {
 			return nil, problem.New(problem.Unsupported, "the query is too deeply nested with the views that it opens").Because(err)
 		}
-	}
-	if c.Snapshot == nil {
-		p.plan.state = p.statePlan(sel)
 	}
 	return p.plan, nil
 }
@@ -143,13 +169,18 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 		return err
 	}
 	e.Statements.WithLabelValues("duckdb").Inc()
+	st.Usage.Read("duckdb", 0)
 	return e.FromDuckDB(ctx, st, p, changes, out)
 }
 
 // FromDuckDB answers a query with DuckDB. If the query fails because others have left it too little
 // memory, FromDuckDB runs it again.
 func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
-	if err := p.misread(st.Call); err != nil {
+	p, err := e.asOfSnapshot(ctx, st.Call, p)
+	if err == nil {
+		err = p.misread(st.Call)
+	}
+	if err != nil {
 		return err
 	}
 	return p.withParameters(st, func(p *Plan, st call.Statement) error {

@@ -144,7 +144,7 @@ func (p *Plan) take(in *Plan) {
 
 // include adds the tables of another plan to those of p.
 func (p *Plan) include(in *Plan) {
-	p.enums, p.namesTypes = append(p.enums, in.enums...), p.namesTypes || in.namesTypes
+	p.enums, p.unknownType = append(p.enums, in.enums...), p.unknownType || in.unknownType
 	p.clock = p.clock || in.clock
 	for _, t := range in.Tables {
 		if !slices.Contains(p.Tables, t) {

@@ -35,6 +35,7 @@ var commonDefinitions = []definition{
 		set:  func(s *State, values []string) error { return setBool(&s.DefaultReadOnly, values) },
 		show: func(s *State, _ *Context) string { return onOff(s.DefaultReadOnly) },
 	},
+	boolean("enable_indexscan", "on"),
 	timeout("idle_in_transaction_session_timeout", func(v *Values) *time.Duration { return &v.IdleTransaction }),
 	timeout("lock_timeout", func(v *Values) *time.Duration { return &v.LockTimeout }),
 	fixed("standard_conforming_strings", "on", "true", "yes", "1").ofKind("bool"),

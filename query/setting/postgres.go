@@ -83,7 +83,7 @@ var ignoredDefinitions = slices.Concat([]definition{
 	memory("temp_buffers", "8MB"),
 	memory("work_mem", "4MB"),
 }, each(`check_function_bodies enable_bitmapscan enable_gathermerge enable_hashagg enable_hashjoin
-	enable_incremental_sort enable_indexonlyscan enable_indexscan enable_material enable_memoize enable_mergejoin
+	enable_incremental_sort enable_indexonlyscan enable_material enable_memoize enable_mergejoin
 	enable_nestloop enable_partition_pruning enable_seqscan enable_sort enable_tidscan escape_string_warning geqo
 	jit synchronize_seqscans`, func(name string) definition { return boolean(name, "on") }))
 
@@ -143,3 +143,6 @@ func keepUser(_ *State, values []string) error {
 	}
 	return problem.New(problem.Unsupported, "a session cannot change its role").WithHint("connect as that user, or use EXECUTE AS USER")
 }
+
+// UsesIndexes reports whether queries may run on keys and indexes.
+func (v *Values) UsesIndexes() bool { return v.texts.get("enable_indexscan", "on") == "on" }

@@ -75,7 +75,7 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int, queue, exact 
 	if _, calls, _ := parse.ChangesCalls(sql); len(calls) > 0 {
 		refuse("it reads CHANGES")
 	}
-	q, err := parse.ParseRelational(sql)
+	q, err := parse.ParseIncremental(sql)
 	check(err)
 	p := &planner{catalog: c, namespace: namespace, queue: queue, exact: exact}
 	b := p.query(q, nil, nil)

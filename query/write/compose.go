@@ -107,7 +107,7 @@ func (s *statement) query(ctx context.Context, q *composed, out result.Sink) err
 
 // plainQuery is query without sequence functions.
 func (s *statement) plainQuery(ctx context.Context, q *composed, out result.Sink) error {
-	plan, err := s.Reads.Plan(ctx, s.Call, s.Catalog(s.Materializer), parse.Select{Text: q.String(), Internal: q.internal, Bytes: q.bytes})
+	plan, err := s.Reads.PlanSearch(ctx, s.Call, parse.Select{Text: q.String(), Internal: q.internal, Bytes: q.bytes})
 	if err == nil && len(plan.Tables) > 0 {
 		err = s.CatchUp.Wait(ctx)
 	}

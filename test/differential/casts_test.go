@@ -40,7 +40,7 @@ func (s *server) compareCast(from, to expr.Type, samples string) {
 	s.must(err)
 	p, err = expr.CompileStored(p.ToStore(cast), fields)
 	s.must(err)
-	out, err := s.run(fmt.Sprintf("SELECT v, TRY_CAST(v AS %s) FROM (SELECT s::%s AS v FROM unnest(string_split($1, ' ¦ ')) t(s))", to, from), expr.TextOf(samples))
+	out, err := s.run(fmt.Sprintf("SET enable_indexscan = off; SELECT v, TRY_CAST(v AS %s) FROM (SELECT s::%s AS v FROM unnest(string_split($1, ' ¦ ')) t(s))", to, from), expr.TextOf(samples))
 	if err != nil {
 		s.t.Errorf("%s to %s: %v", from, to, err)
 	}

@@ -16,9 +16,11 @@ import (
 )
 
 // TestPostgresDialect sends the same statements to PostgreSQL and to Kalam's PostgreSQL listener.
-func TestPostgresDialect(t *testing.T) {
+func TestPostgresDialect(t *testing.T) { onBothExecutors(t, compareDialects) }
+
+func compareDialects(t *testing.T, s *server) {
 	rng, g := seed.Rand(t), readGrammar(t)
-	c := newComparer(t, g, rng)
+	c := newComparer(t, s, g, rng)
 	d := &dialect{comparer: c, kalam: c.connect()}
 	d.postgres.MustExec("CREATE VIEW flushed AS TABLE fresh")
 	run := func(name string, f func()) {
@@ -29,7 +31,9 @@ func TestPostgresDialect(t *testing.T) {
 		})
 	}
 	run("differences", d.documented)
-	run("plans", d.lookups)
+	if s.options == "" {
+		run("plans", d.lookups)
+	}
 	run("statements", d.statements)
 	run("live aggregates", func() {
 		const sql = "SELECT g, count(*), sum(i), sum(k) AS k, avg(c), avg(h) AS h, min(s), max(p) FROM fresh GROUP BY g"

@@ -11,7 +11,7 @@ import (
 // TestOneMeaning runs all comparisons in one test, because the servers are slow to start.
 func TestOneMeaning(t *testing.T) {
 	rng, g := seed.Rand(t), readGrammar(t)
-	c := newComparer(t, g, rng)
+	c := newComparer(t, startServer(t), g, rng)
 	run := func(name string, f func(*testing.T)) {
 		t.Run(name, func(inner *testing.T) {
 			c.t = inner

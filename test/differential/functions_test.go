@@ -14,10 +14,12 @@ import (
 
 // TestPostgresFunctions compares the cases of testdata/functions.txt in the PostgreSQL dialect. A line
 // with many combinations of values is sampled, and KALAM_COUNT sets the size of the sample.
-func TestPostgresFunctions(t *testing.T) {
+func TestPostgresFunctions(t *testing.T) { onBothExecutors(t, compareFunctions) }
+
+func compareFunctions(t *testing.T, s *server) {
 	reference := pgtest.Start(t)
 	reference.Connect(t).MustExec("CREATE DATABASE unicode TEMPLATE template0 LC_CTYPE 'C.UTF-8'")
-	f := functionCases{t: t, rng: seed.Rand(t), values: map[string][]string{}, kalam: startServer(t).connect()}
+	f := functionCases{t: t, rng: seed.Rand(t), values: map[string][]string{}, kalam: s.connect()}
 	f.postgres = pgtest.ConnectTo(t, reference.URL()+" dbname=unicode")
 	f.onBoth("CREATE TABLE one (id int PRIMARY KEY, g int)")
 	f.onBoth("INSERT INTO one VALUES (1, 1)")

@@ -31,5 +31,5 @@ func (s *server) connect() *pgtest.Conn {
 	s.must(err)
 	go func() { _ = front.Serve(l) }() // a failure shows in the client
 	s.t.Cleanup(func() { front.Shutdown(context.Background()) })
-	return pgtest.ConnectTo(s.t, "postgres://root@"+l.Addr().String()+"/kalam?sslmode=disable")
+	return pgtest.ConnectTo(s.t, "postgres://root@"+l.Addr().String()+"/kalam?sslmode=disable"+s.options)
 }

@@ -65,8 +65,8 @@ type comparer struct {
 	answers  map[string]int // by path
 }
 
-func newComparer(t *testing.T, g grammar, rng *rand.Rand) *comparer {
-	c := &comparer{postgres: pgtest.Start(t).Connect(t), server: startServer(t), answers: map[string]int{}}
+func newComparer(t *testing.T, s *server, g grammar, rng *rand.Rand) *comparer {
+	c := &comparer{postgres: pgtest.Start(t).Connect(t), server: s, answers: map[string]int{}}
 	definition, results := "id INTEGER PRIMARY KEY, g INTEGER", ""
 	for _, column := range columns {
 		definition += ", " + column.name + " " + column.typ

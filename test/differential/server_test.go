@@ -30,6 +30,7 @@ const patience = 2 * time.Minute
 
 // server is Kalam without its network interfaces.
 type server struct {
+	options string // of its connections
 	t       *testing.T
 	ctx     context.Context // authenticated as root
 	writer  *materializer.Writer
@@ -45,7 +46,28 @@ func startServer(t *testing.T) *server {
 	return startServerAt(t, feature.Latest)
 }
 
-func startServerAt(t *testing.T, version feature.Version) *server {
+// onBothExecutors runs a test with a server that avoids DuckDB, and with one whose connections use
+// only DuckDB.
+func onBothExecutors(t *testing.T, test func(*testing.T, *server)) {
+	t.Run("indexes", func(t *testing.T) {
+		t.Parallel()
+		test(t, startShortServer(t))
+	})
+	t.Run("DuckDB", func(t *testing.T) {
+		t.Parallel()
+		s := startServer(t)
+		s.options = "&enable_indexscan=off"
+		test(t, s)
+	})
+}
+
+// startShortServer starts a server that also scans small tables without DuckDB.
+func startShortServer(t *testing.T) *server {
+	t.Helper()
+	return startServerAt(t, feature.Latest, func(o *query.Options) { o.SmallTable, o.DefaultPartitions = 100, 3 })
+}
+
+func startServerAt(t *testing.T, version feature.Version, adjust ...func(*query.Options)) *server {
 	t.Helper()
 	s := &server{t: t, ctx: identity.NewContext(t.Context(), identity.Root)}
 	dir := t.TempDir()
@@ -67,9 +89,11 @@ func startServerAt(t *testing.T, version feature.Version) *server {
 		Log: l, State: state, Writer: s.writer, Store: objstore.NewDir(vfs.Default, dir), Strategies: strategies, CheckInterval: -1,
 	})
 	s.must(err)
-	s.engine, err = query.New(query.Options{
-		Log: l, Materializer: state, Writer: s.writer, Jobs: s.flusher, DataDir: dir, Threads: 1, DefaultPartitions: 1,
-	})
+	o := query.Options{Log: l, Materializer: state, Writer: s.writer, Jobs: s.flusher, DataDir: dir, Threads: 1, DefaultPartitions: 1}
+	for _, f := range adjust {
+		f(&o)
+	}
+	s.engine, err = query.New(o)
 	s.must(err)
 	s.live = subscribe.New(subscribe.Options{Log: l, Materializer: state})
 	t.Cleanup(func() { s.must(errors.Join(s.live.Close(), s.flusher.Close(), s.engine.Close(), l.Close())) })

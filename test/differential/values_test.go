@@ -15,7 +15,10 @@ import (
 func TestValues(t *testing.T) {
 	suite.Needs(t, "PostgreSQL")
 	t.Parallel()
-	s := startServer(t)
+	onBothExecutors(t, compareValues)
+}
+
+func compareValues(t *testing.T, s *server) {
 	kalam, postgres := s.connect(), pgtest.Start(t).Connect(t)
 	for _, line := range readLines(t, "values.txt") {
 		if name, ok := strings.CutPrefix(line, "FLUSH TABLE "); ok {

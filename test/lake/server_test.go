@@ -14,6 +14,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	fixture.ScanDataFiles()
 	defer fixture.RemoveBinary()
 	m.Run()
 }

@@ -17,13 +17,14 @@ import (
 // flushed. She must get the same results, errors, counts, plans and events from both, on every
 // interface. The exceptions are listed under "Not protected" in docs/security.md; see unprotected
 // and requestRules.
-func TestNonInterference(t *testing.T) {
-	t.Parallel()
+func TestNonInterference(t *testing.T) { onBothExecutors(t, compareWorlds) }
+
+func compareWorlds(t *testing.T, start func() *node) {
 	rules := conditions()
 	maps.Copy(rules, hiddenRules())
 	maps.Copy(rules, requestRules())
 	maps.Copy(rules, columnRules())
-	p := &pair{t: t, drawer: drawer{seed.Rand(t), rules}, worlds: [2]*world{{node: startNode(t)}, {node: startNode(t)}}}
+	p := &pair{t: t, drawer: drawer{seed.Rand(t), rules}, worlds: [2]*world{{node: start()}, {node: start()}}}
 	for round := range seed.Count(t, 3) {
 		p.begin(fmt.Sprint("s", round))
 		finish := p.follow()

@@ -55,8 +55,7 @@ const dump = "SELECT id, tenant, owner, room, n, body FROM docs"
 // TestPoliciesAgreeWithPostgreSQL gives random rows, policies and statements to Kalam and
 // PostgreSQL. Both must return and change the same rows, and refuse the same statements.
 func TestPoliciesAgreeWithPostgreSQL(t *testing.T) {
-	t.Parallel()
-	comparePolicies(t, statements(), "")
+	onBothExecutors(t, func(t *testing.T, start func() *node) { comparePolicies(t, start(), statements(), "") })
 }
 
 // TestLargeSubqueriesAgreeWithPostgreSQL gives ann so many rooms that statements look them up, and
@@ -70,15 +69,15 @@ func TestLargeSubqueriesAgreeWithPostgreSQL(t *testing.T) {
 		"EXISTS (SELECT 1 FROM members m WHERE m.room = docs.room AND m.member = docs.owner)",
 		"body::BIGINT + 1 IN (SELECT id FROM rooms)", "id IN (SELECT id FROM rooms)")
 	g["set"] = append(g["set"], "room = {98-101}")
-	comparePolicies(t, g, `CREATE INDEX ON members (room);
+	comparePolicies(t, startNodeWith(t, "0"), g, `CREATE INDEX ON members (room);
 		INSERT INTO rooms SELECT i, 'a' FROM generate_series(100, 10200) g(i);
 		INSERT INTO members SELECT i, i, 'ann' FROM generate_series(100, 10200) g(i);`)
 }
 
 // comparePolicies runs random statements of a grammar. extra runs after the tables are created.
-func comparePolicies(t *testing.T, g grammar, extra string) {
+func comparePolicies(t *testing.T, kalam *node, g grammar, extra string) {
 	d := drawer{seed.Rand(t), g}
-	kalam, pg := startNode(t), pgtest.Start(t).Connect(t)
+	pg := pgtest.Start(t).Connect(t)
 	pg.MustExec(postgresRoles)
 	for round := range seed.Count(t, 8) {
 		docs := d.rows("docs", 1, 12, "{values}")
@@ -111,10 +110,11 @@ func comparePolicies(t *testing.T, g grammar, extra string) {
 // TestViewsAgreeWithPostgreSQL reads docs through views whose unprivileged owner is subject to
 // different policies than ann. She must get the rows that PostgreSQL shows her in both the view and
 // the table.
-func TestViewsAgreeWithPostgreSQL(t *testing.T) {
-	t.Parallel()
+func TestViewsAgreeWithPostgreSQL(t *testing.T) { onBothExecutors(t, compareViews) }
+
+func compareViews(t *testing.T, start func() *node) {
 	d := drawer{seed.Rand(t), statements()}
-	kalam, pg := startNode(t), pgtest.Start(t).Connect(t)
+	kalam, pg := start(), pgtest.Start(t).Connect(t)
 	pg.MustExec(postgresRoles)
 	const views = `CREATE VIEW v AS SELECT * FROM docs; CREATE VIEW above AS SELECT * FROM v;
 		GRANT SELECT ON docs TO other; ALTER VIEW v OWNER TO other; GRANT SELECT ON v, above TO editor;`

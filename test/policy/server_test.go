@@ -37,7 +37,24 @@ type node struct {
 	schema string // schema for unqualified names
 }
 
+// onBothExecutors runs a test with nodes that scan small tables by themselves, and with nodes that
+// leave all scans to DuckDB.
+func onBothExecutors(t *testing.T, test func(t *testing.T, start func() *node)) {
+	t.Parallel()
+	for name, rows := range map[string]string{"indexes": "2000", "DuckDB": "0"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, func() *node { return startNodeWith(t, rows) })
+		})
+	}
+}
+
 func startNode(t *testing.T) *node {
+	t.Helper()
+	return startNodeWith(t, "2000")
+}
+
+func startNodeWith(t *testing.T, smallTableRows string) *node {
 	t.Helper()
 	c, err := config.Load(config.Sources{Flags: map[string]any{
 		"server.data": t.TempDir(), "server.http": "127.0.0.1:0", "server.kafka": "127.0.0.1:0", "server.postgres": "",
@@ -45,6 +62,7 @@ func startNode(t *testing.T) *node {
 		"auth.x.issuer": "x", "auth.x.secret": secret, "auth.x.role_claim": "role",
 		"auth.y.issuer": "y", "auth.y.secret": secret, "auth.y.role_claim": "role",
 		"storage.default_partitions": "2", "limits.query_threads": "1", "server.trusted_proxies": "127.0.0.1",
+		"storage.small_table_rows": smallTableRows,
 	}})
 	must(t, err)
 	strategies, err := shard.NewRegistry(c.Sharding.HashShards)

@@ -20,6 +20,7 @@ import (
 const atOnce = "4"
 
 func TestMain(m *testing.M) {
+	fixture.ScanDataFiles()
 	if err := flag.Set("test.parallel", atOnce); err != nil {
 		panic(err)
 	}

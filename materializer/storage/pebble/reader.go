@@ -216,27 +216,8 @@ func runScan(it *pebbledb.Iterator, skip int, reverse bool, yield func(storage.E
 	if it == nil {
 		return
 	}
-	closed := false
-	defer func() { // the loop over the scan may break, return or panic
-		if !closed {
-			_ = it.Close()
-		}
-	}()
-	start, next := it.First, it.Next
-	if reverse {
-		start, next = it.Last, it.Prev
-	}
-	for ok := start(); ok; ok = next() {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			break // Close returns the error again
-		}
-		if !yield(storage.Entry{Key: it.Key()[skip:], Value: v}, nil) {
-			return
-		}
-	}
-	closed = true
-	if err := it.Close(); err != nil {
-		yield(storage.Entry{}, fmt.Errorf("scan: %w", err))
+	defer func() { _ = it.Close() }() // it would repeat the error of yieldAll
+	if err := yieldAll(it, skip, reverse, yield); err != nil {
+		yield(storage.Entry{}, err)
 	}
 }

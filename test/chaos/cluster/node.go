@@ -111,11 +111,14 @@ func (n *Node) start(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) environment() []string {
-	if n.clock == 0 {
-		return nil
+func (n *Node) environment() (env []string) {
+	if !n.Setup.Previous { // scans must check the data files
+		env = append(env, "KALAM_STORAGE_SMALL_TABLE_ROWS=0")
 	}
-	return []string{"KALAM_CLOCK_OFFSET=" + n.clock.String()}
+	if n.clock != 0 {
+		env = append(env, "KALAM_CLOCK_OFFSET="+n.clock.String())
+	}
+	return env
 }
 
 // appender appends to a file, which it reopens for each write.

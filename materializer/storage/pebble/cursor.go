@@ -1,0 +1,88 @@
+package pebble
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"iter"
+
+	pebbledb "github.com/cockroachdb/pebble/v2"
+
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// cursor reads a snapshot with one iterator for all its scans.
+type cursor struct {
+	*snapshot
+	idle         *pebbledb.Iterator // nil while a scan uses it
+	lower, upper []byte
+}
+
+// Cursor implements storage.CursorSource.
+func (s *snapshot) Cursor() storage.Snapshot { return &cursor{snapshot: s} }
+
+func (c *cursor) Scan(p storage.PartitionName, r storage.Range) iter.Seq2[storage.Entry, error] {
+	return func(yield func(storage.Entry, error) bool) {
+		it, err := c.take(p, r)
+		if it != nil {
+			defer c.release(it)
+			err = yieldAll(it, len(p)+1, r.Reverse, yield)
+		}
+		if err != nil {
+			yield(storage.Entry{}, err)
+		}
+	}
+}
+
+// take returns an iterator over a range, or nil if the range is empty.
+func (c *cursor) take(p storage.PartitionName, r storage.Range) (*pebbledb.Iterator, error) {
+	it := c.idle
+	if it == nil || r.End == nil || !c.partitions.has(p) {
+		return openScan(c.of, c.partitions, p, r)
+	}
+	if bytes.Compare(r.Start, r.End) >= 0 {
+		return nil, nil
+	}
+	c.idle, c.lower, c.upper = nil, appendKey(c.lower[:0], p, r.Start), appendKey(c.upper[:0], p, r.End)
+	it.SetBounds(c.lower, c.upper)
+	return it, nil
+}
+
+func (c *cursor) release(it *pebbledb.Iterator) {
+	if c.idle == nil && it.Error() == nil {
+		c.idle = it
+		return
+	}
+	_ = it.Close() // the scan has reported the error
+}
+
+// Close leaves the snapshot open.
+func (c *cursor) Close() error {
+	it := c.idle
+	if it == nil {
+		return nil
+	}
+	c.idle = nil
+	return it.Close()
+}
+
+// yieldAll yields the entries of it, without the first skip bytes of each key.
+func yieldAll(it *pebbledb.Iterator, skip int, reverse bool, yield func(storage.Entry, error) bool) (err error) {
+	start, next := it.First, it.Next
+	if reverse {
+		start, next = it.Last, it.Prev
+	}
+	for ok := start(); ok; ok = next() {
+		var v []byte
+		if v, err = it.ValueAndErr(); err != nil {
+			break
+		}
+		if !yield(storage.Entry{Key: it.Key()[skip:], Value: v}, nil) {
+			return nil
+		}
+	}
+	if err = errors.Join(err, it.Error()); err != nil {
+		return fmt.Errorf("scan: %w", err)
+	}
+	return nil
+}

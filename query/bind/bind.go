@@ -1,0 +1,208 @@
+// Package bind resolves the names and types of a parsed query, and returns its plan.
+//
+// It accepts a query only if it is certain of the meaning that DuckDB gives to it. It does not report
+// the errors of invalid queries, and does not check privileges.
+package bind
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// Options is the context of a query.
+type Options struct {
+	Catalog   *catalog.Catalog
+	Namespace string
+	// View parses the query of a view.
+	View func(*catalog.StoredView) (*parse.Relational, error)
+	// Params are the values of the parameters. The plan is also valid for others with the same
+	// Signature, apart from plan.Query.Inlined.
+	Params []expr.Value
+	// Literals is the number of parameters at the end that stand for literals of the text.
+	Literals int
+	// Translated tells that PostgreSQL's dialect has given each parameter its type.
+	Translated bool
+}
+
+// Result is a bound query.
+type Result struct {
+	*plan.Query
+	// Plain is set for a query of at most one table whose parameters do not determine its types.
+	Plain bool
+	// Unnamed is set if a * includes an expression without a name.
+	Unnamed bool
+	// Misread is the first error of expr.Program.Misread.
+	Misread error
+}
+
+// Unsupported is the reason why a query has no plan. It is a clause such as "it reads a stream".
+type Unsupported string
+
+func (u Unsupported) Error() string { return string(u) }
+
+// Limits of the size of a plan.
+const (
+	maxColumns = 4096
+	maxScans   = 64
+	maxNodes   = 100_000
+)
+
+// binder holds the state that all parts of a query share. Its methods panic with Unsupported.
+type binder struct {
+	Options
+	Result
+	budget *expr.Budget
+	nodes  int
+
+	inputs    plan.Set
+	known     map[string]plan.Column // inputs by their encoded expressions
+	inlineAll bool
+	pinned    plan.Set // columns in the conditions of partial indexes
+}
+
+// Query binds a query. The error is Unsupported; the result then has only Inlined.
+func Query(q *parse.Relational, o Options) (Result, error) {
+	r, err := attempt(q, o, false)
+	if err != nil && len(o.Params) > 0 { // some functions need constants, and GROUP BY needs equal expressions
+		return attempt(q, o, true)
+	}
+	return r, err
+}
+
+func attempt(q *parse.Relational, o Options, inlineAll bool) (failed Result, err error) {
+	b := &binder{Options: o, budget: expr.DefaultBudget(), known: map[string]plan.Column{}, inlineAll: inlineAll}
+	defer func() {
+		switch cause := recover().(type) {
+		case nil:
+		case Unsupported:
+			failed.Query, err = &plan.Query{Inlined: b.Inlined}, cause
+		default:
+			panic(cause)
+		}
+	}()
+	b.Query, b.Plain = &plan.Query{Lazy: map[plan.Column]*plan.Lazy{}}, true
+	r := b.query(q, &scope{namespace: o.Namespace})
+	if !r.Free.Within(nil) || len(r.columns) == 0 {
+		refuse("it reads a column that is not available in that clause")
+	}
+	b.Root = r.Node
+	for _, c := range r.columns {
+		b.Outputs = append(b.Outputs, plan.Output{Name: c.name, Column: c.id})
+	}
+	b.FindUsed()
+	return b.Result, nil
+}
+
+func refuse(format string, args ...any) { panic(Unsupported(fmt.Sprintf(format, args...))) }
+
+func check(err error) {
+	if p := problem.As(err); p != nil {
+		refuse("%s", p.Message)
+	} else if err != nil {
+		refuse("%v", err)
+	}
+}
+
+// grow bounds the work for aliases and WITH queries, each use of which is a copy.
+func (b *binder) grow() {
+	b.nodes++
+	if b.nodes > maxNodes || len(b.Fields) > maxColumns || len(b.Scans) > maxScans {
+		refuse("it is too large")
+	}
+}
+
+func (b *binder) newColumn(t expr.Type) plan.Column {
+	b.grow()
+	b.Fields = append(b.Fields, expr.Field{Name: strconv.Itoa(len(b.Fields)), Type: t.Plain()})
+	return plan.Column(len(b.Fields) - 1)
+}
+
+func ref(c plan.Column) expr.Node { return expr.Column{Name: strconv.Itoa(int(c))} }
+
+// columnOf is the inverse of ref.
+func columnOf(n expr.Node) (plan.Column, bool) {
+	c, ok := n.(expr.Column)
+	if !ok {
+		return 0, false
+	}
+	id, _ := strconv.Atoi(c.Name)
+	return plan.Column(id), true
+}
+
+// compile compiles a bound expression, or with filter a condition.
+func (b *binder) compile(n expr.Node, filter bool) (*plan.Scalar, error) {
+	p, err := b.budget.CompileInQuery(n, b.Fields, filter)
+	if err != nil {
+		return nil, err
+	}
+	s := &plan.Scalar{Program: p, Node: n}
+	for _, i := range p.Columns() {
+		if c := plan.Column(i); b.Lazy[c] != nil {
+			s.Reads = s.Reads.Union(b.Lazy[c].Reads)
+		} else if !b.inputs.Has(c) {
+			s.Reads = s.Reads.With(c)
+		}
+	}
+	if b.Misread == nil {
+		b.Misread = p.Misread()
+	}
+	return s, nil
+}
+
+func (b *binder) scalar(n expr.Node) *plan.Scalar {
+	s, err := b.compile(n, false)
+	check(err)
+	return s
+}
+
+func (b *binder) predicate(n expr.Node) *plan.Scalar {
+	s, err := b.compile(n, true)
+	check(err)
+	return s
+}
+
+// relation is a plan with the names of its columns.
+type relation struct {
+	*plan.Node
+	columns []column
+}
+
+func (r *relation) add(op plan.Operator) { r.Node = plan.New(op, r.Node) }
+
+func (r *relation) ids() []plan.Column {
+	ids := make([]plan.Column, len(r.columns))
+	for i, c := range r.columns {
+		ids[i] = c.id
+	}
+	return ids
+}
+
+// project returns a column of r that has the value of a bound expression. It adds one if necessary.
+func (b *binder) project(r *relation, n expr.Node) plan.Column {
+	if c, ok := columnOf(n); ok && r.Produces.Has(c) {
+		return c
+	}
+	value := b.scalar(n)
+	p := &plan.Project{Column: b.newColumn(value.Type()), Value: value}
+	r.add(p)
+	return p.Column
+}
+
+// typed rejects the columns that DuckDB gives a type of its own choice in a subquery.
+func (b *binder) typed(r relation) relation {
+	b.Plain = false
+	if slices.ContainsFunc(r.columns, func(c column) bool { return IsUntyped(b.Fields[c.id].Type) }) {
+		refuse("a subquery returns a NULL without a type")
+	}
+	return r
+}
+
+// IsUntyped reports whether t is the type of NULL, or of a list of NULLs.
+func IsUntyped(t expr.Type) bool { return t.Kind == expr.Null || t.Elem != nil && IsUntyped(*t.Elem) }

@@ -1,0 +1,276 @@
+package bind
+
+import (
+	"cmp"
+	"reflect"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// block binds one SELECT. rel grows as the clauses are applied in their logical order.
+type block struct {
+	*binder
+	*parse.Relational
+	scope *scope
+	rel   relation
+	items []item
+
+	terms      map[int]expr.Node // the bound elements of Terms
+	aggregates []*plan.Aggregate
+	computed   []item // expressions that are columns of rel
+	// afterGroup is set in HAVING and ORDER BY, where an alias can take precedence over a column.
+	afterGroup bool
+}
+
+// item is a bound expression with a name or a column.
+type item struct {
+	name    string
+	aliased bool
+	value   expr.Node
+	id      plan.Column
+}
+
+// within returns the block for an expression in FROM, which has another scope and no aggregates.
+func (b *block) within(s *scope) *block {
+	return &block{binder: b.binder, Relational: b.Relational, scope: s, terms: map[int]expr.Node{}}
+}
+
+func (b *binder) query(q *parse.Relational, outer *scope) relation {
+	b.grow()
+	for i := range q.With {
+		outer, b.Plain = outer.child(nil), false
+		outer.with = &withQuery{Relation: &q.With[i], recursive: q.Recursive}
+	}
+	if q.Qualify != nil || q.GroupByAll {
+		refuse("it uses QUALIFY or GROUP BY ALL")
+	}
+	k := &block{binder: b, Relational: q, terms: map[int]expr.Node{}}
+	k.rel = k.source(outer)
+	k.scope = outer.child(k.rel.columns)
+	k.scope.items = k.Items
+	return k.clauses()
+}
+
+func (b *block) source(s *scope) relation {
+	switch {
+	case b.Union != nil:
+		return b.setOperation(s)
+	case b.Values != nil:
+		return b.values(s)
+	case b.From != nil:
+		return b.from(b.From, s)
+	case len(b.Items) == 1 && b.Where == nil && len(b.GroupBy) == 0 && b.Having == nil:
+		if call, _ := b.Items[0].Expr.(expr.Call); call.Name == "unnest" {
+			r := b.unnest(call, s)
+			b.Relational = new(*b.Relational)
+			r.columns[0].name, b.Items = b.Items[0].Alias, []parse.SelectItem{{Star: true}}
+			return r
+		}
+	}
+	return relation{Node: plan.New(&plan.Values{Rows: [][]*plan.Scalar{nil}})}
+}
+
+func (b *block) clauses() relation {
+	// The arguments of aggregates are projected while the items are bound, so WHERE must come first.
+	b.filter(b.bind(b.Where))
+	b.bindItems()
+	keys := b.listed(b.GroupBy, false)
+	b.afterGroup = true
+	having, distinct := b.bind(b.Having), b.listed(b.DistinctOn, true)
+	sorted := make([]expr.Node, len(b.OrderBy))
+	for i, by := range b.OrderBy {
+		sorted[i] = by.Expr
+	}
+	sorted = b.listed(sorted, true)
+	if len(keys)+len(b.aggregates) > 0 {
+		b.Plain = b.Plain && len(keys) == 0
+		b.rel.add(&plan.Group{Keys: b.computeAll(keys), Aggregates: b.aggregates})
+	} else if having != nil {
+		refuse("it has HAVING without aggregates")
+	}
+	b.filter(b.substitute(having))
+	b.sortAndDeduplicate(sorted, distinct)
+	b.limit()
+	columns := make([]column, len(b.items))
+	for i, it := range b.items {
+		columns[i] = column{name: it.name, id: b.project(&b.rel, b.substitute(it.value))}
+	}
+	return relation{b.rel.Node, columns}
+}
+
+func (b *block) filter(n expr.Node) {
+	if on := b.conditions(n); len(on) > 0 {
+		b.findLookups(b.rel.Node, on)
+		b.rel.add(&plan.Join{On: on})
+	}
+}
+
+func (b *block) bindItems() {
+	for _, it := range b.Items {
+		if it.Star {
+			b.star(it.Alias)
+			continue
+		}
+		value := b.bind(it.Expr)
+		b.items = append(b.items, item{name: cmp.Or(it.Alias, b.nameOf(it.Expr)), aliased: it.Alias != "", value: value})
+	}
+}
+
+func (b *block) star(table string) {
+	before := len(b.items)
+	for _, c := range b.scope.columns {
+		if c.hidden || table == "" && c.merged || table != "" && !sameName(c.table, table) {
+			continue
+		}
+		b.Unnamed = b.Unnamed || c.name == ""
+		b.items = append(b.items, item{name: c.name, value: ref(c.id)})
+	}
+	if len(b.items) == before {
+		refuse("a * stands for no columns")
+	}
+}
+
+// nameOf returns the name that DuckDB gives to a column or to count(*), and "" for other items.
+func (b *block) nameOf(n expr.Node) string {
+	if i, ok := parse.TermOf(n); ok {
+		if t := &b.Terms[i]; t.Name == "count" && len(t.Args) == 0 && t.Filter == nil {
+			return "count_star()"
+		}
+		return ""
+	}
+	c, ok := n.(expr.Column)
+	if !ok {
+		return ""
+	}
+	path := parse.ColumnPath(c)
+	if i := find(b.scope.columns, path...); i >= 0 {
+		return b.scope.columns[i].name
+	}
+	b.Plain = false
+	return path[len(path)-1]
+}
+
+// itemNamed returns the value of the item with a name, or nil.
+func (b *block) itemNamed(name string, onlyAliases bool) (value expr.Node) {
+	for _, it := range b.items {
+		if !sameName(it.name, name) || onlyAliases && !it.aliased {
+			continue
+		}
+		if value != nil && !reflect.DeepEqual(value, it.value) {
+			refuse("the name %q is ambiguous", name)
+		}
+		value = it.value
+	}
+	return value
+}
+
+// listed binds the expressions of GROUP BY, or with sorts those of ORDER BY or DISTINCT ON. They can be
+// the number or the name of an item.
+func (b *block) listed(list []expr.Node, sorts bool) []expr.Node {
+	out := make([]expr.Node, len(list))
+	for i, n := range list {
+		switch n := n.(type) {
+		case expr.Literal:
+			if !n.Value.Kind().IsInteger() || n.Value.Int() < 1 || n.Value.Int() > int64(len(b.items)) {
+				refuse("it groups or sorts by a constant")
+			}
+			out[i] = b.items[n.Value.Int()-1].value
+		case expr.Param:
+			refuse("it groups or sorts by a parameter")
+		case expr.Column:
+			if sorts {
+				out[i] = b.itemNamed(n.Name, false)
+			}
+		}
+		if out[i] == nil {
+			out[i] = b.bind(n)
+		}
+	}
+	return out
+}
+
+// computeAll returns columns for bound expressions, which later clauses use in their place.
+func (b *block) computeAll(list []expr.Node) []plan.Column {
+	ids := make([]plan.Column, len(list))
+	for i, n := range list {
+		ids[i] = b.project(&b.rel, b.substitute(n))
+		_, constant := n.(expr.Literal) // an equal literal elsewhere still adapts to its context
+		if c, plain := columnOf(n); !constant && (!plain || c != ids[i]) {
+			b.computed = append(b.computed, item{value: n, id: ids[i]})
+		}
+	}
+	return ids
+}
+
+func (b *block) substitute(n expr.Node) expr.Node {
+	if len(b.computed) == 0 {
+		return n
+	}
+	return expr.Replace(n, func(n expr.Node) expr.Node {
+		for _, c := range b.computed {
+			b.grow()
+			if isSame(c.value, n) {
+				return ref(c.id)
+			}
+		}
+		return nil
+	})
+}
+
+func isSame(a, b expr.Node) bool { return reflect.DeepEqual(a, b) }
+
+func (b *block) sortAndDeduplicate(sorted, distinct []expr.Node) {
+	if b.Distinct {
+		for _, it := range b.items {
+			distinct = append(distinct, it.value)
+		}
+	}
+	ids := b.computeAll(sorted)
+	if len(ids) > 0 {
+		b.rel.add(&plan.Sort{Order: b.order(b.OrderBy, ids)})
+	}
+	if len(distinct) == 0 {
+		return
+	}
+	keys := b.computeAll(distinct)
+	if b.Distinct && !(plan.Set{}).With(ids...).Within(plan.Set{}.With(keys...)) {
+		refuse("it sorts distinct rows by an expression that it does not select")
+	}
+	b.rel.add(&plan.Distinct{Keys: keys})
+}
+
+func (b *binder) order(items []parse.OrderItem, ids []plan.Column) []plan.Order {
+	order := make([]plan.Order, len(ids))
+	for i, id := range ids {
+		b.checkOrdered(id)
+		order[i] = plan.Order{Column: id, Desc: items[i].Desc, NullsFirst: items[i].NullsFirst}
+	}
+	return order
+}
+
+func (b *binder) checkOrdered(c plan.Column) {
+	if t := b.Fields[c].Type; t.Kind == expr.List || t.Kind == expr.JSON {
+		refuse("it sorts values of the type %s", t)
+	}
+}
+
+func (b *block) limit() {
+	count := func(v parse.LimitValue) *plan.Scalar {
+		switch {
+		case !v.Given:
+			return b.scalar(expr.Literal{})
+		case v.Param == 0:
+			return b.scalar(expr.Literal{Value: expr.IntOf(expr.BigInt, v.N)})
+		}
+		p := expr.Param{Number: v.Param}
+		if value := b.valueOf(p); !value.Kind().IsInteger() && !value.IsNull() && (value.Kind() != expr.Text || expr.IsFractionText(value)) {
+			refuse("its LIMIT or OFFSET is not an integer")
+		}
+		return b.scalar(expr.Cast{X: b.slot(p), Type: expr.Type{Kind: expr.BigInt}})
+	}
+	if b.Limit.Given || b.Offset.Given {
+		b.rel.add(&plan.Limit{Count: count(b.Limit), Offset: count(b.Offset)})
+	}
+}

@@ -1,0 +1,214 @@
+package bind
+
+import (
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// mirrored maps a comparison to the one with its operands exchanged.
+var mirrored = map[string]string{"<": ">", "<=": ">=", ">": "<", ">=": "<=", "=": "=", "<>": "<>"}
+
+// maxBranches is the number of operands of an OR up to which each may have its own access path.
+const maxBranches = 32
+
+// conditions splits a bound condition, which may be nil, and derives the bounds of each part.
+func (b *binder) conditions(n expr.Node) (all []*plan.Condition) {
+	for _, part := range expr.Conjuncts(n) {
+		c := &plan.Condition{Scalar: b.predicate(withoutEscape(part))}
+		c.Bounds, c.Branches = b.bounds(c.Scalar)
+		b.addSemiJoin(c)
+		all = append(all, c)
+	}
+	return all
+}
+
+// withoutEscape removes the ESCAPE of a LIKE whose constant pattern does not use it, so that the
+// pattern's prefix becomes a bound.
+func withoutEscape(n expr.Node) expr.Node {
+	like, _ := n.(expr.Binary)
+	call, _ := like.R.(expr.Call)
+	if like.Op != "LIKE" || call.Name != "like_escape" || len(call.Args) != 2 || !isSame(call.Args[1], expr.Literal{Value: expr.TextOf(`\`)}) {
+		return n
+	}
+	if pattern, err := expr.Constant(call.Args[0]); err == nil && !strings.Contains(pattern.String(), `\`) {
+		like.R = call.Args[0]
+	}
+	return like
+}
+
+func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.Bound) {
+	switch n := s.Node.(type) {
+	case expr.Column:
+		all = b.comparison(n, "=", expr.Literal{Value: expr.BoolOf(true)})
+	case expr.Unary:
+		all = b.test(n)
+	case expr.In:
+		if !n.Not {
+			all = b.comparison(n.X, "=", n.List...)
+		}
+	case expr.Between:
+		if all = append(b.comparison(n.X, ">=", n.Low), b.comparison(n.X, "<=", n.High)...); n.Not || len(all) < 2 {
+			all = nil
+		}
+	case expr.Binary:
+		if n.Op == "OR" {
+			return b.disjunction(n)
+		}
+		all = append(b.comparison(n.L, n.Op, n.R), b.comparison(n.R, mirrored[n.Op], n.L)...)
+	}
+	if l := s.Limit(); len(all) == 0 && l != nil {
+		all = []*plan.Bound{{Column: plan.Column(l.Column), Relation: plan.Constant, Limit: l}}
+	}
+	return all, nil
+}
+
+func (b *binder) test(n expr.Unary) []*plan.Bound {
+	switch c, ok := columnOf(n.X); {
+	case ok && n.Op == "IS NULL":
+		return []*plan.Bound{{Column: c, Relation: plan.IsNull}}
+	case n.Op == "NOT" || n.Op == "IS FALSE" || n.Op == "IS TRUE":
+		return b.comparison(n.X, "=", expr.Literal{Value: expr.BoolOf(n.Op == "IS TRUE")})
+	}
+	return nil
+}
+
+// comparison returns the bound, if there is one, that a comparison with any of some values sets to x.
+func (b *binder) comparison(x expr.Node, op string, values ...expr.Node) []*plan.Bound {
+	c, ok := columnOf(x)
+	if !ok || b.inputs.Has(c) || b.Lazy[c] != nil {
+		return nil
+	}
+	bound := b.boundOf(b.Fields[c].Type, op, values)
+	if bound == nil {
+		return nil
+	}
+	bound.Column = c
+	return []*plan.Bound{bound}
+}
+
+var relations = map[string]plan.Relation{
+	"=": plan.Equal, "= ANY": plan.Equal, "<": plan.AtMost, "<=": plan.AtMost, ">": plan.AtLeast, ">=": plan.AtLeast,
+}
+
+func (b *binder) boundOf(t expr.Type, op string, values []expr.Node) *plan.Bound {
+	relation, ok := relations[op]
+	if !ok || relation != plan.Equal && (t.Enum != nil || t.Kind.HasSortKey()) {
+		return nil
+	}
+	bound := &plan.Bound{Relation: relation, Strict: op == "<" || op == ">"}
+	for _, n := range values {
+		s, err := b.compile(n, false)
+		if err != nil {
+			return nil
+		}
+		of := s.Type()
+		if op == "= ANY" && of.Elem != nil {
+			of = *of.Elem
+		}
+		if !comparesDirectly(t, of) && of.Kind != expr.Null {
+			return nil
+		}
+		bound.Values, bound.Reads = append(bound.Values, s), bound.Reads.Union(s.Reads)
+	}
+	return bound
+}
+
+// comparesDirectly reports whether values of two types compare as their encoded keys do.
+func comparesDirectly(x, y expr.Type) bool {
+	return x.Kind.IsInteger() && y.Kind.IsInteger() || isTimestamp(x) && isTimestamp(y) ||
+		x.Kind == y.Kind && x.Scale == y.Scale && x.Enum.Is(y.Enum) && x.Valid() && row.CanBeIndexed(x.Kind)
+}
+
+func isTimestamp(t expr.Type) bool { return t.Kind == expr.Timestamp || t.Kind == expr.TimestampTZ }
+
+// disjunction returns the bounds that hold in all operands of an OR, and those of each operand.
+func (b *binder) disjunction(n expr.Node) (common []*plan.Bound, branches [][]*plan.Bound) {
+	for _, operand := range disjuncts(nil, n) {
+		if l, ok := operand.(expr.Literal); ok && l.Value == expr.BoolOf(false) {
+			continue
+		}
+		var branch []*plan.Bound
+		for _, c := range b.conditions(operand) {
+			branch = append(branch, c.Bounds...)
+		}
+		if len(branch) == 0 {
+			return nil, nil
+		}
+		if branches == nil {
+			common = branch
+		} else {
+			common = hulls(common, branch)
+		}
+		branches = append(branches, branch)
+	}
+	if len(branches) == 1 || len(branches) > maxBranches {
+		return common, nil
+	}
+	return common, branches
+}
+
+func disjuncts(to []expr.Node, n expr.Node) []expr.Node {
+	if b, ok := n.(expr.Binary); ok && b.Op == "OR" {
+		return disjuncts(disjuncts(to, b.L), b.R)
+	}
+	return append(to, n)
+}
+
+// hulls returns bounds that hold if all of xs or all of ys do. For a < 1 OR a = 1, that is a <= 1.
+func hulls(xs, ys []*plan.Bound) (all []*plan.Bound) {
+	for _, x := range xs {
+		i := slices.IndexFunc(ys, func(y *plan.Bound) bool {
+			return x.Column == y.Column && max(x.Relation, y.Relation) <= plan.AtLeast &&
+				(x.Relation == y.Relation || min(x.Relation, y.Relation) == plan.Equal)
+		})
+		if i >= 0 {
+			y := ys[i]
+			all = append(all, &plan.Bound{
+				Column: x.Column, Relation: max(x.Relation, y.Relation), Values: slices.Concat(x.Values, y.Values), Reads: x.Reads.Union(y.Reads),
+			})
+		}
+	}
+	return all
+}
+
+// addSemiJoin lets the executor start on either side of IN or EXISTS.
+func (b *binder) addSemiJoin(c *plan.Condition) {
+	if id, ok := columnOf(c.Node); ok && b.Lazy[id] != nil && b.Lazy[id].Kind == plan.Exists {
+		c.Bounds = b.boundsOfExists(b.Lazy[id].Rows)
+	}
+	in, _ := c.Node.(expr.Binary)
+	id, ok := columnOf(in.R)
+	if l := b.Lazy[id]; ok && in.Op == "= ANY" && l != nil && l.Kind == plan.List && b.comparison(ref(l.Value), "=", in.L) != nil {
+		matches := &plan.Join{On: b.conditions(expr.Binary{Op: "=", L: ref(l.Value), R: in.L})}
+		c.Probe, c.List = b.scalar(b.exists(plan.New(matches, l.Rows))), id
+	}
+}
+
+// boundsOfExists returns the bound outer IN (SELECT inner ...) for each condition inner = outer of a
+// subquery. That query has the conditions that read no outer columns.
+func (b *binder) boundsOfExists(rows *plan.Node) (all []*plan.Bound) {
+	switch op := rows.Op.(type) {
+	case *plan.Project, *plan.Limit, *plan.Sort:
+		return b.boundsOfExists(rows.Inputs[0])
+	case *plan.Join:
+		own := slices.DeleteFunc(slices.Clone(op.On), func(c *plan.Condition) bool { return c.Reads.Overlaps(rows.Free) })
+		if op.Kind != plan.Inner || len(own) == 0 {
+			return nil
+		}
+		for _, c := range op.On {
+			for _, bound := range c.Bounds {
+				if !rows.Free.Has(bound.Column) || bound.Relation != plan.Equal || len(bound.Values) != 1 {
+					continue
+				}
+				if inner, ok := columnOf(bound.Values[0].Node); ok && rows.Produces.Has(inner) {
+					all = append(all, b.comparison(ref(bound.Column), "= ANY", b.list(plan.New(&plan.Join{On: own}, rows.Inputs...), inner))...)
+				}
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,177 @@
+package bind
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// bind replaces the names, parameters, aggregates and subqueries in n with columns. n may be nil.
+func (b *block) bind(n expr.Node) expr.Node { return b.bindParams(b.resolve(n)) }
+
+// resolve is bind without the parameters.
+func (b *block) resolve(n expr.Node) expr.Node {
+	b.grow()
+	switch x := n.(type) {
+	case nil:
+		return nil
+	case expr.Literal:
+		if x.Value.Kind() == expr.Blob {
+			refuse("it has a binary literal")
+		}
+	case expr.Column:
+		if i, ok := parse.TermOf(x); ok {
+			return b.term(i)
+		}
+		return b.name(parse.ColumnPath(x))
+	case expr.Call:
+		return b.call(x)
+	case expr.Cast:
+		if name := x.Type.BaseEnum(); name != nil {
+			e := b.Catalog.Enum(cmp.Or(name.Namespace, b.scope.namespace), name.Name)
+			if e == nil {
+				refuse("it uses the type %s", name)
+			}
+			x.Type = x.Type.WithEnum(e)
+			n = x
+		}
+	}
+	return expr.MapChildren(n, b.resolve)
+}
+
+func (b *block) name(path []string) expr.Node {
+	if len(path) > 1 {
+		return ref(b.scope.resolve(path, b.Fields))
+	}
+	name := path[0]
+	if !b.scope.hasAlias(name) {
+		column := ref(b.scope.resolve(path, b.Fields))
+		if b.afterGroup {
+			if alias := b.itemNamed(name, true); alias != nil && !isSame(alias, column) {
+				refuse("%q is both a column and an alias", name)
+			}
+		}
+		return column
+	}
+	alias := b.itemNamed(name, true)
+	if _, constant := alias.(expr.Literal); alias == nil || constant || b.scope.capturesKeyword(name) {
+		refuse("it refers to the alias %q", name)
+	}
+	b.Plain = false
+	return expr.Rewrite(alias, func(n expr.Node) expr.Node {
+		b.grow()
+		return n
+	})
+}
+
+func (b *block) call(c expr.Call) expr.Node {
+	switch kind := expr.FunctionKindOf(c.Name); {
+	case c.Name == "pg_per_row" && len(c.Args) == 0: // it only influences DuckDB's plan
+		return expr.Literal{Value: expr.BoolOf(true)}
+	case kind == expr.Clock || kind == expr.Caller:
+		v, ok, err := expr.Session{}.Call(c)
+		if !ok || err != nil || b.scope.capturesKeyword(c.Name) {
+			refuse("it calls %s", c.Name)
+		}
+		return b.input(c, expr.TypeOf(v).Shown(), plan.Input{Call: &c})
+	case kind == expr.Random:
+		refuse("it calls %s", c.Name)
+	case strings.HasPrefix(c.Name, "pg_to_json") && len(c.Args) > 0 && b.Translated:
+		args := []expr.Node{b.document(c.Args[0])}
+		for _, n := range c.Args[1:] {
+			args = append(args, b.resolve(n))
+		}
+		return expr.Call{Name: c.Name, Args: args}
+	}
+	return expr.MapChildren(c, b.resolve)
+}
+
+// document binds a value that is converted to JSON. Only such a value may contain records, because
+// they are held as JSON.
+func (b *block) document(n expr.Node) expr.Node {
+	if i, ok := parse.TermOf(n); ok && b.Terms[i].Name == "list" && !b.Terms[i].Distinct {
+		return b.aggregate(&b.Terms[i], b.document)
+	}
+	switch x := n.(type) {
+	case expr.Case:
+		if x.Operand == nil && x.Else == nil && len(x.Whens) == 1 {
+			return expr.Case{Whens: []expr.When{{Cond: b.bind(x.Whens[0].Cond), Then: b.document(x.Whens[0].Then)}}}
+		}
+	case expr.Call:
+		if x.Name == parse.RecordFunction {
+			record := &plan.Lazy{Kind: plan.Record}
+			for _, arg := range x.Args {
+				field := b.scalar(b.document(arg))
+				record.Fields, record.Reads = append(record.Fields, field), record.Reads.Union(field.Reads)
+			}
+			return b.lazy(record, expr.Type{Kind: expr.JSON})
+		}
+	}
+	return b.bind(n)
+}
+
+func (b *binder) lazy(l *plan.Lazy, t expr.Type) expr.Node {
+	if l.Rows != nil {
+		l.Reads = l.Rows.Free
+	}
+	c := b.newColumn(t)
+	b.Lazy[c], b.Plain = l, false
+	return ref(c)
+}
+
+func (b *binder) exists(rows *plan.Node) expr.Node {
+	return b.lazy(&plan.Lazy{Kind: plan.Exists, Rows: rows}, expr.Type{Kind: expr.Bool})
+}
+
+func (b *binder) list(rows *plan.Node, value plan.Column) expr.Node {
+	return b.lazy(&plan.Lazy{Kind: plan.List, Rows: rows, Value: value}, b.listType(value))
+}
+
+func (b *binder) listType(element plan.Column) expr.Type {
+	t := b.Fields[element].Type
+	if !t.Valid() {
+		refuse("it needs a list of %s", t)
+	}
+	return expr.Type{Kind: expr.List, Elem: &t}
+}
+
+func (b *block) term(i int) expr.Node {
+	t := &b.Terms[i]
+	switch {
+	case b.terms[i] != nil:
+	case t.Kind == parse.AggregateTerm:
+		b.terms[i] = b.aggregate(t, b.bind)
+	case t.Kind == parse.RowNumberTerm:
+		refuse("it uses the window function %s", t.Name)
+	default:
+		b.terms[i] = b.subquery(t)
+	}
+	if t.Kind == parse.InTerm || t.Kind == parse.QuantifiedTerm {
+		return expr.Binary{Op: cmp.Or(t.Name, "= ANY"), L: b.resolve(t.Args[0]), R: b.terms[i]}
+	}
+	return b.terms[i]
+}
+
+func (b *block) subquery(t *parse.Term) expr.Node {
+	r := b.query(t.Query, b.scope)
+	if t.Kind == parse.ExistsTerm {
+		return b.exists(r.Node)
+	}
+	if len(b.typed(r).columns) != 1 {
+		refuse("a subquery has several columns")
+	}
+	value := r.columns[0].id
+	if t.Kind == parse.ScalarTerm {
+		return b.lazy(&plan.Lazy{Kind: plan.Single, Rows: r.Node, Value: value}, b.Fields[value].Type)
+	}
+	return b.list(r.Node, value)
+}
+
+// isConstant reports whether a bound expression has the same value throughout an execution.
+func (b *binder) isConstant(s *plan.Scalar) bool {
+	return !slices.ContainsFunc(s.Columns(), func(c int) bool { return !b.inputs.Has(plan.Column(c)) })
+}

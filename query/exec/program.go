@@ -1,0 +1,152 @@
+// Package exec runs the plans of short queries on the keys and indexes of the state.
+//
+// It has nested loops and no statistics. An execution gives up when it has read too much or when an
+// expression fails, and its caller then uses DuckDB. DESIGN.md has the rules.
+package exec
+
+import (
+	"context"
+	"sync"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/predicate"
+)
+
+// Guard hides rows of a table from the caller.
+type Guard interface {
+	Evaluate(expr.Row) (visible bool, _ error)
+	// Filter returns conditions that all visible rows satisfy.
+	Filter() expr.Filter
+}
+
+// Env is the context of one execution.
+type Env struct {
+	State   *materializer.Materializer
+	View    *materializer.View // nil: the newest state
+	Catalog uint64             // the version with which the query was bound
+	Changes *access.Pending    // of the transaction, or nil
+
+	Params  []expr.Value
+	Session expr.Session
+	User    string // if not empty, user tables have only the rows of this user
+	Guards  map[*plan.Scan][]Guard
+
+	SmallTable int // the number of rows up to which a table needs no index
+	Room       int // the bytes that the result may take
+}
+
+// candidates returns the rows of a scan that its guards leave.
+func (e *Env) candidates(s *plan.Scan) *predicate.Rows {
+	var filter expr.Filter
+	for _, g := range e.Guards[s] {
+		filter = append(filter, g.Filter()...)
+	}
+	return predicate.Filtered(s.Table, filter, e.User)
+}
+
+// Result is the outcome of an execution. Read is also set after an error.
+type Result struct {
+	Values   []expr.Value // row after row
+	Position log.Position // zero if no table was read
+	Read     int          // rows and index entries
+	Path     string       // see call.Usage
+}
+
+// Fallback is the reason why DuckDB should run a query. It may depend on hidden rows.
+type Fallback struct {
+	Reason string
+	Index  string // a CREATE INDEX statement that would avoid a scan, or empty
+
+	lasting, always bool // it will probably recur with the same parameters, or with any
+}
+
+func (f *Fallback) Error() string { return f.Reason }
+
+// Program is an executable query. It is safe for concurrent use.
+type Program struct {
+	query   *plan.Query
+	runs    sync.Pool
+	backoff backoff
+
+	mu    sync.RWMutex
+	trees map[string]*tree // by the shape of the guards
+}
+
+// tree is the operators of a query.
+type tree struct {
+	root estimate
+	lazy []*subquery // by column
+}
+
+const maxTrees = 8
+
+// New returns the program of a query.
+func New(q *plan.Query) *Program { return &Program{query: q, trees: map[string]*tree{}} }
+
+// tree returns the operators for a caller. They differ if guards restrict indexed columns.
+func (p *Program) tree(e *Env) *tree {
+	shape := make([]byte, 0, 64)
+	if e.User != "" {
+		shape = append(shape, 'u')
+	}
+	for i, s := range p.query.Scans {
+		if len(e.Guards[s]) == 0 {
+			continue
+		}
+		columns := e.candidates(s).Columns()
+		shape = append(shape, byte(i), byte(len(columns)))
+		for _, c := range columns {
+			shape = append(shape, byte(c.Place>>8), byte(c.Place), classOf(&c))
+		}
+	}
+	p.mu.RLock()
+	t := p.trees[string(shape)]
+	p.mu.RUnlock()
+	if t != nil {
+		return t
+	}
+	t = newTree(p.query, e)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.trees) == maxTrees {
+		clear(p.trees)
+	}
+	p.trees[string(shape)] = t
+	return t
+}
+
+func classOf(c *predicate.Column) (class byte) {
+	if c.Listed && len(c.Values) <= predicate.MaxKeys {
+		class = 1 + byte(min(len(c.Values), 2))
+	}
+	if c.Ranged {
+		class += 4
+	}
+	return class
+}
+
+// Run executes the query. The error is a *Fallback unless the state cannot be read or ctx has ended.
+func (p *Program) Run(ctx context.Context, e Env) (Result, error) {
+	if f := p.backoff.skips(&e); f != nil {
+		return Result{}, f
+	}
+	r, err := p.Attempt(ctx, e)
+	if err != nil {
+		p.backoff.record(&e, err)
+	}
+	return r, err
+}
+
+// Attempt is like Run, but ignores the fallbacks of earlier executions.
+func (p *Program) Attempt(ctx context.Context, e Env) (Result, error) {
+	x, err := p.start(ctx, e)
+	defer p.finish(x)
+	if err == nil {
+		err = x.tree.root.op.run(x, x.output)
+	}
+	return x.result, err
+}

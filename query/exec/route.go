@@ -1,0 +1,110 @@
+package exec
+
+import (
+	"cmp"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/predicate"
+)
+
+var errTooManyKeys = &Fallback{Reason: "its conditions list too many values for an index"}
+
+// path returns the path for the current values of the bounds, or nil if they admit no row.
+func (r *route) path(x *run, op *plan.Scan) (*access.Path, error) {
+	switch {
+	case r.lookup != nil:
+		return r.lookupPath(x, op)
+	case r.key != nil:
+		return r.keyPath(x, op)
+	}
+	rows := x.candidates(op)
+	for _, b := range r.bounds {
+		if len(b.Values) == 0 {
+			narrowByConstant(rows, op, b)
+			continue
+		}
+		values, err := x.valuesOf(b)
+		if len(values) == 0 {
+			return nil, err
+		}
+		place, _ := op.Place(b.Column)
+		limit := limitOf(b, values)
+		rows.Narrow(place, &limit)
+	}
+	switch path := access.Through(r.index, rows, r.order); {
+	case path != nil && len(path.Keys)+len(path.Ranges) == 0:
+		return nil, nil
+	case path == nil, r.sample.Limited() && !path.Limited(), len(r.order) > 0 && !path.Ordered:
+		return nil, errTooManyKeys
+	default:
+		return path, nil
+	}
+}
+
+func (r *route) keyPath(x *run, op *plan.Scan) (_ *access.Path, err error) {
+	key := make([]expr.Value, len(r.key))
+	for i, s := range r.key {
+		if key[i], err = x.eval(s); key[i].IsNull() {
+			return nil, err
+		}
+	}
+	return access.ToKeys(op.Table, key), nil
+}
+
+func (r *route) lookupPath(x *run, op *plan.Scan) (_ *access.Path, err error) {
+	parts, keys := make([][]expr.Value, len(r.lookup.Parts)), 1
+	for i, b := range r.lookup.Parts {
+		if parts[i], err = x.valuesOf(b); len(parts[i]) == 0 {
+			return nil, err
+		}
+		keys *= len(parts[i])
+		if keys > predicate.MaxKeys {
+			return nil, errTooManyKeys
+		}
+		slices.SortFunc(parts[i], compareKeys)
+	}
+	return access.ToComputed(op.Table, r.lookup.Index, parts), nil
+}
+
+// valuesOf returns the values of a bound that are not NULL. There are none after an error.
+func (x *run) valuesOf(b *plan.Bound) (all []expr.Value, _ error) {
+	for _, s := range b.Values {
+		switch v, err := x.eval(s); {
+		case err != nil:
+			return nil, err
+		case v.Kind() == expr.List:
+			all = append(all, v.List()...)
+		default:
+			all = append(all, v)
+		}
+	}
+	return slices.DeleteFunc(all, expr.Value.IsNull), nil
+}
+
+func limitOf(b *plan.Bound, values []expr.Value) expr.Limit {
+	if b.Relation == plan.AtMost {
+		return expr.Limit{High: slices.MaxFunc(values, compareKeys), Below: b.Strict}
+	}
+	if b.Relation == plan.AtLeast {
+		return expr.Limit{Low: slices.MinFunc(values, compareKeys), Above: b.Strict}
+	}
+	return expr.Limit{Values: values}
+}
+
+// compareKeys compares two values of a bound. Integers and timestamps may differ in their kinds.
+func compareKeys(a, b expr.Value) int {
+	if a.Kind() != b.Kind() {
+		return cmp.Compare(a.Int(), b.Int())
+	}
+	return expr.Compare(a, b)
+}
+
+func (r *route) String() string {
+	if r.lookup != nil {
+		return "index " + r.lookup.Index.Name
+	}
+	return r.sample.String()
+}

@@ -1,0 +1,248 @@
+package exec
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// The limits of an execution, beyond which DuckDB is faster or can spill to disk.
+const (
+	maxRows  = 10_000   // read from the state
+	maxSteps = 100_000  // rows that loops produce, and seeks
+	maxBytes = 16 << 20 // read, computed or buffered
+)
+
+var (
+	errRows       = &Fallback{Reason: fmt.Sprintf("it reads more than %d rows", maxRows), lasting: true}
+	errSteps      = &Fallback{Reason: "it combines too many rows", lasting: true}
+	errBytes      = &Fallback{Reason: fmt.Sprintf("it needs more than %d MiB", maxBytes>>20), lasting: true}
+	errExpression = &Fallback{Reason: "an expression has failed"}
+	errChanged    = &Fallback{Reason: "a definition or a materialized view has changed meanwhile"}
+	errComplex    = &Fallback{Reason: "it has too many joins"}
+)
+
+// operator produces rows. For each, it sets its columns in the frame and calls emit. emit leaves those
+// columns unchanged, or restores them. Operators are immutable.
+type operator interface {
+	run(x *run, emit func() error) error
+	// describe returns a line of EXPLAIN, or "" to show only the inputs.
+	describe() (line string, inputs []operator)
+}
+
+// run is the state of one execution.
+type run struct {
+	Env
+	canceled func() error
+	query    *plan.Query
+	tree     *tree
+	frame    []expr.Value // the current value of each column
+	memos    map[plan.Column][]expr.Value
+	tables   map[*scan][]access.Row // small tables that were read
+	failed   error                  // of a lazy column
+	budget   expr.Budget
+	scratch  []expr.Value
+	current  row.Row // for guards
+
+	own, cursor  *materializer.View
+	steps, bytes int
+	result       Result
+}
+
+func (p *Program) start(ctx context.Context, e Env) (x *run, err error) {
+	x, _ = p.runs.Get().(*run)
+	if x == nil {
+		x = &run{frame: make([]expr.Value, len(p.query.Fields))}
+	}
+	x.Env, x.canceled, x.query = e, ctx.Err, p.query
+	x.tree = p.tree(&x.Env)
+	if x.tree.root.op == nil {
+		return x, errComplex
+	}
+	x.result.Path = pathNames[x.tree.root.path]
+	x.budget.Reset(expr.AllowanceOf(expr.DefaultSteps))
+	for _, in := range p.query.Inputs {
+		switch v := &x.frame[in.Column]; {
+		case in.Value != nil:
+			*v, err = x.eval(in.Value)
+		case in.Call != nil:
+			*v, _, err = e.Session.Call(*in.Call)
+		default:
+			*v = e.Params[in.Param-1]
+		}
+		if err != nil {
+			break
+		}
+	}
+	return x, err
+}
+
+func (p *Program) finish(x *run) {
+	if x.cursor != nil {
+		x.cursor.Close()
+	}
+	if x.own != nil {
+		x.own.Close()
+	}
+	clear(x.frame)
+	clear(x.memos)
+	*x = run{frame: x.frame, memos: x.memos}
+	p.runs.Put(x)
+}
+
+// view returns the state that all scans of the execution read.
+func (x *run) view() (_ *materializer.View, err error) {
+	if x.cursor != nil {
+		return x.cursor, nil
+	}
+	if x.View == nil {
+		if x.own, err = x.State.View(); err != nil {
+			return nil, err
+		}
+	}
+	x.cursor = cmp.Or(x.View, x.own).Cursor()
+	x.result.Position = x.cursor.Position()
+	if x.cursor.Catalog().Version() != x.Catalog ||
+		slices.ContainsFunc(x.query.Scans, func(s *plan.Scan) bool { return !x.State.IsWhole(s.Table, x.result.Position) }) {
+		return nil, errChanged
+	}
+	return x.cursor, nil
+}
+
+// Column implements expr.Row.
+func (x *run) Column(i int) expr.Value {
+	if s := x.tree.lazy[i]; s != nil && x.failed == nil {
+		if err := s.compute(x, plan.Column(i)); err != nil {
+			x.frame[i], x.failed = expr.Value{}, err
+		}
+	}
+	return x.frame[i]
+}
+
+// eval never returns the error of the expression, which DuckDB may not evaluate at all.
+func (x *run) eval(s *plan.Scalar) (expr.Value, error) {
+	v, err := s.Eval(x.budget.Over(x))
+	switch {
+	case x.failed != nil:
+		return expr.Value{}, x.failed
+	case err != nil:
+		return expr.Value{}, errExpression
+	}
+	return v, nil
+}
+
+func (x *run) holds(conditions ...*plan.Scalar) (bool, error) {
+	for _, c := range conditions {
+		if v, err := x.eval(c); v.IsNull() || !v.Bool() {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+func (x *run) step(n int) error {
+	const checkEvery = 64
+	before := x.steps
+	x.steps += n
+	switch {
+	case x.steps > maxSteps:
+		return errSteps
+	case x.steps/checkEvery != before/checkEvery:
+		return x.canceled()
+	}
+	return nil
+}
+
+func (x *run) reserve(bytes int) error {
+	x.bytes += bytes
+	if x.bytes > maxBytes {
+		return errBytes
+	}
+	return nil
+}
+
+// valueBytes is the size of a value without its text or elements.
+var valueBytes = expr.Value{}.Size()
+
+// save appends the values of some columns to dst.
+func (x *run) save(dst []expr.Value, columns []plan.Column) []expr.Value {
+	dst = slices.Grow(dst, len(columns))
+	for _, c := range columns {
+		dst = append(dst, x.frame[c])
+	}
+	return dst
+}
+
+func (x *run) restore(columns []plan.Column, values []expr.Value) {
+	for i, c := range columns {
+		x.frame[c] = values[i]
+	}
+}
+
+// appendKey encodes some columns so that equal values have equal bytes.
+func (x *run) appendKey(dst []byte, columns []plan.Column) []byte {
+	for _, c := range columns {
+		v := expr.Canonical(expr.Shown(x.frame[c]))
+		if isFloat(v.Kind()) && math.IsNaN(v.Float()) {
+			v = expr.FloatOf(v.Kind(), math.NaN())
+		}
+		dst = expr.AppendValue(dst, v)
+	}
+	return dst
+}
+
+func isFloat(k expr.Kind) bool { return k == expr.Real || k == expr.Double }
+
+func (x *run) output() error {
+	values, width := x.result.Values, len(x.query.Outputs)
+	if len(values)+width > cap(values) {
+		values = slices.Grow(values, max(width, min(4*len(values), 1024), len(values)))
+	}
+	for _, o := range x.query.Outputs {
+		v := expr.Shown(x.frame[o.Column])
+		values, x.Room = append(values, v), x.Room-v.Size()
+	}
+	x.result.Values = values
+	if x.Room < 0 {
+		return errBytes
+	}
+	return x.reserve(width * valueBytes)
+}
+
+// stop ends an input early. Each use has its own, so that only its receiver handles it.
+type stop struct{ _ byte }
+
+func (*stop) Error() string { return "exec: stopped" }
+
+// until runs an operator until each returns true.
+func (x *run) until(op operator, each func() (done bool, _ error)) error {
+	var own error = new(stop)
+	err := op.run(x, func() error {
+		done, err := each()
+		if done && err == nil {
+			return own
+		}
+		return err
+	})
+	if err == own { //nolint:errorlint // operators do not wrap errors
+		return nil
+	}
+	return err
+}
+
+// first leaves the first row of an operator in the frame.
+func (x *run) first(op operator) (found bool, err error) {
+	err = x.until(op, func() (bool, error) {
+		found = true
+		return true, nil
+	})
+	return found, err
+}

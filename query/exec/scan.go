@@ -1,0 +1,213 @@
+package exec
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/predicate"
+)
+
+// scan reads the rows of a table that are visible to the caller.
+type scan struct {
+	*plan.Scan
+	places   []int // of the columns that the query uses
+	routes   []route
+	whole    *Fallback   // if not nil, there are no routes, and this is the error for a large table
+	limit    *plan.Limit // tells how far to read ahead; may be nil
+	covering bool
+	alone    bool // it is the only read of the execution, and reads one key
+}
+
+var errTruncated = &Fallback{Reason: "its order depends on values that an index has truncated"}
+
+func (s *scan) describe() (string, []operator) {
+	ways := make([]string, len(s.routes))
+	for i := range s.routes {
+		ways[i] = s.routes[i].String()
+	}
+	line := s.Table.QualifiedName() + ": " + cmp.Or(strings.Join(ways, " or "), "all rows, if the table is small")
+	if s.covering {
+		line += " (covering)"
+	}
+	return line, nil
+}
+
+func (s *scan) run(x *run, emit func() error) error {
+	if s.whole != nil {
+		rows, err := s.load(x)
+		for i := 0; err == nil && i < len(rows); i++ {
+			s.set(x, &rows[i])
+			err = cmp.Or(emit(), x.step(1))
+		}
+		return err
+	}
+	var seen map[string]bool
+	if len(s.routes) > 1 {
+		seen = map[string]bool{}
+	}
+	for i := range s.routes {
+		path, err := s.routes[i].path(x, s.Scan)
+		switch {
+		case path == nil:
+		case s.alone && x.View == nil && !x.Changes.Has(s.Table):
+			err = s.readOne(x, path.Keys[0], emit)
+		default:
+			err = s.read(x, path, seen, emit)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stepsPerSeek makes the reads that find nothing count.
+const stepsPerSeek = 2
+
+func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func() error) error {
+	v, err := x.view()
+	if err == nil && s.limit != nil {
+		_, path.Wanted, err = x.window(s.limit)
+	}
+	if err = cmp.Or(err, x.step(stepsPerSeek*(len(path.Keys)+len(path.Ranges)*len(path.Partitions)))); err != nil {
+		return err
+	}
+	if path.Wanted > maxRows && !path.Limited() {
+		return errRows
+	}
+	path.Covering = s.covering
+	for row, err := range x.Changes.Rows(path, v, true) {
+		switch {
+		case err != nil:
+			return err
+		case row.Cut && len(s.routes[0].order) > 0:
+			return errTruncated
+		case seen[string(row.Key)]:
+			continue
+		case seen != nil:
+			seen[string(row.Key)] = true
+		}
+		if err := s.yield(x, path, &row, emit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readOne reads a key without a snapshot, which would cost more than the read.
+func (s *scan) readOne(x *run, key []expr.Value, emit func() error) error {
+	partition, raw, err := access.AddressOf(s.Table, key)
+	if err != nil {
+		return err
+	}
+	row := access.Row{Partition: partition}
+	row.KeyedRow, x.result.Position, err = x.State.Row(s.Table, partition, raw)
+	switch {
+	case x.State.Catalog().Version() != x.Catalog:
+		return errChanged
+	case problem.Is(err, problem.KeyNotFound):
+		return nil
+	case err != nil:
+		return err
+	}
+	return s.yield(x, nil, &row, emit)
+}
+
+func (s *scan) yield(x *run, path *access.Path, row *access.Row, emit func() error) error {
+	if visible, err := s.admit(x, row); !visible {
+		return err
+	}
+	if row.Raw != nil {
+		s.set(x, row)
+		return emit()
+	}
+	x.scratch = slices.Grow(x.scratch[:0], len(s.Columns))[:len(s.Columns)]
+	if len(s.places) > 0 {
+		if err := path.DecodeEntry(row, x.scratch); err != nil {
+			return err
+		}
+	}
+	for _, place := range s.places {
+		x.frame[s.Columns[place]] = x.scratch[place]
+	}
+	return emit()
+}
+
+// admit counts a row, and reports whether the caller may see it. No other code may examine it before.
+func (s *scan) admit(x *run, row *access.Row) (bool, error) {
+	x.result.Read++
+	if x.result.Read > maxRows {
+		return false, errRows
+	}
+	if err := cmp.Or(x.step(1), x.reserve(len(row.Raw))); err != nil {
+		return false, err
+	}
+	if s.Table.Kind == catalog.User && x.User != "" && row.Row.Column(s.Table.Schema().Key[0]).Str() != x.User {
+		return false, nil
+	}
+	for _, g := range x.Guards[s.Scan] {
+		x.current = row.Row
+		if visible, err := g.Evaluate(&x.current); err != nil {
+			return false, errExpression
+		} else if !visible {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+func (s *scan) set(x *run, row *access.Row) {
+	stored := len(s.Table.Schema().Columns)
+	for _, place := range s.places {
+		switch v := &x.frame[s.Columns[place]]; place - stored {
+		case plan.PartitionColumn:
+			*v = expr.IntOf(expr.Integer, int64(row.Partition))
+		case plan.OffsetColumn:
+			*v = expr.IntOf(expr.BigInt, int64(row.Version))
+		case plan.TimestampColumn:
+			*v = expr.IntOf(expr.TimestampTZ, row.Timestamp)
+		default:
+			*v = row.Row.Column(place)
+		}
+	}
+}
+
+// load returns the visible rows of a small table, which it reads once in an execution.
+func (s *scan) load(x *run) ([]access.Row, error) {
+	rows, ok := x.tables[s]
+	if ok {
+		return rows, nil
+	}
+	if x.SmallTable == 0 || s.Table.ID < catalog.FirstUserTable {
+		return nil, s.whole
+	}
+	v, err := x.view()
+	if err != nil {
+		return nil, err
+	}
+	last := x.result.Read + x.SmallTable
+	for row, err := range x.Changes.Rows(access.Through(nil, predicate.Filtered(s.Table, nil, ""), nil), v, true) {
+		if err == nil && x.result.Read == last {
+			err = s.whole
+		}
+		if err == nil {
+			ok, err = s.admit(x, &row)
+		}
+		if err != nil {
+			return nil, err
+		} else if ok {
+			rows = append(rows, row)
+		}
+	}
+	if x.tables == nil {
+		x.tables = map[*scan][]access.Row{}
+	}
+	x.tables[s] = rows
+	return rows, nil
+}

@@ -1,0 +1,92 @@
+package exec
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// subquery computes a lazy column.
+type subquery struct {
+	*plan.Lazy
+	estimate
+	reads []plan.Column
+}
+
+func (p *planner) subquery(c plan.Column) *subquery {
+	if p.lazy[c] != nil {
+		return p.lazy[c]
+	}
+	s := &subquery{Lazy: p.Lazy[c], reads: p.Lazy[c].Reads.Columns()}
+	switch s.Kind {
+	case plan.Record:
+		p.evaluates(&s.estimate, s.Fields...)
+	case plan.Exists:
+		s.estimate = p.build(s.Rows, need{have: s.Reads, limit: oneRow})
+	case plan.Single, plan.List:
+		s.estimate = p.build(s.Rows, need{have: s.Reads})
+	}
+	p.lazy[c] = s
+	return s
+}
+
+// compute sets the column, unless the values that the subquery reads are the same as last time.
+func (s *subquery) compute(x *run, c plan.Column) (err error) {
+	last, known := x.memos[c]
+	if !known || !slices.EqualFunc(s.reads, last, func(c plan.Column, v expr.Value) bool { return x.frame[c] == v }) {
+		if x.memos == nil {
+			x.memos = map[plan.Column][]expr.Value{}
+		}
+		x.memos[c] = x.save(last[:0], s.reads)
+		x.frame[c], err = s.value(x)
+	}
+	if err == nil && s.Kind == plan.List { // the reader searches it
+		const elementsPerStep = 16
+		err = x.step(len(x.frame[c].List()) / elementsPerStep)
+	}
+	return err
+}
+
+func (s *subquery) value(x *run) (expr.Value, error) {
+	switch s.Kind {
+	case plan.Record:
+		return s.record(x)
+	case plan.Exists:
+		found, err := x.first(s.op)
+		return expr.BoolOf(found), err
+	case plan.Single, plan.List:
+	}
+	var all []expr.Value
+	err := s.op.run(x, func() error {
+		if s.Kind == plan.Single && len(all) > 0 {
+			return errExpression
+		}
+		all = append(all, x.frame[s.Value])
+		return x.reserve(x.frame[s.Value].Size())
+	})
+	switch {
+	case s.Kind == plan.List:
+		return expr.ListOf(all), err
+	case len(all) == 0:
+		return expr.Value{}, err
+	}
+	return all[0], err
+}
+
+// record returns the form in which package pgeval takes a record. It ignores the names of the fields.
+func (s *subquery) record(x *run) (expr.Value, error) {
+	object := append(make([]byte, 0, 256), '{')
+	for _, field := range s.Fields {
+		v, err := x.eval(field)
+		if err == nil {
+			err = x.reserve(v.Size())
+		}
+		if err != nil {
+			return expr.Value{}, err
+		}
+		object = append(expr.AppendWithScales(append(object, `"f":`...), expr.Shown(v)), ',')
+	}
+	object[len(object)-1] = '}'
+	return expr.JSONOf(string(object)), nil
+}

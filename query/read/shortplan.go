@@ -1,0 +1,210 @@
+package read
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/bind"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/exec"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/result"
+)
+
+// Limits of what a cached plan keeps for package exec.
+const (
+	maxTemplates = 8
+	maxVariants  = 4
+	maxShortText = 128 << 10
+	maxInlined   = 4 << 10 // bytes of parameters in a cached variant
+)
+
+// memo is a small cache that is emptied when it is full. It is safe for concurrent use.
+type memo[K comparable, V any] struct {
+	mu     sync.Mutex
+	values map[K]V
+}
+
+// get returns the value of a key. It does not remember an error of compute.
+func (m *memo[K, V]) get(key K, compute func() (V, error)) (V, error) {
+	m.mu.Lock()
+	v, ok := m.values[key]
+	m.mu.Unlock()
+	if ok {
+		return v, nil
+	}
+	v, err := compute()
+	if err != nil {
+		return v, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.values == nil || len(m.values) == maxTemplates {
+		m.values = map[K]V{}
+	}
+	m.values[key] = v
+	return v, nil
+}
+
+// shortPlans is shared by the texts with one normal form.
+type shortPlans struct {
+	templates memo[string, *template]
+	views     memo[*catalog.StoredView, *parse.Relational]
+	columns   memo[string, []result.Column]
+}
+
+// shortText is the template of one text. It is found when the text first runs.
+type shortText struct {
+	once sync.Once
+	parse.Template
+	template *template
+}
+
+// template is a parsed query whose compared literals are parameters.
+type template struct {
+	query    *parse.Relational
+	err      error
+	variants [maxVariants]atomic.Pointer[variant]
+	next     atomic.Uint32
+}
+
+// variant is a template that is bound for some types of parameters.
+type variant struct {
+	bind.Result
+	err        error
+	signature  string
+	translated bool
+	inlined    []expr.Value // the values of Inlined
+	program    *exec.Program
+	columns    []result.Column // as the binder has found them
+	certain    bool            // DuckDB need not confirm them
+	confirmed  atomic.Pointer[confirmedColumns]
+}
+
+// variantFor returns the bound query for a call, and the values of its parameters.
+func (p *Plan) variantFor(c *call.Call) (*variant, []expr.Value, error) {
+	text := p.short
+	text.once.Do(p.findTemplate)
+	t, params := text.template, c.Params
+	if err := cmp.Or(t.err, p.checkArrays(params)); err != nil {
+		return nil, nil, err
+	}
+	if len(params) < text.Params {
+		return nil, nil, fallback("a parameter has no value")
+	}
+	params = append(params[:text.Params:text.Params], text.Literals...)
+	signature := bind.AppendSignature(make([]byte, 0, 64), params)
+	for i := range t.variants {
+		if v := t.variants[i].Load(); v != nil && v.signature == string(signature) && v.translated == c.Translated && v.hasInlined(params) {
+			return v, params, v.err
+		}
+	}
+	v, size := p.newVariant(t.query, c, params), 0
+	for _, value := range v.inlined {
+		size += value.Size()
+	}
+	if size <= maxInlined {
+		t.variants[t.next.Add(1)%maxVariants].Store(v)
+	}
+	return v, params, v.err
+}
+
+func (v *variant) hasInlined(params []expr.Value) bool {
+	return slices.EqualFunc(v.Inlined, v.inlined, func(i int, value expr.Value) bool { return params[i] == value })
+}
+
+func (p *Plan) findTemplate() {
+	text := p.short
+	if why := p.needsDuckDB(); why != "" {
+		text.template = &template{err: fallback(why)}
+		return
+	}
+	var ok bool
+	if text.Template, ok = parse.TemplateOf(p.Text); !ok {
+		text.Template = parse.Template{Text: p.Text}
+		for _, a := range parse.Parameters(p.Text) {
+			text.Params = max(text.Params, a.Number)
+		}
+	}
+	text.template, _ = p.planner.short.templates.get(text.Text, func() (*template, error) {
+		q, err := parse.ParseRelational(text.Text)
+		if why := problem.As(err); why != nil {
+			err = fallback(why.Message)
+		}
+		return &template{query: q, err: err}, nil
+	})
+}
+
+// needsDuckDB returns a reason that is known without parsing the query, or "".
+func (p *Plan) needsDuckDB() string {
+	switch {
+	case len(p.past) > 0:
+		return "it reads past rows"
+	case slices.ContainsFunc(p.readings, func(r reading) bool { return r.computed != nil }):
+		return "it reads a system table"
+	case len(p.Text) > maxShortText:
+		return "it is too large"
+	case p.planner.within != nil, len(p.pivots)+p.planner.Questions > 0, p.unknownType, strings.Contains(p.sql, expr.JoinBytes):
+		return "it uses syntax beyond PostgreSQL's"
+	}
+	return ""
+}
+
+func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []expr.Value) *variant {
+	params = slices.Clone(params)
+	for i, value := range params { // the plan outlives the request
+		params[i] = value.Clone()
+	}
+	v := &variant{signature: string(bind.AppendSignature(nil, params)), translated: c.Translated}
+	var err error
+	v.Result, err = bind.Query(q, bind.Options{
+		Catalog: p.planner.catalog, Namespace: p.planner.namespace, View: p.parseView,
+		Params: params, Literals: len(p.short.Literals), Translated: c.Translated,
+	})
+	for _, i := range v.Inlined {
+		v.inlined = append(v.inlined, params[i])
+	}
+	switch {
+	case err != nil:
+		v.err = fallback(err.Error())
+	case slices.ContainsFunc(v.Scans, func(s *plan.Scan) bool { return !p.authorizes(s, v.Used) }):
+		v.err = fallback("DuckDB resolves one of its names differently")
+	case v.Misread != nil && v.Plain: // DuckDB finds that only where it evaluates the text
+		v.err = v.Misread
+	case v.Misread != nil:
+		v.err = fallback("it has an ambiguous date")
+	default:
+		v.program = exec.New(v.Query)
+		v.findColumns(q)
+	}
+	return v
+}
+
+func (p *Plan) parseView(v *catalog.StoredView) (*parse.Relational, error) {
+	return p.planner.short.views.get(v, func() (*parse.Relational, error) {
+		return parse.ParseRelational(parse.WholeNumbers(queryOf(v)))
+	})
+}
+
+// authorizes reports whether CheckRights covers the table of a scan and its used columns. Privileges
+// are checked on DuckDB's syntax tree, so a mistake of the binder cannot bypass them.
+func (p *Plan) authorizes(s *plan.Scan, used plan.Set) bool {
+	return slices.ContainsFunc(p.readings, func(r reading) bool {
+		if r.table != s.Table || r.within != s.Within {
+			return false
+		}
+		for place, c := range s.Table.Schema().Columns {
+			if r.columns != nil && used.Has(s.Columns[place]) && !c.Hidden && !slices.Contains(r.columns.named, c.Name) && !slices.Contains(r.columns.internal, c.Name) {
+				return false
+			}
+		}
+		return true
+	})
+}
