@@ -24,7 +24,7 @@ func shownBy() map[string]string {
 		"0013": "TestKillBbolt", "0014": "TestRestoreOfARestore", "0015": "TestClusterOfSeveralGroups", "0020": "TestKillIndexes",
 		"0023": "TestNamedLiveQueryThroughKills", "0025": "TestJavaScript", "0029": "TestMatrix", "0030": "TestKillWithSpools",
 		"0031": "TestRollingUpgrade",
-		"0032": "TestViewsAcrossAFailover",
+		"0032": "TestViewsAcrossAFailover", "0033": "TestRandomJoins",
 	}
 }
 

@@ -185,6 +185,24 @@ func (p *Pending) Rows(path *Path, v *materializer.View, sorted bool) Rows {
 	}
 }
 
+// RowsOnAny yields each row that is on one of the paths once, in no particular order.
+func (p *Pending) RowsOnAny(paths []*Path, v *materializer.View) Rows {
+	if len(paths) == 1 {
+		return p.Rows(paths[0], v, false)
+	}
+	return func(yield func(Row, error) bool) {
+		seen := map[string]bool{}
+		for _, path := range paths {
+			for row, err := range p.Rows(path, v, false) {
+				if (err != nil || !seen[string(row.Key)]) && !yield(row, err) || err != nil {
+					return
+				}
+				seen[string(row.Key)] = true
+			}
+		}
+	}
+}
+
 // withAllChanged yields the unchanged rows of a path, and all rows that the transaction has written.
 func (w *written) withAllChanged(path *Path, v *materializer.View) Rows {
 	o, err := w.order(&Path{Table: path.Table})

@@ -1,8 +1,8 @@
 package exec
 
 import (
+	"cmp"
 	"context"
-	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/query/access"
@@ -11,9 +11,10 @@ import (
 // Explanation describes the operators of a query.
 type Explanation struct {
 	Plan string // one line for each operator
-	// Path is set if the query reads one table once. Sorted then tells that it sorts the rows afterwards.
-	Path   *access.Path
-	Sorted bool
+	// The other fields are set if the query reads one table once.
+	Paths    []*access.Path // a row can be on several of them
+	Covering bool
+	Sorted   bool // the rows are sorted afterwards
 }
 
 // Explain describes the query without running it. With checkSizes, it returns a *Fallback for a large
@@ -39,20 +40,26 @@ func (p *Program) Explain(ctx context.Context, e Env, checkSizes bool) (out Expl
 			}
 		}
 	}
-	out.Plan, out.Sorted = strings.Join(w.lines, "\n"), slices.ContainsFunc(w.lines, func(line string) bool { return strings.HasSuffix(line, " sort") || line == "sort" })
-	if len(w.scans) == 1 && len(w.scans[0].routes) == 1 && len(p.query.Lazy) == 0 && !w.branches {
-		s := w.scans[0]
-		if out.Path, err = s.routes[0].path(x, s.Scan); out.Path == nil {
-			out.Path = access.ToKeys(s.Table)
-		}
-		out.Path.Covering = s.covering
+	out.Plan = strings.Join(w.lines, "\n")
+	if len(w.scans) != 1 || len(p.query.Lazy) > 0 || w.branches {
+		return out, nil
 	}
-	return out, err
+	s := w.scans[0]
+	out.Covering, out.Sorted = s.covering, w.sorts
+	for i := range s.routes {
+		path, err := s.routes[i].path(x, s.Scan)
+		if err != nil {
+			return out, err
+		}
+		out.Paths = append(out.Paths, cmp.Or(path, access.ToKeys(s.Table)))
+	}
+	return out, nil
 }
 
 type explainer struct {
 	lines    []string
 	scans    []*scan
+	sorts    bool
 	branches bool // an operator has several inputs
 }
 
@@ -61,8 +68,11 @@ func (w *explainer) add(op operator, indent string) {
 	if line != "" {
 		w.lines, indent = append(w.lines, indent+line), indent+"  "
 	}
-	if s, ok := op.(*scan); ok {
-		w.scans = append(w.scans, s)
+	switch op := op.(type) {
+	case *scan:
+		w.scans = append(w.scans, op)
+	case *sorter:
+		w.sorts = true
 	}
 	w.branches = w.branches || len(inputs) > 1
 	for _, in := range inputs {

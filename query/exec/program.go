@@ -58,7 +58,8 @@ type Result struct {
 
 // Fallback is the reason why DuckDB should run a query. It may depend on hidden rows.
 type Fallback struct {
-	Reason string
+	Reason string // quotes no values, because it is logged
+	Detail string // a more precise reason that may quote the query, or empty
 	Index  string // a CREATE INDEX statement that would avoid a scan, or empty
 
 	lasting, always bool // it will probably recur with the same parameters, or with any

@@ -3,7 +3,6 @@ package parse
 import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -63,7 +62,6 @@ func (t *translator) oneTable(s *pg.SelectStmt) (*OneTable, error) {
 		return nil, err
 	}
 	out.aggregate = t.aggregate
-	out.Order = t.order(s.SortClause)
 	if out.Limit, err = bound(s.LimitCount, "LIMIT"); err != nil {
 		return nil, err
 	}
@@ -105,28 +103,6 @@ func countOfRows(targets []*pg.Node) (alias string, ok bool) {
 		return "", false
 	}
 	return r.GetName(), true
-}
-
-// order translates ORDER BY. It returns nil if that has anything but columns.
-func (t *translator) order(clause []*pg.Node) []OrderColumn {
-	var out []OrderColumn
-	for _, n := range clause {
-		by := n.GetSortBy()
-		ref := by.GetNode().GetColumnRef()
-		if ref == nil || len(by.UseOp) > 0 {
-			return nil
-		}
-		x, err := t.columnRef(ref)
-		c, ok := x.(expr.Column)
-		if err != nil || !ok {
-			return nil
-		}
-		out = append(out, OrderColumn{
-			Name: c.Name, Qualified: len(ref.Fields) > 1, Desc: by.SortbyDir == pg.SortByDir_SORTBY_DESC,
-			NullsFirst: by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_FIRST,
-		})
-	}
-	return out
 }
 
 // bound translates the number of a LIMIT or OFFSET clause.

@@ -213,21 +213,11 @@ type OneTable struct {
 	Items         []SelectItem
 	Count         bool
 	Table         TableName
-	Where         expr.Node     // nil: all
-	Ordered       bool          // has ORDER BY
-	Order         []OrderColumn // nil if ORDER BY has anything but columns
+	Where         expr.Node // nil: all
+	Ordered       bool      // has ORDER BY
 	Limit, Offset LimitValue
 
 	aggregate bool // an item may be an aggregate
-}
-
-// OrderColumn is a column of an ORDER BY. NULLs come last unless NullsFirst is set, whatever the
-// direction.
-type OrderColumn struct {
-	Name       string
-	Qualified  bool // it was written table.column, so it is no alias
-	Desc       bool
-	NullsFirst bool
 }
 
 // LimitValue is the number of a LIMIT or OFFSET clause: the value of the parameter $Param if Param

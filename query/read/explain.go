@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ func (e *Engine) Explain(ctx context.Context, st call.Statement, p *Plan, change
 	}
 	x.Add("path", "DuckDB over the tail and the data files")
 	if seesAll {
-		x.Add("reason", "%s", why.Reason)
+		x.Add("reason", "%s", cmp.Or(why.Detail, why.Reason))
 	}
 	if seesAll && why.Index != "" {
 		x.Add("hint", "%s", why.Index)
@@ -86,8 +87,9 @@ func (e *Engine) explainShort(ctx context.Context, st call.Statement, p *Plan, c
 	case !readsDirectly(st.Catalog(e.Materializer), st.Caller, p.readings):
 		x.Add("path", "keys and indexes")
 		x.Add("plan", "shown to those who see all rows of the tables")
-	case plan.Path != nil:
-		x.Path(plan.Path, plan.Sorted)
+	case len(plan.Paths) == 1:
+		plan.Paths[0].Covering = plan.Covering
+		x.Path(plan.Paths[0], plan.Sorted)
 	default:
 		x.Add("path", "keys and indexes")
 		x.Add("plan", "%s", plan.Plan)

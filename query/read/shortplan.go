@@ -136,10 +136,14 @@ func (p *Plan) findTemplate() {
 	text.template, _ = p.planner.short.templates.get(text.Text, func() (*template, error) {
 		q, err := parse.ParseRelational(text.Text)
 		if why := problem.As(err); why != nil {
-			err = fallback(why.Message)
+			err = unsupported(why.Message)
 		}
 		return &template{query: q, err: err}, nil
 	})
+}
+
+func unsupported(detail string) error {
+	return &exec.Fallback{Reason: "only DuckDB supports a part of it, which EXPLAIN names", Detail: detail}
 }
 
 // needsDuckDB returns a reason that is known without parsing the query, or "".
@@ -173,7 +177,7 @@ func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []expr.Value
 	}
 	switch {
 	case err != nil:
-		v.err = fallback(err.Error())
+		v.err = unsupported(err.Error())
 	case slices.ContainsFunc(v.Scans, func(s *plan.Scan) bool { return !p.authorizes(s, v.Used) }):
 		v.err = fallback("DuckDB resolves one of its names differently")
 	case v.Misread != nil && v.Plain: // DuckDB finds that only where it evaluates the text

@@ -11,10 +11,10 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/read"
 )
 
 // maxExpressionBytes bounds the encoded expressions of a batch while it is built, because each
@@ -121,9 +121,9 @@ func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 	}
 	w := &writing{statement: c.statement, table: c.table, returning: c.returning}
 	c.search, c.batch.found = expr.NewBudget(searchAllowance()), true
-	path, before := access.To(left, nil), c.looked
-	defer func() { recordSearch(c.Usage, path, left, int64(c.looked-before)) }()
-	for row, err := range c.Changes().Rows(path, v, false) {
+	paths, before := read.PathsTo(ctx, c.Catalog(v), left, c.where), c.looked
+	defer func() { recordSearch(c.Usage, paths[0], left, int64(c.looked-before)) }()
+	for row, err := range c.Changes().RowsOnAny(paths, v) {
 		if err != nil {
 			return err
 		}

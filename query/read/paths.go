@@ -1,0 +1,35 @@
+package read
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/bind"
+	"kalamlog.dev/kalam/query/exec"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/predicate"
+)
+
+// PathsTo returns the paths to the rows that a plain UPDATE or DELETE examines. where has no
+// parameters, and rows are its candidates. If those do not limit a key or an index, it plans the
+// condition as a query, which also understands OR, IS NULL and indexed expressions.
+func PathsTo(ctx context.Context, c *catalog.Catalog, rows *predicate.Rows, where expr.Node) []*access.Path {
+	paths := []*access.Path{access.To(rows, nil)}
+	if paths[0].Limited() || where == nil {
+		return paths
+	}
+	table := &parse.Relation{Table: parse.TableName{Namespace: rows.Table.Namespace, Name: rows.Table.Name}}
+	if t, _ := c.Table(table.Table.Namespace, table.Table.Name); t != rows.Table {
+		return paths
+	}
+	q, err := bind.Query(&parse.Relational{From: table, Items: []parse.SelectItem{{Star: true}}, Where: expr.Unmarked(where)}, bind.Options{Catalog: c})
+	if err != nil {
+		return paths
+	}
+	if plan, err := exec.New(q.Query).Explain(ctx, exec.Env{}, false); err == nil && len(plan.Paths) > 0 {
+		return plan.Paths
+	}
+	return paths
+}
