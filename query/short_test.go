@@ -88,11 +88,11 @@ func TestRowsRead(t *testing.T) {
 		"SELECT id FROM customers WHERE name = 'n7'":                        "no key or index limits the rows of default.customers",
 		"UPDATE orders SET total = 1 WHERE id = 7 OR customer = 7":          "rows | 10",
 		"UPDATE orders SET total = 2 WHERE id = 7 OR customer = 7":          "index by_customer",
-		"DELETE FROM orders WHERE upper(note) = 'NOTE8'":                    "index by_note",
 		"SELECT rank() OVER () FROM orders WHERE id = 1":                    "the window function rank",
 	} {
 		s.wantPlan(Request{SQL: sql, Postgres: true}, want)
 	}
+	s.wantPlan(Request{SQL: "DELETE FROM orders WHERE upper(note) = 'NOTE8'"}, "index by_note")
 }
 
 func (s *stack) wantPlan(r Request, want string) {
@@ -136,7 +136,7 @@ func TestPlansServeOtherValues(t *testing.T) {
 	s := openShort(t)
 	s.exec(shop)
 	for _, form := range []string{
-		"SELECT id, total > %[1]s, total + %[1]s FROM orders WHERE id = %[1]s", "SELECT total > %[1]s AS big, count(*) FROM orders WHERE customer = 1 GROUP BY total > %[1]s",
+		"SELECT id, total > %[1]s, total + %[1]s FROM orders WHERE id = %[1]s", "SELECT total > %[1]s AS big, count(*) FROM orders WHERE customer = 1 GROUP BY 1",
 		"SELECT id FROM orders WHERE id = %s + 1", "SELECT id FROM orders WHERE id IN (%s, 9)", "SELECT id FROM orders WHERE id BETWEEN %s AND 8",
 	} {
 		for _, v := range []expr.Value{integerParam(2), integerParam(5), expr.DecimalOf(0, 35, 1), expr.DecimalOf(0, 40, 1), expr.TextOf("3"), expr.TextOf("3.5"), {}} {

@@ -119,8 +119,11 @@ func (b *binder) boundOf(t expr.Type, op string, values []expr.Node) *plan.Bound
 
 // comparesDirectly reports whether values of two types compare as their encoded keys do.
 func comparesDirectly(x, y expr.Type) bool {
+	if !x.Valid() || !y.Valid() {
+		return false
+	}
 	return x.Kind.IsInteger() && y.Kind.IsInteger() || isTimestamp(x) && isTimestamp(y) ||
-		x.Kind == y.Kind && x.Scale == y.Scale && x.Enum.Is(y.Enum) && x.Valid() && row.CanBeIndexed(x.Kind)
+		x.Kind == y.Kind && x.Scale == y.Scale && x.Enum.Is(y.Enum) && row.CanBeIndexed(x.Kind)
 }
 
 func isTimestamp(t expr.Type) bool { return t.Kind == expr.Timestamp || t.Kind == expr.TimestampTZ }
