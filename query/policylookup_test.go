@@ -24,6 +24,14 @@ func openTickets(t *testing.T, n int) *stack {
 	return s
 }
 
+func (s *stack) repliesOfAnn(e *policy.Engine) policy.Bound {
+	replies, err := s.state.Catalog().Table("default", "replies")
+	s.must(err)
+	b, err := e.For(s.Context(), identity.Caller{Name: "ann"}, replies, identity.Select)
+	s.must(err)
+	return b
+}
+
 func TestPoliciesLookParentsUp(t *testing.T) {
 	t.Parallel()
 	s := openTickets(t, 10_100)
@@ -75,8 +83,7 @@ func TestBoundPoliciesKeepTheirMoment(t *testing.T) {
 	for range 30 {
 		want := s.exec("SELECT DISTINCT code FROM tickets WHERE owner = 'ann' AND code < 6 ORDER BY code").lines()
 		for _, e := range []*policy.Engine{s.Policies(), s.Policies().Complete()} {
-			b, err := e.For(t.Context(), identity.Caller{Name: "ann"}, s.table("replies"), identity.Select)
-			s.must(err)
+			b := s.repliesOfAnn(e)
 			bounds, wants = append(bounds, b), append(wants, want)
 		}
 		s.exec(fmt.Sprintf(`DELETE FROM tickets WHERE id = %d; INSERT INTO tickets VALUES (%d, '%s', %d)
@@ -106,8 +113,7 @@ func TestFailedLookupIsAnError(t *testing.T) {
 	t.Parallel()
 	s := openTickets(t, 1100)
 	s.exec("CREATE POLICY p ON replies USING (NOT EXISTS (SELECT 1 FROM tickets t WHERE t.id = replies.ticket + 1))")
-	b, err := s.Policies().For(t.Context(), identity.Caller{Name: "ann"}, s.table("replies"), identity.Select)
-	s.must(err)
+	b := s.repliesOfAnn(s.Policies())
 	s.exec("DROP POLICY p ON replies; DROP TABLE tickets")
 	if shown, err := b.Shows(expr.Values{{}, expr.IntOf(expr.Integer, 1), {}}); shown || err == nil {
 		t.Errorf("got %t, %v", shown, err)

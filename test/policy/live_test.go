@@ -32,3 +32,21 @@ func TestLiveQueriesFollowSubqueries(t *testing.T) {
 		}
 	}
 }
+
+// TestLiveQueriesReadAForeignKeyOnce reads rows through the entries of a foreign key, which all
+// partitions share.
+func TestLiveQueriesReadAForeignKeyOnce(t *testing.T) {
+	t.Parallel()
+	w := &world{node: startNode(t), token: token("")}
+	w.useNewSchema("s")
+	w.admin(`CREATE TABLE tickets (id INT PRIMARY KEY, owner TEXT);
+		CREATE TABLE replies (id INT PRIMARY KEY, ticket INT REFERENCES tickets);
+		INSERT INTO tickets VALUES (1, 'ann'), (2, 'bob'); INSERT INTO replies VALUES (1, 1), (2, 2);
+		CREATE POLICY p ON replies USING (ticket IN (SELECT id FROM tickets WHERE owner = current_user_id()));
+		GRANT SELECT, SUBSCRIBE ON replies TO editor`)
+	finish := w.follow("SELECT id FROM replies", nil)
+	w.admin("UPDATE tickets SET owner = CASE id WHEN 1 THEN 'bob' ELSE 'ann' END")
+	if events := finish("^insert "); strings.Count(events, `{"id":1}`) != 2 {
+		t.Errorf("want row 1 to arrive once and leave once:\n%s", events)
+	}
+}

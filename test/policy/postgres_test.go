@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -155,7 +156,7 @@ func setUpPostgreSQL(pg *pgtest.Conn, setup string) {
 		GRANT USAGE ON SCHEMA s TO editor, other; GRANT ALL ON ALL TABLES IN SCHEMA s TO editor, other;
 		ALTER TABLE docs ENABLE ROW LEVEL SECURITY`)
 	for _, table := range []string{"rooms", "members", "profiles"} {
-		if strings.Contains(setup, " ON "+table+" ") {
+		if regexp.MustCompile(`POLICY \w+ ON ` + table).MatchString(setup) {
 			pg.MustExec("ALTER TABLE " + table + " ENABLE ROW LEVEL SECURITY")
 		}
 	}
