@@ -63,6 +63,7 @@ func (s *Session) Connect(caller identity.Caller, address string, interrupt func
 	s.backend.mu.Lock()
 	s.caller, s.address, s.interrupt, s.started = caller, address, interrupt, clock.Micros(s.engine.Clock)
 	s.backend.mu.Unlock()
+	s.block.cancel = func() { interrupt(nil) }
 	s.copySettings()
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -17,8 +18,10 @@ import (
 
 // block is the state of an interactive transaction from BEGIN to its end, as SQL defines it.
 type block struct {
-	engine *Engine
-	local  *call.Local
+	engine  *Engine
+	local   *call.Local
+	cancel  context.CancelFunc // of the connection's running statement, or nil
+	tracked *activity.Request  // reused by the requests of a session
 
 	tx      *write.Interactive // nil outside a transaction, and after abort
 	uncount func()

@@ -42,13 +42,14 @@ func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) (er
 	if r.Timeout <= 0 || e.StatementTimeout > 0 && r.Timeout > e.StatementTimeout {
 		r.Timeout = e.StatementTimeout
 	}
-	var cancel context.CancelFunc
+	cancel := b.canceller()
 	if r.Timeout > 0 {
 		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
-	} else {
+		defer cancel()
+	} else if cancel == nil {
 		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
 	}
-	defer cancel()
 	now := e.Clock.Now()
 	c := &call.Call{
 		Caller: caller, Params: r.Params, Now: now.UnixMicro(), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
@@ -68,7 +69,8 @@ func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) (er
 	var tracked *activity.Request
 	if _, translates := r.Task.(*LiveQuery); len(pieces) > 0 && !r.Describe && !translates {
 		client := activity.Client{Owner: activity.OwnerOf(&caller), Interface: cmp.Or(r.Interface, "internal"), Address: caller.Login.Address, ProcessID: c.Local.ProcessID}
-		tracked = e.activity.Start(client, pieces, now, cancel, out)
+		tracked = b.tracking()
+		tracked.Start(e.activity, client, pieces, now, cancel, out)
 		c.Usage, out = &tracked.Usage, tracked
 		defer func() { err = tracked.Finish(err) }()
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/setting"
 )
@@ -42,7 +43,7 @@ type Session struct {
 // OpenSession returns a new session. Close it when its client has gone.
 func (e *Engine) OpenSession() *Session {
 	local := new(call.Local)
-	s := &Session{engine: e, block: block{engine: e, local: local}}
+	s := &Session{engine: e, block: block{engine: e, local: local, tracked: new(activity.Request)}}
 	local.Session = s
 	local.Temporary, s.dropTemporary = e.definitions.ReserveTemporary()
 	s.copySettings()

@@ -6,5 +6,5 @@
 //
 // Every statement passes through this package. It identifies a statement by a hash of the tokens that
 // the engine already has, and builds a text only for a new shape. The running requests and the totals
-// are each divided into shards, and no code holds two locks at once.
+// are each divided into shards, and no code locks two shards at once.
 package activity

@@ -3,7 +3,6 @@ package activity
 import (
 	"context"
 	"math/rand/v2"
-	"sync/atomic"
 	"time"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -28,9 +27,9 @@ type Request struct {
 
 	tracker *Tracker
 	cancel  context.CancelFunc
-	killed  atomic.Bool
 
-	shard   *runningShard // guards place, and changes of running
+	shard   *runningShard // guards killed, place, and changes of running
+	killed  bool
 	place   int
 	running Running
 
@@ -40,15 +39,15 @@ type Request struct {
 	declined          bool  // the client wants no more rows
 }
 
-// Start registers a request whose first statement began at now. The caller must call Finish.
-func (t *Tracker) Start(c Client, pieces []parse.Piece, now time.Time, cancel context.CancelFunc, out result.Sink) *Request {
+// Start registers a request whose first statement began at now. cancel must not block. The caller must
+// call Finish, and can then use r again.
+func (r *Request) Start(t *Tracker, c Client, pieces []parse.Piece, now time.Time, cancel context.CancelFunc, out result.Sink) {
 	id := newID()
 	s := &t.running[id%shards]
-	r := &Request{Sink: out, tracker: t, cancel: cancel, shard: s, pieces: pieces, running: Running{c, id, now, &pieces[0]}}
+	r.Sink, r.tracker, r.cancel, r.shard, r.pieces, r.running = out, t, cancel, s, pieces, Running{c, id, now, &pieces[0]}
 	s.Lock()
 	r.place, s.requests = len(s.requests), append(s.requests, r)
 	s.Unlock()
-	return r
 }
 
 func newID() int64 { return rand.Int64N(1 << 53) }
@@ -101,15 +100,16 @@ func (r *Request) Finish(err error) error {
 	s.requests[r.place], s.requests[last] = s.requests[last], nil
 	s.requests = s.requests[:last]
 	s.Unlock()
+	defer func() { *r = Request{} }()
 
-	if err == nil || r.declined && !r.killed.Load() {
+	if err == nil || r.declined && !r.killed {
 		r.record("")
 		return err
 	}
 	switch p := problem.As(err); {
 	case p == nil:
 		r.record(problem.Internal)
-	case p.Code == problem.Cancelled && r.killed.Load(): // clients would repeat a cancelled request
+	case p.Code == problem.Cancelled && r.killed: // clients would repeat a cancelled request
 		r.record(problem.Killed)
 		killed := *p
 		killed.Code, killed.Message = problem.Killed, "canceling statement due to user request"
@@ -133,6 +133,8 @@ func (r *Request) record(failure problem.Code) time.Time {
 	attributes := []any{"duration", x.elapsed, "query_id", int64(k.shape), "rows", x.rows, "rows_read", r.Usage.Rows}
 	if known {
 		attributes = append(attributes, "query", piece.Shape())
+	} else {
+		r.Usage.Reason = "" // it can quote a name
 	}
 	for _, a := range [][2]string{
 		{"user", k.owner.Name},

@@ -95,17 +95,12 @@ func (t *Tracker) Running(c *identity.Caller) (all []Running) {
 
 // Kill cancels the request of a statement that the caller may see, and reports whether one matches.
 // It does not wait for the statement to end.
-func (t *Tracker) Kill(c *identity.Caller, matches func(Running) bool) bool {
-	var found *Request
+func (t *Tracker) Kill(c *identity.Caller, matches func(Running) bool) (found bool) {
 	t.each(func(r *Request) {
 		if r.running.Owner.Allows(c) && matches(r.running) {
-			found = r
+			found, r.killed = true, true
+			r.cancel()
 		}
 	})
-	if found == nil {
-		return false
-	}
-	found.killed.Store(true)
-	found.cancel()
-	return true
+	return found
 }

@@ -34,7 +34,9 @@ func newRig() *rig {
 
 func (r *rig) start(c *identity.Caller, sql string) *Request {
 	pieces, _ := parse.Split(sql)
-	return r.Start(Client{Owner: OwnerOf(c)}, pieces, r.clock.Now(), func() {}, result.Rows(nil))
+	q := new(Request)
+	q.Start(&r.Tracker, Client{Owner: OwnerOf(c)}, pieces, r.clock.Now(), func() {}, result.Rows(nil))
+	return q
 }
 
 func (r *rig) run(sql string, takes time.Duration, err error) {
@@ -105,15 +107,23 @@ func BenchmarkRequest(b *testing.B) {
 	t := &Tracker{Clock: clock.System{}}
 	pieces, _ := parse.Split("SELECT id, name, email FROM customers WHERE id = $1")
 	now := t.Clock.Now()
-	run := func(b *testing.B) {
+	b.Run("standalone", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
 			_, cancel := context.WithCancel(b.Context())
-			t.Start(Client{Owner: OwnerOf(ann)}, pieces, now, cancel, nil).Finish(nil)
+			r := new(Request)
+			r.Start(t, Client{Owner: OwnerOf(ann)}, pieces, now, cancel, nil)
+			r.Finish(nil)
 			cancel()
 		}
-	}
-	b.Run("text", run)
+	})
 	pieces[0].KeepShapeID()
-	b.Run("prepared", run)
+	b.Run("prepared", func(b *testing.B) {
+		b.ReportAllocs()
+		var r Request
+		for b.Loop() {
+			r.Start(t, Client{Owner: OwnerOf(ann)}, pieces, now, nil, nil)
+			r.Finish(nil)
+		}
+	})
 }
