@@ -17,3 +17,16 @@ func TestKillQueryOfConnection(t *testing.T) {
 	mustExec(t, b, "SELECT pg_sleep(0)")
 	returns(t, b, "SELECT calls || ' ' || errors FROM pg_stat_statements WHERE query = 'SELECT pg_sleep($1)'", "2 1")
 }
+
+func TestMissingIndexOfQuery(t *testing.T) {
+	t.Parallel()
+	c := start(t).connect(t)
+	const query, from = "SELECT id FROM t WHERE n = 7", " FROM pg_stat_statements WHERE query LIKE 'SELECT id %'"
+	mustExec(t, c, "CREATE TABLE t (id int PRIMARY KEY, n int)")
+	mustExec(t, c, "INSERT INTO t SELECT i, i FROM generate_series(1, 12000) i")
+	mustExec(t, c, query)
+	mustExec(t, c, firstValue(t, c, "SELECT missing_index"+from))
+	mustExec(t, c, "SELECT pg_stat_statements_reset()")
+	mustExec(t, c, query)
+	returns(t, c, "SELECT access_path || ' ' || rows_read"+from, "index 1")
+}
