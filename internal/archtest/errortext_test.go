@@ -19,6 +19,7 @@ var readsErrorText = map[string]string{
 	"api/http.unknownMember":                 "encoding/json",
 	"materializer/catalog.unknownField":      "encoding/json",
 	"cmd/kalam/reach.explain":                "net/http",
+	"cmd/kalam/reach.reason":                 "crypto/x509",
 	"internal/expr.compileRegexp":            "regexp",
 	"internal/tabular.isEncrypted":           "parquet-go",
 	"log.Is":                                 "dragonboat",
@@ -92,8 +93,7 @@ func inspections(d ast.Decl) (found []token.Pos) {
 			f, ok := n.Fun.(*ast.SelectorExpr)
 			inspects = ok && inspectors.MatchString(f.Sel.Name) && slices.ContainsFunc(n.Args, texts.has)
 		case *ast.BinaryExpr:
-			empty, ok := n.Y.(*ast.BasicLit)
-			inspects = (n.Op == token.EQL || n.Op == token.NEQ) && (texts.has(n.X) || texts.has(n.Y)) && (!ok || empty.Value != `""`)
+			inspects = (n.Op == token.EQL || n.Op == token.NEQ) && (texts.has(n.X) || texts.has(n.Y)) && !isZero(n.Y)
 		case *ast.SwitchStmt:
 			inspects = texts.has(n.Tag)
 		}
@@ -103,6 +103,15 @@ func inspections(d ast.Decl) (found []token.Pos) {
 		return true
 	})
 	return found
+}
+
+// isZero includes nil, because the Error method of an iterator returns an error.
+func isZero(e ast.Expr) bool {
+	if name, ok := e.(*ast.Ident); ok {
+		return name.Name == "nil"
+	}
+	literal, ok := e.(*ast.BasicLit)
+	return ok && literal.Value == `""`
 }
 
 // errorTexts holds the variables to which the text of an error was assigned.

@@ -9,7 +9,9 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/pgsql"
 )
 
@@ -80,10 +82,17 @@ func (d detail) list(text func(int) string) string {
 func (d detail) column(i int) string { return d.Table.ColumnOf(d.Parts[i]).Name }
 
 func (d detail) indexPart(i int) string {
-	view := &pgcatalog.View{Catalog: d.Catalog, Caller: d.Caller, Temporary: d.Caller.Login.Temporary}
-	return pgcatalog.IndexPart(d.Table, d.Parts[i], func(def pgcatalog.Definition) string {
-		return pgsql.Restate(def, pgsql.Options{Catalog: view, Zone: d.style.Zone, Notation: d.style.Notation})
-	})
+	// The expression of an index uses no system table and no function of the session.
+	o := pgsql.Options{
+		Zone: d.style.Zone, Notation: d.style.Notation,
+		Functions: func(string) []pgfunc.Signature { return nil },
+		Effects:   func(string) []string { return nil },
+	}
+	o.Catalog = &pgcatalog.View{
+		Catalog: d.Catalog, Caller: d.Caller, Temporary: d.Caller.Login.Temporary,
+		Computed: func(_, _ string) *duck.Computed { return nil },
+	}
+	return pgcatalog.IndexPart(d.Table, d.Parts[i], func(def pgcatalog.Definition) string { return pgsql.Restate(def, o) })
 }
 
 func (d detail) value(i int) string {
