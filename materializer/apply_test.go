@@ -88,7 +88,7 @@ func TestRefusals(t *testing.T) {
 		}, problem.UnknownColumn, "", 0},
 		{"NULL where it must not be", func(l *ledger, users *catalog.Table) catalog.Mutation {
 			return l.patch(users, 1, "n", lit(expr.Value{}))
-		}, problem.NotNull, `column "n" must not be NULL`, 0},
+		}, problem.NotNull, `column "n" of app.users must not be NULL`, 0},
 		{"overflow", func(l *ledger, users *catalog.Table) catalog.Mutation {
 			return l.patch(users, 1, "n", op("*", column("n"), lit(big(1<<62))))
 		}, problem.OutOfRange, "", 0},
