@@ -45,7 +45,7 @@ func TestLogic(t *testing.T) {
 				s := openStack(t)
 				s.remote = m.name == "remote"
 				s.shrink()
-				s.reads.OnlyDuckDB = m.name == hot
+				s.reads.OnlyDuckDB = m.name != short
 				if m.name == short {
 					s.reads.SmallTable = 2000
 				}
@@ -58,7 +58,7 @@ func TestLogic(t *testing.T) {
 	})
 }
 
-// short is the mode that avoids DuckDB wherever it can. The mode hot uses only DuckDB.
+// short is the mode that avoids DuckDB wherever it can. The other modes use only DuckDB.
 const short = "short"
 
 // expectedFile is a file with DuckDB's answers, which are worked out once for all modes.

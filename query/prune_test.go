@@ -139,6 +139,7 @@ var filesRead = regexp.MustCompile(`default\.p: (\d+) of (\d+) data files`)
 func TestPruningLosesNoRow(t *testing.T) {
 	suite.Exhaustive(t)
 	s := openStack(t)
+	s.reads.OnlyDuckDB = true
 	f := s.withFlusher()
 	r := &pruneRig{stack: s, Rand: seed.Rand(t), columns: prunedColumns()}
 	defs := []string{"k INTEGER PRIMARY KEY"}
@@ -196,6 +197,7 @@ func sortedLines(r reply) string {
 // TestColumnsNamedLikeTheTime compares with columns that have the names of functions.
 func TestColumnsNamedLikeTheTime(t *testing.T) {
 	s := openStack(t)
+	s.reads.OnlyDuckDB = true
 	f := s.withFlusher()
 	s.exec("CREATE TABLE p (k INTEGER PRIMARY KEY, ts TIMESTAMPTZ, now TIMESTAMPTZ, today DATE, \"current_date\" DATE); " +
 		"INSERT INTO p VALUES (1, '2024-01-02', '2024-01-01', '2024-01-01', '2024-01-01')")
@@ -211,6 +213,7 @@ func TestColumnsNamedLikeTheTime(t *testing.T) {
 // views and the rows of one user.
 func TestExplainTellsOfFilesLeftOut(t *testing.T) {
 	s := openStack(t)
+	s.reads.OnlyDuckDB = true
 	f := s.withFlusher()
 	s.exec("CREATE TABLE p (k INTEGER PRIMARY KEY, day DATE, ts TIMESTAMPTZ) WITH (partitions = 1); CREATE VIEW new AS SELECT * FROM p WHERE day >= '2024-01-03'")
 	s.exec("CREATE TABLE u (id INTEGER PRIMARY KEY, n INTEGER) WITH (type = 'user', partitions = 1)")

@@ -85,7 +85,7 @@ func TestRowsRead(t *testing.T) {
 		"SELECT * FROM orders WHERE id = 1 FOR UPDATE":                      "key read",
 		"SELECT count(*), max(id) FROM orders WHERE customer = 7":           "from the index alone",
 		"SELECT id FROM orders WHERE total = 3 ORDER BY note LIMIT 5":       `("total", "note")`,
-		"SELECT id FROM customers WHERE name = 'n7'":                        "no key or index limits the rows of default.customers",
+		"SELECT id FROM customers WHERE name = 'n7'":                        "no key or index limits the scan of default.customers",
 		"UPDATE orders SET total = 1 WHERE id = 7 OR customer = 7":          "rows | 10",
 		"UPDATE orders SET total = 2 WHERE id = 7 OR customer = 7":          "index by_customer",
 		"SELECT rank() OVER () FROM orders WHERE id = 1":                    "the window function rank",

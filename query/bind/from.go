@@ -94,8 +94,11 @@ func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation
 	add := func(name string, t expr.Type, hidden bool) {
 		r.columns = append(r.columns, column{name: name, id: b.newColumn(t), hidden: hidden})
 	}
-	for _, c := range t.Schema().Columns {
+	for i, c := range t.Schema().Columns {
 		add(c.Name, c.Type, c.Hidden)
+		if j := slices.IndexFunc(r.columns, func(o column) bool { return sameName(o.name, c.Name) }); j < i {
+			r.columns[i].exact, r.columns[j].exact = true, true
+		}
 	}
 	add("_partition", expr.Type{Kind: expr.Integer}, true)
 	add("_offset", expr.Type{Kind: expr.BigInt}, true)

@@ -15,10 +15,14 @@ type column struct {
 	schema, table, name string
 	id                  plan.Column
 	hidden              bool // * omits it
+	exact               bool // another column of its table differs only in case, as earlier releases allowed
 	merged              bool // USING has replaced it, so it needs a qualifier
 }
 
 func (c *column) matches(path []string) bool {
+	if c.exact && path[len(path)-1] != c.name {
+		return false
+	}
 	parts := []string{c.schema, c.table, c.name}
 	return len(path) <= len(parts) && (len(path) > 1 || !c.merged) && slices.EqualFunc(parts[len(parts)-len(path):], path, sameName)
 }

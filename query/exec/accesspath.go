@@ -243,7 +243,7 @@ func (p *planner) throughLookup(op *plan.Scan, l *plan.Lookup) estimate {
 // tooLarge returns the fallback for a table that must be read whole.
 func tooLarge(op *plan.Scan, rows *predicate.Rows, want need) *Fallback {
 	t := op.Table
-	f := &Fallback{Reason: "no key or index limits the rows of " + t.QualifiedName(), lasting: true, always: true}
+	f := &Fallback{Reason: "no key or index limits the scan of " + t.QualifiedName(), lasting: true, always: true}
 	var fixed, last []string
 	for _, c := range rows.Columns() {
 		if name := quoted(t, c.Place); c.Listed {

@@ -152,9 +152,19 @@ func (t *translator) relationalQuery(q *pg.SelectStmt) (*Relational, error) {
 		errs[0], errs[1] = t.fromAndItems(r, q), t.relationalClauses(r, q)
 	}
 	r.OrderBy, errs[5] = t.orderItems(q.SortClause)
-	r.Limit, errs[3] = bound(q.LimitCount, "LIMIT")
-	r.Offset, errs[4] = bound(q.LimitOffset, "OFFSET")
+	r.Limit, errs[3] = bound(t.uncast(q.LimitCount), "LIMIT")
+	r.Offset, errs[4] = bound(t.uncast(q.LimitOffset), "OFFSET")
 	return r, cmp.Or(errs[:]...)
+}
+
+// uncast removes the casts to integer types from a LIMIT or OFFSET.
+func (t *translator) uncast(n *pg.Node) *pg.Node {
+	if c := n.GetTypeCast(); c != nil && !t.incremental {
+		if to, err := t.typeName(c.TypeName); err == nil && (to.Kind == expr.Integer || to.Kind == expr.BigInt) {
+			return t.uncast(c.Arg)
+		}
+	}
+	return n
 }
 
 func (t *translator) fromAndItems(r *Relational, q *pg.SelectStmt) error {

@@ -47,19 +47,20 @@ func (e *Engine) Explain(ctx context.Context, st call.Statement, p *Plan, change
 		return st.Locate(err)
 	}
 	x.Add("path", "DuckDB over the tail and the data files")
-	if seesAll {
-		x.Add("reason", "%s", cmp.Or(why.Detail, why.Reason))
-	}
-	if seesAll && why.Index != "" {
-		x.Add("hint", "%s", why.Index)
-	}
 	if p, err = e.asOfSnapshot(ctx, st.Call, p); err == nil {
 		err = e.explainFiles(x, whole)
 	}
 	if err != nil {
 		return err
 	}
-	return e.explainDuck(ctx, st, p, changes, analyze, x)
+	if err := e.explainDuck(ctx, st, p, changes, analyze, x); err != nil || !seesAll {
+		return err
+	}
+	x.Add("reason", "%s", cmp.Or(why.Detail, why.Reason))
+	if why.Index != "" {
+		x.Add("hint", "%s", why.Index)
+	}
+	return nil
 }
 
 // explainShort is Explain for package exec. Unless the caller sees all rows, the result does not depend

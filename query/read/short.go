@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/exec"
@@ -23,6 +24,8 @@ type shortRead struct {
 }
 
 func fallback(reason string) error { return &exec.Fallback{Reason: reason} }
+
+var errNoSnapshot = fallback("the state does not have the snapshot of the transaction")
 
 // FromState answers a query from keys and indexes. path is that of call.Usage. If it is empty and err
 // is nil, DuckDB has to answer the query, and nothing was sent yet.
@@ -71,12 +74,12 @@ func (r *shortRead) runAt(ctx context.Context, s *call.Snapshot, p *Plan) (err e
 	defer s.Unhold()
 	if r.env.View == nil && len(p.Tables) > 0 || slices.ContainsFunc(r.Scans, func(s *plan.Scan) bool { return !hasPast(s.Table) }) ||
 		slices.ContainsFunc(r.policies, func(b *policy.Bound) bool { return len(b.Sets) > 0 }) || s.Catalog.Version() != p.catalog {
-		return fallback("the state does not have the snapshot of the transaction")
+		return errNoSnapshot
 	}
-	if r.Result, err = r.program.Run(ctx, r.env); err != nil { // a backend may have discarded the old rows
-		return fallback(err.Error())
+	if r.Result, err = r.program.Run(ctx, r.env); errors.Is(err, storage.ErrStale) {
+		return errNoSnapshot
 	}
-	return nil
+	return err
 }
 
 // prepareShort binds the query and the caller's policies.

@@ -17,7 +17,7 @@ import (
 func TestRandomJoins(t *testing.T) {
 	t.Parallel()
 	g := &queryMaker{Rand: seed.Rand(t)}
-	postgres, kalam := pgtest.Start(t).Connect(t), startShortServer(t).connect()
+	postgres, kalam := pgtest.Start(t).Connect(t), startShortServer(t, 3).connect()
 	both := func(sql string) {
 		postgres.MustExec(sql)
 		kalam.MustExec(sql)

@@ -51,7 +51,7 @@ func startServer(t *testing.T) *server {
 func onBothExecutors(t *testing.T, test func(*testing.T, *server)) {
 	t.Run("indexes", func(t *testing.T) {
 		t.Parallel()
-		test(t, startShortServer(t))
+		test(t, startShortServer(t, 1))
 	})
 	t.Run("DuckDB", func(t *testing.T) {
 		t.Parallel()
@@ -62,9 +62,9 @@ func onBothExecutors(t *testing.T, test func(*testing.T, *server)) {
 }
 
 // startShortServer starts a server that also scans small tables without DuckDB.
-func startShortServer(t *testing.T) *server {
+func startShortServer(t *testing.T, partitions int) *server {
 	t.Helper()
-	return startServerAt(t, feature.Latest, func(o *query.Options) { o.SmallTable, o.DefaultPartitions = 100, 3 })
+	return startServerAt(t, feature.Latest, func(o *query.Options) { o.SmallTable, o.DefaultPartitions = 100, partitions })
 }
 
 func startServerAt(t *testing.T, version feature.Version, adjust ...func(*query.Options)) *server {

@@ -31,7 +31,7 @@ SELECT * FROM mov
 WITH src AS (SELECT id + 20 AS id, name FROM acc) INSERT INTO acc (id, name) SELECT * FROM src
 UPDATE acc SET n = (SELECT id, n FROM acc)
 ! syntax_error
-UPDATE acc SET n = (SELECT id FROM acc) WHERE id = 2
+UPDATE acc SET n = (SELECT id FROM acc) WHERE id = 1
 ! cardinality_violation
 UPDATE acc SET n = nope.n FROM mov WHERE mov.acc = acc.id
 ! unknown_table
