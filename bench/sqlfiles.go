@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"embed"
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -59,5 +60,10 @@ func (r *oltpRun) loadSQL(ctx context.Context, db *database) error {
 	if err := run("schema.sql", rows); err != nil {
 		return err
 	}
-	return run("load.sql", loadStep)
+	if db.name != postgreSQL {
+		return run("load.sql", loadStep)
+	}
+	// PostgreSQL would spend most of the load on checks of foreign keys.
+	role := func(name string) error { return db.conn.Exec(ctx, "SET session_replication_role = "+name).Close() }
+	return errors.Join(role("replica"), run("load.sql", loadStep), role("origin"))
 }
