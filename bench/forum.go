@@ -21,6 +21,7 @@ const (
 	// between custom and generic plans after five.
 	comparedResults = 10
 	forumEpoch      = 1_700_000_000 // as in load.sql
+	warmUpPerRow    = 15 * time.Microsecond
 )
 
 // forumValue returns a parameter of a kind that statements.sql names, for a forum with rows comments.
@@ -80,14 +81,26 @@ func (r *oltpRun) latency(next func() [][]byte, do func(params [][]byte) error) 
 	return 1000 * summarise(times, 0).at(.5), nil
 }
 
-// forum measures each statement. If one fails, it measures the others but reports no mean.
+// forum measures each statement. If one gives a wrong result, it measures the others but reports no mean.
 func (r *oltpRun) forum(ctx context.Context) (failed error) {
-	ratios := samples{}
+	var correct []statement
 	for _, s := range r.selected("forum/statements.sql") {
-		measured, err := r.measureStatement(ctx, s)
-		if err != nil {
+		if err := r.prepareAndCompare(ctx, s); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", s.name, err))
 			continue
+		}
+		correct = append(correct, s)
+	}
+	if err := r.warmCaches(ctx, correct); err != nil {
+		return err
+	}
+	ratios := samples{}
+	for _, s := range correct {
+		measured, err := r.alternate(r.databases, func(db *database, turn int) (float64, error) {
+			return r.latency(r.parameters(s, turn), func(params [][]byte) error { return db.execute(ctx, s, params) })
+		})
+		if err != nil {
+			return err
 		}
 		r.compare(s.name, "µs", measured)
 		for name := range measured {
@@ -113,32 +126,57 @@ func geometricMean(all []float64) float64 {
 	return math.Exp(logs / float64(len(all)))
 }
 
-func (r *oltpRun) measureStatement(ctx context.Context, s statement) (samples, error) {
+// prepareAndCompare prepares s in all databases, and returns an error if their results differ.
+func (r *oltpRun) prepareAndCompare(ctx context.Context, s statement) error {
 	var want []string
 	for _, db := range r.databases {
 		got, err := r.prepareAndSample(ctx, db, s)
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("%s: %w", db.name, err)
+			return fmt.Errorf("%s: %w", db.name, err)
 		case len(got) == 0:
-			return nil, fmt.Errorf("%s returns no rows", db.name)
+			return fmt.Errorf("%s returns no rows", db.name)
 		case db.name == postgreSQL:
 			want = got
 		case len(got) != len(want):
-			return nil, fmt.Errorf("%s returns %d rows, PostgreSQL %d", db.name, len(got), len(want))
+			return fmt.Errorf("%s returns %d rows, PostgreSQL %d", db.name, len(got), len(want))
 		}
 		for i := range got {
 			if got[i] != want[i] {
-				return nil, fmt.Errorf("%s returns %s, PostgreSQL %s", db.name, got[i], want[i])
+				return fmt.Errorf("%s returns %s, PostgreSQL %s", db.name, got[i], want[i])
 			}
 		}
 	}
-	return r.alternate(r.databases, func(db *database, turn int) (float64, error) {
-		return r.latency(r.parameters(s, turn), func(params [][]byte) error {
-			_, err := db.conn.ExecPrepared(ctx, s.name, params, nil, nil).Close()
+	return nil
+}
+
+// warmCaches runs the statements in rotation, with other parameters than those of the timed turns.
+// Without it, a load would leave PostgreSQL's cache full and Kalam's empty.
+func (r *oltpRun) warmCaches(ctx context.Context, statements []statement) error {
+	if r.oltp.cold || len(statements) == 0 {
+		return nil
+	}
+	for _, db := range r.databases {
+		end := time.Now().Add(time.Duration(r.oltp.rows) * warmUpPerRow)
+		for turn := r.turns; time.Now().Before(end); turn++ {
+			s := statements[turn%len(statements)]
+			if err := db.execute(ctx, s, r.parameters(s, turn)()); err != nil {
+				return fmt.Errorf("%s: %w", db.name, err)
+			}
+		}
+		if err := db.rest(ctx); err != nil {
 			return err
-		})
-	})
+		}
+	}
+	return nil
+}
+
+// execute runs a prepared statement and discards its rows.
+func (db *database) execute(ctx context.Context, s statement, params [][]byte) error {
+	if _, err := db.conn.ExecPrepared(ctx, s.name, params, nil, nil).Close(); err != nil {
+		return fmt.Errorf("%s: %w", s.name, err)
+	}
+	return nil
 }
 
 // prepareAndSample prepares s, and returns the rows of several executions as text.

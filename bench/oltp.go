@@ -31,6 +31,7 @@ const (
 type oltpOptions struct {
 	rows     int
 	cacheMiB int
+	cold     bool
 	keep     string
 	pprof    string
 	match    regexp.Regexp
@@ -40,6 +41,7 @@ func oltpFlags() *oltpOptions {
 	o := new(oltpOptions)
 	flag.IntVar(&o.rows, "oltp-rows", 200_000, "`number` of rows of oltp, a multiple of 4000")
 	flag.IntVar(&o.cacheMiB, "cache", 512, "`MiB` of storage.cache and of PostgreSQL's shared_buffers in oltp")
+	flag.BoolVar(&o.cold, "cold", false, "skip the warm-up of the caches in oltp-forum")
 	flag.StringVar(&o.keep, "keep", "", "`directory` in which oltp keeps its loaded data for later runs; empty: none")
 	flag.StringVar(&o.pprof, "pprof", "", "`address` of the server's profiler in oltp; empty: none")
 	flag.TextVar(&o.match, "match", regexp.MustCompile(""), "`regexp` that selects statements, live queries and sysbench scripts of oltp by name")

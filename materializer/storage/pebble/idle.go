@@ -27,7 +27,7 @@ const (
 )
 
 // idleCompactor merges L0 into the next level while little is written. Pebble's threshold for L0
-// suits bulk loads, and leaves many overlapping files after them, all of which a read must search.
+// suits bulk loads, and can leave many overlapping files after them, all of which a read must search.
 type idleCompactor struct {
 	written atomic.Int64                       // bytes since the last check
 	begun   atomic.Pointer[context.CancelFunc] // called when a compaction of L0 begins
