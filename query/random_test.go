@@ -24,7 +24,7 @@ import (
 func TestRandomQueries(t *testing.T) {
 	suite.Long(t)
 	setRapid(t, 12)
-	s := openStack(t)
+	s := openShort(t)
 	s.shrink()
 	w := &randomWorld{tempered: newTempered(s, temper{name: hot}), db: newOracle(t)}
 	rapid.Check(t, func(rt *rapid.T) {
@@ -135,6 +135,7 @@ func (w *randomWorld) end(t *rapid.T) {
 // both runs a statement on both sides and compares. It reports whether the statement was accepted.
 func (w *randomWorld) both(t *rapid.T, text string) bool {
 	t.Logf("%s", text)
+	w.reads.OnlyDuckDB = rapid.Bool().Draw(t, "only DuckDB")
 	got, want := w.ask(w.schema, "", text), w.db.run(text)
 	step := logicStep{sql: text}
 	if got.err != nil && want.err != nil {

@@ -95,6 +95,29 @@ func TestRowsRead(t *testing.T) {
 	s.wantPlan(Request{SQL: "DELETE FROM orders WHERE upper(note) = 'NOTE8'"}, "index by_note")
 }
 
+func TestExecutorsAgreeOnValues(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(10, 2), day DATE, sold TIMESTAMPTZ); CREATE INDEX ON t (day); CREATE INDEX ON t (sold);
+		INSERT INTO t VALUES (1, 1, '2026-01-01', '2026-01-01'), (2, 1, '2026-01-02', '2026-01-02 12:00'), (3, 0.1, '2026-01-03', '2026-01-03')`)
+	for sql, want := range map[string]string{
+		"SELECT avg(price) > 0.7 FROM t WHERE id < 9":                           "false",
+		"SELECT jsonb_build_object('k', $1)->'k'->>'a' AS a":                    "77",
+		"SELECT to_jsonb($1)->>'a' AS a":                                        "77",
+		"SELECT id + 70 AS n FROM t ORDER BY id LIMIT 1::SMALLINT::BIGINT":      "71",
+		"SELECT max(day) FROM t WHERE day < TIMESTAMP '2026-01-02 01:00'":       "2026-01-02",
+		"SELECT min(day) FROM t WHERE day >= DATE '2026-01-02' + INTERVAL '1h'": "2026-01-03",
+		"SELECT min(b.day) FROM t a JOIN t b ON b.sold > a.day WHERE a.id = 1":  "2026-01-02",
+		"SELECT min(b.day) FROM t a JOIN t b ON b.day = a.sold WHERE a.id > 1":  "2026-01-03",
+	} {
+		document := expr.JSONOf(`{"a": 77}`)
+		if state, duckdb, _ := s.bothWays(sql, false, document); state != duckdb || !strings.Contains(state, want) {
+			t.Errorf("%s\n  state:  %s\n  duckdb: %s\n  want:   %s", sql, state, duckdb, want)
+		}
+		s.wantPlan(Request{SQL: sql, Params: []expr.Value{document}}, "looked at")
+	}
+}
+
 func (s *stack) wantPlan(r Request, want string) {
 	s.Helper()
 	var c collect

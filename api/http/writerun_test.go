@@ -61,7 +61,7 @@ func TestSocketWritesTogether(t *testing.T) {
 		}
 		c.send(`{"type":"rows","id":"%d","table":"one","mode":%q,"idempotency_key":%q,"body":%s}`, i, w.mode, w.key, w.body)
 	}
-	place := regexp.MustCompile(`"position":"1:\d+"|default\.\w+|\w+_pkey`)
+	place := regexp.MustCompile(`"position":"1:\d+"|default\.\w+|\w+_pkey|"table":"\w+"`)
 	positions := make(map[string]bool)
 	for i, w := range writes {
 		got := c.next(strconv.Itoa(i), "")

@@ -106,6 +106,9 @@ func (b *binder) boundOf(t expr.Type, op string, values []expr.Node) *plan.Bound
 			return nil
 		}
 		of := s.Type()
+		if t.Kind == expr.Date && isTimestamp(of) || isTimestamp(t) && of.Kind == expr.Date { // the cast may round down
+			s, of, bound.Strict = b.scalar(expr.Cast{X: n, Type: expr.Type{Kind: t.Kind}}), t, false
+		}
 		if op == "= ANY" && of.Elem != nil {
 			of = *of.Elem
 		}

@@ -244,7 +244,8 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 		"SET temp_directory = " + quote(tmp),
 		"SET max_temp_directory_size = " + quote(spillLimit),
 		"SET GLOBAL TimeZone = 'UTC'",
-		"SET GLOBAL error_on_division_by_zero = false", // n % 0 is NULL, as package expr has it
+		"SET GLOBAL error_on_division_by_zero = false",            // n % 0 is NULL, as package expr has it
+		"SET disabled_optimizers = 'aggregate_function_rewriter'", // it rounds avg differently without GROUP BY
 		"SET GLOBAL lambda_syntax = 'ENABLE_SINGLE_ARROW'",
 		"SET allowed_directories = [" + quote(d.dir) + "]",
 		"SET enable_external_access = false",

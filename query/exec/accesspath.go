@@ -1,14 +1,11 @@
 package exec
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/predicate"
 )
@@ -242,27 +239,11 @@ func (p *planner) throughLookup(op *plan.Scan, l *plan.Lookup) estimate {
 
 // tooLarge returns the fallback for a table that must be read whole.
 func tooLarge(op *plan.Scan, rows *predicate.Rows, want need) *Fallback {
-	t := op.Table
-	f := &Fallback{Reason: "no key or index limits the scan of " + t.QualifiedName(), lasting: true, always: true}
-	var fixed, last []string
-	for _, c := range rows.Columns() {
-		if name := quoted(t, c.Place); c.Listed {
-			fixed = append(fixed, name)
-		} else if c.Ranged {
-			last = append(last, name)
-		}
-	}
+	var order []int
 	if want.limit != nil && len(want.order) > 0 {
-		if place, ok := op.Place(want.order[0].Column); ok && !slices.Contains(fixed, quoted(t, place)) && isOrderedByKey(t.Schema().Columns[place].Type) {
-			last = append(last, quoted(t, place))
+		if place, ok := op.Place(want.order[0].Column); ok && isOrderedByKey(op.Table.Schema().Columns[place].Type) {
+			order = []int{place}
 		}
 	}
-	if all := slices.Concat(fixed, last[:min(len(last), 1)]); len(all) > 0 && t.ID >= catalog.FirstUserTable {
-		f.Index = fmt.Sprintf("CREATE INDEX ON %s (%s)", parse.QuotedName(t.Namespace, t.Name), strings.Join(all, ", "))
-	}
-	return f
-}
-
-func quoted(t *catalog.Table, place int) string {
-	return expr.SQL(expr.Column{Name: t.Schema().Columns[place].Name})
+	return &Fallback{Reason: "no key or index limits the scan of " + op.Table.QualifiedName(), Index: IndexFor(rows, order...), lasting: true, always: true}
 }

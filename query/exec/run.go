@@ -17,8 +17,10 @@ import (
 // The limits of an execution, beyond which DuckDB is faster or can spill to disk.
 const (
 	maxRows  = 10_000   // read from the state
-	maxSteps = 100_000  // rows that loops produce, and seeks
+	maxSteps = 30_000   // rows that loops produce, seeks and lookups
 	maxBytes = 16 << 20 // read, computed or buffered
+
+	stepsPerOutput = 10 // allowed in addition, because a large result is also slow in DuckDB
 )
 
 var (
@@ -54,6 +56,7 @@ type run struct {
 
 	own, cursor  *materializer.View
 	steps, bytes int
+	extraSteps   int
 	result       Result
 }
 
@@ -153,7 +156,7 @@ func (x *run) step(n int) error {
 	before := x.steps
 	x.steps += n
 	switch {
-	case x.steps > maxSteps:
+	case x.steps > maxSteps+x.extraSteps:
 		return errSteps
 	case x.steps/checkEvery != before/checkEvery:
 		return x.canceled()
@@ -210,7 +213,7 @@ func (x *run) output() error {
 		v := expr.Shown(x.frame[o.Column])
 		values, x.Room = append(values, v), x.Room-v.Size()
 	}
-	x.result.Values = values
+	x.result.Values, x.extraSteps = values, x.extraSteps+stepsPerOutput
 	if x.Room < 0 {
 		return errBytes
 	}

@@ -67,8 +67,10 @@ func (s *scan) run(x *run, emit func() error) error {
 	return nil
 }
 
-// stepsPerSeek makes the reads that find nothing count.
-const stepsPerSeek = 2
+const (
+	stepsPerSeek  = 2 // makes the reads that find nothing count
+	stepsPerFetch = 5 // for the row that an index entry points to
+)
 
 func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func() error) error {
 	v, err := x.view()
@@ -82,6 +84,10 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 		return errRows
 	}
 	path.Covering = s.covering
+	fetch := 0
+	if path.Index != nil && !s.covering {
+		fetch = stepsPerFetch
+	}
 	for row, err := range x.Changes.Rows(path, v, true) {
 		switch {
 		case err != nil:
@@ -93,7 +99,7 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 		case seen != nil:
 			seen[string(row.Key)] = true
 		}
-		if err := s.yield(x, path, &row, emit); err != nil {
+		if err := cmp.Or(s.yield(x, path, &row, emit), x.step(fetch)); err != nil {
 			return err
 		}
 	}

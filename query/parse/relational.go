@@ -160,7 +160,7 @@ func (t *translator) relationalQuery(q *pg.SelectStmt) (*Relational, error) {
 // uncast removes the casts to integer types from a LIMIT or OFFSET.
 func (t *translator) uncast(n *pg.Node) *pg.Node {
 	if c := n.GetTypeCast(); c != nil && !t.incremental {
-		if to, err := t.typeName(c.TypeName); err == nil && (to.Kind == expr.Integer || to.Kind == expr.BigInt) {
+		if to, err := t.typeName(c.TypeName); err == nil && to.Kind.IsInteger() {
 			return t.uncast(c.Arg)
 		}
 	}

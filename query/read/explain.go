@@ -57,8 +57,8 @@ func (e *Engine) Explain(ctx context.Context, st call.Statement, p *Plan, change
 		return err
 	}
 	x.Add("reason", "%s", cmp.Or(why.Detail, why.Reason))
-	if why.Index != "" {
-		x.Add("hint", "%s", why.Index)
+	if why.Index != "" { // the current schema may be default, which is reserved in PostgreSQL's dialect
+		x.Add("hint", "%s", strings.Replace(why.Index, " ON "+p.planner.namespace+".", " ON ", 1))
 	}
 	return nil
 }

@@ -43,6 +43,36 @@ func (p *Plan) checkArrays(params []expr.Value) error {
 	return nil
 }
 
+// withDocuments returns p with a cast of each JSON parameter that is an argument of a JSONB
+// constructor. DuckDB receives such a value as text, and would make a JSON string of it.
+func (p *Plan) withDocuments(params []expr.Value) *Plan {
+	if !slices.ContainsFunc(params, func(v expr.Value) bool { return v.Kind().IsJSON() }) {
+		return p
+	}
+	documents := map[int]bool{} // by the offset of the parameter
+	for _, a := range parse.Parameters(p.Text) {
+		documents[a.At] = a.Number >= 1 && a.Number <= len(params) && params[a.Number-1].Kind().IsJSON()
+	}
+	q := *p
+	var last parse.Token
+	constructs := []bool{false} // for each open parenthesis
+	for t := range parse.Tokens(p.Text) {
+		switch top := len(constructs) - 1; {
+		case t.IsSymbol("("):
+			constructs = append(constructs, last.Is("to_jsonb") || last.Is("jsonb_build_object") || last.Is("jsonb_build_array"))
+		case t.IsSymbol(")") && top > 0:
+			constructs = constructs[:top]
+		case documents[t.Start] && constructs[top] && (last.IsSymbol("(") || last.IsSymbol(",")) && endsOperand(p.Text, t.End):
+			q.edits = append([]edit{{at: t.End, end: t.End, with: "::JSON"}}, q.edits...)
+		}
+		last = t
+	}
+	if len(q.edits) == len(p.edits) || q.apply() != nil {
+		return p
+	}
+	return &q
+}
+
 // castsToJSON reports whether a parameter, which may be in parentheses, is cast to JSON.
 func castsToJSON(text string, a parse.Parameter) bool {
 	const blank = " \t\r\n"

@@ -195,6 +195,7 @@ func (p *Plan) withParameters(st call.Statement, run func(*Plan, call.Statement)
 	if err := p.checkArrays(st.Params); err != nil {
 		return err
 	}
+	p = p.withDocuments(st.Params)
 	attempt := func(p *Plan) error {
 		return p.withLists(st, func(st call.Statement) error {
 			return p.withIntegers(st, func(st call.Statement) error { return run(p, st) })
