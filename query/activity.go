@@ -1,7 +1,6 @@
 package query
 
 import (
-	"context"
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -10,23 +9,6 @@ import (
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/pgcatalog"
 )
-
-// canceller returns the function that cancels a request of b's connection, which saves a context for
-// each request. It returns nil if there is no connection.
-func (b *block) canceller() context.CancelFunc {
-	if b == nil {
-		return nil
-	}
-	return b.cancel
-}
-
-// tracking returns an unused activity.Request. b may be nil.
-func (b *block) tracking() *activity.Request {
-	if b == nil {
-		return new(activity.Request)
-	}
-	return b.tracked
-}
 
 // killQuery runs KILL QUERY.
 func killQuery(t *activity.Tracker, caller identity.Caller, id string) (Summary, error) {

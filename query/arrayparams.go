@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/session"
 )
 
 // fitArrays translates a statement again if an array parameter has other dimensions than st assumes.
@@ -31,7 +32,7 @@ func (p *postgres) fitArrays(piece parse.Piece, st *translation) (*translation, 
 	}
 	pieces, err := parse.Split(fitted.SQL)
 	if err != nil {
-		return nil, unnumbered(err)
+		return nil, session.Unnumbered(err)
 	}
 	return &translation{Statement: fitted, piece: pieces[0], columns: postgresColumns(fitted.Columns)}, nil
 }

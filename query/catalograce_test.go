@@ -197,7 +197,7 @@ func TestGrantOfARestrictedRoleIsAWithdrawal(t *testing.T) {
 	s.exec(guardedTable + "; CREATE ROLE r")
 	for i, kind := range []string{"PERMISSIVE", "RESTRICTIVE"} {
 		s.exec(fmt.Sprintf("CREATE POLICY p%d ON s.o AS %s TO r USING (false)", i, kind))
-		if got := s.outdatesWrites(parse.GrantRole{}); got != (kind == "RESTRICTIVE") {
+		if got := s.freshness.OutdatesWrites(parse.GrantRole{}); got != (kind == "RESTRICTIVE") {
 			t.Errorf("with a %s policy: %t", kind, got)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -90,11 +91,11 @@ func (t *CopyFrom) run(ctx context.Context, p *postgres, piece parse.Piece, out 
 	case p.Local.Settings.Modes().ReadOnly:
 		return problem.New(problem.ReadOnlyTransaction, "cannot execute COPY FROM in a read-only transaction")
 	case p.Local.Settings.Modes().Repeatable():
-		return errRepeatableWrite
+		return session.ErrRepeatableWrite
 	case t.Steps && p.terms.Transaction != nil:
 		return problem.New(problem.WrongState, "COPY with ATOMIC false cannot run inside a transaction block").WithState("25001")
 	}
-	if err := p.engine.refreshCatalog(ctx, &p.Caller); err != nil {
+	if err := p.engine.freshness.RefreshCatalog(ctx, &p.Caller); err != nil {
 		return err
 	}
 	r, columns, err := t.Table.resolve(p)

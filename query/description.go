@@ -8,11 +8,13 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/setting"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -33,7 +35,7 @@ func (p preparer) describe(ctx context.Context, piece parse.Piece, declared []st
 	if err == nil && piece.Locks() {
 		piece, err = p.withoutLocks(piece)
 	}
-	if err == nil && !isDDL(piece) && !piece.UsesSession() {
+	if err == nil && !classify.IsDDL(piece) && !piece.UsesSession() {
 		piece, err = piece.WithoutSequences()
 	}
 	if err != nil {
@@ -84,7 +86,7 @@ func (p preparer) columns(ctx context.Context, st call.Statement, statement pars
 	case parse.Explain:
 		return new(read.Explanation).Table().Columns, nil
 	case parse.ShowSetting:
-		t, err := showSetting(&p.Local.Settings, x.Name, new(setting.Context))
+		t, err := session.Show(&p.Local.Settings, x.Name, new(setting.Context))
 		return t.Columns, err
 	case parse.Show, parse.ShowCreate, parse.Describe: // these change nothing
 		t, _, err := p.engine.answer(ctx, st, x, write.Terms{})

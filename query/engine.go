@@ -30,10 +30,12 @@ import (
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/maintain"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/txbudget"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -179,13 +181,13 @@ type Engine struct {
 	descriptions *describe.Engine
 	sessions     *cache.Sessions
 	policies     *policy.Engine
+	freshness    *freshness.Guard
+	sqlSessions  *session.Manager
 	statements   *prometheus.CounterVec // by the way they took
 	unflushed    *prometheus.CounterVec // changes, by when they were read
 	jobs         atomic.Pointer[Jobs]
 	kafka        atomic.Pointer[broker.Broker]
-	open         openTransactions
 	budget       *txbudget.Budget
-	backends     backends
 	activity     *activity.Tracker
 	stopLocks    func()
 	stopViews    func()
@@ -241,6 +243,7 @@ func New(o Options) (*Engine, error) {
 		Partitions: o.DefaultPartitions, History: o.DefaultHistory, CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
 		PlaceBySchema: o.PlaceBySchema,
 	})
+	e.connect()
 	e.stopViews = maintain.Start(maintain.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger, Decode: o.DecodePayload,
 	})
@@ -249,6 +252,15 @@ func New(o Options) (*Engine, error) {
 		e.SetJobs(o.Jobs)
 	}
 	return e, nil
+}
+
+// connect creates the parts of the engine that have nothing to start or close.
+func (e *Engine) connect() {
+	e.freshness = &freshness.Guard{Log: e.Log, Materializer: e.Materializer, Policies: e.policies}
+	e.sqlSessions = &session.Manager{
+		Log: e.Log, Materializer: e.Materializer, Clock: e.Clock, Writes: e.writes, Definitions: e.definitions, Freshness: e.freshness,
+		Activity: e.activity, Run: e.run, MaxTransactions: e.MaxTransactions, IdleTransaction: e.IdleTransaction,
+	}
 }
 
 // SetJobs sets the flusher that runs FLUSH TABLE and KILL JOB.
@@ -295,4 +307,10 @@ func (e *Engine) Close() error {
 		e.closed = e.reads.Close()
 	})
 	return e.closed
+}
+
+// CheckCaller returns an error if the token or user by which a caller has signed in is gone or
+// demoted. A request may be long, and a node may have applied that only after it arrived.
+func (e *Engine) CheckCaller(caller *identity.Caller) error {
+	return e.policies.Confirm(caller)
 }

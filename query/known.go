@@ -1,7 +1,10 @@
 package query
 
 import (
+	"strings"
+
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -76,4 +79,33 @@ func subjects(statement parse.Statement) (tables []parse.TableName, schemas []st
 		return x.Tables, x.Schemas
 	}
 	return nil, nil
+}
+
+// checkTemporary keeps permanent definitions independent of temporary objects. A statement can reach
+// those only by the random name of their schema.
+func checkTemporary(st call.Statement, statement parse.Statement) error {
+	schema := st.Caller.Login.Temporary
+	if schema == "" || st.Namespace != schema && !strings.Contains(strings.ToLower(st.Text), schema) {
+		return nil
+	}
+	var defined parse.TableName
+	switch x := statement.(type) {
+	case parse.CreateDerived:
+		return problem.New(problem.Unsupported, "materialized views and queues cannot be or use temporary objects")
+	case parse.CreateTable:
+		defined = x.Table
+	case parse.CreateView:
+		defined = x.View
+	case parse.AlterTable:
+		defined = x.Table
+	case parse.CreatePolicy, parse.AlterPolicy:
+		tables, _ := subjects(x)
+		defined = tables[0]
+	default:
+		return nil
+	}
+	if st.NamespaceOf(defined) != schema {
+		return problem.New(problem.Unsupported, "the definition of %s cannot use temporary objects", defined.Name).WithHint("make it TEMPORARY too")
+	}
+	return nil
 }

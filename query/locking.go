@@ -17,7 +17,7 @@ import (
 func (e *Engine) runLocking(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
 	q, err := parse.ParseLocking(piece)
 	if err == nil {
-		err = e.refreshCatalog(ctx, &c.Caller)
+		err = e.freshness.RefreshCatalog(ctx, &c.Caller)
 	}
 	if err != nil {
 		return err

@@ -41,7 +41,7 @@ func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace,
 
 // Writable is TableColumns for a write, which must check the permit before each batch.
 func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Table, *catalog.ColumnRights, *policy.Permit, error) {
-	if err := e.refreshCatalog(ctx, &caller); err != nil {
+	if err := e.freshness.RefreshCatalog(ctx, &caller); err != nil {
 		return nil, nil, nil, err
 	}
 	c, t, may, err := e.tableFor(ctx, caller, a, namespace, table)
@@ -54,7 +54,7 @@ func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identit
 // tableFor is TableColumns, and also returns the catalog that has decided.
 func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Catalog, *catalog.Table, *catalog.ColumnRights, error) {
 	for caughtUp := false; ; caughtUp = true {
-		if err := e.awaitAccess(ctx, &caller); err != nil {
+		if err := e.freshness.AwaitAccess(ctx, &caller); err != nil {
 			return nil, nil, nil, err
 		}
 		var may *catalog.ColumnRights

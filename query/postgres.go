@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -34,8 +35,8 @@ func (p *postgres) run(ctx context.Context, piece parse.Piece, out Sink) error {
 		return err
 	}
 	if s := p.session(); s != nil {
-		s.publish() // the sink may need the settings of an earlier statement
-		s.record(piece, clock.Micros(p.engine.Clock))
+		s.Publish() // the sink may need the settings of an earlier statement
+		s.Record(piece, clock.Micros(p.engine.Clock))
 	}
 	if task, ok := ctx.Value(taskKey{}).(Task); ok {
 		return task.run(ctx, p, piece, out)
@@ -98,7 +99,7 @@ func (p *postgres) execute(ctx context.Context, piece parse.Piece, st *translati
 }
 
 func (p *postgres) runTranslated(ctx context.Context, c *call.Call, st *translation, out Sink) error {
-	if err := checkWritable(c, st.piece); err != nil {
+	if err := session.CheckWritable(c, st.piece); err != nil {
 		return err
 	}
 	err := p.disclose(p.engine.runOnce(ctx, c, st.piece, p.terms, out))
@@ -147,7 +148,7 @@ func (p *postgres) sendWithEffects(ctx context.Context, st *translation, t resul
 	if err := p.runEffects(ctx, st, t.Rows); err != nil {
 		return err
 	}
-	p.session().publish()
+	p.session().Publish()
 	return t.Send(out, Summary{Position: p.engine.Log.Position(), Warnings: p.warnings})
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -13,18 +12,17 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/setting"
 )
 
 // session returns the session of the statement, or nil.
-func (p *postgres) session() *Session {
-	s, _ := p.Local.Session.(*Session)
-	return s
-}
+func (p *postgres) session() *session.Session { return session.Of(p.Local) }
 
 // visibleCatalog returns the catalog of the transaction's snapshot, or else the newest.
 func (p *postgres) visibleCatalog() *catalog.Catalog {
@@ -54,13 +52,13 @@ func (p *postgres) zone() *time.Location { return p.Local.Settings.Zone() }
 func (p *postgres) sessionRows(relation string) []map[string]string {
 	switch s := p.session(); {
 	case relation == "pg_settings":
-		return p.Local.Settings.Rows(p.engine.settingContext(p.Call))
+		return p.Local.Settings.Rows(p.engine.sqlSessions.SettingContext(p.Call))
 	case relation == "pg_stat_activity":
-		return p.activity()
+		return p.engine.sqlSessions.ActivityRows(p.Call)
 	case s != nil && relation == "pg_locks":
-		return advisoryRows(p.Local.Advisory, s.pid)
-	case s != nil && s.rows != nil:
-		return s.rows(relation)
+		return advisoryRows(p.Local.Advisory, s.ProcessID())
+	case s != nil:
+		return s.Rows(relation)
 	}
 	return nil
 }
@@ -70,7 +68,7 @@ func (p *postgres) inline(name string) { p.volatile, p.inlined = true, append(p.
 
 // checkInlined refuses a definition that would keep the values of this session.
 func (p *postgres) checkInlined(piece parse.Piece) error {
-	if p.inlined == nil || !isDDL(piece) {
+	if p.inlined == nil || !classify.IsDDL(piece) {
 		return nil
 	}
 	tree, err := pgsql.Parse(piece.Text())
@@ -81,14 +79,9 @@ func (p *postgres) checkInlined(piece parse.Piece) error {
 		WithHint("use current_user or jwt('claim') to identify the caller")
 }
 
-// isSessionCommand reports whether a statement begins like one that runCommand runs.
-func isSessionCommand(piece parse.Piece) bool {
-	return slices.Contains([]string{"set", "reset", "show", "discard", "lock"}, piece.FirstWord())
-}
-
 // sessionCommand returns the tree of a statement for runCommand, or nil for any other.
 func sessionCommand(piece parse.Piece) (*pg.Node, error) {
-	if !isSessionCommand(piece) || parse.TransactionWord(piece) != "" {
+	if !classify.IsSessionCommand(piece) || parse.TransactionWord(piece) != "" {
 		return nil, nil
 	}
 	if piece.FirstWord() == "show" && !piece.UsesSession() {
@@ -120,7 +113,7 @@ func (p *postgres) runCommand(ctx context.Context, n *pg.Node, out Sink) (err er
 	if err != nil {
 		return err
 	}
-	p.session().publish()
+	p.session().Publish()
 	return t.Send(out, Summary{Position: p.engine.Log.Position(), Warnings: p.warnings})
 }
 
@@ -128,7 +121,7 @@ func (p *postgres) show(name string) (t result.Table, err error) {
 	if name == "all" {
 		name = ""
 	}
-	if t, err = showSetting(&p.Local.Settings, name, p.engine.settingContext(p.Call)); p.Describe {
+	if t, err = session.Show(&p.Local.Settings, name, p.engine.sqlSessions.SettingContext(p.Call)); p.Describe {
 		t.Rows = nil
 	}
 	if name == "" {
@@ -146,7 +139,7 @@ func (p *postgres) show(name string) (t result.Table, err error) {
 func (p *postgres) set(s *pg.VariableSetStmt) error {
 	x, err := setting.Assignment(s)
 	if err == nil {
-		p.warnings, err = setSetting(&p.Local.Settings, x, p.engine.settingContext(p.Call))
+		p.warnings, err = session.Set(&p.Local.Settings, x, p.engine.sqlSessions.SettingContext(p.Call))
 	}
 	return err
 }
@@ -165,7 +158,7 @@ func (p *postgres) discard(ctx context.Context, what pg.DiscardMode) error {
 		p.Local.Drawn = catalog.Drawn{}
 	}
 	if all || what == pg.DiscardMode_DISCARD_TEMP {
-		return p.dropTemporarySchema(ctx)
+		return p.engine.sqlSessions.DropTemporarySchema(ctx, p.Call, p.terms)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -32,12 +33,12 @@ func (p preparer) prepare(ctx context.Context, x parse.Prepare) ([]string, error
 	}
 	pieces, err := parse.Split(x.Statement)
 	if err != nil {
-		return nil, unnumbered(err)
+		return nil, session.Unnumbered(err)
 	}
 	types := make([]string, len(x.Types))
 	for i, name := range x.Types {
 		if types[i], err = p.typeOf(ctx, "SELECT CAST(NULL AS "+name+")"); err != nil {
-			return nil, unnumbered(err)
+			return nil, session.Unnumbered(err)
 		}
 	}
 	st, err := p.describe(ctx, pieces[0], types)
@@ -63,16 +64,6 @@ func (p preparer) keep(name string, st *call.Prepared) error {
 			WithHint("DEALLOCATE those that are no longer needed")
 	}
 	return nil
-}
-
-// unnumbered removes the location from an error in a text that the request does not contain.
-func unnumbered(err error) error {
-	if p := problem.As(err); p != nil {
-		p = new(*p)
-		p.Position, p.Statement = 0, 0
-		return p
-	}
-	return err
 }
 
 func errUnprepared(name string) error {
@@ -101,7 +92,7 @@ func (p preparer) find(ctx context.Context, name string) (st *call.Prepared, pie
 	if st.Catalog != weak.Make(p.Catalog(p.engine.Materializer)) || st.Namespace != p.Namespace {
 		now, err := p.describe(ctx, pieces[0], st.Params)
 		if err != nil {
-			return nil, piece, unnumbered(err)
+			return nil, piece, session.Unnumbered(err)
 		}
 		if !slices.Equal(now.Columns, st.Columns) {
 			return nil, piece, errResultChanged
@@ -135,9 +126,9 @@ func (p preparer) execute(ctx context.Context, x parse.Execute, terms write.Term
 	}
 	out = &describedSink{Sink: out, columns: st.Columns}
 	if terms.Interactive() == nil && piece.Locks() {
-		return unnumbered(p.engine.transactLocking(ctx, transaction{call: &c, once: terms.Once, pieces: []parse.Piece{piece}, out: out}))
+		return session.Unnumbered(p.engine.transactLocking(ctx, transaction{call: &c, once: terms.Once, pieces: []parse.Piece{piece}, out: out}))
 	}
-	return unnumbered(p.engine.run(ctx, &c, piece, terms, out))
+	return session.Unnumbered(p.engine.run(ctx, &c, piece, terms, out))
 }
 
 // describedSink gives a result the columns that were described, whichever path has produced it. The

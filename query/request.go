@@ -1,6 +1,7 @@
 package query
 
 import (
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -9,8 +10,10 @@ import (
 	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/cache"
+	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -82,4 +85,14 @@ type Row struct {
 	Values   []expr.Value
 	Version  log.Offset
 	Position log.Position // that the row includes
+}
+
+// ReadsOnly reports whether none of the statements changes anything. A text that does not parse
+// changes nothing.
+func ReadsOnly(sql string) bool {
+	pieces, err := parse.Split(sql)
+	if err != nil {
+		return true
+	}
+	return !slices.ContainsFunc(pieces, func(p parse.Piece) bool { return !classify.ReadsOnly(p) })
 }

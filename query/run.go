@@ -15,8 +15,10 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -28,7 +30,7 @@ func (e *Engine) Run(ctx context.Context, r Request, out Sink) error {
 }
 
 // request runs a request in the transaction block of its session, which may be nil.
-func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) (err error) {
+func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out Sink) (err error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok || caller.Name == "" {
 		return problem.New(problem.Forbidden, "the request has no user")
@@ -42,7 +44,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) (er
 	if r.Timeout <= 0 || e.StatementTimeout > 0 && r.Timeout > e.StatementTimeout {
 		r.Timeout = e.StatementTimeout
 	}
-	cancel := b.canceller()
+	cancel := b.Canceller()
 	if r.Timeout > 0 {
 		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
 		defer cancel()
@@ -53,7 +55,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) (er
 	now := e.Clock.Now()
 	c := &call.Call{
 		Caller: caller, Params: r.Params, Now: now.UnixMicro(), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
-		CatchUp: e.Log.NewCatchUp(), Types: e.Materializer, Local: b.localState(), Timeout: r.Timeout, Describe: r.Describe,
+		CatchUp: e.Log.NewCatchUp(), Types: e.Materializer, Local: b.Local(), Timeout: r.Timeout, Describe: r.Describe,
 		Postgres: r.Postgres, ParamTypes: r.ParamTypes, LiteralStyle: r.LiteralStyle, UserMemory: r.UserMemory,
 	}
 	c.Drawn, c.Caller.Login.Temporary = &c.Local.Drawn, c.Local.Temporary
@@ -69,7 +71,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) (er
 	var tracked *activity.Request
 	if _, translates := r.Task.(*LiveQuery); len(pieces) > 0 && !r.Describe && !translates {
 		client := activity.Client{Owner: activity.OwnerOf(&caller), Interface: cmp.Or(r.Interface, "internal"), Address: caller.Login.Address, ProcessID: c.Local.ProcessID}
-		tracked = b.tracking()
+		tracked = b.Tracking()
 		tracked.Start(e.activity, client, pieces, now, cancel, out)
 		c.Usage, out = &tracked.Usage, tracked
 		defer func() { err = tracked.Finish(err) }()
@@ -83,7 +85,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *block, out Sink) (er
 }
 
 // check finds what is wrong with a batch before any of it runs.
-func (e *Engine) check(ctx context.Context, c *call.Call, b *block, pieces []parse.Piece) error {
+func (e *Engine) check(ctx context.Context, c *call.Call, b *session.Block, pieces []parse.Piece) error {
 	if err := e.checkSyntax(ctx, c, pieces); err != nil || b != nil || c.Describe {
 		return err
 	}
@@ -91,7 +93,7 @@ func (e *Engine) check(ctx context.Context, c *call.Call, b *block, pieces []par
 }
 
 // runAll runs the statements of a batch, whose terms are those of each of them. tracked may be nil.
-func (e *Engine) runAll(ctx context.Context, c *call.Call, b *block, pieces []parse.Piece, terms write.Terms, tracked *activity.Request, out Sink) error {
+func (e *Engine) runAll(ctx context.Context, c *call.Call, b *session.Block, pieces []parse.Piece, terms write.Terms, tracked *activity.Request, out Sink) error {
 	batch := terms.Once
 	for i := 0; i < len(pieces); i++ {
 		tracked.Next(i)
@@ -99,10 +101,10 @@ func (e *Engine) runAll(ctx context.Context, c *call.Call, b *block, pieces []pa
 		x := transaction{call: c, once: terms.Once, pieces: pieces, first: i, last: i, out: out, tracked: tracked}
 		var err error
 		switch word := parse.TransactionWord(pieces[i]); {
-		case c.Describe && (word != "" || b == nil || b.status() == Idle):
+		case c.Describe && (word != "" || b == nil || b.Status() == Idle):
 			err = x.blame(ctx, i, e.run(ctx, c, pieces[i], terms, out))
-		case b != nil && (word != "" || b.status() != Idle):
-			err = x.blame(ctx, i, b.run(ctx, c, pieces[i], terms.Once, out))
+		case b != nil && (word != "" || b.Status() != Idle):
+			err = x.blame(ctx, i, b.Run(ctx, c, pieces[i], terms.Once, out))
 		case word != "":
 			i = lastOf(pieces, i)
 			x.last = i
@@ -156,10 +158,10 @@ func (e *Engine) checkSyntax(ctx context.Context, c *call.Call, pieces []parse.P
 
 // run prepares and executes one statement, again if the catalog changes under it.
 func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
-	if err := checkWritable(c, piece); err != nil {
+	if err := session.CheckWritable(c, piece); err != nil {
 		return err
 	}
-	ctx, c, cancel := withSettings(ctx, c)
+	ctx, c, cancel := session.WithSettings(ctx, c)
 	defer cancel()
 	const attempts = 20
 	for range attempts {
@@ -171,23 +173,8 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 	return problem.New(problem.Overloaded, "the catalog changes too fast").WithHint("try again")
 }
 
-// checkWritable refuses a change in a read-only transaction. A translation is checked instead of its source.
-func checkWritable(c *call.Call, piece parse.Piece) error {
-	m := c.Local.Settings.Modes()
-	switch {
-	case !m.ReadOnly && !m.Repeatable(), c.Describe, c.Postgres, piece.UsesSession(), readsOnly(piece):
-		return nil
-	case m.ReadOnly:
-		return problem.New(problem.ReadOnlyTransaction, "a read-only transaction can neither change nor lock anything")
-	}
-	return errRepeatableWrite
-}
-
-var errRepeatableWrite = problem.New(problem.Unsupported, "the isolation levels REPEATABLE READ and SERIALIZABLE are supported only for reading").
-	WithHint("use READ COMMITTED with SELECT ... FOR UPDATE")
-
 func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
-	if err := e.awaitAccess(ctx, &c.Caller); err != nil {
+	if err := e.freshness.AwaitAccess(ctx, &c.Caller); err != nil {
 		return err
 	}
 	if c.Postgres {
@@ -213,7 +200,7 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 	if cached {
 		st.PlanCache = "hit"
 	}
-	if x := terms.Interactive(); x != nil && isTransactionalDDL(p.Statement) { // it may make several changes
+	if x := terms.Interactive(); x != nil && classify.IsTransactionalDDL(p.Statement) { // it may make several changes
 		return x.Attempt(ctx, func() error { return e.execute(ctx, st, p, terms, out) })
 	}
 	return e.execute(ctx, st, p, terms, out)

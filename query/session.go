@@ -2,183 +2,85 @@ package query
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // Status tells whether a Session is in a transaction.
-type Status int32
+type Status = session.Status
 
-// The values of Status. A Failed transaction accepts only ROLLBACK, ROLLBACK TO and COMMIT.
+// The values of Status.
 const (
-	Idle Status = iota
-	InTransaction
-	Failed
+	Idle          = session.Idle
+	InTransaction = session.InTransaction
+	Failed        = session.Failed
 )
 
-// Session runs the requests of one client, which share settings and transactions. It is safe for
-// concurrent use, and runs one request at a time.
+// Session runs the requests of one client on an Engine. It is safe for concurrent use.
 type Session struct {
-	backend
+	*session.Session
 	engine *Engine
-	status atomic.Int32
-
-	mu       sync.Mutex // held during a request
-	block    block
-	requests int
-	idle     *time.Timer
-	closed   bool
-	watching bool // see watchAdvisory
-
-	rows          func(relation string) []map[string]string
-	dropTemporary func()
 }
 
 // OpenSession returns a new session. Close it when its client has gone.
-func (e *Engine) OpenSession() *Session {
-	local := new(call.Local)
-	s := &Session{engine: e, block: block{engine: e, local: local, tracked: new(activity.Request)}}
-	local.Session = s
-	local.Temporary, s.dropTemporary = e.definitions.ReserveTemporary()
-	s.copySettings()
-	e.backends.add(s)
-	local.ProcessID = s.pid
-	return s
-}
-
-// Configure sets a start-up parameter, to which RESET returns. It must precede Run.
-func (s *Session) Configure(name, value string) error {
-	defer s.publish()
-	return s.block.local.Settings.Configure(name, value, &setting.Context{Postgres: true})
-}
-
-// SetRows sets the source of the relations that describe the connection, as for
-// pgcatalog.View.SessionRows. It must precede Run.
-func (s *Session) SetRows(rows func(relation string) []map[string]string) { s.rows = rows }
-
-// publish updates what can be read without mu. s may be nil.
-func (s *Session) publish() {
-	if s == nil {
-		return
-	}
-	if s.status.Store(int32(s.block.status())); s.visible.Load().Values != s.block.local.Settings.Values {
-		s.copySettings()
-	}
-}
-
-func (s *Session) copySettings() {
-	state := &s.block.local.Settings
-	s.visible.Store(&visibleSettings{state.Values, state.Reported(&setting.Context{Postgres: true, User: s.caller.Name, Admin: s.caller.Admin})})
-}
+func (e *Engine) OpenSession() *Session { return &Session{e.sqlSessions.Open(), e} }
 
 // Run is like Engine.Run, but a transaction can begin in one request and end in a later one.
 func (s *Session) Run(ctx context.Context, r Request, out Sink) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
-		return problem.New(problem.NoTransaction, "the session is closed")
+	return s.Do(ctx, func(b *session.Block) error { return s.engine.request(ctx, r, b, out) })
+}
+
+// Busy suspends the idle timeout of the transaction for a statement that the engine does not run.
+func (s *Session) Busy(ctx context.Context) (done func()) {
+	s.SuspendTimeout()
+	return func() { _ = s.Run(context.WithoutCancel(ctx), Request{}, nil) } // an empty request restarts the timer
+}
+
+// checkLasting refuses a request without a session whose only effect would end with it.
+func checkLasting(c *call.Call, pieces []parse.Piece) error {
+	if len(pieces) != 1 || !pieces[0].UsesSession() || pieces[0].FirstWord() != "set" && pieces[0].FirstWord() != "prepare" {
+		return nil
 	}
-	s.stopTimer()
-	s.active.Store(true)
-	defer s.active.Store(false)
-	lasting := s.block.local.Advisory.Lasting()
-	_, err := s.confirmAdvisory(ctx)
-	if err == nil || !lasting && s.block.failed != nil { // the failed transaction reports it, or ends
-		err = s.engine.request(ctx, r, &s.block, out)
+	parsed, err := parse.Parse(pieces[0])
+	if x, ok := parsed.Statement.(parse.SetSetting); ok && err == nil {
+		_, err = session.Set(new(setting.State), &x, new(setting.Context))
+	}
+	if err != nil && !c.Postgres {
+		return parse.InStatement(pieces[0].WithOriginalPosition(err), 1)
+	}
+	return parse.InStatement(problem.New(problem.Unsupported, "without a session, this statement lasts only until the end of its request").At(1).
+		WithHint("send it together with the statements that need it, or use a session"), 1)
+}
+
+// runLocal runs a statement that uses the state of the session.
+func (e *Engine) runLocal(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
+	parsed, err := parse.Parse(piece)
+	var t result.Table
+	sum := Summary{Position: e.Log.Position()}
+	if err != nil {
+		return err
+	}
+	switch x := parsed.Statement.(type) {
+	case parse.SetSetting:
+		sum.Warnings, err = session.Set(&c.Local.Settings, &x, e.sqlSessions.SettingContext(c))
+	case parse.ShowSetting:
+		t, err = session.Show(&c.Local.Settings, x.Name, e.sqlSessions.SettingContext(c))
+	case parse.Prepare:
+		sum.Params, err = preparer{e, c}.prepare(ctx, x)
+		err = call.Statement{Text: piece.Text()}.Inner(err, x.Statement)
+	case parse.Execute:
+		return preparer{e, c}.execute(ctx, x, terms, out)
+	case parse.Deallocate:
+		err = preparer{e, c}.deallocate(x.Name)
 	}
 	if err != nil {
-		s.block.fail(ctx)
+		return err
 	}
-	s.publish()
-	s.watchAdvisory(ctx)
-	if n, limit := s.requests, setting.Within(s.block.local.Settings.IdleTransaction, s.engine.IdleTransaction); s.block.tx != nil && limit > 0 {
-		s.idle = time.AfterFunc(limit, func() { s.expire(context.WithoutCancel(ctx), n, limit) })
-	}
-	return err
-}
-
-// Abort puts a user's session into a failed transaction, even if it had none.
-func (s *Session) Abort(ctx context.Context, user string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stopTimer()
-	s.block.abort(ctx, errFailed)
-	s.block.user = user
-	s.publish()
-}
-
-// Fail records an error that the engine has not seen, as if a statement had failed.
-func (s *Session) Fail(ctx context.Context) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.block.fail(ctx)
-	s.publish()
-}
-
-// Status returns the status after the last request.
-func (s *Session) Status() Status { return Status(s.status.Load()) }
-
-// Close waits for a running request, rolls back an open transaction, and releases the locks and
-// temporary objects. It is idempotent.
-func (s *Session) Close(ctx context.Context) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stopTimer()
-	s.block.end(ctx)
-	s.block.local.Advisory.UnlockAll(ctx)
-	s.dropTemporary()
-	s.engine.backends.CompareAndDelete(s.pid, s)
-	s.closed = true
-	s.status.Store(int32(Idle))
-}
-
-func (s *Session) stopTimer() {
-	if s.requests++; s.idle != nil {
-		s.idle.Stop()
-	}
-}
-
-// expire aborts the transaction, unless another request has begun.
-func (s *Session) expire(ctx context.Context, requests int, limit time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.requests == requests {
-		s.block.abort(ctx, problem.New(problem.IdleTransaction, "the transaction was rolled back, because it was idle for %s", limit).
-			WithHint("limits.idle_transaction and idle_in_transaction_session_timeout set this time"))
-		s.publish()
-	}
-}
-
-// openTransactions counts the interactive transactions of each user on this node.
-type openTransactions struct {
-	mu     sync.Mutex
-	byUser map[string]int
-}
-
-// add counts a transaction until the returned function is called. A limit of 0 is none.
-func (o *openTransactions) add(c *call.Call, limit int) (remove func(), err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	user := c.Caller.Name
-	if limit > 0 && o.byUser[user] >= limit {
-		return nil, problem.New(problem.RateLimited, "user %q already has %d open transactions on this node", user, limit).
-			WithHint("end one, or raise limits.transactions").RetryIn(time.Second)
-	}
-	if o.byUser == nil {
-		o.byUser = map[string]int{}
-	}
-	o.byUser[user]++
-	return func() {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		if o.byUser[user]--; o.byUser[user] == 0 {
-			delete(o.byUser, user)
-		}
-	}, nil
+	return t.Send(out, sum)
 }

@@ -137,7 +137,7 @@ func (p *postgres) runEffect(ctx context.Context, name string, args []expr.Value
 }
 
 func (p *postgres) signalBackend(pid int64, fatal error) (expr.Value, error) {
-	found, err := p.signal(pid, fatal)
+	found, err := p.engine.sqlSessions.Signal(p.Call, pid, fatal)
 	if !found {
 		p.warnings = []string{fmt.Sprintf("PID %d is not a connection of this node", pid)}
 	}
@@ -145,7 +145,7 @@ func (p *postgres) signalBackend(pid int64, fatal error) (expr.Value, error) {
 }
 
 func (p *postgres) currentSetting(args []expr.Value) (expr.Value, error) {
-	text, err := p.Local.Settings.Show(args[0].Str(), p.engine.settingContext(p.Call))
+	text, err := p.Local.Settings.Show(args[0].Str(), p.engine.sqlSessions.SettingContext(p.Call))
 	if missingOK := len(args) > 1 && args[1].Bool(); missingOK && problem.Is(err, problem.UnknownSetting) {
 		return expr.Value{}, nil
 	}
@@ -163,8 +163,10 @@ func (p *postgres) setConfig(name, value, local expr.Value) (none expr.Value, _ 
 	if !value.IsNull() {
 		x.Values = []string{value.Str()}
 	}
-	if _, err := p.Local.Settings.Set(x, p.engine.settingContext(p.Call)); err != nil {
+	if _, err := p.Local.Settings.Set(x, p.engine.sqlSessions.SettingContext(p.Call)); err != nil {
 		return none, err
 	}
 	return p.currentSetting([]expr.Value{name})
 }
+
+var errTerminated = problem.New(problem.Cancelled, "terminating connection due to administrator command").WithState("57P01")

@@ -2,11 +2,9 @@ package query
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
@@ -16,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
-	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 )
@@ -74,46 +71,6 @@ func advisoryRows(a *lock.Advisory, pid uint32) (rows []map[string]string) {
 		})
 	}
 	return rows
-}
-
-// confirmAdvisory returns the epoch of the session's advisory locks. If they are lost, it aborts the
-// transaction. It also ends the connection if a lock was to outlast that, because PostgreSQL's clients
-// assume that they hold a lock while they are connected. s may be nil, and is otherwise locked.
-func (s *Session) confirmAdvisory(ctx context.Context) (epoch string, err error) {
-	if s == nil || !s.block.local.Advisory.Active() {
-		return "", nil
-	}
-	lasting := s.block.local.Advisory.Lasting()
-	if epoch, err = s.block.local.Advisory.Confirm(ctx); !errors.Is(err, lock.ErrAdvisoryLost) {
-		return epoch, call.AsProblem(ctx, err)
-	}
-	if s.block.tx != nil {
-		s.block.abort(ctx, err)
-	}
-	if lasting && s.interrupt != nil {
-		s.interrupt(err)
-	}
-	return "", err
-}
-
-// watchAdvisory confirms the locks of a connection while it is idle. The caller holds mu.
-func (s *Session) watchAdvisory(ctx context.Context) {
-	if s.watching || s.interrupt == nil || !s.block.local.Advisory.Active() {
-		return
-	}
-	s.watching = true
-	ctx = context.WithoutCancel(ctx)
-	var check func()
-	check = func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.watching = !s.closed && s.block.local.Advisory.Active(); s.watching {
-			_, _ = s.confirmAdvisory(ctx) // the connection or the transaction receives the error
-			s.publish()
-			time.AfterFunc(time.Second, check)
-		}
-	}
-	time.AfterFunc(time.Second, check)
 }
 
 // Modes of pg.LockStmt.

@@ -32,7 +32,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		}
 	}
 	if write.Needs(p.Statement) != 0 {
-		if err := e.refreshCatalog(ctx, &st.Caller); err != nil {
+		if err := e.freshness.RefreshCatalog(ctx, &st.Caller); err != nil {
 			return err
 		}
 	} else if err := e.CheckCaller(&st.Caller); err != nil {
@@ -75,8 +75,8 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		e.noteRefusal(st, p.Statement, err)
 		return err
 	}
-	if terms.Transaction == nil && e.outdatesWrites(p.Statement) {
-		e.awaitOutdatedWrites(ctx)
+	if terms.Transaction == nil && e.freshness.OutdatesWrites(p.Statement) {
+		e.freshness.AwaitOutdatedWrites(ctx)
 	}
 	if sum.PlanCache = st.PlanCache; sum.Position.IsZero() {
 		sum.Position = e.Log.Position()
@@ -210,13 +210,4 @@ func (e *Engine) show(ctx context.Context, st call.Statement, x parse.Show, term
 		return e.showGroups(ctx, st)
 	}
 	return e.descriptions.Show(ctx, st, x, terms.Changes())
-}
-
-func mayBeInTransaction(st parse.Statement) bool {
-	switch st.(type) {
-	case parse.Select, parse.Decode, parse.Insert, parse.Update, parse.Delete, parse.Merge, parse.Truncate, parse.Explain, parse.Show, parse.ShowCreate, parse.Describe,
-		parse.KillQuery:
-		return true
-	}
-	return false
 }

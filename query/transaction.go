@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -76,7 +77,9 @@ func (x transaction) blame(ctx context.Context, i int, err error) error {
 }
 
 // needsLocks reports whether a statement requires an interactive transaction.
-func needsLocks(p parse.Piece) bool { return parse.TransactionWord(p) != "" || p.Locks() || isDDL(p) }
+func needsLocks(p parse.Piece) bool {
+	return parse.TransactionWord(p) != "" || p.Locks() || classify.IsDDL(p)
+}
 
 // transact runs the statements of a transaction. They are one entry of the log, all or nothing.
 // They run again if another client changes a row that the transaction has changed or searched for.
@@ -112,11 +115,11 @@ func (e *Engine) runIn(ctx context.Context, x transaction, tx *write.Transaction
 // transactLocking runs a complete transaction, or a single statement, as an interactive transaction.
 // It holds the results until the commit has succeeded.
 func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
-	b, held := &block{engine: e, local: x.call.Local}, new(result.Buffer)
-	defer b.end(ctx)
+	b, held := e.sqlSessions.NewBlock(x.call.Local), new(result.Buffer)
+	defer b.End(ctx)
 	err := e.refuseRepeated(ctx, x)
 	if err == nil && x.first == x.last {
-		err = b.begin(ctx, x.call, b.local.Settings.Modes())
+		err = b.Begin(ctx, x.call, x.call.Local.Settings.Modes())
 	}
 	if err != nil {
 		return x.blame(ctx, x.first, err)
@@ -125,12 +128,12 @@ func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
 	x.once.OnReplay = func() { replayed = true }
 	for i := x.first; i <= x.last; i++ {
 		x.tracked.Advance(i)
-		if err := b.run(ctx, x.call, x.pieces[i], x.once, held); err != nil {
+		if err := b.Run(ctx, x.call, x.pieces[i], x.once, held); err != nil {
 			return x.blame(ctx, i, err)
 		}
 	}
 	if x.first == x.last {
-		err = b.commit(ctx, x.call, x.once, new(Summary))
+		err = b.Commit(ctx, x.call, x.once, new(Summary))
 	}
 	if replayed { // the results may be those of another execution
 		err = errRepeated
@@ -158,4 +161,20 @@ func (e *Engine) refuseRepeated(ctx context.Context, x transaction) error {
 	x.once.Note(r.WriteReceipt)
 	x.once.Pass()
 	return errRepeated
+}
+
+// checkInTransaction returns an error if a statement cannot run in its transaction, if it has one.
+func checkInTransaction(st parse.Statement, terms write.Terms) error {
+	x := terms.Interactive()
+	if terms.Transaction == nil || classify.MayBeInTransaction(st) || x != nil && classify.IsTransactionalDDL(st) {
+		return x.Changes().Settle()
+	}
+	return problem.New(problem.Unsupported, "this statement cannot be part of a transaction").At(1).
+		WithHint("run it before BEGIN or after COMMIT")
+}
+
+// usesSettings reports whether x may change the session, or has timeouts that apply to each statement.
+func (x transaction) usesSettings() bool {
+	s := &x.call.Local.Settings
+	return x.call.Postgres || s.LockTimeout > 0 || s.StatementTimeout > 0 || slices.ContainsFunc(x.pieces[x.first:x.last], parse.Piece.UsesSession)
 }

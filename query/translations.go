@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/session"
 )
 
 // translation is a statement in PostgreSQL's dialect that is ready to run.
@@ -111,7 +112,7 @@ func (p *postgres) translateText(piece parse.Piece, text string) (t *translation
 	t.constants = p.constants
 	pieces, err := parse.Split(t.SQL)
 	if err != nil {
-		return nil, unnumbered(err)
+		return nil, session.Unnumbered(err)
 	}
 	if t.columns = postgresColumns(t.Columns); len(pieces) > 0 {
 		t.piece = pieces[0].WithNormalForm()

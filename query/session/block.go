@@ -1,4 +1,4 @@
-package query
+package session
 
 import (
 	"context"
@@ -10,15 +10,16 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/setting"
 	"kalamlog.dev/kalam/query/write"
 )
 
-// block is the state of an interactive transaction from BEGIN to its end, as SQL defines it.
-type block struct {
-	engine  *Engine
+// Block is the state of an interactive transaction from BEGIN to its end, as SQL defines it.
+type Block struct {
+	manager *Manager
 	local   *call.Local
 	cancel  context.CancelFunc // of the connection's running statement, or nil
 	tracked *activity.Request  // reused by the requests of a session
@@ -45,15 +46,16 @@ type savepoint struct {
 var errFailed = problem.New(problem.FailedTransaction, "an earlier statement of the transaction has failed").
 	WithHint("run ROLLBACK or ROLLBACK TO SAVEPOINT")
 
-// localState returns the state of b's session, or a new one if b is nil.
-func (b *block) localState() *call.Local {
+// Local returns the state of b's session, or a new one if b is nil.
+func (b *Block) Local() *call.Local {
 	if b == nil {
 		return &call.Local{ProcessID: newProcessID()}
 	}
 	return b.local
 }
 
-func (b *block) status() Status {
+// Status reports whether b has a transaction, and whether that has failed.
+func (b *Block) Status() Status {
 	switch {
 	case b.failed != nil:
 		return Failed
@@ -63,10 +65,10 @@ func (b *block) status() Status {
 	return Idle
 }
 
-// run runs a statement of the transaction, or one that controls it. After an error, the caller must
-// call fail or end.
-func (b *block) run(ctx context.Context, c *call.Call, piece parse.Piece, once write.Once, out Sink) error {
-	if b.status() != Idle && c.Caller.Name != b.user {
+// Run runs a statement of the transaction, or one that controls it. After an error, the caller must
+// call fail or End.
+func (b *Block) Run(ctx context.Context, c *call.Call, piece parse.Piece, once write.Once, out result.Sink) error {
+	if b.Status() != Idle && c.Caller.Name != b.user {
 		return problem.New(problem.Forbidden, "the transaction belongs to another user")
 	}
 	if parse.TransactionWord(piece) == "" {
@@ -77,40 +79,40 @@ func (b *block) run(ctx context.Context, c *call.Call, piece parse.Piece, once w
 		return err
 	}
 	x, _ := parsed.Statement.(parse.Transaction)
-	var sum Summary
+	var sum result.Summary
 	if err := b.control(ctx, c, x, once, &sum); err != nil {
 		return err
 	}
 	if sum.Position.IsZero() {
-		sum.Position = b.engine.Log.Position()
+		sum.Position = b.manager.Log.Position()
 	}
 	return result.Table{}.Send(out, sum)
 }
 
-func (b *block) statement(ctx context.Context, c call.Call, piece parse.Piece, out Sink) error {
+func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, out result.Sink) error {
 	if b.failed != nil {
 		return b.failed
 	}
-	c.Now, c.CatchUp = b.now, b.engine.Log.NewCatchUp() // each statement sees all earlier commits
+	c.Now, c.CatchUp = b.now, b.manager.Log.NewCatchUp() // each statement sees all earlier commits
 	if err := c.CatchUp.Wait(ctx); err != nil {
 		return err
 	}
-	if !isSessionCommand(piece) {
+	if !classify.IsSessionCommand(piece) {
 		if err := b.takeSnapshot(); err != nil {
 			return err
 		}
 	}
 	c.Definitions, c.Snapshot = b.tx, b.snapshot
 	defer func() { b.tx.EndStatement() }()
-	return b.engine.run(ctx, &c, piece, b.tx.Terms(&c), out)
+	return b.manager.Run(ctx, &c, piece, b.tx.Terms(&c), out)
 }
 
 // takeSnapshot precedes each query. It fixes the isolation level, and the snapshot if that needs one.
-func (b *block) takeSnapshot() error {
+func (b *Block) takeSnapshot() error {
 	if b.local.Settings.FixIsolation(); b.snapshot != nil || !b.local.Settings.Modes().Repeatable() {
 		return nil
 	}
-	v, err := b.engine.Materializer.View()
+	v, err := b.manager.Materializer.View()
 	if err != nil {
 		return err
 	}
@@ -118,11 +120,11 @@ func (b *block) takeSnapshot() error {
 	return nil
 }
 
-func (b *block) control(ctx context.Context, c *call.Call, x parse.Transaction, once write.Once, sum *Summary) error {
+func (b *Block) control(ctx context.Context, c *call.Call, x parse.Transaction, once write.Once, sum *result.Summary) error {
 	ends := x.Word == parse.CommitWord || x.Word == parse.RollbackWord
-	switch idle := b.status() == Idle; {
+	switch idle := b.Status() == Idle; {
 	case idle && x.Word == parse.BeginWord:
-		return b.begin(ctx, c, b.local.Settings.Modes().With(x))
+		return b.Begin(ctx, c, b.local.Settings.Modes().With(x))
 	case idle && (ends && !x.Chain || x.Word == parse.SetConstraintsWord || c.Postgres && x.Word == parse.SetModesWord):
 		sum.Warnings = []string{result.NoTransactionWarning}
 	case idle:
@@ -142,10 +144,11 @@ func (b *block) control(ctx context.Context, c *call.Call, x parse.Transaction, 
 	return nil
 }
 
-func (b *block) begin(ctx context.Context, c *call.Call, modes setting.Modes) error {
-	tx, err := b.engine.writes.Begin(ctx, c)
+// Begin starts a transaction in an idle block.
+func (b *Block) Begin(ctx context.Context, c *call.Call, modes setting.Modes) error {
+	tx, err := b.manager.Writes.Begin(ctx, c)
 	if err == nil {
-		b.uncount, err = b.engine.open.add(c, b.engine.MaxTransactions)
+		b.uncount, err = b.manager.open.add(c, b.manager.MaxTransactions)
 	}
 	if err == nil {
 		b.tx, b.user, b.now = tx, c.Caller.Name, c.Now
@@ -155,25 +158,26 @@ func (b *block) begin(ctx context.Context, c *call.Call, modes setting.Modes) er
 }
 
 // finish runs COMMIT or ROLLBACK. The transaction ends even if it fails.
-func (b *block) finish(ctx context.Context, c *call.Call, x parse.Transaction, once write.Once, sum *Summary) (err error) {
+func (b *Block) finish(ctx context.Context, c *call.Call, x parse.Transaction, once write.Once, sum *result.Summary) (err error) {
 	if x.Word == parse.CommitWord {
-		err = b.commit(lock.WithTimeout(ctx, b.local.Settings.LockTimeout), c, once, sum)
+		err = b.Commit(lock.WithTimeout(ctx, b.local.Settings.LockTimeout), c, once, sum)
 		b.local.Settings.End(err == nil)
 	}
-	if b.end(ctx); err == nil && x.Chain {
-		return b.begin(ctx, c, b.local.Settings.LastModes())
+	if b.End(ctx); err == nil && x.Chain {
+		return b.Begin(ctx, c, b.local.Settings.LastModes())
 	}
 	return err
 }
 
-func (b *block) commit(ctx context.Context, c *call.Call, once write.Once, sum *Summary) error {
+// Commit commits the transaction and sets the position of sum. End must follow it.
+func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *result.Summary) error {
 	if problem.Is(b.failed, problem.FailedTransaction) {
 		return problem.New(problem.FailedTransaction, "the transaction was rolled back, because one of its statements had failed")
 	}
 	if b.failed != nil {
 		return b.failed
 	}
-	if err := b.engine.refreshCatalog(ctx, &c.Caller); err != nil {
+	if err := b.manager.Freshness.RefreshCatalog(ctx, &c.Caller); err != nil {
 		return err
 	}
 	defines := b.tx.Catalog().IsPrivate()
@@ -182,14 +186,14 @@ func (b *block) commit(ctx context.Context, c *call.Call, once write.Once, sum *
 	}
 	receipt, err := b.tx.Commit(ctx, c, once)
 	if defines && err == nil { // Commit has released the locks, for which those writes may wait
-		b.engine.awaitOutdatedWrites(ctx)
+		b.manager.Freshness.AwaitOutdatedWrites(ctx)
 	}
 	sum.Position = receipt.Position
 	return err
 }
 
 // prepareCommit does the work that was deferred until the end of the transaction.
-func (b *block) prepareCommit(ctx context.Context, c *call.Call) error {
+func (b *Block) prepareCommit(ctx context.Context, c *call.Call) error {
 	if a := b.local.Advisory; a.Active() {
 		ctx = lock.WithPartner(ctx, a.ID())
 	}
@@ -197,13 +201,12 @@ func (b *block) prepareCommit(ctx context.Context, c *call.Call) error {
 	if err == nil && len(b.local.DropAtCommit) > 0 {
 		c = new(*c)
 		c.Definitions = b.tx
-		err = b.engine.dropAtCommit(ctx, c, b.tx.Terms(c))
+		err = b.manager.DropAtCommit(ctx, c, b.tx.Terms(c))
 	}
 	if err != nil {
 		return err
 	}
-	session, _ := b.local.Session.(*Session)
-	epoch, err := session.confirmAdvisory(ctx)
+	epoch, err := Of(b.local).confirmAdvisory(ctx)
 	if err == nil {
 		b.tx.ExpectEpoch(epoch)
 	}
@@ -216,7 +219,7 @@ const (
 	maxSavepointBytes = 64 << 20
 )
 
-func (b *block) save(name string) error {
+func (b *Block) save(name string) error {
 	l := b.local
 	l.Settings.FixIsolation()
 	s := savepoint{Savepoint: b.tx.Savepoint(), name: strings.Clone(name), settings: l.Settings, advisory: l.Advisory.Mark(), dropAtCommit: len(l.DropAtCommit)}
@@ -235,7 +238,7 @@ func (b *block) save(name string) error {
 }
 
 // adjust runs SET TRANSACTION, SAVEPOINT, RELEASE or ROLLBACK TO.
-func (b *block) adjust(ctx context.Context, x parse.Transaction) error {
+func (b *Block) adjust(ctx context.Context, x parse.Transaction) error {
 	switch x.Word {
 	case parse.SetModesWord, parse.BeginWord:
 		return b.local.Settings.SetModes(b.local.Settings.Modes().With(x))
@@ -257,7 +260,7 @@ func (b *block) adjust(ctx context.Context, x parse.Transaction) error {
 }
 
 // undo returns to the last savepoint.
-func (b *block) undo(ctx context.Context) error {
+func (b *Block) undo(ctx context.Context) error {
 	s := &b.savepoints[len(b.savepoints)-1]
 	b.local.Settings.RollbackTo(s.settings)
 	b.local.Advisory.ReleaseFrom(ctx, s.advisory)
@@ -270,9 +273,9 @@ func (b *block) undo(ctx context.Context) error {
 }
 
 // fail records an error. As in PostgreSQL, the locks since the last savepoint are released at once.
-func (b *block) fail(ctx context.Context) {
+func (b *Block) fail(ctx context.Context) {
 	switch {
-	case b.status() != InTransaction:
+	case b.Status() != InTransaction:
 	case len(b.savepoints) == 0:
 		b.abort(ctx, errFailed)
 	case b.undo(ctx) == nil:
@@ -281,7 +284,7 @@ func (b *block) fail(ctx context.Context) {
 }
 
 // abort frees the transaction. Statements fail with cause until the client ends it.
-func (b *block) abort(ctx context.Context, cause error) {
+func (b *Block) abort(ctx context.Context, cause error) {
 	if b.tx != nil {
 		b.tx.Rollback(ctx)
 		b.uncount()
@@ -293,5 +296,22 @@ func (b *block) abort(ctx context.Context, cause error) {
 	b.tx, b.savepoints, b.failed = nil, nil, cause
 }
 
-// end rolls back whatever is not committed.
-func (b *block) end(ctx context.Context) { b.abort(ctx, nil) }
+// End rolls back whatever is not committed.
+func (b *Block) End(ctx context.Context) { b.abort(ctx, nil) }
+
+// Canceller returns the function that cancels a request of b's connection, which saves a context for
+// each request. It returns nil if there is no connection.
+func (b *Block) Canceller() context.CancelFunc {
+	if b == nil {
+		return nil
+	}
+	return b.cancel
+}
+
+// Tracking returns an unused activity.Request. b may be nil.
+func (b *Block) Tracking() *activity.Request {
+	if b == nil {
+		return new(activity.Request)
+	}
+	return b.tracked
+}

@@ -1,4 +1,4 @@
-package query
+package session
 
 import (
 	"cmp"
@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/activity"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/setting"
@@ -61,7 +62,7 @@ func (b *backends) add(s *Session) {
 // statement and, if fatal is not nil, ends the connection with that error.
 func (s *Session) Connect(caller identity.Caller, address string, interrupt func(fatal error)) {
 	s.backend.mu.Lock()
-	s.caller, s.address, s.interrupt, s.started = caller, address, interrupt, clock.Micros(s.engine.Clock)
+	s.caller, s.address, s.interrupt, s.started = caller, address, interrupt, clock.Micros(s.manager.Clock)
 	s.backend.mu.Unlock()
 	s.block.cancel = func() { interrupt(nil) }
 	s.copySettings()
@@ -82,8 +83,8 @@ func (b *backend) Sends(level string) bool { return b.visible.Load().Sends(level
 // Reported returns the settings whose changes PostgreSQL's protocol reports. The map is immutable.
 func (b *backend) Reported() map[string]string { return b.visible.Load().reported }
 
-// record notes the start of a statement. It omits the text of those that can contain secrets.
-func (b *backend) record(piece parse.Piece, now int64) {
+// Record notes the start of a statement. It omits the text of those that can contain secrets.
+func (b *backend) Record(piece parse.Piece, now int64) {
 	const longest = 1024
 	text := piece.Text()
 	if word := piece.FirstWord(); word == "create" || word == "alter" || word == "execute" || word == "explain" || word == "purge" {
@@ -95,48 +96,46 @@ func (b *backend) record(piece parse.Piece, now int64) {
 }
 
 // controls reports whether the caller may see and interrupt s, whose backend is locked.
-func (p *postgres) controls(s *Session) bool {
-	return s == p.session() || activity.OwnerOf(&s.caller).Allows(&p.Caller)
+func controls(c *call.Call, s *Session) bool {
+	return s == Of(c.Local) || activity.OwnerOf(&s.caller).Allows(&c.Caller)
 }
 
-var errTerminated = problem.New(problem.Cancelled, "terminating connection due to administrator command").WithState("57P01")
-
-// signal interrupts a connection or a running request of this node, and reports whether it exists.
-func (p *postgres) signal(pid int64, fatal error) (bool, error) {
-	found, _ := p.engine.backends.Load(uint32(pid))
+// Signal interrupts a connection or a running request of this node, and reports whether it exists.
+func (m *Manager) Signal(c *call.Call, pid int64, fatal error) (bool, error) {
+	found, _ := m.backends.Load(uint32(pid))
 	s, _ := found.(*Session)
 	var interrupt func(error)
 	var allowed bool
 	if s != nil {
 		s.backend.mu.Lock()
-		interrupt, allowed = s.interrupt, p.controls(s)
+		interrupt, allowed = s.interrupt, controls(c, s)
 		s.backend.mu.Unlock()
 	}
 	if interrupt == nil {
-		return p.engine.activity.Kill(&p.Caller, func(r activity.Running) bool { return int64(r.ProcessID) == pid }), nil
+		return m.Activity.Kill(&c.Caller, func(r activity.Running) bool { return int64(r.ProcessID) == pid }), nil
 	}
 	if !allowed {
 		return false, problem.New(problem.Forbidden, "only administrators can interrupt the sessions of other users")
 	}
-	if interrupt(fatal); s == p.session() {
+	if interrupt(fatal); s == Of(c.Local) {
 		return true, cmp.Or[error](fatal, problem.New(problem.Cancelled, "canceling statement due to user request"))
 	}
 	return true, nil
 }
 
-// activity returns the rows of pg_stat_activity: the connections, and the running statements of the
+// ActivityRows returns the rows of pg_stat_activity: the connections, and the running statements of the
 // other interfaces.
-func (p *postgres) activity() []map[string]string {
+func (m *Manager) ActivityRows(c *call.Call) []map[string]string {
 	rows := map[uint32]map[string]string{}
-	for _, found := range p.engine.backends.Range {
+	for _, found := range m.backends.Range {
 		s, _ := found.(*Session)
 		s.backend.mu.Lock()
-		if s.interrupt != nil && p.controls(s) {
+		if s.interrupt != nil && controls(c, s) {
 			rows[s.pid] = s.row(s.Status())
 		}
 		s.backend.mu.Unlock()
 	}
-	for _, r := range p.engine.activity.Running(&p.Caller) {
+	for _, r := range m.Activity.Running(&c.Caller) {
 		row, started := rows[r.ProcessID], expr.IntOf(expr.TimestampTZ, r.Started.UnixMicro()).String()
 		if row == nil {
 			row = activityRow(r.ProcessID, r.Owner.Name, r.Interface, started)
