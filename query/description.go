@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/define"
@@ -16,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/topic"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -93,19 +95,19 @@ func (p preparer) columns(ctx context.Context, st call.Statement, statement pars
 		return t.Columns, err
 	case parse.Decode:
 		columns, err := p.engine.reads.Describe(ctx, st.Call, x.Query.Text)
-		return decodedColumns(columns), st.Inner(err, x.Query.Text)
+		return topic.DecodedColumns(columns), st.Inner(err, x.Query.Text)
 	case parse.Take:
 		return p.engine.writes.DescribeTake(st, x)
 	case parse.CreateToken:
 		return define.TokenColumns, nil
 	case parse.RepairTable:
-		return repairColumns, nil
+		return admin.RepairColumns, nil
 	case parse.CheckStorage:
-		return storageCheckColumns, nil
+		return admin.StorageCheckColumns, nil
 	case parse.ResetOffsets:
 		return describe.Offsets(nil).Columns, nil
 	case parse.FlushTable, parse.CompactTable, parse.Purge:
-		return jobResult("").Columns, nil
+		return admin.JobResult("").Columns, nil
 	case parse.ExecuteAs, parse.Subscribe:
 		return nil, problem.New(problem.Unsupported, "this statement cannot be described without running it").At(1)
 	}

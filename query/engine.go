@@ -25,7 +25,7 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/activity"
-	"kalamlog.dev/kalam/query/broker"
+	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/describe"
@@ -36,23 +36,10 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/topic"
 	"kalamlog.dev/kalam/query/txbudget"
 	"kalamlog.dev/kalam/query/write"
 )
-
-// Jobs is what the engine needs of the flusher.
-type Jobs interface {
-	// Flush starts a flush of t, or answers with the one that runs. It returns the job's id.
-	Flush(ctx context.Context, t *catalog.Table) (string, error)
-	// Repair replaces lost data files, waits for the job, and describes what it has given up.
-	Repair(ctx context.Context, t *catalog.Table, acceptLoss bool) (id, lost string, err error)
-	// Compact is like Flush for a compaction.
-	Compact(ctx context.Context, t *catalog.Table) (string, error)
-	// Purge starts or previews a job that erases versions of rows.
-	Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.PurgeReport, error)
-	// Kill cancels a job; *problem.Error UnknownJob or Forbidden. restricted is false for an administrator.
-	Kill(ctx context.Context, id string, restricted bool) error
-}
 
 // Options configures an Engine. Zero means default.
 type Options struct {
@@ -62,7 +49,7 @@ type Options struct {
 	// for generated ids; one generator a node, default that of node 1
 	IDs *catalog.IDs
 	// may be set later by SetJobs, if the flusher is made after the engine
-	Jobs Jobs
+	Jobs admin.Jobs
 	// required: data files' paths are relative to it
 	DataDir string
 	// gets data files that are not in DataDir yet; default they always are
@@ -70,7 +57,7 @@ type Options struct {
 	// by another node's copy; default there is no other node
 	ReplaceFile func(ctx context.Context, damaged manifest.File) error
 	// reads data files in storages; nil: there are none
-	Remote Remote
+	Remote admin.Remote
 	// is told who acts for whom; nil: nobody is
 	Audit *audit.Log
 	// default the machine's
@@ -183,10 +170,10 @@ type Engine struct {
 	policies     *policy.Engine
 	freshness    *freshness.Guard
 	sqlSessions  *session.Manager
+	admin        *admin.Engine
+	topics       *topic.Engine
 	statements   *prometheus.CounterVec // by the way they took
 	unflushed    *prometheus.CounterVec // changes, by when they were read
-	jobs         atomic.Pointer[Jobs]
-	kafka        atomic.Pointer[broker.Broker]
 	budget       *txbudget.Budget
 	activity     *activity.Tracker
 	stopLocks    func()
@@ -261,10 +248,12 @@ func (e *Engine) connect() {
 		Log: e.Log, Materializer: e.Materializer, Clock: e.Clock, Writes: e.writes, Definitions: e.definitions, Freshness: e.freshness,
 		Activity: e.activity, Run: e.run, MaxTransactions: e.MaxTransactions, IdleTransaction: e.IdleTransaction,
 	}
+	e.admin = &admin.Engine{Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Audit: e.Audit, Remote: e.Remote}
+	e.topics = &topic.Engine{Reads: e.reads, Definitions: e.definitions}
 }
 
 // SetJobs sets the flusher that runs FLUSH TABLE and KILL JOB.
-func (e *Engine) SetJobs(j Jobs) { e.jobs.Store(&j) }
+func (e *Engine) SetJobs(j admin.Jobs) { e.admin.SetJobs(j) }
 
 // Policies tells which rows of a table a caller may see and write.
 func (e *Engine) Policies() *policy.Engine { return e.policies }
@@ -313,4 +302,10 @@ func (e *Engine) Close() error {
 // demoted. A request may be long, and a node may have applied that only after it arrived.
 func (e *Engine) CheckCaller(caller *identity.Caller) error {
 	return e.policies.Confirm(caller)
+}
+
+// Erase removes old rows of the selected tables from DuckDB and its temporary files. It waits for the
+// running queries.
+func (e *Engine) Erase(ctx context.Context, selects func(log.TableID) bool) error {
+	return e.reads.Erase(ctx, selects)
 }

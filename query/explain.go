@@ -27,7 +27,7 @@ func (e *Engine) explain(ctx context.Context, st call.Statement, x parse.Explain
 		if err == nil && x.Analyze {
 			err = e.analyze(ctx, inner, x.Of, terms, &told)
 		} else if purge, ok := x.Of.(parse.Purge); ok {
-			err = e.explainPurge(ctx, inner, purge, &told)
+			err = e.admin.ExplainPurge(ctx, inner, purge, &told)
 		}
 		if err != nil {
 			return st.Inner(err, inner.Text)

@@ -7,8 +7,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/describe"
 )
 
@@ -50,4 +52,14 @@ func (e *Engine) caches(c *catalog.Catalog) []describe.Cache {
 		{Name: "past results", Counts: &past},
 		{Name: "sessions", Entries: e.sessions.Len(c, clock.Micros(e.Clock)), Capacity: e.MaxRegistrations, Counts: &e.sessions.Counts},
 	}
+}
+
+// clearCache forgets all plans and registrations. What runs is not disturbed.
+func (e *Engine) clearCache(st call.Statement) error {
+	if !st.Caller.Admin {
+		return problem.New(problem.Forbidden, "only administrators clear the caches")
+	}
+	e.reads.Plans.Clear()
+	e.sessions.Clear()
+	return nil
 }

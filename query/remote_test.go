@@ -9,11 +9,12 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/query/admin"
 )
 
 // linkedRemote treats all data files as remote. They are readable only while they are pinned.
 type linkedRemote struct {
-	Remote
+	admin.Remote
 	dir string
 
 	mu   sync.Mutex

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
 )
@@ -128,7 +129,7 @@ func (p *postgres) runEffect(ctx context.Context, name string, args []expr.Value
 	case "pg_terminate_backend":
 		return p.signalBackend(args[0].Int(), errTerminated)
 	case "pg_stat_statements_reset":
-		return void, clearStatistics(p.engine.activity, p.Caller, args...)
+		return void, admin.ClearStatistics(p.engine.activity, p.Caller, args...)
 	case "pg_advisory_unlock_all":
 		p.Local.Advisory.UnlockAll(ctx)
 		return void, nil

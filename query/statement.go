@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/parse"
@@ -47,7 +48,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 	case parse.Select:
 		return e.reads.Run(ctx, st, p.Query, terms.Changes(), out)
 	case parse.Decode:
-		return e.decode(ctx, st, p.Query, terms, out)
+		return e.topics.Decode(ctx, st, p.Query, terms, out)
 	case parse.Insert:
 		return e.writes.Insert(ctx, st, terms, x, out)
 	case parse.Update:
@@ -167,11 +168,11 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	case parse.DropStorage:
 		sum, err = e.definitions.DropStorage(ctx, st, once, x)
 	case parse.CheckStorage:
-		t, err = e.checkStorage(ctx, st, x)
+		t, err = e.admin.CheckStorage(ctx, st, x)
 	case parse.CreateTopic:
-		sum, err = e.createTopic(ctx, st, once, x)
+		sum, err = e.topics.Create(ctx, st, once, x)
 	case parse.ResetOffsets:
-		t, err = e.resetOffsets(ctx, st, x)
+		t, err = e.topics.ResetOffsets(ctx, st, x)
 	case parse.Show:
 		t, err = e.show(ctx, st, x, terms)
 	case parse.ShowCreate:
@@ -179,21 +180,21 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	case parse.Describe:
 		t, err = e.descriptions.Describe(st, x.Table)
 	case parse.FlushTable:
-		t, err = e.startJob(ctx, st, x.Table, Jobs.Flush)
+		t, err = e.admin.StartJob(ctx, st, x.Table, admin.Jobs.Flush)
 	case parse.RepairTable:
-		t, err = e.repairTable(ctx, st, x)
+		t, err = e.admin.RepairTable(ctx, st, x)
 	case parse.CompactTable:
-		t, err = e.startJob(ctx, st, x.Table, Jobs.Compact)
+		t, err = e.admin.StartJob(ctx, st, x.Table, admin.Jobs.Compact)
 	case parse.Purge:
-		t, sum, err = e.purge(ctx, st, once, x)
+		t, sum, err = e.admin.Purge(ctx, st, once, x)
 	case parse.KillJob:
-		sum, err = e.killJob(ctx, st, x)
+		sum, err = e.admin.KillJob(ctx, st, x)
 	case parse.KillLiveQuery:
-		sum, err = e.killLiveQuery(ctx, st, once, x)
+		sum, err = e.admin.KillLiveQuery(ctx, st, once, x)
 	case parse.KillQuery:
-		sum, err = killQuery(e.activity, st.Caller, x.ID)
+		sum, err = admin.KillQuery(e.activity, st.Caller, x.ID)
 	case parse.ClearStatistics:
-		err = clearStatistics(e.activity, st.Caller)
+		err = admin.ClearStatistics(e.activity, st.Caller)
 	case parse.ClearCache:
 		err = e.clearCache(st)
 	case parse.Subscribe:
@@ -207,7 +208,7 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 
 func (e *Engine) show(ctx context.Context, st call.Statement, x parse.Show, terms write.Terms) (result.Table, error) {
 	if x.What == "consumer groups" {
-		return e.showGroups(ctx, st)
+		return e.topics.ShowGroups(ctx, st)
 	}
 	return e.descriptions.Show(ctx, st, x, terms.Changes())
 }

@@ -6,9 +6,8 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/write"
 )
 
 // CreateTopic makes a topic for the caller of ctx, who owns it. The errors of this and the next
@@ -52,11 +51,5 @@ func (e *Engine) topicStatement(ctx context.Context, text string) (call.Statemen
 	return renewed(call.Statement{Call: c, Text: text}, nil)
 }
 
-// createTopic runs CREATE TOPIC.
-func (e *Engine) createTopic(ctx context.Context, st call.Statement, once write.Once, x parse.CreateTopic) (Summary, error) {
-	b, err := e.broker()
-	if err != nil {
-		return Summary{}, err
-	}
-	return e.definitions.CreateTopicFromSQL(ctx, st, once, x, b)
-}
+// SetBroker sets the Kafka server that statements about topics and consumer groups use.
+func (e *Engine) SetBroker(b broker.Broker) { e.topics.SetBroker(b) }

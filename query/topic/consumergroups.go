@@ -1,4 +1,4 @@
-package query
+package topic
 
 import (
 	"cmp"
@@ -14,19 +14,8 @@ import (
 	"kalamlog.dev/kalam/query/result"
 )
 
-// SetBroker sets the Kafka server that statements about topics and consumer groups use.
-func (e *Engine) SetBroker(b broker.Broker) { e.kafka.Store(&b) }
-
-func (e *Engine) broker() (broker.Broker, error) {
-	b := e.kafka.Load()
-	if b == nil {
-		return nil, problem.New(problem.Unsupported, "this server has no Kafka listener").WithHint("set server.kafka")
-	}
-	return *b, nil
-}
-
-// showGroups runs SHOW CONSUMER GROUPS.
-func (e *Engine) showGroups(ctx context.Context, st call.Statement) (result.Table, error) {
+// ShowGroups runs SHOW CONSUMER GROUPS.
+func (e *Engine) ShowGroups(ctx context.Context, st call.Statement) (result.Table, error) {
 	b, err := e.broker()
 	if err != nil {
 		return result.Table{}, err
@@ -35,8 +24,8 @@ func (e *Engine) showGroups(ctx context.Context, st call.Statement) (result.Tabl
 	return describe.ConsumerGroups(groups), err
 }
 
-// resetOffsets runs ALTER CONSUMER GROUP, and returns the new offsets.
-func (e *Engine) resetOffsets(ctx context.Context, st call.Statement, x parse.ResetOffsets) (result.Table, error) {
+// ResetOffsets runs ALTER CONSUMER GROUP, and returns the new offsets.
+func (e *Engine) ResetOffsets(ctx context.Context, st call.Statement, x parse.ResetOffsets) (result.Table, error) {
 	b, err := e.broker()
 	if err != nil {
 		return result.Table{}, err

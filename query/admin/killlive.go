@@ -1,4 +1,4 @@
-package query
+package admin
 
 import (
 	"context"
@@ -13,22 +13,23 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
 
-// killLiveQuery deletes a stored live query. Its owner or an administrator may do that.
-func (e *Engine) killLiveQuery(ctx context.Context, st call.Statement, once write.Once, x parse.KillLiveQuery) (Summary, error) {
+// KillLiveQuery deletes a stored live query. Its owner or an administrator may do that.
+func (e *Engine) KillLiveQuery(ctx context.Context, st call.Statement, once write.Once, x parse.KillLiveQuery) (result.Summary, error) {
 	if livequery.IsAnonymous(st.Caller) {
-		return Summary{}, problem.New(problem.Forbidden, "KILL LIVE QUERY needs a user who has signed in").
+		return result.Summary{}, problem.New(problem.Forbidden, "KILL LIVE QUERY needs a user who has signed in").
 			WithHint("close the connection of the live query to end it")
 	}
 	key, err := e.liveQueryKey(st.Caller, x.ID)
 	if err != nil {
-		return Summary{}, err
+		return result.Summary{}, err
 	}
 	m, err := e.Materializer.Catalog().TableByID(catalog.SystemLiveQueries).KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(key)})
 	if err != nil {
-		return Summary{}, err
+		return result.Summary{}, err
 	}
 	m.Miss = catalog.Skip
 	if !st.Caller.Admin {
@@ -38,12 +39,12 @@ func (e *Engine) killLiveQuery(ctx context.Context, st call.Statement, once writ
 	b.Mutations = []catalog.Mutation{m}
 	receipt, err := e.Writer.Write(ctx, &b)
 	if err != nil {
-		return Summary{}, err
+		return result.Summary{}, err
 	}
 	if once.Note(receipt); !receipt.Applied[0].Done {
-		return Summary{}, problem.New(problem.UnknownLiveQuery, "live query %q does not exist", x.ID)
+		return result.Summary{}, problem.New(problem.UnknownLiveQuery, "live query %q does not exist", x.ID)
 	}
-	return Summary{RowCount: 1, Position: receipt.Position}, nil
+	return result.Summary{RowCount: 1, Position: receipt.Position}, nil
 }
 
 // liveQueryKey returns the key of the live query that a caller knows by a name or id. If this node

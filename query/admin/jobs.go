@@ -1,4 +1,4 @@
-package query
+package admin
 
 import (
 	"context"
@@ -23,8 +23,8 @@ func (e *Engine) flusher() (Jobs, error) {
 	return *jobs, nil
 }
 
-// startJob starts a job on the files of a table, and answers with its id.
-func (e *Engine) startJob(
+// StartJob starts a job on the files of a table, and answers with its id.
+func (e *Engine) StartJob(
 	ctx context.Context, st call.Statement, name parse.TableName, start func(Jobs, context.Context, *catalog.Table) (string, error),
 ) (none result.Table, err error) {
 	t, _, err := st.Writable(e.Materializer.Catalog(), name, identity.Flush)
@@ -39,15 +39,16 @@ func (e *Engine) startJob(
 	if err != nil {
 		return none, err
 	}
-	return jobResult(id), nil
+	return JobResult(id), nil
 }
 
-func jobResult(id string) result.Table {
-	return result.Table{Columns: []Column{{Name: "job_id", Type: expr.Text.String()}}, Rows: [][]expr.Value{{expr.TextOf(id)}}}
+// JobResult returns the result of a statement that has started a job.
+func JobResult(id string) result.Table {
+	return result.Table{Columns: []result.Column{{Name: "job_id", Type: expr.Text.String()}}, Rows: [][]expr.Value{{expr.TextOf(id)}}}
 }
 
-// killJob ends a job for who may flush its table.
-func (e *Engine) killJob(ctx context.Context, st call.Statement, x parse.KillJob) (Summary, error) {
+// KillJob ends a job for who may flush its table.
+func (e *Engine) KillJob(ctx context.Context, st call.Statement, x parse.KillJob) (result.Summary, error) {
 	jobs, err := e.flusher()
 	if err == nil {
 		err = e.mayKill(st, x.ID)
@@ -55,7 +56,7 @@ func (e *Engine) killJob(ctx context.Context, st call.Statement, x parse.KillJob
 	if err == nil {
 		err = jobs.Kill(ctx, x.ID, !st.Caller.Admin)
 	}
-	return Summary{RowCount: 1}, err
+	return result.Summary{RowCount: 1}, err
 }
 
 // mayKill returns nil if the caller may end a job. Those who cannot see it are told that there is none.
@@ -84,14 +85,4 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 			WithHint("KILL JOB needs the FLUSH privilege on the job's table, or ownership for a purge")
 	}
 	return unknown
-}
-
-// clearCache forgets all plans and registrations. What runs is not disturbed.
-func (e *Engine) clearCache(st call.Statement) error {
-	if !st.Caller.Admin {
-		return problem.New(problem.Forbidden, "only administrators clear the caches")
-	}
-	e.reads.Plans.Clear()
-	e.sessions.Clear()
-	return nil
 }

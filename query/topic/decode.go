@@ -1,4 +1,4 @@
-package query
+package topic
 
 import (
 	"context"
@@ -11,16 +11,17 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
 
-// decode runs DECODE SELECT.
-func (e *Engine) decode(ctx context.Context, st call.Statement, query *read.Plan, terms write.Terms, out Sink) error {
+// Decode runs DECODE SELECT.
+func (e *Engine) Decode(ctx context.Context, st call.Statement, query *read.Plan, terms write.Terms, out result.Sink) error {
 	ctx = identity.NewContext(ctx, st.Caller)
 	sink := &decodingSink{Sink: out, text: func(raw string) string { return e.readable(ctx, raw) }}
 	inner := st
 	inner.Text = query.Text
-	return st.Inner(e.reads.Run(ctx, inner, query, terms.Changes(), sink), query.Text)
+	return st.Inner(e.Reads.Run(ctx, inner, query, terms.Changes(), sink), query.Text)
 }
 
 // readable returns bytes as JSON if they are a payload of a schema that the caller may read,
@@ -39,14 +40,17 @@ func (e *Engine) readable(ctx context.Context, raw string) string {
 
 // decodingSink converts the BLOB columns of a result to TEXT.
 type decodingSink struct {
-	Sink
+	result.Sink
 	text func(raw string) string
 }
 
 // Begin implements Sink.
-func (d *decodingSink) Begin(columns []Column) error { return d.Sink.Begin(decodedColumns(columns)) }
+func (d *decodingSink) Begin(columns []result.Column) error {
+	return d.Sink.Begin(DecodedColumns(columns))
+}
 
-func decodedColumns(columns []Column) []Column {
+// DecodedColumns returns the result columns of DECODE for those of its query.
+func DecodedColumns(columns []result.Column) []result.Column {
 	columns = slices.Clone(columns)
 	for i, c := range columns {
 		if c.Type == expr.Blob.String() {

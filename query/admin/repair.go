@@ -1,4 +1,4 @@
-package query
+package admin
 
 import (
 	"context"
@@ -11,10 +11,11 @@ import (
 	"kalamlog.dev/kalam/query/result"
 )
 
-var repairColumns = []Column{{Name: "job_id", Type: expr.Text.String()}, {Name: "lost", Type: expr.Text.String()}}
+// RepairColumns are the result columns of REPAIR TABLE.
+var RepairColumns = []result.Column{{Name: "job_id", Type: expr.Text.String()}, {Name: "lost", Type: expr.Text.String()}}
 
-// repairTable runs REPAIR TABLE. It needs ownership, because its messages count the rows of all users.
-func (e *Engine) repairTable(ctx context.Context, st call.Statement, x parse.RepairTable) (none result.Table, _ error) {
+// RepairTable runs REPAIR TABLE. It needs ownership, because its messages count the rows of all users.
+func (e *Engine) RepairTable(ctx context.Context, st call.Statement, x parse.RepairTable) (none result.Table, _ error) {
 	t, err := st.Table(e.Materializer.Catalog(), x.Table, identity.Own)
 	if err != nil {
 		return none, err
@@ -31,5 +32,5 @@ func (e *Engine) repairTable(ctx context.Context, st call.Statement, x parse.Rep
 	if lost != "" {
 		values[1] = expr.TextOf(lost)
 	}
-	return result.Table{Columns: repairColumns, Rows: [][]expr.Value{values}}, err
+	return result.Table{Columns: RepairColumns, Rows: [][]expr.Value{values}}, err
 }

@@ -1,4 +1,4 @@
-package query
+package admin
 
 import (
 	"strconv"
@@ -8,21 +8,22 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/result"
 )
 
-// killQuery runs KILL QUERY.
-func killQuery(t *activity.Tracker, caller identity.Caller, id string) (Summary, error) {
+// KillQuery runs KILL QUERY.
+func KillQuery(t *activity.Tracker, caller identity.Caller, id string) (result.Summary, error) {
 	n, err := strconv.ParseInt(id, 10, 64)
 	if err != nil || !t.Kill(&caller, func(r activity.Running) bool { return r.ID == n }) {
-		return Summary{}, problem.New(problem.NotFound, "there is no running statement %q on this node", id).
+		return result.Summary{}, problem.New(problem.NotFound, "there is no running statement %q on this node", id).
 			WithHint("system.running_statements lists the statements that you can cancel")
 	}
-	return Summary{RowCount: 1}, nil
+	return result.Summary{RowCount: 1}, nil
 }
 
-// clearStatistics runs CLEAR STATISTICS or pg_stat_statements_reset. The optional arguments are a
+// ClearStatistics runs CLEAR STATISTICS or pg_stat_statements_reset. The optional arguments are a
 // user, a database and a query ID, for each of which 0 selects all.
-func clearStatistics(t *activity.Tracker, caller identity.Caller, args ...expr.Value) error {
+func ClearStatistics(t *activity.Tracker, caller identity.Caller, args ...expr.Value) error {
 	if !caller.Admin {
 		return problem.New(problem.Forbidden, "only administrators can clear the statement statistics")
 	}

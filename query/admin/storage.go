@@ -1,4 +1,4 @@
-package query
+package admin
 
 import (
 	"context"
@@ -18,8 +18,8 @@ type Remote interface {
 	Check(ctx context.Context, s *catalog.Storage, passed func(operation string)) error
 }
 
-// checkStorage runs STORAGE CHECK, and answers with the duration of each operation.
-func (e *Engine) checkStorage(ctx context.Context, st call.Statement, x parse.CheckStorage) (t result.Table, err error) {
+// CheckStorage runs STORAGE CHECK, and answers with the duration of each operation.
+func (e *Engine) CheckStorage(ctx context.Context, st call.Statement, x parse.CheckStorage) (t result.Table, err error) {
 	if !st.Caller.Admin {
 		return t, problem.New(problem.Forbidden, "only administrators check storages")
 	}
@@ -30,7 +30,7 @@ func (e *Engine) checkStorage(ctx context.Context, st call.Statement, x parse.Ch
 	if e.Remote == nil {
 		return t, problem.New(problem.Unsupported, "this server has no access to storages")
 	}
-	t.Columns = storageCheckColumns
+	t.Columns = StorageCheckColumns
 	began := e.Clock.Now()
 	err = e.Remote.Check(ctx, s, func(operation string) {
 		now := e.Clock.Now()
@@ -44,4 +44,5 @@ func (e *Engine) checkStorage(ctx context.Context, st call.Statement, x parse.Ch
 	return t, err
 }
 
-var storageCheckColumns = []Column{{Name: "operation", Type: expr.Text.String()}, {Name: "milliseconds", Type: expr.BigInt.String()}}
+// StorageCheckColumns are the result columns of STORAGE CHECK.
+var StorageCheckColumns = []result.Column{{Name: "operation", Type: expr.Text.String()}, {Name: "milliseconds", Type: expr.BigInt.String()}}

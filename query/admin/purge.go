@@ -1,4 +1,4 @@
-package query
+package admin
 
 import (
 	"bytes"
@@ -24,8 +24,8 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// purge starts a purge and answers with the ID of its job.
-func (e *Engine) purge(ctx context.Context, st call.Statement, once write.Once, x parse.Purge) (none result.Table, sum Summary, err error) {
+// Purge starts a purge and answers with the ID of its job.
+func (e *Engine) Purge(ctx context.Context, st call.Statement, once write.Once, x parse.Purge) (none result.Table, sum result.Summary, err error) {
 	q, warnings, err := e.purgeRequest(ctx, st, x)
 	if err != nil {
 		return none, sum, err
@@ -44,11 +44,11 @@ func (e *Engine) purge(ctx context.Context, st call.Statement, once write.Once, 
 		report.Job, err = e.replayedPurge(receipt.Applied[0])
 	}
 	sum.Warnings = slices.Concat(warnings, report.Warnings)
-	return jobResult(report.Job), sum, err
+	return JobResult(report.Job), sum, err
 }
 
-// explainPurge runs the search of a purge, and describes what its job would erase.
-func (e *Engine) explainPurge(ctx context.Context, st call.Statement, x parse.Purge, out *read.Explanation) error {
+// ExplainPurge runs the search of a purge, and describes what its job would erase.
+func (e *Engine) ExplainPurge(ctx context.Context, st call.Statement, x parse.Purge, out *read.Explanation) error {
 	q, warnings, err := e.purgeRequest(ctx, st, x)
 	if err != nil {
 		return err
@@ -221,10 +221,4 @@ func purgeCondition(st call.Statement, t *catalog.Table, where expr.Node) (func(
 		}
 		return filter.Match(r)
 	}, st.Locate(err)
-}
-
-// Erase removes old rows of the selected tables from DuckDB and its temporary files. It waits for the
-// running queries.
-func (e *Engine) Erase(ctx context.Context, selects func(log.TableID) bool) error {
-	return e.reads.Erase(ctx, selects)
 }
