@@ -33,6 +33,7 @@ import (
 	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/maintain"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/session"
@@ -172,6 +173,7 @@ type Engine struct {
 	sqlSessions  *session.Manager
 	admin        *admin.Engine
 	topics       *topic.Engine
+	postgres     *pgdriver.Driver
 	statements   *prometheus.CounterVec // by the way they took
 	unflushed    *prometheus.CounterVec // changes, by when they were read
 	budget       *txbudget.Budget
@@ -250,6 +252,11 @@ func (e *Engine) connect() {
 	}
 	e.admin = &admin.Engine{Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Audit: e.Audit, Remote: e.Remote}
 	e.topics = &topic.Engine{Reads: e.reads, Definitions: e.definitions}
+	e.postgres = &pgdriver.Driver{
+		Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Sessions: e.sqlSessions, Policies: e.policies,
+		Freshness: e.freshness, Writes: e.writes, Definitions: e.definitions, Execute: e.runOnce,
+		Reads: e.reads, Descriptions: e.descriptions, Sequences: e.sequences, Activity: e.activity, DefaultPartitions: e.DefaultPartitions,
+	}
 }
 
 // SetJobs sets the flusher that runs FLUSH TABLE and KILL JOB.

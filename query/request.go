@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -43,7 +44,7 @@ type Request struct {
 	// LiteralStyle, if not nil, has the settings with which the statement was prepared.
 	LiteralStyle *pgvalue.Style
 	// Task, if not nil, runs instead of the single statement in that dialect.
-	Task Task
+	Task pgdriver.Task
 	// makes a repeated request's writes take effect once; scoped by caller
 	IdempotencyKey string
 	// Interface names the protocol in system.running_statements; default "internal".

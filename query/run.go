@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -36,7 +37,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 		return problem.New(problem.Forbidden, "the request has no user")
 	}
 	if r.Task != nil {
-		ctx = withTask(ctx, r.Task)
+		ctx = pgdriver.WithTask(ctx, r.Task)
 	}
 	if r.Namespace == "" {
 		r.Namespace = catalog.DefaultNamespace
@@ -69,7 +70,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 		return err
 	}
 	var tracked *activity.Request
-	if _, translates := r.Task.(*LiveQuery); len(pieces) > 0 && !r.Describe && !translates {
+	if _, translates := r.Task.(*pgdriver.LiveQuery); len(pieces) > 0 && !r.Describe && !translates {
 		client := activity.Client{Owner: activity.OwnerOf(&caller), Interface: cmp.Or(r.Interface, "internal"), Address: caller.Login.Address, ProcessID: c.Local.ProcessID}
 		tracked = b.Tracking()
 		tracked.Start(e.activity, client, pieces, now, cancel, out)
@@ -82,6 +83,14 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	once := e.once(&r, &caller)
 	err = e.runAll(ctx, c, b, pieces, write.Terms{Once: once, Steps: r.NotAtomic}, tracked, out)
 	return e.recall(ctx, c, r.SQL, pieces, once, err)
+}
+
+// split returns the statements of a request.
+func split(r *Request, local *call.Local) ([]parse.Piece, error) {
+	if r.Postgres {
+		return pgdriver.Split(r.SQL, local)
+	}
+	return parse.Split(r.SQL)
 }
 
 // check finds what is wrong with a batch before any of it runs.
@@ -132,7 +141,7 @@ func (e *Engine) checkSyntax(ctx context.Context, c *call.Call, pieces []parse.P
 		return nil
 	}
 	if c.Postgres {
-		return checkPostgresSyntax(pieces)
+		return pgdriver.CheckSyntax(pieces)
 	}
 	checked := map[string]bool{} // normal forms of queries
 	for i, p := range pieces {
@@ -178,7 +187,7 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 		return err
 	}
 	if c.Postgres {
-		return (&postgres{engine: e, Call: c, terms: terms}).run(ctx, piece, out)
+		return e.postgres.Run(ctx, c, piece, terms, out)
 	}
 	if c.Describe {
 		return preparer{e, c}.sendDescription(ctx, piece, out)

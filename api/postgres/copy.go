@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -65,7 +66,7 @@ type copyIn struct {
 
 func (in *copyIn) run(ctx context.Context, sql string) (int64, error) {
 	defer close(in.done)
-	task, out := &query.CopyFrom{Table: in.table, Steps: in.Steps, Atomic: in.Atomic, Open: in.open}, &rowWriter{conn: in.conn}
+	task, out := &pgdriver.CopyFrom{Table: in.table, Steps: in.Steps, Atomic: in.Atomic, Open: in.open}, &rowWriter{conn: in.conn}
 	err := withoutPosition(in.conn.run(ctx, query.Request{SQL: sql, Task: task}, out))
 	if task.Failure == nil {
 		return out.count, err

@@ -8,9 +8,9 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/api/postgres/copyformat"
-	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/pgsql"
 )
 
@@ -18,7 +18,7 @@ import (
 type copyStatement struct {
 	*copyformat.Format
 	from, live    bool
-	table         query.CopyTable
+	table         pgdriver.CopyTable
 	prefix, query string // the query instead of a table, and the text before it
 }
 
@@ -39,7 +39,7 @@ func parseCopy(sql string) (st copyStatement, err error) {
 		return st, err
 	}
 	st.from = s.IsFrom
-	st.table = query.CopyTable{Schema: s.Relation.GetSchemaname(), Name: s.Relation.GetRelname(), Columns: columnNames(s.Attlist)}
+	st.table = pgdriver.CopyTable{Schema: s.Relation.GetSchemaname(), Name: s.Relation.GetRelname(), Columns: columnNames(s.Attlist)}
 	st.Format, err = copyformat.New(copyOptions(s.Options), s.IsFrom)
 	return st, err
 }

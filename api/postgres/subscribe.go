@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/subscribe"
 )
@@ -65,7 +66,7 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 	if err != nil {
 		return err
 	}
-	var q query.LiveQuery
+	var q pgdriver.LiveQuery
 	r.SQL, r.Task = s.SQL, &q
 	if err := c.run(ctx, r, out); err != nil {
 		if s.prefix == "" {

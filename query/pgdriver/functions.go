@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"cmp"
@@ -22,7 +22,7 @@ import (
 const currentSetting = "current_setting(text, bool?) text"
 
 // functions returns the overloads of a function that reads the session.
-func (p *postgres) functions(name string) []pgfunc.Signature {
+func (p *processor) functions(name string) []pgfunc.Signature {
 	switch name {
 	case "current_setting":
 		return []pgfunc.Signature{{Declaration: currentSetting, Emit: p.inlineSetting}}
@@ -36,7 +36,7 @@ func (p *postgres) functions(name string) []pgfunc.Signature {
 var plainParam = regexp.MustCompile(`^(?:CAST\()*\$(\d+)(?: AS (?:TEXT|VARCHAR|BOOLEAN)\))*$`)
 
 // inlineSetting translates current_setting to its value.
-func (p *postgres) inlineSetting(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result, err error) {
+func (p *processor) inlineSetting(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result, err error) {
 	args := make([]expr.Value, len(c.Args))
 	for i, x := range c.Args {
 		switch m := plainParam.FindStringSubmatch(x.SQL); {
@@ -86,7 +86,7 @@ func effects(name string) []string {
 }
 
 // runEffects computes the effects of a statement in its rows. Outside a transaction, they form one.
-func (p *postgres) runEffects(ctx context.Context, st *translation, rows [][]expr.Value) (err error) {
+func (p *processor) runEffects(ctx context.Context, st *translation, rows [][]expr.Value) (err error) {
 	if s := &p.Local.Settings; p.terms.Interactive() == nil {
 		s.Begin(s.Modes())
 		defer func() {
@@ -109,7 +109,7 @@ func (p *postgres) runEffects(ctx context.Context, st *translation, rows [][]exp
 
 var void = expr.TextOf("")
 
-func (p *postgres) runEffect(ctx context.Context, name string, args []expr.Value) (expr.Value, error) {
+func (p *processor) runEffect(ctx context.Context, name string, args []expr.Value) (expr.Value, error) {
 	if name == "set_config" {
 		return p.setConfig(args[0], args[1], args[2])
 	}
@@ -129,7 +129,7 @@ func (p *postgres) runEffect(ctx context.Context, name string, args []expr.Value
 	case "pg_terminate_backend":
 		return p.signalBackend(args[0].Int(), errTerminated)
 	case "pg_stat_statements_reset":
-		return void, admin.ClearStatistics(p.engine.activity, p.Caller, args...)
+		return void, admin.ClearStatistics(p.driver.Activity, p.Caller, args...)
 	case "pg_advisory_unlock_all":
 		p.Local.Advisory.UnlockAll(ctx)
 		return void, nil
@@ -137,23 +137,23 @@ func (p *postgres) runEffect(ctx context.Context, name string, args []expr.Value
 	return p.advisory(ctx, name, args)
 }
 
-func (p *postgres) signalBackend(pid int64, fatal error) (expr.Value, error) {
-	found, err := p.engine.sqlSessions.Signal(p.Call, pid, fatal)
+func (p *processor) signalBackend(pid int64, fatal error) (expr.Value, error) {
+	found, err := p.driver.Sessions.Signal(p.Call, pid, fatal)
 	if !found {
 		p.warnings = []string{fmt.Sprintf("PID %d is not a connection of this node", pid)}
 	}
 	return expr.BoolOf(found), err
 }
 
-func (p *postgres) currentSetting(args []expr.Value) (expr.Value, error) {
-	text, err := p.Local.Settings.Show(args[0].Str(), p.engine.sqlSessions.SettingContext(p.Call))
+func (p *processor) currentSetting(args []expr.Value) (expr.Value, error) {
+	text, err := p.Local.Settings.Show(args[0].Str(), p.driver.Sessions.SettingContext(p.Call))
 	if missingOK := len(args) > 1 && args[1].Bool(); missingOK && problem.Is(err, problem.UnknownSetting) {
 		return expr.Value{}, nil
 	}
 	return expr.TextOf(text), err
 }
 
-func (p *postgres) setConfig(name, value, local expr.Value) (none expr.Value, _ error) {
+func (p *processor) setConfig(name, value, local expr.Value) (none expr.Value, _ error) {
 	if name.IsNull() {
 		return none, problem.New(problem.InvalidSetting, "SET requires parameter name").WithState("22004")
 	}
@@ -164,7 +164,7 @@ func (p *postgres) setConfig(name, value, local expr.Value) (none expr.Value, _ 
 	if !value.IsNull() {
 		x.Values = []string{value.Str()}
 	}
-	if _, err := p.Local.Settings.Set(x, p.engine.sqlSessions.SettingContext(p.Call)); err != nil {
+	if _, err := p.Local.Settings.Set(x, p.driver.Sessions.SettingContext(p.Call)); err != nil {
 		return none, err
 	}
 	return p.currentSetting([]expr.Value{name})

@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"context"
@@ -13,12 +13,13 @@ import (
 // Task is the engine's part of a statement that PostgreSQL's protocol runs itself: CopyFrom, CopyTable or
 // LiveQuery. It has the caller, settings and transaction of any other statement.
 type Task interface {
-	run(ctx context.Context, p *postgres, piece parse.Piece, out Sink) error
+	run(ctx context.Context, p *processor, piece parse.Piece, out result.Sink) error
 }
 
 type taskKey struct{}
 
-func withTask(ctx context.Context, t Task) context.Context {
+// WithTask returns a context in which Driver.Run runs t instead of its statement.
+func WithTask(ctx context.Context, t Task) context.Context {
 	return context.WithValue(ctx, taskKey{}, t)
 }
 
@@ -28,8 +29,8 @@ type LiveQuery struct {
 	Values []expr.Value // of the parameters, unless the request only describes
 }
 
-func (t *LiveQuery) run(ctx context.Context, p *postgres, piece parse.Piece, _ Sink) (err error) {
-	o := p.options(p.Catalog(p.engine.Materializer))
+func (t *LiveQuery) run(ctx context.Context, p *processor, piece parse.Piece, _ result.Sink) (err error) {
+	o := p.options(p.Catalog(p.driver.Materializer))
 	o.JSONAsText = true
 	if t.Statement, err = pgsql.Translate(piece.Text(), o); err != nil {
 		return err

@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"context"
@@ -10,17 +10,17 @@ import (
 )
 
 // host returns PostgreSQL's catalog for one read of the statement.
-func (p *postgres) host(ctx context.Context) duck.Host {
+func (p *processor) host(ctx context.Context) duck.Host {
 	o := p.options(p.visibleCatalog())
 	return o.Catalog.Open(pgcatalog.Server{
-		Activity: p.engine.activity,
-		Zone:     p.zone(), DefaultPartitions: p.engine.DefaultPartitions, Size: p.engine.descriptions.Size,
+		Activity: p.driver.Activity,
+		Zone:     p.zone(), DefaultPartitions: p.driver.DefaultPartitions, Size: p.driver.Descriptions.Size,
 		Position: func(q *catalog.Sequence) (int64, bool, error) {
-			at, err := p.engine.sequences.Position(ctx, q)
+			at, err := p.driver.Sequences.Position(ctx, q)
 			return at.Value, at.Called, err
 		},
 		Standalone: func(stored *catalog.StoredView) (string, error) {
-			query, _, err := p.engine.reads.Restate(ctx, o.Catalog.Catalog, stored)
+			query, _, err := p.driver.Reads.Restate(ctx, o.Catalog.Catalog, stored)
 			return query, err
 		},
 		Restate: func(d pgcatalog.Definition) string { return pgsql.Restate(d, o) },

@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"slices"
@@ -12,11 +12,11 @@ import (
 
 // withStatementTime makes statement_timestamp a constant in a transaction, where it differs from now.
 // A definition keeps the call, because it is evaluated later.
-func (p *postgres) withStatementTime(o pgsql.Options, piece parse.Piece) pgsql.Options {
+func (p *processor) withStatementTime(o pgsql.Options, piece parse.Piece) pgsql.Options {
 	if !slices.Contains([]string{"select", "with", "values", "insert", "update", "delete", "merge"}, piece.FirstWord()) {
 		return o
 	}
-	others, now := o.Functions, expr.IntOf(expr.TimestampTZ, clock.Micros(p.engine.Clock))
+	others, now := o.Functions, expr.IntOf(expr.TimestampTZ, clock.Micros(p.driver.Clock))
 	o.Functions = func(name string) []pgfunc.Signature {
 		if name != "statement_timestamp" {
 			return others(name)

@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -23,7 +24,7 @@ type CopyTable struct {
 	Columns      []string
 }
 
-func (t CopyTable) resolve(p *postgres) (r *pgcatalog.Relation, columns []pgvalue.Column, err error) {
+func (t CopyTable) resolve(p *processor) (r *pgcatalog.Relation, columns []pgvalue.Column, err error) {
 	c := p.visibleCatalog()
 	if r, err = p.view(c).Relation(t.Schema, t.Name); err != nil {
 		return nil, nil, err
@@ -54,7 +55,7 @@ func (t CopyTable) resolve(p *postgres) (r *pgcatalog.Relation, columns []pgvalu
 	return r, columns, nil
 }
 
-func (t CopyTable) run(ctx context.Context, p *postgres, _ parse.Piece, out Sink) error {
+func (t CopyTable) run(ctx context.Context, p *processor, _ parse.Piece, out result.Sink) error {
 	_, columns, err := t.resolve(p)
 	if err != nil {
 		return err
@@ -70,7 +71,7 @@ func (t CopyTable) run(ctx context.Context, p *postgres, _ parse.Piece, out Sink
 	if err != nil {
 		return err
 	}
-	return p.run(withTask(ctx, nil), pieces[0], out)
+	return p.run(WithTask(ctx, nil), pieces[0], out)
 }
 
 // CopyFrom is the Task that inserts the rows of COPY FROM.
@@ -84,7 +85,7 @@ type CopyFrom struct {
 	Failure *write.CopyError
 }
 
-func (t *CopyFrom) run(ctx context.Context, p *postgres, piece parse.Piece, out Sink) error {
+func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out result.Sink) error {
 	switch {
 	case t.Failure != nil: // the engine repeats a statement after some errors, but the rows are gone
 		return t.Failure
@@ -95,7 +96,7 @@ func (t *CopyFrom) run(ctx context.Context, p *postgres, piece parse.Piece, out 
 	case t.Steps && p.terms.Transaction != nil:
 		return problem.New(problem.WrongState, "COPY with ATOMIC false cannot run inside a transaction block").WithState("25001")
 	}
-	if err := p.engine.freshness.RefreshCatalog(ctx, &p.Caller); err != nil {
+	if err := p.driver.Freshness.RefreshCatalog(ctx, &p.Caller); err != nil {
 		return err
 	}
 	r, columns, err := t.Table.resolve(p)
@@ -112,7 +113,7 @@ func (t *CopyFrom) run(ctx context.Context, p *postgres, piece parse.Piece, out 
 	c.Host, c.Translated, c.Defaults = p.host, true, p.localDefaults()
 	c.Postgres, terms.Steps = false, t.Steps || !t.Atomic && terms.Transaction == nil && p.Local.Settings.CopyInSteps
 	open := func() (write.Source, error) { return t.Open(ctx, columns) }
-	err = p.engine.writes.Copy(ctx, call.Statement{Call: &c, Text: piece.Text()}, terms, insert, open, out)
+	err = p.driver.Writes.Copy(ctx, call.Statement{Call: &c, Text: piece.Text()}, terms, insert, open, out)
 	t.Failure, _ = errors.AsType[*write.CopyError](err)
 	return p.disclose(err)
 }

@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 )
 
 // advisory runs a function that takes or releases one advisory lock.
-func (p *postgres) advisory(ctx context.Context, name string, args []expr.Value) (none expr.Value, _ error) {
+func (p *processor) advisory(ctx context.Context, name string, args []expr.Value) (none expr.Value, _ error) {
 	if p.session() == nil {
 		return none, problem.New(problem.Unsupported, "advisory locks need a session")
 	}
@@ -32,10 +32,10 @@ func (p *postgres) advisory(ctx context.Context, name string, args []expr.Value)
 		return expr.BoolOf(held), nil
 	}
 	if p.Local.Advisory == nil {
-		if err := p.engine.Writer.Require(ctx, feature.Transactions, "an advisory lock"); err != nil {
+		if err := p.driver.Writer.Require(ctx, feature.Transactions, "an advisory lock"); err != nil {
 			return none, err
 		}
-		p.Local.Advisory = p.engine.Materializer.Locks().NewAdvisory(p.Caller.Name)
+		p.Local.Advisory = p.driver.Materializer.Locks().NewAdvisory(p.Caller.Name)
 	}
 	if x := p.terms.Interactive(); x != nil {
 		ctx = x.Blocked(ctx)
@@ -81,7 +81,7 @@ const (
 )
 
 // lockTables runs LOCK TABLE.
-func (p *postgres) lockTables(ctx context.Context, s *pg.LockStmt) error {
+func (p *processor) lockTables(ctx context.Context, s *pg.LockStmt) error {
 	x := p.terms.Interactive()
 	if x == nil {
 		return problem.New(problem.NoTransaction, "LOCK TABLE can only be used in transaction blocks")

@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/session"
 )
 
@@ -21,7 +22,7 @@ type translation struct {
 	*pgsql.Statement
 	source    []parse.Piece // the text under which it is cached
 	piece     parse.Piece
-	columns   []Column
+	columns   []result.Column
 	declared  []uint32
 	style     pgvalue.Style // of its literals
 	constants []constantParam
@@ -34,7 +35,7 @@ type constantParam struct {
 }
 
 // fits reports whether t is valid for the parameters of p.
-func (t *translation) fits(p *postgres) bool {
+func (t *translation) fits(p *processor) bool {
 	return slices.Equal(t.declared, p.ParamTypes) && (p.Describe ||
 		!slices.ContainsFunc(t.constants, func(c constantParam) bool { return c.number > len(p.Params) || p.Params[c.number-1] != c.value }))
 }
@@ -57,21 +58,18 @@ type translationBasis struct {
 // maxTranslationBytes bounds the texts in the cache, which is emptied when it is full.
 const maxTranslationBytes = 256 << 10
 
-// split returns the statements of a request. It does not scan one that the session has translated.
-func split(r *Request, local *call.Local) ([]parse.Piece, error) {
-	if !r.Postgres {
-		return parse.Split(r.SQL)
-	}
+// Split returns the statements of a request. It does not scan one that the session has translated.
+func Split(sql string, local *call.Local) ([]parse.Piece, error) {
 	if cache, ok := local.Translations.(*translations); ok {
-		if t := cache.byText[r.SQL]; t != nil && t.source != nil {
+		if t := cache.byText[sql]; t != nil && t.source != nil {
 			return t.source, nil
 		}
 	}
-	return parse.SplitVerbatim(r.SQL)
+	return parse.SplitVerbatim(sql)
 }
 
 // translate returns the translation of a statement. It may turn literals into parameters of p.
-func (p *postgres) translate(piece parse.Piece) (*translation, error) {
+func (p *processor) translate(piece parse.Piece) (*translation, error) {
 	if own := p.Call; !p.Describe && piece.Params()+len(p.ParamTypes) == 0 {
 		if template, values := pgsql.LiftIntegers(piece.Text()); len(values) > 0 {
 			p.Call = new(*own)
@@ -86,7 +84,7 @@ func (p *postgres) translate(piece parse.Piece) (*translation, error) {
 }
 
 // translations returns the session's cache, which it empties if that is out of date or full.
-func (p *postgres) translations(c *catalog.Catalog) *translations {
+func (p *processor) translations(c *catalog.Catalog) *translations {
 	basis := translationBasis{weak.Make(c), p.Caller.Name, p.Caller.Login.Token, p.Caller.Login.Role, p.context(), p.style().Notation}
 	cache, _ := p.Local.Translations.(*translations)
 	if cache == nil || cache.basis != basis || cache.bytes > maxTranslationBytes {
@@ -96,7 +94,7 @@ func (p *postgres) translations(c *catalog.Catalog) *translations {
 	return cache
 }
 
-func (p *postgres) translateText(piece parse.Piece, text string) (t *translation, err error) {
+func (p *processor) translateText(piece parse.Piece, text string) (t *translation, err error) {
 	c := p.visibleCatalog()
 	cache := p.translations(c)
 	style := *cmp.Or(p.LiteralStyle, new(p.style()))
@@ -127,7 +125,7 @@ func (p *postgres) translateText(piece parse.Piece, text string) (t *translation
 	return t, nil
 }
 
-func (p *postgres) options(c *catalog.Catalog) pgsql.Options {
+func (p *processor) options(c *catalog.Catalog) pgsql.Options {
 	return pgsql.Options{
 		Catalog: p.view(c), Zone: p.zone(), LiteralStyle: p.LiteralStyle, Notation: p.style().Notation,
 		Declared: p.ParamTypes, Value: p.constantParam, Functions: p.functions, Effects: effects,

@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"context"
@@ -6,24 +6,25 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/result"
 )
 
-func (p *postgres) createTemporarySchema(ctx context.Context) error {
+func (p *processor) createTemporarySchema(ctx context.Context) error {
 	name := p.Caller.Login.Temporary
 	switch {
 	case name == "":
 		return problem.New(problem.Unsupported, "temporary objects need a session")
 	case !p.Caller.May(identity.Create):
 		return problem.New(problem.Forbidden, "permission denied to create temporary objects").WithHint("they require CREATE on any schema")
-	case p.Describe || p.Local.Settings.Modes().ReadOnly || p.Catalog(p.engine.Materializer).HasNamespace(name):
+	case p.Describe || p.Local.Settings.Modes().ReadOnly || p.Catalog(p.driver.Materializer).HasNamespace(name):
 		return nil
 	}
-	return p.engine.definitions.CreateTemporarySchema(ctx, p.Call)
+	return p.driver.Definitions.CreateTemporarySchema(ctx, p.Call)
 }
 
 // createUntilCommit runs a statement that creates a table with ON COMMIT DROP.
-func (p *postgres) createUntilCommit(ctx context.Context, c *call.Call, st *translation, out Sink) error {
-	m, schema := p.engine.Materializer, p.Caller.Login.Temporary
+func (p *processor) createUntilCommit(ctx context.Context, c *call.Call, st *translation, out result.Sink) error {
+	m, schema := p.driver.Materializer, p.Caller.Login.Temporary
 	existed := p.Catalog(m).HasTable(schema, st.DropAtCommit)
 	if err := p.runTranslated(ctx, c, st, out); err != nil || existed {
 		return err
@@ -35,5 +36,5 @@ func (p *postgres) createUntilCommit(ctx context.Context, c *call.Call, st *tran
 	if p.Local.DropAtCommit = append(p.Local.DropAtCommit, t.ID); p.terms.Interactive() != nil {
 		return nil
 	}
-	return p.engine.sqlSessions.DropAtCommit(ctx, c, p.terms)
+	return p.driver.Sessions.DropAtCommit(ctx, c, p.terms)
 }

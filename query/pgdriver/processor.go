@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"cmp"
@@ -18,9 +18,9 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// postgres runs one statement in PostgreSQL's dialect.
-type postgres struct {
-	engine *Engine
+// processor runs one statement in PostgreSQL's dialect.
+type processor struct {
+	driver *Driver
 	*call.Call
 	terms write.Terms
 	// volatile is set if the translation contains a value that context does not cover.
@@ -30,13 +30,13 @@ type postgres struct {
 	warnings  []string
 }
 
-func (p *postgres) run(ctx context.Context, piece parse.Piece, out Sink) error {
-	if err := cmp.Or(p.CatchUp.Wait(ctx), p.engine.CheckCaller(&p.Caller)); err != nil {
+func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink) error {
+	if err := cmp.Or(p.CatchUp.Wait(ctx), p.driver.Policies.Confirm(&p.Caller)); err != nil {
 		return err
 	}
 	if s := p.session(); s != nil {
 		s.Publish() // the sink may need the settings of an earlier statement
-		s.Record(piece, clock.Micros(p.engine.Clock))
+		s.Record(piece, clock.Micros(p.driver.Clock))
 	}
 	if task, ok := ctx.Value(taskKey{}).(Task); ok {
 		return task.run(ctx, p, piece, out)
@@ -61,10 +61,10 @@ func (p *postgres) run(ctx context.Context, piece parse.Piece, out Sink) error {
 	return p.execute(ctx, piece, st, out)
 }
 
-func (p *postgres) execute(ctx context.Context, piece parse.Piece, st *translation, out Sink) (err error) {
+func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translation, out result.Sink) (err error) {
 	sink := &postgresSink{Sink: out, statement: st, describes: p.Describe}
 	if st.SQL == "" || p.Describe && st.Analyzed && (st.Columns != nil || piece.FirstWord() != "explain") {
-		return result.Table{}.Send(sink, Summary{Position: p.engine.Log.Position()})
+		return result.Table{}.Send(sink, result.Summary{Position: p.driver.Log.Position()})
 	}
 	if st.Temporary {
 		if err := p.createTemporarySchema(ctx); err != nil {
@@ -82,7 +82,7 @@ func (p *postgres) execute(ctx context.Context, piece parse.Piece, st *translati
 		}
 	}
 	if !st.Analyzed { // Kalam's own statements use the first schema of search_path
-		first, _ := p.view(p.Catalog(p.engine.Materializer)).Target("")
+		first, _ := p.view(p.Catalog(p.driver.Materializer)).Target("")
 		c.Namespace = cmp.Or(first, c.Namespace)
 	}
 	if st.DropAtCommit != "" && !p.Describe {
@@ -98,11 +98,11 @@ func (p *postgres) execute(ctx context.Context, piece parse.Piece, st *translati
 	return p.sendWithEffects(ctx, st, held.Tables[0], sink)
 }
 
-func (p *postgres) runTranslated(ctx context.Context, c *call.Call, st *translation, out Sink) error {
+func (p *processor) runTranslated(ctx context.Context, c *call.Call, st *translation, out result.Sink) error {
 	if err := session.CheckWritable(c, st.piece); err != nil {
 		return err
 	}
-	err := p.disclose(p.engine.runOnce(ctx, c, st.piece, p.terms, out))
+	err := p.disclose(p.driver.Execute(ctx, c, st.piece, p.terms, out))
 	if q := problem.As(err); q != nil && q.Reason == problem.UnexpectedToken && strings.HasPrefix(q.Subject, pgfunc.LambdaItem) {
 		return problem.New(problem.Unsupported, "this subquery or operation on the elements of an array is supported only in a query").Because(err)
 	}
@@ -113,15 +113,15 @@ func (p *postgres) runTranslated(ctx context.Context, c *call.Call, st *translat
 }
 
 // disclose releases the values of a row that was refused before it reached the log.
-func (p *postgres) disclose(err error) error {
+func (p *processor) disclose(err error) error {
 	if err == nil {
 		return nil
 	}
-	return p.Catalog(p.engine.Materializer).Disclose(p.Caller, err)
+	return p.Catalog(p.driver.Materializer).Disclose(p.Caller, err)
 }
 
 // params converts the parameters that do not have their types yet, as those of HTTP.
-func (p *postgres) params(st *translation) (values []expr.Value, err error) {
+func (p *processor) params(st *translation) (values []expr.Value, err error) {
 	if len(p.Params) < len(st.Params) {
 		return nil, problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", len(st.Params), len(p.Params))
 	}
@@ -135,7 +135,7 @@ func (p *postgres) params(st *translation) (values []expr.Value, err error) {
 }
 
 // constantParam returns a parameter for a translation that contains its value. A description has none.
-func (p *postgres) constantParam(number int) expr.Value {
+func (p *processor) constantParam(number int) expr.Value {
 	if number > len(p.Params) {
 		p.volatile = true
 		return expr.Value{}
@@ -144,20 +144,10 @@ func (p *postgres) constantParam(number int) expr.Value {
 	return p.Params[number-1]
 }
 
-func (p *postgres) sendWithEffects(ctx context.Context, st *translation, t result.Table, out Sink) error {
+func (p *processor) sendWithEffects(ctx context.Context, st *translation, t result.Table, out result.Sink) error {
 	if err := p.runEffects(ctx, st, t.Rows); err != nil {
 		return err
 	}
 	p.session().Publish()
-	return t.Send(out, Summary{Position: p.engine.Log.Position(), Warnings: p.warnings})
-}
-
-// checkPostgresSyntax finds the syntax errors of a batch.
-func checkPostgresSyntax(pieces []parse.Piece) error {
-	for i, p := range pieces {
-		if _, err := pgsql.Parse(p.Text()); err != nil {
-			return parse.InStatement(err, i+1)
-		}
-	}
-	return nil
+	return t.Send(out, result.Summary{Position: p.driver.Log.Position(), Warnings: p.warnings})
 }

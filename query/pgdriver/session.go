@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"cmp"
@@ -22,39 +22,39 @@ import (
 )
 
 // session returns the session of the statement, or nil.
-func (p *postgres) session() *session.Session { return session.Of(p.Local) }
+func (p *processor) session() *session.Session { return session.Of(p.Local) }
 
 // visibleCatalog returns the catalog of the transaction's snapshot, or else the newest.
-func (p *postgres) visibleCatalog() *catalog.Catalog {
+func (p *processor) visibleCatalog() *catalog.Catalog {
 	if p.Snapshot != nil {
 		return p.Snapshot.Catalog
 	}
-	return p.Catalog(p.engine.Materializer)
+	return p.Catalog(p.driver.Materializer)
 }
 
 // view returns c as the session sees it.
-func (p *postgres) view(c *catalog.Catalog) *pgcatalog.View {
+func (p *processor) view(c *catalog.Catalog) *pgcatalog.View {
 	return &pgcatalog.View{
 		Catalog: c, Caller: p.Caller, Path: p.Local.Settings.Path(p.Namespace), Temporary: p.Caller.Login.Temporary,
-		Computed: p.engine.reads.Computed, SessionRows: p.sessionRows, Dumping: !p.Local.Settings.RowSecurity(),
+		Computed: p.driver.Reads.Computed, SessionRows: p.sessionRows, Dumping: !p.Local.Settings.RowSecurity(),
 	}
 }
 
 // context identifies the settings on which translations depend.
-func (p *postgres) context() string {
+func (p *processor) context() string {
 	return p.zone().String() + "\x00" + p.Local.Settings.PathText(p.Namespace)
 }
 
-func (p *postgres) style() pgvalue.Style { return p.Local.Settings.Style() }
+func (p *processor) style() pgvalue.Style { return p.Local.Settings.Style() }
 
-func (p *postgres) zone() *time.Location { return p.Local.Settings.Zone() }
+func (p *processor) zone() *time.Location { return p.Local.Settings.Zone() }
 
-func (p *postgres) sessionRows(relation string) []map[string]string {
+func (p *processor) sessionRows(relation string) []map[string]string {
 	switch s := p.session(); {
 	case relation == "pg_settings":
-		return p.Local.Settings.Rows(p.engine.sqlSessions.SettingContext(p.Call))
+		return p.Local.Settings.Rows(p.driver.Sessions.SettingContext(p.Call))
 	case relation == "pg_stat_activity":
-		return p.engine.sqlSessions.ActivityRows(p.Call)
+		return p.driver.Sessions.ActivityRows(p.Call)
 	case s != nil && relation == "pg_locks":
 		return advisoryRows(p.Local.Advisory, s.ProcessID())
 	case s != nil:
@@ -64,10 +64,10 @@ func (p *postgres) sessionRows(relation string) []map[string]string {
 }
 
 // inline records that the translation contains the current value of a part of the session.
-func (p *postgres) inline(name string) { p.volatile, p.inlined = true, append(p.inlined, name) }
+func (p *processor) inline(name string) { p.volatile, p.inlined = true, append(p.inlined, name) }
 
 // checkInlined refuses a definition that would keep the values of this session.
-func (p *postgres) checkInlined(piece parse.Piece) error {
+func (p *processor) checkInlined(piece parse.Piece) error {
 	if p.inlined == nil || !classify.IsDDL(piece) {
 		return nil
 	}
@@ -97,7 +97,7 @@ func sessionCommand(piece parse.Piece) (*pg.Node, error) {
 }
 
 // runCommand runs SET, RESET, SHOW, DISCARD or LOCK.
-func (p *postgres) runCommand(ctx context.Context, n *pg.Node, out Sink) (err error) {
+func (p *processor) runCommand(ctx context.Context, n *pg.Node, out result.Sink) (err error) {
 	var t result.Table
 	switch {
 	case n.GetVariableShowStmt() != nil:
@@ -114,18 +114,18 @@ func (p *postgres) runCommand(ctx context.Context, n *pg.Node, out Sink) (err er
 		return err
 	}
 	p.session().Publish()
-	return t.Send(out, Summary{Position: p.engine.Log.Position(), Warnings: p.warnings})
+	return t.Send(out, result.Summary{Position: p.driver.Log.Position(), Warnings: p.warnings})
 }
 
-func (p *postgres) show(name string) (t result.Table, err error) {
+func (p *processor) show(name string) (t result.Table, err error) {
 	if name == "all" {
 		name = ""
 	}
-	if t, err = session.Show(&p.Local.Settings, name, p.engine.sqlSessions.SettingContext(p.Call)); p.Describe {
+	if t, err = session.Show(&p.Local.Settings, name, p.driver.Sessions.SettingContext(p.Call)); p.Describe {
 		t.Rows = nil
 	}
 	if name == "" {
-		t.Columns = append(t.Columns, Column{Name: "description", Type: expr.Text.String()})
+		t.Columns = append(t.Columns, result.Column{Name: "description", Type: expr.Text.String()})
 		for i := range t.Rows {
 			t.Rows[i] = append(t.Rows[i], expr.TextOf(""))
 		}
@@ -136,15 +136,15 @@ func (p *postgres) show(name string) (t result.Table, err error) {
 	return t, err
 }
 
-func (p *postgres) set(s *pg.VariableSetStmt) error {
+func (p *processor) set(s *pg.VariableSetStmt) error {
 	x, err := setting.Assignment(s)
 	if err == nil {
-		p.warnings, err = session.Set(&p.Local.Settings, x, p.engine.sqlSessions.SettingContext(p.Call))
+		p.warnings, err = session.Set(&p.Local.Settings, x, p.driver.Sessions.SettingContext(p.Call))
 	}
 	return err
 }
 
-func (p *postgres) discard(ctx context.Context, what pg.DiscardMode) error {
+func (p *processor) discard(ctx context.Context, what pg.DiscardMode) error {
 	all := what == pg.DiscardMode_DISCARD_ALL
 	if all && p.terms.Transaction != nil {
 		return problem.New(problem.WrongState, "DISCARD ALL cannot run inside a transaction block").WithState("25001")
@@ -158,7 +158,7 @@ func (p *postgres) discard(ctx context.Context, what pg.DiscardMode) error {
 		p.Local.Drawn = catalog.Drawn{}
 	}
 	if all || what == pg.DiscardMode_DISCARD_TEMP {
-		return p.engine.sqlSessions.DropTemporarySchema(ctx, p.Call, p.terms)
+		return p.driver.Sessions.DropTemporarySchema(ctx, p.Call, p.terms)
 	}
 	return nil
 }

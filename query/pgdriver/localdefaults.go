@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"sync"
@@ -9,7 +9,7 @@ import (
 )
 
 // localDefaults returns the defaults of one statement in the session's time zone.
-func (p *postgres) localDefaults() row.LocalDefaults {
+func (p *processor) localDefaults() row.LocalDefaults {
 	var known map[*row.Default]func() (expr.Value, error)
 	return func(c *row.Column) func() (expr.Value, error) {
 		d, storedIn := c.Default, "UTC"
@@ -31,7 +31,7 @@ func (p *postgres) localDefaults() row.LocalDefaults {
 	}
 }
 
-func (p *postgres) localDefault(c *row.Column) func() (expr.Value, error) {
+func (p *processor) localDefault(c *row.Column) func() (expr.Value, error) {
 	visible := p.visibleCatalog()
 	cache := p.translations(visible)
 	n, ok := cache.defaults[c.Default]

@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"slices"
@@ -11,7 +11,7 @@ import (
 
 // fitArrays translates a statement again if an array parameter has other dimensions than st assumes.
 // They are part of a type in Kalam, but not in PostgreSQL.
-func (p *postgres) fitArrays(piece parse.Piece, st *translation) (*translation, error) {
+func (p *processor) fitArrays(piece parse.Piece, st *translation) (*translation, error) {
 	var types []pgvalue.Type
 	for i := range min(len(st.Params), len(p.Params)) {
 		if t := &st.Params[i]; t.IsArray() && !t.Fitting(p.Params[i]).Held.Equal(t.Held) {

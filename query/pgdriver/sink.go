@@ -1,4 +1,4 @@
-package query
+package pgdriver
 
 import (
 	"strings"
@@ -6,29 +6,30 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/result"
 )
 
 // postgresSink gives a result the names and types that its translation has announced.
 type postgresSink struct {
-	Sink
+	result.Sink
 	statement *translation
 	describes bool
-	columns   []Column
+	columns   []result.Column
 	row       []expr.Value
 }
 
-func postgresColumns(columns []pgvalue.Column) []Column {
+func postgresColumns(columns []pgvalue.Column) []result.Column {
 	if columns == nil {
 		return nil
 	}
-	out := make([]Column, len(columns))
+	out := make([]result.Column, len(columns))
 	for i, c := range columns {
-		out[i] = Column{Name: c.Name, Type: c.Type.Held.String(), Postgres: &columns[i]}
+		out[i] = result.Column{Name: c.Name, Type: c.Type.Held.String(), Postgres: &columns[i]}
 	}
 	return out
 }
 
-func (s *postgresSink) Begin(actual []Column) error {
+func (s *postgresSink) Begin(actual []result.Column) error {
 	if s.columns = s.statement.columns; s.columns == nil {
 		for _, c := range actual {
 			c.Postgres = &pgvalue.Column{Name: c.Name, Type: pgvalue.OfName(c.Type)}
@@ -56,7 +57,7 @@ func (s *postgresSink) Row(values []expr.Value) (err error) {
 	return s.Sink.Row(values)
 }
 
-func (s *postgresSink) End(sum Summary) error {
+func (s *postgresSink) End(sum result.Summary) error {
 	if !s.statement.Analyzed {
 		for _, name := range sum.Params {
 			sum.PostgresParams = append(sum.PostgresParams, pgvalue.OfName(name))
@@ -74,7 +75,7 @@ const maxEffectBytes = 16 << 20
 
 // limitedSink bounds the rows that are buffered for effects.
 type limitedSink struct {
-	Sink
+	result.Sink
 	room int
 }
 
