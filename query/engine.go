@@ -35,6 +35,7 @@ import (
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/prepare"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/topic"
@@ -174,6 +175,7 @@ type Engine struct {
 	admin        *admin.Engine
 	topics       *topic.Engine
 	postgres     *pgdriver.Driver
+	prepared     *prepare.Engine
 	statements   *prometheus.CounterVec // by the way they took
 	unflushed    *prometheus.CounterVec // changes, by when they were read
 	budget       *txbudget.Budget
@@ -257,6 +259,7 @@ func (e *Engine) connect() {
 		Freshness: e.freshness, Writes: e.writes, Definitions: e.definitions, Execute: e.runOnce,
 		Reads: e.reads, Descriptions: e.descriptions, Sequences: e.sequences, Activity: e.activity, DefaultPartitions: e.DefaultPartitions,
 	}
+	e.prepared = &prepare.Engine{Log: e.Log, Materializer: e.Materializer, Policies: e.policies, Reads: e.reads, Writes: e.writes, Columns: e.columns}
 }
 
 // SetJobs sets the flusher that runs FLUSH TABLE and KILL JOB.

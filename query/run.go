@@ -190,7 +190,7 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 		return e.postgres.Run(ctx, c, piece, terms, out)
 	}
 	if c.Describe {
-		return preparer{e, c}.sendDescription(ctx, piece, out)
+		return e.prepared.For(c).SendDescription(ctx, piece, out)
 	}
 	if piece.UsesSession() {
 		return e.runLocal(ctx, c, piece, terms, out)

@@ -72,15 +72,27 @@ func (e *Engine) runLocal(ctx context.Context, c *call.Call, piece parse.Piece, 
 	case parse.ShowSetting:
 		t, err = session.Show(&c.Local.Settings, x.Name, e.sqlSessions.SettingContext(c))
 	case parse.Prepare:
-		sum.Params, err = preparer{e, c}.prepare(ctx, x)
+		sum.Params, err = e.prepared.For(c).Prepare(ctx, x)
 		err = call.Statement{Text: piece.Text()}.Inner(err, x.Statement)
 	case parse.Execute:
-		return preparer{e, c}.execute(ctx, x, terms, out)
+		return e.runPrepared(ctx, c, x, terms, out)
 	case parse.Deallocate:
-		err = preparer{e, c}.deallocate(x.Name)
+		err = e.prepared.For(c).Deallocate(x.Name)
 	}
 	if err != nil {
 		return err
 	}
 	return t.Send(out, sum)
+}
+
+// runPrepared runs EXECUTE.
+func (e *Engine) runPrepared(ctx context.Context, c *call.Call, x parse.Execute, terms write.Terms, out Sink) error {
+	b, err := e.prepared.For(c).Bind(ctx, x, out)
+	if err != nil {
+		return err
+	}
+	if terms.Interactive() == nil && b.Piece.Locks() {
+		return session.Unnumbered(e.transactLocking(ctx, transaction{call: b.Call, once: terms.Once, pieces: []parse.Piece{b.Piece}, out: b.Out}))
+	}
+	return session.Unnumbered(e.run(ctx, b.Call, b.Piece, terms, b.Out))
 }

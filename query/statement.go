@@ -8,9 +8,13 @@ import (
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define"
+	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/topic"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -211,4 +215,40 @@ func (e *Engine) show(ctx context.Context, st call.Statement, x parse.Show, term
 		return e.topics.ShowGroups(ctx, st)
 	}
 	return e.descriptions.Show(ctx, st, x, terms.Changes())
+}
+
+// columns returns the result columns of a statement, or nil if it returns no rows.
+func (e *Engine) columns(ctx context.Context, st call.Statement, statement parse.Statement) ([]Column, error) {
+	switch x := statement.(type) {
+	case parse.Select:
+		return e.reads.Describe(ctx, st.Call, x.Text)
+	case parse.Insert, parse.Update, parse.Delete, parse.Merge, parse.Truncate:
+		return e.writes.Describe(ctx, st, x)
+	case parse.Explain:
+		return new(read.Explanation).Table().Columns, nil
+	case parse.ShowSetting:
+		t, err := session.Show(&st.Local.Settings, x.Name, new(setting.Context))
+		return t.Columns, err
+	case parse.Show, parse.ShowCreate, parse.Describe: // these change nothing
+		t, _, err := e.answer(ctx, st, x, write.Terms{})
+		return t.Columns, err
+	case parse.Decode:
+		columns, err := e.reads.Describe(ctx, st.Call, x.Query.Text)
+		return topic.DecodedColumns(columns), st.Inner(err, x.Query.Text)
+	case parse.Take:
+		return e.writes.DescribeTake(st, x)
+	case parse.CreateToken:
+		return define.TokenColumns, nil
+	case parse.RepairTable:
+		return admin.RepairColumns, nil
+	case parse.CheckStorage:
+		return admin.StorageCheckColumns, nil
+	case parse.ResetOffsets:
+		return describe.Offsets(nil).Columns, nil
+	case parse.FlushTable, parse.CompactTable, parse.Purge:
+		return admin.JobResult("").Columns, nil
+	case parse.ExecuteAs, parse.Subscribe:
+		return nil, problem.New(problem.Unsupported, "this statement cannot be described without running it").At(1)
+	}
+	return nil, nil
 }

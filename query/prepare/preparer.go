@@ -1,4 +1,4 @@
-package query
+package prepare
 
 import (
 	"context"
@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/session"
-	"kalamlog.dev/kalam/query/write"
 )
 
 // A session holds at most maxPrepared statements, whose texts have at most maxPreparedBytes together.
@@ -20,14 +20,14 @@ const (
 	maxPreparedBytes = 1 << 20
 )
 
-// preparer describes, prepares and executes the statements of a call.
-type preparer struct {
+// Preparer describes, prepares and binds the statements of a call.
+type Preparer struct {
 	engine *Engine
 	*call.Call
 }
 
-// prepare runs PREPARE, and returns the types of the parameters.
-func (p preparer) prepare(ctx context.Context, x parse.Prepare) ([]string, error) {
+// Prepare runs PREPARE, and returns the types of the parameters.
+func (p Preparer) Prepare(ctx context.Context, x parse.Prepare) ([]string, error) {
 	if p.Local.Prepared[x.Name] != nil {
 		return nil, problem.New(problem.DuplicateStatement, "prepared statement %q already exists", x.Name)
 	}
@@ -49,7 +49,7 @@ func (p preparer) prepare(ctx context.Context, x parse.Prepare) ([]string, error
 	return st.Params, p.keep(strings.Clone(x.Name), st)
 }
 
-func (p preparer) keep(name string, st *call.Prepared) error {
+func (p Preparer) keep(name string, st *call.Prepared) error {
 	if p.Local.Prepared == nil {
 		p.Local.Prepared = map[string]*call.Prepared{}
 	}
@@ -70,7 +70,8 @@ func errUnprepared(name string) error {
 	return problem.New(problem.UnknownStatement, "prepared statement %q does not exist", name)
 }
 
-func (p preparer) deallocate(name string) error {
+// Deallocate removes a prepared statement, or all of them if name is empty.
+func (p Preparer) Deallocate(name string) error {
 	if name == "" {
 		clear(p.Local.Prepared)
 	} else if p.Local.Prepared[name] == nil {
@@ -81,7 +82,7 @@ func (p preparer) deallocate(name string) error {
 }
 
 // find returns a prepared statement whose description still holds.
-func (p preparer) find(ctx context.Context, name string) (st *call.Prepared, piece parse.Piece, err error) {
+func (p Preparer) find(ctx context.Context, name string) (st *call.Prepared, piece parse.Piece, err error) {
 	if st = p.Local.Prepared[name]; st == nil {
 		return nil, piece, errUnprepared(name)
 	}
@@ -104,14 +105,21 @@ func (p preparer) find(ctx context.Context, name string) (st *call.Prepared, pie
 
 var errResultChanged = problem.New(problem.Unsupported, "the result columns of the prepared statement have changed").WithHint("prepare it again")
 
-// execute runs EXECUTE.
-func (p preparer) execute(ctx context.Context, x parse.Execute, terms write.Terms, out Sink) error {
+// Bound is a prepared statement that is ready to run.
+type Bound struct {
+	Call  *call.Call // with the arguments as its parameters
+	Piece parse.Piece
+	Out   result.Sink // converts the result to the described columns
+}
+
+// Bind finds the statement of EXECUTE and evaluates its arguments.
+func (p Preparer) Bind(ctx context.Context, x parse.Execute, out result.Sink) (Bound, error) {
 	st, piece, err := p.find(ctx, x.Name)
 	if err != nil {
-		return err
+		return Bound{}, err
 	}
 	if len(x.Arguments) != len(st.Params) {
-		return problem.New(problem.SyntaxError, "prepared statement %q takes %d parameters, not %d", x.Name, len(st.Params), len(x.Arguments))
+		return Bound{}, problem.New(problem.SyntaxError, "prepared statement %q takes %d parameters, not %d", x.Name, len(st.Params), len(x.Arguments))
 	}
 	c, budget := *p.Call, expr.DefaultBudget()
 	c.Params = make([]expr.Value, len(st.Params))
@@ -121,25 +129,21 @@ func (p preparer) execute(ctx context.Context, x parse.Execute, terms write.Term
 			c.Params[i], err = asParam(v, st.Params[i])
 		}
 		if err != nil {
-			return err
+			return Bound{}, err
 		}
 	}
-	out = &describedSink{Sink: out, columns: st.Columns}
-	if terms.Interactive() == nil && piece.Locks() {
-		return session.Unnumbered(p.engine.transactLocking(ctx, transaction{call: &c, once: terms.Once, pieces: []parse.Piece{piece}, out: out}))
-	}
-	return session.Unnumbered(p.engine.run(ctx, &c, piece, terms, out))
+	return Bound{&c, piece, &describedSink{Sink: out, columns: st.Columns}}, nil
 }
 
 // describedSink gives a result the columns that were described, whichever path has produced it. The
 // digits of a DECIMAL can depend on the values of parameters, so they are not changed.
 type describedSink struct {
-	Sink
-	columns []Column
+	result.Sink
+	columns []result.Column
 	casts   map[int]expr.Type
 }
 
-func (d *describedSink) Begin(actual []Column) error {
+func (d *describedSink) Begin(actual []result.Column) error {
 	if len(actual) != len(d.columns) {
 		return errResultChanged
 	}

@@ -1,4 +1,4 @@
-package query
+package prepare
 
 import (
 	"cmp"
@@ -26,14 +26,14 @@ var modifiers = regexp.MustCompile(`\([\d, ]+\)`)
 
 // paramTypes infers the types of the parameters that are not declared: from a cast, the column that
 // is assigned, or the other operand. The default is TEXT.
-func (p preparer) paramTypes(ctx context.Context, piece parse.Piece, statement parse.Statement, declared []string) (types []string, err error) {
+func (p Preparer) paramTypes(ctx context.Context, piece parse.Piece, statement parse.Statement, declared []string) (types []string, err error) {
 	if piece.Params() > maxParams {
 		return nil, problem.New(problem.TooExpensive, "a statement can have at most %d parameters", maxParams)
 	}
 	types = append(append(types, declared...), make([]string, max(0, piece.Params()-len(declared)))...)
-	in := inference{preparer: p, known: map[string]string{"": ""}}
+	in := inference{Preparer: p, known: map[string]string{"": ""}}
 	if _, takes := statement.(parse.Take); write.Needs(statement) != 0 && !takes {
-		if in.target, err = p.engine.writes.TableOf(call.Statement{Call: p.Call, Text: piece.Text()}, statement); err != nil {
+		if in.target, err = p.engine.Writes.TableOf(call.Statement{Call: p.Call, Text: piece.Text()}, statement); err != nil {
 			return nil, err
 		}
 	}
@@ -52,7 +52,7 @@ func (p preparer) paramTypes(ctx context.Context, piece parse.Piece, statement p
 
 // inference finds the parameter types of one statement.
 type inference struct {
-	preparer
+	Preparer
 	target *catalog.Table    // nil for a query
 	known  map[string]string // types by query
 }
@@ -94,10 +94,10 @@ func (in inference) typeOfColumn(u parse.ParamUse) string {
 }
 
 // typeOf returns the type of the first column of a query without parameters.
-func (p preparer) typeOf(ctx context.Context, query string) (string, error) {
+func (p Preparer) typeOf(ctx context.Context, query string) (string, error) {
 	c := *p.Call
 	c.Params = nil
-	columns, err := p.engine.reads.Describe(ctx, &c, parse.Respelled(query))
+	columns, err := p.engine.Reads.Describe(ctx, &c, parse.Respelled(query))
 	if err != nil {
 		return "", err
 	}
