@@ -66,7 +66,7 @@ func (b *Block) Status() Status {
 }
 
 // Run runs a statement of the transaction, or one that controls it. After an error, the caller must
-// call fail or End.
+// call End, or return the error to Session.Do.
 func (b *Block) Run(ctx context.Context, c *call.Call, piece parse.Piece, once write.Once, out result.Sink) error {
 	if b.Status() != Idle && c.Caller.Name != b.user {
 		return problem.New(problem.Forbidden, "the transaction belongs to another user")
