@@ -72,6 +72,20 @@ func TestPoliciesLookParentsUp(t *testing.T) {
 	}
 }
 
+func TestRepeatedReadLooksNoParentUp(t *testing.T) {
+	t.Parallel()
+	s := openTickets(t, 2000)
+	s.exec(`INSERT INTO replies SELECT i, i, i::TEXT FROM range(4, 600) r(i);
+		CREATE POLICY p ON replies USING (ticket IN (SELECT id FROM tickets WHERE owner = current_user_id()))`)
+	const sql = "SELECT count(*) FROM replies WHERE id < 500"
+	ann := s.dialog("ann")
+	ann(sql)
+	before := s.Policies().RowsRead()
+	if got := ann(sql); got != "499\n" || s.Policies().RowsRead() != before {
+		t.Errorf("got %q from %d parents", got, s.Policies().RowsRead()-before)
+	}
+}
+
 // TestBoundPoliciesKeepTheirMoment evaluates lookups and sets after their parents have changed.
 func TestBoundPoliciesKeepTheirMoment(t *testing.T) {
 	t.Parallel()

@@ -40,6 +40,7 @@ type shared struct {
 	writes   inFlight
 	results  sharedResults
 	rowsRead atomic.Int64
+	answers  atomic.Int64 // that lookups have cached
 
 	mu      sync.RWMutex
 	version uint64 // of the catalog that what follows belongs to
@@ -177,7 +178,7 @@ func (e *Engine) remember(version uint64, key boundKey, b *Bound) {
 }
 
 // forget empties the cache of Bounds.
-func (e *Engine) forget() {
+func (e *shared) forget() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	clear(e.bound)

@@ -32,9 +32,8 @@ type lookup struct {
 }
 
 const (
-	// maxAnswers is the number of answers that a lookup caches. One that reads the changes of a
-	// transaction keeps all, because later changes must not alter an answer that a write relies on.
-	maxAnswers = 64
+	// freeAnswers is the number of answers that a lookup caches without counting them.
+	freeAnswers = 64
 	// logTimeout bounds the wait for the log to publish a change that the state has.
 	logTimeout = 10 * time.Second
 )
@@ -141,11 +140,20 @@ func (l *lookup) Contains(tuple []expr.Value) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if len(l.answers) >= maxAnswers && l.changes == nil {
+	l.cache(key, answer)
+	return answer, nil
+}
+
+// cache keeps an answer. A lookup that reads the changes of a transaction keeps all, because later
+// changes must not alter an answer that a write relies on.
+func (l *lookup) cache(key string, answer bool) {
+	if len(l.answers) >= maxListed && l.changes == nil {
 		clear(l.answers)
 	}
 	l.answers[key] = answer
-	return answer, nil
+	if len(l.answers) > freeAnswers && l.engine.answers.Add(1)%maxBoundValues == 0 {
+		l.engine.forget()
+	}
 }
 
 // catchUp adds the changes up to v to l.since, and reports whether that succeeded.
