@@ -105,6 +105,8 @@ func TestSessionSignals(t *testing.T) {
 	pid, ann := firstValue(t, b, "SELECT pg_backend_pid()"), s.connectAs(t, "ann", "a long password")
 	failsWith(t, ann, "SELECT pg_terminate_backend("+pid+")", "42501")
 	returns(t, ann, "SELECT count(*) FROM pg_stat_activity", "1")
+	failsWith(t, b, "altr user ann password 'another password'", "42601")
+	returns(t, a, "SELECT query FROM pg_stat_activity WHERE pid = "+pid, "ALTR")
 	sleeping := b.PgConn().Exec(t.Context(), "SELECT pg_sleep(1000)")
 	awaitValue(t, a, "SELECT state || query FROM pg_stat_activity WHERE pid = "+pid, "activeSELECT pg_sleep(1000)")
 	returns(t, a, "SELECT pg_cancel_backend("+pid+")", "t")

@@ -17,12 +17,12 @@ type Local struct {
 	Settings setting.State
 	Prepared map[string]*Prepared
 	Drawn    catalog.Drawn
-	// Translations is a cache of package query.
+	// Translations is a cache of package pgdriver.
 	Translations any
 	// ProcessID is the result of pg_backend_pid.
 	ProcessID uint32
 
-	// Session is the *query.Session. Without one, it and the following fields are zero.
+	// Session is the *session.Session. Without one, it and the following fields are zero.
 	Session      any
 	Advisory     *lock.Advisory
 	Temporary    string // the schema of temporary objects, which need not exist

@@ -87,8 +87,14 @@ func (b *backend) Reported() map[string]string { return b.visible.Load().reporte
 func (b *backend) Record(piece parse.Piece, now int64) {
 	const longest = 1024
 	text := piece.Text()
-	if word := piece.FirstWord(); word == "create" || word == "alter" || word == "execute" || word == "explain" || word == "purge" {
+	switch word := piece.FirstWord(); word {
+	case "select", "with", "insert", "update", "delete", "merge", "begin", "commit":
+	case "create", "alter", "execute", "explain", "purge":
 		text = strings.ToUpper(word)
+	default: // for example DO, or a misspelled ALTER
+		if lower := strings.ToLower(text); strings.Contains(lower, "password") || strings.Contains(lower, "secret") {
+			text = strings.ToUpper(word)
+		}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
