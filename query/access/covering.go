@@ -26,7 +26,8 @@ func (p *Path) Covers(places []int) bool {
 // column of the table.
 func (p *Path) DecodeEntry(r *Row, values []expr.Value) error {
 	s := p.Table.Schema()
-	rest, ok := r.Entry, true
+	rest := r.Entry
+	var ok bool
 	for _, id := range p.Index.Columns {
 		place := s.ColumnByID(id)
 		if values[place], rest, ok = catalog.CutIndexed(s.Columns[place].Type, rest); !ok {

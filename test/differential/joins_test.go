@@ -29,11 +29,12 @@ func TestRandomJoins(t *testing.T) {
 		CREATE VIEW t3 AS SELECT t0.k, t1.a, t1.b FROM t0 LEFT JOIN t1 ON t1.a = t0.a AND t1.k > 3`)
 	short, count := 0, seed.Count(t, 600)
 	for i := range count {
-		if i%100 == 0 {
+		switch i % 100 {
+		case 0:
 			both("COMMIT")
 			both("BEGIN")
 			both(g.changes())
-		} else if i%100 == 50 {
+		case 50:
 			both("COMMIT")
 		}
 		sql := g.query(2, nil, true)
