@@ -47,7 +47,7 @@ func TestDecisions(t *testing.T) {
 		"0018": s.showsSearches, "0019": s.showsConstraints, "0021": s.showsFeeds, "0022": s.showsLiveResults, "0024": s.showsStreams,
 		"0026": s.showsPrunedFiles, "0027": s.showsQueryMemory, "0028": s.showsFewFiles,
 	}
-	tests := namesOfTests(t, ".", "../../test/system", "../../test/linktest")
+	tests := namesOfTests(t, ".", "../../test/system", "../../test/linktest", "../../test/differential")
 	files, err := filepath.Glob("../../docs/decisions/[0-9]*.md")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no decisions: %v", err)

@@ -146,6 +146,7 @@ func startWith(t *testing.T, settings []setting) *served {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "kalam.toml")
 	values := map[string]string{"server.data": strconv.Quote(filepath.Join(dir, "data")), "server.http": `"127.0.0.1:0"`, "server.kafka": `""`, "server.postgres": `""`}
+	values["storage.small_table_rows"] = "0" // scans check the data files
 	for _, c := range settings {
 		values[c.name] = c.value
 	}
@@ -238,11 +239,6 @@ func secretFile(t *testing.T) string {
 
 func tableSettings(*testing.T) []setting {
 	return []setting{
-		{"storage.small_table_rows", "1", func(s *served) {
-			s.sql(`CREATE TABLE small (n INT); INSERT INTO small VALUES (1)`)
-			s.want(s.sql(`EXPLAIN SELECT * FROM small`), "if the table is small")
-			s.want(s.sql(`INSERT INTO small VALUES (2); EXPLAIN SELECT * FROM small`), "DuckDB")
-		}},
 		{"storage.default_partitions", "2", func(s *served) {
 			s.sql(`CREATE TABLE t (id TEXT PRIMARY KEY, body TEXT)`)
 			s.await(`SELECT partitions FROM system.tables WHERE name = 't'`, "2")
@@ -280,6 +276,11 @@ func tableSettings(*testing.T) []setting {
 				s.sql(`SELECT 1; INSERT INTO t (id) VALUES ('`+strconv.Itoa(i)+`')`, "--idempotency-key", strconv.Itoa(i))
 			}
 			s.want(s.body(http.MethodGet, "/metrics", ""), "kalam_materializer_idempotency_keys 3\n")
+		}},
+		{"storage.small_table_rows", "1", func(s *served) {
+			s.sql(`CREATE TABLE small (n INT); INSERT INTO small VALUES (1)`)
+			s.want(s.sql(`EXPLAIN SELECT * FROM small`), "if the table is small")
+			s.want(s.sql(`INSERT INTO small VALUES (2); EXPLAIN SELECT * FROM small`), "DuckDB")
 		}},
 		{"limits.idempotency_age", `"1h"`, func(s *served) {
 			header, _ := s.ask(http.MethodPost, "/v1/tables/default/t/rows", `{"id":"x"}`, "Idempotency-Key", "x")

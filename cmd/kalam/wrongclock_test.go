@@ -32,6 +32,7 @@ func newClockedNode(t *testing.T, settings map[string]string) *clockedNode {
 	n := &clockedNode{settings: map[string]string{
 		"server.data": t.TempDir(), "server.http": "127.0.0.1:0", "server.kafka": "",
 		"server.max_clock_jump": "720h", "cluster.groups": "2", "cluster.spread_tables": "true",
+		"storage.small_table_rows": "0", // scans check the data files
 	}}
 	n.t, n.output = t, &output{}
 	maps.Copy(n.settings, settings)
