@@ -15,7 +15,7 @@ const pricedRows = `INSERT OR REPLACE INTO priced VALUES (1, 3, 18.50, '1.10'), 
 func pathsOf(condition string) []string {
 	where := " WHERE (" + condition + ")"
 	return []string{
-		"SELECT DISTINCT id, 0 FROM priced" + where,
+		scanIDs + ", 0 FROM priced" + where,
 		"SELECT id, 0 FROM priced" + where + " AND id IN (1, 2, 3)",
 		"UPDATE priced SET qty = qty" + where + " RETURNING id, 0",
 		"DELETE FROM priced" + where + " RETURNING id, 0; " + pricedRows,

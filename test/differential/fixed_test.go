@@ -15,7 +15,7 @@ func (c *comparer) plans(t *testing.T) {
 	params := []expr.Value{expr.TextOf("2024-05-01 10:00:01"), expr.IntOf(expr.BigInt, 3)}
 	for sql, want := range map[string]string{
 		"SELECT id, s || 'a' AS v FROM fresh":                                "duckdb",
-		"SELECT DISTINCT id FROM fresh WHERE i = 1":                          "duckdb",
+		scanIDs + " FROM fresh WHERE i = 1":                                  "duckdb",
 		"SELECT id, s || 'a' AS v FROM fresh WHERE id IN " + allIDs:          "key",
 		"SELECT id FROM fresh WHERE g IN (0, 1) AND (s ~ 'a')":               "index",
 		"SELECT id FROM fresh WHERE (ts, id) < ($1, $2) ORDER BY ts LIMIT 2": "index",

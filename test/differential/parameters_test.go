@@ -119,7 +119,7 @@ func (c *comparer) ambiguousParameters(t *testing.T) {
 	for _, sql := range []string{
 		"SELECT d + $1, $1 * 86400000 FROM bound",
 		"SELECT round(x, $1), try($1 + 2147483647) FROM bound",
-		"SELECT DISTINCT id FROM bound WHERE d + $1 > '2020-01-01' AND try($1 * 86400000) > 0",
+		scanIDs + " FROM bound WHERE d + $1 > '2020-01-01' AND try($1 * 86400000) > 0",
 		"INSERT INTO bound (id, d, b) SELECT 5, DATE '2024-01-01' + $1, try($1 * 86400000)",
 	} {
 		_, err := c.run(sql, integers(30)...)
@@ -134,7 +134,7 @@ func (c *comparer) sharedArrays(t *testing.T, array []expr.Value) {
 	for _, condition := range []string{
 		"(coalesce(j, o) = $1 OR coalesce(o, j) = $1)", "j = $1 AND len($1) = 2", "j = $1::json AND 2.5 = ANY($1)",
 	} {
-		for _, sql := range []string{"SELECT DISTINCT id FROM bound WHERE ", "DELETE FROM bound USING (SELECT 1) q WHERE "} {
+		for _, sql := range []string{scanIDs + " FROM bound WHERE ", "DELETE FROM bound USING (SELECT 1) q WHERE "} {
 			_, err := c.run(sql+condition, array...)
 			if !problem.Is(err, problem.TypeMismatch) || !strings.Contains(problem.As(err).Hint, "JSONB") {
 				t.Errorf("%s gives %v; want a type mismatch with a hint", sql+condition, err)
@@ -176,7 +176,7 @@ func (c *comparer) intervalParameters(t *testing.T) {
 func (c *comparer) matchesOne(t *testing.T, condition string, params []expr.Value, id string) {
 	want := answer{id: ""}
 	for _, sql := range []string{
-		"SELECT DISTINCT id FROM bound WHERE <e>",
+		scanIDs + " FROM bound WHERE <e>",
 		"SELECT id FROM bound WHERE id IN (1, 2) AND <e>",
 		"UPDATE bound SET i = i WHERE <e> RETURNING id",
 		"INSERT INTO bound (id) VALUES (1), (2) ON CONFLICT (id) DO UPDATE SET i = bound.i WHERE <e> RETURNING id",

@@ -194,8 +194,8 @@ func (t *trial) reads() {
 	}
 	if t.symbol == "bool" {
 		matching := t.want.where("t")
-		t.expectBound("filter of a scan", "SELECT DISTINCT id FROM fresh WHERE <e>", matching)
-		t.expectBound("filter of files", "SELECT DISTINCT id FROM flushed WHERE <e>", matching)
+		t.expectBound("filter of a scan", scanIDs+" FROM fresh WHERE <e>", matching)
+		t.expectBound("filter of files", scanIDs+" FROM flushed WHERE <e>", matching)
 		t.expectBound("filter", "SELECT id FROM fresh WHERE <e>", matching)
 		t.expectBound("filter of a key read", "SELECT id FROM flushed WHERE id IN "+allIDs+" AND (<e>)", matching)
 		t.expectBound("filter of an index", "SELECT id FROM fresh WHERE g IN (0, 1) AND (<e>)", matching)
@@ -320,7 +320,7 @@ func (t *trial) policy(matching answer) {
 }
 
 func (t *trial) expectPolicy(matching answer) {
-	t.expectSQL("policy in a scan", "EXECUTE AS USER 'ann' (SELECT DISTINCT id FROM guarded)", matching)
+	t.expectSQL("policy in a scan", "EXECUTE AS USER 'ann' ("+scanIDs+" FROM guarded)", matching)
 	t.expectSQL("policy in a key read", "EXECUTE AS USER 'ann' (SELECT id FROM guarded WHERE id IN "+allIDs+")", matching)
 	t.expectSQL("policy in UPDATE", "EXECUTE AS USER 'ann' (UPDATE guarded SET g = g WHERE id IN "+allIDs+" RETURNING id)", matching)
 }
@@ -345,3 +345,6 @@ func (t *trial) expectViolations(err error) {
 	t.expect("CHECK", violating, err, t.want.where("f"))
 	t.exec("ALTER TABLE guarded DROP CONSTRAINT IF EXISTS c")
 }
+
+// scanIDs selects id through a window function, so that DuckDB runs the query even if an index fits.
+const scanIDs = "SELECT min(id) OVER (PARTITION BY id) AS id"
