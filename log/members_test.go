@@ -206,9 +206,12 @@ func TestRemovedWhileRunning(t *testing.T) {
 	w := newNetwork(t, 3)
 	logs := openThree(t, w)
 	gone := (leaderOf(t, logs) + 1) % 3
-	stays := logs[(gone+1)%3]
-	if err := stays.RemoveMember(testContext(t), membersOf(t, stays), ReplicaID(gone+1)); err != nil {
-		t.Fatal(err)
+	stays := logs[(gone+2)%3]
+	// Raft does not notify a replica that lags behind its removal. One of two voters cannot lag.
+	for _, i := range []int{(gone + 1) % 3, gone} {
+		if err := stays.RemoveMember(testContext(t), membersOf(t, stays), ReplicaID(i+1)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	select {
 	case <-logs[gone].Failed():
