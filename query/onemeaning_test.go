@@ -73,7 +73,7 @@ func TestOneRefusal(t *testing.T) {
 	for range seed.Count(t, 8) {
 		c := all[rng.IntN(len(all))]
 		ways := m.ways(c, c)
-		ways["scan"] = "SELECT id, count(*) OVER () FROM t WHERE " + c
+		ways["scan"] = "SELECT id, cume_dist() OVER () FROM t WHERE " + c
 		for way, sql := range ways {
 			if got, err := m.ids(sql); !problem.Is(err, problem.InvalidValue) || !strings.Contains(err.Error(), "four digits") {
 				t.Errorf("%s: %s finds %v %v", c, way, got, err)
@@ -96,7 +96,7 @@ func TestTextsOfRows(t *testing.T) {
 		"INSERT INTO t (id, COL) SELECT id, COL FROM t WHERE id = 1 ON CONFLICT (id) DO UPDATE SET ts = excluded.COL",
 		"INSERT INTO t (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET ts = t.COL", "INSERT INTO t (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET mark = 1 WHERE t.ts > t.COL::TIMESTAMP",
 		"INSERT INTO c SELECT id, ts, COL FROM t WHERE id = 1", "INSERT INTO t (id, ts) SELECT id + 10, COL FROM t WHERE id = 1",
-		"SELECT COL::TIMESTAMP(0) FROM t", "SELECT CAST(COL AS TIMESTAMP(3)), count(*) OVER () FROM t", "SELECT COL::TIMESTAMPTZ(3) FROM t WHERE id = 1",
+		"SELECT COL::TIMESTAMP(0) FROM t", "SELECT CAST(COL AS TIMESTAMP(3)), cume_dist() OVER () FROM t", "SELECT COL::TIMESTAMPTZ(3) FROM t WHERE id = 1",
 	} {
 		if _, err := m.run(strings.ReplaceAll(sql, "COL", "u")); !problem.Is(err, problem.InvalidValue) || !strings.Contains(err.Error(), "four digits") {
 			t.Errorf("%s with '1/5/24': %v", sql, err)
@@ -139,7 +139,7 @@ func (m *meaning) compare(c string) {
 	if strings.Contains(c, " OR ") {
 		narrow = "(" + c + ")"
 	}
-	want, err := m.ids("SELECT id, count(*) OVER () FROM t WHERE " + c)
+	want, err := m.ids("SELECT id, cume_dist() OVER () FROM t WHERE " + c)
 	if err != nil {
 		m.Errorf("%s: %v", c, err)
 		return
@@ -229,7 +229,7 @@ func (m *meaning) check(c string) {
 		return
 	}
 	defer m.exec("DROP TABLE c")
-	want, err := m.ids("SELECT id, count(*) OVER () FROM t WHERE (" + c + ") IS FALSE")
+	want, err := m.ids("SELECT id, cume_dist() OVER () FROM t WHERE (" + c + ") IS FALSE")
 	m.must(err)
 	got := []string{}
 	for id := range 6 {

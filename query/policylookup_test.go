@@ -66,7 +66,7 @@ func TestPoliciesLookParentsUp(t *testing.T) {
 				}
 			}
 		}
-		if got := ann("SELECT sum(body::INT) OVER () FROM replies LIMIT 1"); got != "6\n" {
+		if got := ann("SELECT sum(body::INT) OVER () FROM replies ORDER BY cume_dist() OVER () LIMIT 1"); got != "6\n" {
 			t.Errorf("%s: a scan returns %q", using, got)
 		}
 	}

@@ -66,7 +66,12 @@ func TestRowsRead(t *testing.T) {
 		"SELECT * FROM (SELECT id FROM orders UNION SELECT id FROM customers) u WHERE id = $1":              2,
 		"WITH mine AS (SELECT * FROM orders WHERE customer = $1) SELECT count(*) FROM mine":                 10,
 		"WITH RECURSIVE up AS (SELECT id, boss FROM customers WHERE id = $1 UNION ALL SELECT c.id, c.boss FROM up JOIN customers c ON c.id = up.boss) SELECT id FROM up": 4,
-		"SELECT note FROM unnest([1, 2]) u(n) JOIN orders ON id = n":         2,
+		"SELECT note FROM unnest([1, 2]) u(n) JOIN orders ON id = n":                                                                                                               2,
+		"SELECT id, count(*) OVER () FROM orders WHERE customer = $1 ORDER BY day LIMIT 3":                                                                                         10,
+		"SELECT * FROM (SELECT id, customer, row_number() OVER (PARTITION BY customer ORDER BY day DESC) AS n FROM orders) x WHERE customer IN (1, 2) AND n < 3 ORDER BY id":       20,
+		"SELECT lag(day, 2, 0) OVER (ORDER BY id), sum(total) OVER (ORDER BY id ROWS 2 PRECEDING), dense_rank() OVER (ORDER BY total) FROM orders WHERE customer = $1 ORDER BY id": 10,
+		"SELECT customer FROM orders WHERE customer = $1 ORDER BY random() LIMIT 1":                                                                                                10,
+		"SELECT note FROM generate_series(3, $1, 2) g(n) JOIN orders ON id = n":                                                                                                    3,
 		"SELECT * FROM named WHERE id = $1":                                  2,
 		"SELECT * FROM spent WHERE customer = $1":                            10,
 		"SELECT id FROM regions WHERE name = 'r2'":                           5,
@@ -81,14 +86,16 @@ func TestRowsRead(t *testing.T) {
 		s.wantPlan(Request{SQL: sql, Params: []expr.Value{seven}}, fmt.Sprintf(", of %d looked at", want))
 	}
 	for sql, want := range map[string]string{
-		"SELECT json_agg(o ORDER BY o.id) FROM orders o WHERE customer = 7": "of 10 looked at",
-		"SELECT * FROM orders WHERE id = 1 FOR UPDATE":                      "key read",
-		"SELECT count(*), max(id) FROM orders WHERE customer = 7":           "from the index alone",
-		"SELECT id FROM orders WHERE total = 3 ORDER BY note LIMIT 5":       `("total", "note")`,
-		"SELECT id FROM customers WHERE name = 'n7'":                        "no key or index limits the scan of default.customers",
-		"UPDATE orders SET total = 1 WHERE id = 7 OR customer = 7":          "rows | 10",
-		"UPDATE orders SET total = 2 WHERE id = 7 OR customer = 7":          "index by_customer",
-		"SELECT rank() OVER () FROM orders WHERE id = 1":                    "the window function rank",
+		"SELECT json_agg(o ORDER BY o.id) FROM orders o WHERE customer = 7":                       "of 10 looked at",
+		"SELECT * FROM orders WHERE id = 1 FOR UPDATE":                                            "key read",
+		"SELECT count(*), max(id) FROM orders WHERE customer = 7":                                 "from the index alone",
+		"SELECT id FROM orders WHERE total = 3 ORDER BY note LIMIT 5":                             `("total", "note")`,
+		"SELECT id FROM customers WHERE name = 'n7'":                                              "no key or index limits the scan of default.customers",
+		"UPDATE orders SET total = 1 WHERE id = 7 OR customer = 7":                                "rows | 10",
+		"UPDATE orders SET total = 2 WHERE id = 7 OR customer = 7":                                "index by_customer",
+		"SELECT cume_dist() OVER () FROM orders WHERE id = 1":                                     "the window function cume_dist",
+		"SELECT n, note FROM unnest(ARRAY[9, 4]) WITH ORDINALITY u(id, n) JOIN orders USING (id)": "of 2 looked at",
+		"SELECT gen_random_uuid(), random() FROM orders WHERE id = 1":                             "of 1 looked at",
 	} {
 		s.wantPlan(Request{SQL: sql, Postgres: true}, want)
 	}

@@ -8,22 +8,50 @@ import (
 	"kalamlog.dev/kalam/query/plan"
 )
 
+// groupKeys binds GROUP BY. ALL stands for the items that read columns, but no aggregates.
+func (b *block) groupKeys() (keys []expr.Node) {
+	if !b.GroupByAll {
+		return b.listed(b.GroupBy, false)
+	}
+	for _, it := range b.items {
+		s := b.scalar(it.value)
+		if slices.ContainsFunc(b.windows, func(w window) bool { return s.Reads.Has(w.op.Call.Result) }) {
+			refuse("it has GROUP BY ALL with a window function")
+		}
+		if !s.Reads.Within(nil) && s.Reads.Within(b.rel.Produces) {
+			keys = append(keys, it.value)
+		}
+	}
+	return keys
+}
+
+// group adds GROUP BY, the aggregates and a bound HAVING, which may be nil.
+func (b *block) group(having expr.Node) {
+	aggregates := slices.ContainsFunc(b.Terms, func(t parse.Term) bool { return t.Kind == parse.AggregateTerm })
+	if len(b.keys)+len(b.aggregates) > 0 || b.Standing && (aggregates || having != nil) {
+		b.Plain = b.Plain && len(b.keys) == 0
+		b.rel.add(&plan.Group{Keys: b.computeAll(b.keys), Aggregates: b.aggregates})
+	} else if having != nil {
+		refuse("it has HAVING without aggregates")
+	}
+	b.filter(b.substitute(having))
+}
+
 // aggregate adds an aggregate to the block, and returns its column. bindArg binds its arguments.
 func (b *block) aggregate(t *parse.Term, bindArg func(expr.Node) expr.Node) expr.Node {
 	if b.rel.Node == nil {
 		refuse("it has an aggregate in FROM")
 	}
-	defer func(was bool) { b.afterGroup = was }(b.afterGroup)
-	b.afterGroup = false
-	a := &plan.Aggregate{Distinct: t.Distinct}
+	defer b.enter(inSelect)()
+	a, filter := &plan.Aggregate{Name: t.Name, Distinct: t.Distinct}, b.bind(t.Filter)
 	var reads plan.Set
 	var args []*plan.Scalar
 	for _, n := range t.Args {
-		arg := b.scalar(bindArg(n))
+		arg := b.argument(t.Name, bindArg(n), filter)
 		args, a.Args, reads = append(args, arg), append(a.Args, b.project(&b.rel, arg.Node)), reads.Union(arg.Reads)
 	}
-	if t.Filter != nil {
-		a.Filter = b.predicate(b.bind(t.Filter))
+	if filter != nil {
+		a.Filter = b.predicate(filter)
 		reads = reads.Union(a.Filter.Reads)
 	}
 	ids := make([]plan.Column, len(t.Order))
@@ -37,13 +65,25 @@ func (b *block) aggregate(t *parse.Term, bindArg func(expr.Node) expr.Node) expr
 	if !reads.Within(nil) && !reads.Overlaps(b.rel.Produces) {
 		refuse("%s belongs to an outer query", t.Name)
 	}
-	a.Order, a.Result = b.order(t.Order, ids), b.newColumn(b.resolveAggregate(a, t.Name, args))
+	a.Order, a.Result = b.order(t.Order, ids), b.newColumn(b.resolveAggregate(a, args))
 	b.aggregates, b.Plain = append(b.aggregates, a), b.Plain && len(args) == 0
-	return ref(a.Result)
+	return plan.Ref(a.Result)
+}
+
+// argument compiles a bound argument of an aggregate. filter may be nil.
+func (b *binder) argument(function string, n, filter expr.Node) *plan.Scalar {
+	if b.Standing && slices.Contains([]string{"count_if", "bool_and", "bool_or"}, function) {
+		n = expr.Cast{X: n, Type: expr.Type{Kind: expr.Bool}}
+	}
+	if b.Standing && filter != nil { // it must not fail for an excluded row
+		n = expr.Case{Whens: []expr.When{{Cond: filter, Then: n}}}
+	}
+	return b.scalar(n)
 }
 
 // resolveAggregate sets the function of a, and returns the type of its result.
-func (b *binder) resolveAggregate(a *plan.Aggregate, name string, args []*plan.Scalar) (t expr.Type) {
+func (b *binder) resolveAggregate(a *plan.Aggregate, args []*plan.Scalar) (t expr.Type) {
+	name := a.Name
 	is := func(count int, names ...string) bool { return len(args) == count && slices.Contains(names, name) }
 	if len(args) > 0 {
 		t = args[0].Type()
@@ -51,29 +91,31 @@ func (b *binder) resolveAggregate(a *plan.Aggregate, name string, args []*plan.S
 	var err error
 	switch {
 	case is(0, "count"), is(1, "count"):
-		a.Function, t = plan.Count, expr.Type{Kind: expr.BigInt}
-	case IsUntyped(t):
+		a.Function, t = plan.Count, bigint
+	case IsUntyped(t) && !b.Standing:
 		refuse("it uses the aggregate %s without a typed argument", name)
+	case is(1, "sum", "count_if") && b.Stored && (t.Kind.IsInteger() || t.Kind == expr.Bool):
+		a.Function, t = plan.Sum, bigint
 	case is(1, "sum"):
 		a.Function = plan.Sum
 		t, err = expr.SumType(t)
 	case is(1, "avg"):
 		a.Function = plan.Average
 		t, err = expr.AverageType(t)
-	case is(1, "min"), is(1, "bool_and") && t.Kind == expr.Bool, is(2, "arg_min", "min_by"):
+	case is(1, "min"), is(1, "bool_and") && t.Kind == expr.Bool, is(2, "arg_min", "argmin", "min_by"):
 		a.Function = plan.Min
-		b.checkOrdered(a.Args[len(args)-1])
-	case is(1, "max"), is(1, "bool_or") && t.Kind == expr.Bool, is(2, "arg_max", "max_by"):
+		b.checkOrdered(args[len(args)-1].Type())
+	case is(1, "max"), is(1, "bool_or") && t.Kind == expr.Bool, is(2, "arg_max", "argmax", "max_by"):
 		a.Function = plan.Max
-		b.checkOrdered(a.Args[len(args)-1])
+		b.checkOrdered(args[len(args)-1].Type())
 	case is(1, "any_value", "first"):
 		a.Function, a.KeepsNulls = plan.First, name == "first"
 	case is(1, "list", "array_agg"):
-		a.Function, a.KeepsNulls, t = plan.Collect, true, b.listType(a.Args[0])
+		a.Function, a.KeepsNulls, t = plan.Collect, true, listOf(t)
 	case is(2, "string_agg") && isText(t) && isText(args[1].Type()) && b.isConstant(args[1]):
 		a.Function = plan.Concatenate
 	default:
-		refuse("it uses the aggregate %s(%s)", name, t.Declared())
+		refuse("it uses the aggregate %s", name)
 	}
 	check(err)
 	return t

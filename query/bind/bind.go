@@ -20,7 +20,7 @@ import (
 type Options struct {
 	Catalog   *catalog.Catalog
 	Namespace string
-	// View parses the query of a view.
+	// View parses the query of a view. If it is nil, views are not supported.
 	View func(*catalog.StoredView) (*parse.Relational, error)
 	// Params are the values of the parameters. The plan is also valid for others with the same
 	// Signature, apart from plan.Query.Inlined.
@@ -29,6 +29,11 @@ type Options struct {
 	Literals int
 	// Translated tells that PostgreSQL's dialect has given each parameter its type.
 	Translated bool
+	// Standing is set for a query whose result Kalam maintains itself. DuckDB never runs it, so the
+	// binder also decides the cases that it otherwise leaves to DuckDB.
+	Standing bool
+	// Stored restricts a standing query to the functions of apply, and to the types of columns.
+	Stored bool
 }
 
 // Result is a bound query.
@@ -60,6 +65,7 @@ type binder struct {
 	Result
 	budget *expr.Budget
 	nodes  int
+	root   *parse.Relational
 
 	inputs    plan.Set
 	known     map[string]plan.Column // inputs by their encoded expressions
@@ -69,15 +75,15 @@ type binder struct {
 
 // Query binds a query. The error is Unsupported; the result then has only Inlined.
 func Query(q *parse.Relational, o Options) (Result, error) {
-	r, err := attempt(q, o, false)
-	if err != nil && len(o.Params) > 0 { // some functions need constants, and GROUP BY needs equal expressions
+	r, err := attempt(q, o, o.Standing)
+	if err != nil && !o.Standing && len(o.Params) > 0 { // some functions need constants, and GROUP BY needs equal expressions
 		return attempt(q, o, true)
 	}
 	return r, err
 }
 
 func attempt(q *parse.Relational, o Options, inlineAll bool) (failed Result, err error) {
-	b := &binder{Options: o, budget: expr.DefaultBudget(), known: map[string]plan.Column{}, inlineAll: inlineAll}
+	b := &binder{Options: o, root: q, budget: expr.DefaultBudget(), known: map[string]plan.Column{}, inlineAll: inlineAll}
 	defer func() {
 		switch cause := recover().(type) {
 		case nil:
@@ -113,7 +119,7 @@ func check(err error) {
 // grow bounds the work for aliases and WITH queries, each use of which is a copy.
 func (b *binder) grow() {
 	b.nodes++
-	if b.nodes > maxNodes || len(b.Fields) > maxColumns || len(b.Scans) > maxScans {
+	if b.nodes > maxNodes || len(b.Fields) > maxColumns && !b.Standing || len(b.Scans) > maxScans {
 		refuse("it is too large")
 	}
 }
@@ -124,21 +130,21 @@ func (b *binder) newColumn(t expr.Type) plan.Column {
 	return plan.Column(len(b.Fields) - 1)
 }
 
-func ref(c plan.Column) expr.Node { return expr.Column{Name: strconv.Itoa(int(c))} }
+var bigint = expr.Type{Kind: expr.BigInt}
 
-// columnOf is the inverse of ref.
-func columnOf(n expr.Node) (plan.Column, bool) {
-	c, ok := n.(expr.Column)
-	if !ok {
-		return 0, false
+func (b *binder) program(n expr.Node, filter bool) (*expr.Program, error) {
+	switch {
+	case b.Stored && filter:
+		return expr.CompileFilter(n, b.Fields)
+	case b.Stored:
+		return expr.Compile(n, b.Fields)
 	}
-	id, _ := strconv.Atoi(c.Name)
-	return plan.Column(id), true
+	return b.budget.CompileInQuery(n, b.Fields, filter)
 }
 
 // compile compiles a bound expression, or with filter a condition.
 func (b *binder) compile(n expr.Node, filter bool) (*plan.Scalar, error) {
-	p, err := b.budget.CompileInQuery(n, b.Fields, filter)
+	p, err := b.program(n, filter)
 	if err != nil {
 		return nil, err
 	}
@@ -160,6 +166,14 @@ func (b *binder) scalar(n expr.Node) *plan.Scalar {
 	s, err := b.compile(n, false)
 	check(err)
 	return s
+}
+
+func (b *binder) scalars(list []expr.Node) []*plan.Scalar {
+	all := make([]*plan.Scalar, len(list))
+	for i, n := range list {
+		all[i] = b.scalar(n)
+	}
+	return all
 }
 
 func (b *binder) predicate(n expr.Node) *plan.Scalar {
@@ -186,7 +200,7 @@ func (r *relation) ids() []plan.Column {
 
 // project returns a column of r that has the value of a bound expression. It adds one if necessary.
 func (b *binder) project(r *relation, n expr.Node) plan.Column {
-	if c, ok := columnOf(n); ok && r.Produces.Has(c) {
+	if c, ok := plan.ColumnOf(n); ok && r.Produces.Has(c) {
 		return c
 	}
 	value := b.scalar(n)
@@ -198,7 +212,7 @@ func (b *binder) project(r *relation, n expr.Node) plan.Column {
 // typed rejects the columns that DuckDB gives a type of its own choice in a subquery.
 func (b *binder) typed(r relation) relation {
 	b.Plain = false
-	if slices.ContainsFunc(r.columns, func(c column) bool { return IsUntyped(b.Fields[c.id].Type) }) {
+	if !b.Standing && slices.ContainsFunc(r.columns, func(c column) bool { return IsUntyped(b.Fields[c.id].Type) }) {
 		refuse("a subquery returns a NULL without a type")
 	}
 	return r

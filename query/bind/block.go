@@ -3,6 +3,7 @@ package bind
 import (
 	"cmp"
 	"reflect"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/query/parse"
@@ -19,9 +20,11 @@ type block struct {
 
 	terms      map[int]expr.Node // the bound elements of Terms
 	aggregates []*plan.Aggregate
-	computed   []item // expressions that are columns of rel
-	// afterGroup is set in HAVING and ORDER BY, where an alias can take precedence over a column.
-	afterGroup bool
+	computed   []item      // expressions that are columns of rel
+	keys       []expr.Node // of GROUP BY
+	windows    []window
+	clause     clause
+	generates  bool // it has called a random function
 }
 
 // item is a bound expression with a name or a column.
@@ -43,8 +46,8 @@ func (b *binder) query(q *parse.Relational, outer *scope) relation {
 		outer, b.Plain = outer.child(nil), false
 		outer.with = &withQuery{Relation: &q.With[i], recursive: q.Recursive}
 	}
-	if q.Qualify != nil || q.GroupByAll {
-		refuse("it uses QUALIFY or GROUP BY ALL")
+	if (q.Shortened || q.GroupByAll) && !b.Standing {
+		refuse("it uses GROUP BY ALL, or a name with three parts")
 	}
 	k := &block{binder: b, Relational: q, terms: map[int]expr.Node{}}
 	k.rel = k.source(outer)
@@ -61,13 +64,9 @@ func (b *block) source(s *scope) relation {
 		return b.values(s)
 	case b.From != nil:
 		return b.from(b.From, s)
-	case len(b.Items) == 1 && b.Where == nil && len(b.GroupBy) == 0 && b.Having == nil:
-		if call, _ := b.Items[0].Expr.(expr.Call); call.Name == "unnest" {
-			r := b.unnest(call, s)
-			b.Relational = new(*b.Relational)
-			r.columns[0].name, b.Items = b.Items[0].Alias, []parse.SelectItem{{Star: true}}
-			return r
-		}
+	}
+	if r, ok := b.unnestItems(s); ok {
+		return r
 	}
 	return relation{Node: plan.New(&plan.Values{Rows: [][]*plan.Scalar{nil}})}
 }
@@ -76,21 +75,18 @@ func (b *block) clauses() relation {
 	// The arguments of aggregates are projected while the items are bound, so WHERE must come first.
 	b.filter(b.bind(b.Where))
 	b.bindItems()
-	keys := b.listed(b.GroupBy, false)
-	b.afterGroup = true
-	having, distinct := b.bind(b.Having), b.listed(b.DistinctOn, true)
-	sorted := make([]expr.Node, len(b.OrderBy))
-	for i, by := range b.OrderBy {
-		sorted[i] = by.Expr
+	b.keys = b.groupKeys()
+	b.clause = inHaving
+	having := b.bind(b.Having)
+	b.clause = inOrder
+	qualify, distinct := b.bind(b.Qualify), b.listed(b.DistinctOn, true)
+	var sorted []expr.Node
+	if !b.Standing || len(distinct) > 0 || b.Limit.Given { // otherwise the order has no effect
+		sorted = b.listed(sortKeys(b.OrderBy), true)
 	}
-	sorted = b.listed(sorted, true)
-	if len(keys)+len(b.aggregates) > 0 {
-		b.Plain = b.Plain && len(keys) == 0
-		b.rel.add(&plan.Group{Keys: b.computeAll(keys), Aggregates: b.aggregates})
-	} else if having != nil {
-		refuse("it has HAVING without aggregates")
-	}
-	b.filter(b.substitute(having))
+	b.group(having)
+	b.addWindows()
+	b.filter(b.substitute(qualify))
 	b.sortAndDeduplicate(sorted, distinct)
 	b.limit()
 	columns := make([]column, len(b.items))
@@ -98,6 +94,14 @@ func (b *block) clauses() relation {
 		columns[i] = column{name: it.name, id: b.project(&b.rel, b.substitute(it.value))}
 	}
 	return relation{b.rel.Node, columns}
+}
+
+func sortKeys(order []parse.OrderItem) []expr.Node {
+	keys := make([]expr.Node, len(order))
+	for i, by := range order {
+		keys[i] = by.Expr
+	}
+	return keys
 }
 
 func (b *block) filter(n expr.Node) {
@@ -108,12 +112,12 @@ func (b *block) filter(n expr.Node) {
 }
 
 func (b *block) bindItems() {
-	for _, it := range b.Items {
+	for i, it := range b.Items {
 		if it.Star {
 			b.star(it.Alias)
 			continue
 		}
-		value := b.bind(it.Expr)
+		value := b.item(i)
 		b.items = append(b.items, item{name: cmp.Or(it.Alias, b.nameOf(it.Expr)), aliased: it.Alias != "", value: value})
 	}
 }
@@ -125,7 +129,7 @@ func (b *block) star(table string) {
 			continue
 		}
 		b.Unnamed = b.Unnamed || c.name == ""
-		b.items = append(b.items, item{name: c.name, value: ref(c.id)})
+		b.items = append(b.items, item{name: c.name, value: plan.Ref(c.id)})
 	}
 	if len(b.items) == before {
 		refuse("a * stands for no columns")
@@ -135,7 +139,7 @@ func (b *block) star(table string) {
 // nameOf returns the name that DuckDB gives to a column or to count(*), and "" for other items.
 func (b *block) nameOf(n expr.Node) string {
 	if i, ok := parse.TermOf(n); ok {
-		if t := &b.Terms[i]; t.Name == "count" && len(t.Args) == 0 && t.Filter == nil {
+		if t := &b.Terms[i]; t.Kind == parse.AggregateTerm && t.Name == "count" && len(t.Args) == 0 && t.Filter == nil {
 			return "count_star()"
 		}
 		return ""
@@ -152,20 +156,6 @@ func (b *block) nameOf(n expr.Node) string {
 	return path[len(path)-1]
 }
 
-// itemNamed returns the value of the item with a name, or nil.
-func (b *block) itemNamed(name string, onlyAliases bool) (value expr.Node) {
-	for _, it := range b.items {
-		if !sameName(it.name, name) || onlyAliases && !it.aliased {
-			continue
-		}
-		if value != nil && !reflect.DeepEqual(value, it.value) {
-			refuse("the name %q is ambiguous", name)
-		}
-		value = it.value
-	}
-	return value
-}
-
 // listed binds the expressions of GROUP BY, or with sorts those of ORDER BY or DISTINCT ON. They can be
 // the number or the name of an item.
 func (b *block) listed(list []expr.Node, sorts bool) []expr.Node {
@@ -173,10 +163,11 @@ func (b *block) listed(list []expr.Node, sorts bool) []expr.Node {
 	for i, n := range list {
 		switch n := n.(type) {
 		case expr.Literal:
-			if !n.Value.Kind().IsInteger() || n.Value.Int() < 1 || n.Value.Int() > int64(len(b.items)) {
+			if n.Value.Kind().IsInteger() && n.Value.Int() >= 1 && n.Value.Int() <= int64(len(b.items)) {
+				out[i] = b.items[n.Value.Int()-1].value
+			} else if !b.Standing {
 				refuse("it groups or sorts by a constant")
 			}
-			out[i] = b.items[n.Value.Int()-1].value
 		case expr.Param:
 			refuse("it groups or sorts by a parameter")
 		case expr.Column:
@@ -197,7 +188,7 @@ func (b *block) computeAll(list []expr.Node) []plan.Column {
 	for i, n := range list {
 		ids[i] = b.project(&b.rel, b.substitute(n))
 		_, constant := n.(expr.Literal) // an equal literal elsewhere still adapts to its context
-		if c, plain := columnOf(n); !constant && (!plain || c != ids[i]) {
+		if c, plain := plan.ColumnOf(n); !constant && (!plain || c != ids[i]) {
 			b.computed = append(b.computed, item{value: n, id: ids[i]})
 		}
 	}
@@ -212,7 +203,7 @@ func (b *block) substitute(n expr.Node) expr.Node {
 		for _, c := range b.computed {
 			b.grow()
 			if isSame(c.value, n) {
-				return ref(c.id)
+				return plan.Ref(c.id)
 			}
 		}
 		return nil
@@ -227,6 +218,10 @@ func (b *block) sortAndDeduplicate(sorted, distinct []expr.Node) {
 			distinct = append(distinct, it.value)
 		}
 	}
+	if b.Distinct && b.Standing { // it can sort by any expression of its items
+		b.deduplicate(distinct)
+		distinct = nil
+	}
 	ids := b.computeAll(sorted)
 	if len(ids) > 0 {
 		b.rel.add(&plan.Sort{Order: b.order(b.OrderBy, ids)})
@@ -234,24 +229,35 @@ func (b *block) sortAndDeduplicate(sorted, distinct []expr.Node) {
 	if len(distinct) == 0 {
 		return
 	}
-	keys := b.computeAll(distinct)
+	keys := b.deduplicate(distinct)
 	if b.Distinct && !(plan.Set{}).With(ids...).Within(plan.Set{}.With(keys...)) {
 		refuse("it sorts distinct rows by an expression that it does not select")
 	}
-	b.rel.add(&plan.Distinct{Keys: keys})
+}
+
+// deduplicate adds DISTINCT. Even constant items then read its columns, which are a key of the result.
+func (b *block) deduplicate(by []expr.Node) []plan.Column {
+	keys := b.computeAll(by)
+	for i, it := range b.items {
+		if k := slices.IndexFunc(by, func(n expr.Node) bool { return isSame(n, it.value) }); k >= 0 {
+			b.items[i].value = plan.Ref(keys[k])
+		}
+	}
+	b.rel.add(&plan.Distinct{Keys: keys, On: !b.Distinct})
+	return keys
 }
 
 func (b *binder) order(items []parse.OrderItem, ids []plan.Column) []plan.Order {
 	order := make([]plan.Order, len(ids))
 	for i, id := range ids {
-		b.checkOrdered(id)
+		b.checkOrdered(b.Fields[id].Type)
 		order[i] = plan.Order{Column: id, Desc: items[i].Desc, NullsFirst: items[i].NullsFirst}
 	}
 	return order
 }
 
-func (b *binder) checkOrdered(c plan.Column) {
-	if t := b.Fields[c].Type; t.Kind == expr.List || t.Kind == expr.JSON {
+func (b *binder) checkOrdered(t expr.Type) {
+	if (t.Kind == expr.List || t.Kind == expr.JSON) && !b.Standing {
 		refuse("it sorts values of the type %s", t)
 	}
 }
@@ -268,7 +274,7 @@ func (b *block) limit() {
 		if value := b.valueOf(p); !value.Kind().IsInteger() && !value.IsNull() && (value.Kind() != expr.Text || expr.IsFractionText(value)) {
 			refuse("its LIMIT or OFFSET is not an integer")
 		}
-		return b.scalar(expr.Cast{X: b.slot(p), Type: expr.Type{Kind: expr.BigInt}})
+		return b.scalar(expr.Cast{X: b.slot(p), Type: bigint})
 	}
 	if b.Limit.Given || b.Offset.Given {
 		b.rel.add(&plan.Limit{Count: count(b.Limit), Offset: count(b.Offset)})

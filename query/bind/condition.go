@@ -67,7 +67,7 @@ func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.B
 }
 
 func (b *binder) test(n expr.Unary) []*plan.Bound {
-	switch c, ok := columnOf(n.X); {
+	switch c, ok := plan.ColumnOf(n.X); {
 	case ok && n.Op == "IS NULL":
 		return []*plan.Bound{{Column: c, Relation: plan.IsNull}}
 	case n.Op == "NOT" || n.Op == "IS FALSE" || n.Op == "IS TRUE":
@@ -78,7 +78,7 @@ func (b *binder) test(n expr.Unary) []*plan.Bound {
 
 // comparison returns the bound, if there is one, that a comparison with any of some values sets to x.
 func (b *binder) comparison(x expr.Node, op string, values ...expr.Node) []*plan.Bound {
-	c, ok := columnOf(x)
+	c, ok := plan.ColumnOf(x)
 	if !ok || b.inputs.Has(c) || b.Lazy[c] != nil {
 		return nil
 	}
@@ -183,13 +183,13 @@ func hulls(xs, ys []*plan.Bound) (all []*plan.Bound) {
 
 // addSemiJoin lets the executor start on either side of IN or EXISTS.
 func (b *binder) addSemiJoin(c *plan.Condition) {
-	if id, ok := columnOf(c.Node); ok && b.Lazy[id] != nil && b.Lazy[id].Kind == plan.Exists {
+	if id, ok := plan.ColumnOf(c.Node); ok && b.Lazy[id] != nil && b.Lazy[id].Kind == plan.Exists {
 		c.Bounds = b.boundsOfExists(b.Lazy[id].Rows)
 	}
 	in, _ := c.Node.(expr.Binary)
-	id, ok := columnOf(in.R)
-	if l := b.Lazy[id]; ok && in.Op == "= ANY" && l != nil && l.Kind == plan.List && b.comparison(ref(l.Value), "=", in.L) != nil {
-		matches := &plan.Join{On: b.conditions(expr.Binary{Op: "=", L: ref(l.Value), R: in.L})}
+	id, ok := plan.ColumnOf(in.R)
+	if l := b.Lazy[id]; ok && in.Op == "= ANY" && l != nil && l.Kind == plan.List && b.comparison(plan.Ref(l.Value), "=", in.L) != nil {
+		matches := &plan.Join{On: b.conditions(expr.Binary{Op: "=", L: plan.Ref(l.Value), R: in.L})}
 		c.Probe, c.List = b.scalar(b.exists(plan.New(matches, l.Rows))), id
 	}
 }
@@ -210,8 +210,8 @@ func (b *binder) boundsOfExists(rows *plan.Node) (all []*plan.Bound) {
 				if !rows.Free.Has(bound.Column) || bound.Relation != plan.Equal || len(bound.Values) != 1 {
 					continue
 				}
-				if inner, ok := columnOf(bound.Values[0].Node); ok && rows.Produces.Has(inner) {
-					all = append(all, b.comparison(ref(bound.Column), "= ANY", b.list(plan.New(&plan.Join{On: own}, rows.Inputs...), inner))...)
+				if inner, ok := plan.ColumnOf(bound.Values[0].Node); ok && rows.Produces.Has(inner) {
+					all = append(all, b.comparison(plan.Ref(bound.Column), "= ANY", b.list(plan.New(&plan.Join{On: own}, rows.Inputs...), inner))...)
 				}
 			}
 		}

@@ -2,8 +2,11 @@ package bind
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"strings"
+
+	"github.com/google/uuid"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/query/parse"
@@ -13,14 +16,27 @@ import (
 // bind replaces the names, parameters, aggregates and subqueries in n with columns. n may be nil.
 func (b *block) bind(n expr.Node) expr.Node { return b.bindParams(b.resolve(n)) }
 
+func (b *block) bindAll(list []expr.Node) []expr.Node {
+	all := make([]expr.Node, len(list))
+	for i, n := range list {
+		all[i] = b.bind(n)
+	}
+	return all
+}
+
 // resolve is bind without the parameters.
 func (b *block) resolve(n expr.Node) expr.Node {
 	b.grow()
+	if b.Standing && b.clause == inHaving {
+		if key := b.groupedOrNil(n); key != nil {
+			return key
+		}
+	}
 	switch x := n.(type) {
 	case nil:
 		return nil
 	case expr.Literal:
-		if x.Value.Kind() == expr.Blob {
+		if x.Value.Kind() == expr.Blob && !b.Standing {
 			refuse("it has a binary literal")
 		}
 	case expr.Column:
@@ -31,7 +47,7 @@ func (b *block) resolve(n expr.Node) expr.Node {
 	case expr.Call:
 		return b.call(x)
 	case expr.Cast:
-		if name := x.Type.BaseEnum(); name != nil {
+		if name := x.Type.BaseEnum(); name != nil && !b.Standing {
 			e := b.Catalog.Enum(cmp.Or(name.Namespace, b.scope.namespace), name.Name)
 			if e == nil {
 				refuse("it uses the type %s", name)
@@ -43,43 +59,20 @@ func (b *block) resolve(n expr.Node) expr.Node {
 	return expr.MapChildren(n, b.resolve)
 }
 
-func (b *block) name(path []string) expr.Node {
-	if len(path) > 1 {
-		return ref(b.scope.resolve(path, b.Fields))
-	}
-	name := path[0]
-	if !b.scope.hasAlias(name) {
-		column := ref(b.scope.resolve(path, b.Fields))
-		if b.afterGroup {
-			if alias := b.itemNamed(name, true); alias != nil && !isSame(alias, column) {
-				refuse("%q is both a column and an alias", name)
-			}
-		}
-		return column
-	}
-	alias := b.itemNamed(name, true)
-	if _, constant := alias.(expr.Literal); alias == nil || constant || b.scope.capturesKeyword(name) {
-		refuse("it refers to the alias %q", name)
-	}
-	b.Plain = false
-	return expr.Rewrite(alias, func(n expr.Node) expr.Node {
-		b.grow()
-		return n
-	})
-}
-
 func (b *block) call(c expr.Call) expr.Node {
 	switch kind := expr.FunctionKindOf(c.Name); {
 	case c.Name == "pg_per_row" && len(c.Args) == 0: // it only influences DuckDB's plan
 		return expr.Literal{Value: expr.BoolOf(true)}
 	case kind == expr.Clock || kind == expr.Caller:
 		v, ok, err := expr.Session{}.Call(c)
-		if !ok || err != nil || b.scope.capturesKeyword(c.Name) {
+		if !ok || err != nil || !b.Standing && b.scope.capturesKeyword(c.Name) {
 			refuse("it calls %s", c.Name)
 		}
 		return b.input(c, expr.TypeOf(v).Shown(), plan.Input{Call: &c})
 	case kind == expr.Random:
-		refuse("it calls %s", c.Name)
+		return b.generate(c)
+	case c.Name == seriesFunction:
+		return b.series(c)
 	case strings.HasPrefix(c.Name, "pg_to_json") && len(c.Args) > 0 && b.Translated:
 		args := []expr.Node{b.document(c.Args[0])}
 		for _, n := range c.Args[1:] {
@@ -90,10 +83,30 @@ func (b *block) call(c expr.Call) expr.Node {
 	return expr.MapChildren(c, b.resolve)
 }
 
+func randomUUID() expr.Value { return expr.UUIDOf(uuid.New()) }
+
+var generators = map[string]func() expr.Value{
+	"random": func() expr.Value { return expr.FloatOf(expr.Double, rand.Float64()) },
+	"uuid":   randomUUID, "gen_random_uuid": randomUUID, "pg_gen_random_uuid": randomUUID,
+}
+
+// generate binds a random function. Only the outermost query runs exactly once, and its ORDER BY
+// could mean the value of an equal item.
+func (b *block) generate(c expr.Call) expr.Node {
+	next := generators[c.Name]
+	if next == nil || len(c.Args) > 0 || b.Standing || b.Relational != b.root || b.rel.Node == nil || b.generates && b.clause != inSelect {
+		refuse("the result of %s() does not follow from the rows", c.Name)
+	}
+	op := &plan.Generate{Column: b.newColumn(expr.TypeOf(next())), Next: next}
+	b.rel.add(op)
+	b.generates, b.Plain = true, false
+	return plan.Ref(op.Column)
+}
+
 // document binds a value that is converted to JSON. Only such a value may contain records, because
 // they are held as JSON.
 func (b *block) document(n expr.Node) expr.Node {
-	if i, ok := parse.TermOf(n); ok && b.Terms[i].Name == "list" && !b.Terms[i].Distinct {
+	if i, ok := parse.TermOf(n); ok && b.Terms[i].Kind == parse.AggregateTerm && b.Terms[i].Name == "list" && !b.Terms[i].Distinct {
 		return b.aggregate(&b.Terms[i], b.document)
 	}
 	switch x := n.(type) {
@@ -105,8 +118,7 @@ func (b *block) document(n expr.Node) expr.Node {
 		if x.Name == parse.RecordFunction {
 			record := &plan.Lazy{Kind: plan.Record}
 			for _, arg := range x.Args {
-				field := b.scalar(b.document(arg))
-				record.Fields, record.Reads = append(record.Fields, field), record.Reads.Union(field.Reads)
+				record.Fields = append(record.Fields, b.scalar(b.document(arg)))
 			}
 			return b.lazy(record, expr.Type{Kind: expr.JSON})
 		}
@@ -118,9 +130,12 @@ func (b *binder) lazy(l *plan.Lazy, t expr.Type) expr.Node {
 	if l.Rows != nil {
 		l.Reads = l.Rows.Free
 	}
+	for _, field := range l.Fields {
+		l.Reads = l.Reads.Union(field.Reads)
+	}
 	c := b.newColumn(t)
 	b.Lazy[c], b.Plain = l, false
-	return ref(c)
+	return plan.Ref(c)
 }
 
 func (b *binder) exists(rows *plan.Node) expr.Node {
@@ -128,11 +143,11 @@ func (b *binder) exists(rows *plan.Node) expr.Node {
 }
 
 func (b *binder) list(rows *plan.Node, value plan.Column) expr.Node {
-	return b.lazy(&plan.Lazy{Kind: plan.List, Rows: rows, Value: value}, b.listType(value))
+	return b.lazy(&plan.Lazy{Kind: plan.List, Rows: rows, Value: value}, listOf(b.Fields[value].Type))
 }
 
-func (b *binder) listType(element plan.Column) expr.Type {
-	t := b.Fields[element].Type
+func listOf(t expr.Type) expr.Type {
+	t = t.Plain()
 	if !t.Valid() {
 		refuse("it needs a list of %s", t)
 	}
@@ -145,19 +160,23 @@ func (b *block) term(i int) expr.Node {
 	case b.terms[i] != nil:
 	case t.Kind == parse.AggregateTerm:
 		b.terms[i] = b.aggregate(t, b.bind)
-	case t.Kind == parse.RowNumberTerm:
-		refuse("it uses the window function %s", t.Name)
+	case t.Kind == parse.WindowTerm:
+		b.terms[i] = b.window(t)
 	default:
 		b.terms[i] = b.subquery(t)
 	}
-	if t.Kind == parse.InTerm || t.Kind == parse.QuantifiedTerm {
+	if t.Kind == parse.InTerm && !b.Standing || t.Kind == parse.QuantifiedTerm {
 		return expr.Binary{Op: cmp.Or(t.Name, "= ANY"), L: b.resolve(t.Args[0]), R: b.terms[i]}
 	}
 	return b.terms[i]
 }
 
 func (b *block) subquery(t *parse.Term) expr.Node {
-	r := b.query(t.Query, b.scope)
+	q := *t.Query
+	if b.Standing && t.Kind == parse.ExistsTerm && q.Limit.N > 0 && !q.Offset.Given {
+		q.Limit = parse.LimitValue{}
+	}
+	r := b.query(&q, b.scope)
 	if t.Kind == parse.ExistsTerm {
 		return b.exists(r.Node)
 	}
@@ -167,6 +186,9 @@ func (b *block) subquery(t *parse.Term) expr.Node {
 	value := r.columns[0].id
 	if t.Kind == parse.ScalarTerm {
 		return b.lazy(&plan.Lazy{Kind: plan.Single, Rows: r.Node, Value: value}, b.Fields[value].Type)
+	}
+	if t.Kind == parse.InTerm && b.Standing {
+		return b.lazy(&plan.Lazy{Kind: plan.Member, Rows: r.Node, Value: value, Fields: b.scalars(b.bindAll(t.Args))}, expr.Type{Kind: expr.Bool})
 	}
 	return b.list(r.Node, value)
 }

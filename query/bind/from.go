@@ -16,10 +16,7 @@ func (b *block) from(f *parse.Relation, s *scope) relation {
 	case f.Left != nil:
 		return b.join(f, s)
 	case f.Function != nil:
-		if len(f.Columns) == 0 {
-			refuse("it calls the table function %s", f.Function.Name)
-		}
-		return b.renamed(b.unnest(*f.Function, s), f)
+		return b.renamed(b.tableFunction(f, s), f)
 	case f.Query != nil:
 		return b.renamed(b.typed(b.query(f.Query, s)), f)
 	case s.view != nil && len(f.Columns) > 0:
@@ -40,22 +37,10 @@ func (b *binder) renamed(r relation, f *parse.Relation) relation {
 			c.name, names, b.Plain = names[0], names[1:], false
 		}
 	}
-	if len(names) > 0 {
+	if len(names) > 0 && !b.Standing {
 		refuse("%s has fewer columns than names", f.Alias)
 	}
 	return r
-}
-
-func (b *block) unnest(call expr.Call, s *scope) relation {
-	if call.Name != "unnest" || len(call.Args) != 1 {
-		refuse("it calls the table function %s", call.Name)
-	}
-	list := b.scalar(b.within(s).bind(call.Args[0]))
-	if list.Type().Kind != expr.List {
-		refuse("the argument of unnest is not a list")
-	}
-	element := b.newColumn(*list.Type().Elem)
-	return b.typed(relation{plan.New(&plan.Unnest{List: list, Columns: []plan.Column{element}}), []column{{id: element}}})
 }
 
 // named binds a table, a view or a query of WITH.
@@ -70,6 +55,9 @@ func (b *binder) named(name parse.TableName, s *scope) (r relation) {
 		r = b.storedView(v)
 	} else {
 		t, err := b.Catalog.Table(namespace, name.Name)
+		if err != nil && (namespace == catalog.SystemNamespace || namespace == "information_schema") {
+			refuse("%s is a system table", name)
+		}
 		check(err)
 		r = b.table(t, s.view)
 	}
@@ -88,7 +76,7 @@ func (b *binder) named(name parse.TableName, s *scope) (r relation) {
 }
 
 func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation) {
-	if t.Kind == catalog.Stream {
+	if t.Kind == catalog.Stream && !b.Standing {
 		refuse("%s is a stream", t.QualifiedName())
 	}
 	add := func(name string, t expr.Type, hidden bool) {
@@ -100,9 +88,9 @@ func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation
 			r.columns[i].exact, r.columns[j].exact = true, true
 		}
 	}
-	add("_partition", expr.Type{Kind: expr.Integer}, true)
-	add("_offset", expr.Type{Kind: expr.BigInt}, true)
-	add("_timestamp", expr.Type{Kind: expr.TimestampTZ}, true)
+	for _, f := range plan.SystemFields {
+		add(f.Name, f.Type, true)
+	}
 	scan := &plan.Scan{Table: t, Within: within, Columns: r.ids()}
 	b.Scans, r.Node = append(b.Scans, scan), plan.New(scan)
 	b.pinPartial(scan)
@@ -110,6 +98,9 @@ func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation
 }
 
 func (b *binder) storedView(v *catalog.StoredView) relation {
+	if b.View == nil {
+		refuse("%s is a view that is not materialized", v.Name)
+	}
 	q, err := b.View(v)
 	check(err)
 	r := b.typed(b.query(q, &scope{namespace: v.Home, view: v}))
@@ -153,11 +144,11 @@ func (b *block) join(f *parse.Relation, s *scope) relation {
 func (b *block) using(f *parse.Relation, left, right *relation) (on []*plan.Condition) {
 	for _, name := range f.Using {
 		i, j := find(left.columns, name), find(right.columns, name)
-		if f.Full || i < 0 || j < 0 || !b.Fields[left.columns[i].id].Type.Equal(b.Fields[right.columns[j].id].Type) {
+		if f.Full || i < 0 || j < 0 || !b.Standing && !b.Fields[left.columns[i].id].Type.Equal(b.Fields[right.columns[j].id].Type) {
 			refuse("it has USING in a FULL JOIN, or for columns of different types")
 		}
 		other := &right.columns[j]
-		on = append(on, b.conditions(expr.Binary{Op: "=", L: ref(left.columns[i].id), R: ref(other.id)})...)
+		on = append(on, b.conditions(expr.Binary{Op: "=", L: plan.Ref(left.columns[i].id), R: plan.Ref(other.id)})...)
 		other.merged = true
 		if f.Preserved == f.Right {
 			left.columns[i].merged = true

@@ -97,7 +97,7 @@ func (b *binder) indexed(s *plan.Scan, encoded []byte) expr.Node {
 		if !ok {
 			refuse("an index names the unknown column %q", c.Name)
 		}
-		return ref(s.Columns[place])
+		return plan.Ref(s.Columns[place])
 	}))
 }
 

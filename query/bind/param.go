@@ -38,11 +38,11 @@ func (b *binder) isLiteral(p expr.Param) bool { return p.Number > len(b.Params)-
 func (b *binder) input(n expr.Node, t expr.Type, in plan.Input) expr.Node {
 	key := string(expr.Encode(n))
 	if c, ok := b.known[key]; ok {
-		return ref(c)
+		return plan.Ref(c)
 	}
 	in.Column = b.newColumn(t)
 	b.Inputs, b.inputs, b.known[key] = append(b.Inputs, in), b.inputs.With(in.Column), in.Column
-	return ref(in.Column)
+	return plan.Ref(in.Column)
 }
 
 func (b *binder) slot(p expr.Param) expr.Node {
@@ -143,7 +143,7 @@ func (b *binder) cast(x expr.Cast) expr.Node {
 	} else if !isParam || b.valueOf(p).Kind() != expr.List || !x.Type.Kind.IsJSON() {
 		x.X = b.slots(x.X)
 	}
-	if c, ok := columnOf(x.X); ok && b.Fields[c].Type.Equal(x.Type) {
+	if c, ok := plan.ColumnOf(x.X); ok && b.Fields[c].Type.Equal(x.Type) {
 		return x.X
 	}
 	return b.hoist(x)
@@ -177,7 +177,7 @@ func (b *binder) compared(operand expr.Node, values ...expr.Node) (expr.Node, []
 	if _, isParam := operand.(expr.Param); !isParam {
 		operand = b.slots(operand)
 	}
-	c, isColumn := columnOf(operand)
+	c, isColumn := plan.ColumnOf(operand)
 	if isColumn {
 		t = b.Fields[c].Type
 	} else if s, err := b.compile(operand, false); err == nil && len(s.Columns()) > 0 {
@@ -223,7 +223,7 @@ func (b *binder) hoist(n expr.Node) expr.Node {
 	constant, hasInput := true, false
 	expr.Rewrite(n, func(n expr.Node) expr.Node {
 		b.grow()
-		c, isColumn := columnOf(n)
+		c, isColumn := plan.ColumnOf(n)
 		_, isParam := n.(expr.Param)
 		constant, hasInput = constant && !isParam && (!isColumn || b.inputs.Has(c)), hasInput || isColumn
 		return n

@@ -9,8 +9,20 @@ import (
 	"kalamlog.dev/kalam/query/plan"
 )
 
-// commonType returns the type to which UNION and VALUES convert two others.
-func commonType(x, y expr.Type) expr.Type {
+// commonType returns the type to which two values are converted in one column.
+func (b *binder) commonType(x, y *plan.Scalar) expr.Type {
+	if !b.Standing {
+		return wider(x.Type(), y.Type())
+	}
+	both, err := b.compile(expr.Call{Name: "coalesce", Args: []expr.Node{x.Node, y.Node}}, false)
+	if err != nil {
+		refuse("it mixes %s and %s; cast one of them", x.Type(), y.Type())
+	}
+	return both.Type().Plain()
+}
+
+// wider is commonType for the cases in which DuckDB's choice is certain.
+func wider(x, y expr.Type) expr.Type {
 	switch {
 	case x.Equal(y) || y.Kind == expr.Null || x.Kind.IsInteger() && y.Kind.IsInteger() && x.Kind > y.Kind:
 		return x
@@ -36,7 +48,7 @@ func (b *block) values(s *scope) (r relation) {
 		row := make([]*plan.Scalar, len(list))
 		for i, n := range list {
 			row[i] = b.scalar(b.within(s).bind(n))
-			types[i] = commonType(types[i], row[i].Type())
+			types[i] = wider(types[i], row[i].Type())
 		}
 		v.Rows = append(v.Rows, row)
 	}
@@ -75,10 +87,10 @@ func (b *binder) align(left, right *relation) (op *plan.SetOperation, columns []
 	}
 	op = new(plan.SetOperation)
 	for i, c := range left.columns {
-		t := commonType(b.Fields[c.id].Type, b.Fields[right.columns[i].id].Type)
+		t := b.commonType(b.scalar(plan.Ref(c.id)), b.scalar(plan.Ref(right.columns[i].id)))
 		for side, r := range []*relation{left, right} {
 			id := r.columns[i].id
-			op.Operands[side] = append(op.Operands[side], b.project(r, converted(ref(id), b.Fields[id].Type, t)))
+			op.Operands[side] = append(op.Operands[side], b.project(r, converted(plan.Ref(id), b.Fields[id].Type, t)))
 		}
 		c.id = b.newColumn(t)
 		op.Columns, columns = append(op.Columns, c.id), append(columns, c)
@@ -104,7 +116,7 @@ func (b *binder) expand(s *scope) (r relation) {
 		for i, c := range r.columns {
 			r.columns[i].id = b.newColumn(b.Fields[c.id].Type)
 		}
-		r.Node = plan.New(&plan.Unnest{List: b.scalar(ref(w.previous)), Columns: r.ids()})
+		r.Node = plan.New(&plan.Unnest{Lists: []*plan.Scalar{b.scalar(plan.Ref(w.previous))}, Columns: r.ids()})
 	case w.recursive && w.Query.Union != nil:
 		r = b.recursion(w, s.parent)
 	default:

@@ -3,8 +3,8 @@ package exec
 import (
 	"cmp"
 	"math"
-	"slices"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -22,6 +22,20 @@ func (p *project) run(x *run, emit func() error) error {
 			return err
 		}
 		x.frame[p.Column] = v
+		return emit()
+	})
+}
+
+type generate struct {
+	in operator
+	*plan.Generate
+}
+
+func (g *generate) describe() (string, []operator) { return "", []operator{g.in} }
+
+func (g *generate) run(x *run, emit func() error) error {
+	return g.in.run(x, func() error {
+		x.frame[g.Column] = g.Next()
 		return emit()
 	})
 }
@@ -68,12 +82,22 @@ type unnest struct{ *plan.Unnest }
 func (unnest) describe() (string, []operator) { return "list", nil }
 
 func (u unnest) run(x *run, emit func() error) error {
-	list, err := x.eval(u.List)
-	if err = cmp.Or(err, x.reserve(list.Size())); err != nil || list.IsNull() {
-		return err
+	lists, width, length := make([][]expr.Value, len(u.Lists)), len(u.Columns)/len(u.Lists), 0
+	for i, s := range u.Lists {
+		list, err := x.eval(s)
+		if err = cmp.Or(err, x.reserve(list.Size())); err != nil {
+			return err
+		} else if !list.IsNull() {
+			lists[i], length = list.List(), max(length, len(list.List()))
+		}
 	}
-	for row := range slices.Chunk(list.List(), len(u.Columns)) {
-		x.restore(u.Columns, row)
+	for at := 0; at < length; at += width {
+		for i, c := range u.Columns {
+			x.frame[c] = expr.Value{}
+			if list := lists[i/width]; at < len(list) {
+				x.frame[c] = list[at+i%width]
+			}
+		}
 		if err := cmp.Or(emit(), x.step(1)); err != nil {
 			return err
 		}

@@ -125,12 +125,17 @@ func (p *planner) build(n *plan.Node, want need) (e estimate) {
 			e.op = &project{e.op, op}
 			p.evaluates(&e, op.Value)
 		}
+	case *plan.Generate:
+		e = p.build(n.Inputs[0], want.on(n.Inputs[0].Produces))
+		e.op = &generate{e.op, op}
+	case *plan.Window:
+		e = p.window(n.Inputs[0], op, want)
 	case *plan.Values:
 		e = estimate{op: values{op}, rows: float64(len(op.Rows)), one: len(op.Rows) == 1}
 		p.evaluates(&e, slices.Concat(op.Rows...)...)
 	case *plan.Unnest:
 		e = estimate{op: unnest{op}, rows: listRows}
-		p.evaluates(&e, op.List)
+		p.evaluates(&e, op.Lists...)
 	case *plan.Limit:
 		e = p.build(n.Inputs[0], need{have: want.have, limit: op, exact: true})
 		e.op, e.rows = &limit{e.op, op}, min(e.rows, prefixRows)

@@ -20,7 +20,7 @@ func (p *planner) subquery(c plan.Column) *subquery {
 	}
 	s := &subquery{Lazy: p.Lazy[c], reads: p.Lazy[c].Reads.Columns()}
 	switch s.Kind {
-	case plan.Record:
+	case plan.Record, plan.Series, plan.Member:
 		p.evaluates(&s.estimate, s.Fields...)
 	case plan.Exists:
 		s.estimate = p.build(s.Rows, need{have: s.Reads, limit: oneRow})
@@ -52,6 +52,10 @@ func (s *subquery) value(x *run) (expr.Value, error) {
 	switch s.Kind {
 	case plan.Record:
 		return s.record(x)
+	case plan.Series:
+		return s.series(x)
+	case plan.Member:
+		return expr.Value{}, errExpression
 	case plan.Exists:
 		found, err := x.first(s.op)
 		return expr.BoolOf(found), err
@@ -89,4 +93,28 @@ func (s *subquery) record(x *run) (expr.Value, error) {
 	}
 	object[len(object)-1] = '}'
 	return expr.JSONOf(string(object)), nil
+}
+
+func (s *subquery) series(x *run) (expr.Value, error) {
+	args := [3]int64{2: 1}
+	for i, field := range s.Fields {
+		v, err := x.eval(field)
+		if v.IsNull() {
+			return v, err
+		}
+		args[i] = v.Int()
+	}
+	const safe = 1 << 61 // sums do not overflow
+	first, last, step := args[0], args[1], args[2]
+	if step == 0 || slices.Min(args[:]) < -safe || slices.Max(args[:]) > safe {
+		return expr.Value{}, errExpression
+	}
+	if (last-first)/step > maxRows {
+		return expr.Value{}, errSteps
+	}
+	var all []expr.Value
+	for n := first; n == last || (n < last) == (step > 0); n += step {
+		all = append(all, expr.IntOf(expr.BigInt, n))
+	}
+	return expr.ListOf(all), x.step(len(all))
 }

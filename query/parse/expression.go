@@ -306,7 +306,7 @@ func (t *translator) call(f *pg.FuncCall) (expr.Node, error) {
 	if lower := strings.ToLower(name); t.relational != nil && (f.Over != nil || expr.FunctionKindOf(lower) == expr.Aggregate) {
 		return t.callTerm(f, lower)
 	}
-	if name == RecordFunction && t.relational != nil && !t.incremental {
+	if name == RecordFunction && t.relational != nil {
 		return t.recordCall(f)
 	}
 	if slices.Contains(aggregateNames(), strings.ToLower(name)) {

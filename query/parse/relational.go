@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// Relational is a query with joins and subqueries, which packages bind and viewplan take. Its
-// names are not resolved; see SplitColumn.
+// Relational is a query with joins and subqueries, which package bind takes. Its
+// names are not resolved; see ColumnPath.
 type Relational struct {
 	With  []Relation    // each has an Alias and a Query
 	Union []*Relational // the operands of UNION; Distinct is set unless it is UNION ALL
@@ -21,6 +21,8 @@ type Relational struct {
 	Values            [][]expr.Node
 	// Respelled is set on the outermost query if DuckDB may show an alias differently.
 	Respelled bool
+	// Shortened is set if a table has lost its database, or a * its schema.
+	Shortened bool
 
 	From                   *Relation
 	Items                  []SelectItem // the Alias of table.* is the table
@@ -55,12 +57,7 @@ type Relation struct {
 const marker = "\x01"
 
 // ParseRelational parses a query. The message of an error names what is not supported.
-func ParseRelational(sql string) (*Relational, error) { return parseRelational(sql, false) }
-
-// ParseIncremental is like ParseRelational, but rejects the syntax that incremental views lack.
-func ParseIncremental(sql string) (*Relational, error) { return parseRelational(sql, true) }
-
-func parseRelational(sql string, incremental bool) (*Relational, error) {
+func ParseRelational(sql string) (*Relational, error) {
 	pieces, err := Split(sql)
 	if err != nil || len(pieces) != 1 {
 		return nil, lacks("this syntax")
@@ -80,7 +77,7 @@ func parseRelational(sql string, incremental bool) (*Relational, error) {
 	if err != nil {
 		return nil, lacks("syntax beyond PostgreSQL's (" + problem.As(err).Message + ")")
 	}
-	t := &translator{Piece: p, incremental: incremental}
+	t := &translator{Piece: p}
 	r, err := t.relationalQuery(stmt.GetSelectStmt())
 	if err == nil {
 		r.Respelled = respelled(p.tokens, t.aliases)
@@ -89,21 +86,6 @@ func parseRelational(sql string, incremental bool) (*Relational, error) {
 }
 
 func lacks(what string) error { return problem.New(problem.Unsupported, "it uses %s", what) }
-
-// beyondIncremental names the first clause of q that only incremental views lack, or returns "".
-func beyondIncremental(q *pg.SelectStmt) string {
-	switch {
-	case q == nil || len(q.ValuesLists) > 0:
-		return "VALUES"
-	case q.Op == pg.SetOperation_SETOP_INTERSECT || q.Op == pg.SetOperation_SETOP_EXCEPT:
-		return "INTERSECT or EXCEPT"
-	case q.Op != pg.SetOperation_SETOP_UNION && len(q.FromClause) == 0:
-		return "SELECT without FROM"
-	case q.WithClause.GetRecursive():
-		return "WITH RECURSIVE"
-	}
-	return ""
-}
 
 // beyondRelational names the first clause of q that a Relational cannot have, or returns "".
 func beyondRelational(q *pg.SelectStmt) string {
@@ -121,9 +103,6 @@ func beyondRelational(q *pg.SelectStmt) string {
 }
 
 func (t *translator) relationalQuery(q *pg.SelectStmt) (*Relational, error) {
-	if what := beyondIncremental(q); what != "" && t.incremental {
-		return nil, lacks(what)
-	}
 	if what := beyondRelational(q); what != "" {
 		return nil, lacks(what)
 	}
@@ -159,7 +138,7 @@ func (t *translator) relationalQuery(q *pg.SelectStmt) (*Relational, error) {
 
 // uncast removes the casts to integer types from a LIMIT or OFFSET.
 func (t *translator) uncast(n *pg.Node) *pg.Node {
-	if c := n.GetTypeCast(); c != nil && !t.incremental {
+	if c := n.GetTypeCast(); c != nil {
 		if to, err := t.typeName(c.TypeName); err == nil && to.Kind.IsInteger() {
 			return t.uncast(c.Arg)
 		}
@@ -181,9 +160,7 @@ func (t *translator) fromAndItems(r *Relational, q *pg.SelectStmt) error {
 	for _, n := range q.TargetList {
 		target := n.GetResTarget()
 		if fields := target.Val.GetColumnRef().GetFields(); len(fields) > 0 && fields[len(fields)-1].GetAStar() != nil {
-			if len(fields) > 2 && !t.incremental {
-				return lacks("* after a schema and a table")
-			}
+			r.Shortened = r.Shortened || len(fields) > 2
 			r.Items = append(r.Items, SelectItem{Star: true, Alias: names(fields)[max(0, len(fields)-2)]})
 			continue
 		}
@@ -226,13 +203,8 @@ func (t *translator) relation(n *pg.Node) (_ *Relation, err error) {
 		alias, r.Table.Namespace = v.Alias, v.Schemaname
 		r.Table.Name, err = t.tableIn(v.Schemaname, v.Relname, t.relationIndex(v))
 		r.Alias = v.Relname
-		if v.Catalogname != "" && !t.incremental {
-			return nil, lacks("a table name with three parts")
-		}
+		t.relational.Shortened = t.relational.Shortened || v.Catalogname != ""
 	case *pg.Node_RangeSubselect:
-		if from.RangeSubselect.Lateral && t.incremental {
-			return nil, lacks("a LATERAL subquery")
-		}
 		alias = from.RangeSubselect.Alias
 		r.Query, err = t.relationalQuery(from.RangeSubselect.Subquery.GetSelectStmt())
 	case *pg.Node_RangeFunction:
@@ -256,8 +228,6 @@ func (t *translator) relation(n *pg.Node) (_ *Relation, err error) {
 
 func (t *translator) joinRelation(j *pg.JoinExpr) (*Relation, error) {
 	switch {
-	case j.Jointype == pg.JoinType_JOIN_FULL && t.incremental:
-		return nil, lacks("a FULL JOIN")
 	case j.IsNatural:
 		return nil, lacks("a NATURAL JOIN")
 	case j.Alias != nil:

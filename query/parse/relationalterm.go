@@ -18,7 +18,7 @@ type TermKind int
 // The kinds of Term, with the fields that they use.
 const (
 	AggregateTerm  TermKind = iota // Name, Args, Distinct, Filter, Order
-	RowNumberTerm                  // Args are PARTITION BY; Order
+	WindowTerm                     // those of an aggregate, and Over
 	ExistsTerm                     // Query
 	InTerm                         // Args[0] IN Query
 	ScalarTerm                     // Query
@@ -34,6 +34,7 @@ type Term struct {
 	Distinct bool
 	Filter   expr.Node
 	Order    []OrderItem
+	Over     *Window
 	Query    *Relational
 }
 
@@ -48,14 +49,6 @@ func TermOf(n expr.Node) (i int, ok bool) {
 	return i, ok
 }
 
-// SplitColumn returns the qualifier, which may be empty, and the name of a column in a Relational.
-func SplitColumn(c expr.Column) (table, name string) {
-	if table, name, ok := strings.Cut(c.Name, "\x00"); ok {
-		return table, name
-	}
-	return "", c.Name
-}
-
 // ColumnPath returns all parts of the name of a column in a result of ParseRelational.
 func ColumnPath(c expr.Column) []string { return strings.Split(c.Name, "\x00") }
 
@@ -63,9 +56,6 @@ func (t *translator) relationalColumn(c *pg.ColumnRef) (expr.Node, error) {
 	path := names(c.Fields)
 	if slices.Contains(path, "") {
 		return nil, lacks("* within an expression")
-	}
-	if t.incremental {
-		path = path[max(0, len(path)-2):]
 	}
 	return expr.Column{Name: strings.Join(path, "\x00")}, nil
 }
@@ -82,20 +72,16 @@ func (r *Relational) term(t Term) expr.Node {
 // callTerm translates a call of an aggregate or a window function.
 func (t *translator) callTerm(f *pg.FuncCall, name string) (expr.Node, error) {
 	term := Term{Name: name, Distinct: f.AggDistinct}
-	var errs [3]error
-	switch {
-	case f.Over != nil && name != "row_number":
-		return nil, lacks("the window function " + name)
-	case len(f.AggOrder) > 0 && t.incremental, f.AggWithinGroup:
+	if f.AggWithinGroup {
 		return nil, lacks(name + " with ORDER BY")
-	case f.Over != nil:
-		term.Kind = RowNumberTerm
-		term.Args, errs[0] = t.nodes(f.Over.PartitionClause)
-		term.Order, errs[1] = t.orderItems(f.Over.OrderClause)
-	default:
-		term.Args, errs[0] = t.nodes(f.Args)
-		term.Filter, errs[1] = t.optional(f.AggFilter)
-		term.Order, errs[2] = t.orderItems(f.AggOrder)
+	}
+	var errs [4]error
+	term.Args, errs[0] = t.nodes(f.Args)
+	term.Filter, errs[1] = t.optional(f.AggFilter)
+	term.Order, errs[2] = t.orderItems(f.AggOrder)
+	if f.Over != nil {
+		term.Kind = WindowTerm
+		term.Over, errs[3] = t.window(f.Over)
 	}
 	return t.relational.term(term), cmp.Or(errs[:]...)
 }
@@ -110,8 +96,6 @@ func (t *translator) subqueryTerm(s *pg.SubLink) (_ expr.Node, err error) {
 	case s.SubLinkType == pg.SubLinkType_ANY_SUBLINK && (len(op) == 0 || op[0] == "="):
 		term.Kind = InTerm
 		term.Args, err = t.nodes([]*pg.Node{s.Testexpr})
-	case t.incremental:
-		err = lacks("ANY, ALL or ARRAY with a subquery")
 	case s.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK:
 		term.Kind = ArrayTerm
 	default:

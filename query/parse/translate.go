@@ -20,9 +20,8 @@ type translator struct {
 	others   bool     // columns may belong to other tables too: Column{"table.column"}
 	scope    *scope   // of the condition of a policy, which may have subqueries; else nil
 
-	relational  *Relational  // collects terms; nil outside of ParseRelational
-	incremental bool         // see ParseIncremental
-	aliases     []SelectItem // of all its select lists
+	relational *Relational  // collects terms; nil outside of ParseRelational
+	aliases    []SelectItem // of all its select lists
 
 	aggregate  bool             // a call was found that may be one of an aggregate function
 	aggregates *[]AggregateCall // collects these calls; nil: they are translated like others

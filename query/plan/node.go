@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -52,6 +53,13 @@ const (
 	TimestampColumn
 )
 
+// SystemFields describes the system columns.
+var SystemFields = [...]expr.Field{
+	PartitionColumn: {Name: "_partition", Type: expr.Type{Kind: expr.Integer}},
+	OffsetColumn:    {Name: "_offset", Type: expr.Type{Kind: expr.BigInt}},
+	TimestampColumn: {Name: "_timestamp", Type: expr.Type{Kind: expr.TimestampTZ}},
+}
+
 // Scan has the rows of a table that the caller may see.
 type Scan struct {
 	Table   *catalog.Table
@@ -64,6 +72,15 @@ type Scan struct {
 func (s *Scan) Place(c Column) (place int, ok bool) {
 	place = int(c - s.Columns[0])
 	return place, place >= 0 && place < len(s.Table.Schema().Columns)
+}
+
+// Name returns the name of the column at a position in Columns.
+func (s *Scan) Name(place int) string {
+	stored := s.Table.Schema().Columns
+	if place < len(stored) {
+		return stored[place].Name
+	}
+	return SystemFields[place-len(stored)].Name
 }
 
 func (s *Scan) uses() usage { return usage{defines: s.Columns} }
@@ -82,13 +99,14 @@ func (v *Values) uses() usage {
 	return u
 }
 
-// Unnest makes rows of the elements of a list. Each row takes one element for each column.
+// Unnest makes rows of the elements of lists. Each list fills an equal share of the columns, with
+// NULL once it has ended.
 type Unnest struct {
-	List    *Scalar
+	Lists   []*Scalar
 	Columns []Column
 }
 
-func (u *Unnest) uses() usage { return usage{scalars: []*Scalar{u.List}, defines: u.Columns} }
+func (u *Unnest) uses() usage { return usage{scalars: u.Lists, defines: u.Columns} }
 
 // JoinKind tells which rows without a match a Join keeps.
 type JoinKind int
@@ -123,6 +141,14 @@ func (p *Project) uses() usage {
 	return usage{scalars: []*Scalar{p.Value}, defines: []Column{p.Column}}
 }
 
+// Generate adds a column that gets a new value for each row.
+type Generate struct {
+	Column Column
+	Next   func() expr.Value
+}
+
+func (g *Generate) uses() usage { return usage{defines: []Column{g.Column}} }
+
 // Barrier encloses a view. No expression from outside may be evaluated on the rows within it.
 type Barrier struct{}
 
@@ -151,9 +177,10 @@ const (
 
 // Aggregate is a call of an aggregate function.
 type Aggregate struct {
+	Name       string // as written
 	Function   Function
-	Args       []Column
-	Filter     *Scalar // may be nil
+	Args       []Column // in a standing query, they are NULL where Filter does not hold
+	Filter     *Scalar  // may be nil
 	Order      []Order
 	Distinct   bool
 	KeepsNulls bool
@@ -193,7 +220,10 @@ type Sort struct{ Order []Order }
 func (s *Sort) uses() usage { return usage{columns: ColumnsOf(s.Order)} }
 
 // Distinct keeps the first row for each value of its keys.
-type Distinct struct{ Keys []Column }
+type Distinct struct {
+	Keys []Column
+	On   bool // other columns may be read afterwards
+}
 
 func (d *Distinct) uses() usage { return usage{columns: d.Keys} }
 

@@ -55,9 +55,11 @@ const (
 	Single                 // Value in the only row of Rows, or NULL
 	List                   // Value in each row of Rows
 	Record                 // a JSON object of Fields
+	Series                 // a list from Fields[0] to Fields[1], in steps of Fields[2] or 1
+	Member                 // Fields[0] IN (Value in Rows); only in standing queries
 )
 
-// Lazy is a subquery or a record.
+// Lazy is a subquery, or a value that package expr cannot compute.
 type Lazy struct {
 	Kind   LazyKind
 	Rows   *Node

@@ -20,7 +20,7 @@ func (q *Query) use(c Column) {
 		return
 	}
 	q.useScalars(l.Fields)
-	if l.Kind == Single || l.Kind == List {
+	if l.Rows != nil && l.Kind != Exists {
 		q.use(l.Value)
 	}
 	if l.Rows != nil {

@@ -1,9 +1,9 @@
 // Package viewplan translates a query to a dataflow plan, or explains why it cannot be maintained
 // incrementally. The query must already be valid for SELECT.
 //
-// Every column gets a symbol that is unique in the plan. The query is first built as a tree of
-// relations over these symbols, in which conditions are moved towards the sources. Lowering then
-// keeps only the columns that the result needs.
+// The bound plan first becomes a tree of relations, in which subqueries are joins and conditions are
+// moved towards the sources. Its columns have unique names, called symbols. Lowering then keeps only
+// the columns that the result needs.
 package viewplan
 
 import (
@@ -17,7 +17,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
 )
 
 // Result is a planned query.
@@ -30,21 +32,16 @@ type Result struct {
 	PerUser    bool // the first column is _user of the only reference to a user table
 }
 
-// Limits of a plan.
-const (
-	maxSources = 32
-	maxNodes   = 20_000 // of all expressions, after aliases are expanded
-)
+const maxSources = 32
 
 // planner holds what all parts of a query share. Its methods panic with a refusal.
 type planner struct {
-	catalog   *catalog.Catalog
-	namespace string
-	symbols   []expr.Field
-	sources   []catalog.Source
-	nodes     int
-	queue     bool // each new row ID becomes a job
-	exact     bool // see Build
+	*plan.Query
+	columns map[plan.Column]string // their current symbols
+	symbols []expr.Field
+	sources []catalog.Source
+	queue   bool // each new row ID becomes a job
+	exact   bool // see Build
 }
 
 // refusal is the reason why a query cannot be planned.
@@ -75,22 +72,24 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int, queue, exact 
 	if _, calls, _ := parse.ChangesCalls(sql); len(calls) > 0 {
 		refuse("it reads CHANGES")
 	}
-	q, err := parse.ParseIncremental(sql)
+	q, err := parse.ParseRelational(sql)
 	check(err)
-	p := &planner{catalog: c, namespace: namespace, queue: queue, exact: exact}
-	b := p.query(q, nil, nil)
-	if len(b.outputs) != len(order) {
+	bound, err := bind.Query(q, bind.Options{Catalog: c, Namespace: namespace, Standing: true, Stored: true})
+	check(err)
+	p := &planner{Query: bound.Query, columns: map[plan.Column]string{}, queue: queue, exact: exact}
+	r := p.build(p.Root)
+	if len(p.Outputs) != len(order) {
 		refuse("its select list expands to other columns than in a SELECT")
 	}
 	var symbols []string
 	for _, i := range order {
-		symbol := b.outputs[i].symbol
+		symbol := p.symbolOf(r, p.Outputs[i].Column)
 		if p.typeOf(ref(symbol)).Kind == expr.Null {
-			symbol = b.materialize(expr.Cast{X: ref(symbol), Type: expr.Type{Kind: expr.Integer}})
+			r, symbol = p.extend(r, expr.Cast{X: ref(symbol), Type: expr.Type{Kind: expr.Integer}})
 		}
 		symbols, result.Types = append(symbols, symbol), append(result.Types, p.typeOf(ref(symbol)).Plain())
 	}
-	for _, key := range p.keys(b.rel) {
+	for _, key := range p.keys(r) {
 		places := make([]int, len(key))
 		for i, symbol := range key {
 			places[i] = slices.Index(symbols, symbol)
@@ -99,17 +98,23 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int, queue, exact 
 			result.Keys = append(result.Keys, places)
 		}
 	}
-	result.Plan, err = json.Marshal(dataflow.Plan{Version: dataflow.Version, Root: p.exactly(b.rel, symbols)})
+	result.Plan, err = json.Marshal(dataflow.Plan{Version: dataflow.Version, Root: p.exactly(r, symbols)})
 	check(err)
 	program, err := dataflow.Compile(result.Plan)
 	check(err)
 	result.Sources, result.AppendOnly = p.sources, program.AppendOnly()
-	result.PerUser = slices.Equal(b.rel.userColumns(), symbols[:1])
+	result.PerUser = slices.Equal(r.userColumns(), symbols[:1])
 	return result, nil
 }
 
 // symbol returns a new symbol.
 func (p *planner) symbol(t expr.Type) string { return p.namedSymbol("expression", t) }
+
+// define gives a column a new symbol.
+func (p *planner) define(c plan.Column) string {
+	p.columns[c] = p.symbol(p.Fields[c].Type)
+	return p.columns[c]
+}
 
 // namedSymbol returns a new symbol that users can recognize in error messages.
 func (p *planner) namedSymbol(name string, t expr.Type) string {
@@ -137,7 +142,7 @@ func (p *planner) compile(n expr.Node) *expr.Program {
 		switch kind := expr.FunctionKindOf(call.Name); {
 		case ok && kind == expr.Clock:
 			refuse("the current time can only be used in WHERE or HAVING, in a comparison such as ts > now() - INTERVAL '1 hour'")
-		case ok && (kind == expr.Random || kind == expr.Caller):
+		case ok && kind == expr.Caller:
 			refuse("the result of %s() does not follow from the rows", call.Name)
 		}
 	})
@@ -162,7 +167,7 @@ func (p *planner) encode(n expr.Node) []byte {
 	return expr.Encode(n)
 }
 
-// commonType returns the type to which two values are converted for UNION or for a comparison.
+// commonType returns the type to which two values are converted for a comparison.
 func (p *planner) commonType(a, b expr.Node) expr.Type {
 	both, err := expr.Compile(expr.Call{Name: "coalesce", Args: []expr.Node{a, b}}, p.symbols)
 	if err != nil {

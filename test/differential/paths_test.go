@@ -347,4 +347,4 @@ func (t *trial) expectViolations(err error) {
 }
 
 // scanIDs selects id through a window function, so that DuckDB runs the query even if an index fits.
-const scanIDs = "SELECT min(id) OVER (PARTITION BY id) AS id"
+const scanIDs = "SELECT nth_value(id, 1) OVER (PARTITION BY id) AS id"

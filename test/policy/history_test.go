@@ -60,8 +60,8 @@ func (w *world) pathsToThePast() map[string]func() bool {
 		}
 	}
 	for sql, trace := range map[string]string{
-		"EXPLAIN ANALYZE SELECT count(*) OVER () FROM t WHERE body = '" + hiddenMark + "'": "read parquet",
-		"SELECT length(bitstring_agg(id)) FROM t":                                          "[[2]]", // the range of the stored keys
+		"EXPLAIN ANALYZE SELECT cume_dist() OVER () FROM t WHERE body = '" + hiddenMark + "'": "read parquet",
+		"SELECT length(bitstring_agg(id)) FROM t":                                             "[[2]]", // the range of the stored keys
 	} {
 		paths[sql] = func() bool { return strings.Contains(w.statements(sql, false), trace) }
 	}

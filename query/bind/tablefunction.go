@@ -1,0 +1,82 @@
+package bind
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+const seriesFunction = "generate_series"
+
+// tableFunction binds a call in FROM.
+func (b *block) tableFunction(f *parse.Relation, s *scope) relation {
+	list, ok := unnested(*f.Function)
+	if f.Function.Name == seriesFunction {
+		list, ok = *f.Function, true
+	}
+	if !ok || len(f.Columns) == 0 && !b.Standing {
+		refuse("it calls the table function %s", f.Function.Name)
+	}
+	r := b.unnest(s, list)
+	r.columns[0].name = f.Function.Name
+	return r
+}
+
+// unnested returns the argument of a call of unnest.
+func unnested(n expr.Node) (list expr.Node, ok bool) {
+	call, _ := n.(expr.Call)
+	if call.Name != "unnest" || len(call.Args) != 1 {
+		return nil, false
+	}
+	return call.Args[0], true
+}
+
+// unnestItems binds a query without FROM whose items all call unnest.
+func (b *block) unnestItems(s *scope) (r relation, ok bool) {
+	lists := make([]expr.Node, len(b.Items))
+	for i, it := range b.Items {
+		if lists[i], ok = unnested(it.Expr); !ok {
+			break
+		}
+	}
+	if !ok || b.Where != nil || len(b.GroupBy) > 0 || b.Having != nil || b.Qualify != nil {
+		return r, false
+	}
+	r = b.unnest(s, lists...)
+	for i, it := range b.Items {
+		r.columns[i].name = it.Alias
+	}
+	b.Relational = new(*b.Relational)
+	b.Items = []parse.SelectItem{{Star: true}}
+	return r, true
+}
+
+func (b *block) unnest(s *scope, lists ...expr.Node) (r relation) {
+	op := &plan.Unnest{Lists: b.scalars(b.within(s).bindAll(lists))}
+	for _, list := range op.Lists {
+		if list.Type().Kind != expr.List {
+			refuse("the argument of unnest is not a list")
+		}
+		r.columns = append(r.columns, column{id: b.newColumn(*list.Type().Elem)})
+	}
+	op.Columns = r.ids()
+	r.Node = plan.New(op)
+	return b.typed(r)
+}
+
+// series binds generate_series as a list.
+func (b *block) series(c expr.Call) expr.Node {
+	args, element := b.scalars(b.bindAll(c.Args)), bigint
+	if len(args) < 2 || len(args) > 3 || !b.Standing && slices.ContainsFunc(args, func(s *plan.Scalar) bool { return !s.Type().Kind.IsInteger() }) {
+		refuse("it calls %s without two or three integers", c.Name)
+	}
+	switch t := b.commonType(args[0], args[1]); {
+	case t.Kind == expr.Date:
+		element = expr.Type{Kind: expr.Timestamp}
+	case isTimestamp(t):
+		element = t
+	}
+	return b.lazy(&plan.Lazy{Kind: plan.Series, Fields: args}, expr.Type{Kind: expr.List, Elem: &element})
+}

@@ -1,0 +1,88 @@
+package bind
+
+import (
+	"cmp"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// window is a call of a window function whose operator is not yet added. Its expressions are bound.
+type window struct {
+	op                      *plan.Window
+	term                    *parse.Term
+	args, partition, sorted []expr.Node
+	filter                  expr.Node
+}
+
+var windowFunctions = map[string]struct {
+	function    plan.WindowFunction
+	least, most int // arguments
+}{
+	"row_number": {plan.RowNumber, 0, 0}, "rank": {plan.Rank, 0, 0}, "dense_rank": {plan.DenseRank, 0, 0},
+	"lag": {plan.Lag, 1, 3}, "lead": {plan.Lead, 1, 3}, "first_value": {plan.FirstValue, 1, 1}, "last_value": {plan.LastValue, 1, 1},
+}
+
+// window returns the column of a window function. addWindows computes it after the aggregates.
+func (b *block) window(t *parse.Term) expr.Node {
+	defer b.enter(min(b.clause, inOrder))()
+	f, call := windowFunctions[t.Name], &plan.Aggregate{Name: t.Name, Distinct: t.Distinct}
+	w := window{
+		op: &plan.Window{Function: f.function, Call: call, Frame: frameOf(t.Over.Frame)}, term: t,
+		args: b.bindAll(t.Args), partition: b.bindAll(t.Over.Partition), sorted: b.bindAll(sortKeys(t.Over.Order)), filter: b.bind(t.Filter),
+	}
+	args, result := b.scalars(w.args), bigint
+	switch n := len(args); {
+	case len(t.Order) > 0:
+		refuse("it uses %s with ORDER BY", t.Name)
+	case f.function == plan.Framed && expr.FunctionKindOf(t.Name) == expr.Aggregate:
+		result = b.resolveAggregate(call, args)
+	case f.function == plan.Framed, n < f.least, n > f.most, t.Distinct, t.Filter != nil,
+		n > 0 && IsUntyped(args[0].Type()), n > 1 && !args[1].Type().Kind.IsInteger():
+		refuse("it uses the window function %s", t.Name)
+	case n == 3:
+		w.args[2] = converted(w.args[2], args[2].Type(), args[0].Type().Plain())
+		fallthrough
+	case n > 0:
+		result = args[0].Type()
+	}
+	call.Result, b.windows, b.Plain = b.newColumn(result), append(b.windows, w), false
+	return plan.Ref(call.Result)
+}
+
+func (b *block) addWindows() {
+	for _, w := range b.windows {
+		w.op.Call.Args, w.op.Partition = b.computeAll(w.args), b.computeAll(w.partition)
+		for _, c := range w.op.Partition {
+			b.checkOrdered(b.Fields[c].Type)
+		}
+		w.op.Order = b.order(w.term.Over.Order, b.computeAll(w.sorted))
+		if w.filter != nil {
+			w.op.Call.Filter = b.predicate(b.substitute(w.filter))
+		}
+	}
+	for _, w := range b.windows { // afterwards, because one cannot read another
+		b.rel.add(w.op)
+	}
+}
+
+func frameOf(f *parse.Frame) plan.Frame {
+	f = cmp.Or(f, &parse.Frame{Unit: "RANGE", Ends: [2]parse.FrameEnd{{Direction: -1}}})
+	var ends [2]int
+	for i, end := range f.Ends {
+		distance := int64(plan.Unbounded)
+		if end.Distance != nil {
+			v, err := expr.Constant(end.Distance)
+			if err != nil || f.Unit != "ROWS" || !v.Kind().IsInteger() || v.Int() < 0 {
+				refuse("a window frame does not have a constant number of rows")
+			}
+			distance = min(distance, v.Int())
+		}
+		ends[i] = end.Direction * int(distance)
+	}
+	if f.Exclude != "" {
+		refuse("a window frame has EXCLUDE")
+	}
+	return plan.Frame{First: ends[0], Last: ends[1], Peers: f.Unit != "ROWS"}
+}
