@@ -1,7 +1,7 @@
 // Package bind resolves the names and types of a parsed query, and returns its plan.
 //
-// It accepts a query only if it is certain of the meaning that DuckDB gives to it. It does not report
-// the errors of invalid queries, and does not check privileges.
+// It accepts a query only if it is certain of the meaning that DuckDB gives to it. It reports
+// the errors of invalid queries only if they are standing, and does not check privileges.
 package bind
 
 import (
@@ -59,7 +59,8 @@ const (
 	maxNodes   = 100_000
 )
 
-// binder holds the state that all parts of a query share. Its methods panic with Unsupported.
+// binder holds the state that all parts of a query share. Its methods panic with Unsupported
+// or a *problem.Error.
 type binder struct {
 	Options
 	Result
@@ -73,7 +74,8 @@ type binder struct {
 	pinned    plan.Set // columns in the conditions of partial indexes
 }
 
-// Query binds a query. The error is Unsupported; the result then has only Inlined.
+// Query binds a query. The error is Unsupported; the result then has only Inlined. For an invalid
+// standing query, it is a *problem.Error.
 func Query(q *parse.Relational, o Options) (Result, error) {
 	r, err := attempt(q, o, o.Standing)
 	if err != nil && !o.Standing && len(o.Params) > 0 { // some functions need constants, and GROUP BY needs equal expressions
@@ -89,6 +91,11 @@ func attempt(q *parse.Relational, o Options, inlineAll bool) (failed Result, err
 		case nil:
 		case Unsupported:
 			failed.Query, err = &plan.Query{Inlined: b.Inlined}, cause
+		case *problem.Error:
+			failed.Query, err = &plan.Query{Inlined: b.Inlined}, cause
+			if !o.Standing {
+				err = Unsupported(cause.Message)
+			}
 		default:
 			panic(cause)
 		}
@@ -110,7 +117,7 @@ func refuse(format string, args ...any) { panic(Unsupported(fmt.Sprintf(format, 
 
 func check(err error) {
 	if p := problem.As(err); p != nil {
-		refuse("%s", p.Message)
+		panic(p)
 	} else if err != nil {
 		refuse("%v", err)
 	}

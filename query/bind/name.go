@@ -2,9 +2,10 @@ package bind
 
 import (
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suggest"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -67,8 +68,28 @@ func (b *block) standingName(path []string) expr.Node {
 			return plan.Ref(s.columns[i].id)
 		}
 	}
-	refuse("%q is not a plain column of a table in FROM", strings.Join(path, "."))
-	return nil
+	panic(b.scope.unknown(path))
+}
+
+// unknown returns the error for a name of one or two parts that s does not have.
+func (s *scope) unknown(path []string) *problem.Error {
+	var names []string
+	for ; s != nil; s = s.parent {
+		for _, c := range s.columns {
+			if len(path) == 1 || sameName(c.table, path[0]) {
+				names = append(names, c.name)
+			}
+		}
+	}
+	if len(path) > 1 && names == nil {
+		return problem.New(problem.UnknownTable, "table %q is not part of this statement", path[0])
+	}
+	name := path[len(path)-1]
+	p := problem.New(problem.UnknownColumn, "column %q does not exist", name).About(name)
+	if near := suggest.Closest(name, names); near != "" {
+		return p.WithHint("did you mean %q?", near)
+	}
+	return p
 }
 
 // item binds an expression of the select list.
