@@ -50,6 +50,7 @@ type Call struct {
 
 	Postgres     bool             // the statements have yet to be translated from PostgreSQL's dialect
 	Translated   bool             // the statement was translated, and has PostgreSQL's meaning
+	Built        *parse.Built     // the query of a translated SELECT, or nil
 	ParamTypes   []uint32         // see query.Request
 	Unscaled     []int            // see pgsql.Statement
 	Chars        map[int]row.Char // see pgsql.Statement

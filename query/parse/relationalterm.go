@@ -52,16 +52,22 @@ func TermOf(n expr.Node) (i int, ok bool) {
 // ColumnPath returns all parts of the name of a column in a result of ParseRelational.
 func ColumnPath(c expr.Column) []string { return strings.Split(c.Name, "\x00") }
 
+// ColumnAt is the inverse of ColumnPath.
+func ColumnAt(path ...string) expr.Column { return expr.Column{Name: strings.Join(path, "\x00")} }
+
+// Balanced joins conditions with AND or OR in the shape that the parser gives them.
+func Balanced(op string, conditions []expr.Node) expr.Node { return fold(op, conditions) }
+
 func (t *translator) relationalColumn(c *pg.ColumnRef) (expr.Node, error) {
 	path := names(c.Fields)
 	if slices.Contains(path, "") {
 		return nil, lacks("* within an expression")
 	}
-	return expr.Column{Name: strings.Join(path, "\x00")}, nil
+	return ColumnAt(path...), nil
 }
 
-// term adds a Term, unless r has an equal one, and returns the column that stands for it.
-func (r *Relational) term(t Term) expr.Node {
+// AddTerm adds a Term, unless r has an equal one, and returns the column that stands for it.
+func (r *Relational) AddTerm(t Term) expr.Node {
 	i := slices.IndexFunc(r.Terms, func(o Term) bool { return reflect.DeepEqual(t, o) })
 	if i < 0 {
 		i, r.Terms = len(r.Terms), append(r.Terms, t)
@@ -83,7 +89,7 @@ func (t *translator) callTerm(f *pg.FuncCall, name string) (expr.Node, error) {
 		term.Kind = WindowTerm
 		term.Over, errs[3] = t.window(f.Over)
 	}
-	return t.relational.term(term), cmp.Or(errs[:]...)
+	return t.relational.AddTerm(term), cmp.Or(errs[:]...)
 }
 
 func (t *translator) subqueryTerm(s *pg.SubLink) (_ expr.Node, err error) {
@@ -106,7 +112,7 @@ func (t *translator) subqueryTerm(s *pg.SubLink) (_ expr.Node, err error) {
 	if err == nil {
 		term.Query, err = t.relationalQuery(s.Subselect.GetSelectStmt())
 	}
-	return t.relational.term(term), err
+	return t.relational.AddTerm(term), err
 }
 
 // RecordFunction builds the records of PostgreSQL's dialect. In a Relational, its arguments have no names.

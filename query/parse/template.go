@@ -16,6 +16,14 @@ type Template struct {
 	Literals []expr.Value // the values of these parameters
 }
 
+// Built is a query that was printed from a tree, and so need not be parsed.
+type Built struct {
+	Text     string
+	Template Template
+	// Query returns what ParseRelational would return for the template.
+	Query func() (*Relational, error)
+}
+
 // TemplateOf returns the template of a query. ok is false if it has no literals in comparisons, or
 // if its text is too unusual to be sure.
 //

@@ -91,7 +91,7 @@ type variant struct {
 // variantFor returns the bound query for a call, and the values of its parameters.
 func (p *Plan) variantFor(c *call.Call) (*variant, []expr.Value, error) {
 	text := p.short
-	text.once.Do(p.findTemplate)
+	text.once.Do(func() { p.findTemplate(c.Built) })
 	t, params := text.template, c.Params
 	if err := cmp.Or(t.err, p.checkArrays(params)); err != nil {
 		return nil, nil, err
@@ -120,26 +120,35 @@ func (v *variant) hasInlined(params []expr.Value) bool {
 	return slices.EqualFunc(v.Inlined, v.inlined, func(i int, value expr.Value) bool { return params[i] == value })
 }
 
-func (p *Plan) findTemplate() {
+// findTemplate parses the query unless it is the built one, which may be nil.
+func (p *Plan) findTemplate(built *parse.Built) {
 	text := p.short
 	if why := p.needsDuckDB(); why != "" {
 		text.template = &template{err: fallback(why)}
 		return
 	}
-	var ok bool
-	if text.Template, ok = parse.TemplateOf(p.Text); !ok {
-		text.Template = parse.Template{Text: p.Text}
-		for _, a := range parse.Parameters(p.Text) {
-			text.Params = max(text.Params, a.Number)
-		}
+	if built == nil || built.Text != p.Text {
+		built = fromText(p.Text)
 	}
+	text.Template = built.Template
 	text.template, _ = p.planner.short.templates.get(text.Text, func() (*template, error) {
-		q, err := parse.ParseRelational(text.Text)
+		q, err := built.Query()
 		if why := problem.As(err); why != nil {
 			err = unsupported(why.Message)
 		}
 		return &template{query: q, err: err}, nil
 	})
+}
+
+func fromText(text string) *parse.Built {
+	t, ok := parse.TemplateOf(text)
+	if !ok {
+		t = parse.Template{Text: text}
+		for _, a := range parse.Parameters(text) {
+			t.Params = max(t.Params, a.Number)
+		}
+	}
+	return &parse.Built{Text: text, Template: t, Query: func() (*parse.Relational, error) { return parse.ParseRelational(t.Text) }}
 }
 
 func unsupported(detail string) error {
