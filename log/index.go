@@ -31,16 +31,18 @@ type indexEntry struct {
 // slice.
 type sparseIndex struct {
 	entries []indexEntry
-	saved   int // how many entries, from the first, the index file holds
+	saved   int        // how many entries, from the first, the index file holds
+	last    indexEntry // of the last frame, which entries may lack
 }
 
 // add takes the next frame of the segment; it keeps an entry for the first and then for one about
 // every indexInterval.
 func (x *sparseIndex) add(f frame, position int64) {
+	x.last = indexEntry{offset: f.base, index: f.index, timestamp: f.timestamp, position: position}
 	if n := len(x.entries); n > 0 && position-x.entries[n-1].position < indexInterval {
 		return
 	}
-	x.entries = append(x.entries, indexEntry{offset: f.base, index: f.index, timestamp: f.timestamp, position: position})
+	x.entries = append(x.entries, x.last)
 }
 
 // lastBefore returns the last entry for which before holds, or the first entry. before holds for a

@@ -26,14 +26,16 @@ type partition struct {
 	grown      signal        // end moved, or the partition is gone
 	generation atomic.Uint64 // raised when segments were replaced
 
-	// mu guards loaded, segments and the index of the last segment. It is held across reads of the
-	// disk only while the partition is loaded.
+	// mu guards loaded, segments, newest and the index of the last segment. It is held across reads
+	// of the disk only while the partition is loaded.
 	mu sync.RWMutex
 
 	loaded bool
 
 	// ascending; all but the last are sealed, and the last may be; the first may lie before start
 	segments []*segment
+
+	newest indexEntry // of the last frame written; zero if unknown
 
 	next Offset // behind the last frame written; the appender's
 
@@ -104,6 +106,7 @@ func (p *partition) recoverTail(s *segment, end Offset) error {
 	if err != nil {
 		return err
 	}
+	p.newest = x.last
 	// Where the start lies within a segment, the next one begins at the next frame: see startAt.
 	if continues(info.Size(), position) && s.base >= p.start.Load().Offset {
 		p.store.files.forget(s) // it was opened for reading
@@ -209,6 +212,7 @@ func (p *partition) write(s *segment, buf []byte, frames []frame) error {
 		s.size += fr.size
 		p.next = fr.end()
 	}
+	p.newest = s.index.last
 	if s.spool == nil { // else the next large batch syncs it
 		s.writeBehind(f, frames[len(frames)-1].timestamp)
 	}
@@ -310,7 +314,7 @@ func (p *partition) reopen(start Start, end Offset) {
 	for _, s := range p.segments {
 		p.store.files.forget(s)
 	}
-	p.segments, p.stale, p.loaded = nil, nil, false
+	p.segments, p.stale, p.loaded, p.newest = nil, nil, false, indexEntry{}
 	p.start.Store(&start)
 	p.end.Store(uint64(end))
 	p.generation.Add(1)
@@ -348,6 +352,12 @@ func (p *partition) first(end Offset, before func(Index, int64) bool) (Offset, i
 }
 
 func (p *partition) firstFrom(start, end Offset, before func(Index, int64) bool) (Offset, int64, error) {
+	p.mu.RLock()
+	newest := p.newest
+	p.mu.RUnlock()
+	if newest.index > 0 && newest.offset < end && before(newest.index, newest.timestamp) {
+		return max(end, start), 0, nil // without reading the last frame, which may be large
+	}
 	at, err := p.lastIndexed(start, end, before)
 	if err != nil {
 		return 0, 0, err

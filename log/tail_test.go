@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -284,5 +285,25 @@ func TestReadAndOffsetAtTime(t *testing.T) {
 	}
 	if l.Start(p) != 0 || l.End(p) != 120 || l.End(Partition{9, 9}) != 0 {
 		t.Errorf("start %d end %d", l.Start(p), l.End(p))
+	}
+}
+
+func TestTailAtTheEndReadsNoFrame(t *testing.T) {
+	t.Parallel()
+	l := openTestLog(t, testOptions(t.TempDir()))
+	start := l.Position()
+	proposeN(t, l, 1)
+	p, err := l.partition(Partition{Table: 1})
+	if err == nil {
+		err = os.WriteFile(p.last().path, make([]byte, p.last().bytes.Load()), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.Tail(1, 1, l.Position()); err != nil {
+		t.Errorf("at the end: %v", err)
+	}
+	if _, err := l.Tail(1, 1, start); err == nil {
+		t.Error("a search that reads the frame does not notice its damage")
 	}
 }
