@@ -72,8 +72,10 @@ func (w *verifier) dueEntries(ix *catalog.IndexPlan) (entryTotal, error) {
 		if err != nil {
 			return entryTotal{}, err
 		}
-		buf = both
-		s.add(both[:split], both[split:])
+		if both != nil {
+			buf = both
+			s.add(both[:split], both[split:])
+		}
 	}
 	return s.total(), nil
 }

@@ -146,7 +146,7 @@ func (c *Catalog) Tables() []*Table {
 func (c *Catalog) AllTables() []*Table { return c.tables.byName.Values() }
 
 // Unfinished returns the tables that have pending work: those that are being filled, have guards,
-// or have an index that is being built. There are few of them.
+// or have an index to build. There are few of them.
 func (c *Catalog) Unfinished() []*Table { return c.tables.unfinished.Values() }
 
 func withSuggestion(p *problem.Error, name string, among []string) *problem.Error {

@@ -178,8 +178,8 @@ func checkReplacement(old, t *Table) error {
 // checkIndexedTypes rejects type changes that would alter the encoding of index entries.
 func checkIndexedTypes(old, t *Table) error {
 	for _, ix := range t.Indexes {
-		if ix.Computed && ix.ID <= old.LastIndex {
-			if err := ix.expression().CheckEntries(old.Schema(), t.Schema()); err != nil {
+		if ix.ID <= old.LastIndex && ix.isConsistent() {
+			if err := ix.Computation().CheckEntries(old.Schema(), t.Schema()); err != nil {
 				return err
 			}
 		}

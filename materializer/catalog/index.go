@@ -31,9 +31,12 @@ type Index struct {
 	// Declared is set if CREATE INDEX had more than a list of columns. Columns then has the leading
 	// plain columns. If there are none, the index has no entries, unless it is Computed.
 	Declared *Key `json:"declared,omitempty"`
-	// Computed tells that the entries have the value of the first part of Declared, which is an
-	// expression. It requires feature.Safeguards.
+
+	// The next three fields require feature.Safeguards. Computed tells that an entry continues after
+	// Columns with the first expression of Declared, and with a number of Further parts.
 	Computed bool `json:"computed,omitempty"`
+	Further  int  `json:"further,omitempty"`
+	Partial  bool `json:"partial,omitempty"` // only the rows that satisfy Declared.Where have entries
 
 	lagging bool // see markLagging
 }
@@ -109,6 +112,9 @@ func (t *Table) checkIndexed(ix *Index) error {
 	if t.Kind == Stream {
 		return problem.New(problem.Unsupported, "%s is a stream: it has no current rows that an index could find", t.QualifiedName())
 	}
+	if !ix.isConsistent() {
+		return invalid("index %q computes what it does not declare", ix.Name)
+	}
 	if ix.Declared != nil {
 		if err := t.validateParts(ix.Declared); err != nil || len(ix.Columns) == 0 {
 			return err
@@ -135,7 +141,8 @@ func (t *Table) checkIndexed(ix *Index) error {
 type IndexPlan struct {
 	*Index
 	positions  []int
-	program    *expr.Program           // of a Computed index
+	programs   []*expr.Program         // of a Computed index
+	condition  *expr.Program           // of a Partial index
 	Partitions []storage.PartitionName // by partition of the table
 }
 
@@ -148,16 +155,20 @@ func (t *Table) newIndexPlans() []*IndexPlan {
 		if ix.IsUnused() {
 			continue
 		}
-		p := &IndexPlan{Index: ix, positions: t.IndexedColumns(ix)}
-		if ix.Computed {
-			p.program, _ = expr.CompileStored(t.PartNode(ix.Declared.Parts[0]), t.Schema().Fields()) // nil fails for each row
-		}
+		p := t.PlanIndex(ix)
 		for i := range t.Partitions {
 			p.Partitions = append(p.Partitions, statekey.Index(t.ID, ix.ID, log.PartitionID(i)))
 		}
 		plans = append(plans, p)
 	}
 	return plans
+}
+
+// PlanIndex returns a new plan without Partitions. ix may stand for a key.
+func (t *Table) PlanIndex(ix *Index) *IndexPlan {
+	p := &IndexPlan{Index: ix, positions: t.IndexedColumns(ix)}
+	p.compile(t)
+	return p
 }
 
 // Each column of an entry is preceded by one of these bytes, so that NULL sorts last.
@@ -177,12 +188,12 @@ const (
 )
 
 // AppendEntry writes the index entry of a row to dst, which must be empty. The entry's key is
-// entry[:split], and the remainder is its value.
+// entry[:split], and the remainder is its value. The result is nil if the row has no entry.
 func (ix *IndexPlan) AppendEntry(dst []byte, r *row.Row, key []byte) (entry []byte, split int, err error) {
-	flags := 0
-	if ix.Computed {
-		dst = ix.appendComputed(dst, *r)
+	if ix.omits(r) {
+		return nil, 0, nil
 	}
+	flags := 0
 	for _, place := range ix.positions {
 		v := r.Column(place)
 		if v.IsNull() {
@@ -197,6 +208,8 @@ func (ix *IndexPlan) AppendEntry(dst []byte, r *row.Row, key []byte) (entry []by
 			return nil, 0, fmt.Errorf("index %s: %w", ix.Name, err)
 		}
 	}
+	dst, computed := ix.appendComputed(dst, r)
+	flags |= computed
 	columns := len(dst)
 	if len(key) < MaxIndexedKey {
 		dst = append(dst, key...)
@@ -268,12 +281,11 @@ func IndexedValues(prefix []byte) []byte { return append(slices.Clip(prefix), in
 // column. They sort after those of IndexedValues.
 func IndexedNulls(prefix []byte) []byte { return append(slices.Clip(prefix), indexedNull) }
 
-// IndexEntry returns the key of a row's entry in an index of t. The results correspond to Entry and
-// Cut of materializer.IndexedRow.
-func (t *Table) IndexEntry(ix *Index, row *row.Row, key []byte) (entry []byte, cut bool, err error) {
-	plan := IndexPlan{Index: ix, positions: t.IndexedColumns(ix)}
-	entry, split, err := plan.AppendEntry(nil, row, key)
-	if err != nil {
+// EntryKey returns the key of a row's entry, or nil. The results correspond to Entry and Cut of
+// materializer.IndexedRow.
+func (ix *IndexPlan) EntryKey(row *row.Row, key []byte) (entry []byte, cut bool, err error) {
+	entry, split, err := ix.AppendEntry(nil, row, key)
+	if entry == nil {
 		return nil, false, err
 	}
 	_, cut, err = KeyOfEntry(storage.Entry{Key: entry[:split], Value: entry[split:]})

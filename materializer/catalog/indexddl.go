@@ -13,11 +13,11 @@ import (
 // table starts with the user column, like its key. The index must be backfilled afterwards; see
 // indexing.Range. That of a new table is ready at once, because the commit indexes all its rows.
 func (c *Catalog) CreateIndex(t *Table, name string, columns []string, now int64) ([]Mutation, error) {
-	return c.createIndex(t, &Index{Name: name, Created: now}, columns)
+	return c.createIndex(t, &Index{Name: name, Created: now}, columns, false)
 }
 
 // DeclareIndex is CreateIndex for an index that has more than a list of columns. computes allows
-// Index.Computed.
+// Index.Computed and Index.Partial.
 func (c *Catalog) DeclareIndex(t *Table, name string, k *Key, computes bool, now int64) ([]Mutation, error) {
 	var columns []string
 	for _, p := range k.Parts[:min(len(k.Parts), maxIndexedColumns-1)] {
@@ -26,16 +26,13 @@ func (c *Catalog) DeclareIndex(t *Table, name string, k *Key, computes bool, now
 		}
 		columns = append(columns, t.ColumnOf(p).Name)
 	}
-	return c.createIndex(t, &Index{Name: name, Created: now, Declared: k, Computed: computes && t.canCompute(k)}, columns)
+	return c.createIndex(t, &Index{Name: name, Created: now, Declared: k}, columns, computes)
 }
 
-func (c *Catalog) createIndex(t *Table, ix *Index, columns []string) ([]Mutation, error) {
+func (c *Catalog) createIndex(t *Table, ix *Index, columns []string, computes bool) ([]Mutation, error) {
 	if other, _ := c.Index(t.Namespace, ix.Name); other != nil {
 		return nil, duplicateIndex(other, ix.Name)
 	}
-	next := *t
-	next.LastIndex++
-	ix.ID, ix.Ready = next.LastIndex, t.IsNew() || len(columns) == 0 && !ix.Computed
 	if t.Kind == User && len(columns) > 0 && !slices.ContainsFunc(columns, func(c string) bool { return t.Schema().Spelling(c) == UserColumn }) {
 		columns = append([]string{UserColumn}, columns...)
 	}
@@ -46,6 +43,12 @@ func (c *Catalog) createIndex(t *Table, ix *Index, columns []string) ([]Mutation
 		}
 		ix.Columns = append(ix.Columns, t.Schema().Columns[place].ID)
 	}
+	if computes {
+		ix = t.withComputation(*ix)
+	}
+	next := *t
+	next.LastIndex++
+	ix.ID, ix.Ready = next.LastIndex, t.IsNew() || ix.IsUnused()
 	next.Indexes = append(slices.Clone(t.Indexes), ix)
 	return c.ReplaceTable(&next, ix.Created)
 }

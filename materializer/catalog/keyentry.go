@@ -110,14 +110,9 @@ func (t *Table) IsReadable(k *Key) bool {
 // KeyIndexes returns the keys of t that readers can use like indexes. They lack the rows with NULL.
 func (t *Table) KeyIndexes() (all []*Index) {
 	for _, k := range t.Keys {
-		if !t.IsReadable(k) || !k.IsPlain() {
-			continue
+		if t.IsReadable(k) && k.IsPlain() {
+			all = append(all, k.asIndex())
 		}
-		ix := &Index{ID: k.ID, Name: k.Name, Ready: true}
-		for _, p := range k.Parts {
-			ix.Columns = append(ix.Columns, p.Column)
-		}
-		all = append(all, ix)
 	}
 	return all
 }

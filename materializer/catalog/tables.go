@@ -110,7 +110,7 @@ func (s *tables) in(namespace string) iter.Seq[*Table] {
 
 // isUnfinished reports whether t has guards, or whether t or one of its indexes cannot be used yet.
 func (t *Table) isUnfinished() bool {
-	return t.FilledBy != 0 || t.awaitsRows || slices.ContainsFunc(t.Indexes, func(ix *Index) bool { return !ix.Ready }) ||
+	return t.FilledBy != 0 || t.awaitsRows || slices.ContainsFunc(t.Indexes, func(ix *Index) bool { return !ix.Ready || t.IsDormant(ix) }) ||
 		slices.ContainsFunc(t.Checks, func(k Constraint) bool { return k.Guard != nil }) ||
 		slices.ContainsFunc(t.Keys, func(k *Key) bool { return k.Guard != nil })
 }

@@ -92,7 +92,7 @@ func (f *feature) index(t *catalog.Table, c *row.Change) error {
 	return nil
 }
 
-// entryOf returns the index entry of a row, or nil if raw is empty. The result is stored in buf.
+// entryOf returns the index entry of a row, or nil if it has none. The result is stored in buf.
 func entryOf(buf *[]byte, t *catalog.Table, ix *catalog.IndexPlan, key, raw []byte) (entry, value []byte, err error) {
 	if len(raw) == 0 {
 		return nil, nil, nil
@@ -102,7 +102,7 @@ func entryOf(buf *[]byte, t *catalog.Table, ix *catalog.IndexPlan, key, raw []by
 		return nil, nil, err
 	}
 	both, split, err := ix.AppendEntry((*buf)[:0], &row, key)
-	if err != nil {
+	if both == nil {
 		return nil, nil, err
 	}
 	*buf = both
@@ -141,7 +141,7 @@ func (f *feature) fillIndex(t *catalog.Table, ix *catalog.IndexPlan, r Range) er
 			return err
 		}
 		entry, value, err := entryOf(&f.new, t, ix, key, row.Raw)
-		if err == nil {
+		if entry != nil {
 			f.step.Batch().Put(ix.Partitions[r.Partition.ID], entry, value)
 		}
 		return err

@@ -66,7 +66,7 @@ func To(r *predicate.Rows, order []Order) *Path {
 		return best
 	}
 	for _, ix := range slices.Concat(t.Indexes, t.KeyIndexes()) {
-		if !ix.Usable() || ix.Computed {
+		if !ix.Usable() || ix.Computed || ix.Partial {
 			continue
 		}
 		p := Through(ix, r, order)
@@ -108,7 +108,7 @@ func ToComputed(t *catalog.Table, ix *catalog.Index, parts [][]expr.Value) *Path
 		prefixes = sp.extend(prefixes, values)
 	}
 	if ix.Computed {
-		prefixes, p.Partitions = append(prefixes, catalog.IndexedFailures()), predicate.Filtered(t, nil, "").Partitions()
+		prefixes, p.Partitions = append(prefixes, catalog.IndexedFailures(nil)), predicate.Filtered(t, nil, "").Partitions()
 	}
 	for _, prefix := range prefixes {
 		p.Ranges = append(p.Ranges, storage.Range{Start: prefix, End: storage.After(prefix)})

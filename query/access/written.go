@@ -44,7 +44,9 @@ func (w *written) add(at catalog.Address, c *row.Change) {
 type writtenOrder struct {
 	entries btree.Map[string, *placed]
 	rows    map[*writtenRow]*placed
-	sorted  int // how much of the history is in entries
+	index   *catalog.IndexPlan // nil: the key
+	table   *catalog.Table     // for which index was planned
+	sorted  int                // how much of the history is in entries
 }
 
 // placed has the places of a row in a writtenOrder. A place is empty if there is no such version.
@@ -67,19 +69,22 @@ func (w *written) order(path *Path) (*writtenOrder, error) {
 		w.orders[id] = &writtenOrder{rows: map[*writtenRow]*placed{}}
 	}
 	o := w.orders[id]
+	if path.Index != nil && o.table != path.Table {
+		o.table, o.index = path.Table, path.Table.PlanIndex(path.Index)
+	}
 	for ; o.sorted < len(w.history); o.sorted++ {
-		if err := o.place(path, w.history[o.sorted]); err != nil {
+		if err := o.place(w.history[o.sorted]); err != nil {
 			return nil, err
 		}
 	}
 	return o, nil
 }
 
-func (o *writtenOrder) place(path *Path, row *writtenRow) (err error) {
+func (o *writtenOrder) place(row *writtenRow) (err error) {
 	p := o.rows[row]
 	if p == nil {
 		p = &placed{writtenRow: row}
-		if p.before, _, err = path.entry(row.last.Key, row.committed); err != nil {
+		if p.before, _, err = o.entry(row.last.Key, row.committed); err != nil {
 			return err
 		}
 		if o.rows[row] = p; p.before != "" {
@@ -89,25 +94,25 @@ func (o *writtenOrder) place(path *Path, row *writtenRow) (err error) {
 	if p.after != p.before {
 		o.entries.Delete(p.after)
 	}
-	if p.after, p.cut, err = path.entry(row.last.Key, row.last.New); p.after != "" {
+	if p.after, p.cut, err = o.entry(row.last.Key, row.last.New); p.after != "" {
 		o.entries.Set(p.after, p)
 	}
 	return err
 }
 
-// entry returns the place of an encoded row in the order of the path, "" for an empty row.
-func (p *Path) entry(key, raw []byte) (entry string, cut bool, err error) {
+// entry returns the place of an encoded row, or "" if it is empty or the index omits it.
+func (o *writtenOrder) entry(key, raw []byte) (entry string, cut bool, err error) {
 	if len(raw) == 0 {
 		return "", false, nil
 	}
-	if p.Index == nil {
+	if o.index == nil {
 		return string(key), false, nil
 	}
-	row, err := p.Table.DecodeRow(raw)
+	row, err := o.table.DecodeRow(raw)
 	if err != nil {
 		return "", false, err
 	}
-	place, cut, err := p.Table.IndexEntry(p.Index, &row, key)
+	place, cut, err := o.index.EntryKey(&row, key)
 	return string(place), cut, err
 }
 

@@ -26,7 +26,7 @@ func (b *binder) findLookups(n *plan.Node, on []*plan.Condition) {
 			}
 		}
 		for _, ix := range op.Table.Indexes {
-			if ix.Computed && ix.Usable() {
+			if ix.Computed && ix.Usable() && !ix.Partial && len(ix.Columns) == 0 {
 				b.findLookup(op, ix, &catalog.Key{Parts: ix.Declared.Parts[:1]}, on)
 			}
 		}
