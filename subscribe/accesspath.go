@@ -1,7 +1,6 @@
 package subscribe
 
 import (
-	"cmp"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -9,29 +8,36 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/bind"
+	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/predicate"
 )
 
-// candidates returns the rows at v that q could match. q must have the schema version of v. Its own
-// definition of the table may have other indexes.
-func (q *liveQuery) candidates(v *materializer.View) *predicate.Rows {
-	return predicate.Filtered(cmp.Or(v.Catalog().TableByID(q.table.ID), q.table), q.conditions, q.bound.owner)
+// search returns the search for the rows at v that q could match. q must have the schema version of
+// v. Its own definition of the table may have other indexes.
+func (q *liveQuery) search(v *materializer.View) *exec.Search {
+	s := &exec.Search{Table: v.Catalog().TableByID(q.table.ID), Filter: q.conditions, User: q.bound.owner}
+	if s.Table == nil {
+		s.Table = q.table
+	} else if s.NeedsPlan() {
+		s.Plan = bind.Search(v.Catalog(), s.Table, q.bound.Where, q.sorted.nodes)
+	}
+	return s
 }
 
-// rowsPath returns the path to the initial rows of q. It keeps the events of a stream in the order
+// rowsPaths returns the paths to the initial rows of q. It keeps the events of a stream in the order
 // of their versions.
-func (q *liveQuery) rowsPath(v *materializer.View) *access.Path {
-	rows := q.candidates(v)
-	t := rows.Table
-	if t.Kind != catalog.Events {
-		return access.To(rows, nil)
+func (q *liveQuery) rowsPaths(v *materializer.View) []*access.Path {
+	var order []access.Order
+	if q.table.Kind == catalog.Events {
+		order = keyOrder(q.table)
 	}
-	if p := access.To(rows, keyOrder(t)); p.Index == nil || p.Ordered {
-		return p
+	s := q.search(v)
+	paths, ordered := s.Paths(order)
+	if ordered == len(order) || len(paths) == 1 && paths[0].Index == nil {
+		return paths
 	}
-	unindexed := *t
-	unindexed.Indexes, unindexed.Keys = nil, nil
-	return access.To(predicate.Filtered(&unindexed, q.conditions, q.bound.owner), nil)
+	return []*access.Path{access.Through(nil, predicate.Filtered(s.Table, s.Filter, s.User), nil)}
 }
 
 func keyOrder(t *catalog.Table) (order []access.Order) {
@@ -41,28 +47,50 @@ func keyOrder(t *catalog.Table) (order []access.Order) {
 	return order
 }
 
-// resultPath returns the path to the rows of a result, and the order of the matching rows in each of
-// its parts. That is q.order followed by the key, which breaks ties, or q.order alone, or nil.
-func (q *liveQuery) resultPath(v *materializer.View) (*access.Path, []access.Order) {
-	rows := q.candidates(v)
-	if q.order != nil {
-		for _, order := range [][]access.Order{slices.Concat(q.order, keyOrder(q.table)), q.order} {
-			if p := access.To(rows, order); p.Ordered {
-				return p, order
-			}
-		}
-	}
-	return access.To(rows, nil), nil
+// resultScan reads rows for a result.
+type resultScan struct {
+	*tableScan
+	order   []access.Order // of the matching rows in each part
+	extreme int            // the only aggregate for which it reads, or -1
 }
 
-// sortsLikeIndex reports whether keys and indexes hold the values of a type in their sort order.
-func sortsLikeIndex(t expr.Type) bool { return row.CanBeKey(t.Kind) && !t.IsRich() }
+// resultScans returns a scan for each of q.extremes if keys or indexes have all their orders.
+// Otherwise it returns one scan, whose order is a prefix of q.order.
+func (r *Registry) resultScans(v *materializer.View, q *liveQuery) (scans []resultScan) {
+	s := q.search(v)
+	for i := range q.extremes {
+		order := q.extremes[i : i+1]
+		if paths, ordered := s.Paths(order); ordered > 0 {
+			scans = append(scans, resultScan{r.newTableScan(v, paths...), order, i})
+		}
+	}
+	if scans != nil && len(scans) == len(q.extremes) {
+		return scans
+	}
+	paths, ordered := s.Paths(q.order)
+	return []resultScan{{r.newTableScan(v, paths...), q.order[:ordered], -1}}
+}
 
-// mayBeMisplaced reports whether r has a value so long that an index does not order it exactly.
-func mayBeMisplaced(r row.Row, order []access.Order) bool {
-	return slices.ContainsFunc(order, func(o access.Order) bool {
-		v := r.Column(o.Place)
-		return (v.Kind() == expr.Text || v.Kind() == expr.Blob) && len(v.Str()) >= catalog.MaxIndexedText
+// sortValues are the computed values by which a result sorts the rows of its table. In an access.Order,
+// they have the places after those of the schema.
+type sortValues struct {
+	nodes    []expr.Node
+	programs []*expr.Program
+}
+
+// sortValue returns the value of r that o sorts by.
+func (q *liveQuery) sortValue(r row.Row, o access.Order) (expr.Value, error) {
+	if i := o.Place - len(q.table.Schema().Columns); i >= 0 {
+		return q.sorted.programs[i].Eval(q.bounded(r))
+	}
+	return r.Column(o.Place), nil
+}
+
+// mayBeMisplaced reports whether an index may not order the current row r exactly, as for a long value.
+func (s *resultScan) mayBeMisplaced(q *liveQuery, r row.Row) bool {
+	return s.cut && s.part.Index != nil && s.part.Index.Computed || slices.ContainsFunc(s.order, func(o access.Order) bool {
+		v, err := q.sortValue(r, o)
+		return err != nil || (v.Kind() == expr.Text || v.Kind() == expr.Blob) && len(v.Str()) >= catalog.MaxIndexedText
 	})
 }
 

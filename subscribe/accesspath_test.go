@@ -7,14 +7,20 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/parse"
 )
 
-// index creates an index on an empty table.
+// index creates an index on columns, or on one expression, of an empty table.
 func (r *rig) index(t *catalog.Table, columns ...string) {
 	r.t.Helper()
-	name, c := t.Name+"_"+strings.Join(columns, "_"), r.state.Catalog()
+	name, c := t.Name+"_"+strings.NewReplacer("(", "", ")", "").Replace(strings.Join(columns, "_")), r.state.Catalog()
 	mutations, err := c.CreateIndex(c.TableByID(t.ID), name, columns, 1)
+	if strings.Contains(columns[0], "(") {
+		n, _ := parse.Expr(columns[0])
+		mutations, err = c.DeclareIndex(c.TableByID(t.ID), name, &catalog.Key{Parts: []catalog.KeyPart{{Expr: expr.Encode(n)}}}, true, 1)
+	}
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -80,6 +86,17 @@ func TestQueriesOpenByKeyAndIndex(t *testing.T) {
 	r.index(table, "org", "id")
 	r.index(table, "score")
 	r.index(table, "flag")
+	r.index(table, "abs(score)")
+	partial := *r.state.Catalog().TableByID(table.ID)
+	where, _ := parse.Expr("flag = 0")
+	part, _ := parse.Expr("abs(id)")
+	partial.LastIndex++
+	partial.Keys = []*catalog.Key{{ID: partial.LastIndex, Name: "partial", Parts: []catalog.KeyPart{{Expr: expr.Encode(part)}}, Where: expr.Encode(where)}}
+	mutations, err := r.state.Catalog().ReplaceTable(&partial, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.write(mutations...)
 	r.putRows(table, 4000, func(i int) []any {
 		if i%100 == 0 {
 			return []any{i, i % 10, nil, 0}
@@ -104,6 +121,18 @@ func TestQueriesOpenByKeyAndIndex(t *testing.T) {
 		{Request{SQL: "SELECT id FROM t ORDER BY flag# LIMIT 20"}, 160},
 		{Request{SQL: "SELECT id FROM t ORDER BY flag# DESC LIMIT 20"}, 4000}, // ties are in ascending order
 		{Request{SQL: "SELECT -id AS id FROM t WHERE org# = 2 ORDER BY id LIMIT 5"}, 400},
+		{Request{SQL: "SELECT id FROM t WHERE id# = 7 OR score# = 7 OR org# = 7 AND id# < 3000"}, 330},
+		{Request{SQL: "SELECT count(*) AS n FROM t WHERE id# < 250 OR score# IS NULL OR score# > 197 OR id# IN (0, 999)"}, 320},
+		{Request{SQL: "SELECT id FROM t WHERE score# IS NULL"}, 40},
+		{Request{SQL: "SELECT id FROM t WHERE abs(score#) IN (5, 6)"}, 42},
+		{Request{SQL: "SELECT id FROM t WHERE abs(id#) = '5' AND flag# = 0"}, 1},
+		{Request{SQL: "SELECT min(score#) AS a, max(score#) AS b, max(flag#) AS c FROM t"}, 110},
+		{Request{SQL: "SELECT max(id#) AS m FROM t WHERE org# = 2"}, 34},
+		{Request{SQL: "SELECT max(score#) AS m FROM t WHERE score# IS NULL"}, 40},
+		{Request{SQL: "SELECT id FROM t ORDER BY score# DESC, id LIMIT 30"}, 250},
+		{Request{SQL: "SELECT id FROM t ORDER BY score#, -id LIMIT 30"}, 250},
+		{Request{SQL: "SELECT id FROM t WHERE (score#, id#) < (150, 2000) ORDER BY score# DESC, id DESC LIMIT 30"}, 250},
+		{Request{SQL: "SELECT id FROM t ORDER BY flag#, -id LIMIT 3"}, 4000},
 	} {
 		scan := Request{SQL: strings.ReplaceAll(c.SQL, "#", " + 0"), LastRows: c.LastRows, Snapshot: true}
 		want, _ := rowEventsUntil(t, r.subscribe(testContext(t), scan), Ready)
@@ -140,6 +169,28 @@ func TestTopRowsRefillAndResumeInKeyOrder(t *testing.T) {
 	r.readsAtMost(200, "resume", func() { check(r.subscribe(testContext(t), Request{SQL: sql, From: &ready.Cursor})) })
 }
 
+// TestExtremesWithUnreadDuplicates removes rows that the build has not counted.
+func TestExtremesWithUnreadDuplicates(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "n BIGINT")
+	r.index(table, "n")
+	r.putRows(table, 3000, func(i int) []any { return []any{i, i / 100} })
+	const sql = "SELECT min(n) AS a, max(n) AS b FROM t"
+	s := r.subscribe(testContext(t), Request{SQL: sql, Snapshot: true})
+	_, ready := rowEventsUntil(t, s, Ready)
+	r.putRows(table, 199, func(i int) []any { return []any{(2901 + i) % 3000, 15} }) // one 29 remains
+	check := func(s *Subscription) {
+		got := fmt.Sprint(until(t, s, func(e received) bool { return e.Type == Updated }))
+		if !strings.Contains(got, `"old":{"a":0,"b":29}`) || !strings.Contains(got, `"new":{"a":1,"b":29}`) {
+			t.Errorf("got %s, want only the minimum to change", got)
+		}
+	}
+	r.readsAtMost(300, "refill", func() { check(s) })
+	r.restart()
+	r.readsAtMost(400, "resume", func() { check(r.subscribe(testContext(t), Request{SQL: sql, From: &ready.Cursor})) })
+}
+
 func TestTopRowsWithTruncatedIndexEntries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
@@ -150,6 +201,10 @@ func TestTopRowsWithTruncatedIndexEntries(t *testing.T) {
 	})
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t ORDER BY name LIMIT 1", Snapshot: true})
 	if got, _ := rowEventsUntil(t, s, Ready); !strings.Contains(got[0], `{"id":99}`) {
+		t.Errorf("got %v", got)
+	}
+	s = r.subscribe(testContext(t), Request{SQL: "SELECT min(name) FROM t", Snapshot: true})
+	if got, _ := rowEventsUntil(t, s, Ready); !strings.Contains(got[0], `x00"`) {
 		t.Errorf("got %v", got)
 	}
 }

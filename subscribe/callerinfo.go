@@ -25,7 +25,7 @@ func (r callerInfo) mayRead(q *liveQuery) error {
 		return nil
 	}
 	var names []string
-	mapParts(&parse.SimpleSelect{Items: q.bound.items, Where: q.bound.where, Result: q.bound.result}, func(n expr.Node) expr.Node {
+	mapParts(q.bound.Relational, func(n expr.Node) expr.Node {
 		if c, ok := n.(expr.Column); ok {
 			names = append(names, c.Name)
 		}
@@ -44,7 +44,7 @@ func (r callerInfo) hasColumns(other *catalog.ColumnRights) bool {
 
 // bind replaces the caller functions in s with their results. It also returns the encoded results,
 // because callers with equal results can share the query.
-func (r callerInfo) bind(s *parse.SimpleSelect) (bound *parse.SimpleSelect, results string, err error) {
+func (r callerInfo) bind(s *parse.Relational) (bound *parse.Relational, results string, err error) {
 	session := expr.Session{User: r.caller.Name, Role: r.caller.Role(), Claim: r.caller.Login.Claim}
 	var encoded []byte
 	bound = mapParts(s, func(n expr.Node) expr.Node {
@@ -63,7 +63,7 @@ func (r callerInfo) bind(s *parse.SimpleSelect) (bound *parse.SimpleSelect, resu
 }
 
 // usesCaller reports whether s calls a caller function, such as current_user_id().
-func usesCaller(s *parse.SimpleSelect) (uses bool) {
+func usesCaller(s *parse.Relational) (uses bool) {
 	mapParts(s, func(n expr.Node) expr.Node {
 		uses = uses || isCallerFunction(n)
 		return n
@@ -77,7 +77,7 @@ func isCallerFunction(n expr.Node) bool {
 }
 
 // mapParts is like mapExpressions, but applies f to every node of every expression.
-func mapParts(s *parse.SimpleSelect, f func(expr.Node) expr.Node) *parse.SimpleSelect {
+func mapParts(s *parse.Relational, f func(expr.Node) expr.Node) *parse.Relational {
 	return mapExpressions(s, func(n expr.Node) expr.Node { return expr.Rewrite(n, f) })
 }
 

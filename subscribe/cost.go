@@ -8,19 +8,19 @@ var liveAllowance = expr.Allowance{Steps: 1 << 23, MaxSteps: 1 << 30, Bytes: 4 <
 
 // queryCost is the cost of a live query, as determined during compilation.
 type queryCost struct {
-	compiling *expr.Budget // shared by all its expressions
-	costly    bool         // evaluation can take more than a few passes over a row
-	spare     int          // number of further expressions before the query is costly
+	costly bool // evaluation can take more than a few passes over a row
+	spare  int  // number of further expressions before the query is costly
 }
 
 // newQueryCost returns the initial cost of a query on a table with the given number of columns.
 func newQueryCost(columns int) *queryCost {
-	return &queryCost{compiling: expr.NewBudget(liveAllowance), spare: columns + 16}
+	return &queryCost{spare: columns + 16}
 }
 
+// add counts an expression. p is nil for a plain column.
 func (e *queryCost) add(p *expr.Program) {
 	e.spare--
-	e.costly = e.costly || p.Costly() || e.spare < 0
+	e.costly = e.costly || p != nil && p.Costly() || e.spare < 0
 }
 
 // bounded wraps row so that all expressions of q share one budget.

@@ -54,7 +54,7 @@ func (r *Registry) newDifference(v *materializer.View, t *catalog.Table, before,
 // pathTo returns the access path to the rows of q that also satisfy conditions, or nil if there are
 // no such rows.
 func pathTo(t *catalog.Table, q *liveQuery, conditions []expr.Node) *access.Path {
-	where := q.bound.where
+	where := q.bound.Where
 	for _, n := range conditions {
 		switch {
 		case textOf(n) == "false":

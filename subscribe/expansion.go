@@ -16,7 +16,7 @@ var errExpansion = problem.New(problem.TooExpensive, "the live query repeats mor
 	WithHint("use a large value only once")
 
 // checkExpansion returns an error if the values in the bound query s are much larger than r.
-func checkExpansion(r *Request, s *parse.SimpleSelect) error {
+func checkExpansion(r *Request, s *parse.Relational) error {
 	room := maxExpansion + len(r.SQL)
 	for _, v := range r.Params {
 		room += v.Size()
@@ -33,16 +33,17 @@ func checkExpansion(r *Request, s *parse.SimpleSelect) error {
 	return nil
 }
 
-// expand returns the expression of a selected column for one more use, and counts its size. Beyond
-// maxExpansion it returns NULL, and the query must be rejected.
-func (s *resultScope) expand(item expr.Node) expr.Node {
-	if s.expanded > maxExpansion {
-		return expr.Literal{}
-	}
+// repetition is the size of the expressions that have replaced aliases and the numbers of items.
+type repetition struct{ bytes int }
+
+func (r *repetition) add(item expr.Node) error {
 	expr.Rewrite(item, func(n expr.Node) expr.Node {
 		l, _ := n.(expr.Literal) // other nodes count as much as a NULL
-		s.expanded += l.Value.Size()
+		r.bytes += l.Value.Size()
 		return n
 	})
-	return item
+	if r.bytes > maxExpansion {
+		return errExpansion
+	}
+	return nil
 }

@@ -25,7 +25,7 @@ func (r *Registry) newInitialRows(v *materializer.View, q *liveQuery, lastRows i
 	case stream:
 		return newStreamRows(newStreamSource(&r.options, v, q.table.ID), q)
 	}
-	scan := r.newTableScan(v, q.rowsPath(v))
+	scan := r.newTableScan(v, q.rowsPaths(v)...)
 	if lastRows > 0 {
 		return &lastTableRows{scan: scan, query: q, n: lastRows}, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/subscribe/filterindex"
 	"kalamlog.dev/kalam/subscribe/result"
 )
@@ -21,18 +22,20 @@ import (
 type liveQuery struct {
 	sql        string
 	table      *catalog.Table
-	bound      boundQuery          // the same query, not tied to a schema version
-	conditions []*expr.Program     // a row must match all of them; evaluated in this order
-	cost       *queryCost          // of all its expressions
-	hiding     int                 // number of leading conditions that never return an error
-	limits     []*expr.Limit       // of the simple conditions, for the filter index
-	outputs    []output            // the selected columns
-	plan       *result.Plan        // nil: the matching rows are sent directly
-	order      []access.Order      // of plan; nil: no index can have it
-	coalesce   bool                // events carry the data needed to merge them
-	versions   *versions           // shared by all versions of the query
-	key        queryKey            // of the first version in the query cache
-	statement  *parse.SimpleSelect // keeps the parsed text in the query cache
+	bound      boundQuery        // the same query, not tied to a schema version
+	conditions []*expr.Program   // a row must match all of them; evaluated in this order
+	cost       *queryCost        // of all its expressions
+	hiding     int               // number of leading conditions that never return an error
+	limits     []*expr.Limit     // of the simple conditions, for the filter index
+	outputs    []output          // the selected columns
+	plan       *result.Plan      // nil: the matching rows are sent directly
+	order      []access.Order    // of plan, followed by the key; nil if it sorts groups
+	extremes   []access.Order    // for each aggregate if all are a min or max over all rows
+	sorted     sortValues        // of order and extremes
+	coalesce   bool              // events carry the data needed to merge them
+	versions   *versions         // shared by all versions of the query
+	key        queryKey          // of the first version in the query cache
+	statement  *parse.Relational // keeps the parsed text in the query cache
 
 	fingerprint fingerprint // equal for all versions; zero for a watch query
 	tag         log.Tag     // of the positions that it sends
@@ -49,10 +52,10 @@ type output struct {
 
 // newLiveQuery compiles s, whose parameters are bound, for callers with visibility v. Its errors
 // are of type *problem.Error.
-func newLiveQuery(sql string, s *parse.SimpleSelect, t *catalog.Table, v visibility) (*liveQuery, error) {
-	sh := boundQuery{where: s.Where, visibility: v, result: s.Result}
+func newLiveQuery(sql string, s *parse.Relational, t *catalog.Table, v visibility) (*liveQuery, error) {
+	sh := boundQuery{Relational: new(*s), visibility: v}
 	var err error
-	if sh.items, err = expandItems(s.Items, t.Schema()); err != nil {
+	if sh.Items, err = expandItems(s.Items, t.Schema()); err != nil {
 		return nil, err
 	}
 	q, err := sh.compile(sql, t)
@@ -62,12 +65,10 @@ func newLiveQuery(sql string, s *parse.SimpleSelect, t *catalog.Table, v visibil
 // boundQuery is the part of a query that stays the same when the table's schema changes. Its star
 // is expanded and its parameters are bound, but column names are not resolved.
 type boundQuery struct {
-	items []parse.SelectItem // each has an alias
-	where expr.Node          // nil: all rows
+	*parse.Relational // each item has an alias
 	visibility
 
-	result  *parse.Result // nil: the matching rows are sent directly
-	watches bool          // a watch query: it has no subscriber and only signals changes
+	watches bool // a watch query: it has no subscriber and only signals changes
 }
 
 // expandItems replaces * with the visible columns and checks that each column has a unique name.
@@ -90,9 +91,6 @@ func expandItems(items []parse.SelectItem, schema *row.Schema) ([]parse.SelectIt
 	}
 	taken := make(map[string]bool, len(all))
 	for i := range all {
-		if c, ok := all[i].Expr.(expr.Column); ok && all[i].Alias == "" && !hasAggregate(c) {
-			all[i].Alias = c.Name
-		}
 		switch name := all[i].Alias; {
 		case name == "":
 			return nil, problem.New(problem.Unsupported, "column %d of the live query has no name", i+1).
@@ -113,36 +111,36 @@ func (sh boundQuery) compile(sql string, t *catalog.Table) (*liveQuery, error) {
 	if !sh.watches {
 		q.fingerprint = sh.fingerprint(t, t.Schema())
 	}
-	scope := newScope(t.Schema())
-	if err := q.addConditions(scope); err != nil {
-		return nil, err
-	}
-	if sh.result != nil {
-		return q, q.compileResult(scope)
-	}
-	for _, item := range sh.items {
-		o, err := scope.output(item, t.Schema())
-		if err != nil {
+	if hasResult(sh.Relational) {
+		if err := q.startPlan(); err != nil {
 			return nil, err
 		}
-		q.outputs = append(q.outputs, o)
 	}
-	return q, nil
+	return q, q.lower()
 }
 
 // addConditions compiles the conditions that a row must match. The visibility conditions precede
 // the WHERE clause, so that clause is never evaluated on a hidden row. Simple conditions are the
 // exception: they come first, because they cannot fail. The filter index can therefore skip a row
 // that does not match a simple condition, without suppressing an error of the other conditions.
-func (q *liveQuery) addConditions(s scope) error {
-	q.cost = s.cost
-	var others []*expr.Program
+func (q *liveQuery) addConditions(where []*plan.Condition, fields []expr.Field, budget *expr.Budget) error {
+	var all, others []*expr.Program
 	visible, hiding := q.bound.conditions(), 0
-	for i, n := range append(visible, expr.Conjuncts(q.bound.where)...) {
-		p, err := s.condition(n)
+	for _, n := range visible {
+		p, err := budget.CompileFilter(n, fields)
+		if err == nil {
+			err = p.Misread()
+		}
 		if err != nil {
 			return err
 		}
+		all = append(all, p)
+	}
+	for _, c := range where {
+		all = append(all, c.Program)
+	}
+	for i, p := range all {
+		q.cost.add(p)
 		if l := p.Limit(); l != nil && filterindex.Supports(l) {
 			q.conditions, q.limits = append(q.conditions, p), append(q.limits, l)
 		} else if others = append(others, p); i < len(visible) {

@@ -70,7 +70,7 @@ func (s *store) checkScope(caller identity.Caller, row *storedQuery) error {
 	if err != nil {
 		return livequery.CheckScope(caller, "")
 	}
-	return livequery.CheckScope(caller, cmp.Or(statement.Table.Namespace, row.options.Namespace, catalog.DefaultNamespace))
+	return livequery.CheckScope(caller, cmp.Or(statement.From.Table.Namespace, row.options.Namespace, catalog.DefaultNamespace))
 }
 
 func errNotStored(id string) error {

@@ -10,7 +10,7 @@ import (
 
 // parseQuery parses a SELECT, optionally preceded by SUBSCRIBE TO. It rejects statements that
 // cannot be live queries.
-func parseQuery(sql string) (*parse.SimpleSelect, error) {
+func parseQuery(sql string) (*parse.Relational, error) {
 	statements, err := parse.Batch(sql)
 	if err != nil {
 		return nil, err
@@ -27,10 +27,7 @@ func parseQuery(sql string) (*parse.SimpleSelect, error) {
 	default:
 		return nil, problem.New(problem.Unsupported, "only a SELECT can be subscribed to").WithHint("%s", liveQueryHint)
 	}
-	if s := sel.Simple; s != nil && !s.OrderBy && s.Limit < 0 {
-		return s, nil
-	}
-	s, err := sel.Result()
+	s, err := sel.Live()
 	return s, explain(sql, sel.Text, err)
 }
 

@@ -14,7 +14,7 @@ import (
 // retains a query only while a subscriber references it. It is safe for concurrent use.
 type queryCache struct {
 	cluster    string // for the tags of queries
-	statements internTable[string, parse.SimpleSelect]
+	statements internTable[string, parse.Relational]
 	compiled   internTable[queryKey, liveQuery]
 }
 
@@ -23,21 +23,21 @@ func (c *queryCache) parse(sql string) (*parsedQuery, error) {
 	if t, ok := parse.TemplateOf(sql); ok {
 		s, err := c.parseText(t.Text)
 		// GROUP BY compares expressions, so their literals must not become parameters
-		if err == nil && s.Result == nil {
-			return &parsedQuery{SimpleSelect: s, params: t.Params, literals: t.Literals}, nil
+		if err == nil && !hasResult(s) {
+			return &parsedQuery{Relational: s, params: t.Params, literals: t.Literals}, nil
 		}
 	}
 	s, err := c.parseText(sql)
-	return &parsedQuery{SimpleSelect: s}, err
+	return &parsedQuery{Relational: s}, err
 }
 
-func (c *queryCache) parseText(sql string) (*parse.SimpleSelect, error) {
-	return c.statements.get(sql, func() (*parse.SimpleSelect, error) { return parseQuery(sql) })
+func (c *queryCache) parseText(sql string) (*parse.Relational, error) {
+	return c.statements.get(sql, func() (*parse.Relational, error) { return parseQuery(sql) })
 }
 
 // parsedQuery is the parsed text of a query.
 type parsedQuery struct {
-	*parse.SimpleSelect // shared by texts that differ only in literals
+	*parse.Relational // shared by texts that differ only in literals
 
 	params   int          // number of parameters in the text itself
 	literals []expr.Value // values of the parameters that replace literals
@@ -45,14 +45,14 @@ type parsedQuery struct {
 
 // bind substitutes params for the parameters, and the literals for the parameters that replaced
 // them.
-func (s *parsedQuery) bind(params []expr.Value, fields []expr.Field, v visibility) (*parse.SimpleSelect, error) {
+func (s *parsedQuery) bind(params []expr.Value, fields []expr.Field, v visibility) (*parse.Relational, error) {
 	if len(s.literals) > 0 {
 		if len(params) < s.params {
 			return nil, problem.New(problem.BadRequest, "parameter $%d is not given", s.params).WithHint("the statement has %d params", len(params))
 		}
 		params = slices.Concat(params[:s.params], s.literals)
 	}
-	return bindParams(widened(exactTexts(s.SimpleSelect, params, fields, v), params, fields), params)
+	return bindParams(widened(exactTexts(s.Relational, params, fields, v), params, fields), params)
 }
 
 // queryKey holds everything that distinguishes two live queries.
@@ -82,10 +82,10 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *catalog.Table, v vis
 		}
 	}
 	// A slow subscriber to a result receives only the latest version anyway.
-	coalesce := r.Coalesce && s.Result == nil
+	coalesce := r.Coalesce && !hasResult(s.Relational)
 	key := queryKey{sql: r.SQL, params: string(params), owner: v.owner, policy: v.text, table: t.ID, version: t.Schema().Version, coalesce: coalesce}
-	bind := func() (*parse.SimpleSelect, error) { return s.bind(r.Params, t.Fields(), v) }
-	if usesCaller(s.SimpleSelect) {
+	bind := func() (*parse.Relational, error) { return s.bind(r.Params, t.Fields(), v) }
+	if usesCaller(s.Relational) {
 		bound, err := bind()
 		if err == nil {
 			bound, key.caller, err = v.callerInfo.bind(bound)
@@ -93,7 +93,7 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *catalog.Table, v vis
 		if err != nil {
 			return nil, err
 		}
-		bind = func() (*parse.SimpleSelect, error) { return bound, nil }
+		bind = func() (*parse.Relational, error) { return bound, nil }
 	}
 	q, err := c.compiled.get(key, func() (*liveQuery, error) {
 		bound, err := bind()
@@ -107,7 +107,7 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *catalog.Table, v vis
 		if err != nil {
 			return nil, err
 		}
-		q.statement, q.coalesce, q.key, q.tag = s.SimpleSelect, coalesce, key, q.fingerprint.tagIn(c.cluster)
+		q.statement, q.coalesce, q.key, q.tag = s.Relational, coalesce, key, q.fingerprint.tagIn(c.cluster)
 		return q, nil
 	})
 	if err == nil {

@@ -109,7 +109,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		return nil, err
 	}
 	find := func(c *catalog.Catalog) (*catalog.Table, error) {
-		return liveTable(c, caller, cmp.Or(statement.Table.Namespace, q.Namespace, catalog.DefaultNamespace), statement.Table.Name)
+		return liveTable(c, caller, cmp.Or(statement.From.Table.Namespace, q.Namespace, catalog.DefaultNamespace), statement.From.Table.Name)
 	}
 	if t, err := find(r.options.Materializer.Catalog()); err == nil {
 		if err := r.options.Materializer.AwaitView(ctx, t); err != nil {
@@ -144,7 +144,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		s.closeAll()
 		return nil, err
 	}
-	if statement.Result != nil {
+	if hasResult(statement.Relational) {
 		err = s.startResult(s.request, compile)
 	} else {
 		err = s.start(ctx, s.request, compile)

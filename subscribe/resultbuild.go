@@ -8,7 +8,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
@@ -17,8 +16,7 @@ import (
 // the old row of its first change in the log.
 type resultBuild struct {
 	view    *materializer.View
-	scan    *tableScan
-	order   []access.Order    // see resultPath
+	scans   []resultScan      // still to be read
 	changed *log.Tail         // changes before the view; nil: none, or all were read
 	old     map[string][]byte // rows at the earlier position, by identityOf; nil: no match
 	bytes   int               // size of old
@@ -39,8 +37,7 @@ func (r *liveResult) startBuild() error {
 	if r.query, err = r.query.recompile(table); err != nil {
 		return err
 	}
-	path, order := r.query.resultPath(view)
-	r.build.scan, r.build.order = r.registry.newTableScan(view, path), order
+	r.build.scans = r.registry.resultScans(view, r.query)
 	r.output.Reset(r.query.plan, r.reserve)
 	r.started = true
 	return nil
@@ -82,10 +79,12 @@ func (r *liveResult) continueBuild(ctx context.Context) ([]result.Change, error)
 			return nil, err
 		}
 	}
-	if _, err := b.scan.each(ctx, r.addRow); err != nil {
-		return nil, err
+	for ; len(b.scans) > 0; b.scans = b.scans[1:] {
+		if _, err := b.scans[0].each(ctx, r.addRow); err != nil {
+			return nil, err
+		}
 	}
-	for id, raw := range b.old { // rows that the scan has not visited
+	for id, raw := range b.old {
 		if err := r.addOldRow(id, raw); err != nil {
 			return nil, err
 		}
@@ -150,18 +149,20 @@ func (r *liveResult) keepOldRow(record log.Record) error {
 	return nil
 }
 
-// addRow adds a row of the view, or its version at the earlier position.
+// addRow adds a row of the view, unless it has changed since the earlier position.
 func (r *liveResult) addRow(p log.PartitionID, row materializer.KeyedRow) (bool, error) {
-	b, id := r.build, identityOf(row.Key, p)
-	if raw, changed := b.old[id]; changed {
-		delete(b.old, id)
-		return true, r.addOldRow(id, raw)
+	s, id := &r.build.scans[0], identityOf(row.Key, p)
+	if _, changed := r.build.old[id]; changed {
+		return true, nil
 	}
 	ok, err := r.query.match(row.Row)
 	if !ok || err != nil {
 		return true, err
 	}
-	if r.endsPart(id, row) {
+	if s.extreme >= 0 {
+		return true, r.addExtreme(s, row)
+	}
+	if r.endsPart(s, id, row) {
 		return true, errSkipPart
 	}
 	if err := r.add(id, row.Row); err != nil {
@@ -171,12 +172,29 @@ func (r *liveResult) addRow(p log.PartitionID, row materializer.KeyedRow) (bool,
 }
 
 // endsPart reports whether the result needs neither a matching row nor those after it in its part.
-func (r *liveResult) endsPart(id string, row materializer.KeyedRow) bool {
-	order := r.build.order
-	if len(order) == len(r.query.order) {
+func (r *liveResult) endsPart(s *resultScan, id string, row materializer.KeyedRow) bool {
+	keys := len(r.query.plan.Order)
+	if len(s.order) < keys+len(r.query.table.Schema().Key) {
 		id = "" // a tie with any key may follow
 	}
-	return order != nil && r.output.Excludes(id, row.Row) && !mayBeMisplaced(row.Row, order)
+	return len(s.order) > 0 && r.output.Excludes(id, row.Row, min(len(s.order), keys)) && !s.mayBeMisplaced(r.query, row.Row)
+}
+
+// addExtreme adds a matching row to one min or max. It ends the part once that has filled the reserve.
+func (r *liveResult) addExtreme(s *resultScan, row materializer.KeyedRow) error {
+	v, err := r.query.sortValue(row.Row, s.order[0])
+	if err != nil {
+		return err
+	}
+	s.taken++
+	last := (v.IsNull() || s.taken > r.reserve) && !s.mayBeMisplaced(r.query, row.Row) // NULLs come last
+	if !v.IsNull() {
+		r.output.AddExtreme(s.extreme, v, last)
+	}
+	if err := r.checkMemory(); err != nil || !last {
+		return err
+	}
+	return errSkipPart
 }
 
 func (r *liveResult) addOldRow(id string, raw []byte) error {

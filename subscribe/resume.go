@@ -174,7 +174,7 @@ func (q *liveQuery) differsIn(schema *row.Schema) bool {
 	items, err := expandItems(q.statement.Items, schema) // * may have had more columns
 	return q.bound.fingerprint(q.table, schema) != q.fingerprint ||
 		slices.ContainsFunc(q.statement.Items, func(item parse.SelectItem) bool { return item.Star }) &&
-			(err != nil || len(items) != len(q.bound.items))
+			(err != nil || len(items) != len(q.bound.Items))
 }
 
 // catalogChanged calls changedSince for a catalog table. It returns false for a position that does

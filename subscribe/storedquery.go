@@ -157,5 +157,5 @@ func (r *Registry) tableOf(q *storedQuery) (*catalog.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.options.Materializer.Catalog().Table(cmp.Or(statement.Table.Namespace, q.options.Namespace), statement.Table.Name)
+	return r.options.Materializer.Catalog().Table(cmp.Or(statement.From.Table.Namespace, q.options.Namespace), statement.From.Table.Name)
 }

@@ -14,41 +14,77 @@ import (
 	"kalamlog.dev/kalam/query/access"
 )
 
-// tableScan reads the rows of an access path in steps, and keeps no iterator open between them. It
+// tableScan reads the rows of access paths in steps, and keeps no iterator open between them. It
 // reads one part at a time: a key, or a range in one partition.
 type tableScan struct {
 	view     *materializer.View
-	path     *access.Path
+	paths    []*access.Path
+	contains []func(*access.Row) bool // for each path, if there are several
 	rowsRead prometheus.Counter
-	begun    int          // number of parts
+	current  int          // index in paths
+	begun    int          // number of its parts
+	cut      bool         // materializer.IndexedRow.Cut of the current row
+	taken    int          // a counter for the visitor, which each part resets
 	part     *access.Path // the rest of the current part, or nil
 }
 
 // errSkipPart is returned by a visitor that needs no more rows of the current part.
 var errSkipPart = errors.New("subscribe: skip the rest of the part")
 
-func (r *Registry) newTableScan(v *materializer.View, p *access.Path) *tableScan {
-	return &tableScan{view: v, path: p, rowsRead: r.metrics.rowsRead}
+func (r *Registry) newTableScan(v *materializer.View, paths ...*access.Path) *tableScan {
+	s := &tableScan{view: v, paths: paths, rowsRead: r.metrics.rowsRead}
+	if len(paths) > 1 {
+		for i := range paths {
+			s.contains = append(s.contains, s.testFor(i))
+		}
+	}
+	return s
+}
+
+// testFor returns a test for the rows of a path. It remembers their keys only if there is no other way.
+func (s *tableScan) testFor(path int) func(*access.Row) bool {
+	if contains := s.paths[path].Contains(); contains != nil {
+		return contains
+	}
+	seen := map[string]bool{}
+	return func(row *access.Row) bool {
+		if s.current == path {
+			seen[string(row.Key)] = true
+		}
+		return seen[string(row.Key)]
+	}
+}
+
+// owns reports whether the current path is the first one that contains a row.
+func (s *tableScan) owns(row access.Row) bool {
+	return s.current == slices.IndexFunc(s.contains, func(contains func(*access.Row) bool) bool { return contains(&row) })
 }
 
 // nextPart begins the next part, and reports whether there is one.
 func (s *tableScan) nextPart() bool {
-	p, i := *s.path, s.begun
+	for s.current < len(s.paths) && !s.nextPartOfPath() {
+		s.current, s.begun = s.current+1, 0
+	}
+	return s.part != nil
+}
+
+func (s *tableScan) nextPartOfPath() bool {
+	p, i := *s.paths[s.current], s.begun
 	switch {
 	case i < len(p.Keys):
 		p.Keys = p.Keys[i : i+1]
-	case p.Keys != nil || i >= len(p.Ranges)*len(p.Partitions):
-		return false
 	case p.Index != nil && p.Table.KeyByID(p.Index.ID) != nil: // all partitions share its entries
 		if i >= len(p.Ranges) {
 			return false
 		}
 		p.Ranges = []storage.Range{p.Ranges[i]}
+	case i >= len(p.Ranges)*len(p.Partitions):
+		return false
 	default:
 		p.Partitions = []log.PartitionID{p.Partitions[i/len(p.Ranges)]}
 		p.Ranges = []storage.Range{p.Ranges[i%len(p.Ranges)]}
 	}
-	s.part, s.begun = &p, i+1
+	s.part, s.begun, s.taken = &p, i+1, 0
 	return true
 }
 
@@ -60,10 +96,14 @@ func (s *tableScan) each(ctx context.Context, visit func(log.PartitionID, materi
 	for s.part != nil || s.nextPart() {
 		for row, err := range s.part.Rows(s.view, false) {
 			if err != nil {
-				return false, fmt.Errorf("scan %s: %w", s.path.Table.QualifiedName(), err)
+				return false, fmt.Errorf("scan %s: %w", s.part.Table.QualifiedName(), err)
 			}
 			visited++
-			more, err := visit(row.Partition, row.KeyedRow)
+			s.cut = row.Cut
+			more := true
+			if s.contains == nil || s.owns(row) {
+				more, err = visit(row.Partition, row.KeyedRow)
+			}
 			if errors.Is(err, errSkipPart) {
 				break
 			}

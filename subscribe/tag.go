@@ -4,14 +4,13 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"hash"
-	"slices"
-	"strings"
+	"strconv"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -40,23 +39,23 @@ func (q *liveQuery) tagged(p log.Position) log.Position { return p.WithTag(q.tag
 
 // fingerprint returns the fingerprint of the query for one schema version of t.
 func (sh boundQuery) fingerprint(t *catalog.Table, schema *row.Schema) fingerprint {
-	h := hasher{hash: sha256.New(), schema: schema}
-	h.add(t.ID, t.Created, sh.owner, len(sh.items))
+	h := &hasher{text: make([]byte, 0, 512), schema: schema}
+	h.add(t.ID, t.Created, sh.owner, len(sh.Items))
 	h.addNode(policy.Portable(sh.policy))
-	h.addNode(sh.where)
-	for _, item := range sh.items {
-		h.add(item.Alias)
+	h.addNode(sh.Where)
+	for _, item := range sh.Items {
+		h.addText(item.Alias)
 		h.addNode(item.Expr)
 	}
-	if r := sh.result; r != nil {
-		h.add(r.Grouped, r.Limit.Given, r.Limit.N, r.Offset.N, len(r.GroupBy), len(r.Aggregates))
+	if r := sh.Relational; hasResult(r) {
+		h.add(len(r.Terms)+len(r.GroupBy) > 0 || r.Having != nil, r.Limit.Given, r.Limit.N, r.Offset.N, len(r.GroupBy), len(r.Terms))
 		h.addNode(r.Having)
 		for _, n := range r.GroupBy {
 			h.addNode(n)
 		}
-		for _, c := range r.Aggregates {
+		for _, c := range r.Terms {
 			h.add(c.Name, c.Distinct)
-			h.addNode(c.Arg)
+			h.addNode(argumentOf(c))
 			h.addNode(c.Filter)
 		}
 		for _, o := range r.OrderBy {
@@ -64,43 +63,49 @@ func (sh boundQuery) fingerprint(t *catalog.Table, schema *row.Schema) fingerpri
 			h.addNode(o.Expr)
 		}
 	}
-	return fingerprint(h.hash.Sum(nil))
+	return sha256.Sum256(h.text)
 }
 
 // hasher computes a fingerprint.
 type hasher struct {
-	hash   hash.Hash
+	text   []byte
 	schema *row.Schema
 }
 
 // add adds numbers, booleans and strings.
-func (h hasher) add(values ...any) {
+func (h *hasher) add(values ...any) {
 	for _, v := range values {
-		text := fmt.Sprint(v)
-		fmt.Fprintf(h.hash, "%d:%s", len(text), text)
+		h.addText(fmt.Sprint(v))
 	}
 }
 
+func (h *hasher) addText(text string) {
+	h.text = append(append(strconv.AppendInt(h.text, int64(len(text)), 10), ':'), text...)
+}
+
 // addNode adds an expression, which may be nil, and the columns that its names refer to.
-func (h hasher) addNode(n expr.Node) {
-	h.add(textOf(n))
-	expr.Rewrite(n, func(n expr.Node) expr.Node {
+func (h *hasher) addNode(n expr.Node) {
+	names := make([]string, 0, 8)
+	h.addText(textOf(expr.Rewrite(n, func(n expr.Node) expr.Node {
+		if i, ok := parse.TermOf(n); ok {
+			return expr.Column{Name: "\x00aggregate " + strconv.Itoa(i)}
+		}
 		if c, ok := n.(expr.Column); ok {
-			h.addColumn(c.Name)
+			names = append(names, c.Name)
 		}
 		return n
-	})
+	})))
+	for _, name := range names {
+		h.addColumn(name)
+	}
 }
 
 // addColumn adds the ID and type of the named column. It omits the parts of a type that can be
 // altered without changing any value.
-func (h hasher) addColumn(name string) {
+func (h *hasher) addColumn(name string) {
 	i, ok := h.schema.Column(name)
 	if !ok {
-		i = slices.IndexFunc(h.schema.Columns, func(c row.Column) bool { return strings.EqualFold(c.Name, name) })
-	}
-	if i < 0 {
-		return // an alias or an aggregate
+		return // an alias
 	}
 	switch c := h.schema.Columns[i]; {
 	case c.Type.Kind.IsInteger():

@@ -122,9 +122,9 @@ func (vs *visibilityState) watch(r *Registry, sets []policy.Set, alarm func()) e
 
 // watchQuery returns a query that emits an event whenever set changes.
 func watchQuery(set policy.Set) (*liveQuery, error) {
-	b := boundQuery{where: set.Where, watches: true}
+	b := boundQuery{Relational: &parse.Relational{Where: set.Where}, watches: true}
 	for i, c := range set.Columns {
-		b.items = append(b.items, parse.SelectItem{Expr: c, Alias: strconv.Itoa(i)})
+		b.Items = append(b.Items, parse.SelectItem{Expr: c, Alias: strconv.Itoa(i)})
 	}
 	return b.compile("", set.Table)
 }

@@ -34,6 +34,8 @@ type Options struct {
 	Standing bool
 	// Stored restricts a standing query to the functions of apply, and to the types of columns.
 	Stored bool
+	// Live is set for a standing query that has subscribers.
+	Live *Live
 }
 
 // Result is a bound query.
@@ -102,7 +104,9 @@ func attempt(q *parse.Relational, o Options, inlineAll bool) (failed Result, err
 	}()
 	b.Query, b.Plain = &plan.Query{Lazy: map[plan.Column]*plan.Lazy{}}, true
 	r := b.query(q, &scope{namespace: o.Namespace})
-	if !r.Free.Within(nil) || len(r.columns) == 0 {
+	if b.Live != nil {
+		check(b.Live.checkGrouping(r.Free.Columns()))
+	} else if !r.Free.Within(nil) || len(r.columns) == 0 {
 		refuse("it reads a column that is not available in that clause")
 	}
 	b.Root = r.Node
@@ -126,7 +130,7 @@ func check(err error) {
 // grow bounds the work for aliases and WITH queries, each use of which is a copy.
 func (b *binder) grow() {
 	b.nodes++
-	if b.nodes > maxNodes || len(b.Fields) > maxColumns && !b.Standing || len(b.Scans) > maxScans {
+	if b.nodes > maxNodes && b.Live == nil || len(b.Fields) > maxColumns && !b.Standing || len(b.Scans) > maxScans {
 		refuse("it is too large")
 	}
 }
@@ -141,6 +145,8 @@ var bigint = expr.Type{Kind: expr.BigInt}
 
 func (b *binder) program(n expr.Node, filter bool) (*expr.Program, error) {
 	switch {
+	case b.Live != nil:
+		return b.liveProgram(n, filter)
 	case b.Stored && filter:
 		return expr.CompileFilter(n, b.Fields)
 	case b.Stored:

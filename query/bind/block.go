@@ -58,6 +58,9 @@ func (b *binder) query(q *parse.Relational, outer *scope) relation {
 
 func (b *block) source(s *scope) relation {
 	switch {
+	case b.Live != nil:
+		b.Live.fields = b.Live.Table.Schema().Fields()
+		return b.table(b.Live.Table, nil)
 	case b.Union != nil:
 		return b.setOperation(s)
 	case b.Values != nil:
@@ -75,14 +78,15 @@ func (b *block) clauses() relation {
 	// The arguments of aggregates are projected while the items are bound, so WHERE must come first.
 	b.filter(b.bind(b.Where))
 	b.bindItems()
+	b.clause = b.unlessLive(inSelect)
 	b.keys = b.groupKeys()
-	b.clause = inHaving
+	b.clause = b.unlessLive(inHaving)
 	having := b.bind(b.Having)
 	b.clause = inOrder
 	qualify, distinct := b.bind(b.Qualify), b.listed(b.DistinctOn, true)
 	var sorted []expr.Node
 	if !b.Standing || len(distinct) > 0 || b.Limit.Given { // otherwise the order has no effect
-		sorted = b.listed(sortKeys(b.OrderBy), true)
+		sorted = b.orderKeys()
 	}
 	b.group(having)
 	b.addWindows()
@@ -96,6 +100,13 @@ func (b *block) clauses() relation {
 	return relation{b.rel.Node, columns}
 }
 
+func (b *block) orderKeys() (keys []expr.Node) {
+	for _, by := range b.OrderBy {
+		keys = append(keys, b.listed([]expr.Node{by.Expr}, !by.Qualified)...)
+	}
+	return keys
+}
+
 func sortKeys(order []parse.OrderItem) []expr.Node {
 	keys := make([]expr.Node, len(order))
 	for i, by := range order {
@@ -106,7 +117,9 @@ func sortKeys(order []parse.OrderItem) []expr.Node {
 
 func (b *block) filter(n expr.Node) {
 	if on := b.conditions(n); len(on) > 0 {
-		b.findLookups(b.rel.Node, on)
+		if b.Live == nil {
+			b.findLookups(b.rel.Node, on)
+		}
 		b.rel.add(&plan.Join{On: on})
 	}
 }
@@ -117,8 +130,11 @@ func (b *block) bindItems() {
 			b.star(it.Alias)
 			continue
 		}
-		value := b.item(i)
-		b.items = append(b.items, item{name: cmp.Or(it.Alias, b.nameOf(it.Expr)), aliased: it.Alias != "", value: value})
+		value, name := b.item(i), it.Alias
+		if b.Live == nil {
+			name = cmp.Or(name, b.nameOf(it.Expr))
+		}
+		b.items = append(b.items, item{name: name, aliased: it.Alias != "", value: value})
 	}
 }
 
@@ -163,7 +179,9 @@ func (b *block) listed(list []expr.Node, sorts bool) []expr.Node {
 	for i, n := range list {
 		switch n := n.(type) {
 		case expr.Literal:
-			if n.Value.Kind().IsInteger() && n.Value.Int() >= 1 && n.Value.Int() <= int64(len(b.items)) {
+			if b.Live != nil {
+				out[i] = b.liveItem(n.Value)
+			} else if n.Value.Kind().IsInteger() && n.Value.Int() >= 1 && n.Value.Int() <= int64(len(b.items)) {
 				out[i] = b.items[n.Value.Int()-1].value
 			} else if !b.Standing {
 				refuse("it groups or sorts by a constant")
@@ -172,7 +190,7 @@ func (b *block) listed(list []expr.Node, sorts bool) []expr.Node {
 			refuse("it groups or sorts by a parameter")
 		case expr.Column:
 			if sorts {
-				out[i] = b.itemNamed(n.Name, false)
+				out[i] = b.repeat(b.itemNamed(n.Name, false))
 			}
 		}
 		if out[i] == nil {

@@ -19,8 +19,10 @@ const maxBranches = 32
 func (b *binder) conditions(n expr.Node) (all []*plan.Condition) {
 	for _, part := range expr.Conjuncts(n) {
 		c := &plan.Condition{Scalar: b.predicate(withoutEscape(part))}
-		c.Bounds, c.Branches = b.bounds(c.Scalar)
-		b.addSemiJoin(c)
+		if b.Live == nil {
+			c.Bounds, c.Branches = b.bounds(c.Scalar)
+			b.addSemiJoin(c)
+		}
 		all = append(all, c)
 	}
 	return all

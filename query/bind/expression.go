@@ -14,7 +14,12 @@ import (
 )
 
 // bind replaces the names, parameters, aggregates and subqueries in n with columns. n may be nil.
-func (b *block) bind(n expr.Node) expr.Node { return b.bindParams(b.resolve(n)) }
+func (b *block) bind(n expr.Node) expr.Node {
+	if b.Live != nil { // it has no parameters
+		return b.resolve(n)
+	}
+	return b.bindParams(b.resolve(n))
+}
 
 func (b *block) bindAll(list []expr.Node) []expr.Node {
 	all := make([]expr.Node, len(list))
@@ -43,6 +48,9 @@ func (b *block) resolve(n expr.Node) expr.Node {
 		if i, ok := parse.TermOf(x); ok {
 			return b.term(i)
 		}
+		if b.Live != nil {
+			return b.liveName(x.Name)
+		}
 		return b.name(parse.ColumnPath(x))
 	case expr.Call:
 		return b.call(x)
@@ -61,6 +69,7 @@ func (b *block) resolve(n expr.Node) expr.Node {
 
 func (b *block) call(c expr.Call) expr.Node {
 	switch kind := expr.FunctionKindOf(c.Name); {
+	case b.Live != nil: // the compiler explains why it cannot have the following
 	case c.Name == "pg_per_row" && len(c.Args) == 0: // it only influences DuckDB's plan
 		return expr.Literal{Value: expr.BoolOf(true)}
 	case kind == expr.Clock || kind == expr.Caller:

@@ -104,7 +104,7 @@ func (b *binder) indexed(s *plan.Scan, encoded []byte) expr.Node {
 // pinPartial keeps the literals that may match the condition of a partial index.
 func (b *binder) pinPartial(s *plan.Scan) {
 	for _, k := range s.Table.Keys {
-		if k.Where == nil {
+		if k.Where == nil || b.Live != nil {
 			continue
 		}
 		if where := b.indexed(s, k.Where); where != nil {

@@ -144,18 +144,12 @@ func (s *statement) columnsAs(ctx context.Context, c *catalog.Catalog, st *parse
 // keepLengths gives columns that a query takes from its only table as they are the lengths that
 // they have there: VARCHAR(3), TIMESTAMP(0).
 func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
-	table := plan.OnlyTable()
-	pieces, err := parse.Split(plan.Text)
-	if err != nil || len(pieces) != 1 || table == nil {
-		return
-	}
-	parsed, err := parse.Parse(pieces[0])
-	sel, ok := parsed.Statement.(parse.Select)
-	if err != nil || !ok || sel.OneTable == nil {
+	table, q := plan.OnlyTable(), parse.PlainQuery(plan.Text)
+	if table == nil || q == nil {
 		return
 	}
 	var types []expr.Type
-	for _, item := range sel.OneTable.Items {
+	for _, item := range q.Items {
 		types = append(types, typesOf(item, table.Schema())...)
 	}
 	if len(types) != len(columns) {

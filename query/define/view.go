@@ -89,8 +89,8 @@ func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st p
 	if err != nil {
 		return nil, err
 	}
-	if one := st.Query.OneTable; one != nil {
-		if t, err := c.Table(s.NamespaceOf(one.Table), one.Table.Name); err == nil {
+	if one := parse.PlainQuery(st.Query.Text); one != nil {
+		if t, err := c.Table(s.NamespaceOf(one.From.Table), one.From.Table.Name); err == nil {
 			keepDeclared(shown, one.Items, t.Schema())
 		}
 	}
@@ -117,21 +117,7 @@ func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st p
 func keepDeclared(shown []catalog.ViewColumn, items []parse.SelectItem, s *row.Schema) {
 	var types []expr.Type
 	for _, item := range items {
-		if item.Star {
-			for _, c := range s.Columns {
-				if !c.Hidden {
-					types = append(types, c.Type)
-				}
-			}
-			continue
-		}
-		t := expr.Type{}
-		if c, ok := item.Expr.(expr.Column); ok {
-			if place, known := s.Column(c.Name); known {
-				t = s.Columns[place].Type
-			}
-		}
-		types = append(types, t)
+		types = append(types, typesOf(item, s)...)
 	}
 	for i := range shown {
 		if len(types) == len(shown) && types[i].Kind != expr.Null {

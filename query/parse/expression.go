@@ -2,7 +2,6 @@ package parse
 
 import (
 	"encoding/hex"
-	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -62,7 +61,7 @@ func (t *translator) callLike(n *pg.Node) (expr.Node, error) {
 	case *pg.Node_JsonFuncExpr:
 		return t.jsonCall(e.JsonFuncExpr)
 	case *pg.Node_SubLink:
-		if t.relational != nil {
+		if t.relational != nil && !t.single {
 			return t.subqueryTerm(e.SubLink)
 		}
 		if t.scope != nil {
@@ -306,14 +305,8 @@ func (t *translator) call(f *pg.FuncCall) (expr.Node, error) {
 	if lower := strings.ToLower(name); t.relational != nil && (f.Over != nil || expr.FunctionKindOf(lower) == expr.Aggregate) {
 		return t.callTerm(f, lower)
 	}
-	if name == RecordFunction && t.relational != nil {
+	if name == RecordFunction && t.relational != nil && !t.single {
 		return t.recordCall(f)
-	}
-	if slices.Contains(aggregateNames(), strings.ToLower(name)) {
-		t.aggregate = true
-		if t.aggregates != nil && f.Over == nil {
-			return t.aggregateCall(f, strings.ToLower(name))
-		}
 	}
 	if f.AggStar || f.AggDistinct || f.AggFilter != nil || f.AggOrder != nil || f.Over != nil || f.AggWithinGroup || f.FuncVariadic {
 		return nil, t.unsupported(f.Location, "aggregate and window functions are not supported here")

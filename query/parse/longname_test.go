@@ -46,7 +46,7 @@ func TestLongTopicNamesAreNotTruncated(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s := batch[0].Statement.(Select); s.Simple == nil || s.Simple.Table.Name != long {
+		if s := PlainQuery(batch[0].Text); s == nil || s.From.Table.Name != long {
 			t.Errorf("SELECT from %s: %+v", long, s)
 		}
 	}

@@ -46,26 +46,26 @@ func printBatch(sql string) string {
 	return b.String()
 }
 
-// printResult shows the first character of an AggregateColumn as #.
+// printResult shows the first character of a TermName as #.
 func printResult(sql string) string {
 	batch, err := Batch(sql)
 	if err != nil {
 		return printProblem(err)
 	}
-	s, err := batch[0].Statement.(Select).Result()
+	s, err := batch[0].Statement.(Select).Live()
 	if err != nil {
 		return printProblem(err)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s from %s where %s\n", printItems(s.Items), s.Table, expr.SQL(s.Where))
-	for i, c := range s.Result.Aggregates {
-		fmt.Fprintf(&b, "  %s is %s\n", AggregateColumn(i), c)
+	fmt.Fprintf(&b, "%s from %s where %s\n", printItems(s.Items), s.From.Table, expr.SQL(s.Where))
+	for i, c := range s.Terms {
+		fmt.Fprintf(&b, "  %s is %s distinct %v filter %s\n", TermName(i), expr.SQL(expr.Call{Name: c.Name, Args: c.Args}), c.Distinct, expr.SQL(c.Filter))
 	}
-	for _, n := range s.Result.GroupBy {
+	for _, n := range s.GroupBy {
 		fmt.Fprintf(&b, "  group by %s\n", expr.SQL(n))
 	}
-	fmt.Fprintf(&b, "  grouped %v having %s limit %+v offset %+v\n", s.Result.Grouped, expr.SQL(s.Result.Having), s.Result.Limit, s.Result.Offset)
-	for _, o := range s.Result.OrderBy {
+	fmt.Fprintf(&b, "  having %s limit %+v offset %+v\n", expr.SQL(s.Having), s.Limit, s.Offset)
+	for _, o := range s.OrderBy {
 		fmt.Fprintf(&b, "  order by %s qualified %v desc %v nulls first %v\n", expr.SQL(o.Expr), o.Qualified, o.Desc, o.NullsFirst)
 	}
 	return strings.ReplaceAll(b.String(), "\x00", "#")
@@ -74,10 +74,12 @@ func printResult(sql string) string {
 func printStatement(s Statement) string {
 	switch s := s.(type) {
 	case Select:
-		if s.Simple == nil {
-			return "not simple: " + s.WhyNot
+		q := PlainQuery(s.Text)
+		if q == nil {
+			return "not plain: " + s.Text
 		}
-		return fmt.Sprintf("%s from %s where %s limit %d order %v", printItems(s.Simple.Items), s.Simple.Table, expr.SQL(s.Simple.Where), s.Simple.Limit, s.Simple.OrderBy)
+		items := strings.ReplaceAll(printItems(q.Items), "\x00", "#")
+		return fmt.Sprintf("%s from %s where %s limit %+v", items, q.From.Table, expr.SQL(q.Where), q.Limit)
 	case Subscribe:
 		return printStatement(s.Select)
 	case Explain:

@@ -1,39 +1,41 @@
 package parse
 
 import (
+	"slices"
+
 	pg "github.com/pganalyze/pg_query_go/v6"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// parseSelect keeps a query's text and, if PostgreSQL's grammar understands it, its structure. It
-// never fails: only DuckDB's parser decides whether a query is valid.
-func parseSelect(p Piece) Select {
-	out := Select{Text: p.text}
-	stmt, err := parsePG(&p)
-	if err != nil {
-		out.WhyNot = "it uses syntax beyond PostgreSQL's"
-		return out
+// parseSelect keeps a query's text. Only DuckDB's parser decides whether a query is valid.
+func parseSelect(p Piece) Select { return Select{Text: p.text} }
+
+// PlainQuery parses SELECT items FROM one table [WHERE] [ORDER BY] [LIMIT] [OFFSET], and omits its order
+// and the qualifiers of its columns. It returns nil for other queries, and if DuckDB may show an alias
+// differently.
+func PlainQuery(sql string) *Relational {
+	pieces, err := Split(sql)
+	if err != nil || len(pieces) != 1 {
+		return nil
 	}
+	stmt, err := parsePG(&pieces[0])
 	s := stmt.GetSelectStmt()
-	if s == nil || !plainSelect(s) || len(s.TargetList) == 0 {
-		out.WhyNot = "it is more than SELECT ... FROM one table WHERE ..."
-		return out
+	if err != nil || s == nil || !plainSelect(s) || len(s.TargetList) == 0 || !readsOneTable(s) {
+		return nil
 	}
-	t := translator{Piece: p}
-	if out.OneTable, err = t.oneTable(s); err != nil {
-		out.OneTable = nil
-		out.WhyNot = err.Error()
-		if p := problem.As(err); p != nil {
-			out.WhyNot = p.Message
-		}
-		return out
+	s.SortClause = nil
+	t := translator{Piece: pieces[0]}
+	r, err := t.oneTable(s)
+	if err != nil || respelled(t.tokens, t.aliases) {
+		return nil
 	}
-	out.Simple, out.WhyNot = out.OneTable.simple()
-	if respelled(p.tokens, out.OneTable.Items) {
-		out.OneTable = nil
-	}
-	return out
+	return r
+}
+
+func readsOneTable(s *pg.SelectStmt) bool {
+	return len(s.GetFromClause()) == 1 && s.FromClause[0].GetRangeVar() != nil
 }
 
 // plainSelect reports whether s has no clause but the select list, FROM, WHERE, ORDER BY, LIMIT and
@@ -44,29 +46,25 @@ func plainSelect(s *pg.SelectStmt) bool {
 		s.WithClause == nil && s.Op == pg.SetOperation_SETOP_NONE && s.LimitOption != pg.LimitOption_LIMIT_OPTION_WITH_TIES
 }
 
-func (t *translator) oneTable(s *pg.SelectStmt) (*OneTable, error) {
-	if len(s.FromClause) != 1 || s.FromClause[0].GetRangeVar() == nil {
-		return nil, problem.New(problem.Unsupported, "it does not read from exactly one table")
-	}
-	out := &OneTable{Ordered: len(s.SortClause) > 0}
-	var err error
-	if out.Table, err = t.tableName(s.FromClause[0].GetRangeVar()); err != nil {
+// oneTable translates a query for which readsOneTable holds. It checks and removes the qualifiers of
+// columns, and rejects subqueries and window functions.
+func (t *translator) oneTable(s *pg.SelectStmt) (*Relational, error) {
+	table, err := t.tableName(s.FromClause[0].GetRangeVar())
+	if err != nil {
 		return nil, err
 	}
-	if alias, ok := countOfRows(s.TargetList); ok {
-		out.Count, out.Items = true, []SelectItem{{Alias: alias}}
-	} else if out.Items, err = t.selectItems(s.TargetList); err != nil {
+	s.FromClause, t.single = nil, true
+	r, err := t.relationalQuery(s)
+	switch {
+	case err != nil:
 		return nil, err
+	case slices.ContainsFunc(r.Terms, func(t Term) bool { return t.Kind == WindowTerm }):
+		return nil, lacks("a window function")
+	case r.Shortened, slices.ContainsFunc(r.Items, func(it SelectItem) bool { return it.Star && it.Alias != "" && it.Alias != t.tables[0] }):
+		return nil, lacks("the * of another table")
 	}
-	if out.Where, err = t.optional(s.WhereClause); err != nil {
-		return nil, err
-	}
-	out.aggregate = t.aggregate
-	if out.Limit, err = bound(s.LimitCount, "LIMIT"); err != nil {
-		return nil, err
-	}
-	out.Offset, err = bound(s.LimitOffset, "OFFSET")
-	return out, err
+	r.From = &Relation{Table: table, Alias: t.tables[0]}
+	return r, nil
 }
 
 // respelled reports whether DuckDB may show an alias differently from items: PostgreSQL's grammar
@@ -92,17 +90,32 @@ func respelled(query tokens, items []SelectItem) bool {
 	return false
 }
 
-// countOfRows recognizes a select list that is count(*) alone.
-func countOfRows(targets []*pg.Node) (alias string, ok bool) {
-	if len(targets) != 1 {
-		return "", false
+// OrderItem is one expression of an ORDER BY. NULLs come last unless NullsFirst is set, whatever
+// the direction.
+type OrderItem struct {
+	Expr       expr.Node // as written: an expression, an alias, or the number of an item
+	Qualified  bool      // it was written table.column, so it is no alias
+	Desc       bool
+	NullsFirst bool
+}
+
+func (t *translator) orderItems(clause []*pg.Node) ([]OrderItem, error) {
+	var items []OrderItem
+	for _, n := range clause {
+		by := n.GetSortBy()
+		if len(by.UseOp) > 0 {
+			return nil, problem.New(problem.Unsupported, "it has ORDER BY ... USING")
+		}
+		x, err := t.node(by.Node)
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, OrderItem{
+			Expr: x, Qualified: len(by.Node.GetColumnRef().GetFields()) > 1,
+			Desc: by.SortbyDir == pg.SortByDir_SORTBY_DESC, NullsFirst: by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_FIRST,
+		})
 	}
-	r := targets[0].GetResTarget()
-	f := r.GetVal().GetFuncCall()
-	if f == nil || !f.AggStar || f.AggFilter != nil || f.Over != nil || len(f.Funcname) != 1 || names(f.Funcname)[0] != "count" {
-		return "", false
-	}
-	return r.GetName(), true
+	return items, nil
 }
 
 // bound translates the number of a LIMIT or OFFSET clause.
@@ -118,21 +131,4 @@ func bound(n *pg.Node, clause string) (LimitValue, error) {
 		return LimitValue{}, problem.New(problem.Unsupported, "its %s is not a number", clause)
 	}
 	return LimitValue{Given: true, N: int64(c.GetIval().GetIval())}, nil
-}
-
-// simple returns the query as a SimpleSelect, or the reason why it is more than that.
-func (o *OneTable) simple() (s *SimpleSelect, whyNot string) {
-	switch {
-	case o.Count, o.aggregate:
-		return nil, "aggregate and window functions are not supported here"
-	case o.Offset.Given:
-		return nil, "it is more than SELECT ... FROM one table WHERE ..."
-	case o.Limit.Param > 0:
-		return nil, "its LIMIT is not a number"
-	}
-	s = &SimpleSelect{Items: o.Items, Table: o.Table, Where: o.Where, Limit: -1, OrderBy: o.Ordered}
-	if o.Limit.Given {
-		s.Limit = o.Limit.N
-	}
-	return s, ""
 }

@@ -41,11 +41,16 @@ type Term struct {
 // termPrefix begins the name of the column that stands for a Term.
 const termPrefix = "\x00"
 
+// TermName returns the name of the column that stands for an element of Relational.Terms.
+func TermName(i int) string { return termPrefix + strconv.Itoa(i) }
+
 // TermOf returns the index in Relational.Terms for which n stands.
 func TermOf(n expr.Node) (i int, ok bool) {
 	c, _ := n.(expr.Column)
 	number, ok := strings.CutPrefix(c.Name, termPrefix)
-	i, _ = strconv.Atoi(number)
+	if ok {
+		i, _ = strconv.Atoi(number)
+	}
 	return i, ok
 }
 
@@ -72,7 +77,7 @@ func (r *Relational) AddTerm(t Term) expr.Node {
 	if i < 0 {
 		i, r.Terms = len(r.Terms), append(r.Terms, t)
 	}
-	return expr.Column{Name: termPrefix + strconv.Itoa(i)}
+	return expr.Column{Name: TermName(i)}
 }
 
 // callTerm translates a call of an aggregate or a window function.

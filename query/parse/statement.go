@@ -181,18 +181,9 @@ type SelectItem struct {
 	Alias string
 }
 
-// Select is any query, as text for DuckDB. The other fields describe queries of a simple structure:
-//
-//   - Simple is set for SELECT items FROM one table [WHERE condition] [LIMIT n], if package expr
-//     can evaluate its expressions. Live queries need this structure. If Simple is nil, WhyNot says
-//     why.
-//   - OneTable is set for plain queries of one table, with the names of
-//     columns that DuckDB would return.
+// Select is any query, as text for DuckDB.
 type Select struct {
-	Text     string
-	Simple   *SimpleSelect
-	WhyNot   string
-	OneTable *OneTable
+	Text string
 
 	// Internal has the bytes of Text at which the server itself names a column, to find the rows of a
 	// write. The caller needs no privilege on these columns and never sees their values.
@@ -207,35 +198,12 @@ type ResultColumns struct {
 	Names   []string
 }
 
-// OneTable is SELECT items FROM one table [WHERE condition] [ORDER BY columns] [LIMIT n] [OFFSET
-// n]. If Count is set, the only item is count(*), and Items holds its alias.
-type OneTable struct {
-	Items         []SelectItem
-	Count         bool
-	Table         TableName
-	Where         expr.Node // nil: all
-	Ordered       bool      // has ORDER BY
-	Limit, Offset LimitValue
-
-	aggregate bool // an item may be an aggregate
-}
-
 // LimitValue is the number of a LIMIT or OFFSET clause: the value of the parameter $Param if Param
 // is not 0, else N. Given is false if there is no such clause.
 type LimitValue struct {
 	Given bool
 	N     int64
 	Param int
-}
-
-// SimpleSelect is a query over one table that live queries support.
-type SimpleSelect struct {
-	Items   []SelectItem
-	Table   TableName
-	Where   expr.Node // nil: all
-	Limit   int64     // -1: none
-	OrderBy bool      // has ORDER BY
-	Result  *Result   // set by Select.Result alone; nil: the query returns each row
 }
 
 // FlushTable is FLUSH TABLE Table.

@@ -50,11 +50,11 @@ func TestTemplateMeansTheSame(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", template.Text, err)
 		}
-		bound, err := expr.Bind(parsed[0].Statement.(Select).Simple.Where, template.Literals)
+		bound, err := expr.Bind(PlainQuery(parsed[0].Text).Where, template.Literals)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, want := expr.SQL(bound), expr.SQL(whole[0].Statement.(Select).Simple.Where); got != want {
+		if got, want := expr.SQL(bound), expr.SQL(PlainQuery(whole[0].Text).Where); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

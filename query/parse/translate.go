@@ -22,9 +22,7 @@ type translator struct {
 
 	relational *Relational  // collects terms; nil outside of ParseRelational
 	aliases    []SelectItem // of all its select lists
-
-	aggregate  bool             // a call was found that may be one of an aggregate function
-	aggregates *[]AggregateCall // collects these calls; nil: they are translated like others
+	single     bool         // it has one table; see oneTable
 }
 
 // at returns the character position of a location in the parse tree, or 0 if there is none.
@@ -128,7 +126,7 @@ func (t *translator) optional(n *pg.Node) (expr.Node, error) {
 
 // columnRef translates a possibly qualified column name.
 func (t *translator) columnRef(c *pg.ColumnRef) (expr.Node, error) {
-	if t.relational != nil {
+	if t.relational != nil && !t.single {
 		return t.relationalColumn(c)
 	}
 	if t.scope != nil {

@@ -49,16 +49,11 @@ func barriers(r *references.Table, v *catalog.StoredView, in *Plan) (opening, cl
 // plainColumns returns the columns of a view over one table that are columns of that table under
 // the same name. A condition on any other would make DuckDB compute it for rows that the view hides.
 func plainColumns(v *catalog.StoredView) (names []string) {
-	pieces, err := parse.Split(v.Query)
-	if err != nil || len(pieces) != 1 {
+	q := parse.PlainQuery(v.Query)
+	if q == nil {
 		return nil
 	}
-	parsed, err := parse.Parse(pieces[0])
-	sel, _ := parsed.Statement.(parse.Select)
-	if err != nil || sel.OneTable == nil {
-		return nil
-	}
-	items := sel.OneTable.Items
+	items := q.Items
 	if len(items) > 1 && slices.ContainsFunc(items, func(item parse.SelectItem) bool { return item.Star }) {
 		return nil
 	}

@@ -70,7 +70,7 @@ func (p *planner) restateTable(r *references.Table) {
 // expandStar replaces the * of a simple query by the kept columns of its only table r. It returns
 // false if the query has another form, or could also read a later column elsewhere.
 func (p *planner) expandStar(r *references.Table, kept, later []string) bool {
-	if len(p.Tables) != 1 || len(p.Stars) != 1 || !isOneTable(p.Text) {
+	if len(p.Tables) != 1 || len(p.Stars) != 1 || parse.PlainQuery(p.Text) == nil {
 		return false
 	}
 	rest := &planner{Shape: &references.Shape{Columns: p.Columns}}
@@ -80,16 +80,6 @@ func (p *planner) expandStar(r *references.Table, kept, later []string) bool {
 	}
 	p.plan.edits = append(p.plan.edits, edit{at: starts[0], end: end, with: duck.IdentList(kept)})
 	return true
-}
-
-func isOneTable(query string) bool {
-	pieces, err := parse.Split(query)
-	if err != nil || len(pieces) != 1 {
-		return false
-	}
-	parsed, err := parse.Parse(pieces[0])
-	sel, _ := parsed.Statement.(parse.Select)
-	return err == nil && sel.OneTable != nil
 }
 
 // Retarget returns v with another name for a table or view that it reads. The old name becomes an alias.

@@ -46,6 +46,7 @@ func (t *tally) add(v expr.Value, n int) (grown int) {
 func (t *tally) value() (expr.Value, error) { return t.function.Value(&t.state) }
 
 // minMax computes min or max. It holds the least or greatest values, each with its row count.
+// After truncate, the count of the bound may be too low, which only causes an earlier ErrRebuild.
 type minMax struct{ values topK[counted] }
 
 // counted is a value and the number of rows that have it.
@@ -70,6 +71,9 @@ func (e *minMax) add(v expr.Value, n int) (grown int) {
 		return 0
 	}
 	at, held := e.values.find(c)
+	if !held && n < 0 {
+		return 0
+	}
 	if !held {
 		c.value = v.Clone()
 		grown = v.Size()
@@ -84,6 +88,16 @@ func (e *minMax) add(v expr.Value, n int) (grown int) {
 		return -v.Size()
 	}
 	return 0
+}
+
+// truncate makes a value that was just added the bound, unless the bound precedes it.
+func (e *minMax) truncate(v expr.Value) (grown int) {
+	if at, held := e.values.find(counted{value: v}); held {
+		for _, dropped := range e.values.truncate(at + 1) {
+			grown -= dropped.value.Size()
+		}
+	}
+	return grown
 }
 
 func (e *minMax) value() (expr.Value, error) {

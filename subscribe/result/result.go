@@ -27,11 +27,34 @@ func (r *Result) Reset(p *Plan, reserve int) {
 // Add adds a matching row of the table. The id must be unique among the rows.
 func (r *Result) Add(id string, row expr.Row) error { return r.operator.add(id, row) }
 
-// Excludes reports whether Add would discard a row, and all that sort after it, because enough rows
-// precede it. The plan must have no Grouping.
-func (r *Result) Excludes(id string, row expr.Row) bool {
+// Excludes reports whether Add would discard a row, and all that do not sort before it by the first
+// keys of the order and then by id. The plan must have an Order and no Grouping.
+func (r *Result) Excludes(id string, row expr.Row, keys int) bool {
+	top := &r.set.(*orderedSet).top
+	if !top.truncated {
+		return false
+	}
 	x, err := r.plan.sortable(id, row)
-	return err == nil && !r.set.accepts(x)
+	if err != nil {
+		return false
+	}
+	for i := range keys {
+		if c := r.plan.Order[i].compare(x.sort[i], top.bound.sort[i]); c != 0 {
+			return c > 0
+		}
+	}
+	return keys == len(x.sort) && id > top.bound.id
+}
+
+// AddExtreme adds a value that is not NULL to one aggregate, a min or max without GROUP BY. After a call
+// with last, the caller may omit values that are equal to v or less extreme.
+func (r *Result) AddExtreme(aggregate int, v expr.Value, last bool) {
+	g := r.operator.(*groups)
+	e := g.byKey[""].accumulators[aggregate].(*minMax)
+	g.bytes += e.add(v, 1)
+	if last {
+		g.bytes += e.truncate(v)
+	}
 }
 
 // Remove removes a row. The values must be those that were passed to Add.

@@ -27,9 +27,14 @@ func (k *topK[T]) insert(at int, x T) (dropped []T) {
 	if len(k.items) <= 2*k.keep {
 		return nil
 	}
-	dropped = slices.Clone(k.items[k.keep:])
-	k.items = slices.Delete(k.items, k.keep, len(k.items))
-	k.truncated, k.bound = true, k.items[k.keep-1]
+	return k.truncate(k.keep)
+}
+
+// truncate keeps the first n elements, and returns the others.
+func (k *topK[T]) truncate(n int) (dropped []T) {
+	dropped = slices.Clone(k.items[n:])
+	k.items = slices.Delete(k.items, n, len(k.items))
+	k.truncated, k.bound = true, k.items[n-1]
 	return dropped
 }
 

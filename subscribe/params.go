@@ -11,18 +11,16 @@ import (
 )
 
 // bindParams replaces $1, $2 and so on in s with params.
-func bindParams(s *parse.SimpleSelect, params []expr.Value) (*parse.SimpleSelect, error) {
+func bindParams(s *parse.Relational, params []expr.Value) (*parse.Relational, error) {
 	var failed error
 	bound := mapExpressions(s, func(n expr.Node) expr.Node {
 		b, err := expr.Bind(n, params)
 		failed = cmp.Or(failed, err)
 		return b
 	})
-	if r := bound.Result; r != nil {
-		for _, b := range []*parse.LimitValue{&r.Limit, &r.Offset} {
-			if b.Param > 0 && failed == nil {
-				failed = bindBound(b, params)
-			}
+	for _, b := range []*parse.LimitValue{&bound.Limit, &bound.Offset} {
+		if b.Param > 0 && failed == nil {
+			failed = bindBound(b, params)
 		}
 	}
 	return bound, failed
@@ -30,13 +28,13 @@ func bindParams(s *parse.SimpleSelect, params []expr.Value) (*parse.SimpleSelect
 
 // exactTexts applies expr.ExactTexts to the expressions of s. They may reference aggregates
 // and aliases, and call caller functions such as jwt().
-func exactTexts(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field, v visibility) *parse.SimpleSelect {
+func exactTexts(s *parse.Relational, params []expr.Value, fields []expr.Field, v visibility) *parse.Relational {
 	if !slices.ContainsFunc(params, expr.IsFractionText) {
 		return s
 	}
 	bind := func(n expr.Node) (expr.Node, error) {
 		n, err := expr.Bind(n, params)
-		one := &parse.SimpleSelect{Where: n}
+		one := &parse.Relational{Where: n}
 		if err == nil && usesCaller(one) {
 			one, _, err = v.callerInfo.bind(one)
 		}
@@ -46,7 +44,7 @@ func exactTexts(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field,
 		return one.Where, nil
 	}
 	exact := func(n expr.Node) expr.Node { return expr.ExactTexts(n, params, fields, bind) }
-	if s.Result == nil {
+	if !hasResult(s) {
 		return mapExpressions(s, exact)
 	}
 	fields = slices.Clone(fields)
@@ -59,10 +57,10 @@ func exactTexts(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field,
 		p, _ := budget.Compile(bound, fields)
 		return p
 	}
-	for i, c := range s.Result.Aggregates {
-		if arg := compile(c.Arg); arg != nil || c.Arg == nil {
+	for i, c := range s.Terms {
+		if arg := compile(argumentOf(c)); arg != nil || len(c.Args) == 0 {
 			if a, err := result.NewAggregate(c.Name, arg, nil, c.Distinct); err == nil {
-				fields = append(fields, expr.Field{Name: parse.AggregateColumn(i), Type: a.Type})
+				fields = append(fields, expr.Field{Name: parse.TermName(i), Type: a.Type})
 			}
 		}
 	}
@@ -76,21 +74,22 @@ func exactTexts(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field,
 
 // widened applies expr.Widen to the per-row expressions of s. The grouping keys of a result are
 // left unchanged, because its other expressions repeat them.
-func widened(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field) *parse.SimpleSelect {
+func widened(s *parse.Relational, params []expr.Value, fields []expr.Field) *parse.Relational {
+	if !slices.ContainsFunc(params, func(v expr.Value) bool { return v.Kind() == expr.BigInt || expr.IsFractionText(v) }) {
+		return s
+	}
 	widen := func(n expr.Node) expr.Node {
 		return expr.Widen(n, params, fields, func(n expr.Node) (expr.Node, error) { return expr.Bind(n, params) })
 	}
 	wide := mapExpressions(s, widen)
-	if r := s.Result; r != nil && len(r.GroupBy) > 0 {
-		kept := *r
-		kept.Aggregates = wide.Result.Aggregates
-		wide.Items, wide.Result = s.Items, &kept
+	if len(s.GroupBy) > 0 {
+		wide.Items, wide.GroupBy, wide.Having, wide.OrderBy = s.Items, s.GroupBy, s.Having, s.OrderBy
 	}
 	return wide
 }
 
 // mapExpressions returns a copy of s in which f has been applied to each expression.
-func mapExpressions(s *parse.SimpleSelect, f func(expr.Node) expr.Node) *parse.SimpleSelect {
+func mapExpressions(s *parse.Relational, f func(expr.Node) expr.Node) *parse.Relational {
 	replace := func(n *expr.Node) {
 		if *n != nil {
 			*n = f(*n)
@@ -102,23 +101,29 @@ func mapExpressions(s *parse.SimpleSelect, f func(expr.Node) expr.Node) *parse.S
 		replace(&out.Items[i].Expr)
 	}
 	replace(&out.Where)
-	if s.Result == nil {
-		return &out
+	out.GroupBy, out.Terms, out.OrderBy = slices.Clone(s.GroupBy), slices.Clone(s.Terms), slices.Clone(s.OrderBy)
+	for i := range out.GroupBy {
+		replace(&out.GroupBy[i])
 	}
-	r := *s.Result
-	out.Result, r.GroupBy, r.Aggregates, r.OrderBy = &r, slices.Clone(r.GroupBy), slices.Clone(r.Aggregates), slices.Clone(r.OrderBy)
-	for i := range r.GroupBy {
-		replace(&r.GroupBy[i])
+	for i, t := range out.Terms {
+		if arg := argumentOf(t); arg != nil {
+			out.Terms[i].Args = []expr.Node{f(arg)}
+		}
+		replace(&out.Terms[i].Filter)
 	}
-	for i := range r.Aggregates {
-		replace(&r.Aggregates[i].Arg)
-		replace(&r.Aggregates[i].Filter)
-	}
-	replace(&r.Having)
-	for i := range r.OrderBy {
-		replace(&r.OrderBy[i].Expr)
+	replace(&out.Having)
+	for i := range out.OrderBy {
+		replace(&out.OrderBy[i].Expr)
 	}
 	return &out
+}
+
+// argumentOf returns the argument of an aggregate, or nil for count(*).
+func argumentOf(t parse.Term) expr.Node {
+	if len(t.Args) == 0 {
+		return nil
+	}
+	return t.Args[0]
 }
 
 func bindBound(b *parse.LimitValue, params []expr.Value) error {

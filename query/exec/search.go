@@ -1,0 +1,102 @@
+package exec
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/predicate"
+)
+
+// Search plans the read of one table for a caller that reads and filters the rows itself.
+type Search struct {
+	Table  *catalog.Table
+	Filter expr.Filter // all conditions on the rows
+	User   string      // see Env
+	Plan   *plan.Query // of some of the conditions, by bind.Search; may be nil
+}
+
+// NeedsPlan reports whether Plan could lead to better paths than Filter alone.
+func (s *Search) NeedsPlan() bool {
+	t := s.Table
+	if slices.ContainsFunc(t.Keys, func(k *catalog.Key) bool { return !k.IsPlain() }) ||
+		slices.ContainsFunc(t.Indexes, func(ix *catalog.Index) bool { return ix.Computed || ix.Partial }) {
+		return true
+	}
+	return slices.ContainsFunc(s.Filter, func(p *expr.Program) bool {
+		return p.Limit() == nil && slices.ContainsFunc(p.Columns(), s.isIndexed)
+	})
+}
+
+func (s *Search) isIndexed(place int) bool {
+	t := s.Table
+	has := func(ix *catalog.Index) bool { return slices.Contains(t.IndexedColumns(ix), place) }
+	return slices.Contains(t.Schema().Key, place) || slices.ContainsFunc(t.Indexes, has) || slices.ContainsFunc(t.KeyIndexes(), has)
+}
+
+// Paths returns the paths on which a query reads the first rows in an order, or all rows if order is
+// nil. A row can be on several paths. The rows that satisfy Filter are sorted by order[:ordered].
+// The places after those of the schema stand for the outputs of Plan.
+func (s *Search) Paths(order []access.Order) (paths []*access.Path, ordered int) {
+	var want need
+	for _, o := range order {
+		c := plan.Column(o.Place) // the only scan of a plan has its first columns
+		if i := o.Place - len(s.Table.Schema().Columns); i >= 0 {
+			if s.Plan == nil || i >= len(s.Plan.Outputs) {
+				break
+			}
+			c = s.Plan.Outputs[i].Column
+		}
+		want.order, want.limit = append(want.order, plan.Order{Column: c, Desc: o.Desc, NullsFirst: o.NullsFirst}), oneRow
+	}
+	if s.Plan != nil {
+		if paths, ordered, err := s.planned(want); err == nil {
+			return paths, ordered
+		}
+	}
+	var r route
+	ordered = r.choose(&plan.Scan{Table: s.Table, Columns: []plan.Column{0}}, predicate.Filtered(s.Table, s.Filter, s.User), want)
+	return []*access.Path{r.sample}, ordered
+}
+
+// planned is Paths with the bounds of s.Plan. Its error is a *Fallback.
+func (s *Search) planned(want need) (paths []*access.Path, ordered int, _ error) {
+	env := Env{User: s.User, Guards: map[*plan.Scan][]Guard{s.Plan.Scans[0]: {filterGuard(s.Filter)}}}
+	p := New(s.Plan)
+	x, err := p.start(context.Background(), env)
+	defer p.finish(x)
+	if err != nil {
+		return nil, 0, err
+	}
+	e := x.tree.root
+	if want.order != nil {
+		e = (&planner{Query: s.Plan, env: &x.Env}).build(s.Plan.Root, want)
+	}
+	var w explainer
+	w.add(e.op, "")
+	read := w.scans[0]
+	if read.whole != nil {
+		return nil, 0, read.whole
+	}
+	for i := range read.routes {
+		if path, err := read.routes[i].path(x, read.Scan); err != nil {
+			return nil, 0, err
+		} else if path != nil {
+			paths = append(paths, path)
+		}
+	}
+	if e.one {
+		return paths, len(want.order), nil
+	}
+	return paths, e.ordered, nil
+}
+
+// filterGuard lets compiled conditions take part in choosing the index.
+type filterGuard expr.Filter
+
+func (g filterGuard) Filter() expr.Filter { return expr.Filter(g) }
+
+func (g filterGuard) Evaluate(row expr.Row) (bool, error) { return g.Filter().Match(row) }
