@@ -36,6 +36,8 @@ type Options struct {
 	Stored bool
 	// Live is set for a standing query that has subscribers.
 	Live *Live
+	// Policy is set for a standing query that is the condition of a row policy.
+	Policy *Policy
 }
 
 // Result is a bound query.
@@ -47,6 +49,9 @@ type Result struct {
 	Unnamed bool
 	// Misread is the first error of expr.Program.Misread.
 	Misread error
+	// Sources and Names are set for a policy. The first source is its own table.
+	Sources []*Source
+	Names   []Name
 }
 
 // Unsupported is the reason why a query has no plan. It is a clause such as "it reads a stream".
@@ -129,6 +134,9 @@ func check(err error) {
 
 // grow bounds the work for aliases and WITH queries, each use of which is a copy.
 func (b *binder) grow() {
+	if b.Policy != nil { // it has neither
+		return
+	}
 	b.nodes++
 	if b.nodes > maxNodes && b.Live == nil || len(b.Fields) > maxColumns && !b.Standing || len(b.Scans) > maxScans {
 		refuse("it is too large")
@@ -157,22 +165,29 @@ func (b *binder) program(n expr.Node, filter bool) (*expr.Program, error) {
 
 // compile compiles a bound expression, or with filter a condition.
 func (b *binder) compile(n expr.Node, filter bool) (*plan.Scalar, error) {
+	if b.Policy != nil {
+		return b.uncompiled(n)
+	}
 	p, err := b.program(n, filter)
 	if err != nil {
 		return nil, err
 	}
 	s := &plan.Scalar{Program: p, Node: n}
 	for _, i := range p.Columns() {
-		if c := plan.Column(i); b.Lazy[c] != nil {
-			s.Reads = s.Reads.Union(b.Lazy[c].Reads)
-		} else if !b.inputs.Has(c) {
-			s.Reads = s.Reads.With(c)
-		}
+		b.addRead(s, plan.Column(i))
 	}
 	if b.Misread == nil {
 		b.Misread = p.Misread()
 	}
 	return s, nil
+}
+
+func (b *binder) addRead(s *plan.Scalar, c plan.Column) {
+	if b.Lazy[c] != nil {
+		s.Reads = s.Reads.Union(b.Lazy[c].Reads)
+	} else if !b.inputs.Has(c) {
+		s.Reads = s.Reads.With(c)
+	}
 }
 
 func (b *binder) scalar(n expr.Node) *plan.Scalar {

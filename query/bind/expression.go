@@ -18,6 +18,9 @@ func (b *block) bind(n expr.Node) expr.Node {
 	if b.Live != nil { // it has no parameters
 		return b.resolve(n)
 	}
+	if b.Policy != nil {
+		return expr.Rewrite(n, b.policyColumn)
+	}
 	return b.bindParams(b.resolve(n))
 }
 

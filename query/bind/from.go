@@ -13,6 +13,8 @@ import (
 // from binds an item of FROM. As in DuckDB, every subquery is lateral: s has the items to its left.
 func (b *block) from(f *parse.Relation, s *scope) relation {
 	switch {
+	case b.Policy != nil:
+		return b.policyTable(f)
 	case f.Left != nil:
 		return b.join(f, s)
 	case f.Function != nil:
@@ -93,7 +95,9 @@ func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation
 	}
 	scan := &plan.Scan{Table: t, Within: within, Columns: r.ids()}
 	b.Scans, r.Node = append(b.Scans, scan), plan.New(scan)
-	b.pinPartial(scan)
+	if b.Policy == nil {
+		b.pinPartial(scan)
+	}
 	return r
 }
 

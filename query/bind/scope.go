@@ -14,9 +14,10 @@ import (
 type column struct {
 	schema, table, name string
 	id                  plan.Column
-	hidden              bool // * omits it
-	exact               bool // another column of its table differs only in case, as earlier releases allowed
-	merged              bool // USING has replaced it, so it needs a qualifier
+	source              *Source // only in a policy
+	hidden              bool    // * omits it
+	exact               bool    // another column of its table differs only in case, as earlier releases allowed
+	merged              bool    // USING has replaced it, so it needs a qualifier
 }
 
 func (c *column) matches(path []string) bool {

@@ -61,11 +61,11 @@ func (t *translator) callLike(n *pg.Node) (expr.Node, error) {
 	case *pg.Node_JsonFuncExpr:
 		return t.jsonCall(e.JsonFuncExpr)
 	case *pg.Node_SubLink:
+		if t.policy != nil {
+			return t.policySubquery(e.SubLink)
+		}
 		if t.relational != nil && !t.single {
 			return t.subqueryTerm(e.SubLink)
-		}
-		if t.scope != nil {
-			return t.scope.membership(t, e.SubLink)
 		}
 		t.subquery = true
 		return nil, t.unsupported(e.SubLink.Location, "subqueries are not supported here")
@@ -302,10 +302,11 @@ func (t *translator) call(f *pg.FuncCall) (expr.Node, error) {
 		return nil, problem.New(problem.UnknownFunction, "function %q does not exist", strings.Join(path, ".")).
 			At(t.at(f.Location))
 	}
-	if lower := strings.ToLower(name); t.relational != nil && (f.Over != nil || expr.FunctionKindOf(lower) == expr.Aggregate) {
+	inQuery := t.relational != nil && t.policy == nil
+	if lower := strings.ToLower(name); inQuery && (f.Over != nil || expr.FunctionKindOf(lower) == expr.Aggregate) {
 		return t.callTerm(f, lower)
 	}
-	if name == RecordFunction && t.relational != nil && !t.single {
+	if name == RecordFunction && inQuery && !t.single {
 		return t.recordCall(f)
 	}
 	if f.AggStar || f.AggDistinct || f.AggFilter != nil || f.AggOrder != nil || f.Over != nil || f.AggWithinGroup || f.FuncVariadic {

@@ -75,9 +75,14 @@ func (t *translator) relationalColumn(c *pg.ColumnRef) (expr.Node, error) {
 func (r *Relational) AddTerm(t Term) expr.Node {
 	i := slices.IndexFunc(r.Terms, func(o Term) bool { return reflect.DeepEqual(t, o) })
 	if i < 0 {
-		i, r.Terms = len(r.Terms), append(r.Terms, t)
+		return r.addTerm(t)
 	}
 	return expr.Column{Name: TermName(i)}
+}
+
+func (r *Relational) addTerm(t Term) expr.Node {
+	r.Terms = append(r.Terms, t)
+	return expr.Column{Name: termPrefix + strconv.Itoa(len(r.Terms)-1)}
 }
 
 // callTerm translates a call of an aggregate or a window function.

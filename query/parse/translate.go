@@ -18,9 +18,10 @@ type translator struct {
 	schema   string   // namespace that may qualify tables[0]
 	subquery bool     // a subquery was found, which cannot be translated
 	others   bool     // columns may belong to other tables too: Column{"table.column"}
-	scope    *scope   // of the condition of a policy, which may have subqueries; else nil
 
-	relational *Relational  // collects terms; nil outside of ParseRelational
+	policy *PolicyQuery // nil outside of ParsePolicy
+
+	relational *Relational  // collects terms; nil unless a Relational is parsed
 	aliases    []SelectItem // of all its select lists
 	single     bool         // it has one table; see oneTable
 }
@@ -126,11 +127,11 @@ func (t *translator) optional(n *pg.Node) (expr.Node, error) {
 
 // columnRef translates a possibly qualified column name.
 func (t *translator) columnRef(c *pg.ColumnRef) (expr.Node, error) {
+	if t.policy != nil {
+		return t.policyColumn(c)
+	}
 	if t.relational != nil && !t.single {
 		return t.relationalColumn(c)
-	}
-	if t.scope != nil {
-		return t.scope.column(t, c)
 	}
 	names := make([]string, 0, len(c.Fields))
 	for _, f := range c.Fields {

@@ -12,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/parse"
 )
 
 // binding is the work of one For.
@@ -154,13 +153,13 @@ func (b *binding) one(t *catalog.Table, p *rights.Policy) (using, check expr.Nod
 	}
 	if p.Using == "" {
 		using = truth(p.Restrictive)
-	} else if using, err = b.condition(t, read.using, false); err != nil {
+	} else if using, err = b.condition(t, read.using.condition, false); err != nil {
 		return nil, nil, err
 	}
 	if p.Check == "" {
 		return using, using, nil
 	}
-	check, err = b.condition(t, read.check, false)
+	check, err = b.condition(t, read.check.condition, false)
 	return using, check, err
 }
 
@@ -188,7 +187,7 @@ func (b *binding) parsedOf(p *rights.Policy) (*parsed, error) {
 
 // condition binds a condition over the rows of t. Its result is true, not nil, if there is none.
 // strict says that it is the WHERE of a strict subquery.
-func (b *binding) condition(t *catalog.Table, c parse.Condition, strict bool) (expr.Node, error) {
+func (b *binding) condition(t *catalog.Table, c condition, strict bool) (expr.Node, error) {
 	if c.Node == nil {
 		return truth(true), nil
 	}
@@ -204,7 +203,7 @@ func (b *binding) condition(t *catalog.Table, c parse.Condition, strict bool) (e
 		if !ok || failed != nil {
 			return n
 		}
-		if call.Name == parse.MemberCall {
+		if call.Name == memberCall {
 			i := memberOf(call)
 			m := c.Members[i]
 			n, failed = b.member(t, m, call.Args[1:], strict || m.Scalar || !onlyAddsRows(c.Node, i))
@@ -219,9 +218,9 @@ func (b *binding) condition(t *catalog.Table, c parse.Condition, strict bool) (e
 	return out, failed
 }
 
-// memberOf returns the index of the subquery for which a parse.MemberCall stands.
+// memberOf returns the index of the subquery for which a memberCall stands.
 func memberOf(call expr.Call) int64 {
-	return call.Args[0].(expr.Literal).Value.Int() //nolint:forcetypeassert // parse makes it
+	return call.Args[0].(expr.Literal).Value.Int() //nolint:forcetypeassert // expand makes it
 }
 
 // onlyAddsRows reports whether subquery i is joined to the condition n by AND and OR alone. A row
@@ -231,7 +230,7 @@ func onlyAddsRows(n expr.Node, i int64) bool {
 		return onlyAddsRows(b.L, i) || onlyAddsRows(b.R, i)
 	}
 	call, ok := n.(expr.Call)
-	return ok && call.Name == parse.MemberCall && memberOf(call) == i
+	return ok && call.Name == memberCall && memberOf(call) == i
 }
 
 // possible returns the cast of a claim that has no value of the type as NULL.

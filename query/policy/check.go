@@ -5,18 +5,17 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/parse"
 )
 
 // Check returns an error if a condition over the rows of t cannot be that of a policy, or if caller,
 // who makes the policy, may not read the tables in its subqueries as a whole. Tables without a
 // schema are in the one called namespace.
 func Check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table, namespace, sql string) error {
-	read, err := Condition(c, t, namespace, sql, false)
+	read, err := planOf(c, t, namespace, sql, false)
 	if err != nil {
 		return err
 	}
-	return (&checker{catalog: c, caller: caller, namespace: namespace}).condition(t, read)
+	return (&checker{catalog: c, caller: caller, namespace: namespace}).condition(t, read.condition)
 }
 
 type checker struct {
@@ -27,7 +26,7 @@ type checker struct {
 
 // condition compiles a condition over the rows of t in which everything that is bound later is a
 // NULL of its type.
-func (k *checker) condition(t *catalog.Table, c parse.Condition) error {
+func (k *checker) condition(t *catalog.Table, c condition) error {
 	if c.Node == nil {
 		return nil
 	}
@@ -38,7 +37,7 @@ func (k *checker) condition(t *catalog.Table, c parse.Condition) error {
 		if !ok || failed != nil {
 			return n
 		}
-		if call.Name == parse.MemberCall {
+		if call.Name == memberCall {
 			var result expr.Type
 			result, failed = k.member(t, c.Members[memberOf(call)], call.Args[1:])
 			return unknown(result)
@@ -68,7 +67,7 @@ func (k *checker) condition(t *catalog.Table, c parse.Condition) error {
 func unknown(t expr.Type) expr.Node { return expr.Cast{X: expr.Literal{}, Type: t} }
 
 // member checks a subquery and returns the type of its result.
-func (k *checker) member(t *catalog.Table, m parse.Membership, values []expr.Node) (expr.Type, error) {
+func (k *checker) member(t *catalog.Table, m membership, values []expr.Node) (expr.Type, error) {
 	result := expr.Type{Kind: expr.Bool}
 	of, err := tableOf(k.catalog, k.namespace, m.Table)
 	if err != nil {

@@ -100,11 +100,10 @@ func (b *binding) narrow(t *catalog.Table, q *subquery) (narrowed bool) {
 // placeOf returns the index of n in the schema of t, or -1 if n is not a column.
 func placeOf(t *catalog.Table, n expr.Node) int {
 	c, _ := n.(expr.Column)
-	name, ok := columnOf(t, c.Name)
+	place, ok := t.Schema().Column(c.Name)
 	if !ok {
 		return -1
 	}
-	place, _ := t.Schema().Column(name)
 	return place
 }
 

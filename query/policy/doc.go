@@ -4,6 +4,9 @@
 // depends only on the row, and that reads, writes, live queries and DuckDB all evaluate in the same
 // way.
 //
+// A condition starts as the plan of SELECT true FROM table WHERE condition, from package bind. Its
+// correlated subqueries are then converted to tests of membership in uncorrelated ones.
+//
 // The result of a subquery has one of three forms. All are immutable, so a caller that checks
 // Current or Valid does not need to know the form.
 //

@@ -105,14 +105,12 @@ func bestPrefix(rows *predicate.Rows, places []int) (best []int) {
 }
 
 // hasLookup reports whether evaluating n may read a table.
-func hasLookup(n expr.Node) (has bool) {
-	expr.Rewrite(n, func(n expr.Node) expr.Node {
+func hasLookup(n expr.Node) bool {
+	return contains(n, func(n expr.Node) bool {
 		probe, _ := n.(expr.Probe)
 		_, is := probe.Set.(*lookup)
-		has = has || is
-		return n
+		return is
 	})
-	return has
 }
 
 // Name implements expr.ProbeSet.

@@ -7,7 +7,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/parse"
 )
 
 const (
@@ -21,7 +20,7 @@ var errTooManyQueries = problem.New(problem.Unsupported,
 	"the policies of the table and of the tables that they read have more than %d subqueries", maxQueries)
 
 // member replaces a subquery by an expression over the row of t alone.
-func (b *binding) member(t *catalog.Table, m parse.Membership, values []expr.Node, strict bool) (expr.Node, error) {
+func (b *binding) member(t *catalog.Table, m membership, values []expr.Node, strict bool) (expr.Node, error) {
 	of, err := tableOf(b.catalog, b.policy.Schema, m.Table)
 	if err != nil {
 		return nil, err

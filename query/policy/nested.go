@@ -85,13 +85,13 @@ func tablesIn(c *catalog.Catalog, p *rights.Policy, conditions ...string) (table
 		if sql == "" {
 			continue
 		}
-		parsed, err := Condition(c, c.TableByID(p.Table), p.Schema, sql, true)
+		parsed, err := planOf(c, c.TableByID(p.Table), p.Schema, sql, true)
 		if err != nil {
 			continue
 		}
-		for _, u := range parsed.Uses {
-			if t, err := tableOf(c, p.Schema, u.Table); !u.Own && err == nil && !slices.Contains(tables, t) {
-				tables = append(tables, t)
+		for _, s := range parsed.sources {
+			if !slices.Contains(tables, s.Table) {
+				tables = append(tables, s.Table)
 			}
 		}
 	}

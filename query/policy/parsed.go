@@ -1,17 +1,16 @@
 package policy
 
 import (
-	"strings"
-
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // parsed is a policy whose expressions were read. A missing one has no Node.
-type parsed struct{ using, check parse.Condition }
+type parsed struct{ using, check planned }
 
 // read parses the expressions of a policy.
 func read(c *catalog.Catalog, p *rights.Policy) (*parsed, error) {
@@ -23,27 +22,37 @@ func read(c *catalog.Catalog, p *rights.Policy) (*parsed, error) {
 	var err error
 	p = Restated(c, p)
 	if p.Using != "" {
-		if out.using, err = Condition(c, t, p.Schema, parse.WholeNumbers(p.Using), true); err != nil {
+		if out.using, err = planOf(c, t, p.Schema, parse.WholeNumbers(p.Using), true); err != nil {
 			return nil, err
 		}
 	}
 	if p.Check != "" {
-		out.check, err = Condition(c, t, p.Schema, parse.WholeNumbers(p.Check), true)
+		out.check, err = planOf(c, t, p.Schema, parse.WholeNumbers(p.Check), true)
 	}
 	return out, err
 }
 
-// Condition parses a condition over the rows of t. Tables without a schema are in the one called
+// planned is one condition of a policy, with the tables and columns that it names.
+type planned struct {
+	condition
+	query   *parse.PolicyQuery
+	sources []*bind.Source // of its subqueries
+	names   []bind.Name
+}
+
+// planOf binds a condition over the rows of t. Tables without a schema are in the one called
 // namespace. stored says that it is that of a policy which exists.
-func Condition(c *catalog.Catalog, t *catalog.Table, namespace, sql string, stored bool) (parse.Condition, error) {
-	of := parse.TableName{Namespace: t.Namespace, Name: t.Name}
-	return parse.ParseCondition(sql, of, stored, func(name parse.TableName) (func(string) bool, error) {
-		found, err := tableOf(c, namespace, name)
-		if err != nil {
-			return nil, err
-		}
-		return func(column string) bool { _, ok := columnOf(found, column); return ok }, nil
-	})
+func planOf(c *catalog.Catalog, t *catalog.Table, namespace, sql string, stored bool) (planned, error) {
+	q, err := parse.ParsePolicy(sql, parse.TableName{Namespace: t.Namespace, Name: t.Name}, stored)
+	if err != nil {
+		return planned{}, err
+	}
+	r, err := bind.Query(&q.Relational, bind.Options{Catalog: c, Namespace: namespace, Standing: true, Policy: &bind.Policy{Renamed: stored}})
+	if err != nil {
+		return planned{}, q.Locate(err)
+	}
+	lowered, err := lower(r)
+	return planned{condition: lowered, query: q, sources: r.Sources[1:], names: r.Names}, q.Locate(err)
 }
 
 // tableOf resolves the name of a table in a policy.
@@ -52,20 +61,6 @@ func tableOf(c *catalog.Catalog, namespace string, name parse.TableName) (*catal
 		namespace = name.Namespace
 	}
 	return c.Table(namespace, name.Name)
-}
-
-// columnOf finds a column as package expr does: in exactly this spelling, else in any letter case.
-func columnOf(t *catalog.Table, name string) (string, bool) {
-	s := t.Schema()
-	if _, ok := s.Column(name); ok {
-		return name, true
-	}
-	for _, c := range s.Columns {
-		if strings.EqualFold(c.Name, name) {
-			return c.Name, true
-		}
-	}
-	return "", false
 }
 
 // callerValue gives the functions that depend on the caller alone. ok is false for any other.

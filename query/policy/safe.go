@@ -65,12 +65,7 @@ func alwaysFails(t *catalog.Table, n expr.Node) bool {
 // mayFail reports whether an expression has anything but columns and constants that are compared
 // without a conversion.
 func mayFail(t *catalog.Table, n expr.Node) bool {
-	may := false
-	expr.Rewrite(n, func(n expr.Node) expr.Node {
-		may = may || operatorMayFail(t, n)
-		return n
-	})
-	return may
+	return contains(n, func(n expr.Node) bool { return operatorMayFail(t, n) })
 }
 
 // operatorMayFail is mayFail for the root of n alone.

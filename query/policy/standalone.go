@@ -1,13 +1,12 @@
 package policy
 
 import (
-	"maps"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/bind"
 )
 
 // Standalone returns p with conditions for a new CREATE POLICY in any schema: they qualify all
@@ -22,35 +21,33 @@ func Standalone(c *catalog.Catalog, p *rights.Policy) (_ *rights.Policy, exact b
 		if *sql == "" {
 			continue
 		}
-		before, err := Condition(c, t, p.Schema, *sql, true)
+		before, err := planOf(c, t, p.Schema, *sql, true)
 		if err != nil {
 			exact = false
 			continue
 		}
 		*sql = qualify(before, t, p.Schema)
-		after, err := Condition(c, t, p.Schema, *sql, false)
-		exact = exact && err == nil && slices.EqualFunc(before.Uses, after.Uses, func(a, b parse.Use) bool {
-			return a.Own == b.Own && a.Column == b.Column && a.Table.Name == b.Table.Name
+		after, err := planOf(c, t, p.Schema, *sql, false)
+		exact = exact && err == nil && slices.EqualFunc(before.names, after.names, func(a, b bind.Name) bool {
+			return a.Column == b.Column
 		})
 	}
 	return q, exact
 }
 
 // qualify returns the text of a condition on t with full table names.
-func qualify(c parse.Condition, t *catalog.Table, home string) string {
+func qualify(c planned, t *catalog.Table, home string) string {
 	quote := func(name string) string { return expr.SQL(expr.Column{Name: name}) }
-	names := map[int]string{} // by the position of the identifier to replace
-	for _, u := range c.Uses {
-		if u.FormerName > 0 {
-			names[u.FormerName] = quote(t.Namespace) + "." + quote(t.Name)
-		} else if u.Column == "" && u.Table.Namespace == "" {
-			names[u.Table.Position] = quote(home) + "." + quote(u.Table.Name)
+	texts := map[int]string{}
+	for _, name := range c.names {
+		if name.Former {
+			texts[name.Position] = quote(t.Namespace) + "." + quote(t.Name)
 		}
 	}
-	text := c.Query
-	for _, position := range slices.Backward(slices.Sorted(maps.Keys(names))) {
-		old := parse.TokenAt(text, len(string([]rune(text)[:position-1])))
-		text = text[:old.Start] + names[position] + text[old.End:]
+	for _, s := range c.sources {
+		if name := s.Written.Table; name.Namespace == "" {
+			texts[name.Position] = quote(home) + "." + quote(name.Name)
+		}
 	}
-	return text[len("SELECT "):]
+	return c.query.Replace(texts)
 }

@@ -34,20 +34,24 @@ func allUses(c *catalog.Catalog) []use {
 				if sql == "" {
 					continue
 				}
-				parsed, err := Condition(c, t, p.Schema, sql, true)
-				if err != nil {
-					continue
-				}
-				for _, u := range parsed.Uses {
-					of := t
-					if !u.Own {
-						if of, err = tableOf(c, p.Schema, u.Table); err != nil {
-							continue
-						}
-					}
-					out = append(out, use{p, of.ID, u.Column, u.Free})
+				if read, err := planOf(c, t, p.Schema, sql, true); err == nil {
+					out = append(out, read.uses(p)...)
 				}
 			}
+		}
+	}
+	return out
+}
+
+// uses returns what a condition of p needs.
+func (c planned) uses(p *rights.Policy) (out []use) {
+	for _, s := range c.sources {
+		out = append(out, use{policy: p, table: s.Table.ID})
+	}
+	for _, name := range c.names {
+		out = append(out, use{policy: p, table: name.Source.Table.ID, column: name.Name})
+		if !name.Qualified && len(name.Passed) > 0 {
+			out = append(out, use{policy: p, table: name.Passed[0].Table.ID, column: name.Name, free: true})
 		}
 	}
 	return out

@@ -1,0 +1,129 @@
+package parse
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// PolicyQuery is the condition of a row policy as SELECT true FROM table WHERE condition. Its
+// subqueries have one table, at most one item and WHERE. PolicyName decodes its columns.
+type PolicyQuery struct {
+	Relational
+	piece  Piece
+	stored bool
+}
+
+const policyPrefix = "SELECT "
+
+// ParsePolicy parses a condition on a table. stored also accepts what only earlier releases did.
+func ParsePolicy(sql string, table TableName, stored bool) (*PolicyQuery, error) {
+	pieces, err := Split(policyPrefix + sql)
+	if err != nil {
+		return nil, shift(err, len(policyPrefix))
+	}
+	if len(pieces) != 1 {
+		return nil, problem.New(problem.SyntaxError, "expected one expression")
+	}
+	q := &PolicyQuery{piece: pieces[0], stored: stored}
+	q.From, q.Items = &Relation{Table: table, Alias: table.Name}, []SelectItem{{Expr: expr.Literal{Value: expr.BoolOf(true)}}}
+	q.Where, err = parseExpr(q.piece, translator{relational: &q.Relational, policy: q})
+	return q, q.Locate(err)
+}
+
+// Locate converts the position of an error from one in q to one in the condition as it was written.
+func (q *PolicyQuery) Locate(err error) error {
+	return shift(q.piece.WithOriginalPosition(err), len(policyPrefix))
+}
+
+// Replace returns the condition with other texts for the identifiers at some positions of q.
+func (q *PolicyQuery) Replace(texts map[int]string) string {
+	text := q.piece.text
+	for _, position := range slices.Backward(slices.Sorted(maps.Keys(texts))) {
+		old := TokenAt(text, len(string([]rune(text)[:position-1])))
+		text = text[:old.Start] + texts[position] + text[old.End:]
+	}
+	return text[len(policyPrefix):]
+}
+
+// PolicyName returns the parts and the position of a column's name in a PolicyQuery.
+func PolicyName(c expr.Column) (path []string, position int) {
+	path = ColumnPath(c)
+	position, _ = strconv.Atoi(path[0])
+	return path[1:], position
+}
+
+func (t *translator) policyColumn(c *pg.ColumnRef) (_ expr.Node, err error) {
+	if c.Fields[len(c.Fields)-1].GetAStar() != nil {
+		return nil, t.unsupported(c.Location, "* is not an expression")
+	}
+	path := names(c.Fields)
+	if n := len(path) - 2; n >= 0 {
+		path[n], err = t.wholeName(path[n], t.pathIndex(c.Location, n))
+	}
+	return expr.Column{Name: strconv.Itoa(t.at(c.Location)) + "\x00" + strings.Join(path, "\x00")}, err
+}
+
+// policySubquery translates a subquery without the clauses that have no effect in a policy.
+func (t *translator) policySubquery(l *pg.SubLink) (expr.Node, error) {
+	q := l.Subselect.GetSelectStmt()
+	if err := t.checkSubquery(l, q, t.policy.stored); err != nil {
+		return nil, err
+	}
+	if len(q.FromClause) == 0 {
+		return t.node(q.TargetList[0].GetResTarget().GetVal())
+	}
+	r := &Relational{From: &Relation{}}
+	term, inner := Term{Kind: ExistsTerm, Query: r}, translator{Piece: t.Piece, relational: r, policy: t.policy}
+	var errs [5]error
+	r.From.Table, errs[0] = inner.tableName(q.FromClause[0].GetRangeVar())
+	r.From.Alias, errs[1] = inner.wholeQualifier(q.FromClause[0].GetRangeVar())
+	if l.SubLinkType != pg.SubLinkType_EXISTS_SUBLINK {
+		term.Kind, r.Items = ScalarTerm, make([]SelectItem, 1)
+		r.Items[0].Expr, errs[3] = inner.node(q.TargetList[0].GetResTarget().GetVal())
+	}
+	if l.Testexpr != nil {
+		term.Kind = InTerm
+		term.Args, errs[2] = t.nodes([]*pg.Node{l.Testexpr})
+	}
+	r.Where, errs[4] = inner.optional(q.WhereClause)
+	return t.relational.addTerm(term), cmp.Or(errs[:]...)
+}
+
+// checkSubquery refuses a subquery that has more than a policy supports. A scalar one without
+// FROM is just its expression. stored accepts what earlier releases did, so that tables stay readable.
+func (t *translator) checkSubquery(l *pg.SubLink, q *pg.SelectStmt, stored bool) error {
+	exists, scalar := l.SubLinkType == pg.SubLinkType_EXISTS_SUBLINK, l.SubLinkType == pg.SubLinkType_EXPR_SUBLINK
+	in := l.SubLinkType == pg.SubLinkType_ANY_SUBLINK && (len(l.OperName) == 0 || names(l.OperName)[0] == "=")
+	if !in && !exists && !scalar || q == nil {
+		return t.unsupported(l.Location, "this subquery is not supported in a policy").
+			WithHint("write x IN (SELECT column FROM table WHERE ...), EXISTS (SELECT ...) or x = (SELECT ...)")
+	}
+	// DISTINCT without ON does not change the answer of IN or EXISTS.
+	distinct := !scalar && len(q.DistinctClause) == 1 && q.DistinctClause[0].GetNode() == nil
+	plain := plainSelect(q) || stored && len(q.DistinctClause) > 0 && q.HavingClause == nil || distinct && len(q.GroupClause) == 0 && q.HavingClause == nil && q.WithClause == nil
+	oneTable := len(q.FromClause) == 1 && q.FromClause[0].GetRangeVar() != nil
+	noTable := scalar && len(q.FromClause) == 0 && q.WhereClause == nil
+	if !plain || !oneTable && !noTable || q.LimitCount != nil || q.LimitOffset != nil {
+		return t.unsupported(l.Location, "a subquery of a policy reads from one table, without GROUP BY or LIMIT").
+			WithHint("put one within the other: x IN (SELECT a FROM t WHERE b IN (SELECT ...))")
+	}
+	if !exists && len(q.TargetList) != 1 {
+		return t.unsupported(l.Location, "this subquery must give one column")
+	}
+	// An aggregate would give a row even if there is none.
+	if exists && !stored && slices.ContainsFunc(q.TargetList, func(n *pg.Node) bool {
+		v := n.GetResTarget().GetVal()
+		return v.GetAConst() == nil && v.GetColumnRef() == nil
+	}) {
+		return t.unsupported(l.Location, "the subquery of EXISTS may only select columns and constants").WithHint("write EXISTS (SELECT 1 FROM ...)")
+	}
+	return nil
+}

@@ -1,0 +1,197 @@
+package policy
+
+import (
+	"cmp"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/bind"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// condition is a condition over one row. Each subquery is the call memberCall(i, values ...) in
+// Node, where i is its index in Members. Node is nil if there is no condition.
+type condition struct {
+	Node    expr.Node
+	Members []membership
+}
+
+// memberCall is not the name of any function.
+const memberCall = "\x00member"
+
+// membership asks whether Table has a row that satisfies Where and has the given values in Columns.
+type membership struct {
+	Table   parse.TableName
+	Columns []expr.Node // over a row of Table; there may be none
+	Where   condition   // over a row of Table
+	// The answer is never NULL, as for EXISTS. Otherwise it is that of IN, and there is one column.
+	Exists bool
+	// The answer is the value of the one column in the one row that satisfies Where, or NULL.
+	Scalar bool
+
+	wasIn bool // a correlated IN has become EXISTS, which is false where IN is NULL
+}
+
+// lowering converts a plan to a condition whose subqueries are not correlated.
+type lowering struct {
+	*plan.Query
+	names  map[plan.Column]bind.Name
+	tables map[*plan.Scan]parse.TableName
+	err    error // the first one
+}
+
+// lower returns the condition of a policy's plan.
+func lower(r bind.Result) (condition, error) {
+	w := &lowering{Query: r.Query, names: map[plan.Column]bind.Name{}, tables: map[*plan.Scan]parse.TableName{}}
+	for _, s := range r.Sources {
+		w.tables[s.Scan] = s.Written.Table
+	}
+	for _, name := range r.Names {
+		if len(name.Passed) > 1 {
+			return condition{}, problem.New(problem.Unsupported, "a query within a query cannot refer to the row of the policy").At(name.Position)
+		}
+		w.names[name.Column] = name
+	}
+	b := w.open(r.Root, r.Outputs[0].Column)
+	return condition{Node: w.named(b.where), Members: b.members}, w.err
+}
+
+// named replaces the columns of the plan with their names in their tables.
+func (w *lowering) named(n expr.Node) expr.Node {
+	return w.Expand(n, func(c plan.Column) expr.Node { return expr.Column{Name: w.names[c].Name} })
+}
+
+// block is SELECT item FROM scan WHERE where. The expressions still read the columns of the plan.
+type block struct {
+	*lowering
+	scan        *plan.Scan
+	item, where expr.Node
+	members     []membership
+}
+
+// open returns the block of a query whose result is value.
+func (w *lowering) open(n *plan.Node, value plan.Column) *block {
+	b := &block{lowering: w, item: plan.Ref(value)}
+	if p, ok := n.Op.(*plan.Project); ok {
+		b.item, n = b.expand(p.Value.Node), n.Inputs[0]
+	}
+	if j, ok := n.Op.(*plan.Join); ok && len(j.On) == 1 && len(n.Inputs) == 1 {
+		b.where, n = b.expand(j.On[0].Node), n.Inputs[0]
+	}
+	b.scan, _ = n.Op.(*plan.Scan)
+	if b.scan == nil {
+		b.refuse("this subquery is not supported in a policy", "")
+	}
+	b.checkPositive(b.where)
+	return b
+}
+
+func (b *block) refuse(message, hint string) {
+	b.err = cmp.Or[error](b.err, problem.New(problem.Unsupported, "%s", message).At(b.tables[b.scan].Position).WithHint("%s", hint))
+}
+
+// expand replaces the subqueries in n. Each occurrence has its own membership, because its context
+// decides whether it is strict.
+func (b *block) expand(n expr.Node) expr.Node {
+	return b.Expand(n, func(c plan.Column) expr.Node {
+		l := b.Lazy[c]
+		if l == nil {
+			return plan.Ref(c)
+		}
+		var values []expr.Node
+		for _, f := range l.Fields {
+			values = append(values, b.expand(f.Node))
+		}
+		m, correlated := b.open(l.Rows, l.Value).membership(l.Kind)
+		index := expr.Literal{Value: expr.IntOf(expr.Integer, int64(len(b.members)))}
+		b.members = append(b.members, m)
+		return expr.Call{Name: memberCall, Args: slices.Concat([]expr.Node{index}, values, correlated)}
+	})
+}
+
+// membership converts a subquery. It also returns the values of the outer row that WHERE compares.
+func (b *block) membership(kind plan.LazyKind) (m membership, values []expr.Node) {
+	m = membership{Table: b.tables[b.scan], Scalar: kind == plan.Single}
+	if kind != plan.Exists {
+		if b.readsOuter(b.item) {
+			b.refuse("the subquery gives a column of the row, not of its own table", "")
+		}
+		m.Columns = append(m.Columns, b.named(b.item))
+	}
+	if m.Scalar && b.readsOuter(b.where) {
+		b.refuse("a scalar subquery of a policy cannot refer to the row", "write EXISTS (SELECT 1 FROM t WHERE t.column = x AND ...)")
+	}
+	var own []expr.Node
+	for _, n := range expr.Conjuncts(b.where) {
+		if !b.readsOuter(n) {
+			own = append(own, b.named(n))
+			continue
+		}
+		inner, outer := b.operands(n)
+		m.Columns, values = append(m.Columns, b.named(inner)), append(values, outer)
+	}
+	if len(own) > 0 {
+		m.Where.Node = balanced("AND", true, own)
+	}
+	m.Where.Members, m.wasIn = b.members, kind == plan.Member && len(values) > 0
+	m.Exists = kind == plan.Exists || m.wasIn
+	return m, values
+}
+
+// operands returns the two sides of a correlated condition.
+func (b *block) operands(n expr.Node) (inner, outer expr.Node) {
+	x, _ := n.(expr.Binary)
+	if b.readsOuter(x.L) {
+		x.L, x.R = x.R, x.L
+	}
+	if x.Op != "=" || b.readsOuter(x.L) || b.readsInner(x.R) {
+		b.refuse("a subquery of a policy may only compare its columns with those of the row by =", "write what is about the row alone outside of the subquery")
+		return nil, nil
+	}
+	return x.L, x.R
+}
+
+func (b *block) readsOuter(n expr.Node) bool {
+	return contains(n, func(n expr.Node) bool {
+		c, ok := plan.ColumnOf(n)
+		return ok && b.names[c].Source.Scan != b.scan
+	})
+}
+
+// readsInner reports whether n reads a column or a subquery of b.
+func (b *block) readsInner(n expr.Node) bool {
+	return contains(n, func(n expr.Node) bool {
+		c, ok := plan.ColumnOf(n)
+		return ok && b.names[c].Source.Scan == b.scan || b.memberAt(n) != nil
+	})
+}
+
+// memberAt returns the subquery for which n stands, or nil.
+func (b *block) memberAt(n expr.Node) *membership {
+	if call, ok := n.(expr.Call); ok && call.Name == memberCall {
+		return &b.members[memberOf(call)]
+	}
+	return nil
+}
+
+// checkPositive refuses a correlated IN below anything but AND and OR, where NULL differs from false.
+func (b *block) checkPositive(n expr.Node) {
+	wasIn := func(n expr.Node) bool { return b.memberAt(n) != nil && b.memberAt(n).wasIn }
+	if x, ok := n.(expr.Binary); ok && (x.Op == "AND" || x.Op == "OR") {
+		b.checkPositive(x.L)
+		b.checkPositive(x.R)
+	} else if b.memberAt(n) == nil && contains(n, wasIn) {
+		b.refuse("NOT IN with a subquery that refers to the row is not supported in a policy", "write NOT EXISTS (SELECT ...)")
+	}
+}
+
+// contains reports whether any part of n matches.
+func contains(n expr.Node, matches func(expr.Node) bool) (found bool) {
+	expr.Rewrite(n, func(n expr.Node) expr.Node {
+		found = found || matches(n)
+		return n
+	})
+	return found
+}
