@@ -18,6 +18,29 @@ func TestKillQueryOfConnection(t *testing.T) {
 	returns(t, b, "SELECT calls || ' ' || errors FROM pg_stat_statements WHERE query = 'SELECT pg_sleep($1)'", "2 1")
 }
 
+func TestKillSubscription(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	a, b := s.connect(t), s.connect(t)
+	mustExec(t, a, "CREATE TABLE t (id int PRIMARY KEY)")
+	pid := " WHERE pid = " + firstValue(t, b, "SELECT pg_backend_pid()")
+	const from = " FROM system.running_statements WHERE query ILIKE '%subscribe t%' AND query NOT LIKE 'SELECT%'"
+	for _, sql := range []string{"SUBSCRIBE t", "COPY (SUBSCRIBE t) TO STDOUT", "FETCH c"} {
+		if sql == "FETCH c" {
+			mustExec(t, b, "BEGIN; DECLARE c CURSOR FOR SUBSCRIBE t")
+			wantEvents(t, b, "ready")
+			returns(t, a, "SELECT state FROM pg_stat_activity"+pid, "idle in transaction")
+		}
+		waiting := b.PgConn().Exec(t.Context(), sql)
+		awaitValue(t, a, "SELECT count(*)"+from, "1")
+		returns(t, a, "SELECT state FROM pg_stat_activity"+pid, "active")
+		mustExec(t, a, "KILL QUERY "+firstValue(t, a, "SELECT id"+from))
+		hasState(t, waiting.Close(), "57014")
+		returns(t, a, "SELECT count(*)"+from, "0")
+	}
+	mustExec(t, b, "ROLLBACK")
+}
+
 func TestMissingIndexOfQuery(t *testing.T) {
 	t.Parallel()
 	c := start(t).connect(t)

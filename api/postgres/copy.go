@@ -33,6 +33,7 @@ func (c *conn) copy(ctx context.Context, sql string) (int64, error) {
 		return (&copyIn{conn: c, copyStatement: st, done: make(chan struct{})}).run(ctx, sql)
 	case st.live:
 		defer c.session.Busy(ctx)()
+		defer c.session.ListSubscription(sql)()
 		err = after(st.prefix, c.subscribe(ctx, query.Request{SQL: st.query}, out))
 	case st.query != "":
 		if !parse.TokenAt(st.query, 0).Is("select") { // a write must be undone if its rows cannot be sent

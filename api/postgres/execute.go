@@ -73,6 +73,7 @@ func (c *conn) execute(ctx context.Context, st *statement, params []expr.Value, 
 		o.rows, err = c.copy(ctx, st.sql)
 	case st.tag == "SUBSCRIBE":
 		defer c.session.Busy(ctx)()
+		defer c.session.ListSubscription(st.sql)()
 		err = c.subscribe(ctx, st.request(params), out)
 	default:
 		err = c.run(ctx, st.request(params), out)

@@ -17,6 +17,7 @@ type feed struct {
 	next   func() ([]expr.Value, bool)
 	stop   func()
 	cancel context.CancelFunc
+	list   func() (done func()) // shows it as a running statement
 	err    error
 
 	deadline time.Time // of the current FETCH; zero: none
@@ -25,12 +26,13 @@ type feed struct {
 // startFeed returns when the subscription has begun. The feed must be closed even after an error.
 func startFeed(ctx context.Context, c *conn, r query.Request) (*feed, error) {
 	life, cancel := context.WithCancel(c.life)
-	f := &feed{cancel: cancel}
+	f := &feed{cancel: cancel, list: func() func() { return c.session.ListSubscription(r.SQL) }}
 	f.next, f.stop = iter.Pull(func(yield func([]expr.Value) bool) {
 		f.yield = yield
 		f.err = c.subscribe(life, r, f)
 	})
 	defer context.AfterFunc(ctx, cancel)()
+	defer f.list()()
 	f.next()
 	return f, f.err
 }
@@ -52,6 +54,7 @@ func (f *feed) Flush() error { return f.Row(nil) }
 // fetch waits for a row, and emits up to limit rows of its batch.
 func (f *feed) fetch(ctx context.Context, limit int64, emit result.Rows) (n int64, err error) {
 	defer context.AfterFunc(ctx, f.cancel)()
+	defer f.list()()
 	for n < limit && err == nil {
 		switch values, ok := f.next(); {
 		case values != nil:

@@ -91,8 +91,15 @@ func (r *Request) End(s result.Summary) error {
 	return r.Sink.End(s)
 }
 
-// Finish ends the request with its outcome, and returns the error for the client.
-func (r *Request) Finish(err error) error {
+// List shows a subscription as a running statement until done is called. Its duration is not a cost,
+// so it enters neither the totals nor the log. cancel must not block.
+func (t *Tracker) List(c Client, pieces []parse.Piece, cancel context.CancelFunc) (done func()) {
+	r := new(Request)
+	r.Start(t, c, pieces, t.Clock.Now(), cancel, nil)
+	return r.unlist
+}
+
+func (r *Request) unlist() {
 	s := r.shard
 	s.Lock()
 	last := len(s.requests) - 1
@@ -100,6 +107,11 @@ func (r *Request) Finish(err error) error {
 	s.requests[r.place], s.requests[last] = s.requests[last], nil
 	s.requests = s.requests[:last]
 	s.Unlock()
+}
+
+// Finish ends the request with its outcome, and returns the error for the client.
+func (r *Request) Finish(err error) error {
+	r.unlist()
 	defer func() { *r = Request{} }()
 
 	if err == nil || r.declined && !r.killed {

@@ -101,6 +101,16 @@ func (b *backend) Record(piece parse.Piece, now int64) {
 	b.statement, b.asked = append(b.statement[:0], text[:min(len(text), longest)]...), now
 }
 
+// ListSubscription shows a subscription of a connection as its running statement until done is called.
+func (s *Session) ListSubscription(sql string) (done func()) {
+	pieces, err := parse.SplitVerbatim(sql)
+	if err != nil || len(pieces) == 0 { // the subscription fails too
+		return func() {}
+	}
+	client := activity.Client{Owner: activity.OwnerOf(&s.caller), Interface: "postgres", Address: s.caller.Login.Address, ProcessID: s.pid}
+	return s.manager.Activity.List(client, pieces, s.block.cancel)
+}
+
 // controls reports whether the caller may see and interrupt s, whose backend is locked.
 func controls(c *call.Call, s *Session) bool {
 	return s == Of(c.Local) || activity.OwnerOf(&s.caller).Allows(&c.Caller)
