@@ -34,7 +34,7 @@ func (p *planner) findColumns() map[*references.Table]*columnReads {
 	for _, read := range p.Reads(p.columnNames) {
 		list := &all[read.Table].named
 		// An internal column keeps its values, so the user's text must not reach it in any way.
-		if slices.Contains(p.internal, read.At) && !p.Mentions(read.Table, read.Column, p.internal) {
+		if slices.Contains(p.internal, read.At) && !p.Mentions(read.Table, p.columnNames(read.Table), read.Column, p.internal) {
 			list = &all[read.Table].internal
 		}
 		if !slices.Contains(*list, read.Column) {

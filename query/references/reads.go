@@ -47,10 +47,13 @@ func (s *Shape) Reads(columnsOf func(*Table) []string) []Read {
 
 // Mentions reports whether a name at a location not in except could refer to the given column of t,
 // or to its whole row. Unlike Reads it ignores scopes, so it does not depend on how DuckDB resolves
-// them.
-func (s *Shape) Mentions(t *Table, column string, except []int) bool {
+// them. columns are those of t, which must have no column aliases.
+func (s *Shape) Mentions(t *Table, columns []string, column string, except []int) bool {
 	alias := cmp.Or(t.Alias, t.Name)
 	return slices.ContainsFunc(s.references, func(r reference) bool {
+		if r.isColumnOf(alias, columns) {
+			return strings.EqualFold(r.names[len(r.names)-1], column) && !slices.Contains(except, r.at)
+		}
 		for i, name := range r.names {
 			isColumn := strings.EqualFold(name, column) && (i == 0 || strings.EqualFold(r.names[i-1], alias))
 			if isColumn || i == len(r.names)-1 && strings.EqualFold(name, alias) {
@@ -59,6 +62,15 @@ func (s *Shape) Mentions(t *Table, column string, except []int) bool {
 		}
 		return false
 	})
+}
+
+// isColumnOf reports whether r is column or alias.column for one of some columns. DuckDB prefers that
+// meaning to a whole row, and to a field of a column that is named like the table.
+func (r *reference) isColumnOf(alias string, columns []string) bool {
+	if r.star || len(r.names) != 1 && (len(r.names) != 2 || !SameName(r.names[0], alias)) {
+		return false
+	}
+	return slices.ContainsFunc(columns, func(c string) bool { return SameName(c, r.names[len(r.names)-1]) })
 }
 
 // resolver resolves references to columns, one reference at a time.
@@ -134,14 +146,23 @@ func (r *resolver) resolveStar() {
 	}
 }
 
+// systemColumns are those that every table has, although * omits them.
+var systemColumns = []string{"_partition", "_offset", "_timestamp"}
+
+// isIn reports whether the reference is a column of s.
+func (r *resolver) isIn(s *source) bool {
+	return r.isColumnOf(s.alias, r.namesOf(s)) || hasName(r.columns[s.table], s.alias) && r.isColumnOf(s.alias, systemColumns)
+}
+
 // resolveName looks up a name from the innermost query outward. At each level it may be a column,
 // optionally preceded by a table or followed by fields, or else the whole row of a table.
 func (r *resolver) resolveName() {
 	last := len(r.names) - 1
 	for in := r.in; in != nil; in = in.outer {
 		found := false
+		qualified := last > 0 && !in.lateral && slices.ContainsFunc(in.sources, r.isIn)
 		for _, s := range in.sources {
-			found = r.read(s, r.names[0]) || found
+			found = !qualified && r.read(s, r.names[0]) || found
 			for i, name := range r.names[:last] {
 				if strings.EqualFold(s.alias, name) && r.read(s, r.names[i+1]) && i == 0 && SameName(s.alias, name) {
 					found = true
