@@ -23,7 +23,7 @@ func (e *Engine) explain(ctx context.Context, st call.Statement, x parse.Explain
 		// The positions in x.Of count from the beginning of the inner statement.
 		inner := st
 		inner.Text = explained(st.Text, x)
-		err := e.explainOther(ctx, inner, x.Of, &told)
+		err := e.explainOther(ctx, inner, x.Of, terms, &told)
 		if err == nil && x.Analyze {
 			err = e.analyze(ctx, inner, x.Of, terms, &told)
 		} else if purge, ok := x.Of.(parse.Purge); ok {
@@ -52,8 +52,8 @@ func explained(text string, x parse.Explain) string {
 }
 
 // explainOther tells what a statement does that is no query.
-func (e *Engine) explainOther(ctx context.Context, st call.Statement, of parse.Statement, told *read.Explanation) error {
-	if isWrite, err := e.writes.Explain(ctx, st, of, told); isWrite {
+func (e *Engine) explainOther(ctx context.Context, st call.Statement, of parse.Statement, terms write.Terms, told *read.Explanation) error {
+	if isWrite, err := e.writes.Explain(ctx, st, of, terms.Changes(), told); isWrite {
 		return err
 	}
 	switch of.(type) {

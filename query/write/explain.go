@@ -3,7 +3,8 @@ package write
 import (
 	"context"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
@@ -11,54 +12,85 @@ import (
 )
 
 // Explain adds to x how a write finds its rows. isWrite is false for other statements.
-func (e *Engine) Explain(ctx context.Context, st call.Statement, of parse.Statement, x *read.Explanation) (isWrite bool, err error) {
-	s := &statement{Engine: e, Statement: st}
+func (e *Engine) Explain(ctx context.Context, st call.Statement, of parse.Statement, changes *access.Pending, x *read.Explanation) (isWrite bool, err error) {
+	s := explainer{&statement{Engine: e, Statement: st}, changes, x}
+	var t *catalog.Table
 	switch of := of.(type) {
 	case parse.Insert:
-		x.Add("path", "rows proposed to the log as one batch")
-		return true, s.explain(ctx, x, of.Table, of, "INSERT", nil, false)
-	case parse.Update:
-		t, err := s.keyedTable(of.Table, of, "UPDATE")
-		if err != nil {
-			return true, err
+		if t, _, err = s.writable(of.Table, of); err == nil {
+			s.addPath(t, "rows proposed to the log as one batch")
 		}
-		return true, s.explain(ctx, x, of.Table, of, "UPDATE", of.Where, of.Search.Beyond != nil || s.setsKey(t, &of))
 	case parse.Merge:
-		return true, s.explain(ctx, x, of.Table, of, "MERGE", nil, true)
+		if t, err = s.keyedTable(of.Table, of, "MERGE"); err == nil {
+			s.addPath(t, foundByQuery)
+		}
+	case parse.Update:
+		if t, err = s.keyedTable(of.Table, of, "UPDATE"); err == nil {
+			err = s.addChange(ctx, t, search{Search: of.Search, where: of.Where, sets: of.Set, moves: s.setsKey(t, &of), items: of.Returning})
+		}
 	case parse.Delete:
-		return true, s.explain(ctx, x, of.Table, of, "DELETE", of.Where, of.Search.Beyond != nil)
+		if t, err = s.keyedTable(of.Table, of, "DELETE"); err == nil {
+			err = s.addChange(ctx, t, search{Search: of.Search, where: of.Where, remove: true, items: of.Returning})
+		}
+	default:
+		return false, nil
 	}
-	return false, nil
+	return true, err
 }
 
-// explain adds how a write finds its rows. beyond says that only a query can find them.
-func (s *statement) explain(ctx context.Context, x *read.Explanation, name parse.TableName, of parse.Statement, verb string, where expr.Node, beyond bool) error {
-	if verb == "INSERT" {
-		t, _, err := s.writable(name, of)
-		if err == nil {
-			x.Add("table", "%s", t.QualifiedName())
-		}
-		return err
+const foundByQuery = "rows found by a query, then changed if they are still as it saw them"
+
+// explainer describes a write without running it.
+type explainer struct {
+	*statement
+	pending     *access.Pending
+	explanation *read.Explanation
+}
+
+func (s explainer) addPath(t *catalog.Table, path string) {
+	s.explanation.Add("path", "%s", path)
+	s.explanation.Add("table", "%s", t.QualifiedName())
+}
+
+// addChange adds how an UPDATE or DELETE finds its rows.
+func (s explainer) addChange(ctx context.Context, t *catalog.Table, of search) error {
+	if of.Beyond != nil || of.moves {
+		return s.addSearch(ctx, t, of)
 	}
-	t, err := s.keyedTable(name, of, verb)
+	where, _, err := s.expected(of.where)
+	if err == nil {
+		where, _, err = s.condition(t, where, false)
+	}
+	if needsQuery(err) {
+		return s.addSearch(ctx, t, of)
+	}
 	if err != nil {
 		return err
 	}
-	if !beyond {
-		if where, _, err = s.expected(where); err == nil {
-			where, _, err = s.condition(t, where, false)
-		}
-		if beyond = needsQuery(err); !beyond && err != nil {
-			return err
-		}
-	}
-	if beyond {
-		x.Add("path", "rows found by a query, then changed if they are still as it saw them")
-		x.Add("table", "%s", t.QualifiedName())
-		return nil
-	}
 	for _, path := range read.PathsTo(ctx, s.Catalog(s.Materializer), predicate.Of(t, where, s.Restricted()), where) {
-		x.Path(path, false)
+		s.explanation.Path(path, false)
 	}
 	return nil
+}
+
+// addSearch adds the plan of the query that finds the rows.
+func (s explainer) addSearch(ctx context.Context, t *catalog.Table, of search) error {
+	s.addPath(t, foundByQuery)
+	if uses, err := parse.SequenceUses(s.Text); uses != nil || err != nil {
+		return nil //nolint:nilerr // composing a query with sequence functions has effects
+	}
+	finder := &searcher{statement: s.statement, search: of, table: t}
+	if err := finder.prepare(); err != nil {
+		return err
+	}
+	q := finder.text()
+	plan, err := s.Reads.PlanSearch(ctx, s.Call, parse.Select{Text: q.String(), Internal: q.internal, Bytes: q.bytes})
+	var inner read.Explanation
+	if err == nil {
+		err = s.Reads.Explain(ctx, s.Statement, plan, s.pending, false, &inner)
+	}
+	for _, row := range inner.Table().Rows {
+		s.explanation.Add("search "+row[0].Str(), "%s", row[1].Str())
+	}
+	return explainAggregate(q.located(err))
 }

@@ -84,7 +84,8 @@ func (s *statement) search(ctx context.Context, t *catalog.Table, st search) err
 	return err
 }
 
-func (s *searcher) run(ctx context.Context) error {
+// prepare decides which values the query returns.
+func (s *searcher) prepare() error {
 	s.patch = &patcher{statement: s.statement, table: s.table, keys: s.moves}
 	if s.moves {
 		s.mover = newMover(s.statement, s.table)
@@ -94,7 +95,11 @@ func (s *searcher) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.nameOthers(); err != nil {
+	return s.nameOthers()
+}
+
+func (s *searcher) run(ctx context.Context) error {
+	if err := s.prepare(); err != nil {
 		return err
 	}
 	access := identity.Update
