@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/cow"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/storage/readcache"
 	"kalamlog.dev/kalam/materializer/storage/synccount"
 )
 
@@ -25,7 +26,8 @@ type Backend struct {
 	logger        *slog.Logger
 	db            *pebbledb.DB
 	scheduler     *scheduler
-	closing       chan struct{} // closed as soon as Close is called
+	cache         *readcache.Cache // for cursors; nil if there is too little memory
+	closing       chan struct{}    // closed as soon as Close is called
 
 	failed  chan struct{} // closed once failure is set
 	failing sync.Once
@@ -57,6 +59,9 @@ func (s *partitionSet) has(p storage.PartitionName) bool {
 	return ok
 }
 
+// maxReadCache is small, because the cache also fills with outdated records.
+const maxReadCache = 384 << 20
+
 // Open opens the store in o.Dir, or creates one. It returns an error if it finds damage, for which
 // it does not read the whole store, or if the store has lost writes that an earlier Sync made
 // durable.
@@ -69,6 +74,9 @@ func Open(o Options) (*Backend, error) {
 		closing: make(chan struct{}), failed: make(chan struct{}), readers: newReaders(),
 	}
 	b.beforeDurable = func() error { return b.runHook(o.BeforeDurable) }
+	if share := min(o.CacheBytes/8*3, maxReadCache); share >= readcache.MinBytes {
+		b.cache, o.CacheBytes = readcache.New(share), o.CacheBytes-share
+	}
 	compactions := newScheduler(o.cramped)
 	db, err := openStore(o.Dir, b.storeOptions(o, compactions))
 	if err != nil {
@@ -281,6 +289,9 @@ func (b *Backend) Close() error {
 	case <-b.readers.drain():
 	case <-patience.C:
 		return errors.New("close state store: it is still being read")
+	}
+	if b.cache != nil {
+		b.cache.Close()
 	}
 	if err := b.db.Close(); err != nil {
 		return fmt.Errorf("close state store: %w", err)

@@ -1,6 +1,7 @@
 package pebble
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -216,7 +217,7 @@ func (t *batch) commitLocked() error {
 	t.leave()
 	t.b.busy.add(t.used)
 	t.b.idle.written.Add(int64(t.writes.Len()))
-	if err := t.b.db.Apply(t.writes, pebbledb.NoSync); err != nil {
+	if err := t.apply(); err != nil {
 		return fmt.Errorf("commit batch: %w", err)
 	}
 	if len(t.set) > 0 {
@@ -231,6 +232,37 @@ func (t *batch) commitLocked() error {
 		t.b.partitions.Store(next)
 	}
 	return nil
+}
+
+func (t *batch) apply() error {
+	apply := func() error { return t.b.db.Apply(t.writes, pebbledb.NoSync) }
+	if t.b.cache == nil {
+		return apply()
+	}
+	return t.b.cache.Commit(t.written, apply)
+}
+
+// stampedWrites is the size of a batch above which it invalidates its partitions as a whole.
+const stampedWrites = 2048
+
+// written reports the writes to readcache.Cache.Commit.
+func (t *batch) written(invalidate func(partition, key []byte)) {
+	for r := t.writes.Reader(); len(t.set) == 0 && t.writes.Count() <= stampedWrites; {
+		_, stored, _, ok, err := r.Next()
+		if err != nil {
+			break
+		} else if !ok {
+			return
+		}
+		partition, key, _ := bytes.Cut(stored, []byte{0})
+		invalidate(partition, key)
+	}
+	for p := range t.set {
+		invalidate([]byte(p), nil)
+	}
+	for p := range t.used {
+		invalidate([]byte(p), nil)
+	}
 }
 
 // Discard implements storage.Batch.

@@ -19,7 +19,12 @@ type cursor struct {
 }
 
 // Cursor implements storage.CursorSource.
-func (s *snapshot) Cursor() storage.Snapshot { return &cursor{snapshot: s} }
+func (s *snapshot) Cursor() storage.Snapshot {
+	if s.cache == nil {
+		return &cursor{snapshot: s}
+	}
+	return s.cache.Over(&cursor{snapshot: s}, s.version)
+}
 
 func (c *cursor) Scan(p storage.PartitionName, r storage.Range) iter.Seq2[storage.Entry, error] {
 	return func(yield func(storage.Entry, error) bool) {

@@ -21,8 +21,8 @@ type Options struct {
 	// they wait while less than half of this is left. The default is 0.
 	MinFreeBytes int64
 
-	// CacheBytes is the size of the cache of uncompressed blocks, which fills as blocks are read.
-	// The cache also uses the memory that memtables leave free. The default is 16 MiB.
+	// CacheBytes is the size of the caches of uncompressed blocks and, from 128 MiB on, of rows.
+	// The former also uses the memory that memtables leave free. The default is 16 MiB.
 	CacheBytes int64
 
 	// MemtableBytes is the size of a memtable, which holds writes in memory until they go to a

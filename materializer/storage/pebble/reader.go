@@ -11,6 +11,7 @@ import (
 	pebbledb "github.com/cockroachdb/pebble/v2"
 
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/storage/readcache"
 )
 
 var _ storage.ManyReader = (*Backend)(nil)
@@ -109,6 +110,8 @@ type snapshot struct {
 	of         *pebbledb.Snapshot
 	partitions *partitionSet
 	readers    *readers
+	cache      *readcache.Cache
+	version    uint64 // of cache
 
 	mu     sync.RWMutex // Close holds it for writing
 	closed bool
@@ -122,7 +125,12 @@ func (b *Backend) Snapshot() (storage.Snapshot, error) {
 		return nil, storage.ErrClosed
 	}
 	b.readers.enter()
-	return &snapshot{of: b.db.NewSnapshot(), partitions: b.partitions.Load(), readers: b.readers}, nil
+	s := &snapshot{partitions: b.partitions.Load(), readers: b.readers, cache: b.cache}
+	if b.cache != nil {
+		s.version = b.cache.Version()
+	}
+	s.of = b.db.NewSnapshot()
+	return s, nil
 }
 
 func (s *snapshot) Value(p storage.PartitionName, key []byte) ([]byte, error) {
