@@ -1,7 +1,6 @@
 package materializer
 
 import (
-	"bytes"
 	"fmt"
 	"iter"
 
@@ -39,9 +38,25 @@ func (v *View) Entries(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r
 	}
 }
 
+// Run returns the first n of Entries, or fewer. All partitions share the entries of a key.
+func (v *View) Run(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r storage.Range, n int) (storage.Run, error) {
+	if t.IsNew() {
+		return storage.Run{}, nil
+	}
+	g := v.groupOf(log.Partition{Table: t.ID, ID: p})
+	run, err := storage.ReadRun(g.snapshot, entriesOf(t, ix, p), r, n)
+	if err != nil && !g.catalog.AwaitsDefinition(t, err) {
+		return storage.Run{}, explain(t, err)
+	}
+	return run, nil
+}
+
 func entriesOf(t *catalog.Table, ix *catalog.Index, p log.PartitionID) storage.PartitionName {
 	if ix == nil {
 		return t.StatePartition(p)
+	}
+	if t.KeyByID(ix.ID) != nil {
+		return statekey.Key(t.ID, ix.ID)
 	}
 	for _, plan := range t.IndexPlans() {
 		if plan.ID == ix.ID {
@@ -86,23 +101,14 @@ func (v *View) ScanIndex(t *catalog.Table, ix *catalog.Index, p log.PartitionID,
 	}
 }
 
-// ScanKey is like ScanIndex for the entries of a key, which all partitions share. It calls each until
-// that returns false.
-func (v *View) ScanKey(t *catalog.Table, ix *catalog.Index, r storage.Range, covering bool, each func(IndexedRow, log.PartitionID) bool) error {
-	for e, err := range v.groupOf(log.Partition{Table: t.ID}).scan(t, statekey.Key(t.ID, ix.ID), r) {
-		if err != nil {
-			return explain(t, err)
-		}
-		at := t.Holder(e.Value)
-		found := IndexedRow{KeyedRow: KeyedRow{Key: []byte(at.Key)}, Entry: bytes.Clone(e.Key), Cut: len(e.Key) >= catalog.MaxIndexedText}
-		if !covering || found.Cut {
-			found.KeyedRow, err = v.Row(t, at.Partition.ID, found.Key)
-		}
-		if err != nil || !each(found, at.Partition.ID) {
-			return err
-		}
+// HolderOf is RowOf for an entry of a key. It also returns the partition of the row.
+func (v *View) HolderOf(t *catalog.Table, e storage.Entry, covering bool) (r IndexedRow, _ log.PartitionID, err error) {
+	at := t.Holder(e.Value)
+	r.Key, r.Entry, r.Cut = []byte(at.Key), e.Key, len(e.Key) >= catalog.MaxIndexedText
+	if !covering || r.Cut {
+		r.KeyedRow, err = v.Row(t, at.Partition.ID, r.Key)
 	}
-	return nil
+	return r, at.Partition.ID, err
 }
 
 // HasKey implements catalog.StoredKeys.
@@ -125,11 +131,8 @@ func (m *Materializer) HasKey(of catalog.TableKey, value catalog.KeyValue) (foun
 		return false, nil
 	}
 	entries := storage.Range{Start: value.Prefix, End: storage.After(value.Prefix)}
-	err = v.ScanKey(t, &catalog.Index{ID: of.Key.ID}, entries, true, func(IndexedRow, log.PartitionID) bool {
-		found = true
-		return false
-	})
-	return found, err
+	run, err := v.Run(t, &catalog.Index{ID: of.Key.ID}, 0, entries, 1)
+	return len(run.Packed) > 0, err
 }
 
 // Keys yields the keys of a partition of t and the size of their rows, from a key on.

@@ -11,75 +11,79 @@ import (
 
 // A head reads ahead in batches of growing size, so that no scan stays open while another one runs.
 const (
-	firstBatch    = 16
-	maxBatch      = 1024
-	maxBatchBytes = 256 << 10
+	firstBatch = 96
+	maxBatch   = 1024
 )
 
 // head holds the next entries of a range in one partition.
 type head struct {
 	partition log.PartitionID
 	rest      storage.Range
-	more      bool // rest may have entries
 	batch     int
-	entries   []storage.Entry
+	run       storage.Run
+	entry     storage.Entry
+	ready     bool // entry is the next one
 }
 
-func (h *head) fill(p *Path, v *materializer.View) error {
-	var chunk []byte
-	size := 0
-	h.more = false
-	for e, err := range v.Entries(p.Table, p.Index, h.partition, h.rest) {
-		if err != nil {
-			return err
+// advance makes the head ready, unless its range has ended.
+func (h *head) advance(p *Path, v *materializer.View) (err error) {
+	if len(h.run.Packed) == 0 && h.run.More {
+		switch {
+		case h.entry.Key == nil:
+		case h.rest.Reverse:
+			h.rest.End = h.entry.Key
+		default:
+			h.rest.Start = slices.Concat(h.entry.Key, []byte{0})
 		}
-		if cap(h.entries) == 0 {
-			h.entries = make([]storage.Entry, 0, min(h.batch, firstBatch/2))
-		}
-		chunk, e = e.CopyTo(chunk)
-		h.entries, size = append(h.entries, e), size+len(e.Key)+len(e.Value)
-		if len(h.entries) < h.batch && size < maxBatchBytes {
-			continue
-		}
-		h.more, h.batch = true, min(4*h.batch, maxBatch)
-		if h.rest.Reverse {
-			h.rest.End = e.Key
-		} else {
-			h.rest.Start = append(slices.Clip(e.Key), 0)
-		}
-		break
+		h.run, err = v.Run(p.Table, p.Index, h.partition, h.rest, h.batch)
+		h.batch = min(4*h.batch, maxBatch)
 	}
-	return nil
+	if len(h.run.Packed) > 0 {
+		h.entry, h.ready = h.run.Next(), true
+	}
+	return err
+}
+
+// isShared reports whether all partitions share the entries, as those of a unique or foreign key.
+func (p *Path) isShared() bool { return p.Index != nil && p.Table.KeyByID(p.Index.ID) != nil }
+
+// appendHeads appends the heads at the start of a range.
+func (p *Path) appendHeads(heads []head, r storage.Range) []head {
+	partitions := p.Partitions
+	if p.isShared() {
+		partitions = []log.PartitionID{0}
+	}
+	for _, partition := range partitions {
+		h := head{partition: partition, rest: r, run: storage.Run{More: true}, batch: firstBatch}
+		if p.Wanted > 0 {
+			h.batch = min(p.Wanted, 2*p.Wanted/len(partitions)+2, maxBatch)
+		}
+		heads = append(heads, h)
+	}
+	return heads
 }
 
 // merge yields the rows of a range in its order over all partitions, and reports whether more may be
 // yielded. It reads a row of an index only when its entry is the next one.
 func (p *Path) merge(v *materializer.View, r storage.Range, yield func(Row, error) bool) bool {
-	batch := firstBatch
-	if p.Wanted > 0 {
-		batch = min(p.Wanted, 2*p.Wanted/len(p.Partitions)+2, maxBatch)
-	}
-	heads := make([]head, 0, 4)
-	for _, partition := range p.Partitions {
-		heads = append(heads, head{partition: partition, rest: r, more: true, batch: batch})
-	}
+	heads, shared := p.appendHeads(make([]head, 0, 4), r), p.isShared()
 	for {
+		var row Row
 		first, err := p.first(v, heads)
-		if err != nil {
-			yield(Row{}, err)
-			return false
-		}
-		if first == nil {
+		switch {
+		case err != nil:
+		case first == nil:
 			return true
+		case shared:
+			row.IndexedRow, row.Partition, err = v.HolderOf(p.Table, first.entry, p.Covering)
+		default:
+			row.Partition = first.partition
+			row.IndexedRow, err = v.RowOf(p.Table, p.Index, first.partition, first.entry, p.Covering)
 		}
-		row, err := v.RowOf(p.Table, p.Index, first.partition, first.entries[0], p.Covering)
-		first.entries = first.entries[1:]
-		if err == nil && p.isForeign(&row) {
-			continue
-		}
-		if !yield(Row{row, first.partition}, err) || err != nil {
+		if (err != nil || !p.isForeign(&row.IndexedRow)) && !yield(row, err) || err != nil {
 			return false
 		}
+		first.ready = false
 	}
 }
 
@@ -87,12 +91,12 @@ func (p *Path) merge(v *materializer.View, r storage.Range, yield func(Row, erro
 func (p *Path) first(v *materializer.View, heads []head) (first *head, _ error) {
 	for i := range heads {
 		h := &heads[i]
-		if len(h.entries) == 0 && h.more {
-			if err := h.fill(p, v); err != nil {
+		if !h.ready {
+			if err := h.advance(p, v); err != nil {
 				return nil, err
 			}
 		}
-		if len(h.entries) > 0 && (first == nil || bytes.Compare(h.entries[0].Key, first.entries[0].Key) > 0 == h.rest.Reverse) {
+		if h.ready && (first == nil || bytes.Compare(h.entry.Key, first.entry.Key) > 0 == h.rest.Reverse) {
 			first = h
 		}
 	}

@@ -26,12 +26,9 @@ func (p *Path) Rows(v *materializer.View, sorted bool) Rows {
 	if p.Keys != nil {
 		return p.byKey(v)
 	}
-	if p.Index != nil && p.Table.KeyByID(p.Index.ID) != nil {
-		return p.byConstraint(v)
-	}
 	return func(yield func(Row, error) bool) {
 		for _, r := range p.Ranges {
-			if sorted && len(p.Partitions) > 1 {
+			if sorted || p.isShared() {
 				if !p.merge(v, r, yield) {
 					return
 				}
@@ -64,21 +61,6 @@ func (p *Path) byKey(v *materializer.View) Rows {
 				continue
 			}
 			if !yield(Row{materializer.IndexedRow{KeyedRow: row}, partition}, err) || err != nil {
-				return
-			}
-		}
-	}
-}
-
-// byConstraint reads the entries of a unique constraint or foreign key once for all partitions.
-func (p *Path) byConstraint(v *materializer.View) Rows {
-	return func(yield func(Row, error) bool) {
-		for i, more := 0, true; more && i < len(p.Ranges); i++ {
-			if err := v.ScanKey(p.Table, p.Index, p.Ranges[i], p.Covering, func(row materializer.IndexedRow, partition log.PartitionID) bool {
-				more = p.isForeign(&row) || yield(Row{row, partition}, nil)
-				return more
-			}); err != nil {
-				yield(Row{}, err)
 				return
 			}
 		}

@@ -54,6 +54,21 @@ type Result struct {
 	Position log.Position // zero if no table was read
 	Read     int          // rows and index entries
 	Path     string       // see call.Usage
+
+	buffer *[]expr.Value
+}
+
+var spareValues = sync.Pool{New: func() any { return new([]expr.Value) }}
+
+// Release lets later executions reuse Values. Calling it is optional.
+func (r *Result) Release() {
+	const most = 4096
+	if r.buffer != nil && cap(r.Values) <= most {
+		clear(r.Values)
+		*r.buffer = r.Values[:0]
+		spareValues.Put(r.buffer)
+	}
+	r.Values, r.buffer = nil, nil
 }
 
 // Fallback is the reason why DuckDB should run a query. It may depend on hidden rows.
@@ -147,6 +162,8 @@ func (p *Program) Attempt(ctx context.Context, e Env) (Result, error) {
 	x, err := p.start(ctx, e)
 	defer p.finish(x)
 	if err == nil {
+		x.result.buffer, _ = spareValues.Get().(*[]expr.Value)
+		x.result.Values = *x.result.buffer
 		err = x.tree.root.op.run(x, x.output)
 	}
 	return x.result, err

@@ -7,6 +7,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/plan"
@@ -47,17 +49,16 @@ func (s *scan) run(x *run, emit func() error) error {
 		}
 		return err
 	}
+	if key := s.routes[0].key; key != nil && len(s.routes) == 1 && !x.Changes.Has(s.Table) {
+		return s.readKey(x, key, emit)
+	}
 	var seen map[string]bool
 	if len(s.routes) > 1 {
 		seen = map[string]bool{}
 	}
 	for i := range s.routes {
 		path, err := s.routes[i].path(x, s.Scan)
-		switch {
-		case path == nil:
-		case s.alone && x.View == nil && !x.Changes.Has(s.Table):
-			err = s.readOne(x, path.Keys[0], emit)
-		default:
+		if path != nil {
 			err = s.read(x, path, seen, emit)
 		}
 		if err != nil {
@@ -94,7 +95,7 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 			return err
 		case row.Cut && len(s.routes[0].order) > 0:
 			return errTruncated
-		case seen[string(row.Key)]:
+		case seen != nil && seen[string(row.Key)]:
 			continue
 		case seen != nil:
 			seen[string(row.Key)] = true
@@ -106,23 +107,43 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 	return nil
 }
 
-// readOne reads a key without a snapshot, which would cost more than the read.
-func (s *scan) readOne(x *run, key []expr.Value, emit func() error) error {
+// readKey reads one row that the transaction has not changed.
+func (s *scan) readKey(x *run, parts []*plan.Scalar, emit func() error) error {
+	key := make([]expr.Value, 0, 4)
+	for _, part := range parts {
+		v, err := x.eval(part)
+		if v.IsNull() {
+			return err
+		}
+		key = append(key, v)
+	}
 	partition, raw, err := access.AddressOf(s.Table, key)
 	if err != nil {
 		return err
 	}
 	row := access.Row{Partition: partition}
-	row.KeyedRow, x.result.Position, err = x.State.Row(s.Table, partition, raw)
-	switch {
-	case x.State.Catalog().Version() != x.Catalog:
-		return errChanged
-	case problem.Is(err, problem.KeyNotFound):
-		return nil
-	case err != nil:
-		return err
+	row.KeyedRow, err = s.fetch(x, partition, raw)
+	if err == nil {
+		err = s.yield(x, nil, &row, emit)
+	} else if problem.Is(err, problem.KeyNotFound) {
+		err = nil
 	}
-	return s.yield(x, nil, &row, emit)
+	return cmp.Or(err, x.step(stepsPerSeek))
+}
+
+func (s *scan) fetch(x *run, partition log.PartitionID, key []byte) (row materializer.KeyedRow, err error) {
+	if s.alone && x.View == nil { // a snapshot would cost more than the read
+		row, x.result.Position, err = x.State.Row(s.Table, partition, key)
+		if x.State.Catalog().Version() != x.Catalog {
+			err = errChanged
+		}
+		return row, err
+	}
+	v, err := x.view()
+	if err != nil {
+		return row, err
+	}
+	return v.Row(s.Table, partition, key)
 }
 
 func (s *scan) yield(x *run, path *access.Path, row *access.Row, emit func() error) error {

@@ -31,6 +31,7 @@ var errNoSnapshot = fallback("the state does not have the snapshot of the transa
 // is nil, DuckDB has to answer the query, and nothing was sent yet.
 func (e *Engine) FromState(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) (path string, err error) {
 	var r shortRead
+	defer r.Release()
 	err = e.runShort(ctx, st.Call, p, changes, &r)
 	st.Usage.Read(r.Path, int64(r.Read))
 	if why, ok := errors.AsType[*exec.Fallback](err); ok {

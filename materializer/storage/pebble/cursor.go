@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"sync"
 
 	pebbledb "github.com/cockroachdb/pebble/v2"
 
@@ -37,6 +38,25 @@ func (c *cursor) Scan(p storage.PartitionName, r storage.Range) iter.Seq2[storag
 			yield(storage.Entry{}, err)
 		}
 	}
+}
+
+var spareRuns = sync.Pool{New: func() any { return new(storage.Run) }}
+
+// Run implements storage.RunReader.
+func (c *cursor) Run(p storage.PartitionName, r storage.Range, n int) (storage.Run, error) {
+	it, err := c.take(p, r)
+	if it == nil {
+		return storage.Run{}, err
+	}
+	defer c.release(it)
+	run, _ := spareRuns.Get().(*storage.Run)
+	defer spareRuns.Put(run)
+	*run = storage.Run{Packed: run.Packed[:0]}
+	err = yieldAll(it, len(p)+1, r.Reverse, func(e storage.Entry, _ error) bool {
+		n--
+		return run.Add(e, n)
+	})
+	return storage.Run{Packed: bytes.Clone(run.Packed), More: run.More}, err
 }
 
 // take returns an iterator over a range, or nil if the range is empty.

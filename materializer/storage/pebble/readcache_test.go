@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,17 +20,10 @@ func cacheKey(r *rand.Rand) []byte {
 
 // randomRead returns a function that reads a value and the first entries of a range.
 func randomRead(r *rand.Rand) func(storage.Reader) string {
-	key, wanted := cacheKey(r), 1+r.IntN(8)
+	key, wanted := cacheKey(r), 1+7*r.IntN(2)
 	span := storage.Range{Start: key, End: [][]byte{nil, storage.After(key), cacheKey(r)}[r.IntN(3)], Reverse: r.IntN(2) == 0}
 	return func(from storage.Reader) string {
-		all := []string{fmt.Sprint(from.Value("p", key))}
-		for e, err := range from.Scan("p", span) {
-			all = append(all, fmt.Sprint(e, err))
-			if len(all) > wanted {
-				break
-			}
-		}
-		return strings.Join(all, "\n")
+		return fmt.Sprintln(from.Value("p", key)) + fmt.Sprint(storage.ReadRun(from, "p", span, wanted))
 	}
 }
 
@@ -71,6 +63,7 @@ func TestCursorsShowTheirSnapshots(t *testing.T) {
 			for range 100 {
 				s, _ := b.Snapshot()
 				c := b.cache.Over(countedReads{s, &cached}, s.(*snapshot).version)
+				plain := &cursor{snapshot: s.(*snapshot)}
 				for range 100 {
 					if r.IntN(60) == 0 {
 						writing.Lock()
@@ -80,11 +73,11 @@ func TestCursorsShowTheirSnapshots(t *testing.T) {
 						writing.Unlock()
 					}
 					read := randomRead(r)
-					if got, want := read(c), read(countedReads{s, &direct}); got != want {
+					if got, want := read(c), read(countedReads{s, &direct}); got != want || read(plain) != want {
 						t.Errorf("got\n%s\nwant\n%s", got, want)
 					}
 				}
-				_ = c.Close()
+				_, _ = plain.Close(), c.Close()
 			}
 		})
 	}

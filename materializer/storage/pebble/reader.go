@@ -185,8 +185,7 @@ func value(from source, set *partitionSet, p storage.PartitionName, key []byte) 
 	if !set.has(p) {
 		return nil, fmt.Errorf("read %q: %w", p, storage.ErrNoPartition)
 	}
-	var space [128]byte
-	found, closer, err := from.Get(appendKey(space[:0], p, key))
+	found, closer, err := from.Get(appendKey(make([]byte, 0, len(p)+1+len(key)), p, key))
 	if errors.Is(err, pebbledb.ErrNotFound) {
 		return nil, storage.ErrNotFound
 	}

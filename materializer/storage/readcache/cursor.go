@@ -1,16 +1,15 @@
 package readcache
 
 import (
+	"bytes"
 	"encoding/binary"
-	"iter"
-	"slices"
 	"sync"
 
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// A record is a version of 8 bytes, followed by a value or by the first entries of a range. The entries
-// follow a byte that is 1 if there are no others. Each key and value of them follows its length.
+// A record is a version of 8 bytes, followed by a value or by a storage.Run. The last byte of a run
+// is 1 if its range may have more entries.
 const (
 	versionBytes   = 8
 	maxRecordBytes = 8 << 10
@@ -21,7 +20,6 @@ type cursor struct {
 	storage.Snapshot
 	cache   *Cache
 	version uint64
-	chunk   []byte // for the values that it returns
 }
 
 // Over returns a cursor that reads s through the cache. version is the result of Version before s
@@ -52,11 +50,6 @@ func appendPart(dst, part []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(part))), part...)
 }
 
-func cutPart(b []byte) (part, rest []byte) {
-	size, n := binary.Uvarint(b)
-	return slices.Clip(b[n:][:size]), b[n:][size:]
-}
-
 // find reads a valid record, or else begins one. The stamp is read last: a newer record may replace
 // the current one at any time.
 func (c *cursor) find(l *lookup, p storage.PartitionName, prefix []byte) (found bool) {
@@ -78,10 +71,8 @@ func (c *cursor) keep(l *lookup, p storage.PartitionName, prefix []byte) {
 func (c *cursor) Value(p storage.PartitionName, key []byte) ([]byte, error) {
 	l := newLookup(p, valueRecord, key)
 	defer lookups.Put(l)
-	if c.find(l, p, key) && len(l.record) > versionBytes {
-		var e storage.Entry
-		c.chunk, e = storage.Entry{Value: l.record[versionBytes:]}.CopyTo(c.chunk)
-		return e.Value, nil
+	if c.find(l, p, key) {
+		return bytes.Clone(l.record[versionBytes:]), nil
 	}
 	value, err := c.Snapshot.Value(p, key)
 	if err == nil && len(value) <= maxRecordBytes {
@@ -91,62 +82,30 @@ func (c *cursor) Value(p storage.PartitionName, key []byte) ([]byte, error) {
 	return value, err
 }
 
-func (c *cursor) Scan(p storage.PartitionName, r storage.Range) iter.Seq2[storage.Entry, error] {
-	return func(yield func(storage.Entry, error) bool) { c.scan(p, r, yield) }
-}
-
-func (c *cursor) scan(p storage.PartitionName, r storage.Range, yield func(storage.Entry, error) bool) {
+// Run implements storage.RunReader.
+func (c *cursor) Run(p storage.PartitionName, r storage.Range, n int) (storage.Run, error) {
 	kind, prefix := byte(forwardRecord), sharedPrefix(r)
 	if r.Reverse {
 		kind = reverseRecord
 	}
 	l := newLookup(p, kind, r.Start)
 	defer lookups.Put(l)
+	l.name = binary.AppendUvarint(l.name, uint64(n))
 	if r.End != nil {
 		l.name = appendPart(l.name, r.End)
 	}
-	if !c.find(l, p, prefix) {
-		l.record = append(l.record, 0)
+	if c.find(l, p, prefix) {
+		last := len(l.record) - 1
+		return storage.Run{Packed: bytes.Clone(l.record[versionBytes:last]), More: l.record[last] == 1}, nil
 	}
-	if rest, more := l.replay(r, yield); more && l.extend(c.Snapshot.Scan(p, rest), yield) {
+	run, err := storage.ReadRun(c.Snapshot, p, r, n)
+	if err == nil && len(run.Packed) <= maxRecordBytes {
+		var more byte
+		if run.More {
+			more = 1
+		}
+		l.record = append(append(l.record, run.Packed...), more)
 		c.keep(l, p, prefix)
 	}
-}
-
-// replay yields the recorded entries of r. more tells that those in rest are needed too.
-func (l *lookup) replay(r storage.Range, yield func(storage.Entry, error) bool) (rest storage.Range, more bool) {
-	var e storage.Entry
-	for entries := l.record[versionBytes+1:]; len(entries) > 0; {
-		e.Key, entries = cutPart(entries)
-		e.Value, entries = cutPart(entries)
-		if !yield(e, nil) {
-			return r, false
-		}
-	}
-	switch {
-	case l.record[versionBytes] == 1:
-		return r, false
-	case e.Key == nil:
-	case r.Reverse:
-		r.End = e.Key
-	default:
-		r.Start = slices.Concat(e.Key, []byte{0})
-	}
-	return r, true
-}
-
-// extend yields and records further entries. It reports whether the record has all that were read.
-func (l *lookup) extend(entries iter.Seq2[storage.Entry, error], yield func(storage.Entry, error) bool) bool {
-	whole := true
-	for e, err := range entries {
-		whole = whole && err == nil && len(l.record)+len(e.Key)+len(e.Value) <= maxRecordBytes
-		if whole {
-			l.record = appendPart(appendPart(l.record, e.Key), e.Value)
-		}
-		if !yield(e, err) {
-			return whole
-		}
-	}
-	l.record[versionBytes] = 1
-	return whole
+	return run, err
 }
