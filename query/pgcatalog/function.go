@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // evaluator computes a function. It returns nil for NULL, []string for an array, [][]any for the rows
@@ -86,22 +87,26 @@ func (v *View) Functions(name string) []pgfunc.Signature {
 	}), templates()[name]...)
 }
 
-func hostCall(declaration string, args ...string) string {
-	return duck.HostFunction + "(" + literal(declaration) + ", ARRAY[" + strings.Join(args, ", ") + "])"
+func hostCall(declaration string, args ...*sqltree.Node) *sqltree.Node {
+	return sqltree.Call.With(duck.HostFunction, sqltree.String.With(declaration), sqltree.Array.With("", args...))
 }
 
 func (f *function) emit(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result, _ error) {
-	call := hostCall(f.declaration, each(c.Args, func(x pgfunc.Expr) string {
-		return "CAST(" + either(x.Type.IsArray(), "to_json("+x.SQL+")", x.SQL) + " AS TEXT)"
+	call := hostCall(f.declaration, each(c.Args, func(x pgfunc.Expr) *sqltree.Node {
+		return sqltree.Fill(either(x.Type.IsArray(), "CAST(to_json($1) AS TEXT)", "CAST($1 AS TEXT)"), x.Node)
 	})...)
+	extract := func(path string) *sqltree.Node {
+		return sqltree.Call.With("json_extract_string", call, sqltree.String.With(path))
+	}
 	for i, column := range f.set {
-		list := fmt.Sprintf("CAST(json_extract_string(%s, '$[*][%d]') AS %s[])", call, i, column.Type.Held)
+		list := sqltree.Cast.With(column.Type.Held.String()+"[]", extract(fmt.Sprintf("$[*][%d]", i)))
 		r.Kind, r.Set = pgfunc.SetReturning, append(r.Set, pgfunc.SetColumn{Column: pgvalue.Column{Name: column.Name, Type: column.Type}, List: list})
 	}
-	if r.SQL = call; f.result.IsArray() {
-		r.SQL = "json_extract_string(" + call + ", '$[*]')"
+	r.Node = call
+	if f.result.IsArray() {
+		r.Node = extract("$[*]")
 	} else if f.set == nil && f.result.Held.Kind != expr.Text {
-		r.SQL = "CAST(" + call + " AS " + f.result.Held.String() + ")"
+		r.Node = sqltree.Cast.With(f.result.Held.String(), call)
 	}
 	return r, nil
 }

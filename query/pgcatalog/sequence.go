@@ -3,6 +3,7 @@ package pgcatalog
 import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func sequenceColumns() []Column {
@@ -11,7 +12,8 @@ func sequenceColumns() []Column {
 
 func sequenceRelation(namespace, name string) *Relation {
 	state := func(part, typ string) string {
-		return "CAST(" + hostCall("pg_sequence_state(text, text, text) text", literal(namespace), literal(name), literal(part)) + " AS " + typ + ") AS " + part
+		call := hostCall("pg_sequence_state(text, text, text) text", sqltree.String.With(namespace), sqltree.String.With(name), sqltree.String.With(part))
+		return sqltree.Cast.With(typ, call).String() + " AS " + part
 	}
 	query := "(SELECT " + state("last_value", "BIGINT") + ", CAST(0 AS BIGINT) AS log_cnt, " + state("is_called", "BOOLEAN") + ")"
 	return &Relation{Namespace: namespace, Name: name, Query: query, Columns: sequenceColumns()}

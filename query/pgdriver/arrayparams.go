@@ -5,8 +5,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/session"
 )
 
 // fitArrays translates a statement again if an array parameter has other dimensions than st assumes.
@@ -26,13 +24,5 @@ func (p *processor) fitArrays(piece parse.Piece, st *translation) (*translation,
 	}
 	o := p.withStatementTime(p.options(p.visibleCatalog()), piece)
 	o.Params = types
-	fitted, err := pgsql.Translate(piece.Text(), o)
-	if err != nil {
-		return nil, err
-	}
-	pieces, err := parse.Split(fitted.SQL)
-	if err != nil {
-		return nil, session.Unnumbered(err)
-	}
-	return &translation{Statement: fitted, piece: pieces[0], columns: postgresColumns(fitted.Columns)}, nil
+	return newTranslation(piece.Text(), o)
 }

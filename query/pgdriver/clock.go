@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // withStatementTime makes statement_timestamp a constant in a transaction, where it differs from now.
@@ -24,7 +25,7 @@ func (p *processor) withStatementTime(o pgsql.Options, piece parse.Piece) pgsql.
 		if p.volatile = true; p.Definitions == nil {
 			return nil
 		}
-		return []pgfunc.Signature{{Declaration: name + "() timestamptz", Template: "CAST('" + now.String() + "' AS TIMESTAMPTZ)"}}
+		return constantFunction(name+"() timestamptz", sqltree.Cast.With("TIMESTAMPTZ", sqltree.String.With(now.String())))
 	}
 	return o
 }

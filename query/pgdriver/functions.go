@@ -5,9 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 const currentSetting = "current_setting(text, bool?) text"
@@ -28,33 +27,48 @@ func (p *processor) functions(name string) []pgfunc.Signature {
 		return []pgfunc.Signature{{Declaration: currentSetting, Emit: p.inlineSetting}}
 	case "pg_backend_pid":
 		p.inline(name)
-		return []pgfunc.Signature{{Declaration: "pg_backend_pid() int4", Template: fmt.Sprintf("CAST(%d AS INTEGER)", p.Local.ProcessID)}}
+		return constantFunction("pg_backend_pid() int4", sqltree.Cast.With("INTEGER", sqltree.Int(p.Local.ProcessID)))
 	}
 	return nil
 }
 
-var plainParam = regexp.MustCompile(`^(?:CAST\()*\$(\d+)(?: AS (?:TEXT|VARCHAR|BOOLEAN)\))*$`)
+func constantFunction(declaration string, value *sqltree.Node) []pgfunc.Signature {
+	return []pgfunc.Signature{{Declaration: declaration, Emit: func(*pgfunc.Env, pgfunc.Call) (pgfunc.Result, error) {
+		return pgfunc.Result{Expr: pgfunc.Expr{Node: value}}, nil
+	}}}
+}
+
+// plainParam returns the number of a parameter that is only cast to text or boolean, or 0.
+func plainParam(n *sqltree.Node) int {
+	for n.Is(sqltree.Cast) && (n.Text == "TEXT" || n.Text == "BOOLEAN") {
+		n = n.Args[0]
+	}
+	return n.ParamNumber()
+}
 
 // inlineSetting translates current_setting to its value.
 func (p *processor) inlineSetting(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result, err error) {
+	r.Node = sqltree.Cast.With("TEXT", sqltree.Null)
 	args := make([]expr.Value, len(c.Args))
 	for i, x := range c.Args {
-		switch m := plainParam.FindStringSubmatch(x.SQL); {
+		switch number := plainParam(x.Node); {
 		case x.Constant != nil:
 			args[i], err = p.style().ParseText(*x.Constant, x.Type)
-		case m != nil:
-			number, _ := strconv.Atoi(m[1]) // the analyzer has checked it
+		case number > 0:
 			args[i], err = p.style().Convert(p.constantParam(number), x.Type)
 		case !x.Null:
 			err = problem.New(problem.Unsupported, "current_setting needs constants or parameters, unless it is a whole item of the outermost select list")
 		}
-		if r.SQL = "CAST(NULL AS TEXT)"; err != nil || args[i].IsNull() {
+		if err != nil || args[i].IsNull() {
 			return r, err
 		}
 	}
 	p.inline(strings.ToLower(args[0].Str()))
 	v, err := p.currentSetting(args)
-	if r.SQL = "CAST(" + expr.SQL(expr.Literal{Value: v}) + " AS TEXT)"; p.Describe { // it may be set before the statement runs
+	if !v.IsNull() {
+		r.Node = sqltree.Cast.With("TEXT", sqltree.String.With(v.Str()))
+	}
+	if p.Describe { // it may be set before the statement runs
 		err = nil
 	}
 	return r, err

@@ -72,7 +72,7 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 		}
 	}
 	c := *p.Call
-	c.Host, c.Translated, c.Unscaled, c.Chars = p.host, true, st.Unscaled, st.Chars
+	c.Host, c.Translated, c.Built, c.Unscaled, c.Chars = p.host, true, st.built, st.Unscaled, st.Chars
 	if st.Analyzed {
 		c.Defaults = p.localDefaults()
 	}
@@ -103,7 +103,7 @@ func (p *processor) runTranslated(ctx context.Context, c *call.Call, st *transla
 		return err
 	}
 	err := p.disclose(p.driver.Execute(ctx, c, st.piece, p.terms, out))
-	if q := problem.As(err); q != nil && q.Reason == problem.UnexpectedToken && strings.HasPrefix(q.Subject, pgfunc.LambdaItem) {
+	if q := problem.As(err); q != nil && q.Reason == problem.UnexpectedToken && strings.HasPrefix(q.Subject, pgfunc.LambdaItem.Text) {
 		return problem.New(problem.Unsupported, "this subquery or operation on the elements of an array is supported only in a query").Because(err)
 	}
 	if q := problem.As(err); q != nil && q.Position > 0 && st.Analyzed {

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // translation is a statement in PostgreSQL's dialect that is ready to run.
@@ -22,10 +23,31 @@ type translation struct {
 	*pgsql.Statement
 	source    []parse.Piece // the text under which it is cached
 	piece     parse.Piece
+	built     *parse.Built // of a query
 	columns   []result.Column
 	declared  []uint32
 	style     pgvalue.Style // of its literals
 	constants []constantParam
+}
+
+// newTranslation translates a statement, and prepares it for the engine.
+func newTranslation(text string, o pgsql.Options) (*translation, error) {
+	st, err := pgsql.Translate(text, o)
+	if err != nil {
+		return nil, err
+	}
+	pieces, err := parse.Split(st.SQL)
+	if err != nil {
+		return nil, session.Unnumbered(err)
+	}
+	t := &translation{Statement: st, columns: postgresColumns(st.Columns)}
+	if len(pieces) > 0 {
+		t.piece = pieces[0].WithNormalForm()
+	}
+	if st.Query != nil {
+		t.built = sqltree.Built(st.Query, t.piece.Text()[st.QueryAt:])
+	}
+	return t, nil
 }
 
 // constantParam is a parameter whose value is part of a translation.
@@ -101,20 +123,11 @@ func (p *processor) translateText(piece parse.Piece, text string) (t *translatio
 	if t = cache.byText[text]; t != nil && t.style == style && t.fits(p) {
 		return t, nil
 	}
-	t = &translation{declared: slices.Clone(p.ParamTypes), style: style}
 	text = strings.Clone(text)
-	t.Statement, err = pgsql.Translate(text, p.withStatementTime(p.options(c), piece))
-	if err != nil {
+	if t, err = newTranslation(text, p.withStatementTime(p.options(c), piece)); err != nil {
 		return nil, err
 	}
-	t.constants = p.constants
-	pieces, err := parse.Split(t.SQL)
-	if err != nil {
-		return nil, session.Unnumbered(err)
-	}
-	if t.columns = postgresColumns(t.Columns); len(pieces) > 0 {
-		t.piece = pieces[0].WithNormalForm()
-	}
+	t.declared, t.style, t.constants = slices.Clone(p.ParamTypes), style, p.constants
 	if size := len(text) + len(t.SQL) + 64*len(t.Params); t.Analyzed && !p.volatile && size < maxTranslationBytes/4 {
 		t.source, _ = parse.SplitVerbatim(text) // piece would keep the whole request in memory
 		for i := range t.source {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func (o *overloadSet) aggregate(names, types, declaration, template string) {
@@ -40,7 +41,7 @@ func aggregateSignatures() []Signature {
 	o.emitAggregate("sum avg", "interval", "(T) T", sumOfIntervals)
 	o.emitAggregate("min max", numberTypes+" oid text bpchar date time timestamp timestamptz interval inet anyarray anyenum", "(T) T",
 		func(e *Env, c Call) (Expr, error) {
-			return Expr{SQL: e.fillTemplate(c.Name+"$($1$)", c), Type: c.Args[0].Type}, nil
+			return Expr{Node: e.fillTemplate(c.Name+"$($1$)", c), Type: c.Args[0].Type}, nil
 		})
 	o.aggregate("bool_and every", "bool", "(T) T", "bool_and$($1$)")
 	o.aggregate("bool_or", "bool", "(T) T", "bool_or$($1$)")
@@ -49,12 +50,12 @@ func aggregateSignatures() []Signature {
 	o.aggregate("array_agg", "", "(anyelement) anyarray", "array_agg$($1$)")
 	o.emitAggregate("string_agg", "text", "(T, T) T", func(e *Env, c Call) (Expr, error) {
 		if c.Args[1].Constant != nil {
-			return Expr{SQL: e.fillTemplate("string_agg$($1, $2$)", c)}, nil
+			return Expr{Node: e.fillTemplate("string_agg$($1, $2$)", c)}, nil
 		}
 		if c.Args[1].Param != nil {
-			return Expr{SQL: e.fillTemplate("string_agg$($1, coalesce($2, '')$)", c)}, nil
+			return Expr{Node: e.fillTemplate("string_agg$($1, coalesce($2, '')$)", c)}, nil
 		}
-		return Expr{SQL: e.fillTemplate("pg_join_pairs(flatten(array_agg$(ARRAY[$2, $1]$)))", c)}, nil
+		return Expr{Node: e.fillTemplate("pg_join_pairs(flatten(array_agg$(ARRAY[$2, $1]$)))", c)}, nil
 	})
 	return o
 }
@@ -63,9 +64,9 @@ func countOf(e *Env, c Call) Expr { return exprOf(pgvalue.Int8, e.fillTemplate("
 
 func exactSum(e *Env, c Call) Expr {
 	from := c.Args[0].Type
-	sum := Expr{SQL: e.fillTemplate("sum$($1$)", c), Type: numericOf(maxDigits, scaleOf(from), isUnscaled(from))}
+	sum := Expr{Node: e.fillTemplate("sum$($1$)", c), Type: numericOf(maxDigits, scaleOf(from), isUnscaled(from))}
 	if isIntegerType(from) {
-		return castAs(sum.SQL, sum.Type)
+		return castAs(sum.Node, sum.Type)
 	}
 	return sum
 }
@@ -107,32 +108,36 @@ func statisticsSignatures() []Signature {
 
 func exactSpread(e *Env, c Call) (Expr, error) {
 	x, err := e.Coerce(c.Args[0], pgvalue.Builtin(pgvalue.Numeric), Implicit)
-	squares, name, correction := c, "stddev", Expr{SQL: "1"}
-	if squares.Args = []Expr{numericProduct(x, x)}; strings.HasPrefix(c.Name, "var") {
+	squares, name, correction := c, "stddev", Expr{Node: sqltree.Int(1)}
+	squares.Args = []Expr{numericProduct(x, x)}
+	if strings.HasPrefix(c.Name, "var") {
 		name = "variance"
 	}
 	if strings.HasSuffix(c.Name, "_pop") {
-		correction.SQL = "0"
+		correction.Node = sqltree.Int(0)
 	}
 	return computeNumeric(name, countOf(e, c), exactSum(e, c), exactSum(e, squares), correction), cmp.Or(err, checkSeveralSums(c))
 }
 
+func checkedFraction(n *sqltree.Node) *sqltree.Node {
+	return sqltree.Fill("pg_float_domain($1, 'percentile')", n)
+}
+
 func orderedSet(_ *Env, c Call) (Expr, error) {
-	order := c.Args[1].SQL + c.Order[0].Direction
-	checked := func(sql string) string { return "pg_float_domain(" + sql + ", 'percentile')" }
-	fraction := checked(c.Args[0].SQL)
-	if c.Order = nil; c.Args[0].Type.IsArray() {
-		fraction = mapElements(c.Args[0], exprOf(pgvalue.Float8, checked(LambdaItem))).SQL
+	fraction := checkedFraction(c.Args[0].Node)
+	if c.Args[0].Type.IsArray() {
+		fraction = mapElements(c.Args[0], exprOf(pgvalue.Float8, checkedFraction(LambdaItem))).Node
 	}
-	return Expr{SQL: c.Name + "(" + fraction + ") WITHIN GROUP (ORDER BY " + order + c.closing()}, nil
+	call, order := sqltree.Aggregate.With(c.Name, sqltree.List.Of(fraction)), sqltree.OrderBy.Of(c.Order[0].Apply(c.Args[1].Node))
+	return Expr{Node: c.withClauses(sqltree.WithinGroup.Of(call, order))}, nil
 }
 
 // percentileInputs replaces the arguments of a percentile with the checked fraction, the list of the
 // sorted values and their number.
-func percentileInputs(e *Env, c Call, fraction string) Call {
-	c.Filter = cmp.Or(c.Filter, "true") + " AND " + c.Args[1].SQL + " IS NOT NULL"
+func percentileInputs(e *Env, c Call, fraction *sqltree.Node) Call {
+	c.Filter = sqltree.Fill("$1 AND $2 IS NOT NULL", cmp.Or(c.Filter, sqltree.True), c.Args[1].Node)
 	list := e.fillTemplate("array_agg$($2$)", c)
-	return Call{Args: []Expr{{SQL: "pg_float_domain(" + fraction + ", 'percentile')"}, {SQL: list}, {SQL: "len(" + list + ")"}}}
+	return Call{Args: []Expr{{Node: checkedFraction(fraction)}, {Node: list}, {Node: sqltree.Call.With("len", list)}}}
 }
 
 // discretePercentile computes the position itself, because DuckDB rounds it differently.
@@ -140,11 +145,11 @@ func discretePercentile(e *Env, c Call) (Expr, error) {
 	const template = "list_extract($2, CASE WHEN $1 = 0 THEN 1 ELSE CAST(ceil($1 * $3) AS BIGINT) END)"
 	fraction, err := c.Args[0], checkRepeats("$1 $1 $2 $2", c)
 	if !fraction.Type.IsArray() {
-		return Expr{SQL: e.fillTemplate(template, percentileInputs(e, c, fraction.SQL))}, err
+		return Expr{Node: e.fillTemplate(template, percentileInputs(e, c, fraction.Node))}, err
 	}
 	inputs := percentileInputs(e, c, LambdaItem)
-	all := mapElements(fraction, Expr{SQL: e.fillTemplate(template, inputs), Type: c.Args[1].Type})
-	return Expr{SQL: "(CASE WHEN " + inputs.Args[2].SQL + " > 0 THEN " + all.SQL + " END)"}, err
+	all := mapElements(fraction, Expr{Node: e.fillTemplate(template, inputs), Type: c.Args[1].Type})
+	return Expr{Node: sqltree.Fill("(CASE WHEN $1 > 0 THEN $2 END)", inputs.Args[2].Node, all.Node)}, err
 }
 
 func intervalPercentile(e *Env, c Call) (Expr, error) {
@@ -155,7 +160,7 @@ func intervalPercentile(e *Env, c Call) (Expr, error) {
 		distance = "pg_interval_add(" + high + ", pg_interval_neg(" + low + "))"
 		template = "pg_interval_add(" + low + ", pg_interval_mul(" + distance + ", " + at + " - floor" + at + "))"
 	)
-	return Expr{SQL: e.fillTemplate(template, percentileInputs(e, c, c.Args[0].SQL))}, checkRepeats(template, c)
+	return Expr{Node: e.fillTemplate(template, percentileInputs(e, c, c.Args[0].Node))}, checkRepeats(template, c)
 }
 
 func windowSignatures() []Signature {

@@ -5,9 +5,12 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
-func infixSQL(l, op, r string) string { return "(" + l + " " + op + " " + r + ")" }
+func infix(l *sqltree.Node, op string, r *sqltree.Node) *sqltree.Node {
+	return sqltree.Group.Of(sqltree.Infix.With(op, l, r))
+}
 
 // overloadSet collects signatures.
 type overloadSet []Signature
@@ -48,8 +51,8 @@ func arithmeticSignatures() []Signature {
 	}
 	o.emit("+ - * /", "numeric", "(T, T) T", binaryArithmetic)
 	o.emit("% mod", integerTypes+" numeric", "(T, T) T", binaryArithmetic)
-	for names, prefix := range map[string]string{"+": "(", "-": "(- ", "@ abs": "abs("} {
-		o.emit(names, numberTypes, "(T) T", func(c Call) Expr { return Expr{SQL: prefix + c.Args[0].SQL + ")", Type: c.Args[0].Type} })
+	for names, template := range map[string]string{"+": "($1)", "-": "(- $1)", "@ abs": "abs($1)"} {
+		o.emit(names, numberTypes, "(T) T", func(c Call) Expr { return Expr{Node: sqltree.Fill(template, c.Args[0].Node), Type: c.Args[0].Type} })
 	}
 	o.template("& |", integerTypes, "(T, T) T", "($1 $n $2)")
 	o.template("#", integerTypes, "(T, T) T", "xor($1, $2)")
@@ -68,37 +71,37 @@ func binaryArithmetic(c Call) Expr {
 	if canCast(t, r.Type, Implicit) {
 		t = r.Type
 	}
-	left, right := heldAs(l, t).SQL, heldAs(r, t).SQL
+	left, right := heldAs(l, t).Node, heldAs(r, t).Node
 	unsafe := r.Constant == nil || slices.Contains([]string{"0", "-0", "-1"}, *r.Constant)
 	switch {
 	case op == "%" && unsafe:
-		return castAs("pg_integer_mod("+left+", "+right+")", t)
+		return castAs(sqltree.Call.With("pg_integer_mod", left, right), t)
 	case op != "/":
 	case unsafe && isIntegerType(t):
-		return castAs("pg_integer_div("+left+", "+right+")", t)
+		return castAs(sqltree.Call.With("pg_integer_div", left, right), t)
 	case unsafe:
-		return castAs("pg_float_div("+left+", "+right+")", t)
+		return castAs(sqltree.Call.With("pg_float_div", left, right), t)
 	case isIntegerType(t):
 		op = "//"
 	}
-	return Expr{SQL: infixSQL(left, op, right), Type: t}
+	return Expr{Node: infix(left, op, right), Type: t}
 }
 
 func mathSignatures() []Signature {
 	var o overloadSet
 	o.emit("round trunc", "numeric", "(T, int4?) T", roundNumeric)
 	o.emit("floor ceil ceiling", "numeric", "(T) T", roundNumeric)
-	o.emit("sign", "numeric", "(T) T", func(c Call) Expr { return castAs("sign("+c.Args[0].SQL+")", numericOf(1, 0, false)) })
+	o.emit("sign", "numeric", "(T) T", func(c Call) Expr { return castAs(sqltree.Call.With("sign", c.Args[0].Node), numericOf(1, 0, false)) })
 	o.emit("sqrt exp ln", "numeric", "(T) T", func(c Call) Expr { return computeNumeric(c.Name, c.Args...) })
 	o.emit("^ pow power", "numeric", "(T, T) T", func(c Call) Expr { return computeNumeric("power", c.Args...) })
 	o.emit("log", "numeric", "(T, T) T", func(c Call) Expr { return computeNumeric("log", c.Args...) })
-	o.emit("log log10", "numeric", "(T) T", func(c Call) Expr { return computeNumeric("log", Expr{SQL: "10"}, c.Args[0]) })
+	o.emit("log log10", "numeric", "(T) T", func(c Call) Expr { return computeNumeric("log", Expr{Node: sqltree.Fill("10")}, c.Args[0]) })
 	o.emit("div", "numeric", "(T, T) T", func(c Call) Expr {
-		return castAs("pg_numeric_quotient("+c.Args[0].plain()+", "+c.Args[1].plain()+", 0, 0)", numericOf(maxDigits, 0, false))
+		return castAs(sqltree.Fill("pg_numeric_quotient($1, $2, 0, 0)", c.Args[0].plain(), c.Args[1].plain()), numericOf(maxDigits, 0, false))
 	})
 	o.emit("trim_scale", "numeric", "(T) T", func(c Call) Expr {
 		x := c.Args[0]
-		return Expr{SQL: x.SQL, Type: numericOf(int(x.Type.Held.Precision), scaleOf(x.Type), true)}
+		return Expr{Node: x.Node, Type: numericOf(int(x.Type.Held.Precision), scaleOf(x.Type), true)}
 	})
 	o.template("width_bucket", "numeric float8", "(T, T, T, int4) int4", "CAST(pg_numeric_bucket($*, 0, 0) AS INTEGER)")
 	for names, template := range map[string]string{

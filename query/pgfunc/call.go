@@ -2,13 +2,13 @@ package pgfunc
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // Call translates a function call.
@@ -40,7 +40,7 @@ func (e *Env) Call(c Call) (Result, error) {
 	}
 	var r Result
 	if o.Emit == nil {
-		r.SQL = e.fillTemplate(o.Template, c)
+		r.Node = e.fillTemplate(o.Template, c)
 	} else if r, err = o.Emit(e, c); err != nil {
 		return r, err
 	}
@@ -48,7 +48,7 @@ func (e *Env) Call(c Call) (Result, error) {
 		r.Type = t
 	}
 	if r.Kind == SetReturning && r.Set == nil {
-		r.Set = []SetColumn{{Column: pgvalue.Column{Type: r.Type}, List: r.SQL}}
+		r.Set = []SetColumn{{Column: pgvalue.Column{Type: r.Type}, List: r.Node}}
 	}
 	return r, checkRepeats(o.Template, c)
 }
@@ -68,13 +68,13 @@ func checkClauses(c Call, kind Kind) error {
 	switch ordered := slices.Contains([]string{"percentile_cont", "percentile_disc", "mode"}, c.Name); {
 	case len(c.Names) > 0:
 		return notSupported("a named argument of %s", c.Name)
-	case kind != Aggregate && (c.Star || c.Distinct || len(c.Order) > 0 || c.Filter != ""):
+	case kind != Aggregate && (c.Star || c.Distinct || len(c.Order) > 0 || c.Filter != nil):
 		message = "is not an aggregate function"
-	case kind == Window && c.Over == "":
+	case kind == Window && c.Over == nil:
 		message = "requires an OVER clause"
-	case kind != Window && kind != Aggregate && c.Over != "":
+	case kind != Window && kind != Aggregate && c.Over != nil:
 		message = "is neither a window function nor an aggregate function"
-	case ordered && (!c.WithinGroup || len(c.Order) != 1 || c.Over != ""):
+	case ordered && (!c.WithinGroup || len(c.Order) != 1 || c.Over != nil):
 		message = "requires WITHIN GROUP with one expression, and no OVER clause"
 	case !ordered && c.WithinGroup:
 		message = "is not an ordered-set aggregate"
@@ -96,60 +96,51 @@ func checkRepeats(template string, c Call) error {
 	return nil
 }
 
-var templateMarker = regexp.MustCompile(`\$[1-9*z()]`)
-
-// fillTemplate replaces the markers of a template. An omitted argument is NULL.
-func (e *Env) fillTemplate(template string, c Call) string {
-	args := make([]string, len(c.Args))
-	for i, x := range c.Args {
-		args[i] = x.SQL
-	}
-	return templateMarker.ReplaceAllStringFunc(template, func(marker string) string {
-		switch m := marker[1]; {
-		case m == '*':
-			return strings.Join(args, ", ")
-		case m == 'z':
-			return quoteText(e.Zone.String())
-		case m == '(' && c.Distinct:
-			return "(DISTINCT "
-		case m == '(':
-			return "("
-		case m == ')':
-			return c.closing()
-		case int(m-'1') < len(args):
-			return args[m-'1']
+// fillTemplate returns the expression of a template for a call.
+func (e *Env) fillTemplate(template string, c Call) *sqltree.Node {
+	args := Nodes(c.Args)
+	return sqltree.Template(template).Rewrite(func(n *sqltree.Node) *sqltree.Node {
+		switch {
+		case n.Is(sqltree.Aggregate):
+			return c.aggregate(n.Text, n.Args[0])
+		case n.Is(sqltree.Hole) && n.Text == "z":
+			return e.zoneName()
 		}
-		return "NULL"
+		return n.Filled(args)
 	})
 }
 
-// closing returns what follows the arguments of an aggregate or window function.
-func (c Call) closing() string {
-	var keys []string
+func (e *Env) zoneName() *sqltree.Node { return sqltree.String.With(e.Zone.String()) }
+
+// aggregate returns a call of an aggregate or window function that has the clauses of c.
+func (c Call) aggregate(name string, args *sqltree.Node) *sqltree.Node {
+	var distinct *sqltree.Node
+	if c.Distinct {
+		distinct = sqltree.Distinct.With("")
+	}
+	var keys []*sqltree.Node
 	for _, s := range c.Order {
 		if s.Constant == nil && !s.Null {
-			keys = append(keys, s.SQL+s.Direction)
+			keys = append(keys, s.Apply(s.Node))
 		}
 	}
-	sql := ")"
-	if keys != nil {
-		sql = " ORDER BY " + strings.Join(keys, ", ") + ")"
-	}
-	if c.Filter != "" {
-		sql += " FILTER (WHERE " + c.Filter + ")"
-	}
-	if c.Over != "" {
-		sql += " OVER " + c.Over
-	}
-	return sql
+	return c.withClauses(sqltree.Aggregate.With(name, distinct, args, sqltree.OrderBy.Of(keys...)))
 }
 
-// volatileOrQuoted also matches strings and names, so that their contents are skipped.
-var volatileOrQuoted = regexp.MustCompile(`'[^']*'|"[^"]*"|\b(?:random|pg_gen_random_uuid|uuid_v7|ulid|snowflake_id|nextval|setval)\(`)
+// withClauses adds FILTER and OVER.
+func (c Call) withClauses(call *sqltree.Node) *sqltree.Node {
+	if c.Filter != nil {
+		call = sqltree.Filter.Of(call, c.Filter)
+	}
+	if c.Over != nil {
+		call = sqltree.Over.Of(call, c.Over)
+	}
+	return call
+}
 
 // IsVolatile reports whether evaluating x again may give another value.
 func IsVolatile(x Expr) bool {
-	return slices.ContainsFunc(volatileOrQuoted.FindAllString(x.SQL, -1), func(s string) bool { return strings.HasSuffix(s, "(") })
+	return x.Node.Calls("random", "pg_gen_random_uuid", "uuid_v7", "ulid", "snowflake_id", "nextval", "setval")
 }
 
 func systemSignatures() []Signature {
@@ -163,17 +154,17 @@ func systemSignatures() []Signature {
 	o.template("time_bucket", "date timestamp timestamptz", "(interval, T) T", "time_bucket($*)")
 	o.emit("pg_typeof", "any unknown", "(T) regtype", func(c Call) Expr {
 		x := c.Args[0]
-		oid := castAs(strconv.Itoa(int(x.Type.OID)), pgvalue.Builtin(pgvalue.RegType))
+		oid := castAs(sqltree.Int(x.Type.OID), pgvalue.Builtin(pgvalue.RegType))
 		// The argument stays in the query, because it may be its only aggregate.
-		return Expr{SQL: "(CASE WHEN " + x.SQL + " IS NULL THEN " + oid.SQL + " ELSE " + oid.SQL + " END)"}
+		return Expr{Node: sqltree.Fill("(CASE WHEN $1 IS NULL THEN $2 ELSE $2 END)", x.Node, oid.Node)}
 	})
 	for name, test := range map[string]string{"num_nulls": " IS NULL", "num_nonnulls": " IS NOT NULL"} {
 		o.emit(name, "", "(any...) int4", func(c Call) Expr {
-			terms := make([]string, len(c.Args))
+			terms := make([]*sqltree.Node, len(c.Args))
 			for i, x := range c.Args {
-				terms[i] = "CAST(" + x.SQL + test + " AS INTEGER)"
+				terms[i] = sqltree.Fill("CAST($1"+test+" AS INTEGER)", x.Node)
 			}
-			return Expr{SQL: "(" + strings.Join(terms, " + ") + ")"}
+			return Expr{Node: sqltree.Group.Of(sqltree.Chain("+", terms...))}
 		})
 	}
 	return o

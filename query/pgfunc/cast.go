@@ -1,23 +1,24 @@
 package pgfunc
 
 import (
-	"fmt"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
-// Coerce converts x. It returns the same SQL if that already has the right representation. If to
+// Coerce converts x. It returns the same node if that already has the right representation. If to
 // is numeric without a modifier, the result has the digits of x.
 func (e *Env) Coerce(x Expr, to pgvalue.Type, c Context) (Expr, error) {
 	if x = x.current(); !canCast(x.Type, to, c) {
 		return x, problem.New(problem.TypeMismatch, "cannot cast type %s to %s", x.Type, to).WithState("42846")
 	}
-	if x.Null || x.SQL == "NULL" {
-		y := castAs("NULL", to)
-		if y.Bare, y.Null = "NULL", true; baseOf(to).OID == pgvalue.Record {
-			y.SQL = y.Bare
+	if x.Null || x.Node.Equal(sqltree.Null) {
+		y := castAs(sqltree.Null, to)
+		y.Bare, y.Null = sqltree.Null, true
+		if baseOf(to).OID == pgvalue.Record {
+			y.Node = y.Bare
 		}
 		return y, nil
 	}
@@ -60,31 +61,31 @@ func (e *Env) convert(x Expr, to pgvalue.Type) (Expr, error) {
 	case categoryOf(to) == 'N':
 		return e.convertNumber(x, to)
 	case from.OID == pgvalue.JSONB && to.OID == pgvalue.Bool:
-		return castAs("pg_jsonb_scalar("+x.SQL+", 'boolean')", to), nil
+		return castAs(sqltree.Fill("pg_jsonb_scalar($1, 'boolean')", x.Node), to), nil
 	}
-	return castAs(x.SQL, to), nil
+	return castAs(x.Node, to), nil
 }
 
 func (e *Env) convertNumber(x Expr, to pgvalue.Type) (Expr, error) {
 	switch from := x.Type; {
 	case from.OID == pgvalue.JSONB:
-		return castAs("pg_jsonb_scalar("+x.SQL+", 'number')", inputType(to)), nil
+		return castAs(sqltree.Fill("pg_jsonb_scalar($1, 'number')", x.Node), inputType(to)), nil
 	case isOIDType(to) && (isOIDType(from) || isRegType(to)):
 		return heldAs(x, to), nil
 	case x.Constant != nil && (isIntegerType(from) || from.OID == pgvalue.Numeric && !isIntegerType(to)):
 		return e.parseLiteral(*x.Constant, withoutModifier(to))
 	case to.OID == pgvalue.Numeric && isIntegerType(from):
-		return castAs(x.SQL, numericOf(wholeDigits(from), 0, false)), nil
+		return castAs(x.Node, numericOf(wholeDigits(from), 0, false)), nil
 	case to.OID == pgvalue.Numeric:
-		return castAs(fmt.Sprintf("pg_float_digits(%s, %t)", x.SQL, from.OID == pgvalue.Float4), inputType(to)), nil
+		return castAs(sqltree.Call.With("pg_float_digits", x.Node, sqltree.Bool(from.OID == pgvalue.Float4)), inputType(to)), nil
 	case from.OID == pgvalue.Numeric && !isIntegerType(to) && (from.Held.Precision > 15 || to.OID == pgvalue.Float4):
-		return castAs("CAST("+x.plain()+" AS TEXT)", to), nil // the direct cast would round twice
-	case from.OID == pgvalue.Float8 && to.OID == pgvalue.Float4 && x.SQL != LambdaItem:
-		return castAs("pg_real_range("+x.SQL+")", to), nil
+		return castAs(sqltree.Fill("CAST($1 AS TEXT)", x.plain()), to), nil // the direct cast would round twice
+	case from.OID == pgvalue.Float8 && to.OID == pgvalue.Float4 && !x.Node.Equal(LambdaItem):
+		return castAs(sqltree.Call.With("pg_real_range", x.Node), to), nil
 	case from.Held.Kind == to.Held.Kind:
 		return heldAs(x, to), nil
 	}
-	return castAs(x.SQL, to), nil
+	return castAs(x.Node, to), nil
 }
 
 func (e *Env) zoneIsUTC() bool {
@@ -97,41 +98,46 @@ func (e *Env) convertTime(x Expr, to pgvalue.Type) Expr {
 	case x.Type.OID == to.OID:
 		return x
 	case to.OID == pgvalue.Interval:
-		return castAs("CAST("+x.SQL+" AS TEXT)", to)
+		return castAs(sqltree.Fill("CAST($1 AS TEXT)", x.Node), to)
 	case x.Type.OID == pgvalue.Interval:
-		return Expr{SQL: "(CAST('00:00:00' AS TIME) + " + x.SQL + ")", Type: to}
+		return Expr{Node: sqltree.Fill("(CAST('00:00:00' AS TIME) + $1)", x.Node), Type: to}
 	case e.zoneIsUTC() && to.OID == pgvalue.Time:
 		x = heldAs(x, local)
 	case e.zoneIsUTC():
 	case x.Type.OID == pgvalue.TimestampTZ:
-		x = Expr{SQL: "pg_to_local(" + x.SQL + ", " + quoteText(e.Zone.String()) + ")", Type: local}
+		x = Expr{Node: sqltree.Call.With("pg_to_local", x.Node, e.zoneName()), Type: local}
 	case to.OID == pgvalue.TimestampTZ:
-		x = Expr{SQL: "pg_from_local(" + heldAs(x, local).SQL + ", " + quoteText(e.Zone.String()) + ")", Type: to}
+		x = Expr{Node: sqltree.Call.With("pg_from_local", heldAs(x, local).Node, e.zoneName()), Type: to}
 	}
-	return heldAs(Expr{SQL: x.SQL, Type: x.Type}, to)
+	return heldAs(Expr{Node: x.Node, Type: x.Type}, to)
 }
 
 // LambdaItem names the element in a translation that maps an array, which only DuckDB can evaluate.
-const LambdaItem = "pg_item"
+var LambdaItem = sqltree.Word.With("pg_item")
+
+// Transform evaluates an expression over LambdaItem for each element of a list.
+func Transform(list, item *sqltree.Node) *sqltree.Node {
+	return sqltree.Call.With("list_transform", list, sqltree.Lambda.With(LambdaItem.Text, item))
+}
 
 // mapElements applies an expression over LambdaItem to the innermost elements of an array. Only
 // DuckDB can evaluate the result unless the expression is a plain cast.
 func mapElements(array, item Expr) Expr {
 	t := withBase(array.Type, item.Type)
-	switch item.SQL {
-	case LambdaItem:
-		return Expr{SQL: array.SQL, Type: t}
-	case castAs(LambdaItem, item.Type).SQL:
-		return castAs(array.SQL, t)
+	switch {
+	case item.Node.Equal(LambdaItem):
+		return Expr{Node: array.Node, Type: t}
+	case item.Node.Equal(castAs(LambdaItem, item.Type).Node):
+		return castAs(array.Node, t)
 	}
 	if inner := array.Type.Element(); inner.IsArray() {
-		item = mapElements(Expr{SQL: LambdaItem, Type: inner}, item)
+		item = mapElements(Expr{Node: LambdaItem, Type: inner}, item)
 	}
-	return Expr{SQL: "list_transform(" + array.SQL + ", lambda " + LambdaItem + ": " + item.SQL + ")", Type: t}
+	return Expr{Node: Transform(array.Node, item.Node), Type: t}
 }
 
 func (e *Env) convertArray(x Expr, base pgvalue.Type) (Expr, error) {
-	item, err := e.convert(Expr{SQL: LambdaItem, Type: baseOf(x.Type)}, base)
+	item, err := e.convert(Expr{Node: LambdaItem, Type: baseOf(x.Type)}, base)
 	y := mapElements(x, item)
 	y.fromVector = x.fromVector || isVectorType(x.Type)
 	return y, err
@@ -139,7 +145,7 @@ func (e *Env) convertArray(x Expr, base pgvalue.Type) (Expr, error) {
 
 // applyModifier rounds, pads or truncates x or its elements.
 func applyModifier(x Expr, to pgvalue.Type) Expr {
-	var sql string
+	var node *sqltree.Node
 	switch width := int(to.Held.Width); {
 	case baseOf(x.Type).Held.Equal(to.Held):
 		return x
@@ -148,15 +154,15 @@ func applyModifier(x Expr, to pgvalue.Type) Expr {
 	case to.OID == pgvalue.Varchar && x.Constant != nil && len(*x.Constant) <= width:
 		return heldAs(x, withBase(x.Type, to))
 	case x.Type.IsArray():
-		return mapElements(x, applyModifier(Expr{SQL: LambdaItem, Type: baseOf(x.Type)}, to))
+		return mapElements(x, applyModifier(Expr{Node: LambdaItem, Type: baseOf(x.Type)}, to))
 	case to.OID == pgvalue.Varchar:
-		sql = fmt.Sprintf("left(%s, %d)", x.SQL, width)
+		node = sqltree.Call.With("left", x.Node, sqltree.Int(width))
 	case to.OID == pgvalue.BPChar:
-		sql = fmt.Sprintf("rpad(%s, %d, ' ')", x.SQL, width)
+		node = sqltree.Fill("rpad($*, ' ')", x.Node, sqltree.Int(width))
 	default:
-		sql = fmt.Sprintf("pg_round_%s(%s, %d)", to.Definition().Name, x.SQL, width-1)
+		node = sqltree.Call.With("pg_round_"+to.Definition().Name, x.Node, sqltree.Int(width-1))
 	}
-	return Expr{SQL: sql, Type: to}
+	return Expr{Node: node, Type: to}
 }
 
 // Assign converts the new value of a column. The engine applies the column's modifier, so literals
@@ -167,7 +173,7 @@ func (e *Env) Assign(x Expr, c pgvalue.Column) (y Expr, err error) {
 		return x, problem.New(problem.TypeMismatch, "column %q is of type %s but expression is of type %s", c.Name, c.Type, x.Type).
 			WithHint("rewrite or cast the expression").WithState("42804")
 	case x.Null:
-		return Expr{SQL: "NULL", Type: c.Type, Null: true}, nil
+		return Expr{Node: sqltree.Null, Type: c.Type, Null: true}, nil
 	case isIntegerType(x.Type) && isIntegerType(c.Type):
 		y = x
 	default:
@@ -179,7 +185,7 @@ func (e *Env) Assign(x Expr, c pgvalue.Column) (y Expr, err error) {
 		return x, notSupported("an array with more dimensions than column %q declares", c.Name)
 	}
 	if !y.Type.IsArray() && !y.Type.Held.Kind.IsJSON() {
-		y.SQL = y.plain()
+		y.Node = y.plain()
 	}
 	return y, nil
 }

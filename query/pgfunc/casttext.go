@@ -1,12 +1,12 @@
 package pgfunc
 
 import (
-	"fmt"
-	"regexp"
+	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // Output converts a column of a result. An unknown value becomes text. Records, keyed types and
@@ -33,14 +33,14 @@ func (e *Env) Output(x Expr) (Expr, error) {
 func (e *Env) castToText(x Expr) (Expr, error) {
 	switch x.Type.OID {
 	case pgvalue.Bool:
-		return castAs(x.SQL, pgvalue.Builtin(pgvalue.Text)), nil
+		return castAs(x.Node, pgvalue.Builtin(pgvalue.Text)), nil
 	case pgvalue.Inet:
-		return exprOf(pgvalue.Text, "pg_inet_text("+x.SQL+")"), nil
+		return exprOf(pgvalue.Text, sqltree.Call.With("pg_inet_text", x.Node)), nil
 	case pgvalue.BPChar:
 		if x.Constant != nil {
 			return textLiteral(strings.TrimRight(*x.Constant, " ")), nil
 		}
-		return exprOf(pgvalue.Text, "rtrim("+x.SQL+", ' ')"), nil
+		return exprOf(pgvalue.Text, sqltree.Fill("rtrim($1, ' ')", x.Node)), nil
 	}
 	return e.textFormat(x)
 }
@@ -57,43 +57,44 @@ func (e *Env) textFormat(x Expr) (_ Expr, err error) {
 		x, err = e.callScalar(t.Definition().Name+"out", x)
 		return heldAs(x, text), err
 	case t.Held.Kind.IsInteger(), t.Held.Kind.IsJSON(), t.Held.Enum != nil, t.OID == pgvalue.UUID:
-		return castAs(x.SQL, text), nil
+		return castAs(x.Node, text), nil
 	case t.OID == pgvalue.Numeric && x.Param != nil:
-		return exprOf(pgvalue.Text, fmt.Sprintf("pg_output(%s, %d, false)", x.Bare, t.OID)), nil
+		return exprOf(pgvalue.Text, sqltree.Call.With("pg_output", x.Bare, sqltree.Int(t.OID), sqltree.False)), nil
 	case base.OID == pgvalue.Record, isRegType(base), base.Held.Enum != nil:
 		x, err = e.convertArray(x, text)
 	}
-	return exprOf(pgvalue.Text, e.formatCall("pg_output", fmt.Sprintf("%s, %d, %t", x.SQL, x.Type.OID, isUnscaled(baseOf(x.Type))), x.Type)), err
+	return exprOf(pgvalue.Text, e.formatCall("pg_output", x.Type, x.Node, sqltree.Int(x.Type.OID), sqltree.Bool(isUnscaled(baseOf(x.Type))))), err
 }
 
 // formatCall adds the time zone and the style to a call if the text format of t depends on them.
-func (e *Env) formatCall(name, args string, t pgvalue.Type) string {
+func (e *Env) formatCall(name string, t pgvalue.Type, args ...*sqltree.Node) *sqltree.Node {
 	style := e.Notation.Affecting(baseOf(t), name == "pg_input")
 	if baseOf(t).Subtype().OID == pgvalue.TimestampTZ && (!e.zoneIsUTC() || style != "" && e.Zone.String() == "GMT") { // a style may show the name
-		name, args = name+"_in_zone", args+", "+quoteText(e.Zone.String())
+		name, args = name+"_in_zone", append(args, e.zoneName())
 	}
 	if style != "" {
-		args += ", " + quoteText(style)
+		args = append(args, sqltree.String.With(style))
 	}
-	return name + "(" + args + ")"
+	return sqltree.Call.With(name, args...)
 }
 
 func (e *Env) recordText(x Expr) (Expr, error) {
-	fields := make([]string, len(x.Type.Fields))
+	fields := make([]*sqltree.Node, len(x.Type.Fields))
 	for i, f := range x.Type.Fields {
-		text, err := e.textFormat(Expr{SQL: fmt.Sprintf("struct_extract(%s, 'f%d')", LambdaItem, i+1), Type: f.Type})
+		text, err := e.textFormat(Expr{Node: sqltree.Call.With("struct_extract", LambdaItem, sqltree.String.With("f"+strconv.Itoa(i+1))), Type: f.Type})
 		if err != nil {
 			return x, err
 		}
-		fields[i] = text.SQL
+		fields[i] = text.Node
 	}
-	return exprOf(pgvalue.Text, fmt.Sprintf(
-		"list_extract(list_transform(ARRAY[%s], lambda %s: CASE WHEN %[2]s IS NOT NULL THEN pg_record_output(ARRAY[%s]) END), 1)",
-		x.SQL, LambdaItem, strings.Join(fields, ", "))), nil
+	text := sqltree.Fill("CASE WHEN $1 IS NOT NULL THEN pg_record_output($2) END", LambdaItem, sqltree.Array.With("", fields...))
+	return exprOf(pgvalue.Text, sqltree.Fill("list_extract($1, 1)", Transform(sqltree.Array.Of(x.Node), text))), nil
 }
 
-// callerCall matches the calls that may be a column's default if they have a plain cast.
-var callerCall = regexp.MustCompile(`^(current_user_id\(\)|jwt\('[^']*'\))$`)
+// isCallerCall recognizes the calls that may be a column's default if they have a plain cast.
+func isCallerCall(n *sqltree.Node) bool {
+	return n.IsCall("current_user_id") || n.IsCall("jwt") && n.Arg(0).Is(sqltree.String)
+}
 
 func (e *Env) castFromText(x Expr, to pgvalue.Type) (Expr, error) {
 	text, plain := pgvalue.Builtin(pgvalue.Text), withoutModifier(to)
@@ -103,17 +104,17 @@ func (e *Env) castFromText(x Expr, to pgvalue.Type) (Expr, error) {
 	case x.Constant != nil && !isRegType(base):
 		return e.parseLiteral(*x.Constant, plain)
 	case to.IsArray() && !isVectorType(to):
-		return e.convertArray(castAs("pg_array_input("+x.SQL+")", text.Array()), base)
+		return e.convertArray(castAs(sqltree.Call.With("pg_array_input", x.Node), text.Array()), base)
 	case oneOf(to, pgvalue.Text, pgvalue.Varchar, pgvalue.BPChar):
 		return heldAs(x, plain), nil
 	case to.Held.Enum != nil, to.OID == pgvalue.JSONB:
-		return castAs(x.SQL, to), nil
-	case callerCall.MatchString(x.SQL) && (isIntegerType(to) || oneOf(to, pgvalue.UUID, pgvalue.Bool)):
-		return castAs(x.SQL, to), nil
+		return castAs(x.Node, to), nil
+	case isCallerCall(x.Node) && (isIntegerType(to) || oneOf(to, pgvalue.UUID, pgvalue.Bool)):
+		return castAs(x.Node, to), nil
 	}
-	sql := e.formatCall("pg_input", fmt.Sprintf("%s, %d", x.SQL, to.OID), to)
+	node := e.formatCall("pg_input", to, x.Node, sqltree.Int(to.OID))
 	if isUnscaled(to) {
-		return fitNumeric(sql, inputType(to), "exact"), nil
+		return fitNumeric(node, inputType(to), "exact"), nil
 	}
-	return castAs(sql, inputType(to)), nil
+	return castAs(node, inputType(to)), nil
 }

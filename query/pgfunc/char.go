@@ -1,10 +1,8 @@
 package pgfunc
 
 import (
-	"strconv"
-	"strings"
-
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // A char(n) is padded if it comes from a cast, but not if it comes from a column.
@@ -13,14 +11,14 @@ func hasPadding(t pgvalue.Type) bool { return t.OID == pgvalue.BPChar && t.Held.
 
 // Padded adds the spaces of a char(n) for a function that observes them.
 func Padded(x Expr) Expr {
-	if !hasPadding(x.Type) || strings.HasPrefix(x.SQL, "rpad(") {
+	if !hasPadding(x.Type) || x.Node.IsCall("rpad") {
 		return x
 	}
-	width := strconv.Itoa(int(x.Type.Held.Width))
-	if !strings.Contains(x.SQL, "(") { // the column of a view or policy may get longer
-		width = "CAST(greatest(length(" + x.SQL + "), " + width + ") AS INTEGER)"
+	width := sqltree.Int(int(x.Type.Held.Width))
+	if x.isSimple() { // the column of a view or policy may get longer
+		width = sqltree.Fill("CAST(greatest(length($1), $2) AS INTEGER)", x.Node, width)
 	}
-	return Expr{SQL: "rpad(" + x.SQL + ", " + width + ", ' ')", Type: x.Type}
+	return Expr{Node: sqltree.Fill("rpad($*, ' ')", x.Node, width), Type: x.Type}
 }
 
 // withPadding pads the arguments of a function.
@@ -33,5 +31,5 @@ func Unpadded(x Expr) Expr {
 	if !hasPadding(x.Type) || x.Trimmed {
 		return x
 	}
-	return Expr{SQL: "rtrim(" + x.SQL + ", ' ')", Type: x.Type, Trimmed: true}
+	return Expr{Node: sqltree.Fill("rtrim($1, ' ')", x.Node), Type: x.Type, Trimmed: true}
 }

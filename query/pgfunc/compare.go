@@ -2,10 +2,10 @@ package pgfunc
 
 import (
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func isComparisonOperator(op string) bool {
@@ -75,10 +75,10 @@ func (e *Env) comparands(op string, l, r Expr, leftMode, rightMode string) (left
 	case t.OID == pgvalue.Numeric:
 		l, r = commonDecimals(numericComparand(l, r, leftMode), numericComparand(r, l, rightMode))
 	case t.OID == pgvalue.JSONB:
-	case l.Bare == "":
-		r.SQL = r.plain()
-	case r.Bare == "":
-		l.SQL = l.Bare
+	case l.Bare == nil:
+		r.Node = r.plain()
+	case r.Bare == nil:
+		l.Node = l.Bare
 	}
 	return l, r, nil
 }
@@ -110,7 +110,7 @@ func commonDecimals(l, r Expr) (left, right Expr) {
 		return heldAs(l, t), heldAs(r, t) // Kalam would drop digits of the fraction
 	}
 	if r.Constant != nil && scaleOf(l.Type) <= inputScale { // only a plain literal excludes data files
-		r.SQL = r.plain()
+		r.Node = r.plain()
 	}
 	return l, r
 }
@@ -128,10 +128,10 @@ func (e *Env) NullIf(x, other Expr) (Expr, error) {
 	if x = x.current(); err == nil && categoryOf(x.Type) != 'D' && !oneOf(x.Type, pgvalue.Float4, pgvalue.Name, pgvalue.BPChar) {
 		x, err = e.Coerce(x, withoutModifier(l.Type), Implicit)
 	}
-	if l.SQL == x.SQL {
-		return Expr{SQL: "nullif(" + l.SQL + ", " + r.SQL + ")", Type: x.Type}, err
+	if l.Node.Equal(x.Node) {
+		return Expr{Node: sqltree.Call.With("nullif", l.Node, r.Node), Type: x.Type}, err
 	}
-	return Expr{SQL: "(CASE WHEN " + infixSQL(l.SQL, "=", r.SQL) + " THEN NULL ELSE " + x.SQL + " END)", Type: x.Type}, err
+	return Expr{Node: sqltree.Fill("(CASE WHEN ($1 = $2) THEN NULL ELSE $3 END)", l.Node, r.Node, x.Node), Type: x.Type}, err
 }
 
 // Operator translates a prefix or binary operator. LIKE is ~~, as in PostgreSQL's parse tree.
@@ -140,7 +140,7 @@ func (e *Env) Operator(name string, operands ...Expr) (Expr, error) {
 		return e.callScalar(name, operands...)
 	}
 	if l, r := operands[0], operands[1]; lackCommonDecimal(l.Type, r.Type) {
-		return exprOf(pgvalue.Bool, infixSQL("pg_numeric_compare("+l.plain()+", "+r.plain()+")", name, "0")), nil
+		return exprOf(pgvalue.Bool, infix(sqltree.Call.With("pg_numeric_compare", l.plain(), r.plain()), name, sqltree.Int(0))), nil
 	}
 	leftMode, rightMode := "match", "match"
 	switch name { // rounding in these directions does not change the result
@@ -150,7 +150,7 @@ func (e *Env) Operator(name string, operands ...Expr) (Expr, error) {
 		leftMode, rightMode = "floor", "ceil"
 	}
 	l, r, err := e.comparands(name, operands[0], operands[1], leftMode, rightMode)
-	return exprOf(pgvalue.Bool, infixSQL(l.SQL, name, r.SQL)), err
+	return exprOf(pgvalue.Bool, infix(l.Node, name, r.Node)), err
 }
 
 // Quantified translates x op ANY (array) or ALL.
@@ -165,9 +165,9 @@ func (e *Env) Quantified(op string, x, array Expr, all bool) (_ Expr, err error)
 		return x, problem.New(problem.TypeMismatch, "op ANY/ALL (array) requires array on right side").WithState("42809")
 	}
 	for array.Type.Element().IsArray() {
-		array = Expr{SQL: "flatten(" + array.SQL + ")", Type: array.Type.Element()}
+		array = Expr{Node: sqltree.Call.With("flatten", array.Node), Type: array.Type.Element()}
 	}
-	item := Expr{SQL: LambdaItem, Type: array.Type.Element()}
+	item := Expr{Node: LambdaItem, Type: array.Type.Element()}
 	switch {
 	case isComparisonOperator(op):
 		x, item, err = e.Comparands(op, x, item)
@@ -177,14 +177,14 @@ func (e *Env) Quantified(op string, x, array Expr, all bool) (_ Expr, err error)
 		if item, err = e.Operator(op, x, item); err == nil && item.Type.OID != pgvalue.Bool {
 			err = problem.New(problem.TypeMismatch, "op ANY/ALL (array) requires operator to yield boolean").WithState("42809")
 		}
-		x, op = exprOf(pgvalue.Bool, "true"), "="
+		x, op = exprOf(pgvalue.Bool, sqltree.True), "="
 	}
-	list, word := mapElements(array, item).SQL, " ANY"
+	list, word := mapElements(array, item).Node, " ANY"
 	if all {
 		word = " ALL"
 	}
-	if array.Constant == nil && !strings.HasPrefix(list, "(ARRAY[") { // Kalam treats a NULL list as empty
-		list = "coalesce(" + list + ", ARRAY[NULL])"
+	if inner, _ := list.Unwrap(sqltree.Group); array.Constant == nil && !inner.Is(sqltree.Array) { // Kalam treats a NULL list as empty
+		list = sqltree.Fill("coalesce($1, ARRAY[NULL])", list)
 	}
-	return exprOf(pgvalue.Bool, infixSQL(x.SQL, op+word, "("+list+")")), err
+	return exprOf(pgvalue.Bool, infix(x.Node, op+word, sqltree.Group.Of(list))), err
 }

@@ -7,16 +7,17 @@ import (
 
 	_ "kalamlog.dev/kalam/internal/pgeval" // registers the functions that translations call
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // Expr is a translated expression.
 type Expr struct {
-	// SQL is in Kalam's dialect, needs no parentheses as an operand, and has the type Type.Held.
-	SQL  string
+	// Node needs no parentheses as an operand, and has the type Type.Held.
+	Node *sqltree.Node
 	Type pgvalue.Type
-	// Bare, if not empty, is a parameter or literal without its cast. It may replace SQL next to an
+	// Bare, if not nil, is a parameter or literal without its cast. It may replace Node next to an
 	// operand of the same type, which keeps reads by key possible.
-	Bare string
+	Bare *sqltree.Node
 	// Constant is the value in PostgreSQL's text format, if the expression is a literal or a cast of one.
 	Constant *string
 	// Null marks the literal NULL.
@@ -27,6 +28,15 @@ type Expr struct {
 	Trimmed bool
 
 	fromVector bool // an array that was cast from a vector, and so begins at 0
+}
+
+// Nodes returns the trees of expressions.
+func Nodes(xs []Expr) []*sqltree.Node {
+	all := make([]*sqltree.Node, len(xs))
+	for i, x := range xs {
+		all[i] = x.Node
+	}
+	return all
 }
 
 // Context is the situation in which a value is converted.
@@ -65,7 +75,8 @@ type Signature struct {
 	// Declaration has names of pg_type, as in "lpad(text, int4, text?) text". A parameter with ? is
 	// optional, and one with ... repeats. any, anyelement and anyarray are polymorphic.
 	Declaration string
-	// Template is the translation. $1 stands for the first argument, $* for all, and $z for the time zone.
+	// Template is the translation; see sqltree.Template. $1 stands for the first argument, $* for all,
+	// and $z for the time zone.
 	Template string
 	// Emit replaces Template if it is not nil. The arguments have been coerced. A result without a type
 	// gets the declared one.
@@ -82,14 +93,28 @@ type Call struct {
 	Star, Distinct bool
 	Order          []Sort
 	WithinGroup    bool
-	Filter         string // a condition, or empty
-	Over           string // a window in parentheses, or empty
+	Filter         *sqltree.Node // a condition, or nil
+	Over           *sqltree.Node // a window, or nil
 }
 
 // Sort is an item of ORDER BY.
 type Sort struct {
 	Expr
-	Direction string // such as " DESC NULLS FIRST"; empty for ascending order with NULL last
+	Direction
+}
+
+// Direction is the order of a Sort.
+type Direction struct{ Desc, NullsFirst bool }
+
+// Apply returns the item of ORDER BY for a key.
+func (d Direction) Apply(key *sqltree.Node) *sqltree.Node {
+	if d.Desc {
+		key = sqltree.Desc.Of(key)
+	}
+	if d.NullsFirst {
+		key = sqltree.NullsFirst.Of(key)
+	}
+	return key
 }
 
 // Result is a translated call.
@@ -98,12 +123,12 @@ type Result struct {
 	Kind Kind
 	// Set has the columns of a set-returning function.
 	Set []SetColumn
-	// Table, if not empty, is a table function with the same columns that needs no lists.
-	Table string
+	// Table, if not nil, is a subquery with the same columns that needs no lists.
+	Table *sqltree.Node
 }
 
 // SetColumn is a column of a set-returning function. An only column may have no name.
 type SetColumn struct {
 	pgvalue.Column
-	List string // an expression for the list of its values
+	List *sqltree.Node // an expression for the list of its values
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // librarySignatures returns the functions and operators of texts, times, arrays and JSON.
@@ -35,7 +37,7 @@ func (e *Env) spell(template string, c Call) (Result, error) {
 		open = "("
 	}
 	template = strings.NewReplacer("$Z(", open, "$n", c.Name).Replace(template)
-	return Result{Expr: Expr{SQL: e.fillTemplate(template, c)}}, checkRepeats(template, c)
+	return Result{Expr: Expr{Node: e.fillTemplate(template, c)}}, checkRepeats(template, c)
 }
 
 // spelled returns the emitter of a template for spell. The defaults are those of the last parameters,
@@ -46,8 +48,8 @@ func spelled(template string, defaults ...string) emitter {
 		for strings.Contains(template, "$"+strconv.Itoa(n+1)) {
 			n++
 		}
-		for _, sql := range defaults[len(defaults)-(n-len(c.Args)):] {
-			c.Args = append(c.Args, Expr{SQL: sql})
+		for _, value := range defaults[len(defaults)-(n-len(c.Args)):] {
+			c.Args = append(c.Args, Expr{Node: sqltree.Template(value)})
 		}
 		return e.spell(template, c)
 	}

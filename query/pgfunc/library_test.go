@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func TestLibraryHasDifferentialCases(t *testing.T) {
@@ -24,6 +26,32 @@ func TestLibraryHasDifferentialCases(t *testing.T) {
 		for _, name := range append(o.params, o.result) {
 			if pgvalue.Named(name).OID == 0 && !strings.HasPrefix(name, "any") {
 				t.Errorf("%s has the unknown type %s", s.Declaration, name)
+			}
+		}
+	}
+}
+
+// TestAllTemplatesParse translates a call of each overload. An invalid template panics.
+func TestAllTemplatesParse(t *testing.T) {
+	e := &Env{Zone: time.FixedZone("other", 3600)}
+	e.overloads("")
+	for name, all := range builtinOverloads.byName {
+		for _, o := range all {
+			c := Call{Name: name, Order: make([]Sort, 1)}
+			for _, p := range o.params {
+				if strings.HasPrefix(p, "any") {
+					p = strings.Repeat("_", strings.Count(p, "anyarray")) + "int4"
+				}
+				c.Args = append(c.Args, Expr{Node: sqltree.Name.With("x"), Type: pgvalue.Named(p)})
+			}
+			var r Result
+			if o.Emit == nil {
+				r.Node = e.fillTemplate(o.Template, c)
+			} else {
+				r, _ = o.Emit(e, c)
+			}
+			if r.Node.Contains(func(n *sqltree.Node) bool { return n.Is(sqltree.Hole) }) {
+				t.Errorf("%s is translated to %s", o.Declaration, r.Node)
 			}
 		}
 	}

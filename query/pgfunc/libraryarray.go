@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func arraySignatures() []Signature {
@@ -64,19 +65,19 @@ func rebuilt(template string) emitter {
 		if element.OID != pgvalue.Numeric {
 			element = withoutModifier(element)
 		}
-		r.Expr = arrayOfTexts(r.SQL, element)
+		r.Expr = arrayOfTexts(r.Node, element)
 		r.fromVector = countsFromZero(c.Args[0])
 		return r, err
 	})
 }
 
-func arrayOfTexts(json string, element pgvalue.Type) Expr {
-	return castAs("CAST("+json+" AS TEXT[])", element.Array())
+func arrayOfTexts(json *sqltree.Node, element pgvalue.Type) Expr {
+	return castAs(sqltree.Fill("CAST($1 AS TEXT[])", json), element.Array())
 }
 
 func arrayToString(e *Env, c Call) (Result, error) {
 	if base := baseOf(c.Args[0].Type); base.OID != pgvalue.Bool {
-		item, err := e.textFormat(Expr{SQL: LambdaItem, Type: base})
+		item, err := e.textFormat(Expr{Node: LambdaItem, Type: base})
 		if err != nil {
 			return Result{}, err
 		}
@@ -88,18 +89,18 @@ func arrayToString(e *Env, c Call) (Result, error) {
 func seriesSignatures() []Signature {
 	var o overloadSet
 	o.set("unnest", "", "(anyarray) anyelement", func(_ *Env, c Call) (Result, error) {
-		list := c.Args[0].SQL
+		list := c.Args[0].Node
 		for t := c.Args[0].Type.Element(); t.IsArray(); t = t.Element() {
-			list = "flatten(" + list + ")"
+			list = sqltree.Call.With("flatten", list)
 		}
-		return Result{Expr: Expr{SQL: list, Type: baseOf(c.Args[0].Type)}}, nil
+		return Result{Expr: Expr{Node: list, Type: baseOf(c.Args[0].Type)}}, nil
 	})
 	o.set("generate_subscripts", "", "(anyarray, int4) int4", bounded("CAST(range($L, $L + pg_array_length($*)) AS INTEGER[])"))
 	o.set("_pg_expandarray", "", "(anyarray) record", flat(func(_ *Env, c Call) (Result, error) {
 		array := c.Args[0]
 		return Result{Set: []SetColumn{
-			setColumn("x", baseOf(array.Type), array.SQL),
-			setColumn("n", pgvalue.Builtin(pgvalue.Int4), "CAST(generate_series(1, len("+array.SQL+")) AS INTEGER[])"),
+			setColumn("x", baseOf(array.Type), array.Node),
+			setColumn("n", pgvalue.Builtin(pgvalue.Int4), sqltree.Fill("CAST(generate_series(1, len($1)) AS INTEGER[])", array.Node)),
 		}}, checkRepeats("$1 $1", c)
 	}))
 	o.set("generate_series", "int4 int8", "(T, T) T", nativeSeries("$*"))
@@ -109,17 +110,17 @@ func seriesSignatures() []Signature {
 	return o
 }
 
-func setColumn(name string, t pgvalue.Type, list string) SetColumn {
+func setColumn(name string, t pgvalue.Type, list *sqltree.Node) SetColumn {
 	return SetColumn{Column: pgvalue.Column{Name: name, Type: t}, List: list}
 }
 
 func nativeSeries(arguments string) emitter {
 	return func(e *Env, c Call) (Result, error) {
 		t, call := withoutModifier(c.Args[0].Type), e.fillTemplate("generate_series("+arguments+")", c)
-		return Result{
-			Expr:  Expr{SQL: castAs(call, t.Array()).SQL},
-			Table: "(SELECT " + castAs("pg_series.pg_item", t).SQL + " FROM " + call + " AS pg_series (pg_item))",
-		}, nil
+		alias := sqltree.Word.With("pg_series")
+		items := sqltree.List.Of(castAs(sqltree.Path.Of(alias, LambdaItem), t).Node)
+		from := sqltree.From.Of(sqltree.Columns.Of(sqltree.As.Of(call, alias), sqltree.Group.Of(LambdaItem)))
+		return Result{Expr: Expr{Node: castAs(call, t.Array()).Node}, Table: sqltree.Group.Of(sqltree.Query.Of(sqltree.Select.Of(items), from))}, nil
 	}
 }
 
@@ -129,8 +130,8 @@ func numericSeries(e *Env, c Call) (Result, error) {
 		scale = max(scale, scaleOf(c.Args[2].Type))
 	}
 	t := numericOf(maxDigits, scale, isUnscaled(c.Args[0].Type) || scale > scaleOf(c.Args[0].Type))
-	r, err := spelled(arrayOfTexts("pg_numeric_series($1, $2, $3)", t).SQL, "1")(e, c)
-	r.Type = t
+	r, err := spelled("pg_numeric_series($1, $2, $3)", "1")(e, c)
+	r.Node, r.Type = arrayOfTexts(r.Node, t).Node, t
 	return r, err
 }
 
@@ -140,5 +141,7 @@ func timeSeries(e *Env, c Call) (Result, error) {
 	if e = e.zoneFor(t); step != nil && *step != "00:00:00" && !strings.Contains(*step, "-") && (e.zoneIsUTC() || !strings.Contains(*step, " ")) {
 		return nativeSeries("CAST($1 AS TIMESTAMP), CAST($2 AS TIMESTAMP), $3")(e, c)
 	}
-	return e.spell(arrayOfTexts("pg_time_series$Z($*)", t).SQL, c)
+	r, err := e.spell("pg_time_series$Z($*)", c)
+	r.Node = arrayOfTexts(r.Node, t).Node
+	return r, err
 }

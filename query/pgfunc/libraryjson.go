@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/pgeval"
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func jsonSignatures() []Signature {
@@ -35,14 +36,14 @@ const objectKeys = "CAST(pg_json_keys($1, 'object') AS TEXT[])"
 // atPath collects the arguments after the first in an array.
 func atPath(template string) emitter {
 	return func(e *Env, c Call) (Result, error) {
-		c.Args = []Expr{c.Args[0], {SQL: e.fillTemplate("ARRAY[$*]", Call{Args: c.Args[1:]})}}
+		c.Args = []Expr{c.Args[0], {Node: e.fillTemplate("ARRAY[$*]", Call{Args: c.Args[1:]})}}
 		return e.spell(template, c)
 	}
 }
 
 func jsonMembers(function, container string, t pgvalue.Type) emitter {
 	return func(e *Env, c Call) (Result, error) {
-		values := setColumn("value", t, arrayOfTexts(function+"("+c.Args[0].SQL+", '"+container+"')", t).SQL)
+		values := setColumn("value", t, arrayOfTexts(sqltree.Call.With(function, c.Args[0].Node, sqltree.String.With(container)), t).Node)
 		if container == "array" {
 			return Result{Set: []SetColumn{values}}, nil
 		}
@@ -71,7 +72,7 @@ func jsonbSignatures() []Signature {
 	o.template("jsonb_typeof jsonb_pretty", "", "(jsonb) text", "$n($1)")
 	o.template("jsonb_strip_nulls", "", "(jsonb) jsonb", "$n($1)")
 
-	items := arrayOfTexts("pg_json_path_query($*)", pgvalue.Builtin(pgvalue.JSONB)).SQL
+	const items = "CAST(CAST(pg_json_path_query($*) AS TEXT[]) AS JSONB[])"
 	o.set("jsonb_path_query", "", "(jsonb, text) jsonb", spelled(items))
 	o.template("jsonb_path_query_array", "", "(jsonb, text) jsonb", "to_jsonb("+items+")")
 	o.template("jsonb_path_query_first", "", "(jsonb, text) jsonb", "pg_json_path_first($*)")
@@ -109,7 +110,7 @@ func jsonBuilders() []Signature {
 func asJSONB(f emitter) emitter {
 	return func(e *Env, c Call) (Result, error) {
 		r, err := f(e, c)
-		return Result{Expr: castAs(r.SQL, pgvalue.Builtin(pgvalue.JSONB))}, err
+		return Result{Expr: castAs(r.Node, pgvalue.Builtin(pgvalue.JSONB))}, err
 	}
 }
 
@@ -136,7 +137,7 @@ func (e *Env) separatedJSON(x Expr, separator string) (_ Expr, err error) {
 	}
 	shape, shapeErr := pgeval.Shape(x.Type, e.Notation)
 	r, err := e.zoneFor(x.Type).spell("pg_to_json$Z($*)", Call{Args: []Expr{Padded(x), textLiteral(shape), textLiteral(separator)}})
-	return exprOf(pgvalue.JSON, r.SQL), cmp.Or(shapeErr, err)
+	return exprOf(pgvalue.JSON, r.Node), cmp.Or(shapeErr, err)
 }
 
 func jsonAggregate(e *Env, c Call) (Result, error) {
@@ -147,6 +148,6 @@ func jsonAggregate(e *Env, c Call) (Result, error) {
 	if c.Distinct && len(c.Order) == 0 { // PostgreSQL sorts to remove duplicates
 		c.Order = []Sort{{Expr: c.Args[0]}}
 	}
-	x, err := e.separatedJSON(Expr{SQL: e.fillTemplate("list$($1$)", c), Type: t.Array()}, separator)
+	x, err := e.separatedJSON(Expr{Node: e.fillTemplate("list$($1$)", c), Type: t.Array()}, separator)
 	return Result{Expr: x}, err
 }

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func addressSignatures() []Signature {
@@ -33,11 +34,11 @@ func rangeSignatures() []Signature {
 		o.template("@>", name, "(T, "+subtype+") bool", "pg_range_has($1, $2"+end)
 		o.template("<@", name, "("+subtype+", T) bool", "pg_range_has($2, $1"+end)
 		o.emit("lower upper", name, "(T) "+subtype, func(c Call) Expr {
-			sql := "pg_range_bound(" + c.Args[0].SQL + ", " + quoteText(c.Name) + end
+			node := sqltree.Call.With("pg_range_bound", c.Args[0].Node, sqltree.String.With(c.Name), sqltree.Int(t.OID))
 			if t.OID == pgvalue.Numeric {
-				return fitNumeric(sql, inputType(t), "exact")
+				return fitNumeric(node, inputType(t), "exact")
 			}
-			return castAs(sql, t)
+			return castAs(node, t)
 		})
 	}
 	return o
@@ -48,7 +49,7 @@ func (e *Env) keyedOutput(x Expr) (Expr, error) {
 	if !x.Type.IsArray() {
 		return e.textFormat(x)
 	}
-	item, err := e.textFormat(Expr{SQL: LambdaItem, Type: baseOf(x.Type)})
+	item, err := e.textFormat(Expr{Node: LambdaItem, Type: baseOf(x.Type)})
 	return mapElements(x, item), err
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/pgeval"
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 const timestampTypes = "timestamp timestamptz"
@@ -26,7 +27,7 @@ func clockSignatures() []Signature {
 }
 
 func (e *Env) nowAs(t pgvalue.Type) Expr {
-	return e.convertTime(exprOf(pgvalue.TimestampTZ, "now()"), t)
+	return e.convertTime(exprOf(pgvalue.TimestampTZ, sqltree.Fill("now()")), t)
 }
 
 func timeOperators() []Signature {
@@ -111,8 +112,8 @@ func overlaps(e *Env, c Call) (r Result, err error) {
 			}
 		}
 		bounds := Call{Args: []Expr{from, to}}
-		c.Args[i].SQL = e.fillTemplate("least($*)", bounds)
-		c.Args[i+1].SQL = e.fillTemplate("(CASE WHEN $1 > $2 THEN $1 WHEN $1 <= $2 THEN $2 END)", bounds)
+		c.Args[i].Node = e.fillTemplate("least($*)", bounds)
+		c.Args[i+1].Node = e.fillTemplate("(CASE WHEN $1 > $2 THEN $1 WHEN $1 <= $2 THEN $2 END)", bounds)
 	}
 	return e.spell("(CASE WHEN $1 > $3 THEN $1 < $4 OR $2 < $4 WHEN $1 < $3 THEN $3 < $2 OR $4 < $2 "+
 		"WHEN $2 IS NOT NULL AND $4 IS NOT NULL THEN true END)", c)
@@ -124,7 +125,7 @@ func withIntervalFields(c Call) Call {
 	if c.Name != "make_interval" || positional > len(names) {
 		return c
 	}
-	args := slices.Repeat([]Expr{exprOf(pgvalue.Int4, "0")}, len(names))
+	args := slices.Repeat([]Expr{exprOf(pgvalue.Int4, sqltree.Fill("0"))}, len(names))
 	copy(args, c.Args[:positional])
 	for i, name := range c.Names {
 		at := slices.Index(names, name)
@@ -156,7 +157,7 @@ func isAmong(word, words string) bool { return slices.Contains(strings.Fields(wo
 
 func extractField(e *Env, c Call) (Result, error) {
 	if c.Name == "date_part" && c.Args[1].Type.OID == pgvalue.Date {
-		c.Args[1] = castAs(c.Args[1].SQL, pgvalue.Builtin(pgvalue.Timestamp))
+		c.Args[1] = castAs(c.Args[1].Node, pgvalue.Builtin(pgvalue.Timestamp))
 	}
 	unit, x, t := constantUnit(c.Args[0]), c.Args[1], pgvalue.Builtin(pgvalue.Float8)
 	if e = e.zoneFor(x.Type); c.Name == "extract" {
@@ -172,11 +173,13 @@ func extractField(e *Env, c Call) (Result, error) {
 		template = "pg_$n($*)"
 	case isAmong(unit, "quarter month week day dow isodow doy"), isAmong(unit, "hour minute") && x.Type.OID != pgvalue.Date:
 		template = native
-	case unit == "year" && !strings.Contains(x.SQL, "("): // Kalam has a year 0, and no infinite years
-		template = "CASE WHEN " + native + " > 0 THEN " + castAs(native, t).SQL + " ELSE " + castAs(template, t).SQL + " END"
+	case unit == "year" && x.isSimple(): // Kalam has a year 0, and no infinite years
+		r, err := e.spell(template, c)
+		year := e.fillTemplate(native, c)
+		return Result{Expr: castAs(sqltree.Fill("CASE WHEN $1 > 0 THEN $2 ELSE $3 END", year, castAs(year, t).Node, castAs(r.Node, t).Node), t)}, err
 	}
 	r, err := e.spell(template, c)
-	return Result{Expr: castAs(r.SQL, t)}, err
+	return Result{Expr: castAs(r.Node, t)}, err
 }
 
 // fieldType returns the type of extract. An empty unit is not known yet.
@@ -199,7 +202,7 @@ func truncateTime(e *Env, c Call) (Result, error) {
 	if e = e.zoneFor(t); e.zoneIsUTC() && isAmong(unit, "year quarter month week day hour minute second") {
 		template = "date_trunc('" + unit + "', $2)"
 	}
-	return e.spell(castAs(template, t).SQL, c)
+	return e.spell("CAST("+template+" AS "+t.Held.String()+")", c)
 }
 
 func atTimeZone(template, result string) emitter {

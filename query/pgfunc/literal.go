@@ -9,26 +9,32 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/pgeval"
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 const maxDimensions = 6
 
-var quoteText = pgeval.Literal
-
-func exprOf(oid uint32, sql string) Expr { return Expr{SQL: sql, Type: pgvalue.Builtin(oid)} }
+func exprOf(oid uint32, n *sqltree.Node) Expr { return Expr{Node: n, Type: pgvalue.Builtin(oid)} }
 
 func textLiteral(text string) Expr {
-	return Expr{SQL: quoteText(text), Type: pgvalue.Builtin(pgvalue.Text), Constant: &text}
+	return Expr{Node: sqltree.String.With(text), Type: pgvalue.Builtin(pgvalue.Text), Constant: &text}
 }
 
 // castAs applies Kalam's own cast.
-func castAs(sql string, t pgvalue.Type) Expr {
-	return Expr{SQL: "CAST(" + sql + " AS " + t.Held.Plain().Declared() + ")", Type: t}
+func castAs(n *sqltree.Node, t pgvalue.Type) Expr {
+	return Expr{Node: sqltree.Cast.With(t.Held.Plain().Declared(), n), Type: t}
 }
 
-func (x Expr) plain() string { return cmp.Or(x.Bare, x.SQL) }
+func (x Expr) plain() *sqltree.Node { return cmp.Or(x.Bare, x.Node) }
+
+// isSimple reports whether x is a column or a literal. A name or value with a parenthesis does not
+// count, because stored definitions were translated that way.
+func (x Expr) isSimple() bool {
+	return !x.Node.Contains(func(n *sqltree.Node) bool {
+		return n.Is(sqltree.Call) || len(n.Args) > 0 && !n.Is(sqltree.Path) || strings.ContainsRune(n.Text, '(')
+	})
+}
 
 // integer returns the value of an integer constant.
 func (x Expr) integer() (int, bool) {
@@ -60,14 +66,14 @@ func Number(text string) (Expr, error) {
 	}
 	x, err := (&Env{Zone: time.UTC}).parseLiteral(text, pgvalue.Builtin(oid))
 	if err != nil && base == 10 { // it has too many digits, and fails later unless it is converted to a float
-		x, err = fitNumeric(quoteText(text), pgvalue.Builtin(oid), "exact"), nil
+		x, err = fitNumeric(sqltree.String.With(text), pgvalue.Builtin(oid), "exact"), nil
 		x.Constant = &text
 	}
 	return x, err
 }
 
 // Parameter translates a parameter such as $1, which becomes Bare. Its type may still be unknown.
-func Parameter(name string, t *pgvalue.Type) Expr {
+func Parameter(name *sqltree.Node, t *pgvalue.Type) Expr {
 	x := castAs(name, *t)
 	if baseOf(*t).OID == pgvalue.Numeric {
 		x = fitNumeric(name, withBase(*t, numericOf(maxDigits, inputScale, true)), "exact")
@@ -79,7 +85,7 @@ func Parameter(name string, t *pgvalue.Type) Expr {
 // parseLiteral translates a constant of a type without modifier.
 func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
 	if categoryOf(t) == 'D' && strings.EqualFold(strings.TrimSpace(text), "now") {
-		return e.convertTime(exprOf(pgvalue.TimestampTZ, "now()"), t), nil
+		return e.convertTime(exprOf(pgvalue.TimestampTZ, sqltree.Fill("now()")), t), nil
 	}
 	if t.IsArray() && !isVectorType(t) { // the text decides on the dimensions
 		braces := strings.Count(text[:len(text)-len(strings.TrimLeft(text, "{ \t\r\n"))], "{")
@@ -93,13 +99,13 @@ func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
 		return Expr{}, err
 	}
 	t = typeOfLiteral(v, t)
-	sql := spellValue(v, baseOf(t))
-	x := castAs(sql, t)
+	node := spellValue(v, baseOf(t))
+	x := castAs(node, t)
 	switch k := v.Kind(); {
 	case k == expr.Bool, k == expr.Text && t.Held.Enum == nil, k == expr.Integer && v.Int() != math.MinInt32:
-		x.SQL, x.Bare = sql, sql
+		x.Node, x.Bare = node, node
 	case k.IsInteger(), k == expr.Text, k == expr.UUID, k == expr.Decimal && t.Held.Precision < narrowDigits:
-		x.Bare = sql
+		x.Bare = node
 	}
 	x.Constant = new(string(pgvalue.AppendText(nil, v, &t, e.Zone)))
 	return x, nil
@@ -127,24 +133,24 @@ func typeOfLiteral(v expr.Value, t pgvalue.Type) pgvalue.Type {
 }
 
 // spellValue returns an expression that Kalam's cast converts to v.
-func spellValue(v expr.Value, base pgvalue.Type) string {
+func spellValue(v expr.Value, base pgvalue.Type) *sqltree.Node {
 	switch k, text := v.Kind(), v.String(); {
 	case k == expr.Null, k == expr.Bool:
-		return text
+		return sqltree.Constant.With(text)
 	case k.IsInteger(), k == expr.Decimal && base.Held.Precision < narrowDigits:
 		if text[0] == '-' {
-			return "(" + text + ")"
+			return sqltree.Group.Of(sqltree.Constant.With(text))
 		}
-		return text
+		return sqltree.Constant.With(text)
 	case k == expr.Blob:
-		return `'\x` + hex.EncodeToString([]byte(v.Str())) + "'"
+		return sqltree.String.With(`\x` + hex.EncodeToString([]byte(v.Str())))
 	case k == expr.List && len(v.List()) > 0:
-		items := make([]string, len(v.List()))
+		items := make([]*sqltree.Node, len(v.List()))
 		for i, item := range v.List() {
 			items[i] = spellValue(item, base)
 		}
-		return "ARRAY[" + strings.Join(items, ", ") + "]"
+		return sqltree.Array.Of(items...)
 	default:
-		return quoteText(text)
+		return sqltree.String.With(text)
 	}
 }

@@ -1,12 +1,12 @@
 package pgfunc
 
 import (
-	"fmt"
 	"math/big"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // Each value of PostgreSQL's numeric has its own scale, while a DECIMAL expression has one for all
@@ -33,7 +33,7 @@ func Widened(x Expr) Expr {
 	if x.Type.OID != pgvalue.Numeric {
 		return x
 	}
-	return castAs(x.SQL, numericOf(maxDigits, scaleOf(x.Type), isUnscaled(x.Type)))
+	return castAs(x.Node, numericOf(maxDigits, scaleOf(x.Type), isUnscaled(x.Type)))
 }
 
 func isUnscaled(t pgvalue.Type) bool { return t.OID == pgvalue.Numeric && t.Held.Width != 0 }
@@ -66,8 +66,8 @@ func inputType(t pgvalue.Type) pgvalue.Type {
 
 // fitNumeric converts a number or an array to the scale of t. If it would lose digits, the mode exact
 // fails, and match returns a number that no narrower type has. The other modes are floor and ceil.
-func fitNumeric(sql string, t pgvalue.Type, mode string) Expr {
-	return castAs(fmt.Sprintf("pg_numeric_fit(%s, %d, '%s')", sql, scaleOf(baseOf(t)), mode), t)
+func fitNumeric(n *sqltree.Node, t pgvalue.Type, mode string) Expr {
+	return castAs(sqltree.Call.With("pg_numeric_fit", n, sqltree.Int(scaleOf(baseOf(t))), sqltree.String.With(mode)), t)
 }
 
 // computeNumeric calls a function of pgeval that chooses the scale of its result.
@@ -76,14 +76,15 @@ func computeNumeric(name string, args ...Expr) Expr {
 }
 
 func computeAtScale(most int, name string, args ...Expr) Expr {
-	least, list := 0, ""
+	least, list := 0, make([]*sqltree.Node, 0, len(args)+2)
 	for _, x := range args {
-		if list += x.plain() + ", "; !isUnscaled(x.Type) {
+		list = append(list, x.plain())
+		if !isUnscaled(x.Type) {
 			least = max(least, scaleOf(x.Type))
 		}
 	}
 	most = max(most, least)
-	return castAs(fmt.Sprintf("pg_numeric_%s(%s%d, %d)", name, list, least, most), numericOf(maxDigits, most, true))
+	return castAs(sqltree.Call.With("pg_numeric_"+name, append(list, sqltree.Int(least), sqltree.Int(most))...), numericOf(maxDigits, most, true))
 }
 
 func numericProduct(l, r Expr) Expr {
@@ -96,15 +97,18 @@ func numericProduct(l, r Expr) Expr {
 	if precision > narrowDigits && max(l.Type.Held.Precision, r.Type.Held.Precision) <= narrowDigits {
 		// Otherwise the product would be limited to 64 bits.
 		l = heldAs(l, numericOf(narrowDigits+1, scaleOf(l.Type), false))
-		return castAs(infixSQL(l.SQL, "*", r.SQL), t)
+		return castAs(infix(l.Node, "*", r.Node), t)
 	}
-	return Expr{SQL: infixSQL(l.SQL, "*", r.SQL), Type: t}
+	return Expr{Node: infix(l.Node, "*", r.Node), Type: t}
 }
 
 // numericQuotient multiplies by the reciprocal of a constant such as 100, which is much faster, if
 // PostgreSQL would not round any quotient.
 func numericQuotient(l, r Expr) Expr {
-	divisor, ok := new(big.Rat).SetString(r.Bare)
+	if !r.Bare.Is(sqltree.Constant) {
+		return computeNumeric("div", l, r)
+	}
+	divisor, ok := new(big.Rat).SetString(r.Bare.Text)
 	if !ok || divisor.Cmp(big.NewRat(1, 1)) < 0 {
 		return computeNumeric("div", l, r)
 	}
@@ -112,7 +116,7 @@ func numericQuotient(l, r Expr) Expr {
 	if kept := 16 - (wholeDigits(l.Type)-1)/4*4; !finite || scaleOf(l.Type)+digits > kept {
 		return computeNumeric("div", l, r)
 	}
-	return numericProduct(l, castAs(divisor.FloatString(digits), numericOf(digits+1, digits, true)))
+	return numericProduct(l, castAs(sqltree.Constant.With(divisor.FloatString(digits)), numericOf(digits+1, digits, true)))
 }
 
 func numericArithmetic(op string, l, r Expr) Expr {
@@ -123,17 +127,17 @@ func numericArithmetic(op string, l, r Expr) Expr {
 	case "/":
 		return numericQuotient(l, r)
 	case "%":
-		return castAs(fmt.Sprintf("pg_numeric_mod(%s, %s, 0, %d)", l.SQL, r.SQL, scaleOf(t)), t)
+		return castAs(sqltree.Fill("pg_numeric_mod($1, $2, 0, $3)", l.Node, r.Node, sqltree.Int(scaleOf(t))), t)
 	}
-	return Expr{SQL: infixSQL(l.SQL, op, r.SQL), Type: numericOf(int(t.Held.Precision)+1, scaleOf(t), isUnscaled(t))}
+	return Expr{Node: infix(l.Node, op, r.Node), Type: numericOf(int(t.Held.Precision)+1, scaleOf(t), isUnscaled(t))}
 }
 
 // roundNumeric translates round, trunc, floor and ceil.
 func roundNumeric(c Call) Expr {
 	x, name, digits, constant := c.Args[0], strings.TrimSuffix(c.Name, "ing"), 0, true
-	second, whole := "0", wholeDigits(x.Type)+1
+	second, whole := sqltree.Int(0), wholeDigits(x.Type)+1
 	if len(c.Args) > 1 {
-		second = c.Args[1].SQL
+		second = c.Args[1].Node
 		digits, constant = c.Args[1].integer()
 	}
 	t := numericOf(whole+max(digits, 0), max(digits, 0), false)
@@ -143,7 +147,7 @@ func roundNumeric(c Call) Expr {
 	case name == "round" && digits >= 0:
 		return castAs(x.plain(), t)
 	case digits == 0:
-		return castAs(name+"("+x.SQL+")", t)
+		return castAs(sqltree.Call.With(name, x.Node), t)
 	}
-	return castAs(fmt.Sprintf("pg_numeric_fit(%s, %s, '%s')", x.plain(), second, name), t)
+	return castAs(sqltree.Call.With("pg_numeric_fit", x.plain(), second, sqltree.String.With(name)), t)
 }

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func categoryOf(t pgvalue.Type) byte { return t.Definition().Category }
@@ -179,7 +180,7 @@ func sameShape(a, b pgvalue.Type) bool {
 // heldAs converts x to a type that represents the same values.
 func heldAs(x Expr, t pgvalue.Type) Expr {
 	if !x.Type.Held.Plain().Equal(t.Held.Plain()) && t.Fields == nil {
-		x.SQL = castAs(x.SQL, t).SQL
+		x.Node = castAs(x.Node, t).Node
 	}
 	x.Type = t
 	return x
@@ -205,7 +206,7 @@ func (e *Env) Unify(construct string, xs []Expr) ([]Expr, error) {
 	}
 	for i, x := range out {
 		if t.IsArray() && x.Constant != nil && *x.Constant == "{}" { // it has any dimensions
-			x.SQL, x.Type = castAs("'[]'", t).SQL, t
+			x.Node, x.Type = castAs(sqltree.Fill("'[]'"), t).Node, t
 		}
 		shape := withoutModifier(x.Type)
 		if !xs[i].Null && !sameShape(shape, withoutModifier(t)) {

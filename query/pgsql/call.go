@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // callValue translates a call in an expression.
@@ -22,7 +23,7 @@ func (a *analyzer) callValue(f *pg.FuncCall, s *scope) typed {
 	}
 	s.unnests = true
 	fields := each(r.Set, func(c pgfunc.SetColumn) target {
-		return target{typed: typed{SQL: "unnest(" + c.List + ")", Type: c.Type}, name: c.Name}
+		return target{typed: typed{Node: sqltree.Call.With("unnest", c.List), Type: c.Type}, name: c.Name}
 	})
 	if len(fields) == 1 {
 		return fields[0].typed
@@ -45,7 +46,7 @@ func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 	r, err := a.env.Call(a.arguments(f, s))
 	a.check(f.Location, err)
 	if r.Kind == pgfunc.Aggregate && s.sets && pgfunc.IsVolatile(r.Expr) {
-		if has(s.volatile, r.SQL) { // DuckDB would compute it once
+		if has(s.volatile, r.Node) { // DuckDB would compute it once
 			a.unsupported(f.Location, "repeating an aggregate of a volatile function")
 		}
 		s.volatile = append(s.volatile, r.Expr)
@@ -65,7 +66,7 @@ func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 	defer s.enterCall(f)()
 	c := pgfunc.Call{Name: lastWord(f.Funcname), Star: f.AggStar, Distinct: f.AggDistinct, WithinGroup: f.AggWithinGroup}
 	if f.AggFilter != nil && f.Over == nil && !hasSubquery(f.AggFilter) && slices.ContainsFunc(f.Args, hasSubquery) {
-		s.branch = s.branch.unless(a.boolean(f.AggFilter, s, "FILTER")+" IS NOT TRUE", true)
+		s.branch = s.branch.unless(sqltree.Fill("$1 IS NOT TRUE", a.boolean(f.AggFilter, s, "FILTER")), true)
 	}
 	for _, n := range f.Args {
 		if named := n.GetNamedArgExpr(); named != nil {
@@ -93,11 +94,11 @@ func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 }
 
 // filtered guards an input of an aggregate, which Kalam also evaluates for the rows that FILTER excludes.
-func filtered(x typed, n *pg.Node, filter string) typed {
+func filtered(x typed, n *pg.Node, filter *sqltree.Node) typed {
 	if n.GetColumnRef() != nil || isFixed(x) || pgfunc.IsVolatile(truth(filter)) {
 		return x
 	}
-	return typed{SQL: onlyIf(filter, x.SQL), Type: x.Type}
+	return typed{Node: onlyIf(filter, x.Node), Type: x.Type}
 }
 
 // effect returns a placeholder and the call if the engine computes an item of the select list. f may be nil.
@@ -110,7 +111,7 @@ func (a *analyzer) effect(f *pg.FuncCall, s *scope) (x typed, call *pgfunc.Call)
 		return each(declarations, func(d string) pgfunc.Signature {
 			return pgfunc.Signature{Declaration: d, Emit: func(_ *pgfunc.Env, c pgfunc.Call) (pgfunc.Result, error) {
 				call = &c
-				return pgfunc.Result{Expr: typed{SQL: "NULL"}}, nil
+				return pgfunc.Result{Expr: typed{Node: sqltree.Null}}, nil
 			}}
 		})
 	}}
@@ -158,7 +159,7 @@ func (a *analyzer) sequenceCall(name string, f *pg.FuncCall, s *scope) typed {
 			args[i] = a.coerce(a.expr(n, s), pgvalue.Builtin(types[i]), pgfunc.Implicit, location(n))
 		}
 	}
-	return of(pgvalue.Int8, name+"("+commas(args, sqlOf)+")")
+	return of(pgvalue.Int8, sqltree.Call.With(name, pgfunc.Nodes(args)...))
 }
 
 func (a *analyzer) relationArgument(n *pg.Node, s *scope) typed {
@@ -172,7 +173,7 @@ func (a *analyzer) relationArgument(n *pg.Node, s *scope) typed {
 	if x.Constant != nil {
 		name, err := parse.NameIn(*x.Constant)
 		a.check(location(n), err)
-		x.SQL = literal(parse.QuotedName(a.Catalog.Find(name.Namespace, name.Name), name.Name))
+		x.Node = sqltree.String.With(parse.QuotedName(a.Catalog.Find(name.Namespace, name.Name), name.Name))
 	}
 	return x
 }

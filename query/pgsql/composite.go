@@ -3,13 +3,14 @@ package pgsql
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // array translates ARRAY[...]. to is the type to which it is cast, or nil.
@@ -18,7 +19,7 @@ func (a *analyzer) array(e *pg.A_ArrayExpr, to *pgvalue.Type, s *scope) typed {
 		if to == nil {
 			a.invalid(e.Location, "42P18", "cannot determine type of empty array")
 		}
-		return a.coerce(typed{SQL: "'{}'", Type: null.Type, Constant: new("{}")}, *to, pgfunc.Explicit, e.Location)
+		return a.coerce(typed{Node: sqltree.Fill("'{}'"), Type: null.Type, Constant: new("{}")}, *to, pgfunc.Explicit, e.Location)
 	}
 	xs := a.unify("ARRAY", e.Location, each(e.Elements, func(n *pg.Node) typed {
 		if inner := n.GetAArrayExpr(); inner != nil {
@@ -32,7 +33,7 @@ func (a *analyzer) array(e *pg.A_ArrayExpr, to *pgvalue.Type, s *scope) typed {
 		}
 		return a.coerce(x, to.Element(), pgfunc.Explicit, e.Location)
 	})...)
-	return typed{SQL: "(ARRAY[" + commas(xs, sqlOf) + "])", Type: xs[0].Type.Array()}
+	return typed{Node: sqltree.Group.Of(sqltree.Array.Of(pgfunc.Nodes(xs)...)), Type: xs[0].Type.Array()}
 }
 
 func fieldName(i int) string { return "f" + strconv.Itoa(i+1) }
@@ -54,12 +55,12 @@ func (a *analyzer) record(fields []target) typed {
 	if len(fields) == 0 {
 		a.unsupported(-1, "a row without fields")
 	}
-	t, items := pgvalue.Builtin(pgvalue.Record), make([]string, len(fields))
+	t, items := pgvalue.Builtin(pgvalue.Record), make([]*sqltree.Node, len(fields))
 	for i, f := range fields {
 		x := pgfunc.Padded(a.known(f.typed))
-		t.Fields, items[i] = append(t.Fields, pgvalue.Column{Name: f.name, Type: x.Type}), fieldName(i)+" := "+x.SQL
+		t.Fields, items[i] = append(t.Fields, pgvalue.Column{Name: f.name, Type: x.Type}), sqltree.Field.With(fieldName(i), x.Node)
 	}
-	return typed{SQL: "struct_pack(" + strings.Join(items, ", ") + ")", Type: t}
+	return typed{Node: sqltree.Call.With(parse.RecordFunction, items...), Type: t}
 }
 
 func (a *analyzer) fields(x typed) (fields []target) {
@@ -67,7 +68,7 @@ func (a *analyzer) fields(x typed) (fields []target) {
 		a.invalid(-1, "42809", "type %s is not composite", x.Type)
 	}
 	for i, f := range x.Type.Fields {
-		fields = append(fields, target{typed: typed{SQL: "struct_extract(" + x.SQL + ", '" + fieldName(i) + "')", Type: f.Type}, name: f.Name})
+		fields = append(fields, target{typed: typed{Node: sqltree.Call.With("struct_extract", x.Node, sqltree.String.With(fieldName(i))), Type: f.Type}, name: f.Name})
 	}
 	return fields
 }

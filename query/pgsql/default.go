@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // A default that is computed for each write is stored as its translation for UTC, which all other
@@ -26,14 +27,14 @@ func (d *definer) assignedIn(zone *time.Location, n *pg.Node, c pgvalue.Column) 
 }
 
 // computedInUTC returns the stored form of a default that depends on the time or on random values. It
-// returns "" for other expressions.
-func (d *definer) computedInUTC(n *pg.Node, c pgvalue.Column) string {
+// returns nil for other expressions.
+func (d *definer) computedInUTC(n *pg.Node, c pgvalue.Column) *sqltree.Node {
 	value, assigned := d.assignedIn(time.UTC, n, c)
-	if call := pgfunc.Generator(value, c.Type); call != "" {
+	if call := pgfunc.Generator(value, c.Type); call != nil {
 		return call
 	}
-	tree, err := parse.Expr(assigned.SQL)
-	return when(err == nil && (expr.Calls(tree, expr.Clock) || expr.Calls(tree, expr.Random)), assigned.SQL)
+	tree, err := parse.Expr(assigned.Node.String())
+	return when(err == nil && (expr.Calls(tree, expr.Clock) || expr.Calls(tree, expr.Random)), assigned.Node)
 }
 
 // LocalDefault returns the default of a column in the time zone of o, for expr.CompileLocal. The result
@@ -53,8 +54,8 @@ func LocalDefault(c *row.Column, o Options) (local expr.Node) {
 			storedIn = time.UTC
 		}
 		_, stored := d.assignedIn(storedIn, n, column)
-		if _, own := d.assignedIn(o.Zone, n, column); own.SQL != stored.SQL {
-			tree, err := parse.Expr(own.SQL)
+		if _, own := d.assignedIn(o.Zone, n, column); !own.Node.Equal(stored.Node) {
+			tree, err := parse.Expr(own.Node.String())
 			require(err == nil)
 			local = tree
 		}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // definer translates a statement that Kalam reads with PostgreSQL's grammar too. It resolves the names in
@@ -75,19 +76,17 @@ func (a *analyzer) refuse(n *pg.Node) {
 	a.check(0, p)
 }
 
-// placeholder returns a node that is printed as sql, or nil if sql is empty. Its name is longer than any
+// placeholder returns a node that is printed as n, or nil if n is nil. Its name is longer than any
 // that a statement can contain.
-func (d *definer) placeholder(sql string) *pg.Node {
-	if sql == "" {
+func (d *definer) placeholder(n *sqltree.Node) *pg.Node {
+	if n == nil {
 		return nil
 	}
-	for t := range parse.Tokens(sql) {
-		if t.Is(duck.HostFunction) {
-			d.unsupported(-1, "a catalog function in this definition")
-		}
+	if n.Calls(duck.HostFunction) {
+		d.unsupported(-1, "a catalog function in this definition")
 	}
 	name := "placeholder_for_a_translated_expression_that_no_identifier_can_equal_" + strconv.Itoa(len(d.expressions))
-	d.expressions[name] = sql
+	d.expressions[name] = n.String()
 	return pg.MakeColumnRefNode([]*pg.Node{pg.MakeStrNode(name)}, -1)
 }
 

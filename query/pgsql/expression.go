@@ -10,13 +10,21 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
-func of(oid uint32, sql string) typed { return typed{SQL: sql, Type: pgvalue.Builtin(oid)} }
+func of(oid uint32, n *sqltree.Node) typed { return typed{Node: n, Type: pgvalue.Builtin(oid)} }
 
-func truth(sql string) typed { return of(pgvalue.Bool, "("+sql+")") }
+func truth(n *sqltree.Node) typed { return of(pgvalue.Bool, sqltree.Group.Of(n)) }
 
-var null = typed{SQL: "NULL", Type: pgvalue.Builtin(pgvalue.Unknown), Null: true}
+func negatedIf(not bool, n *sqltree.Node) *sqltree.Node {
+	if not {
+		return sqltree.Prefix.With("NOT", n)
+	}
+	return n
+}
+
+var null = typed{Node: sqltree.Null, Type: pgvalue.Builtin(pgvalue.Unknown), Null: true}
 
 // expr translates an expression. Some translations repeat an operand, so their growth is limited.
 func (a *analyzer) expr(n *pg.Node, s *scope) typed {
@@ -24,7 +32,8 @@ func (a *analyzer) expr(n *pg.Node, s *scope) typed {
 		return a.intercept(n, s)
 	}
 	x := a.node(n, s)
-	if a.written += len(x.SQL); a.written > 16<<20+200*len(a.text) {
+	a.written += x.Node.Size()
+	if a.written > 16<<20+200*len(a.text) {
 		a.invalid(location(n), "54001", "the expression is too complex")
 	}
 	return x
@@ -48,12 +57,12 @@ func (a *analyzer) node(n *pg.Node, s *scope) typed {
 		return a.operator(e.AExpr, s)
 	case *pg.Node_BoolExpr:
 		op := strings.TrimSuffix(e.BoolExpr.Boolop.String(), "_EXPR")
-		return truth(when(op == "NOT", "NOT ") + strings.Join(each(e.BoolExpr.Args, func(n *pg.Node) string { return a.boolean(n, s, op) }), " "+op+" "))
+		return truth(negatedIf(op == "NOT", sqltree.Chain(op, each(e.BoolExpr.Args, func(n *pg.Node) *sqltree.Node { return a.boolean(n, s, op) })...)))
 	case *pg.Node_NullTest:
 		return a.nullTest(e.NullTest, s)
 	case *pg.Node_BooleanTest:
 		test := strings.ReplaceAll(e.BooleanTest.Booltesttype.String(), "_", " ")
-		return truth(a.boolean(e.BooleanTest.Arg, s, test) + " " + strings.Replace(test, "UNKNOWN", "NULL", 1))
+		return truth(sqltree.Postfix.With(strings.Replace(test, "UNKNOWN", "NULL", 1), a.boolean(e.BooleanTest.Arg, s, test)))
 	case *pg.Node_CaseExpr:
 		return a.caseExpr(e.CaseExpr, nil, s)
 	case *pg.Node_CoalesceExpr:
@@ -65,7 +74,7 @@ func (a *analyzer) node(n *pg.Node, s *scope) typed {
 	case *pg.Node_SqlvalueFunction:
 		return a.valueFunction(ownName(n), e.SqlvalueFunction)
 	case *pg.Node_GroupingFunc:
-		return of(pgvalue.Int4, "CAST(GROUPING("+commas(a.exprs(e.GroupingFunc.Args, s), sqlOf)+") AS INTEGER)")
+		return of(pgvalue.Int4, sqltree.Fill("CAST(GROUPING($*) AS INTEGER)", pgfunc.Nodes(a.exprs(e.GroupingFunc.Args, s))...))
 	case *pg.Node_SubLink:
 		return a.subLink(e.SubLink, s)
 	case *pg.Node_AArrayExpr:
@@ -87,14 +96,14 @@ func (a *analyzer) node(n *pg.Node, s *scope) typed {
 func (a *analyzer) constant(c *pg.A_Const) typed {
 	switch v := c.Val.(type) {
 	case *pg.A_Const_Sval:
-		return typed{SQL: literal(v.Sval.Sval), Type: null.Type, Constant: &v.Sval.Sval}
+		return typed{Node: sqltree.String.With(v.Sval.Sval), Type: null.Type, Constant: &v.Sval.Sval}
 	case *pg.A_Const_Ival:
 		return a.must(c.Location)(pgfunc.Number(strconv.Itoa(int(v.Ival.Ival))))
 	case *pg.A_Const_Fval:
 		return a.must(c.Location)(pgfunc.Number(v.Fval.Fval))
 	case *pg.A_Const_Boolval:
-		x := of(pgvalue.Bool, strconv.FormatBool(v.Boolval.Boolval))
-		x.Constant = new(x.SQL[:1])
+		x := of(pgvalue.Bool, sqltree.Bool(v.Boolval.Boolval))
+		x.Constant = new(x.Node.Text[:1])
 		return x
 	case *pg.A_Const_Bsval:
 		a.unsupported(c.Location, "a bit string")
@@ -103,38 +112,42 @@ func (a *analyzer) constant(c *pg.A_Const) typed {
 }
 
 // boolean translates an argument of a construct that needs a truth value.
-func (a *analyzer) boolean(n *pg.Node, s *scope, construct string) string {
+func (a *analyzer) boolean(n *pg.Node, s *scope, construct string) *sqltree.Node {
 	x := a.expr(n, s)
 	if x.Type.OID == pgvalue.Unknown {
 		x = a.coerce(x, pgvalue.Builtin(pgvalue.Bool), pgfunc.Implicit, location(n))
 	} else if x.Type.OID != pgvalue.Bool {
 		a.fail(location(n), problem.TypeMismatch, "argument of %s must be type boolean, not type %s", construct, x.Type)
 	}
-	return x.SQL
+	return x.Node
 }
 
 // condition translates an optional clause that allows no aggregates.
-func (a *analyzer) condition(n *pg.Node, s *scope, clause string) string {
-	if s.clause = clause; n == nil {
-		return ""
+func (a *analyzer) condition(n *pg.Node, s *scope, clause string) *sqltree.Node {
+	s.clause = clause
+	if n == nil {
+		return nil
 	}
-	sql := a.boolean(n, s, clause)
+	test := a.boolean(n, s, clause)
 	if n.GetBoolExpr() != nil {
-		return sql[1 : len(sql)-1]
+		test, _ = test.Unwrap(sqltree.Group)
 	}
-	return sql
+	return test
 }
 
 func (a *analyzer) nullTest(t *pg.NullTest, s *scope) typed {
-	test := " " + strings.ReplaceAll(t.Nulltesttype.String(), "_", " ")
+	test := strings.ReplaceAll(t.Nulltesttype.String(), "_", " ")
+	all := func(xs ...typed) typed {
+		return truth(sqltree.Chain("AND", each(xs, func(x typed) *sqltree.Node { return sqltree.Postfix.With(test, x.Node) })...))
+	}
 	if len(t.Arg.GetRowExpr().GetArgs()) > 0 {
-		return truth(strings.Join(each(a.operands(t.Arg, s), sqlOf), test+" AND ") + test)
+		return all(a.operands(t.Arg, s)...)
 	}
 	x := a.expr(t.Arg, s)
 	if x.Type.OID != pgvalue.Record {
-		return truth(x.SQL + test)
+		return all(x)
 	}
-	return truth(strings.Join(each(a.fields(x), func(f target) string { return f.SQL + test }), " AND "))
+	return all(each(a.fields(x), func(f target) typed { return f.typed })...)
 }
 
 // choice translates COALESCE, GREATEST and LEAST.
@@ -144,18 +157,18 @@ func (a *analyzer) choice(n *pg.Node, args []*pg.Node, s *scope) typed {
 		calls := s.aggregates + s.windowCalls
 		x := a.expr(arg, s)
 		if n.GetCoalesceExpr() != nil {
-			s.branch = s.branch.unless(x.SQL+" IS NOT NULL", x.Type.OID != pgvalue.Unknown && calls == s.aggregates+s.windowCalls)
+			s.branch = s.branch.unless(sqltree.Fill("$1 IS NOT NULL", x.Node), x.Type.OID != pgvalue.Unknown && calls == s.aggregates+s.windowCalls)
 		}
 		return x
 	})...)
-	return typed{SQL: ownName(n) + "(" + commas(xs, sqlOf) + ")", Type: xs[0].Type}
+	return typed{Node: sqltree.Call.With(ownName(n), pgfunc.Nodes(xs)...), Type: xs[0].Type}
 }
 
 // castEach applies the cast of a CASE to its results if they are exact numbers. The value is the same, but
 // the results need not fit one DECIMAL.
 func (a *analyzer) castEach(results []typed, to *pgvalue.Type, at int32) []typed {
 	inexact := func(x typed) bool {
-		return !x.Null && x.SQL != null.SQL && !slices.Contains([]uint32{pgvalue.Numeric, pgvalue.Int2, pgvalue.Int4, pgvalue.Int8}, x.Type.OID)
+		return !x.Null && !x.Node.Equal(null.Node) && !slices.Contains([]uint32{pgvalue.Numeric, pgvalue.Int2, pgvalue.Int4, pgvalue.Int8}, x.Type.OID)
 	}
 	if to == nil || slices.ContainsFunc(results, inexact) || !slices.ContainsFunc(results, func(x typed) bool { return x.Type.OID == pgvalue.Numeric }) {
 		return results
@@ -165,7 +178,7 @@ func (a *analyzer) castEach(results []typed, to *pgvalue.Type, at int32) []typed
 
 // caseExpr translates CASE. to is the type of number to which it is cast, or nil.
 func (a *analyzer) caseExpr(c *pg.CaseExpr, to *pgvalue.Type, s *scope) typed {
-	results, tests := []typed{null}, []string{}
+	results, tests := []typed{null}, []*sqltree.Node{}
 	defer func(outer branch) { s.branch = outer }(s.branch)
 	calls := s.aggregates + s.windowCalls
 	var operand typed
@@ -178,10 +191,10 @@ func (a *analyzer) caseExpr(c *pg.CaseExpr, to *pgvalue.Type, s *scope) typed {
 		if c.Arg == nil {
 			tests = append(tests, a.boolean(w.Expr, s, "CASE/WHEN"))
 		} else {
-			tests = append(tests, a.must(w.Location)(a.env.Operator("=", operand, a.expr(w.Expr, s))).SQL)
+			tests = append(tests, a.must(w.Location)(a.env.Operator("=", operand, a.expr(w.Expr, s))).Node)
 		}
 		test, before, movable := tests[len(tests)-1], s.branch, calls == s.aggregates+s.windowCalls
-		s.branch = before.unless(test+" IS NOT TRUE", movable)
+		s.branch = before.unless(sqltree.Fill("$1 IS NOT TRUE", test), movable)
 		results = append(results, a.expr(w.Result, s))
 		s.branch = before.unless(test, movable)
 	}
@@ -190,9 +203,10 @@ func (a *analyzer) caseExpr(c *pg.CaseExpr, to *pgvalue.Type, s *scope) typed {
 	}
 	results = a.unify("CASE", c.Location, a.castEach(results, to, c.Location)...)
 	for i := range tests {
-		tests[i] += " THEN " + results[i+1].SQL
+		tests[i] = sqltree.When.Of(tests[i], results[i+1].Node)
 	}
-	return typed{SQL: "(CASE WHEN " + strings.Join(tests, " WHEN ") + when(c.Defresult != nil, " ELSE "+results[0].SQL) + " END)", Type: results[0].Type}
+	otherwise := when(c.Defresult != nil, sqltree.Else.Of(results[0].Node))
+	return typed{Node: sqltree.Group.Of(sqltree.Case.Of(append(tests, otherwise)...)), Type: results[0].Type}
 }
 
 // checkRepeatable refuses an operand that the translation would evaluate several times with different results.

@@ -11,14 +11,15 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // fromClause adds the items of a FROM clause to s, and returns their translation.
-func (a *analyzer) fromClause(items []*pg.Node, s *scope) string {
-	return commas(items, func(n *pg.Node) string {
+func (a *analyzer) fromClause(items []*pg.Node, s *scope) []*sqltree.Node {
+	return each(items, func(n *pg.Node) *sqltree.Node {
 		item := a.fromItem(n, s)
 		s.from = a.beside(s.from, item)
-		return item.sql
+		return item.node
 	})
 }
 
@@ -52,10 +53,19 @@ func (a *analyzer) fromItem(n *pg.Node, s *scope) from {
 			s = s.within(from{})
 		}
 		q := a.subquery(sub.Subquery, s)
-		return a.derived(when(sub.Lateral, "LATERAL ")+"("+q.String()+")", "", q, sub.Alias)
+		f := a.derived(q.nested(), "", q, sub.Alias)
+		f.node = lateralIf(sub.Lateral, f.node)
+		return f
 	}
 	a.unsupported(location(n), "this item of FROM")
 	return from{}
+}
+
+func lateralIf(lateral bool, item *sqltree.Node) *sqltree.Node {
+	if lateral {
+		return sqltree.Lateral.Of(item)
+	}
+	return item
 }
 
 func (a *analyzer) relation(r *pg.RangeVar) *pgcatalog.Relation {
@@ -78,25 +88,31 @@ func (a *analyzer) table(r *pg.RangeVar) from {
 		src.namespace = rel.Namespace
 	}
 	for _, c := range rel.Columns {
-		own := &column{Column: c.Column, sql: src.alias + "." + quote(c.Name), of: src, field: c.Name, hidden: c.Hidden, notNull: c.NotNull}
+		own := &column{Column: c.Column, node: sqltree.Path.Of(src.alias, sqltree.Name.With(c.Name)), of: src, field: c.Name, hidden: c.Hidden, notNull: c.NotNull}
 		own.trimmed = c.Trimmed && !a.defines && !a.stores // a definition outlives the mark
 		a.readsPadded = a.readsPadded || c.Type.OID == pgvalue.BPChar && !c.Trimmed
 		if src.columns = append(src.columns, own); c.Key {
 			src.key = append(src.key, own)
 		}
 	}
-	sql := cmp.Or(rel.Query, quote(rel.Namespace)+"."+quote(rel.Name))
-	return a.named(sql+when(src.alias != quote(rel.Name) || rel.Query != "", " AS "+src.alias), src, r.Alias)
+	item := sqltree.Path.Of(sqltree.Name.With(rel.Namespace), sqltree.Name.With(rel.Name))
+	if rel.Query != "" {
+		item = sqltree.Opaque.With(rel.Query)
+	}
+	if src.alias.Text != rel.Name || rel.Query != "" {
+		item = sqltree.As.Of(item, src.alias)
+	}
+	return a.named(item, src, r.Alias)
 }
 
 // newSource returns a source whose alias is unique in the statement, so that no name can be captured.
 func (a *analyzer) newSource(name string, alias *pg.Alias) *source {
 	name = cmp.Or(alias.GetAliasname(), name)
-	return &source{name: name, alias: quote(a.names.add(cmp.Or(name, "subquery")))}
+	return &source{name: name, alias: sqltree.Name.With(a.names.add(cmp.Or(name, "subquery")))}
 }
 
 // named applies the column names of an alias.
-func (a *analyzer) named(sql string, src *source, alias *pg.Alias) from {
+func (a *analyzer) named(item *sqltree.Node, src *source, alias *pg.Alias) from {
 	columns, names := visible(src.columns), words(alias.GetColnames())
 	if len(names) > len(columns) {
 		a.invalid(-1, "42P10", "table %q has %d columns available but %d columns specified", src.name, len(columns), len(names))
@@ -109,16 +125,16 @@ func (a *analyzer) named(sql string, src *source, alias *pg.Alias) from {
 	for i, name := range names {
 		columns[i].Name = name
 	}
-	return from{sql, []*source{src}, src.columns}
+	return from{item, []*source{src}, src.columns}
 }
 
-// derived returns the item for sql, which has the columns of q.
-func (a *analyzer) derived(sql, name string, q *query, alias *pg.Alias) from {
+// derived gives an alias to an item that has the columns of q.
+func (a *analyzer) derived(item *sqltree.Node, name string, q *query, alias *pg.Alias) from {
 	src, columns := a.newSource(name, alias), q.columns()
 	for i, label := range q.labels() {
-		src.columns = append(src.columns, &column{Column: columns[i], sql: src.alias + "." + label, of: src, notNull: q.targets[i].isNotNull()})
+		src.columns = append(src.columns, &column{Column: columns[i], node: sqltree.Path.Of(src.alias, label), of: src, notNull: q.targets[i].isNotNull()})
 	}
-	return a.named(sql+" AS "+src.alias, src, alias)
+	return a.named(sqltree.As.Of(item, src.alias), src, alias)
 }
 
 func (a *analyzer) join(j *pg.JoinExpr, s *scope) from {
@@ -133,50 +149,52 @@ func (a *analyzer) join(j *pg.JoinExpr, s *scope) from {
 		isLeft := i < len(left.sources)
 		src.nullable = src.nullable || kind == "FULL" || kind == "RIGHT" && isLeft || kind == "LEFT" && !isLeft
 	}
-	if left.sql, right.sql = s.marked(left), s.marked(right); j.Rarg.GetJoinExpr() != nil {
-		right.sql = "(" + right.sql + ")"
+	l, r := s.marked(left), s.marked(right)
+	if j.Rarg.GetJoinExpr() != nil {
+		r = sqltree.Group.Of(r)
 	}
-	if out.sql = left.sql + " " + kind + " JOIN " + right.sql + " ON " + cmp.Or(on, "true"); on == "" && kind == "INNER" {
-		out.sql = left.sql + " CROSS JOIN " + right.sql
+	out.node = sqltree.On.Of(sqltree.Join.With(kind, l, r), cmp.Or(on, sqltree.True))
+	if on == nil && kind == "INNER" {
+		out.node = sqltree.Join.With("CROSS", l, r)
 	}
 	if j.Alias == nil {
 		return out
 	}
-	columns := each(visible(out.columns), func(c *column) *column { return &column{Column: c.Column, sql: c.sql} })
-	return a.named(out.sql, &source{name: j.Alias.Aliasname, columns: columns}, j.Alias)
+	columns := each(visible(out.columns), func(c *column) *column { return &column{Column: c.Column, node: c.node} })
+	return a.named(out.node, &source{name: j.Alias.Aliasname, columns: columns}, j.Alias)
 }
 
 // using returns the condition of USING or NATURAL, and merges those columns of out.
-func (a *analyzer) using(j *pg.JoinExpr, left, right from, out *from) string {
+func (a *analyzer) using(j *pg.JoinExpr, left, right from, out *from) *sqltree.Node {
 	names := words(j.UsingClause)
 	for _, c := range visible(left.columns) {
 		if j.IsNatural && a.pick(visible(right.columns), c.Name, -1) != nil {
 			names = append(names, c.Name)
 		}
 	}
-	var conditions []string
+	var conditions []*sqltree.Node
 	merged := each(names, func(name string) *column {
 		l, r := a.pick(left.columns, name, -1), a.pick(right.columns, name, -1)
 		if l == nil || r == nil {
 			a.fail(-1, problem.UnknownColumn, "column %q specified in USING clause does not exist in both tables", name)
 		}
 		out.columns = slices.DeleteFunc(out.columns, func(c *column) bool { return c == l || c == r })
-		conditions = append(conditions, a.must(-1)(a.env.Operator("=", l.value(), r.value())).SQL)
+		conditions = append(conditions, a.must(-1)(a.env.Operator("=", l.value(), r.value())).Node)
 		if j.Jointype == pg.JoinType_JOIN_RIGHT {
 			l, r = r, l
 		}
 		both := a.unify("JOIN/USING", -1, l.value(), r.value())
 		if j.Jointype == pg.JoinType_JOIN_FULL {
-			both[0].SQL = "coalesce(" + commas(both, sqlOf) + ")"
-		} else if both[0].SQL == l.sql {
+			both[0].Node = sqltree.Call.With("coalesce", pgfunc.Nodes(both)...)
+		} else if both[0].Node.Equal(l.node) {
 			return l
 		}
-		return &column{Column: pgvalue.Column{Name: name, Type: both[0].Type}, sql: both[0].SQL}
+		return &column{Column: pgvalue.Column{Name: name, Type: both[0].Type}, node: both[0].Node}
 	})
 	if out.columns = slices.Concat(merged, out.columns); j.JoinUsingAlias != nil {
 		out.sources = append(out.sources, &source{name: j.JoinUsingAlias.Aliasname, columns: merged})
 	}
-	return strings.Join(conditions, " AND ")
+	return sqltree.Chain("AND", conditions...)
 }
 
 // functionItem translates function calls to a subquery that unnests their lists side by side.
@@ -186,7 +204,7 @@ func (a *analyzer) functionItem(r *pg.RangeFunction, s *scope) from {
 	}
 	calls, q := a.functionCalls(r), new(query)
 	used, guarded := s.watchAll(), a.inputGuard(s.parent)
-	var lengths []string
+	var lengths []*sqltree.Node
 	var last pgfunc.Result
 	for _, n := range calls {
 		if n.GetFuncCall() != nil && columnName(n) == "changes" {
@@ -195,21 +213,20 @@ func (a *analyzer) functionItem(r *pg.RangeFunction, s *scope) from {
 		last = a.asSet(n, s)
 		for _, c := range last.Set {
 			name := cmp.Or(c.Name, when(len(calls) == 1, r.Alias.GetAliasname()), columnName(n))
-			q.targets = append(q.targets, target{typed: typed{SQL: "unnest(" + guarded(c.List) + ")", Type: c.Type}, name: name})
+			q.targets = append(q.targets, target{typed: typed{Node: sqltree.Call.With("unnest", guarded(c.List)), Type: c.Type}, name: name})
 		}
-		lengths = append(lengths, "len("+guarded(last.Set[0].List)+")")
+		lengths = append(lengths, sqltree.Call.With("len", guarded(last.Set[0].List)))
 	}
 	if r.Ordinality {
-		numbers := "unnest(generate_series(1, greatest(" + strings.Join(lengths, ", ") + ")))"
+		numbers := sqltree.Fill("unnest(generate_series(1, greatest($*)))", lengths...)
 		q.targets = append(q.targets, target{typed: of(pgvalue.Int8, numbers), name: "ordinality"})
 	}
 	q.where = when(hasInterval(used()), perRow)
-	sql, labels := "("+q.String()+")", ""
-	if len(calls) == 1 && !r.Ordinality && q.where == "" && last.Table != "" && guarded(last.Table) == last.Table {
-		sql, labels = last.Table, " ("+strings.Join(q.labels(), ", ")+")"
+	table := when(len(calls) == 1 && !r.Ordinality && q.where == nil && last.Table != nil && guarded(last.Table).Equal(last.Table), last.Table)
+	f := a.derived(cmp.Or(table, q.nested()), columnName(calls[0]), q, r.Alias)
+	if table != nil {
+		f.node = sqltree.Columns.Of(f.node, sqltree.Group.Of(q.labels()...))
 	}
-	f := a.derived(sql, columnName(calls[0]), q, r.Alias)
-	f.sql += labels
 	f.sources[0].scalar = len(q.targets) == 1
 	return f
 }
@@ -241,7 +258,7 @@ func (a *analyzer) asSet(n *pg.Node, s *scope) (r pgfunc.Result) {
 		r.Expr = a.expr(n, s)
 	}
 	if r.Kind != pgfunc.SetReturning {
-		r.Set = []pgfunc.SetColumn{{Column: pgvalue.Column{Type: r.Type}, List: "ARRAY[" + r.SQL + "]"}}
+		r.Set = []pgfunc.SetColumn{{Column: pgvalue.Column{Type: r.Type}, List: sqltree.Fill("ARRAY[$1]", r.Node)}}
 	}
 	return r
 }

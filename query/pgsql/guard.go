@@ -2,12 +2,12 @@ package pgsql
 
 import (
 	"slices"
-	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // branch tells when CASE and COALESCE skip the expression that is being translated. DuckDB evaluates
@@ -21,16 +21,17 @@ type branch struct {
 
 // skip is a condition that is evaluated only if the previous ones are not true.
 type skip struct {
-	condition string
+	condition *sqltree.Node
 	previous  *skip
 }
 
 // unless returns the branch that is also skipped if a condition is true. movable tells that the
 // condition has the same meaning in a subquery.
-func (b branch) unless(condition string, movable bool) branch {
+func (b branch) unless(condition *sqltree.Node, movable bool) branch {
 	b.conditional = true
 	// Repeating a condition that has a guard of its own would double the text with each branch.
-	if b.opaque = b.opaque || !movable || b.count == maxSkips || strings.Contains(condition, guardEnd); !b.opaque {
+	b.opaque = b.opaque || !movable || b.count == maxSkips || condition.Contains(guardEnd.Equal)
+	if !b.opaque {
 		b.skips, b.count = &skip{condition, b.skips}, b.count+1
 	}
 	return b
@@ -39,19 +40,19 @@ func (b branch) unless(condition string, movable bool) branch {
 // maxSkips keeps the translation of a long CASE linear in size.
 const maxSkips = 64
 
-const guardEnd = "ELSE NOT false END)"
+var guardEnd = sqltree.Else.Of(sqltree.Prefix.With("NOT", sqltree.False))
 
-// guard returns a condition that is true whenever the branch is taken, or "".
-func (b branch) guard() string {
-	var tests []string
+// guard returns a condition that is true whenever the branch is taken, or nil.
+func (b branch) guard() *sqltree.Node {
+	var tests []*sqltree.Node
 	for s := b.skips; s != nil; s = s.previous {
-		tests = append(tests, "WHEN "+s.condition+" THEN false ")
-		if pgfunc.IsVolatile(truth(s.condition)) || strings.Contains(s.condition, "pg_clock_timestamp(") || strings.Contains(s.condition, "GROUPING(") {
+		tests = append(tests, sqltree.When.Of(s.condition, sqltree.False))
+		if pgfunc.IsVolatile(truth(s.condition)) || s.condition.Calls("pg_clock_timestamp", "GROUPING") {
 			tests = nil
 		}
 	}
 	slices.Reverse(tests)
-	return when(len(tests) > 0, "(CASE "+strings.Join(tests, "")+guardEnd)
+	return sqltree.Group.Of(sqltree.Case.Of(append(tests, when(len(tests) > 0, guardEnd))...))
 }
 
 // enterCall leaves the branch for the arguments of an aggregate or window function, which come from
@@ -96,7 +97,7 @@ func (s *scope) watchAll() func() []*column {
 
 // perRow is a true condition. Without it, DuckDB evaluates a subquery once for outer values that are
 // equal, as 1 month and 30 days are.
-const perRow = "pg_per_row()"
+var perRow = sqltree.Call.With("pg_per_row")
 
 func hasInterval(columns []*column) bool {
 	return slices.ContainsFunc(columns, func(c *column) bool { return containsInterval(c.Column) })
@@ -126,16 +127,16 @@ func mayFail(n *pg.Node) (found bool) {
 	return found
 }
 
-func onlyIf(condition, sql string) string {
-	return "(CASE WHEN " + condition + " THEN " + sql + " END)"
+func onlyIf(condition, node *sqltree.Node) *sqltree.Node {
+	return sqltree.Fill("(CASE WHEN $1 THEN $2 END)", condition, node)
 }
 
 // restricted adds a condition to the WHERE clause of q.
-func (a *analyzer) restricted(q *query, condition string) *query {
-	if q.set != "" {
+func (a *analyzer) restricted(q *query, condition *sqltree.Node) *query {
+	if q.set != nil {
 		q = a.wrap(q)
 	}
-	q.where = condition + when(q.where != "", " AND ("+q.where+")")
+	q.where = sqltree.Chain("AND", condition, sqltree.Group.Of(q.where))
 	return q
 }
 
@@ -153,7 +154,7 @@ func (a *analyzer) guardedSubquery(link *pg.SubLink, s *scope) *query {
 		return q
 	}
 	guard := s.branch.guard()
-	if guard == "" {
+	if guard == nil {
 		return q
 	}
 	q = a.guardedRow(q, guard)
@@ -170,47 +171,47 @@ func (a *analyzer) guardedSubquery(link *pg.SubLink, s *scope) *query {
 func (a *analyzer) guardedOperands(n *pg.Node, s *scope) []typed {
 	guard := s.branch.guard()
 	return each(a.operands(n, s), func(x typed) typed {
-		if guard == "" || !a.inBranch(s) || isFixed(x) || !mayFail(n) {
+		if guard == nil || !a.inBranch(s) || isFixed(x) || !mayFail(n) {
 			return x
 		}
-		return typed{SQL: onlyIf(guard, x.SQL), Type: x.Type}
+		return typed{Node: onlyIf(guard, x.Node), Type: x.Type}
 	})
 }
 
 // guardedRow guards the columns of a query that has a row even if WHERE is false.
-func (a *analyzer) guardedRow(q *query, guard string) *query {
+func (a *analyzer) guardedRow(q *query, guard *sqltree.Node) *query {
 	if !q.oneRow {
 		return q
 	}
-	return a.convert(q, func(_ int, x typed) typed { return typed{SQL: onlyIf(guard, x.SQL), Type: x.Type} }, true)
+	return a.convert(q, func(_ int, x typed) typed { return typed{Node: onlyIf(guard, x.Node), Type: x.Type} }, true)
 }
 
 // inputGuard is for the functions and queries within a subquery, which DuckDB computes before its WHERE.
 // The result makes an expression NULL where an outer query that was referenced meanwhile skips the branch.
-func (a *analyzer) inputGuard(outer *scope) func(sql string) string {
+func (a *analyzer) inputGuard(outer *scope) func(*sqltree.Node) *sqltree.Node {
 	if outer == nil {
-		return func(sql string) string { return sql }
+		return func(node *sqltree.Node) *sqltree.Node { return node }
 	}
 	used, next := outer.watch(), a.inputGuard(outer.parent)
-	return func(sql string) string {
-		if guard := outer.branch.guard(); guard != "" && a.inBranch(outer) && len(used()) > 0 {
-			sql = onlyIf(guard, sql)
+	return func(node *sqltree.Node) *sqltree.Node {
+		if guard := outer.branch.guard(); guard != nil && a.inBranch(outer) && len(used()) > 0 {
+			node = onlyIf(guard, node)
 		}
-		return next(sql)
+		return next(node)
 	}
 }
 
 // scalar spells a subquery that stands for a value. In a branch, the number of its rows is checked
 // only where the value is needed.
-func (a *analyzer) scalar(q *query, s *scope) string {
-	if !a.inBranch(s) || q.oneRow || strings.HasPrefix(q.tail+" ", " LIMIT 1 ") {
-		return "(" + q.String() + ")"
+func (a *analyzer) scalar(q *query, s *scope) *sqltree.Node {
+	if !a.inBranch(s) || q.oneRow || q.tail.limit.Equal(sqltree.Int(1)) {
+		return q.nested()
 	}
-	f := a.derived("("+q.String()+")", "", q, nil)
-	const item = pgfunc.LambdaItem
-	counted := "(SELECT ARRAY[struct_pack(n := count(*), v := any_value(" + f.columns[0].sql + "))] FROM " + f.sql + ")"
-	value := onlyIf("pg_single_row(struct_extract("+item+", 'n'))", "struct_extract("+item+", 'v')")
-	return "list_extract(list_transform(" + counted + ", lambda " + item + ": " + value + "), 1)"
+	f := a.derived(q.nested(), "", q, nil)
+	count, first := sqltree.Field.With("n", sqltree.Fill("count$(*$)")), sqltree.Field.With("v", sqltree.Fill("any_value$($1$)", f.columns[0].node))
+	counted := selectFrom(f.node, sqltree.Fill("ARRAY[struct_pack($*)]", count, first))
+	value := sqltree.Fill("(CASE WHEN pg_single_row(struct_extract($1, 'n')) THEN struct_extract($1, 'v') END)", pgfunc.LambdaItem)
+	return sqltree.Fill("list_extract($1, 1)", pgfunc.Transform(counted, value))
 }
 
 // quantifiedArray translates the array of ANY or ALL, which DuckDB turns into a subquery.
@@ -221,11 +222,11 @@ func (a *analyzer) quantifiedArray(n *pg.Node, s *scope) typed {
 	if len(columns) == 0 || a.defines && !a.stores || !mayFail(n) {
 		return x
 	}
-	if guard := s.branch.guard(); guard != "" {
-		x.SQL, columns = onlyIf(guard, x.SQL), append(columns, s.used...)
+	if guard := s.branch.guard(); guard != nil {
+		x.Node, columns = onlyIf(guard, x.Node), append(columns, s.used...)
 	}
 	if hasInterval(columns) {
-		x.SQL = onlyIf(perRow, x.SQL)
+		x.Node = onlyIf(perRow, x.Node)
 	}
 	return x
 }

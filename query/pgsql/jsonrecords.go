@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // jsonRecords translates json_to_record and its variants, which have a column definition list.
@@ -22,26 +23,26 @@ func (a *analyzer) jsonRecords(r *pg.RangeFunction, s *scope) from {
 	s.clause = "functions in FROM"
 	used, guarded := s.watchAll(), a.inputGuard(s.parent)
 	objects := a.coerce(a.expr(f.Args[0], s), pgvalue.Named(kind), pgfunc.Implicit, f.Location)
-	if objects.SQL = guarded(objects.SQL); strings.HasSuffix(name, "set") {
+	if objects.Node = guarded(objects.Node); strings.HasSuffix(name, "set") {
 		elements, err := a.env.Call(pgfunc.Call{Name: kind + "_array_elements", Args: []typed{objects}})
 		a.check(f.Location, err)
-		objects.SQL = "unnest(" + elements.Set[0].List + ")"
+		objects.Node = sqltree.Call.With("unnest", elements.Set[0].List)
 	}
 	q := a.wrap(&query{targets: []target{{typed: objects, name: "object"}}, where: when(hasInterval(used()), perRow)})
-	object := q.targets[0].SQL
-	q.where = "coalesce(pg_json_typeof(pg_json_keys(" + object + ", 'object')), '') <> 'null'" // true, or an error
+	object := q.targets[0].Node
+	q.where = sqltree.Fill("coalesce(pg_json_typeof(pg_json_keys($1, 'object')), '') <> 'null'", object) // true, or an error
 	q.targets = each(r.Coldeflist, func(n *pg.Node) target { return a.jsonField(object, n.GetColumnDef()) })
-	return a.derived("("+q.String()+")", name, q, r.Alias)
+	return a.derived(q.nested(), name, q, r.Alias)
 }
 
-func (a *analyzer) jsonField(object string, def *pg.ColumnDef) target {
-	t, args := a.typeName(def.TypeName), "("+object+", "+literal(def.Colname)+")"
+func (a *analyzer) jsonField(object *sqltree.Node, def *pg.ColumnDef) target {
+	t, key := a.typeName(def.TypeName), sqltree.String.With(def.Colname)
 	if t.IsArray() || t.Definition().Category == 'S' && len(def.TypeName.Typmods) > 0 {
 		a.unsupported(def.Location, "an array or a length in a column definition list")
 	}
-	x := of(pgvalue.Text, "pg_json_get_text"+args)
+	x := of(pgvalue.Text, sqltree.Call.With("pg_json_get_text", object, key))
 	if t.Held.Kind.IsJSON() {
-		x = of(pgvalue.JSON, onlyIf(x.SQL+" IS NOT NULL", "pg_json_get"+args))
+		x = of(pgvalue.JSON, onlyIf(sqltree.Fill("$1 IS NOT NULL", x.Node), sqltree.Call.With("pg_json_get", object, key)))
 	}
 	return target{typed: a.coerce(x, t, pgfunc.Explicit, def.Location), name: def.Colname}
 }

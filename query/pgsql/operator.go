@@ -1,6 +1,7 @@
 package pgsql
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func (a *analyzer) operator(e *pg.A_Expr, s *scope) typed {
@@ -36,7 +38,7 @@ func (a *analyzer) operator(e *pg.A_Expr, s *scope) typed {
 	case e.Lexpr.GetRowExpr() != nil && e.Rexpr.GetRowExpr() != nil:
 		return a.compare(op, a.operands(e.Lexpr, s), a.operands(e.Rexpr, s), e.Location)
 	case e.Lexpr.GetRowExpr() != nil && link.GetSubLinkType() == pg.SubLinkType_EXPR_SUBLINK:
-		return truth(a.compareWithRows(op, a.operands(e.Lexpr, s), a.subquery(link.Subselect, s), e.Location).String())
+		return truth(a.compareWithRows(op, a.operands(e.Lexpr, s), a.subquery(link.Subselect, s), e.Location).node())
 	}
 	return must(a.env.Operator(op, a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)))
 }
@@ -77,11 +79,14 @@ func (a *analyzer) compare(op string, l, r []typed, at int32) typed {
 	for i := range l {
 		l[i], r[i] = a.comparands(resolved, l[i], r[i], at)
 	}
-	return truth(tuple(l) + " " + op + " " + tuple(r))
+	return truth(sqltree.Infix.With(op, tuple(pgfunc.Nodes(l)), tuple(pgfunc.Nodes(r))))
 }
 
-func tuple(xs []typed) string {
-	return when(len(xs) > 1, "(") + commas(xs, sqlOf) + when(len(xs) > 1, ")")
+func tuple(fields []*sqltree.Node) *sqltree.Node {
+	if len(fields) == 1 {
+		return fields[0]
+	}
+	return sqltree.Group.Of(fields...)
 }
 
 func (a *analyzer) between(words string, e *pg.A_Expr, s *scope) typed {
@@ -90,14 +95,14 @@ func (a *analyzer) between(words string, e *pg.A_Expr, s *scope) typed {
 	for _, field := range x {
 		a.checkRepeatable(field, e.Location)
 	}
-	within := func(low, high []typed) string {
-		return "(" + a.compare(">=", x, low, e.Location).SQL + " AND " + a.compare("<=", x, high, e.Location).SQL + ")"
+	within := func(low, high []typed) *sqltree.Node {
+		return sqltree.Fill("($1 AND $2)", a.compare(">=", x, low, e.Location).Node, a.compare("<=", x, high, e.Location).Node)
 	}
-	sql := within(low, high)
+	test := within(low, high)
 	if strings.HasSuffix(words, "SYMMETRIC") {
-		sql = "(" + sql + " OR " + within(high, low) + ")"
+		test = sqltree.Fill("($1 OR $2)", test, within(high, low))
 	}
-	return truth(when(strings.HasPrefix(words, "NOT"), "NOT ") + sql)
+	return truth(negatedIf(strings.HasPrefix(words, "NOT"), test))
 }
 
 func (a *analyzer) in(op string, e *pg.A_Expr, s *scope) typed {
@@ -107,14 +112,14 @@ func (a *analyzer) in(op string, e *pg.A_Expr, s *scope) typed {
 		a.resolveItems(left[0], list, e.Location)
 		items = each(list, func(x typed) []typed { return []typed{x} })
 		if x, ok := a.inList(left[0], list, e.Location); ok {
-			return truth(x.SQL + when(op == "<>", " NOT") + " IN (" + commas(list, sqlOf) + ")")
+			return truth(sqltree.Infix.With(when(op == "<>", "NOT ")+"IN", x.Node, sqltree.Group.Of(pgfunc.Nodes(list)...)))
 		}
 	}
 	for _, x := range left {
 		a.checkRepeatable(x, e.Location)
 	}
-	tests := each(items, func(item []typed) string { return a.compare("=", left, item, e.Location).SQL })
-	return truth(when(op == "<>", "NOT ") + "(" + strings.Join(tests, " OR ") + ")")
+	tests := each(items, func(item []typed) *sqltree.Node { return a.compare("=", left, item, e.Location).Node })
+	return truth(negatedIf(op == "<>", sqltree.Group.Of(sqltree.Chain("OR", tests...))))
 }
 
 func isFixed(x typed) bool { return x.Constant != nil || x.Param != nil || x.Null }
@@ -145,7 +150,7 @@ func (a *analyzer) inList(x typed, list []typed, at int32) (left typed, ok bool)
 	for i, item := range list {
 		l, r := a.comparands("=", x, item, at)
 		// A numeric parameter needs all digits at the scale of x, so it fits no type of other items.
-		if i > 0 && l.SQL != left.SQL || l.Type.OID == pgvalue.Numeric && params != (item.Param != nil) {
+		if i > 0 && !l.Node.Equal(left.Node) || l.Type.OID == pgvalue.Numeric && params != (item.Param != nil) {
 			return left, false
 		}
 		left, list[i] = l, r
@@ -165,7 +170,7 @@ func (a *analyzer) subLink(link *pg.SubLink, s *scope) typed {
 	q := a.guardedSubquery(link, s)
 	switch link.SubLinkType {
 	case pg.SubLinkType_EXISTS_SUBLINK:
-		return truth("EXISTS (" + q.String() + ")")
+		return truth(sqltree.Exists.Of(q.node()))
 	case pg.SubLinkType_ANY_SUBLINK, pg.SubLinkType_ALL_SUBLINK:
 		return a.quantified(link, a.guardedOperands(link.Testexpr, s), q)
 	default:
@@ -174,9 +179,9 @@ func (a *analyzer) subLink(link *pg.SubLink, s *scope) typed {
 		a.fail(link.Location, problem.SyntaxError, "subquery must return only one column")
 	}
 	if link.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK {
-		return typed{SQL: "(ARRAY(" + q.String() + "))", Type: q.targets[0].Type.Array()}
+		return typed{Node: sqltree.Group.Of(sqltree.ArrayQuery.Of(q.node())), Type: q.targets[0].Type.Array()}
 	}
-	return typed{SQL: a.scalar(q, s), Type: q.targets[0].Type}
+	return typed{Node: a.scalar(q, s), Type: q.targets[0].Type}
 }
 
 func (a *analyzer) quantified(link *pg.SubLink, left []typed, q *query) typed {
@@ -187,14 +192,14 @@ func (a *analyzer) quantified(link *pg.SubLink, left []typed, q *query) typed {
 	if len(left) != len(q.targets) {
 		a.fail(link.Location, problem.SyntaxError, "subquery has %d columns instead of %d", len(q.targets), len(left))
 	}
-	test := strings.Replace(" "+op+" "+word, " = ANY", " IN", 1)
-	if !isComparison(op) || len(left) > 1 && test != " IN" {
-		return truth("true = " + word + " (" + a.compareWithRows(op, left, q, link.Location).String() + ")")
+	test := cmp.Or(when(op == "=" && word == "ANY", "IN"), op+" "+word)
+	if !isComparison(op) || len(left) > 1 && test != "IN" {
+		return truth(sqltree.Infix.With("= "+word, sqltree.True, a.compareWithRows(op, left, q, link.Location).nested()))
 	}
 	converted := slices.Clone(left)
 	q = a.convert(q, func(i int, x typed) typed {
 		converted[i], x = a.comparands(op, left[i], x, link.Location)
 		return x
 	}, false)
-	return truth(tuple(converted) + test + " (" + q.String() + ")")
+	return truth(sqltree.Infix.With(test, tuple(pgfunc.Nodes(converted)), q.nested()))
 }

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // outputColumn returns the target that an item of a clause refers to by its name or number, or nil.
@@ -26,7 +27,7 @@ func (a *analyzer) outputColumn(n *pg.Node, q *query, clause string) (found *tar
 		if table != "" || t.name != name {
 			continue
 		}
-		if found != nil && found.SQL != t.SQL {
+		if found != nil && !found.Node.Equal(t.Node) {
 			a.fail(location(n), problem.Ambiguous, "%s %q is ambiguous", clause, name)
 		}
 		found = &q.targets[i]
@@ -61,7 +62,7 @@ func (a *analyzer) key(n *pg.Node, q *query, s *scope, clause string) typed {
 		t = q.sameSubquery(n)
 	}
 	if t == nil {
-		if t = (&target{typed: a.expr(n, s)}); q.set != "" {
+		if t = (&target{typed: a.expr(n, s)}); q.set != nil {
 			a.unsupported(location(n), "an expression in ORDER BY of a set operation")
 		}
 	}
@@ -86,9 +87,9 @@ func (a *analyzer) sortedStably(q *query) *query {
 		return q
 	}
 	inner := *q
-	inner.targets, inner.order, inner.with, inner.tail = slices.Clone(q.targets), nil, "", ""
+	inner.targets, inner.order, inner.with, inner.tail = slices.Clone(q.targets), nil, nil, tail{}
 	place := func(by pgfunc.Sort) int {
-		return slices.IndexFunc(inner.targets, func(t target) bool { return t.SQL == by.SQL })
+		return slices.IndexFunc(inner.targets, func(t target) bool { return t.Node.Equal(by.Node) })
 	}
 	for _, by := range q.order {
 		if place(by) < 0 {
@@ -99,7 +100,7 @@ func (a *analyzer) sortedStably(q *query) *query {
 	for _, by := range q.order {
 		outer.order = append(outer.order, pgfunc.Sort{Expr: outer.targets[place(by)].typed, Direction: by.Direction})
 	}
-	outer.order = append(outer.order, pgfunc.Sort{Expr: of(pgvalue.Int8, "row_number() OVER ()")})
+	outer.order = append(outer.order, pgfunc.Sort{Expr: of(pgvalue.Int8, sqltree.Over.Of(sqltree.Fill("row_number$($)"), sqltree.Window.With("")))})
 	outer.targets, outer.with, outer.tail = outer.targets[:len(q.targets)], q.with, q.tail
 	for i, t := range q.targets {
 		if t.Type.OID == pgvalue.Unknown { // the context still determines its type
@@ -124,11 +125,11 @@ func (a *analyzer) sorted(by *pg.SortBy, x typed) pgfunc.Sort {
 	}
 	desc := by.SortbyDir == pg.SortByDir_SORTBY_DESC || op == ">"
 	first := by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_FIRST || desc && by.SortbyNulls != pg.SortByNulls_SORTBY_NULLS_LAST
-	return pgfunc.Sort{Expr: x, Direction: when(desc, " DESC") + when(first, " NULLS FIRST")}
+	return pgfunc.Sort{Expr: x, Direction: pgfunc.Direction{Desc: desc, NullsFirst: first}}
 }
 
-func has(list []typed, sql string) bool {
-	return slices.ContainsFunc(list, func(x typed) bool { return x.SQL == sql })
+func has(list []typed, node *sqltree.Node) bool {
+	return slices.ContainsFunc(list, func(x typed) bool { return x.Node.Equal(node) })
 }
 
 func (a *analyzer) distinct(list []*pg.Node, q *query, s *scope) {
@@ -141,14 +142,14 @@ func (a *analyzer) distinct(list []*pg.Node, q *query, s *scope) {
 		}
 		q.distinctOn = each(list, func(n *pg.Node) typed { return a.key(n, q, s, "DISTINCT ON") })
 		for _, by := range q.order[:min(len(q.order), len(list))] {
-			if !has(q.distinctOn, by.SQL) {
+			if !has(q.distinctOn, by.Node) {
 				a.invalid(location(list[0]), "42P10", "SELECT DISTINCT ON expressions must match initial ORDER BY expressions")
 			}
 		}
 		return
 	}
 	for _, by := range q.order {
-		if !slices.ContainsFunc(q.targets, func(t target) bool { return t.SQL == by.SQL }) {
+		if !slices.ContainsFunc(q.targets, func(t target) bool { return t.Node.Equal(by.Node) }) {
 			a.invalid(-1, "42P10", "for SELECT DISTINCT, ORDER BY expressions must appear in select list")
 		}
 	}
@@ -164,8 +165,8 @@ func (a *analyzer) groupBy(st *pg.SelectStmt, q *query, s *scope) {
 		q.group = append(q.group, a.grouping(n, q, s)...)
 	}
 	for _, c := range s.used {
-		if len(q.group) > 0 && c.of != nil && len(c.of.key) > 0 && !has(q.group, c.sql) &&
-			!slices.ContainsFunc(c.of.key, func(k *column) bool { return !has(q.group, k.sql) }) {
+		if len(q.group) > 0 && c.of != nil && len(c.of.key) > 0 && !has(q.group, c.node) &&
+			!slices.ContainsFunc(c.of.key, func(k *column) bool { return !has(q.group, k.node) }) {
 			q.group = append(q.group, c.value())
 		}
 	}
@@ -177,10 +178,8 @@ func (a *analyzer) grouping(n *pg.Node, q *query, s *scope) []typed {
 	}
 	if set := n.GetGroupingSet(); set != nil {
 		word := []string{"", "", "ROLLUP ", "CUBE ", "GROUPING SETS "}[set.Kind-pg.GroupingSetKind_GROUPING_SET_EMPTY]
-		return []typed{{SQL: word + "(" + commas(set.Content, func(n *pg.Node) string {
-			items := a.grouping(n, q, s)
-			return when(len(items) > 1, "(") + commas(items, q.key) + when(len(items) > 1, ")")
-		}) + ")"}}
+		items := each(set.Content, func(n *pg.Node) *sqltree.Node { return tuple(each(a.grouping(n, q, s), q.key)) })
+		return []typed{{Node: sqltree.GroupingSet.With(word, items...)}}
 	}
 	if table, name := qualified(n.GetColumnRef().GetFields()); table == "" && a.pick(s.columns, name, location(n)) != nil {
 		q = new(query) // an input column takes precedence

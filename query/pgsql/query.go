@@ -3,30 +3,32 @@ package pgsql
 import (
 	"cmp"
 	"slices"
-	"strconv"
-	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // query is a translated query whose columns can still be converted.
 type query struct {
-	with       string
+	with       *sqltree.Node
 	distinct   bool
 	distinctOn []typed
 	targets    []target
-	body       string // FROM
-	where      string
+	from       []*sqltree.Node
+	where      *sqltree.Node
 	group      []typed
-	having     string
-	set        string // a set operation, which replaces all from distinct to having
+	having     *sqltree.Node
+	set        *sqltree.Node // a set operation, which replaces all from distinct to having
 	order      []pgfunc.Sort
-	tail       string // LIMIT and the locking clause
-	oneRow     bool   // it aggregates all its input, or has none
+	tail       tail
+	oneRow     bool // it aggregates all its input, or has none
 }
+
+// tail has the optional clauses after ORDER BY.
+type tail struct{ limit, offset, locking *sqltree.Node }
 
 // target is an item of a select list.
 type target struct {
@@ -53,39 +55,57 @@ func (q *query) columns() []pgvalue.Column {
 	})
 }
 
-// labels returns the distinct, quoted names of the columns in the translation.
-func (q *query) labels() []string {
+// labels returns the distinct names of the columns in the translation.
+func (q *query) labels() []*sqltree.Node {
 	names := nameSet{}
-	return each(q.targets, func(t target) string { return quote(names.add(t.name)) })
+	return each(q.targets, func(t target) *sqltree.Node { return sqltree.Name.With(names.add(t.name)) })
 }
 
-func (q *query) selectList() string {
+func (q *query) selectList() *sqltree.Node {
+	if len(q.targets) == 0 {
+		return sqltree.List.Of(sqltree.As.Of(sqltree.True, sqltree.Name.With("empty")))
+	}
 	items := q.labels()
 	for i, t := range q.targets {
-		items[i] = t.SQL + when(t.column == nil || t.SQL != t.column.sql || !strings.HasSuffix(t.SQL, `".`+items[i]), " AS "+items[i])
+		if t.column != nil && t.Node.Equal(t.column.node) && t.Node.Is(sqltree.Path) && t.Node.Arg(0).Is(sqltree.Name) && t.Node.Arg(1).Equal(items[i]) {
+			items[i] = t.Node
+		} else {
+			items[i] = sqltree.As.Of(t.Node, items[i])
+		}
 	}
-	return cmp.Or(strings.Join(items, ", "), `true AS "empty"`)
+	return sqltree.List.Of(items...)
 }
 
 // key spells an item of GROUP BY, DISTINCT ON or ORDER BY. It refers to a computed column by its
 // number, so that it is evaluated once.
-func (q *query) key(x typed) string {
-	switch i := slices.IndexFunc(q.targets, func(t target) bool { return t.SQL == x.SQL }); {
+func (q *query) key(x typed) *sqltree.Node {
+	switch i := slices.IndexFunc(q.targets, func(t target) bool { return t.Node.Equal(x.Node) }); {
 	case i >= 0 && q.targets[i].column == nil:
-		return strconv.Itoa(i + 1)
+		return sqltree.Int(i + 1)
 	case x.Constant != nil || x.Null:
-		return "CAST(0 AS INTEGER)"
+		return sqltree.Fill("CAST(0 AS INTEGER)")
 	}
-	return x.SQL
+	return x.Node
 }
 
-func (q *query) String() string {
-	sql := q.set
-	if sql == "" {
-		sql = "SELECT " + when(q.distinct, "DISTINCT ") + when(len(q.distinctOn) > 0, "ON ("+commas(q.distinctOn, q.key)+") ") +
-			q.selectList() + q.body + clause("WHERE", q.where) + clause("GROUP BY", commas(q.group, q.key)) + clause("HAVING", q.having)
+func (q *query) node() *sqltree.Node {
+	head := q.set
+	if head == nil {
+		distinct := cmp.Or(sqltree.DistinctOn.Of(each(q.distinctOn, q.key)...), when(q.distinct, sqltree.Distinct.With("")))
+		head = sqltree.Select.Of(distinct, q.selectList())
 	}
-	return q.with + sql + clause("ORDER BY", commas(q.order, func(s pgfunc.Sort) string { return q.key(s.Expr) + s.Direction })) + q.tail
+	order := each(q.order, func(s pgfunc.Sort) *sqltree.Node { return s.Apply(q.key(s.Expr)) })
+	return sqltree.Query.Of(q.with, head, sqltree.From.Of(q.from...), sqltree.Where.Of(q.where),
+		sqltree.GroupBy.Of(each(q.group, q.key)...), sqltree.Having.Of(q.having), sqltree.OrderBy.Of(order...),
+		sqltree.Limit.Of(q.tail.limit), sqltree.Offset.Of(q.tail.offset), q.tail.locking)
+}
+
+// nested returns q in parentheses.
+func (q *query) nested() *sqltree.Node { return sqltree.Group.Of(q.node()) }
+
+// selectFrom returns a subquery without further clauses.
+func selectFrom(source *sqltree.Node, items ...*sqltree.Node) *sqltree.Node {
+	return sqltree.Group.Of(sqltree.Query.Of(sqltree.Select.Of(sqltree.List.Of(items...)), sqltree.From.Of(source)))
 }
 
 // convert applies f to the columns of q. lossless tells that f keeps distinct values distinct.
@@ -93,9 +113,9 @@ func (a *analyzer) convert(q *query, f func(int, typed) typed, lossless bool) *q
 	converted, changed := slices.Clone(q.targets), false
 	for i, t := range q.targets {
 		converted[i].typed = f(i, t.typed)
-		changed = changed || converted[i].SQL != t.SQL && t.Type.OID != pgvalue.Unknown
+		changed = changed || !converted[i].Node.Equal(t.Node) && t.Type.OID != pgvalue.Unknown
 	}
-	if changed && (q.set != "" || q.distinct && !lossless) {
+	if changed && (q.set != nil || q.distinct && !lossless) {
 		return a.convert(a.wrap(q), f, lossless)
 	}
 	q = new(*q)
@@ -105,10 +125,10 @@ func (a *analyzer) convert(q *query, f func(int, typed) typed, lossless bool) *q
 
 // wrap returns a plain query that has the rows of q.
 func (a *analyzer) wrap(q *query) *query {
-	f := a.derived("("+q.String()+")", "", q, nil)
-	outer := &query{targets: each(f.columns, columnTarget), body: " FROM " + f.sql}
+	f := a.derived(q.nested(), "", q, nil)
+	outer := &query{targets: each(f.columns, columnTarget), from: []*sqltree.Node{f.node}}
 	for _, s := range q.order {
-		i := slices.IndexFunc(q.targets, func(t target) bool { return t.SQL == s.SQL })
+		i := slices.IndexFunc(q.targets, func(t target) bool { return t.Node.Equal(s.Node) })
 		if i < 0 { // DuckDB keeps the order of the subquery
 			outer.order = nil
 			break

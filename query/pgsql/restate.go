@@ -84,7 +84,7 @@ func withNullsLast(tree *pg.Node) *pg.Node {
 // tableScope starts the analysis of an expression on the definition's table.
 func (r *restater) tableScope(sql string) (*pg.Node, *scope) {
 	n := firstItem(r.begin("SELECT " + sql))
-	return n, &scope{from: requalified(r.a.table(&pg.RangeVar{Schemaname: r.Namespace, Relname: r.Name}), r.Name, "")}
+	return n, &scope{from: requalified(r.a.table(&pg.RangeVar{Schemaname: r.Namespace, Relname: r.Name}), r.Name, nil)}
 }
 
 func (r *restater) expression() string {
@@ -94,7 +94,7 @@ func (r *restater) expression() string {
 	require(err == nil)
 	sql := r.print(r.withShortNames(n), 0)
 	n, s = r.tableScope(sql)
-	require(r.translatesTo(n, s, firstItem(withNullsLast(queryTree("SELECT "+r.normalized(x.SQL)))), false))
+	require(r.translatesTo(n, s, firstItem(withNullsLast(queryTree("SELECT "+r.normalized(x.Node.String())))), false))
 	return sql
 }
 
@@ -115,7 +115,7 @@ func (r *restater) columnNames() []*pg.Node {
 }
 
 func (r *restater) translateQuery(tree *pg.Node, names []*pg.Node) string {
-	return newAnalyzer(r.a.text, r.Options).stored(proto.CloneOf(tree), names).String()
+	return newAnalyzer(r.a.text, r.Options).stored(proto.CloneOf(tree), names).node().String()
 }
 
 // printQuery requires that the text has the given translation.
@@ -162,7 +162,7 @@ func (r *restater) translatesTo(guess *pg.Node, s *scope, stored *pg.Node, lenie
 	require(r.work < maxRestateWork)
 	r.work += proto.Size(guess) / 4
 	return succeeds(func() {
-		got := withNullsLast(queryTree("SELECT " + r.normalized(r.a.expr(guess, s).SQL)))
+		got := withNullsLast(queryTree("SELECT " + r.normalized(r.a.expr(guess, s).Node.String())))
 		require(equivalent(firstItem(got), stored, lenient))
 	})
 }

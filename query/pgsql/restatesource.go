@@ -25,7 +25,7 @@ func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) 
 		return when(len(names) > 0, " ("+commas(words(names), quote)+")"), a.verbatim(call)
 	}
 	q := a.stored(n, names)
-	sql = q.String()
+	sql = q.node().String()
 	succeeds(func() {
 		nameColumns(n.GetSelectStmt(), q, words(names))
 		a.qualifyNames(n)

@@ -2,7 +2,6 @@ package pgsql
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -14,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // typeChange is one ALTER COLUMN TYPE.
@@ -32,14 +32,14 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []typeChang
 	using := d.must(def.Location)(d.env.Assign(d.expr(cmp.Or(def.RawDefault, own), d.scope), pgvalue.Column{Name: name, Type: to}))
 	plain, from := def.RawDefault == nil, old.Type.Held
 	if cast := def.RawDefault.GetTypeCast(); cast != nil && (to.Held.Kind != expr.Text || to.Held.Width == 0) { // a cast truncates texts
-		plain = !to.IsArray() && d.expr(cast.Arg, d.scope).SQL == old.SQL && d.typeName(cast.TypeName).Held.Equal(to.Held)
+		plain = !to.IsArray() && d.expr(cast.Arg, d.scope).Node.Equal(old.Node) && d.typeName(cast.TypeName).Held.Equal(to.Held)
 	}
 	if plain && to.OID == pgvalue.Numeric && (from.Kind == expr.Real || from.Kind == expr.Double) { // a cast would round tiny values to 0
-		digits := of(pgvalue.Text, fmt.Sprintf("pg_float_digits(%s, %t)", old.SQL, from.Kind == expr.Real))
+		digits := of(pgvalue.Text, sqltree.Call.With("pg_float_digits", old.Node, sqltree.Bool(from.Kind == expr.Real)))
 		using = d.must(def.Location)(d.env.Coerce(digits, to, pgfunc.Explicit))
 	}
 	if def.RawDefault = nil; !plain || from.Kind != to.Held.Kind && !from.Kind.IsInteger() || to.IsArray() || old.Type.OID == pgvalue.BPChar {
-		def.RawDefault = d.placeholder(using.SQL)
+		def.RawDefault = d.placeholder(using.Node)
 	}
 	d.setColumn(name, def)
 	return typeChange{name, old.Type, to}
@@ -168,12 +168,13 @@ func (r *retyper) retranslate(source *expr.Source, encoded []byte) (causes []typ
 		} else {
 			tree = r.guess(r.stored.PartNode(catalog.KeyPart{Expr: encoded}))
 		}
-		old := &scope{from: requalified(r.table(r.statement.Relation), r.stored.Name, "")}
-		before := r.expr(tree, old).SQL
+		old := &scope{from: requalified(r.table(r.statement.Relation), r.stored.Name, nil)}
+		before := r.expr(tree, old).Node
 		r.dropIdleCasts(tree, old)
 		r.pinCasts(tree, old, each(slices.DeleteFunc(slices.Clone(causes), typeChange.keepsCasts), func(c typeChange) string { return c.column }))
-		sql := r.expr(tree, r.scope).SQL
-		if next = r.withSource(sql, tree); sql == before {
+		after := r.expr(tree, r.scope).Node
+		next = r.withSource(after, tree)
+		if after.Equal(before) {
 			causes = nil
 		}
 	})

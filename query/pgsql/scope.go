@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // scope has the names of one query level.
@@ -33,7 +34,7 @@ type scope struct {
 
 // from is a translated FROM clause, or a part of one.
 type from struct {
-	sql     string
+	node    *sqltree.Node
 	sources []*source // for qualified names
 	columns []*column // for unqualified names and the star
 }
@@ -41,18 +42,18 @@ type from struct {
 // source is an item of FROM that has a name.
 type source struct {
 	name      string
-	namespace string // of a relation without an alias
-	alias     string // in the translation
+	namespace string        // of a relation without an alias
+	alias     *sqltree.Node // in the translation
 	columns   []*column
 	key       []*column
-	nullable  bool   // by an outer join
-	present   string // a column that is NULL only where an outer join has no row, or empty
-	scalar    bool   // a function whose name stands for its only column
+	nullable  bool          // by an outer join
+	present   *sqltree.Node // a column that is NULL only where an outer join has no row, or nil
+	scalar    bool          // a function whose name stands for its only column
 }
 
 type column struct {
 	pgvalue.Column
-	sql     string
+	node    *sqltree.Node
 	of      *source // nil for a column of USING that is computed
 	field   string  // the name in a table's row type, which an alias does not change
 	hidden  bool
@@ -60,7 +61,7 @@ type column struct {
 	trimmed bool // see pgfunc.Expr
 }
 
-func (c *column) value() typed { return typed{SQL: c.sql, Type: c.Type, Trimmed: c.trimmed} }
+func (c *column) value() typed { return typed{Node: c.node, Type: c.Type, Trimmed: c.trimmed} }
 
 func visible(columns []*column) []*column {
 	return slices.DeleteFunc(slices.Clone(columns), func(c *column) bool { return c.hidden })
@@ -184,26 +185,26 @@ func (a *analyzer) wholeRow(src *source, s *scope, at int32) typed {
 		return x
 	}
 	present := src.marker()
-	if present == "" {
+	if present == nil {
 		a.unsupported(at, "a reference to a whole row of an outer join that has no NOT NULL column")
 	}
-	x.SQL = "(CASE WHEN " + present + " IS NOT NULL THEN " + x.SQL + " END)"
+	x.Node = sqltree.Fill("(CASE WHEN $1 IS NOT NULL THEN $2 END)", present, x.Node)
 	return x
 }
 
-// marker returns a column that has a value in each row of src, or "".
-func (src *source) marker() string {
+// marker returns a column that has a value in each row of src, or nil.
+func (src *source) marker() *sqltree.Node {
 	if i := slices.IndexFunc(src.columns, func(c *column) bool { return c.notNull && !c.hidden }); i >= 0 {
-		return src.columns[i].sql
+		return src.columns[i].node
 	}
 	return src.present
 }
 
 // marked adds a marker to the nullable side of a join if the query may refer to its whole row.
-func (s *scope) marked(f from) string {
+func (s *scope) marked(f from) *sqltree.Node {
 	src, needed := f.sources[0], false
-	if len(f.sources) > 1 || !src.nullable || src.alias == "" || src.scalar || src.marker() != "" || s.tree == nil {
-		return f.sql
+	if len(f.sources) > 1 || !src.nullable || src.alias == nil || src.scalar || src.marker() != nil || s.tree == nil {
+		return f.node
 	}
 	expanded := map[*pg.ColumnRef]bool{}
 	visit(s.tree, func(t *pg.ResTarget) { expanded[t.Val.GetColumnRef()] = true })
@@ -211,15 +212,15 @@ func (s *scope) marked(f from) string {
 		needed = needed || words(ref.Fields)[0] == src.name && (len(ref.Fields) == 1 || isStar(ref.Fields) && !expanded[ref])
 	})
 	if !needed {
-		return f.sql
+		return f.node
 	}
 	names := nameSet{}
-	columns := commas(visible(src.columns), func(c *column) string {
-		names.add(strings.Trim(strings.TrimPrefix(c.sql, src.alias+"."), `"`))
-		return c.sql
+	columns := each(visible(src.columns), func(c *column) *sqltree.Node {
+		names.add(c.node.Arg(1).Text)
+		return c.node
 	})
-	label := quote(names.add("present"))
-	src.present = src.alias + "." + label
-	inner, lateral := strings.CutPrefix(f.sql, "LATERAL ")
-	return when(lateral, "LATERAL ") + "(SELECT " + columns + ", true AS " + label + " FROM " + inner + ") AS " + src.alias
+	label := sqltree.Name.With(names.add("present"))
+	src.present = sqltree.Path.Of(src.alias, label)
+	inner, lateral := f.node.Unwrap(sqltree.Lateral)
+	return lateralIf(lateral, sqltree.As.Of(selectFrom(inner, append(columns, sqltree.As.Of(sqltree.True, label))...), src.alias))
 }

@@ -12,13 +12,14 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // subquery translates a query within outer. Its literals of unknown type become text.
 func (a *analyzer) subquery(n *pg.Node, outer *scope) *query {
 	used, guarded := outer.watchAll(), a.inputGuard(cmp.Or(outer, new(scope)).parent)
 	q := a.resolved(a.query(n.GetSelectStmt(), &scope{parent: outer}))
-	if guard := guarded("true"); guard != "true" && mayFail(n) {
+	if guard := guarded(sqltree.True); !guard.Equal(sqltree.True) && mayFail(n) {
 		q = a.restricted(a.guardedRow(q, guard), guard)
 	}
 	if hasInterval(used()) {
@@ -42,9 +43,9 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	q := &query{with: a.with(st.WithClause, s)}
 	if s.tree = st; len(st.ValuesLists) > 0 {
 		s.from = a.values(st.ValuesLists, s)
-		q.body, q.targets = " FROM "+s.sql, each(s.columns, columnTarget)
+		q.from, q.targets = []*sqltree.Node{s.node}, each(s.columns, columnTarget)
 	} else {
-		q.body = clause("FROM", a.fromClause(st.FromClause, s))
+		q.from = a.fromClause(st.FromClause, s)
 		s.windows, s.used = st.WindowClause, nil
 		hasSets := slices.ContainsFunc(st.GroupClause, func(n *pg.Node) bool { return n.GetGroupingSet() != nil })
 		for _, src := range s.sources {
@@ -54,7 +55,7 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 		q.targets = a.targets(st.TargetList, s)
 		s.sets = false
 		q.where = a.condition(st.WhereClause, s.within(s.from), "WHERE")
-		q.oneRow = (s.aggregates > 0 || q.body == "") && len(st.GroupClause) == 0 && !s.unnests
+		q.oneRow = (s.aggregates > 0 || len(q.from) == 0) && len(st.GroupClause) == 0 && !s.unnests
 	}
 	if st.HavingClause != nil {
 		q.having = a.boolean(st.HavingClause, s, "HAVING")
@@ -62,7 +63,8 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	q.order = a.orderBy(st.SortClause, q, s)
 	a.distinct(st.DistinctClause, q, s)
 	a.groupBy(st, q, s)
-	q.tail = a.limit(st, s) + a.locking(st.LockingClause, s)
+	q.tail = a.limit(st, s)
+	q.tail.locking = a.locking(st.LockingClause, s)
 	if (q.distinct || len(q.group) > 0) && slices.ContainsFunc(q.targets, func(t target) bool { return t.effect != nil }) {
 		a.unsupported(-1, "a function that changes the session in a query with DISTINCT or GROUP BY")
 	}
@@ -114,8 +116,9 @@ func (a *analyzer) values(lists []*pg.Node, s *scope) from {
 		}
 		q.targets = append(q.targets, target{typed: rows[0][i], name: "column" + strconv.Itoa(i+1)})
 	}
-	f := a.derived("(VALUES "+commas(rows, func(row []typed) string { return "(" + commas(row, sqlOf) + ")" })+")", "", q, nil)
-	f.sql += " (" + strings.Join(q.labels(), ", ") + ")"
+	values := sqltree.Values.Of(each(rows, func(row []typed) *sqltree.Node { return sqltree.Group.Of(pgfunc.Nodes(row)...) })...)
+	f := a.derived(sqltree.Group.Of(sqltree.Query.Of(values)), "", q, nil)
+	f.node = sqltree.Columns.Of(f.node, sqltree.Group.Of(q.labels()...))
 	return f
 }
 
@@ -146,21 +149,21 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	}
 	for i, t := range left.targets {
 		common := a.unify(op, -1, t.typed, right.targets[i].typed)[0].Type
-		q.targets = append(q.targets, target{typed: typed{SQL: "#" + strconv.Itoa(i+1), Type: common}, name: t.name})
+		q.targets = append(q.targets, target{typed: typed{Node: sqltree.Opaque.With("#" + strconv.Itoa(i+1)), Type: common}, name: t.name})
 	}
 	if self != nil && self.referenced {
 		a.checkRecursion(self, q.targets)
 	}
-	term := func(t *query, chained bool) string {
+	term := func(t *query, chained bool) *sqltree.Node {
 		t = a.convert(t, func(i int, x typed) typed {
 			return pgfunc.Unpadded(a.coerce(x, q.targets[i].Type, pgfunc.Implicit, -1))
 		}, false)
-		if t.with+t.tail == "" && len(t.order) == 0 && (t.set == "" || chained) {
-			return t.String()
+		if t.with == nil && t.tail == (tail{}) && len(t.order) == 0 && (t.set == nil || chained) {
+			return t.node()
 		}
-		return "(" + t.String() + ")"
+		return t.nested()
 	}
-	q.set = term(left, st.Larg.Op == st.Op) + " " + op + when(st.All, " ALL") + " " + term(right, false)
+	q.set = sqltree.Set.With(op+when(st.All, " ALL"), term(left, st.Larg.Op == st.Op), term(right, false))
 	if len(st.LockingClause) > 0 {
 		a.unsupported(-1, "a locking clause with "+op)
 	}
@@ -168,43 +171,43 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	return q
 }
 
-func (a *analyzer) limit(st *pg.SelectStmt, s *scope) string {
+func (a *analyzer) limit(st *pg.SelectStmt, s *scope) tail {
 	if st.LimitOption == pg.LimitOption_LIMIT_OPTION_WITH_TIES {
 		a.unsupported(location(st.LimitCount), "WITH TIES")
 	}
-	count := func(word, state string, n *pg.Node) string {
+	count := func(word, state string, n *pg.Node) *sqltree.Node {
 		if c := n.GetAConst(); n == nil || c.GetIsnull() {
-			return ""
+			return nil
 		} else if i := c.GetIval(); i.GetIval() < 0 {
 			a.invalid(-1, state, "%s must not be negative", word)
 		} else if i != nil {
-			return clause(word, strconv.Itoa(int(i.Ival)))
+			return sqltree.Int(i.Ival)
 		}
 		x := a.coerce(a.expr(n, s.within(from{})), pgvalue.Builtin(pgvalue.Int8), pgfunc.Assignment, location(n))
 		if p := cmp.Or(n.GetTypeCast().GetArg(), n).GetParamRef(); p != nil && a.Value != nil && s.seesOuterColumns() {
-			return clause(word, a.constantCount(p, state)) // DuckDB needs that in a correlated subquery
+			return a.constantCount(p, state) // DuckDB needs that in a correlated subquery
 		}
-		return clause(word, cmp.Or(x.Bare, x.SQL))
+		return cmp.Or(x.Bare, x.Node)
 	}
-	return count("LIMIT", "2201W", st.LimitCount) + count("OFFSET", "2201X", st.LimitOffset)
+	return tail{limit: count("LIMIT", "2201W", st.LimitCount), offset: count("OFFSET", "2201X", st.LimitOffset)}
 }
 
-// constantCount returns the value of a parameter of LIMIT or OFFSET, or "" for NULL.
-func (a *analyzer) constantCount(p *pg.ParamRef, state string) string {
+// constantCount returns the value of a parameter of LIMIT or OFFSET, or nil for NULL.
+func (a *analyzer) constantCount(p *pg.ParamRef, state string) *sqltree.Node {
 	v, err := expr.Convert(a.Value(int(p.Number)), expr.Type{Kind: expr.BigInt})
 	if a.check(p.Location, err); v.IsNull() {
-		return ""
+		return nil
 	}
 	if v.Int() < 0 {
 		a.invalid(p.Location, state, "a row count must not be negative")
 	}
-	return v.String()
+	return sqltree.Int(v.Int())
 }
 
-func (a *analyzer) locking(clauses []*pg.Node, s *scope) string {
-	return strings.Join(each(clauses, func(n *pg.Node) string {
+func (a *analyzer) locking(clauses []*pg.Node, s *scope) *sqltree.Node {
+	all := each(clauses, func(n *pg.Node) string {
 		c := n.GetLockingClause()
-		tables := commas(c.LockedRels, func(n *pg.Node) string {
+		tables := each(c.LockedRels, func(n *pg.Node) *sqltree.Node {
 			r := n.GetRangeVar()
 			i := slices.IndexFunc(s.sources, func(src *source) bool { return src.name == r.Relname })
 			if i < 0 {
@@ -212,7 +215,8 @@ func (a *analyzer) locking(clauses []*pg.Node, s *scope) string {
 			}
 			return s.sources[i].alias
 		})
-		return " FOR " + []string{"KEY SHARE", "SHARE", "NO KEY UPDATE", "UPDATE"}[c.Strength-pg.LockClauseStrength_LCS_FORKEYSHARE] +
-			clause("OF", tables) + []string{"", " SKIP LOCKED", " NOWAIT"}[c.WaitPolicy-pg.LockWaitPolicy_LockWaitBlock]
-	}), "")
+		return "FOR " + []string{"KEY SHARE", "SHARE", "NO KEY UPDATE", "UPDATE"}[c.Strength-pg.LockClauseStrength_LCS_FORKEYSHARE] +
+			clause("OF", tables...) + []string{"", " SKIP LOCKED", " NOWAIT"}[c.WaitPolicy-pg.LockWaitPolicy_LockWaitBlock]
+	})
+	return when(len(all) > 0, sqltree.Opaque.With(strings.Join(all, " ")))
 }

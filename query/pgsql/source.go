@@ -10,21 +10,22 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
-// withSource returns a placeholder for sql, the translation of n, that makes the engine store n too.
-func (d *definer) withSource(sql string, n *pg.Node) *pg.Node {
+// withSource returns a placeholder for node, the translation of n, that makes the engine store n too.
+func (d *definer) withSource(node *sqltree.Node, n *pg.Node) *pg.Node {
 	if n == nil {
-		return d.placeholder(sql)
+		return d.placeholder(node)
 	}
 	n, s := proto.CloneOf(n), expr.Source{Zone: d.env.Zone.String(), DateStyle: d.env.Notation.DateStyle(), IntervalStyle: d.env.Notation.IntervalStyle()}
 	verbatim := false
 	if visit(n, func(n *pg.Node) { verbatim = verbatim || isVerbatim(n) }); verbatim { // it is in Kalam's dialect
-		return d.placeholder(sql)
+		return d.placeholder(node)
 	}
 	d.dropIdleCasts(n, d.scope)
 	d.qualifyNames(n)
-	want := d.expr(n, d.scope).SQL
+	want := d.expr(n, d.scope).Node
 	visit(n, func(n *pg.Node) {
 		if name := lastWord(n.GetColumnRef().GetFields()); name != "" {
 			if !s.Reads(name) {
@@ -35,13 +36,13 @@ func (d *definer) withSource(sql string, n *pg.Node) *pg.Node {
 	})
 	if !succeeds(func() {
 		s.SQL = parenthesized(n)
-		require(d.expr(d.recorded(&s), d.scope).SQL == want)
+		require(d.expr(d.recorded(&s), d.scope).Node.Equal(want))
 	}) {
 		s.SQL = "" // a type change is refused
 	}
 	text, err := json.Marshal(s)
 	d.check(-1, err)
-	return d.placeholder(parse.SourceFunction + "(" + sql + ", " + literal(string(text)) + ")")
+	return d.placeholder(sqltree.Call.With(parse.SourceFunction, node, sqltree.String.With(string(text))))
 }
 
 // parenthesized prints an expression with parentheses around all operators. pg_query omits some that

@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // Options is the context of a translation.
@@ -47,8 +48,11 @@ type Options struct {
 // Statement is a translated statement. It is immutable.
 type Statement struct {
 	// SQL is in Kalam's dialect. It is empty if there is nothing to do.
-	SQL    string
-	Params []pgvalue.Type
+	SQL string
+	// Query is the tree from which a SELECT was printed, also after EXPLAIN. It is nil for other statements.
+	Query   *sqltree.Node
+	QueryAt int // the byte of SQL at which Query begins
+	Params  []pgvalue.Type
 	// Columns describes the first columns of the result. It is nil if the engine determines them.
 	Columns []pgvalue.Column
 	Effects []Effect
@@ -166,7 +170,8 @@ func (a *analyzer) statement(n *pg.Node) string {
 			s.SelectStmt.IntoClause = nil
 			return a.tableAs(&pg.CreateTableAsStmt{Query: n, Into: into})
 		}
-		return a.result(a.query(s.SelectStmt, &scope{outermost: true})).String()
+		a.out.Query = a.result(a.query(s.SelectStmt, &scope{outermost: true})).node()
+		return a.out.Query.String()
 	case *pg.Node_InsertStmt:
 		return a.insert(s.InsertStmt)
 	case *pg.Node_UpdateStmt:
@@ -205,7 +210,7 @@ func jsonAsText(_ int, x typed) typed {
 		t, name = t.Element(), name+"[]"
 	}
 	if t.Held.Kind.IsJSON() {
-		x.SQL = "CAST(" + x.SQL + " AS " + name + ")"
+		x.Node = sqltree.Cast.With(name, x.Node)
 	}
 	return x
 }
@@ -220,6 +225,7 @@ func (a *analyzer) explain(s *pg.ExplainStmt) string {
 			a.unsupported(o.Location, "this format of EXPLAIN")
 		}
 	}
+	a.out.QueryAt = len(sql)
 	sql += a.statement(s.Query)
 	a.out.Columns, a.out.Effects = nil, nil
 	return sql

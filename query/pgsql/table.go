@@ -3,13 +3,13 @@ package pgsql
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // translateExpressions reports whether n is a definition that can have expressions, and translates them.
@@ -25,7 +25,7 @@ func (d *definer) translateExpressions(n *pg.Node) bool {
 			e := n.GetIndexElem()
 			d.checkCollation(e.Collation, -1)
 			if e.Collation = nil; e.Expr != nil {
-				e.Expr = d.withSource(d.expr(e.Expr, d.scope).SQL, e.Expr)
+				e.Expr = d.withSource(d.expr(e.Expr, d.scope).Node, e.Expr)
 			}
 		}
 		where := s.IndexStmt.WhereClause
@@ -49,14 +49,14 @@ func (d *definer) policyConditions(nodes ...**pg.Node) {
 }
 
 func (d *definer) useColumnsOf(r *pg.RangeVar) {
-	d.scope = &scope{from: requalified(d.table(r), r.Relname, ""), clause: "a definition"}
+	d.scope = &scope{from: requalified(d.table(r), r.Relname, nil), clause: "a definition"}
 }
 
 func (d *definer) createTable(s *pg.CreateStmt) {
 	d.created = d.create(s.Relation)
 	d.onCommit(s.Oncommit, s.Relation)
 	s.Oncommit = pg.OnCommitAction_ONCOMMIT_NOOP
-	d.scope = &scope{from: requalified(from{}, s.Relation.Relname, ""), clause: "a definition"}
+	d.scope = &scope{from: requalified(from{}, s.Relation.Relname, nil), clause: "a definition"}
 	for _, n := range s.TableElts {
 		if c := n.GetColumnDef(); c.GetTypeName() != nil {
 			d.setColumn(c.Colname, c)
@@ -92,7 +92,7 @@ func (d *definer) columnType(c *pg.ColumnDef) pgvalue.Type {
 // setColumn adds a column to the scope, or changes its type.
 func (d *definer) setColumn(name string, def *pg.ColumnDef) {
 	others := slices.DeleteFunc(d.scope.columns, func(c *column) bool { return c.Name == name })
-	d.scope.columns = append(others, &column{Column: pgvalue.Column{Name: name, Type: d.columnType(def)}, sql: quote(name)})
+	d.scope.columns = append(others, &column{Column: pgvalue.Column{Name: name, Type: d.columnType(def)}, node: sqltree.Name.With(name)})
 	d.scope.sources[0].columns = d.scope.columns
 }
 
@@ -105,8 +105,8 @@ func (d *definer) element(n *pg.Node) {
 		case c.Contype == pg.ConstrType_CONSTR_CHECK:
 			c.RawExpr = d.withSource(d.condition(c.RawExpr, d.scope, "CHECK"), c.RawExpr)
 		case c.Contype == pg.ConstrType_CONSTR_GENERATED:
-			sql, _ := d.value(c.RawExpr, def.GetColname())
-			c.RawExpr = d.placeholder(sql)
+			node, _ := d.value(c.RawExpr, def.GetColname())
+			c.RawExpr = d.placeholder(node)
 		default:
 			c.RawExpr = d.withSource(d.value(c.RawExpr, def.GetColname()))
 		}
@@ -115,27 +115,27 @@ func (d *definer) element(n *pg.Node) {
 
 // value translates the default or generation expression of a column. source is nil if the stored
 // value tells all about it.
-func (d *definer) value(n *pg.Node, name string) (sql string, source *pg.Node) {
+func (d *definer) value(n *pg.Node, name string) (node *sqltree.Node, source *pg.Node) {
 	c := d.pick(d.scope.columns, name, -1)
 	if c == nil {
 		d.fail(-1, problem.UnknownColumn, "column %q of relation %q does not exist", name, d.scope.sources[0].name)
 	}
-	if sql := d.computedInUTC(n, c.Column); sql != "" {
-		return sql, n
+	if node := d.computedInUTC(n, c.Column); node != nil {
+		return node, n
 	}
 	x, env := d.expr(n, d.scope), d.env
 	env.Zone = d.Zone
-	if strings.HasPrefix(x.SQL, "nextval(") { // the engine recognizes only the plain call
-		return x.SQL, nil
+	if x.Node.IsCall("nextval") { // the engine recognizes only the plain call
+		return x.Node, nil
 	}
-	sql = d.must(location(n))(env.Assign(x, c.Column)).SQL
+	node = d.must(location(n))(env.Assign(x, c.Column)).Node
 	switch {
 	case x.Type.OID != pgvalue.Unknown:
-		return sql, n
+		return node, n
 	case cmp.Or(c.Type.Definition().Element, c.Type.OID) == pgvalue.Numeric: // the stored value is rounded
-		return sql, d.castTo(n, c.Type)
+		return node, d.castTo(n, c.Type)
 	}
-	return sql, nil
+	return node, nil
 }
 
 func (d *definer) alterTable(s *pg.AlterTableStmt) {

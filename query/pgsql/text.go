@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"kalamlog.dev/kalam/internal/pgeval"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 var quote, literal = pgeval.Quote, pgeval.Literal
@@ -23,21 +24,17 @@ func each[S, T any](list []S, f func(S) T) []T {
 // commas returns a list separated by commas.
 func commas[T any](list []T, f func(T) string) string { return strings.Join(each(list, f), ", ") }
 
-func sqlOf(x typed) string { return x.SQL }
-
-// clause returns body after its keyword, or nothing if body is empty.
-func clause(keyword, body string) string {
-	if body == "" {
-		return ""
-	}
-	return " " + keyword + " " + body
+// clause prints a list after its keyword, or nothing if the list is empty.
+func clause(keyword string, items ...*sqltree.Node) string {
+	list := sqltree.List.Of(items...)
+	return when(list != nil, " "+keyword+" "+list.String())
 }
 
-func when(condition bool, text string) string {
+func when[T any](condition bool, value T) (zero T) {
 	if condition {
-		return text
+		return value
 	}
-	return ""
+	return zero
 }
 
 // words returns the strings of a list of names. A star is empty.

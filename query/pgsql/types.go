@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func (a *analyzer) coerce(x typed, to pgvalue.Type, context pgfunc.Context, at int32) typed {
@@ -64,7 +65,7 @@ func (a *analyzer) cast(c *pg.TypeCast, s *scope) typed {
 	}
 	to := a.typeName(c.TypeName)
 	if isVerbatim(c.Arg) {
-		return typed{SQL: "(" + a.verbatim(c.Arg) + ")", Type: to}
+		return typed{Node: sqltree.Group.Of(sqltree.Opaque.With(a.verbatim(c.Arg))), Type: to}
 	}
 	if array := c.Arg.GetAArrayExpr(); array != nil && to.IsArray() {
 		return a.array(array, &to, s)
@@ -91,7 +92,7 @@ func (a *analyzer) param(p *pg.ParamRef) typed {
 	for len(a.params) < int(p.Number) {
 		a.params = append(a.params, new(null.Type))
 	}
-	return pgfunc.Parameter("$"+strconv.Itoa(int(p.Number)), a.params[p.Number-1])
+	return pgfunc.Parameter(sqltree.Param.With(strconv.Itoa(int(p.Number))), a.params[p.Number-1])
 }
 
 // paramTypes returns the types of all parameters. Those that nothing has determined are text.

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 func (a *analyzer) view(s *pg.ViewStmt) string {
@@ -38,9 +39,9 @@ func (a *analyzer) tableAs(s *pg.CreateTableAsStmt) string {
 	}
 	a.out.Unscaled = a.unscaledColumns(s.Query, q)
 	if s.Into.SkipData {
-		q.tail = " LIMIT 0"
+		q.tail = tail{limit: sqltree.Int(0)}
 	}
-	return "CREATE TABLE " + name + options(s.Into.Options) + " AS " + q.String()
+	return "CREATE TABLE " + name + options(s.Into.Options) + " AS " + q.node().String()
 }
 
 // unscaledColumns returns the numeric columns of q whose scale comes from neither a table nor a cast,
@@ -82,7 +83,7 @@ func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
 	if len(names) > len(q.targets) {
 		a.fail(-1, problem.SyntaxError, "too many column names were specified")
 	}
-	if len(names) > 0 && q.set != "" {
+	if len(names) > 0 && q.set != nil {
 		q = a.wrap(q)
 	}
 	for i, name := range words(names) {
@@ -92,7 +93,7 @@ func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
 	labels := q.labels()
 	for i, t := range q.targets {
 		a.check(-1, pgfunc.CheckStorable(t.Type))
-		if labels[i] != quote(t.name) {
+		if labels[i].Text != t.name {
 			a.fail(-1, problem.DuplicateColumn, "column %q specified more than once", t.name)
 		}
 	}

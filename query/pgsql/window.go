@@ -1,34 +1,18 @@
 package pgsql
 
 import (
-	"cmp"
 	"slices"
-	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
-)
-
-// The bits of WindowDef.FrameOptions. The bit for the end of a frame follows that for its start.
-const (
-	frameGiven              = 0x1
-	frameRange              = 0x2
-	frameRows               = 0x4
-	frameGroups             = 0x8
-	frameUnboundedPreceding = 0x20
-	frameUnboundedFollowing = 0x80
-	frameCurrentRow         = 0x200
-	framePreceding          = 0x800
-	frameFollowing          = 0x2000
-	frameExcludeRow         = 0x8000
-	frameExcludeGroup       = 0x10000
-	frameExcludeTies        = 0x20000
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // window translates an OVER clause, with named windows inlined.
-func (a *analyzer) window(w *pg.WindowDef, s *scope) string {
+func (a *analyzer) window(w *pg.WindowDef, s *scope) *sqltree.Node {
 	named := s.windows
 	find := func(name string) (found *pg.WindowDef) {
 		i := slices.IndexFunc(named, func(n *pg.Node) bool { return n.GetWindowDef().Name == name })
@@ -43,7 +27,7 @@ func (a *analyzer) window(w *pg.WindowDef, s *scope) string {
 	}
 	partition, order := w.PartitionClause, w.OrderClause
 	for base := w; base.Refname != ""; {
-		if base = find(base.Refname); len(partition) > 0 || len(order) > 0 && len(base.OrderClause) > 0 || base.FrameOptions&frameGiven != 0 {
+		if base = find(base.Refname); len(partition) > 0 || len(order) > 0 && len(base.OrderClause) > 0 || parse.FrameOf(base) != nil {
 			a.invalid(w.Location, "42P20", "cannot override a clause of window %q", base.Name)
 		}
 		partition, order = base.PartitionClause, slices.Concat(order, base.OrderClause)
@@ -53,34 +37,34 @@ func (a *analyzer) window(w *pg.WindowDef, s *scope) string {
 	sorts := a.sortList(order, s)
 	for _, by := range sorts {
 		a.checkRepeatable(by.Expr, w.Location) // DuckDB refuses it
-		if strings.Contains(by.SQL, perRow) {
+		if by.Node.Contains(perRow.Equal) {
 			a.unsupported(w.Location, "ordering a window by a subquery that refers to an outer interval")
 		}
 	}
-	return "(" + strings.TrimSpace(clause("PARTITION BY", commas(each(a.exprs(partition, s), a.known), sqlOf))+
-		clause("ORDER BY", commas(sorts, func(s pgfunc.Sort) string { return s.SQL + s.Direction }))+a.frame(w, sorts, s)) + ")"
+	partitionBy := sqltree.PartitionBy.Of(pgfunc.Nodes(each(a.exprs(partition, s), a.known))...)
+	orderBy := sqltree.OrderBy.Of(each(sorts, func(s pgfunc.Sort) *sqltree.Node { return s.Apply(s.Node) })...)
+	frame, exclude := a.frame(w, sorts, s)
+	return sqltree.Window.With("", partitionBy, orderBy, frame, exclude)
 }
 
-func (a *analyzer) frame(w *pg.WindowDef, order []pgfunc.Sort, s *scope) string {
-	o := w.FrameOptions
-	if o&frameGiven == 0 {
-		return ""
+func (a *analyzer) frame(w *pg.WindowDef, order []pgfunc.Sort, s *scope) (frame, exclude *sqltree.Node) {
+	f := parse.FrameOf(w)
+	if f == nil {
+		return nil, nil
 	}
 	unit := pgvalue.Builtin(pgvalue.Int8)
-	if o&frameRange != 0 && len(order) > 0 && !order[0].Type.Held.Kind.IsInteger() {
+	if f.Unit == "RANGE" && len(order) > 0 && !order[0].Type.Held.Kind.IsInteger() {
 		if unit = pgvalue.Builtin(order[0].Type.OID); unit.Definition().Category == 'D' {
 			unit = pgvalue.Builtin(pgvalue.Interval)
 		}
 	}
-	bound := func(bits int32, offset *pg.Node) string {
-		distance := "UNBOUNDED"
+	bound := func(end parse.FrameEnd, offset *pg.Node) *sqltree.Node {
+		distance := sqltree.Word.With("UNBOUNDED")
 		if offset != nil {
-			distance = a.coerce(a.expr(offset, s), unit, pgfunc.Implicit, location(offset)).SQL
+			distance = a.coerce(a.expr(offset, s), unit, pgfunc.Implicit, location(offset)).Node
 		}
-		return cmp.Or(when(bits&(frameUnboundedPreceding|framePreceding) != 0, distance+" PRECEDING"),
-			when(bits&(frameUnboundedFollowing|frameFollowing) != 0, distance+" FOLLOWING"), when(bits&frameCurrentRow != 0, "CURRENT ROW"))
+		return []*sqltree.Node{sqltree.Preceding.Of(distance), sqltree.Word.With("CURRENT ROW"), sqltree.Following.Of(distance)}[end.Direction+1]
 	}
-	return cmp.Or(when(o&frameRows != 0, " ROWS"), when(o&frameGroups != 0, " GROUPS"), " RANGE") +
-		" BETWEEN " + bound(o, w.StartOffset) + " AND " + bound(o>>1, w.EndOffset) +
-		clause("EXCLUDE", when(o&frameExcludeRow != 0, "CURRENT ROW")+when(o&frameExcludeGroup != 0, "GROUP")+when(o&frameExcludeTies != 0, "TIES"))
+	frame = sqltree.Frame.With(f.Unit, bound(f.Ends[0], w.StartOffset), bound(f.Ends[1], w.EndOffset))
+	return frame, when(f.Exclude != "", sqltree.Exclude.With(f.Exclude))
 }

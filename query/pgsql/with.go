@@ -6,14 +6,16 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // cte is a common table expression.
 type cte struct {
-	name, alias string
-	names       []string // of its first columns
-	query       *query   // nil until the non-recursive term is known
-	referenced  bool
+	name       string
+	alias      *sqltree.Node
+	names      []string // of its first columns
+	query      *query   // nil until the non-recursive term is known
+	referenced bool
 }
 
 func (s *scope) findCTE(r *pg.RangeVar) *cte {
@@ -30,13 +32,13 @@ func (a *analyzer) readCTE(c *cte, r *pg.RangeVar) from {
 		a.invalid(r.Location, "42P19", "query %q can be referenced only after its definition or its non-recursive term", c.name)
 	}
 	f := a.derived(c.alias, c.name, c.query, &pg.Alias{Aliasname: r.Alias.GetAliasname(), Colnames: each(c.names, pg.MakeStrNode)})
-	return a.named(f.sql, f.sources[0], r.Alias)
+	return a.named(f.node, f.sources[0], r.Alias)
 }
 
 // with adds the expressions of a WITH clause to s, and returns its translation.
-func (a *analyzer) with(w *pg.WithClause, s *scope) string {
+func (a *analyzer) with(w *pg.WithClause, s *scope) *sqltree.Node {
 	if w == nil {
-		return ""
+		return nil
 	}
 	var all []*cte
 	for _, n := range w.Ctes {
@@ -49,7 +51,7 @@ func (a *analyzer) with(w *pg.WithClause, s *scope) string {
 		case slices.ContainsFunc(all, func(c *cte) bool { return c.name == d.Ctename }):
 			a.invalid(d.Location, "42712", "WITH query name %q specified more than once", d.Ctename)
 		}
-		all = append(all, &cte{name: d.Ctename, alias: quote(a.names.add(d.Ctename)), names: words(d.Aliascolnames)})
+		all = append(all, &cte{name: d.Ctename, alias: sqltree.Name.With(a.names.add(d.Ctename)), names: words(d.Aliascolnames)})
 	}
 	for i, c := range all {
 		n := w.Ctes[i].GetCommonTableExpr().Ctequery
@@ -63,7 +65,11 @@ func (a *analyzer) with(w *pg.WithClause, s *scope) string {
 		}
 	}
 	s.ctes = all
-	return "WITH " + when(w.Recursive, "RECURSIVE ") + commas(all, func(c *cte) string { return c.alias + " AS (" + c.query.String() + ")" }) + " "
+	kind := sqltree.With
+	if w.Recursive {
+		kind = sqltree.WithRecursive
+	}
+	return kind.Of(each(all, func(c *cte) *sqltree.Node { return sqltree.As.Of(c.alias, c.query.nested()) })...)
 }
 
 // checkRecursion ensures that the non-recursive term determines the types of the whole union.

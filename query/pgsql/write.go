@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // writer translates a statement that changes the rows of a table.
@@ -25,7 +26,7 @@ func (a *analyzer) newWriter(r *pg.RangeVar, with *pg.WithClause) writer {
 	}
 	a.names.add(excluded)
 	w := writer{analyzer: a, table: a.table(r), scope: new(scope)}
-	w.with = a.with(with, w.scope)
+	w.with = a.with(with, w.scope).String() + when(with != nil, " ")
 	w.scope.from, w.scope.clause = w.table, "a write"
 	return w
 }
@@ -53,11 +54,11 @@ func (a *analyzer) assigned(n *pg.Node, c pgvalue.Column, s *scope) string {
 	if err != nil {
 		a.check(location(n), err)
 	}
-	return x.SQL
+	return x.Node.String()
 }
 
 func (w writer) assignedQuery(q *query, columns []*column) string {
-	return w.convert(q, func(i int, x typed) typed { return w.must(-1)(w.env.Assign(x, columns[i].Column)) }, false).String()
+	return w.convert(q, func(i int, x typed) typed { return w.must(-1)(w.env.Assign(x, columns[i].Column)) }, false).node().String()
 }
 
 func columnList(columns []*column) string {
@@ -107,14 +108,18 @@ func (a *analyzer) insert(st *pg.InsertStmt) string {
 		columns := w.inserted(st.Cols, len(q.targets))
 		rows = columnList(columns) + overriding(st.Override) + " " + w.assignedQuery(q, columns)
 	}
-	return w.with + "INSERT INTO " + w.table.sql + " " + rows + w.onConflict(st.OnConflictClause) + w.returning(st.ReturningList)
+	return w.with + "INSERT INTO " + w.table.node.String() + " " + rows + w.onConflict(st.OnConflictClause) + w.returning(st.ReturningList)
 }
 
-// requalified returns the table f under a name, with another prefix before its columns.
-func requalified(f from, name, prefix string) from {
+// requalified returns the table f under a name, with another qualifier before its columns, or none.
+func requalified(f from, name string, qualifier *sqltree.Node) from {
 	src := &source{name: name}
 	src.columns = each(f.columns, func(c *column) *column {
-		return &column{Column: c.Column, sql: prefix + quote(c.Name), hidden: c.hidden}
+		n := sqltree.Name.With(c.Name)
+		if qualifier != nil {
+			n = sqltree.Path.Of(qualifier, n)
+		}
+		return &column{Column: c.Column, node: n, hidden: c.hidden}
 	})
 	return from{sources: []*source{src}, columns: src.columns}
 }
@@ -127,10 +132,10 @@ func (w writer) onConflict(c *pg.OnConflictClause) string {
 	if name := c.Infer.GetConname(); name != "" {
 		sql += " ON CONSTRAINT " + quote(name)
 	} else if c.Infer != nil {
-		s := &scope{from: requalified(w.table, w.table.sources[0].name, "")}
+		s := &scope{from: requalified(w.table, w.table.sources[0].name, nil)}
 		sql += " (" + commas(c.Infer.IndexElems, func(n *pg.Node) string {
 			if e := n.GetIndexElem().Expr; e != nil {
-				return "(" + w.expr(e, s).SQL + ")"
+				return sqltree.Group.Of(w.expr(e, s).Node).String()
 			}
 			return quote(n.GetIndexElem().Name)
 		}) + ")" + clause("WHERE", w.condition(c.Infer.WhereClause, s, "WHERE"))
@@ -141,7 +146,7 @@ func (w writer) onConflict(c *pg.OnConflictClause) string {
 	if c.Infer == nil {
 		w.fail(c.Location, problem.SyntaxError, "ON CONFLICT DO UPDATE requires inference specification or constraint name")
 	}
-	s := w.scope.within(w.beside(w.table, requalified(w.table, excluded, excluded+".")))
+	s := w.scope.within(w.beside(w.table, requalified(w.table, excluded, sqltree.Word.With(excluded))))
 	return sql + " DO UPDATE SET " + w.sets(c.TargetList, s) + clause("WHERE", w.condition(c.WhereClause, s, "WHERE"))
 }
 
@@ -179,18 +184,18 @@ func (w writer) returning(list []*pg.Node) string {
 	if slices.ContainsFunc(w.scope.used, func(c *column) bool { return c.of != w.table.sources[0] }) {
 		w.unsupported(location(list[0]), "a column of another table in RETURNING")
 	}
-	return " RETURNING " + w.result(&query{targets: targets}).selectList()
+	return clause("RETURNING", w.result(&query{targets: targets}).selectList())
 }
 
 func (a *analyzer) update(st *pg.UpdateStmt) string {
 	w := a.newWriter(st.Relation, st.WithClause)
-	rest := clause("FROM", a.fromClause(st.FromClause, w.scope)) + clause("WHERE", a.condition(st.WhereClause, w.scope, "WHERE"))
-	return w.with + "UPDATE " + w.table.sql + " SET " + w.sets(st.TargetList, w.scope) + rest + w.returning(st.ReturningList)
+	rest := clause("FROM", a.fromClause(st.FromClause, w.scope)...) + clause("WHERE", a.condition(st.WhereClause, w.scope, "WHERE"))
+	return w.with + "UPDATE " + w.table.node.String() + " SET " + w.sets(st.TargetList, w.scope) + rest + w.returning(st.ReturningList)
 }
 
 func (a *analyzer) delete(st *pg.DeleteStmt) string {
 	w := a.newWriter(st.Relation, st.WithClause)
-	return w.with + "DELETE FROM " + w.table.sql + clause("USING", a.fromClause(st.UsingClause, w.scope)) +
+	return w.with + "DELETE" + clause("FROM", w.table.node) + clause("USING", a.fromClause(st.UsingClause, w.scope)...) +
 		clause("WHERE", a.condition(st.WhereClause, w.scope, "WHERE")) + w.returning(st.ReturningList)
 }
 
@@ -198,7 +203,7 @@ func (a *analyzer) merge(st *pg.MergeStmt) string {
 	w := a.newWriter(st.Relation, st.WithClause)
 	source := a.fromItem(st.SourceRelation, w.scope.within(from{}))
 	w.scope.from = a.beside(source, w.table)
-	return w.with + "MERGE INTO " + w.table.sql + " USING " + source.sql + " ON " + a.condition(st.JoinCondition, w.scope, "JOIN/ON") +
+	return w.with + "MERGE" + clause("INTO", w.table.node) + clause("USING", source.node) + clause("ON", a.condition(st.JoinCondition, w.scope, "JOIN/ON")) +
 		strings.Join(each(st.MergeWhenClauses, func(n *pg.Node) string { return w.mergeAction(n.GetMergeWhenClause(), source) }), "") +
 		w.returning(st.ReturningList)
 }

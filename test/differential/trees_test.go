@@ -1,0 +1,133 @@
+package differential
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/sqltree"
+)
+
+// clauseCases have the constructs that the other inputs lack.
+var clauseCases = []string{
+	"SELECT (k, a, b) < (1, 2, $1), (k, a) >= (b, 2), (k, a) <> (1, 2), (k, a) IS DISTINCT FROM (1, b) FROM t0 WHERE (k, a) = (1, 2) AND b > 0",
+	"SELECT (k, a) IN (SELECT 1, 2), (k, random()) < (1, 2) FROM t0",
+	"SELECT k NOT IN ((SELECT 1)::int), k < ALL (SELECT a FROM t1), (k, a) < ANY (SELECT 1, 2), ARRAY(SELECT 1), -(1::int), -(-1)::int FROM t0",
+	"SELECT DISTINCT ON (a) a, t0 IS NULL, 'ok'::mood, '{ok}'::mood[] FROM t0 ORDER BY a DESC, b NULLS FIRST LIMIT $1::int OFFSET 2",
+	"SELECT sum(a) FILTER (WHERE b > 0) OVER (w ROWS BETWEEN 1 PRECEDING AND UNBOUNDED FOLLOWING EXCLUDE TIES), rank() OVER w FROM t0 WINDOW w AS (PARTITION BY b ORDER BY k)",
+	"SELECT count(*) OVER (ORDER BY k RANGE UNBOUNDED PRECEDING), min(a) OVER (ORDER BY k GROUPS BETWEEN CURRENT ROW AND 2 FOLLOWING) FROM t0",
+	"WITH RECURSIVE r (n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM r WHERE n < 5) TABLE r EXCEPT (SELECT 1 LIMIT 1) INTERSECT ALL SELECT 2 ORDER BY 1",
+	"SELECT * FROM t0 FULL JOIN (t1 CROSS JOIN generate_series(1, 3) g) USING (k), unnest(ARRAY[1]) WITH ORDINALITY",
+	"SELECT to_json(x) FROM t0 LEFT JOIN LATERAL (SELECT b) x ON true",
+	"SELECT a, GROUPING(a) FROM t0 GROUP BY GROUPING SETS ((a, b), (), ROLLUP (k))",
+	"SELECT pg_char_to_encoding('a'), pg_encoding_to_char(6), version(), pg_is_other_temp_schema(1), pg_function_is_visible(1)",
+	"SELECT k FROM t0 LIMIT 1 + 1",
+	"SELECT k FROM t0 FOR UPDATE OF t0 NOWAIT",
+}
+
+// TestTreesEqualTheirTexts checks that the binder gets the query that DuckDB and authorization read.
+func TestTreesEqualTheirTexts(t *testing.T) {
+	t.Parallel()
+	s := startServer(t)
+	kalam := s.connect()
+	kalam.MustExec("CREATE TYPE mood AS ENUM ('ok')")
+	for _, name := range []string{"t0", "t1", "t2", "t3"} {
+		kalam.MustExec("CREATE TABLE " + name + " (k int PRIMARY KEY, a int, b bigint)")
+	}
+	g := &queryMaker{Rand: seed.Rand(t)}
+	for range seed.Count(t, 200) {
+		s.must(s.compareTree(g.query(2, nil, true)))
+	}
+	for _, sql := range clauseCases {
+		s.must(s.compareTree(sql))
+	}
+	f, translated := functionCases{values: map[string][]string{}}, 0
+	for _, line := range readLines(t, "functions.txt") {
+		if m := valuesLine.FindStringSubmatch(line); m != nil {
+			f.define(m[1], m[2], m[3])
+			continue
+		}
+		for n := range 12 {
+			sql, _, _ := f.combination(caseMode.ReplaceAllString(line, ""), n)
+			if err := s.compareTree("SELECT " + strings.TrimPrefix(sql, "SELECT ")); problem.As(err) == nil { // some are invalid
+				s.must(err)
+				translated++
+			}
+		}
+	}
+	if translated < 2000 {
+		t.Errorf("only %d function cases were translated", translated)
+	}
+}
+
+// compareTree returns the error of the translation.
+func (s *server) compareTree(sql string) error {
+	st, err := pgsql.Translate(sql, pgsql.Options{
+		Zone: time.UTC, Functions: func(string) []pgfunc.Signature { return nil }, Effects: func(string) []string { return nil },
+		Catalog: &pgcatalog.View{
+			Catalog: s.engine.Materializer.Catalog(), Caller: identity.Root, Path: []string{"public"},
+			Computed: func(_, _ string) *duck.Computed { return nil },
+		},
+	})
+	if err != nil {
+		return err
+	}
+	built := sqltree.Built(st.Query, st.SQL)
+	compare := func(text string, convert func() (*parse.Relational, error)) {
+		got, err := convert()
+		want, parseErr := parse.ParseRelational(text)
+		if parseErr == nil {
+			want.Respelled = false // the parser cannot know that all aliases are quoted
+			clearPositions(reflect.ValueOf(want))
+		}
+		if (err == nil) != (parseErr == nil) || err == nil && !reflect.DeepEqual(got, want) {
+			s.t.Errorf("%s\n got %+v, %v\nwant %+v, %v", text, got, err, want, parseErr)
+		}
+	}
+	compare(st.SQL, func() (*parse.Relational, error) { return sqltree.Relational(st.Query) })
+	compare(built.Template.Text, built.Query)
+	return nil
+}
+
+// clearPositions removes the positions of the enums in a value.
+func clearPositions(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		clearPositions(v.Elem())
+	case reflect.Slice:
+		for i := range v.Len() {
+			clearPositions(v.Index(i))
+		}
+	case reflect.Struct:
+		if v.Type() == reflect.TypeFor[expr.Enum]() {
+			v.FieldByName("Position").SetZero()
+		}
+		for i := range v.NumField() {
+			clearPositions(v.Field(i))
+		}
+	}
+}
+
+// TestTranslationIsNotParsedAgain uses an alias that parse.ParseRelational refuses.
+func TestTranslationIsNotParsedAgain(t *testing.T) {
+	t.Parallel()
+	kalam := startServer(t).connect()
+	kalam.MustExec("CREATE TABLE t (k text PRIMARY KEY, a int)")
+	const sql = "SELECT semi.a FROM t AS semi WHERE (k, a) = ('x', 1)"
+	if _, err := parse.ParseRelational(sql); err == nil {
+		t.Fatal("the parser accepts the query")
+	}
+	if plan := exactResult(kalam.Exec("EXPLAIN " + sql)); strings.Contains(plan, "DuckDB") || !strings.Contains(strings.ToLower(plan), `"key`) {
+		t.Errorf("the plan is %s", plan)
+	}
+}
