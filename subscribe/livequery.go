@@ -22,20 +22,20 @@ import (
 type liveQuery struct {
 	sql        string
 	table      *catalog.Table
-	bound      boundQuery        // the same query, not tied to a schema version
-	conditions []*expr.Program   // a row must match all of them; evaluated in this order
-	cost       *queryCost        // of all its expressions
-	hiding     int               // number of leading conditions that never return an error
-	limits     []*expr.Limit     // of the simple conditions, for the filter index
-	outputs    []output          // the selected columns
-	plan       *result.Plan      // nil: the matching rows are sent directly
-	order      []access.Order    // of plan, followed by the key; nil if it sorts groups
-	extremes   []access.Order    // for each aggregate if all are a min or max over all rows
-	sorted     sortValues        // of order and extremes
-	coalesce   bool              // events carry the data needed to merge them
-	versions   *versions         // shared by all versions of the query
-	key        queryKey          // of the first version in the query cache
-	statement  *parse.Relational // keeps the parsed text in the query cache
+	bound      boundQuery      // the same query, not tied to a schema version
+	conditions []*expr.Program // a row must match all of them; evaluated in this order
+	cost       *queryCost      // of all its expressions
+	hiding     int             // number of leading conditions that never return an error
+	limits     []*expr.Limit   // of the simple conditions, for the filter index
+	outputs    []output        // the selected columns
+	plan       *result.Plan    // nil: the matching rows are sent directly
+	order      []access.Order  // of plan, followed by the key; nil if it sorts groups
+	extremes   []access.Order  // for each aggregate if all are a min or max over all rows
+	sorted     sortValues      // of order and extremes
+	coalesce   bool            // events carry the data needed to merge them
+	versions   *versions       // shared by all versions of the query
+	key        queryKey        // of the first version in the query cache
+	statement  *parsedText     // keeps the parsed text in the query cache
 
 	fingerprint fingerprint // equal for all versions; zero for a watch query
 	tag         log.Tag     // of the positions that it sends

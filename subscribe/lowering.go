@@ -34,7 +34,7 @@ func (q *liveQuery) lower() error {
 	case bound.Misread != nil:
 		return bound.Misread
 	}
-	fields := q.table.Schema().Fields()
+	fields := q.table.Fields()
 	q.cost = newQueryCost(len(fields))
 	l := &lowering{Query: bound.Query, live: q, budget: expr.NewBudget(liveAllowance), projected: map[plan.Column]*plan.Scalar{}, fields: fields}
 	if err := l.node(l.Root); err != nil {

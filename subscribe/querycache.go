@@ -14,7 +14,7 @@ import (
 // retains a query only while a subscriber references it. It is safe for concurrent use.
 type queryCache struct {
 	cluster    string // for the tags of queries
-	statements internTable[string, parse.Relational]
+	statements internTable[string, parsedText]
 	compiled   internTable[queryKey, liveQuery]
 }
 
@@ -23,21 +23,30 @@ func (c *queryCache) parse(sql string) (*parsedQuery, error) {
 	if t, ok := parse.TemplateOf(sql); ok {
 		s, err := c.parseText(t.Text)
 		// GROUP BY compares expressions, so their literals must not become parameters
-		if err == nil && !hasResult(s) {
-			return &parsedQuery{Relational: s, params: t.Params, literals: t.Literals}, nil
+		if err == nil && !hasResult(s.Relational) {
+			return &parsedQuery{parsedText: s, params: t.Params, literals: t.Literals}, nil
 		}
 	}
 	s, err := c.parseText(sql)
-	return &parsedQuery{Relational: s}, err
+	return &parsedQuery{parsedText: s}, err
 }
 
-func (c *queryCache) parseText(sql string) (*parse.Relational, error) {
-	return c.statements.get(sql, func() (*parse.Relational, error) { return parseQuery(sql) })
+// parsedText is the tree of a text or of a template.
+type parsedText struct {
+	*parse.Relational
+	usesCaller bool
+}
+
+func (c *queryCache) parseText(sql string) (*parsedText, error) {
+	return c.statements.get(sql, func() (*parsedText, error) {
+		s, err := parseQuery(sql)
+		return &parsedText{s, err == nil && usesCaller(s)}, err
+	})
 }
 
 // parsedQuery is the parsed text of a query.
 type parsedQuery struct {
-	*parse.Relational // shared by texts that differ only in literals
+	*parsedText // shared by texts that differ only in literals
 
 	params   int          // number of parameters in the text itself
 	literals []expr.Value // values of the parameters that replace literals
@@ -85,7 +94,7 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *catalog.Table, v vis
 	coalesce := r.Coalesce && !hasResult(s.Relational)
 	key := queryKey{sql: r.SQL, params: string(params), owner: v.owner, policy: v.text, table: t.ID, version: t.Schema().Version, coalesce: coalesce}
 	bind := func() (*parse.Relational, error) { return s.bind(r.Params, t.Fields(), v) }
-	if usesCaller(s.Relational) {
+	if s.usesCaller {
 		bound, err := bind()
 		if err == nil {
 			bound, key.caller, err = v.callerInfo.bind(bound)
@@ -100,14 +109,16 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *catalog.Table, v vis
 		if err != nil {
 			return nil, err
 		}
-		if err := checkExpansion(r, bound); err != nil {
-			return nil, err
+		if len(r.Params) > 0 || key.caller != "" {
+			if err := checkExpansion(r, bound); err != nil {
+				return nil, err
+			}
 		}
 		q, err := newLiveQuery(r.SQL, bound, t, v.shared())
 		if err != nil {
 			return nil, err
 		}
-		q.statement, q.coalesce, q.key, q.tag = s.Relational, coalesce, key, q.fingerprint.tagIn(c.cluster)
+		q.statement, q.coalesce, q.key, q.tag = s.parsedText, coalesce, key, q.fingerprint.tagIn(c.cluster)
 		return q, nil
 	})
 	if err == nil {
