@@ -11,7 +11,7 @@ import (
 // Covers reports whether the entries of the path's index have the exact values of some columns.
 func (p *Path) Covers(places []int) bool {
 	t := p.Table
-	if p.Index == nil || p.computed || p.User != "" || t.Derived != nil {
+	if p.Index == nil || p.User != "" || t.Derived != nil {
 		return false
 	}
 	held := slices.Concat(t.IndexedColumns(p.Index), t.Schema().Key)

@@ -26,14 +26,16 @@ type Path struct {
 	Covering bool // rows may lack Raw and Row; see Covers and DecodeEntry
 	Wanted   int  // the number of rows after which the caller will probably stop, or 0
 
-	unique   bool // each range has at most one row
-	computed bool // Index has expressions or a condition
-	listed   int  // leading columns that the condition fixes
-	ranged   bool // and it limits the one behind them
+	unique bool // each range has at most one row
+	layout predicate.Index
+	listed int  // leading columns that the condition fixes
+	ranged bool // and it limits the one behind them
 }
 
 // Limited reports whether the condition leaves out a part of the table.
-func (p *Path) Limited() bool { return p.listed > 0 || p.ranged }
+func (p *Path) Limited() bool { return p.listed > 0 || p.ranged || p.isPartial() }
+
+func (p *Path) isPartial() bool { return len(p.layout.Requires) > 0 }
 
 // String returns the name of the path in EXPLAIN.
 func (p *Path) String() string {
@@ -58,17 +60,13 @@ type Order struct {
 // To returns the best path to the rows that a condition leaves, in the order asked for. Whole keys
 // are best, then unique constraints. Otherwise To takes the key or the index of which the condition
 // fixes the most leading columns; among equals the one whose next column is limited, then one that has
-// the order, then the key.
+// the order, then a partial index, then the key.
 func To(r *predicate.Rows, order []Order) *Path {
-	t := r.Table
 	best := Through(nil, r, order)
 	if best.Keys != nil {
 		return best
 	}
-	for _, ix := range slices.Concat(t.Indexes, t.KeyIndexes()) {
-		if !ix.Usable() || ix.Computed || ix.Partial {
-			continue
-		}
+	for _, ix := range r.Indexes() {
 		p := Through(ix, r, order)
 		if p != nil && (p.Limited() || p.Ordered && len(order) > 0) && p.compare(best, len(order) > 0) > 0 {
 			best = p
@@ -78,41 +76,26 @@ func To(r *predicate.Rows, order []Order) *Path {
 }
 
 // Through returns the path through an index, or through the key if ix is nil. The result is nil if ix
-// belongs to a constraint and may lack some of the rows.
+// may lack some of the rows.
 func Through(ix *catalog.Index, r *predicate.Rows, order []Order) *Path {
 	t := r.Table
-	sp := &space{schema: t.Schema(), columns: t.Schema().Key, index: ix}
+	layout := r.Index(ix)
+	if slices.ContainsFunc(layout.Requires, func(place int) bool { return r.Column(place) == nil }) {
+		return nil
+	}
+	sp := &space{schema: t.Schema(), columns: layout.Places, index: ix}
 	var constraint *catalog.Key
 	if ix != nil {
-		sp.columns, constraint = t.IndexedColumns(ix), t.KeyByID(ix.ID)
-	} else if keys, ok := r.Keys(); ok {
+		constraint = t.KeyByID(ix.ID)
+	} else if keys, ok := r.KeysUpTo(predicate.MaxLookups); ok {
 		return ToKeys(t, keys...)
 	}
 	if constraint != nil && slices.ContainsFunc(sp.columns, func(place int) bool { return sp.nullable(r, place) }) {
 		return nil
 	}
 	p := sp.path(r, order)
-	p.Table, p.Partitions, p.User = t, r.Partitions(), r.User()
+	p.Table, p.Partitions, p.User, p.layout = t, r.Partitions(), r.User(), layout
 	p.unique = constraint != nil && constraint.IsStrict() && p.listed == len(sp.columns)
-	return p
-}
-
-// ToComputed returns the path through an index that has expressions or a condition. parts has the
-// possible values for each of its parts, in order. In a transaction, the path also leads to all
-// changed rows.
-func ToComputed(t *catalog.Table, ix *catalog.Index, parts [][]expr.Value) *Path {
-	sp := &space{index: ix}
-	p := &Path{Table: t, Index: ix, computed: true, listed: len(parts)}
-	prefixes := [][]byte{nil}
-	for _, values := range parts {
-		prefixes = sp.extend(prefixes, values)
-	}
-	if ix.Computed {
-		prefixes, p.Partitions = append(prefixes, catalog.IndexedFailures(nil)), predicate.Filtered(t, nil, "").Partitions()
-	}
-	for _, prefix := range prefixes {
-		p.Ranges = append(p.Ranges, storage.Range{Start: prefix, End: storage.After(prefix)})
-	}
 	return p
 }
 
@@ -122,16 +105,23 @@ func (p *Path) Shape() (fixed int, ranged, unique bool) { return p.listed, p.ran
 
 // ToKeys returns the path to the rows with some keys.
 func ToKeys(t *catalog.Table, keys ...[]expr.Value) *Path {
-	return &Path{Table: t, Keys: keys, unique: true, listed: len(t.Schema().Key)}
+	return &Path{Table: t, Keys: keys, unique: true, listed: len(t.Schema().Key), layout: predicate.Index{Places: t.Schema().Key}}
 }
 
 // compare is positive if p is the better path.
 func (p *Path) compare(q *Path, sorted bool) int {
-	c := cmp.Or(compareBools(p.unique, q.unique), cmp.Compare(p.listed, q.listed), compareBools(p.ranged, q.ranged))
-	if c == 0 && sorted {
-		c = compareBools(p.Ordered, q.Ordered)
+	return cmp.Or(compareBools(p.unique, q.unique), cmp.Compare(p.listedBeyond(q), q.listedBeyond(p)), compareBools(p.ranged, q.ranged),
+		compareBools(sorted && p.Ordered, sorted && q.Ordered), compareBools(p.isPartial(), q.isPartial()))
+}
+
+// listedBeyond counts the fixed columns of p, except those that the condition of q's index fixes too.
+func (p *Path) listedBeyond(q *Path) (n int) {
+	for _, place := range p.layout.Places[:p.listed] {
+		if !slices.Contains(q.layout.Fixes, place) {
+			n++
+		}
 	}
-	return c
+	return n
 }
 
 func compareBools(a, b bool) int {

@@ -2,6 +2,7 @@ package access
 
 import (
 	"bytes"
+	"math"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -23,9 +24,13 @@ type space struct {
 func (sp *space) path(r *predicate.Rows, order []Order) *Path {
 	p := &Path{Index: sp.index}
 	prefixes := [][]byte{nil}
-	for _, place := range sp.columns {
+	var plain [][]byte // the prefixes that computed values follow
+	for i, place := range sp.columns {
+		if i == sp.firstComputed() {
+			plain = prefixes
+		}
 		l := r.Column(place)
-		if l == nil || !l.Listed || len(prefixes)*len(l.Values) > predicate.MaxKeys {
+		if l == nil || !l.Listed || len(prefixes)*len(l.Values) > predicate.MaxLookups {
 			break
 		}
 		prefixes = sp.extend(prefixes, l.Values)
@@ -39,7 +44,7 @@ func (sp *space) path(r *predicate.Rows, order []Order) *Path {
 	d := sp.direction(r, order, p.listed)
 	p.Ordered = d.ok
 	for _, prefix := range prefixes {
-		p.Ranges = append(p.Ranges, sp.within(prefix, next, d.nullsApart)...)
+		p.Ranges = append(p.Ranges, sp.within(prefix, next, d)...)
 	}
 	p.Ranges = slices.DeleteFunc(p.Ranges, func(r storage.Range) bool { return r.End != nil && bytes.Compare(r.Start, r.End) >= 0 })
 	if d.desc {
@@ -48,7 +53,27 @@ func (sp *space) path(r *predicate.Rows, order []Order) *Path {
 			p.Ranges[i].Reverse = true
 		}
 	}
+	if plain != nil && (p.listed > sp.firstComputed() || p.ranged || d.computed) {
+		p.Ranges = failuresFirst(plain, p.Ranges)
+	}
 	return p
+}
+
+// firstComputed returns the position in columns of the first computed value, if there is one.
+func (sp *space) firstComputed() int {
+	if sp.index == nil || !sp.index.Computed {
+		return math.MaxInt
+	}
+	return len(sp.index.Columns)
+}
+
+// failuresFirst prepends the entries whose computed values are unknown, and could be in any range.
+func failuresFirst(prefixes [][]byte, ranges []storage.Range) (all []storage.Range) {
+	for _, prefix := range prefixes {
+		failures := catalog.IndexedFailures(prefix)
+		all = append(all, storage.Range{Start: failures, End: storage.After(failures)})
+	}
+	return append(all, ranges...)
 }
 
 // extend appends each value to each prefix, in order.
@@ -71,9 +96,9 @@ func (sp *space) extend(prefixes [][]byte, values []expr.Value) [][]byte {
 	return slices.CompactFunc(out, bytes.Equal) // an index truncates long values
 }
 
-// within returns the ranges of what begins with prefix and goes on within l. With nullsApart those
+// within returns the ranges of what begins with prefix and goes on within l. With d.nullsApart those
 // that go on with NULL come in front, where forwards they would come last.
-func (sp *space) within(prefix []byte, l *predicate.Column, nullsApart bool) []storage.Range {
+func (sp *space) within(prefix []byte, l *predicate.Column, d direction) []storage.Range {
 	limited := l != nil && l.Ranged
 	if sp.index == nil {
 		r := storage.Range{Start: prefix, End: storage.After(prefix)}
@@ -89,8 +114,10 @@ func (sp *space) within(prefix []byte, l *predicate.Column, nullsApart bool) []s
 		// of longer texts the index holds no more
 		short.Low = l.Low[:min(len(l.Low), catalog.MaxIndexedText)]
 		return []storage.Range{between(values, &short)}
-	case nullsApart:
+	case d.nullsApart:
 		return []storage.Range{{Start: nulls, End: storage.After(nulls)}, {Start: values, End: storage.After(values)}}
+	case d.computed: // without the failures
+		return []storage.Range{{Start: values, End: storage.After(nulls)}}
 	}
 	return []storage.Range{{Start: prefix, End: storage.After(prefix)}}
 }
@@ -108,6 +135,7 @@ type direction struct {
 	ok         bool
 	desc       bool // from the end
 	nullsApart bool // the NULLs of the first column that is not fixed come at the other end
+	computed   bool // the order depends on that column, which is the first computed one
 }
 
 // direction compares the order with the space's, whose first columns, listed of them, are fixed.
@@ -134,6 +162,10 @@ func (sp *space) direction(r *predicate.Rows, order []Order, listed int) directi
 		if sp.nullable(r, o.Place) && (sp.index == nil || at >= len(sp.columns)) {
 			return direction{} // NULLs in the key of a materialized view are not ordered
 		}
+		if at >= sp.firstComputed() && listed < sp.firstComputed() {
+			return direction{} // the failures cannot be read first
+		}
+		d.computed = listed == sp.firstComputed() && at >= listed
 		d.desc, first = o.Desc, false
 		if sp.nullable(r, o.Place) && o.NullsFirst != o.Desc {
 			if at != listed {
@@ -161,5 +193,5 @@ func (sp *space) order() []int {
 // nullable reports whether rows with NULL in a column may be among those looked for.
 func (sp *space) nullable(r *predicate.Rows, place int) bool {
 	l := r.Column(place)
-	return !sp.schema.Columns[place].NotNull && (l == nil || !l.Listed && !l.Ranged || l.IsNull())
+	return !r.Field(place).NotNull && (l == nil || !l.Listed && !l.Ranged || l.IsNull())
 }

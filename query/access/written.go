@@ -172,9 +172,6 @@ func (p *Pending) Rows(path *Path, v *materializer.View, sorted bool) Rows {
 	if path.Keys != nil {
 		return w.byKey(path, v)
 	}
-	if path.computed {
-		return w.withAllChanged(path, v)
-	}
 	o, err := w.order(path)
 	if err != nil {
 		return failed(err)
@@ -205,17 +202,6 @@ func (p *Pending) RowsOnAny(paths []*Path, v *materializer.View) Rows {
 				seen[string(row.Key)] = true
 			}
 		}
-	}
-}
-
-// withAllChanged yields the unchanged rows of a path, and all rows that the transaction has written.
-func (w *written) withAllChanged(path *Path, v *materializer.View) Rows {
-	o, err := w.order(&Path{Table: path.Table})
-	if err != nil {
-		return failed(err)
-	}
-	return func(yield func(Row, error) bool) {
-		interleave(w.unchanged(path, v, false), o.current(path.Table, storage.Range{}), false, yield)
 	}
 }
 

@@ -78,7 +78,6 @@ type binder struct {
 	inputs    plan.Set
 	known     map[string]plan.Column // inputs by their encoded expressions
 	inlineAll bool
-	pinned    plan.Set // columns in the conditions of partial indexes
 }
 
 // Query binds a query. The error is Unsupported; the result then has only Inlined. For an invalid
@@ -232,7 +231,7 @@ func (b *binder) project(r *relation, n expr.Node) plan.Column {
 		return c
 	}
 	value := b.scalar(n)
-	p := &plan.Project{Column: b.newColumn(value.Type()), Value: value}
+	p := &plan.Project{Column: b.newColumn(value.Type()), Value: value, Indexed: b.indexedAs(value)}
 	r.add(p)
 	return p.Column
 }

@@ -119,9 +119,6 @@ func (b *block) filter(n expr.Node) {
 	if b.Policy != nil && n != nil { // its bounds depend on the caller
 		b.rel.add(&plan.Join{On: []*plan.Condition{{Scalar: b.predicate(n)}}})
 	} else if on := b.conditions(n); len(on) > 0 {
-		if b.Live == nil {
-			b.findLookups(b.rel.Node, on)
-		}
 		b.rel.add(&plan.Join{On: on})
 	}
 }

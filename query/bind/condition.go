@@ -15,6 +15,9 @@ var mirrored = map[string]string{"<": ">", "<=": ">=", ">": "<", ">=": "<=", "="
 // maxBranches is the number of operands of an OR up to which each may have its own access path.
 const maxBranches = 32
 
+// longList is the length beyond which the values of IN are inlined, so that they are compiled to a set.
+const longList = 500
+
 // conditions splits a bound condition, which may be nil, and derives the bounds of each part.
 func (b *binder) conditions(n expr.Node) (all []*plan.Condition) {
 	for _, part := range expr.Conjuncts(n) {
@@ -22,6 +25,8 @@ func (b *binder) conditions(n expr.Node) (all []*plan.Condition) {
 		if b.Live == nil {
 			c.Bounds, c.Branches = b.bounds(c.Scalar)
 			b.addSemiJoin(c)
+			b.addAntiJoin(c)
+			c.Bounds, c.Membership = append(slices.Clip(c.Bounds), b.indexBounds(c)...), b.membership(c.Scalar)
 		}
 		all = append(all, c)
 	}
@@ -49,7 +54,7 @@ func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.B
 	case expr.Unary:
 		all = b.test(n)
 	case expr.In:
-		if !n.Not {
+		if !n.Not && (len(n.List) <= longList || s.Limit() == nil) {
 			all = b.comparison(n.X, "=", n.List...)
 		}
 	case expr.Between:
@@ -194,6 +199,47 @@ func (b *binder) addSemiJoin(c *plan.Condition) {
 		matches := &plan.Join{On: b.conditions(expr.Binary{Op: "=", L: plan.Ref(l.Value), R: in.L})}
 		c.Probe, c.List = b.scalar(b.exists(plan.New(matches, l.Rows))), id
 	}
+}
+
+// addAntiJoin lets the executor look up the value of NOT IN. The condition holds if the subquery has
+// neither that value nor NULL. For the value NULL, it holds if the subquery has no rows.
+func (b *binder) addAntiJoin(c *plan.Condition) {
+	in, _ := c.Node.(expr.Binary)
+	op := "<> ALL"
+	if negation, _ := c.Node.(expr.Unary); negation.Op == "NOT" {
+		in, _ = negation.X.(expr.Binary)
+		op = "= ANY"
+	}
+	l := b.LazyOf(in.R)
+	if in.Op != op || l == nil || l.Kind != plan.List || b.comparison(plan.Ref(l.Value), "=", in.L) == nil {
+		return
+	}
+	has := func(n expr.Node) expr.Node { return b.exists(plan.New(&plan.Join{On: b.conditions(n)}, l.Rows)) }
+	hasRows := b.exists(plan.New(&plan.Sort{Order: []plan.Order{{Column: l.Value}}}, l.Rows)) // the order selects the same index
+	c.List, _ = plan.ColumnOf(in.R)
+	c.Probe = b.scalar(expr.Unary{Op: "NOT", X: expr.Case{
+		Whens: []expr.When{{Cond: expr.Unary{Op: "IS NULL", X: in.L}, Then: hasRows}},
+		Else:  expr.Binary{Op: "OR", L: has(expr.Unary{Op: "IS NULL", X: plan.Ref(l.Value)}), R: has(expr.Binary{Op: "=", L: plan.Ref(l.Value), R: in.L})},
+	}})
+}
+
+// membership recognizes = ANY with a list that is constant during an execution.
+func (b *binder) membership(s *plan.Scalar) *plan.Membership {
+	in, _ := s.Node.(expr.Binary)
+	if in.Op != "= ANY" {
+		return nil
+	}
+	if l := s.Limit(); l != nil && len(l.Values) > 0 && equalsOnlyItself(b.Fields[l.Column].Type.Kind) {
+		return &plan.Membership{Value: b.scalar(plan.Ref(plan.Column(l.Column))), Among: &plan.Bound{Relation: plan.Constant, Limit: l}}
+	}
+	value, err := b.compile(in.L, false)
+	if err != nil || !equalsOnlyItself(value.Type().Kind) {
+		return nil
+	}
+	if among := b.boundOf(value.Type(), in.Op, []expr.Node{in.R}); among != nil && b.hasConstantValues(among) {
+		return &plan.Membership{Value: value, Among: among}
+	}
+	return nil
 }
 
 // boundsOfExists returns the bound outer IN (SELECT inner ...) for each condition inner = outer of a

@@ -94,10 +94,8 @@ func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation
 		add(f.Name, f.Type, true)
 	}
 	scan := &plan.Scan{Table: t, Within: within, Columns: r.ids()}
+	b.addIndexes(scan)
 	b.Scans, r.Node = append(b.Scans, scan), plan.New(scan)
-	if b.Policy == nil {
-		b.pinPartial(scan)
-	}
 	return r
 }
 
@@ -136,10 +134,6 @@ func (b *block) join(f *parse.Relation, s *scope) relation {
 		j.Kind = plan.Full
 	case f.Preserved != nil:
 		j.Kind = plan.Left
-		b.findLookups(right.Node, j.On)
-	default:
-		b.findLookups(left.Node, j.On)
-		b.findLookups(right.Node, j.On)
 	}
 	return relation{plan.New(j, left.Node, right.Node), columns}
 }

@@ -177,21 +177,20 @@ func (b *binder) compared(operand expr.Node, values ...expr.Node) (expr.Node, []
 	if _, isParam := operand.(expr.Param); !isParam {
 		operand = b.slots(operand)
 	}
-	c, isColumn := plan.ColumnOf(operand)
-	if isColumn {
+	if len(values) > longList {
+		return operand, values
+	}
+	if c, isColumn := plan.ColumnOf(operand); isColumn {
 		t = b.Fields[c].Type
 	} else if s, err := b.compile(operand, false); err == nil && len(s.Columns()) > 0 {
 		t = s.Type()
 	}
 	out := slices.Clone(values)
 	for i, n := range values {
-		p, ok := n.(expr.Param)
-		switch {
-		case !ok:
-			out[i] = b.slots(n)
-		case isColumn && b.pinned.Has(c) && b.isLiteral(p):
-		default:
+		if p, ok := n.(expr.Param); ok {
 			out[i] = b.comparand(p, t)
+		} else {
+			out[i] = b.slots(n)
 		}
 		if len(values) > 1 && !b.hasType(out[i], t) { // the values of a list determine each other's types
 			return operand, values

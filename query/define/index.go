@@ -45,7 +45,7 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 	}
 	sum := result.Summary{Position: position}
 	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Table), name); ix != nil && !exists && ix.IsUnused() {
-		sum.Warnings = []string{fmt.Sprintf("index %q is recorded but not used: only the leading columns or the first expression of a btree or hash index speed up queries", name)}
+		sum.Warnings = []string{fmt.Sprintf("index %q is recorded but not used: only the leading columns and expressions of a btree or hash index speed up queries", name)}
 	}
 	return sum, err
 }

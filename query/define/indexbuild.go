@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/leader"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -73,29 +74,42 @@ func (b *indexBuilder) awaitUnbuilt(ctx context.Context) {
 	}
 }
 
-// step builds one index, if there is one to build. It returns false if the build fails.
+// step builds one index, if there is one to build. It returns false if the build fails, or must
+// wait for the upgrade of other nodes.
 func (b *indexBuilder) step(ctx context.Context) (ok bool) {
 	t, ix := unbuilt(b.Materializer.Catalog())
 	if ix == nil {
 		return true
 	}
-	err := b.build(ctx, t, ix)
+	var err error
+	switch {
+	case !ix.Ready:
+		err = b.build(ctx, t, ix)
+	case b.Writer.Has(feature.Safeguards):
+		err = b.redefine(ctx, t, ix, (*catalog.Catalog).ActivateIndexes)
+	default:
+		return false
+	}
 	if err != nil && ctx.Err() == nil {
 		b.Logger.Warn("an index is not built yet", "index", ix.Name, "table", t.QualifiedName(), "error", err)
 	}
 	return err == nil
 }
 
-// unbuilt returns an index that readers cannot use yet, nil if there is none.
-func unbuilt(c *catalog.Catalog) (*catalog.Table, *catalog.Index) {
+// unbuilt returns an index that readers cannot use yet, nil if there is none. Dormant indexes come last.
+func unbuilt(c *catalog.Catalog) (of *catalog.Table, dormant *catalog.Index) {
 	for _, t := range c.Unfinished() {
 		for _, ix := range t.Indexes {
-			if t.FilledBy == 0 && !ix.Ready {
+			switch {
+			case t.FilledBy != 0:
+			case !ix.Ready:
 				return t, ix
+			case t.IsDormant(ix):
+				of, dormant = t, ix
 			}
 		}
 	}
-	return nil, nil
+	return of, dormant
 }
 
 // build adds what is missing and opens the index to readers. It returns early, without error, if
@@ -107,7 +121,9 @@ func (b *indexBuilder) build(ctx context.Context, t *catalog.Table, ix *catalog.
 			return err
 		}
 		if len(ranges) == 0 {
-			return b.finish(ctx, t, ix)
+			return b.redefine(ctx, t, ix, func(c *catalog.Catalog, t *catalog.Table, now int64) ([]catalog.Mutation, error) {
+				return c.IndexBuilt(t, ix, now)
+			})
 		}
 		if _, err := b.Writer.Write(ctx, &catalog.Batch{Mutations: ranges}); err != nil {
 			return fmt.Errorf("add rows: %w", err)
@@ -123,7 +139,7 @@ func (b *indexBuilder) next(t *catalog.Table, ix *catalog.Index) (ranges []catal
 		return nil, err
 	}
 	defer v.Close()
-	if now := v.Catalog().TableByID(t.ID); now == nil || now.Index(ix.Name) == nil {
+	if now := v.Catalog().TableByID(t.ID); now == nil || now.Index(ix.Name) == nil || now.Index(ix.Name).ID != ix.ID {
 		return nil, nil
 	}
 	room := entryRoom{rows: buildRows, bytes: buildBytes}
@@ -166,8 +182,10 @@ func (e *entryRoom) fill(v *materializer.View, t *catalog.Table, r *indexing.Ran
 	return nil
 }
 
-// finish marks the index as ready.
-func (b *indexBuilder) finish(ctx context.Context, t *catalog.Table, ix *catalog.Index) error {
+type redefinition func(c *catalog.Catalog, t *catalog.Table, now int64) ([]catalog.Mutation, error)
+
+// redefine changes the current definition of t, unless that no longer has the index.
+func (b *indexBuilder) redefine(ctx context.Context, t *catalog.Table, ix *catalog.Index, by redefinition) error {
 	ctx, end, err := b.takeTurn(ctx)
 	if err != nil {
 		return err
@@ -179,7 +197,7 @@ func (b *indexBuilder) finish(ctx context.Context, t *catalog.Table, ix *catalog
 		if now == nil || now.Index(ix.Name) == nil || now.Index(ix.Name).ID != ix.ID {
 			return nil, nil
 		}
-		return c.IndexBuilt(now, ix, clock.Micros(b.Clock))
+		return by(c, now, clock.Micros(b.Clock))
 	})
 	if err == nil && len(batch.Mutations) > 0 {
 		_, err = b.Writer.Write(ctx, &batch)

@@ -106,15 +106,13 @@ func indexState(ix *catalog.Index) string {
 // indexedColumns lists the columns of an index that users know of.
 func indexedColumns(t *catalog.Table, ix *catalog.Index) string {
 	var names []string
-	if ix.Computed {
-		names = t.PartNames(ix.Declared, []int{0})
-	}
 	for _, place := range t.IndexedColumns(ix) {
 		if c := t.Schema().Columns[place]; !c.Hidden {
 			names = append(names, c.Name)
 		}
 	}
-	return strings.Join(names, ", ")
+	computed := ix.Computation()
+	return strings.Join(append(names, t.PartNames(computed, t.ShownParts(computed))...), ", ")
 }
 
 // Describe answers DESCRIBE t with a row for each visible column, as DuckDB does.

@@ -12,11 +12,12 @@ import (
 
 // The rows that the planner assumes.
 const (
-	listRows   = 10   // in a list of unknown length
-	prefixRows = 20   // with one value of an indexed column
-	rangeRows  = 300  // in a range, or with one value of a boolean or an enum
-	tableRows  = 1000 // in a table that is read whole
-	firstRows  = 2000 // that are read in order until a limit is reached
+	listRows    = 10   // in a list of unknown length
+	prefixRows  = 20   // with one value of an indexed column
+	rangeRows   = 300  // in a range, or with one value of a boolean or an enum
+	tableRows   = 1000 // in a table that is read whole
+	firstRows   = 2000 // that are read in order until a limit is reached
+	partialRows = 3000 // in a partial index
 )
 
 // route is a way to the rows of a table. Its keys and ranges are computed for each execution.
@@ -25,8 +26,22 @@ type route struct {
 	bounds []*plan.Bound
 	order  []access.Order // on which other operators rely
 	key    []*plan.Scalar // if the bounds give one value to each column of the key
-	lookup *plan.Lookup
-	sample *access.Path // a path of the same shape; nil for a lookup
+	sample *access.Path   // a path of the same shape
+}
+
+// below returns the need for the input of a projection, whose value an index may have.
+func (n need) below(op *plan.Project) need {
+	if op.Indexed == nil {
+		return n
+	}
+	same := n.across(func(c plan.Column) (plan.Column, bool) { return op.Indexed.Column, c == op.Column })
+	n.bounds, n.order = slices.Concat(n.bounds, same.bounds), slices.Clone(n.order)
+	for i, o := range n.order {
+		if o.Column == op.Column {
+			n.order[i].Column = op.Indexed.Column
+		}
+	}
+	return n
 }
 
 // scan chooses how to read a table. The bounds of want are available, and are on its columns.
@@ -52,11 +67,6 @@ func (p *planner) scan(op *plan.Scan, want need) estimate {
 			consider(e)
 		}
 	}
-	for i, l := range op.Lookups {
-		if !slices.ContainsFunc(l.Parts, func(b *plan.Bound) bool { return !b.Reads.Within(want.have) }) {
-			consider(p.throughLookup(op, &op.Lookups[i]))
-		}
-	}
 	return best
 }
 
@@ -72,20 +82,24 @@ func (p *planner) newScan(op *plan.Scan, routes ...route) *scan {
 
 // through returns the best single route for some bounds.
 func (p *planner) through(op *plan.Scan, want need, bounds []*plan.Bound) (e estimate) {
+	bounds = p.withoutRefuted(bounds)
 	rows := p.assume(op, bounds)
 	r := route{}
 	e.ordered = r.choose(op, rows, want)
 	s := p.newScan(op)
 	e.op, e.path, s.limit = s, rangePath, want.limit
 	switch filtered := want.filtered || len(p.env.Guards[op]) > 0; {
-	case r.sample.Limited():
+	case r.isNarrowed():
 		e.rows = rowsOn(r.sample, rows)
 		_, _, unique := r.sample.Shape()
 		e.one = unique && e.rows == 1
 	case want.limit != nil && (len(r.order) > 0 || len(want.order) == 0 && !filtered):
 		e.rows = firstRows
+	case r.sample.Limited():
+		e.rows = partialRows
 	default:
 		s.whole = tooLarge(op, rows, want)
+		s.whole.always = len(p.env.refuted) == 0
 		return estimate{op: s, scans: 1, rows: tableRows / float64(1+10*len(bounds)), cost: prefixRows, path: scanPath}
 	}
 	if len(r.order) == 0 && len(want.order) > 0 {
@@ -97,7 +111,7 @@ func (p *planner) through(op *plan.Scan, want need, bounds []*plan.Bound) (e est
 	} else if r.index != nil {
 		e.path = indexPath
 	}
-	r.keep(op, bounds)
+	r.keep(op, rows.Index(r.index), bounds)
 	for _, b := range r.bounds {
 		p.evaluates(&e, b.Values...)
 	}
@@ -112,7 +126,7 @@ func (p *planner) assume(op *plan.Scan, bounds []*plan.Bound) *predicate.Rows {
 		narrowByConstant(rows, op, b)
 	}
 	for _, b := range bounds {
-		switch place, ok := op.Place(b.Column); {
+		switch place, ok := op.ExtendedPlace(b.Column); {
 		case !ok || len(b.Values) == 0:
 		case b.Relation != plan.Equal:
 			rows.AssumeRange(place)
@@ -126,10 +140,10 @@ func (p *planner) assume(op *plan.Scan, bounds []*plan.Bound) *predicate.Rows {
 }
 
 func narrowByConstant(rows *predicate.Rows, op *plan.Scan, b *plan.Bound) {
-	switch place, ok := op.Place(b.Column); {
+	switch place, ok := op.ExtendedPlace(b.Column); {
 	case ok && b.Relation == plan.Constant:
 		rows.Narrow(place, b.Limit)
-	case ok && b.Relation == plan.IsNull && !slices.Contains(op.Table.Schema().Key, place):
+	case ok && b.Relation == plan.IsNull:
 		rows.NarrowToNull(place)
 	}
 }
@@ -143,9 +157,9 @@ func (r *route) choose(op *plan.Scan, rows *predicate.Rows, want need) (ordered 
 	var order []access.Order
 	provided := []int{0} // by each prefix of order
 	for _, o := range want.order {
-		place, own := op.Place(o.Column)
+		place, own := op.ExtendedPlace(o.Column)
 		if c := rows.Column(place); !want.have.Has(o.Column) && (!own || c == nil || !c.Listed || len(c.Values) > 1) {
-			if !own || !isOrderedByKey(op.Table.Schema().Columns[place].Type) {
+			if !own || !isOrderedByKey(rows.Field(place).Type) {
 				break
 			}
 			order, provided = append(order, access.Order{Place: place, Desc: o.Desc, NullsFirst: o.NullsFirst}), append(provided, provided[len(order)])
@@ -153,7 +167,7 @@ func (r *route) choose(op *plan.Scan, rows *predicate.Rows, want need) (ordered 
 		provided[len(order)]++
 	}
 	for n := len(order); ; n-- {
-		if path := access.To(rows, order[:n]); path.Ordered || n == 0 {
+		if path := access.To(rows, order[:n]); n == 0 || path.Ordered && (path.Limited() || want.limit != nil) {
 			r.index, r.order, r.sample = path.Index, order[:n], path
 			return provided[n]
 		}
@@ -162,20 +176,19 @@ func (r *route) choose(op *plan.Scan, rows *predicate.Rows, want need) (ordered 
 
 func isOrderedByKey(t expr.Type) bool { return t.Enum == nil && !t.Kind.HasSortKey() }
 
-func columnsOf(path *access.Path) []int {
-	if path.Index == nil {
-		return path.Table.Schema().Key
-	}
-	return path.Table.IndexedColumns(path.Index)
+// isNarrowed reports whether the route reads only a part of its key or index.
+func (r *route) isNarrowed() bool {
+	fixed, ranged, _ := r.sample.Shape()
+	return fixed > 0 || ranged
 }
 
 // keep gives r the bounds that its index can use.
-func (r *route) keep(op *plan.Scan, bounds []*plan.Bound) {
+func (r *route) keep(op *plan.Scan, ix predicate.Index, bounds []*plan.Bound) {
 	key := op.Table.Schema().Key
-	useful := slices.Concat(columnsOf(r.sample), key)
+	useful := slices.Concat(ix.Places, ix.Requires, key)
 	r.bounds = slices.DeleteFunc(slices.Clone(bounds), func(b *plan.Bound) bool {
-		place, _ := op.Place(b.Column)
-		return !slices.Contains(useful, place)
+		place, ok := op.ExtendedPlace(b.Column)
+		return !ok || !slices.Contains(useful, place)
 	})
 	for _, place := range key {
 		i := slices.IndexFunc(bounds, func(b *plan.Bound) bool { return b.Column == op.Columns[place] && isSingle(b) })
@@ -191,7 +204,7 @@ func (r *route) keep(op *plan.Scan, bounds []*plan.Bound) {
 func rowsOn(path *access.Path, rows *predicate.Rows) float64 {
 	fixed, ranged, unique := path.Shape()
 	lookups, each, selective := 1.0, float64(rangeRows), 0.0
-	for _, place := range columnsOf(path)[:fixed] {
+	for _, place := range rows.Index(path.Index).Places[:fixed] {
 		c := rows.Column(place)
 		if len(c.Values) > 1 {
 			lookups *= listRows
@@ -226,24 +239,13 @@ func (p *planner) throughEach(op *plan.Scan, common []*plan.Bound, branches [][]
 	return e, true
 }
 
-func (p *planner) throughLookup(op *plan.Scan, l *plan.Lookup) estimate {
-	e := estimate{op: p.newScan(op, route{lookup: l}), rows: 1, cost: 1, path: indexPath}
-	if l.Index.Computed { // it is not unique
-		e.rows, e.cost = listRows, listRows
-	}
-	for _, b := range l.Parts {
-		p.evaluates(&e, b.Values...)
-	}
-	return e
-}
-
 // tooLarge returns the fallback for a table that must be read whole.
 func tooLarge(op *plan.Scan, rows *predicate.Rows, want need) *Fallback {
 	var order []int
 	if want.limit != nil && len(want.order) > 0 {
-		if place, ok := op.Place(want.order[0].Column); ok && isOrderedByKey(op.Table.Schema().Columns[place].Type) {
+		if place, ok := op.Place(want.order[0].Column); ok && isOrderedByKey(rows.Field(place).Type) {
 			order = []int{place}
 		}
 	}
-	return &Fallback{Reason: "no key or index limits the scan of " + op.Table.QualifiedName(), Index: IndexFor(rows, order...), lasting: true, always: true}
+	return &Fallback{Reason: "no key or index limits the scan of " + op.Table.QualifiedName(), Index: IndexFor(rows, order...), lasting: true}
 }

@@ -15,6 +15,9 @@ import (
 func IndexFor(where *predicate.Rows, order ...int) string {
 	var fixed, ranged []int
 	for _, c := range where.Columns() {
+		if c.Place >= len(where.Table.Schema().Columns) {
+			continue
+		}
 		if c.Listed {
 			fixed = append(fixed, c.Place)
 		} else if c.Ranged {

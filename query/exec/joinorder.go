@@ -19,9 +19,12 @@ type joinInput struct {
 	optional bool // the right side of a left join, with its conditions
 }
 
-// rejectsNulls reports whether a row is discarded if all columns of n are NULL.
-func (n need) rejectsNulls(of *plan.Node) bool {
-	return slices.ContainsFunc(n.bounds, func(b *plan.Bound) bool { return b.Relation != plan.IsNull && of.Produces.Has(b.Column) })
+// rejectsNulls reports whether a row is discarded if all columns of a node are NULL.
+func (r *region) rejectsNulls(of *plan.Node) bool {
+	return slices.ContainsFunc(r.want.bounds, func(b *plan.Bound) bool {
+		return b.Relation != plan.IsNull && of.Produces.Has(b.Column) &&
+			!slices.ContainsFunc(r.Indexed, func(x *plan.Indexed) bool { return x.Column == b.Column && !x.Strict })
+	})
 }
 
 func (r *region) add(n *plan.Node) {
@@ -31,13 +34,13 @@ func (r *region) add(n *plan.Node) {
 		return
 	}
 	switch in, left := n.Inputs, (&plan.Join{Kind: plan.Left, On: j.On}); {
-	case j.Kind == plan.Full && r.want.rejectsNulls(in[0]):
+	case j.Kind == plan.Full && r.rejectsNulls(in[0]):
 		r.add(plan.New(left, in[0], in[1]))
-	case j.Kind == plan.Full && r.want.rejectsNulls(in[1]):
+	case j.Kind == plan.Full && r.rejectsNulls(in[1]):
 		r.add(plan.New(left, in[1], in[0]))
 	case j.Kind == plan.Full:
 		r.inputs = append(r.inputs, joinInput{Node: n})
-	case j.Kind == plan.Left && !r.want.rejectsNulls(in[1]):
+	case j.Kind == plan.Left && !r.rejectsNulls(in[1]):
 		r.add(in[0])
 		r.inputs = append(r.inputs, joinInput{matching(in[1], j), true})
 	default:
@@ -140,13 +143,16 @@ func (p *planner) filter(e *estimate, conditions []*plan.Condition) {
 				s = c.Probe
 			}
 		}
-		if len(own.lazy) == 0 {
-			plain = append(plain, s)
-		} else {
+		switch {
+		case len(own.lazy) > 0:
 			nested = append(nested, s)
+		case c.Membership != nil:
+			e.op = &membership{e.op, c.Membership}
+		default:
+			plain = append(plain, s)
 		}
 	}
-	if len(conditions) > 0 {
+	if len(plain)+len(nested) > 0 {
 		e.op = &filter{e.op, append(plain, nested...)}
 		p.evaluates(e, nested...)
 	}

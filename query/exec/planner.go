@@ -120,7 +120,7 @@ func (p *planner) build(n *plan.Node, want need) (e estimate) {
 	case *plan.Barrier:
 		e = p.build(n.Inputs[0], want.on(n.Produces))
 	case *plan.Project:
-		e = p.build(n.Inputs[0], want)
+		e = p.build(n.Inputs[0], want.below(op))
 		if p.Used.Has(op.Column) {
 			e.op = &project{e.op, op}
 			p.evaluates(&e, op.Value)

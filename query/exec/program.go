@@ -37,6 +37,8 @@ type Env struct {
 
 	SmallTable int // the number of rows up to which a table needs no index
 	Room       int // the bytes that the result may take
+
+	refuted []int // the indexes of the premises that do not hold
 }
 
 // candidates returns the rows of a scan that its guards leave.
@@ -45,7 +47,7 @@ func (e *Env) candidates(s *plan.Scan) *predicate.Rows {
 	for _, g := range e.Guards[s] {
 		filter = append(filter, g.Filter()...)
 	}
-	return predicate.Filtered(s.Table, filter, e.User)
+	return predicate.Filtered(s.Table, filter, e.User).Extend(s.Extension)
 }
 
 // Result is the outcome of an execution. Read is also set after an error.
@@ -87,6 +89,7 @@ type Program struct {
 	query   *plan.Query
 	runs    sync.Pool
 	backoff backoff
+	empty   tree // serves until the inputs have values
 
 	mu    sync.RWMutex
 	trees map[string]*tree // by the shape of the guards
@@ -101,13 +104,19 @@ type tree struct {
 const maxTrees = 8
 
 // New returns the program of a query.
-func New(q *plan.Query) *Program { return &Program{query: q, trees: map[string]*tree{}} }
+func New(q *plan.Query) *Program {
+	return &Program{query: q, empty: tree{lazy: make([]*subquery, len(q.Fields))}, trees: map[string]*tree{}}
+}
 
-// tree returns the operators for a caller. They differ if guards restrict indexed columns.
+// tree returns the operators for an execution. They differ if guards restrict indexed columns, or if
+// the parameters rule out a partial index.
 func (p *Program) tree(e *Env) *tree {
 	shape := make([]byte, 0, 64)
 	if e.User != "" {
 		shape = append(shape, 'u')
+	}
+	for _, i := range e.refuted {
+		shape = append(shape, 'p', byte(i>>16), byte(i>>8), byte(i))
 	}
 	for i, s := range p.query.Scans {
 		if len(e.Guards[s]) == 0 {
@@ -136,7 +145,7 @@ func (p *Program) tree(e *Env) *tree {
 }
 
 func classOf(c *predicate.Column) (class byte) {
-	if c.Listed && len(c.Values) <= predicate.MaxKeys {
+	if c.Listed && len(c.Values) <= predicate.MaxLookups {
 		class = 1 + byte(min(len(c.Values), 2))
 	}
 	if c.Ranged {

@@ -7,17 +7,13 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/plan"
-	"kalamlog.dev/kalam/query/predicate"
 )
 
 var errTooManyKeys = &Fallback{Reason: "its conditions list too many values for an index"}
 
 // path returns the path for the current values of the bounds, or nil if they admit no row.
 func (r *route) path(x *run, op *plan.Scan) (*access.Path, error) {
-	switch {
-	case r.lookup != nil:
-		return r.lookupPath(x, op)
-	case r.key != nil:
+	if r.key != nil {
 		return r.keyPath(x, op)
 	}
 	rows := x.candidates(op)
@@ -30,7 +26,7 @@ func (r *route) path(x *run, op *plan.Scan) (*access.Path, error) {
 		if len(values) == 0 {
 			return nil, err
 		}
-		place, _ := op.Place(b.Column)
+		place, _ := op.ExtendedPlace(b.Column)
 		limit := limitOf(b, values)
 		rows.Narrow(place, &limit)
 	}
@@ -40,6 +36,8 @@ func (r *route) path(x *run, op *plan.Scan) (*access.Path, error) {
 	case path == nil, r.sample.Limited() && !path.Limited(), len(r.order) > 0 && !path.Ordered:
 		return nil, errTooManyKeys
 	default:
+		// The longest list of values does not count against the limit of steps.
+		x.extraSteps = max(x.extraSteps, (len(path.Keys)+len(path.Ranges))*(stepsPerSeek*len(path.Partitions)+stepsPerFetch))
 		return path, nil
 	}
 }
@@ -54,23 +52,11 @@ func (r *route) keyPath(x *run, op *plan.Scan) (_ *access.Path, err error) {
 	return access.ToKeys(op.Table, key), nil
 }
 
-func (r *route) lookupPath(x *run, op *plan.Scan) (_ *access.Path, err error) {
-	parts, keys := make([][]expr.Value, len(r.lookup.Parts)), 1
-	for i, b := range r.lookup.Parts {
-		if parts[i], err = x.valuesOf(b); len(parts[i]) == 0 {
-			return nil, err
-		}
-		keys *= len(parts[i])
-		if keys > predicate.MaxKeys {
-			return nil, errTooManyKeys
-		}
-		slices.SortFunc(parts[i], compareKeys)
-	}
-	return access.ToComputed(op.Table, r.lookup.Index, parts), nil
-}
-
 // valuesOf returns the values of a bound that are not NULL. There are none after an error.
 func (x *run) valuesOf(b *plan.Bound) (all []expr.Value, _ error) {
+	if b.Limit != nil {
+		all = slices.Clone(b.Limit.Values)
+	}
 	for _, s := range b.Values {
 		switch v, err := x.eval(s); {
 		case err != nil:
@@ -102,9 +88,4 @@ func compareKeys(a, b expr.Value) int {
 	return expr.Compare(a, b)
 }
 
-func (r *route) String() string {
-	if r.lookup != nil {
-		return "index " + r.lookup.Index.Name
-	}
-	return r.sample.String()
-}
+func (r *route) String() string { return r.sample.String() }

@@ -48,8 +48,9 @@ type run struct {
 	tree     *tree
 	frame    []expr.Value // the current value of each column
 	memos    map[plan.Column][]expr.Value
-	tables   map[*scan][]access.Row // small tables that were read
-	failed   error                  // of a lazy column
+	tables   map[*scan][]access.Row       // small tables that were read
+	lists    map[*membership][]expr.Value // sorted
+	failed   error                        // of a lazy column
 	budget   expr.Budget
 	scratch  []expr.Value
 	current  row.Row // for guards
@@ -66,11 +67,7 @@ func (p *Program) start(ctx context.Context, e Env) (x *run, err error) {
 		x = &run{frame: make([]expr.Value, len(p.query.Fields))}
 	}
 	x.Env, x.canceled, x.query = e, ctx.Err, p.query
-	x.tree = p.tree(&x.Env)
-	if x.tree.root.op == nil {
-		return x, errComplex
-	}
-	x.result.Path = pathNames[x.tree.root.path]
+	x.tree = &p.empty
 	x.budget.Reset(expr.AllowanceOf(expr.DefaultSteps))
 	for _, in := range p.query.Inputs {
 		switch v := &x.frame[in.Column]; {
@@ -82,10 +79,16 @@ func (p *Program) start(ctx context.Context, e Env) (x *run, err error) {
 			*v = e.Params[in.Param-1]
 		}
 		if err != nil {
-			break
+			return x, err
 		}
 	}
-	return x, err
+	x.checkPremises()
+	x.tree = p.tree(&x.Env)
+	if x.tree.root.op == nil {
+		return x, errComplex
+	}
+	x.result.Path = pathNames[x.tree.root.path]
+	return x, nil
 }
 
 func (p *Program) finish(x *run) {

@@ -3,6 +3,7 @@ package plan
 import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // Node is an operator with its inputs.
@@ -62,10 +63,11 @@ var SystemFields = [...]expr.Field{
 
 // Scan has the rows of a table that the caller may see.
 type Scan struct {
-	Table   *catalog.Table
-	Within  *catalog.StoredView // the view that names the table, or nil
-	Columns []Column            // consecutive
-	Lookups []Lookup
+	Table     *catalog.Table
+	Within    *catalog.StoredView // the view that names the table, or nil
+	Columns   []Column            // consecutive
+	Indexed   []*Indexed          // one for each field of Extension
+	Extension predicate.Extension
 }
 
 // Place returns the position of c in Columns. ok is false unless c is a column of the schema.
@@ -82,8 +84,6 @@ func (s *Scan) Name(place int) string {
 	}
 	return SystemFields[place-len(stored)].Name
 }
-
-func (s *Scan) uses() usage { return usage{defines: s.Columns} }
 
 // Values has listed rows. A query without FROM reads one row without columns.
 type Values struct {
@@ -133,8 +133,9 @@ func (j *Join) uses() (u usage) {
 
 // Project adds a computed column.
 type Project struct {
-	Column Column
-	Value  *Scalar
+	Column  Column
+	Value   *Scalar
+	Indexed *Indexed // has the same value; may be nil
 }
 
 func (p *Project) uses() usage {

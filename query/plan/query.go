@@ -2,7 +2,6 @@ package plan
 
 import (
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Column identifies a value. It is an index in Query.Fields.
@@ -15,6 +14,10 @@ type Query struct {
 	Fields  []expr.Field
 	Inputs  []Input // in the order of their evaluation
 	Scans   []*Scan
+	// Indexed has the indexed expressions of all scans.
+	Indexed []*Indexed
+	// Premises has the premises of all bounds.
+	Premises []*Premise
 	// Lazy defines the columns that are computed when an expression reads them.
 	Lazy map[Column]*Lazy
 	// Used has the columns on which the result depends.
@@ -75,9 +78,11 @@ type Condition struct {
 	Bounds []*Bound
 	// Branches has the bounds for each operand of an OR.
 	Branches [][]*Bound
-	// For IN with a subquery, List is the subquery, and Probe is an equivalent EXISTS.
+	// For IN or NOT IN with a subquery, List is the subquery, and Probe is an equivalent with EXISTS.
 	Probe *Scalar
 	List  Column
+	// Membership is an equivalent of = ANY with a constant list, or nil.
+	Membership *Membership
 }
 
 // Relation is the comparison of a Bound.
@@ -101,11 +106,5 @@ type Bound struct {
 	Values   []*Scalar
 	Limit    *expr.Limit
 	Reads    Set
-}
-
-// Lookup tells that the conditions on a table fix all parts of an index that has expressions or
-// a condition. The bounds have the relation Equal.
-type Lookup struct {
-	Index *catalog.Index
-	Parts []*Bound
+	If       *Premise // nil: it holds in each execution
 }

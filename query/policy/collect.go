@@ -78,7 +78,8 @@ func (q *subquery) plan() (err error) {
 	if q.filter, err = expr.CompileWhere(q.whereOrNil(), q.of.Fields()); err != nil {
 		return err
 	}
-	q.path = access.To(predicate.Filtered(q.of, q.filter, ""), nil)
+	q.partial = predicate.Repeated(q.of, q.where)
+	q.path = access.To(predicate.Filtered(q.of, q.filter, "").Extend(q.partial), nil)
 	return nil
 }
 

@@ -51,7 +51,7 @@ func (b *binding) newLookup(t *catalog.Table, q *subquery, ends []log.Offset) *l
 	if slices.Contains(places, -1) || q.strict && !q.exists && (!isNotNull(q.of, q.columns[0]) || !isNotNull(t, q.values[0])) {
 		return nil
 	}
-	prefix := bestPrefix(predicate.Filtered(q.of, q.filter, ""), places)
+	prefix := bestPrefix(predicate.Filtered(q.of, q.filter, "").Extend(q.partial), places)
 	if prefix == nil {
 		return nil
 	}
@@ -91,14 +91,9 @@ func bestPrefix(rows *predicate.Rows, places []int) (best []int) {
 		}
 	}
 	consider(t.Schema().Key)
-	for _, ix := range t.Indexes {
-		if ix.Usable() {
-			consider(t.IndexedColumns(ix))
-		}
-	}
-	for _, ix := range t.KeyIndexes() {
-		if columns := t.IndexedColumns(ix); !slices.ContainsFunc(columns, open) {
-			consider(columns)
+	for _, of := range rows.Indexes() {
+		if ix := rows.Index(of); ix.Requires == nil && (t.KeyByID(ix.ID) == nil || !slices.ContainsFunc(ix.Places, open)) {
+			consider(ix.Places)
 		}
 	}
 	return best
@@ -193,7 +188,7 @@ func (l *lookup) hasMore(v *materializer.View, t *catalog.Table, tuple []expr.Va
 			return false, err
 		}
 	}
-	path, filter := access.To(predicate.Filtered(t, slices.Concat(equal, l.fixed), ""), nil), slices.Concat(equal, l.since.filter)
+	path, filter := access.To(predicate.Filtered(t, slices.Concat(equal, l.fixed), "").Extend(l.since.partial), nil), slices.Concat(equal, l.since.filter)
 	for row, err := range l.changes.Rows(path, v, false) {
 		if err != nil {
 			return false, err

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 const (
@@ -81,12 +82,13 @@ type subquery struct {
 	strict  bool
 	certain []expr.Filter // hold for the rows for which no condition fails
 
-	programs []*expr.Program // of columns
-	alike    []bool          // whether the value has the type of the column
-	filter   expr.Filter     // where, compiled
-	path     *access.Path    // to the rows
-	probes   bool            // there are values, and canProbe holds for each and its column
-	keyed    bool            // a lookup is possible
+	programs []*expr.Program     // of columns
+	alike    []bool              // whether the value has the type of the column
+	filter   expr.Filter         // where, compiled
+	path     *access.Path        // to the rows
+	partial  predicate.Extension // the partial indexes that have all the rows
+	probes   bool                // there are values, and canProbe holds for each and its column
+	keyed    bool                // a lookup is possible
 
 	found  found
 	looked int           // rows on the path

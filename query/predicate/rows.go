@@ -9,9 +9,12 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// MaxKeys is the maximum number of keys or key prefixes that are looked up directly. If a condition
-// lists more, the rows are scanned.
+// MaxKeys is the maximum number of keys that a write or a policy handles one by one.
 const MaxKeys = 1000
+
+// MaxLookups is the maximum number of keys or key prefixes that a reader looks up. If a condition lists
+// more, the rows are scanned.
+const MaxLookups = 10_000
 
 // Rows describes the candidate rows of a table for a condition. No other row satisfies the
 // condition. A candidate does not necessarily satisfy it, so the condition must still be evaluated.
@@ -21,6 +24,8 @@ type Rows struct {
 	columns []Column // the columns that the condition constrains
 	recheck bool
 	user    string
+
+	extension Extension
 }
 
 // User returns the user to whom the rows of a user table are restricted, or "" for all users.
@@ -64,10 +69,15 @@ func (r *Rows) Narrow(place int, l *expr.Limit) {
 	r.recheck = true
 }
 
-// NarrowToNull applies IS NULL to a column that is not part of the key. Its list of values is then
-// NULL alone, which only package access understands.
+// NarrowToNull applies IS NULL to a column. Its list of values may then be NULL alone, which only
+// package access understands.
 func (r *Rows) NarrowToNull(place int) {
-	r.column(place).keep([]expr.Value{{}})
+	switch {
+	case r.Field(place).NotNull:
+		r.column(place).keep(nil)
+	case !slices.Contains(r.schema.Key, place):
+		r.column(place).keep([]expr.Value{{}})
+	}
 	r.recheck = true
 }
 
@@ -98,14 +108,17 @@ func (r *Rows) Columns() []Column { return r.columns }
 
 // Keys returns the keys that the rows can have, each with one value per key column. ok is false if
 // the condition does not fix every key column, or if there are more than MaxKeys keys.
-func (r *Rows) Keys() (keys [][]expr.Value, ok bool) {
+func (r *Rows) Keys() (keys [][]expr.Value, ok bool) { return r.KeysUpTo(MaxKeys) }
+
+// KeysUpTo is like Keys, with another maximum.
+func (r *Rows) KeysUpTo(most int) (keys [][]expr.Value, ok bool) {
 	if r.Table.Kind == catalog.Stream || len(r.schema.Key) == 0 {
 		return nil, false
 	}
 	keys = [][]expr.Value{nil}
 	for _, place := range r.schema.Key {
 		c := r.Column(place)
-		if c == nil || !c.Listed || len(keys)*len(c.Values) > MaxKeys || r.isFloat(place) {
+		if c == nil || !c.Listed || len(keys)*len(c.Values) > most || r.isFloat(place) {
 			return nil, false
 		}
 		var next [][]expr.Value
@@ -145,6 +158,6 @@ func (r *Rows) column(place int) *Column {
 	if c := r.Column(place); c != nil {
 		return c
 	}
-	r.columns = append(r.columns, Column{Place: place, Type: r.schema.Columns[place].Type})
+	r.columns = append(r.columns, Column{Place: place, Type: r.Field(place).Type})
 	return &r.columns[len(r.columns)-1]
 }

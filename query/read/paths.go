@@ -13,11 +13,12 @@ import (
 )
 
 // PathsTo returns the paths to the rows that a plain UPDATE or DELETE examines. where has no
-// parameters, and rows are its candidates. If those do not limit a key or an index, it plans the
-// condition as a query, which also understands OR, IS NULL and indexed expressions.
+// parameters, and rows are its candidates. If that may give a better path, it plans the condition as a
+// query, which also understands OR, IS NULL, and partial and expression indexes.
 func PathsTo(ctx context.Context, c *catalog.Catalog, rows *predicate.Rows, where expr.Node) []*access.Path {
 	paths := []*access.Path{access.To(rows, nil)}
-	if paths[0].Limited() || where == nil {
+	_, _, unique := paths[0].Shape()
+	if unique || where == nil || paths[0].Limited() && len(rows.Table.ComputingIndexes()) == 0 {
 		return paths
 	}
 	table := &parse.Relation{Table: parse.TableName{Namespace: rows.Table.Namespace, Name: rows.Table.Name}}
@@ -28,7 +29,7 @@ func PathsTo(ctx context.Context, c *catalog.Catalog, rows *predicate.Rows, wher
 	if err != nil {
 		return paths
 	}
-	if plan, err := exec.New(q.Query).Explain(ctx, exec.Env{}, false); err == nil && len(plan.Paths) > 0 {
+	if plan, err := exec.New(q.Query).Explain(ctx, exec.Env{User: rows.User()}, false); err == nil && len(plan.Paths) > 0 {
 		return plan.Paths
 	}
 	return paths

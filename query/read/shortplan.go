@@ -22,7 +22,7 @@ import (
 const (
 	maxTemplates = 8
 	maxVariants  = 4
-	maxShortText = 128 << 10
+	maxShortText = 1 << 20
 	maxInlined   = 4 << 10 // bytes of parameters in a cached variant
 )
 
