@@ -133,6 +133,9 @@ func TestQueriesOpenByKeyAndIndex(t *testing.T) {
 		{Request{SQL: "SELECT id FROM t ORDER BY score#, -id LIMIT 30"}, 250},
 		{Request{SQL: "SELECT id FROM t WHERE (score#, id#) < (150, 2000) ORDER BY score# DESC, id DESC LIMIT 30"}, 250},
 		{Request{SQL: "SELECT id FROM t ORDER BY flag#, -id LIMIT 3"}, 4000},
+		{Request{SQL: "SELECT id FROM t ORDER BY abs(score#) DESC LIMIT 30"}, 250},
+		{Request{SQL: "SELECT max(abs(score#)) AS m FROM t"}, 40},
+		{Request{SQL: "SELECT id FROM t WHERE abs(id#) < 10 AND flag# = 0 OR abs(score#) = 5 OR id# = 5"}, 35},
 	} {
 		scan := Request{SQL: strings.ReplaceAll(c.SQL, "#", " + 0"), LastRows: c.LastRows, Snapshot: true}
 		want, _ := rowEventsUntil(t, r.subscribe(testContext(t), scan), Ready)

@@ -21,12 +21,7 @@ type Search struct {
 
 // NeedsPlan reports whether Plan could lead to better paths than Filter alone.
 func (s *Search) NeedsPlan() bool {
-	t := s.Table
-	if slices.ContainsFunc(t.Keys, func(k *catalog.Key) bool { return !k.IsPlain() }) ||
-		slices.ContainsFunc(t.Indexes, func(ix *catalog.Index) bool { return ix.Computed || ix.Partial }) {
-		return true
-	}
-	return slices.ContainsFunc(s.Filter, func(p *expr.Program) bool {
+	return len(s.Table.ComputingIndexes()) > 0 || slices.ContainsFunc(s.Filter, func(p *expr.Program) bool {
 		return p.Limit() == nil && slices.ContainsFunc(p.Columns(), s.isIndexed)
 	})
 }
