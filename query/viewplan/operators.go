@@ -209,6 +209,9 @@ func (p *planner) distinct(in *plan.Node, op *plan.Distinct) *relation {
 // rowCount returns the value of LIMIT or OFFSET, or 0 if there is none.
 func rowCount(s *plan.Scalar) int64 {
 	l, _ := s.Node.(expr.Literal)
+	if l.Value.IsNull() { // the clause is omitted
+		return 0
+	}
 	return min(l.Value.Int(), dataflow.MaxLimit+1)
 }
 
