@@ -179,3 +179,18 @@ func TestPlansServeOtherValues(t *testing.T) {
 		}
 	}
 }
+
+func TestForeignKeyServesUnorderedReads(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec(`CREATE TABLE p (id INT PRIMARY KEY); CREATE TABLE c (id INT PRIMARY KEY, p INT CONSTRAINT parent REFERENCES p, day INT, note TEXT) WITH (partitions = 4);
+		CREATE INDEX by_day ON c (p, day)`)
+	for sql, want := range map[string]string{
+		"SELECT * FROM c WHERE p = 1":              "index parent",
+		"SELECT * FROM c WHERE p = 1 ORDER BY day": "index by_day",
+		"SELECT * FROM c WHERE p = 1 AND day > 3":  "index by_day",
+		"SELECT sum(day) FROM c WHERE p = 1":       "index by_day",
+	} {
+		s.wantPlan(Request{SQL: sql}, want)
+	}
+}

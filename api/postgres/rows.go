@@ -35,20 +35,20 @@ func (f formats) check(values int, mismatch string) error {
 }
 
 // describeRows sends RowDescription, or NoData if columns is nil.
-func (c *conn) describeRows(columns []query.Column, f formats) error {
+func (c *conn) describeRows(columns []query.Column, f formats) (err error) {
 	if columns == nil {
 		c.sendEmpty('n')
 		return nil
 	}
 	fields := make([]pgproto3.FieldDescription, len(columns))
+	names, encoding := make([]byte, 0, 16*len(columns)), c.session.Style().Encoding
 	for i := range columns {
-		column := columns[i].Postgres
-		name, err := c.session.Style().Encoding.Encode([]byte(cString(column.Name)), 0)
-		if err != nil {
+		column, start := columns[i].Postgres, len(names)
+		if names, err = encoding.Encode(append(names, cString(column.Name)...), start); err != nil {
 			return err
 		}
 		fields[i] = pgproto3.FieldDescription{
-			Name: name, TableOID: column.Table, TableAttributeNumber: uint16(column.Number),
+			Name: names[start:], TableOID: column.Table, TableAttributeNumber: uint16(column.Number),
 			DataTypeOID: column.Type.OID, DataTypeSize: column.Type.Definition().Length, TypeModifier: column.Type.Modifier(), Format: f.of(i),
 		}
 	}

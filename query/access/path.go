@@ -99,6 +99,22 @@ func Through(ix *catalog.Index, r *predicate.Rows, order []Order) *Path {
 	return p
 }
 
+// Unpartitioned returns an equally narrow path through the entries of a foreign key, which need one seek
+// instead of one for each partition. It returns p if there is none, or if only p covers places.
+func (p *Path) Unpartitioned(r *predicate.Rows, places []int) *Path {
+	if p.Index == nil || len(p.Partitions) < 2 || p.isShared() || p.ranged || p.listed == 0 {
+		return p
+	}
+	for _, ix := range r.Indexes() {
+		q := Through(ix, r, nil)
+		if q != nil && q.isShared() && q.compare(p, false) == 0 && slices.Equal(q.layout.Places, p.layout.Places[:p.listed]) &&
+			(q.Covers(places) || !p.Covers(places)) {
+			return q
+		}
+	}
+	return p
+}
+
 // Shape returns the number of leading columns that the condition fixes, whether it limits the next
 // one, and whether the fixed ones identify a row.
 func (p *Path) Shape() (fixed int, ranged, unique bool) { return p.listed, p.ranged, p.unique }

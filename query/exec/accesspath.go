@@ -87,6 +87,10 @@ func (p *planner) through(op *plan.Scan, want need, bounds []*plan.Bound) (e est
 	r := route{}
 	e.ordered = r.choose(op, rows, want)
 	s := p.newScan(op)
+	if len(r.order) == 0 {
+		r.sample = r.sample.Unpartitioned(rows, s.places)
+		r.index = r.sample.Index
+	}
 	e.op, e.path, s.limit = s, rangePath, want.limit
 	switch filtered := want.filtered || len(p.env.Guards[op]) > 0; {
 	case r.isNarrowed():

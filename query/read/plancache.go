@@ -184,7 +184,7 @@ func boundOf(bounds []int, offset, parity int) (int, bool) {
 
 // at returns the plan for another text with the same normal form.
 func (p *Prepared) at(piece parse.Piece, n parse.NormalForm, catalog uint64) (*Prepared, error) {
-	if p.Query == nil {
+	if p.Query == nil || p.Query.catalog == catalog && piece.Text() == p.Text {
 		return p, nil
 	}
 	read := *p.Query
