@@ -22,7 +22,7 @@ func (e *Engine) Explain(ctx context.Context, st call.Statement, of parse.Statem
 		}
 	case parse.Merge:
 		if t, err = s.keyedTable(of.Table, of, "MERGE"); err == nil {
-			s.addPath(t, foundByQuery)
+			err = s.addSearch(ctx, t, &merger{statement: s.statement, Merge: of, table: t, schema: t.Schema()})
 		}
 	case parse.Update:
 		if t, err = s.keyedTable(of.Table, of, "UPDATE"); err == nil {
@@ -54,15 +54,16 @@ func (s explainer) addPath(t *catalog.Table, path string) {
 
 // addChange adds how an UPDATE or DELETE finds its rows.
 func (s explainer) addChange(ctx context.Context, t *catalog.Table, of search) error {
+	finder := &searcher{statement: s.statement, search: of, table: t}
 	if of.Beyond != nil || of.moves {
-		return s.addSearch(ctx, t, of)
+		return s.addSearch(ctx, t, finder)
 	}
 	where, _, err := s.expected(of.where)
 	if err == nil {
 		where, _, err = s.condition(t, where, false)
 	}
 	if needsQuery(err) {
-		return s.addSearch(ctx, t, of)
+		return s.addSearch(ctx, t, finder)
 	}
 	if err != nil {
 		return err
@@ -73,13 +74,18 @@ func (s explainer) addChange(ctx context.Context, t *catalog.Table, of search) e
 	return nil
 }
 
+// composer is a write that finds its rows with a query.
+type composer interface {
+	prepare() error
+	text() *composed
+}
+
 // addSearch adds the plan of the query that finds the rows.
-func (s explainer) addSearch(ctx context.Context, t *catalog.Table, of search) error {
+func (s explainer) addSearch(ctx context.Context, t *catalog.Table, finder composer) error {
 	s.addPath(t, foundByQuery)
 	if uses, err := parse.SequenceUses(s.Text); uses != nil || err != nil {
 		return nil //nolint:nilerr // composing a query with sequence functions has effects
 	}
-	finder := &searcher{statement: s.statement, search: of, table: t}
 	if err := finder.prepare(); err != nil {
 		return err
 	}

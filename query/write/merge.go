@@ -68,16 +68,10 @@ func (s *statement) merge(ctx context.Context, st parse.Merge) error {
 // number, because DuckDB evaluates each of them for each value of the others.
 const maxMergeActions = 100
 
-func (m *merger) run(ctx context.Context) error {
+// prepare finds the columns and values of the actions.
+func (m *merger) prepare() error {
 	if len(m.Actions) > maxMergeActions {
 		return problem.New(problem.Unsupported, "a MERGE has at most %d WHENs", maxMergeActions).At(m.Actions[maxMergeActions].Position)
-	}
-	var err error
-	if m.update, err = m.policies().For(ctx, m.Caller, m.table, identity.Update); err != nil {
-		return err
-	}
-	if m.remove, err = m.policies().For(ctx, m.Caller, m.table, identity.Delete); err != nil {
-		return err
 	}
 	for _, a := range m.Actions {
 		places, err := m.resolve(a)
@@ -99,6 +93,20 @@ func (m *merger) run(ctx context.Context) error {
 				m.first[i+1]++
 			}
 		}
+	}
+	return nil
+}
+
+func (m *merger) run(ctx context.Context) error {
+	err := m.prepare()
+	if err != nil {
+		return err
+	}
+	if m.update, err = m.policies().For(ctx, m.Caller, m.table, identity.Update); err != nil {
+		return err
+	}
+	if m.remove, err = m.policies().For(ctx, m.Caller, m.table, identity.Delete); err != nil {
+		return err
 	}
 	if err := m.query(ctx, m.text(), m); m.refused == nil && err != nil {
 		return err
