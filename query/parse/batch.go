@@ -71,6 +71,8 @@ func parseExpr(p Piece, t translator) (expr.Node, error) {
 func parseStatement(p *Piece) (Statement, error) {
 	first := p.tokens.peek()
 	switch word := first.Name(); {
+	case p.write != nil:
+		return p.write, nil
 	case p.tokens.isNative():
 		return parseNative(p)
 	case first.Is("purge"):

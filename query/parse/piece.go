@@ -22,6 +22,7 @@ type Piece struct {
 	counted *counted // nil before the grammar has read the text
 
 	normal *NormalForm // see WithNormalForm
+	write  Statement   // see WithWrite
 	passes []pass      // how text was made of the statement as it was sent
 
 	shapeID uint64 // see KeepShapeID
@@ -144,7 +145,7 @@ func (p *Piece) rewrite(words []word) (err error) {
 	}
 	b.WriteString(p.text[last:])
 	p.passes = append(p.passes, pass{p.text, words})
-	p.text, p.normal = b.String(), nil
+	p.text, p.normal, p.write = b.String(), nil, nil
 	p.tokens, _, err = scanStatement(p.text)
 	return err
 }

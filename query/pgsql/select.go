@@ -8,8 +8,6 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -169,39 +167,6 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	}
 	q.order, q.tail = a.orderBy(st.SortClause, q, s), a.limit(st, s)
 	return q
-}
-
-func (a *analyzer) limit(st *pg.SelectStmt, s *scope) tail {
-	if st.LimitOption == pg.LimitOption_LIMIT_OPTION_WITH_TIES {
-		a.unsupported(location(st.LimitCount), "WITH TIES")
-	}
-	count := func(word, state string, n *pg.Node) *sqltree.Node {
-		if c := n.GetAConst(); n == nil || c.GetIsnull() {
-			return nil
-		} else if i := c.GetIval(); i.GetIval() < 0 {
-			a.invalid(-1, state, "%s must not be negative", word)
-		} else if i != nil {
-			return sqltree.Int(i.Ival)
-		}
-		x := a.coerce(a.expr(n, s.within(from{})), pgvalue.Builtin(pgvalue.Int8), pgfunc.Assignment, location(n))
-		if p := cmp.Or(n.GetTypeCast().GetArg(), n).GetParamRef(); p != nil && a.Value != nil && s.seesOuterColumns() {
-			return a.constantCount(p, state) // DuckDB needs that in a correlated subquery
-		}
-		return cmp.Or(x.Bare, x.Node)
-	}
-	return tail{limit: count("LIMIT", "2201W", st.LimitCount), offset: count("OFFSET", "2201X", st.LimitOffset)}
-}
-
-// constantCount returns the value of a parameter of LIMIT or OFFSET, or nil for NULL.
-func (a *analyzer) constantCount(p *pg.ParamRef, state string) *sqltree.Node {
-	v, err := expr.Convert(a.Value(int(p.Number)), expr.Type{Kind: expr.BigInt})
-	if a.check(p.Location, err); v.IsNull() {
-		return nil
-	}
-	if v.Int() < 0 {
-		a.invalid(p.Location, state, "a row count must not be negative")
-	}
-	return sqltree.Int(v.Int())
 }
 
 func (a *analyzer) locking(clauses []*pg.Node, s *scope) *sqltree.Node {

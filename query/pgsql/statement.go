@@ -52,7 +52,9 @@ type Statement struct {
 	// Query is the tree from which a SELECT was printed, also after EXPLAIN. It is nil for other statements.
 	Query   *sqltree.Node
 	QueryAt int // the byte of SQL at which Query begins
-	Params  []pgvalue.Type
+	// Write is the tree of SQL if that is an INSERT, UPDATE, DELETE or MERGE.
+	Write  *sqltree.Node
+	Params []pgvalue.Type
 	// Columns describes the first columns of the result. It is nil if the engine determines them.
 	Columns []pgvalue.Column
 	Effects []Effect
@@ -66,6 +68,8 @@ type Statement struct {
 	Unscaled []int
 	// Chars has the char(n) columns of a new view or of CREATE TABLE AS, by position.
 	Chars map[int]row.Char
+
+	counts []countParam
 }
 
 // Effect is a column that the engine computes for each row. SQL returns its arguments in the columns
@@ -173,17 +177,19 @@ func (a *analyzer) statement(n *pg.Node) string {
 		a.out.Query = a.result(a.query(s.SelectStmt, &scope{outermost: true})).node()
 		return a.out.Query.String()
 	case *pg.Node_InsertStmt:
-		return a.insert(s.InsertStmt)
+		a.out.Write = a.insert(s.InsertStmt)
 	case *pg.Node_UpdateStmt:
-		return a.update(s.UpdateStmt)
+		a.out.Write = a.update(s.UpdateStmt)
 	case *pg.Node_DeleteStmt:
-		return a.delete(s.DeleteStmt)
+		a.out.Write = a.delete(s.DeleteStmt)
 	case *pg.Node_MergeStmt:
-		return a.merge(s.MergeStmt)
+		a.out.Write = a.merge(s.MergeStmt)
 	case *pg.Node_ExplainStmt:
 		return a.explain(s.ExplainStmt)
+	default:
+		return a.definition(n)
 	}
-	return a.definition(n)
+	return a.out.Write.String()
 }
 
 // result makes q the source of the statement's result.
@@ -227,7 +233,7 @@ func (a *analyzer) explain(s *pg.ExplainStmt) string {
 	}
 	a.out.QueryAt = len(sql)
 	sql += a.statement(s.Query)
-	a.out.Columns, a.out.Effects = nil, nil
+	a.out.Columns, a.out.Effects, a.out.Write = nil, nil, nil
 	return sql
 }
 

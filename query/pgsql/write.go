@@ -2,7 +2,6 @@ package pgsql
 
 import (
 	"slices"
-	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
@@ -16,7 +15,7 @@ import (
 type writer struct {
 	*analyzer
 	table from
-	with  string
+	with  *sqltree.Node
 	scope *scope // has the table
 }
 
@@ -24,14 +23,12 @@ func (a *analyzer) newWriter(r *pg.RangeVar, with *pg.WithClause) writer {
 	if a.relation(r).Query != "" {
 		a.fail(r.Location, problem.Unsupported, "relation %q is read-only", r.Relname)
 	}
-	a.names.add(excluded)
+	a.names.add(sqltree.Excluded.Text)
 	w := writer{analyzer: a, table: a.table(r), scope: new(scope)}
-	w.with = a.with(with, w.scope).String() + when(with != nil, " ")
+	w.with = a.with(with, w.scope)
 	w.scope.from, w.scope.clause = w.table, "a write"
 	return w
 }
-
-const excluded = "excluded"
 
 func (w writer) column(n *pg.Node) *column {
 	r := n.GetResTarget()
@@ -46,23 +43,23 @@ func (w writer) column(n *pg.Node) *column {
 }
 
 // assigned translates the new value of a column.
-func (a *analyzer) assigned(n *pg.Node, c pgvalue.Column, s *scope) string {
+func (a *analyzer) assigned(n *pg.Node, c pgvalue.Column, s *scope) *sqltree.Node {
 	if n.GetSetToDefault() != nil {
-		return "DEFAULT"
+		return sqltree.Default
 	}
 	x, err := a.env.Assign(a.newValue(n, s), c)
 	if err != nil {
 		a.check(location(n), err)
 	}
-	return x.Node.String()
+	return x.Node
 }
 
-func (w writer) assignedQuery(q *query, columns []*column) string {
-	return w.convert(q, func(i int, x typed) typed { return w.must(-1)(w.env.Assign(x, columns[i].Column)) }, false).node().String()
+func (w writer) assignedQuery(q *query, columns []*column) *sqltree.Node {
+	return w.convert(q, func(i int, x typed) typed { return w.must(-1)(w.env.Assign(x, columns[i].Column)) }, false).node()
 }
 
-func columnList(columns []*column) string {
-	return "(" + commas(columns, func(c *column) string { return quote(c.Name) }) + ")"
+func columnList(columns []*column) *sqltree.Node {
+	return sqltree.Group.With("", each(columns, func(c *column) *sqltree.Node { return sqltree.Name.With(c.Name) })...)
 }
 
 // inserted returns the columns that n values fill.
@@ -79,36 +76,46 @@ func (w writer) inserted(named []*pg.Node, n int) []*column {
 	return columns[:n]
 }
 
-func overriding(kind pg.OverridingKind) string {
-	return when(kind > pg.OverridingKind_OVERRIDING_NOT_SET, " "+strings.ReplaceAll(kind.String(), "_", " "))
+func overriding(kind pg.OverridingKind) *sqltree.Node {
+	switch kind {
+	case pg.OverridingKind_OVERRIDING_SYSTEM_VALUE:
+		return sqltree.Overriding.With("SYSTEM")
+	case pg.OverridingKind_OVERRIDING_USER_VALUE:
+		return sqltree.Overriding.With("USER")
+	default:
+		return nil
+	}
 }
 
-func (w writer) valuesClause(named []*pg.Node, kind pg.OverridingKind, rows [][]*pg.Node, s *scope) string {
-	if s.clause = "VALUES"; len(rows) == 0 || len(rows[0]) == 0 {
-		return "DEFAULT VALUES"
+// valuesClauses returns the clauses of an INSERT from its columns to its values.
+func (w writer) valuesClauses(named []*pg.Node, kind pg.OverridingKind, rows [][]*pg.Node, s *scope) []*sqltree.Node {
+	s.clause = "VALUES"
+	if len(rows) == 0 || len(rows[0]) == 0 {
+		return []*sqltree.Node{sqltree.DefaultValues.With("")}
 	}
 	columns := w.inserted(named, len(rows[0]))
-	values := make([]string, len(columns))
-	return columnList(columns) + overriding(kind) + " VALUES " + commas(rows, func(row []*pg.Node) string {
+	values := make([]*sqltree.Node, len(columns))
+	groups := each(rows, func(row []*pg.Node) *sqltree.Node {
 		for i, n := range row {
 			values[i] = w.assigned(n, columns[i].Column, s)
 		}
-		return "(" + strings.Join(values, ", ") + ")"
+		return sqltree.Group.Of(values...)
 	})
+	return []*sqltree.Node{columnList(columns), overriding(kind), sqltree.Values.Of(groups...)}
 }
 
-func (a *analyzer) insert(st *pg.InsertStmt) string {
+func (a *analyzer) insert(st *pg.InsertStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
 	sel, outer := st.SelectStmt.GetSelectStmt(), w.scope.within(from{})
-	var rows string
+	clauses := []*sqltree.Node{w.with, sqltree.Insert.Of(w.table.node)}
 	if sel == nil || len(sel.ValuesLists) > 0 && len(sel.SortClause) == 0 && sel.LimitCount == nil && sel.LimitOffset == nil && sel.WithClause == nil {
-		rows = w.valuesClause(st.Cols, st.Override, a.valueRows(sel.GetValuesLists()), outer)
+		clauses = append(clauses, w.valuesClauses(st.Cols, st.Override, a.valueRows(sel.GetValuesLists()), outer)...)
 	} else {
 		q := a.query(sel, &scope{parent: outer})
 		columns := w.inserted(st.Cols, len(q.targets))
-		rows = columnList(columns) + overriding(st.Override) + " " + w.assignedQuery(q, columns)
+		clauses = append(clauses, columnList(columns), overriding(st.Override), w.assignedQuery(q, columns))
 	}
-	return w.with + "INSERT INTO " + w.table.node.String() + " " + rows + w.onConflict(st.OnConflictClause) + w.returning(st.ReturningList)
+	return sqltree.Query.Of(append(clauses, w.onConflict(st.OnConflictClause), w.returning(st.ReturningList))...)
 }
 
 // requalified returns the table f under a name, with another qualifier before its columns, or none.
@@ -124,34 +131,39 @@ func requalified(f from, name string, qualifier *sqltree.Node) from {
 	return from{sources: []*source{src}, columns: src.columns}
 }
 
-func (w writer) onConflict(c *pg.OnConflictClause) string {
+func (w writer) where(n *pg.Node, s *scope) *sqltree.Node {
+	return sqltree.Where.Of(w.condition(n, s, "WHERE"))
+}
+
+func (w writer) onConflict(c *pg.OnConflictClause) *sqltree.Node {
 	if c == nil {
-		return ""
+		return nil
 	}
-	sql := " ON CONFLICT"
+	var key, where *sqltree.Node
 	if name := c.Infer.GetConname(); name != "" {
-		sql += " ON CONSTRAINT " + quote(name)
+		key = sqltree.OnConstraint.Of(sqltree.Name.With(name))
 	} else if c.Infer != nil {
 		s := &scope{from: requalified(w.table, w.table.sources[0].name, nil)}
-		sql += " (" + commas(c.Infer.IndexElems, func(n *pg.Node) string {
+		key = sqltree.Group.Of(each(c.Infer.IndexElems, func(n *pg.Node) *sqltree.Node {
 			if e := n.GetIndexElem().Expr; e != nil {
-				return sqltree.Group.Of(w.expr(e, s).Node).String()
+				return sqltree.Group.Of(w.expr(e, s).Node)
 			}
-			return quote(n.GetIndexElem().Name)
-		}) + ")" + clause("WHERE", w.condition(c.Infer.WhereClause, s, "WHERE"))
+			return sqltree.Name.With(n.GetIndexElem().Name)
+		})...)
+		where = w.where(c.Infer.WhereClause, s)
 	}
 	if c.Action == pg.OnConflictAction_ONCONFLICT_NOTHING {
-		return sql + " DO NOTHING"
+		return sqltree.OnConflict.Of(key, where, sqltree.DoNothing.With(""))
 	}
 	if c.Infer == nil {
 		w.fail(c.Location, problem.SyntaxError, "ON CONFLICT DO UPDATE requires inference specification or constraint name")
 	}
-	s := w.scope.within(w.beside(w.table, requalified(w.table, excluded, sqltree.Word.With(excluded))))
-	return sql + " DO UPDATE SET " + w.sets(c.TargetList, s) + clause("WHERE", w.condition(c.WhereClause, s, "WHERE"))
+	s := w.scope.within(w.beside(w.table, requalified(w.table, sqltree.Excluded.Text, sqltree.Excluded)))
+	return sqltree.OnConflict.Of(key, where, sqltree.DoUpdate.Of(w.sets(c.TargetList, s), w.where(c.WhereClause, s)))
 }
 
-func (w writer) sets(list []*pg.Node, s *scope) string {
-	var items []string
+func (w writer) sets(list []*pg.Node, s *scope) *sqltree.Node {
+	var items []*sqltree.Node
 	s.clause = "UPDATE"
 	for i, n := range list {
 		c, value := w.column(n), n.GetResTarget().Val
@@ -160,7 +172,7 @@ func (w writer) sets(list []*pg.Node, s *scope) string {
 			value, m = row.Args[m.Colno-1], nil
 		}
 		if m == nil {
-			items = append(items, quote(c.Name)+" = "+w.assigned(value, c.Column, s))
+			items = append(items, sqltree.Infix.With("=", sqltree.Name.With(c.Name), w.assigned(value, c.Column, s)))
 		} else if m.Colno == 1 {
 			q, columns := new(query), each(list[i:i+int(m.Ncolumns)], w.column)
 			if link := m.Source.GetSubLink(); link.GetSubLinkType() == pg.SubLinkType_EXPR_SUBLINK {
@@ -169,58 +181,63 @@ func (w writer) sets(list []*pg.Node, s *scope) string {
 			if len(q.targets) != len(columns) {
 				w.fail(location(m.Source), problem.SyntaxError, "number of columns does not match number of values")
 			}
-			items = append(items, columnList(columns)+" = ("+w.assignedQuery(q, columns)+")")
+			items = append(items, sqltree.Infix.With("=", columnList(columns), sqltree.Group.Of(w.assignedQuery(q, columns))))
 		}
 	}
-	return strings.Join(items, ", ")
+	return sqltree.Assignments.Of(items...)
 }
 
-func (w writer) returning(list []*pg.Node) string {
-	if w.scope.clause = "RETURNING"; len(list) == 0 {
-		return ""
+func (w writer) returning(list []*pg.Node) *sqltree.Node {
+	w.scope.clause = "RETURNING"
+	if len(list) == 0 {
+		return nil
 	}
 	w.scope.used = nil
 	targets := w.targets(list, w.scope)
 	if slices.ContainsFunc(w.scope.used, func(c *column) bool { return c.of != w.table.sources[0] }) {
 		w.unsupported(location(list[0]), "a column of another table in RETURNING")
 	}
-	return clause("RETURNING", w.result(&query{targets: targets}).selectList())
+	return sqltree.Returning.Of(w.result(&query{targets: targets}).selectList())
 }
 
-func (a *analyzer) update(st *pg.UpdateStmt) string {
+func (a *analyzer) update(st *pg.UpdateStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
-	rest := clause("FROM", a.fromClause(st.FromClause, w.scope)...) + clause("WHERE", a.condition(st.WhereClause, w.scope, "WHERE"))
-	return w.with + "UPDATE " + w.table.node.String() + " SET " + w.sets(st.TargetList, w.scope) + rest + w.returning(st.ReturningList)
+	others, where := sqltree.From.Of(a.fromClause(st.FromClause, w.scope)...), w.where(st.WhereClause, w.scope)
+	return sqltree.Query.Of(w.with, sqltree.Update.Of(w.table.node), w.sets(st.TargetList, w.scope), others, where, w.returning(st.ReturningList))
 }
 
-func (a *analyzer) delete(st *pg.DeleteStmt) string {
+func (a *analyzer) delete(st *pg.DeleteStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
-	return w.with + "DELETE" + clause("FROM", w.table.node) + clause("USING", a.fromClause(st.UsingClause, w.scope)...) +
-		clause("WHERE", a.condition(st.WhereClause, w.scope, "WHERE")) + w.returning(st.ReturningList)
+	return sqltree.Query.Of(w.with, sqltree.Delete.Of(w.table.node), sqltree.Using.Of(a.fromClause(st.UsingClause, w.scope)...),
+		w.where(st.WhereClause, w.scope), w.returning(st.ReturningList))
 }
 
-func (a *analyzer) merge(st *pg.MergeStmt) string {
+func (a *analyzer) merge(st *pg.MergeStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
 	source := a.fromItem(st.SourceRelation, w.scope.within(from{}))
 	w.scope.from = a.beside(source, w.table)
-	return w.with + "MERGE" + clause("INTO", w.table.node) + clause("USING", source.node) + clause("ON", a.condition(st.JoinCondition, w.scope, "JOIN/ON")) +
-		strings.Join(each(st.MergeWhenClauses, func(n *pg.Node) string { return w.mergeAction(n.GetMergeWhenClause(), source) }), "") +
-		w.returning(st.ReturningList)
+	using := sqltree.Using.Of(sqltree.On.Of(source.node, a.condition(st.JoinCondition, w.scope, "JOIN/ON")))
+	clauses := []*sqltree.Node{w.with, sqltree.Clause.With("MERGE INTO", w.table.node), using}
+	for _, n := range st.MergeWhenClauses {
+		clauses = append(clauses, w.mergeAction(n.GetMergeWhenClause(), source))
+	}
+	return sqltree.Query.Of(append(clauses, w.returning(st.ReturningList))...)
 }
 
-func (w writer) mergeAction(c *pg.MergeWhenClause, source from) string {
+func (w writer) mergeAction(c *pg.MergeWhenClause, source from) *sqltree.Node {
 	kind := c.MatchKind - pg.MergeMatchKind_MERGE_WHEN_MATCHED
 	s := w.scope.within([]from{w.scope.from, w.table, source}[kind])
-	sql := " WHEN " + []string{"MATCHED", "NOT MATCHED BY SOURCE", "NOT MATCHED"}[kind] + clause("AND", w.condition(c.Condition, s, "WHEN")) + " THEN "
+	match := sqltree.Word.With([]string{"MATCHED", "NOT MATCHED BY SOURCE", "NOT MATCHED"}[kind])
+	test := sqltree.Chain("AND", match, w.condition(c.Condition, s, "WHEN"))
 	switch c.CommandType {
 	case pg.CmdType_CMD_UPDATE:
-		return sql + "UPDATE SET " + w.sets(c.TargetList, s)
+		return sqltree.When.Of(test, sqltree.Clause.With("UPDATE", w.sets(c.TargetList, s)))
 	case pg.CmdType_CMD_INSERT:
-		return sql + "INSERT " + w.valuesClause(c.TargetList, c.Override, [][]*pg.Node{c.Values}, s)
+		return sqltree.When.Of(test, sqltree.Clause.With("INSERT", w.valuesClauses(c.TargetList, c.Override, [][]*pg.Node{c.Values}, s)...))
 	case pg.CmdType_CMD_DELETE:
-		return sql + "DELETE"
+		return sqltree.When.Of(test, sqltree.Word.With("DELETE"))
 	default:
-		return sql + "DO NOTHING"
+		return sqltree.When.Of(test, sqltree.DoNothing.With(""))
 	}
 }
 

@@ -43,7 +43,7 @@ const (
 	Following
 	Exclude
 
-	Query // its clauses in order
+	Query // its clauses in order; also those of a write
 	With  // As..., each with a Name and a query
 	WithRecursive
 	Select // Distinct or DistinctOn, List
@@ -67,6 +67,20 @@ const (
 	Lateral
 	Join // Text is INNER, LEFT, RIGHT, FULL or CROSS
 	On   // a Join and its condition
+
+	Insert     // the table; a Group of columns follows this clause
+	Overriding // Text is SYSTEM or USER
+	DefaultValues
+	OnConflict // OnConstraint, or Group and Where; DoNothing or DoUpdate
+	OnConstraint
+	DoNothing
+	DoUpdate // Assignments, Where
+	Update
+	Assignments // Infix..., each with a Name or a Group of them, and a value
+	Delete
+	Using
+	Returning // List
+	Clause    // of MERGE; Text has its keywords
 
 	Hole   // a place in a template
 	splice // its arguments replace it in its parent
@@ -134,6 +148,20 @@ var layouts = [...]struct{ open, between, end string }{
 	Lateral: {"LATERAL ", "", ""},
 	Join:    {"", " @ JOIN ", ""},
 	On:      {"", " ON ", ""},
+
+	Insert:        {"INSERT INTO ", "", ""},
+	Overriding:    {"OVERRIDING @ VALUE", "", ""},
+	DefaultValues: {"DEFAULT VALUES", "", ""},
+	OnConflict:    {"ON CONFLICT ", " ", ""},
+	OnConstraint:  {"ON CONSTRAINT ", "", ""},
+	DoNothing:     {"DO NOTHING", "", ""},
+	DoUpdate:      {"DO UPDATE ", " ", ""},
+	Update:        {"UPDATE ", "", ""},
+	Assignments:   {"SET ", ", ", ""},
+	Delete:        {"DELETE FROM ", "", ""},
+	Using:         {"USING ", ", ", ""},
+	Returning:     {"RETURNING ", "", ""},
+	Clause:        {"@ ", " ", ""},
 
 	Hole:   {"$@", "", ""},
 	splice: {"", ", ", ""},

@@ -1,6 +1,6 @@
-// Package sqltree has the trees to which PostgreSQL's dialect is translated: queries and expressions in
-// Kalam's dialect. String prints a tree for DuckDB, authorization and stored definitions, and Built
-// passes it to package bind without parsing.
+// Package sqltree has the trees to which PostgreSQL's dialect is translated: queries, writes and
+// expressions in Kalam's dialect. String prints a tree for DuckDB, authorization and stored definitions.
+// Built and Write pass it to the engine without parsing.
 package sqltree
 
 import (
@@ -27,6 +27,12 @@ var (
 	Null  = Constant.With("NULL")
 	True  = Bool(true)
 	False = Bool(false)
+)
+
+// The keywords in the values of a write.
+var (
+	Default  = Word.With("DEFAULT")
+	Excluded = Word.With("excluded")
 )
 
 // With returns a node. It omits the arguments that are nil.

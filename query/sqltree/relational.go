@@ -20,6 +20,7 @@ func Relational(query *Node) (*parse.Relational, error) {
 // converter continues after an error, and keeps the first one.
 type converter struct {
 	current *parse.Relational // collects terms
+	target  *parse.Relation   // of a write; nil for a query
 	err     error
 }
 
@@ -64,15 +65,21 @@ func (c *converter) clauses(r *parse.Relational, n *Node) {
 		r.From = next
 	}
 	head := n.part(Select)
-	for _, item := range head.part(List).args() {
-		x, alias := item.aliased()
-		r.Items = append(r.Items, parse.SelectItem{Expr: c.scalar(x), Alias: alias})
-	}
+	r.Items = append(r.Items, c.items(head)...)
 	r.Where, r.Having = c.scalar(n.part(Where).Arg(0)), c.scalar(n.part(Having).Arg(0))
 	r.GroupBy, r.Distinct = c.scalars(n.part(GroupBy).args()), head.part(Distinct) != nil
 	if !r.Distinct {
 		r.DistinctOn = c.scalars(head.part(DistinctOn).args())
 	}
+}
+
+// items converts the list of SELECT or RETURNING.
+func (c *converter) items(clause *Node) (items []parse.SelectItem) {
+	for _, item := range clause.part(List).args() {
+		x, alias := item.aliased()
+		items = append(items, parse.SelectItem{Expr: c.scalar(x), Alias: alias})
+	}
+	return items
 }
 
 // aliased separates an item from its optional name.

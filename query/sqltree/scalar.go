@@ -27,8 +27,8 @@ func (c *converter) scalar(n *Node) expr.Node {
 		return c.constant(n)
 	case Param:
 		return expr.Param{Number: n.ParamNumber()}
-	case Path:
-		return parse.ColumnAt(n.names()...)
+	case Path, Name:
+		return c.column(n)
 	case Prefix, Postfix:
 		if number := n.signed(); number.Is(Constant) {
 			return c.constant(number)

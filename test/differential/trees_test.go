@@ -35,7 +35,30 @@ var clauseCases = []string{
 	"SELECT k FROM t0 FOR UPDATE OF t0 NOWAIT",
 }
 
-// TestTreesEqualTheirTexts checks that the binder gets the query that DuckDB and authorization read.
+// writeCases has writes, and whether the engine gets them without a second parse.
+var writeCases = map[string]bool{
+	"INSERT INTO t0 DEFAULT VALUES RETURNING (a + 1) * 2":                                       true,
+	"INSERT INTO t0 VALUES (1, DEFAULT), ($1, -2) ON CONFLICT DO NOTHING":                       true,
+	"INSERT INTO t0 (b, k) OVERRIDING SYSTEM VALUE VALUES (1, 2) RETURNING *":                   true,
+	"INSERT INTO t0 OVERRIDING USER VALUE VALUES (length('é')) ON CONFLICT (k) DO NOTHING":      true,
+	"INSERT INTO t0 VALUES (1) ON CONFLICT (k, (a + 1)) WHERE b > 0 DO NOTHING":                 true,
+	"INSERT INTO t0 VALUES (1) ON CONFLICT ON CONSTRAINT c DO UPDATE SET a = 1, b = DEFAULT":    true,
+	"INSERT INTO t0 AS é VALUES (1) ON CONFLICT (k) DO UPDATE SET a = excluded.a WHERE é.b > 0": true,
+	"UPDATE t0 excluded SET (a, b) = (excluded.b, DEFAULT) WHERE (k, a) > (1, $1)":              true,
+	"UPDATE t0 é SET a = (a IS DISTINCT FROM b)::int, k = 2 RETURNING k, a AS x, 'ok'::mood":    true,
+	"DELETE FROM t0": true,
+	"DELETE FROM t0 x WHERE k IN (1, 2) AND a IS DISTINCT FROM 1 RETURNING x.*": true,
+	"INSERT INTO t0 SELECT 1":                false,
+	"INSERT INTO t0 VALUES ((SELECT 1))":     false,
+	"WITH w AS (SELECT 1) DELETE FROM t0":    false,
+	"UPDATE t0 SET (a, b) = (SELECT 1, 2)":   false,
+	"UPDATE t0 SET a = 1 FROM t1":            false,
+	"DELETE FROM t0 USING t1":                false,
+	"DELETE FROM t0 WHERE EXISTS (SELECT 1)": false,
+	"EXPLAIN DELETE FROM t0":                 false,
+}
+
+// TestTreesEqualTheirTexts checks that the engine gets the statement that DuckDB and authorization read.
 func TestTreesEqualTheirTexts(t *testing.T) {
 	t.Parallel()
 	s := startServer(t)
@@ -51,7 +74,12 @@ func TestTreesEqualTheirTexts(t *testing.T) {
 	for _, sql := range clauseCases {
 		s.must(s.compareTree(sql))
 	}
-	f, translated := functionCases{values: map[string][]string{}}, 0
+	for sql, want := range writeCases {
+		if built, err := s.compareWrite(sql); err != nil || built != want {
+			t.Errorf("%s: built is %t, %v", sql, built, err)
+		}
+	}
+	f, translated, writes := functionCases{values: map[string][]string{}}, 0, 0
 	for _, line := range readLines(t, "functions.txt") {
 		if m := valuesLine.FindStringSubmatch(line); m != nil {
 			f.define(m[1], m[2], m[3])
@@ -63,22 +91,48 @@ func TestTreesEqualTheirTexts(t *testing.T) {
 				s.must(err)
 				translated++
 			}
+			if built, _ := s.compareWrite("UPDATE t0 SET a = ((" + sql + ") IS NULL)::int, b = 1 RETURNING " + sql); built {
+				writes++
+			}
 		}
 	}
-	if translated < 2000 {
-		t.Errorf("only %d function cases were translated", translated)
+	if translated < 2000 || writes < 2000 {
+		t.Errorf("only %d function cases were translated, and %d as writes", translated, writes)
 	}
 }
 
-// compareTree returns the error of the translation.
-func (s *server) compareTree(sql string) error {
-	st, err := pgsql.Translate(sql, pgsql.Options{
+func (s *server) translate(sql string) (*pgsql.Statement, error) {
+	return pgsql.Translate(sql, pgsql.Options{
 		Zone: time.UTC, Functions: func(string) []pgfunc.Signature { return nil }, Effects: func(string) []string { return nil },
 		Catalog: &pgcatalog.View{
 			Catalog: s.engine.Materializer.Catalog(), Caller: identity.Root, Path: []string{"public"},
 			Computed: func(_, _ string) *duck.Computed { return nil },
 		},
 	})
+}
+
+// compareWrite reports whether a write is built from its tree.
+func (s *server) compareWrite(sql string) (built bool, _ error) {
+	st, err := s.translate(sql)
+	if err != nil || sqltree.Write(st.Write) == nil {
+		return false, err
+	}
+	pieces, err := parse.Split(st.SQL)
+	if err != nil {
+		return false, err
+	}
+	got, err := parse.Parse(pieces[0].WithWrite(sqltree.Write(st.Write)))
+	want, parseErr := parse.Parse(pieces[0])
+	clearPositions(reflect.ValueOf(want.Statement))
+	if parseErr != nil || !reflect.DeepEqual(got.Statement, want.Statement) {
+		s.t.Errorf("%s\n got %+v\nwant %+v, %v", st.SQL, got.Statement, want.Statement, parseErr)
+	}
+	return true, err
+}
+
+// compareTree returns the error of the translation.
+func (s *server) compareTree(sql string) error {
+	st, err := s.translate(sql)
 	if err != nil {
 		return err
 	}
