@@ -74,7 +74,7 @@ func Open(o Options) (*Backend, error) {
 		closing: make(chan struct{}), failed: make(chan struct{}), readers: newReaders(),
 	}
 	b.beforeDurable = func() error { return b.runHook(o.BeforeDurable) }
-	if share := min(o.CacheBytes/8*3, maxReadCache); share >= readcache.MinBytes {
+	if share := min(o.CacheBytes/4, maxReadCache); share >= readcache.MinBytes {
 		b.cache, o.CacheBytes = readcache.New(share), o.CacheBytes-share
 	}
 	compactions := newScheduler(o.cramped)

@@ -21,7 +21,7 @@ type Options struct {
 	// they wait while less than half of this is left. The default is 0.
 	MinFreeBytes int64
 
-	// CacheBytes is the size of the caches of uncompressed blocks and, from 128 MiB on, of rows.
+	// CacheBytes is the size of the caches of uncompressed blocks and, from 192 MiB on, of rows.
 	// The former also uses the memory that memtables leave free. The default is 16 MiB.
 	CacheBytes int64
 
