@@ -72,12 +72,20 @@ func TestRowsRead(t *testing.T) {
 		"SELECT lag(day, 2, 0) OVER (ORDER BY id), sum(total) OVER (ORDER BY id ROWS 2 PRECEDING), dense_rank() OVER (ORDER BY total) FROM orders WHERE customer = $1 ORDER BY id": 10,
 		"SELECT customer FROM orders WHERE customer = $1 ORDER BY random() LIMIT 1":                                                                                                10,
 		"SELECT note FROM generate_series(3, $1, 2) g(n) JOIN orders ON id = n":                                                                                                    3,
-		"SELECT * FROM named WHERE id = $1":                                  2,
-		"SELECT * FROM spent WHERE customer = $1":                            10,
-		"SELECT id FROM regions WHERE name = 'r2'":                           5,
-		"SELECT id FROM customers WHERE lower(email) = 'c7@x'":               1,
-		"SELECT id FROM customers WHERE name = 'n7' AND state = 'active'":    1,
-		"SELECT id FROM orders WHERE upper(note) IN ('NOTE7', 'NOTE8', 'x')": 2,
+		"SELECT id FROM orders WHERE $1::INT IS NULL OR customer = $1":                                                                                                             10,
+		"SELECT id FROM orders WHERE $1 = 0 OR customer = $1":                                                                                                                      10,
+		"SELECT id FROM orders WHERE $1 < 0 AND total = 1 OR 1 = 0 OR id = 3":                                                                                                      1,
+		"SELECT id FROM orders WHERE customer = coalesce($1, customer)":                                                                                                            10,
+		"SELECT id FROM orders WHERE customer = coalesce(3, customer)":                                                                                                             10,
+		"SELECT id FROM orders WHERE CASE WHEN $1 IS NULL THEN true ELSE id = $1 END":                                                                                              1,
+		"SELECT id FROM orders WHERE upper(note) LIKE 'NOTE/2' || '99%' ESCAPE '/'":                                                                                                11,
+		"SELECT id FROM orders UNION ALL SELECT id FROM customers UNION ALL SELECT 1 ORDER BY id LIMIT 2 OFFSET 3":                                                                 10,
+		"SELECT * FROM named WHERE id = $1":                                                                                                                                        2,
+		"SELECT * FROM spent WHERE customer = $1":                                                                                                                                  10,
+		"SELECT id FROM regions WHERE name = 'r2'":                                                                                                                                 5,
+		"SELECT id FROM customers WHERE lower(email) = 'c7@x'":                                                                                                                     1,
+		"SELECT id FROM customers WHERE name = 'n7' AND state = 'active'":                                                                                                          1,
+		"SELECT id FROM orders WHERE upper(note) IN ('NOTE7', 'NOTE8', 'x')":                                                                                                       2,
 	} {
 		seven := expr.IntOf(expr.BigInt, 7)
 		if state, duckdb, _ := s.bothWays(sql, strings.Contains(sql, "ORDER BY") && !strings.Contains(sql, "LATERAL"), seven); state != duckdb {
@@ -167,6 +175,7 @@ func TestPlansServeOtherValues(t *testing.T) {
 	s.exec(shop)
 	for _, form := range []string{
 		"SELECT id, total > %[1]s, total + %[1]s FROM orders WHERE id = %[1]s", "SELECT total > %[1]s AS big, count(*) FROM orders WHERE customer = 1 GROUP BY 1",
+		"SELECT id FROM orders WHERE id < 9 AND (%[1]s = 2 OR id = %[1]s)", "SELECT id FROM orders WHERE id < 9 AND (%[1]s::INT IS NULL OR id = coalesce(%[1]s, id))",
 		"SELECT id FROM orders WHERE id = %s + 1", "SELECT id FROM orders WHERE id IN (%s, 9)", "SELECT id FROM orders WHERE id BETWEEN %s AND 8",
 	} {
 		for _, v := range []expr.Value{integerParam(2), integerParam(5), expr.DecimalOf(0, 35, 1), expr.DecimalOf(0, 40, 1), expr.TextOf("3"), expr.TextOf("3.5"), {}} {

@@ -16,12 +16,12 @@ var mirrored = map[string]string{"<": ">", "<=": ">=", ">": "<", ">=": "<=", "="
 const maxBranches = 32
 
 // longList is the length beyond which the values of IN are inlined, so that they are compiled to a set.
-const longList = 500
+const longList = 24
 
 // conditions splits a bound condition, which may be nil, and derives the bounds of each part.
 func (b *binder) conditions(n expr.Node) (all []*plan.Condition) {
 	for _, part := range expr.Conjuncts(n) {
-		c := &plan.Condition{Scalar: b.predicate(withoutEscape(part))}
+		c := &plan.Condition{Scalar: b.predicate(part)}
 		if b.Live == nil {
 			c.Bounds, c.Branches = b.bounds(c.Scalar)
 			b.addSemiJoin(c)
@@ -33,18 +33,29 @@ func (b *binder) conditions(n expr.Node) (all []*plan.Condition) {
 	return all
 }
 
-// withoutEscape removes the ESCAPE of a LIKE whose constant pattern does not use it, so that the
-// pattern's prefix becomes a bound.
-func withoutEscape(n expr.Node) expr.Node {
-	like, _ := n.(expr.Binary)
+// escapedPrefix returns the text with which all matches of a LIKE with ESCAPE start, if it is constant.
+func (b *binder) escapedPrefix(like expr.Binary) string {
 	call, _ := like.R.(expr.Call)
-	if like.Op != "LIKE" || call.Name != "like_escape" || len(call.Args) != 2 || !isSame(call.Args[1], expr.Literal{Value: expr.TextOf(`\`)}) {
-		return n
+	if like.Op != "LIKE" || call.Name != "like_escape" || len(call.Args) != 2 {
+		return ""
 	}
-	if pattern, err := expr.Constant(call.Args[0]); err == nil && !strings.Contains(pattern.String(), `\`) {
-		like.R = call.Args[0]
+	pattern, _ := b.constant(call.Args[0], false)
+	escape, _ := b.constant(call.Args[1], false)
+	if pattern.Kind() != expr.Text || escape.Kind() != expr.Text || len(escape.Str()) != 1 {
+		return ""
 	}
-	return like
+	var prefix []byte
+	for rest := pattern.Str(); rest != ""; rest = rest[1:] {
+		var escaped bool
+		rest, escaped = strings.CutPrefix(rest, escape.Str())
+		if rest == "" {
+			return "" // the pattern is invalid
+		} else if !escaped && (rest[0] == '%' || rest[0] == '_') {
+			break
+		}
+		prefix = append(prefix, rest[0])
+	}
+	return string(prefix)
 }
 
 func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.Bound) {
@@ -62,15 +73,32 @@ func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.B
 			all = nil
 		}
 	case expr.Binary:
-		if n.Op == "OR" {
-			return b.disjunction(n)
-		}
-		all = append(b.comparison(n.L, n.Op, n.R), b.comparison(n.R, mirrored[n.Op], n.L)...)
+		all, branches = b.binaryBounds(n)
+	case expr.Case:
+		all = b.boundsOfAll(b.chosen(n))
 	}
 	if l := s.Limit(); len(all) == 0 && l != nil {
 		all = []*plan.Bound{{Column: plan.Column(l.Column), Relation: plan.Constant, Limit: l}}
 	}
-	return all, nil
+	return all, branches
+}
+
+// boundsOfAll returns the bounds of a conjunction, which may be nil.
+func (b *binder) boundsOfAll(n expr.Node) (all []*plan.Bound) {
+	for _, c := range b.conditions(n) {
+		all = append(all, c.Bounds...)
+	}
+	return all
+}
+
+func (b *binder) binaryBounds(n expr.Binary) (all []*plan.Bound, branches [][]*plan.Bound) {
+	if n.Op == "OR" {
+		return b.disjunction(n)
+	}
+	if prefix := b.escapedPrefix(n); prefix != "" {
+		return b.bounds(b.predicate(expr.Call{Name: "starts_with", Args: []expr.Node{n.L, expr.Literal{Value: expr.TextOf(prefix)}}}))
+	}
+	return append(b.comparison(n.L, n.Op, n.R), b.comparison(n.R, mirrored[n.Op], n.L)...), nil
 }
 
 func (b *binder) test(n expr.Unary) []*plan.Bound {
@@ -90,7 +118,7 @@ func (b *binder) comparison(x expr.Node, op string, values ...expr.Node) []*plan
 		return nil
 	}
 	bound := b.boundOf(b.Fields[c].Type, op, values)
-	if bound == nil {
+	if bound == nil || bound.Reads.Has(c) {
 		return nil
 	}
 	bound.Column = c
@@ -112,9 +140,10 @@ func (b *binder) boundOf(t expr.Type, op string, values []expr.Node) *plan.Bound
 		if err != nil {
 			return nil
 		}
+		s = b.withoutDefault(s)
 		of := s.Type()
 		if t.Kind == expr.Date && isTimestamp(of) || isTimestamp(t) && of.Kind == expr.Date { // the cast may round down
-			s, of, bound.Strict = b.scalar(expr.Cast{X: n, Type: expr.Type{Kind: t.Kind}}), t, false
+			s, of, bound.Strict = b.scalar(expr.Cast{X: s.Node, Type: expr.Type{Kind: t.Kind}}), t, false
 		}
 		if op == "= ANY" && of.Elem != nil {
 			of = *of.Elem
@@ -141,13 +170,10 @@ func isTimestamp(t expr.Type) bool { return t.Kind == expr.Timestamp || t.Kind =
 // disjunction returns the bounds that hold in all operands of an OR, and those of each operand.
 func (b *binder) disjunction(n expr.Node) (common []*plan.Bound, branches [][]*plan.Bound) {
 	for _, operand := range disjuncts(nil, n) {
-		if l, ok := operand.(expr.Literal); ok && l.Value == expr.BoolOf(false) {
+		if slices.ContainsFunc(expr.Conjuncts(operand), b.neverHolds) {
 			continue
 		}
-		var branch []*plan.Bound
-		for _, c := range b.conditions(operand) {
-			branch = append(branch, c.Bounds...)
-		}
+		branch := b.boundsOfAll(operand)
 		if len(branch) == 0 {
 			return nil, nil
 		}

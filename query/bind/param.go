@@ -90,9 +90,11 @@ func (b *binder) slots(n expr.Node) expr.Node {
 	case expr.Cast:
 		return b.cast(x)
 	case expr.Unary:
-		if isNull, ok := b.isNullParam(x.X); ok && strings.HasSuffix(x.Op, "NULL") {
-			return expr.Literal{Value: expr.BoolOf(isNull == (x.Op == "IS NULL"))}
+		if strings.HasSuffix(x.Op, "NULL") {
+			return b.nullTest(x)
 		}
+	case expr.Case:
+		return b.caseSlots(x)
 	case expr.In:
 		x.X, x.List = b.compared(x.X, x.List...)
 		return x
@@ -122,18 +124,16 @@ func (b *binder) operand(p expr.Param) expr.Node {
 	return b.slot(p)
 }
 
-// isNullParam reports whether a parameter is NULL. n may cast it to its own kind.
-func (b *binder) isNullParam(n expr.Node) (isNull, ok bool) {
-	cast, isCast := n.(expr.Cast)
-	if isCast {
-		n = cast.X
+// nullTest decides IS [NOT] NULL for a parameter. A cast of it remains an input, because it can fail.
+func (b *binder) nullTest(x expr.Unary) expr.Node {
+	if p, ok := x.X.(expr.Param); ok {
+		return expr.Literal{Value: expr.BoolOf(b.valueOf(p).IsNull() == (x.Op == "IS NULL"))}
 	}
-	p, ok := n.(expr.Param)
-	if !ok {
-		return false, false
+	x.X = b.slots(x.X)
+	if _, isInput := plan.ColumnOf(x.X); isInput && b.isPresent(x.X) {
+		return expr.Literal{Value: expr.BoolOf(x.Op != "IS NULL")}
 	}
-	v := b.valueOf(p)
-	return v.IsNull(), !isCast || v.IsNull() || cast.Type.Equal(expr.Type{Kind: v.Kind()})
+	return x
 }
 
 func (b *binder) cast(x expr.Cast) expr.Node {
@@ -163,6 +163,8 @@ func (b *binder) binary(x expr.Binary) expr.Node {
 		x.L = b.slots(x.L)
 	case isParam && (strings.HasSuffix(x.Op, " ANY") || strings.HasSuffix(x.Op, " ALL")):
 		x.R = b.slots(x.R)
+	case x.Op == "OR":
+		return b.switchSlots(x)
 	case x.Op == "+" || x.Op == "-":
 		return b.hoist(expr.MapChildren(x, b.slots))
 	default:

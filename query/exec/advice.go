@@ -18,7 +18,7 @@ func IndexFor(where *predicate.Rows, order ...int) string {
 		if c.Place >= len(where.Table.Schema().Columns) {
 			continue
 		}
-		if c.Listed {
+		if c.Listed && len(c.Values) <= predicate.MaxLookups {
 			fixed = append(fixed, c.Place)
 		} else if c.Ranged {
 			ranged = append(ranged, c.Place)

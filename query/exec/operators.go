@@ -108,6 +108,7 @@ func (u unnest) run(x *run, emit func() error) error {
 type limit struct {
 	in operator
 	*plan.Limit
+	keepsOffset bool // a later operator skips those rows
 }
 
 func (l *limit) describe() (string, []operator) { return "limit", []operator{l.in} }
@@ -143,7 +144,7 @@ func (l *limit) run(x *run, emit func() error) error {
 	n := 0
 	return x.until(l.in, func() (bool, error) {
 		n++
-		if n <= skip {
+		if n <= skip && !l.keepsOffset {
 			return false, nil
 		}
 		return n == end, emit()

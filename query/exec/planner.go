@@ -138,7 +138,7 @@ func (p *planner) build(n *plan.Node, want need) (e estimate) {
 		p.evaluates(&e, op.Lists...)
 	case *plan.Limit:
 		e = p.build(n.Inputs[0], need{have: want.have, limit: op, exact: true})
-		e.op, e.rows = &limit{e.op, op}, min(e.rows, prefixRows)
+		e.op, e.rows = &limit{in: e.op, Limit: op}, min(e.rows, prefixRows)
 	case *plan.Distinct:
 		want.exact, want.order = false, nil
 		e = p.build(n.Inputs[0], want.on(plan.Set{}.With(op.Keys...)))

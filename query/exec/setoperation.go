@@ -30,6 +30,27 @@ func (p *planner) setOperation(n *plan.Node, op *plan.SetOperation, want need) e
 	return e
 }
 
+// firstOfEach plans a UNION ALL of which only the first rows in an order are needed. They are among
+// the first rows of its operands.
+func (p *planner) firstOfEach(n *plan.Node, order []plan.Order, want need) (e estimate, ok bool) {
+	op, ok := n.Op.(*plan.SetOperation)
+	if !ok || op.Kind != plan.Union || want.limit == nil {
+		return e, false
+	}
+	s := &setOperation{SetOperation: op}
+	for side, operand := range op.Operands {
+		own := slices.Clone(order)
+		for i, o := range own {
+			own[i].Column = operand[slices.Index(op.Columns, o.Column)]
+		}
+		in := p.sort(n.Inputs[side], &plan.Sort{Order: own}, want)
+		s.in[side], e.rows = &limit{in: in.op, Limit: want.limit, keepsOffset: true}, e.rows+min(in.rows, prefixRows)
+		e.include(&in, 1)
+	}
+	e.op = s
+	return e, true
+}
+
 func (s *setOperation) describe() (string, []operator) {
 	return []string{"union", "intersect", "except"}[s.Kind], s.in[:]
 }

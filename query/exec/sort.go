@@ -56,7 +56,10 @@ func (p *planner) sort(in *plan.Node, op *plan.Sort, want need) estimate {
 		s.limit = want.limit
 	}
 	want.order, want.exact = op.Order, false
-	e := p.build(in, want)
+	e, ok := p.firstOfEach(in, op.Order, need{have: want.have, limit: s.limit, exact: true})
+	if !ok {
+		e = p.build(in, want)
+	}
 	if !e.one && e.ordered < len(op.Order) {
 		s.columns = append(s.columns, in.Produces.Intersection(p.Used).Without(plan.Set{}.With(s.columns...)).Columns()...)
 		s.in, s.presorted, e.op = e.op, want.presorted(&e), s
