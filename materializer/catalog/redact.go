@@ -11,8 +11,8 @@ import (
 )
 
 // Redact removes the values of columns that the caller may not read from the error of a rejected
-// batch. These are the key of the row and any values that the evaluation of a CHECK quotes. It
-// includes Disclose.
+// batch. These are the key of the row and any values that the evaluation of a CHECK or a
+// generated column quotes. It includes Disclose.
 func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 	err = c.Disclose(caller, err)
 	refusal, ok := errors.AsType[*Refusal](err)
@@ -47,9 +47,7 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 		q.Conflict = nil
 		q.Message = strings.Replace(p.Message, "key "+row.FormatKey(s, b.Mutations[refusal.Mutation].Key), "the key", 1)
 	case problem.InvalidValue, problem.OutOfRange, problem.TypeMismatch:
-		if !slices.ContainsFunc(t.Checks, func(k Constraint) bool {
-			return k.NotNull == "" && r.RequireNamed(identity.Select, s, k.Columns(s)) != nil
-		}) {
+		if !t.evaluatesHidden(r) {
 			return err
 		}
 		q.Reason, q.Subject, q.Column = "", "", ""
@@ -59,6 +57,17 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 		return err
 	}
 	return &q
+}
+
+// evaluatesHidden reports whether a CHECK or a generated column reads a column that r does not show.
+func (t *Table) evaluatesHidden(r *ColumnRights) bool {
+	s := t.Schema()
+	return slices.ContainsFunc(t.Checks, func(k Constraint) bool {
+		return k.NotNull == "" && r.RequireNamed(identity.Select, s, k.Columns(s)) != nil
+	}) || slices.ContainsFunc(t.GeneratedColumns(), func(place int) bool {
+		p, err := compileGenerated(unlimited, s, place)
+		return err != nil || slices.ContainsFunc(p.Columns(), func(i int) bool { return !r.Has(identity.Select, &s.Columns[i]) })
+	})
 }
 
 // WithDetail adds the values that have violated a key to err, if the caller may read their whole table.
