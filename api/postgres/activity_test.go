@@ -53,3 +53,20 @@ func TestMissingIndexOfQuery(t *testing.T) {
 	mustExec(t, c, query)
 	returns(t, c, "SELECT access_path || ' ' || rows_read"+from, "index 1")
 }
+
+func TestActivityShowsTransactionsAndWaits(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	a, b, c := s.connect(t), s.connect(t), s.connect(t)
+	mustExec(t, a, "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+	mustExec(t, b, "BEGIN; DELETE FROM t")
+	waiting := c.PgConn().Exec(t.Context(), "DELETE FROM t WHERE id = 1")
+	const count = "SELECT count(*) FROM pg_stat_activity WHERE "
+	awaitValue(t, a, count+"wait_event_type = 'Lock'", "1")
+	returns(t, a, count+"state = 'idle in transaction' AND xact_start <= state_change", "1")
+	mustExec(t, b, "COMMIT")
+	if err := waiting.Close(); err != nil {
+		t.Fatal(err)
+	}
+	returns(t, a, count+"state = 'idle' AND xact_start IS NULL AND wait_event_type IS NULL", "2")
+}

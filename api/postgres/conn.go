@@ -199,7 +199,7 @@ func (c *conn) report() {
 func (c *conn) cancellable() context.Context {
 	ctx, cancel := context.WithCancelCause(c.life)
 	c.cancel.Store(&cancel)
-	return ctx
+	return c.session.ShowingWaits(ctx)
 }
 
 // interrupt cancels the running statement, and ends the connection unless fatal is nil. It is safe for

@@ -2,6 +2,7 @@ package lock
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,6 +17,19 @@ type waiterKey struct{}
 // WithWaiter returns a context whose waits for locks suspend w.
 func WithWaiter(ctx context.Context, w Waiter) context.Context {
 	return context.WithValue(ctx, waiterKey{}, w)
+}
+
+type counterKey struct{}
+
+// WithCounter returns a context that counts in n its waits that are suspended.
+func WithCounter(ctx context.Context, n *atomic.Int32) context.Context {
+	return context.WithValue(ctx, counterKey{}, n)
+}
+
+func count(ctx context.Context, change int32) {
+	if n, ok := ctx.Value(counterKey{}).(*atomic.Int32); ok {
+		n.Add(change)
+	}
 }
 
 // suspendAfter is longer than the usual time to grant a free lock.
@@ -35,11 +49,13 @@ func Waiting(ctx context.Context) (_ context.Context, done func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	resume := make(chan func(), 1)
 	timer := time.AfterFunc(suspendAfter, func() {
+		count(ctx, 1)
 		resume <- w.Suspend(func(cause error) { cancel(interruptedError{cause}) })
 	})
 	return ctx, func() {
 		if cancel(nil); !timer.Stop() {
 			(<-resume)()
+			count(ctx, -1)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -17,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -36,6 +38,8 @@ type backend struct {
 	started, asked int64             // microseconds
 	statement      []byte
 	active         atomic.Bool
+	answered       atomic.Int64 // microseconds
+	waits          atomic.Int32 // for locks
 }
 
 // visibleSettings is an immutable copy of a session's settings.
@@ -66,6 +70,11 @@ func (s *Session) Connect(caller identity.Caller, address string, interrupt func
 	s.backend.mu.Unlock()
 	s.block.cancel = func() { interrupt(nil) }
 	s.copySettings()
+}
+
+// ShowingWaits returns a context whose waits for locks appear in pg_stat_activity.
+func (b *backend) ShowingWaits(ctx context.Context) context.Context {
+	return lock.WithCounter(ctx, &b.waits)
 }
 
 // ProcessID returns the result of pg_backend_pid.
@@ -147,7 +156,7 @@ func (m *Manager) ActivityRows(c *call.Call) []map[string]string {
 		s, _ := found.(*Session)
 		s.backend.mu.Lock()
 		if s.interrupt != nil && controls(c, s) {
-			rows[s.pid] = s.row(s.Status())
+			rows[s.pid] = s.row(s.Status(), s.block.began.Load())
 		}
 		s.backend.mu.Unlock()
 	}
@@ -161,6 +170,7 @@ func (m *Manager) ActivityRows(c *call.Call) []map[string]string {
 			}
 		}
 		row["state"], row["query"], row["query_start"] = "active", r.Text(), started
+		row["xact_start"], row["state_change"] = cmp.Or(row["xact_start"], started), started
 		row["query_id"] = strconv.FormatInt(int64(r.Piece.ShapeID()), 10)
 	}
 	return slices.Collect(maps.Values(rows))
@@ -175,15 +185,20 @@ func activityRow(pid uint32, user, application, started string) map[string]strin
 }
 
 // row describes a backend that is locked.
-func (b *backend) row(status Status) map[string]string {
+func (b *backend) row(status Status, began int64) map[string]string {
 	row := activityRow(b.pid, b.caller.Name, b.visible.Load().ApplicationName, expr.IntOf(expr.TimestampTZ, b.started).String())
 	row["query"] = strings.ToValidUTF8(string(b.statement), "")
 	row["state"] = [...]string{Idle: "idle", InTransaction: "idle in transaction", Failed: "idle in transaction (aborted)"}[status]
 	if b.active.Load() {
 		row["state"] = "active"
 	}
-	if b.asked != 0 {
-		row["query_start"] = expr.IntOf(expr.TimestampTZ, b.asked).String()
+	for column, micros := range map[string]int64{"query_start": b.asked, "xact_start": began, "state_change": max(b.started, b.asked, b.answered.Load())} {
+		if micros != 0 {
+			row[column] = expr.IntOf(expr.TimestampTZ, micros).String()
+		}
+	}
+	if b.waits.Load() > 0 {
+		row["wait_event_type"] = "Lock"
 	}
 	if host, port, err := net.SplitHostPort(b.address); err == nil {
 		row["client_addr"], row["client_port"] = host, port

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"unsafe"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -30,6 +31,7 @@ type Block struct {
 
 	user       string
 	now        int64
+	began      atomic.Int64 // now during a transaction, else 0; other sessions read it
 	savepoints []savepoint
 	snapshot   *call.Snapshot
 }
@@ -152,6 +154,7 @@ func (b *Block) Begin(ctx context.Context, c *call.Call, modes setting.Modes) er
 	}
 	if err == nil {
 		b.tx, b.user, b.now = tx, c.Caller.Name, c.Now
+		b.began.Store(c.Now)
 		b.local.Settings.Begin(modes)
 	}
 	return err
@@ -294,6 +297,7 @@ func (b *Block) abort(ctx context.Context, cause error) {
 		b.local.DropAtCommit, b.snapshot = nil, nil
 	}
 	b.tx, b.savepoints, b.failed = nil, nil, cause
+	b.began.Store(0)
 }
 
 // End rolls back whatever is not committed.

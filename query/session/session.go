@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/setting"
@@ -98,6 +99,7 @@ func (s *Session) Do(ctx context.Context, request func(*Block) error) error {
 		s.block.fail(ctx)
 	}
 	s.Publish()
+	s.answered.Store(clock.Micros(s.manager.Clock))
 	s.watchAdvisory(ctx)
 	if n, limit := s.requests, setting.Within(s.block.local.Settings.IdleTransaction, s.manager.IdleTransaction); s.block.tx != nil && limit > 0 {
 		s.idle = time.AfterFunc(limit, func() { s.expire(context.WithoutCancel(ctx), n, limit) })
