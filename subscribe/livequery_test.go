@@ -1,6 +1,7 @@
 package subscribe
 
 import (
+	"encoding/hex"
 	"fmt"
 	"strings"
 	"testing"
@@ -33,7 +34,7 @@ func TestCompiledQueries(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		out := fmt.Sprintf("%x", q.fingerprint[:6])
+		out := hex.EncodeToString(q.fingerprint[:6])
 		for _, o := range q.outputs {
 			out += fmt.Sprintf(", %s %s", o.name, o.typ)
 		}

@@ -29,8 +29,6 @@ func (p *planner) group(in *relation, op *plan.Group) *relation {
 // dataflow.Group lack the scales of the numbers in JSONB.
 func (p *planner) hasScales(key string) bool { return p.exact && p.typeOf(ref(key)).HoldsJSONB() }
 
-var additive = map[plan.Function]string{plan.Count: "count", plan.Sum: "sum", plan.Average: "avg"}
-
 // aggregate translates an aggregate, and returns r with a column for its argument.
 func (p *planner) aggregate(r *relation, of *plan.Aggregate) (*relation, dataflow.Aggregate) {
 	a := dataflow.Aggregate{Func: "first"}
@@ -42,8 +40,10 @@ func (p *planner) aggregate(r *relation, of *plan.Aggregate) (*relation, dataflo
 	switch f := of.Function; {
 	case len(of.Order) > 0:
 		refuse("it uses %s with ORDER BY", of.Name)
-	case additive[f] != "":
-		a.Func, a.Distinct = additive[f], of.Distinct
+	case f == plan.Count || f == plan.Average:
+		a.Func, a.Distinct = of.Name, of.Distinct
+	case f == plan.Sum: // also count_if
+		a.Func, a.Distinct = "sum", of.Distinct
 	case f == plan.Min || f == plan.Max:
 		a.Order = p.order(r, []plan.Order{{Column: of.Args[len(of.Args)-1], Desc: f == plan.Max}})
 	case f != plan.First || of.KeepsNulls:

@@ -166,8 +166,8 @@ func clearPositions(v reflect.Value) {
 		if v.Type() == reflect.TypeFor[expr.Enum]() {
 			v.FieldByName("Position").SetZero()
 		}
-		for i := range v.NumField() {
-			clearPositions(v.Field(i))
+		for _, field := range v.Fields() {
+			clearPositions(field)
 		}
 	}
 }
