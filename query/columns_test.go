@@ -271,9 +271,13 @@ func TestWritesKeepHiddenColumnsApart(t *testing.T) {
 func TestGeneratedColumnQuotesNoHiddenValue(t *testing.T) {
 	t.Parallel()
 	s := openStack(t)
-	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, n INT, secret TEXT, g INT GENERATED ALWAYS AS (CASE WHEN n = 5 THEN secret::INT END) STORED);
-		INSERT INTO t (id, n, secret) VALUES (1, 1, 'hidden'); CREATE USER ann; GRANT SELECT (n), UPDATE (n) ON t TO ann`)
-	if _, err := s.run("EXECUTE AS USER 'ann' (UPDATE t SET n = 5)"); err == nil || !strings.Contains(err.Error(), "cannot be evaluated for the row") {
-		t.Errorf("got %v, want an error without the value", err)
+	s.exec(`CREATE SCHEMA app; CREATE USER ann;
+		CREATE TABLE app.t (id INT PRIMARY KEY, n INT, secret TEXT, g INT GENERATED ALWAYS AS (CASE WHEN n = 5 THEN secret::INT END) STORED);
+		INSERT INTO app.t (id, n, secret) VALUES (1, 1, 'hidden'); GRANT SELECT (id, n), UPDATE (id, n) ON app.t TO ann`)
+	for _, set := range []string{"n = 5", "n = (SELECT 5)", "n = 5, id = 2"} {
+		_, err := s.run("EXECUTE AS USER 'ann' (UPDATE app.t SET " + set + ")")
+		if err == nil || !strings.Contains(err.Error(), "cannot be evaluated for the row") {
+			t.Errorf("%s: got %v, want an error without the value", set, err)
+		}
 	}
 }

@@ -46,16 +46,30 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 		}
 		q.Conflict = nil
 		q.Message = strings.Replace(p.Message, "key "+row.FormatKey(s, b.Mutations[refusal.Mutation].Key), "the key", 1)
-	case problem.InvalidValue, problem.OutOfRange, problem.TypeMismatch:
-		if !t.evaluatesHidden(r) {
-			return err
-		}
-		q.Reason, q.Subject, q.Column = "", "", ""
-		q.Message = "a value or a constraint of " + t.QualifiedName() + " cannot be evaluated for the row"
-		q.Hint = "the details are shown to users who may read all columns of its constraints"
+		return &q
 	default:
+		return t.redactValues(r, err)
+	}
+}
+
+// RedactDraft is Redact for the error of drafting a row that has stored values.
+func (c *Catalog) RedactDraft(caller identity.Caller, t *Table, err error) error {
+	r := c.ColumnRights(caller, t)
+	if r == nil && c.Require(caller, identity.Select, t) != nil {
+		r = c.columnRights(caller, t, nil)
+	}
+	return t.redactValues(r, err)
+}
+
+func (t *Table) redactValues(r *ColumnRights, err error) error {
+	p := problem.As(err)
+	if p == nil || p.Code != problem.InvalidValue && p.Code != problem.OutOfRange && p.Code != problem.TypeMismatch || !t.evaluatesHidden(r) {
 		return err
 	}
+	q := *p
+	q.Reason, q.Subject, q.Column = "", "", ""
+	q.Message = "a value or a constraint of " + t.QualifiedName() + " cannot be evaluated for the row"
+	q.Hint = "the details are shown to users who may read all columns of its constraints"
 	return &q
 }
 

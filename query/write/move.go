@@ -108,7 +108,11 @@ func (s *searcher) moved(old catalog.Mutation, key, values []expr.Value) (catalo
 	if err := s.checkOwner(s.table, m.row[m.schema.Key[0]]); err != nil {
 		return old, err
 	}
-	return m.draft(old)
+	next, err := m.draft(old)
+	if err != nil {
+		err = s.Catalog(s.Materializer).RedactDraft(s.Caller, s.table, err)
+	}
+	return next, err
 }
 
 // draft returns the mutation that writes the row. If the row gets another key it adds old to left.
