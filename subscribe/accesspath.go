@@ -25,19 +25,24 @@ func (q *liveQuery) search(v *materializer.View) *exec.Search {
 	return s
 }
 
+func (q *liveQuery) pathChoice(v *materializer.View, s *exec.Search) *pathChoice {
+	planned, _ := s.Paths(nil)
+	return &pathChoice{view: v, rows: s.Rows(), planned: planned, policy: expr.Conjuncts(q.bound.policy)}
+}
+
 // rowsPaths returns the paths to the initial rows of q. It keeps the events of a stream in the order
 // of their versions.
 func (q *liveQuery) rowsPaths(v *materializer.View) []*access.Path {
-	var order []access.Order
-	if q.table.Kind == catalog.Events {
-		order = keyOrder(q.table)
-	}
 	s := q.search(v)
+	if q.table.Kind != catalog.Events {
+		return q.pathChoice(v, s).cheapest()
+	}
+	order := keyOrder(q.table)
 	paths, ordered := s.Paths(order)
 	if ordered == len(order) || len(paths) == 1 && paths[0].Index == nil {
 		return paths
 	}
-	return []*access.Path{access.Through(nil, predicate.Filtered(s.Table, s.Filter, s.User), nil)}
+	return []*access.Path{access.Through(nil, s.Rows(), nil)}
 }
 
 func keyOrder(t *catalog.Table) (order []access.Order) {
@@ -54,20 +59,22 @@ type resultScan struct {
 	extreme int            // the only aggregate for which it reads, or -1
 }
 
-// resultScans returns a scan for each of q.extremes if keys or indexes have all their orders.
-// Otherwise it returns one scan, whose order is a prefix of q.order.
-func (r *Registry) resultScans(v *materializer.View, q *liveQuery) (scans []resultScan) {
-	s := q.search(v)
+// orderedScans returns a scan for each of q.extremes if keys or indexes have all their orders.
+// Otherwise it returns one scan, whose order is a prefix of q.order, or none.
+func (r *Registry) orderedScans(v *materializer.View, q *liveQuery, s *exec.Search) (scans []resultScan) {
 	for i := range q.extremes {
 		order := q.extremes[i : i+1]
-		if paths, ordered := s.Paths(order); ordered > 0 {
+		if paths, ordered := s.OrderedPaths(order); ordered > 0 {
 			scans = append(scans, resultScan{r.newTableScan(v, paths...), order, i})
 		}
 	}
 	if scans != nil && len(scans) == len(q.extremes) {
 		return scans
 	}
-	paths, ordered := s.Paths(q.order)
+	paths, ordered := s.OrderedPaths(q.order)
+	if ordered == 0 {
+		return nil
+	}
 	return []resultScan{{r.newTableScan(v, paths...), q.order[:ordered], -1}}
 }
 

@@ -20,7 +20,7 @@ type difference struct {
 	parts []differencePart // still to be read
 }
 
-// differencePart is the scan of one access path.
+// differencePart is one scan of a difference.
 type differencePart struct {
 	scan          *tableScan
 	left, entered bool // look for rows that only the first, or only the second, query matches
@@ -30,18 +30,18 @@ type differencePart struct {
 // allOfNow is set, it also looks for entered rows among those that both queries match.
 func (r *Registry) newDifference(v *materializer.View, t *catalog.Table, before, now *liveQuery, allOfNow bool) *difference {
 	d := new(difference)
-	add := func(p *access.Path, left, entered bool) {
+	add := func(p []*access.Path, left, entered bool) {
 		if p != nil {
-			d.parts = append(d.parts, differencePart{r.newTableScan(v, p), left, entered})
+			d.parts = append(d.parts, differencePart{r.newTableScan(v, p...), left, entered})
 		}
 	}
 	shown, shows := expr.Conjuncts(before.bound.policy), expr.Conjuncts(now.bound.policy)
-	left, entered := pathTo(t, before, without(shown, shows)), pathTo(t, now, without(shows, shown))
+	left, entered := pathsTo(v, t, before, without(shown, shows)), pathsTo(v, t, now, without(shows, shown))
 	if allOfNow {
-		entered = pathTo(t, now, shows)
+		entered = pathsTo(v, t, now, shows)
 	}
-	for _, p := range []*access.Path{left, entered} {
-		if p != nil && !p.Limited() {
+	for _, p := range [][]*access.Path{left, entered} {
+		if !access.AreLimited(p) {
 			add(p, true, true)
 			return d
 		}
@@ -51,9 +51,9 @@ func (r *Registry) newDifference(v *materializer.View, t *catalog.Table, before,
 	return d
 }
 
-// pathTo returns the access path to the rows of q that also satisfy conditions, or nil if there are
+// pathsTo returns the access paths to the rows of q that also satisfy conditions, or nil if there are
 // no such rows.
-func pathTo(t *catalog.Table, q *liveQuery, conditions []expr.Node) *access.Path {
+func pathsTo(v *materializer.View, t *catalog.Table, q *liveQuery, conditions []expr.Node) []*access.Path {
 	where := q.bound.Where
 	for _, n := range conditions {
 		switch {
@@ -65,7 +65,9 @@ func pathTo(t *catalog.Table, q *liveQuery, conditions []expr.Node) *access.Path
 			where = expr.Binary{Op: "AND", L: n, R: where}
 		}
 	}
-	return access.To(predicate.Of(t, where, q.bound.owner), nil)
+	rows := predicate.Of(t, where, q.bound.owner)
+	choice := pathChoice{view: v, rows: rows, planned: []*access.Path{access.To(rows, nil)}, policy: conditions}
+	return choice.cheapest()
 }
 
 // without returns conditions that are true wherever shown is true and hidden is not. If the two

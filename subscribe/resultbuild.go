@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math/bits"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
@@ -20,6 +22,9 @@ type resultBuild struct {
 	changed *log.Tail         // changes before the view; nil: none, or all were read
 	old     map[string][]byte // rows at the earlier position, by identityOf; nil: no match
 	bytes   int               // size of old
+
+	choice  *pathChoice // the alternatives to ordered scans; nil: the scans are final
+	skipped int         // rows of the scans that did not match
 }
 
 // startBuild starts building the current result.
@@ -37,10 +42,38 @@ func (r *liveResult) startBuild() error {
 	if r.query, err = r.query.recompile(table); err != nil {
 		return err
 	}
-	r.build.scans = r.registry.resultScans(view, r.query)
-	r.output.Reset(r.query.plan, r.reserve)
+	b, s := r.build, r.query.search(view)
+	b.scans, b.choice = r.registry.orderedScans(view, r.query, s), r.query.pathChoice(view, s)
+	if b.scans == nil {
+		r.scanUnordered(b.choice.cheapest())
+	} else {
+		r.output.Reset(r.query.plan, r.reserve)
+	}
 	r.started = true
 	return nil
+}
+
+// scanUnordered makes the build start over with all rows of some paths.
+func (r *liveResult) scanUnordered(paths []*access.Path) {
+	b := r.build
+	b.scans, b.choice = []resultScan{{r.registry.newTableScan(b.view, paths...), nil, -1}}, nil
+	r.output.Reset(r.query.plan, r.reserve)
+}
+
+// skipRow counts a row that does not match, and reports whether its scan continues. Ordered scans are
+// replaced once they have skipped more rows than other paths have. That is checked at powers of two.
+func (r *liveResult) skipRow() bool {
+	const minSkipped = 16
+	b := r.build
+	b.skipped++
+	if b.choice == nil || b.skipped < minSkipped || b.skipped > maxCounted || bits.OnesCount(uint(b.skipped)) > 1 {
+		return true
+	}
+	paths, _, ok := b.choice.within(b.skipped)
+	if ok {
+		r.scanUnordered(paths)
+	}
+	return !ok
 }
 
 // startBuildAt starts building the result at from. If the log no longer contains that position, it
@@ -79,9 +112,11 @@ func (r *liveResult) continueBuild(ctx context.Context) ([]result.Change, error)
 			return nil, err
 		}
 	}
-	for ; len(b.scans) > 0; b.scans = b.scans[1:] {
-		if _, err := b.scans[0].each(ctx, r.addRow); err != nil {
+	for len(b.scans) > 0 {
+		if done, err := b.scans[0].each(ctx, r.addRow); err != nil {
 			return nil, err
+		} else if done {
+			b.scans = b.scans[1:]
 		}
 	}
 	for id, raw := range b.old {
@@ -157,7 +192,7 @@ func (r *liveResult) addRow(p log.PartitionID, row materializer.KeyedRow) (bool,
 	}
 	ok, err := r.query.match(row.Row)
 	if !ok || err != nil {
-		return true, err
+		return err == nil && r.skipRow(), err
 	}
 	if s.extreme >= 0 {
 		return true, r.addExtreme(s, row)

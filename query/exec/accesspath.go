@@ -46,6 +46,11 @@ func (n need) below(op *plan.Project) need {
 
 // scan chooses how to read a table. The bounds of want are available, and are on its columns.
 func (p *planner) scan(op *plan.Scan, want need) estimate {
+	if slices.Contains(p.env.byGuard, op) {
+		s := p.newScan(op)
+		s.whole = errRows
+		return estimate{op: s, rows: prefixRows, cost: prefixRows, path: indexPath}
+	}
 	plain := slices.DeleteFunc(slices.Clone(want.bounds), func(b *plan.Bound) bool {
 		var e estimate
 		p.evaluates(&e, b.Values...)
@@ -109,7 +114,7 @@ func (p *planner) through(op *plan.Scan, want need, bounds []*plan.Bound) (e est
 	if len(r.order) == 0 && len(want.order) > 0 {
 		s.limit = nil
 	}
-	e.cost = e.rows
+	e.cost, s.wide = e.rows, e.rows >= rangeRows || len(p.Scans) == 1 && r.sample.Keys == nil
 	if r.sample.Keys != nil {
 		e.path = keyPath
 	} else if r.index != nil {

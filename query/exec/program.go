@@ -6,11 +6,14 @@ package exec
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/predicate"
@@ -21,6 +24,8 @@ type Guard interface {
 	Evaluate(expr.Row) (visible bool, _ error)
 	// Filter returns conditions that all visible rows satisfy.
 	Filter() expr.Filter
+	// Paths returns paths to all visible rows that do not follow from Filter, or nil. They are shared.
+	Paths(t *catalog.Table, user string) []*access.Path
 }
 
 // Env is the context of one execution.
@@ -38,7 +43,9 @@ type Env struct {
 	SmallTable int // the number of rows up to which a table needs no index
 	Room       int // the bytes that the result may take
 
-	refuted []int // the indexes of the premises that do not hold
+	refuted []int        // the indexes of the premises that do not hold
+	byGuard []*plan.Scan // these take the paths of a guard
+	hidden  int          // the rows that guards have rejected in wide scans
 }
 
 // candidates returns the rows of a scan that its guards leave.
@@ -122,6 +129,9 @@ func (p *Program) tree(e *Env) *tree {
 		if len(e.Guards[s]) == 0 {
 			continue
 		}
+		if slices.Contains(e.byGuard, s) {
+			shape = append(shape, 'g', byte(i))
+		}
 		columns := e.candidates(s).Columns()
 		shape = append(shape, byte(i), byte(len(columns)))
 		for _, c := range columns {
@@ -168,6 +178,19 @@ func (p *Program) Run(ctx context.Context, e Env) (Result, error) {
 
 // Attempt is like Run, but ignores the fallbacks of earlier executions.
 func (p *Program) Attempt(ctx context.Context, e Env) (Result, error) {
+	for read := 0; ; {
+		r, err := p.execute(ctx, e)
+		r.Read += read
+		replan, ok := errors.AsType[replanError](err)
+		if !ok {
+			return r, err
+		}
+		read, e.byGuard = r.Read, append(e.byGuard, replan.scan)
+		r.Release()
+	}
+}
+
+func (p *Program) execute(ctx context.Context, e Env) (Result, error) {
 	x, err := p.start(ctx, e)
 	defer p.finish(x)
 	if err == nil {

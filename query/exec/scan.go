@@ -23,6 +23,7 @@ type scan struct {
 	whole    *Fallback   // if not nil, there are no routes, and this is the error for a large table
 	limit    *plan.Limit // tells how far to read ahead; may be nil
 	covering bool
+	wide     bool // the paths of a guard may be shorter than its route
 	alone    bool // it is the only read of the execution, and reads one key
 }
 
@@ -183,7 +184,7 @@ func (s *scan) admit(x *run, row *access.Row) (bool, error) {
 		if visible, err := g.Evaluate(&x.current); err != nil {
 			return false, errExpression
 		} else if !visible {
-			return false, nil
+			return false, s.countHidden(x)
 		}
 	}
 	return true, nil
@@ -205,21 +206,18 @@ func (s *scan) set(x *run, row *access.Row) {
 	}
 }
 
-// load returns the visible rows of a small table, which it reads once in an execution.
+// load returns the visible rows of a small table or on a guard's paths. It reads them once in an execution.
 func (s *scan) load(x *run) ([]access.Row, error) {
 	rows, ok := x.tables[s]
 	if ok {
 		return rows, nil
 	}
-	if x.SmallTable == 0 || s.Table.ID < catalog.FirstUserTable {
-		return nil, s.whole
-	}
-	v, err := x.view()
+	source, most, err := s.source(x)
 	if err != nil {
 		return nil, err
 	}
-	last := x.result.Read + x.SmallTable
-	for row, err := range x.Changes.Rows(access.Through(nil, predicate.Filtered(s.Table, nil, ""), nil), v, true) {
+	last := x.result.Read + most
+	for row, err := range source {
 		if err == nil && x.result.Read == last {
 			err = s.whole
 		}
@@ -237,4 +235,23 @@ func (s *scan) load(x *run) ([]access.Row, error) {
 	}
 	x.tables[s] = rows
 	return rows, nil
+}
+
+// source returns the rows that load reads, and the number at which it gives up.
+func (s *scan) source(x *run) (_ access.Rows, most int, _ error) {
+	paths, err := s.guardPaths(x, maxRows)
+	if paths == nil && (x.SmallTable == 0 || s.Table.ID < catalog.FirstUserTable) {
+		err = s.whole
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	v, err := x.view()
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case paths != nil:
+		return x.Changes.RowsOnAny(paths, v), maxRows, nil
+	}
+	return x.Changes.Rows(access.Through(nil, predicate.Filtered(s.Table, nil, ""), nil), v, true), x.SmallTable, nil
 }

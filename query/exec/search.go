@@ -53,9 +53,36 @@ func (s *Search) Paths(order []access.Order) (paths []*access.Path, ordered int)
 		}
 	}
 	var r route
-	ordered = r.choose(&plan.Scan{Table: s.Table, Columns: []plan.Column{0}}, predicate.Filtered(s.Table, s.Filter, s.User), want)
+	ordered = r.choose(&plan.Scan{Table: s.Table, Columns: []plan.Column{0}}, s.Rows(), want)
 	return []*access.Path{r.sample}, ordered
 }
+
+// OrderedPaths is like Paths, but prefers a path that has a prefix of the order to a narrower one.
+func (s *Search) OrderedPaths(order []access.Order) (paths []*access.Path, ordered int) {
+	paths, ordered = s.Paths(order)
+	if ordered > 0 || len(order) == 0 {
+		return paths, ordered
+	}
+	rows, columns, mostFixed := s.Rows(), s.Table.Schema().Columns, 0
+	for _, ix := range append([]*catalog.Index{nil}, rows.Indexes()...) {
+		for i, o := range order {
+			if o.Place >= len(columns) || !isOrderedByKey(columns[o.Place].Type) {
+				break
+			}
+			path := access.Through(ix, rows, order[:i+1])
+			if path == nil || !path.Ordered {
+				break
+			}
+			if fixed, _, _ := path.Shape(); fixed > mostFixed || fixed == mostFixed && i >= ordered {
+				paths, ordered, mostFixed = []*access.Path{path}, i+1, fixed
+			}
+		}
+	}
+	return paths, ordered
+}
+
+// Rows returns the rows that Filter leaves.
+func (s *Search) Rows() *predicate.Rows { return predicate.Filtered(s.Table, s.Filter, s.User) }
 
 // planned is Paths with the bounds of s.Plan. Its error is a *Fallback.
 func (s *Search) planned(want need) (paths []*access.Path, ordered int, _ error) {
@@ -95,3 +122,5 @@ type filterGuard expr.Filter
 func (g filterGuard) Filter() expr.Filter { return expr.Filter(g) }
 
 func (g filterGuard) Evaluate(row expr.Row) (bool, error) { return g.Filter().Match(row) }
+
+func (filterGuard) Paths(*catalog.Table, string) []*access.Path { return nil }

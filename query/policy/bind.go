@@ -89,6 +89,7 @@ func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log
 	}
 	out.Limited, out.Sets, out.values = true, b.sets, b.values
 	out.Using, out.Check = all(using), all(check)
+	out.paths = &boundPaths{catalog: b.catalog, user: caller.Name}
 	if out.using, err = expr.CompileWhere(out.Using, t.Fields()); err != nil {
 		return nil, err
 	}

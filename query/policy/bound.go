@@ -24,7 +24,8 @@ type Bound struct {
 	using, check expr.Filter // compiled for the table's newest schema
 	values       int         // in Using and Check, from Sets
 	version      uint64      // of the catalog
-	needsValues  bool        // see errNeedsValues
+	paths        *boundPaths
+	needsValues  bool // see errNeedsValues
 }
 
 // Set is what the subquery of a policy has read: the values that Columns have in the rows of Table

@@ -11,8 +11,7 @@ import (
 	"kalamlog.dev/kalam/query/predicate"
 )
 
-// maxEager is the number of rows that a subquery reads before it tries to avoid the rest. A longer
-// list of values would not lead to an index.
+// maxEager is the number of rows that a subquery reads before it tries to avoid the rest.
 const maxEager = predicate.MaxKeys
 
 // errNeedsValues reports that a subquery would make a lookup for each of many rows, and would repeat
@@ -80,6 +79,9 @@ func (q *subquery) plan() (err error) {
 	}
 	q.partial = predicate.Repeated(q.of, q.where)
 	q.path = access.To(predicate.Filtered(q.of, q.filter, "").Extend(q.partial), nil)
+	if q.path.Keys == nil && contains(q.where, isProbe) && !hasLookup(q.where) {
+		q.path = access.To(predicate.Of(q.of, all(withLists(q.where)), "").Extend(q.partial), nil)
+	}
 	return nil
 }
 

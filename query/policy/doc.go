@@ -13,7 +13,8 @@
 //   - A list of constants, which can also lead to the rows through an index.
 //   - A lookup, if the subquery would read more than maxEager rows and a key or an index leads from
 //     the checked row to the rows of the subquery. Nothing is read in advance.
-//   - A ValueSet, if the result was read and has more than maxListed values.
+//   - A ValueSet, if the result was read and has more than maxListed values. For live queries,
+//     each of which compiles the condition, the limit is maxEager.
 //
 // DuckDB cannot call a lookup, and a live query must compare results from different moments and
 // nodes. Both therefore use Complete, which makes no lookups.

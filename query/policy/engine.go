@@ -27,6 +27,7 @@ type Engine struct {
 	owner *identity.Caller
 
 	complete    bool      // see Complete
+	live        bool      // set by Among
 	among       []expr.In // see Among
 	amongDigest string
 }
@@ -39,6 +40,7 @@ type shared struct {
 	retries  *retry.Queues // of Write
 	writes   inFlight
 	results  sharedResults
+	turns    sync.Map // see awaitTurn
 	rowsRead atomic.Int64
 	answers  atomic.Int64 // that lookups have cached
 
@@ -63,6 +65,7 @@ type boundKey struct {
 	schemas    string
 	owner      string // of the view through which the table is read
 	complete   bool
+	live       bool
 	among      string
 }
 
@@ -91,7 +94,7 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 		return Bound{}, nil
 	}
 	key := boundKey{table: t.ID, access: a, name: caller.Name, role: caller.Login.Role, foreign: caller.Login.Foreign, claims: caller.Login.Claims}
-	key.complete, key.among = e.complete, e.amongDigest
+	key.complete, key.live, key.among = e.complete, e.live, e.amongDigest
 	if e.owner != nil {
 		key.owner = e.owner.Name
 	}
@@ -100,6 +103,13 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 	}
 	if e.changes != nil {
 		return e.inTransaction(ctx, caller, t, key)
+	}
+	if e.live {
+		release, err := e.awaitTurn(ctx, key)
+		if err != nil {
+			return Bound{}, err
+		}
+		defer release()
 	}
 	old := e.remembered(c.Version(), key)
 	if old != nil && e.Current(old) {
@@ -111,7 +121,7 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 		return Bound{}, err
 	}
 	e.remember(c.Version(), key, b)
-	if e.complete && e.among == nil && b.values <= maxEager { // a short list is better than a lookup
+	if e.complete && !e.live && b.values <= maxEager { // a short list is better than a lookup
 		key.complete = false
 		e.remember(c.Version(), key, b)
 	}

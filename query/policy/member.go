@@ -59,7 +59,7 @@ func (b *binding) member(t *catalog.Table, m membership, values []expr.Node, str
 	switch {
 	case q.lookup != nil:
 		return expr.Probe{Set: q.lookup, Args: q.values}, nil
-	case q.found.size > maxListed && q.probes:
+	case q.probes && (q.found.size > maxListed || b.live && q.found.size > maxEager):
 		return q.probe(), nil
 	case q.scalar:
 		return q.value()

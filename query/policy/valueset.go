@@ -106,6 +106,25 @@ func Except(a, b expr.Node) expr.Node {
 			lists[i] = append(lists[i], expr.Literal{Value: v})
 		}
 	}
+	return inLists(args, lists)
+}
+
+// lists returns a condition that is true wherever args are in s.
+func (s *ValueSet) lists(args []expr.Node) expr.Node {
+	lists := make([][]expr.Node, len(args))
+	for tuple, err := range s.Tuples() {
+		if err != nil {
+			return truth(true)
+		}
+		for i, v := range tuple {
+			lists[i] = append(lists[i], expr.Literal{Value: v})
+		}
+	}
+	return inLists(args, lists)
+}
+
+// inLists returns the condition that each of args is in its list.
+func inLists(args []expr.Node, lists [][]expr.Node) expr.Node {
 	if len(lists[0]) == 0 {
 		return truth(false)
 	}
