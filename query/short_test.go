@@ -80,6 +80,9 @@ func TestRowsRead(t *testing.T) {
 		"SELECT id FROM orders WHERE CASE WHEN $1 IS NULL THEN true ELSE id = $1 END":                                                                                              1,
 		"SELECT id FROM orders WHERE upper(note) LIKE 'NOTE/2' || '99%' ESCAPE '/'":                                                                                                11,
 		"SELECT id FROM orders UNION ALL SELECT id FROM customers UNION ALL SELECT 1 ORDER BY id LIMIT 2 OFFSET 3":                                                                 10,
+		"SELECT id FROM orders WHERE id = coalesce(nullif($1, 0), id)":                                                                                                             1,
+		"SELECT id FROM orders WHERE id = CASE WHEN $1 IS NULL THEN id ELSE $1 END":                                                                                                1,
+		"SELECT id FROM orders WHERE nullif($1, 0) IS NULL OR id = $1":                                                                                                             1,
 		"SELECT * FROM named WHERE id = $1":                                                                                                                                        2,
 		"SELECT * FROM spent WHERE customer = $1":                                                                                                                                  10,
 		"SELECT id FROM regions WHERE name = 'r2'":                                                                                                                                 5,
@@ -176,6 +179,7 @@ func TestPlansServeOtherValues(t *testing.T) {
 	for _, form := range []string{
 		"SELECT id, total > %[1]s, total + %[1]s FROM orders WHERE id = %[1]s", "SELECT total > %[1]s AS big, count(*) FROM orders WHERE customer = 1 GROUP BY 1",
 		"SELECT id FROM orders WHERE id < 9 AND (%[1]s = 2 OR id = %[1]s)", "SELECT id FROM orders WHERE id < 9 AND (%[1]s::INT IS NULL OR id = coalesce(%[1]s, id))",
+		"SELECT id FROM orders WHERE id < 9 AND id = coalesce(nullif(%s::INT, 2), id)",
 		"SELECT id FROM orders WHERE id = %s + 1", "SELECT id FROM orders WHERE id IN (%s, 9)", "SELECT id FROM orders WHERE id BETWEEN %s AND 8",
 	} {
 		for _, v := range []expr.Value{integerParam(2), integerParam(5), expr.DecimalOf(0, 35, 1), expr.DecimalOf(0, 40, 1), expr.TextOf("3"), expr.TextOf("3.5"), {}} {

@@ -140,7 +140,7 @@ func (b *binder) boundOf(t expr.Type, op string, values []expr.Node) *plan.Bound
 		if err != nil {
 			return nil
 		}
-		s = b.withoutDefault(s)
+		s = b.selected(s)
 		of := s.Type()
 		if t.Kind == expr.Date && isTimestamp(of) || isTimestamp(t) && of.Kind == expr.Date { // the cast may round down
 			s, of, bound.Strict = b.scalar(expr.Cast{X: s.Node, Type: expr.Type{Kind: t.Kind}}), t, false

@@ -11,30 +11,31 @@ import (
 // Applications switch conditions off with parameters, as in $1 IS NULL OR id = $1. The plan is then
 // made for the conditions that remain.
 
-// switchSlots is slots for an operand of OR or a condition of CASE. It inlines the parameters of one
-// that reads no columns.
+// switchSlots is slots for an operand of OR, a condition of CASE or an argument of coalesce. It inlines
+// the parameters of one that reads no columns, unless only their being NULL matters.
 func (b *binder) switchSlots(n expr.Node) expr.Node {
-	switch x := n.(type) {
-	case expr.Unary:
-		if strings.HasSuffix(x.Op, "NULL") { // the signature decides it
-			return b.slots(n)
-		}
-	case expr.Binary:
-		if x.Op == "AND" || x.Op == "OR" {
-			return expr.MapChildren(n, b.switchSlots)
-		}
+	if x, _ := n.(expr.Binary); x.Op == "AND" || x.Op == "OR" {
+		return expr.MapChildren(n, b.switchSlots)
 	}
-	reads := false
+	if x, _ := n.(expr.Unary); b.readsColumns(n) || strings.HasSuffix(x.Op, "NULL") && b.isPresent(x.X) {
+		return b.slots(n)
+	}
+	return n
+}
+
+func (b *binder) readsColumns(n expr.Node) (reads bool) {
 	expr.Rewrite(n, func(n expr.Node) expr.Node {
 		b.grow()
 		_, isColumn := n.(expr.Column)
 		reads = reads || isColumn
 		return n
 	})
-	if reads {
-		return b.slots(n)
-	}
-	return n
+	return reads
+}
+
+// isSwitch reports whether a call is coalesce of a computed constant and of columns.
+func (b *binder) isSwitch(x expr.Call) bool {
+	return x.Name == "coalesce" && b.readsColumns(x) && !b.readsColumns(x.Args[0]) && !b.isPresent(x.Args[0])
 }
 
 func (b *binder) caseSlots(x expr.Case) expr.Node {
@@ -58,12 +59,28 @@ func (b *binder) isPresent(n expr.Node) bool {
 	return ok && !b.valueOf(p).IsNull() && !b.valueOf(p).Kind().IsJSON()
 }
 
-// withoutDefault returns $1 for coalesce($1, ...) unless it is NULL.
-func (b *binder) withoutDefault(s *plan.Scalar) *plan.Scalar {
-	if call, _ := s.Node.(expr.Call); call.Name == "coalesce" && b.isPresent(call.Args[0]) {
-		return b.scalar(converted(call.Args[0], b.scalar(call.Args[0]).Type(), s.Type()))
+// selected returns the part of a CASE or coalesce that gives its value in all executions, or else s.
+func (b *binder) selected(s *plan.Scalar) *plan.Scalar {
+	var part expr.Node
+	switch x := s.Node.(type) {
+	case expr.Case:
+		part = b.chosen(x)
+	case expr.Call:
+		if x.Name != "coalesce" {
+			break
+		}
+		if v, _ := b.constant(x.Args[0], false); !v.IsNull() || b.isPresent(x.Args[0]) {
+			part = x.Args[0]
+		}
 	}
-	return s
+	if part == nil {
+		return s
+	}
+	value, err := b.compile(expr.Cast{X: part, Type: s.Type().Plain()}, false)
+	if err != nil {
+		return s
+	}
+	return value
 }
 
 // constant evaluates a bound expression, or with filter a condition, if it reads no columns or inputs.

@@ -106,6 +106,8 @@ func (b *binder) slots(n expr.Node) expr.Node {
 	case expr.Call:
 		if x.Name == "starts_with" {
 			return x
+		} else if b.isSwitch(x) {
+			return expr.MapChildren(x, b.switchSlots)
 		}
 		return b.hoist(expr.MapChildren(x, b.slots))
 	}
