@@ -361,6 +361,7 @@ func (s *Subscription) work(ctx context.Context) error {
 	err := s.advance(ctx)
 	s.storeReset(ctx)
 	if errors.Is(context.Cause(ctx), errStale) && isEndOf(ctx, err) {
+		s.stale.Store(true) // advance may have cleared it before the interruption, and must run again
 		return nil
 	}
 	return err

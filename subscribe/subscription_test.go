@@ -386,3 +386,18 @@ func TestEnds(t *testing.T) {
 		}
 	})
 }
+
+// TestLateAlarmRepeatsTheInterruptedWork interrupts a subscription that has already cleared stale.
+func TestLateAlarmRepeatsTheInterruptedWork(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT")
+	r.putRows(table, 2000, func(i int) []any { return []any{i} })
+	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t WHERE id % 2 = 2", Snapshot: true})
+	ctx, cancel := context.WithCancelCause(testContext(t))
+	cancel(errStale)
+	if err := s.work(ctx); err != nil || s.receiver != nil || !s.stale.Load() {
+		t.Fatalf("error %v, attached %v, stale %v; want unfinished work that is repeated", err, s.receiver != nil, s.stale.Load())
+	}
+	until(t, s, isReady)
+}
