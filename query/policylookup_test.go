@@ -133,3 +133,21 @@ func TestFailedLookupIsAnError(t *testing.T) {
 		t.Errorf("got %t, %v", shown, err)
 	}
 }
+
+func TestScansJoinTheLongListsOfPolicies(t *testing.T) {
+	t.Parallel()
+	s := openTickets(t, 200)
+	s.exec("INSERT INTO replies VALUES (4, 4, NULL)")
+	const mine = " FROM tickets WHERE owner = current_user_id())"
+	for using, want := range map[string]string{
+		"id < 0 OR ticket IN (SELECT id" + mine:                "1,2,3,4",
+		"id < 0 OR body IN (SELECT id::TEXT" + mine:            "1,2,3",
+		"id = 3 OR body NOT IN (SELECT id::TEXT" + mine:        "0,3",
+		"id = 3 OR ticket NOT IN (SELECT nullif(id, 2)" + mine: "3",
+	} {
+		s.exec("DROP POLICY IF EXISTS p ON replies; CREATE POLICY p ON replies USING (" + using + ")")
+		if got := s.dialog("ann")("SELECT string_agg(id::TEXT, ',' ORDER BY id) FROM replies ORDER BY cume_dist() OVER ()"); got != want+"\n" {
+			t.Errorf("%s: got %q, want %s", using, got, want)
+		}
+	}
+}

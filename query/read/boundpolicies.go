@@ -153,6 +153,7 @@ func (p *Plan) filteredSource(ctx context.Context, c *call.Call, snap *snapshot,
 		if source, using, err = snap.joinProbes(ctx, source, expr.WithDuckTypes(using, s.table.Fields())); err != nil {
 			return "", err
 		}
+		source, using = joinLists(source, using, s.table.Schema())
 		conditions = append(conditions, expr.ForDuckDB(using))
 	}
 	if !s.listed {

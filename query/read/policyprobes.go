@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -33,6 +34,41 @@ func (s *snapshot) joinProbes(ctx context.Context, source string, condition expr
 		return result
 	})
 	return source, condition, err
+}
+
+// shortList is the length up to which IN may compare each row with each value, as DuckDB does below OR.
+const shortList = 64
+
+// joinLists is like joinProbes for the long lists that contain constants of their column's type.
+func joinLists(source string, condition expr.Node, schema *row.Schema) (string, expr.Node) {
+	condition = expr.Rewrite(condition, func(n expr.Node) expr.Node {
+		in, _ := n.(expr.In)
+		column, _ := in.X.(expr.Column)
+		place, ok := schema.Column(column.Name)
+		if !ok || in.Not || len(in.List) <= shortList {
+			return n
+		}
+		t, values := schema.Columns[place].Type, make([]string, len(in.List))
+		for i, x := range in.List {
+			operand := x
+			if cast, ok := x.(expr.Cast); ok && isPlainValueOf(t, cast.Type.Kind) && t.Kind.IsInteger() {
+				operand = cast.X
+			}
+			if l, ok := operand.(expr.Literal); !ok || !isPlainValueOf(t, l.Value.Kind()) {
+				return n
+			}
+			values[i] = expr.ForDuckDB(x)
+		}
+		found := expr.Column{Name: rand.Text()}
+		source = fmt.Sprintf("(SELECT *, %s IN (SELECT unnest([%s])) AS %s FROM %s)", expr.SQL(column), strings.Join(values, ", "), expr.SQL(found), source)
+		return found
+	})
+	return source, condition
+}
+
+// isPlainValueOf reports whether a comparison of t with a value of kind k cannot fail.
+func isPlainValueOf(t expr.Type, k expr.Kind) bool {
+	return k == expr.Null || k.IsInteger() && t.Kind.IsInteger() || k == t.Kind && t.Enum == nil && (k == expr.Text || k == expr.UUID)
 }
 
 // tableOf returns the name of a temporary table with the tuples of a set.
