@@ -102,7 +102,9 @@ func compareSchedule(t *testing.T, file string, postgres bool) {
 		if mustEnd {
 			theirs.sessions[name]("SET LOCAL deadlock_timeout = '1ms'")
 		}
-		want, got := theirs.step(t, name, sql, mustEnd), ours.step(t, name, sql, mustEnd)
+		want := theirs.step(t, name, sql, mustEnd)
+		// A statement may wait briefly for background work. A wait for another session never ends.
+		got := ours.step(t, name, sql, want[name] != "waits")
 		for name := range strings.SplitSeq(sessionNames, "") {
 			if withoutMessage(got[name]) != withoutMessage(want[name]) {
 				t.Errorf("line %d: %s\nsession %s: %s\nPostgreSQL: %s", i+1, line, name, got[name], want[name])
