@@ -76,7 +76,7 @@ func (s *statement) fill(ctx context.Context, def *catalog.Table, st parse.Creat
 	if err != nil {
 		return sum, err
 	}
-	if sum, err = s.Writes.Fill(ctx, s.Statement, t, parse.Insert{Table: st.Table.Table, Select: st.Query}); err != nil {
+	if sum, err = s.Writes.Fill(ctx, s.Statement, t, parse.Insert{Table: st.Table.Table, Select: parse.Clause{Part: st.Query}}); err != nil {
 		return sum, asNamed(err, t, def)
 	}
 	sum.Position, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {

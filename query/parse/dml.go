@@ -105,7 +105,7 @@ func (t *translator) searchedSets(search *Search, targets []*pg.Node, items []to
 			}
 			s.Beyond = true
 		}
-		if s.Text = value.part(); m != nil {
+		if s.Text.Part = value.part(); m != nil {
 			if err := t.setOfRow(&s, m, value, r.Location); err != nil {
 				return nil, err
 			}
@@ -129,7 +129,7 @@ func (t *translator) setOfRow(s *Set, m *pg.MultiAssignRef, value tokens, locati
 		return t.unsupported(location, "SET (a, b) takes one value for each column")
 	}
 	if values := value.inner().list(); len(values) == len(row.Args) {
-		s.Text = values[m.Colno-1].part()
+		s.Text.Part = values[m.Colno-1].part()
 	}
 	return nil
 }

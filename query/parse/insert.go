@@ -41,8 +41,8 @@ func parseInsert(p *Piece) (Statement, error) {
 	if err != nil || !ok {
 		return st, err
 	}
-	if insert.Source = source; insert.Rows == nil {
-		insert.Select = source
+	if insert.Source.Part = source; insert.Rows == nil {
+		insert.Select = insert.Source
 	}
 	if insert.ByName = in.byName; in.or != ConflictError {
 		if insert.OnConflict != ConflictError {
@@ -112,7 +112,7 @@ func (t *translator) insert(s *pg.InsertStmt) (Statement, error) {
 	in := Insert{Table: table}
 	in.OverridesSystem, in.OverridesUser = s.Override == pg.OverridingKind_OVERRIDING_SYSTEM_VALUE, s.Override == pg.OverridingKind_OVERRIDING_USER_VALUE
 	if s.WithClause != nil {
-		in.With = t.tokens.clauses("insert")[""].part()
+		in.With.Part = t.tokens.clauses("insert")[""].part()
 	}
 	for _, c := range s.Cols {
 		r := c.GetResTarget()

@@ -16,6 +16,7 @@ type Locking struct {
 
 	Limit, Offset string // expressions, or empty
 	Tables        []LockedTable
+	Tree          Tree // from which the whole statement was printed, or nil
 }
 
 // LockedTable is an item of FROM whose rows are locked.
@@ -74,7 +75,7 @@ func (ts tokens) insertedQuery(locking int) (start, end int) {
 func ParseLocking(p Piece) (Locking, error) {
 	start, end := p.tokens.lockingQuery()
 	rest := p.tokens[start:end]
-	l := Locking{Whole: rest.part(), Nested: start > 0}
+	l := Locking{Whole: rest.part(), Nested: start > 0, Tree: p.tree}
 	query := rest.until("limit", "offset", "fetch", "for")
 	if err := p.checkLockable(query, p.tokens[:start]); err != nil {
 		return l, err

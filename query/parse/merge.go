@@ -6,21 +6,21 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// Merge is MERGE INTO Table USING Source ON On WHEN ... Its expressions are kept as text in
-// DuckDB's dialect, because DuckDB evaluates all of them.
+// Merge is MERGE INTO Table USING Source ON On WHEN ... A query evaluates all of its
+// expressions.
 type Merge struct {
 	Table   TableName
 	Name    string // the table's name in the expressions: its alias, or its own name
-	Target  Part   // the table with its alias
-	Source  Part
-	On      Part
+	Target  Clause // the table with its alias
+	Source  Clause
+	On      Clause
 	Actions []MergeAction // in order: the first one that fits a row is taken
 }
 
 // MergeAction is WHEN [NOT] MATCHED [AND Condition] THEN ...
 type MergeAction struct {
 	Matched   bool
-	Condition Part // empty: none
+	Condition Clause // empty: none
 	Do        MergeActionKind
 	Sets      []MergeSet // of MergeUpdate and MergeInsert
 	Unnamed   bool       // INSERT without columns: Sets are for all visible ones, in order
@@ -42,7 +42,7 @@ const (
 type MergeSet struct {
 	Column   string
 	Position int
-	Value    Part
+	Value    Clause
 }
 
 func (Merge) statement() {}
@@ -50,7 +50,8 @@ func (Merge) statement() {}
 // merge reads the statement after the word MERGE.
 func (n *native) merge() Statement {
 	n.expect("into")
-	m := Merge{Target: Part{Start: n.tok.Start}}
+	var m Merge
+	m.Target.Start = n.tok.Start
 	m.Table = n.tableName()
 	m.Name = m.Table.Name
 	if n.accept("as") || n.tok.Kind != TokenEnd && !n.tok.Is("using") {
@@ -58,9 +59,13 @@ func (n *native) merge() Statement {
 	}
 	m.Target.End = n.tok.Start
 	n.expect("using")
-	m.Source = n.until("on").part()
+	m.Source.Part = n.until("on").part()
 	n.expect("on")
-	m.On = n.until("when").part()
+	m.On.Part = n.until("when", "on").part()
+	for n.err == nil && n.accept("on") { // the earlier ON belongs to a join in the source
+		m.Source.End = m.On.End
+		m.On.Part = n.until("when", "on").part()
+	}
 	for n.err == nil && n.accept("when") {
 		m.Actions = append(m.Actions, n.mergeAction())
 	}
@@ -104,7 +109,7 @@ func (n *native) mergeAction() MergeAction {
 			WithHint("use DELETE or UPDATE with WHERE NOT EXISTS (...)"))
 	}
 	if n.accept("and") {
-		a.Condition = n.until("then").part()
+		a.Condition.Part = n.until("then").part()
 	}
 	n.expect("then")
 	switch {
@@ -141,11 +146,11 @@ func (n *native) mergeSets(clause tokens) []MergeSet {
 
 // valueOrDefault returns the part of the text that is a value, or an empty part for the word
 // DEFAULT.
-func valueOrDefault(value tokens) Part {
+func valueOrDefault(value tokens) Clause {
 	if len(value) == 1 && value[0].Is("default") {
-		return Part{}
+		return Clause{}
 	}
-	return value.part()
+	return Clause{Part: value.part()}
 }
 
 // mergeInsert reads [(columns)] VALUES (values), or DEFAULT VALUES.

@@ -109,7 +109,7 @@ func printInsert(s Insert) string {
 		}
 		rows = append(rows, "("+strings.Join(values, ", ")+")")
 	}
-	return fmt.Sprintf("%s %v %s query %v conflict %d %v set %s where %s returning %s", s.Table, s.Columns, strings.Join(rows, " "), s.Select,
+	return fmt.Sprintf("%s %v %s query %v conflict %d %v set %s where %s returning %s", s.Table, s.Columns, strings.Join(rows, " "), s.Select.Part,
 		s.OnConflict, conflictColumns(s), printSets(s.Update), expr.SQL(s.UpdateWhere), printItems(s.Returning))
 }
 

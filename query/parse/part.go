@@ -12,3 +12,13 @@ func (p Part) At(text string) int { return charPosition(text, p.Start) }
 
 // Empty reports whether p is empty.
 func (p Part) Empty() bool { return p.End <= p.Start }
+
+// Tree is a node of package sqltree, from which a text was printed.
+type Tree interface{ String() string }
+
+// Clause is a part of a write from which the engine composes a query. Its Tree is nil unless the write
+// was translated from PostgreSQL's dialect.
+type Clause struct {
+	Part
+	Tree Tree
+}

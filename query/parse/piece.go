@@ -22,7 +22,8 @@ type Piece struct {
 	counted *counted // nil before the grammar has read the text
 
 	normal *NormalForm // see WithNormalForm
-	write  Statement   // see WithWrite
+	tree   Tree        // see WithTree
+	write  Statement   // likewise
 	passes []pass      // how text was made of the statement as it was sent
 
 	shapeID uint64 // see KeepShapeID
@@ -145,7 +146,7 @@ func (p *Piece) rewrite(words []word) (err error) {
 	}
 	b.WriteString(p.text[last:])
 	p.passes = append(p.passes, pass{p.text, words})
-	p.text, p.normal, p.write = b.String(), nil, nil
+	p.text, p.normal, p.tree, p.write = b.String(), nil, nil, nil
 	p.tokens, _, err = scanStatement(p.text)
 	return err
 }

@@ -7,52 +7,52 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// Search holds the clauses of an UPDATE or DELETE as parts of its text. A write that needs DuckDB,
-// because it joins other tables for example, is turned into a query made of them.
+// Search holds the clauses of an UPDATE or DELETE. A write that needs a query to find its rows, because
+// it joins other tables for example, composes that query of them.
 type Search struct {
 	Name   string // the table's name in the expressions: its alias, or its own name
-	With   Part   // WITH and its queries
-	Target Part   // the table with its alias
-	From   Part   // the tables after FROM or USING
-	Where  Part   // the condition
+	With   Clause // WITH and its queries
+	Target Clause // the table with its alias
+	From   Clause // the tables after FROM or USING
+	Where  Clause // the condition
 
-	// Beyond is nil if package expr can evaluate the whole statement. Otherwise it names something
-	// that only DuckDB can evaluate, such as a subquery or another table, and the expressions of
-	// the statement are incomplete.
-	Beyond error
+	// Beyond is set if package expr cannot evaluate a part of the statement, such as a subquery or
+	// another table. The expressions of the statement are then incomplete.
+	Beyond bool
 	// Known has the translated conjuncts of a condition that could not be translated as a whole.
 	Known expr.Node
 }
 
 // beyond takes the error of an expression that was not translated. If DuckDB may still evaluate the
-// expression, beyond stores the error in s.Beyond and returns nil.
+// expression, beyond sets s.Beyond and returns nil.
 func (s *Search) beyond(err error) error {
 	// DuckDB has more operators, such as ^.
 	operator := problem.HasReason(err, problem.UnknownOperator)
 	if !operator && !problem.Is(err, problem.Unsupported) && !problem.Is(err, problem.UnknownType) && s.From.Empty() && s.With.Empty() {
 		return err
 	}
-	if s.Beyond == nil {
-		s.Beyond = err
-	}
+	s.Beyond = true
 	return nil
 }
 
 // search fills a Search from the clauses of an UPDATE or DELETE. target is the keyword before the
 // table, from the one before other tables.
 func (t *translator) search(parts map[string]tokens, target, from string, relation *pg.RangeVar) Search {
-	s := Search{
-		Name: relation.GetRelname(), With: parts[""].part(),
-		Target: parts[target].part(), From: parts[from].part(), Where: parts["where"].part(),
-	}
+	s := Search{Name: relation.GetRelname()}
+	s.locate(parts, target, from)
 	if a := relation.GetAlias(); a != nil {
 		s.Name = a.Aliasname
 	}
 	if !s.With.Empty() || !s.From.Empty() {
-		s.Beyond = problem.New(problem.Unsupported, "the statement reads other tables").At(1)
-		t.others = true
+		s.Beyond, t.others = true, true
 	}
 	return s
+}
+
+// locate sets the positions of the clauses.
+func (s *Search) locate(parts map[string]tokens, target, from string) {
+	s.With.Part, s.Target.Part = parts[""].part(), parts[target].part()
+	s.From.Part, s.Where.Part = parts[from].part(), parts["where"].part()
 }
 
 // knownConjuncts returns the conjuncts of a condition that package expr can represent, or nil.

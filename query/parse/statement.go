@@ -120,10 +120,10 @@ type Insert struct {
 	Columns         []string // empty: the visible columns in order
 	ColumnPositions []int    // of Columns
 	Rows            [][]expr.Node
-	Source          Part // VALUES or the query
-	Select          Part // equal to Source if only DuckDB can evaluate it, else empty
-	ByName          bool // BY NAME: columns of the query and the table match by name
-	With            Part // the WITH clause before INSERT
+	Source          Clause // VALUES or the query
+	Select          Clause // equal to Source if only DuckDB can evaluate it, else empty
+	ByName          bool   // BY NAME: columns of the query and the table match by name
+	With            Clause // the WITH clause before INSERT
 	OnConflict      ConflictAction
 	Replace         bool      // INSERT OR REPLACE: update all columns that the rows have
 	Conflict        *Key      // the target of ON CONFLICT: Name, or Parts and Where; nil: none
@@ -151,10 +151,10 @@ type Set struct {
 	Position int
 
 	// The fields below are for UPDATE.
-	Beyond bool // only DuckDB can evaluate Text
-	Text   Part // the value as it was written, or the query in SET (a, b) = (SELECT ...)
-	Place  int  // which column of that query is the value, from 1; 0: Text is the value
-	Of     int  // number of columns of that query
+	Beyond bool   // only DuckDB can evaluate Text
+	Text   Clause // the value as it was written, or the query in SET (a, b) = (SELECT ...)
+	Place  int    // which column of that query is the value, from 1; 0: Text is the value
+	Of     int    // number of columns of that query
 }
 
 // Update is UPDATE Table SET ... [WHERE]. A nil Where matches all rows.

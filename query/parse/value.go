@@ -8,7 +8,7 @@ import (
 
 // ValueRows returns the values of a part of text that is VALUES and a list of rows of one length. It
 // returns nil if the part is something else. The value DEFAULT is an empty Part.
-func ValueRows(text string, source Part) (rows [][]Part) {
+func ValueRows(text string, source Part) (rows [][]Clause) {
 	all := scan(source.Of(text)).moved(source.Start)
 	if !all.accept("values") {
 		return nil
@@ -18,7 +18,7 @@ func ValueRows(text string, source Part) (rows [][]Part) {
 		if len(values) == 0 || len(item) > 0 {
 			return nil
 		}
-		var row []Part
+		var row []Clause
 		for _, value := range values.list() {
 			if len(value) == 0 {
 				return nil

@@ -42,7 +42,7 @@ func newTranslation(text string, o pgsql.Options) (*translation, error) {
 	}
 	t := &translation{Statement: st, columns: postgresColumns(st.Columns)}
 	if len(pieces) > 0 {
-		t.piece = pieces[0].WithNormalForm().WithWrite(sqltree.Write(st.Write))
+		t.piece = pieces[0].WithNormalForm().WithTree(cmp.Or(st.Write, st.Query), sqltree.Write(st.Write))
 	}
 	if st.Query != nil {
 		t.built = sqltree.Built(st.Query, t.piece.Text()[st.QueryAt:])

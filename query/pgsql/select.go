@@ -183,5 +183,5 @@ func (a *analyzer) locking(clauses []*pg.Node, s *scope) *sqltree.Node {
 		return "FOR " + []string{"KEY SHARE", "SHARE", "NO KEY UPDATE", "UPDATE"}[c.Strength-pg.LockClauseStrength_LCS_FORKEYSHARE] +
 			clause("OF", tables...) + []string{"", " SKIP LOCKED", " NOWAIT"}[c.WaitPolicy-pg.LockWaitPolicy_LockWaitBlock]
 	})
-	return when(len(all) > 0, sqltree.Opaque.With(strings.Join(all, " ")))
+	return when(len(all) > 0, sqltree.Locking.With(strings.Join(all, " ")))
 }

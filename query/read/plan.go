@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // Plan is a query that is ready to run. It has the tables that the query reads, and its text for
@@ -27,6 +28,7 @@ type Plan struct {
 	capturesUser bool                  // see CheckCallerWords
 	lists        map[int]expr.Type     // by the number of a parameter, see listParameters
 	shared       []int                 // parameters that are JSON in some of their places
+	tree         *sqltree.Node         // see From
 	short        *shortText            // for package exec
 	planner      *planner              // makes plans for texts with other literals
 	Views        []*catalog.StoredView // views that the query reads, each as often as it is used
@@ -44,6 +46,14 @@ type edit struct {
 	at, end int
 	with    string
 	scans   []scan // scans of the tables whose views are in with, in order
+}
+
+// From returns the plan of a query that was printed from a tree, which may be nil. The binder then takes
+// the tree instead of parsing the text.
+func (p *Plan) From(tree *sqltree.Node) *Plan {
+	q := *p
+	q.tree = tree
+	return &q
 }
 
 // given returns the parameters that sql has, in order. all has the parameters of the request.

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // Limits of what a cached plan keeps for package exec.
@@ -120,12 +121,15 @@ func (v *variant) hasInlined(params []expr.Value) bool {
 	return slices.EqualFunc(v.Inlined, v.inlined, func(i int, value expr.Value) bool { return params[i] == value })
 }
 
-// findTemplate parses the query unless it is the built one, which may be nil.
+// findTemplate parses the query unless it has a tree or is the built one, which may be nil.
 func (p *Plan) findTemplate(built *parse.Built) {
 	text := p.short
 	if why := p.needsDuckDB(); why != "" {
 		text.template = &template{err: fallback(why)}
 		return
+	}
+	if p.tree != nil {
+		built = sqltree.Built(p.tree, p.Text)
 	}
 	if built == nil || built.Text != p.Text {
 		built = fromText(p.Text)

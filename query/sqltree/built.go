@@ -9,12 +9,16 @@ import (
 )
 
 // Built prepares a query for package bind. text is the query as the engine receives it. Like
-// parse.TemplateOf, Built turns compared literals into parameters, so that plans are shared.
+// parse.TemplateOf, Built turns compared literals into parameters, so that plans are shared. It returns nil
+// if a part of the query is only text.
 func Built(query *Node, text string) *parse.Built {
+	if query.Contains(isText) {
+		return nil
+	}
 	var t parse.Template
 	query = query.Rewrite(func(n *Node) *Node {
 		t.Params = max(t.Params, n.ParamNumber())
-		return comparedByFields(n)
+		return comparedByFields(unmarked(n))
 	})
 	lift := func(n *Node) *Node {
 		v, ok := n.literal()

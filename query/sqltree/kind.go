@@ -61,6 +61,7 @@ const (
 	NullsFirst
 	Limit
 	Offset
+	Locking // Text has the clauses, such as FOR UPDATE
 
 	As      // an item and its name
 	Columns // As, and a Group of column names
@@ -81,6 +82,10 @@ const (
 	Using
 	Returning // List
 	Clause    // of MERGE; Text has its keywords
+
+	Excerpt  // Text is copied from a statement; the argument, if any, is the tree of that text
+	Joined   // pieces of text
+	Internal // a column that the server reads for itself; see parse.Select
 
 	Hole   // a place in a template
 	splice // its arguments replace it in its parent
@@ -142,6 +147,7 @@ var layouts = [...]struct{ open, between, end string }{
 	NullsFirst:    {"", "", " NULLS FIRST"},
 	Limit:         {"LIMIT ", "", ""},
 	Offset:        {"OFFSET ", "", ""},
+	Locking:       {"@", "", ""},
 
 	As:      {"", " AS ", ""},
 	Columns: {"", " ", ""},
@@ -163,6 +169,10 @@ var layouts = [...]struct{ open, between, end string }{
 	Returning:     {"RETURNING ", "", ""},
 	Clause:        {"@ ", " ", ""},
 
+	Excerpt:  {"@", "", ""},
+	Joined:   {"", "", ""},
+	Internal: {"", "", ""},
+
 	Hole:   {"$@", "", ""},
 	splice: {"", ", ", ""},
 }
@@ -174,11 +184,19 @@ func (n *Node) String() string {
 	}
 	var b strings.Builder
 	b.Grow(n.size)
-	n.print(&b)
+	n.Print(&b, nil)
 	return b.String()
 }
 
-func (n *Node) print(b *strings.Builder) {
+// Print appends the text of the tree to b. It calls visit, which may be nil, before it prints a node.
+func (n *Node) Print(b *strings.Builder, visit func(*Node)) {
+	if visit != nil {
+		visit(n)
+	}
+	if n.Kind == Excerpt {
+		b.WriteString(n.Text)
+		return
+	}
 	l, text := &layouts[n.Kind], n.Text
 	if n.Kind == String || n.Kind == Name {
 		quote := l.open[:1]
@@ -197,7 +215,7 @@ func (n *Node) print(b *strings.Builder) {
 		if i > 0 {
 			write(l.between)
 		}
-		arg.print(b)
+		arg.Print(b, visit)
 	}
 	write(l.end)
 }

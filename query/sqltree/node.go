@@ -19,7 +19,9 @@ type Node struct {
 	Kind Kind
 	Text string
 	Args []*Node
-	size int
+	// Origin is the byte of the statement at which an Excerpt begins.
+	Origin int
+	size   int
 }
 
 // The constants that are keywords.
@@ -28,6 +30,9 @@ var (
 	True  = Bool(true)
 	False = Bool(false)
 )
+
+// Star is the * of a select list or of count(*).
+var Star = Word.With("*")
 
 // The keywords in the values of a write.
 var (

@@ -33,10 +33,10 @@ func (c *converter) query(n *Node) *parse.Relational {
 	r := &parse.Relational{Recursive: n.part(WithRecursive) != nil}
 	defer func(outer *parse.Relational) { c.current = outer }(c.current)
 	c.current = r
-	if n.part(Opaque) != nil {
+	if n.part(Opaque) != nil || n.part(Locking) != nil {
 		c.lacks("this kind of statement")
 	}
-	for _, cte := range cmp.Or(n.part(With), n.part(WithRecursive)).args() {
+	for _, cte := range n.with().args() {
 		r.With = append(r.With, parse.Relation{Alias: cte.Args[0].Text, Columns: []string{}, Query: c.query(cte.Args[1])})
 	}
 	if n.part(Select) == nil {
@@ -76,11 +76,18 @@ func (c *converter) clauses(r *parse.Relational, n *Node) {
 // items converts the list of SELECT or RETURNING.
 func (c *converter) items(clause *Node) (items []parse.SelectItem) {
 	for _, item := range clause.part(List).args() {
+		if item.Equal(Star) {
+			items = append(items, parse.SelectItem{Star: true})
+			continue
+		}
 		x, alias := item.aliased()
 		items = append(items, parse.SelectItem{Expr: c.scalar(x), Alias: alias})
 	}
 	return items
 }
+
+// with returns the WITH clause of a query or a write, or nil.
+func (n *Node) with() *Node { return cmp.Or(n.part(With), n.part(WithRecursive)) }
 
 // aliased separates an item from its optional name.
 func (n *Node) aliased() (item *Node, alias string) {
@@ -164,7 +171,7 @@ func (c *converter) aggregate(n *Node) parse.Term {
 		c.lacks(call.Args[0].Text + " with ORDER BY")
 	}
 	args := call.part(List).args()
-	if len(args) == 1 && args[0].Is(Word) && args[0].Text == "*" {
+	if len(args) == 1 && args[0].Equal(Star) {
 		args = nil
 	}
 	t := parse.Term{Name: call.Text, Distinct: call.part(Distinct) != nil, Args: c.scalars(args)}

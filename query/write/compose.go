@@ -8,15 +8,16 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
-// composed is a query that consists of parts of the user's statement and other text.
+// composed is the text of a query that consists of parts of the user's statement and other text.
 type composed struct {
 	strings.Builder
 	statement string
+	tree      *sqltree.Node // from which the text was printed, or nil
 	parts     []copied
 	internal  []int               // see parse.Select
 	bytes     parse.ResultColumns // likewise
@@ -26,6 +27,20 @@ type composed struct {
 // the statement. All three count bytes.
 type copied struct{ at, end, origin int }
 
+// compose prints a query that has excerpts of the statement.
+func (s *statement) compose(query *sqltree.Node) *composed {
+	c := &composed{statement: s.Text, tree: query}
+	c.Grow(query.Size())
+	query.Print(&c.Builder, func(n *sqltree.Node) {
+		if n.Is(sqltree.Excerpt) {
+			c.parts = append(c.parts, copied{at: c.Len(), end: c.Len() + len(n.Text), origin: n.Origin})
+		} else if n.Is(sqltree.Internal) {
+			c.internal = append(c.internal, c.Len())
+		}
+	})
+	return c
+}
+
 // copy appends a part of the statement.
 func (c *composed) copy(p parse.Part) {
 	text := p.Of(c.statement)
@@ -33,47 +48,82 @@ func (c *composed) copy(p parse.Part) {
 	c.WriteString(text)
 }
 
-// column appends a comma and a column of the target that the server needs for itself.
-func (c *composed) column(table, name string) {
-	c.WriteString(", ")
-	c.internal = append(c.internal, c.Len())
-	c.WriteString(table + "." + duck.Ident(name))
-}
-
-// value appends a part of the statement that is the value for a column. What the query returns for
-// it must go through quotients.resolve.
-func (c *composed) value(p parse.Part, column row.Column) quotient {
-	exact := quotientOf(c.statement, p, column)
-	c.WriteString("(")
-	exact.write(c, p)
-	c.WriteString(")" + c.cast(column))
-	return exact
-}
-
-// cast returns the cast that a value for a column needs within the query, or "": see
-// expr.JoinBytes.
-func (c *composed) cast(column row.Column) string {
-	if column.Type.Kind == expr.Blob && strings.Contains(c.statement, "||") {
-		return "::BLOB"
-	}
-	return ""
-}
-
-// target appends the table that the statement changes, with its alias. It adds the namespace if
-// there is none, so that the name does not mean a table of WITH.
-func (c *composed) target(t *catalog.Table, p parse.Part) {
-	if names, _, _ := parse.QualifiedName(c.statement, p.Start); len(names) == 1 {
-		c.WriteString(duck.Ident(t.Namespace) + ".")
-	}
-	c.copy(p)
-}
-
-// clause appends a word and a part of the statement, unless the part is empty.
-func (c *composed) clause(word string, p parse.Part) {
+// clause appends a text and a part of the statement, unless the part is empty.
+func (c *composed) clause(before string, p parse.Part) {
 	if !p.Empty() {
-		c.WriteString(word)
+		c.WriteString(before)
 		c.copy(p)
 	}
+}
+
+// excerpt returns a clause of the statement, or nil if that is empty.
+func (s *statement) excerpt(c parse.Clause) *sqltree.Node { return sqltree.ExcerptOf(s.Text, c) }
+
+// operand returns an expression of the statement in parentheses, so that it cannot be anything else.
+func (s *statement) operand(c parse.Clause) *sqltree.Node { return sqltree.Group.Of(s.excerpt(c)) }
+
+// newValue returns the value for a column. What the query returns for it must go through
+// quotients.resolve.
+func (s *statement) newValue(c parse.Clause, column row.Column) (*sqltree.Node, quotient) {
+	exact, value := quotientOf(s.Text, c.Part, column), s.operand(c)
+	if exact != nil {
+		value = sqltree.Group.Of(exact.lists(s, c.Part))
+	}
+	return s.asBytes(value, column), exact
+}
+
+// asBytes adds the cast that a value for a column needs within the query: see expr.JoinBytes.
+func (s *statement) asBytes(value *sqltree.Node, column row.Column) *sqltree.Node {
+	if column.Type.Kind == expr.Blob && strings.Contains(s.Text, "||") {
+		return sqltree.Cast.With("BLOB", value)
+	}
+	return value
+}
+
+// target returns the table that the statement changes, with its alias. It adds the namespace if there
+// is none, so that the name does not mean a table of WITH.
+func (s *statement) target(t *catalog.Table, c parse.Clause) *sqltree.Node {
+	if names, _, _ := parse.QualifiedName(s.Text, c.Start); len(names) == 1 {
+		return sqltree.Joined.Of(sqltree.Name.With(t.Namespace), word("."), s.excerpt(c))
+	}
+	return s.excerpt(c)
+}
+
+func word(text string) *sqltree.Node { return sqltree.Word.With(text) }
+
+// identifier returns a name that may be qualified.
+func identifier(path ...string) *sqltree.Node {
+	if len(path) == 1 {
+		return sqltree.Name.With(path[0])
+	}
+	names := make([]*sqltree.Node, len(path))
+	for i, name := range path {
+		names[i] = sqltree.Name.With(name)
+	}
+	return sqltree.Path.Of(names...)
+}
+
+// internalColumns returns columns of a table that the server needs for itself.
+func internalColumns(table string, schema *row.Schema, places []int) []*sqltree.Node {
+	columns := make([]*sqltree.Node, len(places))
+	for i, place := range places {
+		columns[i] = sqltree.Internal.Of(identifier(table, schema.Columns[place].Name))
+	}
+	return columns
+}
+
+func selectOf(items ...*sqltree.Node) *sqltree.Node {
+	return sqltree.Select.Of(sqltree.List.Of(items...))
+}
+
+// subqueryAs returns a query as an item of FROM.
+func subqueryAs(query *sqltree.Node, alias string) *sqltree.Node {
+	return sqltree.As.Of(sqltree.Group.Of(query), identifier(alias))
+}
+
+// allRows returns WITH ... SELECT * FROM (query).
+func (s *statement) allRows(with parse.Clause, query *sqltree.Node) *sqltree.Node {
+	return sqltree.Query.Of(s.excerpt(with), selectOf(sqltree.Star), sqltree.From.Of(subqueryAs(query, "q")))
 }
 
 // located changes the position of a problem from the query to the same text in the statement. It
@@ -115,7 +165,7 @@ func (s *statement) plainQuery(ctx context.Context, q *composed, out result.Sink
 		if plan.NeedsRights() { // false for COPY, whose other goroutine reads sources
 			s.sources = append(s.sources, plan)
 		}
-		err = s.Reads.Run(ctx, s.Statement, plan, s.Changes(), out)
+		err = s.Reads.Run(ctx, s.Statement, plan.From(q.tree), s.Changes(), out)
 	}
 	return q.located(err)
 }

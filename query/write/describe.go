@@ -46,7 +46,7 @@ func outlineOf(text string, of parse.Statement) (o outline) {
 			items = append(items, set.Text.Of(text))
 		}
 	}
-	if o.search.Beyond != nil || usesColumns(where) {
+	if o.search.Beyond || usesColumns(where) {
 		o.query = o.selecting(text, items...)
 	}
 	return o

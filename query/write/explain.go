@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // Explain adds to x how a write finds its rows. isWrite is false for other statements.
@@ -55,7 +56,7 @@ func (s explainer) addPath(t *catalog.Table, path string) {
 // addChange adds how an UPDATE or DELETE finds its rows.
 func (s explainer) addChange(ctx context.Context, t *catalog.Table, of search) error {
 	finder := &searcher{statement: s.statement, search: of, table: t}
-	if of.Beyond != nil || of.moves {
+	if of.Beyond || of.moves {
 		return s.addSearch(ctx, t, finder)
 	}
 	where, _, err := s.expected(of.where)
@@ -77,19 +78,19 @@ func (s explainer) addChange(ctx context.Context, t *catalog.Table, of search) e
 // composer is a write that finds its rows with a query.
 type composer interface {
 	prepare() error
-	text() *composed
+	finder() *sqltree.Node
 }
 
 // addSearch adds the plan of the query that finds the rows.
-func (s explainer) addSearch(ctx context.Context, t *catalog.Table, finder composer) error {
+func (s explainer) addSearch(ctx context.Context, t *catalog.Table, write composer) error {
 	s.addPath(t, foundByQuery)
 	if uses, err := parse.SequenceUses(s.Text); uses != nil || err != nil {
 		return nil //nolint:nilerr // composing a query with sequence functions has effects
 	}
-	if err := finder.prepare(); err != nil {
+	if err := write.prepare(); err != nil {
 		return err
 	}
-	q := finder.text()
+	q := s.compose(write.finder())
 	plan, err := s.Reads.PlanSearch(ctx, s.Call, parse.Select{Text: q.String(), Internal: q.internal, Bytes: q.bytes})
 	var inner read.Explanation
 	if err == nil {

@@ -312,10 +312,14 @@ func (in *inserter) add(row []expr.Value) error {
 
 // draftQuery adds the mutations of the rows that a query returns.
 func (in *inserter) draftQuery(ctx context.Context) error {
-	if rows := parse.ValueRows(in.Text, in.Select); rows != nil && !in.ByName {
+	if rows := parse.ValueRows(in.Text, in.Select.Part); rows != nil && !in.ByName {
 		return in.draftValues(ctx, rows)
 	}
-	q := &composed{statement: in.Text}
+	query := in.excerpt(in.Select)
+	if !in.With.Empty() {
+		query = in.allRows(in.With, query)
+	}
+	q := in.compose(query)
 	for i, c := range in.schema.Columns {
 		if c.Type.Kind != expr.Blob {
 			continue
@@ -325,13 +329,6 @@ func (in *inserter) draftQuery(ctx context.Context) error {
 		} else if at := slices.Index(in.places, i); at >= 0 {
 			q.bytes.Indexes = append(q.bytes.Indexes, at)
 		}
-	}
-	if in.With.Empty() {
-		q.copy(in.Select)
-	} else {
-		q.copy(in.With)
-		q.clause(" SELECT * FROM (", in.Select)
-		q.WriteString(") AS q")
 	}
 	if err := in.query(ctx, q, in); in.refused == nil {
 		return err

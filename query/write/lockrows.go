@@ -2,9 +2,9 @@ package write
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
+	"strconv"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // rowLocker runs a query with a locking clause. The query also returns the keys of its rows, which
@@ -119,21 +120,23 @@ func (l *rowLocker) rowCount(sql string, absent int) (int, error) {
 
 // find runs the query for up to limit rows.
 func (l *rowLocker) find(ctx context.Context, limit int) (columns []result.Column, found []candidate, err error) {
-	q := &composed{statement: l.Text}
-	q.copy(l.Head)
+	var keys []*sqltree.Node
 	for i := range l.tables {
 		t := &l.tables[i]
 		if err := l.observe(ctx, t); err != nil {
 			return nil, nil, err
 		}
-		for _, k := range t.table.Schema().Key {
-			q.column(duck.Ident(t.Alias), t.table.Schema().Columns[k].Name)
-			fmt.Fprintf(q, " AS _key_%d", len(q.internal))
+		for _, key := range internalColumns(t.Alias, t.table.Schema(), t.table.Schema().Key) {
+			keys = append(keys, sqltree.As.Of(key, identifier("_key_"+strconv.Itoa(len(keys)+1))))
 		}
 	}
-	if q.clause(" ", l.Body); limit < noLimit {
-		fmt.Fprintf(q, " LIMIT %d", limit)
+	var count *sqltree.Node
+	if limit < noLimit {
+		count = sqltree.Int(limit)
 	}
+	head := sqltree.List.Of(append([]*sqltree.Node{l.excerpt(parse.Clause{Part: l.Head})}, keys...)...)
+	q := l.compose(sqltree.Query.Of(head, l.excerpt(parse.Clause{Part: l.Body}), sqltree.Limit.Of(count)))
+	q.tree = sqltree.Unlocked(sqltree.TreeOf(l.Tree), keys, count)
 	held := new(result.Buffer)
 	if err = l.run(ctx, q, held); problem.Is(err, problem.Grouping) {
 		err = problem.New(problem.Unsupported, "a locking clause is not allowed with aggregates")
@@ -142,7 +145,7 @@ func (l *rowLocker) find(ctx context.Context, limit int) (columns []result.Colum
 		return nil, nil, err
 	}
 	r := held.Tables[0]
-	n := len(r.Columns) - len(q.internal)
+	n := len(r.Columns) - len(keys)
 	found = make([]candidate, len(r.Rows))
 	for i := 0; err == nil && i < len(found); i++ {
 		found[i].values = r.Rows[i][:n]
@@ -176,7 +179,7 @@ func (l *rowLocker) run(ctx context.Context, q *composed, out result.Sink) error
 	case p.Params > len(l.Params):
 		err = problem.New(problem.BadRequest, "parameter $%d has no value", p.Params)
 	default:
-		err = l.Reads.Run(ctx, call.Statement{Call: l.Call, Text: p.Text}, p.Query, l.Changes(), out)
+		err = l.Reads.Run(ctx, call.Statement{Call: l.Call, Text: p.Text}, p.Query.From(q.tree), l.Changes(), out)
 	}
 	return q.located(err)
 }

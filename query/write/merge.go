@@ -12,10 +12,10 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // merger runs MERGE. A query joins the source with the table, and returns for each row which action
@@ -108,7 +108,7 @@ func (m *merger) run(ctx context.Context) error {
 	if m.remove, err = m.policies().For(ctx, m.Caller, m.table, identity.Delete); err != nil {
 		return err
 	}
-	if err := m.query(ctx, m.text(), m); m.refused == nil && err != nil {
+	if err := m.query(ctx, m.compose(m.finder()), m); m.refused == nil && err != nil {
 		return err
 	}
 	if m.refused != nil {
@@ -153,56 +153,40 @@ func (m *merger) resolve(a parse.MergeAction) ([]int, error) {
 // 1, or 0 for none.
 const dueColumn = "merge_action_due"
 
-// text returns the query. Its columns are the action, the version and the key of the table's row,
+// finder returns the query. Its columns are the action, the version and the key of the table's row,
 // which are NULL if no row matches, and the values of all actions.
-func (m *merger) text() *composed {
-	q := &composed{statement: m.Text}
-	name := duck.Ident(m.Name)
-	version := name + "." + duck.Ident(offsetColumn)
+func (m *merger) finder() *sqltree.Node {
+	version := identifier(m.Name, offsetColumn)
+	due := m.due(version)
+	from := sqltree.On.Of(sqltree.Join.With("LEFT", m.excerpt(m.Source), m.target(m.table, m.Target)), m.operand(m.On))
 	// A name of the select list cannot stand for an expression with a subquery, one of FROM can.
-	apart := slices.ContainsFunc(m.Actions, func(a parse.MergeAction) bool {
+	if slices.ContainsFunc(m.Actions, func(a parse.MergeAction) bool {
 		return strings.Contains(strings.ToLower(a.Condition.Of(m.Text)), "select")
-	})
-	q.WriteString("SELECT ")
-	if apart {
-		q.WriteString(dueColumn)
-	} else {
-		m.due(q, version)
+	}) {
+		from = sqltree.Join.With("CROSS", from, sqltree.Lateral.Of(subqueryAs(sqltree.Query.Of(selectOf(due)), "merge_action")))
+		due = identifier(dueColumn)
 	}
-	q.WriteString(", " + version)
-	for _, k := range m.schema.Key {
-		q.column(name, m.schema.Columns[k].Name)
-	}
-	values := 0
+	items := append([]*sqltree.Node{due, version}, internalColumns(m.Name, m.schema, m.schema.Key)...)
 	for i, a := range m.Actions {
+		isDue := sqltree.Infix.With("=", identifier(dueColumn), sqltree.Int(i+1))
 		for j, set := range a.Sets {
-			if set.Value.Empty() {
-				continue
+			if !set.Value.Empty() {
+				value := m.value(set.Value, m.schema.Columns[m.places[i][j]], len(items))
+				items = append(items, sqltree.Case.Of(sqltree.When.Of(isDue, value)))
 			}
-			q.WriteString(", CASE WHEN " + dueColumn + " = " + strconv.Itoa(i+1) + " THEN ")
-			column := m.schema.Columns[m.places[i][j]]
-			if m.isDocument(set.Value, column) {
-				q.copy(set.Value)
-				q.WriteString("::JSON")
-			} else {
-				m.quotients.note(2+len(m.schema.Key)+values, q.value(set.Value, column), column)
-			}
-			values++
-			q.WriteString(" END")
 		}
 	}
-	q.clause(" FROM ", m.Source)
-	q.WriteString(" LEFT JOIN ")
-	q.target(m.table, m.Target)
-	q.WriteString(" ON (")
-	q.copy(m.On)
-	q.WriteString(")")
-	if apart {
-		q.WriteString(" CROSS JOIN LATERAL (SELECT ")
-		m.due(q, version)
-		q.WriteString(") AS merge_action")
+	return sqltree.Query.Of(selectOf(items...), sqltree.From.Of(from))
+}
+
+// value returns a value for a column, which will be the item of the query with an index.
+func (m *merger) value(c parse.Clause, column row.Column, index int) *sqltree.Node {
+	if m.isDocument(c.Part, column) {
+		return sqltree.Cast.With("JSON", m.excerpt(c))
 	}
-	return q
+	value, exact := m.newValue(c, column)
+	m.quotients.note(index, exact, column)
+	return value
 }
 
 // isDocument reports whether a value is a parameter that was sent as a JSON array, and is meant for a
@@ -217,23 +201,17 @@ func (m *merger) isDocument(value parse.Part, column row.Column) bool {
 	return ok
 }
 
-// due writes the expression of dueColumn.
-func (m *merger) due(q *composed, version string) {
-	q.WriteString("CASE")
+// due returns the item for dueColumn.
+func (m *merger) due(version *sqltree.Node) *sqltree.Node {
+	var arms []*sqltree.Node
 	for i, a := range m.Actions {
-		q.WriteString(" WHEN " + version + " IS ")
+		test := "IS NULL"
 		if a.Matched {
-			q.WriteString("NOT ")
+			test = "IS NOT NULL"
 		}
-		q.WriteString("NULL")
-		if !a.Condition.Empty() {
-			q.WriteString(" AND (")
-			q.copy(a.Condition)
-			q.WriteString(")")
-		}
-		q.WriteString(" THEN " + strconv.Itoa(i+1))
+		arms = append(arms, sqltree.When.Of(sqltree.Chain("AND", sqltree.Postfix.With(test, version), m.operand(a.Condition)), sqltree.Int(i+1)))
 	}
-	q.WriteString(" ELSE 0 END AS " + dueColumn)
+	return sqltree.As.Of(sqltree.Case.Of(append(arms, sqltree.Else.Of(sqltree.Int(0)))...), identifier(dueColumn))
 }
 
 // Begin implements result.Sink. The merger is the sink for the rows of its query.

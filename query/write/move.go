@@ -153,7 +153,7 @@ func (s *statement) setsKey(t *catalog.Table, st *parse.Update) bool {
 		return false
 	}
 	where, err := s.Fix(st.Where)
-	if err != nil || st.Search.Beyond != nil {
+	if err != nil || st.Search.Beyond {
 		return true
 	}
 	fixed := predicate.Of(t, where, "")

@@ -18,9 +18,9 @@ func Needs(st parse.Statement) identity.Access {
 	case parse.Insert:
 		return needsOfInsert(&st)
 	case parse.Update:
-		return identity.Update | reads(st.Search.Beyond != nil || len(st.Returning) > 0 || usesColumns(st.Where) || setsFromColumns(st.Set))
+		return identity.Update | reads(st.Search.Beyond || len(st.Returning) > 0 || usesColumns(st.Where) || setsFromColumns(st.Set))
 	case parse.Delete:
-		return identity.Delete | reads(st.Search.Beyond != nil || len(st.Returning) > 0 || usesColumns(st.Where))
+		return identity.Delete | reads(st.Search.Beyond || len(st.Returning) > 0 || usesColumns(st.Where))
 	case parse.Merge:
 		return needsOfMerge(&st)
 	case parse.Take:

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // A quotient is a DOUBLE in DuckDB, and so is a CASE of which one result is a quotient. To store what
@@ -31,16 +32,15 @@ func quotientOf(text string, value parse.Part, column row.Column) quotient {
 	return all
 }
 
-// write appends the value with a list in place of each formula.
-func (fs quotient) write(q *composed, value parse.Part) {
-	around := func(before string, p parse.Part, behind string) {
-		q.WriteString(before)
-		q.copy(p)
-		q.WriteString(behind)
+// lists returns the value with a list in place of each formula.
+func (fs quotient) lists(s *statement, value parse.Part) *sqltree.Node {
+	var pieces []*sqltree.Node
+	around := func(before string, p parse.Part, after string) {
+		pieces = append(pieces, word(before), s.excerpt(parse.Clause{Part: p}), word(after))
 	}
 	at := value.Start
 	for i, f := range fs {
-		q.copy(parse.Part{Start: at, End: f.Text.Start})
+		around("", parse.Part{Start: at, End: f.Text.Start}, "")
 		around(" CASE WHEN (", f.Text, ") IS NOT NULL THEN ['"+strconv.Itoa(i)+"'")
 		around(", (", f.Text, ")::DOUBLE::VARCHAR")
 		around(", typeof((", f.Text, "))")
@@ -52,10 +52,10 @@ func (fs quotient) write(q *composed, value parse.Part) {
 			around(", CASE WHEN typeof((", operand, ")) NOT IN ('DOUBLE', 'FLOAT')")
 			around(" THEN (", operand, ")::VARCHAR END")
 		}
-		q.WriteString("] END ")
-		at = f.Text.End
+		pieces, at = append(pieces, word("] END ")), f.Text.End
 	}
-	q.copy(parse.Part{Start: at, End: value.End})
+	around("", parse.Part{Start: at, End: value.End}, "")
+	return sqltree.Joined.Of(pieces...)
 }
 
 // value returns the value for a column of type t, given what the query has returned for it.

@@ -11,10 +11,10 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // search is an UPDATE or DELETE that needs a query to find its rows or their new values, because it
@@ -110,8 +110,7 @@ func (s *searcher) run(ctx context.Context) error {
 	if s.may, err = s.policies().For(ctx, s.Caller, s.table, access); err != nil {
 		return err
 	}
-	q := s.text()
-	if err := s.query(ctx, q, s); s.refused == nil && err != nil {
+	if err := s.query(ctx, s.compose(s.finder()), s); s.refused == nil && err != nil {
 		return explainAggregate(err)
 	}
 	if s.refused != nil {
@@ -220,119 +219,63 @@ func columnsIn(n expr.Node) []string {
 	return names
 }
 
-// text returns the query. Its columns are the row's version, its key, the computed values, the
+// finder returns the query. Its columns are the row's version, its key, the computed values, the
 // columns that kept returns, and those of other tables.
-func (s *searcher) text() *composed {
-	q := &composed{statement: s.Text}
-	q.clause("", s.With)
-	several := slices.ContainsFunc(s.sets, func(set parse.Set) bool { return set.Of > 0 })
-	if several {
-		q.WriteString(" " + s.unpacked() + " FROM (")
-	}
-	name := duck.Ident(s.Name)
-	q.WriteString(" SELECT " + name + "." + duck.Ident(offsetColumn))
+func (s *searcher) finder() *sqltree.Node {
 	schema := s.table.Schema()
-	for _, k := range schema.Key {
-		q.column(name, schema.Columns[k].Name)
-	}
+	items := append([]*sqltree.Node{identifier(s.Name, offsetColumn)}, internalColumns(s.Name, schema, schema.Key)...)
+	fields := map[int]int{} // by item: the number of columns, if it is a struct
 	for _, set := range s.sets {
 		if s.isComputed(set) && set.Place <= 1 {
-			s.value(q, set)
-		}
-	}
-	for _, column := range s.kept() {
-		q.column(name, schema.Columns[column].Name)
-	}
-	for _, o := range s.others {
-		q.WriteString(", ")
-		for i, part := range strings.Split(o, ".") {
-			if i > 0 {
-				q.WriteString(".")
+			if set.Of > 0 {
+				fields[len(items)] = set.Of
 			}
-			q.WriteString(duck.Ident(part))
+			items = append(items, s.value(set))
 		}
 	}
-	q.WriteString(" FROM ")
-	q.target(s.table, s.Target)
-	q.clause(", ", s.From)
-	if !s.Where.Empty() {
-		q.WriteString(" WHERE (") // parentheses, so that it can only be an expression
-		q.copy(s.Where)
-		q.WriteString(")")
+	items = append(items, internalColumns(s.Name, schema, s.kept())...)
+	for _, o := range s.others {
+		items = append(items, identifier(strings.Split(o, ".")...))
 	}
-	if several {
-		q.WriteString(") AS q (" + strings.Join(s.packed(), ", ") + ")")
+	from, where := sqltree.From.Of(s.target(s.table, s.Target), s.excerpt(s.From)), sqltree.Where.Of(s.operand(s.Where))
+	if len(fields) == 0 {
+		return sqltree.Query.Of(s.excerpt(s.With), selectOf(items...), from, where)
 	}
-	return q
+	var names, unpacked []*sqltree.Node
+	for i := range items {
+		name := word("c" + strconv.Itoa(i))
+		names = append(names, name)
+		if fields[i] == 0 {
+			unpacked = append(unpacked, name)
+		}
+		for field := range fields[i] {
+			unpacked = append(unpacked, sqltree.Joined.Of(name, word("["), sqltree.Int(field+1), word("]")))
+		}
+	}
+	packed := sqltree.Columns.Of(subqueryAs(sqltree.Query.Of(selectOf(items...), from, where), "q"), sqltree.Group.Of(names...))
+	return sqltree.Query.Of(s.excerpt(s.With), selectOf(unpacked...), sqltree.From.Of(packed))
 }
 
-// value adds a computed value to the query. If a subquery sets several columns, the value is a
-// struct of all of them, so that the subquery runs only once.
-func (s *searcher) value(q *composed, set parse.Set) {
+// value returns a computed value. If a subquery sets several columns, the value is a struct of all of
+// them, so that the subquery runs only once.
+func (s *searcher) value(set parse.Set) *sqltree.Node {
 	schema := s.table.Schema()
 	if set.Of == 0 {
 		place, _ := schema.Column(set.Column)
-		q.WriteString(", ")
-		at := 1 + len(schema.Key) + slices.Index(s.computed, place)
-		s.quotients.note(at, q.value(set.Text, schema.Columns[place]), schema.Columns[place])
-		return
+		value, exact := s.newValue(set.Text, schema.Columns[place])
+		s.quotients.note(1+len(schema.Key)+slices.Index(s.computed, place), exact, schema.Columns[place])
+		return value
 	}
-	var names, fields []string
+	var names, fields []*sqltree.Node
 	for _, each := range s.sets {
 		if each.Of > 0 && each.Text == set.Text {
 			place, _ := schema.Column(each.Column)
-			name := "v" + strconv.Itoa(each.Place)
-			names, fields = append(names, name), append(fields, name+q.cast(schema.Columns[place]))
+			name := word("v" + strconv.Itoa(each.Place))
+			names, fields = append(names, name), append(fields, s.asBytes(name, schema.Columns[place]))
 		}
 	}
-	q.WriteString(", (SELECT row(" + strings.Join(fields, ", ") + ") FROM ")
-	q.copy(set.Text)
-	q.WriteString(" AS v (" + strings.Join(names, ", ") + "))")
-}
-
-// packed returns names for the columns of the query, in which the columns of one subquery are still
-// one struct.
-func (s *searcher) packed() []string {
-	names := []string{"o"}
-	for i := range s.table.Schema().Key {
-		names = append(names, "k"+strconv.Itoa(i))
-	}
-	for i, set := range s.sets {
-		if s.isComputed(set) && set.Place <= 1 {
-			names = append(names, "s"+strconv.Itoa(i))
-		}
-	}
-	for i := range s.kept() {
-		names = append(names, "c"+strconv.Itoa(i))
-	}
-	for i := range s.others {
-		names = append(names, "x"+strconv.Itoa(i))
-	}
-	return names
-}
-
-// unpacked returns the SELECT around that query, which takes the structs apart.
-func (s *searcher) unpacked() string {
-	out := []string{"o"}
-	for i := range s.table.Schema().Key {
-		out = append(out, "k"+strconv.Itoa(i))
-	}
-	for i, set := range s.sets {
-		switch {
-		case !s.isComputed(set):
-		case set.Of == 0:
-			out = append(out, "s"+strconv.Itoa(i))
-		default:
-			out = append(out, "s"+strconv.Itoa(i-set.Place+1)+"["+strconv.Itoa(set.Place)+"]")
-		}
-	}
-	for i := range s.kept() {
-		out = append(out, "c"+strconv.Itoa(i))
-	}
-	for i := range s.others {
-		out = append(out, "x"+strconv.Itoa(i))
-	}
-	return "SELECT " + strings.Join(out, ", ")
+	from := sqltree.Columns.Of(sqltree.As.Of(s.excerpt(set.Text), identifier("v")), sqltree.Group.Of(names...))
+	return sqltree.Group.Of(sqltree.Query.Of(selectOf(sqltree.Call.With("row", fields...)), sqltree.From.Of(from)))
 }
 
 // Begin implements result.Sink. The searcher is the sink for the rows of its query.

@@ -35,7 +35,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 	}
 	moves := s.setsKey(t, &st)
 	search := search{Search: st.Search, where: st.Where, sets: st.Set, moves: moves, items: st.Returning}
-	if st.Search.Beyond != nil || moves {
+	if st.Search.Beyond || moves {
 		return s.search(ctx, t, search)
 	}
 	where, e, err := s.expected(s.Widen(st.Where, changeFields(t.Schema())))
@@ -69,7 +69,7 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 		return err
 	}
 	search := search{Search: st.Search, where: st.Where, remove: true, items: st.Returning}
-	if st.Search.Beyond != nil {
+	if st.Search.Beyond {
 		return s.search(ctx, t, search)
 	}
 	where, e, err := s.expected(s.Widen(st.Where, changeFields(t.Schema())))

@@ -6,37 +6,37 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // draftValues adds the mutations of VALUES of which only DuckDB can compute some. DuckDB would give
 // the values of a column one type, which may change them. So it gets only those values that package
 // expr cannot compute, each as a column of a single row.
-func (in *inserter) draftValues(ctx context.Context, rows [][]parse.Part) error {
+func (in *inserter) draftValues(ctx context.Context, rows [][]parse.Clause) error {
 	if err := in.Begin(make([]result.Column, len(rows[0]))); err != nil {
 		return err
 	}
-	q := &composed{statement: in.Text}
-	q.copy(in.With)
-	q.WriteString(" SELECT * FROM (VALUES (")
+	trees := sqltree.TreeOf(in.Select.Tree)
+	var asked []*sqltree.Node
 	var wanted []*expr.Value
 	var exact quotients
 	values, budget := make([][]expr.Value, len(rows)), expr.DefaultBudget()
 	for i, row := range rows {
 		values[i] = make([]expr.Value, len(row))
 		for j, part := range row {
+			if trees.Is(sqltree.Values) {
+				part.Tree = trees.Args[i].Args[j]
+			}
 			column := in.schema.Columns[in.places[j]]
 			if part.Empty() || in.computes(ctx, budget, part, column.Type, &values[i][j]) {
 				continue
 			}
-			if len(wanted) > 0 {
-				q.WriteString(", ")
-			}
-			exact.note(len(wanted), q.value(part, column), column)
-			wanted = append(wanted, &values[i][j])
+			value, quotient := in.newValue(part, column)
+			exact.note(len(wanted), quotient, column)
+			asked, wanted = append(asked, value), append(wanted, &values[i][j])
 		}
 	}
-	q.WriteString(")) AS q")
-	if err := in.ask(ctx, q, exact, wanted); err != nil {
+	if err := in.ask(ctx, asked, exact, wanted); err != nil {
 		return err
 	}
 	for i, row := range rows {
@@ -52,21 +52,35 @@ func (in *inserter) draftValues(ctx context.Context, rows [][]parse.Part) error 
 
 // computes reports whether package expr computes a value for a column of type t, and stores it in v.
 // All values together have one budget, because they are kept until the query has run.
-func (in *inserter) computes(ctx context.Context, budget *expr.Budget, value parse.Part, t expr.Type, v *expr.Value) bool {
-	n, err := parse.ValueAt(in.Text, value)
-	if l, ok := n.(expr.Literal); ok && err == nil {
-		*v = l.Value
-	} else if err == nil {
-		*v, err = in.constant(ctx, budget, n, t)
+func (in *inserter) computes(ctx context.Context, budget *expr.Budget, value parse.Clause, t expr.Type, v *expr.Value) bool {
+	n, ok := in.expression(value)
+	if !ok {
+		return false
 	}
+	if l, ok := n.(expr.Literal); ok {
+		*v = l.Value
+		return true
+	}
+	var err error
+	*v, err = in.constant(ctx, budget, n, t)
 	return err == nil
 }
 
-// ask runs a query of one row and stores its values in wanted.
-func (in *inserter) ask(ctx context.Context, q *composed, exact quotients, wanted []*expr.Value) error {
+// expression converts a value. ok is false if package expr cannot represent it.
+func (in *inserter) expression(value parse.Clause) (_ expr.Node, ok bool) {
+	if value.Tree != nil {
+		return sqltree.Value(sqltree.TreeOf(value.Tree))
+	}
+	n, err := parse.ValueAt(in.Text, value.Part)
+	return n, err == nil
+}
+
+// ask evaluates values with a query of one row, and stores them in wanted.
+func (in *inserter) ask(ctx context.Context, values []*sqltree.Node, exact quotients, wanted []*expr.Value) error {
 	if len(wanted) == 0 {
 		return nil
 	}
+	q := in.compose(in.allRows(in.With, sqltree.Query.Of(sqltree.Values.Of(sqltree.Group.Of(values...)))))
 	return in.query(ctx, q, result.Rows(func(row []expr.Value) error {
 		row, err := exact.resolve(row)
 		if err == nil {

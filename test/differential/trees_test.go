@@ -48,14 +48,25 @@ var writeCases = map[string]bool{
 	"UPDATE t0 é SET a = (a IS DISTINCT FROM b)::int, k = 2 RETURNING k, a AS x, 'ok'::mood":    true,
 	"DELETE FROM t0": true,
 	"DELETE FROM t0 x WHERE k IN (1, 2) AND a IS DISTINCT FROM 1 RETURNING x.*": true,
-	"INSERT INTO t0 SELECT 1":                false,
-	"INSERT INTO t0 VALUES ((SELECT 1))":     false,
-	"WITH w AS (SELECT 1) DELETE FROM t0":    false,
-	"UPDATE t0 SET (a, b) = (SELECT 1, 2)":   false,
-	"UPDATE t0 SET a = 1 FROM t1":            false,
-	"DELETE FROM t0 USING t1":                false,
-	"DELETE FROM t0 WHERE EXISTS (SELECT 1)": false,
-	"EXPLAIN DELETE FROM t0":                 false,
+
+	"INSERT INTO t0 SELECT 1": true,
+	"INSERT INTO t0 VALUES (1, 2), ((SELECT 1), DEFAULT) ON CONFLICT (k) DO UPDATE SET a = 1":    true,
+	"WITH w (é) AS (SELECT 1) INSERT INTO t0 (k, a) SELECT é, 2 FROM w RETURNING k":              true,
+	"WITH w AS (SELECT 1) INSERT INTO t0 (k) VALUES (1)":                                         true,
+	"WITH w AS (SELECT 1) DELETE FROM t0":                                                        true,
+	"UPDATE t0 SET k = 3, (a, b) = (SELECT 1, 2) WHERE k = 1":                                    true,
+	"UPDATE t0 SET a = (SELECT max(a) FROM t1), b = b + 1 RETURNING b":                           true,
+	"UPDATE t0 SET a = t1.a + t0.b, b = 1 FROM t1, t2 JOIN t3 USING (k) WHERE t1.k = t0.k":       true,
+	"DELETE FROM t0 USING t1 WHERE t1.a IS DISTINCT FROM t0.a":                                   true,
+	"DELETE FROM t0 WHERE k = 1 AND (a, b) = (1, 2) AND (EXISTS (SELECT 1) AND a > 0 AND b > 0)": true,
+	"MERGE INTO t0 USING t1 JOIN t2 USING (k) ON t0.k = t1.k WHEN MATCHED THEN DELETE":           true,
+	"MERGE INTO t0 USING t1 ON t0.k = t1.k WHEN MATCHED AND t1.a > 0 THEN UPDATE SET a = DEFAULT, b = t1.b WHEN MATCHED THEN DO NOTHING " +
+		"WHEN NOT MATCHED AND t1.a = 1 THEN INSERT DEFAULT VALUES WHEN NOT MATCHED THEN INSERT VALUES (t1.k, DEFAULT, 2)": true,
+
+	"INSERT INTO t0 VALUES (1) ON CONFLICT (k) DO UPDATE SET a = (SELECT 1)": false,
+	"DELETE FROM t0 RETURNING (SELECT 1)":                                    false,
+	"DELETE FROM t0 WHERE k = (SELECT k FROM t0 LIMIT 1 FOR UPDATE)":         false,
+	"EXPLAIN DELETE FROM t0":                                                 false,
 }
 
 // TestTreesEqualTheirTexts checks that the engine gets the statement that DuckDB and authorization read.
@@ -79,7 +90,7 @@ func TestTreesEqualTheirTexts(t *testing.T) {
 			t.Errorf("%s: built is %t, %v", sql, built, err)
 		}
 	}
-	f, translated, writes := functionCases{values: map[string][]string{}}, 0, 0
+	f, translated, writes, searches := functionCases{values: map[string][]string{}}, 0, 0, 0
 	for _, line := range readLines(t, "functions.txt") {
 		if m := valuesLine.FindStringSubmatch(line); m != nil {
 			f.define(m[1], m[2], m[3])
@@ -94,10 +105,13 @@ func TestTreesEqualTheirTexts(t *testing.T) {
 			if built, _ := s.compareWrite("UPDATE t0 SET a = ((" + sql + ") IS NULL)::int, b = 1 RETURNING " + sql); built {
 				writes++
 			}
+			if built, _ := s.compareWrite("UPDATE t0 SET a = ((" + sql + ") IS NULL)::int FROM t1 WHERE t1.k = t0.k AND (" + sql + ") IS NULL"); built {
+				searches++
+			}
 		}
 	}
-	if translated < 2000 || writes < 2000 {
-		t.Errorf("only %d function cases were translated, and %d as writes", translated, writes)
+	if translated < 2000 || writes < 2000 || searches < 2000 {
+		t.Errorf("only %d function cases were translated, %d as writes and %d as searches", translated, writes, searches)
 	}
 }
 
@@ -121,13 +135,41 @@ func (s *server) compareWrite(sql string) (built bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	got, err := parse.Parse(pieces[0].WithWrite(sqltree.Write(st.Write)))
+	got, err := parse.Parse(pieces[0].WithTree(st.Write, sqltree.Write(st.Write)))
 	want, parseErr := parse.Parse(pieces[0])
 	clearPositions(reflect.ValueOf(want.Statement))
+	if err != nil && parseErr != nil {
+		return false, nil
+	}
+	plain := reflect.New(reflect.TypeOf(got.Statement)).Elem()
+	plain.Set(reflect.ValueOf(got.Statement))
+	eachClause(plain, func(c *parse.Clause) {
+		if text := c.Of(got.Text); !c.Empty() && (c.Tree == nil || got.Text == st.SQL && c.Tree.String() != strings.TrimSpace(text)) {
+			s.t.Errorf("%s\nthe tree of %s is %v", st.SQL, text, c.Tree)
+		}
+		c.Tree = nil
+	})
+	got.Statement = plain.Interface().(parse.Statement)
 	if parseErr != nil || !reflect.DeepEqual(got.Statement, want.Statement) {
 		s.t.Errorf("%s\n got %+v\nwant %+v, %v", st.SQL, got.Statement, want.Statement, parseErr)
 	}
 	return true, err
+}
+
+// eachClause calls f with the clauses in an addressable value.
+func eachClause(v reflect.Value, f func(*parse.Clause)) {
+	switch {
+	case v.Type() == reflect.TypeFor[parse.Clause]():
+		f(v.Addr().Interface().(*parse.Clause))
+	case v.Kind() == reflect.Slice:
+		for i := range v.Len() {
+			eachClause(v.Index(i), f)
+		}
+	case v.Kind() == reflect.Struct:
+		for _, field := range v.Fields() {
+			eachClause(field, f)
+		}
+	}
 }
 
 // compareTree returns the error of the translation.
@@ -183,5 +225,35 @@ func TestTranslationIsNotParsedAgain(t *testing.T) {
 	}
 	if plan := exactResult(kalam.Exec("EXPLAIN " + sql)); strings.Contains(plan, "DuckDB") || !strings.Contains(strings.ToLower(plan), `"key`) {
 		t.Errorf("the plan is %s", plan)
+	}
+}
+
+// TestSearchIsNotParsedAgain uses the same alias in the queries that writes and locking clauses compose.
+func TestSearchIsNotParsedAgain(t *testing.T) {
+	t.Parallel()
+	kalam := startServer(t).connect()
+	kalam.MustExec("CREATE TABLE t (k int PRIMARY KEY, a int); CREATE TABLE u (k int PRIMARY KEY, a int)")
+	kalam.MustExec("INSERT INTO t VALUES (1, 0); INSERT INTO u VALUES (1, 10), (2, 20), (3, 30)")
+	for _, c := range []struct{ sql, rows string }{
+		{"UPDATE t SET a = semi.a FROM u AS semi WHERE semi.k = t.k AND t.k = 1", "1:10"},
+		{"UPDATE t SET a = (SELECT semi.a FROM u AS semi WHERE semi.k = 2) WHERE k = 1", "1:20"},
+		{"INSERT INTO t SELECT * FROM u AS semi WHERE k = 2", "1:20 2:20"},
+		{"INSERT INTO t VALUES (4, (SELECT a FROM u AS semi WHERE k = 1))", "1:20 2:20 4:10"},
+		{"WITH w AS (SELECT * FROM u AS semi WHERE k = 1) INSERT INTO t SELECT 5, a FROM w", "1:20 2:20 4:10 5:10"},
+		{"DELETE FROM t USING u AS semi WHERE semi.k = t.k AND t.k = 1", "2:20 4:10 5:10"},
+		{"MERGE INTO t USING (SELECT * FROM u AS semi WHERE k IN (2, 3)) s ON s.k = t.k " +
+			"WHEN MATCHED AND s.a > 0 THEN UPDATE SET a = t.a + s.a WHEN NOT MATCHED THEN INSERT VALUES (s.k, s.a)", "2:40 3:30 4:10 5:10"},
+		{"MERGE INTO t USING u JOIN u AS semi ON semi.k = u.k AND u.k = 3 ON t.k = u.k WHEN MATCHED THEN DELETE", "2:40 4:10 5:10"},
+		{"SELECT semi.a FROM t AS semi WHERE k = 2 ORDER BY a LIMIT 1 FOR UPDATE", "2:40 4:10 5:10"},
+	} {
+		kalam.MustExec("CLEAR STATISTICS")
+		kalam.MustExec(c.sql)
+		const byKey = "SELECT count(*) FROM system.statement_statistics WHERE query LIKE '%semi%' AND access_path = 'key'"
+		if got := exactResult(kalam.Exec(byKey)); !strings.Contains(got, `[["1"]]`) {
+			t.Errorf("%s does not read by key: %s", c.sql, exactResult(kalam.Exec("SELECT query, access_path, scan_reason FROM system.statement_statistics")))
+		}
+		if got := exactResult(kalam.Exec("SELECT string_agg(k || ':' || a, ' ' ORDER BY k) FROM t")); !strings.Contains(got, `"`+c.rows+`"`) {
+			t.Errorf("after %s, the rows are %s", c.sql, got)
+		}
 	}
 }
