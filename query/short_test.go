@@ -111,6 +111,7 @@ func TestRowsRead(t *testing.T) {
 		s.wantPlan(Request{SQL: sql, Postgres: true}, want)
 	}
 	s.wantPlan(Request{SQL: "DELETE FROM orders WHERE upper(note) = 'NOTE8'"}, "index by_note")
+	s.wantPlan(Request{SQL: "UPDATE orders SET (total, note) = (SELECT region, name FROM customers c WHERE c.id = customer) WHERE id = 7"}, "key read")
 }
 
 func TestExecutorsAgreeOnValues(t *testing.T) {

@@ -48,8 +48,8 @@ type edit struct {
 	scans   []scan // scans of the tables whose views are in with, in order
 }
 
-// From returns the plan of a query that was printed from a tree, which may be nil. The binder then takes
-// the tree instead of parsing the text.
+// From returns the plan with a tree, which the binder takes instead of the text. The tree may be nil. It
+// must return the same rows, and privileges are still checked on the text.
 func (p *Plan) From(tree *sqltree.Node) *Plan {
 	q := *p
 	q.tree = tree

@@ -128,10 +128,12 @@ func (p *Plan) findTemplate(built *parse.Built) {
 		text.template = &template{err: fallback(why)}
 		return
 	}
-	if p.tree != nil {
-		built = sqltree.Built(p.tree, p.Text)
-	}
-	if built == nil || built.Text != p.Text {
+	switch {
+	case p.tree != nil:
+		if built = sqltree.Built(p.tree, p.Text); built == nil {
+			built = fromText(p.tree.String())
+		}
+	case built == nil || built.Text != p.Text:
 		built = fromText(p.Text)
 	}
 	text.Template = built.Template

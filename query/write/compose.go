@@ -17,7 +17,7 @@ import (
 type composed struct {
 	strings.Builder
 	statement string
-	tree      *sqltree.Node // from which the text was printed, or nil
+	tree      *sqltree.Node // an equivalent query for the binder, or nil
 	parts     []copied
 	internal  []int               // see parse.Select
 	bytes     parse.ResultColumns // likewise

@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // Explain adds to x how a write finds its rows. isWrite is false for other statements.
@@ -78,7 +77,7 @@ func (s explainer) addChange(ctx context.Context, t *catalog.Table, of search) e
 // composer is a write that finds its rows with a query.
 type composer interface {
 	prepare() error
-	finder() *sqltree.Node
+	finder() *composed
 }
 
 // addSearch adds the plan of the query that finds the rows.
@@ -90,11 +89,11 @@ func (s explainer) addSearch(ctx context.Context, t *catalog.Table, write compos
 	if err := write.prepare(); err != nil {
 		return err
 	}
-	q := s.compose(write.finder())
+	q := write.finder()
 	plan, err := s.Reads.PlanSearch(ctx, s.Call, parse.Select{Text: q.String(), Internal: q.internal, Bytes: q.bytes})
 	var inner read.Explanation
 	if err == nil {
-		err = s.Reads.Explain(ctx, s.Statement, plan, s.pending, false, &inner)
+		err = s.Reads.Explain(ctx, s.Statement, plan.From(q.tree), s.pending, false, &inner)
 	}
 	for _, row := range inner.Table().Rows {
 		s.explanation.Add("search "+row[0].Str(), "%s", row[1].Str())

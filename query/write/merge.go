@@ -108,7 +108,7 @@ func (m *merger) run(ctx context.Context) error {
 	if m.remove, err = m.policies().For(ctx, m.Caller, m.table, identity.Delete); err != nil {
 		return err
 	}
-	if err := m.query(ctx, m.compose(m.finder()), m); m.refused == nil && err != nil {
+	if err := m.query(ctx, m.finder(), m); m.refused == nil && err != nil {
 		return err
 	}
 	if m.refused != nil {
@@ -155,7 +155,7 @@ const dueColumn = "merge_action_due"
 
 // finder returns the query. Its columns are the action, the version and the key of the table's row,
 // which are NULL if no row matches, and the values of all actions.
-func (m *merger) finder() *sqltree.Node {
+func (m *merger) finder() *composed {
 	version := identifier(m.Name, offsetColumn)
 	due := m.due(version)
 	from := sqltree.On.Of(sqltree.Join.With("LEFT", m.excerpt(m.Source), m.target(m.table, m.Target)), m.operand(m.On))
@@ -176,7 +176,7 @@ func (m *merger) finder() *sqltree.Node {
 			}
 		}
 	}
-	return sqltree.Query.Of(selectOf(items...), sqltree.From.Of(from))
+	return m.compose(sqltree.Query.Of(selectOf(items...), sqltree.From.Of(from)))
 }
 
 // value returns a value for a column, which will be the item of the query with an index.

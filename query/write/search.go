@@ -14,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // search is an UPDATE or DELETE that needs a query to find its rows or their new values, because it
@@ -110,7 +109,7 @@ func (s *searcher) run(ctx context.Context) error {
 	if s.may, err = s.policies().For(ctx, s.Caller, s.table, access); err != nil {
 		return err
 	}
-	if err := s.query(ctx, s.compose(s.finder()), s); s.refused == nil && err != nil {
+	if err := s.query(ctx, s.finder(), s); s.refused == nil && err != nil {
 		return explainAggregate(err)
 	}
 	if s.refused != nil {
@@ -217,65 +216,6 @@ func columnsIn(n expr.Node) []string {
 		return n
 	})
 	return names
-}
-
-// finder returns the query. Its columns are the row's version, its key, the computed values, the
-// columns that kept returns, and those of other tables.
-func (s *searcher) finder() *sqltree.Node {
-	schema := s.table.Schema()
-	items := append([]*sqltree.Node{identifier(s.Name, offsetColumn)}, internalColumns(s.Name, schema, schema.Key)...)
-	fields := map[int]int{} // by item: the number of columns, if it is a struct
-	for _, set := range s.sets {
-		if s.isComputed(set) && set.Place <= 1 {
-			if set.Of > 0 {
-				fields[len(items)] = set.Of
-			}
-			items = append(items, s.value(set))
-		}
-	}
-	items = append(items, internalColumns(s.Name, schema, s.kept())...)
-	for _, o := range s.others {
-		items = append(items, identifier(strings.Split(o, ".")...))
-	}
-	from, where := sqltree.From.Of(s.target(s.table, s.Target), s.excerpt(s.From)), sqltree.Where.Of(s.operand(s.Where))
-	if len(fields) == 0 {
-		return sqltree.Query.Of(s.excerpt(s.With), selectOf(items...), from, where)
-	}
-	var names, unpacked []*sqltree.Node
-	for i := range items {
-		name := word("c" + strconv.Itoa(i))
-		names = append(names, name)
-		if fields[i] == 0 {
-			unpacked = append(unpacked, name)
-		}
-		for field := range fields[i] {
-			unpacked = append(unpacked, sqltree.Joined.Of(name, word("["), sqltree.Int(field+1), word("]")))
-		}
-	}
-	packed := sqltree.Columns.Of(subqueryAs(sqltree.Query.Of(selectOf(items...), from, where), "q"), sqltree.Group.Of(names...))
-	return sqltree.Query.Of(s.excerpt(s.With), selectOf(unpacked...), sqltree.From.Of(packed))
-}
-
-// value returns a computed value. If a subquery sets several columns, the value is a struct of all of
-// them, so that the subquery runs only once.
-func (s *searcher) value(set parse.Set) *sqltree.Node {
-	schema := s.table.Schema()
-	if set.Of == 0 {
-		place, _ := schema.Column(set.Column)
-		value, exact := s.newValue(set.Text, schema.Columns[place])
-		s.quotients.note(1+len(schema.Key)+slices.Index(s.computed, place), exact, schema.Columns[place])
-		return value
-	}
-	var names, fields []*sqltree.Node
-	for _, each := range s.sets {
-		if each.Of > 0 && each.Text == set.Text {
-			place, _ := schema.Column(each.Column)
-			name := word("v" + strconv.Itoa(each.Place))
-			names, fields = append(names, name), append(fields, s.asBytes(name, schema.Columns[place]))
-		}
-	}
-	from := sqltree.Columns.Of(sqltree.As.Of(s.excerpt(set.Text), identifier("v")), sqltree.Group.Of(names...))
-	return sqltree.Group.Of(sqltree.Query.Of(selectOf(sqltree.Call.With("row", fields...)), sqltree.From.Of(from)))
 }
 
 // Begin implements result.Sink. The searcher is the sink for the rows of its query.

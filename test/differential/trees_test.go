@@ -244,7 +244,8 @@ func TestSearchIsNotParsedAgain(t *testing.T) {
 		{"MERGE INTO t USING (SELECT * FROM u AS semi WHERE k IN (2, 3)) s ON s.k = t.k " +
 			"WHEN MATCHED AND s.a > 0 THEN UPDATE SET a = t.a + s.a WHEN NOT MATCHED THEN INSERT VALUES (s.k, s.a)", "2:40 3:30 4:10 5:10"},
 		{"MERGE INTO t USING u JOIN u AS semi ON semi.k = u.k AND u.k = 3 ON t.k = u.k WHEN MATCHED THEN DELETE", "2:40 4:10 5:10"},
-		{"SELECT semi.a FROM t AS semi WHERE k = 2 ORDER BY a LIMIT 1 FOR UPDATE", "2:40 4:10 5:10"},
+		{"UPDATE t SET (a, k) = (SELECT semi.a, t.k + semi.k FROM u AS semi WHERE semi.k = 3) WHERE k = 5", "2:40 4:10 8:30"},
+		{"SELECT semi.a FROM t AS semi WHERE k = 2 ORDER BY a LIMIT 1 FOR UPDATE", "2:40 4:10 8:30"},
 	} {
 		kalam.MustExec("CLEAR STATISTICS")
 		kalam.MustExec(c.sql)
