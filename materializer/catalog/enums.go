@@ -168,7 +168,7 @@ func (c *Catalog) loadEnum(raw []byte) error {
 // applyEnum applies a change of system.types. It follows the changes of the tables in its batch.
 func (c *Catalog) applyEnum(change *row.Change) error {
 	if change.New == nil {
-		return c.removeEnum(change.Old)
+		return c.removeEnum(change.Key)
 	}
 	e, err := c.decodeEnum(change.New)
 	if err != nil {
@@ -184,11 +184,13 @@ func (c *Catalog) applyEnum(change *row.Change) error {
 	return cmp.Or(err, c.CheckNamespace(e.Namespace), checkName("type", e.Name))
 }
 
-func (c *Catalog) removeEnum(raw []byte) error {
-	e, err := c.decodeEnum(raw)
+// removeEnum takes the key of the row, because the changes of an Edit have no old row.
+func (c *Catalog) removeEnum(key []byte) error {
+	name, err := row.DecodeKey(c.TableByID(SystemTypes).Schema(), key)
 	if err != nil {
 		return err
 	}
+	e := &expr.Enum{Namespace: name[0].Str(), Name: name[1].Str()}
 	if len(c.TablesWith(e)) > 0 {
 		return problem.New(problem.DependentObjects, "a table uses type %s", e).WithHint("drop its columns of this type first")
 	}
