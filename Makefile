@@ -337,7 +337,7 @@ POSTGRES_COMPAT := .cache/postgres-clients
 POSTGRES_SUITES := .cache/postgres-suites
 
 # ONLY='Django|dbt' selects clients. FLAGS=-reference runs them on PostgreSQL, and FLAGS=-rewrite
-# updates docs/drivers.md.
+# updates docs/reference/drivers.md.
 .PHONY: postgres-compat
 postgres-compat: build postgres postgres-clients $(POSTGRES_COMPAT) ## print the matrix of PostgreSQL drivers, ORMs and tools
 	KALAM_BINARY=$(CURDIR)/$(BIN) $(GO) test ./test/postgrescompat -run '/($(ONLY))' -count 1 -v -timeout 20m -all $(FLAGS)
@@ -391,7 +391,7 @@ format: $(LINT) ## format all Go files
 	$(LINT) fmt ./...
 
 .PHONY: bench
-bench: build data s3 sysbench $(JUDGES) ## run the benchmarks in docs/benchmarks.md; takes minutes
+bench: build data s3 sysbench $(JUDGES) ## run the benchmarks in docs/internals/benchmarks.md; takes minutes
 	$(GO) run ./bench -binary $(BIN) -dataset $(DATA)/package/data
 	$(GO) test -run '^$$' -bench 'Filters|FanOut|Recompile' ./subscribe
 

@@ -1,6 +1,6 @@
 // Command bench measures Kalam from the outside. Each operation is measured together with the limit
 // or the peer system that it is compared with, in one run on one machine. Absolute figures vary on
-// a shared machine, so compare the ratios. docs/benchmarks.md records and explains one run.
+// a shared machine, so compare the ratios. docs/internals/benchmarks.md records and explains one run.
 package main
 
 import (
@@ -26,7 +26,7 @@ const usage = `Usage: go run ./bench [flags]
 
 Measures Kalam from outside of the server, beside the limits of this machine
 (disk, Raft, an empty HTTP handler) and beside PostgreSQL, DuckDB and Kafka.
-The whole run takes more than an hour. docs/benchmarks.md explains the figures.
+The whole run takes more than an hour. docs/internals/benchmarks.md explains the figures.
 Compare ratios: absolute figures depend on the machine and on what else it does.
 
 Build the server first with "make build". "make bench" does that, downloads the

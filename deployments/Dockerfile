@@ -1,4 +1,4 @@
-# The image of a Kalam server. docs/deployment.md says how to build and run it.
+# The image of a Kalam server. docs/operate/deploy.md says how to build and run it.
 #
 #   make image
 #

@@ -86,10 +86,10 @@ func (p project) up(t *testing.T, n *network) []*process.Server {
 	return nodes
 }
 
-// TestComposeOfOneNode runs the commands of docs/deployment.md. What they tell Docker is done before.
+// TestComposeOfOneNode runs the commands of docs/operate/deploy.md. What they tell Docker is done before.
 func TestComposeOfOneNode(t *testing.T) {
 	t.Parallel()
-	for _, b := range page.RunBy(t, "..", "docs/deployment.md") {
+	for _, b := range page.RunBy(t, "..", "docs/operate/deploy.md") {
 		file := regexp.MustCompile(`docker compose -f deployments/(\S+) up`).FindStringSubmatch(b.Text)
 		if file == nil {
 			t.Fatalf("%s:%d: no file is started", b.Page, b.Line)

@@ -231,7 +231,7 @@ func (c *controlPlane) env(p pod) map[string]string {
 	return env
 }
 
-// TestKubernetes runs the commands of docs/deployment.md: it installs one node, grows it to three,
+// TestKubernetes runs the commands of docs/operate/deploy.md: it installs one node, grows it to three,
 // and follows the runbooks. Then it makes three nodes at once.
 func TestKubernetes(t *testing.T) {
 	t.Parallel()
@@ -240,7 +240,7 @@ func TestKubernetes(t *testing.T) {
 	for _, size := range []string{"one", "three"} {
 		c.do("apply", "--server-side", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--kustomize", "kubernetes/"+size)
 	}
-	blocks := page.RunBy(t, "..", "docs/deployment.md")
+	blocks := page.RunBy(t, "..", "docs/operate/deploy.md")
 	if out := k.script(blocks[0].Text); !strings.Contains(out, "leader") {
 		t.Errorf("the status of the cluster is\n%s", out)
 	}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# release.sh VERSION FOLDER ARCH...: fills the folder with what docs/install.md installs, made of the commit that is checked out. The same commit,
+# release.sh VERSION FOLDER ARCH...: fills the folder with what docs/start/install.md installs, made of the commit that is checked out. The same commit,
 # compilers and version give the same bytes. KALAM_BINARY is packed as it is, in place of one that is built. QUICK=1 packs loosely,
 # and does not look for the licences of modules.
 set -euo pipefail

@@ -54,7 +54,7 @@ systemctl() {
 }
 `
 
-// TestSystemdInstallation installs the server as docs/deployment.md says.
+// TestSystemdInstallation installs the server as docs/operate/deploy.md says.
 func TestSystemdInstallation(t *testing.T) {
 	t.Parallel()
 	if err := exec.CommandContext(t.Context(), tool(t, "unshare"), "--mount", "true").Run(); err != nil {
@@ -64,7 +64,7 @@ func TestSystemdInstallation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, b := range page.RunBy(t, "..", "docs/deployment.md") {
+	for _, b := range page.RunBy(t, "..", "docs/operate/deploy.md") {
 		script := "set -euo pipefail\nmake() { [ " + fixture.Binary(t) + " -ef bin/kalam ] || install -D " + fixture.Binary(t) + " bin/kalam; }\n" + offline + b.Text // another test runs make build
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()

@@ -183,7 +183,7 @@ func TestEveryRetentionLimitIsChecked(t *testing.T) {
 // TestPagesNameEveryRetentionLimit looks for each limit where users read of it.
 func TestPagesNameEveryRetentionLimit(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"../docs/retention.md", "../docs/tables.md"} {
+	for _, page := range []string{"../docs/reference/retention.md", "../docs/reference/sql/tables.md"} {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

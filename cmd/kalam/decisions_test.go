@@ -28,7 +28,7 @@ func shownBy() map[string]string {
 	}
 }
 
-// TestDecisions looks for what each of docs/decisions promises in a server as users start it. A new
+// TestDecisions looks for what each of docs/internals/decisions promises in a server as users start it. A new
 // decision needs a case here, or a test of its own.
 func TestDecisions(t *testing.T) {
 	suite.Long(t)
@@ -48,7 +48,7 @@ func TestDecisions(t *testing.T) {
 		"0026": s.showsPrunedFiles, "0027": s.showsQueryMemory, "0028": s.showsFewFiles,
 	}
 	tests := namesOfTests(t, ".", "../../test/system", "../../test/linktest", "../../test/differential")
-	files, err := filepath.Glob("../../docs/decisions/[0-9]*.md")
+	files, err := filepath.Glob("../../docs/internals/decisions/[0-9]*.md")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no decisions: %v", err)
 	}

@@ -1,4 +1,4 @@
-# Writes the backup NAME to a volume of its own. docs/deployment.md says how to use this.
+# Writes the backup NAME to a volume of its own. docs/operate/deploy.md says how to use this.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -1,5 +1,5 @@
 # Makes the surviving node SURVIVOR the only member of a new cluster, while no node runs.
-# docs/deployment.md describes the procedure.
+# docs/operate/deploy.md describes the procedure.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,5 +1,5 @@
 # Restores the backup NAME of backup.yaml into a new volume for node 1, while no node runs.
-# docs/deployment.md says how to use this.
+# docs/operate/deploy.md says how to use this.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from kalam_link import AsyncClient, Effect, Row
 
-PAGES = sorted((Path(__file__).parents[2] / "docs").glob("*.md"))
+PAGES = sorted((Path(__file__).parents[2] / "docs").rglob("*.md"))
 PARAGRAPHS = [p for page in PAGES for p in page.read_text("utf-8").split("\n\n") if len(p) > 200 and p[0].isalpha()]
 
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write docs/configuration.md anew")
+var rewrite = flag.Bool("rewrite", false, "write docs/reference/settings.md anew")
 
-const document = "../../docs/configuration.md"
+const document = "../../docs/reference/settings.md"
 
 // TestDocumentNamesEveryKey compares the list of settings at the end of the page with Template.
 func TestDocumentNamesEveryKey(t *testing.T) {

@@ -4,7 +4,7 @@
 // Its results match those that DuckDB computes for a SELECT: it implements three-valued logic,
 // exact 64-bit integers and decimals, and DuckDB's result types, casts and overflow behavior.
 // Compile rejects expressions for which it cannot guarantee this. All functions are defined in one
-// table, from which docs/functions.md is generated.
+// table, from which docs/reference/sql/functions.md is generated.
 //
 // An expression is a Node. Bind replaces its parameters with values, and Compile turns it into a
 // Program, whose Eval and Match methods run on a Row. SQL prints a Node as text. Encode and Decode

@@ -11,7 +11,7 @@ import (
 
 // function is an SQL function. Everything that this package knows of functions follows from these
 // entries: how calls are bound, which names hints suggest, which functions are volatile, and
-// docs/functions.md.
+// docs/reference/sql/functions.md.
 type function struct {
 	call    string // the call, with optional arguments in brackets: "left(text, count)"
 	aliases string // other names, separated by spaces
@@ -33,7 +33,7 @@ func (f *function) name() string {
 	return name
 }
 
-// group is a section of docs/functions.md.
+// group is a section of docs/reference/sql/functions.md.
 type group struct {
 	title     string
 	functions []function

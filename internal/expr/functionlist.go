@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// FunctionGroup is a section of docs/functions.md.
+// FunctionGroup is a section of docs/reference/sql/functions.md.
 type FunctionGroup struct {
 	Title     string
 	Functions []Function

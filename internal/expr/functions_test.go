@@ -12,9 +12,9 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write docs/functions.md anew")
+var rewrite = flag.Bool("rewrite", false, "write docs/reference/sql/functions.md anew")
 
-const functionsPage = "../../docs/functions.md"
+const functionsPage = "../../docs/reference/sql/functions.md"
 
 // TestFunctions makes sure that each entry of the table of functions is complete, and that its
 // example has the same value here and in DuckDB.
@@ -89,7 +89,7 @@ func evaluateExample(t *testing.T, f expr.Function) (string, expr.Type) {
 	return v.String(), program.Type()
 }
 
-// TestFunctionsPage compares docs/functions.md with the table of functions.
+// TestFunctionsPage compares docs/reference/sql/functions.md with the table of functions.
 func TestFunctionsPage(t *testing.T) {
 	t.Parallel()
 	want := functionsText(t)

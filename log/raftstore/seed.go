@@ -20,7 +20,7 @@ const deploymentDir = "00000000000000000001"
 // Seed creates the Raft logs of new groups whose only member is r. The log of group i+1 begins
 // after indices[i], as if all entries up to that index had been compacted, so a node that joins the
 // group can only receive a snapshot. Raft's own state must begin at that index too, so that Raft
-// and the state machine agree on every index (docs/decisions/0014).
+// and the state machine agree on every index (docs/internals/decisions/0014).
 func Seed(dir string, r Replica, indices []uint64, term uint64, logger *slog.Logger) (err error) {
 	setLogger(logger)
 	defer func() {

@@ -20,7 +20,7 @@ const (
 )
 
 // Fence records that the later entries of a Raft group depend on a position in another group. It is
-// a row of system.cluster; see docs/decisions/0015.
+// a row of system.cluster; see docs/internals/decisions/0015.
 type Fence struct {
 	Kind  FenceKind
 	Group log.GroupID // the group that stores the fence

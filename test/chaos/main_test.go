@@ -19,7 +19,7 @@ const list = `make() {
 }
 `
 
-// TestCommands lists the faults that the commands in docs/reliability.md inject. CI runs one of
+// TestCommands lists the faults that the commands in docs/internals/reliability.md inject. CI runs one of
 // these commands.
 func TestCommands(t *testing.T) {
 	t.Parallel()
@@ -27,7 +27,7 @@ func TestCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, b := range page.RunBy(t, root, "docs/reliability.md") {
+	for _, b := range page.RunBy(t, root, "docs/internals/reliability.md") {
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", "set -euo pipefail\n"+list+b.Text)
 		cmd.Dir = root
 		out, err := cmd.CombinedOutput()

@@ -172,10 +172,10 @@ func (d *dialect) lookups() {
 
 var exampleRow = regexp.MustCompile("(?m)^\\| .* \\| `(.*)` \\| `?(.*?)`? \\| `?(.*?)`? \\|$")
 
-// documented checks the table of differences in docs/dialect.md, and that no other difference of
+// documented checks the table of differences in docs/reference/sql/postgres-dialect.md, and that no other difference of
 // Kalam's dialect changes a result.
 func (d *dialect) documented() {
-	page, err := os.ReadFile("../../docs/dialect.md")
+	page, err := os.ReadFile("../../docs/reference/sql/postgres-dialect.md")
 	d.must(err)
 	named := map[string]bool{}
 	for _, m := range exampleRow.FindAllStringSubmatch(string(page), -1) {
@@ -183,7 +183,7 @@ func (d *dialect) documented() {
 		named[example] = true
 		sql := queriesOf(example)[0]
 		if got, want := valueOn(d.kalam, sql), valueOn(d.postgres, sql); got != m[2] || want != m[3] || got == want {
-			d.t.Errorf("docs/dialect.md: %s is %s in Kalam and %s in PostgreSQL", example, got, want)
+			d.t.Errorf("docs/reference/sql/postgres-dialect.md: %s is %s in Kalam and %s in PostgreSQL", example, got, want)
 		}
 	}
 	for _, entry := range readDifferences(d.t) {

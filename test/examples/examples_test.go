@@ -50,7 +50,7 @@ func TestExamples(t *testing.T) {
 
 func TestTutorial(t *testing.T) {
 	prepare(t)
-	blocks, err := json.Marshal(page.RunBy(t, root, "docs/tutorial.md"))
+	blocks, err := json.Marshal(page.RunBy(t, root, "docs/start/tutorial.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

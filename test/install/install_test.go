@@ -166,7 +166,7 @@ assert 'Apache License' in importlib.metadata.distribution('kalam-link').read_te
 print(kalam_link.Client('$URL').query('SELECT 41 + 1 AS n').rows)"`, says: "[{'n': 42}]"},
 }
 
-// TestInstall checks that every installation method in docs/install.md yields a component that
+// TestInstall checks that every installation method in docs/start/install.md yields a component that
 // works outside the checkout.
 func TestInstall(t *testing.T) {
 	suite.Exhaustive(t)
@@ -178,7 +178,7 @@ func TestInstall(t *testing.T) {
 grep '"purl": "pkg:golang/go.etcd.io/bbolt@' *.cdx.json
 tar xzOf *-amd64.tar.gz --wildcards '*/LICENSES-console.txt' | grep '^react '`)
 	})
-	for _, way := range page.RunBy(t, root, "docs/install.md") {
+	for _, way := range page.RunBy(t, root, "docs/start/install.md") {
 		user, ok := use[way.Heading]
 		if !ok {
 			t.Errorf("no test installs %q", way.Heading)

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// TestSchemasInPython runs the program in docs/schemaregistry.md, and uses Confluent's serializers
+// TestSchemasInPython runs the program in docs/reference/schema-registry.md, and uses Confluent's serializers
 // to write and read table rows in every format.
 func TestSchemasInPython(t *testing.T) {
 	t.Parallel()
@@ -25,7 +25,7 @@ func TestSchemasInPython(t *testing.T) {
 	}
 	defer server.Kill()
 	statements := []string{"CREATE SCHEMA app; CREATE TABLE app.orders (id BIGINT PRIMARY KEY, price DECIMAL(10,2), note TEXT)"}
-	for _, b := range page.Blocks(t, "../..", "docs/schemaregistry.md") {
+	for _, b := range page.Blocks(t, "../..", "docs/reference/schema-registry.md") {
 		if b.Language == "sql" {
 			statements = append(statements, b.Text)
 		}
@@ -44,7 +44,7 @@ func TestSchemasInPython(t *testing.T) {
 		return string(out)
 	}
 	run("testdata/schemas.py", server.Kafka, server.URL+"/schema-registry")
-	for _, b := range page.RunBy(t, "../..", "docs/schemaregistry.md") {
+	for _, b := range page.RunBy(t, "../..", "docs/reference/schema-registry.md") {
 		program := strings.NewReplacer("http://localhost:2900", server.URL, "localhost:9092", server.Kafka).Replace(b.Text)
 		_, want, shown := strings.Cut(b.Text, "  # ")
 		if got := run("-c", program); !shown || got != want {

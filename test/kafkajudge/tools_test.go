@@ -46,12 +46,12 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 	}{
 		{
 			before: "CREATE SCHEMA app; CREATE TABLE app.orders (id BIGINT PRIMARY KEY); INSERT INTO app.orders VALUES (1)",
-			blocks: page.RunBy(t, "../..", "docs/kafka.md"),
+			blocks: page.RunBy(t, "../..", "docs/reference/kafka.md"),
 			after:  "SELECT * FROM system.consumer_groups", shows: "billing",
 		}, {
 			before: "CREATE TABLE notes (id BIGINT PRIMARY KEY)",
 			env:    []string{"KALAM_AUTH_ROOT_PASSWORD=secret"},
-			blocks: page.RunBy(t, "../..", "docs/security.md"),
+			blocks: page.RunBy(t, "../..", "docs/reference/security.md"),
 			after:  "SELECT privileges FROM system.grants WHERE role = 'lee'", shows: "CONSUME",
 		},
 	} {

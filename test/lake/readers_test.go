@@ -75,7 +75,7 @@ func (l *lake) ask(r *reader, request map[string]any) (reply string) {
 }
 
 // limitations has a part of the error for each table that an engine does not read exactly.
-// docs/lake.md lists them.
+// docs/reference/lake.md lists them.
 var limitations = map[string]string{
 	"spark app.timelists": "Unsupported logical type: TIME_MICROS",
 }
@@ -150,7 +150,7 @@ func TestReaders(t *testing.T) {
 		})
 	}
 	s.t = t
-	l.testManual(page.RunBy(t, root, "docs/lake.md"))
+	l.testManual(page.RunBy(t, root, "docs/reference/lake.md"))
 }
 
 // typed creates a table with a column for each of columns, which are a type and two values.

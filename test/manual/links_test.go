@@ -5,6 +5,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -14,7 +15,7 @@ var (
 	linked   = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading  = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	inAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
-	docsPath = regexp.MustCompile(`(?:^|[^/\w])(docs/(?:decisions/\d{4}|[\w/-]+\.md))`)
+	docsPath = regexp.MustCompile(`(?:^|[^/\w])(docs/(?:internals/decisions/\d{4}|[\w/-]+\.md))`)
 )
 
 // TestLinks checks every link between the Markdown files, including its anchor.
@@ -64,19 +65,15 @@ func TestPagesNamedInCode(t *testing.T) {
 // TestEveryPageIsListed checks the tables of contents of the manual and of the decisions.
 func TestEveryPageIsListed(t *testing.T) {
 	t.Parallel()
-	for list, pattern := range map[string]string{"docs/README.md": "docs/[a-z]*.md", "docs/decisions/README.md": "docs/decisions/0*.md"} {
-		pages, err := filepath.Glob(filepath.Join(root, pattern))
-		if err != nil || len(pages) == 0 {
-			t.Fatalf("no pages %s: %v", pattern, err)
+	records := slices.DeleteFunc(files(t, ".md"), func(file string) bool { return !strings.HasPrefix(file, decisions+"0") })
+	for folder, pages := range map[string][]string{"docs/": manualPages(t), decisions: records} {
+		if len(pages) == 0 {
+			t.Fatalf("%s has no pages", folder)
 		}
-		text := read(t, list)
+		list := read(t, folder+"README.md")
 		for _, page := range pages {
-			name, err := filepath.Rel(filepath.Join(root, path.Dir(list)), page)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if !strings.Contains(text, "("+filepath.ToSlash(name)) {
-				t.Errorf("%s does not list %s", list, name)
+			if !strings.Contains(list, "("+strings.TrimPrefix(page, folder)) {
+				t.Errorf("%sREADME.md does not list %s", folder, page)
 			}
 		}
 	}
@@ -88,12 +85,12 @@ func TestDecisionsAreLinked(t *testing.T) {
 	t.Parallel()
 	var manual strings.Builder
 	for _, page := range files(t, ".md") {
-		if path.Dir(page) != "docs/decisions" {
+		if path.Dir(page) != "docs/internals/decisions" {
 			manual.WriteString(read(t, page))
 		}
 	}
 	for _, decision := range files(t, ".md") {
-		if name, ok := strings.CutPrefix(decision, "docs/decisions/0"); ok && !strings.Contains(manual.String(), "decisions/0"+name) {
+		if name, ok := strings.CutPrefix(decision, "docs/internals/decisions/0"); ok && !strings.Contains(manual.String(), "decisions/0"+name) {
 			t.Errorf("no page links %s", decision)
 		}
 	}

@@ -41,15 +41,8 @@ func TestExamples(t *testing.T) {
 	}
 	defer server.Kill()
 	server.HTTP = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "[a-z]*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range append([]string{"README.md"}, pages...) {
-		if inside, err := filepath.Rel(root, file); err == nil && file != "README.md" {
-			file = filepath.ToSlash(inside)
-		}
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".md"), func(t *testing.T) {
+	for _, file := range append([]string{"README.md"}, manualPages(t)...) {
+		t.Run(strings.TrimSuffix(strings.TrimPrefix(file, "docs/"), ".md"), func(t *testing.T) {
 			r := &reader{server: server, dir: t.TempDir()}
 			defer r.endStream()
 			defer r.endServer()

@@ -70,18 +70,18 @@ func isSection(name string) bool {
 	return slices.ContainsFunc(config.Keys(), func(k config.Key) bool { return strings.HasPrefix(k.Name, name+".") })
 }
 
-// TestDependencies checks that docs/dependencies.md justifies each direct module dependency.
+// TestDependencies checks that docs/internals/dependencies.md justifies each direct module dependency.
 func TestDependencies(t *testing.T) {
 	t.Parallel()
-	page, modules := read(t, "docs/dependencies.md"), read(t, "go.mod")
+	page, modules := read(t, "docs/internals/dependencies.md"), read(t, "go.mod")
 	for _, m := range regexp.MustCompile(`(?m)^(?:require )?\s*(\S+\.\S+/\S+) v\S+$`).FindAllStringSubmatch(modules, -1) {
 		if name, _, _ := strings.Cut(m[1], "/providers/"); !strings.Contains(page, name) {
-			t.Errorf("docs/dependencies.md does not say what %s is for", m[1])
+			t.Errorf("docs/internals/dependencies.md does not say what %s is for", m[1])
 		}
 	}
 	for _, m := range regexp.MustCompile(`(?m)\b[a-z]+\.[a-z]+/[\w./-]+`).FindAllString(page, -1) {
 		if !strings.Contains(modules, m) {
-			t.Errorf("docs/dependencies.md has %s, which is not needed", m)
+			t.Errorf("docs/internals/dependencies.md has %s, which is not needed", m)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,6 +19,16 @@ func read(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(raw)
+}
+
+const decisions = "docs/internals/decisions/"
+
+// manualPages returns the pages in the folders of docs, without the decisions.
+func manualPages(t *testing.T) []string {
+	t.Helper()
+	return slices.DeleteFunc(files(t, ".md"), func(file string) bool {
+		return !strings.HasPrefix(file, "docs/") || file == "docs/README.md" || strings.HasPrefix(file, decisions)
+	})
 }
 
 // files returns the paths of the repository's files that have one of the given suffixes.

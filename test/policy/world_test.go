@@ -86,7 +86,7 @@ func hiddenRules() grammar {
 }
 
 // requestRules returns the grammar for ann's requests. No expression fails on a visible row, and
-// she inserts no key that exists on only one server: docs/security.md lists both as exceptions. @
+// she inserts no key that exists on only one server: docs/reference/security.md lists both as exceptions. @
 // stands for an earlier position.
 func requestRules() grammar {
 	return grammar{

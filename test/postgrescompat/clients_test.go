@@ -19,7 +19,7 @@ var (
 	rewrite   = flag.Bool("rewrite", false, "update the matrix in the manual")
 )
 
-const manual = "docs/drivers.md"
+const manual = "docs/reference/drivers.md"
 
 // clients are the rows of the matrix. The name is also the heading of the example in the manual.
 var clients = []struct {
@@ -43,7 +43,7 @@ var clients = []struct {
 
 func TestPostgresClients(t *testing.T) {
 	examples := map[string]string{}
-	for _, b := range page.RunBy(t, root, "docs/drivers.md") {
+	for _, b := range page.RunBy(t, root, "docs/reference/drivers.md") {
 		examples[b.Heading] = b.Text
 	}
 	start := startKalam

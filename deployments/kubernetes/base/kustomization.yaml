@@ -1,4 +1,4 @@
-# What both ../one and ../three begin with. docs/deployment.md says how to use them.
+# What both ../one and ../three begin with. docs/operate/deploy.md says how to use them.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

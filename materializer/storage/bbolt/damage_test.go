@@ -197,7 +197,7 @@ func hurtStore(dir string, rng *rand.Rand) (kind string) {
 
 // mislead flips a bit in an element of an inner page. It does not change the number of the page
 // that the element points to, because that may lead to an older copy of the same page. Only kalam
-// verify can detect that, as docs/backends.md says.
+// verify can detect that, as docs/reference/backends.md says.
 func mislead(content []byte, rng *rand.Rand) {
 	size := os.Getpagesize()
 	var places []int

@@ -112,7 +112,7 @@ func (r *Report) Violations() (n int) {
 	return n
 }
 
-// WriteMarkdown writes the summary table of a run. docs/reliability.md lists the pauses measured in
+// WriteMarkdown writes the summary table of a run. docs/internals/reliability.md lists the pauses measured in
 // one run.
 func (r *Report) WriteMarkdown(w io.Writer) error {
 	var b strings.Builder
