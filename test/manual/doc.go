@@ -17,6 +17,7 @@
 //	python     runs in Python; make python installs the requirements
 //	go         must be an excerpt of a compiled test or example
 //	mermaid    is a diagram and is not run
+//	syntax     is the synopsis of a statement and is not run
 //
 // In expected output, "..." matches any text, and positions, times and IDs may differ.
 //

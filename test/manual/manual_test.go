@@ -146,7 +146,7 @@ func (r *reader) read(t *testing.T, b page.Block) {
 		isCompiled(t, b)
 	case "properties":
 		r.kafkaSettings(t, b)
-	case "mermaid": // a diagram: nothing to run
+	case "mermaid", "syntax": // a diagram or a synopsis: nothing to run
 	case "text", "json":
 		switch {
 		case strings.HasPrefix(b.Text, "$ "):
