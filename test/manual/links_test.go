@@ -53,7 +53,7 @@ func anchors(text string) map[string]bool {
 // TestPagesNamedInCode checks that the pages referenced by comments and messages exist.
 func TestPagesNamedInCode(t *testing.T) {
 	t.Parallel()
-	for _, file := range files(t, ".go", ".md", ".json", ".html", ".txt", "Makefile") {
+	for _, file := range files(t, ".go", ".md", ".json", ".html", ".txt", ".mk", "Makefile") {
 		for _, m := range docsPath.FindAllStringSubmatch(read(t, file), -1) {
 			if found, err := filepath.Glob(filepath.Join(root, m[1]+"*")); err != nil || len(found) == 0 {
 				t.Errorf("%s names %s, which is not there", file, m[1])

@@ -50,7 +50,7 @@ func isThere(patterns ...string) bool {
 // TestCommandsOfDevelopers checks that the make targets and tests in documented commands exist.
 func TestCommandsOfDevelopers(t *testing.T) {
 	t.Parallel()
-	makefile := read(t, "Makefile")
+	makefile := read(t, "Makefile") + read(t, "test/tools.mk") + read(t, "test/suites.mk")
 	for _, page := range files(t, ".md") {
 		for _, quoted := range code.FindAllString(read(t, page), -1) {
 			for _, m := range makeTarget.FindAllStringSubmatch(quoted, -1) {
