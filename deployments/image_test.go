@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"kalamlog.dev/kalam/test/process"
@@ -43,7 +44,7 @@ func TestImage(t *testing.T) {
 		t.Errorf("it is run as %+v", config)
 	}
 	for _, name := range []string{"version", "revision"} {
-		if value := config.Labels["org.opencontainers.image."+name]; value == "" || value == "dev" || value == "unknown" {
+		if value := config.Labels["org.opencontainers.image."+name]; value == "" || strings.HasSuffix(value, "dev") || value == "unknown" {
 			t.Errorf("its %s is %q", name, value)
 		}
 	}

@@ -13,9 +13,6 @@ import (
 	"kalamlog.dev/kalam/cmd/kalam/reach"
 )
 
-// version is set by the linker.
-var version = "dev"
-
 func main() {
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }

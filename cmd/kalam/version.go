@@ -7,6 +7,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// version is the next release. The Makefile reads this line, and adds the commit through the linker.
+var version = "v0.4.0-dev"
+
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
