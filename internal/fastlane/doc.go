@@ -3,7 +3,7 @@
 // To detect client disconnects, net/http starts and stops a goroutine for each request. For a
 // request that takes microseconds, this is a significant part of the cost, and it wakes a second
 // processor that a client on the same machine may need. This package starts to monitor the client
-// only when a request takes long. CONTRIBUTING.md lists the measured gain.
+// only when a request takes long. docs/internals/extending.md lists the measured gain.
 //
 // The two readers have little room to disagree. This package serves only requests that cannot be
 // interpreted in more than one way (see plain). It parses them with http.ReadRequest from net/http.
