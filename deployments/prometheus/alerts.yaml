@@ -1,4 +1,4 @@
-# What an operator wants to be told of. docs/operate/operation.md says what to do. alerts_test.yaml has a case for each.
+# What an operator wants to be told of. docs/reference/metrics.md says what to do. alerts_test.yaml has a case for each.
 groups:
   - name: kalam
     rules:

@@ -81,7 +81,7 @@ func TestFullDiskIsFreed(t *testing.T) {
 	if got, err := alter.RequestWith(t.Context(), client); err != nil || got.Resources[0].ErrorCode != 0 {
 		t.Fatalf("IncrementalAlterConfigs: %+v, %v", got, err)
 	}
-	for _, b := range page.RunBy(t, "../..", "docs/operate/operation.md") {
+	for _, b := range page.RunBy(t, "../..", "docs/operate/resources.md") {
 		r.sql(strings.ReplaceAll(b.Text, "'1 hour'", "'1ms'"))
 	}
 	total := r.ackedCount()

@@ -78,12 +78,12 @@ func (c *clusterRig) refusesToStart(node int, want string) {
 
 var runbookLine = regexp.MustCompile(`^(?:sudo (?:-u kalam )?)?(.+?) +# on (db-\d(?: and db-\d)?)`)
 
-// runbook runs this test's commands from docs/operate/operation.md, each on the machines named in its
+// runbook runs this test's commands from docs/operate/recover.md, each on the machines named in its
 // comment.
 func (c *clusterRig) runbook() {
 	t := c.t
 	t.Helper()
-	for _, b := range page.RunBy(t, "../..", "docs/operate/operation.md") {
+	for _, b := range page.RunBy(t, "../..", "docs/operate/recover.md") {
 		for line := range strings.Lines(b.Text) {
 			m := runbookLine.FindStringSubmatch(line)
 			if m == nil {

@@ -85,7 +85,7 @@ func (c *clusterRig) writeOn() (stop func() int) {
 // for the older release.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	steps := page.RunBy(t, "../..", "docs/operate/operation.md")
+	steps := page.RunBy(t, "../..", "docs/operate/upgrade.md")
 	c := newClusterRig(t)
 	limits := map[int]feature.Version{1: 1, 2: 1, 3: 1, 4: 1}
 	c.groups, c.env = 2, func(node int) []string {
