@@ -21,7 +21,7 @@ type Message struct {
 
 var errEnough = errors.New("all has been seen")
 
-// clientExamples runs the Go client examples in docs/reference/clients.md.
+// clientExamples runs the Go client examples in docs/reference/go-client.md.
 func (r *reader) clientExamples(t *testing.T) {
 	t.Helper()
 	if _, err := r.server.SQL(t.Context(), `CREATE SCHEMA app; CREATE TABLE app.messages (id BIGINT PRIMARY KEY, room TEXT, body TEXT)`); err != nil {
