@@ -150,7 +150,7 @@ func TestReaders(t *testing.T) {
 		})
 	}
 	s.t = t
-	l.testManual(page.RunBy(t, root, "docs/reference/lake.md"))
+	l.testManual(page.RunBy(t, root, "docs/guides/lake.md"))
 }
 
 // typed creates a table with a column for each of columns, which are a type and two values.

@@ -70,7 +70,7 @@ func doubtfulTitle(above []*record, first *record, rule headerRule) *record {
 }
 
 // evidentTitles reports whether table begins with an evident header, and none of the lines above it
-// resembles a header or a row. docs/reference/load.md states this rule.
+// resembles a header or a row. docs/reference/load-detection.md states this rule.
 func evidentTitles(above, table []*record, rule headerRule) bool {
 	header, rows := table[0], table[1:]
 	for _, r := range above {
