@@ -51,7 +51,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 		}, {
 			before: "CREATE TABLE notes (id BIGINT PRIMARY KEY)",
 			env:    []string{"KALAM_AUTH_ROOT_PASSWORD=secret"},
-			blocks: page.RunBy(t, "../..", "docs/reference/security.md"),
+			blocks: page.RunBy(t, "../..", "docs/reference/kafka-acls.md"),
 			after:  "SELECT privileges FROM system.grants WHERE role = 'lee'", shows: "CONSUME",
 		},
 	} {

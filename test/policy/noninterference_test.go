@@ -15,8 +15,8 @@ import (
 // TestNonInterference sends the same random requests as ann to two servers. The servers differ only
 // in rows and a column that are hidden from her, in the changes to that data, and in which data is
 // flushed. She must get the same results, errors, counts, plans and events from both, on every
-// interface. The exceptions are listed under "Not protected" in docs/reference/security.md; see unprotected
-// and requestRules.
+// interface. The exceptions are listed under "Not protected" in docs/reference/threat-model.md;
+// see unprotected and requestRules.
 func TestNonInterference(t *testing.T) { onBothExecutors(t, compareWorlds) }
 
 func compareWorlds(t *testing.T, start func() *node) {

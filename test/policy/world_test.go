@@ -86,8 +86,8 @@ func hiddenRules() grammar {
 }
 
 // requestRules returns the grammar for ann's requests. No expression fails on a visible row, and
-// she inserts no key that exists on only one server: docs/reference/security.md lists both as exceptions. @
-// stands for an earlier position.
+// she inserts no key that exists on only one server: docs/reference/threat-model.md lists both as
+// exceptions. @ stands for an earlier position.
 func requestRules() grammar {
 	return grammar{
 		"present": {"docs", "docs", "notes", "events", "all_docs", "my_ledger", "nested"},
