@@ -46,7 +46,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 	}{
 		{
 			before: "CREATE SCHEMA app; CREATE TABLE app.orders (id BIGINT PRIMARY KEY); INSERT INTO app.orders VALUES (1)",
-			blocks: page.RunBy(t, "../..", "docs/reference/kafka.md"),
+			blocks: page.RunBy(t, "../..", "docs/reference/kafka-groups.md"),
 			after:  "SELECT * FROM system.consumer_groups", shows: "billing",
 		}, {
 			before: "CREATE TABLE notes (id BIGINT PRIMARY KEY)",

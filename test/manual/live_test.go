@@ -101,7 +101,7 @@ func (r *reader) token(t *testing.T, life time.Duration) string {
 	return token
 }
 
-// TestRenewedStream runs the command in docs/reference/live-queries.md that renews a stream's expiring token.
+// TestRenewedStream runs the command in docs/reference/live-access.md that renews a stream's expiring token.
 func TestRenewedStream(t *testing.T) {
 	t.Parallel()
 	r := started(t)
@@ -144,7 +144,7 @@ func (r *reader) renewStream(t *testing.T, life time.Duration) error {
 		if err := json.Unmarshal(first.Data, &opened); err != nil || opened.ID == "" {
 			t.Fatalf("the query has the id %q: %v", opened.ID, err)
 		}
-		for _, b := range page.RunBy(t, root, "docs/reference/live-queries.md") {
+		for _, b := range page.RunBy(t, root, "docs/reference/live-access.md") {
 			b.Text = "ID=" + opened.ID + "\nTOKEN=" + r.token(t, time.Hour) + "\n" + b.Text
 			r.shell(t, b)
 		}
@@ -163,7 +163,7 @@ func (r *reader) renewStream(t *testing.T, life time.Duration) error {
 	return err
 }
 
-// TestListInOrder maintains a list with the code in docs/reference/live-queries.md, and compares it with a
+// TestListInOrder maintains a list with the code in docs/reference/live-aggregates.md, and compares it with a
 // SELECT.
 func TestListInOrder(t *testing.T) {
 	t.Parallel()
@@ -193,7 +193,7 @@ func TestListInOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, b := range page.RunBy(t, root, "docs/reference/live-queries.md") {
+	for _, b := range page.RunBy(t, root, "docs/reference/live-aggregates.md") {
 		b.Text = "const list = []\nfor (const { type, data } of " + string(raw) + ") {\nif (!data.row && !data.new) continue\n" + b.Text +
 			"}\nfor (const row of list) console.log(`${row.id}, ${row.score}`)"
 		r.script(t, b)
