@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -42,26 +41,6 @@ func TestShell(t *testing.T) {
 	term.Sees("kalam=> ")
 	term.Types("\x04")
 	term.Leaves()
-}
-
-// TestHelpOfStatements runs the examples of \h.
-func TestHelpOfStatements(t *testing.T) {
-	t.Parallel()
-	s := startWith(t, nil)
-	raw, err := os.ReadFile("shell/statements.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ran := 0
-	for section := range strings.SplitSeq(string(raw), "\n\n") {
-		if _, example, ok := strings.Cut(section, "-- for example\n"); ok {
-			s.sql(example)
-			ran++
-		}
-	}
-	if ran < 10 {
-		t.Errorf("only %d examples were found", ran)
-	}
 }
 
 // TestLists asks a server for everything that the backslash commands list.

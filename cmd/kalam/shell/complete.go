@@ -124,7 +124,7 @@ func (c *catalog) ofCommand(before, schema string) (word string, found []string)
 	case name == `\c`:
 		found = c.schemas()
 	case name == `\h`:
-		return arg, matching(inCase(slices.Collect(maps.Keys(topics())), arg), arg)
+		return arg, matching(inCase(statementNames(), arg), arg)
 	case strings.HasSuffix(arg[:len(arg)-len(word)], "."):
 		found = c.tables(identifier(arg[:len(arg)-len(word)-1]))
 	case strings.HasPrefix(name, `\d`):
