@@ -16,7 +16,7 @@ func TestEachKind(t *testing.T) {
 		UUID: "6ba7b810-9dad-11d1-80b4-00c04fd430c8", JSON: `{"a": [1, null]}`, List: "[a, NULL]",
 		Interval: "1 year -2 days 03:04:05.6", JSONB: `{"a": [1, null]}`,
 	}
-	page, err := os.ReadFile("../../docs/reference/sql/tables.md")
+	page, err := os.ReadFile("../../docs/reference/sql/types.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestEachKind(t *testing.T) {
 			continue
 		}
 		if k != List && !strings.Contains(string(page), "`"+k.String()) {
-			t.Errorf("docs/reference/sql/tables.md does not name %s", k)
+			t.Errorf("docs/reference/sql/types.md does not name %s", k)
 		}
 		typ := typeOf(k)
 		switch k {

@@ -92,10 +92,10 @@ func TestExceptionsAreListed(t *testing.T) {
 	}
 }
 
-// TestManualShowsDifferences compares the table in docs/reference/sql/kalam-dialect.md with the differences that silently
+// TestManualShowsDifferences compares the table in docs/reference/sql/dialect-differences.md with the differences that silently
 // change an answer.
 func TestManualShowsDifferences(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/sql/kalam-dialect.md")
+	page, err := os.ReadFile("../../docs/reference/sql/dialect-differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,6 +113,6 @@ func TestManualShowsDifferences(t *testing.T) {
 		want += "|\n"
 	}
 	if !strings.Contains(string(page), want+"\n") {
-		t.Errorf("docs/reference/sql/kalam-dialect.md must have this table:\n%s", want)
+		t.Errorf("docs/reference/sql/dialect-differences.md must have this table:\n%s", want)
 	}
 }

@@ -9,7 +9,7 @@
 //
 //   - grammar.txt generates the random expressions.
 //   - cases.txt lists fixed expressions. Each failure that the random test finds is added here.
-//   - differences.txt lists the intended differences from PostgreSQL. docs/reference/sql/kalam-dialect.md shows those that
+//   - differences.txt lists the intended differences from PostgreSQL. docs/reference/sql/dialect-differences.md shows those that
 //     change a result.
 //   - dialect.txt lists statements for PostgreSQL's dialect, which is tested through the protocol. Its
 //     only intended differences are those in docs/reference/sql/postgres-dialect.md.
