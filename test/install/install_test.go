@@ -88,7 +88,7 @@ git --work-tree=. commit -q -m test
 git repack -adq # once, instead of for each clone`)
 	w.run(t, dir, `git clone -q https://git.example/kalam.git
 ln -s `+checkout+`/.tools kalam/.tools
-kalam/deployments/release.sh v0.1.0 "$PWD/dist" amd64`)
+kalam/deployments/release.sh v0.4.0 "$PWD/dist" amd64`)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	server, err := process.Start(ctx, process.Options{Binary: binary, Data: filepath.Join(dir, "data")})
