@@ -71,6 +71,19 @@ func TestPostgresClients(t *testing.T) {
 	}
 }
 
+// TestORMGuide runs the program of the guide twice, as the guide does.
+func TestORMGuide(t *testing.T) {
+	t.Parallel()
+	s := startKalam(t)
+	program := page.RunBy(t, root, "docs/guides/connect-an-orm.md")[0].Text
+	file := s.write("app.py", strings.ReplaceAll(program, "5432", s.port))
+	for _, want := range []string{"2 Dracula", "2 Dracula\n4 Dracula"} {
+		if got := s.run(python, file); got != want {
+			t.Errorf("it prints %q, want %q", got, want)
+		}
+	}
+}
+
 // checkMatrix prints the rows of the clients that ran, and compares them with the manual.
 func checkMatrix(t *testing.T, outcomes []*outcome) {
 	text, err := os.ReadFile(root + "/" + manual)
