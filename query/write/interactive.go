@@ -35,7 +35,6 @@ type Interactive struct {
 	engine  *Engine
 	tx      *Transaction
 	owner   *lock.Owner
-	early   earlyLock
 	missing []lock.Claim        // that the last evaluation needed
 	awaited map[lock.Claim]bool // the existing rows that the current statement has waited for
 	relies  bool                // it has locked rows without changing them
@@ -65,7 +64,6 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 	x.account = e.Budget.Open(&c.Caller)
 	x.account.UserLimit = c.UserMemory
 	x.tx.changes.Admit(func(claims []lock.Claim) error {
-		x.early.surplus = x.early.surplus && !slices.Contains(claims, x.early.claim)
 		if x.missing = slices.DeleteFunc(x.owner.Missing(claims), func(c lock.Claim) bool { return x.awaited[c] }); len(x.missing) > 0 {
 			return errUnlocked
 		}
@@ -131,7 +129,6 @@ func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b
 		}
 	}
 	defer func() { x.awaited = nil }()
-	defer x.releaseSurplus(ctx)
 	before, err := x.Catalog(), errUnlocked
 	for ; errors.Is(err, errUnlocked); claims = x.missing {
 		if err := x.lockFor(ctx, t, b, claims); err != nil {
@@ -159,7 +156,6 @@ func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b
 
 // lockFor takes the claims of b. It only waits for the rows that ON CONFLICT leaves unchanged.
 func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal, claims []lock.Claim) error {
-	x.releaseSurplus(ctx)
 	if x.awaited == nil {
 		x.awaited = map[lock.Claim]bool{}
 		for i := range b.Mutations {
@@ -179,10 +175,7 @@ func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal
 	if err := x.Lock(ctx, kept...); err != nil {
 		return err
 	}
-	if err := x.await(ctx, t, passing); err != nil {
-		return err
-	}
-	return x.lockEarly(ctx, t, b)
+	return x.await(ctx, t, passing)
 }
 
 // evaluate adds the mutations of b, which it does not modify, or nothing if it fails.
