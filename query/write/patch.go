@@ -65,13 +65,14 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 	if n == nil {
 		n = defaultNode(s.Columns[place])
 	}
-	bound, err := expr.Bind(p.Widen(n, fieldsOf(s, excluded)), p.Params)
+	fields := fieldsOf(p.table, excluded)
+	bound, err := expr.Bind(p.Widen(n, fields), p.Params)
 	if err != nil {
 		return err
 	}
 	t := s.Columns[place].Type
 	bound = expr.ForColumn(bound, t)
-	program, err := p.check(s, place, bound, excluded, set.Position)
+	program, err := p.check(place, bound, fields, set.Position)
 	if err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 		// A value without a cast is converted at apply as the first release did it, which accepts
 		// '1/2/24' as a date and rounds 0.575 to 0.57.
 		bound = expr.Cast{X: bound, Type: t.Plain()}
-		if program, err = p.check(s, place, bound, excluded, set.Position); err != nil {
+		if program, err = p.check(place, bound, fields, set.Position); err != nil {
 			return err
 		}
 	}
@@ -121,7 +122,7 @@ func readsDay(from, to expr.Type) bool {
 
 // check compiles an assignment, and evaluates it if it is constant, so that errors are found before
 // anything is proposed.
-func (p *patcher) check(s *row.Schema, place int, n expr.Node, excluded bool, position int) (*expr.Program, error) {
+func (p *patcher) check(place int, n expr.Node, fields []expr.Field, position int) (*expr.Program, error) {
 	fixed, err := p.FixCalls(n)
 	if err != nil {
 		return nil, err
@@ -129,14 +130,14 @@ func (p *patcher) check(s *row.Schema, place int, n expr.Node, excluded bool, po
 	if p.budget == nil {
 		p.budget = expr.DefaultBudget()
 	}
-	program, err := p.budget.Compile(fixed, fieldsOf(s, excluded))
+	program, err := p.budget.Compile(fixed, fields)
 	if err == nil {
 		err = cmp.Or(program.Misread(), p.checkRichTypes(program))
 	}
 	if err != nil || len(program.Columns()) > 0 {
 		return program, p.Locate(err)
 	}
-	c := s.Columns[place]
+	c := p.table.Schema().Columns[place]
 	v, err := program.Eval(expr.Values(nil))
 	if err == nil {
 		v, err = expr.CastInput(v, c.Type)
@@ -159,11 +160,11 @@ func (s *statement) checkRichTypes(programs ...*expr.Program) error {
 	return problem.New(problem.Unsupported, "this use of JSONB or INTERVAL needs feature version %d on all nodes", feature.Transactions)
 }
 
-// fieldsOf returns the columns that expressions for a table may use.
-func fieldsOf(s *row.Schema, excluded bool) []expr.Field {
-	fields := s.Fields()
+// fieldsOf returns the columns that expressions for a table may use. The caller must not modify them.
+func fieldsOf(t *catalog.Table, excluded bool) []expr.Field {
+	fields := slices.Clip(t.Fields())
 	if excluded {
-		for _, c := range s.Columns {
+		for _, c := range t.Fields() {
 			fields = append(fields, expr.Field{Name: excludedPrefix + c.Name, Type: c.Type})
 		}
 	}
@@ -189,7 +190,7 @@ func defaultNode(c row.Column) expr.Node {
 
 // condition binds the parameters of a WHERE clause and compiles it.
 func (s *statement) condition(t *catalog.Table, where expr.Node, excluded bool) (expr.Node, expr.Filter, error) {
-	fields := fieldsOf(t.Schema(), excluded)
+	fields := fieldsOf(t, excluded)
 	fixed, err := s.Fix(s.Widen(where, fields))
 	if err != nil {
 		return nil, nil, err

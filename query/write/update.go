@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -38,7 +39,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 	if st.Search.Beyond || moves {
 		return s.search(ctx, t, search)
 	}
-	where, e, err := s.expected(s.Widen(st.Where, changeFields(t.Schema())))
+	where, e, err := s.expectedIn(t, st.Where)
 	if err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 	if st.Search.Beyond {
 		return s.search(ctx, t, search)
 	}
-	where, e, err := s.expected(s.Widen(st.Where, changeFields(t.Schema())))
+	where, e, err := s.expectedIn(t, st.Where)
 	if err != nil {
 		return err
 	}
@@ -93,6 +94,15 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 		return m, nil
 	}
 	return c.run(ctx)
+}
+
+// expectedIn is like expected, but first widens a condition whose parameters expected would bind.
+// The method condition widens all others.
+func (s *statement) expectedIn(t *catalog.Table, where expr.Node) (expr.Node, expectation, error) {
+	if !mentionsOffset(where) {
+		return where, expectation{}, nil
+	}
+	return s.expected(s.Widen(where, changeFields(t.Schema())))
 }
 
 // narrowHint returns the hint for a statement that has too many rows and could take steps.
