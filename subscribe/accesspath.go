@@ -65,7 +65,7 @@ func (r *Registry) orderedScans(v *materializer.View, q *liveQuery, s *exec.Sear
 	for i := range q.extremes {
 		order := q.extremes[i : i+1]
 		if paths, ordered := s.OrderedPaths(order); ordered > 0 {
-			scans = append(scans, resultScan{r.newTableScan(v, paths...), order, i})
+			scans = append(scans, resultScan{r.newSortedScan(v, paths, firstReserve+1), order, i})
 		}
 	}
 	if scans != nil && len(scans) == len(q.extremes) {
@@ -75,7 +75,8 @@ func (r *Registry) orderedScans(v *materializer.View, q *liveQuery, s *exec.Sear
 	if ordered == 0 {
 		return nil
 	}
-	return []resultScan{{r.newTableScan(v, paths...), q.order[:ordered], -1}}
+	wanted := q.plan.Offset + q.plan.Limit + firstReserve + 2 // the last one ends the part
+	return []resultScan{{r.newSortedScan(v, paths, wanted), q.order[:ordered], -1}}
 }
 
 // sortValues are the computed values by which a result sorts the rows of its table. In an access.Order,

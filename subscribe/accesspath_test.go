@@ -148,6 +148,29 @@ func TestQueriesOpenByKeyAndIndex(t *testing.T) {
 	}
 }
 
+func TestTopRowsOfManyPartitions(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	table := r.create("t", catalog.Shared, 16, 1, "id BIGINT", "org BIGINT", "n BIGINT")
+	r.index(table, "org", "n")
+	r.putRows(table, 3000, func(i int) []any { return []any{i, i % 2, i * 7 % 3000} })
+	for sql, most := range map[string]int{
+		"SELECT id FROM t WHERE org# = 1 ORDER BY n# DESC LIMIT 20": 20 + firstReserve + 2,
+		"SELECT id FROM t WHERE org# = 1 ORDER BY n# LIMIT 600":     600 + firstReserve + 2,
+		"SELECT id FROM t ORDER BY id# LIMIT 5 OFFSET 5":            10 + firstReserve + 2,
+		"SELECT max(n#) AS m FROM t WHERE org# = 1":                 firstReserve + 1,
+	} {
+		scan := Request{SQL: strings.ReplaceAll(sql, "#", " + 0"), Snapshot: true}
+		want, _ := rowEventsUntil(t, r.subscribe(testContext(t), scan), Ready)
+		r.readsAtMost(most, sql, func() {
+			s := r.subscribe(testContext(t), Request{SQL: strings.ReplaceAll(sql, "#", ""), Snapshot: true})
+			if got, _ := rowEventsUntil(t, s, Ready); len(got) == 0 || !slices.Equal(got, want) {
+				t.Errorf("%s:\ngot  %v\nwant %v", sql, got, want)
+			}
+		})
+	}
+}
+
 func TestTopRowsRefillAndResumeInKeyOrder(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})

@@ -15,12 +15,14 @@ import (
 )
 
 // tableScan reads the rows of access paths in steps, and keeps no iterator open between them. It
-// reads one part at a time: a key, or a range in one partition.
+// reads one part at a time: a key, or a range. Unless the scan is sorted, a range has a part for each
+// partition.
 type tableScan struct {
 	view     *materializer.View
 	paths    []*access.Path
 	contains []func(*access.Row) bool // for each path, if there are several
 	rowsRead prometheus.Counter
+	sorted   bool         // a part has the rows of all partitions, in the order of its path
 	current  int          // index in paths
 	begun    int          // number of its parts
 	cut      bool         // materializer.IndexedRow.Cut of the current row
@@ -38,6 +40,17 @@ func (r *Registry) newTableScan(v *materializer.View, paths ...*access.Path) *ta
 			s.contains = append(s.contains, s.testFor(i))
 		}
 	}
+	return s
+}
+
+// newSortedScan returns a scan that merges the partitions. Its visitor will probably skip the rest of
+// each part after the wanted number of rows.
+func (r *Registry) newSortedScan(v *materializer.View, paths []*access.Path, wanted int) *tableScan {
+	for _, p := range paths {
+		p.Wanted = wanted
+	}
+	s := r.newTableScan(v, paths...)
+	s.sorted = true
 	return s
 }
 
@@ -73,7 +86,7 @@ func (s *tableScan) nextPartOfPath() bool {
 	switch {
 	case i < len(p.Keys):
 		p.Keys = p.Keys[i : i+1]
-	case p.Index != nil && p.Table.KeyByID(p.Index.ID) != nil: // all partitions share its entries
+	case s.sorted, p.Index != nil && p.Table.KeyByID(p.Index.ID) != nil: // all partitions share the entries of a key
 		if i >= len(p.Ranges) {
 			return false
 		}
@@ -94,7 +107,7 @@ func (s *tableScan) each(ctx context.Context, visit func(log.PartitionID, materi
 	visited := 0
 	defer func() { s.rowsRead.Add(float64(visited)) }()
 	for s.part != nil || s.nextPart() {
-		for row, err := range s.part.Rows(s.view, false) {
+		for row, err := range s.part.Rows(s.view, s.sorted) {
 			if err != nil {
 				return false, fmt.Errorf("scan %s: %w", s.part.Table.QualifiedName(), err)
 			}

@@ -46,6 +46,16 @@ func (r *orderedSet) put(x *row) {
 	}
 }
 
+// trim truncates a full reserve at once, which put does only at twice the size.
+func (r *orderedSet) trim() {
+	if len(r.top.items) < r.top.keep {
+		return
+	}
+	for _, dropped := range r.top.truncate(r.top.keep) {
+		r.forget(dropped)
+	}
+}
+
 func (r *orderedSet) remove(id string) {
 	held := r.byID[id]
 	if held == nil {

@@ -28,9 +28,12 @@ func (r *Result) Reset(p *Plan, reserve int) {
 func (r *Result) Add(id string, row expr.Row) error { return r.operator.add(id, row) }
 
 // Excludes reports whether Add would discard a row, and all that do not sort before it by the first
-// keys of the order and then by id. The plan must have an Order and no Grouping.
+// keys of the order and then by id. It first drops the rows beyond the reserve. The plan must have an
+// Order and no Grouping.
 func (r *Result) Excludes(id string, row expr.Row, keys int) bool {
-	top := &r.set.(*orderedSet).top
+	set := r.set.(*orderedSet)
+	set.trim()
+	top := &set.top
 	if !top.truncated {
 		return false
 	}
