@@ -2,6 +2,7 @@ package subscribe
 
 import (
 	"slices"
+	"sync"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer"
@@ -50,13 +51,13 @@ func (c *pathChoice) cheapest() []*access.Path {
 	if usesIndex(c.planned) {
 		sequential = []*access.Path{access.Through(nil, c.rows, nil)}
 	}
-	wide := min(c.maxRows()/rowsPerFetch, maxCounted)
-	for most := fewEntries; ; most = min(most*countGrowth, wide) {
+	wide := sync.OnceValue(func() int { return min(c.maxRows()/rowsPerFetch, maxCounted) })
+	for most := fewEntries; ; most = min(most*countGrowth, wide()) {
 		paths, n, ok := c.within(most)
 		switch cost := n * rowsPerFetch; {
 		case ok && (n <= fewEntries || !usesIndex(paths) || access.Count(c.view, sequential, cost) > cost):
 			return paths
-		case ok, most >= wide:
+		case ok, most >= wide():
 			return sequential
 		}
 	}
