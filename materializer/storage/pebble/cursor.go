@@ -12,12 +12,22 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// cursor reads a snapshot with one iterator for all its scans.
+// cursor reads a snapshot with one iterator for all its scans, and one for the values of each
+// partition. An iterator keeps its files open, which Pebble's Get opens again for every key.
 type cursor struct {
 	*snapshot
 	idle         *pebbledb.Iterator // nil while a scan uses it
 	lower, upper []byte
+	seekers      []seeker
 }
+
+type seeker struct {
+	partition storage.PartitionName
+	it        *pebbledb.Iterator // without bounds
+}
+
+// maxSeekers limits the blocks that a cursor holds. Further partitions share the last seeker.
+const maxSeekers = 16
 
 // Cursor implements storage.CursorSource.
 func (s *snapshot) Cursor() storage.Snapshot {
@@ -25,6 +35,41 @@ func (s *snapshot) Cursor() storage.Snapshot {
 		return &cursor{snapshot: s}
 	}
 	return s.cache.Over(&cursor{snapshot: s}, s.version)
+}
+
+func (c *cursor) Value(p storage.PartitionName, key []byte) ([]byte, error) {
+	it, err := c.seeker(p)
+	if err != nil {
+		return nil, fmt.Errorf("read %q: %w", p, err)
+	}
+	c.lower = appendKey(c.lower[:0], p, key)
+	v, err := seek(it, c.lower)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("read %q: %w", p, err)
+	case v == nil:
+		return nil, storage.ErrNotFound
+	}
+	return bytes.Clone(v), nil
+}
+
+func (c *cursor) seeker(p storage.PartitionName) (*pebbledb.Iterator, error) {
+	for _, s := range c.seekers {
+		if s.partition == p {
+			return s.it, nil
+		}
+	}
+	if !c.partitions.has(p) {
+		return nil, storage.ErrNoPartition
+	}
+	if len(c.seekers) == maxSeekers {
+		return c.seekers[maxSeekers-1].it, nil
+	}
+	it, err := c.of.NewIter(nil)
+	if err == nil {
+		c.seekers = append(c.seekers, seeker{p, it})
+	}
+	return it, err
 }
 
 func (c *cursor) Scan(p storage.PartitionName, r storage.Range) iter.Seq2[storage.Entry, error] {
@@ -83,6 +128,10 @@ func (c *cursor) release(it *pebbledb.Iterator) {
 
 // Close leaves the snapshot open.
 func (c *cursor) Close() error {
+	for _, s := range c.seekers {
+		_ = s.it.Close() // Value has reported the error
+	}
+	c.seekers = nil
 	it := c.idle
 	if it == nil {
 		return nil

@@ -2,6 +2,7 @@ package pebble
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -95,4 +96,45 @@ type countedReads struct {
 func (c countedReads) Value(p storage.PartitionName, key []byte) ([]byte, error) {
 	c.n.Add(1)
 	return c.Snapshot.Value(p, key)
+}
+
+func TestCursorReadsValuesOfManyPartitions(t *testing.T) {
+	b, err := Open(Options{Dir: "state", FS: vfs.NewMem()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	const partitions, keys = 2 * maxSeekers, 20
+	r := rand.New(rand.NewPCG(1, 1))
+	pick := func(n int) (storage.PartitionName, []byte) {
+		return storage.PartitionName(fmt.Sprint("p", r.IntN(n))), make([]byte, r.IntN(keys))
+	}
+	write := func() {
+		batch := b.NewBatch()
+		for range partitions * keys / 4 {
+			p, key := pick(partitions)
+			batch.CreatePartition(p)
+			batch.Put(p, key, binary.BigEndian.AppendUint32(nil, r.Uint32())[:r.IntN(5)])
+			batch.Delete(p, make([]byte, r.IntN(keys)))
+		}
+		if err := errors.Join(batch.Commit(), b.Sync()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 3 {
+		write()
+	}
+	s, _ := b.Snapshot()
+	defer s.Close()
+	c := storage.CursorOf(s)
+	defer c.Close()
+	for i := range 5000 {
+		if i%1000 == 0 {
+			write()
+		}
+		p, key := pick(partitions + 1)
+		if got, want := fmt.Sprintln(c.Value(p, key)), fmt.Sprintln(s.Value(p, key)); got != want {
+			t.Fatalf("key %x of %s: got %s, want %s", key, p, got, want)
+		}
+	}
 }

@@ -58,23 +58,25 @@ func seekEach(it *pebbledb.Iterator, p storage.PartitionName, keys [][]byte, eac
 	var buf []byte
 	for i, key := range keys {
 		buf = appendKey(buf[:0], p, key)
-		if !it.SeekPrefixGE(buf) {
-			if err := it.Error(); err != nil {
-				return err
-			}
-			each(i, nil)
-			continue
-		}
-		v, err := it.ValueAndErr()
+		v, err := seek(it, buf)
 		if err != nil {
 			return err
-		}
-		if v == nil {
-			v = []byte{}
 		}
 		each(i, v)
 	}
 	return nil
+}
+
+// seek returns the value of a stored key, or nil if there is none. It is valid until the next seek.
+func seek(it *pebbledb.Iterator, key []byte) ([]byte, error) {
+	if !it.SeekPrefixGE(key) {
+		return nil, it.Error()
+	}
+	v, err := it.ValueAndErr()
+	if v == nil && err == nil {
+		v = []byte{}
+	}
+	return v, err
 }
 
 // Scan implements storage.Reader.
