@@ -104,7 +104,8 @@ func (v *View) ScanIndex(t *catalog.Table, ix *catalog.Index, p log.PartitionID,
 // HolderOf is RowOf for an entry of a key. It also returns the partition of the row.
 func (v *View) HolderOf(t *catalog.Table, e storage.Entry, covering bool) (r IndexedRow, _ log.PartitionID, err error) {
 	at := t.Holder(e.Value)
-	r.Key, r.Entry, r.Cut = []byte(at.Key), e.Key, len(e.Key) >= catalog.MaxIndexedText
+	r.Key = e.Value[len(e.Value)-len(at.Key):] // without another copy
+	r.Entry, r.Cut = e.Key, len(e.Key) >= catalog.MaxIndexedText
 	if !covering || r.Cut {
 		r.KeyedRow, err = v.Row(t, at.Partition.ID, r.Key)
 	}

@@ -107,17 +107,17 @@ func (sp *space) within(prefix []byte, l *predicate.Column, d direction) []stora
 		}
 		return []storage.Range{r}
 	}
-	values, nulls := catalog.IndexedValues(prefix), catalog.IndexedNulls(prefix)
 	switch {
 	case limited:
 		short := *l
 		// of longer texts the index holds no more
 		short.Low = l.Low[:min(len(l.Low), catalog.MaxIndexedText)]
-		return []storage.Range{between(values, &short)}
+		return []storage.Range{between(catalog.IndexedValues(prefix), &short)}
 	case d.nullsApart:
+		values, nulls := catalog.IndexedValues(prefix), catalog.IndexedNulls(prefix)
 		return []storage.Range{{Start: nulls, End: storage.After(nulls)}, {Start: values, End: storage.After(values)}}
 	case d.computed: // without the failures
-		return []storage.Range{{Start: values, End: storage.After(nulls)}}
+		return []storage.Range{{Start: catalog.IndexedValues(prefix), End: storage.After(catalog.IndexedNulls(prefix))}}
 	}
 	return []storage.Range{{Start: prefix, End: storage.After(prefix)}}
 }
@@ -140,6 +140,9 @@ type direction struct {
 
 // direction compares the order with the space's, whose first columns, listed of them, are fixed.
 func (sp *space) direction(r *predicate.Rows, order []Order, listed int) direction {
+	if len(order) == 0 {
+		return direction{ok: true}
+	}
 	single := func(place int) bool {
 		l := r.Column(place)
 		return l != nil && l.Listed && len(l.Values) <= 1
