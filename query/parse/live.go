@@ -36,6 +36,7 @@ func (s Select) Live() (*Relational, error) {
 	if why := moreThanResult(q); why != "" {
 		return nil, beyondResult(why)
 	}
+	q.IntoClause = nil // ignored, as by the releases that may have stored this query
 	if err := pieces[0].checkLiveAggregates(); err != nil {
 		return nil, err
 	}
