@@ -179,8 +179,9 @@ func (c *converter) rows(in *parse.Insert, n *Node) {
 		return
 	}
 	for _, row := range n.part(Values).args() {
-		values, ok := make([]expr.Node, len(row.Args)), true
+		values := make([]expr.Node, len(row.Args))
 		for i, v := range row.Args {
+			var ok bool
 			if values[i], ok = c.evaluable(v); !ok {
 				in.Rows = nil
 				return

@@ -138,8 +138,8 @@ func (s *server) compareWrite(sql string) (built bool, _ error) {
 	got, err := parse.Parse(pieces[0].WithTree(st.Write, sqltree.Write(st.Write)))
 	want, parseErr := parse.Parse(pieces[0])
 	clearPositions(reflect.ValueOf(want.Statement))
-	if err != nil && parseErr != nil {
-		return false, nil
+	if err != nil {
+		return false, err
 	}
 	plain := reflect.New(reflect.TypeOf(got.Statement)).Elem()
 	plain.Set(reflect.ValueOf(got.Statement))
