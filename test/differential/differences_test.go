@@ -92,8 +92,8 @@ func TestExceptionsAreListed(t *testing.T) {
 	}
 }
 
-// TestManualShowsDifferences compares the table in docs/reference/sql/dialect-differences.md with the differences that silently
-// change an answer.
+// TestManualShowsDifferences compares the table in docs/reference/sql/dialect-differences.md with the
+// differences that silently change an answer.
 func TestManualShowsDifferences(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/sql/dialect-differences.md")
 	if err != nil {
@@ -112,7 +112,7 @@ func TestManualShowsDifferences(t *testing.T) {
 		}
 		want += "|\n"
 	}
-	if !strings.Contains(string(page), want+"\n") {
-		t.Errorf("docs/reference/sql/dialect-differences.md must have this table:\n%s", want)
+	if !strings.HasSuffix(string(page), want) {
+		t.Errorf("docs/reference/sql/dialect-differences.md must end with this table:\n%s", want)
 	}
 }
