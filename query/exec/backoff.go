@@ -33,13 +33,24 @@ func keyOf(user string, params []expr.Value) uint64 {
 	return maphash.Bytes(seed, key)
 }
 
-func (b *backoff) skips(e *Env) *Fallback {
+// failures returns the remembered failures that apply to an execution. Either may be nil.
+func (b *backoff) failures(e *Env) (all [2]*failure) {
 	if !b.used.Load() {
-		return nil
+		return all
 	}
-	for _, key := range []uint64{keyOf(e.Session.User, nil), keyOf(e.Session.User, e.Params)} {
-		if f := b.recent[key%uint64(len(b.recent))].Load(); f != nil && f.key == key && f.left.Load() > 0 {
-			f.left.Add(-1)
+	for i, key := range []uint64{keyOf(e.Session.User, nil), keyOf(e.Session.User, e.Params)} {
+		if f := b.recent[key%uint64(len(b.recent))].Load(); f != nil && f.key == key && f != all[0] {
+			all[i] = f
+		}
+	}
+	return all
+}
+
+// skips lets one execution try again after skippedRuns. The others skip until its outcome is recorded,
+// because all clients of a busy server would otherwise try at once.
+func (b *backoff) skips(e *Env) *Fallback {
+	for _, f := range b.failures(e) {
+		if f != nil && f.left.Add(-1)%(skippedRuns+1) != -1 {
 			return f.Fallback
 		}
 	}
@@ -47,6 +58,11 @@ func (b *backoff) skips(e *Env) *Fallback {
 }
 
 func (b *backoff) record(e *Env, err error) {
+	for _, f := range b.failures(e) {
+		if f != nil && f.left.Load() < 0 {
+			b.recent[f.key%uint64(len(b.recent))].CompareAndSwap(f, nil)
+		}
+	}
 	why, ok := errors.AsType[*Fallback](err)
 	if !ok || !why.lasting {
 		return

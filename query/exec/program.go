@@ -170,9 +170,7 @@ func (p *Program) Run(ctx context.Context, e Env) (Result, error) {
 		return Result{}, f
 	}
 	r, err := p.Attempt(ctx, e)
-	if err != nil {
-		p.backoff.record(&e, err)
-	}
+	p.backoff.record(&e, err)
 	return r, err
 }
 
