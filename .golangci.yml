@@ -45,7 +45,7 @@ linters:
             - pkg: io/ioutil
               desc: deprecated
         raft:
-          files: ["$all", "!**/log/**", "!**/internal/peer/**", "!**/bench/**"]
+          files: ["$all", "!**/log/**", "!**/internal/net/peer/**", "!**/bench/**"]
           list-mode: lax
           deny:
             - pkg: github.com/lni/dragonboat
@@ -61,10 +61,10 @@ linters:
     exhaustive: # a new member, such as a column type, is named in each of these switches and maps
       check: [switch, mapliteral]
       default-signifies-exhaustive: false
-      ignore-constants: ['/internal/expr\.[a-z]'] # kinds that no column has
+      ignore-constants: ['/internal/sql/expr\.[a-z]'] # kinds that no column has
       ignore-types: # in switches over these a default stands for the members without a case
         - ^(github\.com/(apache|parquet-go|pganalyze|tidwall)/|google\.golang\.org/protobuf/|reflect\.)
-        - /(api/kafka/coordinator\.groupState|test/chaos/history\.(Kind|Outcome)|internal/expr\.(FunctionKind|Place)|internal/problem\.(Code|Reason)|link\.use)$
+        - /(api/kafka/coordinator\.groupState|test/chaos/history\.(Kind|Outcome)|internal/sql/expr\.(FunctionKind|Place)|internal/problem\.(Code|Reason)|link\.use)$
         - /(materializer/catalog\.(MutationOp|Mismatch)|query/parse\.(AlterationKind|TokenKind|hidden)|query/sqltree\.Kind|subscribe\.EventType)$
     forbidigo:
       analyze-types: true
@@ -127,7 +127,7 @@ linters:
     rules:
       - path: _test\.go
         linters: [exhaustive]
-      - path: _test\.go|^(bench|cmd|test)/|^internal/(clock|peer)/
+      - path: _test\.go|^(bench|cmd|test)/|^internal/(system/clock|net/peer)/
         linters: [forbidigo]
         text: time\.(Now|Sleep)
       - path: _test\.go # the speed of building a test's statement does not matter

@@ -40,8 +40,8 @@ help-all:
 # The web console is bundled with Node.js and embedded by the Go build. By default, it is omitted if
 # Node.js is missing. CONSOLE=yes fails instead, and CONSOLE=no never runs Node.js.
 CONSOLE  := auto
-WEB      := api/console/web
-BUNDLE   := api/console/dist/index.html
+WEB      := service/console/web
+BUNDLE   := service/console/dist/index.html
 HAS_NODE := command -v npm >/dev/null && node -e 'process.exit(+(parseInt(process.versions.node) < 18))' 2>/dev/null
 
 .PHONY: console
@@ -152,4 +152,4 @@ release: compiler python $(SBOM) ## build Linux servers, clients, checksums and 
 
 .PHONY: clean
 clean: ## remove build outputs; keeps downloaded data and tools
-	rm -rf bin dist api/console/dist/*
+	rm -rf bin dist service/console/dist/*

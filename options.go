@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/flusher/shard"
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/server"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam"
-	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/internal/testkit/port"
 )
 
 // A node that waits for its peer answers on its ports, and serves on them once the peer is up.

@@ -13,7 +13,7 @@ import (
 	_ "github.com/duckdb/duckdb-go/v2" // the peer
 	"golang.org/x/sync/errgroup"
 
-	"kalamlog.dev/kalam/internal/dataset"
+	"kalamlog.dev/kalam/internal/testkit/dataset"
 )
 
 // The bulk load.

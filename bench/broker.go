@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
-	"kalamlog.dev/kalam/test/apachekafka"
+	"kalamlog.dev/kalam/test/compat/apachekafka"
 	"kalamlog.dev/kalam/test/process"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/testkit/s3test"
 	"kalamlog.dev/kalam/test/process"
 )
 

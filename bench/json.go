@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 )
 
 // produce returns how many megabytes of records a second a client produces, and how many records it

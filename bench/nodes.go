@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/internal/testkit/port"
 	"kalamlog.dev/kalam/test/process"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/test/process"
 )
 

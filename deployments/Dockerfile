@@ -9,15 +9,15 @@ ARG RUNTIME=gcr.io/distroless/cc-debian12:nonroot
 
 FROM ${NODE} AS console
 COPY link/js /src/link/js
-COPY api/console/web /src/api/console/web
-WORKDIR /src/api/console/web
+COPY service/console/web /src/service/console/web
+WORKDIR /src/service/console/web
 RUN --mount=type=cache,id=kalam-npm,target=/root/.npm \
     npm ci --omit=dev --prefer-offline && node build.js
 
 FROM ${BUILDER} AS build
 WORKDIR /src
 COPY . .
-COPY --from=console /src/api/console/dist api/console/dist
+COPY --from=console /src/service/console/dist service/console/dist
 ARG VERSION=v0.4.0-dev
 # The caches lie where Go has them for root in any container: C code is compiled anew when its path changes.
 RUN --mount=type=cache,id=kalam-modules,target=/root/go/pkg/mod \

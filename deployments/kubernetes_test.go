@@ -20,7 +20,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/internal/testkit/port"
 	"kalamlog.dev/kalam/test/manual/page"
 )
 

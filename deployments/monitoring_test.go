@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/internal/testkit/port"
 	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/process"
 )

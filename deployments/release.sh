@@ -32,8 +32,8 @@ for arch in "$@"; do
   # The modules are in the cache since the build.
   GOPROXY=off .tools/cyclonedx-gomod bin -json -licenses="$licences" -noserial -notimestamp -version "$version" -output "$dist/$name.cdx.json" "$dist/$name/kalam" \
     2> >(grep -v WRN >&2 || true)
-  node api/console/web/sbom.js "$dist/$name.cdx.json"
-  cp api/console/dist/licenses.txt "$dist/$name/LICENSES-console.txt"
+  node service/console/web/sbom.js "$dist/$name.cdx.json"
+  cp service/console/dist/licenses.txt "$dist/$name/LICENSES-console.txt"
   tar -C "$dist" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX -c "$name" | gzip -n ${QUICK:+-1} > "$dist/$name.tar.gz"
   rm -r "${dist:?}/$name"
 done

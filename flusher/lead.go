@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"kalamlog.dev/kalam/internal/leader"
+	"kalamlog.dev/kalam/internal/concurrent/leader"
 )
 
 // leadInterval is how often a node that does not lead checks whether it does. It is also the pause

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // A flush that nobody asked for leaves the processors to those who wait for an answer: it rests as

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/limit"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/config/limit"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/http1"
+	"kalamlog.dev/kalam/internal/net/http1"
 )
 
 // Client sends requests to a server. It is safe for concurrent use. It has no goroutine of its own, but

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // counter is a row that writers change at random.

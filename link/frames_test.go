@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // However the bytes arrive, the events are the same.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestPipelined writes and reads on a shared WebSocket as without one.

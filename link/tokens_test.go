@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestTokensAreRenewed follows a live query for longer than any of its tokens is valid.

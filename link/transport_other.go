@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"time"
 
-	"kalamlog.dev/kalam/internal/http1"
-	"kalamlog.dev/kalam/internal/mux"
+	"kalamlog.dev/kalam/internal/net/http1"
+	"kalamlog.dev/kalam/internal/net/mux"
 )
 
 // dotsVanish is true where "." and ".." do not reach the server in a path.

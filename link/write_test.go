@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestWrites(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"github.com/lni/dragonboat/v4"
 	"golang.org/x/sync/errgroup"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // Position returns how far this node has applied: everything up to it is readable here.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // bundle is the proposals that share an entry.

@@ -3,8 +3,8 @@ package log
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestJoinedChecksumsAreThatOfAllBytes(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 
 	"github.com/lni/dragonboat/v4"
 
-	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // network is the listeners of nodes 1 to n, each with a Net of its own.

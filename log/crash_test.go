@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // atOperation calls do before the k-th operation on a file system, counted from 0; do's error is

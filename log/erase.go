@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log/raftstore"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/internal/descriptors"
+	"kalamlog.dev/kalam/internal/system/descriptors"
 )
 
 // openFile is a segment's file while it is open, with what was read of its index.

@@ -16,8 +16,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // childEnv names the directory that a child process of this test binary opens; see TestOpenInChild.

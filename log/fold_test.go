@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // While a replica is sent, the others go on writing. What they write stays in their Raft logs until

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/klauspost/compress/zstd"
 
-	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 

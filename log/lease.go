@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // Writes are planned with the catalog, which is in the first group. A read barrier for each of them

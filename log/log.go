@@ -17,9 +17,9 @@ import (
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log/raftstore"
 )
 

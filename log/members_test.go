@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // membersOf returns what l says of the members.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log/raftstore"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/lni/dragonboat/v4"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // Entries that wait behind one which takes longer to apply than they have time are answered all the

@@ -3,7 +3,7 @@ package log
 import (
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // removalBudget limits the files that are removed in one round of maintenance. A file system that

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // replica is one node's copy of a group: the Fold's state and the segments, driven entry by entry.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // deleteBefore deletes the changes of p before offset, as whoever decides on retention does. A

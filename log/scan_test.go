@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // A scan gives what Read gives, wherever it begins and ends: within an entry, a chunk or a segment.

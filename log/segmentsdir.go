@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/internal/system/durable"
 )
 
 // formerOldSuffix is the oldSuffix of earlier releases. Operators give their own copies this name

@@ -7,7 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // The time of a group is the highest timestamp of its entries, so it stands still after an entry

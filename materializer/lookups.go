@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"kalamlog.dev/kalam/internal/parallel"
+	"kalamlog.dev/kalam/internal/concurrent/parallel"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // metrics counts what apply does.

@@ -8,8 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 )

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/log"
 )
 

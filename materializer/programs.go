@@ -4,8 +4,8 @@ import (
 	"container/list"
 	"encoding/binary"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 

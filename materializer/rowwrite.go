@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/parallel"
+	"kalamlog.dev/kalam/internal/concurrent/parallel"
 	"kalamlog.dev/kalam/log"
 )
 

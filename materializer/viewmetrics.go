@@ -3,7 +3,7 @@ package materializer
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // viewCollector reports the status of derived tables when metrics are scraped.

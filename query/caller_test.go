@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // TestFunctionsAboutTheCaller asks for the functions about the caller wherever they are worked out:

@@ -12,9 +12,9 @@ import (
 
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/shard"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // functionsFile says of each function of DuckDB what its value follows from, or that nobody may
 // call it.
-const functionsFile = "../internal/expr/functions.txt"
+const functionsFile = "../internal/sql/expr/functions.txt"
 
 // TestFunctionsOfSelect compares that list with DuckDB's own catalog. A function that a new DuckDB
 // brings is refused until somebody has taken the word away from its line.

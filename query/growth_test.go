@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestLongLists: what a client may make long takes work that grows as its length does. Were each

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // hostileTables are things that FROM must not read.

@@ -3,9 +3,9 @@ package query
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 func TestAPITokensEndWithTheirImpersonator(t *testing.T) {

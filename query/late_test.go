@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestLateFailure: a row that fails after others were sent is named, also where several threads

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/query/duck"
 )
 

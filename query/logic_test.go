@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestLogic runs the files of testdata/logic, whose form logicFile tells. Whatever part of the rows

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // withSystemClock replaces the engine by one in which time passes.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/policy"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // TestStoredPoliciesKeepTheirMeaning has conditions that a query would read differently, or refuse.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // prunedColumn is a column of every ordered type, with values that lie apart, are equal in other

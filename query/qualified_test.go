@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestSchemaOfAColumnIsNotIgnored(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // lease returns the condition that identifies the lease of a taken job.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestGreedyQueriesEndAlone: a query that would take all memory is refused; those that run beside

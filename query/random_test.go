@@ -10,8 +10,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestRandomQueries makes random tables, writes, flushes and queries, and runs each statement in a

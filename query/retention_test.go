@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/limit"
+	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/credential"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestTransfersKeepTheSum moves money between accounts in statements whose condition reads an

@@ -3,7 +3,7 @@ package query
 import (
 	"context"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/result"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // openShort opens a stack that scans small tables without DuckDB, as servers do.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestTransactionsMoveMoneyWhole transfers between accounts in transactions that a constraint

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // The test measures the heap, so it must not run in parallel with others.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestTypesUnderViewsAndPoliciesKeepTheirMeaning(t *testing.T) {

@@ -3,7 +3,7 @@ package query
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 func TestViewsApplyThePoliciesOfTheirOwner(t *testing.T) {

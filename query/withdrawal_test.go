@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 func TestRevokeOnAllTablesReachesSingleGrants(t *testing.T) {

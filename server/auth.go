@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/service/auth"
 )
 
 // openAuth starts the authentication service and sets root's password to the configured one.

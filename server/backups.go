@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"kalamlog.dev/kalam/api/backup"
+	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/log"
 )
 

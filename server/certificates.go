@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/internal/certificate"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/net/certificate"
 )
 
 // certificates holds the node's TLS certificates. A field is nil if it is not configured.

@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"kalamlog.dev/kalam/api/timekeeper"
+	"kalamlog.dev/kalam/cluster/timekeeper"
 	"kalamlog.dev/kalam/log"
 )
 

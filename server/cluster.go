@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/api/cluster"
+	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/materializer/objstore"
 )

@@ -5,7 +5,7 @@ import (
 	"context"
 	"net"
 
-	"kalamlog.dev/kalam/internal/descriptors"
+	"kalamlog.dev/kalam/internal/system/descriptors"
 )
 
 // connectionLimits holds the maximum number of connections for each listener, or 0 if the listener

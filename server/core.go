@@ -9,9 +9,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/api/cluster"
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 )

@@ -12,11 +12,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/api/cluster"
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/net/peer"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"kalamlog.dev/kalam/api/compare"
 	httpapi "kalamlog.dev/kalam/api/http"
-	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/cluster/compare"
+	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 

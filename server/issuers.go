@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"kalamlog.dev/kalam/api/auth/jwt"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/service/auth/jwt"
 )
 
 // openIssuers starts loading the keys of the trusted token issuers. Startup does not wait for the

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/api/kafka"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query"
 )
 

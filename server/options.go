@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"kalamlog.dev/kalam/flusher/shard"
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // Options configures a server. All fields except HTTP and Kafka are required.

@@ -10,12 +10,12 @@ import (
 	"os"
 	"sync/atomic"
 
-	"kalamlog.dev/kalam/api/backup"
-	"kalamlog.dev/kalam/api/cluster"
-	"kalamlog.dev/kalam/internal/certificate"
+	"kalamlog.dev/kalam/cluster"
+	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/net/certificate"
+	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 )

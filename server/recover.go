@@ -11,12 +11,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/api/backup"
-	"kalamlog.dev/kalam/api/cluster"
-	"kalamlog.dev/kalam/internal/certificate"
+	"kalamlog.dev/kalam/cluster"
+	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/net/certificate"
+	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/objstore"

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/flusher/shard"
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // A node that some Raft groups have removed would check privileges against stale rows.

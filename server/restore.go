@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"kalamlog.dev/kalam/api/backup"
+	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"

@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/config"
-	"kalamlog.dev/kalam/internal/descriptors"
-	"kalamlog.dev/kalam/internal/durable"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/system/descriptors"
+	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"

@@ -1,6 +1,6 @@
 package subscribe
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // The expressions of a live query run for every change, so their budget is smaller than that of a
 // statement. It applies to the compilation of the query, and then to each row.

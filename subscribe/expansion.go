@@ -1,9 +1,9 @@
 package subscribe
 
 import (
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
 

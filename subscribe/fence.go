@@ -3,8 +3,8 @@ package subscribe
 import (
 	"context"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // isFenced reports whether the rows read so far may follow a change of privileges that the

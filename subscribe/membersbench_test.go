@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 

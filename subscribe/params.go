@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/subscribe/result"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/policy"

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )

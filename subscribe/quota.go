@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/row"

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"

@@ -3,7 +3,7 @@ package subscribe
 import (
 	"context"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // streamRows reads all rows of a stream in the order in which they were written. Rows that expire

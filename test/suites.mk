@@ -11,7 +11,7 @@ MINUTES ?= 5
 
 .PHONY: random
 random: compiler postgres ## run the random tests with new seeds, for MINUTES=5 or until one fails
-	internal/seed/random.sh $(MINUTES)
+	internal/testkit/seed/random.sh $(MINUTES)
 
 .PHONY: s3-crash
 s3-crash: compiler s3 ## crash at every step of flush, compaction, purge and publication on S3; make test-all samples the steps
@@ -24,9 +24,9 @@ browser: node chromium build ## test the web console and the clients in Chromium
 
 .PHONY: kafka
 kafka: build $(JUDGES) ## test consumer group failover with Java, Python and C clients; takes minutes
-	cd test/kafkajudge/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
+	cd test/compat/kafkajudge/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
 	  mypy --strict --cache-dir /dev/null judge_kafka_python.py judge_librdkafka.py
-	KALAM_BINARY=$(CURDIR)/$(BIN) KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./test/kafkajudge -count 1 -v -timeout 15m
+	KALAM_BINARY=$(CURDIR)/$(BIN) KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./test/compat/kafkajudge -count 1 -v -timeout 15m
 
 # ONLY= selects cells by a pattern such as ^sarama/. BROKER=-apache tests Apache Kafka, and
 # BROKER='-servers HOST:PORT' tests any other broker.
@@ -34,26 +34,26 @@ kafka: build $(JUDGES) ## test consumer group failover with Java, Python and C c
 kafka-compat: export RUNLEVEL = 1
 kafka-compat: build kcat $(JUDGES) ## print the feature matrix of Kafka clients, tools and frameworks; takes minutes
 	$(call need,pg_createcluster,postgresql)
-	cd test/kafkacompat/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
+	cd test/compat/kafkacompat/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
 	  mypy --strict --cache-dir /dev/null client_*.py
-	cd test/kafkacompat/testdata/golang && $(GO) vet ./...
-	$(GO) run ./test/kafkacompat -binary $(BIN) -judges $(JUDGES) -only '$(ONLY)' $(BROKER)
+	cd test/compat/kafkacompat/testdata/golang && $(GO) vet ./...
+	$(GO) run ./test/compat/kafkacompat -binary $(BIN) -judges $(JUDGES) -only '$(ONLY)' $(BROKER)
 
 .PHONY: kafka-scripts
 kafka-scripts: $(JUDGES) ## run the scripts of raw Kafka requests against Kalam and against Apache Kafka
-	KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./api/kafka ./test/apachekafka -run '^TestScripts$$/$(ONLY)' -count 1 -v -timeout 15m
+	KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./api/kafka ./test/compat/apachekafka -run '^TestScripts$$/$(ONLY)' -count 1 -v -timeout 15m
 
 # ONLY=spark,polars selects engines.
 .PHONY: lake-compat
 lake-compat: ONLY = pyiceberg,duckdb,polars,clickhouse,spark
 lake-compat: build s3 $(LAKE_COMPAT) ## read Iceberg tables with Spark, ClickHouse, Polars and others; takes minutes
-	KALAM_BINARY=$(CURDIR)/$(BIN) LAKE_PYTHON=$(LAKE_COMPAT) LAKE_ENGINES=$(ONLY) $(GO) test ./test/lake -count 1 -v -timeout 20m
+	KALAM_BINARY=$(CURDIR)/$(BIN) LAKE_PYTHON=$(LAKE_COMPAT) LAKE_ENGINES=$(ONLY) $(GO) test ./test/compat/lake -count 1 -v -timeout 20m
 
 # ONLY='Django|dbt' selects clients. FLAGS=-reference runs them on PostgreSQL, and FLAGS=-rewrite
 # updates docs/reference/drivers.md.
 .PHONY: postgres-compat
 postgres-compat: build postgres postgres-clients $(POSTGRES_COMPAT) ## print the matrix of PostgreSQL drivers, ORMs and tools
-	KALAM_BINARY=$(CURDIR)/$(BIN) $(GO) test ./test/postgrescompat -run '/($(ONLY))' -count 1 -v -timeout 20m -all $(FLAGS)
+	KALAM_BINARY=$(CURDIR)/$(BIN) $(GO) test ./test/compat/postgrescompat -run '/($(ONLY))' -count 1 -v -timeout 20m -all $(FLAGS)
 
 # ONLY=pgx,django selects suites. PSYCOPG= names a source tree of psycopg, whose packages omit the
 # tests. The suites run in a network namespace that has only a loopback device.
@@ -63,7 +63,7 @@ postgres-suites: build postgres network-tools $(POSTGRES_SUITES) ## run the test
 
 .PHONY: identity
 identity: build $(KEYCLOAK) ## test authentication and key rotation with Keycloak; takes minutes
-	KALAM_BINARY=$(CURDIR)/$(BIN) KEYCLOAK=$(CURDIR)/$(KEYCLOAK) $(GO) test ./test/keycloak -count 1 -v -timeout 15m
+	KALAM_BINARY=$(CURDIR)/$(BIN) KEYCLOAK=$(CURDIR)/$(KEYCLOAK) $(GO) test ./test/compat/keycloak -count 1 -v -timeout 15m
 
 IMAGES := $(CURDIR)/.cache/images
 

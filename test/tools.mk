@@ -102,16 +102,16 @@ $(PYTHON): link/python/requirements.txt
 	rm -rf $@ && python3 -m venv "$$(readlink -m $@)" && $@/bin/pip install -q -r $< || { rm -rf $@; exit 1; }
 	@touch $@
 
-# The Iceberg readers of test/lake. DuckDB's extensions also come from PyPI.
+# The Iceberg readers of test/compat/lake. DuckDB's extensions also come from PyPI.
 LAKE_READERS := .tools/lake
 .PHONY: lake-readers
 lake-readers: $(LAKE_READERS) ## install PyIceberg and DuckDB for the tests
 
-$(LAKE_READERS): test/lake/testdata/requirements.txt | $(PYTHON)
+$(LAKE_READERS): test/compat/lake/testdata/requirements.txt | $(PYTHON)
 	rm -rf $@ && python3 -m venv "$$(readlink -m $@)" && $@/bin/pip install -q --no-compile -r $< || { rm -rf $@; exit 1; }
 
-# The drivers and ORMs of test/postgrescompat.
-POSTGRES_TESTDATA := test/postgrescompat/testdata
+# The drivers and ORMs of test/compat/postgrescompat.
+POSTGRES_TESTDATA := test/compat/postgrescompat/testdata
 POSTGRES_CLIENTS  := .tools/postgres-clients
 .PHONY: postgres-clients
 postgres-clients: node $(POSTGRES_CLIENTS) ## install PostgreSQL drivers and ORMs for the tests
@@ -154,7 +154,7 @@ $(DATA):
 
 JUDGES := .cache/kafka-judges
 
-$(JUDGES): $(addprefix test/kafkajudge/testdata/,pom.xml requirements.txt package.json)
+$(JUDGES): $(addprefix test/compat/kafkajudge/testdata/,pom.xml requirements.txt package.json)
 	$(call need,javac,default-jdk-headless)
 	$(call need,mvn,maven)
 	$(call need,python3,python3-venv)
@@ -162,14 +162,14 @@ $(JUDGES): $(addprefix test/kafkajudge/testdata/,pom.xml requirements.txt packag
 	$(call need,npm,npm)
 	@rm -rf $@.part
 	mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/$@.part/java
-	cp test/kafkajudge/testdata/package.json $@.part/ && npm install --prefix $@.part --ignore-scripts --no-audit --no-fund --silent
+	cp test/compat/kafkajudge/testdata/package.json $@.part/ && npm install --prefix $@.part --ignore-scripts --no-audit --no-fund --silent
 	rm -rf $@ && mv $@.part $@
-	python3 -m venv $@/python && $@/python/bin/pip install -q -r test/kafkajudge/testdata/requirements.txt || { rm -rf $@; exit 1; }
+	python3 -m venv $@/python && $@/python/bin/pip install -q -r test/compat/kafkajudge/testdata/requirements.txt || { rm -rf $@; exit 1; }
 
 ICEBERG_VERSION := 1.12.0
 LAKE_COMPAT     := .cache/lake-engines
 
-$(LAKE_COMPAT): $(addprefix test/lake/testdata/,requirements-compat.txt requirements.txt) | $(PYTHON)
+$(LAKE_COMPAT): $(addprefix test/compat/lake/testdata/,requirements-compat.txt requirements.txt) | $(PYTHON)
 	$(call need,java,default-jdk-headless)
 	$(call need,mvn,maven)
 	rm -rf $@ && python3 -m venv "$$(readlink -m $@)" && $@/bin/pip install -q --no-compile -r $< || { rm -rf $@; exit 1; }

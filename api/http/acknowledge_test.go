@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestAcknowledgementOfAnotherStartHasNoEffect acknowledges, for bob's query, positions that were

@@ -11,9 +11,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query"
 )
 

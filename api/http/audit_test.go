@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/service/auth"
 )
 
 // obedient is a stub cluster on which every operation succeeds without effect.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/api/backup"
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/audit"
 )

@@ -12,10 +12,10 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/internal/charset"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/charset"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // maxWindow is the maximum zstd window size in bytes, which the decoder must buffer. It is the

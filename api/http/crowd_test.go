@@ -17,7 +17,7 @@ import (
 	"github.com/coder/websocket"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // One client must not affect others. Each of these tests has a second client whose live query must

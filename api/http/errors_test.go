@@ -17,8 +17,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/api/errorclass"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/service/errorclass"
 )
 
 // problemCodes reads the codes from the source, so that a new one cannot be forgotten here.

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // FileProgram reads Parquet and Arrow files for the server in a separate process. A corrupt file

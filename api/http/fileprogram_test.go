@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/internal/format/tabular"
 )
 
 // After a row is rejected, a program with pending output does not keep its request or its slot.

@@ -14,14 +14,14 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/api/auth"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/net/peer"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
+	"kalamlog.dev/kalam/service/auth"
 )
 
 // pausedFold applies nothing while paused is locked.

@@ -3,11 +3,11 @@ package http
 import (
 	"context"
 
-	"kalamlog.dev/kalam/api/ingest"
-	"kalamlog.dev/kalam/api/ingest/rowjson"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/service/ingest"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // returnsGenerated reports whether the response to a row write includes generated values.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 func TestWriteReturnsGeneratedIDs(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/internal/charset"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/charset"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
 )
 

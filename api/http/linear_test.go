@@ -14,7 +14,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // register models the row of one key: either absent, or present with a version and a value.

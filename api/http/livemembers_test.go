@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestLiveQueriesHideValuesBetweenMemberships gives a row a value only while ann is not a member of

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/subscribe"
 )
 

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/concurrent/share"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/share"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/lock"
 )
 

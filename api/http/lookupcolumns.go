@@ -7,7 +7,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // getRowWithColumns is like getRow, but with columns=true the response also contains the column

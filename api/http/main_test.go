@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/security/credential"
 )
 
 func TestMain(m *testing.M) {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/internal/net/remote"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // requestContext is the context of a request. Middleware adds values to it in place, which avoids

@@ -13,9 +13,9 @@ import (
 	"github.com/labstack/echo/v4/middleware"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
+	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/remote"
 )
 
 // originGuard prevents pages of other sites from using a visitor's browser to reach a server that

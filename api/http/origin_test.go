@@ -9,9 +9,9 @@ import (
 
 	"github.com/coder/websocket"
 
-	"kalamlog.dev/kalam/api/auth"
+	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/service/auth"
 )
 
 func TestOriginGuard(t *testing.T) {

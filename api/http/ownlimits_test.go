@@ -8,10 +8,10 @@ import (
 
 	"github.com/coder/websocket"
 
-	"kalamlog.dev/kalam/api/auth"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/service/auth"
 )
 
 // TestOwnLimits exceeds the limits of a user, and those of an unauthenticated address.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/api/console"
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
-	"kalamlog.dev/kalam/api/static"
 	"kalamlog.dev/kalam/link/js"
+	"kalamlog.dev/kalam/service/console"
+	"kalamlog.dev/kalam/service/static"
 )
 
 // withPages serves the console, the JavaScript client and the public directory, if there is one. It

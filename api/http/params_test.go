@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 func TestParams(t *testing.T) {

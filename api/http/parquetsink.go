@@ -3,7 +3,7 @@ package http
 import (
 	"net/http"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/query"
 )

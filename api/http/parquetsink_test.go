@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/internal/format/tabular"
 )
 
 // TestParquetResults reads results as a consumer of the Parquet file would.

@@ -9,8 +9,8 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/internal/net/remote"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/callers"
 )
 

@@ -13,12 +13,12 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/api/errorclass"
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/service/errorclass"
 )
 
 // TestOpenAPIDescribesEveryRoute compares openapi.json with the routes, their query parameters and

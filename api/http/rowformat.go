@@ -12,15 +12,15 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/api/ingest/rowjson"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
-	"kalamlog.dev/kalam/internal/pgeval"
+	"kalamlog.dev/kalam/internal/format/jsontext"
+	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // headerOption is the prefix of query parameters that set a column to the value of a request

@@ -11,15 +11,15 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/api/ingest"
-	"kalamlog.dev/kalam/api/ingest/rowjson"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/service/ingest"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // maxIdempotencyKey is the maximum length of an Idempotency-Key in bytes.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/schemaregistry"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // registryStep is a schema registry request and a substring of the expected reply.

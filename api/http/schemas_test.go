@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"kalamlog.dev/kalam/api/schemaregistry"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // schemaClient returns the registry client of franz-go.

@@ -9,13 +9,13 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/service/auth"
 )
 
 // maxSignIn is the maximum size of an authentication request in bytes.

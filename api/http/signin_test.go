@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/service/auth"
 )
 
 func TestWaitingForAPositionChecksTheCallerAgain(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/concurrent/share"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/share"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // userShare is the divisor of the number of slots that gives one user's share.

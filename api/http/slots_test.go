@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 func TestSlowClientsHoldOnlyTheirShareOfTheSlots(t *testing.T) {

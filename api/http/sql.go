@@ -8,9 +8,9 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/query"
 )
 

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/api/errorclass"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/service/errorclass"
 )
 
 func TestSQLReply(t *testing.T) {

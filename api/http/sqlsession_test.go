@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/api/sessions"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/service/sessions"
 )
 
 const counterTable = `CREATE TABLE counter (id INT PRIMARY KEY, n INT); INSERT INTO counter VALUES (1, 0)`

@@ -20,11 +20,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/certificate"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/net/certificate"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -32,6 +31,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/subscribe"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/subscribe"
 )
 

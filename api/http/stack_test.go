@@ -15,7 +15,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/feature"
@@ -26,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/subscribe"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"github.com/coder/websocket"
 
-	"kalamlog.dev/kalam/internal/certificate"
-	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/internal/net/certificate"
+	"kalamlog.dev/kalam/internal/net/remote"
 )
 
 // encrypted also serves s on a TLS listener, like a server configured with a certificate. It

@@ -8,9 +8,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suggest"
+	"kalamlog.dev/kalam/internal/sql/suggest"
 )
 
 // lastEventParameter gives the resume position of a stream, for libraries that cannot set headers.

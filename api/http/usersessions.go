@@ -6,10 +6,10 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/service/auth"
 )
 
 // The routes of sessions. Their credentials are in the request body.

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/api/ingest"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/service/ingest"
 )
 
 // conflict checks that an error identifies the conflicting row and its version, which is "" if the

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strconv"
 
-	"kalamlog.dev/kalam/api/ingest"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/service/ingest"
 )
 
 // appendWriteReply appends the JSON form of writeReplyOf(result), with the given position. It handles

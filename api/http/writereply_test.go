@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/api/ingest"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/service/ingest"
 )
 
 // TestKeptAsJSON checks that appendWriteReply and writeReplyOf produce the same reply.

@@ -8,15 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/api/errorclass"
-	"kalamlog.dev/kalam/api/ingest"
-	"kalamlog.dev/kalam/api/ingest/rowjson"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/service/errorclass"
+	"kalamlog.dev/kalam/service/ingest"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // Limits of a run.

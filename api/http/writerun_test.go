@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/cork"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/net/cork"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // dialCorked returns a client whose messages are buffered and sent together while its connection

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/cork"
+	"kalamlog.dev/kalam/internal/net/cork"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/callers"
 )

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kalamlog.dev/kalam/internal/cork"
+	"kalamlog.dev/kalam/internal/net/cork"
 )
 
 // socketConn is the network connection of a WebSocket. Under load it sends many messages in one

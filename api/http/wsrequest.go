@@ -14,10 +14,10 @@ import (
 	"github.com/tidwall/gjson"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/charset"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/charset"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 

@@ -7,11 +7,11 @@ import (
 	"net/url"
 	"strings"
 
-	"kalamlog.dev/kalam/api/errorclass"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/service/errorclass"
 )
 
 // readRow serves a key read. Most reads take no longer than a handoff to another goroutine, so it

@@ -14,15 +14,15 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/flusher/lake"
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/service/auth"
 )
 
 // The paths of the catalog and of the files.

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/security/credential"
 )
 
 // Version 0, in which the credentials would follow without a header, is advertised because

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/txn"
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 func (s *Server) initProducerIDKey() (apiKey, error) {

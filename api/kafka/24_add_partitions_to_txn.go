@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/txn"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 func (s *Server) addPartitionsToTxnKey() (apiKey, error) {

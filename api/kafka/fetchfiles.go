@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"

@@ -2,8 +2,8 @@ package kafka
 
 import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
 )

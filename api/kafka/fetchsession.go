@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // The session epochs of a full request. Any other epoch continues a session.

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/schemaregistry"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 func TestFormatsOfTheDefaultSchema(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // errLagging ends the connection of a producer on a node that cannot catch up. An error code would

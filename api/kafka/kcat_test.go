@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 

@@ -3,8 +3,8 @@ package kafka
 import (
 	"io"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // loginWatch closes a connection whose user may no longer sign in. Checking each request is not

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/leader"
+	"kalamlog.dev/kalam/internal/concurrent/leader"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // maintenanceInterval is how often the coordinators do their periodic work.

@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // commitAlone commits an offset as tools do, without joining the group.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"kalamlog.dev/kalam/api/kafka/txn"
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 )
 
 // producerMemory is what a connection has acknowledged to its producer, which lets the server answer

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // scramble fills a request with values that are now and then sensible.

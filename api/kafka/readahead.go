@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/parallel"
+	"kalamlog.dev/kalam/internal/concurrent/parallel"
 	"kalamlog.dev/kalam/log"
 )
 

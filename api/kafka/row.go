@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/api/schemaregistry"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/kafka/script"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func (k *stack) runScript(text string) error {

@@ -8,8 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/txn"
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 )

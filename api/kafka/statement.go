@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // Requests that change users and rights are statements of SQL, so that they are allowed, checked and

@@ -10,8 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/cow"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/concurrent/cow"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )

@@ -7,8 +7,8 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/txn"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // transaction returns the ongoing transaction of the batch. The partition must be part of it,

@@ -16,11 +16,11 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"kalamlog.dev/kalam/api/errorclass"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/service/errorclass"
 )
 
 // conn is the connection of one client. One goroutine serves it.

@@ -9,10 +9,10 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"kalamlog.dev/kalam/api/errorclass"
-	"kalamlog.dev/kalam/internal/pgtest"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/query/pgerror"
+	"kalamlog.dev/kalam/service/errorclass"
 )
 
 func TestErrorFields(t *testing.T) {

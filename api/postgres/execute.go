@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query"
 )
 

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"time"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/result"
 )

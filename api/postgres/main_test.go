@@ -3,7 +3,7 @@ package postgres_test
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/security/credential"
 )
 
 func TestMain(m *testing.M) {

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/size"
 )
 
 // The limits for the named statements and portals of a connection.

@@ -20,9 +20,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/api/auth"
-	"kalamlog.dev/kalam/api/quota"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/service/auth"
+	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/subscribe"
 )
 

@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"sort"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 const (

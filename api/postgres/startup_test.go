@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/certificate"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/net/certificate"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

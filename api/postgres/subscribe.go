@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/postgres/copyformat"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgdriver"

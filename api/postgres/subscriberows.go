@@ -3,8 +3,8 @@ package postgres
 import (
 	"github.com/tidwall/gjson"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/subscribe"
 )

@@ -3,7 +3,7 @@ package schemaregistry
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // A table's subject accepts a schema if the table can accept its records.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/dataset"
+	"kalamlog.dev/kalam/internal/testkit/dataset"
 )
 
 // loadFlights loads three quarters, flushes them, and loads the rest, which stays in the log's

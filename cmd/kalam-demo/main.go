@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"kalamlog.dev/kalam/internal/dataset"
+	"kalamlog.dev/kalam/internal/testkit/dataset"
 	"kalamlog.dev/kalam/test/process"
 )
 

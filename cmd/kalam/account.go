@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"kalamlog.dev/kalam/cmd/kalam/shell"
+	"kalamlog.dev/kalam/cmd/internal/shell"
 )
 
 // The commands of this file run one statement each, which their help names.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // accountFlags uses the flags of kalam user and kalam token on s, which has the user ann.

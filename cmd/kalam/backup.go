@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/api/backup"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/cluster/backup"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 func backupCommand() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/api/backup"
+	"kalamlog.dev/kalam/cluster/backup"
 )
 
 func backupListCommand() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/internal/certificate"
+	"kalamlog.dev/kalam/internal/net/certificate"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // clockOf returns the machine's clock, or for fault tests one that is off by the duration that

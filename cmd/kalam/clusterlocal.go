@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/api/cluster"
+	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/server"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/internal/terminal"
+	"kalamlog.dev/kalam/cmd/internal/terminal"
 	"kalamlog.dev/kalam/link"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/limit"
-	"kalamlog.dev/kalam/internal/s3test"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/config/limit"
+	"kalamlog.dev/kalam/internal/testkit/s3test"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func definitionFlagCases(s *served) map[string]flagCase {

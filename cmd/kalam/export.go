@@ -18,8 +18,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/kalam/export"
-	"kalamlog.dev/kalam/cmd/kalam/shell"
+	"kalamlog.dev/kalam/cmd/internal/export"
+	"kalamlog.dev/kalam/cmd/internal/shell"
 	"kalamlog.dev/kalam/query"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // Most data lies outside Go's heap. With the default settings, a busy server would collect its few

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // kalam load, the row API and the preview of the console store the same values with the same notes.

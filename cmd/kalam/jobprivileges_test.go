@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestJobPrivilegesFollowARenamedTable(t *testing.T) {

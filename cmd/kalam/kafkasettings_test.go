@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/limit"
+	"kalamlog.dev/kalam/internal/config/limit"
 )
 
 func kafkaSettings() []setting {

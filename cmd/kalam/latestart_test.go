@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 const lateWarning = "postpones the deletion of old data"

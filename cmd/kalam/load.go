@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"kalamlog.dev/kalam/cmd/kalam/loader"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/cmd/internal/loader"
+	"kalamlog.dev/kalam/internal/format/tabular"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // loadFlags are the flags of kalam load that are no options of the rows themselves.

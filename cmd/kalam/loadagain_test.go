@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/kalam/loader"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/cmd/internal/loader"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // numberedRows returns a CSV of n rows without a key.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/cmd/kalam/reach"
+	"kalamlog.dev/kalam/cmd/internal/reach"
 )
 
 func main() {

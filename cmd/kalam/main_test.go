@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

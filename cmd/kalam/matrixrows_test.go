@@ -11,7 +11,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // This file has the rows of the matrix: each way to rows, for each kind of caller, with rows of the

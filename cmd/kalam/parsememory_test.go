@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestLackOfMemoryWhileParsing(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // purgeRows completes a purge of t, and returns the query in its warning, if there is one.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestIfNotExistsOnSeveralNodesAtOnce(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	httpapi "kalamlog.dev/kalam/api/http"
-	"kalamlog.dev/kalam/cmd/kalam/loader"
+	"kalamlog.dev/kalam/cmd/internal/loader"
+	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/tabular"
 )
 
 // What a process that reads a file for a server may take: memory, and disk space for the file.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // postRows sends a file to a table and returns the reply.
@@ -42,7 +42,7 @@ func TestFilesInRequests(t *testing.T) {
 	for file, media := range map[string]string{
 		"pyarrow.parquet": "application/vnd.apache.parquet", "pyarrow.arrows": "application/vnd.apache.arrow.stream", "pyarrow.arrow": "application/vnd.apache.arrow.file",
 	} {
-		raw, err := os.ReadFile(filepath.Join("..", "..", "internal", "tabular", "testdata", file))
+		raw, err := os.ReadFile(filepath.Join("..", "..", "internal", "format", "tabular", "testdata", file))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // smallBackup makes a backup with every kind of part and returns where it is, and what the rows

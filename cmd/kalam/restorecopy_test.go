@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/s3test"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/s3test"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // issueTokens returns a signed token, an API token, and the access and refresh tokens of a session.

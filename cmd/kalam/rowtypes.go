@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/cmd/kalam/typegen"
+	"kalamlog.dev/kalam/cmd/internal/typegen"
 	"kalamlog.dev/kalam/link"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestGeneratedTypes reads values of every column type with each client, and has the compiler of its

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/s3test"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/s3test"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestBackupToBucket(t *testing.T) {

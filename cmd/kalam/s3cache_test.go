@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/testkit/s3test"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kalamlog.dev/kalam"
-	"kalamlog.dev/kalam/api/console"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/service/console"
 )
 
 func serveCommand() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/config"
-	"kalamlog.dev/kalam/internal/credential"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 const goodPassword = "correct horse"

@@ -22,11 +22,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/coder/websocket"
 
-	"kalamlog.dev/kalam/api/cluster"
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/internal/config"
-	"kalamlog.dev/kalam/internal/size"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 	"kalamlog.dev/kalam/test/fixture"
 )

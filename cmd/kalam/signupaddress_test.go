@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestSignUpWithAddresses(t *testing.T) {

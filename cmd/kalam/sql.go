@@ -15,9 +15,9 @@ import (
 	"golang.org/x/term"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/kalam/events"
-	"kalamlog.dev/kalam/cmd/kalam/livetable"
-	"kalamlog.dev/kalam/cmd/kalam/shell"
+	"kalamlog.dev/kalam/cmd/internal/events"
+	"kalamlog.dev/kalam/cmd/internal/livetable"
+	"kalamlog.dev/kalam/cmd/internal/shell"
 	"kalamlog.dev/kalam/link"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestBackupWithoutAMajority(t *testing.T) {

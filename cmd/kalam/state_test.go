@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/config"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 	"kalamlog.dev/kalam/test/fixture"
 )

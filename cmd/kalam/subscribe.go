@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"kalamlog.dev/kalam/cmd/kalam/events"
-	"kalamlog.dev/kalam/cmd/kalam/livetable"
+	"kalamlog.dev/kalam/cmd/internal/events"
+	"kalamlog.dev/kalam/cmd/internal/livetable"
 	"kalamlog.dev/kalam/link"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/kalam/livetable/tty"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/cmd/internal/livetable/tty"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

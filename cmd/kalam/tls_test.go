@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/certificate"
+	"kalamlog.dev/kalam/internal/net/certificate"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

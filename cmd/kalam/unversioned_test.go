@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/test/fixture"
 )

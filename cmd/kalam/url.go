@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"kalamlog.dev/kalam/cmd/kalam/reach"
-	"kalamlog.dev/kalam/internal/certificate"
+	"kalamlog.dev/kalam/cmd/internal/reach"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/net/certificate"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam"
-	"kalamlog.dev/kalam/api/timekeeper"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/cluster/timekeeper"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 

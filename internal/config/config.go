@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/limit"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/config/limit"
+	"kalamlog.dev/kalam/internal/format/size"
 )
 
 // Config is a server's configuration. Each setting is a key in a section of the TOML file, and an

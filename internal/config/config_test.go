@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/limit"
+	"kalamlog.dev/kalam/internal/config/limit"
 )
 
 func write(t *testing.T, text string) string {

@@ -13,8 +13,8 @@ import (
 	"github.com/knadh/koanf/v2"
 	"github.com/pelletier/go-toml/v2"
 
-	"kalamlog.dev/kalam/internal/size"
-	"kalamlog.dev/kalam/internal/suggest"
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/sql/suggest"
 )
 
 const envPrefix = "KALAM_"

@@ -3,7 +3,7 @@ package config
 import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/format/size"
 )
 
 // AvailableMemory returns the memory limit of this process's cgroup (version 1 or 2) or the memory

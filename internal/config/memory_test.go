@@ -3,7 +3,7 @@ package config
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/format/size"
 )
 
 func TestBudgetsFollowTheAvailableMemory(t *testing.T) {

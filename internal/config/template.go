@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/format/size"
 )
 
 // Template returns a configuration file that has every key with its description and its default.

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/limit"
-	"kalamlog.dev/kalam/internal/remote"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/config/limit"
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/net/remote"
 )
 
 // Validate returns an error that joins all faults of c: values that are out of range or not among

@@ -14,7 +14,7 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // recycle returns the contents of a file after an earlier release has overwritten old with a log.

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // Caller is one who stays: the user of a connection or a stream. It is safe for concurrent use.

@@ -1,8 +1,8 @@
 package callers
 
 import (
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // AfterSignOut calls f when the user of c is locked out or dropped, or its token is revoked. It ignores

@@ -3,10 +3,10 @@ package catalog
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/cow"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/concurrent/cow"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suggest"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/rights"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/credential"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 

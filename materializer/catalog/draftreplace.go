@@ -3,7 +3,7 @@ package catalog
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Replace drafts a Patch that replaces an existing row as an Upsert does, except that the columns

@@ -3,8 +3,8 @@ package catalog
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 

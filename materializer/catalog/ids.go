@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/oklog/ulid/v2"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // The layout of a snowflake ID is the same as Twitter's: 41 bits of milliseconds since

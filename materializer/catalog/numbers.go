@@ -6,9 +6,9 @@ import (
 	"errors"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // Counters hands out the values of sequences. *sequence.Service implements it.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 

@@ -1,7 +1,7 @@
 package catalog
 
 import (
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 )
 

@@ -3,7 +3,7 @@ package catalog
 import (
 	"encoding/binary"
 
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/log"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/credential"
 )
 
 // LocalStorage is the name of the default storage: the data directory of every node.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/cow"
+	"kalamlog.dev/kalam/internal/concurrent/cow"
 	"kalamlog.dev/kalam/log"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 

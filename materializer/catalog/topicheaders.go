@@ -7,9 +7,9 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // headersValue returns the headers of a record as JSON: [{"key":"a","value":"text"}]. A value that

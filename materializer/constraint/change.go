@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/internal/codec"

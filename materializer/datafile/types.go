@@ -3,7 +3,7 @@ package datafile
 import (
 	"github.com/parquet-go/parquet-go"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // leafType is the way in which the values of a type are stored in a Parquet leaf.

@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/aggregate"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/aggregate"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )

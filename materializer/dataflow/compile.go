@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Program is a compiled Plan. It is immutable. The zero Program has no operators, and only publishes

@@ -3,7 +3,7 @@ package dataflow
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // CopiesOf returns the positions of the result columns that copy a column of a source. Every result

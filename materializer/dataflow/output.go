@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 

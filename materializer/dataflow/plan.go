@@ -1,6 +1,6 @@
 package dataflow
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // Version is the version of new plans. Any change to the results, the state or the work units of an
 // operator needs a new version, because logs are replayed.

@@ -1,8 +1,8 @@
 package dataflow
 
 import (
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 func (c *compiler) filter(op *operator) {

@@ -3,8 +3,8 @@ package filestore
 import (
 	"sync"
 
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 

@@ -1,8 +1,8 @@
 package kafkastate
 
 import (
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 

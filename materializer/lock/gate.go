@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 )
 

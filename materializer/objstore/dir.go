@@ -14,7 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/internal/descriptors"
+	"kalamlog.dev/kalam/internal/system/descriptors"
 )
 
 // leftover is the file name suffix of uncommitted objects.

@@ -3,7 +3,7 @@ package rights
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // ACL lets a role use a consumer group or a transactional id of Kafka. Those that some ACL names are

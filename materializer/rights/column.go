@@ -3,7 +3,7 @@ package rights
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/cow"
+	"kalamlog.dev/kalam/internal/concurrent/cow"
 	"kalamlog.dev/kalam/log"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // effectiveRights are the roles and privileges that a caller has directly or through membership.

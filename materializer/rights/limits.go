@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // Limits bounds what one user, or one token, may use at a time. Zero is no limit of its own.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/cow"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/concurrent/cow"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 )
 

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // The predefined roles. They exist without a row, cannot be changed or dropped, and are granted to

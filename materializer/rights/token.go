@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"encoding/json"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Token is an API token. Its secret is not here, but in the private table system.credentials.

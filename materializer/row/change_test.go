@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
 )

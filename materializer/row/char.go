@@ -3,7 +3,7 @@ package row
 import (
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // IsChar reports whether c has PostgreSQL's type char(n).

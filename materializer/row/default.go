@@ -3,7 +3,7 @@ package row
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Default supplies the value of a column that an insert omits. It is evaluated by the proposer,

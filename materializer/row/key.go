@@ -7,8 +7,8 @@ import (
 	"math"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // EncodeKey appends the order-preserving, prefix-free encoding of key to dst. bytes.Compare orders

@@ -3,7 +3,7 @@ package row
 import (
 	"encoding/binary"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // layout describes where the columns are located in a row of one schema. See

@@ -1,6 +1,6 @@
 package row
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // Only the key of a materialized view can contain NULL. Such a column is encoded as a placeholder,
 // and a bitmap of the NULL columns follows the key. Other keys have no bitmap.

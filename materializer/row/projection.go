@@ -1,6 +1,6 @@
 package row
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // projection maps rows of one schema version to the newest version.
 type projection struct {

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"unsafe"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Format is the first byte of every encoded row.

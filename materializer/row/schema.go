@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Schema is one version of a table's columns. It is immutable.

@@ -1,6 +1,6 @@
 package row_test
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 var (
 	bigint = expr.Type{Kind: expr.BigInt}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/query/call"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
 )

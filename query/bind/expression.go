@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 )

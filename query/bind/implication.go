@@ -3,7 +3,7 @@ package bind
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/plan"
 )

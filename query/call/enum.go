@@ -1,6 +1,6 @@
 package call
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // ResolveType replaces the name of an enum in t by its definition. If there is none, it returns t
 // with an error.

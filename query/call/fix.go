@@ -1,6 +1,6 @@
 package call
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // Fix binds the parameters of an expression and replaces what differs from call to call or from
 // node to node (now(), generated ids, the caller) by values: what is proposed must mean the same

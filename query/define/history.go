@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )

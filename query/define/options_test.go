@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/limit"
+	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"

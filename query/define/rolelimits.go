@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"time"
 
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
 )

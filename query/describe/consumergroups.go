@@ -1,7 +1,7 @@
 package describe
 
 import (
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/result"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // interruptGrace is how long QueryInTime waits for an interrupted query to end.

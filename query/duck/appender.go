@@ -7,7 +7,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // chunks adds data chunks to a table within the connection's transaction.

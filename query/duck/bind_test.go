@@ -3,8 +3,8 @@ package duck
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // TestValuesThatCannotBeBound gives values for which DuckDB has no handle.

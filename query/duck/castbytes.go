@@ -9,8 +9,8 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // kalam_convert_bytes casts texts to BLOB, or blobs to JSON, within the copy that convert_bytes of

@@ -9,8 +9,8 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Package expr has casts of its own: of TEXT to BLOB, of BLOB to JSON and of floats to DECIMAL.

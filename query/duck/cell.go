@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/format/size"
 )
 
 // Quota limits the memory and the threads of one query. With the zero value the query shares the

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/size"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestQuotaWithin(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Conn is a connection to a DB. Only one goroutine at a time may use it.

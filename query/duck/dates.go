@@ -15,7 +15,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // DuckDB reads the text '1/2/24' as a day in the year 1, and it casts texts on its own in many

@@ -15,9 +15,9 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/share"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/concurrent/share"
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 func openTest(t *testing.T) (*DB, *Conn) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // smallConn returns a connection to a database with little memory.

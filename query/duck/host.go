@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Host supplies the tables and functions that depend on the session of a read. Within a view, that is

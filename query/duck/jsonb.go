@@ -1,6 +1,6 @@
 package duck
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // JSONB is an aliased BIT that holds the result of expr.PackJSONB. DuckDB passes a BIT to the function
 // comparableFunction wherever it compares, groups, joins or sorts it. An overload of that function

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func TestJSONHasOneLimitOfDepth(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/share"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/concurrent/share"
+	"kalamlog.dev/kalam/internal/format/size"
 )
 
 // userShare divides the connections to give those that one user may hold.

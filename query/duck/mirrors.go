@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/share"
+	"kalamlog.dev/kalam/internal/concurrent/share"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"

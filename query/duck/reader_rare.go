@@ -9,7 +9,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // rare sets up the reader for INTERVAL and for types that Kalam's columns cannot have. The values of

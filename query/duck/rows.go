@@ -6,7 +6,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Column describes a column of a result. Type is the SQL name of its type, as Kalam spells it if

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestSpillStopsWithoutRoom: a query that spills is ended while there is no room for temporary

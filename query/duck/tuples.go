@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Store copies tuples into a table that exists until the snapshot is closed, and returns its name.

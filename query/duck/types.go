@@ -3,7 +3,7 @@ package duck
 import (
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // duckTypes has DuckDB's type for each kind. DuckDB stores JSON as VARCHAR.

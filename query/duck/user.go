@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // These variables of a connection tell the views of user tables whose rows to show, and give the

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suggest"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/query/duck"
 )
 

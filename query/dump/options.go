@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/limit"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/config/limit"
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 

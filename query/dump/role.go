@@ -1,7 +1,7 @@
 package dump
 
 import (
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/duck"
 )

@@ -8,7 +8,7 @@ import (
 	"context"
 	"fmt"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/call"

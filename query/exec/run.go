@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Batch splits a batch of statements and parses each of them. A syntax error is a *problem.Error

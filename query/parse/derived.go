@@ -3,8 +3,8 @@ package parse
 import (
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // CreateDerived is CREATE [OR REPLACE] MATERIALIZED VIEW or CREATE QUEUE.

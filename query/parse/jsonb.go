@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // jsonbWords replaces the operators of JSONB that DuckDB cannot parse by their stand-ins. A ? is an

@@ -1,6 +1,6 @@
 package parse
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // CreateTopic is CREATE TOPIC [IF NOT EXISTS] Topic [WITH (Options)].
 type CreateTopic struct {

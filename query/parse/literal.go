@@ -3,7 +3,7 @@ package parse
 import (
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // LiteralAt returns the value of the number, with its sign, or of the plain string '...' that

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // clauseOfDuckDB names a clause of a query that a SELECT may have but PostgreSQL's grammar lacks.

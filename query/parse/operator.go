@@ -8,8 +8,8 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // operator translates A_Expr, the grammar's node for operators, IN, LIKE, BETWEEN, IS DISTINCT FROM

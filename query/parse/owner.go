@@ -3,8 +3,8 @@ package parse
 import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // SetOwner is ALTER TABLE, VIEW or SCHEMA ... OWNER TO Owner. It has either a Schema or a Table,

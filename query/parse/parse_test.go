@@ -7,9 +7,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestStatements prints what statements parse to.

@@ -3,8 +3,8 @@ package parse
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // CreatePolicy is CREATE POLICY Name ON Table [AS PERMISSIVE | RESTRICTIVE] [FOR For] [TO To, ...]

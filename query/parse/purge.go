@@ -3,8 +3,8 @@ package parse
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Purge is PURGE [HISTORY] FROM Table WHERE Where.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // CreateRole is CREATE ROLE or CREATE USER [IF NOT EXISTS] Name with options. A user is a role that

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 func TestWithoutPasswords(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Secret is a text that nobody may see again, such as a password. It prints as stars.

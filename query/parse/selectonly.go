@@ -3,8 +3,8 @@ package parse
 import (
 	"errors"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // ExplainSelectOnly explains the error for something that a SELECT supports, but an expression at

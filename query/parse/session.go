@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // SetSetting is SET [LOCAL] Name = Values, or RESET Name if Values is empty.

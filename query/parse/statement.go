@@ -1,6 +1,6 @@
 package parse
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // Statement is a parsed statement: one of the types of this package that are named after one, such
 // as CreateTable, Insert or Select.

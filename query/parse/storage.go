@@ -1,6 +1,6 @@
 package parse
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // CreateStorage is CREATE STORAGE [IF NOT EXISTS] Name WITH (name = 'value', ...).
 type CreateStorage struct {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suggest"
+	"kalamlog.dev/kalam/internal/sql/suggest"
 )
 
 // ExplainSyntax adds a hint to a syntax error that says what was probably meant. If the statement

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Template is a query whose literals in comparisons are replaced by parameters. Queries that differ

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 func TestTemplateOf(t *testing.T) {

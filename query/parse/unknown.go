@@ -3,8 +3,8 @@ package parse
 import (
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // ExplainUnknownColumn completes the error for a column that does not exist. It adds the position

@@ -3,7 +3,7 @@ package parse
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // ValueRows returns the values of a part of text that is VALUES and a list of rows of one length. It

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/duck"
 )
 

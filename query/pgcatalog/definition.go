@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/duck"

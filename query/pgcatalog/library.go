@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/query/pgfunc"
 )
 

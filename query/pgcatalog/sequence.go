@@ -1,8 +1,8 @@
 package pgcatalog
 
 import (
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 

@@ -3,8 +3,8 @@
 package pgcatalog
 
 import (
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 )

@@ -3,7 +3,7 @@ package pgdriver
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse"
 )
 

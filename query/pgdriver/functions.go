@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"

@@ -3,7 +3,7 @@ package pgdriver
 import (
 	"sync"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/pgsql"
 )

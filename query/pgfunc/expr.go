@@ -5,8 +5,8 @@ package pgfunc
 import (
 	"time"
 
-	_ "kalamlog.dev/kalam/internal/pgeval" // registers the functions that translations call
-	"kalamlog.dev/kalam/internal/pgvalue"
+	_ "kalamlog.dev/kalam/internal/sql/pgeval" // registers the functions that translations call
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/pgeval"
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 

@@ -3,7 +3,7 @@ package pgfunc
 import (
 	"strings"
 
-	"kalamlog.dev/kalam/internal/pgeval"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 )
 
 func patternSignatures() []Signature {

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/pgeval"
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 

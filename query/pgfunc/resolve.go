@@ -5,8 +5,8 @@ import (
 	"strings"
 	"sync"
 
-	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
 // overload is a Signature whose declaration has been parsed.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
 

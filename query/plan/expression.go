@@ -3,7 +3,7 @@ package plan
 import (
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Ref returns the node by which a bound expression reads c.

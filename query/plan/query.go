@@ -1,7 +1,7 @@
 package plan
 
 import (
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Column identifies a value. It is an index in Query.Fields.

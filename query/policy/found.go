@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // found is the result of a subquery: the number of rows for each tuple without NULL. A copy must

@@ -3,7 +3,7 @@ package policy
 import (
 	"sync"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/bind"

@@ -5,7 +5,7 @@ import (
 	"context"
 	"weak"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"

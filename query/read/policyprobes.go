@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/policy"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suggest"
+	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/duckerror"
 	"kalamlog.dev/kalam/query/parse"

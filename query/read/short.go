@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/call"

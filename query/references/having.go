@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // In HAVING, DuckDB prefers a select-list alias to a column that is not itself a grouping key. In

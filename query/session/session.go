@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/setting"
 )

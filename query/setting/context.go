@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suggest"
+	"kalamlog.dev/kalam/internal/sql/suggest"
 )
 
 // Context is what settings depend on besides their State.

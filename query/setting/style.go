@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
 // Style returns the settings on which the formats of values depend.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
 // Zone returns the time zone of PostgreSQL's dialect.

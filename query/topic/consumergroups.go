@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/describe"

@@ -7,9 +7,9 @@ package txbudget
 import (
 	"sync"
 
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 const (

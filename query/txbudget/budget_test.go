@@ -3,8 +3,8 @@ package txbudget
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 func TestBudget(t *testing.T) {

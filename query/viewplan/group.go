@@ -1,7 +1,7 @@
 package viewplan
 
 import (
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/query/plan"
 )

@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/query/bind"

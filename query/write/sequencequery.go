@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/queue"
 	"kalamlog.dev/kalam/query/call"

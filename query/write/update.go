@@ -4,7 +4,7 @@ import (
 	"context"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"

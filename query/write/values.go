@@ -3,7 +3,7 @@ package write
 import (
 	"context"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/sqltree"

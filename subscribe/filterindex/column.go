@@ -3,7 +3,7 @@ package filterindex
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // column holds the entries that are indexed by one column.

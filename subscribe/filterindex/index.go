@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Index is an index of conditions. It is not safe for concurrent use. The zero value is empty and

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Supports reports whether the index can look up a limit. It cannot compare intervals by their text.

@@ -3,8 +3,8 @@ package result
 import (
 	"errors"
 
-	"kalamlog.dev/kalam/internal/aggregate"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/aggregate"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // accumulator computes one aggregate of one group. It is never passed NULL.

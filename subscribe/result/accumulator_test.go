@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // TestMinMax adds and removes random values. The min and max accumulators must return the correct

@@ -1,8 +1,8 @@
 package result
 
 import (
-	"kalamlog.dev/kalam/internal/aggregate"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/aggregate"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Aggregate is a compiled call of an aggregate function.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // applyChanges applies changes to a list in order, as a client does.

@@ -1,6 +1,6 @@
 package result
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // groups is the operator for a grouped query. It holds the aggregates of each group.
 type groups struct {

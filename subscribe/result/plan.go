@@ -1,9 +1,9 @@
 package result
 
 import (
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // MaxRowBytes limits the data that a live query derives from one row: an event, sort keys, group

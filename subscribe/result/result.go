@@ -1,6 +1,6 @@
 package result
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // Result is the incrementally maintained result of a query. It is not safe for concurrent use.
 type Result struct {

@@ -1,6 +1,6 @@
 package result
 
-import "kalamlog.dev/kalam/internal/expr"
+import "kalamlog.dev/kalam/internal/sql/expr"
 
 // set holds the rows of a result.
 type set interface {

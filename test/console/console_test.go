@@ -18,7 +18,7 @@ import (
 
 const (
 	root = "../.."
-	web  = root + "/api/console/web"
+	web  = root + "/service/console/web"
 
 	maxBundleBytes = 2_000_000
 	patience       = 15 * time.Minute
@@ -83,7 +83,7 @@ func TestConsole(t *testing.T) {
 	t.Parallel()
 	run(t, web, "npm", "ci", "--include=dev", "--prefer-offline")
 	run(t, root, "make", "-s", "console", "CONSOLE=yes")
-	bundle := size(t, root+"/api/console/dist")
+	bundle := size(t, root+"/service/console/dist")
 	t.Logf("the bundle has %d bytes, and its sources have %d", bundle, size(t, web))
 	if bundle > maxBundleBytes {
 		t.Errorf("the bundle exceeds %d bytes", maxBundleBytes)

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 )
 
 // answer maps the ID of each result row to its value in canonical form, or to "" if the result

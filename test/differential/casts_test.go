@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestCastMatrix compares each cast in a SELECT with the stored expression that a view would have.
@@ -74,7 +74,7 @@ func TestZoneTable(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	s := startServer(t)
-	table, err := os.ReadFile("../../internal/expr/zones.txt")
+	table, err := os.ReadFile("../../internal/sql/expr/zones.txt")
 	s.must(err)
 	const differs = `SELECT list(DISTINCT zone) FROM samples WHERE (t::TEXT || ' ' || zone)::TIMESTAMPTZ <> timezone(zone, t)`
 	out, err := s.run(`WITH lines AS (SELECT string_split(unnest(string_split($1, chr(10))), ' ') f),

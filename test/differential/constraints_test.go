@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/pgtest"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // schemaRules generates definitions and statements. @ is a table, and ^ the one that it refers to.

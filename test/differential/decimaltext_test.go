@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 const pricedRows = `INSERT OR REPLACE INTO priced VALUES (1, 3, 18.50, '1.10'), (2, 1, 2.75, 'beta'), (3, 2, 1.10, '1.1')`

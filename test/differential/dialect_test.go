@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/pgtest"
-	"kalamlog.dev/kalam/internal/pgvalue"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // TestPostgresDialect sends the same statements to PostgreSQL and to Kalam's PostgreSQL listener.

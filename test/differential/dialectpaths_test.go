@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/pgtest"
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 )
 
 // In these statements, <e> stands for an expression and <v> for the column that stores its values.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/pgtest"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 )
 
 // difference is an entry of testdata/differences.txt, which explains the format.

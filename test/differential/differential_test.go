@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // TestOneMeaning runs all comparisons in one test, because the servers are slow to start.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/pgtest"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // TestPostgresFunctions compares the cases of testdata/functions.txt in the PostgreSQL dialect. A line

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/pgtest"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // schedule runs the statements of several sessions in a fixed order.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/pgtest"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // TestRandomJoins compares random queries on keys and indexes with PostgreSQL, outside a transaction

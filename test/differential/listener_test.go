@@ -7,12 +7,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/postgres"
-	"kalamlog.dev/kalam/api/quota"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/service/auth"
+	"kalamlog.dev/kalam/service/quota"
 )
 
 // connect starts a PostgreSQL listener, and connects to it as root.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 const boundRows = `INSERT OR REPLACE INTO bound VALUES (1, 5, 7, 19.99, '007', '2024-01-31', '[1,2.5]', '{"done":true}'),

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/api/errorclass"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/pgtest"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/service/errorclass"
 )
 
 // session runs a statement, and describes its sorted rows and their count, or its SQLSTATE. The text

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/pgtest"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/subscribe"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/manual/page"
 	"kalamlog.dev/kalam/test/process"
 )

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/api/errorclass"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/service/errorclass"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 )
 
 // The statements with which ORMs change many rows grow with the number of those rows.

@@ -15,7 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sync/errgroup"
 
-	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 )
 
 // system is a server under measurement.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // TestNonInterference sends the same random requests as ann to two servers. The servers differ only

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/pgtest"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // statements returns the grammar for statements that both Kalam and PostgreSQL accept. A blind

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# run.sh runs 'go test ARGS...' on bin/kalam and summarizes the result. Package internal/suite assigns
+# run.sh runs 'go test ARGS...' on bin/kalam and summarizes the result. Package internal/testkit/suite assigns
 # the tests to the runs.
 #
 #   run.sh quick ARGS...  runs the tests with -short, and records those that are skipped

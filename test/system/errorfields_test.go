@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"kalamlog.dev/kalam/internal/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/test/process"
 )
 

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/process"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // TestKillIndexes kills the server during an index backfill with concurrent writes. After the

@@ -24,7 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/process"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // openPath sends a GET request to node, and returns a function that reads the whole response.

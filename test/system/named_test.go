@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/testkit/s3test"
 )
 
 // The spools of a dropped topic and DuckDB's temporary files are erased although no row matches.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
 // TestKillTableAs kills the server while CREATE TABLE AS populates a table. Afterward the table

@@ -19,8 +19,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kalamlog.dev/kalam/internal/certificate"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/net/certificate"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/link"
 	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/process"

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/pgtest"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/process"
 )
 

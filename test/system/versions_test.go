@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/test/fixture"

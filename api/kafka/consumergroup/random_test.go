@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // Consumers come, go, crash, dawdle and miss answers, and topics grow. No partition may ever be read

@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // consumerGroup is a group that uses the consumer protocol, in which the server assigns partitions.

@@ -3,8 +3,8 @@ package coordinator
 import (
 	"fmt"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 )

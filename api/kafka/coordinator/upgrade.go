@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // Consumers migrate from the classic protocol to the consumer protocol one at a time. When the

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 
-	"kalamlog.dev/kalam/api/ingest/rowjson"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // Payloads reads what producers write with a registered schema: *schemaregistry.Registry.

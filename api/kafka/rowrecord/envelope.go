@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 

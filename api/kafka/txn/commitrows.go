@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // The binary format has the signature, 32 bits of flags, and an extension with a 32-bit length. Each row

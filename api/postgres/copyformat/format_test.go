@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
 // rewrite reads rows of two texts and writes them in the same format.

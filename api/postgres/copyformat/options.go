@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/pgvalue"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
 // Option is an option of a COPY statement. Value is "true" if it has no argument, and "*" for all columns.

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"io"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
 // maxRowBytes bounds the input of one row. It admits the hexadecimal form of the largest log entry.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // timeType is a logical type that represents a date, time or duration as a number.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strconv"
 
-	"kalamlog.dev/kalam/api/ingest/rowjson"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // The names of logical types other than dates and times.

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/avro"
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 )
 

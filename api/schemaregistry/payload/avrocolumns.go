@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/avro"
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/avro"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 var errInstant = errors.New("a date or time is out of range")

@@ -4,7 +4,7 @@ import (
 	"math/big"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // appendDecimal appends a decimal as a string. unscaled is a big-endian integer in two's complement.

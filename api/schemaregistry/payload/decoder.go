@@ -5,9 +5,9 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 )
 

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // messageInput finds the fields of messages, which come in any order and any number of times. A

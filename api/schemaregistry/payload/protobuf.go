@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/materializer/row"
 )
 

@@ -4,9 +4,9 @@ import (
 	"unicode/utf8"
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 )
 

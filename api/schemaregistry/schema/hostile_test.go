@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // TestLargeSchemas gives the parsers the deepest and widest schemas that fit: they answer, with an

@@ -7,7 +7,7 @@ import (
 	"math"
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // avroRecord and avroField keep the order in which Avro's own tools write the members.

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )

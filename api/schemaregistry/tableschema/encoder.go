@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )

@@ -9,9 +9,9 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/format/jsontext"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )

@@ -3,8 +3,8 @@ package tableschema
 import (
 	"encoding/json"
 
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/format/jsontext"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // jsonObject and jsonProperty are the part of JSON Schema that rows need.

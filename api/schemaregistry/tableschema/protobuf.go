@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
-	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // The types of fields are those that Kafka Connect's converter gives them. Lists may have nulls in

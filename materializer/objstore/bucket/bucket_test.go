@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/s3test"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/s3test"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func must(t *testing.T, err error) {

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/s3test"
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/testkit/s3test"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 func patient(o *Options) { o.Region, o.RetryFor = s3test.Region, time.Hour }

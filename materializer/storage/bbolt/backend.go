@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/writeback"
 )

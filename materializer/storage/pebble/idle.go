@@ -7,7 +7,7 @@ import (
 
 	pebbledb "github.com/cockroachdb/pebble/v2"
 
-	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 const (

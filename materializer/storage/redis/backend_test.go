@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/suite"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 	"kalamlog.dev/kalam/materializer/storage/storagetest"

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"kalamlog.dev/kalam/internal/cow"
+	"kalamlog.dev/kalam/internal/concurrent/cow"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 

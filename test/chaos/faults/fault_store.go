@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/internal/testkit/s3test"
 	"kalamlog.dev/kalam/test/chaos/cluster"
 	"kalamlog.dev/kalam/test/chaos/load"
 	"kalamlog.dev/kalam/test/chaos/network"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/mux"
+	"kalamlog.dev/kalam/internal/net/mux"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/test/chaos/history"
 	"kalamlog.dev/kalam/test/process"

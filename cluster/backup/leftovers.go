@@ -1,0 +1,121 @@
+package backup
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/manifest"
+)
+
+// Names in a data directory that neither log nor manifest creates.
+const (
+	clockFile   = "CLOCK" // cluster/timekeeper
+	stateFolder = "state" // the storage backend
+	tempFolder  = "tmp"   // the server's temporary files
+)
+
+// isRestored reports whether a restore creates an entry with this name in a data directory before
+// it writes log.IdentityFile, which is its last file.
+func isRestored(name string) bool {
+	if name == log.IdentityFile+log.TempSuffix {
+		return true
+	}
+	name = strings.TrimSuffix(strings.TrimSuffix(name, log.TempSuffix), unfinished)
+	return log.IsRestoredName(name) || name == manifest.DataFolder || name == clockFile || name == stateFolder
+}
+
+// checkRestoreTarget refuses a directory with an interrupted restore if it has anything that the
+// restore did not make, because log.PrepareRestore would remove that too. parts are those of the
+// backup: any other data file may be the only copy.
+func checkRestoreTarget(dir string, parts []wire.BackupPart) error {
+	if _, err := os.Stat(filepath.Join(dir, log.RestoreFile)); err != nil {
+		return nil //nolint:nilerr // log.PrepareRestore requires an empty directory then
+	}
+	if _, err := os.Stat(filepath.Join(dir, log.IdentityFile)); err == nil {
+		return fmt.Errorf("%s has both an interrupted restore and the data of a node: restore the "+
+			"backup, or copy the original data directory, into an empty directory", dir)
+	}
+	restored := make(map[string]bool, len(parts))
+	for _, p := range parts {
+		restored[p.Name] = true
+	}
+	return refuseForeign(dir, "restore", func(name string, e fs.DirEntry) bool {
+		top, _, _ := strings.Cut(name, "/")
+		if !isRestored(top) || e.Name() == descriptionFile || e.Name() == journalFile {
+			return false
+		}
+		return e.IsDir() || e.Type().IsRegular() && (top != manifest.DataFolder || restored[strings.TrimSuffix(name, ".tmp")])
+	})
+}
+
+// runOrState matches the results of runName and statePartOf.
+var runOrState = regexp.MustCompile(`^(` + logFolder + `/\d+/\d+/\d+-\d+|` + statePart + `(-\d+)?)$`)
+
+// checkUnfinishedBackup refuses a directory with an interrupted backup if it has a file that the
+// backup did not make, because clean would remove that too.
+func checkUnfinishedBackup(dir string) error {
+	return refuseForeign(dir, "backup", func(name string, e fs.DirEntry) bool {
+		name = strings.TrimSuffix(name, unfinished)
+		return e.IsDir() || name == journalFile || name == descriptionFile ||
+			runOrState.MatchString(name) || manifest.IsDataFile(name)
+	})
+}
+
+// refuseForeign returns an error that names the first entry below dir that own does not accept.
+func refuseForeign(dir, command string, own func(name string, e fs.DirEntry) bool) error {
+	return fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return fmt.Errorf("read %s: %w", dir, err)
+		case name == log.LostAndFound && e.IsDir():
+			return fs.SkipDir
+		case name == "." || own(name, e):
+			return nil
+		}
+		return fmt.Errorf("%s is not part of the interrupted %s in %s: move it away, or use an "+
+			"empty directory", partPath(dir, name), command, dir)
+	})
+}
+
+// checkNotInNode refuses a directory in one of a node's own folders, where the node deletes the
+// files that it does not know.
+func checkNotInNode(dir string) error {
+	given, err := filepath.Abs(dir)
+	if err != nil {
+		return fmt.Errorf("find target directory: %w", err)
+	}
+	if err := checkOutsideNode(given); err != nil {
+		return err
+	}
+	return checkLinkedOutsideNode(given)
+}
+
+// checkLinkedOutsideNode is checkOutsideNode for where the symbolic links in dir lead.
+func checkLinkedOutsideNode(dir string) error {
+	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
+		if resolved, err := filepath.EvalSymlinks(at); err == nil && resolved != at {
+			return checkOutsideNode(filepath.Join(resolved, strings.TrimPrefix(dir, at)))
+		}
+	}
+	return nil
+}
+
+func checkOutsideNode(dir string) error {
+	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
+		name := filepath.Base(at)
+		if !isRestored(name) && name != tempFolder && !log.IsTransferName(name) {
+			continue
+		}
+		if _, err := log.ReadIdentity(filepath.Dir(at)); err == nil {
+			return fmt.Errorf("%s belongs to a node, which deletes other files there: "+
+				"choose a directory outside %s", at, filepath.Dir(at))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,328 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/google/uuid"
+
+	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/cluster/timekeeper"
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Target describes the node that Restore makes.
+type Target struct {
+	Dir string // required: data directory, empty
+	// required: the number of the node, which is alone in a new cluster
+	Node log.NodeID
+	// required: the options with which the node will open its state, by the number of Raft groups
+	State        func(groups int) materializer.Options
+	SegmentBytes int64        // likewise
+	Logger       *slog.Logger // default discards
+	Progress     *Progress    // nil: none
+
+	MaxFeature feature.Version // the newest feature version that the node accepts
+	Copy       bool            // the node gets neither the tokens nor the storages of the original
+}
+
+// Restored describes what Restore has made.
+type Restored struct {
+	Backup  wire.Backup
+	Cluster string       // id of the new cluster
+	At      log.Position // what the new node starts at
+
+	Warnings []string // see Warnings
+}
+
+// Restore makes t.Dir the data directory of a node that has what the backup in dir has, and is the
+// only one of a new cluster. A restore that was cut off is started again by the same call; until it
+// is done nothing else opens the directory.
+func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
+	if t.Logger == nil {
+		t.Logger = slog.New(slog.DiscardHandler)
+	}
+	s, err := openSource(ctx, dir, t.Progress)
+	if err != nil {
+		return Restored{}, err
+	}
+	defer s.close()
+	b := s.about
+	if has := feature.Version(b.FeatureVersion); has > t.MaxFeature {
+		return Restored{}, &feature.TooNewError{What: "the backup in " + dir, Has: has, Supported: t.MaxFeature}
+	}
+	if s.bucket == nil { // parts in a bucket are downloaded only once
+		if err := s.verify(ctx); err != nil {
+			return Restored{}, err
+		}
+	}
+	if err := checkNotInNode(t.Dir); err != nil {
+		return Restored{}, err
+	}
+	if err := log.MakeDataDir(t.Dir); err != nil {
+		return Restored{}, err
+	}
+	lock, err := lockTarget(t.Dir)
+	if err != nil {
+		return Restored{}, err
+	}
+	defer lock.Close()
+	if err := checkRestoreTarget(t.Dir, b.Parts); err != nil {
+		return Restored{}, err
+	}
+	if err := log.PrepareRestore(t.Dir); err != nil {
+		return Restored{}, err
+	}
+	r := &restore{from: dir, source: s, target: t, backup: b, identity: log.FirstIdentity(t.Node, t.Node)}
+	r.identity.Cluster, r.identity.Groups = uuid.NewString(), b.Groups
+	done, err := r.run(ctx)
+	if errors.As(err, new(*DamagedError)) { // empties the directory for another backup
+		err = errors.Join(err, log.PrepareRestore(t.Dir))
+	}
+	return done, err
+}
+
+// run fills the prepared directory.
+func (r *restore) run(ctx context.Context) (Restored, error) {
+	t, b := r.target, r.backup
+	t.Progress.begin("restoring", b.Parts)
+	if err := r.copyFiles(ctx); err != nil {
+		return Restored{}, err
+	}
+	at, err := r.makeLog(ctx)
+	if err != nil {
+		return Restored{}, err
+	}
+	// The first start checks its clock against the backup, not against this machine's clock.
+	if err := timekeeper.Record(t.Dir, time.UnixMicro(b.Created)); err != nil {
+		return Restored{}, fmt.Errorf("record the time of the backup: %w", err)
+	}
+	if err := log.FinishRestore(t.Dir, r.identity); err != nil {
+		return Restored{}, err
+	}
+	t.Progress.end()
+	return Restored{Backup: b, Cluster: r.identity.Cluster, At: at, Warnings: r.warnings}, nil
+}
+
+// restore is one under way.
+type restore struct {
+	from     string
+	source   *source // nil in a recovery
+	target   Target
+	backup   wire.Backup
+	identity log.Identity
+	state    *materializer.Materializer
+	warnings []string
+	inPlace  bool // a recovery, which leaves remote files in their storages
+}
+
+// copyFiles copies and verifies the data files.
+func (r *restore) copyFiles(ctx context.Context) error {
+	store := objstore.NewDir(vfs.Default, r.target.Dir)
+	for _, p := range r.backup.Parts {
+		if !strings.HasPrefix(p.Name, manifest.DataFolder+"/") {
+			continue
+		}
+		if err := r.copyFile(ctx, store, p); err != nil {
+			return fmt.Errorf("restore %s: %w", p.Name, err)
+		}
+	}
+	return nil
+}
+
+func (r *restore) copyFile(ctx context.Context, store *objstore.Dir, p wire.BackupPart) error {
+	o, err := store.Create(p.Name)
+	if err != nil {
+		return err
+	}
+	if err := r.source.copy(ctx, o, p); err != nil {
+		return errors.Join(err, o.Abort())
+	}
+	return o.Commit()
+}
+
+// makeLog makes the log and the state, and the entries with which the new cluster begins.
+func (r *restore) makeLog(ctx context.Context) (at log.Position, err error) {
+	if r.state, err = materializer.New(r.target.State(r.identity.GroupCount())); err != nil {
+		return at, err
+	}
+	l, err := log.BeginRestore(log.Options{
+		Dir: r.target.Dir, Fold: r.state, Others: r.state.Others(), Identity: r.identity, SegmentBytes: r.target.SegmentBytes, Logger: r.target.Logger,
+	})
+	if err != nil {
+		return at, err
+	}
+	defer func() { err = errors.Join(err, l.Close()) }()
+	gaps := make([]log.Gap, r.identity.GroupCount())
+	for i := range gaps {
+		if gaps[i], err = r.load(ctx, l, log.GroupID(i+1)); err != nil {
+			return at, fmt.Errorf("restore the log and the state: %w", err)
+		}
+	}
+	if at, err = r.beginCluster(ctx, l, gaps); err != nil {
+		return at, err
+	}
+	return at, l.Finish(kafka.TermAfterRestore(r.backup.Term))
+}
+
+// beginCluster writes the first entries of the new cluster, and returns their position.
+func (r *restore) beginCluster(ctx context.Context, l *log.Restoring, gaps []log.Gap) (at log.Position, err error) {
+	batches, err := r.newCluster(l, gaps)
+	if err != nil {
+		return at, err
+	}
+	w := r.state.Writer(l)
+	for _, b := range batches {
+		receipt, err := w.Write(ctx, b)
+		if err != nil {
+			return at, fmt.Errorf("begin a new cluster: %w", err)
+		}
+		at = at.Max(receipt.Position)
+	}
+	reconciled, err := r.reconcile(ctx, l)
+	if err != nil {
+		return at, err
+	}
+	separated, err := r.separate(ctx, l)
+	return at.Max(reconciled).Max(separated), err
+}
+
+// load takes up the log and the state of one group.
+func (r *restore) load(ctx context.Context, l *log.Restoring, group log.GroupID) (log.Gap, error) {
+	runs, fold := &partReader{source: r.source, ctx: ctx}, &partReader{source: r.source, ctx: ctx}
+	for _, p := range r.backup.Parts {
+		if p.Name == statePartOf(group) {
+			fold.parts = append(fold.parts, p)
+		}
+		if !strings.HasPrefix(p.Name, logFolder+"/") {
+			continue
+		}
+		of, err := partitionOfRun(p.Name)
+		if err != nil {
+			return log.Gap{}, err
+		}
+		if log.GroupOf(of, r.identity.GroupCount()) == group {
+			runs.parts = append(runs.parts, p)
+		}
+	}
+	gap, err := l.Load(group, log.SnapshotStream(runs, fold))
+	return gap, cmp.Or(runs.finishPart(), fold.finishPart(), err)
+}
+
+// partitionOfRun reads the name that runName gave.
+func partitionOfRun(name string) (p log.Partition, err error) {
+	if _, err := fmt.Sscanf(name, logFolder+"/%d/%d/", &p.Table, &p.ID); err != nil {
+		return p, fmt.Errorf("%q names no part of the log: %w", name, err)
+	}
+	return p, nil
+}
+
+// newCluster checks that the log has all that the state speaks of, and returns the batches that
+// make a new cluster of it, one for each group: it has another id and none of the nodes, and knows
+// where the backup ended.
+func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*catalog.Batch, err error) {
+	v, err := r.state.View()
+	if err != nil {
+		return nil, fmt.Errorf("open view: %w", err)
+	}
+	defer func() { err = errors.Join(err, v.Close()) }()
+	if got := v.Position().String(); got != r.backup.Position {
+		return nil, &DamagedError{Path: r.from, Err: fmt.Errorf("its state is at position %s instead of %s", got, r.backup.Position)}
+	}
+	for _, t := range v.Catalog().AllTables() {
+		for _, p := range t.LogPartitions() {
+			if err := l.Check(p); err != nil {
+				return nil, fmt.Errorf("check %s: %w", t.QualifiedName(), err)
+			}
+		}
+	}
+	if r.warnings, err = Warnings(v); err != nil { // before the gaps, which satisfy all fences
+		return nil, err
+	}
+	settings := v.Catalog().TableByID(catalog.SystemCluster)
+	for i, gap := range gaps {
+		m, err := settings.RowMutation(catalog.Upsert, materializer.GapRow(log.GroupID(i+1), gap))
+		if err != nil {
+			return nil, err
+		}
+		batches = append(batches, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
+	}
+	if err := dropSnapshots(v, batches); err != nil {
+		return nil, err
+	}
+	others, err := r.rename(v)
+	if err != nil {
+		return nil, err
+	}
+	storages, err := v.Catalog().RenewStorages()
+	if err != nil {
+		return nil, err
+	}
+	if !r.inPlace {
+		others = append(others, storages...)
+	}
+	e := audit.Entry{At: clock.Micros(clock.System{}), Action: audit.Restore, Object: r.backup.ID, Detail: "of cluster " + r.backup.Cluster, Node: uint64(r.identity.Node)}
+	entry, err := e.Mutation(v.Catalog())
+	batches[0].Mutations = append(append(batches[0].Mutations, others...), entry)
+	return batches, err
+}
+
+// dropSnapshots adds the removal of all Iceberg snapshots to the batches of their groups, because a
+// backup has only the current files.
+func dropSnapshots(v *materializer.View, batches []*catalog.Batch) error {
+	tables, err := manifest.Tables(v)
+	for _, t := range tables {
+		unpin, err := manifest.Unpin(v, t)
+		if err != nil {
+			return err
+		}
+		if b := batches[v.Catalog().GroupOf(log.Partition{Table: t})-1]; unpin != nil {
+			b.Mutations = append(b.Mutations, unpin.Mutations...)
+		}
+	}
+	return err
+}
+
+// rename gives the cluster its new id, notes the first one that it had, and forgets its nodes.
+func (r *restore) rename(v *materializer.View) ([]catalog.Mutation, error) {
+	settings := v.Catalog().TableByID(catalog.SystemCluster)
+	m, err := settings.RowMutation(catalog.Upsert, []expr.Value{expr.TextOf(catalog.ClusterProperty), expr.TextOf(r.identity.Cluster)})
+	if err != nil {
+		return nil, err
+	}
+	origin, err := settings.RowMutation(catalog.Insert, []expr.Value{expr.TextOf(catalog.OriginProperty), expr.TextOf(r.backup.Cluster)})
+	if err != nil {
+		return nil, err
+	}
+	origin.Miss = catalog.Skip // an earlier restore has noted it
+	all := []catalog.Mutation{m, origin}
+	nodes := v.Catalog().TableByID(catalog.SystemNodes)
+	for row, err := range v.Scan(nodes, 0, storage.Range{}) {
+		if err != nil {
+			return nil, err
+		}
+		m, err := nodes.KeyMutation(catalog.Remove, []expr.Value{row.Row.Column(0)})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, m)
+	}
+	return all, nil
+}

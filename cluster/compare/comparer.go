@@ -1,0 +1,147 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/google/uuid"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/net/peer"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// Options configures a Comparer. Everything but Net is required.
+type Options struct {
+	Node   log.NodeID
+	Log    *log.Log
+	State  *materializer.Materializer
+	Writer *materializer.Writer
+	Net    *peer.Net // nil: the node is alone
+}
+
+// Comparer compares the replicas, and sends this node's digests to another node that does. It is
+// safe for concurrent use.
+type Comparer struct {
+	o      Options
+	client *http.Client // nil without Net
+
+	life    context.Context // ends with Close; kept because requests of other nodes depend on it
+	stop    context.CancelFunc
+	mu      sync.Mutex // orders stop and running.Add
+	running sync.WaitGroup
+}
+
+// New returns a Comparer that answers the other nodes.
+func New(o Options) *Comparer {
+	c := &Comparer{o: o}
+	c.life, c.stop = context.WithCancel(context.Background())
+	if o.Net != nil {
+		c.client = o.Net.Client()
+		o.Net.Route(pathDigests, http.HandlerFunc(c.serve))
+	}
+	return c
+}
+
+// Close cancels all comparisons and returns when none reads the state any more. It is idempotent.
+func (c *Comparer) Close() error {
+	c.mu.Lock()
+	c.stop()
+	c.mu.Unlock()
+	c.running.Wait()
+	return nil
+}
+
+// enter returns a context that also ends with Close, which waits until leave is called.
+func (c *Comparer) enter(ctx context.Context) (_ context.Context, leave func(), err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.life.Err() != nil {
+		return nil, nil, problem.New(problem.ShuttingDown, "the server is shutting down")
+	}
+	c.running.Add(1)
+	ctx, cancel := context.WithCancel(ctx)
+	unlink := context.AfterFunc(c.life, cancel)
+	return ctx, func() { unlink(); cancel(); c.running.Done() }, nil
+}
+
+// Compare compares the state of all members. It needs a majority. Differences and members that
+// cannot be compared are part of the result, not errors.
+func (c *Comparer) Compare(ctx context.Context) (wire.Comparison, error) {
+	ctx, leave, err := c.enter(ctx)
+	if err != nil {
+		return wire.Comparison{}, err
+	}
+	defer leave()
+	members, err := c.o.Log.Members(ctx)
+	if err != nil {
+		return wire.Comparison{}, err
+	}
+	r := &report{members: slices.Clone(members.List), listed: map[string]int{}, catalog: c.o.State.Catalog}
+	for _, m := range members.List {
+		if m.Partly {
+			r.exclude(m.Replica.Node(), errors.New(`its addition or removal has not finished; see "kalam cluster status"`))
+		}
+	}
+	for group := range c.o.Log.Groups() {
+		if err := repeatUnconfirmed(ctx, func() error { return c.compareGroup(ctx, log.GroupID(group+1), r) }); err != nil {
+			return wire.Comparison{}, err
+		}
+	}
+	return r.finish(), nil
+}
+
+// markAttempts is how often the marker of a group is written before the comparison fails.
+const markAttempts = 3
+
+// repeatUnconfirmed calls compare again if its marker was not confirmed, as when the leader changes.
+func repeatUnconfirmed(ctx context.Context, compare func() error) (err error) {
+	for range markAttempts {
+		if err = compare(); !problem.Is(err, problem.Timeout) {
+			return err
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return problem.New(problem.Timeout, "the replicas were not compared, because the cluster did not confirm a position in time").
+		WithHint(`check with "kalam cluster status" that a majority is up, and try again`).Because(err)
+}
+
+func (c *Comparer) compareGroup(ctx context.Context, group log.GroupID, r *report) error {
+	id := uuid.NewString()
+	var replicas []*replica
+	for _, m := range slices.Clone(r.members) {
+		one, err := c.open(ctx, m, group, id)
+		if err != nil {
+			r.exclude(m.Replica.Node(), err)
+			continue
+		}
+		defer one.close()
+		replicas = append(replicas, one)
+	}
+	marker, err := c.o.State.Catalog().CaptureMarker(group, id)
+	if err != nil {
+		return err
+	}
+	receipt, err := c.o.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{marker}})
+	if err != nil {
+		return fmt.Errorf("mark the position to compare: %w", err)
+	}
+	r.position = r.position.Max(receipt.Position)
+	for _, one := range replicas {
+		if one.head(); one.err == nil && one.chunk.Index != receipt.Position.Part(group).Index {
+			one.err = fmt.Errorf("it has captured index %d of group %d; try again", one.chunk.Index, group)
+		}
+	}
+	r.merge(replicas)
+	return context.Cause(ctx)
+}

@@ -1,0 +1,181 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+)
+
+// Flusher runs flush jobs on this node: *flusher.Flusher.
+type Flusher interface {
+	StartRepair(ctx context.Context, t *catalog.Table, acceptLoss bool) (string, error)
+	AwaitRepair(ctx context.Context, id string) (lost string, err error)
+	Flush(ctx context.Context, t *catalog.Table) (string, error)
+	Compact(ctx context.Context, t *catalog.Table) (string, error)
+	CompactForReader(ctx context.Context, t *catalog.Table) (string, error)
+	Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.PurgeReport, error)
+	Erase(ctx context.Context, e flusher.Erasure) error
+	Kill(ctx context.Context, id string, restricted bool) error
+}
+
+// Jobs starts and kills flush jobs on the node that leads, wherever it is asked. Safe for
+// concurrent use.
+type Jobs struct {
+	cluster *Cluster
+	local   Flusher
+}
+
+// Jobs returns the flush jobs of the cluster. f runs those that this node has to run, also for
+// other nodes, which can ask for them from now on.
+func (c *Cluster) Jobs(f Flusher) *Jobs {
+	j := &Jobs{cluster: c, local: f}
+	c.jobs.Store(j)
+	return j
+}
+
+// jobRequest asks the leader to start a job of a table, or to kill one.
+type jobRequest struct {
+	Table log.TableID `json:"table,omitempty"`
+	Job   string      `json:"job,omitempty"`
+
+	Compact bool `json:"compact,omitempty"` // the job to start is a compaction
+	Reader  bool `json:"reader,omitempty"`  // it is one that an Iceberg reader needs
+
+	Repair     bool `json:"repair,omitempty"` // the job to start is a repair
+	AcceptLoss bool `json:"accept_loss,omitempty"`
+
+	Restricted bool `json:"restricted,omitempty"` // the user who kills the job is not an administrator
+}
+
+// removalWait is how long Flush waits for a removal that may still be in progress.
+const removalWait = 5 * time.Second
+
+// Flush starts a flush of t, or answers with the one that is active, and returns the job's id.
+func (j *Jobs) Flush(ctx context.Context, t *catalog.Table) (string, error) {
+	return j.start(ctx, t, jobRequest{Table: t.ID})
+}
+
+// Compact is like Flush for a compaction.
+func (j *Jobs) Compact(ctx context.Context, t *catalog.Table) (string, error) {
+	if err := j.cluster.Require(ctx, feature.Lake, "COMPACT TABLE"); err != nil {
+		return "", err
+	}
+	return j.start(ctx, t, jobRequest{Table: t.ID, Compact: true})
+}
+
+// CompactForReader calls the method of the leader's Flusher. It requires feature.Lake.
+func (j *Jobs) CompactForReader(ctx context.Context, t *catalog.Table) (string, error) {
+	return j.start(ctx, t, jobRequest{Table: t.ID, Compact: true, Reader: true})
+}
+
+func (j *Jobs) startHere(ctx context.Context, t *catalog.Table, q jobRequest) (string, error) {
+	if q.Repair {
+		return j.local.StartRepair(ctx, t, q.AcceptLoss)
+	}
+	if q.Reader {
+		return j.local.CompactForReader(ctx, t)
+	}
+	if q.Compact {
+		return j.local.Compact(ctx, t)
+	}
+	return j.local.Flush(ctx, t)
+}
+
+// start fails if the removal of a node is known to be unfinished, because the job could not complete.
+func (j *Jobs) start(ctx context.Context, t *catalog.Table, q jobRequest) (string, error) {
+	if members := j.cluster.members.Load(); members != nil && slices.ContainsFunc(members.List, isLeaving) {
+		if _, err := j.cluster.membersAfterRemoval(ctx, removalWait); err != nil {
+			return "", err
+		}
+	}
+	var id string
+	err := j.onLeader(ctx, func() (err error) {
+		id, err = j.startHere(ctx, t, q)
+		return err
+	}, pathFlush, q, &id)
+	return id, err
+}
+
+// Kill calls flusher.Flusher.Kill on the leader. A leader of an older release ignores restricted.
+func (j *Jobs) Kill(ctx context.Context, id string, restricted bool) error {
+	return j.onLeader(ctx, func() error { return j.local.Kill(ctx, id, restricted) }, pathKill, jobRequest{Job: id, Restricted: restricted}, new(string))
+}
+
+// leaderWait is how long a request waits for a leader, leaderPoll how often it looks.
+const (
+	leaderWait = 10 * time.Second
+	leaderPoll = 100 * time.Millisecond
+)
+
+// onLeader runs here if this node leads, else asks the leader. While there is none it waits a
+// while.
+func (j *Jobs) onLeader(ctx context.Context, here func() error, path string, q jobRequest, answer *string) error {
+	c := j.cluster
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	for {
+		leader := c.o.Log.Leader()
+		if c.o.Net == nil || leader.Replica == c.o.Identity.Replica {
+			return here()
+		}
+		err := errNotLeader()
+		if leader.Replica != 0 {
+			err = c.caller.callLong(ctx, c.targetOf(leader), path, q, answer)
+		}
+		if err == nil || !problem.Is(err, problem.Overloaded) && problem.As(err) != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return problem.New(problem.Overloaded, "the node that runs jobs does not answer").WithHint("see \"kalam cluster status\" and try again").Because(err)
+		case <-time.After(leaderPoll):
+		}
+	}
+}
+
+// targetOf returns where the leader is reached.
+func (c *Cluster) targetOf(leader log.Leader) string { return c.targetOfNode(leader.Node()) }
+
+func (c *Cluster) targetOfNode(id log.NodeID) string {
+	if n, ok, err := c.node(id); err == nil && ok {
+		return n.Target
+	}
+	return log.TargetOf(id)
+}
+
+func errNotLeader() error {
+	return problem.New(problem.Overloaded, "this node does not lead")
+}
+
+// serveFlush answers Flush of another node.
+func (c *Cluster) serveFlush(ctx context.Context, q jobRequest) (string, error) {
+	j := c.jobs.Load()
+	if j == nil || !c.o.Log.Leads() {
+		return "", errNotLeader()
+	}
+	if _, err := c.o.Log.Barrier(ctx); err != nil { // the caller may have applied more than this node
+		return "", err
+	}
+	t := c.o.State.Catalog().TableByID(q.Table)
+	if t == nil {
+		return "", problem.New(problem.UnknownTable, "the table with id %d does not exist", q.Table)
+	}
+	return j.startHere(identity.NewContext(ctx, identity.Root), t, q)
+}
+
+// serveKill answers Kill of another node.
+func (c *Cluster) serveKill(ctx context.Context, q jobRequest) (string, error) {
+	j := c.jobs.Load()
+	if j == nil || !c.o.Log.Leads() {
+		return "", errNotLeader()
+	}
+	return q.Job, j.local.Kill(identity.NewContext(ctx, identity.Root), q.Job, q.Restricted)
+}

@@ -1,0 +1,178 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
+)
+
+// Raft tells a replica that it was removed only as long as its leader still talks to it. Of two
+// nodes the one that stays needs no answer any more, so the other may never hear that its removal
+// is committed. It then waits for a leader, and asks.
+
+// doubtAfter is for how many looks a node has no leader before it asks whether it is a member.
+const doubtAfter = 3
+
+// Removed is closed when the other nodes say that this one is no member any more. Its process has
+// nothing left to do.
+func (c *Cluster) Removed() <-chan struct{} { return c.removed }
+
+// led reports whether every group has a leader.
+func (c *Cluster) led() bool {
+	return !slices.ContainsFunc(c.o.Log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 })
+}
+
+// wasRemoved asks the other nodes whether all or only some groups have removed the replica of self.
+// They respond only with the confirmation of a majority.
+func (c *Contacts) wasRemoved(ctx context.Context, self State) (all, some bool) {
+	if self.Cluster == "" {
+		return false, false
+	}
+	for _, target := range c.targets() {
+		var p Place
+		if c.caller.call(ctx, target, pathPlace, self, &p) == nil && p.Cluster == self.Cluster {
+			return !p.Known || p.Replica != self.Replica, p.Leaving
+		}
+	}
+	return false, false
+}
+
+// WhileMember runs a startup step that waits for Raft leaders. If this node is removed in the
+// meantime, it cancels the step and returns log.ErrRemoved. c is nil for a node without peers.
+func (c *Contacts) WhileMember(ctx context.Context, step func(context.Context) error) error {
+	if c == nil {
+		return step(ctx)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	removed := false
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		defer cancel()
+		for !removed && clock.Sleep(ctx, doubtAfter*watchEvery) {
+			removed, _ = c.wasRemoved(ctx, *c.self.Load())
+		}
+	})
+	err := step(ctx)
+	cancel()
+	asking.Wait()
+	if err != nil && removed {
+		return log.ErrRemoved
+	}
+	return err
+}
+
+// leaving reports whether some Raft groups have removed this node.
+func (c *Cluster) leaving() bool {
+	select {
+	case <-c.o.Log.Leaving():
+		return true
+	default:
+		return false
+	}
+}
+
+// noteMembers updates c.members, which is nil while all nodes serve clients. Without a majority, it
+// keeps the previous list.
+func (c *Cluster) noteMembers(ctx context.Context, nodes []Node) {
+	if !slices.ContainsFunc(nodes, func(n Node) bool { return c.down(n.ID) }) {
+		c.members.Store(nil)
+		return
+	}
+	if !c.led() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, watchEvery)
+	defer cancel()
+	if members, err := c.o.Log.Members(ctx); err == nil {
+		c.members.Store(&members)
+	}
+}
+
+// departed reports whether a node serves no clients and some or all groups have removed it.
+func (c *Cluster) departed(node log.NodeID) bool {
+	members := c.members.Load()
+	if members == nil || !c.down(node) {
+		return false
+	}
+	m, ok := members.Of(node)
+	return !ok || m.Leaving
+}
+
+func isLeaving(m log.Member) bool { return m.Leaving }
+
+// membersAfterRemoval returns the members when none is partly removed. It waits up to limit for a
+// removal to finish. A partly removed node may apply a flush without being able to fetch its files,
+// which would delete rows from the directory that the operator keeps as a fallback.
+func (c *Cluster) membersAfterRemoval(ctx context.Context, limit time.Duration) (log.Members, error) {
+	waiting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		members, err := c.o.Log.Members(ctx)
+		i := slices.IndexFunc(members.List, isLeaving)
+		if err != nil || i < 0 {
+			return members, err
+		}
+		if !clock.Sleep(waiting, watchEvery) {
+			return log.Members{}, errPartial(members.List[i])
+		}
+	}
+}
+
+// errPartial describes a member that only some Raft groups have.
+func errPartial(m log.Member) *problem.Error {
+	if m.Leaving {
+		return problem.New(problem.BadRequest, "the removal of node %d has not finished", m.Replica.Node()).
+			WithHint(`keep the node running if you can, because its vote may be needed; repeat "kalam cluster remove %d" or "replace %[1]d"`, m.Replica.Node())
+	}
+	return problem.New(problem.BadRequest, "the addition of node %d has not finished", m.Replica.Node()).
+		WithHint(`repeat "kalam cluster add"`)
+}
+
+// describePartial returns the problem of a member that only some Raft groups have.
+func describePartial(m log.Member, n wire.ClusterNode) string {
+	p := errPartial(m)
+	text := p.Message + ": " + p.Hint
+	if !n.Up {
+		text += "; " + n.Problem
+	}
+	return text
+}
+
+// relieve transfers the groups that node leads before it is removed, so that writes need not wait
+// for an election.
+func (c *Cluster) relieve(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
+	successor, ok := otherVoter(members, node, states)
+	if !ok {
+		return nil // nobody can take over: removing the last voter is refused
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for group, l := range c.o.Log.Leaders() {
+		if l.Node() != node {
+			continue
+		}
+		if err := c.transferLeader(ctx, members, log.GroupID(group+1), successor); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// otherVoter returns a voter other than node that is ready, if possible one with disk space.
+func otherVoter(members log.Members, node log.NodeID, states map[log.NodeID]State) (other log.Member, ok bool) {
+	for _, m := range members.List {
+		if st := states[m.Replica.Node()]; m.Voter && m.Replica.Node() != node && st.Ready {
+			if !st.DiskFull {
+				return m, true
+			}
+			other, ok = m, true
+		}
+	}
+	return other, ok
+}

@@ -1,0 +1,156 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+)
+
+// handler answers the other nodes. A new call begins here.
+func (c *Cluster) handler() http.Handler {
+	mux := http.NewServeMux()
+	c.o.Contacts.route(mux, c.state)
+	mux.HandleFunc("POST "+pathPlace, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.place) })
+	mux.HandleFunc("POST "+pathTake, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.taken) })
+	mux.HandleFunc("POST "+pathAdd, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.admit) })
+	mux.HandleFunc("POST "+pathFeatures, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveFeatures) })
+	mux.HandleFunc("POST "+pathFlush, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveFlush) })
+	mux.HandleFunc("POST "+pathErase, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveErase) })
+	mux.HandleFunc("POST "+pathLocks, func(w http.ResponseWriter, r *http.Request) { question(w, r, lockPeers{c}.serve) })
+	mux.HandleFunc("POST "+pathSequences, func(w http.ResponseWriter, r *http.Request) { question(w, r, sequencePeers{c}.serve) })
+	mux.HandleFunc("POST "+pathKill, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveKill) })
+	mux.HandleFunc("POST "+pathSpread, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.take) })
+	mux.HandleFunc("POST "+pathRemove, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveRemove) })
+	mux.HandleFunc("POST "+pathLead, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveLead) })
+	mux.HandleFunc("POST "+pathMissing, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.serveMissing) })
+	mux.HandleFunc("POST "+pathCheck, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveCheck) })
+	mux.HandleFunc("GET "+pathFiles+"{path...}", c.files.serve)
+	return peersOnly(c.ownClusterOnly(mux))
+}
+
+// ownClusterOnly refuses the calls of another cluster's nodes, such as the former members of a
+// recovered cluster.
+func (c *Cluster) ownClusterOnly(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if other := r.Header.Get(clusterHeader); other != "" && other != c.ID() {
+			http.Error(w, "this node belongs to cluster "+c.ID(), http.StatusMisdirectedRequest)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// peersOnly lets calls through whose caller has the access of a node. The package peer knows who
+// calls. Without TLS that is whoever reaches the address, but not the web pages that a browser on
+// this machine shows: browsers say that it is them.
+func peersOnly(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
+			answer(w, nil, problem.New(problem.Forbidden, "nodes call this, not web pages"))
+			return
+		}
+		if err := identity.Require(r.Context(), identity.Peer); err != nil {
+			answer(w, nil, err)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// question decodes the body, asks f and answers.
+func question[Q, A any](w http.ResponseWriter, r *http.Request, f func(context.Context, Q) (A, error)) {
+	var q Q
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxMessage)).Decode(&q); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	a, err := f(r.Context(), q)
+	answer(w, a, err)
+}
+
+// answer sends v, or a problem as such, or 503 and an error of ours as text.
+func answer(w http.ResponseWriter, v any, err error) {
+	status := http.StatusOK
+	if p := problem.As(err); p != nil {
+		status = http.StatusConflict
+		v = wire.Error{Code: string(p.Code), Message: p.Message, Hint: p.Hint}
+	} else if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(v)
+}
+
+// state is what this node tells of itself.
+func (c *Cluster) state() State {
+	return State{
+		Node: c.o.Identity.Node, Replica: c.o.Identity.Replica, Cluster: c.ID(), Ready: true,
+		Target: c.o.Identity.Target, Rack: c.o.Rack, Leaving: c.leaving(), BackingUp: c.o.BackingUp != nil && c.o.BackingUp(),
+		Position: c.o.Log.Position().String(), Version: c.o.Version,
+		DiskFull: c.o.Log.DiskFull(), Waiting: c.o.NotReady.String(), MaxFeatureVersion: uint32(c.o.Features.Range().Max),
+	}
+}
+
+// place answers a node that asks where it belongs.
+func (c *Cluster) place(ctx context.Context, asker State) (Place, error) {
+	members, err := c.o.Log.Members(ctx) // what it includes is applied here on return
+	if err != nil {
+		return Place{}, err
+	}
+	p := Place{Cluster: c.ID(), Groups: c.o.Identity.Groups, Addresses: c.o.Book.All()}
+	m, ok := members.Of(asker.Node)
+	if !ok {
+		return p, nil
+	}
+	p.Known, p.Replica, p.Voter, p.Partly, p.Leaving = true, m.Replica, m.Voter, m.Partly, m.Leaving
+	row, ok, err := c.node(asker.Node)
+	p.Used = ok && row.Replica == m.Replica && row.State == running
+	p.ReadReplica = ok && row.ReadReplica
+	return p, err
+}
+
+// admit adds a node that asks for it.
+func (c *Cluster) admit(ctx context.Context, n Newcomer) (Place, error) {
+	if err := c.Add(ctx, wire.ClusterChange{Node: uint64(n.Node), Address: n.Address, ReadReplica: n.ReadReplica}); err != nil {
+		return Place{}, err
+	}
+	c.o.Logger.Info("a node has added itself to the cluster", "node", n.Node, "address", n.Address)
+	return c.place(ctx, State{Node: n.Node})
+}
+
+// taken records that a replica starts to run.
+func (c *Cluster) taken(ctx context.Context, asker State) (Place, error) {
+	p, err := c.place(ctx, asker)
+	switch {
+	case err != nil || p.Used && p.Replica == asker.Replica:
+		return p, err
+	case p.Replica != asker.Replica:
+		return Place{}, problem.New(problem.NotFound, "replica %d of node %d is not a member", asker.Replica, asker.Node)
+	}
+	row, ok, err := c.node(asker.Node)
+	if err != nil {
+		return Place{}, err
+	}
+	if !ok {
+		target := log.TargetOf(asker.Node)
+		row = Node{ID: asker.Node, Target: target, Raft: c.o.Book.All()[target]}
+	}
+	row.Replica, row.State = asker.Replica, running
+	p.Used = true
+	return p, c.put(ctx, row, useReserve)
+}
+
+// leaderless explains why nothing can be changed now; nil stays nil.
+func leaderless(err error) error {
+	if err == nil || problem.As(err) != nil {
+		return err
+	}
+	return problem.New(problem.Internal, "the members of the cluster cannot be changed").Because(err)
+}

@@ -1,0 +1,184 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+)
+
+// tidyPause is how long tidy waits after an error.
+const tidyPause = 5 * time.Second
+
+// open prepares the files of a node that has peers. A node that does not vote waits here for those
+// that it lacks. A voter must serve the others meanwhile, and is only not ready.
+func (f *Files) open(ctx context.Context) error {
+	if err := f.sweep(); err != nil {
+		return err
+	}
+	if !f.cluster.o.Identity.Voter {
+		f.cluster.o.Contacts.files.Store(f) // new nodes that wait for a lost file ask each other
+		return f.await(ctx)
+	}
+	missing, err := f.missing()
+	if len(missing) > 0 {
+		f.reportFetching(missing)
+	}
+	return err
+}
+
+// sweep removes what fetches of an earlier run have left half done. Nothing is fetched beside it.
+func (f *Files) sweep() error {
+	paths, err := f.store.List(manifest.DataFolder)
+	for _, path := range paths {
+		if strings.HasSuffix(path, ".tmp") && manifest.IsDataFile(path) {
+			err = errors.Join(err, f.store.Delete(path))
+		}
+	}
+	return err
+}
+
+// tidy fetches what manifests name and this node lacks, and removes what none will name any more,
+// whenever they change. After the first attempt the node is ready even if it failed: a file that no
+// running node has must not take all of them out of service.
+func (f *Files) tidy(ctx context.Context) {
+	for first := true; ; first = false {
+		ends := f.commits()
+		err := f.tidyOnce(ctx, first)
+		f.cluster.o.NotReady.Clear(filesReason)
+		if err != nil && ctx.Err() == nil {
+			f.cluster.o.Logger.Warn("data files of other nodes are not here yet, trying again", "error", err)
+			if !clock.Sleep(ctx, tidyPause) {
+				return
+			}
+			continue
+		}
+		if f.awaitCommit(ctx, ends) != nil {
+			return
+		}
+	}
+}
+
+// commits returns where the log of system.flushed ends, in which every commit of a flush writes:
+// for each of its partitions, one in each Raft group.
+func (f *Files) commits() map[log.Partition]log.Offset {
+	ends := map[log.Partition]log.Offset{}
+	for i := range f.cluster.table(catalog.SystemFlushed).Partitions {
+		p := log.Partition{Table: catalog.SystemFlushed, ID: log.PartitionID(i)}
+		ends[p] = f.cluster.o.Log.End(p)
+	}
+	return ends
+}
+
+// awaitCommit returns when one of ends has moved.
+func (f *Files) awaitCommit(ctx context.Context, ends map[log.Partition]log.Offset) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	first := make(chan error, len(ends))
+	for p, end := range ends {
+		go func() { first <- f.cluster.o.Log.WaitEnd(ctx, p, end) }()
+	}
+	err := <-first
+	cancel()
+	for range len(ends) - 1 {
+		<-first //nolint:errcheck // they were called off
+	}
+	return err
+}
+
+func (f *Files) tidyOnce(ctx context.Context, first bool) error {
+	named, stale, err := f.compare()
+	if err != nil {
+		return err
+	}
+	pinned, err := f.pinned()
+	if err != nil {
+		return err
+	}
+	var due []string
+	for _, path := range stale {
+		// A file needs no grace period at the start, or if its table is gone.
+		_, isPinned := pinned[path]
+		if id, _ := manifest.ParsePath(path); isPinned || !first && f.cluster.table(id) != nil {
+			f.unused.add(path, f.cluster.o.Clock.Now())
+		} else {
+			due = append(due, path)
+		}
+	}
+	if err := f.remove(ctx, due); err != nil {
+		return err
+	}
+	lost, err := f.fetchAll(ctx, slices.DeleteFunc(filesOf(named), f.has), func([]file) {})
+	if err == nil && len(lost) > 0 {
+		f.reportLost(lost...)
+		err = fmt.Errorf("no other node has %s", describeFiles(f.cluster.o.State, lost))
+	}
+	return err
+}
+
+// remove deletes data files that the state no longer names, once that state is durable.
+func (f *Files) remove(ctx context.Context, paths []string) error {
+	if len(paths) == 0 {
+		return nil
+	}
+	if err := f.cluster.o.Log.PrepareRemoval(ctx); err != nil {
+		return err
+	}
+	for _, path := range paths {
+		if err := f.store.Delete(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compare returns the files that manifests name, except for those of dropped tables. stale are the
+// local files that no manifest names or will need, because their table was dropped or a flush of the
+// same number was committed.
+func (f *Files) compare() (named []manifest.File, stale []string, err error) {
+	v, err := f.cluster.o.State.View()
+	if err != nil {
+		return nil, nil, fmt.Errorf("open view: %w", err)
+	}
+	defer func() { err = errors.Join(err, v.Close()) }()
+	paths, err := f.store.List(manifest.DataFolder)
+	if err != nil {
+		return nil, nil, err
+	}
+	tables, err := manifest.Tables(v)
+	if err != nil {
+		return nil, nil, err
+	}
+	known := map[string]bool{}
+	last := map[log.TableID]int64{}
+	for _, id := range tables {
+		files, err := manifest.Files(v, id)
+		if err != nil {
+			return nil, nil, err
+		}
+		if last[id], err = manifest.Version(v, id); err != nil {
+			return nil, nil, err
+		}
+		for _, one := range files {
+			known[one.Path] = true
+		}
+		if !v.Catalog().WasDropped(id) {
+			named = append(named, localFiles(v.Catalog(), files)...)
+		}
+	}
+	for _, path := range paths {
+		id, flush := manifest.ParsePath(path)
+		gone := v.Catalog().WasDropped(id) && last[id] == 0
+		if !known[path] && manifest.IsDataFile(path) && !strings.HasSuffix(path, ".tmp") && (gone || flush <= last[id]) {
+			stale = append(stale, path)
+		}
+	}
+	return named, stale, nil
+}

@@ -1,0 +1,130 @@
+package loader
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+// table is a table of the server.
+type table struct {
+	namespace, name string
+	identity        string // differs between tables of the same name, and between users with rows of their own
+	user            string // who reads it
+	kind            string // shared, user or stream
+	columns         []tableColumn
+}
+
+type tableColumn struct {
+	name      string
+	typ       expr.Type
+	key       bool
+	defaulted bool
+}
+
+// describe returns a table, or nil if there is none of that name.
+func (s *Server) describe(ctx context.Context, namespace, name string) (*table, error) {
+	found, err := s.sql(ctx, `SELECT id, created, current_user_id(), kind FROM system.tables WHERE namespace = $1 AND name = $2`, namespace, name)
+	if err != nil || len(found) == 0 {
+		return nil, err
+	}
+	t := &table{namespace: namespace, name: name, user: found[0][2], kind: found[0][3]}
+	t.identity = strings.Join(found[0][:2], "/") + "/" + choice(t.kind == "user", t.user)
+	columns, err := s.sql(ctx, `SELECT name, type, key_position, "default" FROM system.columns
+		WHERE namespace = $1 AND "table" = $2 AND NOT hidden ORDER BY "position"`, namespace, name)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range columns {
+		if strings.HasPrefix(c[1], `"`) { // an enum
+			c[1] = "TEXT" + c[1][strings.LastIndexByte(c[1], '"')+1:]
+		}
+		typ, _ := declaredType(c[1]) // values for a type of a later release are sent as they are
+		t.columns = append(t.columns, tableColumn{name: c[0], typ: typ, key: c[2] != "", defaulted: c[3] != ""})
+	}
+	return t, nil
+}
+
+var typeWidth = regexp.MustCompile(`(?i)^(?:varchar|char|time)[a-z ]*\( *([0-9]+) *\)`)
+
+// declaredType reads a type as CREATE TABLE does, with the n of VARCHAR(n) or TIMESTAMP(n).
+func declaredType(text string) (expr.Type, error) {
+	typ, err := expr.ParseType(expr.WireName(strings.ToUpper(text)))
+	if found := typeWidth.FindStringSubmatch(text); found != nil && err == nil {
+		width, _ := strconv.Atoi(found[1]) // WithWidth checks the range
+		return typ.WithWidth(width)
+	}
+	return typ, err
+}
+
+// String returns the name for SQL.
+func (t *table) String() string { return name(t.namespace) + "." + name(t.name) }
+
+// column returns the column of a name, in other letter case if need be. It returns nil if there is
+// no such column or no table.
+func (t *table) column(name string) *tableColumn {
+	if t == nil {
+		return nil
+	}
+	i := slices.IndexFunc(t.columns, func(c tableColumn) bool { return c.name == name })
+	if i < 0 {
+		i = slices.IndexFunc(t.columns, func(c tableColumn) bool { return strings.EqualFold(c.name, name) })
+	}
+	if i < 0 {
+		return nil
+	}
+	return &t.columns[i]
+}
+
+// unclaimed returns the column of a name, or else the first of name_2, name_3 and so on that no other
+// column of the file has claimed. It returns nil if there is none.
+func (t *table) unclaimed(name string, claimed map[string]bool) *tableColumn {
+	c := t.column(name)
+	for n := 2; c != nil && claimed[c.name]; n++ {
+		c = t.column(name + "_" + strconv.Itoa(n))
+	}
+	return c
+}
+
+// namedBy reports whether most cells of a record are names of columns.
+func (t *table) namedBy(r *record) bool {
+	named := 0
+	for i, name := range r.names() {
+		if name != "" && t.column(validName(name, i)) != nil {
+			named++
+		}
+	}
+	return 2*named > r.filled()
+}
+
+// headedBy reports whether every cell of first names a column, and none of the other records is a
+// wider header.
+func (t *table) headedBy(first *record, others []*record) bool {
+	for i, name := range first.names() {
+		if t.column(validName(name, i)) == nil {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(others, func(r *record) bool { return r.filled() > len(first.cells) && t.namedBy(r) })
+}
+
+// names returns the names of the columns that keep selects.
+func (t *table) names(keep func(tableColumn) bool) []string {
+	var names []string
+	for _, c := range t.columns {
+		if keep(c) {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
+// positional returns the columns that n cells without names fill. A generated key is left out
+// unless there is a cell for every column.
+func (t *table) positional(n int) []string {
+	return t.names(func(c tableColumn) bool { return n >= len(t.columns) || !c.key || !c.defaulted })
+}

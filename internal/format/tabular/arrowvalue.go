@@ -1,0 +1,254 @@
+package tabular
+
+import (
+	"encoding/json"
+	"math/big"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+
+	"kalamlog.dev/kalam/internal/format/jsontext"
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+// arrowKinds are the kinds of columns for the types of Arrow that need no further look.
+var arrowKinds = map[arrow.Type]expr.Kind{
+	arrow.BOOL: expr.Bool, arrow.INT8: expr.SmallInt, arrow.UINT8: expr.SmallInt, arrow.INT16: expr.SmallInt,
+	arrow.UINT16: expr.Integer, arrow.INT32: expr.Integer, arrow.UINT32: expr.BigInt, arrow.INT64: expr.BigInt,
+	arrow.FLOAT16: expr.Real, arrow.FLOAT32: expr.Real, arrow.FLOAT64: expr.Double,
+	arrow.STRING: expr.Text, arrow.LARGE_STRING: expr.Text, arrow.STRING_VIEW: expr.Text, arrow.NULL: expr.Text,
+	arrow.BINARY: expr.Blob, arrow.LARGE_BINARY: expr.Blob, arrow.BINARY_VIEW: expr.Blob, arrow.FIXED_SIZE_BINARY: expr.Blob,
+	arrow.DATE32: expr.Date, arrow.DATE64: expr.Date, arrow.TIME32: expr.Time, arrow.TIME64: expr.Time,
+	arrow.DURATION: expr.Text, arrow.INTERVAL_MONTHS: expr.Text, arrow.INTERVAL_DAY_TIME: expr.Text, arrow.INTERVAL_MONTH_DAY_NANO: expr.Text,
+}
+
+func arrowColumnType(t arrow.DataType) expr.Type {
+	switch t := t.(type) {
+	case *arrow.TimestampType:
+		if t.TimeZone != "" {
+			return expr.Type{Kind: expr.TimestampTZ}
+		}
+		return expr.Type{Kind: expr.Timestamp}
+	case arrow.DecimalType:
+		return decimalType(t.GetPrecision(), t.GetScale())
+	case *arrow.Uint64Type:
+		return expr.Type{Kind: expr.Decimal, Precision: 20}
+	case *arrow.MapType:
+		return expr.Type{Kind: expr.JSON}
+	case arrow.ListLikeType:
+		elem := arrowColumnType(t.Elem())
+		return expr.Type{Kind: expr.List, Elem: &elem}
+	case *arrow.DictionaryType:
+		return arrowColumnType(t.ValueType)
+	case *arrow.RunEndEncodedType:
+		return arrowColumnType(t.Encoded())
+	case arrow.ExtensionType:
+		if t.ExtensionName() == "arrow.uuid" {
+			return expr.Type{Kind: expr.UUID}
+		}
+		return arrowColumnType(t.StorageType())
+	}
+	if k, ok := arrowKinds[t.ID()]; ok {
+		return expr.Type{Kind: k}
+	}
+	return expr.Type{Kind: expr.JSON}
+}
+
+// arrowNote returns the Column.Note of a column of type t.
+func arrowNote(t arrow.DataType) string {
+	switch t := t.(type) {
+	case *arrow.TimestampType, *arrow.Time64Type:
+		if t.(arrow.TemporalWithUnit).TimeUnit() == arrow.Nanosecond {
+			return nanosecondNote
+		}
+	case *arrow.DictionaryType:
+		return arrowNote(t.ValueType)
+	case *arrow.MapType:
+	case arrow.ListLikeType:
+		return arrowNote(t.Elem())
+	}
+	return ""
+}
+
+// ArrowElementKey names the metadata of a list whose elements are of the type UUID or JSON. Extension
+// types as elements would change what other programs read.
+const ArrowElementKey = "kalam.element"
+
+// ArrowFieldType is the type of a column. Its metadata say more of it than its type if the writer
+// knows extensions.
+func ArrowFieldType(f arrow.Field) expr.Type {
+	extension, _ := f.Metadata.GetValue(ipc.ExtensionTypeKeyName)
+	switch extension {
+	case "arrow.json":
+		return expr.Type{Kind: expr.JSON}
+	case "arrow.uuid":
+		return expr.Type{Kind: expr.UUID}
+	}
+	t := arrowColumnType(f.Type)
+	if name, ok := f.Metadata.GetValue(ArrowElementKey); ok && t.Kind == expr.List {
+		if element, err := expr.ParseType(name); err == nil {
+			t.Elem = &element
+		}
+	}
+	return t
+}
+
+// AppendArrowField appends the i-th value of a column of type t as JSON. It panics if the value is
+// not valid for its type.
+func AppendArrowField(dst []byte, t *expr.Type, a arrow.Array, i int) []byte {
+	if a.IsNull(i) {
+		return append(dst, "null"...)
+	}
+	if extended, ok := a.(array.ExtensionArray); ok {
+		a = extended.Storage()
+	}
+	switch a := a.(type) {
+	case interface{ Value(i int) string }:
+		if t.Kind == expr.JSON {
+			return appendDocument(dst, []byte(a.Value(i)))
+		}
+	case *array.FixedSizeBinary:
+		if u := a.Value(i); t.Kind == expr.UUID && len(u) == 16 {
+			return expr.AppendJSON(dst, expr.UUIDOf([16]byte(u)))
+		}
+	case *array.List:
+		if t.Elem != nil && (t.Elem.Kind == expr.UUID || t.Elem.Kind == expr.JSON) {
+			return appendArrowList(dst, a, i, func(dst []byte, a arrow.Array, i int) []byte { return AppendArrowField(dst, t.Elem, a, i) })
+		}
+	}
+	return appendArrow(dst, a, i)
+}
+
+// appendArrow writes the i-th value of a.
+func appendArrow(dst []byte, a arrow.Array, i int) []byte {
+	if a.IsNull(i) {
+		return append(dst, "null"...)
+	}
+	switch a := a.(type) {
+	case interface{ Value(i int) string }:
+		return appendText(dst, []byte(a.Value(i)))
+	case interface{ Value(i int) []byte }:
+		return expr.AppendJSON(dst, expr.BlobOf(a.Value(i)))
+	case *array.Int64:
+		return expr.AppendJSON(dst, expr.IntOf(expr.BigInt, a.Value(i)))
+	case *array.Float64:
+		return expr.AppendJSON(dst, expr.FloatOf(expr.Double, a.Value(i)))
+	case *array.Float32:
+		return expr.AppendJSON(dst, expr.FloatOf(expr.Real, float64(a.Value(i))))
+	case *array.Decimal32:
+		return appendArrowDecimal(dst, big.NewInt(int64(a.Value(i))), a.DataType())
+	case *array.Decimal64:
+		return appendArrowDecimal(dst, big.NewInt(int64(a.Value(i))), a.DataType())
+	case *array.Decimal128:
+		return appendArrowDecimal(dst, a.Value(i).BigInt(), a.DataType())
+	case *array.Decimal256:
+		return appendArrowDecimal(dst, a.Value(i).BigInt(), a.DataType())
+	case *array.Float16:
+		return appendFloat16(dst, a.Value(i).Uint16())
+	case *array.RunEndEncoded:
+		return appendArrow(dst, a.Values(), a.GetPhysicalIndex(i))
+	case array.ExtensionArray:
+		return appendArrow(dst, a.Storage(), i)
+	case *array.Dictionary:
+		return appendArrow(dst, a.Dictionary(), a.GetValueIndex(i))
+	case *array.Map:
+		return appendArrowMap(dst, a, i)
+	case array.ListLike:
+		return appendArrowList(dst, a, i, appendArrow)
+	case *array.Struct:
+		return appendArrowStruct(dst, a, i)
+	}
+	if more := appendArrowTime(dst, a, i); more != nil {
+		return more
+	}
+	value, err := json.Marshal(a.GetOneForMarshal(i))
+	if err != nil {
+		panic(err) // the caller says where
+	}
+	return append(dst, value...)
+}
+
+// appendArrowTime writes the i-th value of an array of dates, times or intervals. It returns nil for
+// any other array.
+func appendArrowTime(dst []byte, a arrow.Array, i int) []byte {
+	var unit time.Duration
+	if t, ok := a.DataType().(arrow.TemporalWithUnit); ok {
+		unit = t.TimeUnit().Multiplier()
+	}
+	switch a := a.(type) {
+	case *array.Date32:
+		return expr.AppendJSON(dst, expr.IntOf(expr.Date, int64(a.Value(i))))
+	case *array.Timestamp:
+		return appendTime(dst, arrowColumnType(a.DataType()).Kind, int64(a.Value(i)), unit)
+	case *array.Time32:
+		return appendTime(dst, expr.Time, int64(a.Value(i)), unit)
+	case *array.Time64:
+		return appendTime(dst, expr.Time, int64(a.Value(i)), unit)
+	case *array.Duration:
+		return appendInterval(dst, 0, 0, int64(a.Value(i)), unit)
+	case *array.MonthInterval:
+		return appendInterval(dst, int64(a.Value(i)), 0, 0, time.Second)
+	case *array.DayTimeInterval:
+		return appendInterval(dst, 0, int64(a.Value(i).Days), int64(a.Value(i).Milliseconds), time.Millisecond)
+	case *array.MonthDayNanoInterval:
+		v := a.Value(i)
+		return appendInterval(dst, int64(v.Months), int64(v.Days), v.Nanoseconds, time.Nanosecond)
+	}
+	return nil
+}
+
+// isWideDecimal reports whether t is a decimal with more digits than a DECIMAL keeps.
+func isWideDecimal(t arrow.DataType) bool {
+	if encoded, ok := t.(*arrow.DictionaryType); ok {
+		t = encoded.ValueType
+	}
+	d, ok := t.(arrow.DecimalType)
+	return ok && decimalType(d.GetPrecision(), d.GetScale()).Kind == expr.Text
+}
+
+func appendArrowDecimal(dst []byte, n *big.Int, t arrow.DataType) []byte {
+	return appendDecimal(dst, n, int(t.(arrow.DecimalType).GetScale()))
+}
+
+func appendArrowList(dst []byte, a array.ListLike, i int, element func([]byte, arrow.Array, int) []byte) []byte {
+	dst = append(dst, '[')
+	start, end := a.ValueOffsets(i)
+	for at := start; at < end; at++ {
+		if at > start {
+			dst = append(dst, ',')
+		}
+		dst = element(dst, a.ListValues(), int(at))
+	}
+	return append(dst, ']')
+}
+
+func appendArrowStruct(dst []byte, a *array.Struct, i int) []byte {
+	dst = append(dst, '{')
+	for field, f := range a.DataType().(*arrow.StructType).Fields() {
+		if field > 0 {
+			dst = append(dst, ',')
+		}
+		dst = append(jsontext.AppendString(dst, []byte(f.Name)), ':')
+		dst = appendArrow(dst, a.Field(field), i)
+	}
+	return append(dst, '}')
+}
+
+// appendArrowMap writes an object. Keys that are no texts become such.
+func appendArrowMap(dst []byte, a *array.Map, i int) []byte {
+	dst = append(dst, '{')
+	start, end := a.ValueOffsets(i)
+	for at := start; at < end; at++ {
+		if at > start {
+			dst = append(dst, ',')
+		}
+		key := appendArrow(nil, a.Keys(), int(at))
+		if key[0] != '"' {
+			key = jsontext.AppendString(nil, key)
+		}
+		dst = appendArrow(append(append(dst, key...), ':'), a.Items(), int(at))
+	}
+	return append(dst, '}')
+}

@@ -1,0 +1,210 @@
+package pgeval
+
+import (
+	"cmp"
+	"math/big"
+	"strconv"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+)
+
+// The type of a DECIMAL result depends on the call, so these functions return text for the caller to cast.
+
+const (
+	significantDigits = 16 // that PostgreSQL aims at in an inexact result
+	maxNumericScale   = 38
+	stepsOfNumeric    = 4000
+	stepsOfSeries     = 400_000
+)
+
+// numericFunction returns a number and the scale that PostgreSQL needs for its significant digits.
+type numericFunction func(x []*big.Rat) (_ *big.Rat, scale int, _ error)
+
+func numericFunctions() []expr.Extension {
+	return []expr.Extension{
+		define("pg_numeric_fit(ANY, BIGINT, TEXT) TEXT", func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+			text, err := fitDigits(b, v[0], int(min(max(v[1].Int(), -maxNumericScale-1), maxNumericScale)), v[2].Str())
+			return expr.TextOf(text), err
+		}),
+		define("pg_numeric_compare(DECIMAL, DECIMAL) INTEGER", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+			return expr.IntOf(expr.Integer, int64(expr.Compare(v[0], v[1]))), nil
+		}),
+		defineNumeric("mul", 2, stepsOfNumeric, func(x []*big.Rat) (*big.Rat, int, error) { return x[0].Mul(x[0], x[1]), maxNumericScale, nil }),
+		defineNumeric("div", 2, stepsOfNumeric, numericDiv),
+		defineNumeric("quotient", 2, stepsOfNumeric, numericQuotient),
+		defineNumeric("mod", 2, stepsOfNumeric, numericMod),
+		defineNumeric("bucket", 4, stepsOfNumeric, numericBucket),
+		defineNumeric("variance", 4, stepsOfNumeric, numericVariance),
+		defineNumeric("stddev", 4, stepsOfNumeric, numericStddev),
+		defineNumeric("sqrt", 1, stepsOfNumeric, numericSqrt),
+		defineNumeric("exp", 1, stepsOfSeries, numericExp),
+		defineNumeric("ln", 1, stepsOfSeries, numericLn),
+		defineNumeric("log", 2, stepsOfSeries, numericLog),
+		defineNumeric("power", 2, stepsOfSeries, numericPower),
+	}
+}
+
+// defineNumeric declares a function of n numbers, which the least and the greatest scale follow.
+func defineNumeric(name string, n int, steps int64, f numericFunction) expr.Extension {
+	declaration := "pg_numeric_" + name + "(" + strings.Repeat("ANY, ", n) + "BIGINT, BIGINT) TEXT"
+	return define(declaration, func(b *expr.Budget, v []expr.Value) (_ expr.Value, err error) {
+		if err := b.Spend(expr.Cost{Steps: steps}); err != nil {
+			return expr.Value{}, err
+		}
+		x, least := make([]*big.Rat, n), int(v[n].Int())
+		for i := range x {
+			if x[i], err = rationalOf(v[i]); err != nil {
+				return expr.Value{}, err
+			}
+			digits, _ := x[i].FloatPrec()
+			least = max(least, digits)
+		}
+		r, scale, err := f(x)
+		if r == nil {
+			return expr.Value{}, err
+		}
+		most := min(int(v[n+1].Int()), maxNumericScale)
+		text := r.FloatString(min(max(scale, least), most))
+		if whole, _, _ := strings.Cut(strings.TrimLeft(text, "-0"), "."); len(whole)+most > maxNumericScale {
+			return expr.Value{}, problem.New(problem.OutOfRange, "a numeric result has more than %d digits before the decimal point", maxNumericScale-most)
+		}
+		return expr.TextOf(text), nil
+	})
+}
+
+func rationalOf(v expr.Value) (_ *big.Rat, err error) {
+	if v.Kind() != expr.Decimal && v.Kind() != expr.Double && !v.Kind().IsInteger() {
+		if v, err = pgvalue.ParseText(v.String(), pgvalue.Builtin(pgvalue.Numeric), time.UTC); err != nil {
+			return nil, err
+		}
+	}
+	r, ok := new(big.Rat).SetString(v.String())
+	if !ok {
+		return nil, unsupported("the numeric value %s", v)
+	}
+	return r, nil
+}
+
+func fitDigits(b *expr.Budget, v expr.Value, scale int, mode string) (_ string, err error) {
+	if v.IsNull() {
+		return "NULL", nil
+	}
+	if v.Kind() == expr.List {
+		items := make([]string, len(v.List()))
+		for i, item := range v.List() {
+			if items[i], err = fitDigits(b, item, scale, mode); err != nil {
+				return "", err
+			}
+		}
+		return "[" + strings.Join(items, ",") + "]", nil
+	}
+	x, err := rationalOf(v)
+	if err := cmp.Or(err, b.Spend(expr.Cost{Steps: stepsOfNumeric})); err != nil {
+		return "", err
+	}
+	unit := powerOfTen(-scale)
+	if x.Quo(x, unit); mode == "exact" && !x.IsInt() {
+		return "", problem.New(problem.Unsupported, "%s has more than the %d digits after the decimal point that are supported here", v, scale).
+			WithHint("cast it to numeric(precision, scale)")
+	}
+	if mode == "match" && !x.IsInt() {
+		x = powerOfTen(maxNumericScale - 1)
+	}
+	return x.Mul(wholeNumber(x, mode), unit).FloatString(max(scale, 0)), nil
+}
+
+func powerOfTen(n int) *big.Rat {
+	r, _ := new(big.Rat).SetString("1e" + strconv.Itoa(n))
+	return r
+}
+
+// wholeNumber applies round, floor, ceil or trunc.
+func wholeNumber(x *big.Rat, mode string) *big.Rat {
+	q, rest := new(big.Int).QuoRem(x.Num(), x.Denom(), new(big.Int))
+	sign := rest.Sign()
+	if mode == "floor" && sign < 0 || mode == "ceil" && sign > 0 || mode == "round" && rest.Lsh(rest, 1).CmpAbs(x.Denom()) >= 0 {
+		q.Add(q, big.NewInt(int64(sign)))
+	}
+	return new(big.Rat).SetInt(q)
+}
+
+// leadingGroup returns the exponent and the value of the first digit of x in base 10000.
+func leadingGroup(x *big.Rat) (weight, digit int) {
+	if x.Sign() == 0 {
+		return 0, 0
+	}
+	scale, _ := x.FloatPrec()
+	groups := (scale + 3) / 4
+	digits := strings.TrimLeft(strings.Replace(x.FloatString(4*groups), ".", "", 1), "-0")
+	digit, _ = strconv.Atoi(digits[:(len(digits)-1)%4+1])
+	return (len(digits)-1)/4 - groups, digit
+}
+
+func zeroDivisor() error { return invalid("22012", "division by zero") }
+
+func numericDiv(x []*big.Rat) (*big.Rat, int, error) {
+	if x[1].Sign() == 0 {
+		return nil, 0, zeroDivisor()
+	}
+	weight, first := leadingGroup(x[0])
+	divisorWeight, divisorFirst := leadingGroup(x[1])
+	if weight -= divisorWeight; first <= divisorFirst {
+		weight--
+	}
+	return new(big.Rat).Quo(x[0], x[1]), significantDigits - 4*weight, nil
+}
+
+func numericQuotient(x []*big.Rat) (*big.Rat, int, error) {
+	if x[1].Sign() == 0 {
+		return nil, 0, zeroDivisor()
+	}
+	return wholeNumber(new(big.Rat).Quo(x[0], x[1]), "trunc"), 0, nil
+}
+
+func numericMod(x []*big.Rat) (*big.Rat, int, error) {
+	q, _, err := numericQuotient(x)
+	if err != nil {
+		return nil, 0, err
+	}
+	return q.Sub(x[0], q.Mul(q, x[1])), 0, nil
+}
+
+func numericBucket(x []*big.Rat) (*big.Rat, int, error) {
+	r, width, count := x[0].Sub(x[0], x[1]), x[2].Sub(x[2], x[1]), x[3]
+	if count.Sign() <= 0 || width.Sign() == 0 {
+		return nil, 0, invalid("2201G", "width_bucket needs different bounds and a positive count")
+	}
+	if r = wholeNumber(r.Mul(r.Quo(r, width), count), "floor"); r.Sign() < 0 {
+		return new(big.Rat), 0, nil
+	} else if r.Cmp(count) > 0 {
+		r = count
+	}
+	return r.Add(r, big.NewRat(1, 1)), 0, nil
+}
+
+// numericVariance takes the count, the sum, the sum of squares, and 1 for a sample or else 0.
+func numericVariance(x []*big.Rat) (*big.Rat, int, error) {
+	count, sum, squares := x[0], x[1], x[2]
+	freedom := new(big.Rat).Sub(count, x[3])
+	if freedom.Sign() <= 0 || count.Sign() <= 0 {
+		return nil, 0, nil
+	}
+	if squares.Sub(squares.Mul(squares, count), sum.Mul(sum, sum)).Sign() <= 0 {
+		return new(big.Rat), 0, nil
+	}
+	return numericDiv([]*big.Rat{squares, freedom.Mul(freedom, count)})
+}
+
+func numericStddev(x []*big.Rat) (*big.Rat, int, error) {
+	variance, scale, err := numericVariance(x)
+	if variance == nil {
+		return nil, 0, err
+	}
+	variance.SetString(variance.FloatString(scale))
+	root, _, err := numericSqrt([]*big.Rat{variance})
+	return root, scale, err
+}

@@ -1,0 +1,65 @@
+package pgeval
+
+import (
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+func init() {
+	expr.Register(slices.Concat(
+		arithmeticFunctions(), numericFunctions(), castFunctions(),
+		textFunctions(), byteaFunctions(), byteaBitFunctions(), addressFunctions(), rangeFunctions(), formatFunctions(), likeFunctions(), regexpFunctions(),
+		timeFunctions(), intervalFunctions(), datePartFunctions(), pictureFunctions(),
+		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),
+	)...)
+}
+
+// define returns a function that is NULL if an argument is. The declaration has Kalam's types, as in
+// "pg_lpad(TEXT, INTEGER, TEXT?) TEXT". A parameter may also be ANY or LIST. One with ? is optional,
+// and one with ... occurs any number of times.
+func define(declaration string, eval expr.Evaluator) expr.Extension {
+	name, rest, _ := strings.Cut(declaration, "(")
+	parameters, result, _ := strings.Cut(rest, ") ")
+	f := expr.Extension{Name: name, Result: declaredType(result), Variadic: strings.HasSuffix(parameters, "..."), Eval: eval}
+	for parameter := range strings.SplitSeq(parameters, ", ") {
+		bare := strings.TrimRight(parameter, "?.")
+		if f.Parameters = append(f.Parameters, declaredType(bare).Kind); bare != parameter {
+			f.Optional++
+		}
+	}
+	return f
+}
+
+func declaredType(name string) expr.Type {
+	if k, ok := map[string]expr.Kind{"ANY": expr.Null, "LIST": expr.List, "DECIMAL": expr.Decimal}[name]; ok {
+		return expr.Type{Kind: k}
+	}
+	t, err := expr.ParseType(name)
+	if err != nil {
+		panic(err)
+	}
+	return t
+}
+
+func calledOnNull(f expr.Extension) expr.Extension {
+	f.CalledOnNull = true
+	return f
+}
+
+func queryOnly(f expr.Extension) expr.Extension {
+	f.QueryOnly = true
+	return f
+}
+
+// invalid returns the error for an argument that PostgreSQL rejects with an SQLSTATE.
+func invalid(state, format string, args ...any) error {
+	return problem.New(problem.InvalidValue, format, args...).WithState(state)
+}
+
+// unsupported returns the error for an argument that only PostgreSQL accepts.
+func unsupported(format string, args ...any) error {
+	return problem.New(problem.Unsupported, format+" is not supported", args...)
+}

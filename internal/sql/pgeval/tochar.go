@@ -1,0 +1,257 @@
+package pgeval
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+func pictureFunctions() []expr.Extension {
+	return slices.Concat(
+		zoned("pg_time_to_char(ANY, TEXT) TEXT", timeToChar),
+		zoned("pg_to_timestamp(TEXT, TEXT) TIMESTAMPTZ", toTimestamp),
+		[]expr.Extension{
+			define("pg_to_date(TEXT, TEXT) DATE", toDate),
+			define("pg_number_to_char(ANY, TEXT) TEXT", numberToChar),
+		},
+	)
+}
+
+// pictureItem is a field of a date format, or one literal character.
+type pictureItem struct {
+	key     string // in upper case; empty for a literal
+	written string
+	quoted  bool
+	compact bool   // it has the prefix FM
+	ordinal string // its suffix TH or th
+}
+
+// pictureKeys has the spellings of fields by their first byte, each before its own prefixes.
+var pictureKeys = func() (keys [256][]string) {
+	const upper = `A.D. A.M. AD AM B.C. BC CC DAY DDD DD DY D FF1 FF2 FF3 FF4 FF5 FF6 FX HH24 HH12 HH IDDD ID IW IYYY IYY IY I
+		J MI MM MONTH MON MS OF P.M. PM Q RM SSSSS SSSS SS TZH TZM TZ US WW W Y,YYY YYYY YYY YY Y `
+	for key := range strings.FieldsSeq("Day Dy Month Mon " + upper + strings.ToLower(upper)) {
+		keys[key[0]] = append(keys[key[0]], key)
+	}
+	return keys
+}()
+
+// cutAny removes the first of the prefixes that s has, and returns it.
+func cutAny(s *string, prefixes ...string) string {
+	for _, prefix := range prefixes {
+		if rest, ok := strings.CutPrefix(*s, prefix); ok {
+			*s = rest
+			return prefix
+		}
+	}
+	return ""
+}
+
+func cutCharacter(s *string) string {
+	_, size := utf8.DecodeRuneInString(*s)
+	return cutAny(s, (*s)[:size])
+}
+
+func parsePicture(b *expr.Budget, s string) ([]pictureItem, error) {
+	if err := reserve(b, elementBytes*len(s)); err != nil {
+		return nil, err
+	}
+	items := make([]pictureItem, 0, len(s))
+	for quoted := false; s != ""; {
+		if !quoted {
+			prefix := strings.ToUpper(cutAny(&s, "FM", "fm", "TM", "tm"))
+			if s == "" {
+				break
+			}
+			if written := cutAny(&s, pictureKeys[s[0]]...); written != "" {
+				key := strings.ToUpper(written)
+				compact := prefix == "FM" || prefix == "TM" && (key == "DAY" || key == "MONTH")
+				items = append(items, pictureItem{key: key, written: written, compact: compact, ordinal: cutAny(&s, "TH", "th")})
+				continue
+			}
+		}
+		if c := cutCharacter(&s); c == `"` {
+			quoted = !quoted
+		} else if c == `\` && s != "" && (quoted || s[0] == '"') {
+			items = append(items, pictureItem{written: cutCharacter(&s), quoted: quoted})
+		} else {
+			items = append(items, pictureItem{written: c, quoted: quoted})
+		}
+	}
+	return items, nil
+}
+
+// pictureWidths has the digits of the numeric fields.
+var pictureWidths = map[string]int{
+	"HH24": 2, "HH12": 2, "HH": 2, "MI": 2, "SS": 2, "MS": 3, "US": 6, "SSSS": 1, "SSSSS": 1, "TZM": 2,
+	"FF1": 1, "FF2": 2, "FF3": 3, "FF4": 4, "FF5": 5, "FF6": 6, "MM": 2, "DDD": 3, "DD": 2, "D": 1, "IDDD": 3, "ID": 1,
+	"IW": 2, "WW": 2, "W": 1, "Q": 1, "CC": 2, "J": 1, "YYYY": 4, "YYY": 3, "YY": 2, "Y": 1, "IYYY": 4, "IYY": 3, "IY": 2, "I": 1,
+}
+
+var pictureUnits = map[string]string{
+	"MM": "month", "DDD": "doy", "DD": "day", "ID": "isodow", "IW": "week", "Q": "quarter", "CC": "century", "J": "julian",
+}
+
+func (p pictureItem) isFraction() bool {
+	return p.key == "MS" || p.key == "US" || strings.HasPrefix(p.key, "FF")
+}
+
+// pictured is a timestamp, or an interval, which has no time.
+type pictured struct {
+	kind expr.Kind
+	time time.Time
+	span
+}
+
+func timeToChar(b *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error) {
+	items, err := parsePicture(b, v[1].Str())
+	if err != nil || v[1].Str() == "" || isInfinite(v[0]) {
+		return expr.Value{}, err
+	}
+	p := pictured{kind: v[0].Kind()}
+	switch {
+	case p.kind == expr.Interval:
+		p.span = spanOf(v[0])
+	case hasDate(p.kind):
+		p.time = timeOf(v[0], zone)
+		p.micros = clockOf(p.time)
+	default:
+		return expr.Value{}, unsupported("formatting %s as a time", p.kind)
+	}
+	var out strings.Builder
+	for _, item := range items {
+		s, ok := item.written, true
+		if pictureWidths[item.key] != 0 {
+			s, ok = p.digits(item)
+		} else if item.key != "" {
+			s, ok = p.word(item)
+		}
+		if out.WriteString(s); !ok {
+			return expr.Value{}, unsupported("the format %s for this value", item.written)
+		}
+	}
+	return expr.TextOf(out.String()), nil
+}
+
+func (p *pictured) digits(item pictureItem) (string, bool) {
+	n, ok := p.clockNumber(item)
+	if !ok && p.kind == expr.Interval {
+		n, ok = map[string]int64{"DD": p.days, "MM": p.months % 12, "YYYY": p.months / 12}[item.key]
+	} else if !ok {
+		n, ok = p.dateNumber(item.key), true
+	}
+	width := pictureWidths[item.key]
+	switch {
+	case item.isFraction() || item.key == "TZM":
+	case item.compact:
+		width = 0
+	case n < 0 && item.key != "DD":
+		width++
+	}
+	s := fmt.Sprintf("%0*d", width, n)
+	return s + ordinalSuffix(s, item.ordinal), ok
+}
+
+// ordinalSuffix returns the suffix of a number in the case of model, or "" if model is empty.
+func ordinalSuffix(digits, model string) string {
+	last := digits[len(digits)-1]
+	if model == "" || last < '1' || last > '3' || strings.HasSuffix(digits[:len(digits)-1], "1") {
+		return model
+	}
+	return inCaseOf(model, [...]string{"st", "nd", "rd"}[last-'1'])
+}
+
+func inCaseOf(model, s string) string {
+	switch model {
+	case strings.ToUpper(model):
+		return strings.ToUpper(s)
+	case strings.ToLower(model):
+		return strings.ToLower(s)
+	}
+	return s
+}
+
+func (p *pictured) clockNumber(item pictureItem) (int64, bool) {
+	switch seconds := p.micros / microsPerSecond; item.key {
+	case "HH24":
+		return seconds / 3600, true
+	case "HH12", "HH":
+		return cmp.Or(seconds/3600%12, 12), true
+	case "MI":
+		return seconds / 60 % 60, true
+	case "SS":
+		return seconds % 60, true
+	case "SSSS", "SSSSS":
+		return seconds, true
+	}
+	return p.micros % microsPerSecond / int64(math.Pow10(6-pictureWidths[item.key])), item.isFraction()
+}
+
+func (p *pictured) dateNumber(key string) int64 {
+	field := func(unit string) int64 {
+		n, _ := calendarField(unit, p.time)
+		return n
+	}
+	if unit, ok := pictureUnits[key]; ok {
+		return field(unit)
+	}
+	switch key {
+	case "D":
+		return field("dow") + 1
+	case "IDDD":
+		return 7*(field("week")-1) + field("isodow")
+	case "WW":
+		return (field("doy") + 6) / 7
+	case "W":
+		return (field("day") + 6) / 7
+	case "TZM":
+		_, east := p.time.Zone()
+		return int64(max(east, -east) / 60 % 60)
+	}
+	year := field(choose(key[0] == 'I', "isoyear", "year"))
+	if year = max(year, -year); len(key) < 4 {
+		year %= int64(math.Pow10(len(key)))
+	}
+	return year
+}
+
+var romanMonths = strings.Fields("I II III IV V VI VII VIII IX X XI XII")
+
+func (p *pictured) word(item pictureItem) (s string, ok bool) {
+	t, width, dot := p.time, 0, choose(strings.Contains(item.key, "."), ".", "")
+	switch strings.ReplaceAll(item.key, ".", "") {
+	case "AM", "PM":
+		return inCaseOf(item.written, choose(p.micros/microsPerHour%24 < 12, "A", "P")+dot+"M"+dot), true
+	case "AD", "BC":
+		s = choose(t.Year() > 0, "A"+dot+"D", "B"+dot+"C") + dot
+	case "MONTH":
+		s, width = t.Month().String(), 9
+	case "MON":
+		s = t.Month().String()[:3]
+	case "DAY":
+		s, width = t.Weekday().String(), 9
+	case "DY":
+		s = t.Weekday().String()[:3]
+	case "RM":
+		s, width = romanMonths[t.Month()-1], 4
+	case "TZ":
+		s = choose(p.kind == expr.TimestampTZ, t.Format("MST"), "")
+	case "TZH":
+		s = t.Format("-07")
+	case "OF":
+		if s = strings.TrimSuffix(t.Format("-07:00"), ":00"); item.compact {
+			s = s[:1] + strings.TrimPrefix(s[1:], "0")
+		}
+	case "Y,YYY":
+		year := p.dateNumber("YYYY")
+		s = fmt.Sprintf("%d,%03d", year/1000, year%1000)
+		return s + ordinalSuffix(s, item.ordinal), p.kind != expr.Interval
+	}
+	return fmt.Sprintf("%-*s", choose(item.compact, 0, width), inCaseOf(item.written, s)), p.kind != expr.Interval
+}

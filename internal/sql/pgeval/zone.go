@@ -1,0 +1,129 @@
+package pgeval
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+)
+
+const (
+	microsPerSecond = 1_000_000
+	microsPerMinute = 60 * microsPerSecond
+	microsPerHour   = 60 * microsPerMinute
+	microsPerDay    = 24 * microsPerHour
+	secondsPerDay   = 86400
+	daysPerMonth    = 30
+
+	firstDay         = -2_440_588 // 4714-11-24 BC, the Julian day 0
+	lastTimestampDay = math.MaxInt64/microsPerDay - 2
+	lastDay          = 2_145_042_905 // 5874897-12-31
+)
+
+var (
+	errTimestampRange = invalid("22008", "timestamp out of range")
+	errIntervalRange  = invalid("22008", "interval out of range")
+	errFieldRange     = invalid("22008", "date/time field value out of range")
+)
+
+type zonedEvaluator func(b *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error)
+
+// zoned defines a function for UTC, and one with the suffix _in_zone whose first argument is a time
+// zone. Only queries can call the second, because the nodes' time zone rules may differ.
+func zoned(declaration string, eval zonedEvaluator) []expr.Extension {
+	return []expr.Extension{
+		define(declaration, func(b *expr.Budget, v []expr.Value) (expr.Value, error) { return eval(b, time.UTC, v) }),
+		withZone(strings.Replace(declaration, "(", "_in_zone(TEXT, ", 1), 0, eval),
+	}
+}
+
+// withZone defines a function whose argument at the index i names a time zone. eval gets the others.
+func withZone(declaration string, i int, eval zonedEvaluator) expr.Extension {
+	prepare := func(_ *expr.Budget, constants []expr.Value) expr.Evaluator {
+		if constants[i].IsNull() {
+			return nil
+		}
+		zone, err := pgvalue.Zone(constants[i].Str())
+		return func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+			if err != nil {
+				return expr.Value{}, err
+			}
+			return eval(b, zone, slices.Delete(v, i, i+1))
+		}
+	}
+	f := needsZone(define(declaration, func(b *expr.Budget, v []expr.Value) (expr.Value, error) { return prepare(b, v)(b, v) }))
+	f.Prepare = prepare
+	return f
+}
+
+// needsZone marks a function that depends on this node's time zone database.
+func needsZone(f expr.Extension) expr.Extension {
+	f.Construct = "a time zone other than UTC"
+	return queryOnly(f)
+}
+
+func hasDate(k expr.Kind) bool { return k == expr.Date || k == expr.Timestamp || k == expr.TimestampTZ }
+
+func isInfinite(v expr.Value) bool {
+	return hasDate(v.Kind()) && max(v.Int(), -v.Int()) == choose[int64](v.Kind() == expr.Date, math.MaxInt32, math.MaxInt64)
+}
+
+// timeOf returns a finite date or timestamp. The zone applies only to a TIMESTAMPTZ.
+func timeOf(v expr.Value, zone *time.Location) time.Time {
+	if v.Kind() == expr.Date {
+		return time.Unix(v.Int()*secondsPerDay, 0).UTC()
+	}
+	return time.UnixMicro(v.Int()).In(choose(v.Kind() == expr.TimestampTZ, zone, time.UTC))
+}
+
+// wallClock returns the time in UTC that has the fields of t.
+func wallClock(t time.Time) time.Time {
+	_, offset := t.Zone()
+	return t.UTC().Add(time.Duration(offset) * time.Second)
+}
+
+// fromWallClock is the inverse of wallClock.
+func fromWallClock(wall time.Time, zone *time.Location) time.Time {
+	return wall.Add(-time.Duration(expr.LocalOffset(wall.Unix(), zone)) * time.Second).In(zone)
+}
+
+func midnight(year int, month time.Month, day int) time.Time {
+	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
+}
+
+func daysIn(year int, month time.Month) int { return midnight(year, month+1, 0).Day() }
+
+func floorDivide(a, b int64) int64 { return a/b - choose[int64](a%b < 0, 1, 0) }
+
+func dayOf(t time.Time) int64 { return floorDivide(wallClock(t).Unix(), secondsPerDay) }
+
+func clockOf(t time.Time) int64 {
+	hour, minute, second := t.Clock()
+	return int64(hour*3600+minute*60+second)*microsPerSecond + int64(t.Nanosecond()/1000)
+}
+
+func addMicros(t time.Time, us int64) time.Time {
+	return time.Unix(t.Unix()+us/microsPerSecond, int64(t.Nanosecond())+us%microsPerSecond*1000).In(t.Location())
+}
+
+// timeValue returns t as a date or timestamp.
+func timeValue(k expr.Kind, t time.Time) (expr.Value, error) {
+	day := dayOf(t.UTC())
+	if day < firstDay || day > choose[int64](k == expr.Date, lastDay, lastTimestampDay) {
+		return expr.Value{}, errTimestampRange
+	}
+	return expr.IntOf(k, choose(k == expr.Date, day, t.UnixMicro())), nil
+}
+
+// keepingInfinity makes a function return its first argument if that is infinite.
+func keepingInfinity(eval zonedEvaluator) zonedEvaluator {
+	return func(b *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error) {
+		if isInfinite(v[0]) {
+			return v[0], nil
+		}
+		return eval(b, zone, v)
+	}
+}

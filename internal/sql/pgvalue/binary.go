@@ -1,0 +1,223 @@
+package pgvalue
+
+import (
+	"encoding/binary"
+	"math"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+const jsonbVersion = 1
+
+var (
+	network   = binary.BigEndian
+	errBinary = invalid("22P03", "incorrect binary data format")
+)
+
+// signed reads an integer of 1 to 8 bytes.
+func signed(src []byte) int64 {
+	n := int64(int8(src[0]))
+	for _, b := range src[1:] {
+		n = n<<8 | int64(b)
+	}
+	return n
+}
+
+// ParseBinary is ParseText for the binary format. The result does not refer to src.
+func (st Style) ParseBinary(src []byte, t Type) (expr.Value, error) {
+	switch k, n := t.Held.Kind, len(src); {
+	case isOID(&t) && n == 4:
+		return expr.IntOf(k, int64(network.Uint32(src))), nil
+	case k.IsInteger() && n == size(&t):
+		return expr.IntOf(k, signed(src)), nil
+	case t.OID == Char && n == 1:
+		return charOf(src[0]), nil
+	case k == expr.Text || k == expr.JSON:
+		return st.ParseEncoded(src, t)
+	case k == expr.JSONB && n > 0 && src[0] == jsonbVersion:
+		return st.ParseEncoded(src[1:], t)
+	case k == expr.Bool && n == 1:
+		return expr.BoolOf(src[0] != 0), nil
+	case k == expr.Real && n == 4:
+		return expr.FloatOf(k, float64(math.Float32frombits(network.Uint32(src)))), nil
+	case k == expr.Double && n == 8:
+		return expr.FloatOf(k, math.Float64frombits(network.Uint64(src))), nil
+	case k == expr.Decimal:
+		return parseBinaryNumeric(src)
+	case isKeyed(t.OID):
+		return st.parseBinaryKeyed(src, t.OID)
+	case k == expr.Blob:
+		return expr.BlobOf(src), nil
+	case k == expr.UUID && n == 16:
+		return expr.UUIDOf([16]byte(src)), nil
+	case k == expr.Interval && n == 16:
+		return expr.IntervalOf(int32(signed(src[12:])), int32(signed(src[8:12])), signed(src[:8])), nil
+	case k == expr.Date && n == 4, (k == expr.Time || k == expr.Timestamp || k == expr.TimestampTZ) && n == 8:
+		return parseBinaryTime(signed(src), k)
+	case k == expr.List:
+		return st.parseBinaryArray(src, t)
+	}
+	return expr.Value{}, errBinary
+}
+
+// ParseEncoded is ParseText for a text in the encoding of st. The result does not refer to src.
+func (st Style) ParseEncoded(src []byte, t Type) (expr.Value, error) {
+	text, err := st.Encoding.Decode(src)
+	if err != nil {
+		return expr.Value{}, err
+	}
+	return st.ParseText(string(text), t)
+}
+
+func parseBinaryTime(n int64, k expr.Kind) (expr.Value, error) {
+	r := rangeOf(k)
+	switch {
+	case k != expr.Time && (n == r.infinity || n == -r.infinity-1):
+		return expr.IntOf(k, max(n, -r.infinity)), nil
+	case n < r.first-r.epoch || n > r.last-r.epoch:
+		return expr.Value{}, errTimeRange
+	}
+	return expr.IntOf(k, n+r.epoch), nil
+}
+
+// AppendBinary appends a value that is not NULL in binary format. A value of another kind than that of
+// t is converted, since the client cannot detect the difference.
+func (st Style) AppendBinary(dst []byte, v expr.Value, t *Type) (_ []byte, err error) {
+	if isKeyed(t.OID) {
+		return st.appendBinaryKeyed(dst, string(st.AppendText(nil, v, t)), t)
+	}
+	if v.Kind() != t.Held.Kind {
+		if v, err = st.ParseText(string(st.AppendText(nil, v, t)), *t); err != nil {
+			if isOID(t) {
+				err = unsupported("type %s has no binary output; cast it to text or oid", t.String())
+			}
+			return dst, err
+		}
+	}
+	switch v.Kind() {
+	case expr.SmallInt, expr.Integer, expr.BigInt:
+		return appendSigned(dst, v.Int(), size(t)), nil
+	case expr.Blob:
+		return append(dst, v.Str()...), nil
+	case expr.Text, expr.JSON:
+		return st.appendBinaryString(dst, v.Str(), t)
+	case expr.JSONB:
+		return st.appendBinaryString(append(dst, jsonbVersion), v.Str(), t)
+	case expr.Bool:
+		if v.Bool() {
+			return append(dst, 1), nil
+		}
+		return append(dst, 0), nil
+	case expr.Real:
+		return network.AppendUint32(dst, math.Float32bits(float32(v.Float()))), nil
+	case expr.Double:
+		if math.IsNaN(v.Float()) {
+			return network.AppendUint64(dst, 0x7FF8<<48), nil // Go's NaN has another payload
+		}
+		return network.AppendUint64(dst, math.Float64bits(v.Float())), nil
+	case expr.Decimal:
+		return appendBinaryNumeric(dst, v, t.Held.Width == 1), nil
+	case expr.UUID:
+		u := v.UUIDBytes()
+		return append(dst, u[:]...), nil
+	case expr.Interval:
+		months, days, us := v.IntervalParts()
+		return appendWords(appendSigned(dst, us, 8), int(days), int(months)), nil
+	case expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ:
+		return appendBinaryTime(dst, v)
+	case expr.List:
+		return st.appendBinaryArray(dst, v, t)
+	case expr.Null:
+	}
+	return dst, errBinary
+}
+
+// AppendField appends the length of a value, which is -1 for NULL, and its binary format.
+func (st Style) AppendField(dst []byte, v expr.Value, t *Type) (_ []byte, err error) {
+	start := len(dst)
+	if dst = appendWords(dst, -1); !v.IsNull() {
+		dst, err = st.AppendBinary(dst, v, t)
+		network.PutUint32(dst[start:], uint32(len(dst)-start-4))
+	}
+	return dst, err
+}
+
+func appendSigned(dst []byte, n int64, size int) []byte {
+	for shift := 8 * (size - 1); shift >= 0; shift -= 8 {
+		dst = append(dst, byte(n>>shift))
+	}
+	return dst
+}
+
+func appendWords(dst []byte, words ...int) []byte {
+	for _, word := range words {
+		dst = network.AppendUint32(dst, uint32(word))
+	}
+	return dst
+}
+
+func appendBinaryTime(dst []byte, v expr.Value) ([]byte, error) {
+	n, r := v.Int(), rangeOf(v.Kind())
+	switch {
+	case n == r.infinity:
+	case n == -r.infinity:
+		n--
+	case n < r.first || n > r.last:
+		return dst, errTimeRange
+	default:
+		n -= r.epoch
+	}
+	return appendSigned(dst, n, r.size), nil
+}
+
+func (st Style) appendBinaryString(dst []byte, s string, t *Type) ([]byte, error) {
+	switch t.OID {
+	case Record:
+		return st.appendBinaryRecord(dst, s, t.Fields)
+	case Char:
+		c, ok := octalEscape(s)
+		if !ok && s != "" {
+			c = s[0]
+		}
+		return append(dst, c), nil
+	}
+	return st.Encoding.Encode(append(dst, s...), len(dst))
+}
+
+// appendBinaryRecord converts a record from its text format.
+func (st Style) appendBinaryRecord(dst []byte, text string, fields []Column) (_ []byte, err error) {
+	values := splitRecord(text)
+	if len(values) != len(fields) {
+		return dst, unsupported("this record has no binary output; cast it to text")
+	}
+	dst = appendWords(dst, len(fields))
+	for i := 0; i < len(fields) && err == nil; i++ {
+		if err := st.checkRereadable(fields[i].Type); err != nil {
+			return dst, err
+		}
+		dst, err = st.AppendField(appendWords(dst, int(fields[i].Type.OID)), values[i], &fields[i].Type)
+	}
+	return dst, err
+}
+
+// splitRecord returns the fields of a record as texts.
+func splitRecord(text string) (values []expr.Value) {
+	var field []byte
+	for i, start, inQuotes := 1, 1, false; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\' && i+1 < len(text), inQuotes && strings.HasPrefix(text[i:], `""`):
+			i++
+			field = append(field, text[i])
+		case c == '"':
+			inQuotes = !inQuotes
+		case inQuotes || c != ',' && c != ')':
+			field = append(field, c)
+		case i == start:
+			values, start = append(values, expr.Value{}), i+1
+		default:
+			values, field, start = append(values, expr.TextOf(string(field))), field[:0], i+1
+		}
+	}
+	return values
+}

@@ -1,0 +1,182 @@
+package pgvalue
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+func appendInterval(dst []byte, v expr.Value) []byte {
+	months, days, us := v.IntervalParts()
+	start, afterNegative := len(dst), false
+	for i, n := range [...]int64{int64(months / 12), int64(months % 12), int64(days), us} {
+		if n == 0 {
+			continue
+		}
+		if len(dst) > start {
+			dst = append(dst, ' ')
+		}
+		if n < 0 {
+			dst = append(dst, '-')
+		} else if afterNegative {
+			dst = append(dst, '+')
+		}
+		if afterNegative = n < 0; i == 3 {
+			return appendClock(dst, uint64(max(n, -n)))
+		}
+		if dst = append(expr.AppendInt(dst, max(n, -n)), [...]string{" year", " mon", " day"}[i]...); n != 1 {
+			dst = append(dst, 's')
+		}
+	}
+	if len(dst) == start {
+		return appendClock(dst, 0)
+	}
+	return dst
+}
+
+// span is an interval, or one of its units.
+type span struct{ months, days, us int64 }
+
+var intervalUnits = func() map[string]span {
+	units := map[string]span{}
+	for names, unit := range map[string]span{
+		"us usec usecs usecond useconds microsecond microseconds": {us: 1},
+		"ms msec msecs msecond mseconds millisecond milliseconds": {us: 1000},
+
+		"s sec secs second seconds": {us: second}, "m min mins minute minutes": {us: minute},
+		"h hr hrs hour hours": {us: hour}, "d day days": {days: 1}, "w week weeks": {days: 7},
+		"mon mons month months": {months: 1}, "y yr yrs year years": {months: 12},
+		"dec decs decade decades": {months: 120}, "c cent century centuries": {months: 1200},
+		"mil mils millennium millennia millenniums": {months: 12000},
+	} {
+		for name := range strings.FieldsSeq(names) {
+			units[name] = unit
+		}
+	}
+	return units
+}()
+
+var (
+	intervalToken = regexp.MustCompile(`(?:[-+] *)?(?:\d+:\d+(?::\d+)?(?:\.\d*)?|\d+-\d+|\d+\.?\d*|\.\d+)|[a-z]+|[^\s,@]`)
+	isoInterval   = regexp.MustCompile(strings.ReplaceAll(
+		`^P(?:(?:nY)?(?:nM)?(?:nW)?(?:nD)?(?:T(?:nH)?(?:nM)?(?:nS)?)?|n-n-n(?:Tn:n:n)?)$`, "n", `(-?(?:\d+\.?\d*|\.\d+))`))
+	isoUnits = strings.Fields("y mon w d h m s y mon d h m s")
+)
+
+func (n Notation) parseInterval(text string) (expr.Value, error) {
+	var p intervalParser
+	if len(text) > maxTimeText {
+		p.err = errFormat
+	} else if m := isoInterval.FindStringSubmatch(text); m != nil {
+		for i, amount := range m[1:] {
+			if amount != "" {
+				p.add(amount, intervalUnits[isoUnits[i]])
+			}
+		}
+	} else {
+		p.read(n.spreadSign(intervalToken.FindAllString(strings.ToLower(text), -1)))
+	}
+	switch {
+	case errors.Is(p.err, errFormat) || p.seen == nil:
+		return expr.Value{}, invalid("22007", "invalid input syntax for type interval: %s", quoted(text))
+	case p.err != nil || p.months != int64(int32(p.months)) || p.days != int64(int32(p.days)):
+		return expr.Value{}, outOfRange("22015", "interval field value out of range: %s", quoted(text))
+	}
+	return expr.IntervalOf(int32(p.months), int32(p.days), p.us), nil
+}
+
+type intervalParser struct {
+	span
+	seen []span // the units, each of which may occur once
+	err  error  // the first error
+}
+
+func (p *intervalParser) require(ok bool, err error) {
+	if !ok {
+		p.err = cmp.Or(p.err, err)
+	}
+}
+
+// read takes the tokens from the right, because a unit follows its amount.
+func (p *intervalParser) read(tokens []string) {
+	unit := span{us: second}
+	for _, token := range slices.Backward(tokens) {
+		token = strings.ReplaceAll(token, " ", "")
+		body, negative := cutSign(token)
+		sign := int64(1)
+		if negative {
+			sign = -1
+		}
+		switch years, months, hasMonths := strings.Cut(body, "-"); {
+		case token == "ago":
+		case intervalUnits[token] != span{}:
+			unit = intervalUnits[token]
+		case !strings.ContainsAny(token, digits):
+			p.require(false, errFormat)
+		case strings.Contains(body, ":"):
+			us, err := parseClock(body)
+			p.require(err == nil, err)
+			p.use(span{us: hour}, span{us: minute}, span{us: second}, span{us: 1000}, span{us: 1})
+			p.us, unit = sign*us, span{days: 1}
+		case hasMonths:
+			p.require(number(months) < 12, errField)
+			unit = span{months: 1}
+			p.use(unit)
+			p.accumulate(&p.months, sign, 12*number(years)+number(months))
+		default:
+			if p.add(token, unit); unit.us == hour {
+				unit = span{days: 1}
+			}
+		}
+	}
+	if slices.Contains(tokens, "ago") {
+		p.require(p.us != math.MinInt64, errField)
+		p.span = span{-p.months, -p.days, -p.us}
+	}
+}
+
+func (p *intervalParser) use(units ...span) {
+	for _, unit := range units {
+		p.require(!slices.Contains(p.seen, unit), errFormat)
+		p.seen = append(p.seen, unit)
+	}
+}
+
+// accumulate adds n * factor to a field.
+func (p *intervalParser) accumulate(field *int64, n, factor int64) {
+	product := n * factor
+	p.require(factor == 0 || product/factor == n && (*field+product > *field) == (product > 0), errField)
+	*field += product
+}
+
+// add adds an amount of a unit. A fraction of a year becomes months, and other fractions days and time.
+func (p *intervalParser) add(amount string, unit span) {
+	p.use(unit)
+	amount, negative := cutSign(amount)
+	whole, fraction := cutDigits(amount)
+	n, err := strconv.ParseInt("0"+whole, 10, 64)
+	p.require(err == nil, errField)
+	f, _ := strconv.ParseFloat("0"+fraction, 64) // the patterns admit only digits
+	if negative {
+		n, f = -n, -f
+	}
+	p.accumulate(&p.months, n, unit.months)
+	p.accumulate(&p.days, n, unit.days)
+	p.accumulate(&p.us, n, unit.us)
+	if unit.months > 1 {
+		p.months += int64(math.RoundToEven(f * float64(unit.months)))
+		return
+	}
+	if unit.us == 0 {
+		days, rest := math.Modf(f * float64(30*unit.months+unit.days))
+		p.days, f, unit.us = p.days+int64(days), rest, day
+	}
+	us, rest := math.Modf(f * float64(unit.us))
+	p.accumulate(&p.us, int64(us+math.RoundToEven(rest)), 1)
+}

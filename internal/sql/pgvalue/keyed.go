@@ -1,0 +1,59 @@
+package pgvalue
+
+import "kalamlog.dev/kalam/internal/sql/expr"
+
+// IsKeyed reports whether t is a network address, a range, or an array of them. A query holds such a
+// value as a key: a Blob with the equality and the order of the type. It returns the value as text.
+// No column can have these types, because the other interfaces would expose the keys.
+func (t Type) IsKeyed() bool {
+	d := byOID[t.OID]
+	return d != nil && isKeyed(d.OID)
+}
+
+func isKeyed(oid uint32) bool { return isAddress(oid) || subtypeOf(oid) != 0 }
+
+func isAddress(oid uint32) bool { return oid == Inet || oid == CIDR }
+
+func (st Style) parseKeyed(text string, oid uint32) (expr.Value, error) {
+	if isAddress(oid) {
+		return parseAddress(text, oid)
+	}
+	return st.parseRange(text, Builtin(oid).Subtype())
+}
+
+func (st Style) appendKeyed(dst []byte, key expr.Value, oid uint32) []byte {
+	if isAddress(oid) {
+		return AppendAddress(dst, AddressOf(key), oid == CIDR)
+	}
+	return st.appendRange(dst, RangeOf(key), Builtin(oid).Subtype())
+}
+
+func (st Style) parseBinaryKeyed(src []byte, oid uint32) (expr.Value, error) {
+	if isAddress(oid) {
+		return parseBinaryAddress(src, oid)
+	}
+	return st.parseBinaryRange(src, Builtin(oid).Subtype())
+}
+
+// appendBinaryKeyed converts a value from its text format.
+func (st Style) appendBinaryKeyed(dst []byte, text string, t *Type) ([]byte, error) {
+	if err := st.checkRereadable(*t); err != nil {
+		return dst, err
+	}
+	key, err := st.parseKeyed(text, t.OID)
+	if err != nil {
+		return dst, err
+	}
+	if isAddress(t.OID) {
+		return appendBinaryAddress(dst, AddressOf(key), t.OID), nil
+	}
+	return st.appendBinaryRange(dst, RangeOf(key), t.Subtype())
+}
+
+// checkRereadable refuses a type whose text would be ambiguous.
+func (st Style) checkRereadable(t Type) error {
+	if element, _ := base(t); st.dates != datesISO && st.Affecting(element, false) == st.DateStyle() {
+		return unsupported("the binary output of a record or range with a date or time requires DateStyle ISO")
+	}
+	return nil
+}

@@ -1,0 +1,261 @@
+package pgvalue
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"math/big"
+	"math/bits"
+	"slices"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+// maxDigits is the precision of the widest decimal.
+const maxDigits = 38
+
+// isOID reports whether t is an unsigned number of 32 bits, such as oid or regclass.
+func isOID(t *Type) bool { return t.Held.Kind == expr.BigInt && t.OID != Int8 }
+
+// size returns the number of bytes of an integer or float in binary format.
+func size(t *Type) int {
+	switch t.OID {
+	case Int2:
+		return 2
+	case Int8, Float8:
+		return 8
+	}
+	return 4
+}
+
+func parseInteger(text string, t *Type) (expr.Value, error) {
+	n, err := strconv.ParseInt(trim(text), 10, 64)
+	if err != nil && !errors.Is(err, strconv.ErrRange) {
+		return expr.Value{}, syntaxError(t.String(), text)
+	}
+	if isOID(t) && n >= math.MinInt32 && n <= math.MaxUint32 {
+		return expr.IntOf(expr.BigInt, int64(uint32(n))), nil
+	}
+	if unused := 64 - 8*size(t); err != nil || n<<unused>>unused != n {
+		return expr.Value{}, outOfRange("22003", "value %s is out of range for type %s", quoted(text), t.String())
+	}
+	return expr.IntOf(t.Held.Kind, n), nil
+}
+
+func parseFloat(text string, t *Type) (expr.Value, error) {
+	if f, err := strconv.ParseFloat(text, 8*size(t)); err == nil && f != 0 && strings.IndexByte(text, '_') < 0 {
+		return expr.FloatOf(t.Held.Kind, f), nil
+	}
+	s := strings.ToLower(trim(text))
+	if s == "-nan" || s == "+nan" {
+		s = s[1:]
+	}
+	f, err := strconv.ParseFloat(s, 8*size(t))
+	if errors.Is(err, strconv.ErrSyntax) || strings.Contains(s, "_") {
+		return expr.Value{}, syntaxError(t.String(), text)
+	}
+	if mantissa, _, _ := strings.Cut(s, "e"); err != nil || f == 0 && strings.ContainsAny(mantissa, digits[1:]) {
+		return expr.Value{}, outOfRange("22003", "%s is out of range for type %s", quoted(text), t.String())
+	}
+	return expr.FloatOf(t.Held.Kind, f), nil
+}
+
+func appendFloat(dst []byte, f float64, width int) []byte {
+	low, high, exact := 1e-4, 1e15, float64(1<<53)
+	if width == 32 {
+		low, high, exact = float64(float32(1e-4)), 1e6, 1<<24
+	}
+	abs, precision := math.Abs(f), -1
+	switch {
+	case math.IsInf(f, 1):
+		return append(dst, "Infinity"...)
+	case math.IsInf(f, -1):
+		return append(dst, "-Infinity"...)
+	case width == 32 && abs == 0x1p-12: // strconv rounds this tie up instead of to an even digit
+		return strconv.AppendFloat(dst, f, 'f', 11, width)
+	case f == 0 || abs >= low && abs < high:
+		return expr.AppendPlainFloat(dst, f, width)
+	case abs >= exact:
+		for !isNearest(strconv.FormatFloat(abs, 'e', precision, width), abs, width) {
+			precision++
+		}
+	}
+	return strconv.AppendFloat(dst, f, 'e', precision, width)
+}
+
+// isNearest reports whether text is nearer to f than to any other float. Go also prints a number that is
+// halfway between two floats, such as 1e+23, and PostgreSQL does not.
+func isNearest(text string, f float64, width int) bool {
+	mantissa := uint(53)
+	if width == 32 {
+		mantissa = 24
+	}
+	read, _ := strconv.ParseFloat(text, width) // an overflow is not equal to f
+	exact, _, err := big.ParseFloat(text, 10, 1100, big.ToZero)
+	return err == nil && read == f && exact.MinPrec() != mantissa+1
+}
+
+func cutSign(s string) (rest string, negative bool) {
+	if s != "" && (s[0] == '-' || s[0] == '+') {
+		return s[1:], s[0] == '-'
+	}
+	return s, false
+}
+
+func cutDigits(s string) (number, rest string) {
+	i := 0
+	for i < len(s) && s[i]-'0' <= 9 {
+		i++
+	}
+	return s[:i], s[i:]
+}
+
+func parseNumeric(text string) (expr.Value, error) {
+	s, negative := cutSign(trim(text))
+	whole, rest := cutDigits(s)
+	fraction, rest := cutDigits(strings.TrimPrefix(rest, "."))
+	scale := len(fraction)
+	if rest != "" && rest[0]|' ' == 'e' {
+		if exponent, err := strconv.ParseInt(rest[1:], 10, 32); !errors.Is(err, strconv.ErrSyntax) {
+			scale, rest = scale-int(exponent), ""
+		}
+	}
+	switch {
+	case rest == "" && len(whole)+len(fraction) > 0:
+		return decimalOf(whole+fraction, scale, negative)
+	case slices.Contains([]string{"nan", "inf", "infinity"}, strings.ToLower(s)):
+		return expr.Value{}, errNotFinite
+	}
+	return expr.Value{}, syntaxError("numeric", text)
+}
+
+var errNotFinite = unsupported("a numeric cannot be NaN or infinite")
+
+// decimalOf returns number / 10^scale. It drops trailing zeros only if they do not fit.
+func decimalOf(number string, scale int, negative bool) (expr.Value, error) {
+	if number = strings.TrimLeft(number, "0"); number == "" {
+		scale = max(0, min(scale, maxDigits))
+	}
+	for scale > 0 && max(len(number), scale) > maxDigits && strings.HasSuffix(number, "0") {
+		number, scale = number[:len(number)-1], scale-1
+	}
+	count := len(number) + max(0, -scale)
+	if max(count, scale) > maxDigits {
+		return expr.Value{}, outOfRange("22003", "value overflows numeric format, which has at most %d digits", maxDigits)
+	}
+	var hi, lo uint64
+	for i := range count {
+		var digit, carry uint64
+		if i < len(number) {
+			digit = uint64(number[i] - '0')
+		}
+		upper, lower := bits.Mul64(lo, 10)
+		lo, carry = bits.Add64(lower, digit, 0)
+		hi = hi*10 + upper + carry
+	}
+	if negative {
+		hi, lo = negate(hi, lo)
+	}
+	return expr.DecimalOf(hi, lo, uint8(max(0, scale))), nil
+}
+
+func negate(hi, lo uint64) (uint64, uint64) {
+	lo, borrow := bits.Sub64(0, lo, 0)
+	return -hi - borrow, lo
+}
+
+func appendNumeric(dst []byte, v expr.Value, trimZeros bool) []byte {
+	hi, lo, scale := v.DecimalParts()
+	if int64(hi) < 0 {
+		dst = append(dst, '-')
+		hi, lo = negate(hi, lo)
+	}
+	if hi == 0 {
+		dst = appendPadded(dst, lo, int(scale)+1)
+	} else {
+		upper, lower := bits.Div64(hi, lo, 1e19)
+		dst = appendPadded(appendPadded(dst, upper, int(scale)+1-19), lower, 19)
+	}
+	if scale == 0 {
+		return dst
+	}
+	if dst = slices.Insert(dst, len(dst)-int(scale), '.'); trimZeros {
+		return bytes.TrimSuffix(bytes.TrimRight(dst, "0"), []byte("."))
+	}
+	return dst
+}
+
+// appendPadded appends n with at least width digits.
+func appendPadded(dst []byte, n uint64, width int) []byte {
+	if width == 2 && n < 100 {
+		return append(dst, digits[n/10], digits[n%10])
+	}
+	var buffer [20]byte
+	number := strconv.AppendUint(buffer[:0], n, 10)
+	for range width - len(number) {
+		dst = append(dst, '0')
+	}
+	return append(dst, number...)
+}
+
+// A binary numeric is a sequence of 16-bit words: the number of digits, the exponent of the first digit,
+// the sign, the scale, and the digits, which have the base 10,000.
+const (
+	numericHeader   = 8
+	numericNegative = 0x4000
+	numericSpecial  = 0xC000
+)
+
+func appendBinaryNumeric(dst []byte, v expr.Value, trimZeros bool) []byte {
+	var buffer [maxDigits + 4]byte
+	var all [maxDigits/4 + 3]uint16
+	text, sign := appendNumeric(buffer[:0], v, trimZeros), 0
+	if text[0] == '-' {
+		text, sign = text[1:], numericNegative
+	}
+	whole, fraction, _ := bytes.Cut(text, []byte("."))
+	for i, c := range append(whole, fraction...) {
+		i += -len(whole) & 3
+		all[i/4] += uint16(c-'0') * [...]uint16{1000, 100, 10, 1}[i%4]
+	}
+	groups, weight := all[:], (len(whole)-1)/4
+	for len(groups) > 0 && groups[len(groups)-1] == 0 {
+		groups = groups[:len(groups)-1]
+	}
+	for len(groups) > 0 && groups[0] == 0 {
+		groups, weight = groups[1:], weight-1
+	}
+	for _, word := range [...]int{len(groups), weight, sign, len(fraction)} {
+		dst = network.AppendUint16(dst, uint16(word))
+	}
+	for _, group := range groups {
+		dst = network.AppendUint16(dst, group)
+	}
+	return dst
+}
+
+func parseBinaryNumeric(src []byte) (expr.Value, error) {
+	if len(src) < numericHeader || len(src) != numericHeader+2*int(network.Uint16(src)) {
+		return expr.Value{}, errBinary
+	}
+	weight, sign, scale := int(signed(src[2:4])), network.Uint16(src[4:]), int(network.Uint16(src[6:]))
+	if sign >= numericSpecial {
+		return expr.Value{}, errNotFinite
+	} else if sign&^numericNegative != 0 {
+		return expr.Value{}, errBinary
+	}
+	number := make([]byte, 0, 2*maxDigits)
+	for group := range slices.Chunk(src[numericHeader:], 2) {
+		if network.Uint16(group) > 9999 {
+			return expr.Value{}, errBinary
+		}
+		number = appendPadded(number, uint64(network.Uint16(group)), 4)
+	}
+	length := max(0, min(4*(weight+1)+scale, len(number)+maxDigits))
+	for len(number) < length {
+		number = append(number, '0')
+	}
+	return decimalOf(string(number[:length]), min(scale, length-4*(weight+1)), sign != 0)
+}

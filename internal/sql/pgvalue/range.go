@@ -1,0 +1,166 @@
+package pgvalue
+
+import (
+	"cmp"
+	"math"
+	"math/big"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+func subtypeOf(oid uint32) uint32 {
+	switch oid {
+	case Int4Range:
+		return Int4
+	case Int8Range:
+		return Int8
+	case NumRange:
+		return Numeric
+	case DateRange:
+		return Date
+	case TSRange:
+		return Timestamp
+	case TSTZRange:
+		return TimestampTZ
+	}
+	return 0
+}
+
+// Subtype returns the type of the bounds of a range, and t itself for other types.
+func (t Type) Subtype() Type {
+	if oid := subtypeOf(t.OID); oid != 0 {
+		return Builtin(oid)
+	}
+	return t
+}
+
+// Bound is an end of a range. Lower and upper bounds of one type have the same length and compare as
+// strings. The first byte places a missing bound before or after all values. Then comes the value as an
+// unsigned number, and a byte that places the bound just before, at or just after the value.
+type Bound string
+
+const (
+	_ = iota // before
+	at
+	after
+)
+
+// A numeric bound is a multiple of 1e-38, plus an offset that makes it positive.
+const numericBoundBytes = 32
+
+var (
+	numericBoundScale  = new(big.Rat).SetInt(new(big.Int).Exp(big.NewInt(10), big.NewInt(38), nil))
+	numericBoundOffset = new(big.Int).Lsh(big.NewInt(1), 8*numericBoundBytes-1)
+)
+
+// BoundAt returns the bound that includes v.
+func BoundAt(v expr.Value, subtype Type) Bound {
+	if k := v.Kind(); subtype.OID != Numeric {
+		var n int64
+		if k.IsInteger() || k == expr.Date || k == expr.Timestamp || k == expr.TimestampTZ {
+			n = v.Int()
+		}
+		return Bound(append(network.AppendUint64([]byte{at}, uint64(n)^1<<63), at))
+	}
+	n := new(big.Int)
+	if v.Kind() == expr.Decimal || v.Kind().IsInteger() {
+		r, _ := new(big.Rat).SetString(v.String())
+		n = r.Mul(r, numericBoundScale).Num()
+	}
+	return Bound(slices.Concat([]byte{at}, n.Add(n, numericBoundOffset).FillBytes(make([]byte, numericBoundBytes)), []byte{at}))
+}
+
+// newBound returns the lower bound if outward is -1, and the upper one if it is 1.
+func newBound(v expr.Value, subtype Type, inclusive bool, outward int) Bound {
+	switch b := BoundAt(v, subtype); {
+	case v.IsNull():
+		return Bound(append([]byte{byte(at + outward)}, make([]byte, len(b)-1)...))
+	case inclusive:
+		return b
+	default:
+		return b.Shifted(-outward)
+	}
+}
+
+// Shifted returns the bound of the adjacent range: step is -1 for a lower bound, and 1 for an upper one.
+func (b Bound) Shifted(step int) Bound { return b[:len(b)-1] + Bound([]byte{b[len(b)-1] + byte(step)}) }
+
+// Missing reports whether the range is unbounded at this end.
+func (b Bound) Missing() bool { return b != "" && b[0] != at }
+
+// Inclusive reports whether the range contains the value of b.
+func (b Bound) Inclusive() bool { return b != "" && b[len(b)-1] == at }
+
+// Value returns NULL if the range is empty or the bound is missing.
+func (b Bound) Value(subtype Type) expr.Value {
+	switch {
+	case b.Missing():
+	case (subtype.Held.Kind.IsInteger() || subtype.Definition().Category == 'D') && len(b) == 8+2:
+		return expr.IntOf(subtype.Held.Kind, int64(network.Uint64([]byte(b[1:]))^1<<63))
+	case len(b) == numericBoundBytes+2:
+		n := new(big.Int).SetBytes([]byte(b[1 : len(b)-1]))
+		r := new(big.Rat).SetFrac(n.Sub(n, numericBoundOffset), numericBoundScale.Num())
+		scale, _ := r.FloatPrec()
+		v, _ := parseNumeric(r.FloatString(scale)) // it was a numeric
+		return v
+	}
+	return expr.Value{}
+}
+
+// Range is a range of any type. The zero value is the empty range.
+type Range struct{ Lower, Upper Bound }
+
+// RangeOf is the inverse of Key.
+func RangeOf(key expr.Value) Range {
+	s := Bound(key.Str())
+	return Range{s[:len(s)/2], s[len(s)/2:]}
+}
+
+// Empty reports whether r contains nothing.
+func (r Range) Empty() bool { return r.Lower == "" || r.Lower > r.Upper }
+
+// Key returns the two bounds, or no bytes if r is empty.
+func (r Range) Key() expr.Value {
+	if r.Empty() {
+		r = Range{}
+	}
+	return expr.StringOf(expr.Blob, string(r.Lower+r.Upper))
+}
+
+// NewRange returns the key of a range. NULL is a missing bound.
+func NewRange(subtype Type, lower, upper expr.Value, withLower, withUpper bool) (expr.Value, error) {
+	if newBound(lower, subtype, true, -1) > newBound(upper, subtype, true, 1) {
+		return expr.Value{}, invalid("22000", "range lower bound must be less than or equal to range upper bound")
+	}
+	r := Range{newBound(lower, subtype, withLower, -1), newBound(upper, subtype, withUpper, 1)}
+	var lowerErr, upperErr error
+	if !withLower && !r.Empty() {
+		r.Lower, lowerErr = r.Lower.canonical(subtype)
+	}
+	if withUpper && !r.Empty() {
+		r.Upper, upperErr = r.Upper.canonical(subtype)
+	}
+	if err := cmp.Or(lowerErr, upperErr); err != nil {
+		return expr.Value{}, err
+	}
+	return r.Key(), nil
+}
+
+// canonical expresses an exclusive lower or inclusive upper bound of a discrete type by the next value.
+func (b Bound) canonical(subtype Type) (Bound, error) {
+	k := subtype.Held.Kind
+	if b.Missing() || !k.IsInteger() && k != expr.Date {
+		return b, nil
+	}
+	switch n := b.Value(subtype).Int(); {
+	case k == expr.Date && max(n, -n) == rangeOf(k).infinity:
+		return b, nil
+	case k == expr.Date && n == rangeOf(k).last:
+		return b, errTimeRange
+	case n == math.MaxInt64 || k == expr.Integer && n == math.MaxInt32:
+		return b, outOfRange("22003", "%s out of range", subtype)
+	default:
+		return BoundAt(expr.IntOf(k, n+1), subtype).Shifted(int(b[len(b)-1]) - after), nil
+	}
+}

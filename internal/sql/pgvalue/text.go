@@ -1,0 +1,263 @@
+package pgvalue
+
+import (
+	"encoding/hex"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+const (
+	spaces       = " \t\n\r\v\f"
+	digits       = "0123456789"
+	hexDigits    = "0123456789abcdef"
+	maxNameBytes = 63
+)
+
+// ParseText is Style.ParseText with the default notation.
+func ParseText(text string, t Type, zone *time.Location) (expr.Value, error) {
+	return Style{Zone: zone}.ParseText(text, t)
+}
+
+// AppendText is Style.AppendText with the default notation.
+func AppendText(dst []byte, v expr.Value, t *Type, zone *time.Location) []byte {
+	return Style{Zone: zone}.AppendText(dst, v, t)
+}
+
+// ParseText reads a value in text format. A numeric keeps all its digits, and modifiers are ignored.
+// The result may refer to text.
+func (st Style) ParseText(text string, t Type) (expr.Value, error) {
+	switch k := t.Held.Kind; {
+	case k.IsInteger():
+		return parseInteger(text, &t)
+	case k == expr.Real || k == expr.Double:
+		return parseFloat(text, &t)
+	case k == expr.Decimal:
+		return parseNumeric(text)
+	case k == expr.Bool:
+		return parseBool(text)
+	case k == expr.Date || k == expr.Time || k == expr.Timestamp || k == expr.TimestampTZ:
+		return st.parseDateTime(text, &t)
+	case k == expr.Interval:
+		return st.parseInterval(text)
+	case k == expr.UUID:
+		return parseUUID(text)
+	case k == expr.Blob && isKeyed(t.OID):
+		return st.parseKeyed(text, t.OID)
+	case k == expr.Blob:
+		return parseBytea(text)
+	case k == expr.List:
+		return st.parseArray(text, t)
+	}
+	if !utf8.ValidString(text) || strings.IndexByte(text, 0) >= 0 {
+		return expr.Value{}, invalid("22021", `invalid byte sequence for encoding "UTF8"`)
+	}
+	return parseString(text, &t)
+}
+
+func parseString(text string, t *Type) (expr.Value, error) {
+	switch {
+	case t.Held.Kind.IsJSON() && !expr.ValidJSON(text):
+		return expr.Value{}, invalid("22P02", "invalid input syntax for type json")
+	case t.Held.Kind == expr.JSON:
+		return expr.JSONOf(text), nil
+	case t.Held.Kind == expr.JSONB:
+		if strings.Contains(strings.ReplaceAll(text, `\\`, ""), `\u0000`) {
+			return expr.Value{}, invalid("22P05", "unsupported Unicode escape sequence")
+		}
+		return expr.Convert(expr.TextOf(text), t.Held)
+	case t.Held.Enum != nil && t.Held.Enum.Labels != nil && !slices.Contains(t.Held.Enum.Labels, text):
+		return expr.Value{}, invalid("22P02", "invalid input value for enum %s: %s", t.Held.Enum.Name, quoted(text))
+	case t.OID == Record:
+		return expr.Value{}, unsupported("input of anonymous composite types is not implemented")
+	case t.OID == Name && len(text) > maxNameBytes:
+		text = strings.ToValidUTF8(text[:maxNameBytes], "")
+	case t.OID == Char && len(text) > 1:
+		if c, ok := octalEscape(text); ok && len(text) == 4 {
+			return charOf(c), nil
+		}
+		return charOf(text[0]), nil
+	}
+	return expr.TextOf(text), nil
+}
+
+// charOf returns a "char" as the text that PostgreSQL prints for it.
+func charOf(c byte) expr.Value {
+	if c >= utf8.RuneSelf {
+		return expr.TextOf(`\` + strconv.FormatInt(int64(c), 8))
+	}
+	return expr.TextOf(strings.Trim(string(rune(c)), "\x00"))
+}
+
+// octalEscape reads a backslash and three octal digits at the start of s.
+func octalEscape(s string) (byte, bool) {
+	if len(s) < 4 || s[0] != '\\' {
+		return 0, false
+	}
+	c, err := strconv.ParseUint(s[1:4], 8, 8)
+	return byte(c), err == nil
+}
+
+func parseBool(text string) (expr.Value, error) {
+	switch strings.ToLower(trim(text)) {
+	case "t", "tr", "tru", "true", "y", "ye", "yes", "on", "1":
+		return expr.BoolOf(true), nil
+	case "f", "fa", "fal", "fals", "false", "n", "no", "of", "off", "0":
+		return expr.BoolOf(false), nil
+	}
+	return expr.Value{}, syntaxError("boolean", text)
+}
+
+func parseUUID(text string) (expr.Value, error) {
+	s := text
+	if len(s) > 2 && s[0] == '{' && s[len(s)-1] == '}' {
+		s = s[1 : len(s)-1]
+	}
+	var u [16]byte
+	for i := 0; len(s) >= 4 && i < len(u); i += 2 {
+		if _, err := hex.Decode(u[i:], []byte(s[:4])); err != nil {
+			break
+		}
+		if i == len(u)-2 && len(s) == 4 {
+			return expr.UUIDOf(u), nil
+		}
+		s = strings.TrimPrefix(s[4:], "-")
+	}
+	return expr.Value{}, syntaxError("uuid", text)
+}
+
+func parseBytea(text string) (_ expr.Value, err error) {
+	var b []byte
+	if s, ok := strings.CutPrefix(text, `\x`); ok {
+		for pairs := range strings.FieldsSeq(s) {
+			if b, err = hex.AppendDecode(b, []byte(pairs)); err != nil {
+				return expr.Value{}, invalid("22023", "invalid hexadecimal data: %s", quoted(text))
+			}
+		}
+		return expr.BlobOf(b), nil
+	}
+	for s := text; s != ""; {
+		switch c, ok := octalEscape(s); {
+		case ok:
+			b, s = append(b, c), s[4:]
+		case s[0] != '\\':
+			b, s = append(b, s[0]), s[1:]
+		case strings.HasPrefix(s, `\\`):
+			b, s = append(b, '\\'), s[2:]
+		default:
+			return expr.Value{}, syntaxError("bytea", text)
+		}
+	}
+	return expr.BlobOf(b), nil
+}
+
+// AppendText appends a value that is not NULL in text format.
+func (st Style) AppendText(dst []byte, v expr.Value, t *Type) []byte {
+	switch v.Kind() {
+	case expr.Text, expr.JSON, expr.JSONB:
+		return append(dst, v.Str()...)
+	case expr.SmallInt, expr.Integer, expr.BigInt:
+		return expr.AppendInt(dst, v.Int())
+	case expr.Bool:
+		if v.Bool() {
+			return append(dst, 't')
+		}
+		return append(dst, 'f')
+	case expr.Real:
+		return appendFloat(dst, v.Float(), 32)
+	case expr.Double:
+		return appendFloat(dst, v.Float(), 64)
+	case expr.Decimal:
+		return appendNumeric(dst, v, t.Held.Width == 1)
+	case expr.Blob:
+		if isKeyed(t.OID) {
+			return st.appendKeyed(dst, v, t.OID)
+		}
+		return appendHex(append(dst, `\x`...), v.Str())
+	case expr.Date, expr.Timestamp, expr.TimestampTZ:
+		return st.appendDateTime(dst, v)
+	case expr.Time:
+		return appendClock(dst, uint64(v.Int()))
+	case expr.Interval:
+		return st.appendInterval(dst, v)
+	case expr.UUID:
+		u := v.UUIDBytes()
+		for _, group := range [...][]byte{u[:4], u[4:6], u[6:8], u[8:10]} {
+			dst = append(appendHex(dst, group), '-')
+		}
+		return appendHex(dst, u[10:])
+	case expr.List:
+		return st.appendArray(dst, v.List(), t)
+	case expr.Null:
+	}
+	return append(dst, v.String()...)
+}
+
+func appendHex[S string | []byte](dst []byte, s S) []byte {
+	for i := range len(s) {
+		dst = append(dst, hexDigits[s[i]>>4], hexDigits[s[i]&15])
+	}
+	return dst
+}
+
+// Convert converts a parameter that came as JSON. It returns one that already has the type unchanged.
+// A string is read as the text format of the type.
+func (st Style) Convert(v expr.Value, t Type) (_ expr.Value, err error) {
+	switch k := v.Kind(); {
+	case k == expr.Text:
+		return st.ParseText(v.Str(), t)
+	case k == expr.List && t.IsArray():
+		values, element := slices.Clone(v.List()), t.Element()
+		for i := range values {
+			if values[i], err = st.Convert(values[i], element); err != nil {
+				return expr.Value{}, err
+			}
+		}
+		return expr.ListOf(values), nil
+	case k == expr.Null || k == t.Held.Kind:
+		return v, nil
+	case t.Held.Kind.IsJSON() || k.IsJSON() && t.IsArray():
+		v, _ = v.Document()
+		return expr.Convert(v, t.Held)
+	case k == expr.Bool:
+		return st.ParseText(v.String(), t)
+	}
+	return st.ParseText(string(st.AppendText(nil, v, &Type{})), t)
+}
+
+func trim(s string) string {
+	if s != "" && s[0] > ' ' && s[len(s)-1] > ' ' {
+		return s
+	}
+	return strings.Trim(s, spaces)
+}
+
+func invalid(state, format string, args ...any) error {
+	return problem.New(problem.InvalidValue, format, args...).WithState(state)
+}
+
+func outOfRange(state, format string, args ...any) error {
+	return problem.New(problem.OutOfRange, format, args...).WithState(state)
+}
+
+func unsupported(format string, args ...any) error {
+	return problem.New(problem.Unsupported, format, args...).WithState("0A000")
+}
+
+func syntaxError(typeName, text string) error {
+	return invalid("22P02", "invalid input syntax for type %s: %s", typeName, quoted(text))
+}
+
+// quoted returns input as an error message shows it.
+func quoted(text string) string {
+	const limit = 100
+	if len(text) > limit {
+		text = text[:limit] + "..."
+	}
+	return `"` + strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", "?"), "?") + `"`
+}

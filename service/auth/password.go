@@ -1,0 +1,177 @@
+package auth
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"kalamlog.dev/kalam/internal/net/remote"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
+)
+
+const (
+	// mostChecks is how many passwords are checked at a time. Each check takes 64 MiB and a core.
+	mostChecks = 2
+	// longestQueue is how long a password may wait for its check.
+	longestQueue = 5 * time.Second
+	// mostRemembered is how many right passwords are remembered.
+	mostRemembered = 10_000
+	// longestName is the longest name of a user that is looked for.
+	longestName = 255
+)
+
+// Password returns the caller with a user's name and password; address is the client's. The error
+// does not say which of the two is wrong, and comes as late for one as for the other.
+func (s *Service) Password(ctx context.Context, name, password, address string) (_ identity.Caller, err error) {
+	name = s.accountName(name)
+	defer func() { s.noteRefusal(name, address, err) }()
+	hash, err := s.passwordHash(name)
+	if err != nil {
+		return identity.Caller{}, err
+	}
+	for changed := true; changed; { // the password may change while the check waits for its turn
+		checked := hash
+		if err := s.passwords.check(ctx, hash, name, password, remote.Network(address)); err != nil {
+			return identity.Caller{}, err
+		}
+		if hash, err = s.passwordHash(name); err != nil {
+			return identity.Caller{}, err
+		}
+		changed = hash != checked
+	}
+	s.keepVerifiers(ctx, name, hash, password)
+	return s.caller(name, identity.Login{Address: address})
+}
+
+// passwordHash returns the hash of a user's password, or "" if there is none.
+func (s *Service) passwordHash(name string) (string, error) {
+	if len(name) > longestName {
+		return "", nil
+	}
+	return s.secrets.get(passwordKind, name)
+}
+
+// passwords checks passwords, few at a time, and remembers those that were right.
+type passwords struct {
+	key     []byte             // known to this process alone, so that what is remembered tells nothing
+	slots   chan struct{}      // one for each check in progress
+	checks  singleflight.Group // by mark and network
+	useless string             // the hash of a password that nobody has
+	guesses *guesses
+
+	mu    sync.RWMutex
+	right map[mark]struct{}
+}
+
+func newPasswords(c clock.Clock) *passwords {
+	return &passwords{
+		key: []byte(rand.Text()), slots: make(chan struct{}, mostChecks), useless: credential.HashOfNothing(), guesses: newGuesses(c),
+		right: make(map[mark]struct{}),
+	}
+}
+
+// check returns an error unless the password has the hash. A hash that is empty, since there is no
+// such user, takes as long as any.
+func (p *passwords) check(ctx context.Context, hash, name, password, network string) error {
+	// with the hash, so that a password that was changed is not remembered any more
+	m := markOf(p.key, hash, name, password)
+	if p.remembers(m) {
+		return p.admit(name, network)
+	}
+	// Clients open many connections at once. They wait for one check, which none of them can
+	// cancel.
+	_, err, _ := p.checks.Do(string(m[:])+network, func() (any, error) {
+		if p.remembers(m) {
+			return nil, p.admit(name, network)
+		}
+		return nil, p.try(context.WithoutCancel(ctx), m, hash, name, password, network)
+	})
+	return err
+}
+
+// admit accepts a remembered password unless the user's password is being guessed.
+func (p *passwords) admit(name, network string) error {
+	if wait := p.guesses.admit(name, network); wait > 0 {
+		return tooManyGuesses(wait)
+	}
+	return nil
+}
+
+func (p *passwords) try(ctx context.Context, m mark, hash, name, password, network string) error {
+	a, wait := p.guesses.begin(name, network)
+	if wait > 0 {
+		return tooManyGuesses(wait)
+	}
+	if err := p.takeSlot(ctx); err != nil {
+		return err
+	}
+	defer func() { <-p.slots }()
+	against := hash
+	if hash == "" {
+		against = p.useless
+	}
+	if !credential.CheckPassword(against, password) || hash == "" {
+		return problem.New(problem.Unauthorized, "the user or the password is wrong")
+	}
+	p.guesses.succeed(a)
+	p.remember(m)
+	return nil
+}
+
+// hash returns the stored form of a new password. It costs as much as a check.
+func (p *passwords) hash(ctx context.Context, password string) (credential.Stored, error) {
+	if err := p.takeSlot(ctx); err != nil {
+		return credential.Stored{}, asOverload(err)
+	}
+	defer func() { <-p.slots }()
+	return credential.Store(password), nil
+}
+
+var errPasswordQueue = errors.New("too many passwords are being checked")
+
+// asOverload converts a timeout in the password queue to an overload. Clients retry a sign-up or
+// sign-in after an overload, but not after a rate limit.
+func asOverload(err error) error {
+	if errors.Is(err, errPasswordQueue) {
+		return problem.New(problem.Overloaded, "%s", errPasswordQueue).RetryIn(time.Second)
+	}
+	return err
+}
+
+func (p *passwords) takeSlot(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, longestQueue)
+	defer cancel()
+	select {
+	case p.slots <- struct{}{}:
+	case <-ctx.Done():
+		return problem.New(problem.RateLimited, "%s", errPasswordQueue).Because(errPasswordQueue).RetryIn(time.Second)
+	}
+	return nil
+}
+
+func tooManyGuesses(wait time.Duration) error {
+	return problem.New(problem.RateLimited, "too many wrong passwords").WithHint("try again in a few seconds").RetryIn(wait)
+}
+
+func (p *passwords) remembers(m mark) bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	_, known := p.right[m]
+	return known
+}
+
+func (p *passwords) remember(m mark) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.right) >= mostRemembered {
+		clear(p.right)
+	}
+	p.right[m] = struct{}{}
+}
