@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/cmd/internal/shell/typist"
+	"kalamlog.dev/kalam/internal/testkit/typist"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/internal/shell/typist"
+	"kalamlog.dev/kalam/internal/testkit/typist"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

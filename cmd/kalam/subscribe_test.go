@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/internal/livetable/tty"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/internal/testkit/tty"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/internal/livetable/tty"
-	"kalamlog.dev/kalam/cmd/internal/shell/typist"
+	"kalamlog.dev/kalam/internal/testkit/tty"
+	"kalamlog.dev/kalam/internal/testkit/typist"
 	"kalamlog.dev/kalam/test/manual/page"
 )
 

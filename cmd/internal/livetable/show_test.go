@@ -12,8 +12,8 @@ import (
 	"golang.org/x/term"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/internal/livetable/tty"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/testkit/tty"
 )
 
 // shown is a live table in a terminal, which a test gives events.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/internal/shell/typist"
+	"kalamlog.dev/kalam/internal/testkit/typist"
 )
 
 // childURL is set in a test binary that is to be a shell.
