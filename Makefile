@@ -18,7 +18,7 @@ export CGO_CXXFLAGS ?= -O2
 # compile. PostgreSQL's parser sets -g itself, and variable tracking is the expensive part of that.
 export CGO_CFLAGS   ?= -O2 -DZSTD_NO_INLINE -fno-var-tracking
 # The version is the next release, as cmd/kalam names it, followed by the commit.
-RELEASE := $(shell sed -n 's/^var version = "\(.*\)"$$/\1/p' cmd/kalam/version.go)
+RELEASE := $(shell sed -n 's/^var version = "\(.*\)"$$/\1/p' cmd/kalam/main.go)
 VERSION ?= $(RELEASE)$(addprefix .g,$(shell git describe --always --dirty --exclude '*' 2>/dev/null))
 # DuckDB's library links with -rdynamic, which exports all symbols and retains 10 MB of unused code.
 LDFLAGS := -s -w -X main.version=$(VERSION) -extldflags=-Wl,--no-export-dynamic,--gc-sections
@@ -72,7 +72,7 @@ demo: build data ## run the main use case on real data, check every count, and e
 TEST_JOBS ?= 4
 # make lint runs vet. The slowest packages are listed so that they start first.
 TEST_FLAGS = -p $(TEST_JOBS) -toolexec 'env GOGC=400' -vet=off -timeout 50m
-SLOWEST    = ./cmd/kalam ./query ./log
+SLOWEST    = ./test/integration ./query ./log
 SUITE      = GO=$(GO) test/suite/run.sh
 
 .PHONY: test

@@ -15,10 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"kalamlog.dev/kalam"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/link"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // only has all rows in one shard.
 type only string

@@ -6,5 +6,5 @@
 // The tests of a full disk need root, and are skipped without it. 'make test-all' runs the package.
 //
 // The package does not link DuckDB. A test that needs a server or a command in its own process
-// belongs in cmd/kalam.
+// belongs in test/integration.
 package system

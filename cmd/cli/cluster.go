@@ -1,0 +1,211 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+	"github.com/spf13/cobra"
+
+	"kalamlog.dev/kalam/api/wire"
+)
+
+// keepDirectory is printed after a removal or a replacement.
+const keepDirectory = `Keep the data directory of node %d, if it has one, or copy it before you empty it. No check of a
+running node proves that it will start again, so keep it until the remaining nodes have restarted or
+a new backup has passed "kalam backup verify".
+If none of them starts, run "kalam cluster recover" on that directory. It may lack recent writes and
+the Parquet files of the last flushes. Recovery reports missing files; copy them from another node.
+`
+
+func clusterCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "cluster",
+		Short: "Show and change the nodes of a cluster",
+		Long:  "init and recover work on the local data directory. The other commands go to the node at --url, which may be any that runs, and print the status of the cluster.",
+		Args:  cobra.NoArgs,
+	}
+	cmd.AddCommand(
+		clusterVerb("status", "List the nodes, with their roles, addresses and positions", 0, nil),
+		clusterVerb("add NODE=HOST:PORT", "Add a node at the address of its cluster.raft; it votes when it has caught up", 1, addedNode),
+		clusterVerb("remove NODE", "Remove a node for good; its process ends", 1, namedNode),
+		clusterVerb("replace NODE", "Let a node start again after its data were lost or damaged: stop it, run this, copy and empty its data directory, start it", 1, namedNode),
+		clusterVerb("promote NODE", "Make a read replica a voter", 1, namedNode),
+		clusterVerb("transfer NODE", "Make a node the leader", 1, namedNode),
+		clusterInitCommand(), clusterRecoverCommand(),
+	)
+	return cmd
+}
+
+// clusterVerb makes a subcommand; change reads its argument, nil for the status.
+func clusterVerb(use, short string, args int, change func(string) (wire.ClusterChange, error)) *cobra.Command {
+	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(args)}
+	verb := cmd.Name()
+	var readReplica, acceptLoss bool
+	switch verb {
+	case "add":
+		cmd.Flags().BoolVar(&readReplica, "read-replica", false, "the node does not vote until it is promoted")
+	case "remove", "replace":
+		cmd.Flags().BoolVar(&acceptLoss, acceptLossFlag, false, "skip the check of the other copies, and give up the data that only this node has")
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if change == nil {
+			return askCluster(cmd, http.MethodGet, "", nil)
+		}
+		q, err := change(args[0])
+		if err != nil {
+			return err
+		}
+		q.ReadReplica, q.AcceptDataLoss = readReplica, acceptLoss
+		body, err := json.Marshal(q)
+		if err != nil {
+			return fmt.Errorf("encode request: %w", err)
+		}
+		removes := verb == "remove" || verb == "replace"
+		if removes && !acceptLoss {
+			defer announce(cmd, slowRemoval)()
+		}
+		err = askCluster(cmd, http.MethodPost, "/"+verb, body)
+		if err == nil && removes {
+			fmt.Fprintf(cmd.ErrOrStderr(), keepDirectory, q.Node)
+		}
+		return err
+	}
+	addServerFlags(cmd)
+	cmd.Flags().Bool("json", false, "print the server's reply as JSON")
+	return cmd
+}
+
+// slowRemoval covers both phases of a removal, because the client cannot tell which one is running.
+const slowRemoval = `waiting for the other nodes to check their data, which takes about as long as reading a data
+directory, and then to change the members; Ctrl-C cancels the check, but not a change that has begun`
+
+// announceCheck announces a check that can be canceled.
+func announceCheck(cmd *cobra.Command, what string) (stop func() bool) {
+	return announce(cmd, what+", which takes about as long as reading a data directory; Ctrl-C cancels the check")
+}
+
+// announce explains the wait if stop is not called within a few seconds.
+func announce(cmd *cobra.Command, text string) (stop func() bool) {
+	return time.AfterFunc(5*time.Second, func() { fmt.Fprintln(cmd.ErrOrStderr(), text) }).Stop
+}
+
+func namedNode(arg string) (wire.ClusterChange, error) {
+	node, err := strconv.ParseUint(arg, 10, 64)
+	if err != nil {
+		return wire.ClusterChange{}, fmt.Errorf("%q is not the number of a node", arg)
+	}
+	return wire.ClusterChange{Node: node}, nil
+}
+
+func addedNode(arg string) (wire.ClusterChange, error) {
+	number, address, ok := strings.Cut(arg, "=")
+	q, err := namedNode(number)
+	if err != nil || !ok {
+		return q, fmt.Errorf("%q is not a node with its address: want NODE=HOST:PORT such as 4=10.0.0.4:2901", arg)
+	}
+	q.Address = address
+	return q, nil
+}
+
+// askCluster sends a request and prints the status that answers it.
+func askCluster(cmd *cobra.Command, method, path string, body []byte) error {
+	server, err := connect(cmd)
+	if err != nil {
+		return err
+	}
+	var changing atomic.Bool // the request for a change has been sent
+	ctx := httptrace.WithClientTrace(cmd.Context(), &httptrace.ClientTrace{WroteHeaders: func() { changing.Store(body != nil) }})
+	unanswered := func(err error) error {
+		if changing.Load() {
+			fmt.Fprintln(cmd.ErrOrStderr(), `the change may have been made: see "kalam cluster status", and repeat the command to complete it`)
+		}
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, method, server.URL+"/v1/cluster"+path, bytes.NewReader(body))
+	if err != nil {
+		return fmt.Errorf("make request: %w", err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	reply, err := server.HTTP.Do(req)
+	if err != nil {
+		return unanswered(fmt.Errorf("send request: %w", err))
+	}
+	defer reply.Body.Close()
+	raw, err := io.ReadAll(reply.Body)
+	if err != nil {
+		return unanswered(fmt.Errorf("read reply: %w", err))
+	}
+	if plain, err := cmd.Flags().GetBool("json"); err != nil {
+		return err
+	} else if plain {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s\n", bytes.TrimSpace(raw))
+		if reply.StatusCode != http.StatusOK {
+			return errSilent
+		}
+		return nil
+	}
+	return printCluster(cmd.OutOrStdout(), reply.StatusCode, raw)
+}
+
+func printCluster(w io.Writer, status int, raw []byte) error {
+	if status != http.StatusOK {
+		var refused wire.ErrorReply
+		if err := json.Unmarshal(raw, &refused); err != nil || refused.Error.Message == "" {
+			return fmt.Errorf("the server answers %d: %s", status, bytes.TrimSpace(raw))
+		}
+		if refused.Error.Hint == "" {
+			return errors.New(refused.Error.Message)
+		}
+		return fmt.Errorf("%s: %s", refused.Error.Message, refused.Error.Hint)
+	}
+	var s wire.ClusterStatus
+	if err := json.Unmarshal(raw, &s); err != nil {
+		return fmt.Errorf("decode reply: %w", err)
+	}
+	fmt.Fprintf(w, "cluster %s, term %d, seen from node %d\n", s.Cluster, s.Term, s.Node)
+	if s.FeatureVersion > 0 {
+		fmt.Fprintf(w, "feature version %d\n", s.FeatureVersion)
+	}
+	if len(s.Groups) > 1 {
+		leaders := make([]string, len(s.Groups))
+		for i, g := range s.Groups {
+			leaders[i] = fmt.Sprintf("%d: node %d", g.Group, g.Leader)
+			if g.Leader == 0 {
+				leaders[i] = fmt.Sprintf("%d: none", g.Group)
+			}
+		}
+		fmt.Fprintf(w, "leaders of the %d Raft groups: %s\n", len(s.Groups), strings.Join(leaders, ", "))
+	}
+	if s.Problem != "" {
+		fmt.Fprintf(w, "PROBLEM %s\n", s.Problem)
+	}
+	t := table.NewWriter()
+	t.SetOutputMirror(w)
+	t.SetStyle(table.StyleLight)
+	t.Style().Format.Header = text.FormatLower
+	t.AppendHeader(table.Row{"node", "replica", "role", "leads", "up", "position", "raft", "http", "kafka", "version", "supports", "problem"})
+	for _, n := range s.Nodes {
+		trouble := n.Problem
+		if n.DiskFull {
+			trouble = "disk full"
+		}
+		supports := ""
+		if n.MaxFeatureVersion > 0 {
+			supports = strconv.FormatUint(uint64(n.MaxFeatureVersion), 10)
+		}
+		t.AppendRow(table.Row{n.Node, n.Replica, n.Role, n.Leads, n.Up, n.Position, n.Raft, n.HTTP, n.Kafka, n.Version, supports, trouble})
+	}
+	t.Render()
+	return nil
+}

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"time"
+
+	"kalamlog.dev/kalam/internal/config"
+)
+
+// limitGoMemory makes the garbage collector work harder before the process exceeds limits.memory.
+// GOMEMLIMIT takes precedence.
+func limitGoMemory(c config.Config) {
+	if limit := c.GoMemory(); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(int64(limit))
+	}
+}
+
+// lookEvery is the time between two looks at how much the server allocates.
+const lookEvery = 5 * time.Second
+
+// quietBytes is how much a quiet server allocates between two looks at most. Heartbeats and metrics
+// take less than a tenth of it.
+const quietBytes = 16 << 20
+
+// returnMemory returns memory to the system whenever the server becomes quiet, until stop is
+// called. Go would keep it for the next load, and a quiet server collects no garbage for minutes.
+// The C heap grows during a load, so it is trimmed at every interval.
+func returnMemory() (stop func()) {
+	done := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		tick := time.NewTicker(lookEvery)
+		defer tick.Stop()
+		allocated := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+		var d quietDetector
+		for {
+			select {
+			case <-done:
+				return
+			case <-tick.C:
+			}
+			metrics.Read(allocated)
+			if d.becameQuiet(allocated[0].Value.Uint64()) {
+				debug.FreeOSMemory()
+			}
+			trimNativeHeap()
+		}
+	})
+	return func() {
+		close(done)
+		wg.Wait()
+	}
+}
+
+// quietDetector finds the first look after a load at which the server is quiet.
+type quietDetector struct {
+	allocated uint64 // in all, at the last look
+	quiet     bool   // at the last look
+}
+
+func (d *quietDetector) becameQuiet(allocated uint64) bool {
+	before := d.quiet
+	d.quiet = allocated-d.allocated < quietBytes
+	d.allocated = allocated
+	return d.quiet && !before
+}

@@ -1,8 +1,0 @@
-//go:build !unix
-
-package main
-
-import "io/fs"
-
-// ownerOf returns 0, because files have no numeric owner on this system.
-func ownerOf(fs.FileInfo) int { return 0 }

@@ -1,0 +1,152 @@
+package integration
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/testkit/suite"
+)
+
+// purge runs a statement, waits for its job, and returns its reply.
+func (s *served) purge(sql string) string {
+	s.t.Helper()
+	reply := s.statement(sql)
+	s.want(reply, "job_id")
+	s.await(`SELECT count(*) FROM system.purges`, "0")
+	return reply
+}
+
+func TestPurgeKeepsOtherChangesOfViews(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, name TEXT, boss INT); CREATE TABLE o (id INT PRIMARY KEY, uid INT);
+		INSERT INTO o VALUES (10, 1), (20, 2), (30, 3)`)
+	views := []string{
+		`SELECT id, name FROM t`,
+		`SELECT name FROM t WHERE id > 0`,
+		`SELECT count(*) AS n, name FROM v0 GROUP BY name`,
+		`SELECT o.id, t.name FROM o JOIN t ON t.id = o.uid`,
+		`SELECT a.id, b.id AS boss, lower(b.name) AS name FROM t a JOIN t b ON b.id = a.boss`,
+		`SELECT id, 'order' AS name FROM o UNION ALL SELECT id + 1, name FROM t`,
+		`SELECT DISTINCT ON (boss) boss, name FROM t ORDER BY boss, id`,
+		`SELECT id, name FROM t WHERE EXISTS (SELECT 1 FROM o WHERE uid = t.id)`,
+	}
+	for i, query := range views {
+		s.sql(fmt.Sprintf(`CREATE MATERIALIZED VIEW v%d WITH (partitions = 1) AS %s`, i, query))
+	}
+	s.sql(`INSERT INTO t VALUES (1, 'ann', 3), (2, 'bob', 2), (3, 'cy', 1)`)
+	early := s.cell(`SELECT now()`)
+	s.script("OffsetCommit v8 Group=g Generation=-1 Topic=v0 Offset=3")
+	s.sql(`DELETE FROM t WHERE id = 2`)
+	s.sql(`UPDATE t SET name = 'anna' WHERE id = 1`)
+	s.want(s.purge(`PURGE FROM t WHERE id = 1`), "Kafka consumers of the views")
+	s.script("Fetch v12 Topic=v0 FetchOffset=3 -> Offsets=[3]")
+	s.purge(`PURGE FROM t WHERE id = 3`) // the history now has gaps
+	for i := range views {
+		s.wantAnswer(fmt.Sprintf(`SELECT name, _op FROM CHANGES(v%d) WHERE name <> 'order' ORDER BY _offset`, i), `[["bob","insert"],["bob","delete"]]`)
+	}
+	s.wantAnswer(`SELECT id FROM v0 AS OF TIMESTAMP '`+early+`'`, `[[2]]`)
+	s.wantAnswer(`SELECT n FROM v2 AS OF TIMESTAMP '`+early+`'`, `trimmed`)
+}
+
+func TestPurgeWaitsForDeletionsThatItCannotKeep(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	for name, query := range map[string]string{"no copied column": `SELECT id + 1 AS next FROM t`, "shared value": `SELECT town FROM t`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, testConfig(t.TempDir()))
+			s.sql(`CREATE TABLE t (id INT PRIMARY KEY, town TEXT); INSERT INTO t VALUES (1, 'a'), (2, 'a');
+				CREATE MATERIALIZED VIEW v WITH (partitions = 1) AS ` + query)
+			const commit = "OffsetCommit v8 Group=g Generation=-1 Topic=v Offset=%d"
+			s.script(commit, 2)
+			s.sql(`DELETE FROM t WHERE id = 2; PURGE FROM t WHERE id = 1`)
+			s.await(`SELECT count(*) FROM system.jobs WHERE error LIKE 'a Kafka consumer group%'`, "1")
+			s.script("Fetch v12 Topic=v FetchOffset=2 -> Offsets=[2 3]")
+			s.sql(`INSERT INTO t VALUES (3, 'a')`)
+			s.sql(`DELETE FROM t WHERE id = 3`) // is neither awaited nor removed
+			s.script(commit, 4)
+			s.await(`SELECT count(*) FROM system.purges`, "0")
+			s.wantAnswer(`SELECT _offset FROM CHANGES(v) ORDER BY 1`, `[[4],[5]]`)
+		})
+	}
+}
+
+func TestPurgeWaitsIfAKeyOfAViewHadAnotherRow(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, g INT); INSERT INTO t VALUES (2, 7);
+		CREATE MATERIALIZED VIEW v WITH (partitions = 1) AS SELECT DISTINCT ON (g) g, id FROM t ORDER BY g, id DESC`)
+	const commit = "OffsetCommit v8 Group=g Generation=-1 Topic=v Offset=%d"
+	s.script(commit, 1)
+	s.sql(`INSERT INTO t VALUES (1, 7); DELETE FROM t WHERE id = 2; PURGE FROM t WHERE id = 1`)
+	s.await(`SELECT count(*) FROM system.jobs WHERE error LIKE 'a Kafka consumer group%'`, "1")
+	s.script("Fetch v12 Topic=v FetchOffset=1 -> Offsets=[1 2]")
+	s.want(s.answer(`EXPLAIN PURGE FROM t WHERE false`), "lose all of their history")
+	s.script(commit, 3)
+	s.await(`SELECT count(*) FROM system.purges`, "0")
+	s.wantAnswer(`SELECT count(*) FROM CHANGES(v)`, `[[0]]`)
+}
+
+func TestPreviewNamesViewsWithoutTheKey(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, n INT); CREATE MATERIALIZED VIEW v AS SELECT n FROM t; INSERT INTO t VALUES (1, 1)`)
+	s.want(s.answer(`EXPLAIN PURGE FROM t WHERE id = 1`), "default.v lacks the table")
+}
+
+func TestPurgeHistoryAndPreview(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE users (id INT PRIMARY KEY); INSERT INTO users VALUES (1), (2); CREATE USER ann;
+		CREATE TABLE t (id INT PRIMARY KEY, uid INT REFERENCES users ON DELETE SET NULL) WITH (partitions = 1); GRANT SELECT, DELETE ON t TO ann;
+		CREATE MATERIALIZED VIEW v AS SELECT * FROM t; CREATE MATERIALIZED VIEW lowest AS SELECT min(uid) AS uid FROM t;
+		INSERT INTO t VALUES (10, 1), (20, 2), (30, 1), (40, 2)`)
+	for _, change := range []string{`UPDATE t SET uid = 1 WHERE id = 20`, `UPDATE t SET uid = 2 WHERE id = 20`, `DELETE FROM t WHERE id >= 30`} {
+		s.sql(change)
+	}
+	s.want(s.answer(`EXPLAIN PURGE HISTORY FROM t WHERE uid = 1`), `matches 1 of them`)
+	s.want(s.purge(`PURGE FROM users WHERE id = 1`), "PURGE HISTORY")
+	_, position := s.poll(`SELECT * FROM t`, "")
+
+	s.want(s.answer(`EXPLAIN PURGE FROM t WHERE uid = $1`, 1),
+		`["rows","3"],["changes","7"],["current rows deleted","2"],["no longer matching","2, such as (10), (20)"],["loses all history","default.lowest"]`)
+	s.want(s.body(http.MethodPost, "/v1/sql", `{"dialect": "postgres", "sql": "EXPLAIN PURGE HISTORY FROM public.t WHERE uid = 1"}`),
+		`["rows","3"],["changes","5"],["current rows deleted","0"]`)
+	s.wantAnswer(executeAs("ann", `EXPLAIN PURGE FROM t WHERE true`), `forbidden`)
+	s.wantAnswer(`SELECT count(*) FROM system.jobs WHERE kind = 'purge'`, `[[1]]`)
+
+	s.purge(`PURGE HISTORY FROM t WHERE uid = 1`)
+	for _, name := range []string{"t", "v"} {
+		s.wantAnswer(`SELECT * FROM `+name+` ORDER BY id`, `[[10,null],[20,2]]`)
+		s.wantAnswer(`SELECT * FROM `+name+` AS OF TIMESTAMP '`+s.cell(`SELECT now()`)+`' ORDER BY id`, `[[10,null],[20,2]]`)
+		s.wantAnswer(`SELECT id, uid FROM CHANGES(`+name+`) ORDER BY id`, `[[10,null],[20,2],[40,2],[40,2]]`)
+	}
+	s.wantAnswer(`SELECT uid FROM CHANGES(lowest)`, `[[2]]`)
+	s.wantEvents(position, "")
+	replayed := s.wantEvents("earliest", "insert3 insert5 delete7 insert8")
+	s.wantEvents(replayed[0].Position, "insert5 delete7 insert8")
+
+	// A reader that has an erased version cannot be sent the update of it.
+	s.sql(`UPDATE t SET uid = NULL WHERE id = 20`)
+	s.purge(`PURGE HISTORY FROM t WHERE id = 20`)
+	s.wantEvents(position, "reset row8 row9")
+	s.wantEvents(replayed[1].Position, "reset row8 row9")
+}
+
+func TestPurgeBeforeAllNodesAreUpgraded(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	c.Cluster.MaxFeatureVersion = 5
+	s := start(t, c)
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, card TEXT); INSERT INTO t VALUES (1, 'a'), (2, 'b'); ALTER TABLE t DROP COLUMN card`)
+	if reply := s.statement(`PURGE HISTORY FROM t WHERE true`); strings.Contains(reply, "job_id") {
+		t.Errorf("an older leader would delete the rows: %s", reply)
+	}
+	s.want(s.purge(`PURGE FROM t WHERE id = 1`), "dropped columns")
+	s.wantAnswer(`SELECT count(*) FROM system.log_positions`, `[[0]]`)
+}
