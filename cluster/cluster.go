@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/sequence"
@@ -57,7 +58,7 @@ type Tables interface {
 
 // Writer applies batches: *materializer.Writer.
 type Writer interface {
-	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
 }
 
 // Options configures a Cluster.
@@ -219,10 +220,10 @@ func (c *Cluster) identify(ctx context.Context) error {
 
 // name proposes an id. Of several nodes that do the first wins.
 func (c *Cluster) name(ctx context.Context) (string, error) {
-	m, err := c.table(catalog.SystemCluster).RowMutation(catalog.Insert,
+	m, err := c.table(catalog.SystemCluster).RowMutation(mutation.Insert,
 		[]expr.Value{expr.TextOf(catalog.ClusterProperty), expr.TextOf(uuid.NewString())})
 	if err == nil {
-		m.Miss = catalog.Skip
+		m.Miss = mutation.Skip
 		err = c.writeWithFirstVersion(ctx, m)
 	}
 	if err != nil {

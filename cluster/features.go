@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // pathFeatures takes the version that the node is to store in its data directory, or feature.None,
@@ -76,8 +77,8 @@ func (c *Cluster) raise(ctx context.Context, want feature.Version) (obstacles st
 }
 
 // writeVersion sets the cluster's version, in one batch with others.
-func (c *Cluster) writeVersion(ctx context.Context, v feature.Version, others ...catalog.Mutation) error {
-	m, err := c.table(catalog.SystemCluster).RowMutation(catalog.Upsert,
+func (c *Cluster) writeVersion(ctx context.Context, v feature.Version, others ...mutation.Mutation) error {
+	m, err := c.table(catalog.SystemCluster).RowMutation(mutation.Upsert,
 		[]expr.Value{expr.TextOf(materializer.FeatureProperty), expr.TextOf(v.String())})
 	if err != nil {
 		return err
@@ -87,7 +88,7 @@ func (c *Cluster) writeVersion(ctx context.Context, v feature.Version, others ..
 
 // writeWithFirstVersion writes the first row of a new cluster. A node that founds a cluster alone
 // has nobody to ask, and sets the version in the same batch.
-func (c *Cluster) writeWithFirstVersion(ctx context.Context, m catalog.Mutation) error {
+func (c *Cluster) writeWithFirstVersion(ctx context.Context, m mutation.Mutation) error {
 	if len(c.o.Identity.Members) != 1 {
 		return c.write(ctx, m)
 	}

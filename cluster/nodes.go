@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -117,13 +118,13 @@ var useReserve = log.ProposeOptions{FreesSpace: true}
 
 // write proposes mutations of system tables until their outcome is known: each of ours may be
 // applied twice.
-func (c *Cluster) write(ctx context.Context, m ...catalog.Mutation) error {
+func (c *Cluster) write(ctx context.Context, m ...mutation.Mutation) error {
 	return c.writeWith(ctx, log.ProposeOptions{}, m...)
 }
 
-func (c *Cluster) writeWith(ctx context.Context, o log.ProposeOptions, m ...catalog.Mutation) error {
+func (c *Cluster) writeWith(ctx context.Context, o log.ProposeOptions, m ...mutation.Mutation) error {
 	for {
-		_, err := c.o.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: m, Propose: o})
+		_, err := c.o.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: m, Propose: o})
 		if err == nil || ctx.Err() != nil || !problem.Is(err, problem.Timeout) && !problem.Is(err, problem.Overloaded) {
 			return err
 		}
@@ -139,7 +140,7 @@ func (c *Cluster) table(id log.TableID) *catalog.Table { return c.o.State.Catalo
 
 // put makes n a row of system.nodes.
 func (c *Cluster) put(ctx context.Context, n Node, o log.ProposeOptions) error {
-	m, err := c.table(catalog.SystemNodes).RowMutation(catalog.Upsert, n.values())
+	m, err := c.table(catalog.SystemNodes).RowMutation(mutation.Upsert, n.values())
 	if err == nil {
 		err = c.writeWith(ctx, o, m)
 	}
@@ -151,9 +152,9 @@ func (c *Cluster) put(ctx context.Context, n Node, o log.ProposeOptions) error {
 
 // drop removes a node's row.
 func (c *Cluster) drop(ctx context.Context, id log.NodeID) error {
-	m, err := c.table(catalog.SystemNodes).KeyMutation(catalog.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(id))})
+	m, err := c.table(catalog.SystemNodes).KeyMutation(mutation.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(id))})
 	if err == nil {
-		m.Miss = catalog.Skip
+		m.Miss = mutation.Skip
 		err = c.writeWith(ctx, useReserve, m)
 	}
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -55,7 +55,7 @@ func (f *failingSteps) AddMember(ctx context.Context, _ log.Members, r log.Repli
 	return err
 }
 
-func (f *failingSteps) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (f *failingSteps) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	if err := f.next(ctx); err != nil {
 		return materializer.WriteReceipt{}, err
 	}

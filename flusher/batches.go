@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // forgetAtOnce is how much of a topic's state is removed in one write.
@@ -23,7 +24,7 @@ func (r *retention) forgetProducers(ctx context.Context, t *catalog.Table) error
 	if err != nil || len(forget) == 0 {
 		return err
 	}
-	_, err = r.flusher.options.Writer.Write(ctx, &catalog.Batch{Mutations: forget})
+	_, err = r.flusher.options.Writer.Write(ctx, &mutation.Batch{Mutations: forget})
 	if problem.Is(err, problem.UnknownTable) {
 		return nil
 	}
@@ -32,7 +33,7 @@ func (r *retention) forgetProducers(ctx context.Context, t *catalog.Table) error
 
 // moveBatches plans where the batches of a topic are to begin: behind those whose records are rows
 // that have left the log, since what is left of the rows refers to them.
-func (r *retention) moveBatches(v *materializer.View, t *catalog.Table) (*catalog.Batch, func(), error) {
+func (r *retention) moveBatches(v *materializer.View, t *catalog.Table) (*mutation.Batch, func(), error) {
 	starts := map[log.PartitionID]log.Start{}
 	for number := range t.Topic.Partitions {
 		p := t.BatchPartition(int32(number))

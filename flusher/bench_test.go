@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -71,7 +72,7 @@ func BenchmarkFlush(b *testing.B) {
 				b.Fatal(err)
 			}
 			n.write(ms...)
-			eachBatch(b, table, func(ms []catalog.Mutation) { n.write(ms...) })
+			eachBatch(b, table, func(ms []mutation.Mutation) { n.write(ms...) })
 			runtime.GC()
 			b.StartTimer()
 			before := processorTime(b)
@@ -131,16 +132,16 @@ func loadFlights(b *testing.B) (*rig, *catalog.Table, string) {
 	dir := b.TempDir()
 	r := newRig(b, vfs.NewMem(), func(o *Options) { o.Store, o.FileRows = objstore.NewDir(vfs.Default, dir), 0 })
 	table := r.createTable(flights())
-	eachBatch(b, table, func(ms []catalog.Mutation) { r.mustWrite(ms...) })
+	eachBatch(b, table, func(ms []mutation.Mutation) { r.mustWrite(ms...) })
 	return r, table, dir
 }
 
 // eachBatch gives write all flights, 5000 at a time.
-func eachBatch(b *testing.B, table *catalog.Table, write func(ms []catalog.Mutation)) {
+func eachBatch(b *testing.B, table *catalog.Table, write func(ms []mutation.Mutation)) {
 	b.Helper()
-	ms := make([]catalog.Mutation, 0, 5000)
+	ms := make([]mutation.Mutation, 0, 5000)
 	for i := range benchRows {
-		m, err := table.RowMutation(catalog.Insert, flight(i))
+		m, err := table.RowMutation(mutation.Insert, flight(i))
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // commit makes the files part of the manifest. If they certainly are not, it removes them. done is
@@ -32,7 +33,7 @@ func (r *runner) commit(ctx context.Context, p *plan, c *manifest.Commit, done *
 
 // writeAll applies batches in order. After an error, sure reports that the last one will never be
 // applied.
-func (r *runner) writeAll(ctx context.Context, batches []*catalog.Batch) (sure bool, err error) {
+func (r *runner) writeAll(ctx context.Context, batches []*mutation.Batch) (sure bool, err error) {
 	for i, b := range batches {
 		b.IdempotencyKey = fmt.Sprintf("flusher/%s/%d", r.status.ID, r.batches)
 		r.batches++
@@ -47,7 +48,7 @@ func (r *runner) writeAll(ctx context.Context, batches []*catalog.Batch) (sure b
 // since p. recorded tells whether it ends the job too: not if the table lives in another Raft group
 // than system.jobs. Should the node stop between the two, the job is redone and finds nothing to
 // do.
-func (f *Flusher) commitBatches(p *plan, c *manifest.Commit, done *Status) (batches []*catalog.Batch, recorded bool, err error) {
+func (f *Flusher) commitBatches(p *plan, c *manifest.Commit, done *Status) (batches []*mutation.Batch, recorded bool, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, false, fmt.Errorf("open view: %w", err)

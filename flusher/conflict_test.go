@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // TestJobIsRepeatedAfterAConflict lets another node commit while a job replicates its files.
@@ -126,7 +127,7 @@ func TestInterruptedJobFollowsItsTableUnlessKilled(t *testing.T) {
 
 // takeNumber makes an empty commit.
 func takeNumber(ctx context.Context, f *Flusher, table *catalog.Table) error {
-	batches, err := viewTable(f, table.ID, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
+	batches, err := viewTable(f, table.ID, func(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
 		number, err := manifest.Version(v, t.ID)
 		if err != nil {
 			return nil, err

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -130,7 +131,7 @@ func TestLateCommitIsFenced(t *testing.T) {
 	r.withFlusher(func(f *Flusher) { r.flush(f, table) })
 	r.mustWrite(person(r, table, "ada", 2), person(r, table, "bob", 1))
 
-	var late []*catalog.Batch
+	var late []*mutation.Batch
 	holding := r.options()
 	holding.Writer = &holdingWriter{Writer: r.writer(), held: &late}
 	f, err := New(holding)
@@ -169,7 +170,7 @@ func TestCommitInDoubtKeepsItsFiles(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), nil)
 	table := r.createTable(people(2))
 	r.mustWrite(person(r, table, "ada", 1), person(r, table, "bob", 1))
-	var late []*catalog.Batch
+	var late []*mutation.Batch
 	o := r.options()
 	o.Writer = &holdingWriter{Writer: r.writer(), held: &late, once: true}
 	f, err := New(o)

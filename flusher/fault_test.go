@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 var errInjected = errors.New("injected")
@@ -61,7 +62,7 @@ type faultyWriter struct {
 	fault *fault
 }
 
-func (w faultyWriter) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (w faultyWriter) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	if err := w.fault.step(); err != nil {
 		return materializer.WriteReceipt{}, err
 	}
@@ -76,11 +77,11 @@ func (w faultyWriter) Write(ctx context.Context, b *catalog.Batch) (materializer
 // leader does.
 type holdingWriter struct {
 	Writer
-	held *[]*catalog.Batch
+	held *[]*mutation.Batch
 	once bool // only those of the first job
 }
 
-func (w *holdingWriter) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (w *holdingWriter) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	if !namesFiles(b) || w.once && len(*w.held) > 0 && (*w.held)[0].IdempotencyKey != b.IdempotencyKey {
 		return w.Writer.Write(ctx, b)
 	}
@@ -88,7 +89,7 @@ func (w *holdingWriter) Write(ctx context.Context, b *catalog.Batch) (materializ
 	return materializer.WriteReceipt{}, errInjected
 }
 
-func namesFiles(b *catalog.Batch) bool {
+func namesFiles(b *mutation.Batch) bool {
 	for _, m := range b.Mutations {
 		if m.Partition.Table == catalog.SystemDataFiles {
 			return true

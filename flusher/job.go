@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -114,8 +115,8 @@ const (
 )
 
 // mutation puts s into system.jobs.
-func (s *Status) mutation(jobs *catalog.Table) (catalog.Mutation, error) {
-	m, err := jobs.RowMutation(catalog.Upsert, []expr.Value{
+func (s *Status) mutation(jobs *catalog.Table) (mutation.Mutation, error) {
+	m, err := jobs.RowMutation(mutation.Upsert, []expr.Value{
 		jobID: expr.TextOf(s.ID), jobKind: expr.TextOf(s.Kind), jobNamespace: expr.TextOf(s.Namespace), jobTable: expr.TextOf(s.Table),
 		jobState: expr.TextOf(string(s.State)), jobProgress: expr.FloatOf(expr.Double, s.Progress), jobRows: expr.IntOf(expr.BigInt, s.Rows),
 		jobLocation: textOrNull(s.Location), jobError: textOrNull(s.Error),

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -42,7 +43,7 @@ func TestUserTableIsShardedByUser(t *testing.T) {
 		},
 	}}})
 	for i, user := range []string{"ada", "Bob", "ann", "7of9", "ada"} {
-		m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.TextOf(user), expr.IntOf(expr.BigInt, int64(i))})
+		m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.TextOf(user), expr.IntOf(expr.BigInt, int64(i))})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +68,7 @@ func TestStreamWithoutKeyIsShardedByPartition(t *testing.T) {
 			}}},
 		})
 		for i := range 30 {
-			m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.TextOf(fmt.Sprint("event ", i)), {}})
+			m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.TextOf(fmt.Sprint("event ", i)), {}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -158,7 +159,7 @@ func TestRowsOfOldSchemaVersionsAreWrittenInTheNewest(t *testing.T) {
 	table := r.createTable(old)
 	put := func(values ...expr.Value) {
 		t.Helper()
-		m, err := table.RowMutation(catalog.Upsert, values)
+		m, err := table.RowMutation(mutation.Upsert, values)
 		if err != nil {
 			t.Fatal(err)
 		}

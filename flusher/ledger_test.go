@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -148,12 +149,12 @@ func (l *ledger) trim(before log.Offset) {
 
 func (l *ledger) writer() *materializer.Writer { return materializer.NewWriter(l) }
 
-func (l *ledger) write(ms ...catalog.Mutation) error {
-	_, err := l.writer().Write(context.Background(), &catalog.Batch{Mutations: ms})
+func (l *ledger) write(ms ...mutation.Mutation) error {
+	_, err := l.writer().Write(context.Background(), &mutation.Batch{Mutations: ms})
 	return err
 }
 
-func (l *ledger) mustWrite(ms ...catalog.Mutation) {
+func (l *ledger) mustWrite(ms ...mutation.Mutation) {
 	l.t.Helper()
 	if err := l.write(ms...); err != nil {
 		l.t.Fatal(err)

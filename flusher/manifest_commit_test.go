@@ -13,8 +13,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // commit applies all batches of c as of a fresh view.
@@ -100,7 +100,7 @@ func TestManifestRefusesTheSecondOfTwoCommits(t *testing.T) {
 	table := r.createTable(people(4))
 	for flush := range int64(3) {
 		v := r.view()
-		build := func(p log.PartitionID, path string) *catalog.Batch {
+		build := func(p log.PartitionID, path string) *mutation.Batch {
 			t.Helper()
 			c := &manifest.Commit{Table: table, Flush: flush + 1, Now: 1, Files: []manifest.File{{Path: path}}, Flushed: map[log.PartitionID]log.Offset{p: log.Offset(flush + 1)}}
 			bs, err := c.Batches(v, manifest.DefaultBatchBytes)

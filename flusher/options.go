@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
@@ -56,14 +57,14 @@ type State interface {
 	// Deleted returns the offset before which the records of a topic's partition were deleted.
 	Deleted(p log.Partition) (log.Offset, error)
 	// Forget returns the mutations that take from a topic's state what nobody needs.
-	Forget(t *catalog.Table, since int64, most int) ([]catalog.Mutation, error)
+	Forget(t *catalog.Table, since int64, most int) ([]mutation.Mutation, error)
 	View() (*materializer.View, error)
 }
 
 // Writer applies batches. An error that is no refusal of the batch leaves open whether it was
 // applied.
 type Writer interface {
-	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
 }
 
 // Options configures a Flusher. Zero means default.

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -64,13 +65,13 @@ func (f *Flusher) remove(ctx context.Context, table log.TableID, isOld func(row.
 	if err != nil || len(ms) == 0 {
 		return err
 	}
-	if _, err := f.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms}); err != nil {
+	if _, err := f.options.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: ms}); err != nil {
 		return fmt.Errorf("remove old rows of a system table: %w", err)
 	}
 	return nil
 }
 
-func (f *Flusher) old(table log.TableID, isOld func(row.Row) bool) (ms []catalog.Mutation, err error) {
+func (f *Flusher) old(table log.TableID, isOld func(row.Row) bool) (ms []mutation.Mutation, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -84,11 +85,11 @@ func (f *Flusher) old(table log.TableID, isOld func(row.Row) bool) (ms []catalog
 		if !isOld(r.Row) || len(ms) == maxPruned {
 			continue
 		}
-		m, err := t.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(r.Row.Column(0).Str())})
+		m, err := t.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(r.Row.Column(0).Str())})
 		if err != nil {
 			return nil, fmt.Errorf("encode the key of a row of %s: %w", t.QualifiedName(), err)
 		}
-		m.Miss = catalog.Skip
+		m.Miss = mutation.Skip
 		ms = append(ms, m)
 	}
 	return ms, nil

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -112,7 +113,7 @@ func (f *Flusher) Purge(ctx context.Context, q manifest.PurgeRequest) (report ma
 		return f.preview(ctx, q, r, report)
 	}
 	t := q.Table
-	r.step, r.version = purgeSteps()[0].name, catalog.AnyVersion
+	r.step, r.version = purgeSteps()[0].name, mutation.AnyVersion
 	r.status = Status{
 		ID: newJobID(kindPurge, f.options.Clock), Kind: kindPurge, Namespace: t.Namespace, Table: t.Name, State: Created, Location: manifest.TableFolder(t),
 		Rows: r.status.Rows, Created: clock.Micros(f.options.Clock), Node: f.options.Node,
@@ -136,7 +137,7 @@ func (f *Flusher) savePurge(ctx context.Context, r *purgeRecord) error {
 	if err != nil {
 		return err
 	}
-	receipt, err := f.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
+	receipt, err := f.options.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: ms})
 	if err != nil {
 		return err
 	}
@@ -146,17 +147,17 @@ func (f *Flusher) savePurge(ctx context.Context, r *purgeRecord) error {
 	return nil
 }
 
-func (r *purgeRecord) mutations(v *materializer.View, purges *catalog.Table) ([]catalog.Mutation, error) {
-	var m catalog.Mutation
+func (r *purgeRecord) mutations(v *materializer.View, purges *catalog.Table) ([]mutation.Mutation, error) {
+	var m mutation.Mutation
 	plan, err := json.Marshal(r)
 	switch id := expr.TextOf(r.status.ID); {
 	case err != nil:
 	case r.status.State.Ended():
-		m, err = purges.KeyMutation(catalog.Remove, []expr.Value{id})
-	case r.version == catalog.AnyVersion && len(plan) > manifest.DefaultBatchBytes/2: // it can still grow
+		m, err = purges.KeyMutation(mutation.Remove, []expr.Value{id})
+	case r.version == mutation.AnyVersion && len(plan) > manifest.DefaultBatchBytes/2: // it can still grow
 		err = problem.New(problem.TooExpensive, "the condition selects too many rows for one purge").WithHint("divide it into several statements")
 	default:
-		m, err = purges.RowMutation(catalog.Upsert, []expr.Value{
+		m, err = purges.RowMutation(mutation.Upsert, []expr.Value{
 			purgeJob: id, purgeTable: expr.IntOf(expr.BigInt, int64(r.table)), purgeStep: expr.TextOf(r.step), purgePlan: expr.BlobOf(plan),
 		})
 	}
@@ -165,7 +166,7 @@ func (r *purgeRecord) mutations(v *materializer.View, purges *catalog.Table) ([]
 	}
 	m.Version = r.version
 	job, err := r.status.mutation(v.Catalog().TableByID(catalog.SystemJobs))
-	return []catalog.Mutation{m, job}, err
+	return []mutation.Mutation{m, job}, err
 }
 
 // loadPurge returns a problem.UnknownJob if the purge has ended.
@@ -211,7 +212,7 @@ func (f *Flusher) killPurge(ctx context.Context, id string) error {
 		return err
 	}
 	r.status.State, r.status.Error, r.status.Finished = Cancelled, errKilled.Error(), clock.Micros(f.options.Clock)
-	r.version = catalog.AnyVersion
+	r.version = mutation.AnyVersion
 	if err = f.savePurge(ctx, r); problem.Is(err, problem.KeyNotFound) {
 		return unknownJob(id)
 	}

@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -65,7 +66,7 @@ func startPurge(r *rig) (table *catalog.Table, job string) {
 	r.mustWrite(removal(r, table, "al"), person(r, table, "al", 3), person(r, table, "amy", 4))
 	r.change = func(o *Options) { o.Purges, o.Leads = &soloHost{Materializer: r.m}, func() bool { return false } }
 	r.withFlusher(func(f *Flusher) {
-		commit := func(ms []catalog.Mutation) error { return r.write(ms...) }
+		commit := func(ms []mutation.Mutation) error { return r.write(ms...) }
 		match := func(r expr.Row) (bool, error) { return r.Column(1).Int() == 13, nil }
 		report, err := f.Purge(r.t.Context(), manifest.PurgeRequest{Table: table, Match: match, Commit: commit})
 		if err != nil {

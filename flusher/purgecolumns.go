@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -40,9 +41,9 @@ func (p *purge) reencodeRows(ctx context.Context, v *materializer.View, t *catal
 			}
 			version, err := row.SchemaVersion(r.Raw)
 			if err == nil && outdated[version] {
-				err = w.add(ctx, catalog.Mutation{
-					Op: catalog.Reencode, Partition: log.Partition{Table: t.ID, ID: part}, Schema: t.Schema().Version,
-					Key: bytes.Clone(r.Key), Version: catalog.AnyVersion,
+				err = w.add(ctx, mutation.Mutation{
+					Op: mutation.Reencode, Partition: log.Partition{Table: t.ID, ID: part}, Schema: t.Schema().Version,
+					Key: bytes.Clone(r.Key), Version: mutation.AnyVersion,
 				}, len(r.Raw))
 			}
 			if err != nil {

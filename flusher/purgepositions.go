@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -32,9 +33,9 @@ func (p *purge) keepPositions(ctx context.Context, part log.Partition, end log.O
 		return err
 	}
 	store := func() error {
-		return p.writePlanned(ctx, part.Table, func(v *materializer.View, _ *catalog.Table) ([]*catalog.Batch, error) {
+		return p.writePlanned(ctx, part.Table, func(v *materializer.View, _ *catalog.Table) ([]*mutation.Batch, error) {
 			b, err := manifest.AddSpan(v, part, span)
-			return []*catalog.Batch{b}, err
+			return []*mutation.Batch{b}, err
 		})
 	}
 	err = p.eachInLog(ctx, part, span.End().Offset, end, func(c *row.Change) (err error) {

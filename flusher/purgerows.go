@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -69,11 +70,11 @@ func (p *purge) deleteRows(ctx context.Context, t *catalog.Table) error {
 type purgeWriter struct {
 	*purge
 	locks        *lock.Retries
-	pending      []catalog.Mutation
+	pending      []mutation.Mutation
 	bytes, total int
 }
 
-func (w *purgeWriter) add(ctx context.Context, m catalog.Mutation, size int) error {
+func (w *purgeWriter) add(ctx context.Context, m mutation.Mutation, size int) error {
 	const maxRows, maxBytes = 1000, 1 << 20
 	w.pending, w.bytes, w.total = append(w.pending, m), w.bytes+size, w.total+1
 	if len(w.pending) < maxRows && w.bytes < maxBytes {
@@ -83,14 +84,14 @@ func (w *purgeWriter) add(ctx context.Context, m catalog.Mutation, size int) err
 }
 
 func (w *purgeWriter) send(ctx context.Context) error {
-	b := &catalog.Batch{Caller: identity.Root.Name, Mutations: w.pending}
+	b := &mutation.Batch{Caller: identity.Root.Name, Mutations: w.pending}
 	if w.pending, w.bytes = nil, 0; len(b.Mutations) == 0 {
 		return nil
 	}
 	receipt, err := w.options.Writer.Write(ctx, b)
 	var changed []lock.Claim
 	for i, m := range b.Mutations {
-		if err == nil && m.Op == catalog.Remove && !receipt.Applied[i].Done {
+		if err == nil && m.Op == mutation.Remove && !receipt.Applied[i].Done {
 			changed = append(changed, lock.Claim{Address: m.Address(), Mode: lock.Update})
 		}
 	}
@@ -115,9 +116,9 @@ func (w *purgeWriter) deleteCurrent(ctx context.Context, v *materializer.View, s
 	}
 	for r, err := range v.Scan(t, p, storage.Range{}) {
 		if err == nil && selected.Contains(uint64(r.Version)) {
-			m := catalog.Mutation{
-				Op: catalog.Remove, Partition: log.Partition{Table: t.ID, ID: p}, Schema: t.Schema().Version,
-				Key: bytes.Clone(r.Key), Version: int64(r.Version), Miss: catalog.Skip,
+			m := mutation.Mutation{
+				Op: mutation.Remove, Partition: log.Partition{Table: t.ID, ID: p}, Schema: t.Schema().Version,
+				Key: bytes.Clone(r.Key), Version: int64(r.Version), Miss: mutation.Skip,
 			}
 			err = w.add(ctx, m, len(r.Raw))
 		}
@@ -177,20 +178,20 @@ func (p *purge) removeOffsets(ctx context.Context, t *catalog.Table, offsets man
 	}
 	return p.locks.with(ctx, t.ID, func() error {
 		// No change supersedes the rows of a stream. Remove gives the manifest its new number.
-		err := p.writePlanned(ctx, t.ID, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
+		err := p.writePlanned(ctx, t.ID, func(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
 			return (&manifest.Commit{Table: t, Superseded: offsets}).Batches(v, manifest.DefaultBatchBytes)
 		})
 		if err != nil {
 			return err
 		}
-		return p.writePlanned(ctx, t.ID, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
+		return p.writePlanned(ctx, t.ID, func(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
 			return manifest.Remove(v, t, offsets, manifest.DefaultBatchBytes)
 		})
 	})
 }
 
 // writePlanned writes the batches that plan builds from a new view. It skips empty ones.
-func (p *purge) writePlanned(ctx context.Context, id log.TableID, plan func(*materializer.View, *catalog.Table) ([]*catalog.Batch, error)) error {
+func (p *purge) writePlanned(ctx context.Context, id log.TableID, plan func(*materializer.View, *catalog.Table) ([]*mutation.Batch, error)) error {
 	batches, err := viewTable(p.Flusher, id, plan)
 	for _, b := range batches {
 		if err == nil && b != nil && len(b.Mutations) > 0 {
@@ -244,7 +245,7 @@ func (p *purge) cut(ctx context.Context, t *catalog.Table) error {
 			return err
 		}
 	}
-	return p.writePlanned(ctx, t.ID, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
+	return p.writePlanned(ctx, t.ID, func(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
 		logs, err := r.logs(v, t)
 		starts := map[log.PartitionID]log.Start{}
 		for _, l := range logs {
@@ -253,7 +254,7 @@ func (p *purge) cut(ctx context.Context, t *catalog.Table) error {
 			}
 		}
 		b, failed := manifest.MoveStarts(v, t, starts, clock.Micros(p.options.Clock))
-		return []*catalog.Batch{b}, errors.Join(err, failed)
+		return []*mutation.Batch{b}, errors.Join(err, failed)
 	})
 }
 
@@ -297,8 +298,8 @@ func (t *tableFiles) holdErased() bool {
 
 // unpin expires the Iceberg snapshots of a table, which keep its old files and need its history.
 func (p *purge) unpin(ctx context.Context, id log.TableID) error {
-	return p.writePlanned(ctx, catalog.SystemLakeSnapshots, func(v *materializer.View, _ *catalog.Table) ([]*catalog.Batch, error) {
+	return p.writePlanned(ctx, catalog.SystemLakeSnapshots, func(v *materializer.View, _ *catalog.Table) ([]*mutation.Batch, error) {
 		b, err := manifest.Unpin(v, id)
-		return []*catalog.Batch{b}, err
+		return []*mutation.Batch{b}, err
 	})
 }

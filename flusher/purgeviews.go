@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -146,7 +147,7 @@ func (p *purge) settle(ctx context.Context, d, t *catalog.Table) error {
 	if err := p.awaitDerived(ctx, d); err != nil {
 		return err
 	}
-	rebuild, err := viewTable(p.Flusher, d.ID, func(v *materializer.View, _ *catalog.Table) ([]catalog.Mutation, error) {
+	rebuild, err := viewTable(p.Flusher, d.ID, func(v *materializer.View, _ *catalog.Table) ([]mutation.Mutation, error) {
 		g := d.Derived.Active
 		switch err := checkDerived(v, d, t); {
 		case err != nil:
@@ -161,7 +162,7 @@ func (p *purge) settle(ctx context.Context, d, t *catalog.Table) error {
 	if err != nil || len(rebuild) == 0 {
 		return err
 	}
-	if _, err := p.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: rebuild}); err != nil {
+	if _, err := p.options.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: rebuild}); err != nil {
 		return err
 	}
 	return errBuilding(d)
@@ -204,7 +205,7 @@ func (p *purge) removeTraced(ctx context.Context, d *catalog.Table) error {
 	}
 	offsets := manifest.Offsets(trace.Changes)
 	if trace.Shared && offsets.Count() > 0 { // AS OF must fail instead of omitting what other rows contributed
-		err := p.writePlanned(ctx, d.ID, func(v *materializer.View, d *catalog.Table) ([]*catalog.Batch, error) {
+		err := p.writePlanned(ctx, d.ID, func(v *materializer.View, d *catalog.Table) ([]*mutation.Batch, error) {
 			starts, err := manifest.HistoryStarts(v, d.ID)
 			if err != nil {
 				return nil, err
@@ -213,7 +214,7 @@ func (p *purge) removeTraced(ctx context.Context, d *catalog.Table) error {
 				starts[part] = manifest.HistoryStart{Offset: starts[part].Offset, Time: p.options.Log.Time()}
 			}
 			b, err := manifest.MoveHistoryStarts(v, d, starts)
-			return []*catalog.Batch{b}, err
+			return []*mutation.Batch{b}, err
 		})
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -126,7 +127,7 @@ func (f *Flusher) fence(ctx context.Context, id log.TableID) error {
 	return nil
 }
 
-func (f *Flusher) fenceBatch(id log.TableID) (b *catalog.Batch, err error) {
+func (f *Flusher) fenceBatch(id log.TableID) (b *mutation.Batch, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -153,7 +154,7 @@ func (f *Flusher) forgetDropped(ctx context.Context) error {
 	return f.removeFiles(ctx, paths)
 }
 
-func (f *Flusher) dropped() (batches []*catalog.Batch, paths []string, err error) {
+func (f *Flusher) dropped() (batches []*mutation.Batch, paths []string, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, nil, fmt.Errorf("open view: %w", err)

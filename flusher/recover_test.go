@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // fileOfFlush returns the path of a data file.
@@ -81,7 +82,7 @@ type hookedWriter struct {
 	before func()
 }
 
-func (w hookedWriter) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (w hookedWriter) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	w.before()
 	return w.Writer.Write(ctx, b)
 }

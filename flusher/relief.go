@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -30,8 +31,8 @@ type bounds map[log.PartitionID]log.Offset
 
 // relief is the next step that frees space of a table.
 type relief struct {
-	discard *catalog.Batch // removes records of a topic without a flush; nil: none
-	records int64          // that discard removes
+	discard *mutation.Batch // removes records of a topic without a flush; nil: none
+	records int64           // that discard removes
 
 	slice bounds
 	more  bool // retention wants to remove more than slice
@@ -57,7 +58,7 @@ func (r *retention) relieve(ctx context.Context) (more bool, err error) {
 func (r *retention) relieveTable(ctx context.Context, t *catalog.Table) (more bool, err error) {
 	f := r.flusher
 	var step relief
-	err = r.write(ctx, t, func(v *materializer.View, t *catalog.Table) (_ *catalog.Batch, _ func(), err error) {
+	err = r.write(ctx, t, func(v *materializer.View, t *catalog.Table) (_ *mutation.Batch, _ func(), err error) {
 		step, err = r.planRelief(v, t)
 		return step.discard, func() {
 			f.options.Logger.Warn("the disk is full: deleted records of a topic were removed without a flush", "table", t.QualifiedName(), "records", step.records)

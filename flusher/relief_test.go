@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -34,7 +35,7 @@ func (d *fillingDisk) room() error {
 	return problem.New(problem.DiskFull, "full")
 }
 
-func (d *fillingDisk) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (d *fillingDisk) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	if d.exhausted.Load() || d.asked.Load() >= 2 && !b.Propose.FreesSpace {
 		return materializer.WriteReceipt{}, problem.New(problem.DiskFull, "full")
 	}

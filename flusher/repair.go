@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 const kindRepair = "repair"
@@ -152,13 +153,13 @@ func (c *fileRepair) giveUp(ctx context.Context, s *salvage) error {
 		maps.Copy(starts, s.starts)
 		return c.removeHistory(ctx, s.tableFiles, starts, s.loss)
 	}
-	err = c.commitPlanned(ctx, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
+	err = c.commitPlanned(ctx, func(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
 		return (&manifest.Commit{Table: t, Superseded: s.loss}).Batches(v, manifest.DefaultBatchBytes)
 	})
 	if err != nil {
 		return err
 	}
-	return c.commitPlanned(ctx, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
+	return c.commitPlanned(ctx, func(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
 		return manifest.Remove(v, t, s.loss, manifest.DefaultBatchBytes)
 	})
 }
@@ -182,7 +183,7 @@ func (c *fileRepair) rebuild(ctx context.Context, s *salvage, run manifest.Run) 
 	return c.commitPlanned(ctx, expireSnapshots)
 }
 
-func (c *fileRepair) commitPlanned(ctx context.Context, plan func(*materializer.View, *catalog.Table) ([]*catalog.Batch, error)) error {
+func (c *fileRepair) commitPlanned(ctx context.Context, plan func(*materializer.View, *catalog.Table) ([]*mutation.Batch, error)) error {
 	batches, err := viewTable(c.flusher, c.table, plan)
 	if err == nil {
 		_, err = c.writeAll(ctx, batches)
@@ -191,10 +192,10 @@ func (c *fileRepair) commitPlanned(ctx context.Context, plan func(*materializer.
 }
 
 // expireSnapshots removes the Iceberg snapshots of a table, which may list the lost files.
-func expireSnapshots(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
+func expireSnapshots(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
 	b, err := manifest.Unpin(v, t.ID)
 	if b == nil {
 		return nil, err
 	}
-	return []*catalog.Batch{b}, err
+	return []*mutation.Batch{b}, err
 }

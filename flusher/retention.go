@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // retention removes flushed changes from the log when they are too old or take too much space. It
@@ -150,7 +151,7 @@ func (r *retention) table(ctx context.Context, t *catalog.Table) error {
 
 // planner makes a batch, nil if there is nothing to do, and tells what to do once it is applied,
 // nil for nothing.
-type planner func(*materializer.View, *catalog.Table) (b *catalog.Batch, done func(), err error)
+type planner func(*materializer.View, *catalog.Table) (b *mutation.Batch, done func(), err error)
 
 // write applies the batch that plan makes of a fresh view. It is no error if somebody else was
 // faster.
@@ -171,7 +172,7 @@ func (r *retention) write(ctx context.Context, t *catalog.Table, plan planner) e
 	return nil
 }
 
-func (r *retention) plan(t *catalog.Table, plan planner) (b *catalog.Batch, done func(), err error) {
+func (r *retention) plan(t *catalog.Table, plan planner) (b *mutation.Batch, done func(), err error) {
 	v, err := r.flusher.options.State.View()
 	if err != nil {
 		return nil, nil, fmt.Errorf("open view: %w", err)
@@ -184,7 +185,7 @@ func (r *retention) plan(t *catalog.Table, plan planner) (b *catalog.Batch, done
 }
 
 // moveStarts plans where the log of t is to begin.
-func (r *retention) moveStarts(v *materializer.View, t *catalog.Table) (*catalog.Batch, func(), error) {
+func (r *retention) moveStarts(v *materializer.View, t *catalog.Table) (*mutation.Batch, func(), error) {
 	logs, err := r.logs(v, t)
 	if err != nil {
 		return nil, nil, err
@@ -372,13 +373,13 @@ func (r *retention) byBytes(logs []*partitionLog, most int64) error {
 }
 
 // redate plans to correct the times of the data files that were written before a reset of the time.
-func (r *retention) redate(v *materializer.View, t *catalog.Table) (*catalog.Batch, func(), error) {
+func (r *retention) redate(v *materializer.View, t *catalog.Table) (*mutation.Batch, func(), error) {
 	b, err := manifest.Redate(v, t, r.flusher.options.Log.Corrected)
 	return b, nil, err
 }
 
 // expire plans which data files of a stream go.
-func (r *retention) expire(v *materializer.View, t *catalog.Table) (*catalog.Batch, func(), error) {
+func (r *retention) expire(v *materializer.View, t *catalog.Table) (*mutation.Batch, func(), error) {
 	if r.flusher.options.Held(t.Created) {
 		return nil, nil, nil
 	}

@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -234,7 +235,7 @@ func TestStreamsExpire(t *testing.T) {
 	})
 	write := func(n int) {
 		for i := range n {
-			m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.BigInt, int64(i))})
+			m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.BigInt, int64(i))})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -304,7 +305,7 @@ func TestExpiryFencesFlushes(t *testing.T) {
 		Name: "events", Kind: catalog.Stream, Partitions: 1, Options: catalog.TableOptions{TTL: limit.Duration(time.Hour)},
 		Versions: []*row.Schema{{Version: 1, Columns: []row.Column{{Name: "n", Type: expr.Type{Kind: expr.BigInt}}}}},
 	})
-	m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.BigInt, 1)})
+	m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.BigInt, 1)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -154,26 +155,26 @@ func people(partitions int) *catalog.Table {
 	}}}
 }
 
-func person(r *rig, t *catalog.Table, name string, n int64) catalog.Mutation {
+func person(r *rig, t *catalog.Table, name string, n int64) mutation.Mutation {
 	r.t.Helper()
 	values := []expr.Value{expr.TextOf(name), expr.IntOf(expr.BigInt, n), expr.TextOf(fmt.Sprintf("note %d of %s", n, name))}
 	for len(values) < len(t.Schema().Columns) {
 		values = append(values, expr.Value{})
 	}
-	m, err := t.RowMutation(catalog.Upsert, values)
+	m, err := t.RowMutation(mutation.Upsert, values)
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	return m
 }
 
-func removal(r *rig, t *catalog.Table, name string) catalog.Mutation {
+func removal(r *rig, t *catalog.Table, name string) mutation.Mutation {
 	r.t.Helper()
-	m, err := t.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(name)})
+	m, err := t.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(name)})
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	m.Miss = catalog.Skip
+	m.Miss = mutation.Skip
 	return m
 }
 

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // progressInterval is how often a job writes its progress to system.jobs.
@@ -114,8 +115,8 @@ func (r *runner) tell() { r.flusher.actor.mailbox <- jobStatus{job: r.job, statu
 func (f *Flusher) record(ctx context.Context, s *Status) error {
 	m, err := f.statusMutation(s)
 	if err == nil {
-		m.Where, m.Miss = expr.Binary{Op: "OR", L: inState(Created), R: inState(Running)}, catalog.Skip
-		_, err = f.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
+		m.Where, m.Miss = expr.Binary{Op: "OR", L: inState(Created), R: inState(Running)}, mutation.Skip
+		_, err = f.options.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{m}})
 	}
 	return err
 }
@@ -125,7 +126,7 @@ func inState(s JobState) expr.Node {
 }
 
 // statusMutation puts s into system.jobs.
-func (f *Flusher) statusMutation(s *Status) (m catalog.Mutation, err error) {
+func (f *Flusher) statusMutation(s *Status) (m mutation.Mutation, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return m, fmt.Errorf("open view: %w", err)

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -60,7 +61,7 @@ func (s publisherSteps) open(_ context.Context, f manifest.File) (objstore.Reade
 	return s.rig.store().Open(f.Path)
 }
 
-func (s publisherSteps) Write(ctx context.Context, b *catalog.Batch) (receipt materializer.WriteReceipt, err error) {
+func (s publisherSteps) Write(ctx context.Context, b *mutation.Batch) (receipt materializer.WriteReceipt, err error) {
 	if err = s.step(); err == nil {
 		receipt, err = s.rig.writer().Write(ctx, b)
 	}

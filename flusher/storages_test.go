@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
@@ -308,7 +309,7 @@ func TestPinnedFilesAreKept(t *testing.T) {
 
 // testPins keeps a replaced file across a restart. settle completes deletions.
 func testPins(r *rig, table *catalog.Table, settle func()) {
-	write := func(b *catalog.Batch, err error) {
+	write := func(b *mutation.Batch, err error) {
 		if err != nil {
 			r.t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // historyOf returns how long t keeps replaced and deleted rows.
@@ -103,7 +104,7 @@ func (c *fileCompaction) removeHistory(
 		times[p] = manifest.HistoryStart{Offset: files.history[p].Offset, Time: s.Time}
 	}
 	for expected, done := files.history, false; !done; expected = times {
-		batches, err := viewTable(c.flusher, c.table, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
+		batches, err := viewTable(c.flusher, c.table, func(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
 			current, err := manifest.HistoryStarts(v, t.ID)
 			if err != nil || !maps.Equal(current, expected) || historyOf(t) > historyOf(files.table) {
 				return nil, cmp.Or[error](err, problem.New(problem.VersionConflict, "the history of %s was changed meanwhile", t.QualifiedName()))
@@ -114,7 +115,7 @@ func (c *fileCompaction) removeHistory(
 			}
 			if done = len(batches) <= 1 || maps.Equal(current, times); !done {
 				b, err := manifest.MoveHistoryStarts(v, t, times)
-				return []*catalog.Batch{b}, err
+				return []*mutation.Batch{b}, err
 			}
 			b, err := manifest.MoveHistoryStarts(v, t, starts)
 			if n := len(batches) - 1; err == nil && n >= 0 {

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -73,9 +74,9 @@ func (n *node) close() {
 	}
 }
 
-func (n *node) write(ms ...catalog.Mutation) {
+func (n *node) write(ms ...mutation.Mutation) {
 	n.t.Helper()
-	if _, err := n.writer.Write(n.t.Context(), &catalog.Batch{Mutations: ms}); err != nil {
+	if _, err := n.writer.Write(n.t.Context(), &mutation.Batch{Mutations: ms}); err != nil {
 		n.t.Error(err)
 	}
 }
@@ -129,16 +130,16 @@ func TestWholeWay(t *testing.T) {
 // churn writes batches of random changes.
 func (n *node) churn(t *catalog.Table, rng *rand.Rand, batches int) {
 	for range batches {
-		var ms []catalog.Mutation
+		var ms []mutation.Mutation
 		for range 20 {
 			name := fmt.Sprintf("%c%d", rune('a'+rng.IntN(26)), rng.IntN(10))
-			var m catalog.Mutation
+			var m mutation.Mutation
 			var err error
 			if rng.IntN(4) == 0 {
-				m, err = t.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(name)})
-				m.Miss = catalog.Skip
+				m, err = t.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(name)})
+				m.Miss = mutation.Skip
 			} else {
-				m, err = t.RowMutation(catalog.Upsert, []expr.Value{expr.TextOf(name), expr.IntOf(expr.BigInt, rng.Int64()), expr.TextOf("x")})
+				m, err = t.RowMutation(mutation.Upsert, []expr.Value{expr.TextOf(name), expr.IntOf(expr.BigInt, rng.Int64()), expr.TextOf("x")})
 			}
 			if err != nil {
 				n.t.Error(err)

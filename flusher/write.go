@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // attemptTimeout bounds one attempt of write.
@@ -20,7 +20,7 @@ const attempts = 10
 // same key gives the answer of the first time. A job that is killed meanwhile does not stop it, a
 // Close of the Flusher does. sure reports that after an error b is certainly not applied and never
 // will be.
-func (f *Flusher) write(ctx context.Context, b *catalog.Batch) (sure bool, err error) {
+func (f *Flusher) write(ctx context.Context, b *mutation.Batch) (sure bool, err error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(f.life, cancel)()
@@ -39,7 +39,7 @@ func (f *Flusher) write(ctx context.Context, b *catalog.Batch) (sure bool, err e
 	return false, err
 }
 
-func (f *Flusher) attempt(ctx context.Context, b *catalog.Batch) error {
+func (f *Flusher) attempt(ctx context.Context, b *mutation.Batch) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	_, err := f.options.Writer.Write(ctx, b)
@@ -65,7 +65,7 @@ func refused(err error) bool {
 type reserveWriter struct{ Writer }
 
 // Write implements Writer.
-func (w reserveWriter) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (w reserveWriter) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	b.Propose.FreesSpace = true
 	return w.Writer.Write(ctx, b)
 }

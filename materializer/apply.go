@@ -5,6 +5,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -34,7 +35,7 @@ type applier struct {
 
 // apply folds m over the row it addresses. The error reports damage; what the user did wrong is
 // refused in the effect. So is a panic, which would otherwise end every replica at every start.
-func (a *applier) apply(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (e effect, err error) {
+func (a *applier) apply(t *catalog.Table, cur row.Stored, m *mutation.Raw) (e effect, err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			e, err = refuse(expr.Panicked(value))
@@ -52,7 +53,7 @@ func (a *applier) apply(t *catalog.Table, cur row.Stored, m *catalog.RawMutation
 	return e, err
 }
 
-func (a *applier) change(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (effect, error) {
+func (a *applier) change(t *catalog.Table, cur row.Stored, m *mutation.Raw) (effect, error) {
 	if int(m.Partition.ID) >= t.Partitions {
 		return refuse(problem.New(problem.BadRequest, "%s has no partition %d", t.QualifiedName(), m.Partition.ID))
 	}
@@ -61,7 +62,7 @@ func (a *applier) change(t *catalog.Table, cur row.Stored, m *catalog.RawMutatio
 			WithHint("INSERT in SQL appends records too"))
 	}
 	if t.Kind == catalog.Stream {
-		if m.Op != catalog.Insert {
+		if m.Op != mutation.Insert {
 			return refuse(problem.New(problem.Unsupported, "%s is a stream: its rows can only be inserted", t.QualifiedName()))
 		}
 		return a.put(t, row.Inserted, m)
@@ -75,20 +76,20 @@ func (a *applier) change(t *catalog.Table, cur row.Stored, m *catalog.RawMutatio
 		return effect{refused: refused}, err
 	case why == catalog.NoMismatch:
 		return a.matched(t, cur, m)
-	case m.Miss == catalog.Skip:
+	case m.Miss == mutation.Skip:
 		return effect{}, nil
 	}
 	return refuse(catalog.DescribeMismatch(why, t, cur, m))
 }
 
 // matched applies m, whose preconditions hold.
-func (a *applier) matched(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (effect, error) {
+func (a *applier) matched(t *catalog.Table, cur row.Stored, m *mutation.Raw) (effect, error) {
 	switch {
-	case m.Op == catalog.Patch:
+	case m.Op == mutation.Patch:
 		return a.patch(t, cur, m)
-	case m.Op == catalog.Remove:
+	case m.Op == mutation.Remove:
 		return effect{op: row.Deleted}, nil
-	case m.Op == catalog.Check:
+	case m.Op == mutation.Check:
 		return effect{}, nil
 	case cur.Exists:
 		return a.put(t, row.Updated, m)
@@ -99,13 +100,13 @@ func (a *applier) matched(t *catalog.Table, cur row.Stored, m *catalog.RawMutati
 
 // check compares m's preconditions with its row. An upsert of a key that does not exist has none
 // but an expected version.
-func (a *applier) check(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (catalog.Mismatch, *problem.Error, error) {
+func (a *applier) check(t *catalog.Table, cur row.Stored, m *mutation.Raw) (catalog.Mismatch, *problem.Error, error) {
 	switch {
-	case m.Op == catalog.Insert && cur.Exists:
+	case m.Op == mutation.Insert && cur.Exists:
 		return catalog.KeyExists, nil, nil
-	case m.Op == catalog.Insert:
+	case m.Op == mutation.Insert:
 		return catalog.NoMismatch, nil, nil
-	case !cur.Exists && m.Op == catalog.Upsert && m.Version < 0:
+	case !cur.Exists && m.Op == mutation.Upsert && m.Version < 0:
 		return catalog.NoMismatch, nil, nil
 	case !cur.Exists:
 		return catalog.KeyAbsent, nil, nil
@@ -118,7 +119,7 @@ func (a *applier) check(t *catalog.Table, cur row.Stored, m *catalog.RawMutation
 }
 
 // condition evaluates m.where over the current row.
-func (a *applier) condition(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (catalog.Mismatch, *problem.Error, error) {
+func (a *applier) condition(t *catalog.Table, cur row.Stored, m *mutation.Raw) (catalog.Mismatch, *problem.Error, error) {
 	if a.visible != nil {
 		if ok, err := a.visible(cur.Raw); err != nil {
 			p, err := refusalOf(err)
@@ -158,7 +159,7 @@ func refusalOf(err error) (*problem.Error, error) {
 }
 
 // put is the effect of m's complete row, brought up to the newest schema.
-func (a *applier) put(t *catalog.Table, op row.ChangeOp, m *catalog.RawMutation) (effect, error) {
+func (a *applier) put(t *catalog.Table, op row.ChangeOp, m *mutation.Raw) (effect, error) {
 	row, err := t.DecodeRow(m.Row)
 	if err != nil {
 		return refuse(problem.New(problem.BadRequest, "a row that does not decode").Because(err))
@@ -205,7 +206,7 @@ func (a *applier) encode(t *catalog.Table, op row.ChangeOp) (effect, error) {
 }
 
 // patch evaluates every assignment over the row as it was, then sets them all.
-func (a *applier) patch(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (effect, error) {
+func (a *applier) patch(t *catalog.Table, cur row.Stored, m *mutation.Raw) (effect, error) {
 	r, err := t.DecodeRow(cur.Raw)
 	if err != nil {
 		return effect{}, err
@@ -232,7 +233,7 @@ func (a *applier) patch(t *catalog.Table, cur row.Stored, m *catalog.RawMutation
 }
 
 // assignsConstant reports whether m sets a column to a value that does not depend on the row.
-func assignsConstant(t *catalog.Table, m *catalog.RawMutation, column string) bool {
+func assignsConstant(t *catalog.Table, m *mutation.Raw, column string) bool {
 	for _, set := range m.Set {
 		if t.SchemaAt(m.Schema).Columns[set.Column].Name == column {
 			n, err := expr.Decode(set.Expr)

@@ -11,17 +11,18 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 func TestInsertUpdateDelete(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("ann"), big(10)), l.row(users, catalog.Insert, big(2), str("bob"), big(20)))
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(10)), l.row(users, mutation.Insert, big(2), str("bob"), big(20)))
 	l.mustWrite(l.patch(users, 1, "n", op("-", column("n"), lit(big(1)))))
-	l.mustWrite(l.row(users, catalog.Upsert, big(2), expr.Value{}, big(21)))
-	r := l.mustWrite(l.key(users, catalog.Remove, big(1)))
-	if want := (catalog.Applied{Done: true, Partition: log.Partition{Table: users.ID}, Offset: 4}); r.Applied[0] != want {
+	l.mustWrite(l.row(users, mutation.Upsert, big(2), expr.Value{}, big(21)))
+	r := l.mustWrite(l.key(users, mutation.Remove, big(1)))
+	if want := (mutation.Applied{Done: true, Partition: log.Partition{Table: users.ID}, Offset: 4}); r.Applied[0] != want {
 		t.Errorf("applied %v, want %v", r.Applied[0], want)
 	}
 	if r.Index != l.index || r.Position.Part(1).Index != l.index {
@@ -46,79 +47,79 @@ func TestInsertUpdateDelete(t *testing.T) {
 // TestRefusals has a row (1, ann, 10) with version 0 and a batch that begins with a good insert; it
 // must leave no trace.
 func TestRefusals(t *testing.T) {
-	skip := func(m catalog.Mutation) catalog.Mutation { m.Miss = catalog.Skip; return m }
-	at := func(m catalog.Mutation, version int64) catalog.Mutation { m.Version = version; return m }
-	where := func(m catalog.Mutation, n expr.Node) catalog.Mutation { m.Where = n; return m }
+	skip := func(m mutation.Mutation) mutation.Mutation { m.Miss = mutation.Skip; return m }
+	at := func(m mutation.Mutation, version int64) mutation.Mutation { m.Version = version; return m }
+	where := func(m mutation.Mutation, n expr.Node) mutation.Mutation { m.Where = n; return m }
 	for _, tt := range []struct {
 		name    string
-		m       func(l *ledger, users *catalog.Table) catalog.Mutation
+		m       func(l *ledger, users *catalog.Table) mutation.Mutation
 		code    problem.Code
 		message string
 		version int64
 	}{
-		{"insert of a key that exists", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			return l.row(users, catalog.Insert, big(1), str("x"), big(1))
+		{"insert of a key that exists", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			return l.row(users, mutation.Insert, big(1), str("x"), big(1))
 		}, problem.DuplicateKey, "key (1) already exists in app.users", 0},
-		{"insert of a key twice", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			return l.row(users, catalog.Insert, big(100), str("x"), big(1))
+		{"insert of a key twice", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			return l.row(users, mutation.Insert, big(100), str("x"), big(1))
 		}, problem.DuplicateKey, "key (100) already exists in app.users", problem.NoVersion},
-		{"patch of no row", func(l *ledger, users *catalog.Table) catalog.Mutation {
+		{"patch of no row", func(l *ledger, users *catalog.Table) mutation.Mutation {
 			return l.patch(users, 5, "n", lit(big(1)))
-		}, problem.KeyNotFound, "key (5) does not exist in app.users", catalog.AnyVersion},
-		{"remove of no row", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			return l.key(users, catalog.Remove, big(5))
-		}, problem.KeyNotFound, "key (5) does not exist in app.users", catalog.AnyVersion},
-		{"upsert with another version", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			return at(l.row(users, catalog.Upsert, big(1), str("x"), big(1)), 7)
+		}, problem.KeyNotFound, "key (5) does not exist in app.users", mutation.AnyVersion},
+		{"remove of no row", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			return l.key(users, mutation.Remove, big(5))
+		}, problem.KeyNotFound, "key (5) does not exist in app.users", mutation.AnyVersion},
+		{"upsert with another version", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			return at(l.row(users, mutation.Upsert, big(1), str("x"), big(1)), 7)
 		}, problem.VersionConflict, "key (1) of app.users has version 0, not 7", 0},
-		{"upsert of no row with a version", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			return at(l.row(users, catalog.Upsert, big(5), str("x"), big(1)), 7)
-		}, problem.VersionConflict, "key (5) does not exist in app.users, version 7 was expected", catalog.AnyVersion},
-		{"remove with another version", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			return at(l.key(users, catalog.Remove, big(1)), 1)
+		{"upsert of no row with a version", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			return at(l.row(users, mutation.Upsert, big(5), str("x"), big(1)), 7)
+		}, problem.VersionConflict, "key (5) does not exist in app.users, version 7 was expected", mutation.AnyVersion},
+		{"remove with another version", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			return at(l.key(users, mutation.Remove, big(1)), 1)
 		}, problem.VersionConflict, "key (1) of app.users has version 0, not 1", 0},
-		{"condition that is false", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			return where(l.key(users, catalog.Remove, big(1)), op(">", column("n"), lit(big(10))))
+		{"condition that is false", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			return where(l.key(users, mutation.Remove, big(1)), op(">", column("n"), lit(big(10))))
 		}, problem.VersionConflict, "the condition does not hold for key (1) of app.users", 0},
-		{"condition that is NULL", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			return where(l.key(users, catalog.Remove, big(1)), op(">", column("n"), lit(expr.Value{})))
+		{"condition that is NULL", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			return where(l.key(users, mutation.Remove, big(1)), op(">", column("n"), lit(expr.Value{})))
 		}, problem.VersionConflict, "the condition does not hold for key (1) of app.users", 0},
-		{"condition on an unknown column, skipping", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			return skip(where(l.key(users, catalog.Remove, big(1)), op(">", column("m"), lit(big(10)))))
+		{"condition on an unknown column, skipping", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			return skip(where(l.key(users, mutation.Remove, big(1)), op(">", column("m"), lit(big(10)))))
 		}, problem.UnknownColumn, "", 0},
-		{"NULL where it must not be", func(l *ledger, users *catalog.Table) catalog.Mutation {
+		{"NULL where it must not be", func(l *ledger, users *catalog.Table) mutation.Mutation {
 			return l.patch(users, 1, "n", lit(expr.Value{}))
 		}, problem.NotNull, `column "n" of app.users must not be NULL`, 0},
-		{"overflow", func(l *ledger, users *catalog.Table) catalog.Mutation {
+		{"overflow", func(l *ledger, users *catalog.Table) mutation.Mutation {
 			return l.patch(users, 1, "n", op("*", column("n"), lit(big(1<<62))))
 		}, problem.OutOfRange, "", 0},
-		{"value that does not cast", func(l *ledger, users *catalog.Table) catalog.Mutation {
+		{"value that does not cast", func(l *ledger, users *catalog.Table) mutation.Mutation {
 			return l.patch(users, 1, "n", column("name"))
 		}, problem.InvalidValue, "", 0},
-		{"patch of the key", func(l *ledger, users *catalog.Table) catalog.Mutation {
+		{"patch of the key", func(l *ledger, users *catalog.Table) mutation.Mutation {
 			return l.patch(users, 1, "id", lit(big(2)))
 		}, problem.Unsupported, `column "id" is part of the key of app.users and cannot be set`, 0},
-		{"unknown table", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			m := l.row(users, catalog.Insert, big(9), str("x"), big(1))
+		{"unknown table", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			m := l.row(users, mutation.Insert, big(9), str("x"), big(1))
 			m.Partition.Table = 4711
 			return m
-		}, problem.UnknownTable, "the table with id 4711 does not exist any more", catalog.AnyVersion},
-		{"unknown partition", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			m := l.row(users, catalog.Insert, big(9), str("x"), big(1))
+		}, problem.UnknownTable, "the table with id 4711 does not exist any more", mutation.AnyVersion},
+		{"unknown partition", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			m := l.row(users, mutation.Insert, big(9), str("x"), big(1))
 			m.Partition.ID = 1
 			return m
-		}, problem.BadRequest, "app.users has no partition 1", catalog.AnyVersion},
-		{"no key", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			m := l.row(users, catalog.Insert, big(9), str("x"), big(1))
+		}, problem.BadRequest, "app.users has no partition 1", mutation.AnyVersion},
+		{"no key", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			m := l.row(users, mutation.Insert, big(9), str("x"), big(1))
 			m.Key = nil
 			return m
-		}, problem.BadRequest, "a row of app.users without a key", catalog.AnyVersion},
-		{"damaged row", func(l *ledger, users *catalog.Table) catalog.Mutation {
-			m := l.row(users, catalog.Insert, big(9), str("x"), big(1))
+		}, problem.BadRequest, "a row of app.users without a key", mutation.AnyVersion},
+		{"damaged row", func(l *ledger, users *catalog.Table) mutation.Mutation {
+			m := l.row(users, mutation.Insert, big(9), str("x"), big(1))
 			m.Row = m.Row[:5]
 			return m
-		}, problem.BadRequest, "a row that does not decode", catalog.AnyVersion},
-		{"row of an unknown schema version", func(l *ledger, users *catalog.Table) catalog.Mutation {
+		}, problem.BadRequest, "a row that does not decode", mutation.AnyVersion},
+		{"row of an unknown schema version", func(l *ledger, users *catalog.Table) mutation.Mutation {
 			m := l.patch(users, 1, "n", lit(big(1)))
 			m.Schema = 9
 			return m
@@ -127,8 +128,8 @@ func TestRefusals(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			l := newLedger(t)
 			users := l.createTable(usersTable(1))
-			l.mustWrite(l.row(users, catalog.Insert, big(1), str("ann"), big(10)))
-			p := l.refused(tt.code, l.row(users, catalog.Insert, big(100), str("first"), big(0)), tt.m(l, users))
+			l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(10)))
+			p := l.refused(tt.code, l.row(users, mutation.Insert, big(100), str("first"), big(0)), tt.m(l, users))
 			if tt.message != "" && p.Message != tt.message {
 				t.Errorf("message %q, want %q", p.Message, tt.message)
 			}
@@ -142,7 +143,7 @@ func TestRefusals(t *testing.T) {
 			if n := len(l.changes(log.Partition{Table: users.ID})); n != 1 {
 				t.Errorf("%d changes after a refusal", n)
 			}
-			l.mustWrite(l.row(users, catalog.Insert, big(100), str("again"), big(0)))
+			l.mustWrite(l.row(users, mutation.Insert, big(100), str("again"), big(0)))
 			l.verify()
 		})
 	}
@@ -151,18 +152,18 @@ func TestRefusals(t *testing.T) {
 func TestSkips(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("ann"), big(10)))
-	duplicate := l.row(users, catalog.Insert, big(1), str("x"), big(1))
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(10)))
+	duplicate := l.row(users, mutation.Insert, big(1), str("x"), big(1))
 	missing := l.patch(users, 5, "n", lit(big(1)))
-	conditional := l.key(users, catalog.Remove, big(1))
+	conditional := l.key(users, mutation.Remove, big(1))
 	conditional.Where = op("<", column("n"), lit(big(0)))
-	versioned := l.key(users, catalog.Remove, big(1))
+	versioned := l.key(users, mutation.Remove, big(1))
 	versioned.Version = 3
-	ms := []catalog.Mutation{duplicate, missing, conditional, versioned}
+	ms := []mutation.Mutation{duplicate, missing, conditional, versioned}
 	for i := range ms {
-		ms[i].Miss = catalog.Skip
+		ms[i].Miss = mutation.Skip
 	}
-	r := l.mustWrite(append(ms, l.row(users, catalog.Insert, big(2), str("bob"), big(20)))...)
+	r := l.mustWrite(append(ms, l.row(users, mutation.Insert, big(2), str("bob"), big(20)))...)
 	for i, a := range r.Applied {
 		if a.Done != (i == 4) {
 			t.Errorf("mutation %d: done is %v", i, a.Done)
@@ -179,14 +180,14 @@ func TestSeesOwnWrites(t *testing.T) {
 	users := l.createTable(usersTable(1))
 	inc := op("+", column("n"), lit(big(1)))
 	s := l.begin()
-	first := catalog.EncodeBatch(&catalog.Batch{Mutations: []catalog.Mutation{
-		l.row(users, catalog.Insert, big(1), str("ann"), big(0)), l.patch(users, 1, "n", inc), l.patch(users, 1, "n", inc),
-		l.row(users, catalog.Insert, big(2), str("bob"), big(0)), l.key(users, catalog.Remove, big(2)), l.row(users, catalog.Insert, big(2), str("bea"), big(5)),
+	first := mutation.EncodeBatch(&mutation.Batch{Mutations: []mutation.Mutation{
+		l.row(users, mutation.Insert, big(1), str("ann"), big(0)), l.patch(users, 1, "n", inc), l.patch(users, 1, "n", inc),
+		l.row(users, mutation.Insert, big(2), str("bob"), big(0)), l.key(users, mutation.Remove, big(2)), l.row(users, mutation.Insert, big(2), str("bea"), big(5)),
 	}})
-	refused := catalog.EncodeBatch(&catalog.Batch{Mutations: []catalog.Mutation{
-		l.patch(users, 1, "n", inc), l.key(users, catalog.Remove, big(2)), l.row(users, catalog.Insert, big(1), str("ann"), big(0)),
+	refused := mutation.EncodeBatch(&mutation.Batch{Mutations: []mutation.Mutation{
+		l.patch(users, 1, "n", inc), l.key(users, mutation.Remove, big(2)), l.row(users, mutation.Insert, big(1), str("ann"), big(0)),
 	}})
-	second := catalog.EncodeBatch(&catalog.Batch{Mutations: []catalog.Mutation{l.patch(users, 1, "n", inc)}})
+	second := mutation.EncodeBatch(&mutation.Batch{Mutations: []mutation.Mutation{l.patch(users, 1, "n", inc)}})
 	results := s.entry(first, refused, second)
 	s.entry(second)
 	s.commit()
@@ -214,9 +215,9 @@ func TestPatchIsSimultaneous(t *testing.T) {
 	def := usersTable(1)
 	def.Versions[0].Columns = append(def.Versions[0].Columns, row.Column{Name: "m", Type: expr.Type{Kind: expr.SmallInt}})
 	users := l.createTable(def)
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("ann"), big(1), expr.IntOf(expr.SmallInt, 2)))
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(1), expr.IntOf(expr.SmallInt, 2)))
 	swap := l.patch(users, 1, "n", column("m"))
-	swap.Set = append(swap.Set, catalog.Assignment{Column: 3, Expr: column("n")})
+	swap.Set = append(swap.Set, mutation.Assignment{Column: 3, Expr: column("n")})
 	l.mustWrite(swap)
 	if got, want := l.rows(users), []string{"[1 ann 2 1]@1"}; !slices.Equal(got, want) {
 		t.Errorf("rows %v, want %v", got, want)
@@ -229,12 +230,12 @@ func TestStream(t *testing.T) {
 	events := l.createTable(&catalog.Table{Namespace: "app", Name: "events", Kind: catalog.Stream, Partitions: 2, Versions: []*row.Schema{{
 		Version: 1, Columns: []row.Column{{Name: "key", Type: text}, {Name: "value", Type: bigint}},
 	}}})
-	m := l.row(events, catalog.Insert, str("k"), big(1))
+	m := l.row(events, mutation.Insert, str("k"), big(1))
 	m.Key = []byte("kafka key")
-	other := l.row(events, catalog.Insert, str("k"), big(1))
+	other := l.row(events, mutation.Insert, str("k"), big(1))
 	other.Partition.ID = 1
 	r := l.mustWrite(m, m, other, m)
-	want := []catalog.Applied{
+	want := []mutation.Applied{
 		{Done: true, Partition: log.Partition{Table: events.ID}, Offset: 0},
 		{Done: true, Partition: log.Partition{Table: events.ID}, Offset: 1},
 		{Done: true, Partition: log.Partition{Table: events.ID, ID: 1}, Offset: 0},
@@ -249,7 +250,7 @@ func TestStream(t *testing.T) {
 		}
 	}
 	upsert := m
-	upsert.Op = catalog.Upsert
+	upsert.Op = mutation.Upsert
 	l.refused(problem.Unsupported, upsert)
 	if _, err := events.PartitionOf(nil); !problem.Is(err, problem.Unsupported) {
 		t.Errorf("partition of nothing: %v", err)
@@ -267,7 +268,7 @@ func TestUserTable(t *testing.T) {
 		Version: 1, Key: []int{0}, Columns: []row.Column{{Name: "id", Type: bigint}, {Name: "text", Type: text}},
 	})}})
 	for i := range int64(20) {
-		l.mustWrite(l.row(notes, catalog.Insert, str("ann"), big(i), str("a")), l.row(notes, catalog.Insert, str("bob"), big(i), str("b")))
+		l.mustWrite(l.row(notes, mutation.Insert, str("ann"), big(i), str("a")), l.row(notes, mutation.Insert, str("bob"), big(i), str("b")))
 	}
 	full := 0
 	for p := range notes.Partitions {
@@ -278,7 +279,7 @@ func TestUserTable(t *testing.T) {
 	if full > 2 {
 		t.Errorf("two users lie in %d partitions", full)
 	}
-	p := l.refused(problem.DuplicateKey, l.row(notes, catalog.Insert, str("ann"), big(1), str("a")))
+	p := l.refused(problem.DuplicateKey, l.row(notes, mutation.Insert, str("ann"), big(1), str("a")))
 	if !strings.Contains(p.Message, "(ann, 1)") {
 		t.Errorf("message %q", p.Message)
 	}
@@ -288,10 +289,10 @@ func TestUserTable(t *testing.T) {
 func TestOlderSchema(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	insert := l.row(users, catalog.Insert, big(2), str("bob"), big(2))
+	insert := l.row(users, mutation.Insert, big(2), str("bob"), big(2))
 	patch := l.patch(users, 1, "n", lit(big(5)))
 	dropped := l.patch(users, 1, "name", lit(str("x")))
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("ann"), big(1)))
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(1)))
 	altered := *users
 	altered.Versions = append(slices.Clone(users.Versions), &row.Schema{Version: 2, Key: []int{1}, Columns: []row.Column{
 		{ID: 3, Name: "amount", Type: expr.Type{Kind: expr.Decimal, Precision: 25, Scale: 2}, NotNull: true},
@@ -324,9 +325,9 @@ func TestOlderSchema(t *testing.T) {
 func TestLargeBatch(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(4))
-	var ms []catalog.Mutation
+	var ms []mutation.Mutation
 	for i := range int64(20_000) {
-		ms = append(ms, l.row(users, catalog.Insert, big(i), str(fmt.Sprint("name ", i)), big(i)))
+		ms = append(ms, l.row(users, mutation.Insert, big(i), str(fmt.Sprint("name ", i)), big(i)))
 	}
 	r := l.mustWrite(ms...)
 	next := map[log.Partition]log.Offset{}
@@ -360,7 +361,7 @@ func TestLargeBatch(t *testing.T) {
 func TestDamage(t *testing.T) {
 	l := newLedger(t)
 	s := l.begin()
-	for _, raw := range [][]byte{nil, {0}, {catalog.BatchFormat, 0xff}, append(catalog.EncodeBatch(&catalog.Batch{}), 0)} {
+	for _, raw := range [][]byte{nil, {0}, {mutation.BatchFormat, 0xff}, append(mutation.EncodeBatch(&mutation.Batch{}), 0)} {
 		if _, err := s.step.Apply(log.EntryMeta{Group: 1, Index: 1}, raw, s); !errors.Is(err, row.ErrDamaged) {
 			t.Errorf("%x: %v", raw, err)
 		}
@@ -371,18 +372,18 @@ func TestDamage(t *testing.T) {
 func TestCheck(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("ann"), big(5)))
-	check := func(least int64) catalog.Mutation {
-		m := l.key(users, catalog.Check, big(1))
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(5)))
+	check := func(least int64) mutation.Mutation {
+		m := l.key(users, mutation.Check, big(1))
 		m.Where = op(">=", column("n"), lit(big(least)))
 		return m
 	}
-	l.refused(problem.VersionConflict, check(6), l.row(users, catalog.Insert, big(2), str("bob"), big(1)))
-	r := l.mustWrite(check(5), l.row(users, catalog.Insert, big(2), str("bob"), big(1)))
+	l.refused(problem.VersionConflict, check(6), l.row(users, mutation.Insert, big(2), str("bob"), big(1)))
+	r := l.mustWrite(check(5), l.row(users, mutation.Insert, big(2), str("bob"), big(1)))
 	if r.Applied[0].Done || !r.Applied[1].Done || r.Applied[1].Offset != 1 {
 		t.Errorf("applied %+v", r.Applied)
 	}
-	missing := l.key(users, catalog.Check, big(9))
+	missing := l.key(users, mutation.Check, big(9))
 	l.refused(problem.KeyNotFound, missing)
 	if n := len(l.changes(log.Partition{Table: users.ID})); n != 2 {
 		t.Errorf("%d changes", n)
@@ -392,7 +393,7 @@ func TestCheck(t *testing.T) {
 func TestAPanicRefusesItsWrite(t *testing.T) {
 	var a applier
 	withoutSchema := &catalog.Table{Partitions: 1}
-	e, err := a.apply(withoutSchema, row.Stored{}, &catalog.RawMutation{Op: catalog.Patch, Key: []byte{1}})
+	e, err := a.apply(withoutSchema, row.Stored{}, &mutation.Raw{Op: mutation.Patch, Key: []byte{1}})
 	if err != nil || e.refused == nil || e.refused.Code != problem.Internal {
 		t.Errorf("got %+v, %v", e, err)
 	}

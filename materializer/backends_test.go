@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/bbolt"
 	"kalamlog.dev/kalam/materializer/storage/redis"
@@ -158,7 +158,7 @@ func TestSnapshotOverrun(t *testing.T) {
 	users := l.createTable(usersTable(1))
 	write := func() {
 		for i := range int64(50) {
-			l.mustWrite(l.row(users, catalog.Upsert, big(i), str(strings.Repeat("x", 100)), big(i)))
+			l.mustWrite(l.row(users, mutation.Upsert, big(i), str(strings.Repeat("x", 100)), big(i)))
 		}
 		if err := l.m.Sync(); err != nil {
 			t.Fatal(err)

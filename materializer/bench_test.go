@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -79,12 +80,12 @@ func (r *benchRig) Append(p log.Partition, change []byte) log.Offset {
 	return o
 }
 
-func (r *benchRig) apply(ms []catalog.Mutation, err error) {
+func (r *benchRig) apply(ms []mutation.Mutation, err error) {
 	r.b.Helper()
 	if err != nil {
 		r.b.Fatal(err)
 	}
-	r.applyRaw(catalog.EncodeBatch(&catalog.Batch{Mutations: ms}))
+	r.applyRaw(mutation.EncodeBatch(&mutation.Batch{Mutations: ms}))
 }
 
 // applyRaw applies a batch as one step.
@@ -111,15 +112,15 @@ func (r *benchRig) values(id int64) []expr.Value {
 }
 
 // batchOf encodes mutations of rows ids(0) to ids(n-1).
-func (r *benchRig) batchOf(n int, mutation func(i int) catalog.Mutation) []byte {
-	ms := make([]catalog.Mutation, n)
+func (r *benchRig) batchOf(n int, next func(i int) mutation.Mutation) []byte {
+	ms := make([]mutation.Mutation, n)
 	for i := range ms {
-		ms[i] = mutation(i)
+		ms[i] = next(i)
 	}
-	return catalog.EncodeBatch(&catalog.Batch{Mutations: ms})
+	return mutation.EncodeBatch(&mutation.Batch{Mutations: ms})
 }
 
-func (r *benchRig) rowOf(o catalog.MutationOp, id int64) catalog.Mutation {
+func (r *benchRig) rowOf(o mutation.Op, id int64) mutation.Mutation {
 	m, err := r.users.RowMutation(o, r.values(id))
 	if err != nil {
 		r.b.Fatal(err)
@@ -160,7 +161,7 @@ func BenchmarkApplyInsertInOrder(b *testing.B) {
 	r := newBenchRig(b)
 	id := int64(0)
 	r.run(func() []byte {
-		return r.batchOf(benchBatch, func(int) catalog.Mutation { id++; return r.rowOf(catalog.Insert, id) })
+		return r.batchOf(benchBatch, func(int) mutation.Mutation { id++; return r.rowOf(mutation.Insert, id) })
 	})
 }
 
@@ -168,14 +169,14 @@ func BenchmarkApplyInsertRandom(b *testing.B) {
 	r := newBenchRig(b)
 	rng := rand.New(rand.NewPCG(1, 1))
 	r.run(func() []byte {
-		return r.batchOf(benchBatch, func(int) catalog.Mutation { return r.rowOf(catalog.Insert, rng.Int64()) })
+		return r.batchOf(benchBatch, func(int) mutation.Mutation { return r.rowOf(mutation.Insert, rng.Int64()) })
 	})
 }
 
 // load puts rows 0 to n-1.
 func (r *benchRig) load(n int64) {
 	for at := int64(0); at < n; at += benchBatch {
-		r.applyRaw(r.batchOf(benchBatch, func(i int) catalog.Mutation { return r.rowOf(catalog.Insert, at+int64(i)) }))
+		r.applyRaw(r.batchOf(benchBatch, func(i int) mutation.Mutation { return r.rowOf(mutation.Insert, at+int64(i)) }))
 	}
 	if err := r.m.Sync(); err != nil {
 		r.b.Fatal(err)
@@ -188,7 +189,7 @@ func BenchmarkApplyUpsertRandom(b *testing.B) {
 	r.load(rows)
 	rng := rand.New(rand.NewPCG(1, 1))
 	r.run(func() []byte {
-		return r.batchOf(benchBatch, func(int) catalog.Mutation { return r.rowOf(catalog.Upsert, rng.Int64N(rows)) })
+		return r.batchOf(benchBatch, func(int) mutation.Mutation { return r.rowOf(mutation.Upsert, rng.Int64N(rows)) })
 	})
 }
 
@@ -197,10 +198,10 @@ func BenchmarkApplyPatch(b *testing.B) {
 	const rows = 100_000
 	r.load(rows)
 	rng := rand.New(rand.NewPCG(1, 1))
-	set := []catalog.Assignment{{Column: 2, Expr: op("-", column("n"), lit(big(1)))}}
+	set := []mutation.Assignment{{Column: 2, Expr: op("-", column("n"), lit(big(1)))}}
 	r.run(func() []byte {
-		return r.batchOf(benchBatch, func(int) catalog.Mutation {
-			m, err := r.users.KeyMutation(catalog.Patch, []expr.Value{big(rng.Int64N(rows))})
+		return r.batchOf(benchBatch, func(int) mutation.Mutation {
+			m, err := r.users.KeyMutation(mutation.Patch, []expr.Value{big(rng.Int64N(rows))})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -218,7 +219,7 @@ func BenchmarkApplyOne(b *testing.B) {
 	for b.Loop() {
 		b.StopTimer()
 		id++
-		raw := r.batchOf(1, func(int) catalog.Mutation { return r.rowOf(catalog.Insert, id) })
+		raw := r.batchOf(1, func(int) mutation.Mutation { return r.rowOf(mutation.Insert, id) })
 		b.StartTimer()
 		r.applyRaw(raw)
 	}

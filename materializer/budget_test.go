@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // lengthOfRepeated costs about 5n steps and 2n bytes for a text of one byte.
@@ -19,9 +20,9 @@ func lengthOfRepeated(text expr.Node, n int64) expr.Node {
 }
 
 // propose applies a batch as it is, without the budget of a Writer.
-func (l *ledger) propose(b *catalog.Batch) error {
+func (l *ledger) propose(b *mutation.Batch) error {
 	l.t.Helper()
-	receipt, _ := l.Propose(context.Background(), catalog.EncodeBatch(b))
+	receipt, _ := l.Propose(context.Background(), mutation.EncodeBatch(b))
 	_, err := decodeReceipt(receipt)
 	return err
 }
@@ -33,18 +34,18 @@ func TestBudgetBoundsConditionsAssignmentsAndChecks(t *testing.T) {
 		expr.Call{Name: "repeat", Args: []expr.Node{column("name"), column("n")}},
 	}}, lit(big(0))))}}
 	users := l.createTable(def)
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("a"), big(5)))
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("a"), big(5)))
 	costly := lengthOfRepeated(column("name"), 60_000_000)
-	removal := l.key(users, catalog.Remove, big(1))
+	removal := l.key(users, mutation.Remove, big(1))
 	removal.Where = op("=", costly, lit(big(1)))
 
 	l.refused(problem.TooExpensive, removal)
 	l.refused(problem.TooExpensive, l.patch(users, 1, "n", costly))
 	l.refused(problem.TooExpensive, l.patch(users, 1, "n", lengthOfRepeated(lit(str("a")), 60_000_000)))
-	l.refused(problem.TooExpensive, l.row(users, catalog.Insert, big(2), str("a"), big(60_000_000)))
+	l.refused(problem.TooExpensive, l.row(users, mutation.Insert, big(2), str("a"), big(60_000_000)))
 
 	// Each of these mutations fits, but not all of them.
-	var many []catalog.Mutation
+	var many []mutation.Mutation
 	for range 2000 {
 		many = append(many, l.patch(users, 1, "n", lengthOfRepeated(column("name"), 20_000)))
 	}
@@ -61,22 +62,22 @@ func TestBudgetDoesNotDependOnTheCache(t *testing.T) {
 	for _, warm := range []bool{false, true} {
 		l := newLedger(t)
 		users := l.createTable(usersTable(1))
-		l.mustWrite(l.row(users, catalog.Insert, big(1), str("a"), big(5)))
+		l.mustWrite(l.row(users, mutation.Insert, big(1), str("a"), big(5)))
 		a := l.patch(users, 1, "n", lengthOfRepeated(lit(str("a")), 120_000))
 		b := l.patch(users, 1, "n", lengthOfRepeated(lit(str("b")), 120_000))
 		small := expr.AllowanceOf(1_000_000)
 		if warm {
 			l.mustWrite(a, b)
-			for _, m := range []catalog.Mutation{a, b} {
-				if err := l.propose(&catalog.Batch{Budget: small, Mutations: []catalog.Mutation{m}}); err != nil {
+			for _, m := range []mutation.Mutation{a, b} {
+				if err := l.propose(&mutation.Batch{Budget: small, Mutations: []mutation.Mutation{m}}); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		if err := l.propose(&catalog.Batch{Budget: small, Mutations: []catalog.Mutation{a, b}}); !problem.Is(err, problem.TooExpensive) {
+		if err := l.propose(&mutation.Batch{Budget: small, Mutations: []mutation.Mutation{a, b}}); !problem.Is(err, problem.TooExpensive) {
 			t.Errorf("warm %t, two expressions: %v", warm, err)
 		}
-		if err := l.propose(&catalog.Batch{Budget: small, Mutations: []catalog.Mutation{a, a, a}}); err != nil {
+		if err := l.propose(&mutation.Batch{Budget: small, Mutations: []mutation.Mutation{a, a, a}}); err != nil {
 			t.Errorf("warm %t, one expression three times: %v", warm, err)
 		}
 	}
@@ -87,8 +88,8 @@ func TestBatchesWithoutBudgetKeepTheirResult(t *testing.T) {
 	var logged bytes.Buffer
 	l.m.logger = slog.New(slog.NewTextHandler(&logged, nil))
 	users := l.createTable(usersTable(1))
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("a"), big(5)))
-	old := &catalog.Batch{Mutations: []catalog.Mutation{l.patch(users, 1, "n", lengthOfRepeated(column("name"), 20_000_000))}}
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("a"), big(5)))
+	old := &mutation.Batch{Mutations: []mutation.Mutation{l.patch(users, 1, "n", lengthOfRepeated(column("name"), 20_000_000))}}
 
 	l.m.budgetFrom = map[log.GroupID]log.Index{1: l.index + 2}
 	if err := l.propose(old); err != nil || !strings.HasPrefix(l.rows(users)[0], "[1 a 20000000]") {
@@ -105,7 +106,7 @@ func TestBatchesWithoutBudgetKeepTheirResult(t *testing.T) {
 func TestSharedParameterIsNotCopiedWithoutBound(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	many := make([]catalog.Mutation, 100_000)
+	many := make([]mutation.Mutation, 100_000)
 	m := l.patch(users, 1, "name", lit(str(strings.Repeat("x", 1<<20))))
 	for i := range many {
 		many[i] = m
@@ -114,12 +115,12 @@ func TestSharedParameterIsNotCopiedWithoutBound(t *testing.T) {
 }
 
 func TestBudgetFormat(t *testing.T) {
-	b := &catalog.Batch{Budget: expr.Allowance{Steps: 1, MaxSteps: 300, Bytes: 2}}
-	raw := catalog.EncodeBatch(b)
-	if want := "\x03\x01\xac\x02\x02" + string(catalog.EncodeBatch(&catalog.Batch{})[1:]); string(raw) != want {
+	b := &mutation.Batch{Budget: expr.Allowance{Steps: 1, MaxSteps: 300, Bytes: 2}}
+	raw := mutation.EncodeBatch(b)
+	if want := "\x03\x01\xac\x02\x02" + string(mutation.EncodeBatch(&mutation.Batch{})[1:]); string(raw) != want {
 		t.Errorf("got %x, want %x", raw, want)
 	}
-	if got, err := catalog.DecodeBatch(raw); err != nil || got.Budget != b.Budget {
+	if got, err := mutation.DecodeBatch(raw); err != nil || got.Budget != b.Budget {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }

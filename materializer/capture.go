@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -61,7 +62,7 @@ type captureFeature struct {
 }
 
 // Plan implements apply.Feature.
-func (f *captureFeature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+func (f *captureFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	if isClusterTable(t) {
 		f.step.noteMarker(m.Key)
 	}

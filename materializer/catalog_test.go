@@ -14,12 +14,13 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // mutations unwraps a pair for a call of write.
-func (l *ledger) mutations(ms []catalog.Mutation, err error) []catalog.Mutation {
+func (l *ledger) mutations(ms []mutation.Mutation, err error) []mutation.Mutation {
 	l.t.Helper()
 	if err != nil {
 		l.t.Fatal(err)
@@ -113,14 +114,14 @@ func TestDropTable(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(2))
 	for i := range int64(10) {
-		l.mustWrite(l.row(users, catalog.Insert, big(i), str("x"), big(i)))
+		l.mustWrite(l.row(users, mutation.Insert, big(i), str("x"), big(i)))
 	}
 	v := l.view()
 	s := l.begin()
-	late := catalog.EncodeBatch(&catalog.Batch{Mutations: []catalog.Mutation{l.row(users, catalog.Upsert, big(1), str("x"), big(1))}})
-	drop := catalog.EncodeBatch(&catalog.Batch{Mutations: l.mutations(l.m.Catalog().DropTable(users))})
+	late := mutation.EncodeBatch(&mutation.Batch{Mutations: []mutation.Mutation{l.row(users, mutation.Upsert, big(1), str("x"), big(1))}})
+	drop := mutation.EncodeBatch(&mutation.Batch{Mutations: l.mutations(l.m.Catalog().DropTable(users))})
 	_, again, err := l.m.Catalog().CreateTable(named("again"), 1)
-	create := catalog.EncodeBatch(&catalog.Batch{Mutations: l.mutations(again, err)})
+	create := mutation.EncodeBatch(&mutation.Batch{Mutations: l.mutations(again, err)})
 	results := append(s.entry(late, drop, late), s.entry(create)...)
 	s.commit()
 	for i, want := range []problem.Code{"", "", problem.UnknownTable, ""} {
@@ -171,13 +172,13 @@ func TestCatalogRefusals(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
 	c := l.m.Catalog()
-	want := func(what string, code problem.Code, _ []catalog.Mutation, err error) {
+	want := func(what string, code problem.Code, _ []mutation.Mutation, err error) {
 		t.Helper()
 		if !problem.Is(err, code) {
 			t.Errorf("%s: %v, want %s", what, err, code)
 		}
 	}
-	create := func(def *catalog.Table) ([]catalog.Mutation, error) {
+	create := func(def *catalog.Table) ([]mutation.Mutation, error) {
 		_, ms, err := c.CreateTable(def, 1)
 		return ms, err
 	}
@@ -222,7 +223,7 @@ func TestCatalogRaces(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
 	old := l.m.Catalog()
-	createOf := func(name string) []catalog.Mutation {
+	createOf := func(name string) []mutation.Mutation {
 		_, ms, err := old.CreateTable(named(name), 1)
 		return l.mutations(ms, err)
 	}
@@ -268,21 +269,21 @@ func TestCatalogGuard(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
 	tables := l.m.Catalog().TableByID(catalog.SystemTables)
-	definition := func(change func(t *catalog.Table)) catalog.Mutation {
+	definition := func(change func(t *catalog.Table)) mutation.Mutation {
 		def := *users
 		change(&def)
 		row, err := catalog.EncodeDefinition(&def)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return l.row(tables, catalog.Upsert, row...)
+		return l.row(tables, mutation.Upsert, row...)
 	}
 	broken, err := catalog.EncodeDefinition(users)
 	if err != nil {
 		t.Fatal(err)
 	}
 	broken[5] = expr.JSONOf(`{"id": "x"}`)
-	l.refused(problem.InvalidDefinition, l.row(tables, catalog.Upsert, broken...))
+	l.refused(problem.InvalidDefinition, l.row(tables, mutation.Upsert, broken...))
 	l.refused(problem.InvalidDefinition, definition(func(d *catalog.Table) { d.ID = 2000 }))
 	// its id is taken
 	l.refused(problem.VersionConflict, definition(func(d *catalog.Table) { d.Name = "other" }))

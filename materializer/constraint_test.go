@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // positive is the constraint n > 0.
@@ -26,10 +27,10 @@ func (l *ledger) breaksNothing() {
 		l.t.Fatal(err)
 	}
 	before := l.rows(t)
-	l.refused(problem.CheckViolation, l.row(t, catalog.Insert, big(2), str("b"), big(0)))
-	l.refused(problem.CheckViolation, l.row(t, catalog.Upsert, big(1), str("b"), big(-1)))
+	l.refused(problem.CheckViolation, l.row(t, mutation.Insert, big(2), str("b"), big(0)))
+	l.refused(problem.CheckViolation, l.row(t, mutation.Upsert, big(1), str("b"), big(-1)))
 	l.refused(problem.CheckViolation, l.patch(t, 1, "n", op("-", column("n"), lit(big(5)))))
-	l.refused(problem.CheckViolation, l.row(t, catalog.Insert, big(3), str("c"), big(1)), l.row(t, catalog.Insert, big(4), str("d"), big(0)))
+	l.refused(problem.CheckViolation, l.row(t, mutation.Insert, big(3), str("c"), big(1)), l.row(t, mutation.Insert, big(4), str("d"), big(0)))
 	if after := l.rows(t); !slices.Equal(before, after) {
 		l.t.Errorf("a refused batch changed %v to %v", before, after)
 	}
@@ -43,7 +44,7 @@ func TestConstraints(t *testing.T) {
 	def := usersTable(2)
 	def.Checks = []catalog.Constraint{positive("positive")}
 	users := l.createTable(def)
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("a"), big(5)))
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("a"), big(5)))
 	l.breaksNothing()
 
 	other := newLedger(t)
@@ -67,7 +68,7 @@ func TestConstraints(t *testing.T) {
 func TestAlterationsDoNotOverwriteEachOther(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	var proposals [][]catalog.Mutation
+	var proposals [][]mutation.Mutation
 	for _, name := range []string{"one", "two"} {
 		a := users.Alter()
 		if err := a.AddCheck(positive(name)); err != nil {
@@ -91,7 +92,7 @@ func TestRenamedTableKeepsItsRows(t *testing.T) {
 	fs := vfs.NewMem()
 	l := openLedger(t, fs)
 	users := l.createTable(usersTable(2))
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("a"), big(5)))
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("a"), big(5)))
 	ms, err := l.m.Catalog().RenameTable(users, "people", l.now)
 	if err != nil {
 		t.Fatal(err)

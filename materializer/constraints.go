@@ -5,6 +5,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -23,7 +24,7 @@ func (s constraintStep) Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (
 	return s.applier.keyPart(t, encoded, r)
 }
 
-func (s constraintStep) Cascade(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+func (s constraintStep) Cascade(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	applied, drafts := len(s.applied), len(s.drafts)
 	refused, err := s.Mutate(t, m)
 	if s.applied = s.applied[:applied]; len(s.drafts) > drafts {
@@ -57,7 +58,7 @@ func (s *step) inStatement() bool {
 	for rest, i := s.reader, s.place+1; s.statementEnd >= 0 && s.statementEnd <= s.place; i++ {
 		if m, err := rest.Next(); m == nil || err != nil { // fold reports the error
 			s.statementEnd = -1
-		} else if m.Op == catalog.EndStatement {
+		} else if m.Op == mutation.EndStatement {
 			s.statementEnd = i
 		}
 	}
@@ -82,7 +83,7 @@ func (p *Preview) Cascades(mutation int) []row.Change { return p.cascades[mutati
 
 // PinOutcome makes an EndStatement or Arbitrate mutation expect what it has found. ms has all
 // mutations of p.
-func (p *Preview) PinOutcome(ms []catalog.Mutation, mutation int) {
+func (p *Preview) PinOutcome(ms []mutation.Mutation, mutation int) {
 	p.outcomes[mutation].Pin(ms[mutation:])
 }
 

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // The catalog lives in the first Raft group. What another group applies must follow from its own
@@ -21,7 +22,7 @@ import (
 
 // missing returns the mutations that bring the copies of a group, as it is known here, up to the
 // catalog of now.
-func (m *Materializer) missing(group log.GroupID) ([]catalog.Mutation, error) {
+func (m *Materializer) missing(group log.GroupID) ([]mutation.Mutation, error) {
 	first := m.groups[0]
 	first.mu.RLock()
 	cat := first.Catalog()
@@ -33,7 +34,7 @@ func (m *Materializer) missing(group log.GroupID) ([]catalog.Mutation, error) {
 	}
 	g := m.groups[group-1]
 	copies := g.Catalog()
-	var all []catalog.Mutation
+	var all []mutation.Mutation
 	for _, id := range m.uncopied(group) {
 		defined, t := end, cat.TableByID(id)
 		switch {
@@ -52,7 +53,7 @@ func (m *Materializer) missing(group log.GroupID) ([]catalog.Mutation, error) {
 }
 
 // groupOfBatch returns the group that all of b belongs to, or refuses b.
-func (m *Materializer) groupOfBatch(b *catalog.Batch) (*groupState, error) {
+func (m *Materializer) groupOfBatch(b *mutation.Batch) (*groupState, error) {
 	if len(m.groups) == 1 {
 		return m.groups[0], nil
 	}
@@ -70,7 +71,7 @@ func (m *Materializer) groupOfBatch(b *catalog.Batch) (*groupState, error) {
 
 // prepare returns the group that b belongs to, after making sure that the group has the definitions
 // of b's tables.
-func (w *Writer) prepare(ctx context.Context, b *catalog.Batch) (log.GroupID, error) {
+func (w *Writer) prepare(ctx context.Context, b *mutation.Batch) (log.GroupID, error) {
 	if w.state == nil {
 		return 1, nil
 	}
@@ -116,8 +117,8 @@ func (m *Materializer) notAtomic(a, b log.TableID) error {
 // copyDefinitions brings the copies up to date after b has changed the catalog, before the client
 // is answered. If that fails the catalog has changed all the same: the first write to the table
 // makes up for it, or the next change of the catalog, or the next start.
-func (w *Writer) copyDefinitions(ctx context.Context, b *catalog.Batch) {
-	if w.state == nil || !slices.ContainsFunc(b.Mutations, func(m catalog.Mutation) bool { return m.Partition.Table == catalog.SystemTables }) {
+func (w *Writer) copyDefinitions(ctx context.Context, b *mutation.Batch) {
+	if w.state == nil || !slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return m.Partition.Table == catalog.SystemTables }) {
 		return
 	}
 	_ = w.copyToAll(ctx, b.Propose.FreesSpace)
@@ -143,7 +144,7 @@ func (w *Writer) copyTo(ctx context.Context, group log.GroupID, freesSpace bool)
 	if err != nil || len(ms) == 0 {
 		return err
 	}
-	batch := catalog.EncodeBatch(&catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
+	batch := mutation.EncodeBatch(&mutation.Batch{Caller: identity.Root.Name, Mutations: ms})
 	receipt, err := w.send(ctx, group, batch, log.ProposeOptions{FreesSpace: freesSpace})
 	if err == nil {
 		_, err = decodeResult(receipt.Result)

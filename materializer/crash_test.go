@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -76,15 +77,15 @@ func (r *crashRig) run(entries [][][]byte, at int, after func(int)) {
 func crashHistory(t *testing.T, rng *rand.Rand) [][][]byte {
 	l := newLedger(t)
 	var entries [][][]byte
-	add := func(key string, ms ...catalog.Mutation) {
-		raw := catalog.EncodeBatch(&catalog.Batch{IdempotencyKey: key, IdempotencyLimits: catalog.IdempotencyLimits{Keys: 5}, Mutations: ms})
+	add := func(key string, ms ...mutation.Mutation) {
+		raw := mutation.EncodeBatch(&mutation.Batch{IdempotencyKey: key, IdempotencyLimits: mutation.IdempotencyLimits{Keys: 5}, Mutations: ms})
 		entries = append(entries, [][]byte{raw})
 		l.begin() // nothing of an earlier step remains
 		if _, err := l.Propose(t.Context(), raw); err != nil {
 			t.Fatal(err)
 		}
 	}
-	ddl := func(ms []catalog.Mutation, err error) {
+	ddl := func(ms []mutation.Mutation, err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,15 +109,15 @@ func crashHistory(t *testing.T, rng *rand.Rand) [][][]byte {
 			table = other
 		}
 		pad := strings.Repeat("x", rng.IntN(2000))
-		ms := []catalog.Mutation{l.row(table, catalog.Upsert, big(rng.Int64N(40)), str(pad), big(int64(i)))}
-		gone := l.key(table, catalog.Remove, big(rng.Int64N(40)))
-		gone.Miss = catalog.Skip
+		ms := []mutation.Mutation{l.row(table, mutation.Upsert, big(rng.Int64N(40)), str(pad), big(int64(i)))}
+		gone := l.key(table, mutation.Remove, big(rng.Int64N(40)))
+		gone.Miss = mutation.Skip
 		add(fmt.Sprint("key ", i%9), append(ms, gone)...)
 		indexes.at(i)
 		if id := rng.Int64N(6); i%12 == 0 {
-			add("", l.key(tree, catalog.Remove, big(id)))
+			add("", l.key(tree, mutation.Remove, big(id)))
 		} else if i%2 == 0 { // some violate a key
-			add("", l.row(tree, catalog.Upsert, big(id), str(strconv.Itoa(rng.IntN(9))), big(id/2)))
+			add("", l.row(tree, mutation.Upsert, big(id), str(strconv.Itoa(rng.IntN(9))), big(id/2)))
 		}
 		if i == 90 {
 			migrationHistory(l, add)

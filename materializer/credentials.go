@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -16,14 +17,14 @@ import (
 func (m *Materializer) Credential(kind credential.Kind, name string) (secret string, version int64, err error) {
 	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(string(kind)), expr.TextOf(name)})
 	if err != nil {
-		return "", catalog.AnyVersion, err
+		return "", mutation.AnyVersion, err
 	}
 	row, _, err := m.Row(m.Catalog().TableByID(catalog.SystemCredentials), 0, key)
 	if problem.Is(err, problem.KeyNotFound) {
-		return "", catalog.AnyVersion, nil
+		return "", mutation.AnyVersion, nil
 	}
 	if err != nil {
-		return "", catalog.AnyVersion, err
+		return "", mutation.AnyVersion, err
 	}
 	return row.Row.Column(2).Str(), int64(row.Version), nil
 }
@@ -31,7 +32,7 @@ func (m *Materializer) Credential(kind credential.Kind, name string) (secret str
 // RotateSigningKey returns the mutations that make a new key for the tokens that the server signs.
 // Those of the keys before stay valid until they expire, unless revoke is set. now is in
 // microseconds.
-func (m *Materializer) RotateSigningKey(now int64, revoke bool) ([]catalog.Mutation, error) {
+func (m *Materializer) RotateSigningKey(now int64, revoke bool) ([]mutation.Mutation, error) {
 	c := m.Catalog()
 	current, version, err := m.Credential(credential.Key, credential.SigningKey)
 	if err != nil {
@@ -52,9 +53,9 @@ func (m *Materializer) RotateSigningKey(now int64, revoke bool) ([]catalog.Mutat
 	}
 	next.Version = version // so that of two rotations at once none loses the other's key
 	before, err := c.PutCredential(credential.Key, credential.OldSigningKeys, old.String())
-	all := []catalog.Mutation{next, before}
+	all := []mutation.Mutation{next, before}
 	if err == nil && revoke {
-		var since catalog.Mutation
+		var since mutation.Mutation
 		at := max(now, c.Rights().SignedSince()+1) // the clock may have been set back
 		since, err = c.PutCredential(credential.Key, credential.SignedSince, strconv.FormatInt(at, 10))
 		all = append(all, since)

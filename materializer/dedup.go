@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -123,7 +124,7 @@ func replyOrderKey(number uint64) []byte {
 // open reads what the last commit left.
 func (d *dedup) open(r storage.Reader) error {
 	*d = dedup{}
-	defer func() { d.filter = newReplyFilter(d.next, catalog.DefaultIdempotencyKeys) }()
+	defer func() { d.filter = newReplyFilter(d.next, mutation.DefaultIdempotencyKeys) }()
 	raw, err := r.Value(statekey.Meta, []byte{statekey.MetaReplies})
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil
@@ -161,7 +162,7 @@ func (d *dedup) remembered() IdempotencyStats {
 
 // remembered looks up the reply to an idempotency key at time now. A reply that is stored without a
 // scope, as earlier releases did, belongs to every scope.
-func (s *step) remembered(key []byte, now int64, m catalog.IdempotencyLimits) (reply, bool, error) {
+func (s *step) remembered(key []byte, now int64, m mutation.IdempotencyLimits) (reply, bool, error) {
 	stored, _ := splitKey(key)
 	r, ok, err := s.replyUnder(stored, now, m)
 	if base, _, scoped := bytes.Cut(key, []byte(scopeMark)); scoped && !ok && err == nil {
@@ -203,7 +204,7 @@ func orderHasClaim(raw, claims []byte) (bool, error) {
 }
 
 // replyUnder reads a stored reply. One that is older than m counts as forgotten.
-func (s *step) replyUnder(key []byte, now int64, m catalog.IdempotencyLimits) (reply, bool, error) {
+func (s *step) replyUnder(key []byte, now int64, m mutation.IdempotencyLimits) (reply, bool, error) {
 	if d := s.m.dedup; d.filter.isNew(key, d.head) {
 		return reply{}, false, nil
 	}
@@ -228,7 +229,7 @@ func (s *step) replyTime(stored, now int64) int64 {
 }
 
 // remember keeps the reply to an idempotency key and forgets what is beyond the bounds m.
-func (s *step) remember(key []byte, r reply, m catalog.IdempotencyLimits) error {
+func (s *step) remember(key []byte, r reply, m mutation.IdempotencyLimits) error {
 	d := s.m.dedup
 	r.number = d.next
 	order := codec.AppendBytes(binary.AppendVarint(nil, r.timestamp), key)
@@ -250,7 +251,7 @@ const maxForgotten = 8
 
 // forget removes the oldest replies while there are too many, or while they are too old at time
 // now.
-func (s *step) forget(now int64, m catalog.IdempotencyLimits) error {
+func (s *step) forget(now int64, m mutation.IdempotencyLimits) error {
 	d := s.m.dedup
 	young := func() bool { return now-s.replyTime(d.headTime, now) <= m.Age.Microseconds() }
 	for range maxForgotten {

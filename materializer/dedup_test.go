@@ -13,25 +13,25 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // writeOnce applies mutations as one batch with an idempotency key.
-func (l *ledger) writeOnce(key string, fingerprint uint64, ms ...catalog.Mutation) (WriteReceipt, error) {
-	return NewWriter(l).WithIdempotencyLimits(l.idempotencyLimits).Write(context.Background(), &catalog.Batch{IdempotencyKey: key, Fingerprint: fingerprint, Mutations: ms})
+func (l *ledger) writeOnce(key string, fingerprint uint64, ms ...mutation.Mutation) (WriteReceipt, error) {
+	return NewWriter(l).WithIdempotencyLimits(l.idempotencyLimits).Write(context.Background(), &mutation.Batch{IdempotencyKey: key, Fingerprint: fingerprint, Mutations: ms})
 }
 
 func TestReplay(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(4))
-	var ms []catalog.Mutation
+	var ms []mutation.Mutation
 	for i := range int64(30) {
-		ms = append(ms, l.row(users, catalog.Insert, big(i), str("x"), big(i)))
+		ms = append(ms, l.row(users, mutation.Insert, big(i), str("x"), big(i)))
 	}
 	skipped := ms[3]
-	skipped.Miss = catalog.Skip
+	skipped.Miss = mutation.Skip
 	ms = append(ms, skipped)
 	first, err := l.writeOnce("k", 1, ms...)
 	if err != nil {
@@ -51,7 +51,7 @@ func TestReplay(t *testing.T) {
 	if _, err := l.writeOnce("k2", 1, ms[0]); !problem.Is(err, problem.DuplicateKey) {
 		t.Errorf("another key: %v", err)
 	}
-	if _, err := l.writeOnce("k2", 1, l.row(users, catalog.Insert, big(99), str("x"), big(1))); err != nil {
+	if _, err := l.writeOnce("k2", 1, l.row(users, mutation.Insert, big(99), str("x"), big(1))); err != nil {
 		t.Errorf("a refused request is not remembered, but: %v", err)
 	}
 	if _, err := l.writeOnce(strings.Repeat("k", MaxIdempotencyKey+1), 1); !problem.Is(err, problem.BadRequest) {
@@ -78,7 +78,7 @@ func TestScopesOfKeys(t *testing.T) {
 		{key: "k"},
 		{key: strings.Repeat("k", MaxIdempotencyKey) + KeyScope("o")},
 	} {
-		r, err := l.writeOnce(c.key, 1, l.row(users, catalog.Insert, big(int64(i)), str("x"), big(1)))
+		r, err := l.writeOnce(c.key, 1, l.row(users, mutation.Insert, big(int64(i)), str("x"), big(1)))
 		if (err != nil) != c.refused || r.Replayed != c.replayed {
 			t.Errorf("%q: replayed %t, %v", c.key, r.Replayed, err)
 		}
@@ -92,7 +92,7 @@ func TestScopesOfKeys(t *testing.T) {
 func TestReplayWithinStep(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	b := catalog.EncodeBatch(&catalog.Batch{IdempotencyKey: "k", Mutations: []catalog.Mutation{l.row(users, catalog.Insert, big(1), str("x"), big(1))}})
+	b := mutation.EncodeBatch(&mutation.Batch{IdempotencyKey: "k", Mutations: []mutation.Mutation{l.row(users, mutation.Insert, big(1), str("x"), big(1))}})
 	s := l.begin()
 	results := append(s.entry(b, b), s.entry(b)...)
 	s.commit()
@@ -111,7 +111,7 @@ func TestReplaySurvivesRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	l := openLedger(t, fs)
 	users := l.createTable(usersTable(1))
-	first, err := l.writeOnce("k", 1, l.row(users, catalog.Insert, big(1), str("x"), big(1)))
+	first, err := l.writeOnce("k", 1, l.row(users, mutation.Insert, big(1), str("x"), big(1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestReplaySurvivesRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	l = openLedger(t, fs)
-	again, err := l.writeOnce("k", 1, l.row(users, catalog.Insert, big(1), str("x"), big(1)))
+	again, err := l.writeOnce("k", 1, l.row(users, mutation.Insert, big(1), str("x"), big(1)))
 	if err != nil || !again.Replayed || again.Index != first.Index || !slices.Equal(again.Applied, first.Applied) {
 		t.Errorf("replay after restart: %+v %v, want %+v", again, err, first)
 	}
@@ -134,7 +134,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	l := openLedger(t, fs)
 	l.idempotencyLimits.Keys = 10
 	users := l.createTable(usersTable(1))
-	upsert := l.row(users, catalog.Upsert, big(1), str("x"), big(1))
+	upsert := l.row(users, mutation.Upsert, big(1), str("x"), big(1))
 	once := func(i int) bool {
 		t.Helper()
 		r, err := l.writeOnce(strconv.Itoa(i), 1, upsert)
@@ -196,7 +196,7 @@ func TestMemoryAges(t *testing.T) {
 	l := newLedger(t)
 	l.idempotencyLimits.Age = time.Millisecond
 	users := l.createTable(usersTable(1))
-	upsert := l.row(users, catalog.Upsert, big(1), str("x"), big(1))
+	upsert := l.row(users, mutation.Upsert, big(1), str("x"), big(1))
 	once := func(key string) WriteReceipt {
 		t.Helper()
 		r, err := l.writeOnce(key, 1, upsert)
@@ -230,10 +230,10 @@ func TestMemoryAges(t *testing.T) {
 }
 
 func TestAppliedCodec(t *testing.T) {
-	p := func(table log.TableID, id log.PartitionID, o log.Offset) catalog.Applied {
-		return catalog.Applied{Done: true, Partition: log.Partition{Table: table, ID: id}, Offset: o}
+	p := func(table log.TableID, id log.PartitionID, o log.Offset) mutation.Applied {
+		return mutation.Applied{Done: true, Partition: log.Partition{Table: table, ID: id}, Offset: o}
 	}
-	for _, applied := range [][]catalog.Applied{
+	for _, applied := range [][]mutation.Applied{
 		nil, {{}}, {p(1, 0, 5)}, {p(1, 0, 5), p(1, 0, 6), {}, p(1, 1, 0), p(1, 0, 7), p(2, 0, 1), {}, {}},
 	} {
 		d := codec.Decoder{Src: appendApplied(nil, applied)}

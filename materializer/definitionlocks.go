@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -45,7 +46,7 @@ func AlterClaim(ctx context.Context, t *catalog.Table) lock.Claim {
 
 // ChangeClaims returns the locks on the committed tables and the other objects that some mutations
 // alter or drop. Defaults do not lock their sequence, so a restart locks their tables.
-func ChangeClaims(ctx context.Context, c *catalog.Catalog, mutations []catalog.Mutation) (claims []lock.Claim) {
+func ChangeClaims(ctx context.Context, c *catalog.Catalog, mutations []mutation.Mutation) (claims []lock.Claim) {
 	for i := range mutations {
 		m := &mutations[i]
 		q, tables := c.SequenceChangedBy(m)
@@ -57,7 +58,7 @@ func ChangeClaims(ctx context.Context, c *catalog.Catalog, mutations []catalog.M
 		if q != nil {
 			claims = append(claims, SequenceClaim(q, lock.Update))
 		}
-		if id := m.Partition.Table; m.ChangesDefinition() && (id == catalog.SystemViews || id == catalog.SystemTypes) {
+		if id := m.Partition.Table; catalog.ChangesDefinition(m) && (id == catalog.SystemViews || id == catalog.SystemTypes) {
 			if name, err := row.DecodeKey(c.TableByID(id).Schema(), m.Key); err == nil {
 				claims = append(claims, nameClaim(id, name[0].Str(), name[1].Str(), lock.Update))
 			}
@@ -68,7 +69,7 @@ func ChangeClaims(ctx context.Context, c *catalog.Catalog, mutations []catalog.M
 
 // DependencyClaims returns the locks that protect what some definitions depend on. That is the whole
 // catalog, unless they are temporary: no other session can take their names or refer to them.
-func (w *Writer) DependencyClaims(c *catalog.Catalog, mutations []catalog.Mutation) (claims []lock.Claim) {
+func (w *Writer) DependencyClaims(c *catalog.Catalog, mutations []mutation.Mutation) (claims []lock.Claim) {
 	if !c.ChangesOnlyTemporary(mutations) || !w.Has(feature.Safeguards) {
 		return []lock.Claim{CatalogClaim()}
 	}
@@ -108,9 +109,9 @@ func sourceClaims(c *catalog.Catalog, v *catalog.StoredView) (claims []lock.Clai
 
 // definitionClaims returns the locks that the definitions in b need outside a transaction. The
 // catalog comes last, so that it stays free while b waits for the writers of a table.
-func (w *Writer) definitionClaims(ctx context.Context, b *catalog.Batch) []lock.Claim {
+func (w *Writer) definitionClaims(ctx context.Context, b *mutation.Batch) []lock.Claim {
 	for i := range b.Mutations {
-		if !b.Mutations[i].ChangesDefinition() {
+		if !catalog.ChangesDefinition(&b.Mutations[i]) {
 			continue
 		}
 		c := w.locking.Catalog()
@@ -127,7 +128,7 @@ func (w *Writer) definitionClaims(ctx context.Context, b *catalog.Batch) []lock.
 
 // Lock waits for the transactions that conflict with b. In a context from lock.NewRetries it keeps
 // the locks, so that the caller can plan b again.
-func (w *Writer) Lock(ctx context.Context, b *catalog.Batch) error {
+func (w *Writer) Lock(ctx context.Context, b *mutation.Batch) error {
 	pass, err := w.awaitLocks(ctx, b)
 	pass.Done(ctx)
 	return err

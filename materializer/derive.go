@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -19,13 +20,13 @@ import (
 const noPlace = math.MaxInt
 
 // Mutate implements apply.Step.
-func (s *step) Mutate(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+func (s *step) Mutate(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	return s.mutateRow(s.entry, t, noPlace, m)
 }
 
 // Derive implements apply.Step.
 func (s *step) Derive(t *catalog.Table, p log.PartitionID, key, raw []byte, out log.Appender) error {
-	m := catalog.RawMutation{Partition: log.Partition{Table: t.ID, ID: p}, Key: key}
+	m := mutation.Raw{Partition: log.Partition{Table: t.ID, ID: p}, Key: key}
 	at, cur, err := s.row(t, noPlace, &m)
 	if err != nil || bytes.Equal(cur.Raw, raw) {
 		return err

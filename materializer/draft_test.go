@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -20,11 +21,11 @@ func TestLongKey(t *testing.T) {
 	def.Versions[0].Columns[1].NotNull = true
 	users := l.createTable(def)
 	fits := strings.Repeat("x", storage.MaxKey-2) // a text ends with two bytes
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str(fits), big(1)))
-	if _, err := users.RowMutation(catalog.Insert, []expr.Value{big(1), str(fits + "x"), big(1)}); !problem.Is(err, problem.OutOfRange) {
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str(fits), big(1)))
+	if _, err := users.RowMutation(mutation.Insert, []expr.Value{big(1), str(fits + "x"), big(1)}); !problem.Is(err, problem.OutOfRange) {
 		t.Errorf("RowMutation: %v", err)
 	}
-	if _, err := users.KeyMutation(catalog.Remove, []expr.Value{str(fits + "x")}); !problem.Is(err, problem.OutOfRange) {
+	if _, err := users.KeyMutation(mutation.Remove, []expr.Value{str(fits + "x")}); !problem.Is(err, problem.OutOfRange) {
 		t.Errorf("KeyMutation: %v", err)
 	}
 }
@@ -34,16 +35,16 @@ func TestDraftKeyed(t *testing.T) {
 	def := rowtest.DraftTable(t, catalog.User)
 	table := l.createTable(&catalog.Table{Namespace: "app", Name: "t", Kind: catalog.User, Partitions: 4, Versions: def.Versions})
 	d := rowtest.NewDrafter(table)
-	draft := func(m catalog.Mutation, err error) catalog.Mutation {
+	draft := func(m mutation.Mutation, err error) mutation.Mutation {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 		return m
 	}
-	put := func(by map[string]expr.Value) catalog.Mutation {
+	put := func(by map[string]expr.Value) mutation.Mutation {
 		values, set := rowtest.Given(table, by)
-		m, _, err := d.Put(catalog.Insert, values, set)
+		m, _, err := d.Put(mutation.Insert, values, set)
 		return draft(m, err)
 	}
 	l.mustWrite(put(map[string]expr.Value{"id": big(1), "name": str("x")}))
@@ -81,24 +82,24 @@ func TestDraftWidths(t *testing.T) {
 	}}}})
 	d := rowtest.NewDrafter(table)
 	values, set := rowtest.Given(table, map[string]expr.Value{"id": big(1), "s": str("abcd")})
-	if _, _, err := d.Put(catalog.Insert, values, set); !problem.Is(err, problem.OutOfRange) || !strings.Contains(err.Error(), `"s"`) {
+	if _, _, err := d.Put(mutation.Insert, values, set); !problem.Is(err, problem.OutOfRange) || !strings.Contains(err.Error(), `"s"`) {
 		t.Errorf("a text that is too long: %v", err)
 	}
 	if _, err := d.Patch(values, set); !problem.Is(err, problem.OutOfRange) {
 		t.Errorf("a patch to it: %v", err)
 	}
 	values, set = rowtest.Given(table, map[string]expr.Value{"id": big(1), "s": str("abc"), "at": str("2024-01-01 10:00:00.789")})
-	m, row, err := d.Put(catalog.Insert, values, set)
+	m, row, err := d.Put(mutation.Insert, values, set)
 	if err != nil || row[2].String() != "2024-01-01 10:00:01" {
 		t.Fatalf("row %v %v", row, err)
 	}
 	l.mustWrite(m)
 	longer := expr.Binary{Op: "||", L: expr.Column{Name: "s"}, R: expr.Literal{Value: str("d")}}
-	patch, err := table.KeyMutation(catalog.Patch, []expr.Value{big(1)})
+	patch, err := table.KeyMutation(mutation.Patch, []expr.Value{big(1)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	patch.Set = []catalog.Assignment{{Column: 1, Expr: longer}}
+	patch.Set = []mutation.Assignment{{Column: 1, Expr: longer}}
 	l.refused(problem.OutOfRange, patch)
 
 	a := table.Alter()

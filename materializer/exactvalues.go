@@ -5,12 +5,13 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // dropExactValues changes b so that nodes without feature.Safeguards apply it like this one. Those
 // compare JSONB by its text, and lack the rules of expr.CastExact.
-func dropExactValues(c *catalog.Catalog, b *catalog.Batch) {
+func dropExactValues(c *catalog.Catalog, b *mutation.Batch) {
 	for i := range b.Mutations {
 		m := &b.Mutations[i]
 		if m.Partition.Table < catalog.FirstUserTable {
@@ -22,14 +23,14 @@ func dropExactValues(c *catalog.Catalog, b *catalog.Batch) {
 		for j := range m.Set {
 			m.Set[j].Expr = expr.WithoutExactCasts(m.Set[j].Expr)
 		}
-		if t := c.TableByID(m.Partition.Table); t != nil && (m.Op == catalog.Insert || m.Op == catalog.Upsert) {
+		if t := c.TableByID(m.Partition.Table); t != nil && (m.Op == mutation.Insert || m.Op == mutation.Upsert) {
 			dropScales(t, m)
 		}
 	}
 }
 
 // dropScales applies expr.WithoutScales to the row of m. It leaves an invalid row for apply to refuse.
-func dropScales(t *catalog.Table, m *catalog.Mutation) {
+func dropScales(t *catalog.Table, m *mutation.Mutation) {
 	s := t.Schema()
 	if !slices.ContainsFunc(s.Columns, func(c row.Column) bool { return c.Type.HoldsJSONB() }) {
 		return

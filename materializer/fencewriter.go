@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // FenceOptions has what a Writer needs to write fences.
@@ -31,18 +32,18 @@ func (w *Writer) WithFences(o FenceOptions) *Writer {
 }
 
 // needsAccessFences reports whether b must be enclosed by fenceBefore and fenceAfter.
-func (w *Writer) needsAccessFences(b *catalog.Batch) bool {
+func (w *Writer) needsAccessFences(b *mutation.Batch) bool {
 	if w.fences == nil {
 		return false
 	}
 	last := log.TableID(0)
 	for i := range b.Mutations {
 		m := &b.Mutations[i]
-		if m.Op == catalog.Check || m.Partition.Table == last {
+		if m.Op == mutation.Check || m.Partition.Table == last {
 			continue
 		}
 		if m.Partition.Table < catalog.FirstUserTable {
-			if m.ChangesAccess() {
+			if catalog.ChangesAccess(m) {
 				return true
 			}
 		} else if last = m.Partition.Table; w.fences.ControlsAccess(last) || slices.ContainsFunc(w.catalog().CascadesTo(last), w.fences.ControlsAccess) {
@@ -96,7 +97,7 @@ func (w *Writer) writeAccessFence(ctx context.Context, group log.GroupID, needs 
 	if err != nil || len(ms) == 0 {
 		return err
 	}
-	batch := catalog.EncodeBatch(&catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
+	batch := mutation.EncodeBatch(&mutation.Batch{Caller: identity.Root.Name, Mutations: ms})
 	o := log.ProposeOptions{FreesSpace: true} // it may accompany a DROP on a full disk
 	receipt, err := w.send(ctx, group, batch, o)
 	if problem.Is(err, problem.Timeout) { // the leader may have changed
@@ -109,7 +110,7 @@ func (w *Writer) writeAccessFence(ctx context.Context, group log.GroupID, needs 
 }
 
 // withCommitFence returns b, followed by a fence if b.Commits requires one.
-func (w *Writer) withCommitFence(b *catalog.Batch, group log.GroupID) (*catalog.Batch, error) {
+func (w *Writer) withCommitFence(b *mutation.Batch, group log.GroupID) (*mutation.Batch, error) {
 	if w.fences == nil || !b.Commits {
 		return b, nil
 	}
@@ -119,7 +120,7 @@ func (w *Writer) withCommitFence(b *catalog.Batch, group log.GroupID) (*catalog.
 	return &fenced, err
 }
 
-func (w *Writer) fenceMutations(kind catalog.FenceKind, group log.GroupID, needs log.Position) (all []catalog.Mutation, _ error) {
+func (w *Writer) fenceMutations(kind catalog.FenceKind, group log.GroupID, needs log.Position) (all []mutation.Mutation, _ error) {
 	for _, part := range needs.Parts() {
 		if part.Group == group {
 			continue

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // A new table replaces an automatically created topic of its name that has no records. The records of
@@ -16,13 +17,13 @@ import (
 // first record, and the drop requires the definition that still has the flag. Only one of them succeeds.
 
 // keepTopics makes sure that no table can replace the topics to which b appends records.
-func (w *Writer) keepTopics(ctx context.Context, b *catalog.Batch) error {
+func (w *Writer) keepTopics(ctx context.Context, b *mutation.Batch) error {
 	if w.catalog == nil {
 		return nil
 	}
 	for i := range b.Mutations {
 		m := &b.Mutations[i]
-		if !m.HasRecords() {
+		if m.Records == nil {
 			continue
 		}
 		if t := w.catalog().TableByID(m.Partition.Table); t != nil && (t.Topic == nil || !t.Topic.Found) {
@@ -70,7 +71,7 @@ func (w *Writer) clearFound(ctx context.Context, id log.TableID) error {
 	next.Topic.Found = false
 	all, err := c.ReplaceTable(next, 0) // it adds no schema version, which would need the time
 	if err == nil {
-		_, err = w.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: all})
+		_, err = w.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: all})
 	}
 	return err
 }

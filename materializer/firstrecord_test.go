@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // ledgerGroup presents a ledger as the only group of a log.
@@ -24,10 +25,10 @@ func TestFirstRecordAndTableExcludeEachOther(t *testing.T) {
 	l := newTopicLedger(t)
 	w := l.m.Writer(ledgerGroup{ledger: l.ledger})
 	produce := func(topic *catalog.Table) error {
-		_, err := w.Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{topic.PublishBatch(0, batch(-1, -1, -1, 1, false))}})
+		_, err := w.Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{topic.PublishBatch(0, batch(-1, -1, -1, 1, false))}})
 		return err
 	}
-	automatic := func(name string) (*catalog.Table, []catalog.Mutation) {
+	automatic := func(name string) (*catalog.Table, []mutation.Mutation) {
 		l.createTable(catalog.NewTopicTable(name, catalog.Topic{Partitions: 1, Found: true}))
 		topic := l.m.Catalog().TopicNamed(name)
 		drop, err := l.m.Catalog().DropUnusedTopic(topic)

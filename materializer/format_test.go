@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -43,14 +44,14 @@ func TestFormats(t *testing.T) {
 			fmt.Fprintf(&out, "partition of that among 1000: %d\n", p)
 		}
 	}
-	add("batch", catalog.EncodeBatch(sampleBatch()))
+	add("batch", mutation.EncodeBatch(sampleBatch()))
 	add("change", row.AppendChange(nil, &row.Change{Op: row.Updated, Offset: 9, Previous: 4, HasPrevious: true, Batch: 3, Key: []byte("key"), Old: []byte("old"), New: []byte("new")}))
 	add("state", row.AppendStored(nil, 5, -6, []byte("row")))
 	add("checkpoint", appendCheckpoint(nil, checkpoint{Checkpoint: log.Checkpoint{Index: 7, Timestamp: 8}, group: 1, catalog: 9}))
-	applied := appendApplied(nil, []catalog.Applied{{Done: true, Partition: log.Partition{Table: 1000, ID: 2}, Offset: 300}, {}})
+	applied := appendApplied(nil, []mutation.Applied{{Done: true, Partition: log.Partition{Table: 1000, ID: 2}, Offset: 300}, {}})
 	add("reply", appendReply(nil, reply{number: 1, group: 1, index: 2, timestamp: 3, fingerprint: 4, applied: applied}))
 	add("bounds", appendBounds(nil, bounds{head: 300, next: 301, dropped: 7, droppedByAge: 8, droppedByCount: 292}))
-	add("refusal", appendRefused(nil, problem.New(problem.NotNull, "m").WithHint("h"), &catalog.Refusal{Mutation: 1, Key: "(1)", Version: catalog.AnyVersion}))
+	add("refusal", appendRefused(nil, problem.New(problem.NotNull, "m").WithHint("h"), &catalog.Refusal{Mutation: 1, Key: "(1)", Version: mutation.AnyVersion}))
 
 	path := filepath.Join("testdata", "formats.txt")
 	if *rewrite {
@@ -74,8 +75,8 @@ func TestOlderFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := sampleBatch()
-	want.IdempotencyLimits = catalog.IdempotencyLimits{}.OrDefault()
-	if got, err := catalog.DecodeBatch(raw); err != nil || !reflect.DeepEqual(got, want) {
+	want.IdempotencyLimits = mutation.IdempotencyLimits{}.OrDefault()
+	if got, err := mutation.DecodeBatch(raw); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("batch %+v, %v", got, err)
 	}
 	if got, err := decodeBounds([]byte{3, 5}); err != nil || got != (bounds{head: 3, next: 5}) {
@@ -95,14 +96,14 @@ func sampleValues() []expr.Value {
 	}
 }
 
-func sampleBatch() *catalog.Batch {
+func sampleBatch() *mutation.Batch {
 	home := log.Partition{Table: 1000, ID: 2}
-	return &catalog.Batch{IdempotencyKey: "idempotency", Fingerprint: 42, Caller: "ann", Mutations: []catalog.Mutation{
-		{Op: catalog.Insert, Partition: home, Schema: 1, Key: []byte("k1"), Row: []byte("row"), Version: catalog.AnyVersion},
+	return &mutation.Batch{IdempotencyKey: "idempotency", Fingerprint: 42, Caller: "ann", Mutations: []mutation.Mutation{
+		{Op: mutation.Insert, Partition: home, Schema: 1, Key: []byte("k1"), Row: []byte("row"), Version: mutation.AnyVersion},
 		{
-			Op: catalog.Patch, Partition: home, Schema: 1, Key: []byte("k2"), Version: 300, Miss: catalog.Skip, Where: op(">", column("n"), lit(big(0))),
-			Set: []catalog.Assignment{{Column: 2, Expr: op("-", column("n"), lit(big(1)))}},
+			Op: mutation.Patch, Partition: home, Schema: 1, Key: []byte("k2"), Version: 300, Miss: mutation.Skip, Where: op(">", column("n"), lit(big(0))),
+			Set: []mutation.Assignment{{Column: 2, Expr: op("-", column("n"), lit(big(1)))}},
 		},
-		{Op: catalog.Remove, Partition: log.Partition{Table: 1001}, Schema: 2, Key: []byte("k3"), Version: catalog.AnyVersion},
+		{Op: mutation.Remove, Partition: log.Partition{Table: 1001}, Schema: 2, Key: []byte("k3"), Version: mutation.AnyVersion},
 	}}
 }

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -22,9 +23,9 @@ func TestGaps(t *testing.T) {
 	}
 	want := []log.Gap{{After: 7, To: 1 << 40}, {After: 1<<40 + 5, To: 2 << 40}}
 	settings := l.m.Catalog().TableByID(catalog.SystemCluster)
-	l.mustWrite(l.row(settings, catalog.Insert, str(catalog.ClusterProperty), str("id")))
+	l.mustWrite(l.row(settings, mutation.Insert, str(catalog.ClusterProperty), str("id")))
 	for _, g := range want {
-		l.mustWrite(l.row(settings, catalog.Insert, GapRow(1, g)...))
+		l.mustWrite(l.row(settings, mutation.Insert, GapRow(1, g)...))
 	}
 	to := openLedger(t, vfs.NewMem())
 	if _, err := to.m.Restore(bytes.NewReader(l.snapshot()), nil); err != nil {
@@ -35,7 +36,7 @@ func TestGaps(t *testing.T) {
 			t.Errorf("gaps %v, %v", gaps, err)
 		}
 	}
-	l.mustWrite(l.row(settings, catalog.Insert, str(catalog.RestoredProperty+"1:9"), str("nowhere")))
+	l.mustWrite(l.row(settings, mutation.Insert, str(catalog.RestoredProperty+"1:9"), str("nowhere")))
 	if _, err := l.m.Gaps(); err == nil {
 		t.Error("a gap that begins nowhere was read")
 	}
@@ -63,7 +64,7 @@ func TestReadersAreRefusedDuringARestore(t *testing.T) {
 	raw := from.snapshot()
 	to := openLedger(t, vfs.NewMem())
 	before := to.createTable(&catalog.Table{Namespace: "app", Name: "before", Versions: usersTable(1).Versions})
-	to.mustWrite(to.row(before, catalog.Insert, big(1), str("x"), big(1)))
+	to.mustWrite(to.row(before, mutation.Insert, big(1), str("x"), big(1)))
 	looked := false
 	_, err := to.m.Restore(&lookAt{r: bytes.NewReader(raw), at: len(raw) / 2, look: func() {
 		looked = true

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -152,7 +153,7 @@ func (*groupState) Unpack(_ log.Partition, batch []byte) ([][]byte, error) {
 }
 
 // Packed implements log.Fold.
-func (*groupState) Packed(payload []byte) []log.Packed { return catalog.PackedBatches(payload) }
+func (*groupState) Packed(payload []byte) []log.Packed { return mutation.PackedBatches(payload) }
 
 // Sync implements log.Fold.
 func (m *groupState) Sync() error {

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/indexing"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -24,8 +25,8 @@ import (
 // one that is built while rows change, one that is dropped, and one whose table is.
 type indexHistory struct {
 	*ledger
-	ddl func([]catalog.Mutation, error)
-	add func(key string, ms ...catalog.Mutation)
+	ddl func([]mutation.Mutation, error)
+	add func(key string, ms ...mutation.Mutation)
 }
 
 func (h indexHistory) create(table, name string, columns ...string) {
@@ -118,15 +119,15 @@ func (r *indexRig) key() expr.Value {
 }
 
 func (r *indexRig) change() {
-	var ms []catalog.Mutation
+	var ms []mutation.Mutation
 	for range 1 + r.rng.IntN(4) {
 		if r.rng.IntN(4) == 0 {
-			m := r.ledger.key(r.table(), catalog.Remove, r.key())
-			m.Miss = catalog.Skip
+			m := r.ledger.key(r.table(), mutation.Remove, r.key())
+			m.Miss = mutation.Skip
 			ms = append(ms, m)
 			continue
 		}
-		ms = append(ms, r.row(r.table(), catalog.Upsert, r.key(), r.text(), big(r.rng.Int64N(5)-2)))
+		ms = append(ms, r.row(r.table(), mutation.Upsert, r.key(), r.text(), big(r.rng.Int64N(5)-2)))
 	}
 	r.mustWrite(ms...)
 }
@@ -284,7 +285,7 @@ func TestIndexDefinitions(t *testing.T) {
 // TestVerifyFindsIndexes reports an index that does not fit its rows.
 func TestVerifyFindsIndexes(t *testing.T) {
 	l, users := verifyRig(t)
-	h := indexHistory{ledger: l, add: func(_ string, ms ...catalog.Mutation) { l.mustWrite(ms...) }, ddl: func(ms []catalog.Mutation, err error) {
+	h := indexHistory{ledger: l, add: func(_ string, ms ...mutation.Mutation) { l.mustWrite(ms...) }, ddl: func(ms []mutation.Mutation, err error) {
 		if err != nil {
 			t.Fatal(err)
 		}

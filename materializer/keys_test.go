@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // withKeys returns a definition of usersTable whose second column is unique, and whose third
@@ -20,13 +21,13 @@ func withKeys(t *catalog.Table) *catalog.Table {
 // The keys are defined without being built, as a faulty writer might do.
 func TestVerifyFindsViolatedKeys(t *testing.T) {
 	l, table := verifyRig(t)
-	l.mustWrite(l.row(table, catalog.Upsert, big(1000), str("twin"), big(-1)))
+	l.mustWrite(l.row(table, mutation.Upsert, big(1000), str("twin"), big(-1)))
 	ms, err := l.m.Catalog().ReplaceTable(withKeys(table), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.mustWrite(ms...)
-	l.mustWrite(l.row(table, catalog.Upsert, big(1001), str("twin"), big(1000)))
+	l.mustWrite(l.row(table, mutation.Upsert, big(1001), str("twin"), big(1000)))
 	diffs := l.differences(l)
 	for _, want := range []string{"violates constraint one", "violates constraint up", "constraint one does not match"} {
 		if !slices.ContainsFunc(diffs, func(d Difference) bool { return strings.Contains(d.Why, want) }) {

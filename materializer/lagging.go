@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // LaggingTables returns the tables whose group has not applied their current definition.
@@ -33,7 +34,7 @@ func (v *View) PendingDrops() (all []*catalog.Table) {
 
 // InvalidateLagging returns the mutations that apply LaggingTable.Invalidate to all such tables.
 // now is in microseconds.
-func (v *View) InvalidateLagging(now int64) (all []catalog.Mutation, _ error) {
+func (v *View) InvalidateLagging(now int64) (all []mutation.Mutation, _ error) {
 	for _, one := range v.LaggingTables() {
 		t, changes := one.Invalidate()
 		if len(changes) == 0 {
@@ -65,11 +66,11 @@ func (v *View) AdoptCopies(now int64) (*catalog.Adoption, error) {
 
 // ResetCopy returns the mutation that replaces the copy of a table's definition even if it is newer
 // than the catalog. Its offset in the lost part of the log would make it outrank later changes.
-func (m *Materializer) ResetCopy(id log.TableID) (catalog.Mutation, error) {
+func (m *Materializer) ResetCopy(id log.TableID) (mutation.Mutation, error) {
 	c := m.groups[0].Catalog()
 	defined, err := m.End(log.Partition{Table: catalog.SystemTables})
 	if err != nil {
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	}
 	t := c.TableByID(id)
 	if t != nil {

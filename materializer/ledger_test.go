@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -30,7 +31,7 @@ type ledger struct {
 	ends  map[log.Partition]log.Offset
 	all   map[log.Partition][]log.Record
 
-	idempotencyLimits catalog.IdempotencyLimits // of writeOnce
+	idempotencyLimits mutation.IdempotencyLimits // of writeOnce
 	starts            map[log.Partition]log.Start
 }
 
@@ -162,11 +163,11 @@ func (l *ledger) Propose(_ context.Context, batch []byte) (log.Receipt, error) {
 }
 
 // write applies mutations as one batch.
-func (l *ledger) write(ms ...catalog.Mutation) (WriteReceipt, error) {
-	return NewWriter(l).Write(context.Background(), &catalog.Batch{Mutations: ms})
+func (l *ledger) write(ms ...mutation.Mutation) (WriteReceipt, error) {
+	return NewWriter(l).Write(context.Background(), &mutation.Batch{Mutations: ms})
 }
 
-func (l *ledger) mustWrite(ms ...catalog.Mutation) WriteReceipt {
+func (l *ledger) mustWrite(ms ...mutation.Mutation) WriteReceipt {
 	l.t.Helper()
 	r, err := l.write(ms...)
 	if err != nil {
@@ -176,7 +177,7 @@ func (l *ledger) mustWrite(ms ...catalog.Mutation) WriteReceipt {
 }
 
 // refused expects a write to be refused with code, and returns the refusal.
-func (l *ledger) refused(code problem.Code, ms ...catalog.Mutation) *problem.Error {
+func (l *ledger) refused(code problem.Code, ms ...mutation.Mutation) *problem.Error {
 	l.t.Helper()
 	_, err := l.write(ms...)
 	p := problem.As(err)
@@ -297,7 +298,7 @@ func op(o string, l, r expr.Node) expr.Node {
 	return expr.Binary{Op: o, L: l, R: r}
 }
 
-func (l *ledger) row(t *catalog.Table, o catalog.MutationOp, values ...expr.Value) catalog.Mutation {
+func (l *ledger) row(t *catalog.Table, o mutation.Op, values ...expr.Value) mutation.Mutation {
 	l.t.Helper()
 	m, err := t.RowMutation(o, values)
 	if err != nil {
@@ -306,7 +307,7 @@ func (l *ledger) row(t *catalog.Table, o catalog.MutationOp, values ...expr.Valu
 	return m
 }
 
-func (l *ledger) key(t *catalog.Table, o catalog.MutationOp, key ...expr.Value) catalog.Mutation {
+func (l *ledger) key(t *catalog.Table, o mutation.Op, key ...expr.Value) mutation.Mutation {
 	l.t.Helper()
 	m, err := t.KeyMutation(o, key)
 	if err != nil {
@@ -315,14 +316,14 @@ func (l *ledger) key(t *catalog.Table, o catalog.MutationOp, key ...expr.Value) 
 	return m
 }
 
-func (l *ledger) patch(t *catalog.Table, id int64, columnName string, to expr.Node) catalog.Mutation {
+func (l *ledger) patch(t *catalog.Table, id int64, columnName string, to expr.Node) mutation.Mutation {
 	l.t.Helper()
-	m := l.key(t, catalog.Patch, big(id))
+	m := l.key(t, mutation.Patch, big(id))
 	c, ok := t.Schema().Column(columnName)
 	if !ok {
 		l.t.Fatalf("no column %s", columnName)
 	}
-	m.Set = []catalog.Assignment{{Column: c, Expr: to}}
+	m.Set = []mutation.Assignment{{Column: c, Expr: to}}
 	return m
 }
 

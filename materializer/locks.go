@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Locks returns the node's lock manager, which all its Writers obey.
@@ -44,7 +45,7 @@ func WithAdmission(ctx context.Context, a Admission) context.Context {
 }
 
 // awaitLocks waits for the transactions that conflict with some batches.
-func (w *Writer) awaitLocks(ctx context.Context, batches ...*catalog.Batch) (lock.Pass, error) {
+func (w *Writer) awaitLocks(ctx context.Context, batches ...*mutation.Batch) (lock.Pass, error) {
 	if w.locking == nil {
 		return lock.Pass{}, nil
 	}
@@ -82,11 +83,11 @@ func (w *Writer) awaitLocks(ctx context.Context, batches ...*catalog.Batch) (loc
 // moved the data of the columns that it was planned for.
 var ErrRedefined = errors.New("materializer: the table was altered")
 
-func isRedefined(before, now *catalog.Catalog, batches []*catalog.Batch) bool {
-	return slices.ContainsFunc(batches, func(b *catalog.Batch) bool {
-		return slices.ContainsFunc(b.Mutations, func(m catalog.Mutation) bool {
+func isRedefined(before, now *catalog.Catalog, batches []*mutation.Batch) bool {
+	return slices.ContainsFunc(batches, func(b *mutation.Batch) bool {
+		return slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool {
 			old, t := before.TableByID(m.Partition.Table), now.TableByID(m.Partition.Table)
-			if old == nil || old.ID < catalog.FirstUserTable || old.Derived != nil || !m.Op.IsRowOp() || m.Op == catalog.Check {
+			if old == nil || old.ID < catalog.FirstUserTable || old.Derived != nil || !m.Op.IsRowOp() || m.Op == mutation.Check {
 				return false
 			}
 			return now.Outdates(before, old) || m.Schema != t.Schema().Version
@@ -95,7 +96,7 @@ func isRedefined(before, now *catalog.Catalog, batches []*catalog.Batch) bool {
 }
 
 // claimsOf returns the locks that b needs, whichever of its conditions hold when it is applied.
-func (m *Materializer) claimsOf(b *catalog.Batch) (claims []lock.Claim) {
+func (m *Materializer) claimsOf(b *mutation.Batch) (claims []lock.Claim) {
 	c, constrained := m.Catalog(), false
 	var t *catalog.Table
 	for i := range b.Mutations {
@@ -109,7 +110,7 @@ func (m *Materializer) claimsOf(b *catalog.Batch) (claims []lock.Claim) {
 		}
 		if claim, ok := RowClaim(t, mu.Op, mu.Address()); ok && !neverMatches(mu) {
 			claim.Mode = lock.NoKeyUpdate // a preview finds the rows that foreign keys depend on
-			if mu.Op == catalog.Remove {
+			if mu.Op == mutation.Remove {
 				claim.Mode = lock.Update
 			}
 			claims = append(claims, claim)
@@ -128,23 +129,23 @@ func (m *Materializer) claimsOf(b *catalog.Batch) (claims []lock.Claim) {
 }
 
 // neverMatches holds for a mutation whose row a policy hides.
-func neverMatches(m *catalog.Mutation) bool {
+func neverMatches(m *mutation.Mutation) bool {
 	where, constant := m.Where.(expr.Literal)
-	return constant && m.Op != catalog.Upsert && where.Value.Kind() == expr.Bool && !where.Value.Bool()
+	return constant && m.Op != mutation.Upsert && where.Value.Kind() == expr.Bool && !where.Value.Bool()
 }
 
 // RowClaim returns the lock that an operation needs to change a row, if it needs one. The events of
 // a stream share a lock.
-func RowClaim(t *catalog.Table, op catalog.MutationOp, at catalog.Address) (lock.Claim, bool) {
+func RowClaim(t *catalog.Table, op mutation.Op, at mutation.Address) (lock.Claim, bool) {
 	if t.Kind == catalog.Events {
 		_, stream, _ := eventstream.Counter(t.ID, []byte(at.Key))
 		at.Key = string(stream)
 	}
 	c := lock.Claim{Address: at, Mode: lock.Update}
-	if op == catalog.Patch || op == catalog.Upsert {
+	if op == mutation.Patch || op == mutation.Upsert {
 		c.Mode = lock.NoKeyUpdate
 	}
-	return c, op.IsRowOp() && op != catalog.Check && t.Kind != catalog.Stream && t.ID >= catalog.FirstUserTable
+	return c, op.IsRowOp() && op != mutation.Check && t.Kind != catalog.Stream && t.ID >= catalog.FirstUserTable
 }
 
 // Claiming implements apply.Step.
@@ -159,12 +160,12 @@ func (s *step) Claim(c lock.Claim) {
 
 // claimRow claims the row on which the effect of m depends. As in PostgreSQL, a row that does not
 // match is not locked.
-func (s *step) claimRow(t *catalog.Table, m *catalog.RawMutation, e effect) {
-	c, ok := RowClaim(t, m.Op, catalog.Address{Partition: m.Partition, Key: string(m.Key)})
-	if m.Op == catalog.Insert && e.op == 0 {
+func (s *step) claimRow(t *catalog.Table, m *mutation.Raw, e effect) {
+	c, ok := RowClaim(t, m.Op, mutation.Address{Partition: m.Partition, Key: string(m.Key)})
+	if m.Op == mutation.Insert && e.op == 0 {
 		c.Mode = lock.KeyShare // waits for a deletion of the existing row
 	}
-	if ok && (e.op != 0 || e.refused != nil || m.Op == catalog.Insert) {
+	if ok && (e.op != 0 || e.refused != nil || m.Op == mutation.Insert) {
 		s.Claim(c)
 	}
 }
@@ -177,9 +178,9 @@ type lockEpochs struct {
 
 func (e lockEpochs) Store(ctx context.Context, epoch string) error {
 	for _, g := range e.state.groups {
-		m, err := catalog.LockEpoch(e.state.Catalog(), catalog.Upsert, g.id, epoch)
+		m, err := catalog.LockEpoch(e.state.Catalog(), mutation.Upsert, g.id, epoch)
 		if err == nil {
-			_, err = e.writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}, Propose: log.ProposeOptions{FreesSpace: true}})
+			_, err = e.writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{m}, Propose: log.ProposeOptions{FreesSpace: true}})
 		}
 		if err != nil {
 			return err
@@ -191,7 +192,7 @@ func (e lockEpochs) Store(ctx context.Context, epoch string) error {
 func (e lockEpochs) Is(epoch string) bool {
 	c := e.state.Catalog()
 	for _, g := range e.state.groups {
-		m, err := catalog.LockEpoch(c, catalog.Check, g.id, epoch)
+		m, err := catalog.LockEpoch(c, mutation.Check, g.id, epoch)
 		if err != nil {
 			return false
 		}

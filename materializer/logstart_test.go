@@ -15,18 +15,19 @@ import (
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/logstart"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // flushedTo notes that data files hold the changes of p before end.
 func (l *ledger) flushedTo(p log.Partition, end int64) {
 	l.t.Helper()
-	l.mustWrite(l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), catalog.Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID)), big(end), big(1)))
+	l.mustWrite(l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), mutation.Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID)), big(end), big(1)))
 }
 
-func (l *ledger) start(p log.Partition, offset log.Offset, index log.Index, expired log.Offset) catalog.Mutation {
+func (l *ledger) start(p log.Partition, offset log.Offset, index log.Index, expired log.Offset) mutation.Mutation {
 	l.t.Helper()
-	return l.row(l.m.Catalog().TableByID(catalog.SystemLogStarts), catalog.Upsert, logstart.Row(p, logstart.Record{Start: log.Start{Offset: offset, Index: index}, Expired: expired}, l.now)...)
+	return l.row(l.m.Catalog().TableByID(catalog.SystemLogStarts), mutation.Upsert, logstart.Row(p, logstart.Record{Start: log.Start{Offset: offset, Index: index}, Expired: expired}, l.now)...)
 }
 
 func TestLogStart(t *testing.T) {
@@ -69,11 +70,11 @@ func TestLogStart(t *testing.T) {
 		}
 	}
 	// Together with the flush that allows it.
-	flushed := l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), catalog.Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, 1), big(20), big(2))
+	flushed := l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), mutation.Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, 1), big(20), big(2))
 	l.mustWrite(flushed, l.start(p, 20, 77, 0))
 	// A row that goes, with its table, deletes nothing.
 	l.starts = map[log.Partition]log.Start{}
-	m := l.key(l.m.Catalog().TableByID(catalog.SystemLogStarts), catalog.Remove, big(int64(p.Table)), expr.IntOf(expr.Integer, 1))
+	m := l.key(l.m.Catalog().TableByID(catalog.SystemLogStarts), mutation.Remove, big(int64(p.Table)), expr.IntOf(expr.Integer, 1))
 	l.mustWrite(m)
 	if len(l.starts) > 0 {
 		t.Errorf("a removed row told the log %v", l.starts)
@@ -168,11 +169,11 @@ func TestVerifyWithoutTheBeginning(t *testing.T) {
 	jobs := l.m.Catalog().TableByID(catalog.SystemJobs)
 	at := log.Partition{Table: catalog.SystemJobs}
 	null := expr.Value{}
-	put := func(id, state string) catalog.Mutation {
-		return l.row(jobs, catalog.Upsert, str(id), str("flush"), str("app"), str("t"), str(state), null, null, null, null, null, null, null, null)
+	put := func(id, state string) mutation.Mutation {
+		return l.row(jobs, mutation.Upsert, str(id), str("flush"), str("app"), str("t"), str(state), null, null, null, null, null, null, null, null)
 	}
 	l.mustWrite(put("1", "running"), put("2", "running"), put("3", "running"))
-	l.mustWrite(put("2", "completed"), l.key(jobs, catalog.Remove, str("3")))
+	l.mustWrite(put("2", "completed"), l.key(jobs, mutation.Remove, str("3")))
 	l.mustWrite(put("2", "failed"), put("4", "running"))
 	l.mustWrite(l.start(at, 3, 1, 3))
 	l.all[at] = l.all[at][3:]

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -33,7 +34,7 @@ func (m *model) clone() *model { return &model{rows: maps.Clone(m.rows), ends: m
 
 // modelMutation is a mutation in both worlds.
 type modelMutation struct {
-	catalog.Mutation
+	mutation.Mutation
 	id      int64
 	name    string
 	n       int64 // put by Insert and Upsert, added by Patch
@@ -46,23 +47,23 @@ func (m *model) apply(d modelMutation) (ok bool) {
 	cur, exists := m.rows[d.id]
 	fits := exists
 	switch {
-	case d.Op == catalog.Insert:
+	case d.Op == mutation.Insert:
 		fits = !exists
-	case d.Op == catalog.Upsert && !exists:
+	case d.Op == mutation.Upsert && !exists:
 		fits = d.Version < 0
 	case exists:
 		fits = (d.Version < 0 || cur.version == d.Version) && (!d.where || cur.n >= d.atLeast)
 	}
 	if !fits {
-		return d.Miss == catalog.Skip
+		return d.Miss == mutation.Skip
 	}
 	at := m.ends[d.Partition.ID]
 	switch d.Op {
-	case catalog.Insert, catalog.Upsert:
+	case mutation.Insert, mutation.Upsert:
 		m.rows[d.id] = modelRow{d.name, d.n, at}
-	case catalog.Patch:
+	case mutation.Patch:
 		m.rows[d.id] = modelRow{cur.name, cur.n + d.n, at}
-	case catalog.Remove:
+	case mutation.Remove:
 		delete(m.rows, d.id)
 	}
 	m.ends[d.Partition.ID] = at + 1
@@ -80,24 +81,24 @@ func (m *model) lines() []string {
 
 func drawMutation(t *rapid.T, l *ledger, users *catalog.Table) modelMutation {
 	d := modelMutation{id: rapid.Int64Range(0, 6).Draw(t, "id"), n: rapid.Int64Range(-3, 3).Draw(t, "n"), name: rapid.SampledFrom([]string{"ann", "bob", ""}).Draw(t, "name")}
-	o := rapid.SampledFrom([]catalog.MutationOp{catalog.Insert, catalog.Upsert, catalog.Upsert, catalog.Patch, catalog.Patch, catalog.Remove}).Draw(t, "op")
-	if o == catalog.Insert || o == catalog.Upsert {
+	o := rapid.SampledFrom([]mutation.Op{mutation.Insert, mutation.Upsert, mutation.Upsert, mutation.Patch, mutation.Patch, mutation.Remove}).Draw(t, "op")
+	if o == mutation.Insert || o == mutation.Upsert {
 		d.Mutation = l.row(users, o, big(d.id), str(d.name), big(d.n))
 	} else {
 		d.Mutation = l.key(users, o, big(d.id))
 	}
-	if o == catalog.Patch {
-		d.Set = []catalog.Assignment{{Column: 2, Expr: op("+", column("n"), lit(big(d.n)))}}
+	if o == mutation.Patch {
+		d.Set = []mutation.Assignment{{Column: 2, Expr: op("+", column("n"), lit(big(d.n)))}}
 	}
-	if o != catalog.Insert && rapid.IntRange(0, 3).Draw(t, "conditional") == 0 {
+	if o != mutation.Insert && rapid.IntRange(0, 3).Draw(t, "conditional") == 0 {
 		d.where, d.atLeast = true, rapid.Int64Range(-3, 3).Draw(t, "at least")
 		d.Where = op(">=", column("n"), lit(big(d.atLeast)))
 	}
-	if o != catalog.Insert && rapid.IntRange(0, 3).Draw(t, "versioned") == 0 {
+	if o != mutation.Insert && rapid.IntRange(0, 3).Draw(t, "versioned") == 0 {
 		d.Version = rapid.Int64Range(0, 12).Draw(t, "version")
 	}
 	if rapid.Bool().Draw(t, "skip") {
-		d.Miss = catalog.Skip
+		d.Miss = mutation.Skip
 	}
 	return d
 }
@@ -118,7 +119,7 @@ func testModel(t *testing.T, open func() *ledger) {
 		m := &model{rows: map[int64]modelRow{}, ends: map[log.PartitionID]int64{}}
 		for range rapid.IntRange(1, 12).Draw(rt, "batches") {
 			next, refused := m.clone(), false
-			var ms []catalog.Mutation
+			var ms []mutation.Mutation
 			for range rapid.IntRange(1, 6).Draw(rt, "mutations") {
 				d := drawMutation(rt, l, users)
 				ms = append(ms, d.Mutation)
@@ -191,7 +192,7 @@ func drawHistory(t *rapid.T, l *ledger) history {
 	for i := range rapid.IntRange(2, 20).Draw(t, "entries") {
 		var entry [][]byte
 		for range rapid.IntRange(1, 3).Draw(t, "batches") {
-			b := &catalog.Batch{}
+			b := &mutation.Batch{}
 			if rapid.Bool().Draw(t, "idempotent") {
 				b.IdempotencyKey = fmt.Sprint("key ", rapid.IntRange(0, 4).Draw(t, "key"))
 				// as if nodes had different settings
@@ -200,7 +201,7 @@ func drawHistory(t *rapid.T, l *ledger) history {
 			for range rapid.IntRange(1, 4).Draw(t, "mutations") {
 				b.Mutations = append(b.Mutations, drawMutation(t, l, users).Mutation)
 			}
-			entry = append(entry, catalog.EncodeBatch(b))
+			entry = append(entry, mutation.EncodeBatch(b))
 		}
 		if i == 7 {
 			entry = append(entry, otherTable(t, l))
@@ -216,7 +217,7 @@ func otherTable(t *rapid.T, l *ledger) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return catalog.EncodeBatch(&catalog.Batch{Mutations: ms})
+	return mutation.EncodeBatch(&mutation.Batch{Mutations: ms})
 }
 
 // replay applies h in steps of the given numbers of entries, and prints everything that came of it.

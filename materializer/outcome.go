@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -88,7 +89,7 @@ func appendResult(dst []byte, kind byte, group log.GroupID, index log.Index, app
 
 // appendApplied encodes the fate of a batch's mutations. As a batch's changes of one partition have
 // consecutive offsets, a partition's first offset and runs of mutations that went to it are enough.
-func appendApplied(dst []byte, applied []catalog.Applied) []byte {
+func appendApplied(dst []byte, applied []mutation.Applied) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(applied)))
 	homes := homesOf(applied)
 	dst = binary.AppendUvarint(dst, uint64(len(homes)))
@@ -109,7 +110,7 @@ func appendApplied(dst []byte, applied []catalog.Applied) []byte {
 
 // appendScattered is appendApplied for a batch in which cascades have taken offsets too. A partition
 // is listed again after each gap.
-func appendScattered(dst []byte, applied []catalog.Applied) []byte {
+func appendScattered(dst []byte, applied []mutation.Applied) []byte {
 	var homes, runs []byte
 	places, count := map[home]uint64{}, uint64(0)
 	for _, a := range applied {
@@ -141,7 +142,7 @@ func (h home) append(dst []byte) []byte {
 }
 
 // homesOf lists the partitions of applied, with the first offset in each.
-func homesOf(applied []catalog.Applied) []home {
+func homesOf(applied []mutation.Applied) []home {
 	var homes []home
 	for _, a := range applied {
 		if a.Done && placeOf(homes, a) == len(homes)+1 {
@@ -153,7 +154,7 @@ func homesOf(applied []catalog.Applied) []home {
 
 // placeOf numbers where a mutation went: 0 for one that was skipped, i+1 for homes[i], len(homes)+1
 // for none of them.
-func placeOf(homes []home, a catalog.Applied) int {
+func placeOf(homes []home, a mutation.Applied) int {
 	if !a.Done {
 		return 0
 	}
@@ -168,14 +169,14 @@ func placeOf(homes []home, a catalog.Applied) int {
 // maxApplied bounds what a decoder allocates for runs: more mutations do not fit into a batch.
 const maxApplied = 1 << 24
 
-func decodeApplied(d *codec.Decoder) []catalog.Applied {
+func decodeApplied(d *codec.Decoder) []mutation.Applied {
 	n := int(d.UpTo(maxApplied))
 	homes := make([]home, d.Count(3))
 	for i := range homes {
 		homes[i].partition = log.Partition{Table: log.TableID(d.Uint32()), ID: log.PartitionID(d.Uint16())}
 		homes[i].next = log.Offset(d.Uvarint())
 	}
-	out := slices.Grow([]catalog.Applied(nil), min(n, len(d.Src))) // runs are short if there are several partitions
+	out := slices.Grow([]mutation.Applied(nil), min(n, len(d.Src))) // runs are short if there are several partitions
 	for len(out) < n && !d.Bad {
 		place := int(d.UpTo(uint64(len(homes))))
 		run := int(d.UpTo(uint64(n - len(out))))
@@ -190,12 +191,12 @@ func decodeApplied(d *codec.Decoder) []catalog.Applied {
 	return out
 }
 
-func takeOffset(homes []home, place int) catalog.Applied {
+func takeOffset(homes []home, place int) mutation.Applied {
 	if place == 0 {
-		return catalog.Applied{}
+		return mutation.Applied{}
 	}
 	h := &homes[place-1]
-	a := catalog.Applied{Done: true, Partition: h.partition, Offset: h.next}
+	a := mutation.Applied{Done: true, Partition: h.partition, Offset: h.next}
 	h.next++
 	return a
 }
@@ -250,6 +251,6 @@ type Outcome struct {
 	// the idempotency key was known: Position and Applied are those of the first time
 	Replayed bool
 
-	Index   log.Index         // of the entry that holds the changes: of the first time, if Replayed
-	Applied []catalog.Applied // one for each mutation, in order
+	Index   log.Index          // of the entry that holds the changes: of the first time, if Replayed
+	Applied []mutation.Applied // one for each mutation, in order
 }

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/logstart"
 	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/queue"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -26,11 +27,11 @@ func pluginsOf(s *step) []apply.Plugin {
 		queue.New(s),
 		matview.New(s, func(id log.TableID) { s.woken = append(s.woken, id) }),
 		kafkastate.New(s, func(b kafkastate.Bound) { s.bounds = append(s.bounds, b) }),
-		{Feature: &captureFeature{step: s}, Op: catalog.Check},
+		{Feature: &captureFeature{step: s}, Op: mutation.Check},
 		{Feature: &versionFeature{state: s.m.all.features}, Watches: isClusterTable},
 		{Feature: &fenceFeature{state: s.m.all}, Watches: isClusterTable},
-		{Feature: &redefineFeature{step: s}, Op: catalog.Redefine},
-		{Feature: &reencodeFeature{step: s}, Op: catalog.Reencode},
+		{Feature: &redefineFeature{step: s}, Op: mutation.Redefine},
+		{Feature: &reencodeFeature{step: s}, Op: mutation.Reencode},
 		{Feature: &catalogFeature{step: s}, Watches: changesCatalog},
 		{Feature: &idempotencyFeature{step: s}},
 	}
@@ -137,7 +138,7 @@ func (s *step) Stage(p *apply.Partition, key, value []byte) { s.overlay.set(p.ID
 func (s *step) Batch() storage.Batch { return s.batch }
 
 // Report implements apply.Step.
-func (s *step) Report(a catalog.Applied) { s.applied = append(s.applied, a) }
+func (s *step) Report(a mutation.Applied) { s.applied = append(s.applied, a) }
 
 // Applied implements apply.Step.
-func (s *step) Applied() []catalog.Applied { return s.applied }
+func (s *step) Applied() []mutation.Applied { return s.applied }

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // prefetchFrom is the number of mutations from which on a batch's rows are looked up together: in
@@ -19,7 +20,7 @@ type prefetch struct {
 }
 
 // load looks up the keys of all mutations that from has not read yet. It does not advance from.
-func (p *prefetch) load(s *step, from *catalog.BatchReader) error {
+func (p *prefetch) load(s *step, from *mutation.BatchReader) error {
 	p.values, p.known = p.values[:0], p.known[:0]
 	if from.Remaining < prefetchFrom {
 		return nil
@@ -38,7 +39,7 @@ func (p *prefetch) load(s *step, from *catalog.BatchReader) error {
 		if t == nil || t.Kind == catalog.Stream || int(m.Partition.ID) >= t.Partitions || len(m.Key) == 0 {
 			continue
 		}
-		if len(t.Keys) > 0 && (m.Op == catalog.Insert || m.Op == catalog.Upsert) {
+		if len(t.Keys) > 0 && (m.Op == mutation.Insert || m.Op == mutation.Upsert) {
 			constraint.Lookups(s.catalog, t, m.Row, s.store.want)
 		}
 		at, err := s.partOf(t, m.Partition)

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -21,7 +22,7 @@ import (
 // does not depend on how many it has. It is not safe for concurrent use, and must not be used while
 // the Materializer is being closed.
 type Preview struct {
-	Applied []catalog.Applied // as in Outcome
+	Applied []mutation.Applied // as in Outcome
 
 	// Admit, if set, receives the locks that Add or Try needs, even for mutations that are refused. If
 	// it fails, so does that call.
@@ -41,9 +42,9 @@ type Preview struct {
 	table   log.TableID // of the first mutation
 	parent  *Preview    // the one that this was tried on, or nil
 	changes []*row.Change
-	places  []int                         // for each of Applied that is Done, the index of its change
-	last    map[catalog.Address]previewed // the changed rows, and the counters of their streams
-	volume  int                           // as in step
+	places  []int                          // for each of Applied that is Done, the index of its change
+	last    map[mutation.Address]previewed // the changed rows, and the counters of their streams
+	volume  int                            // as in step
 
 	keyBytes  int  // of changes
 	hasEvents bool // last has counters
@@ -61,11 +62,11 @@ type previewed struct {
 
 // NewPreview returns a Preview without mutations. now is the time of its changes, in microseconds.
 func (m *Materializer) NewPreview(now int64) *Preview {
-	return &Preview{state: m, now: now, last: map[catalog.Address]previewed{}}
+	return &Preview{state: m, now: now, last: map[mutation.Address]previewed{}}
 }
 
 // Preview works out b without proposing it. It is NewPreview followed by Add.
-func (m *Materializer) Preview(b *catalog.Batch, now int64) (*Preview, error) {
+func (m *Materializer) Preview(b *mutation.Batch, now int64) (*Preview, error) {
 	p := m.NewPreview(now)
 	if err := p.Add(b); err != nil {
 		return nil, err
@@ -75,7 +76,7 @@ func (m *Materializer) Preview(b *catalog.Batch, now int64) (*Preview, error) {
 
 // Add works out the mutations of b as if they followed the earlier ones in one batch. If that batch
 // would be refused, p stays as it is and the error is the one that Writer.Write gives.
-func (p *Preview) Add(b *catalog.Batch) error {
+func (p *Preview) Add(b *mutation.Batch) error {
 	if len(b.Mutations) == 0 {
 		return nil
 	}
@@ -96,7 +97,7 @@ func (p *Preview) Add(b *catalog.Batch) error {
 
 // Try works out what Add would, but leaves p as it is. The result has the mutations of b alone, and
 // a Refusal counts from the first of them. Its Row method also returns the rows of p.
-func (p *Preview) Try(b *catalog.Batch) (*Preview, error) {
+func (p *Preview) Try(b *mutation.Batch) (*Preview, error) {
 	tried := p.state.NewPreview(p.now)
 	tried.parent = p
 	if len(b.Mutations) == 0 {
@@ -112,7 +113,7 @@ func (p *Preview) Try(b *catalog.Batch) (*Preview, error) {
 }
 
 // fold leaves the drafts of b in the step.
-func (p *Preview) fold(b *catalog.Batch) error {
+func (p *Preview) fold(b *mutation.Batch) error {
 	if err := b.CheckExpressions(); err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (p *Preview) fold(b *catalog.Batch) error {
 	if p.state.features.Active() < feature.Safeguards {
 		dropExactValues(s.catalog, b)
 	}
-	if err := s.reader.Reset(catalog.EncodeBatch(b)); err != nil {
+	if err := s.reader.Reset(mutation.EncodeBatch(b)); err != nil {
 		return err
 	}
 	if err := p.load(b); err != nil {
@@ -157,7 +158,7 @@ func (p *Preview) fold(b *catalog.Batch) error {
 }
 
 // begin makes the step if there is none, and refuses mutations of another Raft group.
-func (p *Preview) begin(b *catalog.Batch) error {
+func (p *Preview) begin(b *mutation.Batch) error {
 	group, err := p.state.groupOfBatch(b)
 	if err != nil {
 		return err
@@ -183,15 +184,15 @@ func (p *Preview) begin(b *catalog.Batch) error {
 // load puts into the step's overlay the rows of b that earlier mutations have changed. It also puts
 // those there that b names twice: the state may change between two reads, and both halves of an
 // upsert would then be skipped.
-func (p *Preview) load(b *catalog.Batch) error {
+func (p *Preview) load(b *mutation.Batch) error {
 	s := p.step
-	named := make(map[catalog.Address]int, len(b.Mutations))
+	named := make(map[mutation.Address]int, len(b.Mutations))
 	for i := range b.Mutations {
 		m := &b.Mutations[i]
 		at := m.Address()
 		named[at]++
 		if id, stream, _ := eventstream.Counter(at.Partition.Table, m.Key); p.hasEvents {
-			if counter, ok := p.last[catalog.Address{Partition: id, Key: string(stream)}]; ok {
+			if counter, ok := p.last[mutation.Address{Partition: id, Key: string(stream)}]; ok {
 				s.overlay.set(id, stream, counter.state)
 			}
 		}
@@ -206,7 +207,7 @@ func (p *Preview) load(b *catalog.Batch) error {
 	return nil
 }
 
-func (p *Preview) loadStored(m *catalog.Mutation) error {
+func (p *Preview) loadStored(m *mutation.Mutation) error {
 	s := p.step
 	t := s.catalog.TableByID(m.Partition.Table)
 	if t == nil || t.Kind == catalog.Stream || int(m.Partition.ID) >= t.Partitions || len(m.Key) == 0 {
@@ -237,15 +238,15 @@ func (p *Preview) record(s *step) {
 	p.Applied = append(p.Applied, s.applied...)
 	p.volume += s.volume
 	if p.changes = slices.Grow(p.changes, len(s.drafts)); len(p.last) == 0 {
-		p.last = make(map[catalog.Address]previewed, len(s.drafts))
+		p.last = make(map[mutation.Address]previewed, len(s.drafts))
 	}
 	for _, d := range s.drafts {
 		if !d.stream {
-			p.last[catalog.Address{Partition: d.part.ID, Key: string(d.change.Key)}] = previewed{len(p.changes), d.state}
+			p.last[mutation.Address{Partition: d.part.ID, Key: string(d.change.Key)}] = previewed{len(p.changes), d.state}
 		}
 		if t := s.catalog.TableByID(d.part.ID.Table); d.change.Op == row.Inserted && t != nil && t.Kind == catalog.Events {
 			id, stream, version := eventstream.Counter(d.part.ID.Table, d.change.Key)
-			p.last[catalog.Address{Partition: id, Key: string(stream)}], p.hasEvents = previewed{state: version}, true
+			p.last[mutation.Address{Partition: id, Key: string(stream)}], p.hasEvents = previewed{state: version}, true
 		}
 		d.change.Timestamp = p.now
 		p.changes, p.keyBytes = append(p.changes, new(d.change)), p.keyBytes+len(d.change.Key)
@@ -262,7 +263,7 @@ func (p *Preview) Changes() []*row.Change { return p.changes }
 // Row returns the row that the mutations would leave under a key. changed is false if they would
 // not touch the key. A row that they would delete has no Raw.
 func (p *Preview) Row(t *catalog.Table, partition log.PartitionID, key []byte) (r KeyedRow, changed bool, err error) {
-	last, changed := p.last[catalog.Address{Partition: log.Partition{Table: t.ID, ID: partition}, Key: string(key)}]
+	last, changed := p.last[mutation.Address{Partition: log.Partition{Table: t.ID, ID: partition}, Key: string(key)}]
 	if !changed {
 		if p.parent != nil {
 			return p.parent.Row(t, partition, key)
@@ -279,7 +280,7 @@ func (p *Preview) Row(t *catalog.Table, partition log.PartitionID, key []byte) (
 
 // VersionAt returns the version of the newest row at an address, or problem.NoVersion if there is
 // no such row.
-func (m *Materializer) VersionAt(at catalog.Address) (int64, error) {
+func (m *Materializer) VersionAt(at mutation.Address) (int64, error) {
 	t := m.Catalog().TableByID(at.Partition.Table)
 	if t == nil {
 		return problem.NoVersion, nil

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -51,9 +52,9 @@ func (d *privateCatalog) rebase(committed *catalog.Catalog) (err error) {
 
 // catalogFor returns the catalog with which the evaluation of b begins. It is not that of the Raft
 // group, which may not have the definition of a new table yet.
-func (p *Preview) catalogFor(b *catalog.Batch) *catalog.Catalog {
+func (p *Preview) catalogFor(b *mutation.Batch) *catalog.Catalog {
 	c := p.Catalog()
-	if !c.IsPrivate() && slices.ContainsFunc(b.Mutations, func(m catalog.Mutation) bool { return m.Op == catalog.Redefine }) {
+	if !c.IsPrivate() && slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return m.Op == mutation.Redefine }) {
 		return c.Private()
 	}
 	return c

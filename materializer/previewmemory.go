@@ -1,6 +1,6 @@
 package materializer
 
-import "kalamlog.dev/kalam/materializer/catalog"
+import "kalamlog.dev/kalam/materializer/mutation"
 
 // maxIdlePreviewWrites is the number of mutations for which a Preview keeps its buffers between calls.
 const maxIdlePreviewWrites = 64
@@ -11,7 +11,7 @@ func (p *Preview) trim() {
 	if s == nil {
 		return
 	}
-	s.reader = catalog.BatchReader{}
+	s.reader = mutation.BatchReader{}
 	if cap(s.drafts) > maxIdlePreviewWrites {
 		s.drafts, s.applied, s.prefetch = nil, nil, prefetch{}
 		s.overlay.writes, s.overlay.newest = nil, nil

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // These bound the compiled expressions that apply remembers.
@@ -49,7 +50,7 @@ func newPrograms() *programs {
 func (p *programs) compile(t *catalog.Table, encoded []byte, a expr.Allowance) (*expr.Program, expr.Cost, error) {
 	p.key = binary.LittleEndian.AppendUint32(p.key[:0], uint32(t.ID))
 	p.key = binary.LittleEndian.AppendUint32(p.key, t.Schema().Version)
-	p.key = append(catalog.AppendFormat(p.key, a), encoded...) // another allowance may not suffice
+	p.key = append(mutation.AppendFormat(p.key, a), encoded...) // another allowance may not suffice
 	if program, ok := p.paid[string(p.key)]; ok {
 		return program, expr.Cost{}, nil
 	}

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // topicLedger is a ledger with a topic of two partitions.
@@ -73,8 +74,8 @@ func (l topicLedger) publish(partition int32, b []byte) log.Offset {
 func TestPackedNamesTheBatchesOfAPayload(t *testing.T) {
 	l := newTopicLedger(t)
 	first, second, marker := batch(9, 0, 0, 3, true), batch(-1, 0, 0, 200, false), []byte("a marker")
-	mutations := []catalog.Mutation{l.topic.PublishBatch(1, first), l.topic.PublishDelete(0, 5), l.topic.PublishBatch(0, second), l.topic.PublishMarker(1, marker)}
-	payload := catalog.EncodeBatch(&catalog.Batch{IdempotencyKey: "key", Caller: "ann", Mutations: mutations})
+	mutations := []mutation.Mutation{l.topic.PublishBatch(1, first), l.topic.PublishDelete(0, 5), l.topic.PublishBatch(0, second), l.topic.PublishMarker(1, marker)}
+	payload := mutation.EncodeBatch(&mutation.Batch{IdempotencyKey: "key", Caller: "ann", Mutations: mutations})
 	var got, want []string
 	for _, b := range l.m.Packed(payload) {
 		got = append(got, fmt.Sprintf("%v %q", b.Partition, payload[b.From:b.To]))
@@ -85,7 +86,7 @@ func TestPackedNamesTheBatchesOfAPayload(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	mixed := catalog.EncodeBatch(&catalog.Batch{Mutations: append(mutations, catalog.Mutation{Op: catalog.Remove, Key: []byte("k"), Version: catalog.AnyVersion})})
+	mixed := mutation.EncodeBatch(&mutation.Batch{Mutations: append(mutations, mutation.Mutation{Op: mutation.Remove, Key: []byte("k"), Version: mutation.AnyVersion})})
 	for _, other := range [][]byte{mixed, payload[:len(payload)-1], nil} {
 		if got := l.m.Packed(other); got != nil {
 			t.Errorf("%d bytes have %v", len(other), got)
@@ -212,7 +213,7 @@ func TestLargeTransaction(t *testing.T) {
 func TestTopicsAreNotWrittenAsTables(t *testing.T) {
 	l := newTopicLedger(t)
 	row := []expr.Value{{}, {}, {}, expr.IntOf(expr.TimestampTZ, 1)}
-	m, err := l.topic.RowMutation(catalog.Insert, row)
+	m, err := l.topic.RowMutation(mutation.Insert, row)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -30,10 +31,10 @@ func verifyRig(t *testing.T) (*ledger, *catalog.Table) {
 	users := l.createTable(usersTable(1))
 	for round := range int64(3) {
 		for i := range int64(100) {
-			l.mustWrite(l.row(users, catalog.Upsert, big(i), str("x"), big(round)))
+			l.mustWrite(l.row(users, mutation.Upsert, big(i), str("x"), big(round)))
 		}
 	}
-	l.mustWrite(l.key(users, catalog.Remove, big(50)))
+	l.mustWrite(l.key(users, mutation.Remove, big(50)))
 	l.verify()
 	return l, users
 }

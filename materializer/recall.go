@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -30,7 +31,7 @@ type Remembered struct {
 
 // HasChanges reports whether the batch has changed anything.
 func (r *Remembered) HasChanges() bool {
-	return slices.ContainsFunc(r.Applied, func(a catalog.Applied) bool { return a.Done })
+	return slices.ContainsFunc(r.Applied, func(a mutation.Applied) bool { return a.Done })
 }
 
 // notFinal are the errors that do not tell a client that its write has had no effect.
@@ -61,7 +62,7 @@ func (m *Materializer) Recall(key string, now int64, age time.Duration) (Remembe
 // ReplayElsewhere returns the receipt of an earlier request if its key is remembered in another
 // Raft group than that of b's mutations. Apply would not find that key. A transaction that searches
 // several tables may find rows in another one when it is repeated.
-func (w *Writer) ReplayElsewhere(ctx context.Context, catchUp *log.CatchUp, b *catalog.Batch, now int64) (WriteReceipt, error) {
+func (w *Writer) ReplayElsewhere(ctx context.Context, catchUp *log.CatchUp, b *mutation.Batch, now int64) (WriteReceipt, error) {
 	if w.state == nil || b.IdempotencyKey == "" || len(b.Mutations) == 0 {
 		return WriteReceipt{}, nil
 	}
@@ -156,7 +157,7 @@ func (m *Materializer) ChangedSince(id log.TableID, timestamp int64) bool {
 	if t == nil {
 		return true
 	}
-	at, err := definitions.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
+	at, err := definitions.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
 	if err != nil {
 		return true
 	}

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // This file applies batches that mix definitions and rows. The first pass switches to the candidate
@@ -20,10 +21,10 @@ type redefineFeature struct {
 }
 
 // Plan implements apply.Feature.
-func (f *redefineFeature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+func (f *redefineFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	s := f.step
-	s.Report(catalog.Applied{})
-	if m.Version == catalog.AnyVersion {
+	s.Report(mutation.Applied{})
+	if m.Version == mutation.AnyVersion {
 		s.replaced = append(s.replaced, s.catalog)
 		s.catalog, s.watched = s.candidate, nil
 		return nil, nil

@@ -6,21 +6,22 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // migrationHistory adds batches that mix definitions and rows. The first one is refused at its end.
-func migrationHistory(l *ledger, add func(key string, ms ...catalog.Mutation)) {
+func migrationHistory(l *ledger, add func(key string, ms ...mutation.Mutation)) {
 	p := l.m.NewPreview(1)
-	var all []catalog.Mutation
-	define := func(ms []catalog.Mutation, err error) {
+	var all []mutation.Mutation
+	define := func(ms []mutation.Mutation, err error) {
 		ms = append(ms, catalog.UseDefinitions())
-		if err := cmp.Or(err, p.Add(&catalog.Batch{Mutations: ms})); err != nil {
+		if err := cmp.Or(err, p.Add(&mutation.Batch{Mutations: ms})); err != nil {
 			l.t.Fatal(err)
 		}
 		all = append(all, ms...)
 	}
-	insert := func(t *catalog.Table, id int64) catalog.Mutation {
-		return l.row(t, catalog.Insert, big(id), str("name"), big(id))
+	insert := func(t *catalog.Table, id int64) mutation.Mutation {
+		return l.row(t, mutation.Insert, big(id), str("name"), big(id))
 	}
 	create := func(name string) *catalog.Table {
 		def := usersTable(1)

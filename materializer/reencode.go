@@ -5,6 +5,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -22,8 +23,8 @@ type reencodedRow struct {
 }
 
 // Plan implements apply.Feature.
-func (f *reencodeFeature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
-	f.step.Report(catalog.Applied{})
+func (f *reencodeFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
+	f.step.Report(mutation.Applied{})
 	at, err := f.step.Partition(t, m.Partition)
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // replayRig writes with idempotency keys and knows what each was answered with.
@@ -27,7 +28,7 @@ type replayRig struct {
 }
 
 type firstUse struct {
-	applied []catalog.Applied
+	applied []mutation.Applied
 	at      int64
 }
 
@@ -41,7 +42,7 @@ func TestReplaysAreExact(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r := &replayRig{t: t, rt: rt, fs: vfs.NewMem(), first: map[string]firstUse{}}
 		r.l = openLedger(t, r.fs)
-		r.l.idempotencyLimits = catalog.IdempotencyLimits{Keys: rapid.IntRange(1, 6).Draw(rt, "keys"), Age: time.Duration(rapid.IntRange(5, 200).Draw(rt, "age")) * time.Microsecond}
+		r.l.idempotencyLimits = mutation.IdempotencyLimits{Keys: rapid.IntRange(1, 6).Draw(rt, "keys"), Age: time.Duration(rapid.IntRange(5, 200).Draw(rt, "age")) * time.Microsecond}
 		r.users = r.l.createTable(usersTable(2))
 		for range rapid.IntRange(5, 40).Draw(rt, "steps") {
 			switch rapid.IntRange(0, 19).Draw(rt, "what") {
@@ -62,7 +63,7 @@ func TestReplaysAreExact(t *testing.T) {
 func (r *replayRig) write(key string) {
 	before := r.l.m.IdempotencyStats()
 	n := int64(len(r.l.all))
-	got, err := r.l.writeOnce(key, 1, r.l.row(r.users, catalog.Upsert, big(int64(len(key))+n%7), str("x"), big(n)), r.l.row(r.users, catalog.Upsert, big(n), str("y"), big(n)))
+	got, err := r.l.writeOnce(key, 1, r.l.row(r.users, mutation.Upsert, big(int64(len(key))+n%7), str("x"), big(n)), r.l.row(r.users, mutation.Upsert, big(n), str("y"), big(n)))
 	if err != nil {
 		r.rt.Fatal(err)
 	}

@@ -11,17 +11,18 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // raw returns the mutation that stores a row about rights without the checks of a statement.
-func (l *ledger) raw(table *catalog.Table, r interface{ Row() ([]expr.Value, error) }) catalog.Mutation {
+func (l *ledger) raw(table *catalog.Table, r interface{ Row() ([]expr.Value, error) }) mutation.Mutation {
 	l.t.Helper()
 	row, err := r.Row()
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	return l.row(table, catalog.Upsert, row...)
+	return l.row(table, mutation.Upsert, row...)
 }
 
 // TestRightsReferToWhatIsThere writes rows that no statement would make, and drops what has been
@@ -33,8 +34,8 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 	c := l.m.Catalog()
 	roles, members, grants := c.TableByID(catalog.SystemRoles), c.TableByID(catalog.SystemRoleMembers), c.TableByID(catalog.SystemGrants)
 	tokens, policies, acls := c.TableByID(catalog.SystemTokens), c.TableByID(catalog.SystemPolicies), c.TableByID(catalog.SystemACLs)
-	member := func(role, of string) catalog.Mutation {
-		return l.row(members, catalog.Upsert, str(of), str(role), str("root"), expr.Value{})
+	member := func(role, of string) mutation.Mutation {
+		return l.row(members, mutation.Upsert, str(of), str(role), str("root"), expr.Value{})
 	}
 	for _, name := range []string{"a", "b", "c"} {
 		l.mustWrite(l.mutations(c.CreateRole(&rights.Role{Name: name, CanLogin: true}))...)

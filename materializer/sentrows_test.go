@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Rows of an idempotent producer are written once and in order, and one that sends them again is
@@ -16,11 +17,11 @@ func TestRowsOfIdempotentProducers(t *testing.T) {
 	l := newLedger(t)
 	table := l.createTable(usersTable(1))
 	id := int64(0)
-	send := func(epoch int16, sequence, n int32, more ...catalog.Mutation) ([]catalog.Applied, error) {
-		ms := []catalog.Mutation{table.RowsSent(0, batch(9, epoch, sequence, n, false))}
+	send := func(epoch int16, sequence, n int32, more ...mutation.Mutation) ([]mutation.Applied, error) {
+		ms := []mutation.Mutation{table.RowsSent(0, batch(9, epoch, sequence, n, false))}
 		for range n {
 			id++
-			ms = append(ms, l.row(table, catalog.Insert, big(id), str("x"), big(1)))
+			ms = append(ms, l.row(table, mutation.Insert, big(id), str("x"), big(1)))
 		}
 		r, err := l.write(append(ms, more...)...)
 		return r.Applied, err
@@ -53,7 +54,7 @@ func TestRowsOfIdempotentProducers(t *testing.T) {
 		}
 	}
 	// What is refused for another reason was not sent.
-	if _, err := send(1, 1, 1, l.row(table, catalog.Insert, big(1), str("x"), big(1))); !problem.Is(err, problem.DuplicateKey) {
+	if _, err := send(1, 1, 1, l.row(table, mutation.Insert, big(1), str("x"), big(1))); !problem.Is(err, problem.DuplicateKey) {
 		t.Errorf("a key that exists: %v", err)
 	}
 	if _, err := send(1, 1, 1); err != nil {
@@ -85,26 +86,26 @@ func TestIdleProducersOfRows(t *testing.T) {
 		t.Error("a table without producers has some")
 	}
 	for id := range int64(200) {
-		l.mustWrite(table.RowsSent(0, batch(id, 0, 0, 1, false)), l.row(table, catalog.Insert, big(id), str("x"), big(1)))
+		l.mustWrite(table.RowsSent(0, batch(id, 0, 0, 1, false)), l.row(table, mutation.Insert, big(id), str("x"), big(1)))
 	}
 	if forget(0) != 0 || forget(l.now+1) != 1 || forget(l.now+1) != 0 {
 		t.Error("idle producers are not forgotten once")
 	}
 	// One that is not known is taken at its word.
-	l.mustWrite(table.RowsSent(0, batch(7, 0, 55, 1, false)), l.row(table, catalog.Upsert, big(7), str("x"), big(1)))
+	l.mustWrite(table.RowsSent(0, batch(7, 0, 55, 1, false)), l.row(table, mutation.Upsert, big(7), str("x"), big(1)))
 }
 
 func TestOffsetIn(t *testing.T) {
 	here, there := log.Partition{Table: 7}, log.Partition{Table: 7, ID: 1}
 	for i, c := range []struct {
-		applied []catalog.Applied
+		applied []mutation.Applied
 		want    int64
 	}{
 		{nil, -1},
-		{[]catalog.Applied{{Done: true, Partition: here, Offset: 4}, {Done: true, Partition: here, Offset: 5}}, 4},
-		{[]catalog.Applied{{Done: true, Partition: here, Offset: 4}, {Done: true, Partition: there, Offset: 5}}, -1},
-		{[]catalog.Applied{{Done: true, Partition: there, Offset: 4}}, -1},
-		{[]catalog.Applied{{Done: true, Partition: here, Offset: 4}, {}, {Done: true, Partition: here, Offset: 5}}, -1},
+		{[]mutation.Applied{{Done: true, Partition: here, Offset: 4}, {Done: true, Partition: here, Offset: 5}}, 4},
+		{[]mutation.Applied{{Done: true, Partition: here, Offset: 4}, {Done: true, Partition: there, Offset: 5}}, -1},
+		{[]mutation.Applied{{Done: true, Partition: there, Offset: 4}}, -1},
+		{[]mutation.Applied{{Done: true, Partition: here, Offset: 4}, {}, {Done: true, Partition: here, Offset: 5}}, -1},
 	} {
 		if got := int64(kafkastate.OffsetIn(here, c.applied)); got != c.want {
 			t.Errorf("case %d: %d, want %d", i, got, c.want)

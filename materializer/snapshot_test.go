@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -43,10 +44,10 @@ func filled(t testing.TB) *ledger {
 	l.createTable(&catalog.Table{Namespace: "app", Name: "events", Kind: catalog.Stream, Versions: usersTable(1).Versions})
 	dropped := l.createTable(&catalog.Table{Namespace: "app", Name: "dropped", Versions: usersTable(1).Versions})
 	for i := range int64(2000) {
-		l.mustWrite(l.row(users, catalog.Insert, big(i), str(fmt.Sprint("name of ", i)), big(i)))
+		l.mustWrite(l.row(users, mutation.Insert, big(i), str(fmt.Sprint("name of ", i)), big(i)))
 	}
 	for _, t := range []*catalog.Table{users, dropped} { // rows of a Kafka producer
-		l.mustWrite(t.RowsSent(0, batch(9, 0, 0, 1, false)), l.row(t, catalog.Upsert, big(1), str("x"), big(1)))
+		l.mustWrite(t.RowsSent(0, batch(9, 0, 0, 1, false)), l.row(t, mutation.Upsert, big(1), str("x"), big(1)))
 	}
 	ms, err := l.m.Catalog().DropTable(dropped)
 	if err != nil {

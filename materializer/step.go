@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -49,7 +50,7 @@ type step struct {
 
 	// Of the batch at work:
 	entry  log.EntryMeta
-	reader catalog.BatchReader
+	reader mutation.BatchReader
 	place  int // of the current mutation
 
 	candidate *catalog.Catalog   // catalog with the batch's changes
@@ -61,7 +62,7 @@ type step struct {
 
 	drafts   []draft
 	volume   int // bytes of old and new rows in drafts
-	applied  []catalog.Applied
+	applied  []mutation.Applied
 	outcomes []byte // the encoding of applied, once the batch is accepted
 	cascaded bool   // a referential action has made one of the drafts
 	prefetch prefetch
@@ -223,7 +224,7 @@ func (s *step) reserve(n int) {
 }
 
 // refusal describes the row that a refused batch's mutation met, as it is without the batch.
-func (s *step) refusal(place int, m *catalog.RawMutation) (*catalog.Refusal, error) {
+func (s *step) refusal(place int, m *mutation.Raw) (*catalog.Refusal, error) {
 	r := &catalog.Refusal{Mutation: place, Version: problem.NoVersion}
 	t := s.catalog.TableByID(m.Partition.Table)
 	for _, p := range s.plugins {
@@ -244,7 +245,7 @@ func (s *step) refusal(place int, m *catalog.RawMutation) (*catalog.Refusal, err
 	if t.ID >= catalog.FirstUserTable {
 		r.Key = conflictKey(t.Schema(), m.Key)
 	}
-	if t.Kind == catalog.Events && m.Op == catalog.Insert {
+	if t.Kind == catalog.Events && m.Op == mutation.Insert {
 		r.Version, err = eventstream.Version(s, t, m.Key)
 	}
 	return r, err
@@ -261,7 +262,7 @@ func (s *step) rollback() {
 }
 
 // mutate drafts the mutation at place, or refuses it.
-func (s *step) mutate(meta log.EntryMeta, place int, m *catalog.RawMutation) (*problem.Error, error) {
+func (s *step) mutate(meta log.EntryMeta, place int, m *mutation.Raw) (*problem.Error, error) {
 	t := s.table(m.Partition.Table)
 	if t == nil {
 		return errNoTable(m.Partition.Table), nil
@@ -275,7 +276,7 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *catalog.RawMutation) (*p
 		}
 	}
 	for i := range s.plugins {
-		if p := &s.plugins[i]; p.Op == m.Op || p.Guards != nil && p.Guards(t) && m.Op != catalog.Redefine {
+		if p := &s.plugins[i]; p.Op == m.Op || p.Guards != nil && p.Guards(t) && m.Op != mutation.Redefine {
 			if refused, err := p.Plan(t, m); refused != nil || err != nil {
 				return refused, err
 			}
@@ -288,7 +289,7 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *catalog.RawMutation) (*p
 }
 
 // mutateRow evaluates a row operation and drafts its change, if it has one.
-func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *catalog.RawMutation) (*problem.Error, error) {
+func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *mutation.Raw) (*problem.Error, error) {
 	at, cur, err := s.row(t, place, m)
 	if err != nil {
 		return nil, err
@@ -304,13 +305,13 @@ func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *cat
 		return e.refused, err
 	}
 	if e.op == 0 {
-		s.applied = append(s.applied, catalog.Applied{})
+		s.applied = append(s.applied, mutation.Applied{})
 		return nil, nil
 	}
 	if s.volume += len(cur.Raw) + len(e.row); s.volume > maxVolume {
 		return errVolume(t), nil
 	}
-	s.applied = append(s.applied, catalog.Applied{Done: true, Partition: at.ID, Offset: at.Next})
+	s.applied = append(s.applied, mutation.Applied{Done: true, Partition: at.ID, Offset: at.Next})
 	s.drafts = append(s.drafts, s.draft(meta, t, at, cur, m, e))
 	for _, f := range s.watchersOf(t) {
 		if refused, err := f.Check(t, &s.drafts[len(s.drafts)-1].change); refused != nil || err != nil {
@@ -326,7 +327,7 @@ func errNoTable(id log.TableID) *problem.Error {
 
 // row returns the partition and the current row of the mutation at place; a partition that t does
 // not have is nil.
-func (s *step) row(t *catalog.Table, place int, m *catalog.RawMutation) (at *part, cur row.Stored, err error) {
+func (s *step) row(t *catalog.Table, place int, m *mutation.Raw) (at *part, cur row.Stored, err error) {
 	if int(m.Partition.ID) >= t.Partitions {
 		return nil, row.Stored{}, nil
 	}
@@ -347,7 +348,7 @@ func errVolume(t *catalog.Table) *problem.Error {
 }
 
 // draft returns the change that is the effect of m, and overlays the state with it.
-func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Stored, m *catalog.RawMutation, e effect) draft {
+func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Stored, m *mutation.Raw, e effect) draft {
 	d := draft{part: at, stream: t.Kind == catalog.Stream, change: row.Change{
 		Op: e.op, Partition: at.ID, Offset: at.Next, Batch: uint32(meta.Batch), Key: m.Key, Old: cur.Raw,
 		Previous: cur.Version, HasPrevious: cur.Exists, New: e.row,
@@ -435,7 +436,7 @@ func (s *step) read(at *part, key []byte) ([]byte, error) {
 // mutations count as committed.
 func (s *step) stored(at *part, key []byte) ([]byte, error) {
 	if s.preview != nil {
-		if r, ok := s.preview.last[catalog.Address{Partition: at.ID, Key: string(key)}]; ok {
+		if r, ok := s.preview.last[mutation.Address{Partition: at.ID, Key: string(key)}]; ok {
 			return r.state, nil
 		}
 	}
@@ -484,7 +485,7 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 func (s *step) releaseMemory() {
 	s.overlay.reset()
 	clear(s.ordered)
-	s.reader = catalog.BatchReader{} // it points into the entry
+	s.reader = mutation.BatchReader{} // it points into the entry
 	s.outcomes, s.redefined = nil, nil
 	s.applier.begin(expr.Allowance{}, nil)
 	if cap(s.drafts) > maxIdleWrites {

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -108,7 +109,7 @@ func TestLostTableAfterStart(t *testing.T) {
 			lost.ID++
 		}
 		first, copies := m.groups[0].emptyCatalog(), m.groups[1].emptyCatalog()
-		history, err := first.TableByID(catalog.SystemSchemaHistory).KeyMutation(catalog.Check, []expr.Value{big(int64(lost.ID)), big(1)})
+		history, err := first.TableByID(catalog.SystemSchemaHistory).KeyMutation(mutation.Check, []expr.Value{big(int64(lost.ID)), big(1)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +117,7 @@ func TestLostTableAfterStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		load := func(empty *catalog.Catalog, from catalog.Mutation) *catalog.Catalog {
+		load := func(empty *catalog.Catalog, from mutation.Mutation) *catalog.Catalog {
 			loader := catalog.NewLoader(empty, 0)
 			if err := loader.Add(from.Partition.Table, from.Key, row.Stored{Exists: true, Raw: from.Row}); err != nil {
 				t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -44,7 +45,7 @@ func (m *Materializer) Held(p log.Partition, producer int64, f func(log.BatchAt)
 }
 
 // Forget returns the mutations that delete t's expired producer state. See kafkastate.Reader.Forget.
-func (m *Materializer) Forget(t *catalog.Table, since int64, most int) ([]catalog.Mutation, error) {
+func (m *Materializer) Forget(t *catalog.Table, since int64, most int) ([]mutation.Mutation, error) {
 	return m.kafka.Forget(t, since, most)
 }
 

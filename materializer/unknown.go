@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -25,7 +26,7 @@ func errUnknown(cause error) error {
 
 // explainUnknown turns the error of a batch that does not decode into errUnknown.
 func explainUnknown(err error) error {
-	if errors.Is(err, catalog.ErrBatch) {
+	if errors.Is(err, mutation.ErrBatch) {
 		return errUnknown(err)
 	}
 	return err
@@ -33,7 +34,7 @@ func explainUnknown(err error) error {
 
 // checkUnderstood returns errUnknown if m has something unknown. Most of that makes apply refuse m,
 // so only refused mutations and those of the catalog are inspected.
-func (s *step) checkUnderstood(m *catalog.RawMutation, refused *problem.Error) error {
+func (s *step) checkUnderstood(m *mutation.Raw, refused *problem.Error) error {
 	id := m.Partition.Table
 	if refused == nil && !catalog.IsCatalogTable(id) && id != catalog.SystemDefinitions {
 		return nil
@@ -45,7 +46,7 @@ func (s *step) checkUnderstood(m *catalog.RawMutation, refused *problem.Error) e
 		err = fmt.Errorf("unknown system table %d", id)
 	case id < catalog.FirstUserTable && m.Schema > t.Schema().Version:
 		err = fmt.Errorf("unknown version %d of %s", m.Schema, t.QualifiedName())
-	case (m.Op == catalog.Insert || m.Op == catalog.Upsert) && len(m.Row) > 0 && m.Row[0] != row.Format:
+	case (m.Op == mutation.Insert || m.Op == mutation.Upsert) && len(m.Row) > 0 && m.Row[0] != row.Format:
 		err = fmt.Errorf("unknown row format %d", m.Row[0])
 	case t != nil:
 		err = cmp.Or(s.unknownInExpressions(t, m), catalog.CheckUnderstood(t, m))
@@ -56,8 +57,8 @@ func (s *step) checkUnderstood(m *catalog.RawMutation, refused *problem.Error) e
 	return nil
 }
 
-func (s *step) unknownInExpressions(t *catalog.Table, m *catalog.RawMutation) error {
-	for _, a := range append(slices.Clip(m.Set), catalog.RawAssignment{Expr: m.Where}) {
+func (s *step) unknownInExpressions(t *catalog.Table, m *mutation.Raw) error {
+	for _, a := range append(slices.Clip(m.Set), mutation.RawAssignment{Expr: m.Where}) {
 		if a.Expr == nil {
 			continue
 		}
@@ -86,11 +87,11 @@ func compileUnsure(t *catalog.Table, n expr.Node, a expr.Allowance) error {
 
 // checkKnown refuses a batch with a function or operator that does not exist, so that no input
 // can make apply stop. During an upgrade, it first removes what only this release knows.
-func (w *Writer) checkKnown(ctx context.Context, b *catalog.Batch) error {
+func (w *Writer) checkKnown(ctx context.Context, b *mutation.Batch) error {
 	if w.catalog != nil && !w.Has(feature.Safeguards) {
 		dropExactValues(w.catalog(), b)
 	}
-	check := func(m *catalog.Mutation, n expr.Node) error {
+	check := func(m *mutation.Mutation, n expr.Node) error {
 		if w.catalog == nil || expr.SurelyKnown(n) {
 			return nil
 		}
@@ -102,7 +103,7 @@ func (w *Writer) checkKnown(ctx context.Context, b *catalog.Batch) error {
 	}
 	for i := range b.Mutations {
 		m := &b.Mutations[i]
-		if m.Op == catalog.Redefine && m.Version == catalog.AnyVersion {
+		if m.Op == mutation.Redefine && m.Version == mutation.AnyVersion {
 			break // a Preview has compiled the others, with definitions that only the batch has
 		}
 		if m.Partition.Table < catalog.FirstUserTable && w.catalog != nil && w.features.Active() < feature.Transactions {

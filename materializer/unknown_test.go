@@ -12,12 +12,13 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
-func (l *ledger) systemRow(id log.TableID, values ...expr.Value) catalog.Mutation {
+func (l *ledger) systemRow(id log.TableID, values ...expr.Value) mutation.Mutation {
 	l.t.Helper()
 	t := l.m.Catalog().TableByID(id)
-	m, err := t.RowMutation(catalog.Upsert, append(values, make([]expr.Value, len(t.Schema().Columns)-len(values))...))
+	m, err := t.RowMutation(mutation.Upsert, append(values, make([]expr.Value, len(t.Schema().Columns)-len(values))...))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -25,7 +26,7 @@ func (l *ledger) systemRow(id log.TableID, values ...expr.Value) catalog.Mutatio
 }
 
 // redefine returns the mutation that replaces the definition of t, with one text of its JSON replaced.
-func (l *ledger) redefine(t *catalog.Table, text, by string) catalog.Mutation {
+func (l *ledger) redefine(t *catalog.Table, text, by string) mutation.Mutation {
 	l.t.Helper()
 	values, err := catalog.EncodeDefinition(t)
 	if err != nil || !strings.Contains(values[5].Str(), text) {
@@ -38,13 +39,13 @@ func (l *ledger) redefine(t *catalog.Table, text, by string) catalog.Mutation {
 func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	l.mustWrite(l.row(users, catalog.Insert, big(1), str("ann"), big(10)))
-	encode := func(m catalog.Mutation) []byte {
-		return catalog.EncodeBatch(&catalog.Batch{Budget: expr.AllowanceOf(expr.DefaultSteps), Mutations: []catalog.Mutation{m}})
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(10)))
+	encode := func(m mutation.Mutation) []byte {
+		return mutation.EncodeBatch(&mutation.Batch{Budget: expr.AllowanceOf(expr.DefaultSteps), Mutations: []mutation.Mutation{m}})
 	}
 	edited := func(raw []byte, at int, b byte) []byte { raw[at] = b; return raw }
-	insert := l.row(users, catalog.Insert, big(2), str("bob"), big(1))
-	head := len(catalog.EncodeBatch(&catalog.Batch{Budget: expr.AllowanceOf(expr.DefaultSteps)}))
+	insert := l.row(users, mutation.Insert, big(2), str("bob"), big(1))
+	head := len(mutation.EncodeBatch(&mutation.Batch{Budget: expr.AllowanceOf(expr.DefaultSteps)}))
 	patch := encode(l.patch(users, 1, "n", column("n")))
 	future := expr.Call{Name: "future"}
 	check, _ := json.Marshal([]catalog.Constraint{{Name: "c", Expr: expr.Encode(future)}})
@@ -55,9 +56,9 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	literal := encode(l.patch(users, 1, "n", lit(expr.Value{})))
 
 	for want, payload := range map[string][]byte{
-		"batch: unknown format":            edited(encode(insert), 0, catalog.BatchFormat+1),
+		"batch: unknown format":            edited(encode(insert), 0, mutation.BatchFormat+1),
 		"mutation: unknown format or op":   edited(encode(insert), head, 0),
-		"mutation: unknown format":         edited(encode(insert), head, byte(catalog.Publish)|0x80),
+		"mutation: unknown format":         edited(encode(insert), head, byte(mutation.Publish)|0x80),
 		"unknown row format 2":             edited(encode(insert), bytes.Index(encode(insert), insert.Row), 2),
 		"unknown version 9 of system.jobs": encode(wider),
 		"node or type":                     edited(literal, len(literal)-1, 99),
@@ -86,13 +87,13 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	}
 
 	// An entry of an earlier release keeps its result, and this release does not propose such a one.
-	receipt, _ := l.Propose(t.Context(), catalog.EncodeBatch(&catalog.Batch{Mutations: []catalog.Mutation{l.patch(users, 1, "n", future)}}))
+	receipt, _ := l.Propose(t.Context(), mutation.EncodeBatch(&mutation.Batch{Mutations: []mutation.Mutation{l.patch(users, 1, "n", future)}}))
 	if _, err := decodeReceipt(receipt); !problem.Is(err, problem.UnknownFunction) {
 		t.Errorf("a batch without a budget: %v", err)
 	}
 	w, before := NewWriter(l), l.index
 	w.catalog = l.m.Catalog
-	_, err := w.Write(context.Background(), &catalog.Batch{Mutations: []catalog.Mutation{l.patch(users, 1, "n", op("+", column("n"), future))}})
+	_, err := w.Write(context.Background(), &mutation.Batch{Mutations: []mutation.Mutation{l.patch(users, 1, "n", op("+", column("n"), future))}})
 	if !problem.Is(err, problem.UnknownFunction) || l.index != before {
 		t.Errorf("%d entries were proposed: %v", l.index-before, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -21,12 +22,12 @@ func TestView(t *testing.T) {
 	}
 	users := l.createTable(usersTable(1))
 	for i := range int64(5) {
-		l.mustWrite(l.row(users, catalog.Insert, big(i), str("x"), big(i)))
+		l.mustWrite(l.row(users, mutation.Insert, big(i), str("x"), big(i)))
 	}
 	v := l.view()
 	at := l.index
 	l.mustWrite(l.patch(users, 3, "n", lit(big(100))))
-	l.mustWrite(l.key(users, catalog.Remove, big(4)))
+	l.mustWrite(l.key(users, mutation.Remove, big(4)))
 	if got, want := v.Position().String(), log.PositionOf(log.Part{Group: 1, Index: at}).String(); got != want {
 		t.Errorf("position %s, want %s", got, want)
 	}
@@ -57,7 +58,7 @@ func TestScanRows(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
 	for i := range int64(3000) {
-		l.mustWrite(l.row(users, catalog.Insert, big(i), str(fmt.Sprint("name ", i)), big(i)))
+		l.mustWrite(l.row(users, mutation.Insert, big(i), str(fmt.Sprint("name ", i)), big(i)))
 	}
 	var rows []KeyedRow
 	r := storage.Range{Start: rowtest.MustKey(t, []expr.Value{big(10)}), End: rowtest.MustKey(t, []expr.Value{big(2990)}), Reverse: true}
@@ -85,7 +86,7 @@ func TestViewsAreWhole(t *testing.T) {
 	users := l.createTable(usersTable(3))
 	const keys = 10
 	for i := range int64(keys) {
-		l.mustWrite(l.row(users, catalog.Insert, big(i), str("x"), big(0)))
+		l.mustWrite(l.row(users, mutation.Insert, big(i), str("x"), big(0)))
 	}
 	first := l.index
 	done := make(chan struct{})

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // TestBatchOfLargeRows: a small batch that would change very much is refused whole, and one within
@@ -19,9 +19,9 @@ func TestBatchOfLargeRows(t *testing.T) {
 	large := str(strings.Repeat("x", 1<<20))
 	const rows = 80
 	for i := range int64(rows) {
-		l.mustWrite(l.row(users, catalog.Insert, big(i), large, big(0)))
+		l.mustWrite(l.row(users, mutation.Insert, big(i), large, big(0)))
 	}
-	var patches []catalog.Mutation
+	var patches []mutation.Mutation
 	for i := range int64(rows) {
 		patches = append(patches, l.patch(users, i, "n", op("+", column("n"), lit(big(1)))))
 	}

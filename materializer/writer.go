@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // MaxIdempotencyKey is the longest idempotency key in bytes, including what the protocol puts
@@ -37,7 +38,7 @@ type Writer struct {
 	sendAll           func(ctx context.Context, group log.GroupID, batches [][]byte, o log.ProposeOptions) []log.Answer
 	state             *Materializer // nil: there is one group
 	fences            *FenceOptions // nil: it writes no fences
-	idempotencyLimits catalog.IdempotencyLimits
+	idempotencyLimits mutation.IdempotencyLimits
 	steps             int64                   // of the budget of batches; 0: the default
 	catalog           func() *catalog.Catalog // has the limits of roles; nil: there are none
 	locking           *Materializer           // nil: it waits for no locks
@@ -74,14 +75,14 @@ func (m *Materializer) Writer(p GroupProposer) *Writer {
 }
 
 // WithIdempotencyLimits returns a Writer like w whose batches have the limits l.
-func (w *Writer) WithIdempotencyLimits(l catalog.IdempotencyLimits) *Writer {
+func (w *Writer) WithIdempotencyLimits(l mutation.IdempotencyLimits) *Writer {
 	other := *w
 	other.idempotencyLimits = l
 	return &other
 }
 
 // IdempotencyLimits returns the limits that the Writer's batches carry.
-func (w *Writer) IdempotencyLimits() catalog.IdempotencyLimits {
+func (w *Writer) IdempotencyLimits() mutation.IdempotencyLimits {
 	return w.idempotencyLimits.OrDefault()
 }
 
@@ -100,7 +101,7 @@ type WriteReceipt struct {
 // idempotency key is proposed again until ctx ends: if the first one was applied after all, the
 // next is answered from the memory. A *problem.Error Timeout says that the outcome is still
 // unknown; with an idempotency key the write may be repeated.
-func (w *Writer) Write(ctx context.Context, b *catalog.Batch) (WriteReceipt, error) {
+func (w *Writer) Write(ctx context.Context, b *mutation.Batch) (WriteReceipt, error) {
 	if hasLongKey(b) {
 		return WriteReceipt{}, problem.New(problem.BadRequest, "the idempotency key is longer than %d bytes", MaxIdempotencyKey)
 	}
@@ -128,7 +129,7 @@ func (w *Writer) Write(ctx context.Context, b *catalog.Batch) (WriteReceipt, err
 }
 
 // writeTo writes a batch that has been admitted.
-func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *catalog.Batch) (WriteReceipt, error) {
+func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Batch) (WriteReceipt, error) {
 	pass, err := w.awaitLocks(ctx, b)
 	if err != nil {
 		return WriteReceipt{}, err
@@ -154,7 +155,7 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *catalog.Batc
 }
 
 // admit waits until the caller may propose b, and returns its group.
-func (w *Writer) admit(ctx context.Context, b *catalog.Batch) (log.GroupID, error) {
+func (w *Writer) admit(ctx context.Context, b *mutation.Batch) (log.GroupID, error) {
 	if w.pacer != nil && w.pacer.isActive() && w.statementLimit(ctx) > 0 {
 		if err := w.pacer.wait(ctx, b.Caller); err != nil {
 			return 0, err
@@ -175,9 +176,9 @@ type Written struct {
 // WriteAll does what Write does with each of the batches, in their order, but waits for all of them at
 // once. All are of the same table, which is no system table. One that is refused does not keep the
 // others from being applied. They are proposed as o says, not as they say.
-func (w *Writer) WriteAll(ctx context.Context, batches []*catalog.Batch, o log.ProposeOptions) []Written {
+func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.ProposeOptions) []Written {
 	all := make([]Written, len(batches))
-	if slices.ContainsFunc(batches, func(b *catalog.Batch) bool { return hasLongKey(b) || w.checkKnown(ctx, b) != nil }) {
+	if slices.ContainsFunc(batches, func(b *mutation.Batch) bool { return hasLongKey(b) || w.checkKnown(ctx, b) != nil }) {
 		for i, b := range batches {
 			all[i].Receipt, all[i].Err = w.Write(ctx, b)
 		}
@@ -210,7 +211,7 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*catalog.Batch, o log.P
 }
 
 // writeAllTo writes batches that have been admitted, and stores their outcomes in all.
-func (w *Writer) writeAllTo(ctx context.Context, group log.GroupID, batches []*catalog.Batch, o log.ProposeOptions, all []Written) {
+func (w *Writer) writeAllTo(ctx context.Context, group log.GroupID, batches []*mutation.Batch, o log.ProposeOptions, all []Written) {
 	buffer := encodeBuffer()
 	defer keepBuffer(buffer)
 	ends := make([]int, len(batches))
@@ -233,7 +234,7 @@ func (w *Writer) writeAllTo(ctx context.Context, group log.GroupID, batches []*c
 	}
 }
 
-func hasLongKey(b *catalog.Batch) bool {
+func hasLongKey(b *mutation.Batch) bool {
 	key, _, _ := strings.Cut(b.IdempotencyKey, scopeMark)
 	return len(key) > MaxIdempotencyKey
 }
@@ -254,10 +255,10 @@ func decodeReceipt(receipt log.Receipt) (WriteReceipt, error) {
 }
 
 // appendBounded encodes b with the limits of the Writer.
-func (w *Writer) appendBounded(ctx context.Context, dst []byte, b *catalog.Batch) []byte {
+func (w *Writer) appendBounded(ctx context.Context, dst []byte, b *mutation.Batch) []byte {
 	bounded := *b
 	bounded.IdempotencyLimits, bounded.Budget = w.idempotencyLimits, w.allowance(ctx)
-	return catalog.AppendBatch(dst, &bounded)
+	return mutation.AppendBatch(dst, &bounded)
 }
 
 // encodeBuffers are for encoded batches: to make and to clear a large one takes longer than to fill it.
@@ -284,7 +285,7 @@ const (
 	longestPause = time.Second
 )
 
-func (w *Writer) propose(ctx context.Context, group log.GroupID, b *catalog.Batch) (log.Receipt, error) {
+func (w *Writer) propose(ctx context.Context, group log.GroupID, b *mutation.Batch) (log.Receipt, error) {
 	buffer := encodeBuffer()
 	defer keepBuffer(buffer)
 	*buffer = w.appendBounded(ctx, *buffer, b)
@@ -300,7 +301,7 @@ func (w *Writer) propose(ctx context.Context, group log.GroupID, b *catalog.Batc
 // settle returns what became of b, which was proposed as encoded: it is proposed again while the
 // outcome is unknown, if that is safe. Once one outcome is unknown, no failure of a later proposal
 // says that nothing was written: the error stays Timeout.
-func (w *Writer) settle(ctx context.Context, group log.GroupID, b *catalog.Batch, encoded []byte, o log.ProposeOptions, first log.Answer) (log.Receipt, error) {
+func (w *Writer) settle(ctx context.Context, group log.GroupID, b *mutation.Batch, encoded []byte, o log.ProposeOptions, first log.Answer) (log.Receipt, error) {
 	if b.IdempotencyKey == "" || !problem.Is(first.Err, problem.Timeout) {
 		return first.Receipt, first.Err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // flaky is a Proposer whose first proposals fail; lost says that they are applied all the same.
@@ -48,7 +48,7 @@ func TestUnknownOutcomeIsTriedAgain(t *testing.T) {
 	for _, lost := range []bool{true, false} {
 		f := &flaky{ledger: newLedger(t), lost: lost}
 		users := f.createTable(usersTable(1))
-		insert := &catalog.Batch{IdempotencyKey: "k", Mutations: []catalog.Mutation{f.row(users, catalog.Insert, big(1), str("x"), big(1))}}
+		insert := &mutation.Batch{IdempotencyKey: "k", Mutations: []mutation.Mutation{f.row(users, mutation.Insert, big(1), str("x"), big(1))}}
 		f.faults, f.calls = []error{errOutcomeUnknown, errNoLeader, errOutcomeUnknown}, nil
 		got, err := NewWriter(f).Write(t.Context(), insert)
 		if err != nil || got.Replayed != lost || !got.Applied[0].Done || got.Applied[0].Offset != 0 {
@@ -73,7 +73,7 @@ func TestUnknownOutcomeIsTriedAgain(t *testing.T) {
 func TestUnknownStaysUnknown(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	row := l.row(users, catalog.Insert, big(1), str("x"), big(1))
+	row := l.row(users, mutation.Insert, big(1), str("x"), big(1))
 	for _, c := range []struct {
 		name   string
 		key    string
@@ -87,7 +87,7 @@ func TestUnknownStaysUnknown(t *testing.T) {
 		{"a fault", "k", []error{errOutcomeUnknown, errors.New("broken")}, problem.Timeout, 2},
 	} {
 		f := &flaky{ledger: l, faults: c.faults}
-		_, err := NewWriter(f).Write(t.Context(), &catalog.Batch{IdempotencyKey: c.key, Mutations: []catalog.Mutation{row}})
+		_, err := NewWriter(f).Write(t.Context(), &mutation.Batch{IdempotencyKey: c.key, Mutations: []mutation.Mutation{row}})
 		if !problem.Is(err, c.want) || len(f.calls) != c.calls {
 			t.Errorf("%s: %v after %d proposals", c.name, err, len(f.calls))
 		}
@@ -98,9 +98,9 @@ func TestUnknownStaysUnknown(t *testing.T) {
 func TestWriteAll(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	var batches []*catalog.Batch
+	var batches []*mutation.Batch
 	for i, id := range []int64{1, 2, 1, 3} {
-		batches = append(batches, &catalog.Batch{IdempotencyKey: "k" + strconv.Itoa(i), Mutations: []catalog.Mutation{l.row(users, catalog.Insert, big(id), str("x"), big(1))}})
+		batches = append(batches, &mutation.Batch{IdempotencyKey: "k" + strconv.Itoa(i), Mutations: []mutation.Mutation{l.row(users, mutation.Insert, big(id), str("x"), big(1))}})
 	}
 	f := &flaky{ledger: l, faults: []error{errOutcomeUnknown}, lost: true}
 	all := NewWriter(f).WriteAll(t.Context(), batches, log.ProposeOptions{})
@@ -128,7 +128,7 @@ func TestTriesEndWithTheRequest(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		began := time.Now()
-		_, err := NewWriter(f).Write(ctx, &catalog.Batch{IdempotencyKey: "k"})
+		_, err := NewWriter(f).Write(ctx, &mutation.Batch{IdempotencyKey: "k"})
 		if !problem.Is(err, problem.Timeout) || time.Since(began) != time.Minute {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 const alteredTable = `CREATE TABLE u (id INT PRIMARY KEY, a INT, b TEXT, qty INT CONSTRAINT q CHECK (qty > 0 AND length(qty::TEXT) < 3));
@@ -96,7 +97,7 @@ func TestGuardsOfAnEndedStatementAreRemoved(t *testing.T) {
 	}))
 	guard, err := c.ReplaceTable(a.Table(), 0)
 	s.must(err)
-	_, err = s.writer.Write(as("root"), &catalog.Batch{Caller: "root", Mutations: guard})
+	_, err = s.writer.Write(as("root"), &mutation.Batch{Caller: "root", Mutations: guard})
 	s.must(err)
 	s.eventually(func() bool {
 		return s.Run(as("root"), Request{SQL: "INSERT INTO u VALUES (1)"}, drop{}) == nil

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // A producer does not choose its batches, so they must not affect the result.
@@ -19,15 +20,15 @@ func TestCascadesFollowEachRowOfABatch(t *testing.T) {
 	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	s.must(err)
 	write := func(rows ...[]int64) error { // a key alone is a deletion
-		var b catalog.Batch
+		var b mutation.Batch
 		for _, r := range rows {
 			var values []expr.Value
 			for _, n := range r {
 				values = append(values, expr.IntOf(expr.Integer, n))
 			}
-			m, err := table.KeyMutation(catalog.Remove, values[:1])
+			m, err := table.KeyMutation(mutation.Remove, values[:1])
 			if len(r) > 1 {
-				m, err = table.RowMutation(catalog.Upsert, values)
+				m, err = table.RowMutation(mutation.Upsert, values)
 			}
 			s.must(err)
 			b.Mutations = append(b.Mutations, m)
@@ -74,9 +75,9 @@ func TestUpsertWithoutItsSerialKeyReplacesNothing(t *testing.T) {
 	s.exec("CREATE TABLE t (id SERIAL PRIMARY KEY); INSERT INTO t VALUES (1)")
 	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	s.must(err)
-	m, _, err := catalog.NewDrafter(table, identity.Root, 0, s.IDs).Put(catalog.Upsert, make([]expr.Value, 1), []bool{false})
+	m, _, err := catalog.NewDrafter(table, identity.Root, 0, s.IDs).Put(mutation.Upsert, make([]expr.Value, 1), []bool{false})
 	s.must(err)
-	if _, err := s.writer.Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{m}}); !problem.Is(err, problem.DuplicateKey) {
+	if _, err := s.writer.Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{m}}); !problem.Is(err, problem.DuplicateKey) {
 		t.Errorf("got %v, want a duplicate key", err)
 	}
 }

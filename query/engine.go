@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/admin"
@@ -270,7 +271,7 @@ func (e *Engine) Policies() *policy.Engine { return e.policies }
 
 // Write writes rows for the caller of ctx as the row policies of their tables allow it. It does what
 // materializer.Writer.Write does for callers who are not subject to policies.
-func (e *Engine) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (e *Engine) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return materializer.WriteReceipt{}, problem.New(problem.Forbidden, "the request has no caller")
@@ -281,7 +282,7 @@ func (e *Engine) Write(ctx context.Context, b *catalog.Batch) (materializer.Writ
 
 // WriteAll does for batches of one table what Write does for one batch, and
 // materializer.Writer.WriteAll for callers who are not subject to policies.
-func (e *Engine) WriteAll(ctx context.Context, batches []*catalog.Batch, o log.ProposeOptions) ([]materializer.Written, error) {
+func (e *Engine) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.ProposeOptions) ([]materializer.Written, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return nil, problem.New(problem.Forbidden, "the request has no caller")

@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -242,7 +242,7 @@ func TestFilesOfOlderSchemas(t *testing.T) {
 	}})
 	ms, err := s.state.Catalog().ReplaceTable(&next, 1)
 	s.must(err)
-	_, err = s.writer.Write(as("root"), &catalog.Batch{Mutations: ms})
+	_, err = s.writer.Write(as("root"), &mutation.Batch{Mutations: ms})
 	s.must(err)
 	s.exec("INSERT INTO t VALUES (4, 5000000000, 'new', 7)")
 	const want = "1 | 10 | d | NULL\n2 | 20 | d | NULL\n3 | 30 | d | NULL\n4 | 5000000000 | new | 7\n"

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -39,7 +40,7 @@ func isGeneratedID(c row.Column) bool {
 //
 // An ID can be a secret. It is omitted if the caller may not select its column, and is NULL if a
 // policy hides its row. The version of an event is not a secret to those who may append.
-func (e *Engine) Generated(ctx context.Context, table log.TableID, written []catalog.Applied) (g Generated, err error) {
+func (e *Engine) Generated(ctx context.Context, table log.TableID, written []mutation.Applied) (g Generated, err error) {
 	caller, _ := identity.FromContext(ctx)
 	c := e.Materializer.Catalog()
 	t := c.TableByID(table)

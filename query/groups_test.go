@@ -9,14 +9,15 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // cutOff changes the catalog and tells no other Raft group, as if the node had stopped in between.
-func (s *stack) cutOff(ms []catalog.Mutation, err error) {
+func (s *stack) cutOff(ms []mutation.Mutation, err error) {
 	s.Helper()
 	s.must(err)
-	_, err = materializer.NewWriter(s.log).Write(context.Background(), &catalog.Batch{Mutations: ms})
+	_, err = materializer.NewWriter(s.log).Write(context.Background(), &mutation.Batch{Mutations: ms})
 	s.must(err)
 }
 
@@ -62,7 +63,7 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 		t.Errorf("after a column was added:\n%s", got)
 	}
 
-	late, err := u.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.BigInt, 3), expr.TextOf("late")})
+	late, err := u.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.BigInt, 3), expr.TextOf("late")})
 	s.must(err)
 	ms, err = s.state.Catalog().DropTable(s.table("u"))
 	s.cutOff(ms, err)
@@ -75,7 +76,7 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 	if !dropped || s.state.Exists(u.ID) {
 		t.Error("its group keeps it")
 	}
-	if _, err := s.writer.Write(context.Background(), &catalog.Batch{Mutations: []catalog.Mutation{late}}); !problem.Is(err, problem.UnknownTable) {
+	if _, err := s.writer.Write(context.Background(), &mutation.Batch{Mutations: []mutation.Mutation{late}}); !problem.Is(err, problem.UnknownTable) {
 		t.Errorf("a write that comes late: %v", err)
 	}
 }
@@ -84,15 +85,15 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 func TestWritesToTablesOfSeveralGroups(t *testing.T) {
 	s := openGroups(t, 2)
 	s.exec("CREATE TABLE a (id BIGINT PRIMARY KEY); CREATE TABLE b (id BIGINT PRIMARY KEY); CREATE TABLE c (id BIGINT PRIMARY KEY)")
-	row := func(name string, id int64) catalog.Mutation {
+	row := func(name string, id int64) mutation.Mutation {
 		table, err := s.state.Catalog().Table("default", name)
 		s.must(err)
-		m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.BigInt, id)})
+		m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.BigInt, id)})
 		s.must(err)
 		return m
 	}
-	write := func(ms ...catalog.Mutation) error {
-		_, err := s.writer.Write(context.Background(), &catalog.Batch{Mutations: ms})
+	write := func(ms ...mutation.Mutation) error {
+		_, err := s.writer.Write(context.Background(), &mutation.Batch{Mutations: ms})
 		return err
 	}
 	if err := write(row("a", 1), row("b", 1)); !problem.Is(err, problem.NotAtomic) || problem.As(err).Hint == "" {

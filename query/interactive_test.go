@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // dialog returns a function that runs SQL in one session, and returns the last rows or the error code.
@@ -63,12 +64,12 @@ func TestCommitDoesNotDependOnLocks(t *testing.T) {
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY, v INT)")
 	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	s.must(err)
-	m, err := table.RowMutation(catalog.Upsert, []expr.Value{integerParam(1), integerParam(10)})
+	m, err := table.RowMutation(mutation.Upsert, []expr.Value{integerParam(1), integerParam(10)})
 	s.must(err)
 	run := s.dialog("root")
 	for _, sql := range []string{"INSERT INTO t VALUES (1, 1)", "UPDATE t SET v = 2", "DELETE FROM t", "SELECT 1 FROM t FOR UPDATE"} {
 		run("BEGIN;" + sql + "; INSERT INTO t VALUES (2, 2)")
-		_, err = materializer.NewWriter(s.log).Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{m}})
+		_, err = materializer.NewWriter(s.log).Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{m}})
 		if got := run("COMMIT") + run("SELECT v FROM t"); err != nil || got != "serialization_failure10\n" {
 			t.Errorf("%s: %q, %v", sql, got, err)
 		}

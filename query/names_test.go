@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -23,7 +24,7 @@ func TestColumnsThatDifferOnlyInCase(t *testing.T) {
 		}},
 	}, 0)
 	s.must(err)
-	_, err = s.writer.Write(context.Background(), &catalog.Batch{Mutations: create})
+	_, err = s.writer.Write(context.Background(), &mutation.Batch{Mutations: create})
 	s.must(err)
 
 	s.exec(`INSERT INTO t (id, a, "A") VALUES (1, 2, 3); UPDATE t SET a = a * 10, "A" = "A" * 100 WHERE id = 1`)

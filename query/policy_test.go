@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // openChat has rooms, who is in them, and messages in them.
@@ -147,7 +148,7 @@ func TestRowsKeepToPolicies(t *testing.T) {
 	s.exec("CREATE POLICY p ON messages USING (author = current_user_id())")
 	table, err := s.state.Catalog().Table("default", "messages")
 	s.must(err)
-	draft := func(op catalog.MutationOp, id int64, author string) catalog.Mutation {
+	draft := func(op mutation.Op, id int64, author string) mutation.Mutation {
 		m, _, err := catalog.NewDrafter(table, identity.Caller{Name: "ann"}, 0, catalog.NewIDs(1)).
 			Put(op, []expr.Value{expr.IntOf(expr.BigInt, id), {}, expr.TextOf(author), expr.TextOf("new")}, []bool{true, true, true, true})
 		s.must(err)
@@ -155,17 +156,17 @@ func TestRowsKeepToPolicies(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name      string
-		mutations []catalog.Mutation
+		mutations []mutation.Mutation
 		code      problem.Code
 	}{
-		{"an own row replaces an own row", []catalog.Mutation{draft(catalog.Upsert, 1, "ann")}, ""},
-		{"a new row", []catalog.Mutation{draft(catalog.Upsert, 10, "ann"), draft(catalog.Upsert, 10, "ann"), draft(catalog.Insert, 11, "ann")}, ""},
-		{"a row of eve's is replaced", []catalog.Mutation{draft(catalog.Upsert, 2, "ann")}, problem.Forbidden},
-		{"a row for eve", []catalog.Mutation{draft(catalog.Insert, 12, "ann"), draft(catalog.Insert, 13, "eve")}, problem.Forbidden},
-		{"a row becomes eve's", []catalog.Mutation{draft(catalog.Upsert, 1, "eve")}, problem.Forbidden},
-		{"eve has the key", []catalog.Mutation{draft(catalog.Insert, 3, "ann")}, problem.DuplicateKey},
+		{"an own row replaces an own row", []mutation.Mutation{draft(mutation.Upsert, 1, "ann")}, ""},
+		{"a new row", []mutation.Mutation{draft(mutation.Upsert, 10, "ann"), draft(mutation.Upsert, 10, "ann"), draft(mutation.Insert, 11, "ann")}, ""},
+		{"a row of eve's is replaced", []mutation.Mutation{draft(mutation.Upsert, 2, "ann")}, problem.Forbidden},
+		{"a row for eve", []mutation.Mutation{draft(mutation.Insert, 12, "ann"), draft(mutation.Insert, 13, "eve")}, problem.Forbidden},
+		{"a row becomes eve's", []mutation.Mutation{draft(mutation.Upsert, 1, "eve")}, problem.Forbidden},
+		{"eve has the key", []mutation.Mutation{draft(mutation.Insert, 3, "ann")}, problem.DuplicateKey},
 	} {
-		_, err := s.Write(as("ann"), &catalog.Batch{Caller: "ann", Mutations: c.mutations})
+		_, err := s.Write(as("ann"), &mutation.Batch{Caller: "ann", Mutations: c.mutations})
 		if c.code == "" && err != nil || c.code != "" && !problem.Is(err, c.code) {
 			t.Errorf("%s: %v", c.name, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -25,9 +26,9 @@ func (s *stack) storeLegacyPolicy(table, name, using string) {
 	}
 	row, err := p.Row()
 	s.must(err)
-	m, err := c.TableByID(catalog.SystemPolicies).RowMutation(catalog.Insert, row)
+	m, err := c.TableByID(catalog.SystemPolicies).RowMutation(mutation.Insert, row)
 	s.must(err)
-	_, err = s.writer.Write(as("root"), &catalog.Batch{Mutations: []catalog.Mutation{m}})
+	_, err = s.writer.Write(as("root"), &mutation.Batch{Mutations: []mutation.Mutation{m}})
 	s.must(err)
 }
 

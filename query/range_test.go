@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/indexing"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -230,8 +231,8 @@ func TestIndexBuildGoesOn(t *testing.T) {
 	c := s.state.Catalog()
 	table, err := c.Table("default", "long")
 	s.must(err)
-	write := func(ms ...catalog.Mutation) {
-		_, err := s.writer.Write(t.Context(), &catalog.Batch{Mutations: ms})
+	write := func(ms ...mutation.Mutation) {
+		_, err := s.writer.Write(t.Context(), &mutation.Batch{Mutations: ms})
 		s.must(err)
 	}
 	ms, err := c.CreateIndex(table, "by_n", []string{"n"}, 1)

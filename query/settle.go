@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -59,13 +60,13 @@ func (e *Engine) outcome(ctx context.Context, c *call.Call, once write.Once) (no
 		return r.WriteReceipt, err
 	}
 	for g := 1; g <= e.Log.Groups() && c.Caller.May(identity.Write|identity.Create|identity.Own); g++ {
-		nothing, err := catalog.LockEpoch(e.Materializer.Catalog(), catalog.Check, log.GroupID(g), "")
+		nothing, err := catalog.LockEpoch(e.Materializer.Catalog(), mutation.Check, log.GroupID(g), "")
 		if err != nil {
 			return none, err
 		}
-		nothing.Miss = catalog.Skip
+		nothing.Miss = mutation.Skip
 		b := once.Batch(c)
-		b.Mutations, b.Fingerprint = []catalog.Mutation{nothing}, ^once.Fingerprint
+		b.Mutations, b.Fingerprint = []mutation.Mutation{nothing}, ^once.Fingerprint
 		if _, err = e.Writer.Write(ctx, &b); problem.Is(err, problem.IdempotencyMismatch) { // the key is taken
 			b.Fingerprint = once.Fingerprint
 			var receipt materializer.WriteReceipt

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -95,9 +96,9 @@ func (s *stack) grant(role, schema string, a identity.Access) {
 	s.Helper()
 	row, err := (&rights.Grant{Role: role, Schema: schema, Access: a, By: rights.Root}).Row()
 	s.must(err)
-	m, err := s.state.Catalog().TableByID(catalog.SystemGrants).RowMutation(catalog.Upsert, row)
+	m, err := s.state.Catalog().TableByID(catalog.SystemGrants).RowMutation(mutation.Upsert, row)
 	s.must(err)
-	_, err = s.writer.Write(context.Background(), &catalog.Batch{Mutations: []catalog.Mutation{m}})
+	_, err = s.writer.Write(context.Background(), &mutation.Batch{Mutations: []mutation.Mutation{m}})
 	s.must(err)
 }
 

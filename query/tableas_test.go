@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // TestTableAsIsUnseen: nobody finds a table that CREATE TABLE AS still fills, whatever ends the
@@ -82,7 +83,7 @@ func TestTableOfARemovedNode(t *testing.T) {
 	const gone = 7
 	_, ms, err := s.state.Catalog().CreateHidden(&catalog.Table{Namespace: "default", Name: "copy", Kind: catalog.Shared, Partitions: 1, Versions: items.Versions}, gone, "_left", 1)
 	s.must(err)
-	_, err = s.writer.Write(as("root"), &catalog.Batch{Mutations: ms})
+	_, err = s.writer.Write(as("root"), &mutation.Batch{Mutations: ms})
 	s.must(err)
 	s.eventually(func() bool { return unseenTable(s.state.Catalog()) == nil })
 }

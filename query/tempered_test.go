@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/duck"
 )
@@ -164,7 +165,7 @@ func (r *tempered) touch(namespace string) {
 		if t.Namespace != namespace || t.Kind == catalog.Stream {
 			continue
 		}
-		b := &catalog.Batch{}
+		b := &mutation.Batch{}
 		for p := range t.Partitions {
 			touch := false
 			for row, err := range v.Scan(t, log.PartitionID(p), storage.Range{}) {
@@ -182,12 +183,12 @@ func (r *tempered) touch(namespace string) {
 }
 
 // again writes a row as it is.
-func (r *tempered) again(t *catalog.Table, row materializer.KeyedRow) catalog.Mutation {
+func (r *tempered) again(t *catalog.Table, row materializer.KeyedRow) mutation.Mutation {
 	values := make([]expr.Value, len(t.Schema().Columns))
 	for i := range values {
 		values[i] = row.Row.Column(i)
 	}
-	m, err := t.RowMutation(catalog.Upsert, values)
+	m, err := t.RowMutation(mutation.Upsert, values)
 	r.must(err)
 	return m
 }

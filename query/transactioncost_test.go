@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/predicate"
 )
@@ -65,11 +66,11 @@ func TestQueriesGetTheChangesWithinTheirConditions(t *testing.T) {
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY, v INT); CREATE INDEX ON t (v)")
 	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	s.must(err)
-	pending := access.NewPending(&catalog.Batch{}, s.state, 0)
+	pending := access.NewPending(&mutation.Batch{}, s.state, 0)
 	for i := range 100 {
-		m, err := table.RowMutation(catalog.Insert, []expr.Value{integerParam(i), integerParam(i)})
+		m, err := table.RowMutation(mutation.Insert, []expr.Value{integerParam(i), integerParam(i)})
 		s.must(err)
-		pending.Add([]catalog.Mutation{m})
+		pending.Add([]mutation.Mutation{m})
 	}
 	for _, c := range []struct {
 		column, op string

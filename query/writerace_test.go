@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -188,9 +189,9 @@ func TestWritesOnALaggingNodeSeeAcknowledgedWrites(t *testing.T) {
 	lagging.must(err)
 	writes := map[string]func(context.Context) (int64, error){
 		"row": func(ctx context.Context) (int64, error) {
-			m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.Integer, 3), expr.IntOf(expr.Integer, 2), {}, {}})
+			m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.Integer, 3), expr.IntOf(expr.Integer, 2), {}, {}})
 			if err == nil {
-				_, err = lagging.Write(ctx, &catalog.Batch{Mutations: []catalog.Mutation{m}})
+				_, err = lagging.Write(ctx, &mutation.Batch{Mutations: []mutation.Mutation{m}})
 			}
 			return 1, err
 		},

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -83,7 +84,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 	if err != nil {
 		return nil, err
 	}
-	writer := m.Writer(l).WithIdempotencyLimits(catalog.IdempotencyLimits{Keys: settings.Limits.IdempotencyMax, Age: settings.Limits.IdempotencyAge})
+	writer := m.Writer(l).WithIdempotencyLimits(mutation.IdempotencyLimits{Keys: settings.Limits.IdempotencyMax, Age: settings.Limits.IdempotencyAge})
 	if p.net != nil {
 		writer = writer.WithFences(policy.FenceOptions(m, l))
 	}

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // purgeHost implements flusher.PurgeHost. A new kind of file that can hold rows must be erased in
@@ -48,7 +48,7 @@ func (h *purgeHost) EraseHere(ctx context.Context, e flusher.Erasure, dataFiles 
 	if err := h.eraseOnce(&h.store, at, func() error { return h.EraseStore(ctx) }); err != nil {
 		return err
 	}
-	return h.eraseOnce(&h.raft, at, func() error { return h.EraseRaftLog(ctx, catalog.EncodeBatch(&catalog.Batch{})) })
+	return h.eraseOnce(&h.raft, at, func() error { return h.EraseRaftLog(ctx, mutation.EncodeBatch(&mutation.Batch{})) })
 }
 
 // eraseOnce calls erase, unless an earlier call has covered a position.

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -35,7 +36,7 @@ func (r *rig) index(t *catalog.Table, columns ...string) {
 
 // putRows writes n rows in one batch.
 func (r *rig) putRows(t *catalog.Table, n int, row func(i int) []any) {
-	mutations := make([]catalog.Mutation, n)
+	mutations := make([]mutation.Mutation, n)
 	for i := range mutations {
 		mutations[i] = r.put(t, row(i)...)
 	}
@@ -179,7 +180,7 @@ func TestTopRowsRefillAndResumeInKeyOrder(t *testing.T) {
 	const sql = "SELECT id FROM t ORDER BY id LIMIT 1"
 	s := r.subscribe(testContext(t), Request{SQL: sql, Snapshot: true})
 	_, ready := rowEventsUntil(t, s, Ready)
-	var removals []catalog.Mutation
+	var removals []mutation.Mutation
 	for i := range 200 {
 		removals = append(removals, r.remove(table, i))
 	}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Ack acknowledges all events up to a position for the named live query. The acknowledgment is
@@ -114,8 +115,8 @@ func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request,
 
 // patch updates columns of a named query's row. It returns errConflict if the row has changed since
 // it was read.
-func (s *store) patch(ctx context.Context, row *storedQuery, set ...catalog.Assignment) error {
-	m, err := s.table.KeyMutation(catalog.Patch, []expr.Value{expr.TextOf(row.key)})
+func (s *store) patch(ctx context.Context, row *storedQuery, set ...mutation.Assignment) error {
+	m, err := s.table.KeyMutation(mutation.Patch, []expr.Value{expr.TextOf(row.key)})
 	if err != nil {
 		return err
 	}

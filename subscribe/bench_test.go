@@ -14,11 +14,12 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // fill writes n rows of about 100 bytes in batches; another round changes each of them.
 func (r *rig) fill(t *catalog.Table, n, round int) {
-	var batch []catalog.Mutation
+	var batch []mutation.Mutation
 	for i := range n {
 		batch = append(batch, r.put(t, i, i%100, "earthquake near the coast of somewhere far away", float64(i+round)/7))
 		if len(batch) == 1000 {
@@ -190,7 +191,7 @@ func (r *rig) attach(b *testing.B, t *catalog.Table, q Request) *receiver {
 func (r *rig) changesFor(b *testing.B, t *catalog.Table, n int) (records []log.Record, concerned []int) {
 	const changes = 4096
 	twin := r.create("twin", catalog.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
-	var batch []catalog.Mutation
+	var batch []mutation.Mutation
 	for i := range changes {
 		at := rand.IntN(n)
 		concerned = append(concerned, at)
@@ -238,7 +239,7 @@ func BenchmarkLatency(b *testing.B) {
 		b.Fatal(err)
 	}
 	ctx := testContext(b)
-	m := []catalog.Mutation{r.put(table, 1, 1, "x", 1), r.put(table, 1, 2, "x", 1)}
+	m := []mutation.Mutation{r.put(table, 1, 1, "x", 1), r.put(table, 1, 2, "x", 1)}
 	var acknowledged, heard time.Duration
 	for i := range b.N {
 		start := time.Now()

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // next returns the next delivery.
@@ -240,7 +241,7 @@ func TestResumeInsideAnEntry(t *testing.T) {
 	table := r.create("t", catalog.Shared, 3, 1, "id BIGINT")
 	watcher := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t"})
 	until(t, watcher, isReady)
-	var entry []catalog.Mutation
+	var entry []mutation.Mutation
 	for i := range 9 {
 		entry = append(entry, r.put(table, i))
 	}

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -29,7 +30,7 @@ func (r *rig) setRole(role rights.Role) {
 // unset removes a row of a system table.
 func (r *rig) unset(table log.TableID, key ...expr.Value) {
 	r.t.Helper()
-	m, err := r.state.Catalog().TableByID(table).KeyMutation(catalog.Remove, key)
+	m, err := r.state.Catalog().TableByID(table).KeyMutation(mutation.Remove, key)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -58,7 +59,7 @@ func (r *rig) keepWriting(table *catalog.Table) {
 	var done atomic.Bool
 	writing.Go(func() {
 		for i := 0; !done.Load(); i++ {
-			b := &catalog.Batch{Mutations: []catalog.Mutation{r.put(table, i%100, i)}}
+			b := &mutation.Batch{Mutations: []mutation.Mutation{r.put(table, i%100, i)}}
 			if _, err := r.writer.Write(context.Background(), b); err != nil {
 				r.t.Errorf("write: %v", err)
 				return

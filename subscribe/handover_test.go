@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // TestStreamWithoutGaps subscribes to a stream to which one writer appends consecutive numbers. No
@@ -84,7 +85,7 @@ func TestTableWithoutGaps(t *testing.T) {
 	r := newRig(t, Options{Progress: 5 * time.Millisecond, BufferBytes: 2000})
 	table := r.create("t", catalog.Shared, 3, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 	const keys = 300 // some hundred calls of Next for the initial rows
-	var rows []catalog.Mutation
+	var rows []mutation.Mutation
 	for id := range keys {
 		rows = append(rows, r.put(table, id, id%10, "5", 0.5))
 	}

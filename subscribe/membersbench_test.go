@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // BenchmarkMembers has 10,000 users with a live query each. Ten of them are in each room, and a
@@ -20,7 +20,7 @@ func BenchmarkMembers(b *testing.B) {
 	open := func(b *testing.B, limited bool) (chat, []*Subscription) {
 		c := newChat(b, Options{Progress: time.Hour})
 		c.indexRooms()
-		var batch []catalog.Mutation
+		var batch []mutation.Mutation
 		for i := range users {
 			if batch = append(batch, c.put(c.members, user(i), room(i))); len(batch) == 1000 {
 				c.write(batch...)

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -113,8 +114,8 @@ func (l *load) run(rnd *rand.Rand) {
 	}
 }
 
-func (l *load) batch(rnd *rand.Rand) []catalog.Mutation {
-	var batch []catalog.Mutation
+func (l *load) batch(rnd *rand.Rand) []mutation.Mutation {
+	var batch []mutation.Mutation
 	for range 1 + rnd.IntN(12) {
 		id := rnd.IntN(l.keys)
 		if rnd.IntN(4) == 0 {

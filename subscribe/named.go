@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // resolve completes q from the stored query that it names, and returns that query. It returns nil
@@ -121,21 +122,21 @@ func (s *store) claim(ctx context.Context, sub *Subscription, row *storedQuery) 
 	if s == nil || q.ID+q.Name == "" {
 		return nil
 	}
-	var m catalog.Mutation
+	var m mutation.Mutation
 	var err error
 	options := optionsOf(*q, s.registry.options.Node)
 	switch {
 	case row == nil:
-		m, err = s.newRow(catalog.Insert, sub)
+		m, err = s.newRow(mutation.Insert, sub)
 	case q.Replace:
-		m, err = s.newRow(catalog.Upsert, sub)
+		m, err = s.newRow(mutation.Upsert, sub)
 		m.Version = row.version
 	case !row.mayChange && reflect.DeepEqual(options, row.options):
 		s.markStored(sub, row.delivered, row.version)
 		return nil
 	default:
-		m, err = s.table.KeyMutation(catalog.Patch, []expr.Value{expr.TextOf(sub.id)})
-		m.Set = []catalog.Assignment{assignOptions(options)}
+		m, err = s.table.KeyMutation(mutation.Patch, []expr.Value{expr.TextOf(sub.id)})
+		m.Set = []mutation.Assignment{assignOptions(options)}
 		m.Version = row.version
 	}
 	if err != nil {
@@ -169,9 +170,9 @@ func (s *store) markStored(sub *Subscription, delivered, version int64) {
 
 // writeRow writes one row, waits until this node has applied the write, and returns the row's new
 // version. It returns errConflict if the row had changed.
-func (s *store) writeRow(ctx context.Context, m catalog.Mutation) (int64, error) {
-	m.Miss = catalog.Skip
-	r, err := s.registry.options.Writer.Write(ctx, &catalog.Batch{Mutations: []catalog.Mutation{m}})
+func (s *store) writeRow(ctx context.Context, m mutation.Mutation) (int64, error) {
+	m.Miss = mutation.Skip
+	r, err := s.registry.options.Writer.Write(ctx, &mutation.Batch{Mutations: []mutation.Mutation{m}})
 	if err != nil {
 		return 0, fmt.Errorf("write row of a live query: %w", err)
 	}

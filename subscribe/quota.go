@@ -8,8 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -24,19 +24,19 @@ const (
 // writeNamed writes the whole row of a named live query and returns its version. It fails if the
 // owner would exceed the quota. Concurrent requests, including those on other nodes, can all pass
 // the first check, so a new row is checked again and is removed if it exceeds the quota.
-func (s *store) writeNamed(ctx context.Context, sub *Subscription, m catalog.Mutation) (int64, error) {
+func (s *store) writeNamed(ctx context.Context, sub *Subscription, m mutation.Mutation) (int64, error) {
 	if err := s.checkQuota(sub); err != nil {
 		return 0, err
 	}
 	version, err := s.writeRow(ctx, m)
-	if err != nil || m.Op != catalog.Insert {
+	if err != nil || m.Op != mutation.Insert {
 		return version, err
 	}
 	refusal := s.checkQuota(sub)
 	if refusal == nil {
 		return version, nil
 	}
-	if m, err = s.table.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(sub.id)}); err == nil {
+	if m, err = s.table.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(sub.id)}); err == nil {
 		m.Version = version
 		_, err = s.writeRow(context.WithoutCancel(ctx), m)
 	}

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
@@ -61,7 +62,7 @@ func (r *replayRig) must(err error) {
 // change writes batches of 30 random changes.
 func (r *replayRig) change(batches, width int) {
 	for range batches {
-		var ms []catalog.Mutation
+		var ms []mutation.Mutation
 		for range 30 {
 			if id := r.random.IntN(150); r.random.IntN(5) == 0 {
 				ms = append(ms, r.remove(r.table, id))
@@ -294,7 +295,7 @@ func TestReplayAfterRemoval(t *testing.T) {
 func testReplayAfterRemoval(t *testing.T, fromFiles bool) {
 	t.Parallel()
 	r := newReplayRig(t, 1)
-	put := func(id, n int) catalog.Mutation { return r.put(r.table, id, n, "") }
+	put := func(id, n int) mutation.Mutation { return r.put(r.table, id, n, "") }
 	r.write(put(1, 0), put(2, 0), put(1, 1), r.remove(r.table, 2), put(3, 0), put(1, 99), r.remove(r.table, 3))
 	r.finish()
 	all := r.rest(r.earliest())

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/logstart"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -16,7 +17,7 @@ import (
 func (r *rig) retain(t *catalog.Table) {
 	r.t.Helper()
 	flushed, starts := r.state.Catalog().TableByID(catalog.SystemFlushed), r.state.Catalog().TableByID(catalog.SystemLogStarts)
-	var mutations []catalog.Mutation
+	var mutations []mutation.Mutation
 	for i := range t.Partitions {
 		p := log.Partition{Table: t.ID, ID: log.PartitionID(i)}
 		end := r.log.End(p)
@@ -29,7 +30,7 @@ func (r *rig) retain(t *catalog.Table) {
 		}
 		start := logstart.Record{Start: log.Start{Offset: end, Index: last[0].Index}}
 		mutations = append(mutations, r.put(flushed, t.ID, i, end, 1))
-		m, err := starts.RowMutation(catalog.Upsert, logstart.Row(p, start, 1))
+		m, err := starts.RowMutation(mutation.Upsert, logstart.Row(p, start, 1))
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -191,7 +192,7 @@ func TestBudget(t *testing.T) {
 	until(t, s, isReady)
 	const batches, size = 100, 50
 	for b := range batches {
-		var batch []catalog.Mutation
+		var batch []mutation.Mutation
 		for i := range size {
 			batch = append(batch, r.put(table, b*size+i, text))
 		}

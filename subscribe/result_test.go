@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -184,7 +185,7 @@ func TestResultReset(t *testing.T) {
 	}
 	before := r.log.Position()
 	for i := range 20 {
-		var batch []catalog.Mutation
+		var batch []mutation.Mutation
 		for j := range 50 {
 			batch = append(batch, r.put(table, 100+i*50+j, "z"))
 		}
@@ -207,7 +208,7 @@ func TestResultMemory(t *testing.T) {
 	until(t, groups, isReady)
 	until(t, first, isReady)
 	for i := range 10 {
-		var batch []catalog.Mutation
+		var batch []mutation.Mutation
 		for j := range 100 {
 			batch = append(batch, r.put(table, i*100+j, strconv.Itoa(i*100+j)))
 		}
@@ -238,7 +239,7 @@ func TestResultOfAQueue(t *testing.T) {
 	r := newRig(t, Options{Progress: time.Hour})
 	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	const rows = 400
-	var batch []catalog.Mutation
+	var batch []mutation.Mutation
 	for i := range rows {
 		batch = append(batch, r.put(table, i))
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // BenchmarkResult updates the result over a table of 10,000 rows with one change and sends it to
@@ -25,7 +26,7 @@ func benchmarkResult(b *testing.B, sql string, subscribers int) {
 	r := newRig(b, Options{Progress: time.Hour})
 	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "room TEXT", "score BIGINT")
 	const rows = 10_000
-	var batch []catalog.Mutation
+	var batch []mutation.Mutation
 	for i := range rows {
 		batch = append(batch, r.put(table, i, strconv.Itoa(i%100), i))
 	}

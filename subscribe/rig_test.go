@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -174,7 +175,7 @@ func (r *rig) grant(role, schema string, a identity.Access) {
 // set writes a row of a system table.
 func (r *rig) set(table log.TableID, row []expr.Value) {
 	r.t.Helper()
-	m, err := r.state.Catalog().TableByID(table).RowMutation(catalog.Upsert, row)
+	m, err := r.state.Catalog().TableByID(table).RowMutation(mutation.Upsert, row)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -182,9 +183,9 @@ func (r *rig) set(table log.TableID, row []expr.Value) {
 }
 
 // write proposes mutations as one batch.
-func (r *rig) write(mutations ...catalog.Mutation) materializer.WriteReceipt {
+func (r *rig) write(mutations ...mutation.Mutation) materializer.WriteReceipt {
 	r.t.Helper()
-	receipt, err := r.writer.Write(testContext(r.t), &catalog.Batch{Caller: "root", Mutations: mutations})
+	receipt, err := r.writer.Write(testContext(r.t), &mutation.Batch{Caller: "root", Mutations: mutations})
 	if err != nil {
 		r.t.Fatalf("write: %v", err)
 	}
@@ -192,11 +193,11 @@ func (r *rig) write(mutations ...catalog.Mutation) materializer.WriteReceipt {
 }
 
 // put is an upsert of a row given as Go values; nil is NULL.
-func (r *rig) put(t *catalog.Table, values ...any) catalog.Mutation {
+func (r *rig) put(t *catalog.Table, values ...any) mutation.Mutation {
 	r.t.Helper()
-	op := catalog.Upsert
+	op := mutation.Upsert
 	if t.Kind == catalog.Stream {
-		op = catalog.Insert
+		op = mutation.Insert
 	}
 	m, err := t.RowMutation(op, r.values(t, values))
 	if err != nil {
@@ -206,13 +207,13 @@ func (r *rig) put(t *catalog.Table, values ...any) catalog.Mutation {
 }
 
 // remove is a delete by key.
-func (r *rig) remove(t *catalog.Table, key ...any) catalog.Mutation {
+func (r *rig) remove(t *catalog.Table, key ...any) mutation.Mutation {
 	r.t.Helper()
-	m, err := t.KeyMutation(catalog.Remove, r.values(t, key))
+	m, err := t.KeyMutation(mutation.Remove, r.values(t, key))
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	m.Miss = catalog.Skip
+	m.Miss = mutation.Skip
 	return m
 }
 

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 const (
@@ -146,7 +147,7 @@ type versionModel struct {
 
 // step writes one transaction of random changes to messages and memberships.
 func (m *versionModel) step(number int) {
-	var mutations []catalog.Mutation
+	var mutations []mutation.Mutation
 	room := func() string { return []string{"lobby", "attic"}[m.random.IntN(2)] }
 	if id := m.random.IntN(5); id < 3 {
 		m.rooms[id], m.bodies[id] = room(), fmt.Sprint("v", number)

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -91,7 +91,7 @@ func (s *store) writeDirty(ctx context.Context) {
 }
 
 func (s *store) writeRows(ctx context.Context, ids []string) error {
-	b := new(catalog.Batch)
+	b := new(mutation.Batch)
 	var rows []rowWrite
 	for _, id := range ids {
 		row, err := s.rowWriteOf(id)
@@ -121,41 +121,41 @@ func (s *store) writeRows(ctx context.Context, ids []string) error {
 // rowWrite is the pending write of one row.
 type rowWrite struct {
 	id       string
-	sub      *Subscription     // subscription of the row; nil: the row is removed
-	mutation *catalog.Mutation // nil: nothing to write
+	sub      *Subscription      // subscription of the row; nil: the row is removed
+	mutation *mutation.Mutation // nil: nothing to write
 }
 
 // rowWriteOf returns the pending write for the row of id. A row that a user has deleted is not
 // written again.
 func (s *store) rowWriteOf(id string) (rowWrite, error) {
 	row := rowWrite{id: id, sub: s.latest(id)}
-	var m catalog.Mutation
+	var m mutation.Mutation
 	var err error
 	switch {
 	case row.sub != nil:
 		m, err = s.updatedRow(row.sub)
 	case s.isRemoved(id):
-		m, err = s.table.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(id)})
+		m, err = s.table.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(id)})
 		if version, ok := s.version(id); ok {
 			m.Version = version // another node may have taken the live query over
 		}
 	default:
 		return row, nil
 	}
-	m.Miss = catalog.Skip
+	m.Miss = mutation.Skip
 	row.mutation = &m
 	return row, err
 }
 
 // updatedRow returns the mutation that brings the row of sub up to date.
-func (s *store) updatedRow(sub *Subscription) (catalog.Mutation, error) {
+func (s *store) updatedRow(sub *Subscription) (mutation.Mutation, error) {
 	sub.dirty.Store(false)
 	if !sub.stored.Load() {
-		return s.newRow(catalog.Upsert, sub)
+		return s.newRow(mutation.Upsert, sub)
 	}
 	cursor, delivered := sub.confirmed()
-	m, err := s.table.KeyMutation(catalog.Patch, []expr.Value{expr.TextOf(sub.id)})
-	m.Set = []catalog.Assignment{{Column: columnDelivered, Expr: expr.Literal{Value: expr.IntOf(expr.BigInt, delivered)}}}
+	m, err := s.table.KeyMutation(mutation.Patch, []expr.Value{expr.TextOf(sub.id)})
+	m.Set = []mutation.Assignment{{Column: columnDelivered, Expr: expr.Literal{Value: expr.IntOf(expr.BigInt, delivered)}}}
 	if !cursor.IsZero() && sub.request.Ack != AckClient {
 		m.Set = append(m.Set, assignPosition(cursor))
 	}
@@ -166,7 +166,7 @@ func (s *store) updatedRow(sub *Subscription) (catalog.Mutation, error) {
 }
 
 // newRow returns the mutation that writes the whole row of sub.
-func (s *store) newRow(op catalog.MutationOp, sub *Subscription) (catalog.Mutation, error) {
+func (s *store) newRow(op mutation.Op, sub *Subscription) (mutation.Mutation, error) {
 	cursor, delivered := sub.confirmed()
 	position := expr.Value{}
 	if cursor.Tag() != 0 {
@@ -178,17 +178,17 @@ func (s *store) newRow(op catalog.MutationOp, sub *Subscription) (catalog.Mutati
 	})
 }
 
-func assignOptions(o storedOptions) catalog.Assignment {
-	return catalog.Assignment{Column: columnOptions, Expr: expr.Literal{Value: expr.JSONOf(string(o.encode()))}}
+func assignOptions(o storedOptions) mutation.Assignment {
+	return mutation.Assignment{Column: columnOptions, Expr: expr.Literal{Value: expr.JSONOf(string(o.encode()))}}
 }
 
-func assignPosition(p log.Position) catalog.Assignment {
-	return catalog.Assignment{Column: columnPosition, Expr: expr.Literal{Value: expr.TextOf(p.String())}}
+func assignPosition(p log.Position) mutation.Assignment {
+	return mutation.Assignment{Column: columnPosition, Expr: expr.Literal{Value: expr.TextOf(p.String())}}
 }
 
 // recordWrite updates the store after a row was written, or was skipped because its version had
 // changed.
-func (s *store) recordWrite(row rowWrite, a catalog.Applied) error {
+func (s *store) recordWrite(row rowWrite, a mutation.Applied) error {
 	s.mu.Lock()
 	if row.sub == nil {
 		delete(s.mu.removed, row.id)

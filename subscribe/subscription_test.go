@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // transcript shows events on a line each, without what differs from run to run.
@@ -81,7 +82,7 @@ func TestResumeInTheMiddleOfAnEntry(t *testing.T) {
 	first := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t WHERE v % 2 = 0"})
 	until(t, first, isReady)
 
-	var batch []catalog.Mutation
+	var batch []mutation.Mutation
 	for i := range 40 {
 		batch = append(batch, r.put(table, i, i), r.put(other, i, i))
 	}

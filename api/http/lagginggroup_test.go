@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // The catalog lists an index as ready before the table's Raft group has applied the backfill, as on
@@ -28,7 +29,7 @@ func TestIndexIsUnusedWhileItsGroupLags(t *testing.T) {
 	next.Indexes = []*catalog.Index{{ID: 1, Name: "by_n", Columns: []uint32{table.Schema().Columns[1].ID}, Ready: true}}
 	ms, err := c.ReplaceTable(&next, 1)
 	must(t, err)
-	_, err = materializer.NewWriter(s.options.Log).Write(t.Context(), &catalog.Batch{Mutations: ms}) // writes no copy
+	_, err = materializer.NewWriter(s.options.Log).Write(t.Context(), &mutation.Batch{Mutations: ms}) // writes no copy
 	must(t, err)
 	if got := fmt.Sprintf("%s", s.sql("SELECT id FROM app.t WHERE n = 7").Results[0].Rows); got != "[[1]]" {
 		t.Errorf("got %s, want row 1", got)
@@ -70,7 +71,7 @@ func TestRowsBehindAFenceAreWithheld(t *testing.T) {
 	needs := log.Part{Group: 1, Index: l.Position().Part(1).Index + 50} // beyond the writes of the live queries
 	fence, err := m.Catalog().FenceMutation(catalog.Fence{Kind: catalog.AccessFence, Group: 2, Needs: needs})
 	must(t, err)
-	_, err = m.Writer(l).Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{fence}})
+	_, err = m.Writer(l).Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{fence}})
 	must(t, err)
 	root.sql("UPDATE docs SET body = 'secret'")
 	for _, admin := range []identity.Caller{{Name: "dba", Admin: true}, {Name: "root", Admin: true, Login: identity.Login{Token: "t"}}} {

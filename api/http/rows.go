@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/service/ingest"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
@@ -201,8 +202,8 @@ func (s *Server) newDrafter(ctx context.Context, caller identity.Caller, namespa
 
 // writeWith returns a function that writes batches for as long as the caller retains the rights of
 // permit.
-func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *catalog.Batch) (materializer.WriteReceipt, error) {
-	return func(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *mutation.Batch) (materializer.WriteReceipt, error) {
+	return func(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 		caller, _ := identity.FromContext(ctx)
 		admission, err := s.engine.Policies().Admit(ctx, &caller, permit)
 		if err != nil {

@@ -27,6 +27,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -109,22 +110,22 @@ func (r *liveRig) createTable() {
 	r.write(mutations...)
 }
 
-func (r *liveRig) write(mutations ...catalog.Mutation) log.Position {
+func (r *liveRig) write(mutations ...mutation.Mutation) log.Position {
 	r.t.Helper()
-	receipt, err := r.writer.Write(context.Background(), &catalog.Batch{Mutations: mutations})
+	receipt, err := r.writer.Write(context.Background(), &mutation.Batch{Mutations: mutations})
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	return receipt.Position
 }
 
-func (r *liveRig) row(id int64, name string) catalog.Mutation {
+func (r *liveRig) row(id int64, name string) mutation.Mutation {
 	r.t.Helper()
 	t, err := r.state.Catalog().Table("default", "t")
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	m, err := t.RowMutation(catalog.Upsert, []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf(name), expr.JSONOf("{\n\"a\":\r\n[1,\r2]}")})
+	m, err := t.RowMutation(mutation.Upsert, []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf(name), expr.JSONOf("{\n\"a\":\r\n[1,\r2]}")})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -298,7 +299,7 @@ func TestSameStreamForAll(t *testing.T) {
 	}
 	latest := r.stream(r.get(nil, "sql", "SELECT id, name FROM t", "coalesce", "key"))
 	latest.until("ready")
-	var rows []catalog.Mutation
+	var rows []mutation.Mutation
 	for i := range 40 {
 		rows = append(rows, r.row(int64(i), strings.Repeat("x", 5000)))
 	}
@@ -434,7 +435,7 @@ func TestSlowClient(t *testing.T) {
 	const batches, size = 40, 50
 	text := strings.Repeat("x", 5000) // 10 MB in all: more than any socket buffer
 	for b := range batches {
-		var batch []catalog.Mutation
+		var batch []mutation.Mutation
 		for i := range size {
 			batch = append(batch, r.row(int64(b*size+i), text))
 		}

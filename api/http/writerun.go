@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/service/errorclass"
 	"kalamlog.dev/kalam/service/ingest"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
@@ -147,7 +148,7 @@ func (s *Server) write(r *writeRun) error {
 	}
 	buf := s.buffers.Get().(*[]byte)
 	defer s.buffers.Put(buf)
-	var batches []*catalog.Batch
+	var batches []*mutation.Batch
 	var chunks []*runWrite
 	for i := range r.writes {
 		w := &r.writes[i]

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 func (s *Server) deleteRecordsKey() (apiKey, error) {
@@ -51,7 +51,7 @@ func (s *Server) deleteRecords(ctx context.Context, t *topic, partition int32, b
 	if before < 0 || before > int64(s.o.Log.End(at)) {
 		return -1, errcode.OffsetOutOfRange
 	}
-	b := &catalog.Batch{Mutations: []catalog.Mutation{t.table.PublishDelete(partition, log.Offset(before))}}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{t.table.PublishDelete(partition, log.Offset(before))}}
 	b.Propose.FreesSpace = true
 	if _, err := s.publishBatch(ctx, b); err != nil {
 		code, _ := topicError(err)

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // flights makes a table like those that analytics reads, with n rows in one partition.
@@ -53,10 +54,10 @@ func (k *stack) load(t *catalog.Table, n int64, row func(int64) []expr.Value) {
 	k.t.Helper()
 	d := k.drafter(t)
 	for i := int64(0); i < n; {
-		var mutations []catalog.Mutation
+		var mutations []mutation.Mutation
 		for end := min(n, i+1000); i < end; i++ {
 			values := row(i)
-			m, _, err := d.Put(catalog.Insert, values, slices.Repeat([]bool{true}, len(values)))
+			m, _, err := d.Put(mutation.Insert, values, slices.Repeat([]bool{true}, len(values)))
 			if err != nil {
 				k.t.Fatal(err)
 			}

@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 func commitRequest(group, topic string, partition int32, offset int64) *kmsg.OffsetCommitRequest {
@@ -31,12 +31,12 @@ func BenchmarkCommit(b *testing.B) {
 	b.Run("row", func(b *testing.B) {
 		d := k.drafter(sensors)
 		for b.Loop() {
-			m, _, err := d.Put(catalog.Upsert,
+			m, _, err := d.Put(mutation.Upsert,
 				[]expr.Value{expr.IntOf(expr.BigInt, 1), expr.TextOf("one"), expr.FloatOf(expr.Double, 1)}, []bool{true, true, true})
 			if err != nil {
 				b.Fatal(err)
 			}
-			k.write([]catalog.Mutation{m})
+			k.write([]mutation.Mutation{m})
 		}
 	})
 	for _, clients := range []int{1, 16, 64} {

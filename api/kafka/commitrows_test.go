@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // entriesOf returns the index of the log entry of each change of the tables.
@@ -137,7 +138,7 @@ func TestTablesDecideATransactionOnce(t *testing.T) {
 				k.requirePositive(tables[0], false)
 			} else {
 				abort := recordbatch.Marker(stopped.ProducerID, stopped.Epoch, false, k.server.epoch(), time.Now().UnixMilli())
-				k.write([]catalog.Mutation{
+				k.write([]mutation.Mutation{
 					tables[0].PublishOutcome(abort, stopped.History.Number),
 					tables[1].PublishOutcome(abort, stopped.History.Number),
 				})

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -112,21 +113,21 @@ func TestKeysAndHiddenColumns(t *testing.T) {
 	k := startStack(t, nil)
 	composite := k.createTable("shop", "stock", 1, 2,
 		column("shelf", expr.Text), column("slot", expr.Integer), column("n", expr.Integer))
-	m, _, err := k.drafter(composite).Put(catalog.Upsert,
+	m, _, err := k.drafter(composite).Put(mutation.Upsert,
 		[]expr.Value{expr.TextOf("a"), expr.IntOf(expr.Integer, 3), {}}, []bool{true, true, true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.write([]catalog.Mutation{m})
+	k.write([]mutation.Mutation{m})
 	r := poll(t, k.consumer(kgo.ConsumeTopics("shop.stock")), 1)[0]
 	if string(r.Key) != `["a",3]` || string(r.Value) != `{"shelf":"a","slot":3,"n":null}` {
 		t.Errorf("composite key: %s %s", r.Key, r.Value)
 	}
 	stream := k.createTable("shop", "clicks", 1, 0, column("page", expr.Text))
-	if m, _, err = k.drafter(stream).Put(catalog.Insert, []expr.Value{expr.TextOf("/")}, []bool{true}); err != nil {
+	if m, _, err = k.drafter(stream).Put(mutation.Insert, []expr.Value{expr.TextOf("/")}, []bool{true}); err != nil {
 		t.Fatal(err)
 	}
-	k.write([]catalog.Mutation{m})
+	k.write([]mutation.Mutation{m})
 	r = poll(t, k.consumer(kgo.ConsumeTopics("shop.clicks")), 1)[0]
 	if r.Key != nil || string(r.Value) != `{"page":"/"}` {
 		t.Errorf("stream without key: %s %s", r.Key, r.Value)
@@ -147,12 +148,12 @@ func TestUserTablesHideTheUserColumn(t *testing.T) {
 			},
 		}},
 	})
-	m, _, err := k.drafter(notes).Put(catalog.Upsert,
+	m, _, err := k.drafter(notes).Put(mutation.Upsert,
 		[]expr.Value{{}, expr.IntOf(expr.Integer, 5), expr.TextOf("hi")}, []bool{false, true, true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.write([]catalog.Mutation{m})
+	k.write([]mutation.Mutation{m})
 	r := poll(t, k.consumer(kgo.ConsumeTopics("app.notes")), 1)[0]
 	if string(r.Key) != `["root",5]` || string(r.Value) != `{"id":5,"text":"hi"}` {
 		t.Errorf("%s %s", r.Key, r.Value)

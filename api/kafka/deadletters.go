@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // A table may want the bad records of producers aside instead of refusing their batches. They go to
@@ -38,7 +39,7 @@ func (w *rowWrite) bury(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b := &catalog.Batch{Mutations: []catalog.Mutation{to.table.PublishBatch(0, letters)}}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{to.table.PublishBatch(0, letters)}}
 	if h := &w.header; h.ProducerID >= 0 { // a batch that comes again finds its letters there
 		digest := fnv.New64a() // a retry may have other bad records than the first attempt
 		if h.Transactional {   // batches for different names can have equal sequence numbers

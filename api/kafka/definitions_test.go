@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/broker"
 )
 
@@ -52,10 +53,10 @@ func (d definitions) DropTopic(ctx context.Context, name string) error {
 	return d.write(ctx, false, all, err)
 }
 
-func (d definitions) write(ctx context.Context, dryRun bool, all []catalog.Mutation, err error) error {
+func (d definitions) write(ctx context.Context, dryRun bool, all []mutation.Mutation, err error) error {
 	if err != nil || dryRun {
 		return err
 	}
-	_, err = d.stack.writer.Write(ctx, &catalog.Batch{Mutations: all})
+	_, err = d.stack.writer.Write(ctx, &mutation.Batch{Mutations: all})
 	return err
 }

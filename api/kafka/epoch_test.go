@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // setting is a Cluster as a test wants it.
@@ -153,8 +154,8 @@ func TestEpochsOfBeforeARestore(t *testing.T) {
 	for range 2 {
 		at := k.log.Position().Part(1).Index
 		row, err := k.state.Catalog().TableByID(catalog.SystemCluster).
-			RowMutation(catalog.Upsert, materializer.GapRow(1, log.Gap{After: at, To: at + 1}))
-		k.write([]catalog.Mutation{must(row, err)(t)})
+			RowMutation(mutation.Upsert, materializer.GapRow(1, log.Gap{After: at, To: at + 1}))
+		k.write([]mutation.Mutation{must(row, err)(t)})
 		k.put(sensors, 4, 5)
 		c.change(func() { c.term = TermAfterRestore(c.term) + 3 })
 	}

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // In an older release a batch that came after the end of its transaction began another one. Consumers
@@ -47,8 +47,8 @@ func TestHangingTransactionIsAborted(t *testing.T) {
 	const transactional = 1 << 4
 	binary.BigEndian.PutUint16(late[batchAttributes:], transactional)
 	recordbatch.SetMaxTimestamp(late, time.Now().UnixMilli()) // and the checksum
-	if _, err := k.server.publishBatch(asRoot(t), &catalog.Batch{
-		Mutations: []catalog.Mutation{topic.table.PublishBatch(0, late)},
+	if _, err := k.server.publishBatch(asRoot(t), &mutation.Batch{
+		Mutations: []mutation.Mutation{topic.table.PublishBatch(0, late)},
 	}); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // localNode implements coordinator.Node and txn.Node, where its methods are documented.
@@ -24,7 +24,7 @@ func (n localNode) LeaderEpoch() int32 { return n.s.epoch() }
 
 func (n localNode) CatchUp(ctx context.Context) errcode.Code { return n.s.catchUp(ctx) }
 
-func (n localNode) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (n localNode) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	return n.s.publishBatch(ctx, b)
 }
 

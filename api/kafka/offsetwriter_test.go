@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // A client that does not wait gets its answers in order, and whoever asks next for the offsets is told
@@ -53,7 +54,7 @@ func TestCommitsWithoutWaiting(t *testing.T) {
 // fullDisk takes no offsets.
 type fullDisk struct{ Writer }
 
-func (d fullDisk) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (d fullDisk) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	for i := range b.Mutations {
 		if b.Mutations[i].Partition.Table == catalog.SystemConsumerGroups {
 			return materializer.WriteReceipt{}, problem.New(problem.DiskFull, "the disk is full")

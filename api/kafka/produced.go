@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // produced is a batch that a client has sent for a partition.
@@ -92,7 +93,7 @@ func (p *produced) publish(ctx context.Context, to *catalog.Table) (int64, error
 // propose writes the batch to the log, behind those that came before it on the connection.
 func (p *produced) propose(ctx context.Context, to *catalog.Table) (materializer.WriteReceipt, error) {
 	m := to.PublishBatch(p.part.Partition, p.part.Records)
-	b := &catalog.Batch{Mutations: []catalog.Mutation{m}}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{m}}
 	write := func() (materializer.WriteReceipt, error) {
 		switch {
 		case p.header.Transactional:
@@ -118,7 +119,7 @@ func (p *produced) propose(ctx context.Context, to *catalog.Table) (materializer
 
 // ahead writes b behind the batches that came before on the connection, while these and later ones may
 // be on their way too.
-func (p *produced) ahead(b *catalog.Batch, write func() (materializer.WriteReceipt, error)) (materializer.WriteReceipt, error) {
+func (p *produced) ahead(b *mutation.Batch, write func() (materializer.WriteReceipt, error)) (materializer.WriteReceipt, error) {
 	p.turn.waitInLine()
 	queued := p.queued
 	if p.header.BaseSequence == 0 {
@@ -139,7 +140,7 @@ const storeTimeout = 10 * time.Second
 
 // publishBatch writes to topics and system tables. A write is not canceled when its connection
 // closes, because that would needlessly leave its outcome unknown.
-func (s *Server) publishBatch(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (s *Server) publishBatch(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 	defer cancel()
 	return s.o.Writer.Write(ctx, b)

@@ -7,13 +7,14 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // RewindOffsets returns the mutations that move committed and pending offsets back to the end of
 // their partitions. A restored node needs this if a topic's Raft group was behind the group that
 // stores the offsets, because consumers would skip the records that reuse those offsets.
-func RewindOffsets(v *materializer.View) (all []catalog.Mutation, _ error) {
+func RewindOffsets(v *materializer.View) (all []mutation.Mutation, _ error) {
 	topics := newTopics(v.Catalog(), "", func(t *catalog.Table) bool {
 		return neverWritten(t, func(p log.Partition) log.Offset {
 			end, _ := v.End(p) // this only decides between topics of the same name
@@ -30,7 +31,7 @@ func RewindOffsets(v *materializer.View) (all []catalog.Mutation, _ error) {
 	return all, nil
 }
 
-func rewindOffsetsIn(v *materializer.View, offsets *catalog.Table, topics *topics) (all []catalog.Mutation, _ error) {
+func rewindOffsetsIn(v *materializer.View, offsets *catalog.Table, topics *topics) (all []mutation.Mutation, _ error) {
 	name, _ := offsets.Schema().Column("topic")
 	partition, _ := offsets.Schema().Column("partition")
 	offset, _ := offsets.Schema().Column("committed_offset")
@@ -52,7 +53,7 @@ func rewindOffsetsIn(v *materializer.View, offsets *catalog.Table, topics *topic
 			continue
 		}
 		values[offset] = expr.IntOf(expr.BigInt, int64(end))
-		m, err := offsets.RowMutation(catalog.Upsert, values)
+		m, err := offsets.RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, err
 		}

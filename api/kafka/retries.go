@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // A batch is the retry of a written one only if it has the same topic name, sequence numbers and
@@ -52,13 +53,13 @@ func (d *recordsDigest) mix(n uint64) {
 func (d *recordsDigest) sum() uint32 { return max(uint32(*d>>32), 1) }
 
 // origin describes the batch to its partition. transaction is 0 outside a transaction.
-func (p *produced) origin(transaction uint64) catalog.Origin {
+func (p *produced) origin(transaction uint64) mutation.Origin {
 	name := sha256.Sum256([]byte(p.sentTo))
-	return catalog.Origin{
+	return mutation.Origin{
 		Transaction: transaction,
 		Resumes:     p.memory.resumes(p.at(), &p.header),
 		Digest:      p.digest.sum(),
-		Name: catalog.SentName{
+		Name: mutation.SentName{
 			Hash:     binary.BigEndian.Uint64(name[:]) | 1,
 			Since:    p.topic.table.NamedAt(),
 			Checksum: recordbatch.StoredChecksum(p.part.Records),

@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 func (w *wire) expectOffset(topic string, batch []byte, code errcode.Code, offset int64) {
@@ -59,8 +59,8 @@ func TestRetryOfABatchOfAnOlderRelease(t *testing.T) {
 	k.mustRun("topic plain 1")
 	topic := k.server.currentTopics().topic("plain").table
 	for sequence := range int32(2) {
-		k.write([]catalog.Mutation{topic.PublishBatch(0, rowBatch(7, sequence, "x"))})
-		k.write([]catalog.Mutation{table.RowsSent(0, rowBatch(7, sequence, `{"n":1}`))})
+		k.write([]mutation.Mutation{topic.PublishBatch(0, rowBatch(7, sequence, "x"))})
+		k.write([]mutation.Mutation{table.RowsSent(0, rowBatch(7, sequence, `{"n":1}`))})
 	}
 	w := k.dial()
 	w.expectOffset("plain", rowBatch(7, 1, "x"), errcode.None, 1)

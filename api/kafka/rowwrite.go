@@ -19,12 +19,13 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // RowWriter writes rows for the caller in ctx, as the row policies of their tables allow it:
 // *query.Engine.
 type RowWriter interface {
-	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
 }
 
 // rowWrite is a batch of a producer whose records are rows of a table of SQL. All of them are written
@@ -32,7 +33,7 @@ type RowWriter interface {
 type rowWrite struct {
 	*produced
 
-	batch   catalog.Batch
+	batch   mutation.Batch
 	records []int // by mutation, the place of its record; the first may have none, which is -1
 	bad     badRecords
 	buried  int  // of the bad records, those that the topic of dead letters has
@@ -87,7 +88,7 @@ func (w *rowWrite) checkRetry(ctx context.Context) error {
 	if code := w.server.catchUp(ctx); code != errcode.None { // it may have been written through another node
 		return errcode.New(code, "")
 	}
-	b := &catalog.Batch{Mutations: []catalog.Mutation{w.sequences()}}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{w.sequences()}}
 	_, err := w.server.o.Materializer.Preview(b, clock.Micros(w.server.o.Clock))
 	repeats := problem.Is(err, kafkastate.SentBefore) || problem.Is(err, kafkastate.UnverifiedRetry)
 	if _, refused := errors.AsType[*catalog.Refusal](err); refused && !repeats {
@@ -97,7 +98,7 @@ func (w *rowWrite) checkRetry(ctx context.Context) error {
 }
 
 // sequences returns the mutation that checks and records the producer's sequence numbers.
-func (w *rowWrite) sequences() catalog.Mutation {
+func (w *rowWrite) sequences() mutation.Mutation {
 	return w.topic.table.RowsSent(w.part.Partition, w.part.Records).WithOrigin(w.origin(0))
 }
 
@@ -120,7 +121,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	s, t := w.server, w.topic.table
 	w.batch.Caller = caller.Name
 	if w.header.ProducerID >= 0 && !w.header.Transactional {
-		w.add(-1, catalog.Mutation{}) // commit puts the sequence numbers here
+		w.add(-1, mutation.Mutation{}) // commit puts the sequence numbers here
 	}
 	d := rowrecord.NewDrafter(ctx, t, w.part.Partition, caller, clock.Micros(s.o.Clock), s.o.IDs, s.o.Schemas)
 	may, err := s.o.Materializer.Catalog().RequireProduce(caller, identity.Insert, t)
@@ -165,7 +166,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	return nil
 }
 
-func (w *rowWrite) add(place int, m catalog.Mutation) {
+func (w *rowWrite) add(place int, m mutation.Mutation) {
 	w.records = append(w.records, place)
 	w.batch.Mutations = append(w.batch.Mutations, m)
 }
@@ -202,10 +203,10 @@ func (w *rowWrite) commit(ctx context.Context) (int64, error) {
 }
 
 // logSkippedUpdates reports the updates that had neither all values nor a stored row.
-func (w *rowWrite) logSkippedUpdates(applied []catalog.Applied) {
+func (w *rowWrite) logSkippedUpdates(applied []mutation.Applied) {
 	skipped := 0
 	for i := range min(len(applied), len(w.batch.Mutations)) {
-		if w.batch.Mutations[i].Op == catalog.Patch && !applied[i].Done {
+		if w.batch.Mutations[i].Op == mutation.Patch && !applied[i].Done {
 			skipped++
 		}
 	}

@@ -25,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/broker"
 )
 
@@ -61,7 +62,7 @@ type Materializer interface {
 	Deleted(p log.Partition) (log.Offset, error)
 	Producers(p log.Partition, f func(kafkastate.Producer)) error
 	Held(p log.Partition, producer int64, f func(log.BatchAt)) error
-	Preview(b *catalog.Batch, now int64) (*materializer.Preview, error)
+	Preview(b *mutation.Batch, now int64) (*materializer.Preview, error)
 	Aborted(p log.Partition, from log.Offset, f func(kafkastate.EndedTransaction)) error
 }
 
@@ -76,7 +77,7 @@ type Definitions interface {
 
 // Writer stores committed offsets: *materializer.Writer.
 type Writer interface {
-	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
 }
 
 // Options configures a Server. Zero means the default.

@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/logstart"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // wire is a bare connection to the server.
@@ -635,11 +636,11 @@ func (k *stack) retain(t *catalog.Table, offset log.Offset) {
 	last := must(k.log.Read(p, offset-1, 1))(k.t)
 	flushed, starts := k.state.Catalog().TableByID(catalog.SystemFlushed), k.state.Catalog().TableByID(catalog.SystemLogStarts)
 	one := expr.IntOf(expr.BigInt, 1)
-	k.write([]catalog.Mutation{
-		must(flushed.RowMutation(catalog.Upsert, []expr.Value{
+	k.write([]mutation.Mutation{
+		must(flushed.RowMutation(mutation.Upsert, []expr.Value{
 			expr.IntOf(expr.BigInt, int64(t.ID)), expr.IntOf(expr.Integer, 0), expr.IntOf(expr.BigInt, int64(offset)), one,
 		}))(k.t),
-		must(starts.RowMutation(catalog.Upsert, logstart.Row(p, logstart.Record{
+		must(starts.RowMutation(mutation.Upsert, logstart.Row(p, logstart.Record{
 			Start: log.Start{Offset: offset, Index: last[0].Index},
 		}, 1)))(k.t),
 	})

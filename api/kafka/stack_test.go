@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -167,10 +168,10 @@ func must[T any](v T, err error) func(testing.TB) T {
 	}
 }
 
-func (k *stack) write(mutations []catalog.Mutation) materializer.WriteReceipt {
+func (k *stack) write(mutations []mutation.Mutation) materializer.WriteReceipt {
 	k.t.Helper()
 	ctx := identity.NewContext(context.Background(), identity.Root)
-	return must(k.writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: mutations}))(k.t)
+	return must(k.writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: mutations}))(k.t)
 }
 
 // systemColumn returns a text column of all rows of a system table, in key order.
@@ -242,28 +243,28 @@ func (k *stack) put(t *catalog.Table, ids ...int64) []log.Partition {
 func (k *stack) putRow(t *catalog.Table, id int64, name string) log.Partition {
 	k.t.Helper()
 	values := []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf(name), expr.FloatOf(expr.Double, float64(id)/2)}
-	m, _, err := k.drafter(t).Put(catalog.Upsert, values, []bool{true, true, true})
+	m, _, err := k.drafter(t).Put(mutation.Upsert, values, []bool{true, true, true})
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	k.write([]catalog.Mutation{m})
+	k.write([]mutation.Mutation{m})
 	return m.Partition
 }
 
 func (k *stack) remove(t *catalog.Table, id int64) {
 	k.t.Helper()
 	m := must(k.drafter(t).Remove([]expr.Value{expr.IntOf(expr.BigInt, id), {}, {}}, []bool{true, false, false}))(k.t)
-	k.write([]catalog.Mutation{m})
+	k.write([]mutation.Mutation{m})
 }
 
 // putBatch writes n rows of sensors' shape in one batch; their ids begin at first.
 func (k *stack) putBatch(t *catalog.Table, first, n int64) {
 	k.t.Helper()
 	d := k.drafter(t)
-	var mutations []catalog.Mutation
+	var mutations []mutation.Mutation
 	for id := first; id < first+n; id++ {
 		values := []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf("batch"), expr.FloatOf(expr.Double, 0.5)}
-		m, _, err := d.Put(catalog.Upsert, values, []bool{true, true, true})
+		m, _, err := d.Put(mutation.Upsert, values, []bool{true, true, true})
 		if err != nil {
 			k.t.Fatal(err)
 		}

@@ -12,18 +12,19 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // stagedRows implements txn.Rows: it converts the batches that a transaction has staged to rows.
 type stagedRows struct{ s *Server }
 
 // Mutations returns the rows of t, and writes its dead letters.
-func (r stagedRows) Mutations(ctx context.Context, t *txn.Transaction) ([]catalog.Mutation, error) {
+func (r stagedRows) Mutations(ctx context.Context, t *txn.Transaction) ([]mutation.Mutation, error) {
 	writes, err := r.draft(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	var all []catalog.Mutation
+	var all []mutation.Mutation
 	for _, w := range writes {
 		if err := w.bury(ctx); err != nil {
 			return nil, err
@@ -76,7 +77,7 @@ func (r stagedRows) draft(ctx context.Context, t *txn.Transaction) (all []*rowWr
 func (r stagedRows) checkKeys(all []*rowWrite) error {
 	c := r.s.o.Materializer.Catalog()
 	for slices.ContainsFunc(all, func(w *rowWrite) bool { return c.HasKeyConstraints(w.topic.table.ID) }) {
-		var b catalog.Batch
+		var b mutation.Batch
 		p, err := r.s.o.Materializer.Preview(&b, clock.Micros(r.s.o.Clock))
 		if err != nil {
 			return err
@@ -105,16 +106,16 @@ func (r stagedRows) checkKeys(all []*rowWrite) error {
 
 // checkCascades refuses a transaction whose cascades change a row that its last record for that row
 // stores. Producers reorder the batches of different partitions, so the intended result is unknown.
-func checkCascades(p *materializer.Preview, mutations []catalog.Mutation) error {
-	stores := make(map[catalog.Address]bool, len(mutations))
+func checkCascades(p *materializer.Preview, mutations []mutation.Mutation) error {
+	stores := make(map[mutation.Address]bool, len(mutations))
 	for i := range mutations {
-		if m := &mutations[i]; m.Op.IsRowOp() && m.Op != catalog.Check {
-			stores[m.Address()] = m.Op != catalog.Remove
+		if m := &mutations[i]; m.Op.IsRowOp() && m.Op != mutation.Check {
+			stores[m.Address()] = m.Op != mutation.Remove
 		}
 	}
 	for i := range mutations {
 		for _, c := range p.Cascades(i) {
-			if stores[catalog.Address{Partition: c.Partition, Key: string(c.Key)}] {
+			if stores[mutation.Address{Partition: c.Partition, Key: string(c.Key)}] {
 				return problem.New(problem.ForeignKey, "a foreign key would change a row that the transaction also writes").
 					WithHint("change the referenced row in a separate transaction").Because(&catalog.Refusal{Mutation: i})
 			}

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // The rows that a transaction writes to a table wait in a hidden topic, in the producer's batches.
@@ -29,7 +30,7 @@ const (
 // rowsSize is how much of a log entry some rows take.
 type rowsSize struct{ rows, bytes int }
 
-func sizeOf(mutations []catalog.Mutation) rowsSize {
+func sizeOf(mutations []mutation.Mutation) rowsSize {
 	const framing = 8 // bytes of a mutation beside its key and row
 	size := rowsSize{rows: len(mutations)}
 	for i := range mutations {
@@ -87,8 +88,8 @@ func (w *rowWrite) stage(ctx context.Context) error {
 	}
 	for i := range w.batch.Mutations {
 		// The row of a Patch may be in an earlier batch of the transaction, so only the commit checks it.
-		if m := &w.batch.Mutations[i]; m.Op == catalog.Patch {
-			m.Where, m.Miss = expr.Literal{Value: expr.BoolOf(false)}, catalog.Skip
+		if m := &w.batch.Mutations[i]; m.Op == mutation.Patch {
+			m.Where, m.Miss = expr.Literal{Value: expr.BoolOf(false)}, mutation.Skip
 		}
 	}
 	if err := w.try(nil); err != nil {
@@ -149,7 +150,7 @@ func (w *rowWrite) try(earlier *materializer.Preview) (err error) {
 
 // newPreview ignores keys, which only hold for all rows of a transaction together.
 func (s *Server) newPreview() (*materializer.Preview, error) {
-	p, err := s.o.Materializer.Preview(new(catalog.Batch), clock.Micros(s.o.Clock))
+	p, err := s.o.Materializer.Preview(new(mutation.Batch), clock.Micros(s.o.Clock))
 	if err == nil {
 		p.IgnoreKeys()
 	}

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -58,7 +59,7 @@ func aclOfStored(a *rights.ACL) acl {
 }
 
 // changeStored keeps an entry, or removes it. Only administrators may: it says what others may not.
-func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, change func(*catalog.Catalog, *rights.ACL) ([]catalog.Mutation, error)) error {
+func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, change func(*catalog.Catalog, *rights.ACL) ([]mutation.Mutation, error)) error {
 	caller, _ := identity.FromContext(ctx)
 	if !caller.Admin {
 		p := problem.New(problem.Forbidden, "only an administrator may say who uses a %s", a.resource)
@@ -87,7 +88,7 @@ func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, cha
 	if err != nil {
 		return err
 	}
-	if _, err := s.publishBatch(ctx, &catalog.Batch{Caller: caller.Name, Mutations: append(mutations, m)}); err != nil {
+	if _, err := s.publishBatch(ctx, &mutation.Batch{Caller: caller.Name, Mutations: append(mutations, m)}); err != nil {
 		return err
 	}
 	s.o.Log.AwaitLeases(ctx) // a new ACL withdraws rights too, from those whom it does not name

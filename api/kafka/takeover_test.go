@@ -11,15 +11,16 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // faultyWriter calls before with each batch, and fails with its error.
 type faultyWriter struct {
 	Writer
-	before func(*catalog.Batch) error
+	before func(*mutation.Batch) error
 }
 
-func (w faultyWriter) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (w faultyWriter) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	if err := w.before(b); err != nil {
 		return materializer.WriteReceipt{}, err
 	}
@@ -31,8 +32,8 @@ func TestAssignmentIsStoredBeforeItIsUsed(t *testing.T) {
 	t.Parallel()
 	var failed atomic.Bool
 	k := startStack(t, func(o *Options) {
-		o.Writer = faultyWriter{o.Writer, func(b *catalog.Batch) error {
-			stores := slices.ContainsFunc(b.Mutations, func(m catalog.Mutation) bool {
+		o.Writer = faultyWriter{o.Writer, func(b *mutation.Batch) error {
+			stores := slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool {
 				return m.Partition.Table == catalog.SystemGroupMembers
 			})
 			if stores && !failed.Swap(true) {
@@ -56,8 +57,8 @@ func TestMemberIsReplacedWhileItsOffsetsAreWritten(t *testing.T) {
 	t.Parallel()
 	var server atomic.Pointer[Server]
 	k := startStack(t, func(o *Options) {
-		o.Writer = faultyWriter{o.Writer, func(b *catalog.Batch) error {
-			if last := b.Mutations[len(b.Mutations)-1]; last.Op == catalog.Upsert && last.Partition.Table == catalog.SystemPendingOffsets {
+		o.Writer = faultyWriter{o.Writer, func(b *mutation.Batch) error {
+			if last := b.Mutations[len(b.Mutations)-1]; last.Op == mutation.Upsert && last.Partition.Table == catalog.SystemPendingOffsets {
 				server.Load().groups.Leave(asRoot(t), &kmsg.LeaveGroupRequest{Group: "g", MemberID: "m"})
 			}
 			return nil

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // deleteSubject deletes all versions of a subject, so that they are not listed any more, or, for
@@ -83,7 +84,7 @@ func (e *edit) deleteVersion(s subject, v *version, permanent bool, with []*vers
 	if !permanent {
 		n := *v
 		n.deleted = true
-		e.write(catalog.SystemSchemaVersions, catalog.Upsert, n.row())
+		e.write(catalog.SystemSchemaVersions, mutation.Upsert, n.row())
 		return nil
 	}
 	e.remove(catalog.SystemSchemaVersions, expr.TextOf(v.subject), expr.IntOf(expr.Integer, int64(v.number)))
@@ -110,7 +111,7 @@ func (e *edit) forget(gone *version) {
 		e.err = err
 		return
 	}
-	e.write(catalog.SystemSchemas, catalog.Upsert, row)
+	e.write(catalog.SystemSchemas, mutation.Upsert, row)
 }
 
 // versionsOf returns the versions that have a schema, ordered by subject and number.

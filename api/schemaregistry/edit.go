@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // edit is a pending change to the registry: a view that includes the change, and the mutations that
@@ -21,7 +22,7 @@ type edit struct {
 	r         *Registry
 	access    access
 	now       int64
-	mutations []catalog.Mutation
+	mutations []mutation.Mutation
 	changed   bool  // the global settings have changed, even if there are no mutations
 	err       error // the first error from building a mutation
 }
@@ -51,7 +52,7 @@ func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 		if e.err != nil {
 			return e.err
 		}
-		_, err = r.o.Writer.Write(ctx, &catalog.Batch{Caller: caller.Name, Mutations: e.mutations})
+		_, err = r.o.Writer.Write(ctx, &mutation.Batch{Caller: caller.Name, Mutations: e.mutations})
 		if !problem.Is(err, problem.DuplicateKey) && !problem.Is(err, problem.VersionConflict) && !problem.Is(err, problem.KeyNotFound) {
 			return err
 		}
@@ -70,15 +71,15 @@ func (e *edit) storePinned() {
 			e.err = err
 			return
 		}
-		e.write(catalog.SystemSchemas, catalog.Upsert, row)
+		e.write(catalog.SystemSchemas, mutation.Upsert, row)
 	}
 }
 
 // requireUnchanged adds a mutation that fails if another change was made since the view was read.
 func (e *edit) requireUnchanged() {
-	op := catalog.Upsert
+	op := mutation.Upsert
 	if e.revision < 0 {
-		op = catalog.Insert
+		op = mutation.Insert
 	}
 	e.write(catalog.SystemSchemaSettings, op, e.settings[""].row("", e.now))
 	if e.revision >= 0 {
@@ -86,7 +87,7 @@ func (e *edit) requireUnchanged() {
 	}
 }
 
-func (e *edit) write(table log.TableID, op catalog.MutationOp, row []expr.Value) {
+func (e *edit) write(table log.TableID, op mutation.Op, row []expr.Value) {
 	t := e.r.o.Materializer.Catalog().TableByID(table)
 	m, err := t.RowMutation(op, row)
 	e.add(t, m, err)
@@ -94,11 +95,11 @@ func (e *edit) write(table log.TableID, op catalog.MutationOp, row []expr.Value)
 
 func (e *edit) remove(table log.TableID, key ...expr.Value) {
 	t := e.r.o.Materializer.Catalog().TableByID(table)
-	m, err := t.KeyMutation(catalog.Remove, key)
+	m, err := t.KeyMutation(mutation.Remove, key)
 	e.add(t, m, err)
 }
 
-func (e *edit) add(t *catalog.Table, m catalog.Mutation, err error) {
+func (e *edit) add(t *catalog.Table, m mutation.Mutation, err error) {
 	if err != nil && e.err == nil {
 		e.err = fmt.Errorf("write to %s: %w", t.QualifiedName(), err)
 	}
@@ -125,7 +126,7 @@ func (e *edit) keep(wanted *entry) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.write(catalog.SystemSchemas, catalog.Insert, row)
+	e.write(catalog.SystemSchemas, mutation.Insert, row)
 	e.entries[n.id], e.last = &n, max(e.last, n.id)
 	e.equal[n.key] = append(slices.Clip(e.equal[n.key]), &n)
 	return &n, nil
@@ -150,6 +151,6 @@ func (e *edit) addVersion(s subject, v *version) {
 		v.owner = s.table.ID
 	}
 	v.created = e.now
-	e.write(catalog.SystemSchemaVersions, catalog.Insert, v.row())
+	e.write(catalog.SystemSchemaVersions, mutation.Insert, v.row())
 	e.subjects[v.subject] = append(e.subjects[v.subject], v)
 }

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -194,7 +195,7 @@ func (r *rig) createTable(name string, columns ...row.Column) *catalog.Table {
 	}
 	columns[0].NotNull = true
 	s := &row.Schema{Version: 1, Columns: columns, Key: []int{0}}
-	var mutations []catalog.Mutation
+	var mutations []mutation.Mutation
 	old, err := r.state.Catalog().Table("default", name)
 	if err == nil {
 		n := *old
@@ -206,7 +207,7 @@ func (r *rig) createTable(name string, columns ...row.Column) *catalog.Table {
 		_, mutations, err = r.state.Catalog().CreateTable(def, 1)
 	}
 	r.must(err)
-	_, err = r.o.Writer.Write(r.t.Context(), &catalog.Batch{Mutations: mutations})
+	_, err = r.o.Writer.Write(r.t.Context(), &mutation.Batch{Mutations: mutations})
 	r.must(err)
 	t, err := r.state.Catalog().Table("default", name)
 	r.must(err)

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // The settings without a subject in their path are the server's own, which apply to each subject
@@ -127,7 +128,7 @@ func (r *Registry) set(c echo.Context, change func(*settings)) (before settings,
 		case after == settings{}:
 			e.remove(catalog.SystemSchemaSettings, expr.TextOf(subject))
 		default:
-			e.write(catalog.SystemSchemaSettings, catalog.Upsert, after.row(subject, e.now))
+			e.write(catalog.SystemSchemaSettings, mutation.Upsert, after.row(subject, e.now))
 		}
 		return nil
 	})

@@ -12,16 +12,17 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // createTableWithLostFile creates a table whose manifest lists dataPart, which does not exist.
 func createTableWithLostFile(t *testing.T, k *Server) (drop func()) {
 	t.Helper()
-	write := func(mutations []catalog.Mutation, err error) {
+	write := func(mutations []mutation.Mutation, err error) {
 		t.Helper()
 		if err == nil {
-			_, err = materializer.NewWriter(k.o.Log).Write(t.Context(), &catalog.Batch{Caller: "root", Mutations: mutations})
+			_, err = materializer.NewWriter(k.o.Log).Write(t.Context(), &mutation.Batch{Caller: "root", Mutations: mutations})
 		}
 		if err != nil {
 			t.Fatal(err)

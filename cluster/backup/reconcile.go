@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // batchSize limits the mutations of one log entry.
@@ -89,21 +90,21 @@ func (r *restore) adoptCopies(ctx context.Context, l *log.Restoring) (at log.Pos
 	if at, err = writeEach(ctx, materializer.NewWriter(l), adoption.Mutations); err != nil {
 		return at, err
 	}
-	var resets [][]catalog.Mutation
+	var resets [][]mutation.Mutation
 	for _, c := range copies {
 		m, err := r.state.ResetCopy(c.ID)
 		if err != nil {
 			return at, err
 		}
-		resets = append(resets, []catalog.Mutation{m})
+		resets = append(resets, []mutation.Mutation{m})
 	}
 	last, err := writeEach(ctx, r.state.Writer(l), resets...)
 	return at.Max(last), err
 }
 
-func writeEach(ctx context.Context, w *materializer.Writer, batches ...[]catalog.Mutation) (at log.Position, _ error) {
+func writeEach(ctx context.Context, w *materializer.Writer, batches ...[]mutation.Mutation) (at log.Position, _ error) {
 	for _, ms := range batches {
-		receipt, err := w.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
+		receipt, err := w.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: ms})
 		if err != nil {
 			return at, fmt.Errorf("reconcile the restored state: %w", err)
 		}

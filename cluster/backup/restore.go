@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -237,7 +238,7 @@ func partitionOfRun(name string) (p log.Partition, err error) {
 // newCluster checks that the log has all that the state speaks of, and returns the batches that
 // make a new cluster of it, one for each group: it has another id and none of the nodes, and knows
 // where the backup ended.
-func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*catalog.Batch, err error) {
+func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*mutation.Batch, err error) {
 	v, err := r.state.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -258,11 +259,11 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*catal
 	}
 	settings := v.Catalog().TableByID(catalog.SystemCluster)
 	for i, gap := range gaps {
-		m, err := settings.RowMutation(catalog.Upsert, materializer.GapRow(log.GroupID(i+1), gap))
+		m, err := settings.RowMutation(mutation.Upsert, materializer.GapRow(log.GroupID(i+1), gap))
 		if err != nil {
 			return nil, err
 		}
-		batches = append(batches, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
+		batches = append(batches, &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{m}})
 	}
 	if err := dropSnapshots(v, batches); err != nil {
 		return nil, err
@@ -286,7 +287,7 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*catal
 
 // dropSnapshots adds the removal of all Iceberg snapshots to the batches of their groups, because a
 // backup has only the current files.
-func dropSnapshots(v *materializer.View, batches []*catalog.Batch) error {
+func dropSnapshots(v *materializer.View, batches []*mutation.Batch) error {
 	tables, err := manifest.Tables(v)
 	for _, t := range tables {
 		unpin, err := manifest.Unpin(v, t)
@@ -301,24 +302,24 @@ func dropSnapshots(v *materializer.View, batches []*catalog.Batch) error {
 }
 
 // rename gives the cluster its new id, notes the first one that it had, and forgets its nodes.
-func (r *restore) rename(v *materializer.View) ([]catalog.Mutation, error) {
+func (r *restore) rename(v *materializer.View) ([]mutation.Mutation, error) {
 	settings := v.Catalog().TableByID(catalog.SystemCluster)
-	m, err := settings.RowMutation(catalog.Upsert, []expr.Value{expr.TextOf(catalog.ClusterProperty), expr.TextOf(r.identity.Cluster)})
+	m, err := settings.RowMutation(mutation.Upsert, []expr.Value{expr.TextOf(catalog.ClusterProperty), expr.TextOf(r.identity.Cluster)})
 	if err != nil {
 		return nil, err
 	}
-	origin, err := settings.RowMutation(catalog.Insert, []expr.Value{expr.TextOf(catalog.OriginProperty), expr.TextOf(r.backup.Cluster)})
+	origin, err := settings.RowMutation(mutation.Insert, []expr.Value{expr.TextOf(catalog.OriginProperty), expr.TextOf(r.backup.Cluster)})
 	if err != nil {
 		return nil, err
 	}
-	origin.Miss = catalog.Skip // an earlier restore has noted it
-	all := []catalog.Mutation{m, origin}
+	origin.Miss = mutation.Skip // an earlier restore has noted it
+	all := []mutation.Mutation{m, origin}
 	nodes := v.Catalog().TableByID(catalog.SystemNodes)
 	for row, err := range v.Scan(nodes, 0, storage.Range{}) {
 		if err != nil {
 			return nil, err
 		}
-		m, err := nodes.KeyMutation(catalog.Remove, []expr.Value{row.Row.Column(0)})
+		m, err := nodes.KeyMutation(mutation.Remove, []expr.Value{row.Row.Column(0)})
 		if err != nil {
 			return nil, err
 		}

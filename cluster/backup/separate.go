@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // separate gives the new cluster its own signing key, so that the original accepts none of its
@@ -30,12 +31,12 @@ func (r *restore) separate(ctx context.Context, l *log.Restoring) (log.Position,
 	return at.Max(erased), err
 }
 
-func (r *restore) separateReplacement(now int64) ([][]catalog.Mutation, error) {
+func (r *restore) separateReplacement(now int64) ([][]mutation.Mutation, error) {
 	key, err := r.state.RotateSigningKey(max(now, r.backup.Created), false)
-	return [][]catalog.Mutation{key}, err
+	return [][]mutation.Mutation{key}, err
 }
 
-func (r *restore) separateCopy(now int64) ([][]catalog.Mutation, error) {
+func (r *restore) separateCopy(now int64) ([][]mutation.Mutation, error) {
 	// The time of the revocation must not be ahead of the clock of the new node.
 	revoked, err := r.state.RotateSigningKey(min(now, r.backup.Created), true)
 	if err != nil {
@@ -72,7 +73,7 @@ func (r *restore) eraseOldKeys(ctx context.Context, l *log.Restoring, now int64)
 }
 
 // trimToEnd returns the batch that removes all changes of a system table's partition from the log.
-func (r *restore) trimToEnd(p log.Partition, now int64) (_ *catalog.Batch, err error) {
+func (r *restore) trimToEnd(p log.Partition, now int64) (_ *mutation.Batch, err error) {
 	v, err := r.state.View()
 	if err != nil {
 		return nil, err

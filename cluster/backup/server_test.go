@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/bbolt"
@@ -54,7 +55,7 @@ func newServerOver(t *testing.T, dir string, c *clock.Manual, idle time.Duration
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := materializer.NewWriter(l).Write(t.Context(), &catalog.Batch{Caller: "root", Mutations: mutations}); err != nil {
+	if _, err := materializer.NewWriter(l).Write(t.Context(), &mutation.Batch{Caller: "root", Mutations: mutations}); err != nil {
 		t.Fatal(err)
 	}
 	store := objstore.NewDir(vfs.Default, dir)
@@ -197,7 +198,7 @@ func TestLostViewsAreSaid(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := writer.Write(t.Context(), &catalog.Batch{Caller: "root", Mutations: mutations}); err != nil {
+		if _, err := writer.Write(t.Context(), &mutation.Batch{Caller: "root", Mutations: mutations}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -231,7 +232,7 @@ func TestBackupRefusesAGroupAheadOfTheCatalog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Writer(k.o.Log).Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{drop}}); err != nil {
+	if _, err := m.Writer(k.o.Log).Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{drop}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := k.Begin(t.Context(), false); err == nil || !strings.Contains(err.Error(), "its catalog is behind") {
@@ -249,7 +250,7 @@ func TestBackupWaitsForFences(t *testing.T) {
 	fence := func(group log.GroupID, needs log.Part) {
 		one, err := m.Catalog().FenceMutation(catalog.Fence{Kind: catalog.CommitFence, Group: group, Needs: needs})
 		if err == nil {
-			_, err = writeEach(t.Context(), m.Writer(k.o.Log), []catalog.Mutation{one})
+			_, err = writeEach(t.Context(), m.Writer(k.o.Log), []mutation.Mutation{one})
 		}
 		if err != nil {
 			t.Error(err)

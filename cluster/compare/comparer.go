@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Options configures a Comparer. Everything but Net is required.
@@ -132,7 +132,7 @@ func (c *Comparer) compareGroup(ctx context.Context, group log.GroupID, r *repor
 	if err != nil {
 		return err
 	}
-	receipt, err := c.o.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{marker}})
+	receipt, err := c.o.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{marker}})
 	if err != nil {
 		return fmt.Errorf("mark the position to compare: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
@@ -24,7 +25,7 @@ type Log interface {
 
 // Writer applies batches. *materializer.Writer implements it.
 type Writer interface {
-	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
 }
 
 // Options configures a Publisher. All fields are required.
@@ -159,7 +160,7 @@ func (p *Publisher) extend(ctx context.Context, s *manifest.Snapshot) error {
 	if s.Expires >= clock.Micros(p.options.Clock)+p.options.Age.Microseconds() {
 		return nil
 	}
-	return p.write(ctx, func(v *materializer.View) (*catalog.Batch, error) { return manifest.Extend(v, s, p.expiry()) })
+	return p.write(ctx, func(v *materializer.View) (*mutation.Batch, error) { return manifest.Extend(v, s, p.expiry()) })
 }
 
 // publish stores a snapshot of the current manifest. previous may be nil.
@@ -188,7 +189,7 @@ func (p *Publisher) publish(ctx context.Context, t *catalog.Table, previous *man
 		s.Rows += s.Files[i].Rows - s.Files[i].Deleted
 	}
 	s.Expires = p.expiry()
-	return s, p.write(ctx, func(v *materializer.View) (*catalog.Batch, error) {
+	return s, p.write(ctx, func(v *materializer.View) (*mutation.Batch, error) {
 		if number, err := manifest.Version(v, t.ID); err == nil && number != s.Flush {
 			return nil, problem.New(problem.VersionConflict, "%s was flushed meanwhile", t.QualifiedName())
 		}
@@ -220,7 +221,7 @@ func newSnapshot(t *catalog.Table, m *manifest.Manifest, at log.Position, previo
 	return s
 }
 
-func (p *Publisher) write(ctx context.Context, build func(*materializer.View) (*catalog.Batch, error)) error {
+func (p *Publisher) write(ctx context.Context, build func(*materializer.View) (*mutation.Batch, error)) error {
 	b, err := inView(p, build)
 	if err == nil {
 		_, err = p.options.Writer.Write(ctx, b)

@@ -4,6 +4,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -25,7 +26,7 @@ type Feature interface {
 	// Plan is called for each mutation that Plugin.Op or Plugin.Guards selects. The step evaluates a
 	// row operation afterwards, including any changes that Plan has made to m. For another
 	// Plugin.Op, Plan must call Step.Report or Step.Mutate, unless it rejects the mutation.
-	Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error)
+	Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error)
 
 	// Check validates a drafted change of a table that Plugin.Watches selects. Reads through the
 	// Step already include the change.
@@ -49,7 +50,7 @@ type Plugin struct {
 	Feature
 
 	// Op is the operation for which Plan is called. Zero selects none.
-	Op catalog.MutationOp
+	Op mutation.Op
 
 	// Guards selects the tables for all of whose mutations Plan is called. Nil selects none.
 	Guards func(*catalog.Table) bool
@@ -81,7 +82,7 @@ type Base struct{}
 func (Base) Begin() ([]byte, error) { return nil, nil }
 
 // Plan implements Feature.
-func (Base) Plan(*catalog.Table, *catalog.RawMutation) (*problem.Error, error) { return nil, nil }
+func (Base) Plan(*catalog.Table, *mutation.Raw) (*problem.Error, error) { return nil, nil }
 
 // Check implements Feature.
 func (Base) Check(*catalog.Table, *row.Change) (*problem.Error, error) { return nil, nil }

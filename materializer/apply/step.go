@@ -5,6 +5,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -68,7 +69,7 @@ type Step interface {
 
 	// Mutate evaluates a row operation as part of the current mutation, and reports its outcome.
 	// Only Feature.Plan may call it.
-	Mutate(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error)
+	Mutate(t *catalog.Table, m *mutation.Raw) (*problem.Error, error)
 
 	// Derive writes a row of t, or deletes it if raw is nil, and appends the change to the log. It
 	// does nothing if the row is unchanged. It retains key. Only Feature.Accept may call it.
@@ -81,10 +82,10 @@ type Step interface {
 	Claim(c lock.Claim)
 
 	// Report records the outcome of the current mutation.
-	Report(a catalog.Applied)
+	Report(a mutation.Applied)
 
 	// Applied returns the outcomes of the mutations of the current batch so far.
-	Applied() []catalog.Applied
+	Applied() []mutation.Applied
 }
 
 // Partition is a partition that a step has accessed. It is valid until the step is committed.

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // The actions that are no statements of SQL.
@@ -49,13 +50,13 @@ const (
 )
 
 // Mutation returns what adds the entry to the log.
-func (e *Entry) Mutation(c *catalog.Catalog) (catalog.Mutation, error) {
+func (e *Entry) Mutation(c *catalog.Catalog) (mutation.Mutation, error) {
 	outcome := e.Outcome
 	if outcome == "" {
 		outcome = Done
 	}
 	var ids catalog.IDs
-	return c.TableByID(catalog.SystemAuditLog).RowMutation(catalog.Insert, []expr.Value{
+	return c.TableByID(catalog.SystemAuditLog).RowMutation(mutation.Insert, []expr.Value{
 		ids.ULID(), expr.IntOf(expr.TimestampTZ, e.At), textOf(e.User, maxName), textOf(e.Address, maxName), textOf(e.Action, maxName),
 		textOf(e.Object, maxName), textOf(outcome, maxName), textOf(e.Detail, maxDetail), expr.IntOf(expr.BigInt, int64(e.Node)),
 	})

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Options of New. All but Pause are required.
@@ -153,7 +153,7 @@ func (l *Log) writeCounted(ctx context.Context) {
 }
 
 func (l *Log) write(ctx context.Context, entries ...Entry) {
-	b := &catalog.Batch{Caller: identity.Root.Name}
+	b := &mutation.Batch{Caller: identity.Root.Name}
 	for _, e := range entries {
 		m, err := e.Mutation(l.Materializer.Catalog())
 		if err != nil {

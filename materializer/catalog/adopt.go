@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -32,7 +33,7 @@ func (c *Catalog) NewerCopies(copies *Catalog) (all []NewerCopy) {
 
 // Adoption rebuilds table definitions from their copies, for a catalog that can never catch up.
 type Adoption struct {
-	Mutations []Mutation
+	Mutations []mutation.Mutation
 	Changes   []string // for the operator
 
 	catalog *Catalog // with Mutations applied
@@ -105,7 +106,7 @@ func (a *Adoption) reportRemoved(v *StoredView) {
 }
 
 // add appends the result of a DDL method, and checks it as apply will.
-func (a *Adoption) add(ms []Mutation, err error) error {
+func (a *Adoption) add(ms []mutation.Mutation, err error) error {
 	e := Edit{Catalog: a.catalog, Mutations: a.Mutations}
 	err = e.Add(ms, err)
 	a.catalog, a.Mutations = e.Catalog, e.Mutations
@@ -118,8 +119,8 @@ func (a *Adoption) reserve(id log.TableID) error {
 	if err != nil {
 		return err
 	}
-	m, err := a.catalog.TableByID(SystemSchemaHistory).RowMutation(Insert, values)
-	return a.add([]Mutation{m}, err)
+	m, err := a.catalog.TableByID(SystemSchemaHistory).RowMutation(mutation.Insert, values)
+	return a.add([]mutation.Mutation{m}, err)
 }
 
 func (a *Adoption) create(t Table) error {
@@ -130,7 +131,7 @@ func (a *Adoption) create(t Table) error {
 	}
 	a.resolveNames(&t)
 	a.report("%s is recovered without its owner, grants and policies", t.QualifiedName())
-	return a.add(a.catalog.tableRows(&t, Insert, t.Versions, a.now))
+	return a.add(a.catalog.tableRows(&t, mutation.Insert, t.Versions, a.now))
 }
 
 func (a *Adoption) alter(old *Table, t Table) error {

@@ -3,13 +3,14 @@ package catalog
 import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // CheckColumnLimits rejects the mutations of a REVOKE or DROP ROLE if they would expose more
 // columns. This happens to a role that loses the column privileges that restrict SUBSCRIBE, CONSUME
 // or PRODUCE, but keeps one of these three.
-func (c *Catalog) CheckColumnLimits(withdrawal []Mutation) error {
+func (c *Catalog) CheckColumnLimits(withdrawal []mutation.Mutation) error {
 	tables := c.rights.MarkedTables()
 	if len(tables) == 0 {
 		return nil

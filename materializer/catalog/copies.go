@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -53,18 +54,18 @@ func (c *Catalog) HasDropped(id log.TableID) bool {
 
 // CopyMutation returns the Upsert of a row of system.definitions, which is skipped if the stored
 // row is newer. A nil definition marks the table as dropped.
-func (c *Catalog) CopyMutation(id log.TableID, defined log.Offset, definition *Table) (Mutation, error) {
+func (c *Catalog) CopyMutation(id log.TableID, defined log.Offset, definition *Table) (mutation.Mutation, error) {
 	text := expr.Value{}
 	if definition != nil {
 		raw, err := json.Marshal(definition)
 		if err != nil {
-			return Mutation{}, fmt.Errorf("encode definition of %s: %w", definition.QualifiedName(), err)
+			return mutation.Mutation{}, fmt.Errorf("encode definition of %s: %w", definition.QualifiedName(), err)
 		}
 		text = expr.JSONOf(string(raw))
 	}
 	at := expr.IntOf(expr.BigInt, int64(defined))
-	m, err := c.TableByID(SystemDefinitions).RowMutation(Upsert, []expr.Value{expr.IntOf(expr.BigInt, int64(id)), at, text})
-	m.Where, m.Miss = expr.Binary{Op: "<", L: expr.Column{Name: "defined"}, R: expr.Literal{Value: at}}, Skip
+	m, err := c.TableByID(SystemDefinitions).RowMutation(mutation.Upsert, []expr.Value{expr.IntOf(expr.BigInt, int64(id)), at, text})
+	m.Where, m.Miss = expr.Binary{Op: "<", L: expr.Column{Name: "defined"}, R: expr.Literal{Value: at}}, mutation.Skip
 	return m, err
 }
 

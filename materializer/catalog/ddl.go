@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -17,23 +18,23 @@ import (
 
 // CreateNamespace returns the mutations of CREATE SCHEMA. now is in microseconds, as in all of
 // these methods.
-func (c *Catalog) CreateNamespace(name string, now int64) ([]Mutation, error) {
+func (c *Catalog) CreateNamespace(name string, now int64) ([]mutation.Mutation, error) {
 	if err := checkName("schema", name); err != nil {
 		return nil, err
 	}
 	if c.HasNamespace(name) {
 		return nil, problem.New(problem.DuplicateNamespace, "schema %q already exists", name)
 	}
-	m, err := c.TableByID(SystemNamespaces).RowMutation(Insert, []expr.Value{expr.TextOf(name), expr.IntOf(expr.TimestampTZ, now)})
+	m, err := c.TableByID(SystemNamespaces).RowMutation(mutation.Insert, []expr.Value{expr.TextOf(name), expr.IntOf(expr.TimestampTZ, now)})
 	if err != nil {
 		return nil, err
 	}
-	return []Mutation{m}, nil
+	return []mutation.Mutation{m}, nil
 }
 
 // DropNamespace returns the mutations of DROP SCHEMA. With cascade, they also drop the contents of
 // the namespace and any views in other namespaces that depend on them.
-func (c *Catalog) DropNamespace(name string, cascade bool) ([]Mutation, error) {
+func (c *Catalog) DropNamespace(name string, cascade bool) ([]mutation.Mutation, error) {
 	if name == SystemNamespace || name == DefaultNamespace {
 		return nil, problem.New(problem.Forbidden, "schema %q cannot be dropped", name)
 	}
@@ -64,7 +65,7 @@ func (c *Catalog) DropNamespace(name string, cascade bool) ([]Mutation, error) {
 
 // dropContents returns the mutations that drop the contents of a namespace. Views are dropped
 // before their dependencies.
-func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, error) {
+func (c *Catalog) dropContents(namespace string, cascade bool) ([]mutation.Mutation, error) {
 	var views []*StoredView
 	for _, v := range c.dependents() {
 		if v.Namespace != namespace {
@@ -77,7 +78,7 @@ func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, erro
 			views = append(views, v)
 		}
 	}
-	var tables []Mutation
+	var tables []mutation.Mutation
 	for t := range c.tables.in(namespace) {
 		if t.Derived != nil {
 			continue // it is among the views
@@ -105,7 +106,7 @@ func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, erro
 // CreateTable returns the new table and the mutations of CREATE TABLE. It replaces def.ID and
 // def.Created, and assigns column IDs if all of them are zero. Kind defaults to Shared, and
 // Partitions to DefaultPartitions. It does not modify def.
-func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []Mutation, error) {
+func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []mutation.Mutation, error) {
 	t := *def
 	t.ID, t.Created, t.FormerNames, t.prepared = c.nextID(def, now), now, nil, nil
 	if t.Kind == "" {
@@ -137,7 +138,7 @@ func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []Mutation, error)
 		return nil, nil, problem.New(problem.DuplicateTable, "%s is a view", t.QualifiedName())
 	}
 	t.Prepare()
-	all, err := c.tableRows(&t, Insert, t.Versions, now)
+	all, err := c.tableRows(&t, mutation.Insert, t.Versions, now)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -147,7 +148,7 @@ func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []Mutation, error)
 // CreateHidden returns a table like def that is hidden from users, and the mutations that create
 // it. The table is called name until node either drops it, or has filled it and gives it the name
 // of def with RenameTable.
-func (c *Catalog) CreateHidden(def *Table, node log.NodeID, name string, now int64) (*Table, []Mutation, error) {
+func (c *Catalog) CreateHidden(def *Table, node log.NodeID, name string, now int64) (*Table, []mutation.Mutation, error) {
 	if _, _, err := c.CreateTable(def, now); err != nil {
 		return nil, nil, err
 	}
@@ -170,7 +171,7 @@ func numberColumns(s *row.Schema) *row.Schema {
 
 // tableRows returns the mutations that write t to system.tables and the versions to
 // system.schema_history.
-func (c *Catalog) tableRows(t *Table, op MutationOp, versions []*row.Schema, now int64) ([]Mutation, error) {
+func (c *Catalog) tableRows(t *Table, op mutation.Op, versions []*row.Schema, now int64) ([]mutation.Mutation, error) {
 	row, err := EncodeDefinition(t)
 	if err != nil {
 		return nil, err
@@ -179,13 +180,13 @@ func (c *Catalog) tableRows(t *Table, op MutationOp, versions []*row.Schema, now
 	if err != nil {
 		return nil, err
 	}
-	all := []Mutation{m}
+	all := []mutation.Mutation{m}
 	for _, s := range versions {
 		row, err := schemaHistoryRow(t.ID, s, now)
 		if err != nil {
 			return nil, err
 		}
-		m, err := c.TableByID(SystemSchemaHistory).RowMutation(Insert, row)
+		m, err := c.TableByID(SystemSchemaHistory).RowMutation(mutation.Insert, row)
 		if err != nil {
 			return nil, err
 		}
@@ -197,13 +198,15 @@ func (c *Catalog) tableRows(t *Table, op MutationOp, versions []*row.Schema, now
 // DropTable returns the mutations of DROP TABLE. The rows are removed when the mutations are
 // applied. The log removes the table's segments, and the flusher removes its Parquet files and
 // their manifest. It is an error if a view depends on the table.
-func (c *Catalog) DropTable(t *Table) ([]Mutation, error) { return c.dropTable(t, false) }
+func (c *Catalog) DropTable(t *Table) ([]mutation.Mutation, error) { return c.dropTable(t, false) }
 
 // DropTableCascade returns the mutations of DROP TABLE ... CASCADE, which also drop the views that
 // use t.
-func (c *Catalog) DropTableCascade(t *Table) ([]Mutation, error) { return c.dropTable(t, true) }
+func (c *Catalog) DropTableCascade(t *Table) ([]mutation.Mutation, error) {
+	return c.dropTable(t, true)
+}
 
-func (c *Catalog) dropTable(t *Table, cascade bool) ([]Mutation, error) {
+func (c *Catalog) dropTable(t *Table, cascade bool) ([]mutation.Mutation, error) {
 	if t.ID < FirstUserTable {
 		return nil, problem.New(problem.Forbidden, "%s belongs to the server and cannot be dropped", t.QualifiedName())
 	}
@@ -227,7 +230,7 @@ func (c *Catalog) dropTable(t *Table, cascade bool) ([]Mutation, error) {
 }
 
 // dropTableRows returns the mutations that drop t and the privileges on it.
-func (c *Catalog) dropTableRows(t *Table) ([]Mutation, error) {
+func (c *Catalog) dropTableRows(t *Table) ([]mutation.Mutation, error) {
 	d := removals{catalog: c}
 	if d.rightsOn(t.Object()); d.err != nil {
 		return nil, d.err
@@ -244,8 +247,8 @@ func (c *Catalog) dropTableRows(t *Table) ([]Mutation, error) {
 	return all, nil
 }
 
-func (c *Catalog) dropTableRow(t *Table) (Mutation, error) {
-	m, err := c.TableByID(SystemTables).KeyMutation(Remove, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
+func (c *Catalog) dropTableRow(t *Table) (mutation.Mutation, error) {
+	m, err := c.TableByID(SystemTables).KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
 	if err != nil {
 		return m, err
 	}
@@ -255,7 +258,7 @@ func (c *Catalog) dropTableRow(t *Table) (Mutation, error) {
 
 // ReplaceTable returns the mutations of ALTER TABLE. t replaces the table of the same name, and may
 // have different options or constraints, or additional schema versions. Its Revision is ignored.
-func (c *Catalog) ReplaceTable(t *Table, now int64) ([]Mutation, error) {
+func (c *Catalog) ReplaceTable(t *Table, now int64) ([]mutation.Mutation, error) {
 	old, err := c.Table(t.Namespace, t.Name)
 	if err != nil {
 		return nil, err
@@ -289,13 +292,13 @@ func (c *Catalog) ReplaceTable(t *Table, now int64) ([]Mutation, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := c.tableRows(t, Upsert, t.Versions[len(old.Versions):], now)
+	all, err := c.tableRows(t, mutation.Upsert, t.Versions[len(old.Versions):], now)
 	return append(all, revoked...), err
 }
 
 // RenameTable returns the mutations that rename t within its namespace. Renaming a hidden table
 // makes it visible.
-func (c *Catalog) RenameTable(t *Table, name string, now int64) ([]Mutation, error) {
+func (c *Catalog) RenameTable(t *Table, name string, now int64) ([]mutation.Mutation, error) {
 	if t.ID < FirstUserTable {
 		return nil, problem.New(problem.Forbidden, "%s belongs to the server and cannot be altered", t.QualifiedName())
 	}
@@ -308,7 +311,7 @@ func (c *Catalog) RenameTable(t *Table, name string, now int64) ([]Mutation, err
 	if c.HasName(next.Namespace, next.Name) {
 		return nil, problem.New(problem.DuplicateTable, "table %s already exists", next.QualifiedName())
 	}
-	all, err := c.tableRows(next, Insert, nil, now)
+	all, err := c.tableRows(next, mutation.Insert, nil, now)
 	if err != nil {
 		return nil, err
 	}
@@ -320,5 +323,5 @@ func (c *Catalog) RenameTable(t *Table, name string, now int64) ([]Mutation, err
 		return nil, err
 	}
 	drop, err := c.dropTableRow(t) // its privileges are kept
-	return slices.Concat(all, []Mutation{drop}, seal), err
+	return slices.Concat(all, []mutation.Mutation{drop}, seal), err
 }

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -53,7 +54,7 @@ func (c *Catalog) hidesDeadLetters(t, topic *Table) bool {
 
 // sealDeadLetters returns the mutations that keep the dead letters of t protected when t is renamed
 // or dropped. If t hides them from any role, their topic gets row security without a policy.
-func (c *Catalog) sealDeadLetters(t *Table) ([]Mutation, error) {
+func (c *Catalog) sealDeadLetters(t *Table) ([]mutation.Mutation, error) {
 	topic := c.tables.named(TopicNamespace, t.DeadLetterTopic())
 	if topic == nil || !c.hidesDeadLetters(t, topic) {
 		return nil, nil

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // maxReaders limits the incremental views and queues on one table, and so the work for one write.
@@ -148,9 +149,9 @@ func (t *Table) Activated() *Table {
 }
 
 // Unchanged returns a mutation that rejects its batch if the definition of t has been replaced.
-func (c *Catalog) Unchanged(t *Table) (Mutation, error) {
+func (c *Catalog) Unchanged(t *Table) (mutation.Mutation, error) {
 	m, err := c.dropTableRow(t)
-	m.Op, m.Version = Check, int64(t.defined)
+	m.Op, m.Version = mutation.Check, int64(t.defined)
 	return m, err
 }
 

@@ -8,15 +8,16 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // CaptureMarker returns the mutation at which replicas take the capture with the given ID. It
 // changes nothing.
-func (c *Catalog) CaptureMarker(group log.GroupID, id string) (Mutation, error) {
-	m, err := c.TableByID(SystemCluster).KeyMutation(Check, []expr.Value{expr.TextOf("capture/" + id)})
-	m.Partition.ID, m.Miss = log.PartitionID(group-1), Skip
+func (c *Catalog) CaptureMarker(group log.GroupID, id string) (mutation.Mutation, error) {
+	m, err := c.TableByID(SystemCluster).KeyMutation(mutation.Check, []expr.Value{expr.TextOf("capture/" + id)})
+	m.Partition.ID, m.Miss = log.PartitionID(group-1), mutation.Skip
 	return m, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -64,16 +65,16 @@ func (d *Drafter) SpreadTo(partition log.PartitionID) { d.keyless = partition }
 
 // Put drafts an Insert or Upsert of a whole row. It also returns the completed row, which is valid
 // until the next call or until values is modified.
-func (d *Drafter) Put(op MutationOp, values []expr.Value, set []bool) (Mutation, []expr.Value, error) {
+func (d *Drafter) Put(op mutation.Op, values []expr.Value, set []bool) (mutation.Mutation, []expr.Value, error) {
 	if refused := d.table.CheckWritable(identity.Insert); refused != nil {
-		return Mutation{}, nil, refused
+		return mutation.Mutation{}, nil, refused
 	}
 	if d.version != nil {
-		op = Insert // an event never replaces another
+		op = mutation.Insert // an event never replaces another
 	}
 	for _, k := range d.schema.Key {
 		if def := d.schema.Columns[k].Default; !set[k] && def != nil && def.Sequence != "" {
-			op = Insert // a sequence that is behind the keys must not overwrite their rows
+			op = mutation.Insert // a sequence that is behind the keys must not overwrite their rows
 		}
 	}
 	r, err := d.complete(values, set)
@@ -84,12 +85,12 @@ func (d *Drafter) Put(op MutationOp, values []expr.Value, set []bool) (Mutation,
 		err = d.generate(r)
 	}
 	if err != nil {
-		return Mutation{}, nil, err
+		return mutation.Mutation{}, nil, err
 	}
-	m := Mutation{Op: op, Schema: d.schema.Version, Version: AnyVersion}
+	m := mutation.Mutation{Op: op, Schema: d.schema.Version, Version: mutation.AnyVersion}
 	m.Partition, m.Key, err = d.locate(r)
 	if err != nil {
-		return Mutation{}, nil, err
+		return mutation.Mutation{}, nil, err
 	}
 	encoded, err := row.Encode(d.memory.free, d.schema, r)
 	if err != nil {
@@ -101,33 +102,33 @@ func (d *Drafter) Put(op MutationOp, values []expr.Value, set []bool) (Mutation,
 
 // Patch drafts a Patch that sets the supplied columns in the row identified by the supplied key
 // columns.
-func (d *Drafter) Patch(values []expr.Value, set []bool) (Mutation, error) {
-	m, err := d.keyed(Patch, values, set)
+func (d *Drafter) Patch(values []expr.Value, set []bool) (mutation.Mutation, error) {
+	m, err := d.keyed(mutation.Patch, values, set)
 	if err != nil {
-		return Mutation{}, err
+		return mutation.Mutation{}, err
 	}
 	for i, c := range d.schema.Columns {
 		if !set[i] || d.keyOf[i] {
 			continue
 		}
 		if err := CheckAssignable(&d.schema.Columns[i]); err != nil {
-			return Mutation{}, err
+			return mutation.Mutation{}, err
 		}
 		v, err := assignInput(c, values[i])
 		if err != nil {
-			return Mutation{}, err
+			return mutation.Mutation{}, err
 		}
 		if v.IsNull() && c.NotNull {
-			return Mutation{}, d.missingValue(c.Name, nil)
+			return mutation.Mutation{}, d.missingValue(c.Name, nil)
 		}
-		m.Set = append(m.Set, Assignment{Column: i, Expr: expr.Literal{Value: v}})
+		m.Set = append(m.Set, mutation.Assignment{Column: i, Expr: expr.Literal{Value: v}})
 	}
 	return m, nil
 }
 
 // Remove drafts a Remove of the row identified by the supplied key columns.
-func (d *Drafter) Remove(values []expr.Value, set []bool) (Mutation, error) {
-	return d.keyed(Remove, values, set)
+func (d *Drafter) Remove(values []expr.Value, set []bool) (mutation.Mutation, error) {
+	return d.keyed(mutation.Remove, values, set)
 }
 
 // Locate encodes the given key columns and finds their partition. UserColumn defaults to the
@@ -161,15 +162,15 @@ func (d *Drafter) Locate(values []expr.Value, set []bool) (log.Partition, []byte
 	return d.locate(row)
 }
 
-func (d *Drafter) keyed(op MutationOp, values []expr.Value, set []bool) (Mutation, error) {
+func (d *Drafter) keyed(op mutation.Op, values []expr.Value, set []bool) (mutation.Mutation, error) {
 	if refused := d.table.CheckWritable(identity.Delete); refused != nil {
-		return Mutation{}, refused
+		return mutation.Mutation{}, refused
 	}
 	p, key, err := d.Locate(values, set)
 	if err != nil {
-		return Mutation{}, err
+		return mutation.Mutation{}, err
 	}
-	return Mutation{Op: op, Partition: p, Schema: d.schema.Version, Key: key, Version: AnyVersion}, nil
+	return mutation.Mutation{Op: op, Partition: p, Schema: d.schema.Version, Key: key, Version: mutation.AnyVersion}, nil
 }
 
 // complete casts the supplied values and fills in the others. It returns values itself if no change

@@ -9,13 +9,14 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 func TestDraftDefaults(t *testing.T) {
 	table := rowtest.DraftTable(t, catalog.Shared)
 	d := rowtest.NewDrafter(table)
 	values, set := rowtest.Given(table, map[string]expr.Value{"name": str("x")})
-	m, row, err := d.Put(catalog.Insert, values, set)
+	m, row, err := d.Put(mutation.Insert, values, set)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,12 +24,12 @@ func TestDraftDefaults(t *testing.T) {
 		len(row[5].Str()) != 36 || len(row[6].Str()) != 26 {
 		t.Errorf("row %v", row)
 	}
-	same, err := table.RowMutation(catalog.Insert, row)
+	same, err := table.RowMutation(mutation.Insert, row)
 	if err != nil || string(same.Key) != string(m.Key) || string(same.Row) != string(m.Row) || same.Partition != m.Partition {
 		t.Errorf("RowMutation gives %+v %v, the drafter %+v", same, err, m)
 	}
 	values, set = rowtest.Given(table, map[string]expr.Value{"id": str("5"), "name": str("x"), "n": {}, "by": {}})
-	if _, row, err = d.Put(catalog.Upsert, values, set); err != nil || row[0].Int() != 5 || !row[2].IsNull() || !row[4].IsNull() {
+	if _, row, err = d.Put(mutation.Upsert, values, set); err != nil || row[0].Int() != 5 || !row[2].IsNull() || !row[4].IsNull() {
 		t.Errorf("row %v %v: NULL that is given is no default, text is cast", row, err)
 	}
 }
@@ -50,7 +51,7 @@ func TestDraftRefusals(t *testing.T) {
 		"n not a digit": {map[string]expr.Value{"name": str("x"), "n": str("a")}, problem.InvalidValue, `"n"`},
 	} {
 		values, set := rowtest.Given(table, tt.by)
-		if _, _, err := d.Put(catalog.Insert, values, set); !problem.Is(err, tt.code) || !strings.Contains(problem.As(err).Message, tt.says) {
+		if _, _, err := d.Put(mutation.Insert, values, set); !problem.Is(err, tt.code) || !strings.Contains(problem.As(err).Message, tt.says) {
 			t.Errorf("%s: %v, want %s about %s", name, err, tt.code, tt.says)
 		}
 	}
@@ -68,7 +69,7 @@ func TestDraftStream(t *testing.T) {
 	table := rowtest.DraftTable(t, catalog.Stream)
 	d := rowtest.NewDrafter(table)
 	values, set := rowtest.Given(table, map[string]expr.Value{"id": big(1), "name": str("x")})
-	m, _, err := d.Put(catalog.Insert, values, set)
+	m, _, err := d.Put(mutation.Insert, values, set)
 	if err != nil || len(m.Key) != 0 || int(m.Partition.ID) >= table.Partitions {
 		t.Errorf("%+v %v", m, err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -13,14 +14,14 @@ import (
 // Edit collects catalog mutations, each of which is planned with the effects of the earlier ones.
 type Edit struct {
 	Catalog   *Catalog // with Mutations applied
-	Mutations []Mutation
+	Mutations []mutation.Mutation
 	Now       int64
 }
 
 // Add appends the result of a DDL method, and checks it as apply will.
-func (e *Edit) Add(ms []Mutation, err error) error {
+func (e *Edit) Add(ms []mutation.Mutation, err error) error {
 	for _, m := range ms {
-		if err == nil && m.Op != Patch && m.Op != Check {
+		if err == nil && m.Op != mutation.Patch && m.Op != mutation.Check {
 			e.Catalog, _, err = e.Catalog.Apply(&row.Change{Partition: m.Partition, Key: m.Key, New: m.Row})
 		}
 	}
@@ -36,8 +37,8 @@ func (e *Edit) PutSequence(q Sequence) error {
 	if err != nil {
 		return fmt.Errorf("encode definition of %s: %w", q.QualifiedName(), err)
 	}
-	m, err := e.Catalog.TableByID(SystemSequences).RowMutation(Upsert, []expr.Value{expr.TextOf(q.Namespace), expr.TextOf(q.Name), expr.JSONOf(string(definition))})
-	if err := e.Add([]Mutation{m}, err); err != nil || old == nil || old.Name == q.Name {
+	m, err := e.Catalog.TableByID(SystemSequences).RowMutation(mutation.Upsert, []expr.Value{expr.TextOf(q.Namespace), expr.TextOf(q.Name), expr.JSONOf(string(definition))})
+	if err := e.Add([]mutation.Mutation{m}, err); err != nil || old == nil || old.Name == q.Name {
 		return err
 	}
 	if err := e.copyGrants(old.Object(), q.Object()); err != nil {
@@ -88,7 +89,7 @@ func dropDefaults(s *row.Schema, gone func(id string) bool) (names []string) {
 }
 
 // DropSequences appends the mutations that drop some sequences to those that precede them.
-func (c *Catalog) DropSequences(before []Mutation, all []*Sequence, cascade bool) ([]Mutation, error) {
+func (c *Catalog) DropSequences(before []mutation.Mutation, all []*Sequence, cascade bool) ([]mutation.Mutation, error) {
 	if len(all) == 0 {
 		return before, nil
 	}

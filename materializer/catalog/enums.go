@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -75,14 +76,14 @@ func (c *Catalog) TablesWith(e *expr.Enum) []*Table {
 }
 
 // PutEnum returns the mutations that create an enum, or replace it by one with an additional label.
-func (c *Catalog) PutEnum(e *expr.Enum, now int64) (all []Mutation, _ error) {
-	old, op := c.Enum(e.Namespace, e.Name), Insert
+func (c *Catalog) PutEnum(e *expr.Enum, now int64) (all []mutation.Mutation, _ error) {
+	old, op := c.Enum(e.Namespace, e.Name), mutation.Insert
 	if old != nil {
-		op = Upsert
+		op = mutation.Upsert
 	}
 	for _, t := range c.TablesWith(e) {
 		next := t.withEnum(old, e)
-		ms, err := c.tableRows(next, Upsert, next.Versions[len(t.Versions):], now)
+		ms, err := c.tableRows(next, mutation.Upsert, next.Versions[len(t.Versions):], now)
 		if err != nil {
 			return nil, err
 		}
@@ -133,7 +134,7 @@ func (t *Table) withEnum(old, e *expr.Enum) *Table {
 }
 
 // DropEnum returns the mutations of DROP TYPE. Apply rejects them if a table uses the type.
-func (c *Catalog) DropEnum(e *expr.Enum) ([]Mutation, error) {
+func (c *Catalog) DropEnum(e *expr.Enum) ([]mutation.Mutation, error) {
 	d := removals{catalog: c}
 	d.remove(SystemTypes, expr.TextOf(e.Namespace), expr.TextOf(e.Name))
 	return d.all, d.err
@@ -219,7 +220,7 @@ func extends(e, old *expr.Enum) bool {
 }
 
 // DefinedBy returns the table definitions that the mutations write.
-func (c *Catalog) DefinedBy(mutations []Mutation) (all []*Table) {
+func (c *Catalog) DefinedBy(mutations []mutation.Mutation) (all []*Table) {
 	for _, m := range mutations {
 		if m.Partition.Table != SystemTables || m.Row == nil {
 			continue

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -28,11 +29,11 @@ type Fence struct {
 }
 
 // FenceMutation returns the Upsert of f, which is skipped unless it advances the stored fence.
-func (c *Catalog) FenceMutation(f Fence) (Mutation, error) {
+func (c *Catalog) FenceMutation(f Fence) (mutation.Mutation, error) {
 	name := fmt.Sprintf("fence/%s/%d/%d", f.Kind, f.Group, f.Needs.Group)
 	index := expr.TextOf(fmt.Sprintf("%020d", f.Needs.Index)) // compared as text
-	m, err := c.TableByID(SystemCluster).RowMutation(Upsert, []expr.Value{expr.TextOf(name), index})
-	m.Where, m.Miss = expr.Binary{Op: "<", L: expr.Column{Name: "value"}, R: expr.Literal{Value: index}}, Skip
+	m, err := c.TableByID(SystemCluster).RowMutation(mutation.Upsert, []expr.Value{expr.TextOf(name), index})
+	m.Where, m.Miss = expr.Binary{Op: "<", L: expr.Column{Name: "value"}, R: expr.Literal{Value: index}}, mutation.Skip
 	return m, err
 }
 
@@ -56,10 +57,10 @@ func parseFenceName(name string) (f Fence, ok bool) {
 }
 
 // ChangesAccess reports whether m is a catalog change that can affect who reads existing tables.
-func (m *Mutation) ChangesAccess() bool {
+func ChangesAccess(m *mutation.Mutation) bool {
 	switch t := m.Partition.Table; t {
 	case SystemNamespaces, SystemTables, SystemSchemaHistory:
-		return m.Op != Insert
+		return m.Op != mutation.Insert
 	default:
 		return IsCatalogTable(t) || t == SystemCredentials
 	}

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -17,7 +18,7 @@ func (v *StoredView) Object() rights.Object { return rights.Object{Schema: v.Nam
 
 // Grant returns the mutations of GRANT, which add privileges on an object to those that a role
 // already has. by is the grantor.
-func (c *Catalog) Grant(role string, on rights.Object, a identity.Access, by string, now int64) ([]Mutation, error) {
+func (c *Catalog) Grant(role string, on rights.Object, a identity.Access, by string, now int64) ([]mutation.Mutation, error) {
 	if err := c.CheckRole(role); err != nil {
 		return nil, err
 	}
@@ -34,7 +35,7 @@ func (c *Catalog) Grant(role string, on rights.Object, a identity.Access, by str
 // Revoke returns the mutations that revoke a role's privileges on exactly this object. The role
 // keeps any privileges that it has through other roles, on the whole schema, or on individual
 // columns.
-func (c *Catalog) Revoke(role string, on rights.Object, a identity.Access, by string) ([]Mutation, error) {
+func (c *Catalog) Revoke(role string, on rights.Object, a identity.Access, by string) ([]mutation.Mutation, error) {
 	if err := c.CheckRole(role); err != nil {
 		return nil, err
 	}
@@ -50,7 +51,7 @@ func (c *Catalog) Revoke(role string, on rights.Object, a identity.Access, by st
 
 // revokeDroppedColumns returns the mutations that remove the grants on columns that t, the next
 // definition of a table, does not have.
-func (c *Catalog) revokeDroppedColumns(t *Table) ([]Mutation, error) {
+func (c *Catalog) revokeDroppedColumns(t *Table) ([]mutation.Mutation, error) {
 	d := removals{catalog: c}
 	d.grants(slices.DeleteFunc(c.rights.GrantsOn(t.Object()), func(g *rights.Grant) bool {
 		return g.Column == 0 || g.Column == rights.ColumnMarker || t.Schema().ColumnByID(g.Column) >= 0
@@ -58,18 +59,18 @@ func (c *Catalog) revokeDroppedColumns(t *Table) ([]Mutation, error) {
 	return d.all, d.err
 }
 
-func (c *Catalog) insertGrant(g *rights.Grant) ([]Mutation, error) {
+func (c *Catalog) insertGrant(g *rights.Grant) ([]mutation.Mutation, error) {
 	row, err := g.Row()
 	if err != nil {
 		return nil, err
 	}
-	m, err := c.TableByID(SystemGrants).RowMutation(Insert, row)
-	return []Mutation{m}, err
+	m, err := c.TableByID(SystemGrants).RowMutation(mutation.Insert, row)
+	return []mutation.Mutation{m}, err
 }
 
 // changeGrant returns the mutations that replace the privileges of a grant, or remove the grant if
 // none remain. They are rejected if the grant has changed concurrently.
-func (c *Catalog) changeGrant(old *rights.Grant, a identity.Access, by string) ([]Mutation, error) {
+func (c *Catalog) changeGrant(old *rights.Grant, a identity.Access, by string) ([]mutation.Mutation, error) {
 	if a == old.Access {
 		return nil, nil
 	}
@@ -95,8 +96,8 @@ func (c *Catalog) changeGrant(old *rights.Grant, a identity.Access, by string) (
 
 // SetOwner returns the mutations that make a role the sole owner of an object. Ownership by root is
 // not stored: an object without an owner among its grants belongs to root.
-func (c *Catalog) SetOwner(on rights.Object, owner, by string, now int64) ([]Mutation, error) {
-	var all []Mutation
+func (c *Catalog) SetOwner(on rights.Object, owner, by string, now int64) ([]mutation.Mutation, error) {
+	var all []mutation.Mutation
 	for _, g := range c.rights.GrantsOn(on) {
 		if g.Access&identity.Own == 0 || g.Role == owner {
 			continue
@@ -114,7 +115,7 @@ func (c *Catalog) SetOwner(on rights.Object, owner, by string, now int64) ([]Mut
 	return append(all, ms...), err
 }
 
-func (c *Catalog) own(on rights.Object, owner, by string, now int64) ([]Mutation, error) {
+func (c *Catalog) own(on rights.Object, owner, by string, now int64) ([]mutation.Mutation, error) {
 	if old := c.rights.GrantOf(owner, on); old != nil {
 		return c.changeGrant(old, identity.Own, by)
 	}
@@ -122,7 +123,7 @@ func (c *Catalog) own(on rights.Object, owner, by string, now int64) ([]Mutation
 }
 
 // AddMember returns the mutations of GRANT role TO member.
-func (c *Catalog) AddMember(role, member, by string, now int64) ([]Mutation, error) {
+func (c *Catalog) AddMember(role, member, by string, now int64) ([]mutation.Mutation, error) {
 	if err := c.checkMember(role, member); err != nil {
 		return nil, err
 	}
@@ -133,14 +134,14 @@ func (c *Catalog) AddMember(role, member, by string, now int64) ([]Mutation, err
 }
 
 // JoinNew is like AddMember for a member that is created in the same batch.
-func (c *Catalog) JoinNew(role, member, by string, now int64) ([]Mutation, error) {
+func (c *Catalog) JoinNew(role, member, by string, now int64) ([]mutation.Mutation, error) {
 	if err := c.CheckRole(role); err != nil {
 		return nil, err
 	}
-	m, err := c.TableByID(SystemRoleMembers).RowMutation(Insert, []expr.Value{
+	m, err := c.TableByID(SystemRoleMembers).RowMutation(mutation.Insert, []expr.Value{
 		expr.TextOf(role), expr.TextOf(member), expr.TextOf(by), expr.IntOf(expr.TimestampTZ, now),
 	})
-	return []Mutation{m}, err
+	return []mutation.Mutation{m}, err
 }
 
 // checkMember verifies that member may become a member of role.
@@ -160,7 +161,7 @@ func (c *Catalog) checkMember(role, member string) error {
 }
 
 // RemoveMember returns the mutations of REVOKE role FROM member.
-func (c *Catalog) RemoveMember(role, member string) ([]Mutation, error) {
+func (c *Catalog) RemoveMember(role, member string) ([]mutation.Mutation, error) {
 	for _, name := range []string{role, member} {
 		if err := c.CheckRole(name); err != nil {
 			return nil, err

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -12,13 +13,13 @@ import (
 // CreateIndex returns the mutations of CREATE INDEX on the named columns of t. The index of a user
 // table starts with the user column, like its key. The index must be backfilled afterwards; see
 // indexing.Range. That of a new table is ready at once, because the commit indexes all its rows.
-func (c *Catalog) CreateIndex(t *Table, name string, columns []string, now int64) ([]Mutation, error) {
+func (c *Catalog) CreateIndex(t *Table, name string, columns []string, now int64) ([]mutation.Mutation, error) {
 	return c.createIndex(t, &Index{Name: name, Created: now}, columns, false)
 }
 
 // DeclareIndex is CreateIndex for an index that has more than a list of columns. computes allows
 // Index.Computed and Index.Partial.
-func (c *Catalog) DeclareIndex(t *Table, name string, k *Key, computes bool, now int64) ([]Mutation, error) {
+func (c *Catalog) DeclareIndex(t *Table, name string, k *Key, computes bool, now int64) ([]mutation.Mutation, error) {
 	var columns []string
 	for _, p := range k.Parts[:min(len(k.Parts), maxIndexedColumns-1)] {
 		if k.Method != "" && k.Method != "hash" || p.Expr != nil || !row.CanBeIndexed(t.ColumnOf(p).Type.Kind) || slices.Contains(columns, t.ColumnOf(p).Name) {
@@ -29,7 +30,7 @@ func (c *Catalog) DeclareIndex(t *Table, name string, k *Key, computes bool, now
 	return c.createIndex(t, &Index{Name: name, Created: now, Declared: k}, columns, computes)
 }
 
-func (c *Catalog) createIndex(t *Table, ix *Index, columns []string, computes bool) ([]Mutation, error) {
+func (c *Catalog) createIndex(t *Table, ix *Index, columns []string, computes bool) ([]mutation.Mutation, error) {
 	if other, _ := c.Index(t.Namespace, ix.Name); other != nil {
 		return nil, duplicateIndex(other, ix.Name)
 	}
@@ -78,7 +79,7 @@ func (t *Table) visible() (names []string) {
 }
 
 // DropIndex returns the mutations of DROP INDEX.
-func (c *Catalog) DropIndex(t *Table, ix *Index, now int64) ([]Mutation, error) {
+func (c *Catalog) DropIndex(t *Table, ix *Index, now int64) ([]mutation.Mutation, error) {
 	next := *t
 	next.Indexes = slices.DeleteFunc(slices.Clone(t.Indexes), func(o *Index) bool { return o.ID == ix.ID })
 	return c.ReplaceTable(&next, now)
@@ -86,7 +87,7 @@ func (c *Catalog) DropIndex(t *Table, ix *Index, now int64) ([]Mutation, error) 
 
 // IndexBuilt returns the mutations that make an index available to readers. All ranges of all
 // partitions must have been applied.
-func (c *Catalog) IndexBuilt(t *Table, ix *Index, now int64) ([]Mutation, error) {
+func (c *Catalog) IndexBuilt(t *Table, ix *Index, now int64) ([]mutation.Mutation, error) {
 	next := *t
 	next.Indexes = slices.Clone(t.Indexes)
 	for i, o := range next.Indexes {

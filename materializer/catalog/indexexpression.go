@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -170,7 +171,7 @@ func (t *Table) renewIndexes(outdated func(*Index) bool) {
 func (t *Table) IsDormant(ix *Index) bool { return ix.IsUnused() && t.withComputation(*ix).Computed }
 
 // ActivateIndexes returns the mutations after which the dormant indexes of t must be backfilled.
-func (c *Catalog) ActivateIndexes(t *Table, now int64) ([]Mutation, error) {
+func (c *Catalog) ActivateIndexes(t *Table, now int64) ([]mutation.Mutation, error) {
 	next := *t
 	next.renewIndexes(t.IsDormant)
 	return c.ReplaceTable(&next, now)

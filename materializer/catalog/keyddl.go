@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -164,7 +165,7 @@ func errReferenced(by TableKey) *problem.Error {
 
 // DropForeignKeys returns the mutations that drop foreign keys because their target is dropped. It
 // is an error if there are any and cascade is false.
-func (c *Catalog) DropForeignKeys(keys []TableKey, cascade bool) (all []Mutation, err error) {
+func (c *Catalog) DropForeignKeys(keys []TableKey, cascade bool) (all []mutation.Mutation, err error) {
 	for i, by := range keys {
 		if !cascade {
 			return nil, errReferenced(by)

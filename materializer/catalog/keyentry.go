@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -98,8 +99,8 @@ func (k *Key) Entry(v KeyValue, p log.PartitionID, key []byte) storage.Entry {
 }
 
 // Holder returns the row that the value of a key's entry refers to.
-func (t *Table) Holder(entry []byte) Address {
-	return Address{log.Partition{Table: t.ID, ID: log.PartitionID(binary.BigEndian.Uint16(entry))}, string(entry[2:])}
+func (t *Table) Holder(entry []byte) mutation.Address {
+	return mutation.Address{log.Partition{Table: t.ID, ID: log.PartitionID(binary.BigEndian.Uint16(entry))}, string(entry[2:])}
 }
 
 // IsReadable reports whether readers may look rows up in the entries of k.

@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -53,24 +54,24 @@ func (t *Table) PresentsRowsAs(old *Table) bool {
 }
 
 // UseDefinitions returns the mutation after which a batch uses the definitions that it has written.
-func UseDefinitions() Mutation {
-	return Mutation{Op: Redefine, Partition: log.Partition{Table: SystemTables}, Version: AnyVersion}
+func UseDefinitions() mutation.Mutation {
+	return mutation.Mutation{Op: mutation.Redefine, Partition: log.Partition{Table: SystemTables}, Version: mutation.AnyVersion}
 }
 
 // ExpectEnd returns the mutation that rejects its batch unless a partition ends at an offset.
-func ExpectEnd(p log.Partition, end log.Offset) Mutation {
-	return Mutation{Op: Redefine, Partition: p, Version: int64(end)}
+func ExpectEnd(p log.Partition, end log.Offset) mutation.Mutation {
+	return mutation.Mutation{Op: mutation.Redefine, Partition: p, Version: int64(end)}
 }
 
 // ChangesDefinition reports whether m writes to the catalog, other than to roles and privileges.
-func (m *Mutation) ChangesDefinition() bool {
+func ChangesDefinition(m *mutation.Mutation) bool {
 	t := m.Partition.Table
-	return t < FirstUserTable && m.Op.IsRowOp() && m.Op != Check && IsCatalogTable(t) && (!isRights(t) || t == SystemPolicies)
+	return t < FirstUserTable && m.Op.IsRowOp() && m.Op != mutation.Check && IsCatalogTable(t) && (!isRights(t) || t == SystemPolicies)
 }
 
 // RedefinedBy returns the table of c that m alters or drops, or nil.
-func (c *Catalog) RedefinedBy(m *Mutation) *Table {
-	if m.Partition.Table != SystemTables || !m.ChangesDefinition() {
+func (c *Catalog) RedefinedBy(m *mutation.Mutation) *Table {
+	if m.Partition.Table != SystemTables || !ChangesDefinition(m) {
 		return nil
 	}
 	name, err := row.DecodeKey(c.TableByID(SystemTables).Schema(), m.Key)

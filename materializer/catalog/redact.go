@@ -7,13 +7,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Redact removes the values of columns that the caller may not read from the error of a rejected
 // batch. These are the key of the row and any values that the evaluation of a CHECK or a
 // generated column quotes. It includes Disclose.
-func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
+func (c *Catalog) Redact(caller identity.Caller, b *mutation.Batch, err error) error {
 	err = c.Disclose(caller, err)
 	refusal, ok := errors.AsType[*Refusal](err)
 	if ok && refusal.Table != 0 {
@@ -27,7 +28,7 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 	if t == nil {
 		return err
 	}
-	if t.Kind == Events && p.Code == problem.VersionConflict && b.Mutations[refusal.Mutation].Op == Insert &&
+	if t.Kind == Events && p.Code == problem.VersionConflict && b.Mutations[refusal.Mutation].Op == mutation.Insert &&
 		(c.Require(caller, identity.Select, t) != nil || !c.ShowsAllRows(caller, t)) {
 		return hideStreamVersion(t, refusal)
 	}
@@ -102,12 +103,12 @@ func (c *Catalog) WithDetail(caller identity.Caller, err error) error {
 
 // quotesStoredRow reports whether the error of mutation i may contain values that the caller did
 // not send. This applies to a row that is updated, or removed and inserted under another key.
-func quotesStoredRow(b *Batch, i int, p *problem.Error) bool {
+func quotesStoredRow(b *mutation.Batch, i int, p *problem.Error) bool {
 	m := &b.Mutations[i]
-	if m.Op == Patch {
+	if m.Op == mutation.Patch {
 		return p.Code != problem.KeyNotFound && p.Code != problem.VersionConflict
 	}
-	return m.Op == Insert && slices.ContainsFunc(b.Mutations[:i], func(other Mutation) bool {
-		return other.Op == Remove && other.Partition.Table == m.Partition.Table
+	return m.Op == mutation.Insert && slices.ContainsFunc(b.Mutations[:i], func(other mutation.Mutation) bool {
+		return other.Op == mutation.Remove && other.Partition.Table == m.Partition.Table
 	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -34,11 +35,11 @@ func (r *Refusal) Unwrap() error {
 
 // AsIfAbsent converts the error p of a rejected mutation of t to the error for a row that does not
 // exist. It still reveals that the key is unavailable for a new row.
-func (r *Refusal) AsIfAbsent(t *Table, m *Mutation, p *problem.Error) error {
+func (r *Refusal) AsIfAbsent(t *Table, m *mutation.Mutation, p *problem.Error) error {
 	if p.Code == problem.DuplicateKey {
 		p = &problem.Error{Code: p.Code, Message: p.Message, Object: p.Object, Reason: p.Reason}
 	} else {
-		p = DescribeMismatch(KeyAbsent, t, row.Stored{}, &RawMutation{Key: m.Key, Version: m.Version})
+		p = DescribeMismatch(KeyAbsent, t, row.Stored{}, &mutation.Raw{Key: m.Key, Version: m.Version})
 	}
 	return WithRefusal(p, &Refusal{Mutation: r.Mutation, Key: r.Key, Version: problem.NoVersion})
 }
@@ -69,7 +70,7 @@ const (
 )
 
 // DescribeMismatch returns the error that tells the user why the preconditions of m do not hold.
-func DescribeMismatch(why Mismatch, t *Table, cur row.Stored, m *RawMutation) *problem.Error {
+func DescribeMismatch(why Mismatch, t *Table, cur row.Stored, m *mutation.Raw) *problem.Error {
 	key, name := row.FormatKey(t.Schema(), m.Key), t.QualifiedName()
 	if IsCatalogTable(t.ID) {
 		return describeCatalog(why, t.ID, key)

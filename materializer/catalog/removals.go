@@ -4,6 +4,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -11,7 +12,7 @@ import (
 // retains the first error.
 type removals struct {
 	catalog *Catalog
-	all     []Mutation
+	all     []mutation.Mutation
 	err     error
 }
 
@@ -20,15 +21,15 @@ func (d *removals) remove(table log.TableID, key ...expr.Value) {
 	if d.err != nil {
 		return
 	}
-	var m Mutation
-	m, d.err = d.catalog.TableByID(table).KeyMutation(Remove, key)
+	var m mutation.Mutation
+	m, d.err = d.catalog.TableByID(table).KeyMutation(mutation.Remove, key)
 	d.all = append(d.all, m)
 }
 
 // skip makes the last removal succeed even if the row no longer exists.
 func (d *removals) skip() {
 	if d.err == nil {
-		d.all[len(d.all)-1].Miss = Skip
+		d.all[len(d.all)-1].Miss = mutation.Skip
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -33,7 +34,7 @@ func isReserved(kind, name string) bool {
 
 // NewInTransactions names a part of the definition in m that requires feature.Transactions, or
 // returns "". It knows names, hidden keys, generated columns, sequences, indexes and defaults.
-func (c *Catalog) NewInTransactions(m *Mutation) string {
+func (c *Catalog) NewInTransactions(m *mutation.Mutation) string {
 	const underscore = "a name that begins with an underscore"
 	switch system := m.Partition.Table; {
 	case m.Row == nil:

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -65,7 +66,7 @@ func (e *Edit) RenameView(v *StoredView, name string) error {
 }
 
 // DropColumnReaders returns the mutations that drop the views of any kind that depend on a column.
-func (c *Catalog) DropColumnReaders(t *Table, column string) ([]Mutation, error) {
+func (c *Catalog) DropColumnReaders(t *Table, column string) ([]mutation.Mutation, error) {
 	var all []*StoredView
 	for _, v := range c.dependents() {
 		if use, _ := v.uses(t.QualifiedName()); slices.Contains(use.Columns, column) && !slices.Contains(all, v) {

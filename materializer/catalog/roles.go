@@ -14,13 +14,14 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/suggest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // The methods of Catalog in this file are the counterparts for roles of those in ddl.go.
 
 // CreateRole returns the mutations of CREATE ROLE.
-func (c *Catalog) CreateRole(r *rights.Role) ([]Mutation, error) {
+func (c *Catalog) CreateRole(r *rights.Role) ([]mutation.Mutation, error) {
 	if err := checkRoleName(r.Name); err != nil {
 		return nil, err
 	}
@@ -31,8 +32,8 @@ func (c *Catalog) CreateRole(r *rights.Role) ([]Mutation, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, err := c.TableByID(SystemRoles).RowMutation(Insert, row)
-	return []Mutation{m}, err
+	m, err := c.TableByID(SystemRoles).RowMutation(mutation.Insert, row)
+	return []mutation.Mutation{m}, err
 }
 
 // checkRoleName rejects names that are reserved or cannot be used to sign in.
@@ -80,7 +81,7 @@ func (c *Catalog) CheckRole(name string) error {
 
 // ChangeRole returns the mutations of ALTER ROLE: r replaces the role of its name. NOLOGIN ends the
 // user's sessions, connections and tickets. now is in microseconds.
-func (c *Catalog) ChangeRole(r *rights.Role, now int64) ([]Mutation, error) {
+func (c *Catalog) ChangeRole(r *rights.Role, now int64) ([]mutation.Mutation, error) {
 	old, err := c.FindRole(r.Name)
 	if err != nil {
 		return nil, err
@@ -107,23 +108,23 @@ func (c *Catalog) ChangeRole(r *rights.Role, now int64) ([]Mutation, error) {
 }
 
 // patch returns the Patch that changes the row before into after, or no mutation if they are equal.
-func (t *Table) patch(before, after []expr.Value) ([]Mutation, error) {
+func (t *Table) patch(before, after []expr.Value) ([]mutation.Mutation, error) {
 	key := len(t.Schema().Key) // the key of a system table is its first columns
-	m, err := t.KeyMutation(Patch, before[:key])
+	m, err := t.KeyMutation(mutation.Patch, before[:key])
 	for i := key; i < len(before); i++ {
 		if !bytes.Equal(expr.AppendValue(nil, before[i]), expr.AppendValue(nil, after[i])) {
-			m.Set = append(m.Set, Assignment{Column: i, Expr: expr.Literal{Value: after[i]}})
+			m.Set = append(m.Set, mutation.Assignment{Column: i, Expr: expr.Literal{Value: after[i]}})
 		}
 	}
 	if m.Set == nil {
 		return nil, err
 	}
-	return []Mutation{m}, err
+	return []mutation.Mutation{m}, err
 }
 
 // DropRole returns the mutations of DROP ROLE. They also remove the role's memberships, grants,
 // ACLs, tokens and password. It is an error if the role owns an object or is named in a policy.
-func (c *Catalog) DropRole(name string) ([]Mutation, error) {
+func (c *Catalog) DropRole(name string) ([]mutation.Mutation, error) {
 	if _, err := c.FindRole(name); err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -196,8 +197,8 @@ func (c *Catalog) usersOf(q *Sequence) []*Table {
 
 // SequenceChangedBy returns the sequence of c that m alters or drops, or nil. If m restarts it, it
 // also returns the tables with a default that uses it.
-func (c *Catalog) SequenceChangedBy(m *Mutation) (*Sequence, []*Table) {
-	if m.Partition.Table != SystemSequences || !m.ChangesDefinition() {
+func (c *Catalog) SequenceChangedBy(m *mutation.Mutation) (*Sequence, []*Table) {
+	if m.Partition.Table != SystemSequences || !ChangesDefinition(m) {
 		return nil, nil
 	}
 	name, err := row.DecodeKey(c.TableByID(SystemSequences).Schema(), m.Key)
@@ -205,7 +206,7 @@ func (c *Catalog) SequenceChangedBy(m *Mutation) (*Sequence, []*Table) {
 		return nil, nil
 	}
 	q := c.Sequence(name[0].Str(), name[1].Str())
-	if q != nil && m.Op == Upsert {
+	if q != nil && m.Op == mutation.Upsert {
 		if next, err := c.decodeSequence(m.Row); err == nil && next.Counter.ID != q.Counter.ID {
 			return q, c.usersOf(q)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -27,7 +28,7 @@ func IsSession(id string) bool { return strings.HasPrefix(id, SessionPrefix) }
 
 // CreateSession returns the mutations that store a session and the hash of its secret. They also
 // remove expired sessions of all users and, if the owner has too many, those that expire first.
-func (c *Catalog) CreateSession(t *rights.Token, hash string) ([]Mutation, error) {
+func (c *Catalog) CreateSession(t *rights.Token, hash string) ([]mutation.Mutation, error) {
 	var expired, own []*rights.Token
 	for _, old := range c.rights.Tokens() {
 		switch {
@@ -47,7 +48,7 @@ func (c *Catalog) CreateSession(t *rights.Token, hash string) ([]Mutation, error
 
 // ExtendSession returns the mutations that set a session's expiry time, in microseconds. They are
 // rejected if the session has ended.
-func (c *Catalog) ExtendSession(t *rights.Token, expires int64) ([]Mutation, error) {
+func (c *Catalog) ExtendSession(t *rights.Token, expires int64) ([]mutation.Mutation, error) {
 	extended := *t
 	extended.Expires = expires
 	before, errBefore := t.Row()
@@ -59,7 +60,7 @@ func (c *Catalog) ExtendSession(t *rights.Token, expires int64) ([]Mutation, err
 }
 
 // EndSessions returns the mutations that remove the sessions among tokens, if they still exist.
-func (c *Catalog) EndSessions(tokens ...*rights.Token) ([]Mutation, error) {
+func (c *Catalog) EndSessions(tokens ...*rights.Token) ([]mutation.Mutation, error) {
 	d := removals{catalog: c}
 	d.sessions(tokens)
 	return d.all, d.err

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // LocalStorage is the name of the default storage: the data directory of every node.
@@ -68,18 +69,18 @@ func (c *Catalog) Storage(name string) (*Storage, error) {
 }
 
 // PutStorage returns the mutation that stores a new storage, or a modified copy of an existing one.
-func (c *Catalog) PutStorage(s Storage) ([]Mutation, error) {
+func (c *Catalog) PutStorage(s Storage) ([]mutation.Mutation, error) {
 	s.Revision++
 	definition, err := json.Marshal(s)
 	if err != nil {
 		return nil, fmt.Errorf("encode storage %s: %w", s.Name, err)
 	}
 	m, err := c.PutCredential(storageKind, s.ID, string(definition))
-	return []Mutation{m}, err
+	return []mutation.Mutation{m}, err
 }
 
 // ForgetStorage returns the mutation that removes the definition of a storage.
-func (c *Catalog) ForgetStorage(s *Storage) ([]Mutation, error) {
+func (c *Catalog) ForgetStorage(s *Storage) ([]mutation.Mutation, error) {
 	d := removals{catalog: c}
 	d.credential(storageKind, s.ID)
 	return d.all, d.err
@@ -87,7 +88,7 @@ func (c *Catalog) ForgetStorage(s *Storage) ([]Mutation, error) {
 
 // RenewStorages returns the mutations that give every storage a new ID. All existing data files
 // then count as local, and the objects of the original cluster are never accessed.
-func (c *Catalog) RenewStorages() (all []Mutation, err error) {
+func (c *Catalog) RenewStorages() (all []mutation.Mutation, err error) {
 	for _, old := range c.storages {
 		ms, err := c.ForgetStorage(old)
 		if err != nil {
@@ -108,14 +109,14 @@ func (c *Catalog) RenewStorages() (all []Mutation, err error) {
 
 // AbandonStorages returns batches that assign every table to the local storage, and then remove all
 // storages without deleting their objects. The data files must be local already.
-func (c *Catalog) AbandonStorages(now int64) (batches [][]Mutation, _ error) {
+func (c *Catalog) AbandonStorages(now int64) (batches [][]mutation.Mutation, _ error) {
 	for _, t := range c.AllTables() {
 		if t.Options.Storage == "" {
 			continue
 		}
 		next := *t
 		next.Options.Storage, next.Revision, next.prepared = "", t.Revision+1, nil
-		ms, err := c.tableRows(&next, Upsert, nil, now)
+		ms, err := c.tableRows(&next, mutation.Upsert, nil, now)
 		if err != nil {
 			return nil, err
 		}

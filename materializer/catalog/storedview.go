@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -98,15 +99,15 @@ func (c *Catalog) StoredViews() []*StoredView { return c.views.Values() }
 
 // CreateView returns the mutations of CREATE VIEW. With replace, they replace an existing view of
 // the same name. now is in microseconds.
-func (c *Catalog) CreateView(def *StoredView, replace bool, now int64) ([]Mutation, error) {
+func (c *Catalog) CreateView(def *StoredView, replace bool, now int64) ([]mutation.Mutation, error) {
 	v := *def
 	v.Created = now
-	op := Insert
+	op := mutation.Insert
 	if c.StoredView(v.Namespace, v.Name) != nil {
 		if !replace {
 			return nil, problem.New(problem.DuplicateTable, "view %s already exists", v.QualifiedName()).WithHint("write CREATE OR REPLACE VIEW")
 		}
-		op = Upsert
+		op = mutation.Upsert
 	}
 	if err := c.checkView(&v); err != nil {
 		return nil, err
@@ -122,12 +123,12 @@ func (c *Catalog) CreateView(def *StoredView, replace bool, now int64) ([]Mutati
 	if err != nil {
 		return nil, err
 	}
-	return []Mutation{m}, nil
+	return []mutation.Mutation{m}, nil
 }
 
 // DropView returns the mutations of DROP VIEW. With cascade, they also drop the views that depend
 // on v.
-func (c *Catalog) DropView(v *StoredView, cascade bool) ([]Mutation, error) {
+func (c *Catalog) DropView(v *StoredView, cascade bool) ([]mutation.Mutation, error) {
 	all, err := c.dropDependents(v.QualifiedName(), cascade)
 	if err != nil {
 		return nil, err
@@ -138,14 +139,14 @@ func (c *Catalog) DropView(v *StoredView, cascade bool) ([]Mutation, error) {
 
 // dropDependents returns the mutations that drop the views that depend on the named object, each
 // before its own dependencies. Without cascade, it is an error if there are any.
-func (c *Catalog) dropDependents(name string, cascade bool) ([]Mutation, error) {
+func (c *Catalog) dropDependents(name string, cascade bool) ([]mutation.Mutation, error) {
 	if !cascade {
 		return nil, c.checkUnused(name)
 	}
 	return c.dropViews(c.dependentViews(name, nil))
 }
 
-func (c *Catalog) dropViews(views []*StoredView) ([]Mutation, error) {
+func (c *Catalog) dropViews(views []*StoredView) ([]mutation.Mutation, error) {
 	d := removals{catalog: c}
 	for _, v := range views {
 		if v.table != nil {

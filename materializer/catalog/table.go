@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -227,9 +228,9 @@ func (t *Table) PartitionOf(key []expr.Value) (log.PartitionID, error) {
 // RowMutation returns the Insert or Upsert of a complete row. The values are in the column order of
 // the newest schema. For a stream without a key, the mutation goes to partition 0, which the caller
 // may change.
-func (t *Table) RowMutation(op MutationOp, values []expr.Value) (Mutation, error) {
+func (t *Table) RowMutation(op mutation.Op, values []expr.Value) (mutation.Mutation, error) {
 	s := t.Schema()
-	m := Mutation{Op: op, Schema: s.Version, Version: AnyVersion, Partition: log.Partition{Table: t.ID}}
+	m := mutation.Mutation{Op: op, Schema: s.Version, Version: mutation.AnyVersion, Partition: log.Partition{Table: t.ID}}
 	var err error
 	if m.Row, err = row.Encode(nil, s, values); err != nil || len(s.Key) == 0 {
 		return m, err
@@ -240,12 +241,12 @@ func (t *Table) RowMutation(op MutationOp, values []expr.Value) (Mutation, error
 
 // KeyMutation returns a Patch or Remove of the row with the given key. The caller sets Set, Where,
 // Version and Miss.
-func (t *Table) KeyMutation(op MutationOp, key []expr.Value) (Mutation, error) {
+func (t *Table) KeyMutation(op mutation.Op, key []expr.Value) (mutation.Mutation, error) {
 	p, err := t.PartitionOf(key)
 	if err != nil {
-		return Mutation{}, err
+		return mutation.Mutation{}, err
 	}
-	m := Mutation{Op: op, Schema: t.Schema().Version, Version: AnyVersion, Partition: log.Partition{Table: t.ID, ID: p}}
+	m := mutation.Mutation{Op: op, Schema: t.Schema().Version, Version: mutation.AnyVersion, Partition: log.Partition{Table: t.ID, ID: p}}
 	if m.Key, err = row.EncodeKey(nil, key); err != nil {
 		return m, err
 	}

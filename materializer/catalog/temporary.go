@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -52,9 +53,9 @@ func (c *Catalog) isTemporaryRow(table log.TableID, key []byte) bool {
 }
 
 // ChangesOnlyTemporary reports whether mutations leave all permanent definitions and privileges unchanged.
-func (c *Catalog) ChangesOnlyTemporary(mutations []Mutation) bool {
-	return !slices.ContainsFunc(mutations, func(m Mutation) bool {
-		return IsCatalogTable(m.Partition.Table) && m.Op.IsRowOp() && m.Op != Check && !c.isTemporaryRow(m.Partition.Table, m.Key)
+func (c *Catalog) ChangesOnlyTemporary(mutations []mutation.Mutation) bool {
+	return !slices.ContainsFunc(mutations, func(m mutation.Mutation) bool {
+		return IsCatalogTable(m.Partition.Table) && m.Op.IsRowOp() && m.Op != mutation.Check && !c.isTemporaryRow(m.Partition.Table, m.Key)
 	})
 }
 
@@ -75,7 +76,7 @@ func (c *Catalog) OnlyTemporarySince(version uint64) bool {
 }
 
 // ViewsDefinedBy returns the views that the mutations write.
-func (c *Catalog) ViewsDefinedBy(mutations []Mutation) (all []*StoredView) {
+func (c *Catalog) ViewsDefinedBy(mutations []mutation.Mutation) (all []*StoredView) {
 	for _, m := range mutations {
 		if m.Partition.Table != SystemViews || m.Row == nil {
 			continue

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -14,7 +15,7 @@ const maxTokens = 100
 
 // CreateToken returns the mutations that store an API token and the hash of its secret. They also
 // remove the user's tokens that have expired.
-func (c *Catalog) CreateToken(t *rights.Token, hash string) ([]Mutation, error) {
+func (c *Catalog) CreateToken(t *rights.Token, hash string) ([]mutation.Mutation, error) {
 	d := removals{catalog: c}
 	mine := slices.DeleteFunc(c.rights.TokensOf(t.Owner), func(t *rights.Token) bool { return IsSession(t.ID) })
 	left := len(mine)
@@ -31,12 +32,12 @@ func (c *Catalog) CreateToken(t *rights.Token, hash string) ([]Mutation, error) 
 }
 
 // insertToken returns the removals in d, followed by the mutations that store a token.
-func (c *Catalog) insertToken(d *removals, t *rights.Token, hash string) ([]Mutation, error) {
+func (c *Catalog) insertToken(d *removals, t *rights.Token, hash string) ([]mutation.Mutation, error) {
 	row, err := t.Row()
 	if err != nil || d.err != nil {
 		return nil, errors.Join(err, d.err)
 	}
-	m, err := c.TableByID(SystemTokens).RowMutation(Insert, row)
+	m, err := c.TableByID(SystemTokens).RowMutation(mutation.Insert, row)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +46,7 @@ func (c *Catalog) insertToken(d *removals, t *rights.Token, hash string) ([]Muta
 }
 
 // DropToken returns the mutations of DROP TOKEN.
-func (c *Catalog) DropToken(id string) ([]Mutation, error) {
+func (c *Catalog) DropToken(id string) ([]mutation.Mutation, error) {
 	d := removals{catalog: c}
 	d.token(id)
 	return d.all, d.err

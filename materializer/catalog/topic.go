@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -248,7 +249,7 @@ func (t *Topic) duration(name string, otherwise time.Duration) time.Duration {
 }
 
 // DropUnusedTopic returns the mutations that drop t unless its definition has changed since c.
-func (c *Catalog) DropUnusedTopic(t *Table) ([]Mutation, error) {
+func (c *Catalog) DropUnusedTopic(t *Table) ([]mutation.Mutation, error) {
 	all, err := c.DropTable(t)
 	for i := range all {
 		if all[i].Partition.Table == SystemTables {

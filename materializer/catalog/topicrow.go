@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // RecordDrafter converts rows to the records of a topic, and packs them into few record batches. It
@@ -18,7 +19,7 @@ type RecordDrafter struct {
 	keyless int32 // partition of the records without a key
 
 	open      map[int32]*openBatch
-	mutations []Mutation
+	mutations []mutation.Mutation
 	rows      int
 }
 
@@ -111,7 +112,7 @@ func (d *RecordDrafter) end(partition int32) {
 func (d *RecordDrafter) Rows() int { return d.rows }
 
 // Mutations returns the mutations that append the records, and resets d.
-func (d *RecordDrafter) Mutations() []Mutation {
+func (d *RecordDrafter) Mutations() []mutation.Mutation {
 	for partition := range int32(d.topic.Topic.Partitions) {
 		d.end(partition)
 	}

@@ -10,14 +10,15 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // CheckUnderstood returns an error if the row that m writes to the system table t contains
 // something that this release does not know.
-func CheckUnderstood(t *Table, m *RawMutation) error {
-	if t.ID >= FirstUserTable || m.Op != Insert && m.Op != Upsert {
+func CheckUnderstood(t *Table, m *mutation.Raw) error {
+	if t.ID >= FirstUserTable || m.Op != mutation.Insert && m.Op != mutation.Upsert {
 		return nil
 	}
 	row, err := t.DecodeRow(m.Row)

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -63,7 +64,7 @@ func (f *Enforcer) runPass(id keyID, round []event, o *Outcome) error {
 	for i := 0; err == nil && i < len(f.arrivals); i++ {
 		a := f.arrivals[i]
 		f.cause = a.cause
-		err = f.endAction(at, a.child, f.write(at.Table, catalog.Insert, a.Address, a.row))
+		err = f.endAction(at, a.child, f.write(at.Table, mutation.Insert, a.Address, a.row))
 	}
 	return err
 }
@@ -98,7 +99,7 @@ func merge(round []event) {
 
 // child is a row to which the action of an event applies.
 type child struct {
-	catalog.Address
+	mutation.Address
 	cause *event
 }
 
@@ -168,7 +169,7 @@ func (f *Enforcer) act(at catalog.TableKey, c child, o *Outcome) error {
 	o.add(raw)
 	f.cause = c.cause
 	if c.cause.kind == deleted && c.cause.action(at.Key) == catalog.Cascade {
-		err = f.write(at.Table, catalog.Remove, c.Address, nil)
+		err = f.write(at.Table, mutation.Remove, c.Address, nil)
 	} else {
 		err = f.rewrite(at, c, raw)
 	}
@@ -205,10 +206,10 @@ func (f *Enforcer) rewrite(at catalog.TableKey, c child, raw []byte) error {
 			return err
 		}
 	}
-	m, err := t.RowMutation(catalog.Upsert, values)
+	m, err := t.RowMutation(mutation.Upsert, values)
 	if err == nil && m.Address() != c.Address {
 		f.arrivals, f.movingTo = append(f.arrivals, arrival{child{m.Address(), c.cause}, m.Row}), m.Row
-		err = f.write(t, catalog.Remove, c.Address, nil)
+		err = f.write(t, mutation.Remove, c.Address, nil)
 		f.movingTo = nil
 		return err
 	}
@@ -237,9 +238,9 @@ func (e *event) newValue(k *catalog.Key, part int, c *row.Column, old expr.Value
 	return catalog.AssignColumn(*c, v)
 }
 
-func (f *Enforcer) write(t *catalog.Table, op catalog.MutationOp, at catalog.Address, raw []byte) error {
-	refused, err := f.step.Cascade(t, &catalog.RawMutation{
-		Op: op, Partition: at.Partition, Schema: t.Schema().Version, Key: []byte(at.Key), Row: raw, Version: catalog.AnyVersion,
+func (f *Enforcer) write(t *catalog.Table, op mutation.Op, at mutation.Address, raw []byte) error {
+	refused, err := f.step.Cascade(t, &mutation.Raw{
+		Op: op, Partition: at.Partition, Schema: t.Schema().Version, Key: []byte(at.Key), Row: raw, Version: mutation.AnyVersion,
 	})
 	if refused != nil && err == nil {
 		return refused

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -59,7 +60,7 @@ func (e *event) action(k *catalog.Key) catalog.Action {
 // Check implements apply.Feature.
 func (f *Enforcer) Check(t *catalog.Table, c *row.Change) (*problem.Error, error) {
 	if f.upserted != nil && f.cause == nil && f.step.Place() < f.upsertEnd {
-		f.upserted[catalog.Address{Partition: c.Partition, Key: string(c.Key)}] = true
+		f.upserted[mutation.Address{Partition: c.Partition, Key: string(c.Key)}] = true
 	}
 	before, err := decode(t, c.Old)
 	if err != nil {
@@ -151,7 +152,7 @@ func (f *Enforcer) noteReferenced(t *catalog.Table, c *row.Change, before *row.R
 			return err
 		}
 		if e.value.Prefix != nil {
-			if err := f.noteParent(t, catalog.Address{Partition: c.Partition, Key: string(c.Key)}); err != nil {
+			if err := f.noteParent(t, mutation.Address{Partition: c.Partition, Key: string(c.Key)}); err != nil {
 				return err
 			}
 			if f.open = append(f.open, e); f.inserted == nil {
@@ -164,7 +165,7 @@ func (f *Enforcer) noteReferenced(t *catalog.Table, c *row.Change, before *row.R
 
 // noteParent claims a row whose referenced value changes. A statement can do so only once, because its
 // actions find the children by their old values.
-func (f *Enforcer) noteParent(t *catalog.Table, at catalog.Address) error {
+func (f *Enforcer) noteParent(t *catalog.Table, at mutation.Address) error {
 	if f.step.Claim(lock.Claim{Address: at, Mode: lock.Update}); f.cause != nil {
 		return nil
 	}
@@ -172,7 +173,7 @@ func (f *Enforcer) noteParent(t *catalog.Table, at catalog.Address) error {
 		return problem.New(problem.Cardinality, "the statement changes a referenced row of %s twice", t.QualifiedName())
 	}
 	if f.parents == nil {
-		f.parents = map[catalog.Address]int{}
+		f.parents = map[mutation.Address]int{}
 	}
 	f.parents[at] = f.step.Place()
 	return nil
@@ -238,20 +239,20 @@ func (f *Enforcer) beginUpsert(t *catalog.Table) error {
 			WithHint("remove the duplicates from the proposed rows")
 	}
 	if f.upsertEnd = f.step.Place() + 1 + f.arbiter.followers; f.upserted == nil {
-		f.upserted = map[catalog.Address]bool{}
+		f.upserted = map[mutation.Address]bool{}
 	}
 	return nil
 }
 
 // follow adjusts a mutation that an Arbiter controls.
-func (f *Enforcer) follow(m *catalog.RawMutation) {
+func (f *Enforcer) follow(m *mutation.Raw) {
 	f.arbiter.followers--
-	switch holder, patches := f.arbiter.holder, m.Op == catalog.Patch; {
+	switch holder, patches := f.arbiter.holder, m.Op == mutation.Patch; {
 	case holder.Key != "" && patches:
 		m.Partition.ID, m.Key = holder.Partition.ID, []byte(holder.Key)
 		f.step.Redirected()
 	case holder.Key != "" || patches:
-		m.Op, m.Where, m.Miss = catalog.Check, nil, catalog.Skip
+		m.Op, m.Where, m.Miss = mutation.Check, nil, mutation.Skip
 	}
 }
 

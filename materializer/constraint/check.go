@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -136,9 +137,9 @@ func (f *Enforcer) hasParent(at catalog.TableKey, v catalog.KeyValue) (bool, err
 
 // Parent returns the only address at which a row can have the value v of a referenced key. entry
 // reads the entries of that key.
-func Parent(to catalog.TableKey, v catalog.KeyValue, entry func(key []byte) []byte) (at catalog.Address, ok bool) {
+func Parent(to catalog.TableKey, v catalog.KeyValue, entry func(key []byte) []byte) (at mutation.Address, ok bool) {
 	if to.Key.ID == 0 {
-		m, err := to.Table.KeyMutation(catalog.Check, v.Parts)
+		m, err := to.Table.KeyMutation(mutation.Check, v.Parts)
 		return m.Address(), err == nil // otherwise the value is too long for a primary key
 	}
 	if holder := entry(v.Prefix); holder != nil {

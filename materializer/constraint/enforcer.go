@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -25,7 +26,7 @@ type Step interface {
 	// Evaluate is a catalog.Evaluator that charges the budget of the batch.
 	Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (expr.Value, error)
 	// Cascade is like Mutate, but the change is not the outcome of a mutation.
-	Cascade(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error)
+	Cascade(t *catalog.Table, m *mutation.Raw) (*problem.Error, error)
 	// Redirected reports that the current mutation addresses another row now.
 	Redirected()
 }
@@ -44,7 +45,7 @@ type Enforcer struct {
 	open     []event                  // of the current statement
 	inserted map[int][]byte           // the rows that it has inserted after an event, by position
 	acted    int                      // the events in open whose actions have run
-	parents  map[catalog.Address]int  // the rows that it has given an event, with their positions
+	parents  map[mutation.Address]int // the rows that it has given an event, with their positions
 	deferred []event                  // of earlier statements
 	kept     []event                  // deferred, as of Keep
 
@@ -55,8 +56,8 @@ type Enforcer struct {
 	pass     int       // counts the passes, each of which runs the actions of one key
 	arrivals []arrival // of the current pass
 
-	upserted  map[catalog.Address]bool // the rows that the statement's ON CONFLICT DO UPDATE has written
-	upsertEnd int                      // the position after the followers of its latest Arbiter
+	upserted  map[mutation.Address]bool // the rows that the statement's ON CONFLICT DO UPDATE has written
+	upsertEnd int                       // the position after the followers of its latest Arbiter
 
 	reuses bool // the running actions give a parent the former value of another
 
@@ -77,28 +78,28 @@ func (f *Enforcer) Plugin() apply.Plugin {
 }
 
 // Wants reports whether Plan must be called for the next mutation.
-func (f *Enforcer) Wants(op catalog.MutationOp) bool { return op.IsKeyOp() || f.arbiter.followers > 0 }
+func (f *Enforcer) Wants(op mutation.Op) bool { return op.IsKeyOp() || f.arbiter.followers > 0 }
 
 // Plan implements apply.Feature.
-func (f *Enforcer) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+func (f *Enforcer) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	if !m.Op.IsKeyOp() {
 		f.follow(m)
 		return nil, nil
 	}
-	f.step.Report(catalog.Applied{})
+	f.step.Report(mutation.Applied{})
 	var o Outcome
 	var err error
 	d := &codec.Decoder{Src: m.Row}
 	switch m.Op {
-	case catalog.EndStatement:
+	case mutation.EndStatement:
 		o, err = f.end(decodeEnd(d))
-	case catalog.Arbitrate:
+	case mutation.Arbitrate:
 		o, err = f.arbitrate(t, d)
 	default:
 		err = f.build(decodeBuild(d, m.Partition))
 	}
 	if d.Bad {
-		return nil, fmt.Errorf("mutation of a constraint: %w", catalog.ErrBatch)
+		return nil, fmt.Errorf("mutation of a constraint: %w", mutation.ErrBatch)
 	}
 	if err == nil && m.Version >= 0 && m.Version != o.digest {
 		err = problem.New(problem.VersionConflict, "rows that the statement on %s depends on have changed", t.QualifiedName())
@@ -192,7 +193,7 @@ func (f *Enforcer) entries(at catalog.TableKey, v catalog.KeyValue, limit int) [
 }
 
 // read returns the encoded row at an address, or nil.
-func (f *Enforcer) read(t *catalog.Table, at catalog.Address) ([]byte, error) {
+func (f *Enforcer) read(t *catalog.Table, at mutation.Address) ([]byte, error) {
 	p, err := f.step.Partition(t, at.Partition)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -28,7 +29,7 @@ func Lookups(c *catalog.Catalog, t *catalog.Table, raw []byte, want func(storage
 		case in.Key.ID != 0:
 			want(statekey.Key(in.Table.ID, in.Key.ID), v.Prefix)
 		default:
-			if m, err := in.Table.KeyMutation(catalog.Check, v.Parts); err == nil {
+			if m, err := in.Table.KeyMutation(mutation.Check, v.Parts); err == nil {
 				want(in.Table.StatePartition(m.Partition.ID), m.Key)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Mode is the effect of SET CONSTRAINTS on one key, or on all keys if Table is 0.
@@ -31,7 +32,7 @@ type End struct {
 }
 
 // Mutation encodes e. table selects the Raft group.
-func (e End) Mutation(table log.TableID) catalog.Mutation {
+func (e End) Mutation(table log.TableID) mutation.Mutation {
 	raw := appendNumbers(nil, flag(e.Recheck), len(e.Moves))
 	for _, m := range e.Moves {
 		raw = appendNumbers(raw, m.Remove, m.Insert)
@@ -39,7 +40,7 @@ func (e End) Mutation(table log.TableID) catalog.Mutation {
 	for _, m := range e.Modes {
 		raw = appendNumbers(raw, int(m.Table), int(m.Key), flag(m.Deferred))
 	}
-	return mutation(catalog.EndStatement, log.Partition{Table: table}, raw)
+	return newMutation(mutation.EndStatement, log.Partition{Table: table}, raw)
 }
 
 func decodeEnd(d *codec.Decoder) End {
@@ -71,12 +72,12 @@ type Arbiter struct {
 }
 
 // Mutation encodes a for one row.
-func (a Arbiter) Mutation(insert *catalog.Mutation) catalog.Mutation {
+func (a Arbiter) Mutation(insert *mutation.Mutation) mutation.Mutation {
 	raw := appendNumbers(nil, 1+flag(a.Patches), len(a.Keys))
 	for _, id := range a.Keys {
 		raw = appendNumbers(raw, int(id))
 	}
-	m := mutation(catalog.Arbitrate, insert.Partition, append(raw, insert.Row...))
+	m := newMutation(mutation.Arbitrate, insert.Partition, append(raw, insert.Row...))
 	m.Schema = insert.Schema
 	return m
 }
@@ -90,9 +91,9 @@ type Build struct {
 }
 
 // Mutation encodes b.
-func (b Build) Mutation() catalog.Mutation {
+func (b Build) Mutation() mutation.Mutation {
 	raw := codec.AppendBytes(appendNumbers(nil, int(b.Key), flag(b.Validate)), b.From)
-	return mutation(catalog.BuildKey, b.Partition, append(raw, b.To...))
+	return newMutation(mutation.BuildKey, b.Partition, append(raw, b.To...))
 }
 
 func decodeBuild(d *codec.Decoder, p log.Partition) Build {
@@ -103,8 +104,8 @@ func decodeBuild(d *codec.Decoder, p log.Partition) Build {
 	return b
 }
 
-func mutation(op catalog.MutationOp, p log.Partition, raw []byte) catalog.Mutation {
-	return catalog.Mutation{Op: op, Partition: p, Schema: 1, Version: catalog.AnyVersion, Row: raw}
+func newMutation(op mutation.Op, p log.Partition, raw []byte) mutation.Mutation {
+	return mutation.Mutation{Op: op, Partition: p, Schema: 1, Version: mutation.AnyVersion, Row: raw}
 }
 
 func appendNumbers(dst []byte, numbers ...int) []byte {
@@ -123,13 +124,13 @@ func flag(b bool) int {
 
 // Outcome is what an End or an Arbiter has found.
 type Outcome struct {
-	digest    int64           // of the cascaded rows, or of holder
-	holder    catalog.Address // the conflicting row; its Key is empty if there is none
-	followers int             // the mutations that an Arbiter controls
+	digest    int64            // of the cascaded rows, or of holder
+	holder    mutation.Address // the conflicting row; its Key is empty if there is none
+	followers int              // the mutations that an Arbiter controls
 }
 
 // Pin makes the first mutation expect o, and addresses its followers to the conflicting row.
-func (o Outcome) Pin(ms []catalog.Mutation) {
+func (o Outcome) Pin(ms []mutation.Mutation) {
 	ms[0].Version = o.digest
 	for i := 1; o.holder.Key != "" && i <= o.followers; i++ {
 		ms[i].Partition, ms[i].Key = o.holder.Partition, []byte(o.holder.Key)

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -36,9 +37,9 @@ func decodeVersion(raw []byte) int64 {
 }
 
 // ExpectsVersion reports whether m inserts an event with a given version.
-func ExpectsVersion(m *catalog.Mutation) bool {
+func ExpectsVersion(m *mutation.Mutation) bool {
 	_, _, version := Counter(m.Partition.Table, m.Key)
-	return m.Op == catalog.Insert && decodeVersion(version) != catalog.NextVersion
+	return m.Op == mutation.Insert && decodeVersion(version) != catalog.NextVersion
 }
 
 // Version returns the last version of the stream to which an event's key belongs, or 0 if nothing
@@ -71,14 +72,14 @@ func New(step apply.Step) apply.Plugin {
 }
 
 // Plan implements apply.Feature. It checks or assigns the version of a new event.
-func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
-	if m.Op == catalog.Upsert || m.Op == catalog.Patch {
+func (f *feature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
+	if m.Op == mutation.Upsert || m.Op == mutation.Patch {
 		return t.CheckWritable(identity.Update), nil
 	}
-	if m.Op == catalog.Check && m.Version == forgetVersion && m.Miss == catalog.Skip && int(m.Partition.ID) < t.Partitions {
+	if m.Op == mutation.Check && m.Version == forgetVersion && m.Miss == mutation.Skip && int(m.Partition.ID) < t.Partitions {
 		return nil, f.forget(t, m)
 	}
-	if m.Op != catalog.Insert || len(m.Key) <= versionBytes || int(m.Partition.ID) >= t.Partitions {
+	if m.Op != mutation.Insert || len(m.Key) <= versionBytes || int(m.Partition.ID) >= t.Partitions {
 		return nil, nil
 	}
 	last, err := Version(f.step, t, m.Key)
@@ -90,8 +91,8 @@ func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error
 		if err := setVersion(t, m, last+1); err != nil {
 			return problem.New(problem.BadRequest, "a row that does not decode").Because(err), nil
 		}
-	case version <= last && m.Miss == catalog.Skip:
-		m.Op = catalog.Check
+	case version <= last && m.Miss == mutation.Skip:
+		m.Op = mutation.Check
 		return nil, nil
 	case version != last+1:
 		return problem.New(problem.VersionConflict, "key %s cannot be appended to %s: the stream is at version %d",
@@ -102,7 +103,7 @@ func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error
 }
 
 // reserve advances the counter to the version of m.
-func (f *feature) reserve(t *catalog.Table, m *catalog.RawMutation) error {
+func (f *feature) reserve(t *catalog.Table, m *mutation.Raw) error {
 	counters, err := countersOf(f.step, t)
 	if err != nil {
 		return err
@@ -139,7 +140,7 @@ func WithVersion(step apply.Step, t *catalog.Table, r row.Row) (row.Row, error) 
 	return t.DecodeRow(raw)
 }
 
-func setVersion(t *catalog.Table, m *catalog.RawMutation, version int64) error {
+func setVersion(t *catalog.Table, m *mutation.Raw, version int64) error {
 	r, err := t.DecodeRow(m.Row)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -16,8 +17,8 @@ const forgetVersion = math.MaxInt64 - 2
 
 // Forget returns a mutation that deletes the counter of an event's stream if the stream is empty. The
 // counter holds the key of the stream. It requires feature.Lake, and a batch without inserts.
-func Forget(p log.Partition, event []byte) catalog.Mutation {
-	return catalog.Mutation{Op: catalog.Check, Partition: p, Key: event, Version: forgetVersion, Miss: catalog.Skip}
+func Forget(p log.Partition, event []byte) mutation.Mutation {
+	return mutation.Mutation{Op: mutation.Check, Partition: p, Key: event, Version: forgetVersion, Miss: mutation.Skip}
 }
 
 // forgotten is a counter that the current batch deletes.
@@ -28,7 +29,7 @@ type forgotten struct {
 
 var errNotEmpty = errors.New("the stream has events")
 
-func (f *feature) forget(t *catalog.Table, m *catalog.RawMutation) error {
+func (f *feature) forget(t *catalog.Table, m *mutation.Raw) error {
 	rows, err := f.step.Partition(t, m.Partition)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore/bucket"
 )
 
@@ -26,7 +27,7 @@ type Deletion struct {
 	HeldElsewhere func(context.Context) bool
 	// Prepare makes the current state durable.
 	Prepare func(context.Context) error
-	Write   func(context.Context, *catalog.Batch) (materializer.WriteReceipt, error)
+	Write   func(context.Context, *mutation.Batch) (materializer.WriteReceipt, error)
 
 	Interval time.Duration // between checks for work, default 1 s
 }
@@ -156,7 +157,7 @@ func (s *Store) forget(ctx context.Context, def *catalog.Storage) error {
 	}
 	ms, err := refs.catalog.ForgetStorage(def)
 	if err == nil {
-		_, err = s.o.Deletion.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
+		_, err = s.o.Deletion.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: ms})
 	}
 	return err
 }

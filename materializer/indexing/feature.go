@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -24,7 +25,7 @@ type feature struct {
 
 // New returns the plugin that maintains indexes in step.
 func New(step apply.Step) apply.Plugin {
-	return apply.Plugin{Feature: &feature{step: step}, Op: catalog.FillIndex, Watches: hasIndexes}
+	return apply.Plugin{Feature: &feature{step: step}, Op: mutation.FillIndex, Watches: hasIndexes}
 }
 
 func hasIndexes(t *catalog.Table) bool { return len(t.Indexes) > 0 }
@@ -36,8 +37,8 @@ func (f *feature) Begin() ([]byte, error) {
 }
 
 // Plan implements apply.Feature. It records a range that is backfilled if the batch is accepted.
-func (f *feature) Plan(_ *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
-	f.step.Report(catalog.Applied{})
+func (f *feature) Plan(_ *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
+	f.step.Report(mutation.Applied{})
 	r, err := decodeRange(m)
 	f.builds = append(f.builds, r)
 	return nil, err

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -21,7 +21,7 @@ type Range struct {
 
 // Mutation returns the mutation that adds the range to its index. It changes no row, and indexes
 // the rows as they are when it is applied, so it may be repeated.
-func (r Range) Mutation() catalog.Mutation {
+func (r Range) Mutation() mutation.Mutation {
 	task := binary.AppendUvarint(nil, uint64(r.Index))
 	task = binary.AppendUvarint(task, uint64(r.Rows))
 	if r.To == nil {
@@ -29,10 +29,10 @@ func (r Range) Mutation() catalog.Mutation {
 	} else {
 		task = append(append(task, 0), r.To...)
 	}
-	return catalog.Mutation{Op: catalog.FillIndex, Partition: r.Partition, Schema: 1, Version: catalog.AnyVersion, Key: r.From, Row: task}
+	return mutation.Mutation{Op: mutation.FillIndex, Partition: r.Partition, Schema: 1, Version: mutation.AnyVersion, Key: r.From, Row: task}
 }
 
-func decodeRange(m *catalog.RawMutation) (Range, error) {
+func decodeRange(m *mutation.Raw) (Range, error) {
 	d := codec.Decoder{Src: m.Row}
 	r := Range{Index: d.Uint32(), Rows: int64(d.Uvarint()), Partition: m.Partition, From: m.Key}
 	if last := d.Byte(); last == 0 {

@@ -5,6 +5,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // feature applies Publish mutations.
@@ -21,11 +22,11 @@ type feature struct {
 // New returns the plugin that applies Publish mutations in step. It calls moved for each Bound that
 // an accepted batch may have changed.
 func New(step apply.Step, moved func(Bound)) apply.Plugin {
-	return apply.Plugin{Feature: &feature{step: step, moved: moved}, Op: catalog.Publish}
+	return apply.Plugin{Feature: &feature{step: step, moved: moved}, Op: mutation.Publish}
 }
 
 // Plan implements apply.Feature.
-func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+func (f *feature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	return f.publish(f.step.Entry(), t, m)
 }
 

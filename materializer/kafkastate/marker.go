@@ -6,8 +6,8 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -23,7 +23,7 @@ func (f *feature) planMarker(meta log.EntryMeta, p *publication) (*problem.Error
 	if err != nil {
 		return nil, err
 	}
-	done := catalog.Applied{Done: true, Partition: at.ID, Offset: at.Next}
+	done := mutation.Applied{Done: true, Partition: at.ID, Offset: at.Next}
 	if p.origin != nil && producer.isPast(p.header.ProducerEpoch, p.origin.Transaction) {
 		f.step.Report(done)
 		return nil, nil
@@ -58,7 +58,7 @@ func (f *feature) planMarker(meta log.EntryMeta, p *publication) (*problem.Error
 			p.set(endedKey(at.ID.ID, p.at, commit), appendEnded(nil, id, producer.first))
 			producer.open, producer.first, producer.held, producer.released = false, 0, 0, 0
 		} else {
-			done = catalog.Applied{}
+			done = mutation.Applied{}
 		}
 	}
 	p.set(producerKey(at.ID.ID, id), producer.append(nil))

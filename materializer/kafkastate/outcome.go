@@ -3,7 +3,7 @@ package kafkastate
 import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // transactionOutcome is how a transaction ended in a partition. The numbers are stored.
@@ -36,7 +36,7 @@ func (s *producerState) end(epoch int16, transaction uint64, commit bool) {
 
 // checkTransaction rejects a batch that is inconsistent with the producer's transaction in the
 // partition.
-func (s *producerState) checkTransaction(h *recordbatch.Header, o *catalog.Origin) *problem.Error {
+func (s *producerState) checkTransaction(h *recordbatch.Header, o *mutation.Origin) *problem.Error {
 	switch {
 	case h.Transactional && s.hasEnded(h.ProducerEpoch, o.Transaction):
 		return problem.New(OutsideTransaction, "the transaction of the batch has ended")

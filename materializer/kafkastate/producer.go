@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -93,7 +94,7 @@ func newProducer(t *catalog.Table, id, now int64) bool {
 
 // admit validates and records a batch for t that would get the offset next at the time now. It
 // returns the offset of the batch, which is the original offset for a duplicate.
-func (s *producerState) admit(t *catalog.Table, h *recordbatch.Header, o *catalog.Origin, next log.Offset, now int64) (log.Offset, *problem.Error) {
+func (s *producerState) admit(t *catalog.Table, h *recordbatch.Header, o *mutation.Origin, next log.Offset, now int64) (log.Offset, *problem.Error) {
 	if o == nil {
 		return s.accept(h, 0, next, newProducer(t, h.ProducerID, now))
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -23,7 +24,7 @@ type publication struct {
 	before [2]log.Offset // end offsets of parts before the mutation
 	batch  []byte        // nil: none
 	header recordbatch.Header
-	origin *catalog.Origin // nil: none
+	origin *mutation.Origin // nil: none
 	at     log.Offset
 	rows   []log.BatchAt // batches that become readable as rows
 	writes []stateWrite
@@ -41,8 +42,8 @@ const (
 func (p *publication) set(key, value []byte) { p.writes = append(p.writes, stateWrite{key, value}) }
 
 // publish plans a Publish mutation.
-func (f *feature) publish(meta log.EntryMeta, t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
-	origin, row, err := catalog.CutOrigin(m.Row)
+func (f *feature) publish(meta log.EntryMeta, t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
+	origin, row, err := mutation.CutOrigin(m.Row)
 	if err != nil {
 		return nil, err
 	}
@@ -70,11 +71,11 @@ func (f *feature) publish(meta log.EntryMeta, t *catalog.Table, m *catalog.RawMu
 // planPublication plans a Publish mutation of the given kind for a topic.
 func (f *feature) planPublication(meta log.EntryMeta, p *publication, kind byte, body []byte) (*problem.Error, error) {
 	switch kind {
-	case catalog.PublishForget:
+	case mutation.PublishForget:
 		return nil, f.expireProducers(p, body)
-	case catalog.PublishDelete:
+	case mutation.PublishDelete:
 		return f.deleteRecords(p, body)
-	case catalog.PublishBatch, catalog.PublishMarker:
+	case mutation.PublishBatch, mutation.PublishMarker:
 	default:
 		return nil, fmt.Errorf("publish of unknown kind %d: %w", kind, row.ErrDamaged)
 	}
@@ -83,7 +84,7 @@ func (f *feature) planPublication(meta log.EntryMeta, p *publication, kind byte,
 	if p.header, err = recordbatch.ReadHeader(body); err != nil || p.header.Records < 1 {
 		return nil, fmt.Errorf("publish: %w", errors.Join(err, row.ErrDamaged))
 	}
-	if kind == catalog.PublishMarker {
+	if kind == mutation.PublishMarker {
 		return f.planMarker(meta, p)
 	}
 	return f.planBatch(meta, p)
@@ -94,7 +95,7 @@ const topicStatePart log.PartitionID = 1<<16 - 1
 
 // plan records p, whose offsets are reserved from now on. Later mutations in the batch see its
 // writes.
-func (f *feature) plan(p *publication, applied catalog.Applied) {
+func (f *feature) plan(p *publication, applied mutation.Applied) {
 	for _, w := range p.writes {
 		f.step.Stage(p.state, w.key, w.value)
 	}
@@ -106,7 +107,7 @@ func (f *feature) plan(p *publication, applied catalog.Applied) {
 // immediately.
 func (f *feature) planBatch(meta log.EntryMeta, p *publication) (*problem.Error, error) {
 	at := p.parts[batchesPart]
-	done := catalog.Applied{Done: true, Partition: at.ID, Offset: at.Next}
+	done := mutation.Applied{Done: true, Partition: at.ID, Offset: at.Next}
 	batch := log.BatchAt{Partition: at.ID.ID, Offset: at.Next, Count: uint32(p.header.Records)}
 	if p.header.ProducerID >= 0 {
 		producer, err := f.producer(p, p.header.ProducerID)
@@ -121,7 +122,7 @@ func (f *feature) planBatch(meta log.EntryMeta, p *publication) (*problem.Error,
 			return refused, nil
 		}
 		if first != at.Next { // a duplicate
-			f.step.Report(catalog.Applied{Done: true, Partition: at.ID, Offset: first})
+			f.step.Report(mutation.Applied{Done: true, Partition: at.ID, Offset: first})
 			return nil, nil
 		}
 		if p.header.Transactional {
@@ -199,9 +200,9 @@ func (f *feature) expireProducers(p *publication, encoded []byte) error {
 		}
 		p.set(key, nil)
 	}
-	applied := catalog.Applied{}
+	applied := mutation.Applied{}
 	if at := p.parts[batchesPart]; at != nil {
-		applied = catalog.Applied{Done: true, Partition: at.ID, Offset: at.Next}
+		applied = mutation.Applied{Done: true, Partition: at.ID, Offset: at.Next}
 	}
 	f.plan(p, applied)
 	return nil
@@ -227,6 +228,6 @@ func (f *feature) deleteRecords(p *publication, encoded []byte) (*problem.Error,
 	if old := (&codec.Decoder{Src: raw}); raw == nil || log.Offset(old.Uvarint()) < before {
 		p.set(key, binary.AppendUvarint(nil, uint64(before)))
 	}
-	f.plan(p, catalog.Applied{Done: true, Partition: at.ID, Offset: before})
+	f.plan(p, mutation.Applied{Done: true, Partition: at.ID, Offset: before})
 	return nil, nil
 }

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -148,9 +149,9 @@ func (r Reader) Held(p log.Partition, producer int64, f func(log.BatchAt)) error
 // idle since the given time in microseconds, and transactions whose markers precede the start of
 // their partition. It skips partitions with little to delete. most limits the number of keys in a
 // mutation.
-func (r Reader) Forget(t *catalog.Table, since int64, most int) ([]catalog.Mutation, error) {
+func (r Reader) Forget(t *catalog.Table, since int64, most int) ([]mutation.Mutation, error) {
 	const few = 100
-	var all []catalog.Mutation
+	var all []mutation.Mutation
 	partitions := t.Partitions
 	if t.Topic != nil {
 		partitions = t.Topic.Partitions
@@ -163,7 +164,7 @@ func (r Reader) Forget(t *catalog.Table, since int64, most int) ([]catalog.Mutat
 		if err != nil {
 			return nil, err
 		}
-		row, keys := binary.AppendVarint([]byte{catalog.PublishForget}, since), 0
+		row, keys := binary.AppendVarint([]byte{mutation.PublishForget}, since), 0
 		add := func(key []byte) bool {
 			row = codec.AppendBytes(row, key)
 			keys++

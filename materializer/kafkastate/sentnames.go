@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // A producer has separate sequence numbers for each topic name. A rename gives a topic another
@@ -15,7 +15,7 @@ import (
 
 // namedBatches are the last batches that a producer has sent to one name, oldest first.
 type namedBatches struct {
-	name catalog.SentName
+	name mutation.SentName
 	sent []sentBatch
 }
 
@@ -25,7 +25,7 @@ const rememberedNames = 31
 
 // useName sets s.sent to the batches that h must follow or repeat. Batches that an older release
 // recorded have no name, and are attributed to the first name that is used.
-func (s *producerState) useName(h *recordbatch.Header, o *catalog.Origin) {
+func (s *producerState) useName(h *recordbatch.Header, o *mutation.Origin) {
 	if o.Resumes { // the epoch may have begun in the table that had the name before
 		s.fence(h.ProducerEpoch)
 	}
@@ -46,7 +46,7 @@ func (s *producerState) useName(h *recordbatch.Header, o *catalog.Origin) {
 }
 
 // switchName saves the batches of the last name and restores those of another.
-func (s *producerState) switchName(name catalog.SentName) {
+func (s *producerState) switchName(name mutation.SentName) {
 	next := namedBatches{name: name}
 	same := func(b namedBatches) bool { return b.name.Hash == name.Hash }
 	if i := slices.IndexFunc(s.others, same); i >= 0 {
@@ -63,7 +63,7 @@ func (s *producerState) switchName(name catalog.SentName) {
 // restartsSequence reports whether h is unrelated to s.sent, given that the table has lost the name
 // and regained it since. The client may have forgotten the topic meanwhile and start from 0, or it
 // may have written to another table under that name.
-func (s *producerState) restartsSequence(h *recordbatch.Header, o *catalog.Origin) bool {
+func (s *producerState) restartsSequence(h *recordbatch.Header, o *mutation.Origin) bool {
 	if h.BaseSequence == 0 {
 		return o.Name.Checksum != s.name.Checksum
 	}
@@ -80,9 +80,9 @@ func (s *producerState) appendNames(dst []byte) []byte {
 }
 
 func (s *producerState) decodeNames(d *codec.Decoder) {
-	s.name = catalog.DecodeSentName(d)
+	s.name = mutation.DecodeSentName(d)
 	for range d.Count(4) {
-		s.others = append(s.others, namedBatches{catalog.DecodeSentName(d), decodeSent(d)})
+		s.others = append(s.others, namedBatches{mutation.DecodeSentName(d), decodeSent(d)})
 	}
 }
 

@@ -7,18 +7,19 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 func TestFormatOfTopicNames(t *testing.T) {
 	t.Parallel()
-	name := catalog.SentName{Hash: 3, Since: 4, Checksum: 5}
-	m := catalog.Mutation{Row: []byte{catalog.PublishRows}}.WithOrigin(catalog.Origin{Name: name})
+	name := mutation.SentName{Hash: 3, Since: 4, Checksum: 5}
+	m := mutation.Mutation{Row: []byte{mutation.PublishRows}}.WithOrigin(mutation.Origin{Name: name})
 	if got := hex.EncodeToString(m.Row); got != "06020003080505" {
 		t.Errorf("the origin is %s", got)
 	}
 	s := producerState{
 		namedBatches: namedBatches{name: name},
-		others:       []namedBatches{{catalog.SentName{Hash: 7}, []sentBatch{{0, 1, 9, 0}}}},
+		others:       []namedBatches{{mutation.SentName{Hash: 7}, []sentBatch{{0, 1, 9, 0}}}},
 	}
 	raw := s.append(nil)
 	if got := hex.EncodeToString(raw); got != "00000000000000"+"0000"+"030805"+"01"+"070000"+"01000109" {
@@ -28,7 +29,7 @@ func TestFormatOfTopicNames(t *testing.T) {
 		t.Errorf("decoded %+v: %v", got, err)
 	}
 
-	m = catalog.Mutation{Row: []byte{catalog.PublishRows}}.WithOrigin(catalog.Origin{Name: name, Digest: 8})
+	m = mutation.Mutation{Row: []byte{mutation.PublishRows}}.WithOrigin(mutation.Origin{Name: name, Digest: 8})
 	if got := hex.EncodeToString(m.Row); got != "0606000308050805" {
 		t.Errorf("the origin with a digest is %s", got)
 	}
@@ -46,7 +47,7 @@ func TestBatchesWithoutANameCountForTheFirstName(t *testing.T) {
 	s := producerState{namedBatches: namedBatches{sent: []sentBatch{{0, 0, 9, 0}}}}
 	h := &recordbatch.Header{ProducerID: 1, Records: 1}
 	for hash := range uint64(2 * rememberedNames) {
-		o := &catalog.Origin{Name: catalog.SentName{Hash: hash + 1, Since: 1, Checksum: 2}}
+		o := &mutation.Origin{Name: mutation.SentName{Hash: hash + 1, Since: 1, Checksum: 2}}
 		if at, refused := s.admit(new(catalog.Table), h, o, 10, 0); refused != nil || (at == 9) != (hash == 0) {
 			t.Fatalf("name %d: offset %d: %v", hash, at, refused)
 		}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -30,7 +31,7 @@ type tableWrite struct {
 const noOffset = ^log.Offset(0)
 
 // planTableWrite plans a Publish mutation for a SQL table.
-func (f *feature) planTableWrite(meta log.EntryMeta, t *catalog.Table, at log.Partition, origin *catalog.Origin, raw []byte) (*problem.Error, error) {
+func (f *feature) planTableWrite(meta log.EntryMeta, t *catalog.Table, at log.Partition, origin *mutation.Origin, raw []byte) (*problem.Error, error) {
 	number := at.ID - log.FirstBatches
 	if at.ID < log.FirstBatches || int(number) >= t.Partitions {
 		return problem.New(problem.BadRequest, "%s has no partition %d", t.QualifiedName(), number), nil
@@ -39,7 +40,7 @@ func (f *feature) planTableWrite(meta log.EntryMeta, t *catalog.Table, at log.Pa
 	if err != nil {
 		return nil, err
 	}
-	if raw[0] == catalog.PublishForget {
+	if raw[0] == mutation.PublishForget {
 		return nil, f.expireProducers(&publication{table: t, state: state}, raw[1:])
 	}
 	header, err := recordbatch.ReadHeader(raw[1:])
@@ -52,10 +53,10 @@ func (f *feature) planTableWrite(meta log.EntryMeta, t *catalog.Table, at log.Pa
 	}
 	var refused *problem.Error
 	switch commit, isMarker := recordbatch.Commits(raw[1:]); {
-	case raw[0] == catalog.PublishRows && len(f.sent) == 0:
+	case raw[0] == mutation.PublishRows && len(f.sent) == 0:
 		sent.named, sent.place = log.Partition{Table: t.ID, ID: number}, len(f.step.Applied())
 		refused = f.admitRows(meta, t, sent.producer, &header, origin)
-	case raw[0] == catalog.PublishOutcome && origin != nil && isMarker:
+	case raw[0] == mutation.PublishOutcome && origin != nil && isMarker:
 		refused = sent.producer.decide(header.ProducerEpoch, origin.Transaction, commit)
 	default:
 		return nil, fmt.Errorf("publish of kind %d to a table: %w", raw[0], row.ErrDamaged)
@@ -65,12 +66,12 @@ func (f *feature) planTableWrite(meta log.EntryMeta, t *catalog.Table, at log.Pa
 	}
 	sent.producer.lastUsed = meta.Timestamp
 	f.sent = append(f.sent, sent)
-	f.step.Report(catalog.Applied{})
+	f.step.Report(mutation.Applied{})
 	return nil, nil
 }
 
 // admitRows checks the sequence numbers of the rows that follow.
-func (f *feature) admitRows(meta log.EntryMeta, t *catalog.Table, producer *producerState, h *recordbatch.Header, o *catalog.Origin) *problem.Error {
+func (f *feature) admitRows(meta log.EntryMeta, t *catalog.Table, producer *producerState, h *recordbatch.Header, o *mutation.Origin) *problem.Error {
 	const next = noOffset - 1
 	first, refused := producer.admit(t, h, o, next, meta.Timestamp)
 	if refused == nil && first != next {
@@ -108,7 +109,7 @@ func (f *feature) writeProducers() {
 
 // OffsetIn returns the offset of a batch's first change if all its changes are consecutive in p,
 // because Kafka clients derive the other offsets from the first. Otherwise it returns -1.
-func OffsetIn(p log.Partition, applied []catalog.Applied) log.Offset {
+func OffsetIn(p log.Partition, applied []mutation.Applied) log.Offset {
 	for i, a := range applied {
 		if !a.Done || a.Partition != p || a.Offset != applied[0].Offset+log.Offset(i) {
 			return noOffset

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Mode is the strength of a lock. Each mode includes the lower ones.
@@ -27,7 +27,7 @@ func (m Mode) conflicts(other Mode) bool { return m+other > Update }
 
 // Claim is a lock that an owner needs.
 type Claim struct {
-	catalog.Address
+	mutation.Address
 	Mode Mode
 }
 
@@ -40,17 +40,17 @@ const (
 
 // OnTable returns a claim on a table. Writers hold it in the mode KeyShare.
 func OnTable(t log.TableID, m Mode) Claim {
-	return Claim{catalog.Address{Partition: log.Partition{Table: t, ID: tablePartition}}, m}
+	return Claim{mutation.Address{Partition: log.Partition{Table: t, ID: tablePartition}}, m}
 }
 
 // OnValue returns a claim on a value that is unique in a table.
 func OnValue(t log.TableID, value string, m Mode) Claim {
-	return Claim{catalog.Address{Partition: log.Partition{Table: t, ID: valuePartition}, Key: value}, m}
+	return Claim{mutation.Address{Partition: log.Partition{Table: t, ID: valuePartition}, Key: value}, m}
 }
 
 // OnKey returns a claim on an advisory lock, which belongs to no table.
 func OnKey(key string, m Mode) Claim {
-	return Claim{catalog.Address{Partition: log.Partition{ID: advisoryPartition}, Key: key}, m}
+	return Claim{mutation.Address{Partition: log.Partition{ID: advisoryPartition}, Key: key}, m}
 }
 
 // Object returns what c locks: "table", "value", "advisory" or "row".

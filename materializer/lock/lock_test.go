@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // cluster connects three managers through JSON. Node 1 leads first.
@@ -67,7 +68,7 @@ func inCluster(t *testing.T, test func(*cluster)) {
 }
 
 func row(key string, m Mode) Claim {
-	return Claim{catalog.Address{Partition: log.Partition{Table: catalog.FirstUserTable}, Key: "\xff \"" + key}, m}
+	return Claim{mutation.Address{Partition: log.Partition{Table: catalog.FirstUserTable}, Key: "\xff \"" + key}, m}
 }
 
 func (c *cluster) begin(node int) *Owner { return c.managers[node].NewOwner("ann", Transaction) }
@@ -79,10 +80,10 @@ func (c *cluster) lock(o *Owner, claims ...Claim) chan error {
 }
 
 func (c *cluster) write(node int, pass *Pass, claims ...Claim) chan error {
-	done, b := make(chan error, 1), &catalog.Batch{Mutations: []catalog.Mutation{{Op: catalog.Patch, Partition: claims[0].Partition}}}
+	done, b := make(chan error, 1), &mutation.Batch{Mutations: []mutation.Mutation{{Op: mutation.Patch, Partition: claims[0].Partition}}}
 	go func() {
 		var err error
-		*pass, err = c.managers[node].Admit(c.Context(), []*catalog.Batch{b}, func() []Claim { return claims })
+		*pass, err = c.managers[node].Admit(c.Context(), []*mutation.Batch{b}, func() []Claim { return claims })
 		done <- err
 	}()
 	return done

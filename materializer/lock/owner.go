@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 const (
@@ -22,7 +22,7 @@ type Owner struct {
 
 	identity Identity
 	manager  *Manager
-	held     map[catalog.Address]Mode
+	held     map[mutation.Address]Mode
 	undo     []replaced
 	bytes    int
 	requests int // the mark of the next request
@@ -38,7 +38,7 @@ type replaced struct {
 // NewOwner returns an owner without locks. The caller must call Release.
 func (m *Manager) NewOwner(user string, kind Kind) *Owner {
 	id := rand.Int64N(1 << 53)
-	return &Owner{identity: Identity{ID: id, Node: m.options.Load().Log.Node(), User: user, Kind: kind}, manager: m, held: map[catalog.Address]Mode{}}
+	return &Owner{identity: Identity{ID: id, Node: m.options.Load().Log.Node(), User: user, Kind: kind}, manager: m, held: map[mutation.Address]Mode{}}
 }
 
 // ID identifies the owner in the results of Manager.Waits.
@@ -56,7 +56,7 @@ func (o *Owner) Holds(c Claim) bool { return o.held[c.Address] >= c.Mode }
 
 // Missing returns the claims that the owner does not hold, without repetitions.
 func (o *Owner) Missing(claims []Claim) (missing []Claim) {
-	seen := map[catalog.Address]Mode{}
+	seen := map[mutation.Address]Mode{}
 	for _, c := range claims {
 		if !o.Holds(c) && seen[c.Address] < c.Mode {
 			seen[c.Address], missing = c.Mode, append(missing, c)

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // table holds the granted and the requested locks.
 type table struct {
 	mu      sync.Mutex
-	locks   map[catalog.Address]*entry
+	locks   map[mutation.Address]*entry
 	holders map[int64]*holder // nil after close
 }
 
@@ -51,7 +51,7 @@ type queued struct {
 }
 
 func newTable() *table {
-	return &table{locks: map[catalog.Address]*entry{}, holders: map[int64]*holder{}}
+	return &table{locks: map[mutation.Address]*entry{}, holders: map[int64]*holder{}}
 }
 
 func (g *grant) conflicts(other *grant) bool {
@@ -194,7 +194,7 @@ func (t *table) cancel(h *holder, err error) {
 }
 
 // advance grants the requests for an address that are no longer blocked. The caller holds mu.
-func (t *table) advance(at catalog.Address) {
+func (t *table) advance(at mutation.Address) {
 	e := t.locks[at]
 	for i := 0; i < len(e.queue); {
 		if g := e.queue[i]; e.firstBlocker(g) == nil {

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Pass admits one write. The zero value holds nothing.
@@ -46,7 +47,7 @@ func (p *Pass) enter(s *slot) bool {
 // Admit waits for the transactions that conflict with some batches. It calls claims only if their
 // tables are guarded, and again after each wait. It fails only if ctx ends or the wait times out.
 // The tables of the claims in also count as tables of the batches.
-func (m *Manager) Admit(ctx context.Context, batches []*catalog.Batch, claims func() []Claim, also ...Claim) (Pass, error) {
+func (m *Manager) Admit(ctx context.Context, batches []*mutation.Batch, claims func() []Claim, also ...Claim) (Pass, error) {
 	p, open := m.enter(batches)
 	for _, c := range also {
 		open = open && p.enter(m.gate.slot(c.Partition.Table, false))
@@ -67,7 +68,7 @@ func (m *Manager) Admit(ctx context.Context, batches []*catalog.Batch, claims fu
 }
 
 // enter counts a write in the slots of its tables, and reports whether all of them are open.
-func (m *Manager) enter(batches []*catalog.Batch) (p Pass, open bool) {
+func (m *Manager) enter(batches []*mutation.Batch) (p Pass, open bool) {
 	o, last := m.options.Load(), log.TableID(0)
 	for _, b := range batches {
 		for i := 0; o != nil && i < len(b.Mutations); i++ {

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -40,7 +41,7 @@ const DefaultBatchBytes = 4 << 20
 // Usually it is the only one. If the bitmaps would make it larger than limit bytes, batches before
 // it carry them. To apply those alone is harmless: an offset is superseded from the moment its
 // replacement is in the log, flushed or not.
-func (c *Commit) Batches(v *materializer.View, limit int) ([]*catalog.Batch, error) {
+func (c *Commit) Batches(v *materializer.View, limit int) ([]*mutation.Batch, error) {
 	last, err := c.flushed(v)
 	if err != nil {
 		return nil, err
@@ -63,7 +64,7 @@ func (c *Commit) Batches(v *materializer.View, limit int) ([]*catalog.Batch, err
 	if err != nil {
 		return nil, err
 	}
-	var batches []*catalog.Batch
+	var batches []*mutation.Batch
 	for size(last)+size(bitmaps) > limit {
 		n := fitting(bitmaps, limit)
 		batches = append(batches, newBatch(bitmaps[:n]))
@@ -75,7 +76,7 @@ func (c *Commit) Batches(v *materializer.View, limit int) ([]*catalog.Batch, err
 }
 
 // fitting returns how many of ms fit limit bytes, at least one if there are any.
-func fitting(ms []catalog.Mutation, limit int) int {
+func fitting(ms []mutation.Mutation, limit int) int {
 	n, sum := 0, 0
 	for n < len(ms) && (n == 0 || sum+size(ms[n:n+1]) <= limit) {
 		sum += size(ms[n : n+1])
@@ -84,7 +85,7 @@ func fitting(ms []catalog.Mutation, limit int) int {
 	return n
 }
 
-func size(ms []catalog.Mutation) int {
+func size(ms []mutation.Mutation) int {
 	n := 0
 	for i := range ms {
 		n += len(ms[i].Key) + len(ms[i].Row) + 32
@@ -92,13 +93,13 @@ func size(ms []catalog.Mutation) int {
 	return n
 }
 
-func newBatch(ms []catalog.Mutation) *catalog.Batch {
-	return &catalog.Batch{Caller: identity.Root.Name, Mutations: ms}
+func newBatch(ms []mutation.Mutation) *mutation.Batch {
+	return &mutation.Batch{Caller: identity.Root.Name, Mutations: ms}
 }
 
 // flushed rewrites the row of every partition, moved or not.
-func (c *Commit) flushed(v *materializer.View) ([]catalog.Mutation, error) {
-	var ms []catalog.Mutation
+func (c *Commit) flushed(v *materializer.View) ([]mutation.Mutation, error) {
+	var ms []mutation.Mutation
 	for p := range c.Table.Partitions {
 		row, err := current(v, catalog.SystemFlushed, bigint(int64(c.Table.ID)), integer(int64(p)))
 		if err != nil {
@@ -127,7 +128,7 @@ func (c *Commit) flushed(v *materializer.View) ([]catalog.Mutation, error) {
 
 // Fence returns a batch that changes nothing in t's manifest but makes every commit fail that was
 // built on a view before it.
-func Fence(v *materializer.View, t *catalog.Table) (*catalog.Batch, error) {
+func Fence(v *materializer.View, t *catalog.Table) (*mutation.Batch, error) {
 	ms, err := (&Commit{Table: t}).flushed(v)
 	if err != nil {
 		return nil, err
@@ -135,10 +136,10 @@ func Fence(v *materializer.View, t *catalog.Table) (*catalog.Batch, error) {
 	return newBatch(ms), nil
 }
 
-func (c *Commit) file(v *materializer.View, f *File) (catalog.Mutation, error) {
+func (c *Commit) file(v *materializer.View, f *File) (mutation.Mutation, error) {
 	offsets, err := json.Marshal(f.Offsets)
 	if err != nil {
-		return catalog.Mutation{}, fmt.Errorf("encode offsets of %s: %w", f.Path, err)
+		return mutation.Mutation{}, fmt.Errorf("encode offsets of %s: %w", f.Path, err)
 	}
 	return put(v, catalog.SystemDataFiles, nil, bigint(int64(c.Table.ID)), expr.TextOf(f.Path), expr.TextOf(f.Shard), expr.TextOf(f.Strategy),
 		bigint(f.Flush), integer(int64(f.Schema)), bigint(f.Rows), bigint(f.Bytes), expr.BlobOf(f.Checksum), expr.JSONOf(string(offsets)),
@@ -146,8 +147,8 @@ func (c *Commit) file(v *materializer.View, f *File) (catalog.Mutation, error) {
 }
 
 // removal takes f out of the manifest of t. It is refused if somebody else has done so.
-func removal(v *materializer.View, t *catalog.Table, f *File) (catalog.Mutation, error) {
-	m, err := v.Catalog().TableByID(catalog.SystemDataFiles).KeyMutation(catalog.Remove, []expr.Value{bigint(int64(t.ID)), expr.TextOf(f.Path)})
+func removal(v *materializer.View, t *catalog.Table, f *File) (mutation.Mutation, error) {
+	m, err := v.Catalog().TableByID(catalog.SystemDataFiles).KeyMutation(mutation.Remove, []expr.Value{bigint(int64(t.ID)), expr.TextOf(f.Path)})
 	if err != nil {
 		return m, fmt.Errorf("encode key of %s: %w", f.Path, err)
 	}
@@ -155,9 +156,9 @@ func removal(v *materializer.View, t *catalog.Table, f *File) (catalog.Mutation,
 }
 
 // addOffsets adds offsets to the chunks of a system table, in ascending order.
-func addOffsets(v *materializer.View, system, t log.TableID, offsets Offsets) ([]catalog.Mutation, error) {
+func addOffsets(v *materializer.View, system, t log.TableID, offsets Offsets) ([]mutation.Mutation, error) {
 	order, chunks := split(offsets)
-	ms := make([]catalog.Mutation, 0, len(order))
+	ms := make([]mutation.Mutation, 0, len(order))
 	for _, k := range order {
 		m, err := addToChunk(v, system, t, k, chunks[k])
 		if err != nil {
@@ -168,23 +169,23 @@ func addOffsets(v *materializer.View, system, t log.TableID, offsets Offsets) ([
 	return ms, nil
 }
 
-func addToChunk(v *materializer.View, system, t log.TableID, k chunk, bits *roaring.Bitmap) (catalog.Mutation, error) {
+func addToChunk(v *materializer.View, system, t log.TableID, k chunk, bits *roaring.Bitmap) (mutation.Mutation, error) {
 	key := []expr.Value{bigint(int64(t)), integer(int64(k.partition)), bigint(k.number)}
 	row, err := current(v, system, key...)
 	if err != nil {
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	}
 	if row != nil {
 		old, err := decodeBitmap([]byte(row.Row.Column(supersededBitmap).Str()))
 		if err != nil {
-			return catalog.Mutation{}, fmt.Errorf("chunk %d of partition %d: %w", k.number, k.partition, err)
+			return mutation.Mutation{}, fmt.Errorf("chunk %d of partition %d: %w", k.number, k.partition, err)
 		}
 		bits.Or(old)
 	}
 	bits.RunOptimize()
 	raw, err := bits.ToBytes()
 	if err != nil {
-		return catalog.Mutation{}, fmt.Errorf("encode bitmap: %w", err)
+		return mutation.Mutation{}, fmt.Errorf("encode bitmap: %w", err)
 	}
 	return put(v, system, row, append(key, expr.BlobOf(raw))...)
 }
@@ -211,24 +212,24 @@ func current(v *materializer.View, system log.TableID, key ...expr.Value) (*mate
 }
 
 // put replaces row, or inserts if it is nil; either is refused if the row has changed meanwhile.
-func put(v *materializer.View, system log.TableID, row *materializer.KeyedRow, values ...expr.Value) (catalog.Mutation, error) {
+func put(v *materializer.View, system log.TableID, row *materializer.KeyedRow, values ...expr.Value) (mutation.Mutation, error) {
 	table := v.Catalog().TableByID(system)
-	op, version := catalog.Insert, int64(catalog.AnyVersion)
+	op, version := mutation.Insert, int64(mutation.AnyVersion)
 	if row != nil {
-		op, version = catalog.Upsert, int64(row.Version)
+		op, version = mutation.Upsert, int64(row.Version)
 	}
 	m, err := table.RowMutation(op, values)
 	if err != nil {
-		return catalog.Mutation{}, fmt.Errorf("encode row of %s: %w", table.QualifiedName(), err)
+		return mutation.Mutation{}, fmt.Errorf("encode row of %s: %w", table.QualifiedName(), err)
 	}
-	m.Version, m.Miss = version, catalog.Refuse
+	m.Version, m.Miss = version, mutation.Refuse
 	return m, nil
 }
 
 // Forget returns batches that remove everything the manifest holds of a dropped table. Remove the
 // files afterwards.
-func Forget(v *materializer.View, t log.TableID, limit int) ([]*catalog.Batch, error) {
-	var ms []catalog.Mutation
+func Forget(v *materializer.View, t log.TableID, limit int) ([]*mutation.Batch, error) {
+	var ms []mutation.Mutation
 	for _, system := range []log.TableID{
 		catalog.SystemDataFiles, catalog.SystemSuperseded, catalog.SystemLogStarts, catalog.SystemRemoved, catalog.SystemHistoryStarts,
 		catalog.SystemLakeSnapshots, catalog.SystemLogPositions,
@@ -240,8 +241,8 @@ func Forget(v *materializer.View, t log.TableID, limit int) ([]*catalog.Batch, e
 			for i := range key {
 				key[i] = r.Row.Column(i)
 			}
-			m, err := table.KeyMutation(catalog.Remove, key)
-			m.Miss = catalog.Skip
+			m, err := table.KeyMutation(mutation.Remove, key)
+			m.Miss = mutation.Skip
 			if system == catalog.SystemFlushed { // if a flush commits meanwhile, Tables must find its files
 				m.Version = int64(r.Version)
 			}
@@ -256,7 +257,7 @@ func Forget(v *materializer.View, t log.TableID, limit int) ([]*catalog.Batch, e
 }
 
 // batchesOf divides mutations into batches of about limit bytes.
-func batchesOf(ms []catalog.Mutation, limit int) (batches []*catalog.Batch) {
+func batchesOf(ms []mutation.Mutation, limit int) (batches []*mutation.Batch) {
 	for len(ms) > 0 {
 		n := fitting(ms, limit)
 		batches, ms = append(batches, newBatch(ms[:n])), ms[n:]

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // HistoryStart is where the history of a partition is complete. It is zero if all of it is kept.
@@ -44,8 +45,8 @@ func ReadRemoved(v *materializer.View, t log.TableID) (Offsets, error) {
 
 // MoveHistoryStarts returns a batch that sets the starts of t's history. It must be applied before
 // the changes that precede them are removed.
-func MoveHistoryStarts(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]HistoryStart) (*catalog.Batch, error) {
-	var ms []catalog.Mutation
+func MoveHistoryStarts(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]HistoryStart) (*mutation.Batch, error) {
+	var ms []mutation.Mutation
 	for _, p := range slices.Sorted(maps.Keys(starts)) {
 		table, partition := bigint(int64(t.ID)), integer(int64(p))
 		row, err := current(v, catalog.SystemHistoryStarts, table, partition)
@@ -63,7 +64,7 @@ func MoveHistoryStarts(v *materializer.View, t *catalog.Table, starts map[log.Pa
 
 // Remove returns batches of about limit bytes that add offsets to Manifest.Removed. Earlier offsets
 // come first, so the manifest is valid after each batch. The last one gives it a new number.
-func Remove(v *materializer.View, t *catalog.Table, offsets Offsets, limit int) ([]*catalog.Batch, error) {
+func Remove(v *materializer.View, t *catalog.Table, offsets Offsets, limit int) ([]*mutation.Batch, error) {
 	ms, err := addOffsets(v, catalog.SystemRemoved, t.ID, offsets)
 	if err != nil || len(ms) == 0 {
 		return nil, err

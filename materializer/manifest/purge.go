@@ -3,6 +3,7 @@ package manifest
 import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // PurgeRequest asks for a job that erases versions of the rows of a table.
@@ -14,7 +15,7 @@ type PurgeRequest struct {
 	PastOnly bool
 	// Commit writes the rows of the job in one batch. The first is that of system.purges. If Commit is
 	// nil, the request is a preview, which changes nothing.
-	Commit func([]catalog.Mutation) error
+	Commit func([]mutation.Mutation) error
 }
 
 // PurgeReport describes what a purge has selected.

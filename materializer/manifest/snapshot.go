@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -86,7 +87,7 @@ func Pinned(v *materializer.View) (map[string]struct{}, error) {
 
 // Pin returns a batch that stores s, which describes the manifest in v. The batch is rejected if the
 // manifest has changed since v. It does not affect concurrent flushes.
-func Pin(v *materializer.View, s *Snapshot) (*catalog.Batch, error) {
+func Pin(v *materializer.View, s *Snapshot) (*mutation.Batch, error) {
 	key := []expr.Value{bigint(int64(s.Table)), integer(0)}
 	flushed, err := current(v, catalog.SystemFlushed, key...)
 	if err != nil {
@@ -95,7 +96,7 @@ func Pin(v *materializer.View, s *Snapshot) (*catalog.Batch, error) {
 	if flushed == nil || flushed.Row.Column(flushedFlush).Int() != s.Flush {
 		return nil, fmt.Errorf("snapshot %d does not describe the current manifest", s.ID)
 	}
-	check, err := v.Catalog().TableByID(catalog.SystemFlushed).KeyMutation(catalog.Check, key)
+	check, err := v.Catalog().TableByID(catalog.SystemFlushed).KeyMutation(mutation.Check, key)
 	if err != nil {
 		return nil, err
 	}
@@ -105,19 +106,19 @@ func Pin(v *materializer.View, s *Snapshot) (*catalog.Batch, error) {
 	insert, err := put(v, catalog.SystemLakeSnapshots, nil, key[0], bigint(s.ID), expr.TextOf(s.Position), bigint(s.Flush),
 		integer(int64(s.Schema)), bigint(s.Rows), expr.IntOf(expr.TimestampTZ, s.Created), expr.IntOf(expr.TimestampTZ, s.Expires),
 		expr.JSONOf(string(ends)), expr.JSONOf(string(files)))
-	return newBatch([]catalog.Mutation{check, insert}), err
+	return newBatch([]mutation.Mutation{check, insert}), err
 }
 
 // Extend returns a batch that changes when s expires. It is rejected if s has been removed.
-func Extend(v *materializer.View, s *Snapshot, expires int64) (*catalog.Batch, error) {
-	m, err := v.Catalog().TableByID(catalog.SystemLakeSnapshots).KeyMutation(catalog.Patch, []expr.Value{bigint(int64(s.Table)), bigint(s.ID)})
-	m.Set = []catalog.Assignment{{Column: snapshotExpires, Expr: expr.Literal{Value: expr.IntOf(expr.TimestampTZ, expires)}}}
-	return newBatch([]catalog.Mutation{m}), err
+func Extend(v *materializer.View, s *Snapshot, expires int64) (*mutation.Batch, error) {
+	m, err := v.Catalog().TableByID(catalog.SystemLakeSnapshots).KeyMutation(mutation.Patch, []expr.Value{bigint(int64(s.Table)), bigint(s.ID)})
+	m.Set = []mutation.Assignment{{Column: snapshotExpires, Expr: expr.Literal{Value: expr.IntOf(expr.TimestampTZ, expires)}}}
+	return newBatch([]mutation.Mutation{m}), err
 }
 
 // Unpin returns a batch that removes all snapshots of a table, or nil if it has none.
-func Unpin(v *materializer.View, t log.TableID) (*catalog.Batch, error) {
-	var ms []catalog.Mutation
+func Unpin(v *materializer.View, t log.TableID) (*mutation.Batch, error) {
+	var ms []mutation.Mutation
 	err := scan(v, catalog.SystemLakeSnapshots, t, func(r materializer.KeyedRow) error {
 		m, err := snapshotRemoval(v, &r)
 		ms = append(ms, m)
@@ -132,8 +133,8 @@ func Unpin(v *materializer.View, t log.TableID) (*catalog.Batch, error) {
 // ExpireSnapshots returns a batch for each table whose snapshots have expired by now, and the time
 // at which the next one expires, or math.MaxInt64. With outdated, the snapshots of earlier manifests
 // expire too. A snapshot that is extended after v is kept.
-func ExpireSnapshots(v *materializer.View, now int64, outdated bool) (batches map[log.TableID]*catalog.Batch, next int64, err error) {
-	batches, next = map[log.TableID]*catalog.Batch{}, math.MaxInt64
+func ExpireSnapshots(v *materializer.View, now int64, outdated bool) (batches map[log.TableID]*mutation.Batch, next int64, err error) {
+	batches, next = map[log.TableID]*mutation.Batch{}, math.MaxInt64
 	err = scanRange(v, catalog.SystemLakeSnapshots, storage.Range{}, func(r materializer.KeyedRow) error {
 		t, expires := log.TableID(r.Row.Column(0).Int()), r.Row.Column(snapshotExpires).Int()
 		number, err := Version(v, t)
@@ -155,8 +156,8 @@ func ExpireSnapshots(v *materializer.View, now int64, outdated bool) (batches ma
 	return batches, next, err
 }
 
-func snapshotRemoval(v *materializer.View, r *materializer.KeyedRow) (catalog.Mutation, error) {
-	m, err := v.Catalog().TableByID(catalog.SystemLakeSnapshots).KeyMutation(catalog.Remove, []expr.Value{r.Row.Column(0), r.Row.Column(snapshotID)})
-	m.Miss = catalog.Skip
+func snapshotRemoval(v *materializer.View, r *materializer.KeyedRow) (mutation.Mutation, error) {
+	m, err := v.Catalog().TableByID(catalog.SystemLakeSnapshots).KeyMutation(mutation.Remove, []expr.Value{r.Row.Column(0), r.Row.Column(snapshotID)})
+	m.Miss = mutation.Skip
 	return m, err
 }

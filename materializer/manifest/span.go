@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -123,25 +124,25 @@ func SpanOf(v *materializer.View, p log.Partition, at log.Offset) (Span, error) 
 
 // AddSpan returns a batch that stores s. If retention has left a gap before s, the batch deletes the
 // earlier spans. It requires feature.Safeguards.
-func AddSpan(v *materializer.View, p log.Partition, s Span) (*catalog.Batch, error) {
+func AddSpan(v *materializer.View, p log.Partition, s Span) (*mutation.Batch, error) {
 	end, err := SpansEnd(v, p)
 	if err != nil {
 		return nil, err
 	}
 	m, err := put(v, catalog.SystemLogPositions, nil, append(spanKey(p, s.End().Offset), expr.BlobOf(s.encode()))...)
-	m.Miss = catalog.Skip // a concurrent purge may store the same span
-	b := newBatch([]catalog.Mutation{m})
+	m.Miss = mutation.Skip // a concurrent purge may store the same span
+	b := newBatch([]mutation.Mutation{m})
 	if err != nil || end >= s[0].Offset {
 		return b, err
 	}
 	for r, err := range spanRows(v, p, 0, false) {
 		if err == nil {
-			m, err = v.Catalog().TableByID(catalog.SystemLogPositions).KeyMutation(catalog.Remove, r.Row.Values()[:spanEntries])
+			m, err = v.Catalog().TableByID(catalog.SystemLogPositions).KeyMutation(mutation.Remove, r.Row.Values()[:spanEntries])
 		}
 		if err != nil {
 			return nil, err
 		}
-		m.Miss = catalog.Skip
+		m.Miss = mutation.Skip
 		b.Mutations = append(b.Mutations, m)
 	}
 	return b, nil

@@ -10,13 +10,14 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/logstart"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // MoveStarts returns a batch that deletes what lies before the given starts from the log of t. It
 // is refused (VersionConflict) if somebody else has moved one of them since v. now is in
 // microseconds.
-func MoveStarts(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]log.Start, now int64) (*catalog.Batch, error) {
-	var ms []catalog.Mutation
+func MoveStarts(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]log.Start, now int64) (*mutation.Batch, error) {
+	var ms []mutation.Mutation
 	for _, p := range slices.Sorted(maps.Keys(starts)) {
 		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *logstart.Record) {
 			s.Start = starts[p]
@@ -35,7 +36,7 @@ func MoveStarts(v *materializer.View, t *catalog.Table, starts map[log.Partition
 // Discard returns a batch that deletes what lies before the given starts from the log of a stream,
 // although it is not flushed. The changes count as flushed and expired. Older data files keep their
 // rows. The batch makes flushes fail that were planned before it.
-func Discard(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]log.Start, now int64) (*catalog.Batch, error) {
+func Discard(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]log.Start, now int64) (*mutation.Batch, error) {
 	last, err := Version(v, t.ID)
 	if err != nil {
 		return nil, err
@@ -59,10 +60,10 @@ func Discard(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]
 }
 
 // putStart changes a row of system.log_starts.
-func putStart(v *materializer.View, p log.Partition, now int64, change func(*logstart.Record)) (catalog.Mutation, error) {
+func putStart(v *materializer.View, p log.Partition, now int64, change func(*logstart.Record)) (mutation.Mutation, error) {
 	row, err := current(v, catalog.SystemLogStarts, bigint(int64(p.Table)), integer(int64(p.ID)))
 	if err != nil {
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	}
 	var s logstart.Record
 	if row != nil {
@@ -77,8 +78,8 @@ const maxRedated = 1000
 
 // Redate returns a batch that replaces File.Created of t's files by the corrected time, or nil if
 // no time changes. The batch skips files that were removed since v.
-func Redate(v *materializer.View, t *catalog.Table, corrected func(int64) int64) (*catalog.Batch, error) {
-	var ms []catalog.Mutation
+func Redate(v *materializer.View, t *catalog.Table, corrected func(int64) int64) (*mutation.Batch, error) {
+	var ms []mutation.Mutation
 	err := scan(v, catalog.SystemDataFiles, t.ID, func(r materializer.KeyedRow) error {
 		stored := r.Row.Column(fileCreated).Int()
 		created := corrected(stored)
@@ -88,7 +89,7 @@ func Redate(v *materializer.View, t *catalog.Table, corrected func(int64) int64)
 		values := r.Row.Values()
 		values[fileCreated] = expr.IntOf(expr.TimestampTZ, created)
 		m, err := put(v, catalog.SystemDataFiles, &r, values...)
-		m.Miss = catalog.Skip
+		m.Miss = mutation.Skip
 		ms = append(ms, m)
 		return err
 	})
@@ -102,7 +103,7 @@ func Redate(v *materializer.View, t *catalog.Table, corrected func(int64) int64)
 // (microseconds) whose changes are no longer in the log either. It returns a batch and the files
 // that no manifest names once it is applied; none if nothing has expired. The batch is refused if
 // the manifest has changed since v, and makes flushes fail that were planned before it.
-func Expire(v *materializer.View, t *catalog.Table, created, now int64) (*catalog.Batch, []File, error) {
+func Expire(v *materializer.View, t *catalog.Table, created, now int64) (*mutation.Batch, []File, error) {
 	files, err := Files(v, t.ID)
 	if err != nil {
 		return nil, nil, err
@@ -140,7 +141,7 @@ func expired(files []File, starts map[log.PartitionID]log.Offset, created int64)
 	return files
 }
 
-func expiry(v *materializer.View, t *catalog.Table, gone []File, now int64) (*catalog.Batch, error) {
+func expiry(v *materializer.View, t *catalog.Table, gone []File, now int64) (*mutation.Batch, error) {
 	last, err := Version(v, t.ID)
 	if err != nil {
 		return nil, err

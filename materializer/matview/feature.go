@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -50,7 +51,7 @@ type generation struct {
 // new status may concern the leader or a waiting reader.
 func New(step apply.Step, wake func(log.TableID)) apply.Plugin {
 	return apply.Plugin{
-		Feature: &feature{step: step, wake: wake}, Op: catalog.Advance, Guards: (*catalog.Table).IsMaterialized,
+		Feature: &feature{step: step, wake: wake}, Op: mutation.Advance, Guards: (*catalog.Table).IsMaterialized,
 		Watches: func(t *catalog.Table) bool { return len(step.Catalog().Readers(t.ID)) > 0 },
 	}
 }
@@ -62,11 +63,11 @@ func (f *feature) Begin() ([]byte, error) {
 }
 
 // Plan implements apply.Feature.
-func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
-	if m.Op == catalog.FillIndex || m.Op == catalog.Check {
+func (f *feature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
+	if m.Op == mutation.FillIndex || m.Op == mutation.Check {
 		return nil, nil
 	}
-	if m.Op != catalog.Advance {
+	if m.Op != mutation.Advance {
 		return t.CheckWritable(identity.Insert), nil
 	}
 	k, err := decodeTask(m)
@@ -85,7 +86,7 @@ func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error
 		return outdated, nil
 	}
 	f.task = k
-	f.step.Report(catalog.Applied{})
+	f.step.Report(mutation.Applied{})
 	return nil, f.schedule(t)
 }
 

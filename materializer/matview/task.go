@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // TaskKind is what a Task does. The numbers are stored in the log.
@@ -50,15 +51,15 @@ type Task struct {
 }
 
 // Mutation returns the mutation that applies the task to t. A batch may have only one.
-func (k *Task) Mutation(t *catalog.Table) catalog.Mutation {
+func (k *Task) Mutation(t *catalog.Table) mutation.Mutation {
 	raw := appendNumbers([]byte{byte(k.Kind), flag(k.More)}, int64(k.Generation), k.Budget, k.Sequence, k.Rows)
 	raw = codec.AppendBytes(codec.AppendBytes(appendCursors(raw, k.Cursors), k.Position), k.Message)
-	return catalog.Mutation{
-		Op: catalog.Advance, Partition: log.Partition{Table: t.ID}, Schema: 1, Version: catalog.AnyVersion, Row: append(raw, k.Deltas...),
+	return mutation.Mutation{
+		Op: mutation.Advance, Partition: log.Partition{Table: t.ID}, Schema: 1, Version: mutation.AnyVersion, Row: append(raw, k.Deltas...),
 	}
 }
 
-func decodeTask(m *catalog.RawMutation) (*Task, error) {
+func decodeTask(m *mutation.Raw) (*Task, error) {
 	d := codec.Decoder{Src: m.Row}
 	k := &Task{
 		table: m.Partition.Table, Kind: TaskKind(d.Byte()), More: d.Byte() != 0,
@@ -67,7 +68,7 @@ func decodeTask(m *catalog.RawMutation) (*Task, error) {
 	}
 	var ok bool
 	if k.deltas, ok = dataflow.DecodeDeltas(d.Src); !ok || d.Bad || k.Kind > Stop {
-		return nil, fmt.Errorf("task of a materialized view: %w", catalog.ErrBatch)
+		return nil, fmt.Errorf("task of a materialized view: %w", mutation.ErrBatch)
 	}
 	return k, nil
 }

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -28,9 +29,9 @@ const maxTakenBytes = 8 << 20
 // Take returns the mutation that leases up to n due jobs of t. It must be alone in its batch, and
 // has one Applied for each job. If no job is due, the batch is rejected with KeyNotFound, so that
 // its idempotency key remains unused.
-func Take(t *catalog.Table, n int) catalog.Mutation {
-	return catalog.Mutation{
-		Op: catalog.Take, Partition: log.Partition{Table: t.ID}, Schema: 1, Version: catalog.AnyVersion,
+func Take(t *catalog.Table, n int) mutation.Mutation {
+	return mutation.Mutation{
+		Op: mutation.Take, Partition: log.Partition{Table: t.ID}, Schema: 1, Version: mutation.AnyVersion,
 		Row: binary.AppendUvarint(nil, uint64(n)),
 	}
 }
@@ -45,7 +46,7 @@ type feature struct {
 
 // New returns the plugin for the queues in step.
 func New(step apply.Step) apply.Plugin {
-	return apply.Plugin{Feature: &feature{step: step}, Op: catalog.Take, Guards: (*catalog.Table).IsQueue, Watches: (*catalog.Table).IsQueue}
+	return apply.Plugin{Feature: &feature{step: step}, Op: mutation.Take, Guards: (*catalog.Table).IsQueue, Watches: (*catalog.Table).IsQueue}
 }
 
 func (f *feature) schedule(t *catalog.Table) schedule {
@@ -53,16 +54,16 @@ func (f *feature) schedule(t *catalog.Table) schedule {
 }
 
 // Plan implements apply.Feature.
-func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+func (f *feature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	switch {
 	case !t.IsQueue():
 		return problem.New(problem.Unsupported, "%s is not a queue", t.QualifiedName()), nil
-	case m.Op == catalog.Take:
+	case m.Op == mutation.Take:
 		n, _ := binary.Uvarint(m.Row)
 		return f.take(t, int(min(n, MaxTake)))
-	case m.Op == catalog.Insert || m.Op == catalog.Upsert:
+	case m.Op == mutation.Insert || m.Op == mutation.Upsert:
 		return t.CheckWritable(identity.Insert), nil
-	case slices.ContainsFunc(m.Set, func(a catalog.RawAssignment) bool { return a.Column < dueColumn(t) }):
+	case slices.ContainsFunc(m.Set, func(a mutation.RawAssignment) bool { return a.Column < dueColumn(t) }):
 		return problem.New(problem.Unsupported, "only %s and %s of a job can be updated", catalog.DueColumn, catalog.AttemptsColumn), nil
 	}
 	return nil, nil
@@ -80,7 +81,7 @@ func (f *feature) take(t *catalog.Table, n int) (*problem.Error, error) {
 	}
 	size := 0
 	for _, e := range ready {
-		m := catalog.RawMutation{Op: catalog.Upsert, Partition: rows.ID, Key: e.Key[len(readyPrefix(0)):], Version: catalog.AnyVersion}
+		m := mutation.Raw{Op: mutation.Upsert, Partition: rows.ID, Key: e.Key[len(readyPrefix(0)):], Version: mutation.AnyVersion}
 		stored, err := f.step.Read(rows, m.Key)
 		if err != nil {
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // counter is the leader's state of one catalog.Counter.
@@ -126,13 +127,13 @@ func (c *counter) load(ctx context.Context) error {
 		return err
 	}
 	t := c.o.Materializer.Catalog().TableByID(catalog.SystemSequenceCounters)
-	m, err := t.KeyMutation(catalog.Check, []expr.Value{expr.TextOf(c.rules.ID)})
+	m, err := t.KeyMutation(mutation.Check, []expr.Value{expr.TextOf(c.rules.ID)})
 	if err != nil {
 		return err
 	}
 	r, _, err := c.o.Materializer.Row(t, 0, m.Key)
 	if problem.Is(err, problem.KeyNotFound) {
-		c.at, c.version = Position{Value: c.rules.First}, catalog.AnyVersion
+		c.at, c.version = Position{Value: c.rules.First}, mutation.AnyVersion
 		return nil
 	}
 	if err == nil {
@@ -144,16 +145,16 @@ func (c *counter) load(ctx context.Context) error {
 // store ends the reservation and writes p, provided that no other node has written the row.
 func (c *counter) store(ctx context.Context, p Position) error {
 	c.loaded, c.left = false, 0
-	m, err := c.o.Materializer.Catalog().TableByID(catalog.SystemSequenceCounters).RowMutation(catalog.Upsert, []expr.Value{
+	m, err := c.o.Materializer.Catalog().TableByID(catalog.SystemSequenceCounters).RowMutation(mutation.Upsert, []expr.Value{
 		expr.TextOf(c.rules.ID), expr.IntOf(expr.BigInt, p.Value), expr.BoolOf(p.Called), expr.IntOf(expr.TimestampTZ, clock.Micros(c.o.Clock)),
 	})
 	if err != nil {
 		return err
 	}
-	if m.Version = c.version; m.Version == catalog.AnyVersion {
-		m.Op = catalog.Insert
+	if m.Version = c.version; m.Version == mutation.AnyVersion {
+		m.Op = mutation.Insert
 	}
-	receipt, err := c.o.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
+	receipt, err := c.o.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{m}})
 	if problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateKey) {
 		return errNoLeader
 	}

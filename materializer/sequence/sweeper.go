@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -40,11 +41,11 @@ func (w *sweeper) sweep(ctx context.Context, s *Service) {
 	}
 	w.last = now
 	if all := w.removals(s); len(all) > 0 {
-		_, _ = s.o.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: all})
+		_, _ = s.o.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: all})
 	}
 }
 
-func (w *sweeper) removals(s *Service) (all []catalog.Mutation) {
+func (w *sweeper) removals(s *Service) (all []mutation.Mutation) {
 	v, err := s.o.Materializer.View()
 	if err != nil {
 		return nil
@@ -66,8 +67,8 @@ func (w *sweeper) removals(s *Service) (all []catalog.Mutation) {
 		}
 		if version, ok := before[id]; !ok || version != r.Version {
 			w.orphans[id] = r.Version
-		} else if m, err := t.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(id)}); err == nil {
-			m.Version, m.Miss = int64(version), catalog.Skip
+		} else if m, err := t.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(id)}); err == nil {
+			m.Version, m.Miss = int64(version), mutation.Skip
 			all = append(all, m)
 			s.counters.Delete(id)
 		}

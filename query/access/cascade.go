@@ -4,21 +4,21 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // count records that a table has one more change, and returns its changed rows.
 func (p *Pending) count(id log.TableID) *written {
 	if p.tables[id] == nil {
-		p.tables[id] = &written{rows: map[catalog.Address]*writtenRow{}}
+		p.tables[id] = &written{rows: map[mutation.Address]*writtenRow{}}
 	}
 	p.tables[id].mutations++
 	return p.tables[id]
 }
 
 // expectCascades makes Has true for the tables that a statement may change through foreign keys.
-func (p *Pending) expectCascades(statement []catalog.Mutation) {
-	i := slices.IndexFunc(statement, func(m catalog.Mutation) bool { return m.Op.IsRowOp() && m.Op != catalog.Insert })
+func (p *Pending) expectCascades(statement []mutation.Mutation) {
+	i := slices.IndexFunc(statement, func(m mutation.Mutation) bool { return m.Op.IsRowOp() && m.Op != mutation.Insert })
 	if i >= 0 {
 		for _, id := range p.Catalog().CascadesTo(statement[i].Partition.Table) {
 			p.count(id)
@@ -33,7 +33,7 @@ func (p *Pending) settleCascades(i int) {
 		p.preview.PinOutcome(p.Batch.Mutations, i)
 	}
 	for _, c := range p.preview.Cascades(i) {
-		at := catalog.Address{Partition: c.Partition, Key: string(c.Key)}
+		at := mutation.Address{Partition: c.Partition, Key: string(c.Key)}
 		if c.HasPrevious && !p.Changed(at) {
 			p.pins[at] = int64(c.Previous)
 		}

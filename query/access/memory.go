@@ -3,14 +3,14 @@ package access
 import (
 	"unsafe"
 
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Memory estimates the bytes that the changes occupy, without the encoded size of their mutations.
 // TestTransactionMemoryEstimate compares the estimates with the heap.
 func (p *Pending) Memory() int {
 	const (
-		perMutation = int(unsafe.Sizeof(catalog.Mutation{}))
+		perMutation = int(unsafe.Sizeof(mutation.Mutation{}))
 		perPin      = 60
 		perRow      = 110
 		perSorted   = 170
@@ -32,9 +32,9 @@ func (p *Pending) Seal() {
 }
 
 // operandMemory estimates the bytes of the assignments of a statement, which its rows may share.
-func operandMemory(mutations []catalog.Mutation) (n int) {
+func operandMemory(mutations []mutation.Mutation) (n int) {
 	const perAssignment = 120
-	var last *catalog.Assignment
+	var last *mutation.Assignment
 	for i := range mutations {
 		if set := mutations[i].Set; len(set) > 0 && &set[0] != last {
 			n, last = n+len(set)*perAssignment, &set[0]

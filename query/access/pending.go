@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -19,33 +20,33 @@ import (
 // evaluates it at once, and pins its row. The batch is refused if a pinned row has changed, so the
 // transaction commits exactly what it has read.
 type Pending struct {
-	Batch *catalog.Batch
+	Batch *mutation.Batch
 	Memo  map[any]any // what readers have derived from the changes, under keys of their own types
 
 	state   *materializer.Materializer
 	preview *materializer.Preview // of the mutations that are settled
 	refused error                 // why the others cannot be settled
 	tables  map[log.TableID]*written
-	pins    map[catalog.Address]int64 // expected versions, problem.NoVersion for no row
+	pins    map[mutation.Address]int64 // expected versions, problem.NoVersion for no row
 
 	keysOf   *catalog.Catalog // see AdoptKeys
 	operands int              // see Memory
 	now      int64
-	expected []catalog.Mutation
+	expected []mutation.Mutation
 	appended map[int]bool // the mutations to which Settle has assigned the next version of a stream
 }
 
 // NewPending returns a Pending without changes. Those that Add takes get the time now, in
 // microseconds.
-func NewPending(b *catalog.Batch, state *materializer.Materializer, now int64) *Pending {
+func NewPending(b *mutation.Batch, state *materializer.Materializer, now int64) *Pending {
 	return &Pending{
 		Batch: b, Memo: map[any]any{}, state: state, now: now, preview: state.NewPreview(now), keysOf: state.Catalog(),
-		tables: map[log.TableID]*written{}, pins: map[catalog.Address]int64{}, appended: map[int]bool{},
+		tables: map[log.TableID]*written{}, pins: map[mutation.Address]int64{}, appended: map[int]bool{},
 	}
 }
 
 // Add appends the changes of a statement.
-func (p *Pending) Add(mutations []catalog.Mutation) {
+func (p *Pending) Add(mutations []mutation.Mutation) {
 	p.Batch.Mutations = append(p.Batch.Mutations, mutations...)
 	for i := range mutations {
 		p.count(mutations[i].Partition.Table)
@@ -69,7 +70,7 @@ func (p *Pending) Count(t *catalog.Table) int {
 }
 
 // Changed reports whether a settled mutation has changed the row at an address.
-func (p *Pending) Changed(at catalog.Address) bool {
+func (p *Pending) Changed(at mutation.Address) bool {
 	return p != nil && p.tables[at.Partition.Table] != nil && p.tables[at.Partition.Table].rows[at] != nil
 }
 
@@ -111,23 +112,23 @@ func (p *Pending) settleFrom(from int) {
 }
 
 // settleDone pins the row of a mutation that makes a change, unless an earlier one has changed it.
-func (p *Pending) settleDone(place int, m *catalog.Mutation, c *row.Change) {
+func (p *Pending) settleDone(place int, m *mutation.Mutation, c *row.Change) {
 	w, at := p.tables[m.Partition.Table], m.Address()
 	if t := p.Catalog().TableByID(at.Partition.Table); t != nil && t.Kind == catalog.Stream {
 		w.all = append(w.all, &writtenRow{last: c})
 		return
 	} else if t != nil && t.Kind == catalog.Events && c.Op == row.Inserted {
-		p.appended[place] = at.Key != string(c.Key) || m.Miss == catalog.Skip
-		m.Key, m.Row, m.Miss = c.Key, c.New, catalog.Refuse
+		p.appended[place] = at.Key != string(c.Key) || m.Miss == mutation.Skip
+		m.Key, m.Row, m.Miss = c.Key, c.New, mutation.Refuse
 		w.add(m.Address(), c)
 		return
 	}
 	if w.rows[at] == nil {
-		m.Miss = catalog.Refuse
+		m.Miss = mutation.Refuse
 		if c.HasPrevious {
 			m.Version = int64(c.Previous)
 		} else {
-			m.Op = catalog.Insert
+			m.Op = mutation.Insert
 		}
 		p.Pin(m)
 	}
@@ -135,25 +136,25 @@ func (p *Pending) settleDone(place int, m *catalog.Mutation, c *row.Change) {
 }
 
 // settleSkipped replaces a mutation that changes nothing now by one that never does.
-func (p *Pending) settleSkipped(m *catalog.Mutation) {
-	if at := m.Address(); m.Op == catalog.Remove && m.Where == nil && !p.Changed(at) {
+func (p *Pending) settleSkipped(m *mutation.Mutation) {
+	if at := m.Address(); m.Op == mutation.Remove && m.Where == nil && !p.Changed(at) {
 		p.pins[at] = problem.NoVersion // a later INSERT relies on the key being free
 	}
-	*m = catalog.Mutation{
-		Op: catalog.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
-		Version: catalog.AnyVersion, Miss: catalog.Skip,
+	*m = mutation.Mutation{
+		Op: mutation.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
+		Version: mutation.AnyVersion, Miss: mutation.Skip,
 	}
 }
 
 // Pin records that m expects its row as the transaction has read it: in a version, or absent for an
 // Insert. If the transaction has changed the row itself, Pin removes the version from m instead.
 // That version is only an estimate, and the row is pinned already.
-func (p *Pending) Pin(m *catalog.Mutation) {
+func (p *Pending) Pin(m *mutation.Mutation) {
 	switch at := m.Address(); {
 	case m.Op.IsKeyOp():
 	case p.Changed(at):
-		m.Version = catalog.AnyVersion
-	case m.Op == catalog.Insert:
+		m.Version = mutation.AnyVersion
+	case m.Op == mutation.Insert:
 		p.pins[at] = problem.NoVersion
 	default:
 		p.pins[at] = m.Version
@@ -161,10 +162,10 @@ func (p *Pending) Pin(m *catalog.Mutation) {
 }
 
 // Pins yields the addresses of the pinned rows.
-func (p *Pending) Pins() iter.Seq[catalog.Address] { return maps.Keys(p.pins) }
+func (p *Pending) Pins() iter.Seq[mutation.Address] { return maps.Keys(p.pins) }
 
 // Lost reports whether err refuses the batch at a pinned row that another client has changed.
-func (p *Pending) Lost(err error) (at catalog.Address, lost bool) {
+func (p *Pending) Lost(err error) (at mutation.Address, lost bool) {
 	refusal, ok := errors.AsType[*catalog.Refusal](err)
 	if !ok || refusal.Table != 0 || refusal.Mutation >= len(p.Batch.Mutations) {
 		return at, false
@@ -179,7 +180,7 @@ func (p *Pending) Lost(err error) (at catalog.Address, lost bool) {
 }
 
 // Stale looks for a pinned row that another client has changed.
-func (p *Pending) Stale() (at catalog.Address, stale bool) {
+func (p *Pending) Stale() (at mutation.Address, stale bool) {
 	for at, version := range p.pins {
 		if now, err := p.state.VersionAt(at); err == nil && now != version {
 			return at, true

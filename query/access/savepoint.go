@@ -3,8 +3,8 @@ package access
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Admit sets materializer.Preview.Admit for all evaluations.
@@ -12,7 +12,7 @@ func (p *Pending) Admit(f func([]lock.Claim) error) { p.preview.Admit = f }
 
 // Evaluate adds and settles mutations, or changes nothing if it fails. All earlier mutations must be
 // settled.
-func (p *Pending) Evaluate(mutations []catalog.Mutation) error {
+func (p *Pending) Evaluate(mutations []mutation.Mutation) error {
 	from, added := len(p.Batch.Mutations), *p.Batch
 	added.Mutations = mutations
 	if err := p.preview.Add(&added); err != nil {
@@ -24,10 +24,10 @@ func (p *Pending) Evaluate(mutations []catalog.Mutation) error {
 }
 
 // Expect records checks of committed rows, which the commit must pass before its first mutation.
-func (p *Pending) Expect(checks ...catalog.Mutation) { p.expected = append(p.expected, checks...) }
+func (p *Pending) Expect(checks ...mutation.Mutation) { p.expected = append(p.expected, checks...) }
 
 // Expected returns the checks of Expect.
-func (p *Pending) Expected() []catalog.Mutation { return slices.Clip(p.expected) }
+func (p *Pending) Expected() []mutation.Mutation { return slices.Clip(p.expected) }
 
 // Mark is a state of a Pending. The zero value is the empty one.
 type Mark struct{ mutations, expected int }

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -18,10 +19,10 @@ import (
 // written has the rows of one table that a transaction has changed.
 type written struct {
 	mutations int
-	rows      map[catalog.Address]*writtenRow // empty for a stream
-	all       []*writtenRow                   // in the order of their first changes
-	history   []*writtenRow                   // one for each change
-	orders    map[uint32]*writtenOrder        // by the ID of an index, 0 for the key
+	rows      map[mutation.Address]*writtenRow // empty for a stream
+	all       []*writtenRow                    // in the order of their first changes
+	history   []*writtenRow                    // one for each change
+	orders    map[uint32]*writtenOrder         // by the ID of an index, 0 for the key
 }
 
 // writtenRow is a row that a transaction has changed.
@@ -30,7 +31,7 @@ type writtenRow struct {
 	last      *row.Change
 }
 
-func (w *written) add(at catalog.Address, c *row.Change) {
+func (w *written) add(at mutation.Address, c *row.Change) {
 	row := w.rows[at]
 	if row == nil {
 		row = &writtenRow{committed: c.Old}
@@ -156,7 +157,7 @@ func (w *writtenRow) row(t *catalog.Table) (out Row, err error) {
 
 // find returns the changed row with an encoded key, or nil.
 func (w *written) find(t *catalog.Table, p log.PartitionID, key []byte) *writtenRow {
-	return w.rows[catalog.Address{Partition: log.Partition{Table: t.ID, ID: p}, Key: string(key)}]
+	return w.rows[mutation.Address{Partition: log.Partition{Table: t.ID, ID: p}, Key: string(key)}]
 }
 
 // Rows yields what path.Rows does, but as the transaction has left the table. The cost does not

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/parse"
@@ -27,16 +28,16 @@ func (e *Engine) KillLiveQuery(ctx context.Context, st call.Statement, once writ
 	if err != nil {
 		return result.Summary{}, err
 	}
-	m, err := e.Materializer.Catalog().TableByID(catalog.SystemLiveQueries).KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(key)})
+	m, err := e.Materializer.Catalog().TableByID(catalog.SystemLiveQueries).KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(key)})
 	if err != nil {
 		return result.Summary{}, err
 	}
-	m.Miss = catalog.Skip
+	m.Miss = mutation.Skip
 	if !st.Caller.Admin {
 		m.Where = expr.Binary{Op: "=", L: expr.Column{Name: "owner"}, R: expr.Literal{Value: expr.TextOf(st.Caller.Name)}}
 	}
 	b := once.Batch(st.Call)
-	b.Mutations = []catalog.Mutation{m}
+	b.Mutations = []mutation.Mutation{m}
 	receipt, err := e.Writer.Write(ctx, &b)
 	if err != nil {
 		return result.Summary{}, err

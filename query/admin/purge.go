@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -35,7 +36,7 @@ func (e *Engine) Purge(ctx context.Context, st call.Statement, once write.Once, 
 		return none, sum, err
 	}
 	var receipt materializer.WriteReceipt
-	q.Commit = func(ms []catalog.Mutation) (err error) {
+	q.Commit = func(ms []mutation.Mutation) (err error) {
 		receipt, err = e.commitPurge(ctx, st, once, q, ms)
 		return err
 	}
@@ -149,15 +150,15 @@ func (e *Engine) checkUnreferenced(ctx context.Context, st call.Statement, t *ca
 	if len(v.Catalog().Referrers(t.ID)) == 0 {
 		return nil
 	}
-	var b catalog.Batch
+	var b mutation.Batch
 	for p := range log.PartitionID(t.Partitions) {
 		for r, err := range v.Scan(t, p, storage.Range{}) {
 			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}
 			if matches, _ := match(&r.Row); matches { // the purge reports an error
-				b.Mutations = append(b.Mutations, catalog.Mutation{
-					Op: catalog.Remove, Partition: log.Partition{Table: t.ID, ID: p}, Key: bytes.Clone(r.Key), Version: catalog.AnyVersion, Miss: catalog.Skip,
+				b.Mutations = append(b.Mutations, mutation.Mutation{
+					Op: mutation.Remove, Partition: log.Partition{Table: t.ID, ID: p}, Key: bytes.Clone(r.Key), Version: mutation.AnyVersion, Miss: mutation.Skip,
 				})
 			}
 		}
@@ -172,7 +173,7 @@ func (e *Engine) checkUnreferenced(ctx context.Context, st call.Statement, t *ca
 
 // commitPurge writes the job with an entry of the audit log, which omits the condition.
 func (e *Engine) commitPurge(
-	ctx context.Context, st call.Statement, once write.Once, q manifest.PurgeRequest, job []catalog.Mutation,
+	ctx context.Context, st call.Statement, once write.Once, q manifest.PurgeRequest, job []mutation.Mutation,
 ) (receipt materializer.WriteReceipt, err error) {
 	action := "PURGE FROM"
 	if q.PastOnly {
@@ -193,7 +194,7 @@ func (e *Engine) commitPurge(
 }
 
 // replayedPurge returns the job that an earlier request has inserted into system.purges.
-func (e *Engine) replayedPurge(inserted catalog.Applied) (string, error) {
+func (e *Engine) replayedPurge(inserted mutation.Applied) (string, error) {
 	c, err := new(write.ChangeReader).Read(e.Log, inserted, false)
 	if err != nil {
 		return "", err

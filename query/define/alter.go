@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -40,7 +41,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 func (s *statement) alterTable(ctx context.Context, st parse.AlterTable, fills bool) (result.Summary, error) {
 	p := &proofs{statement: s}
 	var warnings []string
-	alter := s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	alter := s.audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)
 		if st.IfExists && isUnknownTable(err) {
 			return nil, nil
@@ -74,7 +75,7 @@ func (s *statement) alterTable(ctx context.Context, st parse.AlterTable, fills b
 
 // applyAll returns the mutations that apply actions to t. It returns errUnproven if they are valid,
 // but p has yet to check the existing rows.
-func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalog.Table, actions []parse.Alteration, p *proofs) ([]catalog.Mutation, error) {
+func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalog.Table, actions []parse.Alteration, p *proofs) ([]mutation.Mutation, error) {
 	a.DropGuards(p.owns)
 	a.generated = a.generator(c, t)
 	for _, action := range actions {
@@ -96,7 +97,7 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 	if err := cmp.Or(err, a.checkTranslations(c, t)); err != nil {
 		return nil, err
 	}
-	var claims []catalog.Mutation
+	var claims []mutation.Mutation
 	if !t.Options.DeadLetters {
 		if claims, err = a.claimDeadLetters(ctx, c, a.Table(), c.OwnerOf(t.Object())); err != nil {
 			return nil, err
@@ -115,7 +116,7 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 }
 
 // settle returns the mutations that store the altered table and build its new keys, or errUnproven.
-func (a *alteration) settle(c *catalog.Catalog, t *catalog.Table, p *proofs) ([]catalog.Mutation, error) {
+func (a *alteration) settle(c *catalog.Catalog, t *catalog.Table, p *proofs) ([]mutation.Mutation, error) {
 	unproven := p.settle(t, a.Alteration, a.unproven)
 	if unproven != nil && !errors.Is(unproven, errUnproven) {
 		return nil, unproven

@@ -5,13 +5,14 @@ import (
 
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // audited returns a change that also tells the audit log of it, in the same batch. What changes
 // nothing is not told.
 func (s *statement) audited(f change) change {
-	return func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		all, err := f(c)
 		if err != nil || len(all) == 0 {
 			return all, err

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -19,7 +20,7 @@ import (
 
 // followTableChange returns the mutations that adapt views when t gets the columns of next, or an error
 // if a view or policy forbids the change.
-func (s *statement) followTableChange(ctx context.Context, c *catalog.Catalog, t *catalog.Table, next *row.Schema) ([]catalog.Mutation, error) {
+func (s *statement) followTableChange(ctx context.Context, c *catalog.Catalog, t *catalog.Table, next *row.Schema) ([]mutation.Mutation, error) {
 	var retyped []read.TypeChange
 	for _, old := range t.Schema().Columns {
 		i := slices.IndexFunc(next.Columns, func(o row.Column) bool { return o.ID == old.ID })
@@ -44,7 +45,7 @@ func (s *statement) followTableChange(ctx context.Context, c *catalog.Catalog, t
 }
 
 // retypeViews returns the mutations that give views the types that result from changes.
-func (s *statement) retypeViews(ctx context.Context, c *catalog.Catalog, changes []read.TypeChange) (all []catalog.Mutation, err error) {
+func (s *statement) retypeViews(ctx context.Context, c *catalog.Catalog, changes []read.TypeChange) (all []mutation.Mutation, err error) {
 	views, err := s.Reads.FollowTypes(ctx, s.Call, c, changes)
 	if err != nil {
 		return nil, err
@@ -82,7 +83,7 @@ func columnsNotIn(s, other *row.Schema) (names []string) {
 
 // followViewChange is like followTableChange when the view next replaces old. retyped is the result of
 // retypedColumns. Policies cannot read views.
-func (s *statement) followViewChange(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView, retyped []read.TypeChange) ([]catalog.Mutation, error) {
+func (s *statement) followViewChange(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView, retyped []read.TypeChange) ([]mutation.Mutation, error) {
 	if err := s.Reads.CheckColumnChange(ctx, c, old.Namespace, old.Name, movedColumns(old, next)); err != nil {
 		return nil, err
 	}

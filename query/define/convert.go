@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -124,7 +125,7 @@ func (p *stepper) checkUnchanged(ctx context.Context, t *catalog.Table, place in
 	if a.Column.Type = a.Column.Type.Plain(); err != nil || !p.widens(p.x.Catalog(), t, a) {
 		return cmp.Or(err, errChanged)
 	}
-	return p.x.Scan(ctx, t, func(_ catalog.Mutation, r *row.Row) error {
+	return p.x.Scan(ctx, t, func(_ mutation.Mutation, r *row.Row) error {
 		v, err := value(r)
 		widened, failed := expr.CastTyped(r.Column(place), t.Fields()[place].Type, a.Column.Type)
 		if a.Column.Type.Kind == expr.JSONB {
@@ -172,16 +173,16 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 	return p.restoreKeys(ctx, t, keys)
 }
 
-func (p *stepper) patches(ctx context.Context, t *catalog.Table, place int, a parse.Alteration) ([]catalog.Mutation, error) {
+func (p *stepper) patches(ctx context.Context, t *catalog.Table, place int, a parse.Alteration) ([]mutation.Mutation, error) {
 	value, err := p.converter(t, a)
 	if err != nil {
 		return nil, err
 	}
-	return p.x.ForRows(ctx, nil, t, func(m catalog.Mutation, r *row.Row) (catalog.Mutation, error) {
+	return p.x.ForRows(ctx, nil, t, func(m mutation.Mutation, r *row.Row) (mutation.Mutation, error) {
 		v, err := value(r)
 		kept, failed := result.Keep([]expr.Value{v})
 		if failed == nil {
-			m.Set = []catalog.Assignment{{Column: place, Expr: expr.Literal{Value: kept[0]}}}
+			m.Set = []mutation.Assignment{{Column: place, Expr: expr.Literal{Value: kept[0]}}}
 		}
 		return m, cmp.Or(err, failed)
 	})

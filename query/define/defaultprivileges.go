@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -23,7 +24,7 @@ func (e *Engine) DefaultPrivileges(ctx context.Context, of call.Statement, once 
 	if err := s.Writer.Require(ctx, feature.Safeguards, "ALTER DEFAULT PRIVILEGES"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, _ error) {
+	return s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, _ error) {
 		objects, err := s.futureObjects(c, st)
 		for _, on := range objects {
 			for _, role := range distinct(s.roles(st.Action.Roles)) {
@@ -101,7 +102,7 @@ func takesDefaults(schema string) bool {
 
 // defaultGrants returns the mutations that grant the default privileges of owner on a new object.
 // A new sequence must already be in c.
-func (s *statement) defaultGrants(c *catalog.Catalog, o rights.Object, owner string) (all []catalog.Mutation, err error) {
+func (s *statement) defaultGrants(c *catalog.Catalog, o rights.Object, owner string) (all []mutation.Mutation, err error) {
 	if o == (rights.Object{Schema: o.Schema}) || !takesDefaults(o.Schema) {
 		return nil, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -41,7 +42,7 @@ func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once writ
 		return sum, err
 	}
 	var warnings []string
-	_, err = s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
+	_, err = s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
 		if c.Version() != cat.Version() {
 			return nil, duck.ErrCatalogChanged
 		}
@@ -80,7 +81,7 @@ func (s *statement) ownView(c *catalog.Catalog, name parse.TableName) (*catalog.
 // Rebuild computes a materialized view again with its current query, or cancels a rebuild.
 func (e *Engine) Rebuild(ctx context.Context, of call.Statement, once write.Once, st parse.Rebuild) (result.Summary, error) {
 	s := &statement{e, of, once}
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownView(c, st.View)
 		switch {
 		case err != nil:
@@ -175,7 +176,7 @@ func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum r
 
 // abandon removes a generation that has failed before it became active.
 func (s *statement) abandon(ctx context.Context, id log.TableID, number uint32) error {
-	_, err := s.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	_, err := s.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t := c.TableByID(id)
 		switch {
 		case t == nil || t.Derived.Next == nil || t.Derived.Next.Number != number:
@@ -199,7 +200,7 @@ func checkAlterable(t *catalog.Table, actions []parse.Alteration) error {
 
 // protectDependents returns the mutations that enable row security on the materialized views and
 // queues that show rows of t, as if they had been created after t was protected.
-func (s *statement) protectDependents(c *catalog.Catalog, t *catalog.Table) (all []catalog.Mutation, warnings []string, err error) {
+func (s *statement) protectDependents(c *catalog.Catalog, t *catalog.Table) (all []mutation.Mutation, warnings []string, err error) {
 	for _, dependent := range c.UnprotectedDependents(t) {
 		warning := "the policies of " + t.QualifiedName() + " do not apply to " + dependent.QualifiedName() + ", whose row security is disabled"
 		if dependent.RowSecurity != catalog.RowSecurityDisabled {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/call"
@@ -32,7 +33,7 @@ func (e *Engine) DropTable(ctx context.Context, of call.Statement, once write.On
 }
 
 func (s *statement) dropTable(st parse.DropTable) change {
-	return func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)
 		isView := c.StoredView(s.NamespaceOf(st.Table), st.Table.Name) != nil
 		if st.IfExists && isUnknownTable(err) && (!isView || !s.Translated) {
@@ -85,13 +86,13 @@ func some(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-func removeLiveQueries(c *catalog.Catalog, ids []string) (all []catalog.Mutation, err error) {
+func removeLiveQueries(c *catalog.Catalog, ids []string) (all []mutation.Mutation, err error) {
 	for _, id := range ids {
-		m, err := c.TableByID(catalog.SystemLiveQueries).KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(id)})
+		m, err := c.TableByID(catalog.SystemLiveQueries).KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(id)})
 		if err != nil {
 			return nil, err
 		}
-		m.Miss = catalog.Skip
+		m.Miss = mutation.Skip
 		all = append(all, m)
 	}
 	return all, nil

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -15,7 +16,7 @@ import (
 // DropSeveral runs a DROP with several names. Dependencies among them need no CASCADE.
 func (e *Engine) DropSeveral(ctx context.Context, of call.Statement, once write.Once, st parse.DropSeveral) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		var tables []*catalog.Table
 		for _, one := range st.Drops {
 			if _, err := s.dropOne(one, false)(c); err != nil && !problem.Is(err, problem.DependentObjects) {

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
@@ -76,7 +77,7 @@ type statement struct {
 
 // change makes mutations of the newest catalog, once it has asked whether the caller may. None mean
 // that there is nothing to do.
-type change = func(c *catalog.Catalog) ([]catalog.Mutation, error)
+type change = func(c *catalog.Catalog) ([]mutation.Mutation, error)
 
 // alter changes the catalog.
 func (s *statement) alter(ctx context.Context, f change) (result.Summary, error) {
@@ -160,16 +161,16 @@ func overtaken(err error) bool {
 // repeated answers a statement that is refused now. With an idempotency key it may have been done
 // before, as when a user exists that it was to create. Only the log knows: it is asked with a
 // mutation that is refused if not.
-func (s *statement) repeated(ctx context.Context, b *catalog.Batch, refused error) (none materializer.WriteReceipt, err error) {
+func (s *statement) repeated(ctx context.Context, b *mutation.Batch, refused error) (none materializer.WriteReceipt, err error) {
 	if b.IdempotencyKey == "" {
 		return none, refused
 	}
-	m, err := s.Materializer.Catalog().TableByID(catalog.SystemTokens).KeyMutation(catalog.Remove, []expr.Value{expr.TextOf("")})
+	m, err := s.Materializer.Catalog().TableByID(catalog.SystemTokens).KeyMutation(mutation.Remove, []expr.Value{expr.TextOf("")})
 	if err != nil {
 		return none, refused
 	}
-	m.Version, m.Miss = math.MaxInt64, catalog.Refuse
-	b.Mutations = []catalog.Mutation{m}
+	m.Version, m.Miss = math.MaxInt64, mutation.Refuse
+	b.Mutations = []mutation.Mutation{m}
 	if receipt, err := s.Writer.Write(ctx, b); err == nil || problem.Is(err, problem.IdempotencyMismatch) {
 		return receipt, err
 	}

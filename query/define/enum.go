@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -21,7 +22,7 @@ import (
 func (e *Engine) CreateType(ctx context.Context, of call.Statement, once write.Once, st parse.CreateType) (result.Summary, error) {
 	s := &statement{e, of, once}
 	namespace, name := cmp.Or(st.Type.Namespace, s.Namespace), st.Type.Name
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		enum, err := expr.NewEnum(namespace, name, st.Labels)
 		switch err := cmp.Or(s.mayCreateIn(c, namespace), err, s.Writer.Require(ctx, feature.Transactions, "CREATE TYPE")); {
 		case err != nil:
@@ -40,7 +41,7 @@ func (e *Engine) CreateType(ctx context.Context, of call.Statement, once write.O
 // AlterType runs ALTER TYPE. A new label changes what columns accept, so the caller must own their tables.
 func (e *Engine) AlterType(ctx context.Context, of call.Statement, once write.Once, st parse.AlterType) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		enum, err := s.enumToChange(c, st.Type)
 		if err != nil || st.IfNotExists && slices.Contains(enum.Labels, st.Label) {
 			return nil, err
@@ -78,7 +79,7 @@ func (e *Engine) DropType(ctx context.Context, of call.Statement, once write.Onc
 }
 
 func (s *statement) dropType(st parse.DropType) change {
-	return func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		enum, err := s.enumToChange(c, st.Type)
 		if st.IfExists && problem.Is(err, problem.UnknownType) {
 			return nil, nil
@@ -138,7 +139,7 @@ func withEnumOf(c *catalog.Catalog, column catalog.ViewColumn, t expr.Type) expr
 }
 
 // requireRichTypes refuses definitions with JSONB or INTERVAL until all nodes know these types.
-func (s *statement) requireRichTypes(ctx context.Context, c *catalog.Catalog, all []catalog.Mutation) error {
+func (s *statement) requireRichTypes(ctx context.Context, c *catalog.Catalog, all []mutation.Mutation) error {
 	if s.Writer.Has(feature.Transactions) || !slices.ContainsFunc(c.DefinedBy(all), hasRichTypes) {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -44,7 +45,7 @@ func (s *statement) generator(c *catalog.Catalog, t *catalog.Table) *generator {
 }
 
 // createWithGenerated is create for a table whose columns may have sequences and expressions.
-func (s *statement) createWithGenerated(ctx context.Context, c *catalog.Catalog, def *catalog.Table, st parse.CreateTable) ([]catalog.Mutation, error) {
+func (s *statement) createWithGenerated(ctx context.Context, c *catalog.Catalog, def *catalog.Table, st parse.CreateTable) ([]mutation.Mutation, error) {
 	if !slices.ContainsFunc(st.Columns, isGenerated) {
 		return s.createWithKeys(ctx, c, def, st)
 	}
@@ -71,7 +72,7 @@ func (s *statement) createWithGenerated(ctx context.Context, c *catalog.Catalog,
 	return join(g.Mutations)(s.createWithKeys(ctx, c, &complete, st))
 }
 
-func (s *statement) createWithKeys(ctx context.Context, c *catalog.Catalog, def *catalog.Table, st parse.CreateTable) ([]catalog.Mutation, error) {
+func (s *statement) createWithKeys(ctx context.Context, c *catalog.Catalog, def *catalog.Table, st parse.CreateTable) ([]mutation.Mutation, error) {
 	def, err := s.withKeys(ctx, c, def, st)
 	if err != nil {
 		return nil, err
@@ -242,7 +243,7 @@ func (g *generator) alterGenerated(ctx context.Context, a *alteration, action pa
 }
 
 // replaceTable returns the mutations of a proven alteration, with those of its sequences.
-func (g *generator) replaceTable(a *alteration) ([]catalog.Mutation, error) {
+func (g *generator) replaceTable(a *alteration) ([]mutation.Mutation, error) {
 	_ = a.DropCheck(emptyCheck) // usually there is none
 	c, s := g.Catalog, a.Schema()
 	a.SyncPrimaryIndex(true)

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -31,7 +32,7 @@ func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, 
 		}
 	}
 	var objects []rights.Object
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
 		if objects, err = s.grantable(c, st); err != nil {
 			return nil, err
 		}
@@ -124,7 +125,7 @@ func columnPrivileges(c *catalog.Catalog, on rights.Object, st parse.Grant) (all
 }
 
 // grant gives rights to a role.
-func (s *statement) grant(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) (all []catalog.Mutation, err error) {
+func (s *statement) grant(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) (all []mutation.Mutation, err error) {
 	privileges, union, err := columnPrivileges(c, on, st)
 	if err != nil {
 		return nil, err
@@ -218,7 +219,7 @@ func (s *statement) existingTables(c *catalog.Catalog, st parse.Grant) (objects 
 // revoke takes rights from a role. As in PostgreSQL, a right that is revoked on a table is revoked on
 // its columns too, and ON ALL TABLES IN SCHEMA reaches the grants on single tables and views. Only
 // REVOKE ALL removes the role's rights.ColumnMarker.
-func (s *statement) revoke(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) ([]catalog.Mutation, error) {
+func (s *statement) revoke(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) ([]mutation.Mutation, error) {
 	columns, union, err := columnPrivileges(c, on, st)
 	if err != nil {
 		return nil, err
@@ -288,7 +289,7 @@ func (e *Engine) GrantRole(ctx context.Context, of call.Statement, once write.On
 	if err := s.requireAdmin("grant roles"); err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
 		for _, role := range st.Roles {
 			for _, member := range st.Members {
 				if st.Revoke {

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -24,7 +25,7 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 		return result.Summary{}, err
 	}
 	exists, name := false, st.Name
-	position, err := s.propose(ctx, s.once, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	position, err := s.propose(ctx, s.once, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownTable(c, st.Table)
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)
@@ -50,7 +51,7 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 	return sum, err
 }
 
-func (s *statement) createIndex(c *catalog.Catalog, t *catalog.Table, name string, st parse.Key) ([]catalog.Mutation, error) {
+func (s *statement) createIndex(c *catalog.Catalog, t *catalog.Table, name string, st parse.Key) ([]mutation.Mutation, error) {
 	var columns []string
 	for i, n := range st.Parts {
 		if column, ok := n.(expr.Column); ok && st.Styles[i] == (parse.PartStyle{}) {
@@ -102,7 +103,7 @@ func (e *Engine) DropIndex(ctx context.Context, of call.Statement, once write.On
 }
 
 func (s *statement) dropIndex(st parse.DropIndex) change {
-	return func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		namespace := s.NamespaceOf(st.Index)
 		t, ix := c.Index(namespace, st.Index.Name)
 		switch {

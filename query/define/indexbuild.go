@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/indexing"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // How much of a table one entry of the log adds to an index. Apply does it in one go, and other
@@ -121,11 +122,11 @@ func (b *indexBuilder) build(ctx context.Context, t *catalog.Table, ix *catalog.
 			return err
 		}
 		if len(ranges) == 0 {
-			return b.redefine(ctx, t, ix, func(c *catalog.Catalog, t *catalog.Table, now int64) ([]catalog.Mutation, error) {
+			return b.redefine(ctx, t, ix, func(c *catalog.Catalog, t *catalog.Table, now int64) ([]mutation.Mutation, error) {
 				return c.IndexBuilt(t, ix, now)
 			})
 		}
-		if _, err := b.Writer.Write(ctx, &catalog.Batch{Mutations: ranges}); err != nil {
+		if _, err := b.Writer.Write(ctx, &mutation.Batch{Mutations: ranges}); err != nil {
 			return fmt.Errorf("add rows: %w", err)
 		}
 	}
@@ -133,7 +134,7 @@ func (b *indexBuilder) build(ctx context.Context, t *catalog.Table, ix *catalog.
 
 // next returns the ranges that the next entry of the log adds, of as many partitions as fit: a
 // small table takes one entry. There are none if all are added or the index is gone.
-func (b *indexBuilder) next(t *catalog.Table, ix *catalog.Index) (ranges []catalog.Mutation, err error) {
+func (b *indexBuilder) next(t *catalog.Table, ix *catalog.Index) (ranges []mutation.Mutation, err error) {
 	v, err := b.Materializer.View()
 	if err != nil {
 		return nil, err
@@ -182,7 +183,7 @@ func (e *entryRoom) fill(v *materializer.View, t *catalog.Table, r *indexing.Ran
 	return nil
 }
 
-type redefinition func(c *catalog.Catalog, t *catalog.Table, now int64) ([]catalog.Mutation, error)
+type redefinition func(c *catalog.Catalog, t *catalog.Table, now int64) ([]mutation.Mutation, error)
 
 // redefine changes the current definition of t, unless that no longer has the index.
 func (b *indexBuilder) redefine(ctx context.Context, t *catalog.Table, ix *catalog.Index, by redefinition) error {
@@ -191,8 +192,8 @@ func (b *indexBuilder) redefine(ctx context.Context, t *catalog.Table, ix *catal
 		return err
 	}
 	defer end()
-	var batch catalog.Batch
-	err = b.planLocked(ctx, &batch, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	var batch mutation.Batch
+	err = b.planLocked(ctx, &batch, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		now := c.TableByID(t.ID)
 		if now == nil || now.Index(ix.Name) == nil || now.Index(ix.Name).ID != ix.ID {
 			return nil, nil

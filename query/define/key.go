@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
@@ -247,7 +248,7 @@ func (a *alteration) dropReferrers(c *catalog.Catalog, cascade bool) error {
 }
 
 // dropUniqueIndex returns the mutations of DROP INDEX for a key of t.
-func (s *statement) dropUniqueIndex(c *catalog.Catalog, t *catalog.Table, st parse.DropIndex) ([]catalog.Mutation, error) {
+func (s *statement) dropUniqueIndex(c *catalog.Catalog, t *catalog.Table, st parse.DropIndex) ([]mutation.Mutation, error) {
 	if err := c.RequireOwner(s.Caller, t.Object()); err != nil {
 		return nil, err
 	}
@@ -263,7 +264,7 @@ func (s *statement) dropUniqueIndex(c *catalog.Catalog, t *catalog.Table, st par
 }
 
 // replace returns the mutations that store the altered table and drop the orphans.
-func (a *alteration) replace(c *catalog.Catalog) ([]catalog.Mutation, error) {
+func (a *alteration) replace(c *catalog.Catalog) ([]mutation.Mutation, error) {
 	all, err := c.DropForeignKeys(a.orphans, true)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/indexing"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -30,7 +31,7 @@ func (p *proofs) keyGuards(t *catalog.Table) []*catalog.Key {
 
 // settleKeys returns the mutations that add the rows of t to the new keys of a. It returns
 // errUnproven if buildKeys has to do that first.
-func (p *proofs) settleKeys(c *catalog.Catalog, t *catalog.Table, a *alteration) (all []catalog.Mutation, err error) {
+func (p *proofs) settleKeys(c *catalog.Catalog, t *catalog.Table, a *alteration) (all []mutation.Mutation, err error) {
 	var keys []*catalog.Key
 	guardable := true
 	for _, k := range a.Table().Keys {
@@ -59,7 +60,7 @@ func (p *proofs) settleKeys(c *catalog.Catalog, t *catalog.Table, a *alteration)
 }
 
 // wholeBuild returns the mutations that add all rows of t to a key.
-func wholeBuild(t *catalog.Table, k *catalog.Key) (all []catalog.Mutation) {
+func wholeBuild(t *catalog.Table, k *catalog.Key) (all []mutation.Mutation) {
 	for i := range log.PartitionID(t.Partitions) {
 		all = append(all, constraint.Build{Key: k.ID, Partition: log.Partition{Table: t.ID, ID: i}, Validate: !k.Unproven}.Mutation())
 	}
@@ -130,7 +131,7 @@ func (p *proofs) buildKeys(ctx context.Context, t *catalog.Table) error {
 			if err != nil {
 				return err
 			}
-			b := &catalog.Batch{Caller: p.Caller.Name}
+			b := &mutation.Batch{Caller: p.Caller.Name}
 			for _, r := range ranges {
 				b.Mutations = append(b.Mutations, constraint.Build{Key: k.ID, Partition: r.Partition, From: r.From, To: r.To, Validate: !k.Unproven}.Mutation())
 			}

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -21,7 +22,7 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 	if st.Type != nil {
 		return s.ignoreTypeOwner(ctx, st, owner)
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		on, err := s.ownedObject(c, st)
 		if st.IfExists && isUnknownTable(err) {
 			return nil, nil
@@ -62,7 +63,7 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 
 // ignoreTypeOwner accepts ALTER TYPE ... OWNER TO, which scripts from pg_dump contain.
 func (s *statement) ignoreTypeOwner(ctx context.Context, st parse.SetOwner, owner string) (result.Summary, error) {
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		_, err := s.enumToChange(c, st.Type)
 		return nil, cmp.Or(err, s.mayOwn(c, owner))
 	})

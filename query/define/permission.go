@@ -4,6 +4,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -51,7 +52,7 @@ func (s *statement) owner() (string, error) {
 
 // ownedByCaller adds to mutations that create something those that make the caller its owner
 // and grant the default privileges.
-func (s *statement) ownedByCaller(c *catalog.Catalog, o rights.Object, create []catalog.Mutation) ([]catalog.Mutation, error) {
+func (s *statement) ownedByCaller(c *catalog.Catalog, o rights.Object, create []mutation.Mutation) ([]mutation.Mutation, error) {
 	owner, err := s.owner()
 	if err != nil {
 		return nil, err

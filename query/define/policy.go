@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -21,7 +22,7 @@ import (
 func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write.Once, st parse.CreatePolicy) (result.Summary, error) {
 	s := &statement{e, of, once}
 	var warnings []string
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, _ error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, _ error) {
 		t, err := s.owned(c, st.Table)
 		if err != nil {
 			return nil, err
@@ -34,7 +35,7 @@ func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write
 				return nil, err
 			}
 		}
-		return join(all)(s.statePolicy(c, catalog.Insert, &rights.Policy{
+		return join(all)(s.statePolicy(c, mutation.Insert, &rights.Policy{
 			Table: t.ID, Name: st.Name, Restrictive: st.Restrictive, For: st.For, To: s.roles(st.To), Using: s.condition(st.Using), Check: s.condition(st.Check),
 			Schema: s.Namespace,
 		}, st.Using, st.Check))
@@ -46,7 +47,7 @@ func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write
 // AlterPolicy runs ALTER POLICY.
 func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.Once, st parse.AlterPolicy) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, old, err := s.policy(c, st.Table, st.Name)
 		if err != nil {
 			return nil, err
@@ -61,7 +62,7 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 			if err != nil {
 				return nil, err
 			}
-			ms, err := s.putPolicy(c, catalog.Insert, &p, parse.Part{}, parse.Part{})
+			ms, err := s.putPolicy(c, mutation.Insert, &p, parse.Part{}, parse.Part{})
 			return append(ms, gone), err
 		}
 		if st.HasTo {
@@ -74,16 +75,16 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 			p.Check = s.condition(st.Check)
 		}
 		if st.Using.Empty() && st.Check.Empty() {
-			return s.putPolicy(c, catalog.Upsert, &p, st.Using, st.Check)
+			return s.putPolicy(c, mutation.Upsert, &p, st.Using, st.Check)
 		}
-		return s.statePolicy(c, catalog.Upsert, &p, st.Using, st.Check)
+		return s.statePolicy(c, mutation.Upsert, &p, st.Using, st.Check)
 	})
 }
 
 // DropPolicy runs DROP POLICY.
 func (e *Engine) DropPolicy(ctx context.Context, of call.Statement, once write.Once, st parse.DropPolicy) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, p, err := s.policy(c, st.Table, st.Name)
 		if st.IfExists && (isUnknownTable(err) || problem.Is(err, problem.UnknownPolicy)) {
 			return nil, nil
@@ -102,7 +103,7 @@ func (e *Engine) DropPolicy(ctx context.Context, of call.Statement, once write.O
 
 // secure returns the mutations that enable row security on t, unless it was disabled, so that it
 // outlasts the last policy. since is the table's PoliciesSince after them.
-func (s *statement) secure(c *catalog.Catalog, t *catalog.Table) (ms []catalog.Mutation, since int64, err error) {
+func (s *statement) secure(c *catalog.Catalog, t *catalog.Table) (ms []mutation.Mutation, since int64, err error) {
 	if t.PoliciesSince != 0 {
 		return nil, t.PoliciesSince, nil
 	}
@@ -117,7 +118,7 @@ func (s *statement) secure(c *catalog.Catalog, t *catalog.Table) (ms []catalog.M
 }
 
 // statePolicy is putPolicy for a policy that gets new conditions.
-func (s *statement) statePolicy(c *catalog.Catalog, op catalog.MutationOp, p *rights.Policy, using, check parse.Part) ([]catalog.Mutation, error) {
+func (s *statement) statePolicy(c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
 	ms, since, err := s.secure(c, c.TableByID(p.Table))
 	if err != nil {
 		return nil, err
@@ -164,7 +165,7 @@ func policyOf(c *catalog.Catalog, t *catalog.Table, name string) *rights.Policy 
 
 // putPolicy checks a policy and returns the mutation that stores it. using and check are the parts
 // of the statement that its conditions stand in.
-func (s *statement) putPolicy(c *catalog.Catalog, op catalog.MutationOp, p *rights.Policy, using, check parse.Part) ([]catalog.Mutation, error) {
+func (s *statement) putPolicy(c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
 	for _, role := range p.To {
 		if !c.Rights().Exists(role) {
 			return nil, problem.New(problem.UnknownRole, "role %q does not exist", role)
@@ -189,10 +190,10 @@ func (s *statement) putPolicy(c *catalog.Catalog, op catalog.MutationOp, p *righ
 		return nil, err
 	}
 	m, err := c.TableByID(catalog.SystemPolicies).RowMutation(op, row)
-	return []catalog.Mutation{m}, err
+	return []mutation.Mutation{m}, err
 }
 
-func dropPolicyRow(c *catalog.Catalog, p *rights.Policy) (catalog.Mutation, error) {
+func dropPolicyRow(c *catalog.Catalog, p *rights.Policy) (mutation.Mutation, error) {
 	return c.TableByID(catalog.SystemPolicies).
-		KeyMutation(catalog.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.TextOf(p.Name)})
+		KeyMutation(mutation.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.TextOf(p.Name)})
 }

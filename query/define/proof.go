@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -92,7 +93,7 @@ func (p *proofs) enforces(t *catalog.Table, g guarded) bool {
 // prove adds the guards, and returns an error if an existing row breaks one of them.
 func (p *proofs) prove(ctx context.Context) error {
 	var t *catalog.Table
-	_, err := p.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	_, err := p.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if t = c.TableByID(p.table); t == nil {
 			return nil, problem.New(problem.UnknownTable, "the table was dropped while it was being altered")
 		}
@@ -123,7 +124,7 @@ func (p *proofs) prove(ctx context.Context) error {
 }
 
 // guard returns the mutations that give t the guards that it lacks.
-func (p *proofs) guard(c *catalog.Catalog, t *catalog.Table) ([]catalog.Mutation, error) {
+func (p *proofs) guard(c *catalog.Catalog, t *catalog.Table) ([]mutation.Mutation, error) {
 	a := t.Alter()
 	if err := p.guardKeys(t, a); err != nil {
 		return nil, err
@@ -145,7 +146,7 @@ func (p *proofs) guard(c *catalog.Catalog, t *catalog.Table) ([]catalog.Mutation
 func (p *proofs) unguard(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unguardTimeout)
 	defer cancel()
-	_, _ = p.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	_, _ = p.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t := c.TableByID(p.table)
 		if t == nil {
 			return nil, nil
@@ -155,7 +156,7 @@ func (p *proofs) unguard(ctx context.Context) {
 }
 
 // dropGuards returns the mutations that remove unwanted guards of t, none if it has none.
-func dropGuards(c *catalog.Catalog, t *catalog.Table, unwanted func(*catalog.Guard) bool, now int64) ([]catalog.Mutation, error) {
+func dropGuards(c *catalog.Catalog, t *catalog.Table, unwanted func(*catalog.Guard) bool, now int64) ([]mutation.Mutation, error) {
 	a := t.Alter()
 	if !a.DropGuards(unwanted) {
 		return nil, nil

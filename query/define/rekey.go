@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
@@ -56,7 +57,7 @@ func (p *stepper) checkReplaceable(t *catalog.Table) error {
 }
 
 // copies returns the inserts of the current rows into the table that replaces theirs in next.
-func (p *stepper) copies(ctx context.Context, next *catalog.Catalog) ([]catalog.Mutation, error) {
+func (p *stepper) copies(ctx context.Context, next *catalog.Catalog) ([]mutation.Mutation, error) {
 	old := p.table()
 	t, err := next.Table(old.Namespace, old.Name)
 	if err != nil {
@@ -70,12 +71,12 @@ func (p *stepper) copies(ctx context.Context, next *catalog.Catalog) ([]catalog.
 	if err != nil {
 		return nil, err
 	}
-	return p.x.ForRows(ctx, nil, old, func(m catalog.Mutation, r *row.Row) (catalog.Mutation, error) {
+	return p.x.ForRows(ctx, nil, old, func(m mutation.Mutation, r *row.Row) (mutation.Mutation, error) {
 		key, ok := keys[string(m.Key)]
 		if !ok {
 			return m, errAltered(old)
 		}
-		return t.RowMutation(catalog.Insert, append([]expr.Value{key}, r.Values()...))
+		return t.RowMutation(mutation.Insert, append([]expr.Value{key}, r.Values()...))
 	})
 }
 
@@ -100,7 +101,7 @@ func (p *stepper) suspendKeys(ctx context.Context, wanted func(*catalog.Key) boo
 			return nil, problem.New(problem.Forbidden, "foreign key %q has rows that only administrators may check", k.Key.Name)
 		}
 	}
-	return keys, addTo(ctx, p.x, func(now *catalog.Catalog) ([]catalog.Mutation, error) {
+	return keys, addTo(ctx, p.x, func(now *catalog.Catalog) ([]mutation.Mutation, error) {
 		if now != c {
 			return nil, duck.ErrCatalogChanged
 		}
@@ -124,14 +125,14 @@ func (p *stepper) restoreKeys(ctx context.Context, old *catalog.Table, keys []ca
 		if saved.Table.ID != old.ID {
 			t = saved.Table
 		}
-		if err := addTo(ctx, p.x, func(c *catalog.Catalog) ([]catalog.Mutation, error) { return p.restoreKey(c, c.TableByID(t.ID), k) }); err != nil {
+		if err := addTo(ctx, p.x, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return p.restoreKey(c, c.TableByID(t.ID), k) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *stepper) restoreKey(c *catalog.Catalog, t *catalog.Table, k catalog.Key) ([]catalog.Mutation, error) {
+func (p *stepper) restoreKey(c *catalog.Catalog, t *catalog.Table, k catalog.Key) ([]mutation.Mutation, error) {
 	if !k.IsUnique() {
 		if err := checkReferenceTypes(t, &k, c.Target(t, &k)); err != nil {
 			return nil, err

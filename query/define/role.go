@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
@@ -34,7 +35,7 @@ func (e *Engine) CreateRole(ctx context.Context, of call.Statement, once write.O
 		return result.Summary{}, err
 	}
 	var warnings []string
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfNotExists && c.Rights().Exists(s.role(st.Name)) {
 			return nil, nil
 		}
@@ -82,8 +83,8 @@ func (s *statement) checkInheritedRows(c *catalog.Catalog, r *rights.Role) (warn
 }
 
 // join returns a function that adds mutations to all.
-func join(all []catalog.Mutation) func([]catalog.Mutation, error) ([]catalog.Mutation, error) {
-	return func(more []catalog.Mutation, err error) ([]catalog.Mutation, error) {
+func join(all []mutation.Mutation) func([]mutation.Mutation, error) ([]mutation.Mutation, error) {
+	return func(more []mutation.Mutation, err error) ([]mutation.Mutation, error) {
 		return append(all, more...), err
 	}
 }
@@ -100,7 +101,7 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 	if err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
 		if name == rights.Root && onlyPassword(st.Options) {
 			return c.SetPassword(name, password)
 		}
@@ -218,7 +219,7 @@ func (e *Engine) DropRole(ctx context.Context, of call.Statement, once write.Onc
 	if err := s.requireAdmin("drop roles"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.drop(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
+	return s.drop(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
 		for _, name := range st.Names {
 			name = s.role(name)
 			if st.IfExists && !c.Rights().Exists(name) {
@@ -240,7 +241,7 @@ func (e *Engine) DropRole(ctx context.Context, of call.Statement, once write.Onc
 
 // leave returns the mutations that remove the live queries of a user who is dropped. It refuses to
 // leave rows behind in user tables: the next user of that name would have them.
-func (s *statement) leave(c *catalog.Catalog, user string) ([]catalog.Mutation, error) {
+func (s *statement) leave(c *catalog.Catalog, user string) ([]mutation.Mutation, error) {
 	t, err := s.tableWithRowsOf(c, user)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -22,7 +23,7 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 	if err := s.requireAdmin("create schemas"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfNotExists && c.HasNamespace(st.Name) {
 			return nil, nil
 		}
@@ -47,7 +48,7 @@ func (e *Engine) DropSchema(ctx context.Context, of call.Statement, once write.O
 }
 
 func (s *statement) dropSchema(st parse.DropSchema) change {
-	return func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfExists && !c.HasNamespace(st.Name) {
 			return nil, nil
 		}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -22,7 +23,7 @@ import (
 
 // edit changes the catalog with the mutations that f collects.
 func (s *statement) edit(ctx context.Context, f func(*catalog.Edit) error) (result.Summary, error) {
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		e := catalog.Edit{Catalog: c, Now: s.Now}
 		err := f(&e)
 		return e.Mutations, err

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -79,7 +80,7 @@ func (p *stepper) table() *catalog.Table {
 
 // step changes the catalog without an entry in the audit log.
 func (p *stepper) step(ctx context.Context, f func(*catalog.Edit) error) error {
-	return addTo(ctx, p.x, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return addTo(ctx, p.x, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		d := catalog.Edit{Catalog: c, Now: p.Now}
 		err := f(&d)
 		return d.Mutations, err
@@ -147,14 +148,14 @@ func (p *stepper) fillColumn(ctx context.Context, c parse.ColumnDef) error {
 		if err != nil {
 			return err
 		}
-		patches[i].Set = []catalog.Assignment{{Column: place, Expr: expr.Literal{Value: v}}}
+		patches[i].Set = []mutation.Assignment{{Column: place, Expr: expr.Literal{Value: v}}}
 	}
 	return p.x.Write(ctx, patches)
 }
 
 // inKeyOrder returns an empty patch for each row of t.
-func (p *stepper) inKeyOrder(ctx context.Context, t *catalog.Table) ([]catalog.Mutation, error) {
-	patches, err := p.x.ForRows(ctx, nil, t, func(m catalog.Mutation, _ *row.Row) (catalog.Mutation, error) { return m, nil })
-	slices.SortFunc(patches, func(a, b catalog.Mutation) int { return bytes.Compare(a.Key, b.Key) })
+func (p *stepper) inKeyOrder(ctx context.Context, t *catalog.Table) ([]mutation.Mutation, error) {
+	patches, err := p.x.ForRows(ctx, nil, t, func(m mutation.Mutation, _ *row.Row) (mutation.Mutation, error) { return m, nil })
+	slices.SortFunc(patches, func(a, b mutation.Mutation) int { return bytes.Compare(a.Key, b.Key) })
 	return patches, err
 }

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -33,7 +34,7 @@ func (e *Engine) CreateStorage(ctx context.Context, of call.Statement, once writ
 	if err := cmp.Or(s.configureStorage(&def, st.Options), e.Writer.Require(ctx, feature.Lake, "CREATE STORAGE")); err != nil {
 		return none, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		switch old, _ := c.Storage(st.Name); {
 		case old == nil:
 			return c.PutStorage(def)
@@ -50,7 +51,7 @@ func (e *Engine) AlterStorage(ctx context.Context, of call.Statement, once write
 	if err := s.requireAdmin("alter storages"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		old, err := c.Storage(st.Name)
 		if old = cmp.Or(old, droppedStorage(c, st.Name)); old == nil {
 			return nil, err
@@ -73,7 +74,7 @@ func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.
 	if err := s.requireAdmin("drop storages"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		old, err := c.Storage(st.Name)
 		if dropped := droppedStorage(c, st.Name); st.Force && dropped != nil {
 			ms, err := c.ForgetStorage(dropped)

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // sweeper removes what statements have left behind: the hidden tables that CREATE TABLE AS fills,
@@ -105,9 +106,9 @@ func (u *sweeper) drop(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b := &catalog.Batch{Caller: identity.Root.Name, Propose: log.ProposeOptions{FreesSpace: true}}
+	b := &mutation.Batch{Caller: identity.Root.Name, Propose: log.ProposeOptions{FreesSpace: true}}
 	for _, t := range unfinished {
-		var ms []catalog.Mutation
+		var ms []mutation.Mutation
 		if t.FilledBy == 0 {
 			ms, err = dropGuards(c, t, func(g *catalog.Guard) bool { return ended(g.Node, g.Statement) }, clock.Micros(u.Clock))
 		} else if ended(t.FilledBy, t.Name) {

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -25,7 +26,7 @@ func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.
 	if err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) && c.SeesName(s.Caller, def.Namespace, def.Name) {
 			return nil, nil
 		}
@@ -44,7 +45,7 @@ func warningsOf(def *catalog.Table) []string {
 }
 
 // create makes the mutations that create a table, which belongs to the caller.
-func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog.Table, name parse.TableName) ([]catalog.Mutation, error) {
+func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog.Table, name parse.TableName) ([]mutation.Mutation, error) {
 	if err := s.mayCreateIn(c, def.Namespace); err != nil {
 		return nil, err
 	}

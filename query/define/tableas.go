@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -40,7 +41,7 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 	}
 	var sum result.Summary
 	if st.Empty {
-		sum, err = s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+		sum, err = s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 			return s.create(ctx, c, def, st.Table.Table)
 		})
 	} else {
@@ -56,7 +57,7 @@ func (s *statement) fill(ctx context.Context, def *catalog.Table, st parse.Creat
 	name := s.sweeper.begin()
 	defer s.sweeper.end(name)
 	var t *catalog.Table
-	_, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
+	_, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
 		if err := s.mayCreateIn(c, def.Namespace); err != nil {
 			return nil, err
 		}
@@ -79,7 +80,7 @@ func (s *statement) fill(ctx context.Context, def *catalog.Table, st parse.Creat
 	if sum, err = s.Writes.Fill(ctx, s.Statement, t, parse.Insert{Table: st.Table.Table, Select: parse.Clause{Part: st.Query}}); err != nil {
 		return sum, asNamed(err, t, def)
 	}
-	sum.Position, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	sum.Position, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if c.TableByID(t.ID) == nil {
 			return nil, problem.New(problem.UnknownNamespace, "schema %q was dropped meanwhile", def.Namespace)
 		}

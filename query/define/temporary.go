@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 )
 
@@ -26,7 +27,7 @@ func (e *Engine) CreateTemporarySchema(ctx context.Context, of *call.Call) error
 		return err
 	}
 	s := &statement{Engine: e, Statement: call.Statement{Call: of}}
-	_, err := s.propose(ctx, s.once, log.ProposeOptions{}, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	_, err := s.propose(ctx, s.once, log.ProposeOptions{}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		return c.CreateNamespace(of.Caller.Login.Temporary, of.Now)
 	})
 	return err
@@ -47,7 +48,7 @@ func (u *sweeper) dropTemporary(ctx context.Context) error {
 	s := &statement{Engine: u.Engine, Statement: call.Statement{Call: &call.Call{Caller: identity.Root, Now: clock.Micros(u.Clock)}}}
 	for _, name := range names {
 		if node, _ := identity.TemporaryNode(name); ended(log.NodeID(node), name) {
-			_, failed := s.propose(ctx, s.once, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+			_, failed := s.propose(ctx, s.once, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 				return c.DropNamespace(name, true)
 			})
 			err = errors.Join(err, failed)

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -30,7 +31,7 @@ func (e *Engine) CreateToken(ctx context.Context, of call.Statement, once write.
 	if err := s.setToken(token, st.Options); err != nil {
 		return t, sum, err
 	}
-	receipt, err := s.write(ctx, once, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	receipt, err := s.write(ctx, once, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if err := s.mayMakeToken(c, token.Owner); err != nil {
 			return nil, err
 		}
@@ -124,7 +125,7 @@ func (e *Engine) DropToken(ctx context.Context, of call.Statement, once write.On
 		return result.Summary{}, problem.New(problem.InvalidValue, "a token is revoked by its id, not by its whole text").
 			WithHint("the id of this token is %s", id)
 	}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t := c.Rights().Token(st.ID)
 		if t != nil && !s.Caller.Admin && (s.Caller.Login.Foreign || t.Owner != s.Caller.Name) {
 			t = nil // as if there were none
@@ -147,7 +148,7 @@ func (e *Engine) RotateTokenKey(ctx context.Context, of call.Statement, once wri
 	if err := s.requireAdmin("change the key of tokens"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(*catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(*catalog.Catalog) ([]mutation.Mutation, error) {
 		return s.Materializer.RotateSigningKey(s.Now, st.Revoke)
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -23,7 +24,7 @@ func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t catalog.T
 	}
 	def := catalog.NewTopicTable(t.Name, t.Topic)
 	def.Options = t.Options
-	return s.changeTopic(ctx, t.DryRun, s.alter, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.changeTopic(ctx, t.DryRun, s.alter, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		return s.create(ctx, c, def, parse.TableName{})
 	})
 }
@@ -38,7 +39,7 @@ func (e *Engine) CreateTopicFromSQL(ctx context.Context, of call.Statement, once
 	if err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfNotExists && c.TopicNamed(def.Name) != nil && c.SeesName(s.Caller, def.Namespace, def.Name) {
 			return nil, nil
 		}
@@ -124,7 +125,7 @@ func (s *statement) createTopicSchema(ctx context.Context) error {
 func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string, dryRun bool, change func(*catalog.TopicChange) error) error {
 	s := &statement{e, of, write.Once{}}
 	// A full disk takes it like a drop, because a lower retention frees space.
-	return s.changeTopic(ctx, dryRun, s.drop, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.changeTopic(ctx, dryRun, s.drop, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownTopic(c, name)
 		if err != nil {
 			return nil, err
@@ -142,7 +143,7 @@ func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string,
 // DropTopic removes a topic of the caller with all its records.
 func (e *Engine) DropTopic(ctx context.Context, of call.Statement, name string) error {
 	s := &statement{e, of, write.Once{}}
-	_, err := s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	_, err := s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownTopic(c, name)
 		if err != nil {
 			return nil, err

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -14,7 +15,7 @@ import (
 // claimTopicNames checks that the names by which Kafka clients reach a new or renamed table of owner
 // are free. It returns the mutations that drop unused topics of those names, which consumers may have
 // created by waiting for the table.
-func (s *statement) claimTopicNames(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]catalog.Mutation, error) {
+func (s *statement) claimTopicNames(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
 	for _, name := range t.TopicNames() {
 		if slices.Contains(catalog.InternalTopics, name) {
 			return nil, problem.New(problem.DuplicateTable, "topic %q already exists: it is an internal topic of Kafka", name).
@@ -54,7 +55,7 @@ func (s *statement) claimTopicNames(ctx context.Context, c *catalog.Catalog, t *
 
 // claimDeadLetters checks that the dead letters of t, a table of owner, will not go to another role's
 // topic. It returns the mutations that drop such a topic if it is unused.
-func (s *statement) claimDeadLetters(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]catalog.Mutation, error) {
+func (s *statement) claimDeadLetters(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
 	if !t.Options.DeadLetters {
 		return nil, nil
 	}
@@ -66,7 +67,7 @@ func (s *statement) claimDeadLetters(ctx context.Context, c *catalog.Catalog, t 
 
 // moveDeadLetters returns the mutations that give the dead-letter topic of t to the table's new owner,
 // if it belongs to the previous owner, who could not keep it.
-func (s *statement) moveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner string) ([]catalog.Mutation, error) {
+func (s *statement) moveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
 	topic := c.TopicNamed(t.DeadLetterTopic())
 	if topic == nil || !t.Options.DeadLetters {
 		return nil, nil
@@ -80,7 +81,7 @@ func (s *statement) moveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner 
 
 // dropUnused returns the mutations that drop a topic, or inUse if the topic is in use or the caller
 // may not drop it.
-func (s *statement) dropUnused(ctx context.Context, c *catalog.Catalog, topic *catalog.Table, inUse error) ([]catalog.Mutation, error) {
+func (s *statement) dropUnused(ctx context.Context, c *catalog.Catalog, topic *catalog.Table, inUse error) ([]mutation.Mutation, error) {
 	if c.RequireOwner(s.Caller, topic.Object()) != nil || isConfigured(c, topic) {
 		return nil, inUse
 	}
@@ -106,7 +107,7 @@ func isConfigured(c *catalog.Catalog, topic *catalog.Table) bool {
 }
 
 // markAltered returns the mutations that make isConfigured true for an automatically created topic.
-func (s *statement) markAltered(c *catalog.Catalog, t *catalog.Table) ([]catalog.Mutation, error) {
+func (s *statement) markAltered(c *catalog.Catalog, t *catalog.Table) ([]mutation.Mutation, error) {
 	if t.Topic == nil || !t.Topic.Found || t.Revision > 0 {
 		return nil, nil
 	}
@@ -132,7 +133,7 @@ func (s *statement) isUnused(ctx context.Context, topic *catalog.Table) (bool, e
 }
 
 // rename returns the mutations that give t another name.
-func (s *statement) rename(ctx context.Context, c *catalog.Catalog, t *catalog.Table, name string) ([]catalog.Mutation, error) {
+func (s *statement) rename(ctx context.Context, c *catalog.Catalog, t *catalog.Table, name string) ([]mutation.Mutation, error) {
 	all, err := c.RenameTable(t, name, s.Now)
 	if err != nil {
 		return nil, err

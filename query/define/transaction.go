@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -40,7 +41,7 @@ func (e *Engine) takeTurn(ctx context.Context) (_ context.Context, end func(), e
 }
 
 // planLocked sets the mutations of b and waits for their locks. ctx is from takeTurn.
-func (e *Engine) planLocked(ctx context.Context, b *catalog.Batch, f change) (err error) {
+func (e *Engine) planLocked(ctx context.Context, b *mutation.Batch, f change) (err error) {
 	c := e.Materializer.Catalog()
 	if b.Mutations, err = f(c); err == nil {
 		err = e.Writer.Lock(ctx, b)

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -35,12 +36,12 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 	if old := cat.StoredView(home, st.View.Name); old != nil && st.Replace && cat.RequireOwner(s.Caller, old.Object()) == nil {
 		retyped = s.retypedColumns(ctx, cat, old, def)
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if !c.OnlyTemporarySince(cat.Version()) {
 			return nil, duck.ErrCatalogChanged
 		}
 		old := c.StoredView(def.Namespace, def.Name)
-		var readers []catalog.Mutation
+		var readers []mutation.Mutation
 		if old != nil && st.Replace {
 			if err := c.RequireOwner(s.Caller, old.Object()); err != nil {
 				return nil, err
@@ -149,7 +150,7 @@ func (e *Engine) DropView(ctx context.Context, of call.Statement, once write.Onc
 }
 
 func (s *statement) dropView(st parse.DropView) change {
-	return func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		namespace := s.NamespaceOf(st.View)
 		if v := c.StoredView(namespace, st.View.Name); v != nil {
 			if err := c.RequireOwner(s.Caller, v.Object()); err != nil {

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/duck"
 )
 
@@ -185,7 +186,7 @@ func (r *round) propose(ctx context.Context, k matview.Task) error {
 	k.Generation, k.Sequence, k.Budget = r.id.number, r.status.Sequence, r.budget()
 	began := r.Clock.Now()
 	// The commit fence keeps a backup from having the rows without their sources.
-	receipt, err := r.Writer.Write(ctx, &catalog.Batch{Mutations: []catalog.Mutation{k.Mutation(r.table)}, Commits: k.Kind == matview.Feed})
+	receipt, err := r.Writer.Write(ctx, &mutation.Batch{Mutations: []mutation.Mutation{k.Mutation(r.table)}, Commits: k.Kind == matview.Feed})
 	if err != nil {
 		return err
 	}
@@ -213,7 +214,7 @@ func (r *round) activate(ctx context.Context) error {
 	}
 	ms, err := r.view.Catalog().ReplaceTable(r.table.Activated(), clock.Micros(r.Clock))
 	if err == nil {
-		_, err = r.Writer.Write(ctx, &catalog.Batch{Mutations: ms})
+		_, err = r.Writer.Write(ctx, &mutation.Batch{Mutations: ms})
 	}
 	r.proposed = true
 	return err

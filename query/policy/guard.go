@@ -11,13 +11,14 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Guarded is a batch that does what the policies allow, whatever others write before it is applied:
 // its mutations expect the rows that were looked at.
 type Guarded struct {
-	Mutations []catalog.Mutation
+	Mutations []mutation.Mutation
 	pinned    []bool // mutations that expect more than the caller did
 }
 
@@ -46,7 +47,7 @@ type Kind struct {
 //
 // The error is a *problem.Error Forbidden if a new row violates the policies, or what the batch is
 // refused for anyway.
-func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *catalog.Batch, kind Kind, now int64) (*Guarded, error) {
+func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *mutation.Batch, kind Kind, now int64) (*Guarded, error) {
 	limited, reads := limitedIn(e.newestCatalog(), caller, b.Mutations)
 	if !limited {
 		return nil, nil //nolint:nilnil // nothing to guard is not an error
@@ -78,7 +79,7 @@ func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *catalog.B
 }
 
 // run is the work of Guard once it is known that policies apply.
-func (g *guard) run(catalog *catalog.Catalog, b *catalog.Batch, reads bool, now int64) (*Guarded, error) {
+func (g *guard) run(catalog *catalog.Catalog, b *mutation.Batch, reads bool, now int64) (*Guarded, error) {
 	g.out = &Guarded{Mutations: b.Mutations}
 	if reads { // else none is changed
 		g.out.Mutations, g.out.pinned = slices.Clone(g.out.Mutations), make([]bool, len(b.Mutations))
@@ -106,7 +107,7 @@ func (g *guard) run(catalog *catalog.Catalog, b *catalog.Batch, reads bool, now 
 
 // limitedIn reports whether the caller is subject to policies of the tables that mutations change, and
 // whether what these do depends on the rows that are there.
-func limitedIn(c *catalog.Catalog, caller identity.Caller, ms []catalog.Mutation) (limited, reads bool) {
+func limitedIn(c *catalog.Catalog, caller identity.Caller, ms []mutation.Mutation) (limited, reads bool) {
 	var table log.TableID
 	applies := false
 	for i := range ms {
@@ -117,14 +118,14 @@ func limitedIn(c *catalog.Catalog, caller identity.Caller, ms []catalog.Mutation
 			applies = t != nil && c.HasPoliciesFor(caller, t)
 		}
 		limited = limited || applies
-		reads = reads || applies && m.Op != catalog.EndStatement && (m.Op != catalog.Insert || m.Miss == catalog.Skip)
+		reads = reads || applies && m.Op != mutation.EndStatement && (m.Op != mutation.Insert || m.Miss == mutation.Skip)
 	}
 	return limited, reads
 }
 
 // insertsRead reports whether the policies for a batch of plain inserts have subqueries, or fail,
 // which a subquery may have caused.
-func (e *Engine) insertsRead(ctx context.Context, caller identity.Caller, b *catalog.Batch, kind Kind) bool {
+func (e *Engine) insertsRead(ctx context.Context, caller identity.Caller, b *mutation.Batch, kind Kind) bool {
 	g := &guard{Engine: e.In(nil), ctx: ctx, caller: caller, kind: kind, tables: map[*catalog.Table]*bounds{}}
 	catalog := e.newestCatalog()
 	for i := range b.Mutations {
@@ -217,7 +218,7 @@ func (g *guard) propose(c *catalog.Catalog, place int) error {
 		return nil
 	}
 	switch m.Op {
-	case catalog.Insert, catalog.Upsert:
+	case mutation.Insert, mutation.Upsert:
 		b, err := g.inserts(t)
 		if err != nil || !b.Limited {
 			return err
@@ -229,7 +230,7 @@ func (g *guard) propose(c *catalog.Catalog, place int) error {
 		if ok, err := b.Admits(&row); !ok {
 			return cmp.Or(err, violation(t))
 		}
-		if m.Op == catalog.Upsert && m.Version >= 0 { // a hidden row has no version to guess
+		if m.Op == mutation.Upsert && m.Version >= 0 { // a hidden row has no version to guess
 			seen, err := g.bound(&g.boundsOf(t).seen, t, identity.Select)
 			if err != nil {
 				return err
@@ -238,13 +239,13 @@ func (g *guard) propose(c *catalog.Catalog, place int) error {
 				g.filter(place, t, seen)
 			}
 		}
-	case catalog.Patch:
+	case mutation.Patch:
 		b, err := g.updates(t)
 		if err != nil || !b.Limited {
 			return err
 		}
 		g.filter(place, t, b)
-	case catalog.Remove:
+	case mutation.Remove:
 		b, err := g.removes(t)
 		if err != nil || !b.Limited {
 			return err
@@ -282,11 +283,11 @@ func violation(t *catalog.Table) error {
 }
 
 // settle looks at what the mutations would do now, and makes them do that or be refused.
-func (g *guard) settle(c *catalog.Catalog, b *catalog.Batch, p *materializer.Preview) error {
-	touched := map[catalog.Address]bool{}
+func (g *guard) settle(c *catalog.Catalog, b *mutation.Batch, p *materializer.Preview) error {
+	touched := map[mutation.Address]bool{}
 	for i, a := range p.Applied {
 		m := &b.Mutations[i]
-		if m.Op == catalog.Arbitrate {
+		if m.Op == mutation.Arbitrate {
 			p.PinOutcome(g.out.Mutations, i)
 			g.out.pinned[i] = true
 		}
@@ -312,7 +313,7 @@ func (g *guard) settle(c *catalog.Catalog, b *catalog.Batch, p *materializer.Pre
 
 // done pins a mutation to the row that it would change. again says that the batch or its
 // transaction has made that row, which is then the same when it is applied.
-func (g *guard) done(t *catalog.Table, place int, asked *catalog.Mutation, change row.Change, again bool) error {
+func (g *guard) done(t *catalog.Table, place int, asked *mutation.Mutation, change row.Change, again bool) error {
 	m := &g.out.Mutations[place]
 	if change.Op != row.Deleted && change.HasPrevious {
 		if err := g.updated(t, asked, &change); err != nil {
@@ -323,15 +324,15 @@ func (g *guard) done(t *catalog.Table, place int, asked *catalog.Mutation, chang
 	switch {
 	case again:
 	case change.HasPrevious:
-		m.Version, m.Miss, m.Where, g.out.pinned[place] = int64(change.Previous), catalog.Refuse, nil, true
-	case m.Op == catalog.Upsert, m.Op == catalog.Insert && m.Miss == catalog.Skip && g.replaces(place):
-		m.Op, m.Miss, g.out.pinned[place] = catalog.Insert, catalog.Refuse, true
+		m.Version, m.Miss, m.Where, g.out.pinned[place] = int64(change.Previous), mutation.Refuse, nil, true
+	case m.Op == mutation.Upsert, m.Op == mutation.Insert && m.Miss == mutation.Skip && g.replaces(place):
+		m.Op, m.Miss, g.out.pinned[place] = mutation.Insert, mutation.Refuse, true
 	}
 	return nil
 }
 
 // updated refuses the change of an existing row that the policies do not allow.
-func (g *guard) updated(t *catalog.Table, asked *catalog.Mutation, change *row.Change) error {
+func (g *guard) updated(t *catalog.Table, asked *mutation.Mutation, change *row.Change) error {
 	b, err := g.updates(t)
 	if err != nil {
 		return err
@@ -343,7 +344,7 @@ func (g *guard) updated(t *catalog.Table, asked *catalog.Mutation, change *row.C
 	if ok, err := b.Admits(&row); !ok {
 		return cmp.Or(err, violation(t))
 	}
-	if asked.Op != catalog.Upsert {
+	if asked.Op != mutation.Upsert {
 		return nil
 	}
 	old, err := t.DecodeRow(change.Old)
@@ -363,7 +364,7 @@ func (g *guard) replaces(place int) bool {
 		return false
 	}
 	before, m := &g.out.Mutations[place-1], &g.out.Mutations[place]
-	return before.Op == catalog.Patch && before.Partition == m.Partition && slices.Equal(before.Key, m.Key)
+	return before.Op == mutation.Patch && before.Partition == m.Partition && slices.Equal(before.Key, m.Key)
 }
 
 // skipped keeps a mutation that does nothing now from doing something later. A row that the caller
@@ -371,16 +372,16 @@ func (g *guard) replaces(place int) bool {
 func (g *guard) skipped(t *catalog.Table, place int, p *materializer.Preview) error {
 	m := &g.out.Mutations[place]
 	switch m.Op {
-	case catalog.Patch, catalog.Remove:
-		m.Where, m.Version, m.Miss = truth(false), catalog.AnyVersion, catalog.Skip
-		if m.Op == catalog.Patch {
+	case mutation.Patch, mutation.Remove:
+		m.Where, m.Version, m.Miss = truth(false), mutation.AnyVersion, mutation.Skip
+		if m.Op == mutation.Patch {
 			m.Set = nil
 		}
-	case catalog.Upsert:
+	case mutation.Upsert:
 		if g.filters[place].bound != nil {
 			m.Where = truth(false)
 		}
-	case catalog.Insert:
+	case mutation.Insert:
 		if !g.replaces(place) || p.Applied[place-1].Done {
 			return nil
 		}
@@ -412,7 +413,7 @@ func hiddenRow(t *catalog.Table) error {
 
 // Hide removes from the error of a refused batch what it tells about a row that the caller does not
 // see: that row is not there, except for the key, which cannot be taken.
-func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *catalog.Batch, err error) error {
+func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *mutation.Batch, err error) error {
 	refusal, ok := errors.AsType[*catalog.Refusal](err)
 	about := problem.Is(err, problem.DuplicateKey) || problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.KeyNotFound)
 	if !ok || !about || refusal.Version == problem.NoVersion || refusal.Mutation >= len(b.Mutations) {
@@ -420,7 +421,7 @@ func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *catalog.Ba
 	}
 	m := &b.Mutations[refusal.Mutation]
 	t := e.newestCatalog().TableByID(m.Partition.Table)
-	if t == nil || !e.newestCatalog().HasPoliciesFor(caller, t) || t.Kind == catalog.Events && m.Op == catalog.Insert { // see Redact
+	if t == nil || !e.newestCatalog().HasPoliciesFor(caller, t) || t.Kind == catalog.Events && m.Op == mutation.Insert { // see Redact
 		return err
 	}
 	seen, failed := e.For(ctx, caller, t, identity.Select)

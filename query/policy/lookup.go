@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/predicate"
@@ -164,7 +165,7 @@ func (l *lookup) catchUp(v *materializer.View) bool {
 		q.found.fork()
 		if !l.engine.eachChange(p, from, to, func(c row.Change) bool {
 			// The transaction's version of a row replaces the stored one.
-			return l.changes.Changed(catalog.Address{Partition: p, Key: string(c.Key)}) || q.change(c.Old, -1) && q.change(c.New, 1)
+			return l.changes.Changed(mutation.Address{Partition: p, Key: string(c.Key)}) || q.change(c.Old, -1) && q.change(c.New, 1)
 		}) {
 			return false
 		}

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/access"
 )
 
@@ -65,7 +66,7 @@ func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *c
 }
 
 // preview works out what a batch would do after the changes of the transaction, if there is one.
-func (g *guard) preview(b *catalog.Batch, now int64) (*materializer.Preview, error) {
+func (g *guard) preview(b *mutation.Batch, now int64) (*materializer.Preview, error) {
 	if g.changes == nil {
 		p := g.state.NewPreview(now)
 		p.Visible = g.isVisible

@@ -9,11 +9,11 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Write writes a batch as the policies allow it; see Guard.
-func (e *Engine) Write(ctx context.Context, w *materializer.Writer, caller identity.Caller, b *catalog.Batch, kind Kind, now int64) (materializer.WriteReceipt, error) {
+func (e *Engine) Write(ctx context.Context, w *materializer.Writer, caller identity.Caller, b *mutation.Batch, kind Kind, now int64) (materializer.WriteReceipt, error) {
 	var receipt materializer.WriteReceipt
 	attempt := func(ctx context.Context) (lost bool, err error) {
 		g, refused := e.Guard(ctx, caller, b, kind, now)
@@ -46,9 +46,9 @@ func (e *Engine) Write(ctx context.Context, w *materializer.Writer, caller ident
 
 // WriteAll writes batches of the same table, as materializer.Writer.WriteAll does, as the policies
 // allow them. Those of a caller who is subject to policies are written one after the other.
-func (e *Engine) WriteAll(ctx context.Context, w *materializer.Writer, caller identity.Caller, batches []*catalog.Batch, o log.ProposeOptions, now int64) []materializer.Written {
+func (e *Engine) WriteAll(ctx context.Context, w *materializer.Writer, caller identity.Caller, batches []*mutation.Batch, o log.ProposeOptions, now int64) []materializer.Written {
 	cat := e.state.Catalog()
-	limited := func(b *catalog.Batch) bool {
+	limited := func(b *mutation.Batch) bool {
 		limited, _ := limitedIn(cat, caller, b.Mutations)
 		return limited
 	}
@@ -64,14 +64,14 @@ func (e *Engine) WriteAll(ctx context.Context, w *materializer.Writer, caller id
 
 // repeated answers a batch that is refused now. If it has an idempotency key it may have been applied
 // before, which only the log knows: it is asked with a mutation that is refused if not.
-func (e *Engine) repeated(ctx context.Context, w *materializer.Writer, b *catalog.Batch, refused error) (materializer.WriteReceipt, error) {
+func (e *Engine) repeated(ctx context.Context, w *materializer.Writer, b *mutation.Batch, refused error) (materializer.WriteReceipt, error) {
 	if b.IdempotencyKey == "" {
 		return materializer.WriteReceipt{}, refused
 	}
 	asked := *b
 	m := b.Mutations[0]
-	asked.Mutations = []catalog.Mutation{{
-		Op: catalog.Remove, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Version: math.MaxInt64, Miss: catalog.Refuse,
+	asked.Mutations = []mutation.Mutation{{
+		Op: mutation.Remove, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Version: math.MaxInt64, Miss: mutation.Refuse,
 	}}
 	if receipt, err := w.Write(ctx, &asked); err == nil || problem.Is(err, problem.IdempotencyMismatch) {
 		return receipt, err

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -141,12 +142,12 @@ func (in *inserter) errNoTarget() error {
 }
 
 // arbitrate adds the mutation that finds the row with which insert conflicts, if one is needed.
-func (in *inserter) arbitrate(insert *catalog.Mutation) {
+func (in *inserter) arbitrate(insert *mutation.Mutation) {
 	if len(in.arbiter.Keys) == 0 {
 		return
 	}
 	if in.Conflict != nil { // a conflict on the primary key is an error
-		insert.Miss = catalog.Refuse
+		insert.Miss = mutation.Refuse
 	}
 	in.batch.Mutations = append(in.batch.Mutations, in.arbiter.Mutation(insert))
 	in.bytes += len(insert.Row)
@@ -168,7 +169,7 @@ type proposedKeys struct {
 }
 
 // checkOnce refuses, in PostgreSQL's dialect, a second row of DO UPDATE with the same conflict target.
-func (in *inserter) checkOnce(insert *catalog.Mutation) error {
+func (in *inserter) checkOnce(insert *mutation.Mutation) error {
 	if !in.Translated || len(in.Rows) == 1 {
 		return nil
 	}

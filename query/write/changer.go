@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/predicate"
@@ -29,7 +30,7 @@ type changer struct {
 	filter    expr.Filter // where in compiled form
 	expect    expectation
 	returning *returning
-	mutation  func(address catalog.Mutation) (catalog.Mutation, error)
+	mutation  func(address mutation.Mutation) (mutation.Mutation, error)
 
 	batch *proposal
 	bytes int
@@ -67,7 +68,7 @@ func (c *changer) run(ctx context.Context) error {
 // byKey proposes the mutations of all keys at once, without reading the rows.
 func (c *changer) byKey(ctx context.Context, keys [][]expr.Value, evaluate bool) error {
 	for _, key := range keys {
-		m, err := c.table.KeyMutation(catalog.Patch, key)
+		m, err := c.table.KeyMutation(mutation.Patch, key)
 		if err != nil {
 			return err
 		}
@@ -78,8 +79,8 @@ func (c *changer) byKey(ctx context.Context, keys [][]expr.Value, evaluate bool)
 	return c.propose(ctx, c.table, c.batch, c.returning)
 }
 
-func (c *changer) add(address catalog.Mutation, evaluate bool) error {
-	address.Miss = catalog.Skip
+func (c *changer) add(address mutation.Mutation, evaluate bool) error {
+	address.Miss = mutation.Skip
 	m, err := c.mutation(address)
 	if err != nil {
 		return err
@@ -167,8 +168,8 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 	if ok, err := c.filter.Match(c.search.Over(&row.Row)); err != nil || !ok {
 		return err
 	}
-	address := catalog.Mutation{
-		Op: catalog.Patch, Schema: c.table.Schema().Version, Version: catalog.AnyVersion,
+	address := mutation.Mutation{
+		Op: mutation.Patch, Schema: c.table.Schema().Version, Version: mutation.AnyVersion,
 		Partition: log.Partition{Table: c.table.ID, ID: p}, Key: row.Key,
 	}
 	if err := c.add(address, c.where != nil); err != nil {

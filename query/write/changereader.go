@@ -3,7 +3,7 @@ package write
 import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -18,7 +18,7 @@ type ChangeReader struct {
 
 // Read returns the change that a mutation has made. If several is set, it also reads the changes
 // that follow, for later calls.
-func (r *ChangeReader) Read(l *log.Log, a catalog.Applied, several bool) (row.Change, error) {
+func (r *ChangeReader) Read(l *log.Log, a mutation.Applied, several bool) (row.Change, error) {
 	records := r.ahead[a.Partition]
 	for len(records) > 0 && records[0].Offset < a.Offset {
 		records = records[1:]

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -69,7 +70,7 @@ func (x *Interactive) admit(ctx context.Context) (end func(), err error) {
 }
 
 // preconditions returns the checks that protect the rows that are locked but not changed.
-func (x *Interactive) preconditions(ctx context.Context) ([]catalog.Mutation, error) {
+func (x *Interactive) preconditions(ctx context.Context) ([]mutation.Mutation, error) {
 	checks := x.tx.changes.Expected()
 	epoch := x.epoch
 	if x.relies {
@@ -83,7 +84,7 @@ func (x *Interactive) preconditions(ctx context.Context) ([]catalog.Mutation, er
 		return checks, nil
 	}
 	c := x.engine.Materializer.Catalog()
-	m, err := catalog.LockEpoch(c, catalog.Check, c.GroupOf(x.tx.changes.Batch.Mutations[0].Partition), epoch)
+	m, err := catalog.LockEpoch(c, mutation.Check, c.GroupOf(x.tx.changes.Batch.Mutations[0].Partition), epoch)
 	return append(checks, m), err
 }
 

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -24,7 +25,7 @@ func (s *statement) markEnd(ctx context.Context, t *catalog.Table, b *proposal) 
 	case len(b.Mutations) == 0:
 		return
 	case len(b.links) > 0 && s.Writer.Require(ctx, feature.Transactions, "a foreign key") == nil:
-	case s.Transaction != nil && slices.ContainsFunc(b.Mutations, func(m catalog.Mutation) bool { return m.Op == catalog.Arbitrate }):
+	case s.Transaction != nil && slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return m.Op == mutation.Arbitrate }):
 	case s.Transaction == nil && len(b.Mutations) == 1, !s.Catalog(s.Materializer).HasForeignKeys(t.ID) && !slices.ContainsFunc(t.Keys, deferrable):
 		return
 	}
@@ -36,8 +37,8 @@ func (s *statement) markEnd(ctx context.Context, t *catalog.Table, b *proposal) 
 }
 
 // links pairs the removals at the start of a statement's mutations with their inserts.
-func (m *mover) links(all []catalog.Mutation) (links []constraint.Move) {
-	inserts := map[catalog.Address]int{}
+func (m *mover) links(all []mutation.Mutation) (links []constraint.Move) {
+	inserts := map[mutation.Address]int{}
 	for i := len(m.left); i < len(all); i++ {
 		inserts[all[i].Address()] = i
 	}
@@ -80,7 +81,7 @@ func (x *Interactive) recheck(ctx context.Context, c *call.Call) error {
 	m.Partition.ID = log.PartitionID(all.GroupOf(x.tx.changes.Batch.Mutations[0].Partition) - 1)
 	err := x.engine.Log.NewCatchUp().Wait(ctx)
 	for ; err == nil; err = x.Lock(ctx, x.missing...) {
-		if err := x.tx.changes.Evaluate([]catalog.Mutation{m}); !errors.Is(err, errUnlocked) {
+		if err := x.tx.changes.Evaluate([]mutation.Mutation{m}); !errors.Is(err, errUnlocked) {
 			return cmp.Or(all.WithDetail(c.Caller, err), x.count(m))
 		}
 	}

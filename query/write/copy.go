@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -113,7 +114,7 @@ func (c *copier) flush(ctx context.Context) error {
 		c.failure = c.written.write(ctx, b)
 	})
 	c.batch, c.bytes, c.lines, c.sentLines = c.statement.batch(), 0, c.sentLines[:0], c.lines
-	c.batch.Mutations = make([]catalog.Mutation, 0, len(c.sentLines)+1)
+	c.batch.Mutations = make([]mutation.Mutation, 0, len(c.sentLines)+1)
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -38,9 +39,9 @@ func (x *Interactive) Changes() *access.Pending {
 
 // Define adds the mutations of a definition that was planned with c. The error is
 // duck.ErrCatalogChanged if it must be planned again.
-func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations []catalog.Mutation) error {
+func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations []mutation.Mutation) error {
 	for i := range mutations {
-		if t := c.RedefinedBy(&mutations[i]); t != nil && t.Topic != nil && !t.Topic.Staging && mutations[i].Op == catalog.Remove {
+		if t := c.RedefinedBy(&mutations[i]); t != nil && t.Topic != nil && !t.Topic.Staging && mutations[i].Op == mutation.Remove {
 			return problem.New(problem.Unsupported, "a topic cannot be dropped in a transaction")
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -103,8 +104,8 @@ func (o Once) key() string {
 }
 
 // Batch returns an empty batch for the statement.
-func (o Once) Batch(c *call.Call) catalog.Batch {
-	return catalog.Batch{Caller: c.Caller.Name, IdempotencyKey: o.key(), Fingerprint: o.Fingerprint}
+func (o Once) Batch(c *call.Call) mutation.Batch {
+	return mutation.Batch{Caller: c.Caller.Name, IdempotencyKey: o.key(), Fingerprint: o.Fingerprint}
 }
 
 // statement is a running statement. It is immutable once its table is resolved.
@@ -124,7 +125,7 @@ func (e *Engine) start(st call.Statement, terms Terms, out result.Sink) *stateme
 // proposal is the batch of a statement. Its first mutations, silent in number, do not count as
 // rows, because each only prepares another mutation of the batch.
 type proposal struct {
-	catalog.Batch
+	mutation.Batch
 	silent int
 	moves  bool // rows get other keys: they are removed and inserted
 	found  bool // the rows were looked for, not named by the statement

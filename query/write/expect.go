@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
 )
@@ -91,9 +92,9 @@ func mentionsOffset(n expr.Node) bool {
 }
 
 // expect returns m with the expected version, if there is one.
-func (e expectation) expect(m catalog.Mutation) catalog.Mutation {
+func (e expectation) expect(m mutation.Mutation) mutation.Mutation {
 	if e.given {
-		m.Version, m.Miss = e.version, catalog.Refuse
+		m.Version, m.Miss = e.version, mutation.Refuse
 	}
 	return m
 }
@@ -140,9 +141,9 @@ func checkLeaseFree(t *catalog.Table, text string) error {
 // that cannot succeed, so that apply describes the conflict, or recognizes a repeated request.
 func (s *searcher) conflict(ctx context.Context, key []expr.Value, e expectation) error {
 	c := &changer{statement: s.statement, table: s.table, expect: e, returning: s.result, batch: s.statement.batch()}
-	c.mutation = func(m catalog.Mutation) (catalog.Mutation, error) {
+	c.mutation = func(m mutation.Mutation) (mutation.Mutation, error) {
 		if m.Where = (expr.Literal{Value: expr.BoolOf(false)}); s.remove {
-			m.Op = catalog.Remove
+			m.Op = mutation.Remove
 		}
 		return m, nil
 	}

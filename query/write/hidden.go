@@ -5,12 +5,13 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/policy"
 )
 
 // isHidden reports whether the row that a query has found in a version is one that the caller may not
 // change. at has its address. A row that has another version by now is not: the write will find out.
-func (s *statement) isHidden(t *catalog.Table, at *catalog.Mutation, version int64, may *policy.Bound) (bool, error) {
+func (s *statement) isHidden(t *catalog.Table, at *mutation.Mutation, version int64, may *policy.Bound) (bool, error) {
 	if !may.Limited {
 		return false, nil
 	}
@@ -26,7 +27,7 @@ func (s *statement) isHidden(t *catalog.Table, at *catalog.Mutation, version int
 }
 
 // currentRow returns the row of a mutation, including the changes of the transaction.
-func (s *statement) currentRow(t *catalog.Table, at *catalog.Mutation) (materializer.KeyedRow, error) {
+func (s *statement) currentRow(t *catalog.Table, at *mutation.Mutation) (materializer.KeyedRow, error) {
 	if s.Changes().Has(t) {
 		preview, err := s.Changes().Preview()
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -281,14 +282,14 @@ func (in *inserter) add(row []expr.Value) error {
 		in.bytes += size
 		return err
 	}
-	m, complete, err := in.drafter.Put(catalog.Insert, in.values, in.set)
+	m, complete, err := in.drafter.Put(mutation.Insert, in.values, in.set)
 	if err != nil {
 		return err
 	}
 	// A sequence that is behind the keys must not replace their rows.
 	generated := slices.ContainsFunc(in.serial, func(place int) bool { return !in.set[place] })
 	if in.OnConflict != parse.ConflictError && !generated {
-		m.Miss, in.batch.probes = catalog.Skip, in.Conflict != nil
+		m.Miss, in.batch.probes = mutation.Skip, in.Conflict != nil
 		in.arbitrate(&m)
 	}
 	if in.update != nil && !generated {

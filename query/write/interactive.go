@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -159,7 +160,7 @@ func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal
 	if x.awaited == nil {
 		x.awaited = map[lock.Claim]bool{}
 		for i := range b.Mutations {
-			if m := &b.Mutations[i]; m.Op == catalog.Insert && m.Miss == catalog.Skip {
+			if m := &b.Mutations[i]; m.Op == mutation.Insert && m.Miss == mutation.Skip {
 				x.awaited[lock.Claim{Address: m.Address(), Mode: lock.KeyShare}] = false
 			}
 		}
@@ -191,7 +192,7 @@ func (x *Interactive) evaluate(ctx context.Context, s *statement, b proposal, re
 }
 
 // count adds mutations to the size of the transaction.
-func (x *Interactive) count(mutations ...catalog.Mutation) error {
+func (x *Interactive) count(mutations ...mutation.Mutation) error {
 	for i := range mutations {
 		x.tx.written += mutations[i].Size() + mutationOverhead
 	}

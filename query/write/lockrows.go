@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -48,9 +49,9 @@ type candidate struct {
 }
 
 type lockedRow struct {
-	catalog.Mutation // a Check
-	of               *lockedTable
-	claim            lock.Claim
+	mutation.Mutation // a Check
+	of                *lockedTable
+	claim             lock.Claim
 }
 
 // LockRows runs a locking query in an interactive transaction.
@@ -192,14 +193,14 @@ func (l *rowLocker) rowsOf(keys []expr.Value) (rows []lockedRow, _ error) {
 		if keys = keys[len(key):]; key[0].IsNull() {
 			continue
 		}
-		m, err := t.table.KeyMutation(catalog.Check, key)
+		m, err := t.table.KeyMutation(mutation.Check, key)
 		if err == nil {
 			err = l.checkOwner(t.table, key[0])
 		}
 		if err != nil {
 			return nil, err
 		}
-		claim, _ := materializer.RowClaim(t.table, catalog.Patch, m.Address())
+		claim, _ := materializer.RowClaim(t.table, mutation.Patch, m.Address())
 		claim.Mode = lock.Mode(t.Strength)
 		rows = append(rows, lockedRow{m, t, claim})
 	}
@@ -268,7 +269,7 @@ func (l *rowLocker) excluded(c candidate) bool {
 
 // pin makes the commit expect the versions of the locked rows, unless one is newer than the query.
 func (l *rowLocker) pin(locked []candidate) (current bool, err error) {
-	var checks []catalog.Mutation
+	var checks []mutation.Mutation
 	current = true
 	for _, c := range locked {
 		for _, r := range c.rows {
@@ -280,12 +281,12 @@ func (l *rowLocker) pin(locked []candidate) (current bool, err error) {
 				return false, err
 			}
 			if r.claim.Mode == lock.KeyShare { // others may still update the row
-				r.Version = catalog.AnyVersion
+				r.Version = mutation.AnyVersion
 			} else if r.Version >= int64(r.of.ends[r.Partition.ID]) {
 				gone, _ := l.deletedSince(r.Address(), r.of.ends[r.Partition.ID]) // true after an error
 				current, l.held = false, l.held && !gone
 			}
-			r.Miss = catalog.Refuse
+			r.Miss = mutation.Refuse
 			checks = append(checks, r.Mutation)
 		}
 	}

@@ -1,6 +1,6 @@
 package write
 
-import "kalamlog.dev/kalam/materializer/catalog"
+import "kalamlog.dev/kalam/materializer/mutation"
 
 // A statement reserves memory for its rows while it collects them, because their evaluation and their
 // locks need several times as much. At its end, the size of the transaction replaces the reservation.
@@ -27,7 +27,7 @@ func (x *Interactive) reserve(rows, bytes int) error {
 }
 
 // reserveFor is reserve for complete mutations.
-func (x *Interactive) reserveFor(mutations []catalog.Mutation) error {
+func (x *Interactive) reserveFor(mutations []mutation.Mutation) error {
 	bytes := 0
 	for i := range mutations {
 		bytes += mutations[i].Size()

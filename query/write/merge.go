@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -236,18 +237,18 @@ func (m *merger) take(values []expr.Value) error {
 		return err
 	}
 	version, key, values := values[1], values[2:2+len(m.schema.Key)], values[2+len(m.schema.Key):]
-	mutation, err := m.draft(due, version, key, values[m.first[due]:])
+	drafted, err := m.draft(due, version, key, values[m.first[due]:])
 	if err != nil {
 		return err
 	}
-	at := strconv.Itoa(int(mutation.Partition.ID)) + "/" + string(mutation.Key)
+	at := strconv.Itoa(int(drafted.Partition.ID)) + "/" + string(drafted.Key)
 	if m.seen[at] {
 		return problem.New(problem.Cardinality, "MERGE would change a row of %s twice", m.table.QualifiedName()).
 			WithHint("at most one row of the source may match each row")
 	}
 	m.seen[at] = true
-	m.batch.Mutations = append(m.batch.Mutations, mutation)
-	if m.bytes += len(mutation.Key) + len(mutation.Row) + 64; len(m.batch.Mutations) > maxAtomicRows || m.bytes > maxAtomicBytes {
+	m.batch.Mutations = append(m.batch.Mutations, drafted)
+	if m.bytes += len(drafted.Key) + len(drafted.Row) + 64; len(m.batch.Mutations) > maxAtomicRows || m.bytes > maxAtomicBytes {
 		return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
 			WithHint("narrow it to at most %d rows and %d MiB", maxAtomicRows, maxAtomicBytes>>20)
 	}
@@ -256,15 +257,15 @@ func (m *merger) take(values []expr.Value) error {
 
 // draft returns the mutation for one row of the query. values begins with the values of the action
 // due.
-func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (catalog.Mutation, error) {
+func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (mutation.Mutation, error) {
 	a := m.Actions[due]
 	if a.Do == parse.MergeInsert {
 		return m.insertion(due, values)
 	}
 	if err := m.checkOwner(m.table, key[0]); err != nil {
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	}
-	out, err := m.table.KeyMutation(catalog.Patch, key)
+	out, err := m.table.KeyMutation(mutation.Patch, key)
 	if err != nil {
 		return out, err
 	}
@@ -277,9 +278,9 @@ func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (c
 	} else if hidden {
 		return out, problem.New(problem.Forbidden, "target row violates row-level security policy (USING expression) for table %q", m.table.Name)
 	}
-	out.Version, out.Miss = version.Int(), catalog.Refuse
+	out.Version, out.Miss = version.Int(), mutation.Refuse
 	if a.Do == parse.MergeDelete {
-		out.Op = catalog.Remove
+		out.Op = mutation.Remove
 		return out, nil
 	}
 	for i, place := range m.places[due] {
@@ -298,7 +299,7 @@ func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (c
 		if n, err = m.FixCalls(n); err != nil {
 			return out, err
 		}
-		out.Set = append(out.Set, catalog.Assignment{Column: place, Expr: n})
+		out.Set = append(out.Set, mutation.Assignment{Column: place, Expr: n})
 	}
 	return out, nil
 }
@@ -308,7 +309,7 @@ func (m *merger) valueFor(c row.Column, v expr.Value) (expr.Value, error) {
 	return (&searcher{statement: m.statement, table: m.table}).computedValue(c, v)
 }
 
-func (m *merger) insertion(due int, values []expr.Value) (catalog.Mutation, error) {
+func (m *merger) insertion(due int, values []expr.Value) (mutation.Mutation, error) {
 	clear(m.set)
 	for i, place := range m.places[due] {
 		if m.Actions[due].Sets[i].Value.Empty() {
@@ -317,10 +318,10 @@ func (m *merger) insertion(due int, values []expr.Value) (catalog.Mutation, erro
 		m.row[place], m.set[place], values = values[0], true, values[1:]
 		if m.schema.Columns[place].Name == catalog.UserColumn {
 			if err := m.checkOwner(m.table, m.row[place]); err != nil {
-				return catalog.Mutation{}, err
+				return mutation.Mutation{}, err
 			}
 		}
 	}
-	mutation, _, err := m.drafter.Put(catalog.Insert, m.row, m.set)
-	return mutation, err
+	drafted, _, err := m.drafter.Put(mutation.Insert, m.row, m.set)
+	return drafted, err
 }

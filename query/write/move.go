@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
@@ -21,9 +22,9 @@ type mover struct {
 	given   map[int]expr.Node // values that use no columns; nil for the default
 	row     []expr.Value
 	set     []bool
-	left    []catalog.Mutation // remove the rows from their old keys
+	left    []mutation.Mutation // remove the rows from their old keys
 
-	targets map[catalog.Address]catalog.Address // the new address of each row in left
+	targets map[mutation.Address]mutation.Address // the new address of each row in left
 }
 
 func newMover(s *statement, t *catalog.Table) *mover {
@@ -33,7 +34,7 @@ func newMover(s *statement, t *catalog.Table) *mover {
 	return &mover{
 		statement: s, drafter: drafter, schema: t.Schema(),
 		given: map[int]expr.Node{}, row: make([]expr.Value, n), set: make([]bool, n),
-		targets: map[catalog.Address]catalog.Address{},
+		targets: map[mutation.Address]mutation.Address{},
 	}
 }
 
@@ -80,7 +81,7 @@ func (s *searcher) kept() []int {
 
 // moved returns the mutation that writes the changed row. old is the mutation that removes the row
 // from its old key, if the row still has the version that was read.
-func (s *searcher) moved(old catalog.Mutation, key, values []expr.Value) (catalog.Mutation, error) {
+func (s *searcher) moved(old mutation.Mutation, key, values []expr.Value) (mutation.Mutation, error) {
 	m := s.mover
 	for i := range m.set {
 		m.set[i] = true
@@ -116,13 +117,13 @@ func (s *searcher) moved(old catalog.Mutation, key, values []expr.Value) (catalo
 }
 
 // draft returns the mutation that writes the row. If the row gets another key it adds old to left.
-func (m *mover) draft(old catalog.Mutation) (catalog.Mutation, error) {
-	next, _, err := m.drafter.Put(catalog.Insert, m.row, m.set)
+func (m *mover) draft(old mutation.Mutation) (mutation.Mutation, error) {
+	next, _, err := m.drafter.Put(mutation.Insert, m.row, m.set)
 	if err != nil {
 		return next, err
 	}
 	if next.Partition == old.Partition && slices.Equal(next.Key, old.Key) {
-		next.Op, next.Version, next.Miss = catalog.Upsert, old.Version, old.Miss
+		next.Op, next.Version, next.Miss = mutation.Upsert, old.Version, old.Miss
 		return next, nil
 	}
 	m.left, m.targets[old.Address()] = append(m.left, old), next.Address()
@@ -130,13 +131,13 @@ func (m *mover) draft(old catalog.Mutation) (catalog.Mutation, error) {
 }
 
 // leaving returns the removals, sorted by partition and key like the state.
-func (m *mover) leaving() []catalog.Mutation {
+func (m *mover) leaving() []mutation.Mutation {
 	slices.SortFunc(m.left, compareKeys)
 	return m.left
 }
 
 // compareKeys orders mutations by partition and key, as the state orders rows.
-func compareKeys(a, b catalog.Mutation) int {
+func compareKeys(a, b mutation.Mutation) int {
 	return cmp.Or(cmp.Compare(a.Partition.ID, b.Partition.ID), slices.Compare(a.Key, b.Key))
 }
 

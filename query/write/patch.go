@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -204,24 +205,24 @@ func (s *statement) condition(t *catalog.Table, where expr.Node, excluded bool) 
 
 // patch returns the mutation that applies the SET clause to the row with the key of m. row has the
 // values for excluded.column, and is nil if there are none.
-func (p *patcher) patch(m catalog.Mutation, row []expr.Value) (catalog.Mutation, error) {
-	out := catalog.Mutation{
-		Op: catalog.Patch, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
-		Version: catalog.AnyVersion, Miss: catalog.Skip,
+func (p *patcher) patch(m mutation.Mutation, row []expr.Value) (mutation.Mutation, error) {
+	out := mutation.Mutation{
+		Op: mutation.Patch, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
+		Version: mutation.AnyVersion, Miss: mutation.Skip,
 	}
 	for i, place := range p.places {
 		n, err := p.FixCalls(p.replaceExcluded(p.values[i], row))
 		if err != nil {
 			return out, err
 		}
-		out.Set = append(out.Set, catalog.Assignment{Column: place, Expr: p.programs[i].ToStore(n)})
+		out.Set = append(out.Set, mutation.Assignment{Column: place, Expr: p.programs[i].ToStore(n)})
 	}
 	for _, place := range p.computed {
 		n, err := p.defaultFor(p.table.Schema().Columns[place], &p.source)
 		if err != nil {
 			return out, err
 		}
-		out.Set = append(out.Set, catalog.Assignment{Column: place, Expr: n})
+		out.Set = append(out.Set, mutation.Assignment{Column: place, Expr: n})
 	}
 	if p.where != nil {
 		out.Where = p.filter.ToStore(p.replaceExcluded(p.where, row))

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/result"
@@ -96,7 +97,7 @@ func (w *writing) step(ctx context.Context, b *proposal) error {
 
 // applied counts the rows that a batch has changed, and sends them to the client if there is a
 // RETURNING clause.
-func (w *writing) applied(ctx context.Context, applied []catalog.Applied) error {
+func (w *writing) applied(ctx context.Context, applied []mutation.Applied) error {
 	for i, a := range applied {
 		if !a.Done {
 			continue

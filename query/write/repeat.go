@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
@@ -79,9 +80,9 @@ func (e *Engine) retry(ctx context.Context, s Script, x *Transaction) (*Transact
 
 // pinned returns the locks of the lost row and the pinned ones, in an order that avoids deadlocks.
 func (x *Transaction) pinned() (claims []lock.Claim) {
-	for _, at := range slices.AppendSeq([]catalog.Address{*x.lost}, x.changes.Pins()) {
+	for _, at := range slices.AppendSeq([]mutation.Address{*x.lost}, x.changes.Pins()) {
 		if t := x.state.Catalog().TableByID(at.Partition.Table); t != nil {
-			c, _ := materializer.RowClaim(t, catalog.Patch, at)
+			c, _ := materializer.RowClaim(t, mutation.Patch, at)
 			claims = append(claims, c)
 		}
 	}
@@ -179,8 +180,8 @@ func (e *Engine) recall(ctx context.Context, s Script, x *Transaction, failed er
 		return x, failed
 	}
 	m := probe.Mutations[0]
-	probe.Mutations = []catalog.Mutation{{
-		Op: catalog.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Version: math.MaxInt64,
+	probe.Mutations = []mutation.Mutation{{
+		Op: mutation.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Version: math.MaxInt64,
 	}}
 	receipt, err := e.Writer.Write(ctx, &probe)
 	if err != nil || !receipt.Replayed {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -103,7 +104,7 @@ func (w *writing) changedElsewhere(table log.TableID) {
 }
 
 // movedBefore sends the result of an UPDATE of keys that an earlier request has applied.
-func (w *writing) movedBefore(ctx context.Context, applied []catalog.Applied) error {
+func (w *writing) movedBefore(ctx context.Context, applied []mutation.Applied) error {
 	applied, err := w.withoutRemovals(applied)
 	if err != nil {
 		return err
@@ -113,7 +114,7 @@ func (w *writing) movedBefore(ctx context.Context, applied []catalog.Applied) er
 
 // withoutRemovals drops the changes that remove the rows of an UPDATE from their old keys. They come
 // first. The repetition may find other rows, so only the log tells how many they are.
-func (w *writing) withoutRemovals(applied []catalog.Applied) ([]catalog.Applied, error) {
+func (w *writing) withoutRemovals(applied []mutation.Applied) ([]mutation.Applied, error) {
 	defer func() { w.changes = ChangeReader{} }()
 	for i, a := range applied {
 		if !a.Done {
@@ -139,7 +140,7 @@ func (w *writing) warn(text string) {
 // remembers one result for each mutation, and a statement that looks for its rows may find another
 // number of them now. The assignment is exact if there is one such statement, or if each is
 // followed by a write to another table. Otherwise rows may be counted for a neighbouring statement.
-func realign(results []heldResult, applied []catalog.Applied) {
+func realign(results []heldResult, applied []mutation.Applied) {
 	var writes []*heldResult
 	fixed := 0 // mutations of the statements that name their rows and are not assigned yet
 	for i := range results {
@@ -174,8 +175,8 @@ func realign(results []heldResult, applied []catalog.Applied) {
 }
 
 // leading returns how many of the first results are changes of t or were skipped.
-func leading(applied []catalog.Applied, t *catalog.Table) int {
-	n := slices.IndexFunc(applied, func(a catalog.Applied) bool { return a.Done && a.Partition.Table != t.ID })
+func leading(applied []mutation.Applied, t *catalog.Table) int {
+	n := slices.IndexFunc(applied, func(a mutation.Applied) bool { return a.Done && a.Partition.Table != t.ID })
 	if n < 0 {
 		return len(applied)
 	}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/predicate"
@@ -25,7 +26,7 @@ var ErrNeedsTransaction = problem.New(problem.Unsupported, "this statement canno
 func NeedsTransaction(err error) bool { return errors.Is(err, errSteps) }
 
 // Scan calls f with each row of t and an empty Patch of it. It checks no privileges.
-func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(catalog.Mutation, *row.Row) error) error {
+func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutation.Mutation, *row.Row) error) error {
 	if err := x.engine.Log.NewCatchUp().Wait(ctx); err != nil {
 		return err
 	}
@@ -34,7 +35,7 @@ func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(catalog
 		return err
 	}
 	defer v.Close()
-	m := catalog.Mutation{Op: catalog.Patch, Schema: t.Schema().Version, Version: catalog.AnyVersion}
+	m := mutation.Mutation{Op: mutation.Patch, Schema: t.Schema().Version, Version: mutation.AnyVersion}
 	for r, err := range x.Changes().Rows(access.To(predicate.Filtered(t, nil, ""), nil), v, false) {
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
@@ -48,9 +49,9 @@ func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(catalog
 }
 
 // ForRows is a Scan that appends the results of f to all, up to the limits of a transaction.
-func (x *Interactive) ForRows(ctx context.Context, all []catalog.Mutation, t *catalog.Table, f func(catalog.Mutation, *row.Row) (catalog.Mutation, error)) ([]catalog.Mutation, error) {
+func (x *Interactive) ForRows(ctx context.Context, all []mutation.Mutation, t *catalog.Table, f func(mutation.Mutation, *row.Row) (mutation.Mutation, error)) ([]mutation.Mutation, error) {
 	size := 0
-	err := x.Scan(ctx, t, func(m catalog.Mutation, r *row.Row) error {
+	err := x.Scan(ctx, t, func(m mutation.Mutation, r *row.Row) error {
 		m, err := f(m, r)
 		if all, size = append(all, m), size+m.Size(); len(all) > maxInteractiveRows || size > maxInteractiveBytes {
 			return errTransactionSize.WithHint("this statement writes every row of %s", t.QualifiedName())
@@ -61,7 +62,7 @@ func (x *Interactive) ForRows(ctx context.Context, all []catalog.Mutation, t *ca
 }
 
 // Write adds mutations of locked tables as one statement. It checks no privileges.
-func (x *Interactive) Write(ctx context.Context, all []catalog.Mutation) (err error) {
+func (x *Interactive) Write(ctx context.Context, all []mutation.Mutation) (err error) {
 	if len(all) == 0 {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -63,7 +64,7 @@ type searcher struct {
 
 // foundRow is the change of one row, with the values that RETURNING uses from other tables.
 type foundRow struct {
-	catalog.Mutation
+	mutation.Mutation
 	others []expr.Value
 }
 
@@ -252,7 +253,7 @@ func (s *searcher) found(values []expr.Value) error {
 	if err := s.checkOwner(s.table, key[0]); err != nil {
 		return err
 	}
-	m, err := s.table.KeyMutation(catalog.Remove, key)
+	m, err := s.table.KeyMutation(mutation.Remove, key)
 	if err != nil {
 		return err
 	}
@@ -265,7 +266,7 @@ func (s *searcher) found(values []expr.Value) error {
 	if hidden, err := s.isHidden(s.table, &m, version.Int(), &s.may); hidden || err != nil {
 		return err
 	}
-	m.Version, m.Miss = version.Int(), catalog.Refuse
+	m.Version, m.Miss = version.Int(), mutation.Refuse
 	if s.mover != nil {
 		if m, err = s.moved(m, key, values); err != nil {
 			return err
@@ -274,13 +275,13 @@ func (s *searcher) found(values []expr.Value) error {
 		if m, err = s.patch.patch(m, nil); err != nil {
 			return err
 		}
-		m.Version, m.Miss = version.Int(), catalog.Refuse
+		m.Version, m.Miss = version.Int(), mutation.Refuse
 		for i, place := range s.computed {
 			v, err := s.computedValue(schema.Columns[place], values[i])
 			if err != nil {
 				return err
 			}
-			m.Set = append(m.Set, catalog.Assignment{Column: place, Expr: expr.Literal{Value: v}})
+			m.Set = append(m.Set, mutation.Assignment{Column: place, Expr: expr.Literal{Value: v}})
 			s.bytes += v.Size()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -31,7 +32,7 @@ func (s sequencer) await(ctx context.Context, c lock.Claim) error {
 	if x := s.Interactive(); x != nil {
 		return x.Lock(ctx, c)
 	}
-	pass, err := s.Materializer.Locks().Admit(ctx, []*catalog.Batch{{Caller: s.Caller.Name}}, func() []lock.Claim { return []lock.Claim{c} }, c)
+	pass, err := s.Materializer.Locks().Admit(ctx, []*mutation.Batch{{Caller: s.Caller.Name}}, func() []lock.Claim { return []lock.Claim{c} }, c)
 	pass.Done(ctx)
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/queue"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -30,7 +31,7 @@ func (e *Engine) Take(ctx context.Context, st call.Statement, terms Terms, take 
 			return err
 		}
 		b, again := w.batch(), false
-		b.Mutations = []catalog.Mutation{queue.Take(w.table, n)}
+		b.Mutations = []mutation.Mutation{queue.Take(w.table, n)}
 		if err = w.write(ctx, b); problem.Is(err, problem.KeyNotFound) {
 			again, err = wait(w.table)
 		}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -37,7 +38,7 @@ type Transaction struct {
 	permits   []*policy.Permit  // of its statements
 	admission *policy.Admission // set by admit
 
-	lost    *catalog.Address          // a pinned row that another client has changed, or nil
+	lost    *mutation.Address         // a pinned row that another client has changed, or nil
 	receipt materializer.WriteReceipt // of COMMIT; if it is Replayed, the statements only read
 	preview *materializer.Preview     // of ROLLBACK
 }
@@ -141,7 +142,7 @@ func (x *Transaction) add(ctx context.Context, s *statement, t *catalog.Table, b
 // policies have read.
 func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, returning, searched bool) error {
 	for i := range b.Mutations {
-		if m := &b.Mutations[i]; searched && m.Version != catalog.AnyVersion {
+		if m := &b.Mutations[i]; searched && m.Version != mutation.AnyVersion {
 			x.changes.Pin(m)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -46,8 +47,8 @@ func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, t
 // removeAll deletes the rows of a table that the caller may delete.
 func (s *statement) removeAll(ctx context.Context, t *catalog.Table) error {
 	c := &changer{statement: s, table: t}
-	c.mutation = func(m catalog.Mutation) (catalog.Mutation, error) {
-		m.Op = catalog.Remove
+	c.mutation = func(m mutation.Mutation) (mutation.Mutation, error) {
+		m.Op = mutation.Remove
 		return m, nil
 	}
 	return c.run(ctx)
@@ -114,10 +115,10 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 	if err != nil || !slices.Equal(now, tables) {
 		return cmp.Or(err, duck.ErrCatalogChanged)
 	}
-	var all []catalog.Mutation
+	var all []mutation.Mutation
 	for _, t := range tables {
-		if all, err = x.ForRows(ctx, all, t, func(m catalog.Mutation, _ *row.Row) (catalog.Mutation, error) {
-			m.Op = catalog.Remove
+		if all, err = x.ForRows(ctx, all, t, func(m mutation.Mutation, _ *row.Row) (mutation.Mutation, error) {
+			m.Op = mutation.Remove
 			return m, nil
 		}); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -55,7 +56,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 		return err
 	}
 	c := &changer{statement: s, table: t, where: p.where, filter: p.filter, expect: e, returning: ret}
-	c.mutation = func(m catalog.Mutation) (catalog.Mutation, error) { return p.patch(m, nil) }
+	c.mutation = func(m mutation.Mutation) (mutation.Mutation, error) { return p.patch(m, nil) }
 	return c.run(ctx)
 }
 
@@ -89,8 +90,8 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 		return err
 	}
 	c := &changer{statement: s, table: t, where: where, filter: filter, expect: e, returning: ret}
-	c.mutation = func(m catalog.Mutation) (catalog.Mutation, error) {
-		m.Op, m.Where = catalog.Remove, filter.ToStore(where)
+	c.mutation = func(m mutation.Mutation) (mutation.Mutation, error) {
+		m.Op, m.Where = mutation.Remove, filter.ToStore(where)
 		return m, nil
 	}
 	return c.run(ctx)

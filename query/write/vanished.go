@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/duck"
 )
 
@@ -45,13 +46,13 @@ func (c *changer) awaitFound(ctx context.Context, w *writing) error {
 
 // deletedSince reports whether the row at an address was deleted at an offset or later, even if
 // another row has its key now.
-func (e *Engine) deletedSince(at catalog.Address, since log.Offset) (bool, error) {
+func (e *Engine) deletedSince(at mutation.Address, since log.Offset) (bool, error) {
 	version, err := e.Materializer.VersionAt(at)
 	if err != nil || version == problem.NoVersion {
 		return true, err
 	}
 	for offset := log.Offset(version); offset >= since; {
-		c, unread := new(ChangeReader).Read(e.Log, catalog.Applied{Partition: at.Partition, Offset: offset}, false)
+		c, unread := new(ChangeReader).Read(e.Log, mutation.Applied{Partition: at.Partition, Offset: offset}, false)
 		if unread != nil || !c.HasPrevious {
 			return true, nil //nolint:nilerr // in doubt, the search is repeated
 		}
@@ -77,7 +78,7 @@ func (c *changer) awaitRows(ctx context.Context) (waited bool, err error) {
 		}
 		return true, x.Lock(ctx, claims()...)
 	}
-	pass, err := c.Materializer.Locks().Admit(ctx, []*catalog.Batch{&c.batch.Batch}, claims, table)
+	pass, err := c.Materializer.Locks().Admit(ctx, []*mutation.Batch{&c.batch.Batch}, claims, table)
 	pass.Done(ctx)
 	return waited, err
 }

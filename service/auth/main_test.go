@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -97,7 +98,7 @@ func (r *rig) password(name, password string) {
 
 func (r *rig) write(table log.TableID, row ...expr.Value) {
 	r.t.Helper()
-	m, err := r.options.Materializer.Catalog().TableByID(table).RowMutation(catalog.Upsert, row)
+	m, err := r.options.Materializer.Catalog().TableByID(table).RowMutation(mutation.Upsert, row)
 	must(r.t, err)
 	r.propose(m)
 }
@@ -109,14 +110,14 @@ func (r *rig) remove(table log.TableID, key ...string) {
 	for _, k := range key {
 		values = append(values, expr.TextOf(k))
 	}
-	m, err := r.options.Materializer.Catalog().TableByID(table).KeyMutation(catalog.Remove, values)
+	m, err := r.options.Materializer.Catalog().TableByID(table).KeyMutation(mutation.Remove, values)
 	must(r.t, err)
 	r.propose(m)
 }
 
-func (r *rig) propose(m catalog.Mutation) {
+func (r *rig) propose(m mutation.Mutation) {
 	r.t.Helper()
-	receipt, err := r.options.Writer.Write(r.t.Context(), &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
+	receipt, err := r.options.Writer.Write(r.t.Context(), &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{m}})
 	must(r.t, err)
 	must(r.t, r.options.Log.Wait(r.t.Context(), receipt.Position))
 }

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // exchange is one sign-in by SCRAM (RFC 5802), by which a client proves to know a password without
@@ -148,9 +148,9 @@ func (s *Service) keepVerifiers(ctx context.Context, name, hash, password string
 		verifiers := credential.VerifiersOf(hash, password) // slow, so not within the deadline
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), longestKeep)
 		defer cancel()
-		op := catalog.Upsert
+		op := mutation.Upsert
 		if p.Verifiers == "" {
-			op = catalog.Insert // a password that is set meanwhile has its own
+			op = mutation.Insert // a password that is set meanwhile has its own
 		}
 		err := s.write(ctx, op, scramKind, name, verifiers)
 		if err != nil && !problem.Is(err, problem.DuplicateKey) {

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -120,7 +121,7 @@ func (s *Service) SignOut(ctx context.Context, refreshToken, address string) err
 	if err != nil {
 		return err
 	}
-	batch := catalog.Batch{Caller: rights.Root, Mutations: all, Propose: log.ProposeOptions{FreesSpace: true}}
+	batch := mutation.Batch{Caller: rights.Root, Mutations: all, Propose: log.ProposeOptions{FreesSpace: true}}
 	if _, err := s.writer.Write(ctx, &batch); err != nil {
 		return fmt.Errorf("end session: %w", err)
 	}
@@ -148,7 +149,7 @@ func sessionHash(id, passwordHash, secret string) string {
 }
 
 // startSession stores a session in one batch with the mutations in before.
-func (s *Service) startSession(ctx context.Context, id, user, passwordHash string, before []catalog.Mutation) (Session, error) {
+func (s *Service) startSession(ctx context.Context, id, user, passwordHash string, before []mutation.Mutation) (Session, error) {
 	now, secret := clock.Micros(s.clock), rand.Text()
 	t := &rights.Token{ID: id, Owner: user, Comment: "session", Created: now, Expires: now + s.sessions.IdleTimeout.Microseconds()}
 	all, err := s.materializer.Catalog().CreateSession(t, sessionHash(id, passwordHash, secret))

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -33,7 +34,7 @@ func (s *Service) SetUp(ctx context.Context, token, password string) error {
 	case password == "":
 		return problem.New(problem.BadRequest, "the password is empty")
 	}
-	err := s.setRootPassword(ctx, catalog.Insert, password)
+	err := s.setRootPassword(ctx, mutation.Insert, password)
 	if problem.Is(err, problem.DuplicateKey) {
 		return problem.New(problem.Forbidden, "root has a password already").WithHint("root changes it with ALTER USER root PASSWORD '...'")
 	}
@@ -50,10 +51,10 @@ func (s *Service) SetRootPassword(ctx context.Context, password string) error {
 		s.keepVerifiers(ctx, rights.Root, hash, password)
 		return nil
 	}
-	return s.setRootPassword(ctx, catalog.Upsert, password)
+	return s.setRootPassword(ctx, mutation.Upsert, password)
 }
 
-func (s *Service) setRootPassword(ctx context.Context, op catalog.MutationOp, password string) error {
+func (s *Service) setRootPassword(ctx context.Context, op mutation.Op, password string) error {
 	all, err := s.materializer.Catalog().SetPassword(rights.Root, credential.Store(password))
 	if err != nil {
 		return err
@@ -63,18 +64,18 @@ func (s *Service) setRootPassword(ctx context.Context, op catalog.MutationOp, pa
 }
 
 // write makes a row of system.credentials, and waits until it is readable here.
-func (s *Service) write(ctx context.Context, op catalog.MutationOp, kind, name, secret string) error {
+func (s *Service) write(ctx context.Context, op mutation.Op, kind, name, secret string) error {
 	t := s.materializer.Catalog().TableByID(catalog.SystemCredentials)
 	m, err := t.RowMutation(op, []expr.Value{expr.TextOf(kind), expr.TextOf(name), expr.TextOf(secret)})
 	if err != nil {
 		return fmt.Errorf("write credentials: %w", err)
 	}
-	return s.propose(ctx, []catalog.Mutation{m})
+	return s.propose(ctx, []mutation.Mutation{m})
 }
 
 // propose writes rows of system.credentials, and waits until they are readable here.
-func (s *Service) propose(ctx context.Context, all []catalog.Mutation) error {
-	receipt, err := s.writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: all})
+func (s *Service) propose(ctx context.Context, all []mutation.Mutation) error {
+	receipt, err := s.writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: all})
 	if err != nil {
 		return fmt.Errorf("write credentials: %w", err)
 	}

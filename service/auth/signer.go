@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // signedPrefix begins every token that the server has signed itself.
@@ -92,7 +92,7 @@ func (s *Service) key(ctx context.Context, purpose string) (string, error) {
 	if err != nil || key != "" {
 		return key, err
 	}
-	err = s.write(ctx, catalog.Insert, keyKind, purpose, rand.Text()+rand.Text())
+	err = s.write(ctx, mutation.Insert, keyKind, purpose, rand.Text()+rand.Text())
 	if err != nil && !problem.Is(err, problem.DuplicateKey) { // another node was quicker
 		return "", err
 	}

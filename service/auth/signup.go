@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -83,7 +84,7 @@ func (s *Service) createUser(ctx context.Context, sessionID, name, password, add
 }
 
 // createMember returns the mutations that create a user with the membership and limits of a group.
-func createMember(c *catalog.Catalog, user *rights.Role, group string) ([]catalog.Mutation, error) {
+func createMember(c *catalog.Catalog, user *rights.Role, group string) ([]mutation.Mutation, error) {
 	if group == rights.Authenticated {
 		return c.CreateRole(user)
 	}

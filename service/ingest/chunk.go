@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // A chunk is the part of the input that one batch carries: as many rows as fit both limits. Chunk
@@ -22,7 +22,7 @@ const poolThreshold = 64
 
 // mutationBuffer holds the mutations of a chunk. Mutations take more memory than small rows do, so
 // buffers are pooled.
-type mutationBuffer [ChunkRows]catalog.Mutation
+type mutationBuffer [ChunkRows]mutation.Mutation
 
 var mutationBuffers = sync.Pool{New: func() any { return new(mutationBuffer) }}
 
@@ -34,7 +34,7 @@ const (
 
 // chunk is a part of the input that is being drafted or written.
 type chunk struct {
-	batch       *catalog.Batch
+	batch       *mutation.Batch
 	first       int64  // number of its first row in the input, from 1
 	conditional []bool // which rows have a precondition; nil if none has
 	size        int

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
@@ -29,7 +30,7 @@ type Loader struct {
 	CSV     *tabular.CSV // the reader underlying Rows, for its warnings; nil for other formats
 	Drafter *rowjson.Drafter
 	// Write writes a batch and waits until it is applied. It must not retain b. Only Run uses it.
-	Write   func(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
+	Write   func(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
 	Key     string // idempotency key of the input, or empty; see ChunkKey
 	Scope   string // scope of Key
 	Caller  string
@@ -102,7 +103,7 @@ func (in *Loader) Prepare() (err error) {
 }
 
 // Batch returns the batch that Prepare has drafted, or nil if the input has no rows.
-func (in *Loader) Batch() *catalog.Batch {
+func (in *Loader) Batch() *mutation.Batch {
 	if in.last.chunk == nil {
 		return nil
 	}
@@ -143,7 +144,7 @@ func (in *Loader) onlyChunk() (*chunk, error) {
 // (io.EOF). It also returns the first row of the next chunk. If the input fails in the middle of a
 // chunk, no chunk is returned.
 func (in *Loader) nextChunk(raw []byte) (*chunk, []byte, error) {
-	c := &chunk{batch: &catalog.Batch{Caller: in.Caller}, first: in.Rows.Rows()}
+	c := &chunk{batch: &mutation.Batch{Caller: in.Caller}, first: in.Rows.Rows()}
 	if in.Rejects != nil {
 		c.rejected = make(map[int]bool)
 	}
@@ -213,7 +214,7 @@ func (in *Loader) draft(c *chunk, raw []byte) error {
 }
 
 // add appends a mutation to a chunk. size is the length of its row in the input.
-func (in *Loader) add(c *chunk, m catalog.Mutation, conditional bool, size int) {
+func (in *Loader) add(c *chunk, m mutation.Mutation, conditional bool, size int) {
 	if conditional && c.conditional == nil {
 		c.conditional = make([]bool, len(c.batch.Mutations), len(c.batch.Mutations)+1)
 	}

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
@@ -26,14 +27,14 @@ import (
 // numbered failAt.
 type recorder struct {
 	mu      sync.Mutex
-	batches []*catalog.Batch
+	batches []*mutation.Batch
 	running int
 	failAt  int // 1-based; 0: never
 	fault   error
 	next    log.Offset
 }
 
-func (r *recorder) write(_ context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
+func (r *recorder) write(_ context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.running++; r.running > 1 {
@@ -47,7 +48,7 @@ func (r *recorder) write(_ context.Context, b *catalog.Batch) (materializer.Writ
 	var w materializer.WriteReceipt
 	w.Position = log.PositionOf(log.Part{Group: 1, Index: log.Index(len(r.batches))})
 	for range b.Mutations {
-		w.Applied = append(w.Applied, catalog.Applied{Done: true, Offset: r.next})
+		w.Applied = append(w.Applied, mutation.Applied{Done: true, Offset: r.next})
 		r.next++
 	}
 	return w, nil
@@ -227,7 +228,7 @@ func TestConditionsAreForOneRow(t *testing.T) {
 	if err := r.loader(t, strings.NewReader(rowsBody(1)), "", rowjson.Precondition{Version: 7}).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if m := r.batches[0].Mutations[0]; m.Version != 7 || m.Op != catalog.Upsert {
+	if m := r.batches[0].Mutations[0]; m.Version != 7 || m.Op != mutation.Upsert {
 		t.Errorf("mutation %+v", m)
 	}
 }

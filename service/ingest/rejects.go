@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
@@ -37,7 +38,7 @@ func NewRejects(t, target *catalog.Table, caller identity.Caller, now int64, ids
 }
 
 // mutation returns the mutation that stores the text of invalid row number n.
-func (r *Rejects) mutation(n int64, text []byte, reason *problem.Error) (catalog.Mutation, error) {
+func (r *Rejects) mutation(n int64, text []byte, reason *problem.Error) (mutation.Mutation, error) {
 	message := reason.BareMessage() // the number has its own column
 	if reason.Hint != "" {
 		message += " (" + reason.Hint + ")"

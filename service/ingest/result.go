@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Result describes the rows of an input that have been stored so far.
@@ -17,7 +17,7 @@ type Result struct {
 	Batches      int
 	Position     log.Position
 	Offsets      []PartitionOffsets // sorted by partition
-	First        []catalog.Applied  // the first ChunkRows stored rows, if Loader.KeepFirst is set
+	First        []mutation.Applied // the first ChunkRows stored rows, if Loader.KeepFirst is set
 	Replayed     bool
 	Unknown      bool // it is unknown whether the next chunk was stored too
 }

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // plans checks that each path's statement uses the plan that the path is named after.
@@ -106,7 +107,7 @@ func (c *comparer) olderView(t *testing.T) {
 		AND E'C:\users' = 'C:users' AND id::numeric * id::numeric * id::numeric * id::numeric > 0`
 	mutations, err := cat.CreateView(&view, true, view.Created)
 	c.must(err)
-	_, err = c.writer.Write(c.ctx, &catalog.Batch{Caller: "root", Mutations: mutations})
+	_, err = c.writer.Write(c.ctx, &mutation.Batch{Caller: "root", Mutations: mutations})
 	c.must(err)
 	if got, want := answerOf("text", c.exec("SELECT * FROM older").rows), (answer{"2": `"ä"`}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

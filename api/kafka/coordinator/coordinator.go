@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Node is the Kafka server on which the coordinator runs.
@@ -25,7 +26,7 @@ type Node interface {
 	CatchUp(ctx context.Context) errcode.Code
 	// Write writes b to the log. It has its own timeout and ignores the cancellation of ctx, which
 	// would leave the outcome unknown.
-	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
 	// Topics returns the current topics.
 	Topics() Topics
 	// CallerTopics returns the current topics with the privileges of the caller in ctx.

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Delete serves a DeleteGroups request for one group. It removes the offsets of a group that has no
@@ -99,9 +100,9 @@ func (c *Coordinator) removeOffsets(ctx context.Context, group string, filter fu
 			if !filter(topicPartition{row.Row.Column(from.topic).Str(), int32(row.Row.Column(from.partition).Int())}) {
 				continue
 			}
-			mutations = append(mutations, catalog.Mutation{
-				Op: catalog.Remove, Partition: log.Partition{Table: from.table.ID}, Schema: from.table.Schema().Version,
-				Key: row.Key, Version: catalog.AnyVersion, Miss: catalog.Skip,
+			mutations = append(mutations, mutation.Mutation{
+				Op: mutation.Remove, Partition: log.Partition{Table: from.table.ID}, Schema: from.table.Schema().Version,
+				Key: row.Key, Version: mutation.AnyVersion, Miss: mutation.Skip,
 			})
 		}
 	}

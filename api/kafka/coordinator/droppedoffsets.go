@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // droppedOffsets tracks a pass that removes the offsets of dropped topics, which are visible only
@@ -60,7 +60,7 @@ func (c *Coordinator) removeDropped(ctx context.Context, groups []groupCommits) 
 
 // droppedRemovals returns the mutations for removeDropped. Offsets under a table's former name are
 // kept, because the table may get that name back.
-func (c *Coordinator) droppedRemovals(groups []groupCommits) (all []catalog.Mutation) {
+func (c *Coordinator) droppedRemovals(groups []groupCommits) (all []mutation.Mutation) {
 	topics := c.o.Node.Topics()
 	former := topics.FormerNames()
 	for _, g := range groups {

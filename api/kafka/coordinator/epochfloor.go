@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // epochFloor is the highest epoch at which a member has left any consumer protocol group. A client
@@ -46,7 +46,7 @@ func (c *Coordinator) raiseEpochFloor(ctx context.Context, term uint64, epoch in
 	}
 	m, err := c.setProperty(propertyEpochFloor, strconv.Itoa(int(next)))
 	if err == nil {
-		err = c.writeFenced(ctx, term, []catalog.Mutation{m})
+		err = c.writeFenced(ctx, term, []mutation.Mutation{m})
 	}
 	if err == nil {
 		f.value.Store(next)

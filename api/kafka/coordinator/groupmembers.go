@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Group members are stored in system.group_members, so the next coordinator can take over without a
@@ -36,7 +37,7 @@ func (c *Coordinator) saveMembers(ctx context.Context, g *consumerGroup) errcode
 	defer g.saving.Unlock()
 	term := c.currentTerm()
 	var changed map[string]*consumergroup.Member
-	var mutations []catalog.Mutation
+	var mutations []mutation.Mutation
 	var epoch int32
 	var err error
 	g.do(func(state *consumergroup.Group) {
@@ -45,7 +46,7 @@ func (c *Coordinator) saveMembers(ctx context.Context, g *consumerGroup) errcode
 			epoch, _ = state.Epoch()
 		}
 	})
-	if err == nil && slices.ContainsFunc(mutations, func(m catalog.Mutation) bool { return m.Op == catalog.Remove }) {
+	if err == nil && slices.ContainsFunc(mutations, func(m mutation.Mutation) bool { return m.Op == mutation.Remove }) {
 		err = c.raiseEpochFloor(ctx, term, epoch)
 	}
 	if err == nil && len(mutations) > 0 {
@@ -62,18 +63,18 @@ func (c *Coordinator) saveMembers(ctx context.Context, g *consumerGroup) errcode
 }
 
 // memberMutations returns the mutations that store the members, or remove those that are nil.
-func (c *Coordinator) memberMutations(group string, members map[string]*consumergroup.Member) ([]catalog.Mutation, error) {
+func (c *Coordinator) memberMutations(group string, members map[string]*consumergroup.Member) ([]mutation.Mutation, error) {
 	t := c.membersTable()
-	var mutations []catalog.Mutation
+	var mutations []mutation.Mutation
 	for id, m := range members {
 		values := make([]expr.Value, memberColumns)
 		values[memberGroup], values[memberID] = expr.TextOf(group), expr.TextOf(id)
 		if m == nil {
-			remove, err := t.KeyMutation(catalog.Remove, values[:memberDefinition])
+			remove, err := t.KeyMutation(mutation.Remove, values[:memberDefinition])
 			if err != nil {
 				return nil, fmt.Errorf("remove member of a group: %w", err)
 			}
-			remove.Miss = catalog.Skip
+			remove.Miss = mutation.Skip
 			mutations = append(mutations, remove)
 			continue
 		}
@@ -82,7 +83,7 @@ func (c *Coordinator) memberMutations(group string, members map[string]*consumer
 			return nil, fmt.Errorf("encode member of a group: %w", err)
 		}
 		values[memberDefinition], values[memberUpdated] = expr.JSONOf(string(definition)), expr.IntOf(expr.TimestampTZ, clock.Micros(c.o.Clock))
-		put, err := t.RowMutation(catalog.Upsert, values)
+		put, err := t.RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, fmt.Errorf("store member of a group: %w", err)
 		}
@@ -92,14 +93,14 @@ func (c *Coordinator) memberMutations(group string, members map[string]*consumer
 }
 
 // memberRemovals returns the mutations that remove all members of all groups.
-func (c *Coordinator) memberRemovals() ([]catalog.Mutation, error) {
+func (c *Coordinator) memberRemovals() ([]mutation.Mutation, error) {
 	t := c.membersTable()
-	var mutations []catalog.Mutation
+	var mutations []mutation.Mutation
 	for row, err := range c.scanSystem(catalog.SystemGroupMembers) {
 		if err != nil {
 			return nil, err
 		}
-		m, err := t.KeyMutation(catalog.Remove, row.Row.Values()[:memberDefinition])
+		m, err := t.KeyMutation(mutation.Remove, row.Row.Values()[:memberDefinition])
 		if err != nil {
 			return nil, fmt.Errorf("remove member of a group: %w", err)
 		}

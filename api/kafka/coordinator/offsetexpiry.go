@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -75,7 +76,7 @@ func (c *Coordinator) ExpireOffsets(ctx context.Context, after string) (last str
 		return "", fmt.Errorf("coordinate groups: code %d", code)
 	}
 	term := c.currentTerm()
-	var changes []catalog.Mutation
+	var changes []mutation.Mutation
 	for i := range groups {
 		ofGroup, err := c.redateOffsets(groups[i].rows)
 		if err == nil && len(ofGroup) == 0 {
@@ -127,7 +128,7 @@ func (c *Coordinator) commitsAfter(after string) (groups []groupCommits, more bo
 
 // expireGroup returns the mutations that mark an unused group as empty or remove its offsets. Each
 // mutation is skipped if its row has changed in the meantime.
-func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]catalog.Mutation, error) {
+func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]mutation.Mutation, error) {
 	if code := c.expireMembers(ctx, g.id); code != errcode.None {
 		return nil, fmt.Errorf("look for members of a group: code %d", code)
 	}
@@ -138,14 +139,14 @@ func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]catal
 	oldest := clock.Micros(c.o.Clock) - OffsetsRetention.Microseconds()
 	switch hasMembers := c.groups.hasMembers(g.id); {
 	case hasMembers && unused != nil:
-		return []catalog.Mutation{removal(c.membersTable(), unused)}, nil
+		return []mutation.Mutation{removal(c.membersTable(), unused)}, nil
 	case hasMembers:
 		return nil, nil
 	case unused == nil:
 		m, err := c.groupMutation(g.id, new(storedGroup))
-		m.Op, m.Miss = catalog.Insert, catalog.Skip
+		m.Op, m.Miss = mutation.Insert, mutation.Skip
 		c.stored.set(g.id, true) // so that the first member removes the marker
-		return []catalog.Mutation{m}, err
+		return []mutation.Mutation{m}, err
 	case g.newest > oldest || c.o.Log.Corrected(unused.Row.Column(memberUpdated).Int()) > oldest:
 		return nil, nil
 	}
@@ -153,7 +154,7 @@ func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]catal
 		return nil, err
 	}
 	c.o.Logger.Info("kafka: the offsets of a group that nobody uses are forgotten", "group", g.id, "offsets", len(g.rows))
-	all := []catalog.Mutation{removal(c.membersTable(), unused)}
+	all := []mutation.Mutation{removal(c.membersTable(), unused)}
 	for i := range g.rows {
 		all = append(all, removal(c.groupsTable(), &g.rows[i]))
 	}

@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // A committed offset is dated no earlier than the creation of its topic, which distinguishes it from
@@ -59,7 +59,7 @@ func (c *Coordinator) redate(values []expr.Value) bool {
 
 // redateOffsets returns the mutations that redate offsets in the future, and that remove those of
 // dropped topics. They skip rows that have changed meanwhile.
-func (c *Coordinator) redateOffsets(rows []materializer.KeyedRow) (all []catalog.Mutation, _ error) {
+func (c *Coordinator) redateOffsets(rows []materializer.KeyedRow) (all []mutation.Mutation, _ error) {
 	for i := range rows {
 		row := &rows[i]
 		if !c.inFuture(row.Row.Column(columnUpdated).Int()) {
@@ -69,11 +69,11 @@ func (c *Coordinator) redateOffsets(rows []materializer.KeyedRow) (all []catalog
 		if !c.isCurrentOffset(row) {
 			all = append(all, removal(c.groupsTable(), row))
 		} else if c.redate(values) || c.inFuture(row.Timestamp) {
-			m, err := c.groupsTable().RowMutation(catalog.Upsert, values)
+			m, err := c.groupsTable().RowMutation(mutation.Upsert, values)
 			if err != nil {
 				return nil, fmt.Errorf("redate a committed offset: %w", err)
 			}
-			m.Version, m.Miss = int64(row.Version), catalog.Skip
+			m.Version, m.Miss = int64(row.Version), mutation.Skip
 			all = append(all, m)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // offsetWriter writes committed offsets in the order in which it receives them. Commits that arrive
@@ -81,13 +82,13 @@ func (w *offsetWriter) store(batch []*offsetWrite) error {
 }
 
 // storeIf writes a batch of commits atomically if the conditions hold.
-func (w *offsetWriter) storeIf(ctx context.Context, conditions []catalog.Mutation, batch []*offsetWrite) error {
+func (w *offsetWriter) storeIf(ctx context.Context, conditions []mutation.Mutation, batch []*offsetWrite) error {
 	mutations := conditions
 	table, now := w.c.groupsTable(), clock.Micros(w.c.o.Clock)
 	places := make(map[string]int) // the index of the mutation for each key
 	for _, commit := range batch {
 		for i := range commit.offsets {
-			m, err := table.RowMutation(catalog.Upsert, offsetRow(commit.group, &commit.offsets[i], now))
+			m, err := table.RowMutation(mutation.Upsert, offsetRow(commit.group, &commit.offsets[i], now))
 			if err != nil {
 				return fmt.Errorf("make the row of a committed offset: %w", err)
 			}
@@ -111,7 +112,7 @@ func (w *offsetWriter) storeIf(ctx context.Context, conditions []catalog.Mutatio
 }
 
 // superseded returns the mutations that prevent open transactions from overwriting the batch.
-func (w *offsetWriter) superseded(batch []*offsetWrite) (all []catalog.Mutation, _ error) {
+func (w *offsetWriter) superseded(batch []*offsetWrite) (all []mutation.Mutation, _ error) {
 	if w.c.o.Log.End(log.Partition{Table: catalog.SystemPendingOffsets}) == 0 {
 		return nil, nil // no transaction has ever had offsets
 	}

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Offsets that are committed in a transaction are pending until it ends. They are stored in
@@ -42,7 +43,7 @@ type Transaction struct {
 
 	// Unchanged returns the condition that the stored transaction has not changed since it was
 	// read. Every write for the transaction includes it.
-	Unchanged func() (catalog.Mutation, error)
+	Unchanged func() (mutation.Mutation, error)
 }
 
 // CommitPending serves a TxnOffsetCommit request. The caller must have checked that t is ongoing
@@ -113,7 +114,7 @@ func (c *Coordinator) storePending(ctx context.Context, group string, t *Transac
 		values[pendingProducerEpoch] = expr.IntOf(expr.Integer, int64(t.Epoch))
 		values[pendingOffset], values[pendingLeaderEpoch] = expr.IntOf(expr.BigInt, o.offset), expr.IntOf(expr.Integer, int64(o.epoch))
 		values[pendingMetadata], values[pendingUpdated] = expr.TextOf(o.metadata), expr.IntOf(expr.TimestampTZ, max(now, o.created))
-		m, failed := c.pendingTable().RowMutation(catalog.Upsert, values)
+		m, failed := c.pendingTable().RowMutation(mutation.Upsert, values)
 		mutations, err = append(mutations, m), errors.Join(err, failed)
 	}
 	if err == nil {
@@ -124,7 +125,7 @@ func (c *Coordinator) storePending(ctx context.Context, group string, t *Transac
 
 // fenceFor returns the conditions of a write for t: this node is the coordinator, and t is
 // unchanged.
-func (c *Coordinator) fenceFor(t *Transaction) ([]catalog.Mutation, error) {
+func (c *Coordinator) fenceFor(t *Transaction) ([]mutation.Mutation, error) {
 	fence, err := c.fence()
 	unchanged, failed := t.Unchanged()
 	return append(fence, unchanged), errors.Join(err, failed)
@@ -160,15 +161,15 @@ func (c *Coordinator) EndPending(ctx context.Context, group string, t *Transacti
 
 // endMutations returns the mutations for EndPending. They are rejected if the pending offsets have
 // changed in the meantime.
-func (c *Coordinator) endMutations(group string, t *Transaction, commit bool) ([]catalog.Mutation, error) {
-	var mutations []catalog.Mutation
+func (c *Coordinator) endMutations(group string, t *Transaction, commit bool) ([]mutation.Mutation, error) {
+	var mutations []mutation.Mutation
 	commits := map[topicPartition]log.Offset{}
 	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, expr.TextOf(group), expr.IntOf(expr.BigInt, t.ProducerID)) {
 		if err != nil {
 			return nil, err
 		}
 		values := row.Row.Values()
-		remove, err := c.pendingTable().KeyMutation(catalog.Remove, values[:pendingKeyColumns])
+		remove, err := c.pendingTable().KeyMutation(mutation.Remove, values[:pendingKeyColumns])
 		if err != nil {
 			return nil, fmt.Errorf("end pending offsets: %w", err)
 		}
@@ -179,7 +180,7 @@ func (c *Coordinator) endMutations(group string, t *Transaction, commit bool) ([
 		}
 		offset := committedRow(values)
 		c.redate(offset)
-		put, err := c.groupsTable().RowMutation(catalog.Upsert, offset)
+		put, err := c.groupsTable().RowMutation(mutation.Upsert, offset)
 		if err != nil {
 			return nil, fmt.Errorf("commit pending offsets: %w", err)
 		}
@@ -195,7 +196,7 @@ const supersededEpoch = -1
 
 // supersede returns the mutations that prevent a group's pending offsets from overwriting newer
 // commits. A commit supersedes the rows of its partition whose version is below the given one.
-func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Offset) (all []catalog.Mutation, _ error) {
+func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Offset) (all []mutation.Mutation, _ error) {
 	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, expr.TextOf(group)) {
 		if err != nil {
 			return nil, err
@@ -205,11 +206,11 @@ func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Off
 		}
 		values := row.Row.Values()
 		values[pendingProducerEpoch] = expr.IntOf(expr.Integer, supersededEpoch)
-		m, err := c.pendingTable().RowMutation(catalog.Upsert, values)
+		m, err := c.pendingTable().RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, fmt.Errorf("supersede a pending offset: %w", err)
 		}
-		m.Version, m.Miss = int64(row.Version), catalog.Skip
+		m.Version, m.Miss = int64(row.Version), mutation.Skip
 		all = append(all, m)
 	}
 	return all, nil

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // storedGroup is the stored form of a classic group: the newest generation whose members have
@@ -147,9 +147,9 @@ func (c *Coordinator) saveGroup(ctx context.Context, id string) errcode.Code {
 	if exists && now == nil || !exists && !c.stored.has(id) {
 		return errcode.None
 	}
-	mutation, err := c.groupMutation(id, now)
+	m, err := c.groupMutation(id, now)
 	if err == nil {
-		err = c.writeFenced(ctx, term, []catalog.Mutation{mutation})
+		err = c.writeFenced(ctx, term, []mutation.Mutation{m})
 	}
 	if err == nil {
 		c.stored.set(id, exists)
@@ -161,21 +161,21 @@ func (c *Coordinator) saveGroup(ctx context.Context, id string) errcode.Code {
 }
 
 // groupMutation returns the mutation that stores a group, or removes it if g is nil.
-func (c *Coordinator) groupMutation(id string, g *storedGroup) (catalog.Mutation, error) {
+func (c *Coordinator) groupMutation(id string, g *storedGroup) (mutation.Mutation, error) {
 	t := c.membersTable()
 	values := make([]expr.Value, memberColumns)
 	values[memberGroup], values[memberID] = expr.TextOf(id), expr.TextOf("")
 	if g == nil {
-		m, err := t.KeyMutation(catalog.Remove, values[:memberDefinition])
-		m.Miss = catalog.Skip
+		m, err := t.KeyMutation(mutation.Remove, values[:memberDefinition])
+		m.Miss = mutation.Skip
 		return m, err
 	}
 	definition, err := json.Marshal(g)
 	if err != nil {
-		return catalog.Mutation{}, fmt.Errorf("encode group: %w", err)
+		return mutation.Mutation{}, fmt.Errorf("encode group: %w", err)
 	}
 	values[memberDefinition], values[memberUpdated] = expr.JSONOf(string(definition)), expr.IntOf(expr.TimestampTZ, clock.Micros(c.o.Clock))
-	return t.RowMutation(catalog.Upsert, values)
+	return t.RowMutation(mutation.Upsert, values)
 }
 
 // removeStoredGroup removes, in the background, the row of a group that has lost its last member.

@@ -12,20 +12,21 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // write writes mutations to system tables on behalf of the caller in ctx.
-func (c *Coordinator) write(ctx context.Context, mutations []catalog.Mutation, o log.ProposeOptions) error {
+func (c *Coordinator) write(ctx context.Context, mutations []mutation.Mutation, o log.ProposeOptions) error {
 	caller, _ := identity.FromContext(ctx)
-	_, err := c.o.Node.Write(ctx, &catalog.Batch{Caller: caller.Name, Mutations: mutations, Propose: o})
+	_, err := c.o.Node.Write(ctx, &mutation.Batch{Caller: caller.Name, Mutations: mutations, Propose: o})
 	return err
 }
 
 // writeFenced writes mutations on the condition that this node is still the coordinator of term.
 // The write is allowed even if the disk is full.
-func (c *Coordinator) writeFenced(ctx context.Context, term uint64, mutations []catalog.Mutation) error {
+func (c *Coordinator) writeFenced(ctx context.Context, term uint64, mutations []mutation.Mutation) error {
 	all, err := c.fenceOf(term)
 	if err != nil {
 		return fmt.Errorf("make the condition of a write: %w", err)
@@ -48,10 +49,10 @@ func (c *Coordinator) writeCode(group string, err error) errcode.Code {
 }
 
 // removal returns the mutation that removes a row unless it has changed since it was read.
-func removal(t *catalog.Table, row *materializer.KeyedRow) catalog.Mutation {
-	return catalog.Mutation{
-		Op: catalog.Remove, Partition: log.Partition{Table: t.ID}, Schema: t.Schema().Version, Key: row.Key,
-		Version: int64(row.Version), Miss: catalog.Skip,
+func removal(t *catalog.Table, row *materializer.KeyedRow) mutation.Mutation {
+	return mutation.Mutation{
+		Op: mutation.Remove, Partition: log.Partition{Table: t.ID}, Schema: t.Schema().Version, Key: row.Key,
+		Version: int64(row.Version), Miss: mutation.Skip,
 	}
 }
 

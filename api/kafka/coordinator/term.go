@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -60,7 +61,7 @@ func (c *Coordinator) takeOver(ctx context.Context, term uint64) error {
 		return err
 	}
 	sameEra := before > 0 && c.o.Node.Era(before) == c.o.Node.Era(term)
-	var removals []catalog.Mutation
+	var removals []mutation.Mutation
 	if !sameEra {
 		if removals, err = c.memberRemovals(); err != nil {
 			return err
@@ -139,14 +140,14 @@ func (c *Coordinator) scanProperty(name, format string, targets ...any) error {
 }
 
 // setProperty returns the mutation that stores a value in system.cluster.
-func (c *Coordinator) setProperty(name, value string) (catalog.Mutation, error) {
+func (c *Coordinator) setProperty(name, value string) (mutation.Mutation, error) {
 	t := c.o.Materializer.Catalog().TableByID(catalog.SystemCluster)
-	return t.RowMutation(catalog.Upsert, []expr.Value{expr.TextOf(name), expr.TextOf(value)})
+	return t.RowMutation(mutation.Upsert, []expr.Value{expr.TextOf(name), expr.TextOf(value)})
 }
 
 // claim records that this node is the coordinator of term, together with other mutations. On
 // return, all earlier writes are readable on this node.
-func (c *Coordinator) claim(ctx context.Context, term uint64, others []catalog.Mutation) error {
+func (c *Coordinator) claim(ctx context.Context, term uint64, others []mutation.Mutation) error {
 	m, err := c.setProperty(propertyCoordinator, coordinatorName(c.o.NodeID, term))
 	if err != nil {
 		return err
@@ -158,12 +159,12 @@ func (c *Coordinator) claim(ctx context.Context, term uint64, others []catalog.M
 }
 
 // fence returns the condition under which this node may store offsets.
-func (c *Coordinator) fence() ([]catalog.Mutation, error) { return c.fenceOf(c.currentTerm()) }
+func (c *Coordinator) fence() ([]mutation.Mutation, error) { return c.fenceOf(c.currentTerm()) }
 
 // fenceOf returns the condition that this node is still the coordinator of term.
-func (c *Coordinator) fenceOf(term uint64) ([]catalog.Mutation, error) {
+func (c *Coordinator) fenceOf(term uint64) ([]mutation.Mutation, error) {
 	t := c.o.Materializer.Catalog().TableByID(catalog.SystemCluster)
-	m, err := t.KeyMutation(catalog.Check, []expr.Value{expr.TextOf(propertyCoordinator)})
+	m, err := t.KeyMutation(mutation.Check, []expr.Value{expr.TextOf(propertyCoordinator)})
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +172,7 @@ func (c *Coordinator) fenceOf(term uint64) ([]catalog.Mutation, error) {
 	m.Where = expr.Binary{
 		Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: expr.TextOf(coordinatorName(c.o.NodeID, term))},
 	}
-	return []catalog.Mutation{m}, nil
+	return []mutation.Mutation{m}, nil
 }
 
 // deposed reports whether err shows that another node is the coordinator: the fence, which is the

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
@@ -61,16 +62,16 @@ func (d *Drafter) Deletes() bool { return d.deletes }
 // Draft returns the mutation that a record asks for. A row replaces the one that has its key, a null
 // deletes the row that the record's key names, if it is there. The error is a *problem.Error if the
 // record is at fault. It must not be changed while the mutation is in use.
-func (d *Drafter) Draft(r *recordbatch.Record) (catalog.Mutation, error) {
+func (d *Drafter) Draft(r *recordbatch.Record) (mutation.Mutation, error) {
 	d.key = r.Key
 	value, err := d.text(r.Value)
 	if err != nil {
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	}
 	c, err := d.changeOf(value, len(r.Value) > 0 && r.Value[0] == 0)
 	switch {
 	case err != nil:
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	case c.row == nil:
 		return d.delete(c.old)
 	}
@@ -103,26 +104,26 @@ func (d *Drafter) text(raw []byte) ([]byte, error) {
 
 // delete drafts the removal of a row that may not be there. old is what the record has of the row,
 // nil for nothing.
-func (d *Drafter) delete(old []byte) (catalog.Mutation, error) {
+func (d *Drafter) delete(old []byte) (mutation.Mutation, error) {
 	d.deletes = true
 	if d.table.Kind == catalog.Stream {
-		return catalog.Mutation{}, problem.New(problem.InvalidValue, "the record deletes a row, and those of %s stay: it is a stream", d.table.QualifiedName())
+		return mutation.Mutation{}, problem.New(problem.InvalidValue, "the record deletes a row, and those of %s stay: it is a stream", d.table.QualifiedName())
 	}
 	if d.table.Kind == catalog.Events {
-		return catalog.Mutation{}, problem.New(problem.InvalidValue, "the record deletes a row, but producers can only append to the event table %s", d.table.QualifiedName())
+		return mutation.Mutation{}, problem.New(problem.InvalidValue, "the record deletes a row, but producers can only append to the event table %s", d.table.QualifiedName())
 	}
 	k := make(keyValues, len(d.schema.Key))
 	if old != nil {
 		d.collect(k, old)
 	}
 	if err := d.readKey(k); err != nil && !k.complete(d.schema) {
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	}
 	key, err := d.object(k)
 	if err != nil {
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	}
 	m, _, err := d.remove.Draft(key)
-	m.Miss = catalog.Skip
+	m.Miss = mutation.Skip
 	return m, err
 }

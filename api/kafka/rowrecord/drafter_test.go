@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -48,16 +49,16 @@ func tableOf(t testing.TB, kind catalog.TableKind, key int, columns ...string) *
 }
 
 // described says what a mutation does.
-func described(t testing.TB, table *catalog.Table, m *catalog.Mutation) string {
+func described(t testing.TB, table *catalog.Table, m *mutation.Mutation) string {
 	t.Helper()
-	if m.Op == catalog.Remove {
+	if m.Op == mutation.Remove {
 		key, err := row.DecodeKey(table.Schema(), m.Key)
-		if err != nil || m.Miss != catalog.Skip {
+		if err != nil || m.Miss != mutation.Skip {
 			t.Errorf("remove %v, %v, miss %d", key, err, m.Miss)
 		}
 		return fmt.Sprint("remove ", key)
 	}
-	if m.Op == catalog.Patch {
+	if m.Op == mutation.Patch {
 		text := "patch"
 		for _, a := range m.Set {
 			text += fmt.Sprintf(" %s=%s", table.Schema().Columns[a.Column].Name, a.Expr.(expr.Literal).Value)
@@ -72,7 +73,7 @@ func described(t testing.TB, table *catalog.Table, m *catalog.Mutation) string {
 	for i := range table.Schema().Columns {
 		values = append(values, row.Column(i).String())
 	}
-	return fmt.Sprint(map[catalog.MutationOp]string{catalog.Insert: "insert ", catalog.Upsert: "upsert "}[m.Op], values)
+	return fmt.Sprint(map[mutation.Op]string{mutation.Insert: "insert ", mutation.Upsert: "upsert "}[m.Op], values)
 }
 
 // registry decodes a payload to the text behind its header.
@@ -166,7 +167,7 @@ func TestRecordsOfTables(t *testing.T) {
 		if got := described(t, c.table, &m); got != c.want {
 			t.Errorf("key %q, value %q: %s, want %s", c.key, c.value, got, c.want)
 		}
-		if d.Deletes() != (m.Op == catalog.Remove) {
+		if d.Deletes() != (m.Op == mutation.Remove) {
 			t.Errorf("key %q, value %q: deletes is %t", c.key, c.value, d.Deletes())
 		}
 	}

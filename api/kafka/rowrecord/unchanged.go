@@ -4,6 +4,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 const unchangedHint = "set REPLICA IDENTITY FULL on the source table, so that Debezium sends unchanged values; " +
@@ -11,7 +12,7 @@ const unchangedHint = "set REPLICA IDENTITY FULL on the source table, so that De
 
 // write drafts the new row of a change. If the row has Debezium's placeholder for unchanged values,
 // the mutation is a Patch of the other columns.
-func (d *Drafter) write(c change) (m catalog.Mutation, err error) {
+func (d *Drafter) write(c change) (m mutation.Mutation, err error) {
 	appends := d.table.Kind == catalog.Stream || d.table.Kind == catalog.Events
 	if c.update && !appends && d.table.HasHiddenKey() && membersOf(c.row)[catalog.KeyColumn] == nil {
 		return m, problem.New(problem.InvalidValue, "the record updates a row, but %s was created without a primary key", d.table.QualifiedName()).
@@ -30,15 +31,15 @@ func (d *Drafter) write(c change) (m catalog.Mutation, err error) {
 		}
 	}
 	m, _, err = d.put.Draft(c.row)
-	if c.update && m.Op == catalog.Patch && !d.table.Options.DeadLetters {
-		m.Miss = catalog.Skip // a restarted connector repeats the updates of rows that were deleted later
+	if c.update && m.Op == mutation.Patch && !d.table.Options.DeadLetters {
+		m.Miss = mutation.Skip // a restarted connector repeats the updates of rows that were deleted later
 	}
 	return m, err
 }
 
 // Explain returns the reason to report for a record whose mutation m was refused with p.
-func Explain(m *catalog.Mutation, p *problem.Error) *problem.Error {
-	if m.Op != catalog.Patch || p.Code != problem.KeyNotFound {
+func Explain(m *mutation.Mutation, p *problem.Error) *problem.Error {
+	if m.Op != mutation.Patch || p.Code != problem.KeyNotFound {
 		return p
 	}
 	return problem.New(p.Code, "the record has Debezium's placeholder for an unchanged value, but %s", p.Message).WithHint(unchangedHint)

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // A transaction that has written to tables commits with one log entry. The entry contains the
@@ -58,8 +59,8 @@ func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 }
 
 // outcomes returns the mutations that record the outcome of t in its tables.
-func (c *Coordinator) outcomes(t *Transaction, tables []*catalog.Table, commit bool) []catalog.Mutation {
-	all := make([]catalog.Mutation, len(tables))
+func (c *Coordinator) outcomes(t *Transaction, tables []*catalog.Table, commit bool) []mutation.Mutation {
+	all := make([]mutation.Mutation, len(tables))
 	for i, table := range tables {
 		all[i] = table.PublishOutcome(c.marker(t.Producer(), commit), t.History.Number)
 	}
@@ -68,7 +69,7 @@ func (c *Coordinator) outcomes(t *Transaction, tables []*catalog.Table, commit b
 
 // writeRows proposes the entry that commits t.
 func (c *Coordinator) writeRows(ctx context.Context, t *Transaction, tables []*catalog.Table) error {
-	b := &catalog.Batch{Caller: t.User, Mutations: c.outcomes(t, tables, true), Commits: true}
+	b := &mutation.Batch{Caller: t.User, Mutations: c.outcomes(t, tables, true), Commits: true}
 	if _, err := c.o.Materializer.Preview(b, clock.Micros(c.o.Clock)); err != nil {
 		return err // an earlier attempt has recorded an outcome
 	}

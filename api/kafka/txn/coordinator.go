@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Node is the Kafka server on which the coordinator runs.
@@ -24,7 +25,7 @@ type Node interface {
 	CatchUp(ctx context.Context) errcode.Code
 	// Write writes b to the log. It has its own timeout and ignores the cancellation of ctx, which
 	// would leave the outcome unknown.
-	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
 	// MayUse reports whether the caller in ctx may use a transactional ID that belongs to owner.
 	MayUse(ctx context.Context, owner string) bool
 }
@@ -40,7 +41,7 @@ type Groups interface {
 type Rows interface {
 	// Mutations validates the rows of t against the current tables, writes its dead letters, and
 	// returns the mutations that write the remaining rows.
-	Mutations(ctx context.Context, t *Transaction) ([]catalog.Mutation, error)
+	Mutations(ctx context.Context, t *Transaction) ([]mutation.Mutation, error)
 	// WriteEach writes each staged batch separately and idempotently. It completes a commit that
 	// an older release started.
 	WriteEach(ctx context.Context, t *Transaction) error
@@ -59,7 +60,7 @@ type Materializer interface {
 	View() (*materializer.View, error)
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
 	OpenTransactions(p log.Partition, f func(kafkastate.Producer)) error
-	Preview(b *catalog.Batch, now int64) (*materializer.Preview, error)
+	Preview(b *mutation.Batch, now int64) (*materializer.Preview, error)
 }
 
 // Options configures a Coordinator. All fields are required.

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Versions of EndTxn that KIP-890 introduced.
@@ -166,9 +167,9 @@ func (c *Coordinator) marker(p Producer, commit bool) []byte {
 }
 
 // markers returns the markers that end t in its partitions, by Raft group.
-func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]catalog.Mutation {
-	all := map[log.GroupID][]catalog.Mutation{}
-	cat, origin := c.o.Materializer.Catalog(), catalog.Origin{Transaction: t.History.Number}
+func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]mutation.Mutation {
+	all := map[log.GroupID][]mutation.Mutation{}
+	cat, origin := c.o.Materializer.Catalog(), mutation.Origin{Transaction: t.History.Number}
 	for _, p := range t.Writes.Partitions {
 		if table, rows := markedTopic(cat, p.Table); table != nil {
 			group := groupOfTable(cat, table)
@@ -181,12 +182,12 @@ func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]catalog.Mutation
 
 // publishMarkers writes the markers of one Raft group until all are done, which takes several steps
 // for a large transaction. Topics that are dropped in the meantime need no marker.
-func (c *Coordinator) publishMarkers(ctx context.Context, t *Transaction, markers []catalog.Mutation) error {
+func (c *Coordinator) publishMarkers(ctx context.Context, t *Transaction, markers []mutation.Mutation) error {
 	for len(markers) > 0 {
 		receipt, err := c.writeFor(ctx, t, markers...)
 		if problem.Is(err, problem.UnknownTable) {
 			cat, before := c.o.Materializer.Catalog(), len(markers)
-			markers = slices.DeleteFunc(markers, func(m catalog.Mutation) bool {
+			markers = slices.DeleteFunc(markers, func(m mutation.Mutation) bool {
 				return cat.TableByID(m.Partition.Table) == nil
 			})
 			if len(markers) < before { // otherwise this node has not applied the drop yet
@@ -196,7 +197,7 @@ func (c *Coordinator) publishMarkers(ctx context.Context, t *Transaction, marker
 		if err != nil {
 			return err
 		}
-		var rest []catalog.Mutation
+		var rest []mutation.Mutation
 		for i, a := range receipt.Applied {
 			if !a.Done {
 				rest = append(rest, markers[i])

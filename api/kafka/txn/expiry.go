@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // finishTimeout is how long the end of a transaction may take before the coordinator completes it.
@@ -77,9 +77,9 @@ func (c *Coordinator) expired(t *Transaction, now int64) bool {
 
 // removeID removes a transactional ID, unless it has been used since t was read.
 func (c *Coordinator) removeID(ctx context.Context, t *Transaction) {
-	m, err := c.table().KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(t.ID)})
+	m, err := c.table().KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(t.ID)})
 	if err == nil {
-		m.Version, m.Miss = t.Version, catalog.Skip
+		m.Version, m.Miss = t.Version, mutation.Skip
 		_, err = c.write(ctx, m)
 	}
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Versions of TxnOffsetCommit that KIP-890 introduced.
@@ -59,6 +59,6 @@ func (c *Coordinator) EndOffsets(ctx context.Context, group string, t *Transacti
 func (c *Coordinator) forGroups(t *Transaction, epoch int16) *coordinator.Transaction {
 	return &coordinator.Transaction{
 		ProducerID: t.ProducerID, Epoch: epoch,
-		Unchanged: func() (catalog.Mutation, error) { return c.unchanged(t) },
+		Unchanged: func() (mutation.Mutation, error) { return c.unchanged(t) },
 	}
 }

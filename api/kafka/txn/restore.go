@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -14,7 +15,7 @@ import (
 // Their undecided transactions are aborted at startup, and their successors get new producer IDs.
 // Otherwise a producer could commit a transaction whose records were lost, or share an epoch with
 // its successor.
-func RetireProducers(v *materializer.View) (all []catalog.Mutation, _ error) {
+func RetireProducers(v *materializer.View) (all []mutation.Mutation, _ error) {
 	table := v.Catalog().TableByID(catalog.SystemTransactions)
 	for row, err := range v.Scan(table, 0, storage.Range{}) {
 		if err != nil {

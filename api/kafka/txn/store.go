@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -99,10 +100,10 @@ func (c *Coordinator) Store(ctx context.Context, t *Transaction) error {
 }
 
 // mutation returns the write of t to table, which is system.transactions.
-func (t *Transaction) mutation(table *catalog.Table) (catalog.Mutation, error) {
+func (t *Transaction) mutation(table *catalog.Table) (mutation.Mutation, error) {
 	written, err := json.Marshal(writtenColumn{&t.Writes, &t.History, &t.retirement})
 	if err != nil {
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	}
 	values := make([]expr.Value, columnCount)
 	values[columnID], values[columnProducer] = expr.TextOf(t.ID), expr.IntOf(expr.BigInt, t.ProducerID)
@@ -110,13 +111,13 @@ func (t *Transaction) mutation(table *catalog.Table) (catalog.Mutation, error) {
 	values[columnUser], values[columnTimeout] = expr.TextOf(t.User), expr.IntOf(expr.BigInt, t.Timeout)
 	values[columnBegun], values[columnWritten] = expr.IntOf(expr.TimestampTZ, t.Started), expr.JSONOf(string(written))
 	values[columnModified] = expr.IntOf(expr.TimestampTZ, t.updated)
-	op := catalog.Upsert
+	op := mutation.Upsert
 	if t.Version == problem.NoVersion {
-		op = catalog.Insert
+		op = mutation.Insert
 	}
 	m, err := table.RowMutation(op, values)
 	if err != nil {
-		return catalog.Mutation{}, err
+		return mutation.Mutation{}, err
 	}
 	if t.Version != problem.NoVersion {
 		m.Version = t.Version
@@ -125,18 +126,18 @@ func (t *Transaction) mutation(table *catalog.Table) (catalog.Mutation, error) {
 }
 
 // unchanged returns the condition that the stored transaction is still t.
-func (c *Coordinator) unchanged(t *Transaction) (catalog.Mutation, error) {
-	m, err := c.table().KeyMutation(catalog.Check, []expr.Value{expr.TextOf(t.ID)})
+func (c *Coordinator) unchanged(t *Transaction) (mutation.Mutation, error) {
+	m, err := c.table().KeyMutation(mutation.Check, []expr.Value{expr.TextOf(t.ID)})
 	m.Version = t.Version
 	return m, err
 }
 
 // write writes mutations atomically.
-func (c *Coordinator) write(ctx context.Context, mutations ...catalog.Mutation) (materializer.WriteReceipt, error) {
-	return c.o.Node.Write(ctx, &catalog.Batch{Mutations: mutations})
+func (c *Coordinator) write(ctx context.Context, mutations ...mutation.Mutation) (materializer.WriteReceipt, error) {
+	return c.o.Node.Write(ctx, &mutation.Batch{Mutations: mutations})
 }
 
 // writeFor is write for mutations that store the state or the outcome of t.
-func (c *Coordinator) writeFor(ctx context.Context, t *Transaction, mutations ...catalog.Mutation) (materializer.WriteReceipt, error) {
-	return c.o.Node.Write(ctx, &catalog.Batch{Mutations: mutations, Commits: t.State == PrepareCommit || t.State == CompleteCommit})
+func (c *Coordinator) writeFor(ctx context.Context, t *Transaction, mutations ...mutation.Mutation) (materializer.WriteReceipt, error) {
+	return c.o.Node.Write(ctx, &mutation.Batch{Mutations: mutations, Commits: t.State == PrepareCommit || t.State == CompleteCommit})
 }

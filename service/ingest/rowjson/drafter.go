@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -113,7 +114,7 @@ func (d *Drafter) End(text []byte) int {
 
 // Draft returns the mutation for one JSON row. conditional reports whether the row or the request
 // has a precondition.
-func (d *Drafter) Draft(raw []byte) (m catalog.Mutation, conditional bool, err error) {
+func (d *Drafter) Draft(raw []byte) (m mutation.Mutation, conditional bool, err error) {
 	if err := d.decoder.decode(raw); err != nil {
 		return m, false, err
 	}
@@ -136,7 +137,7 @@ func (d *Drafter) Draft(raw []byte) (m catalog.Mutation, conditional bool, err e
 		return m, false, err
 	}
 	if m, err = d.mutation(cond); err != nil {
-		return catalog.Mutation{}, false, err
+		return mutation.Mutation{}, false, err
 	}
 	m.Version = cond.Version
 	return m, cond.Given(), nil
@@ -188,7 +189,7 @@ func (d *Drafter) checkColumns(cond Precondition) error {
 	return nil
 }
 
-func (d *Drafter) mutation(cond Precondition) (catalog.Mutation, error) {
+func (d *Drafter) mutation(cond Precondition) (mutation.Mutation, error) {
 	values, set := d.decoder.values, d.decoder.set
 	switch d.Mode {
 	case Patch:
@@ -196,7 +197,7 @@ func (d *Drafter) mutation(cond Precondition) (catalog.Mutation, error) {
 		return d.drafter.Patch(values, set)
 	case Delete:
 		if err := d.keyOnly(); err != nil {
-			return catalog.Mutation{}, err
+			return mutation.Mutation{}, err
 		}
 		return d.drafter.Remove(values, set)
 	case Insert, Upsert:
@@ -204,14 +205,14 @@ func (d *Drafter) mutation(cond Precondition) (catalog.Mutation, error) {
 	return d.put(cond, values, set)
 }
 
-func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (catalog.Mutation, error) {
-	op := catalog.Upsert
+func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (mutation.Mutation, error) {
+	op := mutation.Upsert
 	if d.Mode == Insert || cond.Absent {
-		op = catalog.Insert
+		op = mutation.Insert
 	}
 	if len(d.Keep) > 0 {
-		if op == catalog.Insert {
-			return catalog.Mutation{}, problem.New(problem.InvalidValue, "a new row has no stored values to keep")
+		if op == mutation.Insert {
+			return mutation.Mutation{}, problem.New(problem.InvalidValue, "a new row has no stored values to keep")
 		}
 		return d.drafter.Replace(values, set, d.Keep)
 	}
@@ -224,16 +225,16 @@ func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (catal
 
 // replacement converts the upsert of a row to a patch of all its columns, which requires the row to
 // exist.
-func (d *Drafter) replacement(m catalog.Mutation, row []expr.Value) catalog.Mutation {
+func (d *Drafter) replacement(m mutation.Mutation, row []expr.Value) mutation.Mutation {
 	schema := d.Table.Schema()
 	key := make(map[int]bool, len(schema.Key))
 	for _, i := range schema.Key {
 		key[i] = true
 	}
-	m.Op, m.Row = catalog.Patch, nil
+	m.Op, m.Row = mutation.Patch, nil
 	for i := range schema.Columns {
 		if !key[i] {
-			m.Set = append(m.Set, catalog.Assignment{Column: i, Expr: expr.Literal{Value: row[i].Clone()}})
+			m.Set = append(m.Set, mutation.Assignment{Column: i, Expr: expr.Literal{Value: row[i].Clone()}})
 		}
 	}
 	return m

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // VersionMember is the member of a row that holds its precondition. It cannot clash with a column,
@@ -22,7 +22,7 @@ type Precondition struct {
 }
 
 // AnyRow returns the precondition that always holds.
-func AnyRow() Precondition { return Precondition{Version: catalog.AnyVersion} }
+func AnyRow() Precondition { return Precondition{Version: mutation.AnyVersion} }
 
 // Given reports whether p imposes any condition.
 func (p Precondition) Given() bool { return p.Version >= 0 || p.Exists || p.Absent }

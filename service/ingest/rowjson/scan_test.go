@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // plainRows are rows that scan can decode, with values in many notations.
@@ -172,7 +173,7 @@ func draftAll(t *testing.T, body string, mode Mode, ahead bool) []string {
 	if ahead {
 		rows.End = d.End
 	}
-	var all []catalog.Mutation
+	var all []mutation.Mutation
 	for {
 		row, err := rows.Next()
 		if errors.Is(err, io.EOF) {
@@ -189,7 +190,7 @@ func draftAll(t *testing.T, body string, mode Mode, ahead bool) []string {
 	}
 	var encoded []string
 	for i := range all {
-		encoded = append(encoded, string(catalog.EncodeBatch(&catalog.Batch{Mutations: all[i : i+1]})))
+		encoded = append(encoded, string(mutation.EncodeBatch(&mutation.Batch{Mutations: all[i : i+1]})))
 	}
 	return encoded
 }

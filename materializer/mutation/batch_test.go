@@ -1,4 +1,4 @@
-package catalog
+package mutation
 
 import (
 	"math"
@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/log"
 )
@@ -15,7 +16,7 @@ import (
 // drawAnyMutation generates a mutation for codec tests. It need not be semantically valid.
 func drawAnyMutation(t *rapid.T) Mutation {
 	m := Mutation{
-		Op:        rapid.SampledFrom([]MutationOp{Insert, Upsert, Patch, Remove}).Draw(t, "op"),
+		Op:        rapid.SampledFrom([]Op{Insert, Upsert, Patch, Remove}).Draw(t, "op"),
 		Partition: log.Partition{Table: log.TableID(rapid.Uint32Range(1, 3).Draw(t, "table")), ID: log.PartitionID(rapid.Uint16().Draw(t, "partition"))},
 		Schema:    rapid.Uint32Range(1, 3).Draw(t, "schema"),
 		Key:       drawBytes(t, "key"),
@@ -82,3 +83,19 @@ func FuzzDecodeBatch(f *testing.F) {
 func drawBytes(t *rapid.T, label string) []byte {
 	return rapid.SliceOfN(rapid.Byte(), 0, 20).Draw(t, label)
 }
+
+func str(s string) expr.Value { return expr.TextOf(s) }
+
+func column(n string) expr.Node { return expr.Column{Name: n} }
+
+func lit(v expr.Value) expr.Node { return expr.Literal{Value: v} }
+
+func op(o string, l, r expr.Node) expr.Node {
+	return expr.Binary{Op: o, L: l, R: r}
+}
+
+func drawText(t *rapid.T, label string) string {
+	return rapid.OneOf(rapid.StringOfN(rapid.RuneFrom([]rune{0, 1, 'a', 'b', 0x7f, 'ä', '世'}), 0, 6, -1), rapid.StringN(0, 40, -1)).Draw(t, label)
+}
+
+func big(i int64) expr.Value { return expr.IntOf(expr.BigInt, i) }

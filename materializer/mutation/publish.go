@@ -1,12 +1,45 @@
-package catalog
+package mutation
 
 import (
 	"encoding/binary"
 	"fmt"
 
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/row"
 )
+
+// The first byte of the Row of a Publish mutation is its kind.
+const (
+	PublishBatch   = 1 // + a record batch
+	PublishMarker  = 2 // + the control batch that ends a producer's transaction
+	PublishForget  = 3 // + time: varint, keys of the topic's state: bytes ...
+	PublishDelete  = 4 // + offset: uvarint
+	PublishRows    = 5 // + header of the record batch whose rows follow, for a SQL table
+	publishOrigin  = 6 // + an Origin, then a batch, a marker, rows or an outcome
+	PublishOutcome = 7 // + a marker, which decides a transaction in a SQL table
+)
+
+// PackedBatches returns the locations of the record batches and markers in an encoded Batch. It
+// returns nil unless all mutations are Publish mutations.
+func PackedBatches(payload []byte) (all []log.Packed) {
+	var r BatchReader
+	if r.Reset(payload) != nil {
+		return nil
+	}
+	for r.Remaining > 0 {
+		m, err := r.Next()
+		if err != nil || m.Op != Publish {
+			return nil
+		}
+		_, row, _ := CutOrigin(m.Row) // apply reports corruption
+		if len(row) > 1 && (row[0] == PublishBatch || row[0] == PublishMarker) {
+			end := len(payload) - len(r.d.Src) // the row is the last field of the mutation
+			all = append(all, log.Packed{Partition: m.Partition, From: end - len(row) + 1, To: end})
+		}
+	}
+	return all
+}
 
 // Origin is what the Kafka server knows about a producer's batch or marker beyond its header. A
 // Publish mutation without one follows the weaker rules of older releases.
@@ -68,7 +101,8 @@ func CutOrigin(raw []byte) (*Origin, []byte, error) {
 		if flags&originDigest != 0 {
 			o.Digest = d.Uint32()
 		}
-		if raw = d.Src; d.Bad {
+		raw = d.Src
+		if d.Bad {
 			raw = nil
 		}
 	}

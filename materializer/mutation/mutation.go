@@ -1,17 +1,20 @@
-package catalog
+// Package mutation defines the requested changes of rows, the batches in which they are proposed, and
+// the encoding of batches in the Raft log (see materializer/FORMAT.md). It does not depend on the
+// catalog: a mutation refers to its table and schema version by number.
+package mutation
 
 import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 )
 
-// MutationOp is the operation that a Mutation performs.
-type MutationOp uint8
+// Op is the operation that a Mutation performs.
+type Op uint8
 
 // The operations. The numbers are stored in the Raft log, so new values must be appended.
 const (
 	// Insert writes a row whose key must not exist. On a stream, it appends the row.
-	Insert MutationOp = iota + 1
+	Insert Op = iota + 1
 	// Upsert writes the whole row, whether or not the key exists. Where and Version apply to an
 	// existing row.
 	Upsert
@@ -37,21 +40,19 @@ const (
 	Arbitrate
 	// BuildKey adds existing rows to a key; see constraint.Build.
 	BuildKey
+	// Redefine is used by transactions that change definitions; see UseDefinitions and ExpectEnd.
+	Redefine
+	// Reencode stores a row, if it exists, in the newest schema version, which discards the values of
+	// dropped columns. It causes no change, and the row keeps its version. It requires feature.Safeguards,
+	// and a batch without other operations.
+	Reencode
 )
 
-// Redefine is used by transactions that change definitions; see UseDefinitions and ExpectEnd.
-const Redefine MutationOp = 13
-
-// Reencode stores a row, if it exists, in the newest schema version, which discards the values of
-// dropped columns. It causes no change, and the row keeps its version. It requires feature.Safeguards,
-// and a batch without other operations.
-const Reencode MutationOp = 14
-
 // IsRowOp reports whether a mutation with this operation addresses a single row.
-func (op MutationOp) IsRowOp() bool { return op >= Insert && op <= Check }
+func (op Op) IsRowOp() bool { return op >= Insert && op <= Check }
 
 // IsKeyOp reports whether package constraint evaluates the operation.
-func (op MutationOp) IsKeyOp() bool { return op >= EndStatement && op <= BuildKey }
+func (op Op) IsKeyOp() bool { return op >= EndStatement && op <= BuildKey }
 
 // OnMiss selects what happens when a precondition of a mutation fails: the key of an Insert exists,
 // the key of a Patch or Remove does not, Where is not true, or Version differs.
@@ -70,7 +71,7 @@ const AnyVersion = -1
 // Mutation is a requested change of one row. It is complete and deterministic: defaults are filled
 // in, and now() is replaced by a literal. Its columns are those of the schema version in Schema.
 type Mutation struct {
-	Op        MutationOp
+	Op        Op
 	Partition log.Partition
 	Schema    uint32       // schema version of Row and Set
 	Key       []byte       // from row.EncodeKey; empty for streams without a key
@@ -80,7 +81,7 @@ type Mutation struct {
 	Version   int64        // expected offset of the key's last change, or AnyVersion
 	Miss      OnMiss
 
-	records []byte // for Publish: the record batch, which is encoded after Row
+	Records []byte // for Publish: the record batch, which is encoded after Row
 }
 
 // Assignment sets a column of a Patch to the value of an expression over the old row.
@@ -119,7 +120,4 @@ func (m *Mutation) ExpressionSize() int {
 }
 
 // Size returns the approximate size of m's encoding in bytes.
-func (m *Mutation) Size() int { return len(m.Key) + len(m.Row) + len(m.records) + m.ExpressionSize() }
-
-// HasRecords reports whether m was created by Table.PublishBatch.
-func (m *Mutation) HasRecords() bool { return m.records != nil }
+func (m *Mutation) Size() int { return len(m.Key) + len(m.Row) + len(m.Records) + m.ExpressionSize() }

@@ -1,4 +1,4 @@
-package catalog
+package mutation
 
 import (
 	"encoding/binary"
@@ -37,7 +37,7 @@ func EncodeBatch(b *Batch) []byte { return AppendBatch(nil, b) }
 func AppendBatch(dst []byte, b *Batch) []byte {
 	size := 64 + len(b.IdempotencyKey) + len(b.Caller)
 	for i := range b.Mutations {
-		size += 24 + len(b.Mutations[i].Key) + len(b.Mutations[i].Row) + len(b.Mutations[i].records)
+		size += 24 + len(b.Mutations[i].Key) + len(b.Mutations[i].Row) + len(b.Mutations[i].Records)
 	}
 	dst = AppendFormat(slices.Grow(dst, size), b.Budget)
 	dst = codec.AppendBytes(dst, b.IdempotencyKey)
@@ -110,8 +110,8 @@ func appendMutation(dst []byte, m, last *Mutation) []byte {
 	case Insert, Upsert, FillIndex, Advance, Take, EndStatement, Arbitrate, BuildKey:
 		dst = codec.AppendBytes(dst, m.Row)
 	case Publish:
-		dst = binary.AppendUvarint(dst, uint64(len(m.Row)+len(m.records)))
-		dst = append(append(dst, m.Row...), m.records...)
+		dst = binary.AppendUvarint(dst, uint64(len(m.Row)+len(m.Records)))
+		dst = append(append(dst, m.Row...), m.Records...)
 	case Patch:
 		dst = binary.AppendUvarint(dst, uint64(len(m.Set)))
 		for _, a := range m.Set {
@@ -154,10 +154,10 @@ func DecodeBatch(raw []byte) (*Batch, error) {
 	}
 }
 
-// RawMutation is a Mutation whose expressions are still encoded. Apply uses the encoded form to
+// Raw is a Mutation whose expressions are still encoded. Apply uses the encoded form to
 // look them up in its cache of compiled expressions.
-type RawMutation struct {
-	Op        MutationOp
+type Raw struct {
+	Op        Op
 	Partition log.Partition
 	Schema    uint32
 	Key       []byte
@@ -174,7 +174,7 @@ type RawAssignment struct {
 	Expr   []byte
 }
 
-func (m *RawMutation) decode() (Mutation, error) {
+func (m *Raw) decode() (Mutation, error) {
 	out := Mutation{
 		Op: m.Op, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Row: m.Row, Version: m.Version, Miss: m.Miss,
 	}
@@ -203,13 +203,13 @@ type BatchReader struct {
 	Fingerprint       uint64
 	Caller            []byte
 	Remaining         int // number of unread mutations
-	m                 RawMutation
+	m                 Raw
 }
 
 // Reset starts reading the batch in raw, and decodes its header.
 func (r *BatchReader) Reset(raw []byte) error {
 	r.d = codec.Decoder{Src: raw}
-	r.m = RawMutation{Set: r.m.Set[:0]}
+	r.m = Raw{Set: r.m.Set[:0]}
 	format := r.d.Byte()
 	if format < batchFormat1 || format > BatchFormat {
 		return fmt.Errorf("batch: %w", ErrBatch)
@@ -243,7 +243,7 @@ func decodeIdempotencyLimits(d *codec.Decoder, format byte, keyed bool) Idempote
 
 // Next returns the next mutation, or nil after the last one. The result is valid until the next
 // call.
-func (r *BatchReader) Next() (*RawMutation, error) {
+func (r *BatchReader) Next() (*Raw, error) {
 	if r.Remaining == 0 {
 		if len(r.d.Src) > 0 {
 			return nil, fmt.Errorf("batch: %d bytes too many: %w", len(r.d.Src), ErrBatch)
@@ -251,7 +251,8 @@ func (r *BatchReader) Next() (*RawMutation, error) {
 		return nil, nil
 	}
 	r.Remaining--
-	if r.read(); r.d.Bad {
+	r.read()
+	if r.d.Bad {
 		return nil, fmt.Errorf("mutation: %w", ErrBatch)
 	}
 	return &r.m, nil
@@ -267,7 +268,7 @@ func (r *BatchReader) Clone() BatchReader {
 func (r *BatchReader) read() {
 	d, m := &r.d, &r.m
 	head := d.Byte()
-	m.Op = MutationOp(head&opBits | head&bitHighOp>>4)
+	m.Op = Op(head&opBits | head&bitHighOp>>4)
 	m.Miss = Refuse
 	if head&bitSkip != 0 {
 		m.Miss = Skip
