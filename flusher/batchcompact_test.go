@@ -14,6 +14,8 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 )
 
 // keyed makes a batch of records "key=value"; one without "=" is a tombstone.
@@ -73,12 +75,12 @@ func TestCompactTopic(t *testing.T) {
 	dir := t.TempDir()
 	small := func(o *log.Options) { o.SegmentBytes = 300 }
 	n := openNode(t, dir, small)
-	ms, err := n.m.Catalog().CreateNamespace(catalog.TopicNamespace, 1)
+	ms, err := ddl.Edit(n.m.Catalog()).CreateNamespace(catalog.TopicNamespace, 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.write(ms...)
-	topic, ms, err := n.m.Catalog().CreateTable(catalog.NewTopicTable("changelog", catalog.Topic{
+	topic, ms, err := ddl.Edit(n.m.Catalog()).CreateTable(catalog.NewTopicTable("changelog", catalog.Topic{
 		Partitions: 1, Config: map[string]string{catalog.CleanupPolicy: "compact"},
 	}), 1)
 	if err != nil {
@@ -86,12 +88,12 @@ func TestCompactTopic(t *testing.T) {
 	}
 	n.write(ms...)
 	p := topic.BatchPartition(0)
-	n.write(topic.PublishBatch(0, keyed(-1, 0, "a=1", "b=1", "c=1")))
-	n.write(topic.PublishBatch(0, keyed(-1, 0, "a=2", "b")))
-	n.write(topic.PublishBatch(0, keyed(5, 0, "c=aborted")))
-	n.write(topic.PublishMarker(0, recordbatch.Marker(5, 0, false, 0, 0)))
+	n.write(kafkarecord.PublishBatch(topic, 0, keyed(-1, 0, "a=1", "b=1", "c=1")))
+	n.write(kafkarecord.PublishBatch(topic, 0, keyed(-1, 0, "a=2", "b")))
+	n.write(kafkarecord.PublishBatch(topic, 0, keyed(5, 0, "c=aborted")))
+	n.write(kafkarecord.PublishMarker(topic, 0, recordbatch.Marker(5, 0, false, 0, 0)))
 	for i := range 20 {
-		n.write(topic.PublishBatch(0, keyed(-1, 0, fmt.Sprintf("n=%d", i))))
+		n.write(kafkarecord.PublishBatch(topic, 0, keyed(-1, 0, fmt.Sprintf("n=%d", i))))
 	}
 	pass := func(ahead time.Duration) {
 		t.Helper()
@@ -141,13 +143,13 @@ type compactedTopic struct {
 
 func newCompactedTopic(t *testing.T, config map[string]string, o func(*log.Options)) *compactedTopic {
 	n := openNode(t, t.TempDir(), o)
-	ms, err := n.m.Catalog().CreateNamespace(catalog.TopicNamespace, 1)
+	ms, err := ddl.Edit(n.m.Catalog()).CreateNamespace(catalog.TopicNamespace, 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.write(ms...)
 	config[catalog.CleanupPolicy] = "compact"
-	table, ms, err := n.m.Catalog().CreateTable(catalog.NewTopicTable("lagged", catalog.Topic{Partitions: 1, Config: config}), 1)
+	table, ms, err := ddl.Edit(n.m.Catalog()).CreateTable(catalog.NewTopicTable("lagged", catalog.Topic{Partitions: 1, Config: config}), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +161,7 @@ func newCompactedTopic(t *testing.T, config map[string]string, o func(*log.Optio
 func (c *compactedTopic) after(d time.Duration, records ...string) string {
 	c.t.Helper()
 	for _, record := range records {
-		c.write(c.table.PublishBatch(0, keyed(-1, 0, record)))
+		c.write(kafkarecord.PublishBatch(c.table, 0, keyed(-1, 0, record)))
 	}
 	ctx := c.t.Context()
 	if _, err := flushAndWait(c.t, c.flusher, c.table); err != nil {
@@ -203,11 +205,11 @@ func TestCompactionAfterAbortedTransaction(t *testing.T) {
 	for want, records := range map[string][]string{"": nil, "1 a=2": {"a=1", "a=2"}} {
 		c := newCompactedTopic(t, map[string]string{catalog.MaxCompactionLag: "1200000"}, func(*log.Options) {})
 		c.after(0, records...)
-		c.write(c.table.PublishBatch(0, keyed(5, 0, "a=aborted")))
+		c.write(kafkarecord.PublishBatch(c.table, 0, keyed(5, 0, "a=aborted")))
 		if got := c.after(20 * time.Minute); !strings.HasSuffix(got, "a=aborted") {
 			t.Errorf("while the transaction is open: %s", got)
 		}
-		c.write(c.table.PublishMarker(0, recordbatch.Marker(5, 0, false, 0, 0)))
+		c.write(kafkarecord.PublishMarker(c.table, 0, recordbatch.Marker(5, 0, false, 0, 0)))
 		if got := c.after(20 * time.Minute); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -11,6 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 )
 
 // recordOf makes a batch of one record, which a producer sends in a transaction if it has an id.
@@ -29,14 +31,14 @@ func recordOf(producer int64, value string) []byte {
 func TestBatchesLeaveTheLog(t *testing.T) {
 	t.Parallel()
 	n := openNode(t, t.TempDir())
-	ms, err := n.m.Catalog().CreateNamespace(catalog.TopicNamespace, 1)
+	ms, err := ddl.Edit(n.m.Catalog()).CreateNamespace(catalog.TopicNamespace, 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.write(ms...)
 	def := catalog.NewTopicTable("events", catalog.Topic{Partitions: 1})
 	def.Options.Age = limit.Duration(1)
-	topic, ms, err := n.m.Catalog().CreateTable(def, 1)
+	topic, ms, err := ddl.Edit(n.m.Catalog()).CreateTable(def, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,11 +57,11 @@ func TestBatchesLeaveTheLog(t *testing.T) {
 			t.Errorf("rows begin at %d and batches at %d, want %d and %d", r, b, wantRows, wantBatches)
 		}
 	}
-	n.write(topic.PublishBatch(0, recordOf(-1, "a")))
-	n.write(topic.PublishBatch(0, recordOf(7, "in a transaction")))
-	n.write(topic.PublishBatch(0, recordOf(-1, "b")))
+	n.write(kafkarecord.PublishBatch(topic, 0, recordOf(-1, "a")))
+	n.write(kafkarecord.PublishBatch(topic, 0, recordOf(7, "in a transaction")))
+	n.write(kafkarecord.PublishBatch(topic, 0, recordOf(-1, "b")))
 	pass(2, 1)
-	n.write(topic.PublishMarker(0, recordbatch.Marker(7, 0, true, 0, 0)))
+	n.write(kafkarecord.PublishMarker(topic, 0, recordbatch.Marker(7, 0, true, 0, 0)))
 	records, err := n.log.Read(rows, 2, 1<<20)
 	if err != nil || len(records) != 1 {
 		t.Fatalf("the transaction's row: %v, %v", records, err)
@@ -69,22 +71,22 @@ func TestBatchesLeaveTheLog(t *testing.T) {
 		t.Errorf("a batch that has left the log: %v", err)
 	}
 	for i := range 120 { // idle producers are forgotten, and what ended long ago
-		n.write(topic.PublishBatch(0, recordOf(int64(100+i), strconv.Itoa(i))), topic.PublishMarker(0, recordbatch.Marker(int64(100+i), 0, false, 0, 0)))
+		n.write(kafkarecord.PublishBatch(topic, 0, recordOf(int64(100+i), strconv.Itoa(i))), kafkarecord.PublishMarker(topic, 0, recordbatch.Marker(int64(100+i), 0, false, 0, 0)))
 	}
-	n.write(topic.PublishBatch(0, recordOf(-1, "c")))
+	n.write(kafkarecord.PublishBatch(topic, 0, recordOf(-1, "c")))
 	pass(4, 245)
 	pass(4, 245)
-	n.write(topic.PublishBatch(0, recordOf(-1, "d")))
-	n.write(topic.PublishBatch(0, recordOf(-1, "e")), topic.PublishBatch(0, recordOf(-1, "f"))) // one entry goes as a whole
+	n.write(kafkarecord.PublishBatch(topic, 0, recordOf(-1, "d")))
+	n.write(kafkarecord.PublishBatch(topic, 0, recordOf(-1, "e")), kafkarecord.PublishBatch(topic, 0, recordOf(-1, "f"))) // one entry goes as a whole
 	kept := *topic
 	kept.Options.Age = limit.Unlimited
-	ms, err = n.m.Catalog().ReplaceTable(&kept, 1)
+	ms, err = ddl.Edit(n.m.Catalog()).ReplaceTable(&kept, 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.write(ms...)
 	topic = n.m.Catalog().TableByID(topic.ID)
-	n.write(topic.PublishDelete(0, 247))
+	n.write(kafkarecord.PublishDelete(topic, 0, 247))
 	pass(5, 246)
 	forget, err := n.m.Forget(topic, 0, forgetAtOnce)
 	if err != nil || len(forget) != 0 {

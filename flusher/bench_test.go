@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -67,7 +68,7 @@ func BenchmarkFlush(b *testing.B) {
 			n := openNode(b, b.TempDir())
 			def := flights()
 			def.Namespace = catalog.DefaultNamespace
-			table, ms, err := n.m.Catalog().CreateTable(def, 1)
+			table, ms, err := ddl.Edit(n.m.Catalog()).CreateTable(def, 1)
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -211,7 +212,7 @@ func (r *rig) alter(t *catalog.Table, s *row.Schema) *catalog.Table {
 	r.t.Helper()
 	def := *t
 	def.Versions = append(slices.Clone(t.Versions), s)
-	ms, err := r.m.Catalog().ReplaceTable(&def, 1)
+	ms, err := ddl.Edit(r.m.Catalog()).ReplaceTable(&def, 1).Result()
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -271,7 +272,7 @@ func TestDroppedTableIsForgotten(t *testing.T) {
 
 func (r *rig) drop(t *catalog.Table) {
 	r.t.Helper()
-	ms, err := r.m.Catalog().DropTable(t)
+	ms, err := ddl.Edit(r.m.Catalog()).DropTable(t, false).Result()
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -180,7 +181,7 @@ func (l *ledger) view() *materializer.View {
 func (l *ledger) createTable(def *catalog.Table) *catalog.Table {
 	l.t.Helper()
 	def.Namespace = catalog.DefaultNamespace
-	t, ms, err := l.m.Catalog().CreateTable(def, 1)
+	t, ms, err := ddl.Edit(l.m.Catalog()).CreateTable(def, 1)
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -43,7 +43,7 @@ type purgeRecord struct {
 	status  Status
 	table   log.TableID
 	step    string
-	version int64 // of the row in system.purges; catalog.AnyVersion before it is written
+	version int64 // of the row in system.purges; mutation.AnyVersion before it is written
 
 	Changes purgedOffsets `json:"changes,omitempty"` // the purged versions before Ends
 	Ends    []log.Offset  `json:"ends,omitempty"`

@@ -11,7 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -53,7 +55,7 @@ func checkDerived(v *materializer.View, d, t *catalog.Table) error {
 		return refuse("its query stores rows of a stream")
 	case d.IsQueue():
 		return nil
-	case v.Catalog().CheckReplaceable(d) != nil:
+	case authorize.CheckReplaceable(v.Catalog(), d) != nil:
 		return refuse("its owner lacks the privileges to rebuild it")
 	}
 	expired, err := hasExpiredSource(v, g)
@@ -157,7 +159,7 @@ func (p *purge) settle(ctx context.Context, d, t *catalog.Table) error {
 		case !missesRemovals(g, t) || int64(g.Number) > p.mark(d, int64(d.Derived.Last)):
 			return nil, nil
 		}
-		return v.Catalog().ReplaceTable(d.WithNext(g), clock.Micros(p.options.Clock))
+		return ddl.Edit(v.Catalog()).ReplaceTable(ddl.WithNext(d, g), clock.Micros(p.options.Clock)).Result()
 	})
 	if err != nil || len(rebuild) == 0 {
 		return err

@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // retentionRig has a clock and a Flusher whose scheduler is driven by hand.
@@ -165,7 +166,7 @@ func TestEveryRetentionLimitCounts(t *testing.T) {
 func TestEveryRetentionLimitIsChecked(t *testing.T) {
 	t.Parallel()
 	table := *newRetentionRig(t, nil).createTable(people(1))
-	if err := errors.Join(config.Default().Validate(), table.Validate()); err != nil {
+	if err := errors.Join(config.Default().Validate(), validate.Table(&table)); err != nil {
 		t.Fatal(err)
 	}
 	for i := range reflect.TypeFor[limit.Retention]().NumField() {
@@ -175,8 +176,8 @@ func TestEveryRetentionLimitIsChecked(t *testing.T) {
 		if c.Retention = negative; c.Validate() == nil {
 			t.Errorf("internal/config/validate.go accepts %+v", negative)
 		}
-		if table.Options.Retention = negative; table.Validate() == nil {
-			t.Errorf("materializer/catalog/validate.go accepts %+v", negative)
+		if table.Options.Retention = negative; validate.Table(&table) == nil {
+			t.Errorf("validate.Table accepts %+v", negative)
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -55,7 +56,7 @@ func newRemoteRig(t *testing.T, server *s3test.Server, fs vfs.FS, change func(*O
 }
 
 func (r *remoteRig) putStorage(s catalog.Storage) {
-	ms, err := r.m.Catalog().PutStorage(s)
+	ms, err := ddl.Edit(r.m.Catalog()).PutStorage(s).Result()
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -89,7 +90,7 @@ func TestWholeWay(t *testing.T) {
 	n := openNode(t, dir)
 	def := people(3)
 	def.Namespace = catalog.DefaultNamespace
-	created, ms, err := n.m.Catalog().CreateTable(def, 1)
+	created, ms, err := ddl.Edit(n.m.Catalog()).CreateTable(def, 1)
 	if err != nil {
 		t.Fatal(err)
 	}

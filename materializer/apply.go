@@ -5,7 +5,9 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -74,12 +76,12 @@ func (a *applier) change(t *catalog.Table, cur row.Stored, m *mutation.Raw) (eff
 	switch {
 	case refused != nil || err != nil:
 		return effect{refused: refused}, err
-	case why == catalog.NoMismatch:
+	case why == rejection.NoMismatch:
 		return a.matched(t, cur, m)
 	case m.Miss == mutation.Skip:
 		return effect{}, nil
 	}
-	return refuse(catalog.DescribeMismatch(why, t, cur, m))
+	return refuse(rejection.DescribeMismatch(why, t, cur, m))
 }
 
 // matched applies m, whose preconditions hold.
@@ -100,53 +102,53 @@ func (a *applier) matched(t *catalog.Table, cur row.Stored, m *mutation.Raw) (ef
 
 // check compares m's preconditions with its row. An upsert of a key that does not exist has none
 // but an expected version.
-func (a *applier) check(t *catalog.Table, cur row.Stored, m *mutation.Raw) (catalog.Mismatch, *problem.Error, error) {
+func (a *applier) check(t *catalog.Table, cur row.Stored, m *mutation.Raw) (rejection.Mismatch, *problem.Error, error) {
 	switch {
 	case m.Op == mutation.Insert && cur.Exists:
-		return catalog.KeyExists, nil, nil
+		return rejection.KeyExists, nil, nil
 	case m.Op == mutation.Insert:
-		return catalog.NoMismatch, nil, nil
+		return rejection.NoMismatch, nil, nil
 	case !cur.Exists && m.Op == mutation.Upsert && m.Version < 0:
-		return catalog.NoMismatch, nil, nil
+		return rejection.NoMismatch, nil, nil
 	case !cur.Exists:
-		return catalog.KeyAbsent, nil, nil
+		return rejection.KeyAbsent, nil, nil
 	case m.Version >= 0 && cur.Version != log.Offset(m.Version):
-		return catalog.VersionDiffers, nil, nil
+		return rejection.VersionDiffers, nil, nil
 	case m.Where == nil:
-		return catalog.NoMismatch, nil, nil
+		return rejection.NoMismatch, nil, nil
 	}
 	return a.condition(t, cur, m)
 }
 
 // condition evaluates m.where over the current row.
-func (a *applier) condition(t *catalog.Table, cur row.Stored, m *mutation.Raw) (catalog.Mismatch, *problem.Error, error) {
+func (a *applier) condition(t *catalog.Table, cur row.Stored, m *mutation.Raw) (rejection.Mismatch, *problem.Error, error) {
 	if a.visible != nil {
 		if ok, err := a.visible(cur.Raw); err != nil {
 			p, err := refusalOf(err)
-			return catalog.NoMismatch, p, err
+			return rejection.NoMismatch, p, err
 		} else if !ok {
-			return catalog.ConditionFalse, nil, nil
+			return rejection.ConditionFalse, nil, nil
 		}
 	}
 	row, err := t.DecodeRow(cur.Raw)
 	if err != nil {
-		return catalog.NoMismatch, nil, err
+		return rejection.NoMismatch, nil, err
 	}
 	over := a.meter().Over(&row)
 	program, err := a.compile(t, m.Where, len(m.Where))
 	if err != nil {
 		p, err := refusalOf(err)
-		return catalog.NoMismatch, p, err
+		return rejection.NoMismatch, p, err
 	}
 	ok, err := program.Match(over)
 	if err != nil {
 		p, err := refusalOf(err)
-		return catalog.NoMismatch, p, err
+		return rejection.NoMismatch, p, err
 	}
 	if !ok {
-		return catalog.ConditionFalse, nil, nil
+		return rejection.ConditionFalse, nil, nil
 	}
-	return catalog.NoMismatch, nil, nil
+	return rejection.NoMismatch, nil, nil
 }
 
 // refusalOf splits what an expression answered with: a *problem.Error is the user's, anything else
@@ -198,7 +200,7 @@ func (a *applier) encode(t *catalog.Table, op row.ChangeOp) (effect, error) {
 	}
 	row, err := row.Encode(a.row[:0], t.Schema(), a.values)
 	if err != nil {
-		p, err := refusalOf(t.ExplainNull(err, a.values))
+		p, err := refusalOf(rejection.ExplainNull(t, err, a.values))
 		return effect{refused: p}, err
 	}
 	a.row = row
@@ -227,7 +229,7 @@ func (a *applier) patch(t *catalog.Table, cur row.Stored, m *mutation.Raw) (effe
 	}
 	e, err := a.encode(t, row.Updated)
 	if p := e.refused; p != nil && p.Reason == problem.NullValue && assignsConstant(t, m, p.Column) {
-		e.refused = t.NullAssigned(p.Column, a.values) // the same error as if the proposer had found it
+		e.refused = rejection.NullAssigned(t, p.Column, a.values) // the same error as if the proposer had found it
 	}
 	return e, err
 }
@@ -282,7 +284,7 @@ func (a *applier) evaluate(t *catalog.Table, row expr.Row, c row.Column, encoded
 	if err := a.meter().Spend(expr.CastCost(v, c.Type)); err != nil {
 		return expr.Value{}, err
 	}
-	return catalog.AssignColumn(c, v)
+	return drafting.AssignColumn(c, v)
 }
 
 // checked refuses the effect of a mutation whose new row breaks a constraint.
@@ -302,7 +304,7 @@ func (a *applier) checked(t *catalog.Table, e effect) (effect, error) {
 			return effect{refused: p}, err
 		}
 		if v.Kind() == expr.Bool && !v.Bool() {
-			return refuse(c.Violation(t, row.Values()))
+			return refuse(rejection.CheckViolation(c, t, row.Values()))
 		}
 	}
 	return e, nil

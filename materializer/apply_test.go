@@ -11,7 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -133,7 +135,7 @@ func TestRefusals(t *testing.T) {
 			if tt.message != "" && p.Message != tt.message {
 				t.Errorf("message %q, want %q", p.Message, tt.message)
 			}
-			var r *catalog.Refusal
+			var r *rejection.Refusal
 			if !errors.As(p, &r) || r.Mutation != 1 || r.Version != tt.version {
 				t.Errorf("refusal %+v, want mutation 1 and version %d", r, tt.version)
 			}
@@ -299,7 +301,7 @@ func TestOlderSchema(t *testing.T) {
 		{ID: 1, Name: "id", Type: bigint},
 		{ID: 4, Name: "added", Type: text, NotNull: true, Default: &row.Default{Literal: expr.AppendValue(nil, str("new"))}},
 	}})
-	ms, err := l.m.Catalog().ReplaceTable(&altered, l.now)
+	ms, err := ddl.Edit(l.m.Catalog()).ReplaceTable(&altered, l.now).Result()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -40,9 +41,9 @@ func newBenchRig(b *testing.B) *benchRig {
 	}
 	b.Cleanup(func() { _ = m.Close() })
 	r := &benchRig{b: b, m: m, ends: map[log.Partition]log.Offset{}}
-	ms, err := m.Catalog().CreateNamespace("app", 1)
+	ms, err := ddl.Edit(m.Catalog()).CreateNamespace("app", 1).Result()
 	r.apply(ms, err)
-	users, ms, err := m.Catalog().CreateTable(&catalog.Table{Namespace: "app", Name: "users", Partitions: 4, Versions: []*row.Schema{{
+	users, ms, err := ddl.Edit(m.Catalog()).CreateTable(&catalog.Table{Namespace: "app", Name: "users", Partitions: 4, Versions: []*row.Schema{{
 		Version: 1, Key: []int{0}, Columns: []row.Column{
 			{Name: "id", Type: bigint},
 			{Name: "name", Type: text},

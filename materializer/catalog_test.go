@@ -13,10 +13,13 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // mutations unwraps a pair for a call of write.
@@ -60,7 +63,7 @@ func TestEmptyCatalog(t *testing.T) {
 		if c.TableByID(table.ID) != table || table.ID >= catalog.FirstUserTable || table.Partitions != 1 {
 			t.Errorf("system table %+v", table)
 		}
-		if err := (&catalog.Table{Namespace: "ns", Name: table.Name, Kind: catalog.Shared, Partitions: 1, Versions: table.Versions}).Validate(); err != nil {
+		if err := validate.Table((&catalog.Table{Namespace: "ns", Name: table.Name, Kind: catalog.Shared, Partitions: 1, Versions: table.Versions})); err != nil {
 			t.Errorf("%s: %v", table.QualifiedName(), err)
 		}
 		for range l.view().Scan(table, 0, storage.Range{}) {
@@ -77,7 +80,7 @@ func TestCatalogLife(t *testing.T) {
 	l.createTable(named("users"))
 	b := l.createTable(named("b"))
 	before := l.m.Catalog()
-	l.mustWrite(l.mutations(before.DropTable(b))...)
+	l.mustWrite(l.mutations(ddl.Edit(before).DropTable(b, false).Result())...)
 	if before.TableByID(b.ID) == nil || l.m.Catalog().TableByID(b.ID) != nil {
 		t.Error("dropping a table changes a catalog that somebody holds, or does not change the newest")
 	}
@@ -85,7 +88,7 @@ func TestCatalogLife(t *testing.T) {
 	if c.ID <= b.ID {
 		t.Errorf("table id %d after %d", c.ID, b.ID)
 	}
-	l.mustWrite(l.mutations(l.m.Catalog().DropTable(c))...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).DropTable(c, false).Result())...)
 	if !slices.IsSorted(told) || len(told) != 6 || told[5] != l.m.Catalog().Version() {
 		t.Errorf("versions told: %v, now %d", told, l.m.Catalog().Version())
 	}
@@ -119,8 +122,8 @@ func TestDropTable(t *testing.T) {
 	v := l.view()
 	s := l.begin()
 	late := mutation.EncodeBatch(&mutation.Batch{Mutations: []mutation.Mutation{l.row(users, mutation.Upsert, big(1), str("x"), big(1))}})
-	drop := mutation.EncodeBatch(&mutation.Batch{Mutations: l.mutations(l.m.Catalog().DropTable(users))})
-	_, again, err := l.m.Catalog().CreateTable(named("again"), 1)
+	drop := mutation.EncodeBatch(&mutation.Batch{Mutations: l.mutations(ddl.Edit(l.m.Catalog()).DropTable(users, false).Result())})
+	_, again, err := ddl.Edit(l.m.Catalog()).CreateTable(named("again"), 1)
 	create := mutation.EncodeBatch(&mutation.Batch{Mutations: l.mutations(again, err)})
 	results := append(s.entry(late, drop, late), s.entry(create)...)
 	s.commit()
@@ -179,7 +182,7 @@ func TestCatalogRefusals(t *testing.T) {
 		}
 	}
 	create := func(def *catalog.Table) ([]mutation.Mutation, error) {
-		_, ms, err := c.CreateTable(def, 1)
+		_, ms, err := ddl.Edit(c).CreateTable(def, 1)
 		return ms, err
 	}
 	ms, err := create(usersTable(1))
@@ -194,19 +197,19 @@ func TestCatalogRefusals(t *testing.T) {
 	elsewhere.Namespace = catalog.SystemNamespace
 	ms, err = create(elsewhere)
 	want("create in system", problem.Forbidden, ms, err)
-	ms, err = c.CreateNamespace("app", 1)
+	ms, err = ddl.Edit(c).CreateNamespace("app", 1).Result()
 	want("create schema twice", problem.DuplicateNamespace, ms, err)
-	ms, err = c.CreateNamespace("a.b", 1)
+	ms, err = ddl.Edit(c).CreateNamespace("a.b", 1).Result()
 	want("bad schema name", problem.InvalidDefinition, ms, err)
-	ms, err = c.DropNamespace("app", false)
+	ms, err = ddl.Edit(c).DropNamespace("app", false).Result()
 	want("drop full schema", problem.DependentObjects, ms, err)
-	ms, err = c.DropNamespace("none", false)
+	ms, err = ddl.Edit(c).DropNamespace("none", false).Result()
 	want("drop no schema", problem.UnknownNamespace, ms, err)
-	ms, err = c.DropNamespace("default", true)
+	ms, err = ddl.Edit(c).DropNamespace("default", true).Result()
 	want("drop default", problem.Forbidden, ms, err)
-	ms, err = c.DropTable(c.TableByID(catalog.SystemJobs))
+	ms, err = ddl.Edit(c).DropTable(c.TableByID(catalog.SystemJobs), false).Result()
 	want("drop system table", problem.Forbidden, ms, err)
-	ms, err = c.ReplaceTable(c.TableByID(catalog.SystemJobs), 1)
+	ms, err = ddl.Edit(c).ReplaceTable(c.TableByID(catalog.SystemJobs), 1).Result()
 	want("alter system table", problem.Forbidden, ms, err)
 	_, err = c.Table("app", "user")
 	want("unknown table", problem.UnknownTable, nil, err)
@@ -224,7 +227,7 @@ func TestCatalogRaces(t *testing.T) {
 	users := l.createTable(usersTable(1))
 	old := l.m.Catalog()
 	createOf := func(name string) []mutation.Mutation {
-		_, ms, err := old.CreateTable(named(name), 1)
+		_, ms, err := ddl.Edit(old).CreateTable(named(name), 1)
 		return l.mutations(ms, err)
 	}
 	sameName, otherName := createOf("a"), createOf("b")
@@ -234,27 +237,27 @@ func TestCatalogRaces(t *testing.T) {
 		t.Error("no hint to repeat the statement")
 	}
 
-	drop := l.mutations(old.DropTable(users))
+	drop := l.mutations(ddl.Edit(old).DropTable(users, false).Result())
 	l.mustWrite(drop...)
 	l.refused(problem.UnknownTable, drop...)
 	l.createTable(usersTable(1))
 	l.refused(problem.VersionConflict, drop...) // another table of that name
 
-	l.mustWrite(l.mutations(l.m.Catalog().CreateNamespace("ns", 1))...)
-	l.refused(problem.DuplicateNamespace, l.mutations(old.CreateNamespace("ns", 1))...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).CreateNamespace("ns", 1).Result())...)
+	l.refused(problem.DuplicateNamespace, l.mutations(ddl.Edit(old).CreateNamespace("ns", 1).Result())...)
 	now := l.m.Catalog()
 	def := named("x")
 	def.Namespace = "ns"
-	_, inNS, err := now.CreateTable(def, 1)
+	_, inNS, err := ddl.Edit(now).CreateTable(def, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dropNS := l.mutations(now.DropNamespace("ns", false))
+	dropNS := l.mutations(ddl.Edit(now).DropNamespace("ns", false).Result())
 	l.mustWrite(inNS...)
 	l.refused(problem.DependentObjects, dropNS...)
-	l.mustWrite(l.mutations(l.m.Catalog().DropNamespace("ns", true))...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).DropNamespace("ns", true).Result())...)
 	l.refused(problem.UnknownNamespace, dropNS...)
-	_, lost, err := now.CreateTable(&catalog.Table{Namespace: "ns", Name: "y", Versions: def.Versions}, 1)
+	_, lost, err := ddl.Edit(now).CreateTable(&catalog.Table{Namespace: "ns", Name: "y", Versions: def.Versions}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -272,13 +275,13 @@ func TestCatalogGuard(t *testing.T) {
 	definition := func(change func(t *catalog.Table)) mutation.Mutation {
 		def := *users
 		change(&def)
-		row, err := catalog.EncodeDefinition(&def)
+		row, err := catalogstore.EncodeDefinition(&def)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return l.row(tables, mutation.Upsert, row...)
 	}
-	broken, err := catalog.EncodeDefinition(users)
+	broken, err := catalogstore.EncodeDefinition(users)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -308,19 +311,19 @@ func TestAlterTable(t *testing.T) {
 		altered.Versions = append(slices.Clone(to.Versions), &row.Schema{Version: s.Version + 1, Columns: columns, Key: s.Key})
 		return &altered
 	}
-	first := l.mutations(l.m.Catalog().ReplaceTable(add(users, "one"), l.now))
-	second := l.mutations(l.m.Catalog().ReplaceTable(add(users, "two"), l.now))
+	first := l.mutations(ddl.Edit(l.m.Catalog()).ReplaceTable(add(users, "one"), l.now).Result())
+	second := l.mutations(ddl.Edit(l.m.Catalog()).ReplaceTable(add(users, "two"), l.now).Result())
 	l.mustWrite(first...)
 	l.refused(problem.VersionConflict, second...)
 	now, err := l.m.Catalog().Table("app", "users")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.mustWrite(l.mutations(l.m.Catalog().ReplaceTable(add(now, "two"), l.now))...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).ReplaceTable(add(now, "two"), l.now).Result())...)
 	if now, err = l.m.Catalog().Table("app", "users"); err != nil || now.Schema().Version != 3 || len(now.Schema().Columns) != 5 {
 		t.Errorf("newest schema %+v %v", now.Schema(), err)
 	}
-	if _, err := l.m.Catalog().ReplaceTable(users, l.now); !problem.Is(err, problem.VersionConflict) {
+	if _, err := ddl.Edit(l.m.Catalog()).ReplaceTable(users, l.now).Result(); !problem.Is(err, problem.VersionConflict) {
 		t.Errorf("going back: %v", err)
 	}
 	history := 0

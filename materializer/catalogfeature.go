@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -26,7 +27,7 @@ func changesCatalog(t *catalog.Table) bool {
 // Check implements apply.Feature. It applies the change to the candidate catalog.
 func (f *catalogFeature) Check(_ *catalog.Table, c *row.Change) (*problem.Error, error) {
 	s := f.step
-	next, changed, err := s.candidate.Apply(c)
+	next, changed, err := catalogstore.Apply(s.candidate, c)
 	if err != nil {
 		return refusalOf(err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/authorize"
 )
 
 // barrier is what CatchUp needs of the log.
@@ -23,7 +23,7 @@ const catchUpTimeout = 2 * time.Second
 // node. CatchUp waits until everything acknowledged so
 // far is applied here and reports whether there is a newer catalog, in which the name may exist.
 func (m *Materializer) CatchUp(ctx context.Context, l barrier, err error) bool {
-	if !problem.Is(err, problem.UnknownNamespace) && !problem.Is(err, problem.UnknownTable) && !problem.Is(err, problem.UnknownColumn) && !errors.Is(err, catalog.ErrDenied) {
+	if !problem.Is(err, problem.UnknownNamespace) && !problem.Is(err, problem.UnknownTable) && !problem.Is(err, problem.UnknownColumn) && !errors.Is(err, authorize.ErrDenied) {
 		return false
 	}
 	before := m.Catalog().Version()

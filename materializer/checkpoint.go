@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -180,7 +181,7 @@ func (m *groupState) namesOf(t *catalog.Table) []storage.PartitionName {
 // loadCatalog folds the current rows of the catalog's tables, or of the copies that a group has of
 // its part.
 func (m *groupState) loadCatalog(version uint64) (*catalog.Catalog, error) {
-	loader, sources := catalog.NewLoader(m.emptyCatalog(), version), catalog.SourcePartitions()
+	loader, sources := catalogstore.NewLoader(m.emptyCatalog(), version), catalogstore.SourcePartitions()
 	if m.id > 1 {
 		sources = []log.Partition{m.home(catalog.SystemDefinitions)}
 	}

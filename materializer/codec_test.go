@@ -5,17 +5,17 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 func TestResultRoundTrip(t *testing.T) {
 	p := problem.New(problem.DuplicateKey, "message").WithHint("hint")
-	_, err := decodeResult(appendRefused(nil, p, &catalog.Refusal{Mutation: 3, Key: "(1)", Version: mutation.AnyVersion}))
-	var r *catalog.Refusal
+	_, err := decodeResult(appendRefused(nil, p, &rejection.Refusal{Mutation: 3, Key: "(1)", Version: mutation.AnyVersion}))
+	var r *rejection.Refusal
 	if got := problem.As(err); got == nil || got.Code != p.Code || got.Message != p.Message || got.Hint != p.Hint ||
-		!errors.As(err, &r) || *r != (catalog.Refusal{Mutation: 3, Key: "(1)", Version: mutation.AnyVersion}) {
+		!errors.As(err, &r) || *r != (rejection.Refusal{Mutation: 3, Key: "(1)", Version: mutation.AnyVersion}) {
 		t.Errorf("got %v %+v", err, r)
 	}
 	for _, raw := range [][]byte{nil, {resultFormat}, {resultFormat, 9}, {2, resultApplied}, {resultFormat, resultApplied, 1, 1, 0, 0, 0}} {
@@ -26,7 +26,7 @@ func TestResultRoundTrip(t *testing.T) {
 }
 
 func FuzzDecodeResult(f *testing.F) {
-	f.Add(appendRefused(nil, problem.New(problem.NotNull, "m"), &catalog.Refusal{}))
+	f.Add(appendRefused(nil, problem.New(problem.NotNull, "m"), &rejection.Refusal{}))
 	f.Add(appendResult(nil, resultReplayed, 1, 2, appendApplied(nil, []mutation.Applied{{}, {Done: true, Offset: 5}})))
 	f.Fuzz(func(_ *testing.T, raw []byte) { _, _ = decodeResult(raw) })
 }

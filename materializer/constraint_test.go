@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -70,11 +71,11 @@ func TestAlterationsDoNotOverwriteEachOther(t *testing.T) {
 	users := l.createTable(usersTable(1))
 	var proposals [][]mutation.Mutation
 	for _, name := range []string{"one", "two"} {
-		a := users.Alter()
+		a := ddl.Alter(users)
 		if err := a.AddCheck(positive(name)); err != nil {
 			t.Fatal(err)
 		}
-		ms, err := l.m.Catalog().ReplaceTable(a.Table(), l.now)
+		ms, err := ddl.Edit(l.m.Catalog()).ReplaceTable(a.Table(), l.now).Result()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,7 +94,7 @@ func TestRenamedTableKeepsItsRows(t *testing.T) {
 	l := openLedger(t, fs)
 	users := l.createTable(usersTable(2))
 	l.mustWrite(l.row(users, mutation.Insert, big(1), str("a"), big(5)))
-	ms, err := l.m.Catalog().RenameTable(users, "people", l.now)
+	ms, err := ddl.Edit(l.m.Catalog()).RenameTable(users, "people", l.now).Result()
 	if err != nil {
 		t.Fatal(err)
 	}

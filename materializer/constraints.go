@@ -6,7 +6,9 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // constraintStep implements constraint.Step.
@@ -47,7 +49,7 @@ func (a *applier) keyPart(t *catalog.Table, encoded []byte, r *row.Row) (v expr.
 func (s *step) finishKeys() ([]byte, error) {
 	refused, err := s.constraints.Finish(s.preview == nil || s.preview.Commits)
 	for i := 0; refused == nil && i < len(s.touched); i++ {
-		refused = s.candidate.CheckReferences(s.touched[i])
+		refused = validate.References(s.candidate, s.touched[i])
 	}
 	return s.refuseForKeys(refused, err)
 }
@@ -71,7 +73,7 @@ func (s *step) refuseForKeys(refused *problem.Error, err error) ([]byte, error) 
 		return nil, err
 	}
 	s.rollback()
-	return appendRefused(nil, refused, &catalog.Refusal{Mutation: s.place, Version: problem.NoVersion}), nil
+	return appendRefused(nil, refused, &rejection.Refusal{Mutation: s.place, Version: problem.NoVersion}), nil
 }
 
 // IgnoreKeys turns off unique constraints and foreign keys, for mutations that are only a part of

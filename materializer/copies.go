@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -43,7 +44,7 @@ func (m *Materializer) missing(group log.GroupID) ([]mutation.Mutation, error) {
 		case t != nil:
 			defined = t.DefinedAt()
 		}
-		one, err := cat.CopyMutation(id, defined, t)
+		one, err := catalogstore.CopyMutation(cat, id, defined, t)
 		if err != nil {
 			return nil, err
 		}

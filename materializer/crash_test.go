@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -85,24 +86,24 @@ func crashHistory(t *testing.T, rng *rand.Rand) [][][]byte {
 			t.Fatal(err)
 		}
 	}
-	ddl := func(ms []mutation.Mutation, err error) {
+	define := func(ms []mutation.Mutation, err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		add("", ms...)
 	}
-	ddl(l.m.Catalog().CreateNamespace("app", 1))
+	define(ddl.Edit(l.m.Catalog()).CreateNamespace("app", 1).Result())
 	create := func(name string) *catalog.Table {
 		def := usersTable(2)
 		def.Name = name
-		table, ms, err := l.m.Catalog().CreateTable(def, 1)
-		ddl(ms, err)
+		table, ms, err := ddl.Edit(l.m.Catalog()).CreateTable(def, 1)
+		define(ms, err)
 		return table
 	}
 	users, other := create("users"), create("other")
 	tree := create("tree")
-	ddl(l.m.Catalog().ReplaceTable(withKeys(tree), 1))
-	indexes := indexHistory{ledger: l, ddl: ddl, add: add}
+	define(ddl.Edit(l.m.Catalog()).ReplaceTable(withKeys(tree), 1).Result())
+	indexes := indexHistory{ledger: l, ddl: define, add: add}
 	for i := range 120 {
 		table := users
 		if i%3 == 0 && i < 80 {
@@ -123,7 +124,7 @@ func crashHistory(t *testing.T, rng *rand.Rand) [][][]byte {
 			migrationHistory(l, add)
 		}
 		if i == 80 {
-			ddl(l.m.Catalog().DropTable(other))
+			define(ddl.Edit(l.m.Catalog()).DropTable(other, false).Result())
 		}
 	}
 	return entries

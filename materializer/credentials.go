@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -47,18 +48,15 @@ func (m *Materializer) RotateSigningKey(now int64, revoke bool) ([]mutation.Muta
 	if current != "" && !revoke {
 		old[current] = now + credential.MaxSignedAge.Microseconds()
 	}
-	next, err := c.PutCredential(credential.Key, credential.SigningKey, rand.Text()+rand.Text())
-	if err != nil {
-		return nil, err
-	}
-	next.Version = version // so that of two rotations at once none loses the other's key
-	before, err := c.PutCredential(credential.Key, credential.OldSigningKeys, old.String())
-	all := []mutation.Mutation{next, before}
-	if err == nil && revoke {
-		var since mutation.Mutation
+	e := ddl.Edit(c).PutCredential(credential.Key, credential.SigningKey, rand.Text()+rand.Text())
+	e.PutCredential(credential.Key, credential.OldSigningKeys, old.String())
+	if revoke {
 		at := max(now, c.Rights().SignedSince()+1) // the clock may have been set back
-		since, err = c.PutCredential(credential.Key, credential.SignedSince, strconv.FormatInt(at, 10))
-		all = append(all, since)
+		e.PutCredential(credential.Key, credential.SignedSince, strconv.FormatInt(at, 10))
+	}
+	all, err := e.Result()
+	if err == nil {
+		all[0].Version = version // so that a concurrent rotation cannot lose a key
 	}
 	return all, err
 }

@@ -11,10 +11,10 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -358,7 +358,7 @@ func (s *step) replay(meta log.EntryMeta) ([]byte, error) {
 			p = problem.New(problem.IdempotencyMismatch, "the idempotency key was used before with other roles or claims").
 				WithHint("that request has taken effect, and this one has not; use a new key for a new request")
 		}
-		return appendRefused(nil, p, &catalog.Refusal{Version: problem.NoVersion}), nil
+		return appendRefused(nil, p, &rejection.Refusal{Version: problem.NoVersion}), nil
 	}
 	s.m.metrics.replayed.Inc()
 	return appendResult(nil, resultReplayed, r.group, r.index, r.applied), nil

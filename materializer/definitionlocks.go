@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -49,8 +50,8 @@ func AlterClaim(ctx context.Context, t *catalog.Table) lock.Claim {
 func ChangeClaims(ctx context.Context, c *catalog.Catalog, mutations []mutation.Mutation) (claims []lock.Claim) {
 	for i := range mutations {
 		m := &mutations[i]
-		q, tables := c.SequenceChangedBy(m)
-		for _, t := range append(tables, c.RedefinedBy(m)) {
+		q, tables := catalogstore.SequenceChangedBy(c, m)
+		for _, t := range append(tables, catalogstore.RedefinedBy(c, m)) {
 			if t != nil && !t.IsNew() {
 				claims = append(claims, AlterClaim(ctx, t))
 			}
@@ -58,7 +59,7 @@ func ChangeClaims(ctx context.Context, c *catalog.Catalog, mutations []mutation.
 		if q != nil {
 			claims = append(claims, SequenceClaim(q, lock.Update))
 		}
-		if id := m.Partition.Table; catalog.ChangesDefinition(m) && (id == catalog.SystemViews || id == catalog.SystemTypes) {
+		if id := m.Partition.Table; catalogstore.ChangesDefinition(m) && (id == catalog.SystemViews || id == catalog.SystemTypes) {
 			if name, err := row.DecodeKey(c.TableByID(id).Schema(), m.Key); err == nil {
 				claims = append(claims, nameClaim(id, name[0].Str(), name[1].Str(), lock.Update))
 			}
@@ -70,13 +71,13 @@ func ChangeClaims(ctx context.Context, c *catalog.Catalog, mutations []mutation.
 // DependencyClaims returns the locks that protect what some definitions depend on. That is the whole
 // catalog, unless they are temporary: no other session can take their names or refer to them.
 func (w *Writer) DependencyClaims(c *catalog.Catalog, mutations []mutation.Mutation) (claims []lock.Claim) {
-	if !c.ChangesOnlyTemporary(mutations) || !w.Has(feature.Safeguards) {
+	if !catalogstore.ChangesOnlyTemporary(c, mutations) || !w.Has(feature.Safeguards) {
 		return []lock.Claim{CatalogClaim()}
 	}
-	for _, t := range c.DefinedBy(mutations) {
+	for _, t := range catalogstore.DefinedBy(c, mutations) {
 		claims = append(claims, columnClaims(c, t)...)
 	}
-	for _, v := range c.ViewsDefinedBy(mutations) {
+	for _, v := range catalogstore.ViewsDefinedBy(c, mutations) {
 		claims = append(claims, sourceClaims(c, v)...)
 	}
 	return claims
@@ -111,12 +112,12 @@ func sourceClaims(c *catalog.Catalog, v *catalog.StoredView) (claims []lock.Clai
 // catalog comes last, so that it stays free while b waits for the writers of a table.
 func (w *Writer) definitionClaims(ctx context.Context, b *mutation.Batch) []lock.Claim {
 	for i := range b.Mutations {
-		if !catalog.ChangesDefinition(&b.Mutations[i]) {
+		if !catalogstore.ChangesDefinition(&b.Mutations[i]) {
 			continue
 		}
 		c := w.locking.Catalog()
 		if b.Caller == "" { // it completes an index or a view, which does not concern writers
-			if !c.ChangesOnlyTemporary(b.Mutations) {
+			if !catalogstore.ChangesOnlyTemporary(c, b.Mutations) {
 				return []lock.Claim{CatalogClaim()}
 			}
 			ctx = Concurrently(ctx)

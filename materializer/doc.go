@@ -3,7 +3,7 @@
 // applied Raft index. Package row defines schemas, rows and keys, and package catalog defines tables
 // and mutations. Features such as indexes take part in apply through package apply.
 //
-// Writers build mutations with package catalog, and submit them as a catalog.Batch through a Writer.
+// Writers build mutations with packages drafting and ddl, and submit them as a batch through a Writer.
 // Readers take a View, which has the rows, the catalog and the end offsets at one position. The log
 // drives the processing in between through log.Fold.
 //

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -102,7 +103,7 @@ func TestDraftWidths(t *testing.T) {
 	patch.Set = []mutation.Assignment{{Column: 1, Expr: longer}}
 	l.refused(problem.OutOfRange, patch)
 
-	a := table.Alter()
+	a := ddl.Alter(table)
 	if err := a.SetType("s", width(expr.Text, 2)); err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -66,10 +67,10 @@ func (w *Writer) clearFound(ctx context.Context, id log.TableID) error {
 	case c.IsTopicOfTable(t.Name) && w.isEmpty(t): // older releases did not drop such a topic
 		return problem.New(problem.UnknownTable, "the topic %q was replaced by a table", t.Name)
 	}
-	next := t.Alter().Table()
+	next := ddl.Alter(t).Table()
 	next.Topic = new(t.Topic.Clone())
 	next.Topic.Found = false
-	all, err := c.ReplaceTable(next, 0) // it adds no schema version, which would need the time
+	all, err := ddl.Edit(c).ReplaceTable(next, 0).Result() // it adds no schema version, which would need the time
 	if err == nil {
 		_, err = w.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: all})
 	}

@@ -7,6 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -25,13 +27,13 @@ func TestFirstRecordAndTableExcludeEachOther(t *testing.T) {
 	l := newTopicLedger(t)
 	w := l.m.Writer(ledgerGroup{ledger: l.ledger})
 	produce := func(topic *catalog.Table) error {
-		_, err := w.Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{topic.PublishBatch(0, batch(-1, -1, -1, 1, false))}})
+		_, err := w.Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{kafkarecord.PublishBatch(topic, 0, batch(-1, -1, -1, 1, false))}})
 		return err
 	}
 	automatic := func(name string) (*catalog.Table, []mutation.Mutation) {
 		l.createTable(catalog.NewTopicTable(name, catalog.Topic{Partitions: 1, Found: true}))
 		topic := l.m.Catalog().TopicNamed(name)
-		drop, err := l.m.Catalog().DropUnusedTopic(topic)
+		drop, err := ddl.Edit(l.m.Catalog()).DropUnusedTopic(topic).Result()
 		if err != nil {
 			t.Fatal(err)
 		}

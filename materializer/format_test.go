@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -51,7 +52,7 @@ func TestFormats(t *testing.T) {
 	applied := appendApplied(nil, []mutation.Applied{{Done: true, Partition: log.Partition{Table: 1000, ID: 2}, Offset: 300}, {}})
 	add("reply", appendReply(nil, reply{number: 1, group: 1, index: 2, timestamp: 3, fingerprint: 4, applied: applied}))
 	add("bounds", appendBounds(nil, bounds{head: 300, next: 301, dropped: 7, droppedByAge: 8, droppedByCount: 292}))
-	add("refusal", appendRefused(nil, problem.New(problem.NotNull, "m").WithHint("h"), &catalog.Refusal{Mutation: 1, Key: "(1)", Version: mutation.AnyVersion}))
+	add("refusal", appendRefused(nil, problem.New(problem.NotNull, "m").WithHint("h"), &rejection.Refusal{Mutation: 1, Key: "(1)", Version: mutation.AnyVersion}))
 
 	path := filepath.Join("testdata", "formats.txt")
 	if *rewrite {

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -149,7 +150,7 @@ func readEnd(r storage.Reader, p log.Partition) (log.Offset, error) {
 
 // Unpack implements log.Fold.
 func (*groupState) Unpack(_ log.Partition, batch []byte) ([][]byte, error) {
-	return catalog.UnpackRecords(batch)
+	return kafkarecord.Unpack(batch)
 }
 
 // Packed implements log.Fold.

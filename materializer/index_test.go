@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/indexing"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -34,7 +35,7 @@ func (h indexHistory) create(table, name string, columns ...string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.ddl(h.m.Catalog().CreateIndex(t, name, columns, 1))
+	h.ddl(ddl.Edit(h.m.Catalog()).CreateIndex(t, name, columns, 1).Result())
 }
 
 // fill adds the rows with ids from from to before to, -1: no end.
@@ -73,13 +74,13 @@ func (h indexHistory) at(i int) {
 	case 37:
 		h.fill("users", "by_name", 1, 10, -1)
 		t, ix := h.m.Catalog().Index("app", "by_name")
-		h.ddl(h.m.Catalog().IndexBuilt(t, ix, 1))
+		h.ddl(ddl.Edit(h.m.Catalog()).IndexBuilt(t, ix, 1).Result())
 	case 50:
 		h.create("other", "of_other", "n")
 		h.fill("other", "of_other", 1, 0, 30)
 	case 90:
 		t, ix := h.m.Catalog().Index("app", "gone")
-		h.ddl(h.m.Catalog().DropIndex(t, ix, 1))
+		h.ddl(ddl.Edit(h.m.Catalog()).DropIndex(t, ix, 1).Result())
 		h.fill("users", "gone", 1, 0, -1)
 	}
 }
@@ -161,7 +162,7 @@ func (r *indexRig) build(name string) {
 			r.change()
 		}
 	}
-	ms, err := r.m.Catalog().IndexBuilt(r.table(), r.table().Index(name), 1)
+	ms, err := ddl.Edit(r.m.Catalog()).IndexBuilt(r.table(), r.table().Index(name), 1).Result()
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -224,7 +225,7 @@ func TestIndexes(t *testing.T) {
 			r.change()
 		}
 		name := fmt.Sprint("ix_", i)
-		ms, err := r.m.Catalog().CreateIndex(r.table(), name, columns[r.rng.IntN(len(columns))], 1)
+		ms, err := ddl.Edit(r.m.Catalog()).CreateIndex(r.table(), name, columns[r.rng.IntN(len(columns))], 1).Result()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -233,7 +234,7 @@ func TestIndexes(t *testing.T) {
 		r.check()
 		if r.rng.IntN(2) == 0 {
 			all := r.table().Indexes
-			ms, err := r.m.Catalog().DropIndex(r.table(), all[r.rng.IntN(len(all))], 1)
+			ms, err := ddl.Edit(r.m.Catalog()).DropIndex(r.table(), all[r.rng.IntN(len(all))], 1).Result()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -247,7 +248,7 @@ func TestIndexDefinitions(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(2))
 	c := l.m.Catalog()
-	ms, err := c.CreateIndex(users, "by_name", []string{"name"}, 1)
+	ms, err := ddl.Edit(c).CreateIndex(users, "by_name", []string{"name"}, 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -255,26 +256,26 @@ func TestIndexDefinitions(t *testing.T) {
 	c = l.m.Catalog()
 	indexed := c.TableByID(users.ID)
 	for want, columns := range map[problem.Code][]string{problem.UnknownColumn: {"nam"}, problem.InvalidDefinition: {"n", "n"}} {
-		if _, err := c.CreateIndex(indexed, "other", columns, 1); !problem.Is(err, want) {
+		if _, err := ddl.Edit(c).CreateIndex(indexed, "other", columns, 1).Result(); !problem.Is(err, want) {
 			t.Errorf("index on %v: %v, want %s", columns, err, want)
 		}
 	}
-	if _, err := c.CreateIndex(indexed, "by_name", []string{"n"}, 1); !problem.Is(err, problem.DuplicateTable) {
+	if _, err := ddl.Edit(c).CreateIndex(indexed, "by_name", []string{"n"}, 1).Result(); !problem.Is(err, problem.DuplicateTable) {
 		t.Errorf("an index of the same name: %v", err)
 	}
 	without := *indexed
 	s := indexed.Schema().Next()
 	s.Columns = slices.Delete(s.Columns, 1, 2)
 	without.Versions = append(slices.Clone(indexed.Versions), s)
-	if _, err := c.ReplaceTable(&without, 1); err == nil || !strings.Contains(err.Error(), "by_name") {
+	if _, err := ddl.Edit(c).ReplaceTable(&without, 1).Result(); err == nil || !strings.Contains(err.Error(), "by_name") {
 		t.Errorf("dropping an indexed column: %v", err)
 	}
 	// Two changes made of one catalog: the second would undo the first.
-	first, err := c.DropIndex(indexed, indexed.Indexes[0], 1)
+	first, err := ddl.Edit(c).DropIndex(indexed, indexed.Indexes[0], 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := c.IndexBuilt(indexed, indexed.Indexes[0], 1)
+	second, err := ddl.Edit(c).IndexBuilt(indexed, indexed.Indexes[0], 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}

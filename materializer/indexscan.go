@@ -112,7 +112,7 @@ func (v *View) HolderOf(t *catalog.Table, e storage.Entry, covering bool) (r Ind
 	return r, at.Partition.ID, err
 }
 
-// HasKey implements catalog.StoredKeys.
+// HasKey implements drafting.StoredKeys.
 func (m *Materializer) HasKey(of catalog.TableKey, value catalog.KeyValue) (found bool, _ error) {
 	if of.Key.ID == 0 {
 		at, ok := constraint.Parent(of, value, nil)

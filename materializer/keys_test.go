@@ -6,13 +6,14 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // withKeys returns a definition of usersTable whose second column is unique, and whose third
 // references the first.
 func withKeys(t *catalog.Table) *catalog.Table {
-	a, columns := t.Alter(), t.Schema().Columns
+	a, columns := ddl.Alter(t), t.Schema().Columns
 	a.PutKey(catalog.Key{Name: "one", Parts: []catalog.KeyPart{{Column: columns[1].ID}}})
 	a.PutKey(catalog.Key{Name: "up", Parts: []catalog.KeyPart{{Column: columns[2].ID}}, References: &catalog.Reference{Order: []int{0}, OnDelete: catalog.Cascade}})
 	return a.Table()
@@ -22,7 +23,7 @@ func withKeys(t *catalog.Table) *catalog.Table {
 func TestVerifyFindsViolatedKeys(t *testing.T) {
 	l, table := verifyRig(t)
 	l.mustWrite(l.row(table, mutation.Upsert, big(1000), str("twin"), big(-1)))
-	ms, err := l.m.Catalog().ReplaceTable(withKeys(table), 1)
+	ms, err := ddl.Edit(l.m.Catalog()).ReplaceTable(withKeys(table), 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,8 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -40,7 +42,7 @@ func (v *View) InvalidateLagging(now int64) (all []mutation.Mutation, _ error) {
 		if len(changes) == 0 {
 			continue
 		}
-		ms, err := v.groups[0].catalog.ReplaceTable(t, now)
+		ms, err := ddl.Edit(v.groups[0].catalog).ReplaceTable(t, now).Result()
 		if err != nil {
 			return nil, fmt.Errorf("alter %s: %w", t.QualifiedName(), err)
 		}
@@ -60,8 +62,8 @@ func (v *View) NewerCopies() (all []catalog.NewerCopy) {
 
 // AdoptCopies plans the changes that bring the catalog up to NewerCopies. After they are written,
 // write ResetCopy for each copy. now is in microseconds.
-func (v *View) AdoptCopies(now int64) (*catalog.Adoption, error) {
-	return v.groups[0].catalog.Adopt(v.NewerCopies(), now)
+func (v *View) AdoptCopies(now int64) (*ddl.Adoption, error) {
+	return ddl.Adopt(v.groups[0].catalog, v.NewerCopies(), now)
 }
 
 // ResetCopy returns the mutation that replaces the copy of a table's definition even if it is newer
@@ -76,7 +78,7 @@ func (m *Materializer) ResetCopy(id log.TableID) (mutation.Mutation, error) {
 	if t != nil {
 		defined = t.DefinedAt()
 	}
-	reset, err := c.CopyMutation(id, defined, t)
+	reset, err := catalogstore.CopyMutation(c, id, defined, t)
 	reset.Where = nil
 	return reset, err
 }

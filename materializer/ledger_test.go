@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -191,13 +192,13 @@ func (l *ledger) refused(code problem.Code, ms ...mutation.Mutation) *problem.Er
 func (l *ledger) createTable(def *catalog.Table) *catalog.Table {
 	l.t.Helper()
 	if !l.m.Catalog().HasNamespace("app") {
-		ms, err := l.m.Catalog().CreateNamespace("app", l.now)
+		ms, err := ddl.Edit(l.m.Catalog()).CreateNamespace("app", l.now).Result()
 		if err != nil {
 			l.t.Fatal(err)
 		}
 		l.mustWrite(ms...)
 	}
-	t, ms, err := l.m.Catalog().CreateTable(def, l.now)
+	t, ms, err := ddl.Edit(l.m.Catalog()).CreateTable(def, l.now)
 	if err != nil {
 		l.t.Fatal(err)
 	}

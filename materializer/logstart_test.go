@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/logstart"
@@ -124,7 +125,7 @@ func TestVerifyComparesAcrossSchemaVersions(t *testing.T) {
 	next.Version++
 	next.Columns = append(append([]row.Column(nil), next.Columns...), row.Column{ID: 9, Name: "more", Type: text})
 	altered.Versions = append(append([]*row.Schema(nil), users.Versions...), &next)
-	l.mustWrite(l.mutations(l.m.Catalog().ReplaceTable(&altered, l.now))...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).ReplaceTable(&altered, l.now).Result())...)
 	users = l.m.Catalog().TableByID(users.ID)
 	again := func(raw []byte) []byte {
 		if raw == nil {

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -213,7 +214,7 @@ func drawHistory(t *rapid.T, l *ledger) history {
 
 // otherTable is a batch that creates a table.
 func otherTable(t *rapid.T, l *ledger) []byte {
-	_, ms, err := l.m.Catalog().CreateTable(&catalog.Table{Namespace: "app", Name: "other", Versions: usersTable(1).Versions}, 1)
+	_, ms, err := ddl.Edit(l.m.Catalog()).CreateTable(&catalog.Table{Namespace: "app", Name: "other", Versions: usersTable(1).Versions}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -18,16 +20,16 @@ import (
 func TestFirstBatchOfAProducer(t *testing.T) {
 	l := newTopicLedger(t)
 	l.now = time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC).UnixMicro()
-	old := catalog.NewIDs(1).Snowflake(l.now - 2*kafkastate.IdleProducers.Microseconds())
+	old := drafting.NewIDs(1).Snowflake(l.now - 2*kafkastate.IdleProducers.Microseconds())
 	topic := l.createTable(catalog.NewTopicTable("later", catalog.Topic{Partitions: 3}))
 	second := func(partition int32, o mutation.Origin) mutation.Mutation {
-		return topic.PublishBatch(partition, batch(old, 0, 2, 1, false)).WithOrigin(o)
+		return kafkarecord.PublishBatch(topic, partition, batch(old, 0, 2, 1, false)).WithOrigin(o)
 	}
-	l.mustWrite(topic.PublishBatch(0, batch(-1, -1, -1, 1, false)))
+	l.mustWrite(kafkarecord.PublishBatch(topic, 0, batch(-1, -1, -1, 1, false)))
 	l.refused(kafkastate.OutOfSequence, second(0, mutation.Origin{}))
 	l.mustWrite(second(1, mutation.Origin{Resumes: true}))
 	table := l.createTable(usersTable(1))
-	l.refused(kafkastate.OutOfSequence, table.RowsSent(0, batch(old, 0, 2, 1, false)).WithOrigin(mutation.Origin{}))
+	l.refused(kafkastate.OutOfSequence, kafkarecord.RowsSent(table, 0, batch(old, 0, 2, 1, false)).WithOrigin(mutation.Origin{}))
 
 	l.now += 2 * kafkastate.IdleProducers.Microseconds()
 	l.mustWrite(second(0, mutation.Origin{}))
@@ -38,18 +40,18 @@ func TestFirstBatchOfAProducer(t *testing.T) {
 func TestLateBatchesAndMarkers(t *testing.T) {
 	l := newTopicLedger(t)
 	send := func(transaction uint64, sequence int32) mutation.Mutation {
-		return l.topic.PublishBatch(0, batch(1, 0, sequence, 1, true)).WithOrigin(mutation.Origin{Transaction: transaction})
+		return kafkarecord.PublishBatch(l.topic, 0, batch(1, 0, sequence, 1, true)).WithOrigin(mutation.Origin{Transaction: transaction})
 	}
 	end := func(transaction uint64, commit bool) {
 		t.Helper()
-		l.mustWrite(l.topic.PublishMarker(0, recordbatch.Marker(1, 0, commit, 0, 5)).WithOrigin(mutation.Origin{Transaction: transaction}))
+		l.mustWrite(kafkarecord.PublishMarker(l.topic, 0, recordbatch.Marker(1, 0, commit, 0, 5)).WithOrigin(mutation.Origin{Transaction: transaction}))
 	}
 	end(1, false)
 	l.refused(kafkastate.OutsideTransaction, send(1, 0))
 	l.mustWrite(send(2, 0))
 	l.refused(kafkastate.OutsideTransaction, send(1, 1))
 	l.refused(kafkastate.OutsideTransaction, send(3, 1))
-	l.refused(kafkastate.OutsideTransaction, l.topic.PublishBatch(0, batch(1, 0, 1, 1, false)).WithOrigin(mutation.Origin{}))
+	l.refused(kafkastate.OutsideTransaction, kafkarecord.PublishBatch(l.topic, 0, batch(1, 0, 1, 1, false)).WithOrigin(mutation.Origin{}))
 	end(2, true)
 	l.mustWrite(send(3, 1))
 	end(2, true)
@@ -63,7 +65,7 @@ func TestFirstOutcomeCounts(t *testing.T) {
 	l := newLedger(t)
 	table := l.createTable(usersTable(1))
 	outcome := func(transaction uint64, commit bool) mutation.Mutation {
-		return table.PublishOutcome(recordbatch.Marker(1, 0, commit, 0, 5), transaction)
+		return kafkarecord.PublishOutcome(table, recordbatch.Marker(1, 0, commit, 0, 5), transaction)
 	}
 	row := l.row(table, mutation.Upsert, big(1), str("x"), big(1))
 	l.mustWrite(outcome(1, true), row)
@@ -78,7 +80,7 @@ func TestFirstOutcomeCounts(t *testing.T) {
 func TestFormatOfOrigins(t *testing.T) {
 	l := newTopicLedger(t)
 	records := batch(1, 0, 0, 1, true)
-	m := l.topic.PublishBatch(0, records).WithOrigin(mutation.Origin{Transaction: 300, Resumes: true})
+	m := kafkarecord.PublishBatch(l.topic, 0, records).WithOrigin(mutation.Origin{Transaction: 300, Resumes: true})
 	if got := hex.EncodeToString(m.Row); got != "0601ac0201" {
 		t.Errorf("a batch begins with %s", got)
 	}

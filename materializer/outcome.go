@@ -10,9 +10,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -49,8 +49,8 @@ func conflictKey(s *row.Schema, key []byte) string {
 	return string(append(out, '}'))
 }
 
-func appendRefused(dst []byte, p *problem.Error, r *catalog.Refusal) []byte {
-	if own, ok := errors.AsType[*catalog.Refusal](p); ok { // from a constraint
+func appendRefused(dst []byte, p *problem.Error, r *rejection.Refusal) []byte {
+	if own, ok := errors.AsType[*rejection.Refusal](p); ok { // from a constraint
 		r, own.Version = own, problem.NoVersion
 	}
 	dst = append(dst, resultFormat, resultRefused)
@@ -68,14 +68,14 @@ func appendRefused(dst []byte, p *problem.Error, r *catalog.Refusal) []byte {
 	for _, f := range fields {
 		dst = codec.AppendBytes(dst, *f)
 	}
-	if e, ok := errors.AsType[*catalog.Evidence](p); ok {
+	if e, ok := errors.AsType[*rejection.Evidence](p); ok {
 		return e.Append(dst)
 	}
 	return dst
 }
 
 // optionalFields lists the texts that not every refusal has, in the order of their encoding.
-func optionalFields(p *problem.Error, r *catalog.Refusal) []*string {
+func optionalFields(p *problem.Error, r *rejection.Refusal) []*string {
 	return []*string{&r.Detail, &p.State, &p.Schema, &p.Table, &p.Column, &p.Constraint, (*string)(&p.Reason), &p.Subject}
 }
 
@@ -224,7 +224,7 @@ func decodeResult(raw []byte) (result, error) {
 		out.Applied = decodeApplied(&d)
 	case resultRefused:
 		p := &problem.Error{Code: problem.Code(d.Bytes()), Message: string(d.Bytes()), Hint: string(d.Bytes())}
-		r := &catalog.Refusal{Mutation: int(d.UpTo(math.MaxInt32)), Key: string(d.Bytes()), Version: d.Varint()}
+		r := &rejection.Refusal{Mutation: int(d.UpTo(math.MaxInt32)), Key: string(d.Bytes()), Version: d.Varint()}
 		if len(d.Src) > 0 {
 			r.Table = log.TableID(d.Uint32())
 			for _, f := range optionalFields(p, r) {
@@ -232,10 +232,10 @@ func decodeResult(raw []byte) (result, error) {
 			}
 		}
 		if len(d.Src) > 0 {
-			r.Evidence = catalog.DecodeEvidence(&d)
+			r.Evidence = rejection.DecodeEvidence(&d)
 		}
 		if !d.Bad {
-			return result{}, catalog.WithRefusal(p, r)
+			return result{}, rejection.WithRefusal(p, r)
 		}
 	default:
 		d.Fail()

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -82,7 +83,7 @@ func (p *Preview) Add(b *mutation.Batch) error {
 	}
 	defer p.trim()
 	err := p.fold(b)
-	if refusal, ok := errors.AsType[*catalog.Refusal](err); ok {
+	if refusal, ok := errors.AsType[*rejection.Refusal](err); ok {
 		refusal.Mutation += len(p.Applied)
 	}
 	if err != nil {

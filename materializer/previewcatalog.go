@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -42,7 +43,7 @@ func (p *Preview) CheckCatalog() error {
 func (d *privateCatalog) rebase(committed *catalog.Catalog) (err error) {
 	c := committed.Private()
 	for i := range d.changes {
-		if c, _, err = c.Apply(&d.changes[i]); err != nil {
+		if c, _, err = catalogstore.Apply(c, &d.changes[i]); err != nil {
 			return ErrDefinitionsChanged
 		}
 	}

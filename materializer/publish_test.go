@@ -14,6 +14,9 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -26,7 +29,7 @@ type topicLedger struct {
 
 func newTopicLedger(t *testing.T) topicLedger {
 	l := newLedger(t)
-	ms, err := l.m.Catalog().CreateNamespace(catalog.TopicNamespace, 1)
+	ms, err := ddl.Edit(l.m.Catalog()).CreateNamespace(catalog.TopicNamespace, 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,14 +70,14 @@ func (l topicLedger) rows(partition int) (all []string) {
 
 func (l topicLedger) publish(partition int32, b []byte) log.Offset {
 	l.t.Helper()
-	return l.mustWrite(l.topic.PublishBatch(partition, b)).Applied[0].Offset
+	return l.mustWrite(kafkarecord.PublishBatch(l.topic, partition, b)).Applied[0].Offset
 }
 
 // The log is told of the very bytes that it will be given, and of nothing if a payload has rows too.
 func TestPackedNamesTheBatchesOfAPayload(t *testing.T) {
 	l := newTopicLedger(t)
 	first, second, marker := batch(9, 0, 0, 3, true), batch(-1, 0, 0, 200, false), []byte("a marker")
-	mutations := []mutation.Mutation{l.topic.PublishBatch(1, first), l.topic.PublishDelete(0, 5), l.topic.PublishBatch(0, second), l.topic.PublishMarker(1, marker)}
+	mutations := []mutation.Mutation{kafkarecord.PublishBatch(l.topic, 1, first), kafkarecord.PublishDelete(l.topic, 0, 5), kafkarecord.PublishBatch(l.topic, 0, second), kafkarecord.PublishMarker(l.topic, 1, marker)}
 	payload := mutation.EncodeBatch(&mutation.Batch{IdempotencyKey: "key", Caller: "ann", Mutations: mutations})
 	var got, want []string
 	for _, b := range l.m.Packed(payload) {
@@ -114,7 +117,7 @@ func TestIdempotentProducer(t *testing.T) {
 		{1, 0, 1, 6, ""},
 		{0, 6, 1, 0, kafkastate.ProducerFenced},
 	} {
-		m := l.topic.PublishBatch(1, batch(9, c.epoch, c.sequence, c.n, false))
+		m := kafkarecord.PublishBatch(l.topic, 1, batch(9, c.epoch, c.sequence, c.n, false))
 		if c.refused != "" {
 			l.refused(c.refused, m)
 		} else if got := l.mustWrite(m).Applied[0].Offset; got != c.offset {
@@ -134,8 +137,8 @@ func TestIdempotentProducer(t *testing.T) {
 func TestNewProducerBeginsWithItsFirstBatch(t *testing.T) {
 	l := newTopicLedger(t)
 	l.now = time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC).UnixMicro()
-	id := catalog.NewIDs(1).Snowflake(l.now)
-	second := l.topic.PublishBatch(0, batch(id, 0, 2, 1, false))
+	id := drafting.NewIDs(1).Snowflake(l.now)
+	second := kafkarecord.PublishBatch(l.topic, 0, batch(id, 0, 2, 1, false))
 	l.refused(kafkastate.OutOfSequence, second)
 	if got := l.publish(0, batch(id, 0, 0, 2, false)); got != 0 {
 		t.Errorf("the first batch has offset %d", got)
@@ -144,9 +147,9 @@ func TestNewProducerBeginsWithItsFirstBatch(t *testing.T) {
 		t.Errorf("the second batch has offset %d", got)
 	}
 	later := l.createTable(catalog.NewTopicTable("later", catalog.Topic{Partitions: 1}))
-	l.mustWrite(later.PublishBatch(0, batch(id, 0, 2, 1, false))) // there may have been another topic of this name
+	l.mustWrite(kafkarecord.PublishBatch(later, 0, batch(id, 0, 2, 1, false))) // there may have been another topic of this name
 	l.now += kafkastate.IdleProducers.Microseconds()
-	l.mustWrite(l.topic.PublishBatch(1, batch(id, 0, 2, 1, false))) // it may be forgotten
+	l.mustWrite(kafkarecord.PublishBatch(l.topic, 1, batch(id, 0, 2, 1, false))) // it may be forgotten
 }
 
 // What a transaction writes has its offsets at once, is a row once it commits, and never if it is
@@ -168,7 +171,7 @@ func TestTransactionsAsRows(t *testing.T) {
 	if got := fmt.Sprint(l.rows(0)); got != "[-1/-1]" {
 		t.Errorf("rows of open transactions: %s", got)
 	}
-	commit := l.topic.PublishMarker(0, recordbatch.Marker(1, 0, true, 0, 5))
+	commit := kafkarecord.PublishMarker(l.topic, 0, recordbatch.Marker(1, 0, true, 0, 5))
 	if a := l.mustWrite(commit).Applied[0]; !a.Done || a.Offset != 5 {
 		t.Errorf("the marker is at %+v", a)
 	}
@@ -177,9 +180,9 @@ func TestTransactionsAsRows(t *testing.T) {
 		t.Errorf("rows after the commit: %s", got)
 	}
 	l.mustWrite(commit) // again: there is nothing to end
-	l.mustWrite(l.topic.PublishMarker(0, recordbatch.Marker(2, 1, false, 0, 5)))
+	l.mustWrite(kafkarecord.PublishMarker(l.topic, 0, recordbatch.Marker(2, 1, false, 0, 5)))
 	stable(7)
-	l.refused(kafkastate.ProducerFenced, l.topic.PublishBatch(0, batch(2, 0, 1, 1, true)))
+	l.refused(kafkastate.ProducerFenced, kafkarecord.PublishBatch(l.topic, 0, batch(2, 0, 1, 1, true)))
 	var aborted []kafkastate.EndedTransaction
 	if err := l.m.Aborted(p, 0, func(e kafkastate.EndedTransaction) { aborted = append(aborted, e) }); err != nil {
 		t.Fatal(err)
@@ -201,7 +204,7 @@ func TestLargeTransaction(t *testing.T) {
 	for i := range batches {
 		l.publish(0, batch(1, 0, int32(i*records), records, true))
 	}
-	commit, steps := l.topic.PublishMarker(0, recordbatch.Marker(1, 0, true, 0, 5)), 1
+	commit, steps := kafkarecord.PublishMarker(l.topic, 0, recordbatch.Marker(1, 0, true, 0, 5)), 1
 	for !l.mustWrite(commit).Applied[0].Done {
 		steps++
 	}
@@ -218,5 +221,5 @@ func TestTopicsAreNotWrittenAsTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.refused(problem.Unsupported, m)
-	l.refused(problem.BadRequest, l.topic.PublishBatch(2, batch(-1, -1, -1, 1, false)))
+	l.refused(problem.BadRequest, kafkarecord.PublishBatch(l.topic, 2, batch(-1, -1, -1, 1, false)))
 }

@@ -14,7 +14,7 @@ import (
 // catalog at each catalog.UseDefinitions. The second pass installs the final definitions first, and
 // then writes all changes with them.
 
-// redefineFeature applies catalog.Redefine.
+// redefineFeature applies mutation.Redefine.
 type redefineFeature struct {
 	apply.Base
 	step *step

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -26,14 +27,14 @@ func migrationHistory(l *ledger, add func(key string, ms ...mutation.Mutation)) 
 	create := func(name string) *catalog.Table {
 		def := usersTable(1)
 		def.Name = name
-		t, ms, err := p.Catalog().CreateTable(def, 1)
+		t, ms, err := ddl.Edit(p.Catalog()).CreateTable(def, 1)
 		define(ms, err)
 		all = append(all, insert(t, 1))
 		return p.Catalog().TableByID(t.ID)
 	}
 	kept, interim := create("kept"), create("interim")
-	define(p.Catalog().CreateIndex(kept, "kept_n", []string{"n"}, 1))
-	define(p.Catalog().DropTable(interim))
+	define(ddl.Edit(p.Catalog()).CreateIndex(kept, "kept_n", []string{"n"}, 1).Result())
+	define(ddl.Edit(p.Catalog()).DropTable(interim, false).Result())
 	add("", append(slices.Clip(all), insert(kept, 1))...)
 	if l.m.Catalog().TableByID(kept.ID) != nil {
 		l.t.Fatal("a refused batch has created a table")

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// reencodeFeature applies catalog.Reencode.
+// reencodeFeature applies mutation.Reencode.
 type reencodeFeature struct {
 	apply.Base
 	step apply.Step

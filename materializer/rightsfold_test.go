@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -38,7 +39,7 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 		return l.row(members, mutation.Upsert, str(of), str(role), str("root"), expr.Value{})
 	}
 	for _, name := range []string{"a", "b", "c"} {
-		l.mustWrite(l.mutations(c.CreateRole(&rights.Role{Name: name, CanLogin: true}))...)
+		l.mustWrite(l.mutations(ddl.Edit(c).CreateRole(&rights.Role{Name: name, CanLogin: true}).Result())...)
 	}
 	l.mustWrite(member("a", "b"), member("b", "c"))
 
@@ -61,20 +62,20 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 		return &rights.ACL{ACLResource: rights.ACLResource{Type: "GROUP", Name: "team-", Pattern: pattern}, Role: role, Operation: "READ"}
 	}
 	l.refused(problem.UnknownRole, l.raw(acls, acl("none", rights.Literal)))
-	l.mustWrite(l.mutations(l.m.Catalog().AddACL(acl("a", rights.Prefixed)))...)
-	l.mustWrite(l.mutations(l.m.Catalog().AddACL(acl("a", rights.Literal)))...)
-	l.mustWrite(l.mutations(l.m.Catalog().RemoveACL(acl("a", rights.Literal)))...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).AddACL(acl("a", rights.Prefixed)).Result())...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).AddACL(acl("a", rights.Literal)).Result())...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).RemoveACL(acl("a", rights.Literal)).Result())...)
 
 	// Each of these was planned before the other one was granted something.
 	old := l.m.Catalog()
-	l.mustWrite(l.mutations(old.Grant("a", users.Object(), identity.Select, "root", 1))...)
-	l.refused(problem.VersionConflict, l.mutations(old.DropTable(users))...)
-	l.refused(problem.VersionConflict, l.mutations(old.DropNamespace("app", true))...)
-	l.refused(problem.VersionConflict, l.mutations(old.DropRole("a"))...)
-	l.refused(problem.VersionConflict, l.mutations(old.Grant("a", users.Object(), identity.Insert, "root", 1))...)
+	l.mustWrite(l.mutations(ddl.Edit(old).Grant("a", users.Object(), identity.Select, "root", 1).Result())...)
+	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).DropTable(users, false).Result())...)
+	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).DropNamespace("app", true).Result())...)
+	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).DropRole("a").Result())...)
+	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).Grant("a", users.Object(), identity.Insert, "root", 1).Result())...)
 	old = l.m.Catalog()
-	l.mustWrite(l.mutations(old.Grant("a", users.Object(), identity.Insert, "root", 1))...)
-	l.refused(problem.VersionConflict, l.mutations(old.Revoke("a", users.Object(), identity.Select, "root"))...)
+	l.mustWrite(l.mutations(ddl.Edit(old).Grant("a", users.Object(), identity.Insert, "root", 1).Result())...)
+	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).Revoke("a", users.Object(), identity.Select, "root").Result())...)
 
 	summary := func() string {
 		r := l.m.Catalog().Rights()
@@ -91,8 +92,8 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 	if after := summary(); after != before {
 		t.Errorf("after a restart the rights are %s, not %s", after, before)
 	}
-	l.mustWrite(l.mutations(l.m.Catalog().DropRole("a"))...)
-	l.mustWrite(l.mutations(l.m.Catalog().DropNamespace("app", true))...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).DropRole("a").Result())...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).DropNamespace("app", true).Result())...)
 	for _, table := range []*catalog.Table{members, grants, acls} {
 		if got := l.rows(table); len(got) > 1 || table == acls && len(got) > 0 {
 			t.Errorf("%s still has %v", table.QualifiedName(), got)

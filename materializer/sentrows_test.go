@@ -6,9 +6,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // Rows of an idempotent producer are written once and in order, and one that sends them again is
@@ -18,7 +19,7 @@ func TestRowsOfIdempotentProducers(t *testing.T) {
 	table := l.createTable(usersTable(1))
 	id := int64(0)
 	send := func(epoch int16, sequence, n int32, more ...mutation.Mutation) ([]mutation.Applied, error) {
-		ms := []mutation.Mutation{table.RowsSent(0, batch(9, epoch, sequence, n, false))}
+		ms := []mutation.Mutation{kafkarecord.RowsSent(table, 0, batch(9, epoch, sequence, n, false))}
 		for range n {
 			id++
 			ms = append(ms, l.row(table, mutation.Insert, big(id), str("x"), big(1)))
@@ -48,7 +49,7 @@ func TestRowsOfIdempotentProducers(t *testing.T) {
 			}
 			continue
 		}
-		var r *catalog.Refusal
+		var r *rejection.Refusal
 		if !problem.Is(err, c.refused) || !errors.As(err, &r) || c.refused == kafkastate.SentBefore && r.Version != c.at {
 			t.Errorf("case %d: %v, %+v, want %s", i, err, r, c.refused)
 		}
@@ -60,7 +61,7 @@ func TestRowsOfIdempotentProducers(t *testing.T) {
 	if _, err := send(1, 1, 1); err != nil {
 		t.Errorf("the same numbers after a refusal: %v", err)
 	}
-	l.refused(problem.BadRequest, table.RowsSent(1, batch(9, 0, 0, 1, false)))
+	l.refused(problem.BadRequest, kafkarecord.RowsSent(table, 1, batch(9, 0, 0, 1, false)))
 	if got := len(l.rows(table)); got != 8 {
 		t.Errorf("%d rows", got)
 	}
@@ -86,13 +87,13 @@ func TestIdleProducersOfRows(t *testing.T) {
 		t.Error("a table without producers has some")
 	}
 	for id := range int64(200) {
-		l.mustWrite(table.RowsSent(0, batch(id, 0, 0, 1, false)), l.row(table, mutation.Insert, big(id), str("x"), big(1)))
+		l.mustWrite(kafkarecord.RowsSent(table, 0, batch(id, 0, 0, 1, false)), l.row(table, mutation.Insert, big(id), str("x"), big(1)))
 	}
 	if forget(0) != 0 || forget(l.now+1) != 1 || forget(l.now+1) != 0 {
 		t.Error("idle producers are not forgotten once")
 	}
 	// One that is not known is taken at its word.
-	l.mustWrite(table.RowsSent(0, batch(7, 0, 55, 1, false)), l.row(table, mutation.Upsert, big(7), str("x"), big(1)))
+	l.mustWrite(kafkarecord.RowsSent(table, 0, batch(7, 0, 55, 1, false)), l.row(table, mutation.Upsert, big(7), str("x"), big(1)))
 }
 
 func TestOffsetIn(t *testing.T) {

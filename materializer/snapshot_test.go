@@ -13,6 +13,8 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -47,9 +49,9 @@ func filled(t testing.TB) *ledger {
 		l.mustWrite(l.row(users, mutation.Insert, big(i), str(fmt.Sprint("name of ", i)), big(i)))
 	}
 	for _, t := range []*catalog.Table{users, dropped} { // rows of a Kafka producer
-		l.mustWrite(t.RowsSent(0, batch(9, 0, 0, 1, false)), l.row(t, mutation.Upsert, big(1), str("x"), big(1)))
+		l.mustWrite(kafkarecord.RowsSent(t, 0, batch(9, 0, 0, 1, false)), l.row(t, mutation.Upsert, big(1), str("x"), big(1)))
 	}
-	ms, err := l.m.Catalog().DropTable(dropped)
+	ms, err := ddl.Edit(l.m.Catalog()).DropTable(dropped, false).Result()
 	if err != nil {
 		t.Fatal(err)
 	}

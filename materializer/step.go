@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -224,8 +225,8 @@ func (s *step) reserve(n int) {
 }
 
 // refusal describes the row that a refused batch's mutation met, as it is without the batch.
-func (s *step) refusal(place int, m *mutation.Raw) (*catalog.Refusal, error) {
-	r := &catalog.Refusal{Mutation: place, Version: problem.NoVersion}
+func (s *step) refusal(place int, m *mutation.Raw) (*rejection.Refusal, error) {
+	r := &rejection.Refusal{Mutation: place, Version: problem.NoVersion}
 	t := s.catalog.TableByID(m.Partition.Table)
 	for _, p := range s.plugins {
 		if v, ok := p.Feature.(apply.Versioner); ok && p.Op == m.Op {

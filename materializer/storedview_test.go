@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -27,18 +28,18 @@ func TestStoredViewsHoldWhatTheyUse(t *testing.T) {
 	over.Name, over.Uses = "over", []catalog.ViewUse{{Namespace: "app", Name: "names", Columns: []string{"name"}}}
 	without := *users
 	without.Versions = append(without.Versions[:1:1], &row.Schema{Version: 2, Key: []int{0}, Columns: users.Schema().Columns[:1]})
-	drop, alter := l.mutations(c.DropTable(users)), l.mutations(c.ReplaceTable(&without, 3))
-	l.mustWrite(l.mutations(c.CreateView(&view, false, 1))...)
-	l.mustWrite(l.mutations(l.m.Catalog().CreateView(&over, false, 2))...)
+	drop, alter := l.mutations(ddl.Edit(c).DropTable(users, false).Result()), l.mutations(ddl.Edit(c).ReplaceTable(&without, 3).Result())
+	l.mustWrite(l.mutations(ddl.Edit(c).CreateView(&view, false, 1).Result())...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).CreateView(&over, false, 2).Result())...)
 
 	l.refused(problem.DependentObjects, drop...)
 	l.refused(problem.DependentObjects, alter...)
-	if _, err := l.m.Catalog().ReplaceTable(&without, 3); !problem.Is(err, problem.DependentObjects) {
+	if _, err := ddl.Edit(l.m.Catalog()).ReplaceTable(&without, 3).Result(); !problem.Is(err, problem.DependentObjects) {
 		t.Errorf("the column of a view goes: %v", err)
 	}
 	loop := view
 	loop.Uses = []catalog.ViewUse{{Namespace: "app", Name: "over"}}
-	if _, err := l.m.Catalog().CreateView(&loop, true, 4); !problem.Is(err, problem.InvalidDefinition) {
+	if _, err := ddl.Edit(l.m.Catalog()).CreateView(&loop, true, 4).Result(); !problem.Is(err, problem.InvalidDefinition) {
 		t.Errorf("a view that reads itself: %v", err)
 	}
 	version := l.m.Catalog().Version()
@@ -49,7 +50,7 @@ func TestStoredViewsHoldWhatTheyUse(t *testing.T) {
 	if c = l.m.Catalog(); len(c.StoredViews()) != 2 || c.Version() != version {
 		t.Fatalf("%d views at version %d after a restart, want 2 at %d", len(c.StoredViews()), c.Version(), version)
 	}
-	l.mustWrite(l.mutations(c.DropTableCascade(c.TableByID(users.ID)))...)
+	l.mustWrite(l.mutations(ddl.Edit(c).DropTable(c.TableByID(users.ID), true).Result())...)
 	if left := len(l.m.Catalog().StoredViews()); left != 0 {
 		t.Errorf("%d views are left without their table", left)
 	}

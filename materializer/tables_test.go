@@ -13,6 +13,8 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -47,14 +49,16 @@ func TestCostOfCatalogChange(t *testing.T) {
 		return map[string]uint64{
 			"create": leastAllocated(func(run int) { l.createTable(named(fmt.Sprintf("%s%d", kind, run))) }),
 			"index": leastAllocated(func(run int) {
-				l.mustWrite(l.mutations(l.m.Catalog().CreateIndex(table(kind, run), fmt.Sprintf("%s_index%d", kind, run), []string{"name"}, 1))...)
+				l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).CreateIndex(table(kind, run), fmt.Sprintf("%s_index%d", kind, run), []string{"name"}, 1).Result())...)
 			}),
 			"alter": leastAllocated(func(run int) {
-				next := table(kind, run).Alter().Table()
+				next := ddl.Alter(table(kind, run)).Table()
 				next.Options.FlushRows = 7
-				l.mustWrite(l.mutations(l.m.Catalog().ReplaceTable(next, 1))...)
+				l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).ReplaceTable(next, 1).Result())...)
 			}),
-			"drop": leastAllocated(func(run int) { l.mustWrite(l.mutations(l.m.Catalog().DropTable(table(kind, run)))...) }),
+			"drop": leastAllocated(func(run int) {
+				l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).DropTable(table(kind, run), false).Result())...)
+			}),
 		}
 	}
 	few := measure("few")
@@ -83,7 +87,7 @@ func TestCatalogsShareNothingThatChanges(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.mustWrite(l.mutations(l.m.Catalog().DropTable(old))...)
+		l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).DropTable(old, false).Result())...)
 		l.createTable(named(fmt.Sprintf("u%03d", i)))
 	}
 	if !slices.Equal(held.AllTables(), before) {
@@ -113,12 +117,12 @@ func TestLostTableAfterStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		definition, err := copies.CopyMutation(lost.ID, 0, lost)
+		definition, err := catalogstore.CopyMutation(copies, lost.ID, 0, lost)
 		if err != nil {
 			t.Fatal(err)
 		}
 		load := func(empty *catalog.Catalog, from mutation.Mutation) *catalog.Catalog {
-			loader := catalog.NewLoader(empty, 0)
+			loader := catalogstore.NewLoader(empty, 0)
 			if err := loader.Add(from.Partition.Table, from.Key, row.Stored{Exists: true, Raw: from.Row}); err != nil {
 				t.Fatal(err)
 			}

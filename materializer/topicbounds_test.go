@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 )
 
 // Where consumers begin and end is remembered, and follows each write and a snapshot.
@@ -26,7 +27,7 @@ func TestTopicBounds(t *testing.T) {
 	are(l, 1, 0, 0)
 	l.publish(0, batch(-1, -1, -1, 5, false))
 	are(l, 0, 0, 5)
-	l.mustWrite(l.topic.PublishDelete(0, 3))
+	l.mustWrite(kafkarecord.PublishDelete(l.topic, 0, 3))
 	are(l, 0, 3, 5)
 	l.publish(0, batch(1, 0, 0, 2, true))
 	are(l, 0, 3, 5)

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 )
 
 // record returns the values of a row, and that all of them are set.
@@ -19,7 +19,7 @@ func record(key, value, headers, at expr.Value) ([]expr.Value, []bool) {
 func TestRowsBecomeRecords(t *testing.T) {
 	t.Parallel()
 	l := newTopicLedger(t)
-	d := catalog.NewRecordDrafter(l.topic, 7_000_000)
+	d := kafkarecord.NewDrafter(l.topic, 7_000_000)
 	none := expr.Value{}
 	for _, r := range [][4]expr.Value{
 		{expr.TextOf("a"), expr.TextOf(`{"x":"\\n"}`), expr.JSONOf(`{"b":"2","a":null}`), none},

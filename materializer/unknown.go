@@ -11,8 +11,10 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // A node that refused or ignored what a newer release has applied would diverge from it. So apply
@@ -49,7 +51,7 @@ func (s *step) checkUnderstood(m *mutation.Raw, refused *problem.Error) error {
 	case (m.Op == mutation.Insert || m.Op == mutation.Upsert) && len(m.Row) > 0 && m.Row[0] != row.Format:
 		err = fmt.Errorf("unknown row format %d", m.Row[0])
 	case t != nil:
-		err = cmp.Or(s.unknownInExpressions(t, m), catalog.CheckUnderstood(t, m))
+		err = cmp.Or(s.unknownInExpressions(t, m), validate.Understood(t, m))
 	}
 	if err != nil {
 		return errUnknown(errors.New(err.Error())) // not a refusal any more
@@ -107,7 +109,7 @@ func (w *Writer) checkKnown(ctx context.Context, b *mutation.Batch) error {
 			break // a Preview has compiled the others, with definitions that only the batch has
 		}
 		if m.Partition.Table < catalog.FirstUserTable && w.catalog != nil && w.features.Active() < feature.Transactions {
-			if what := w.catalog().NewInTransactions(m); what != "" {
+			if what := catalogstore.NewInTransactions(w.catalog(), m); what != "" {
 				if err := w.Require(ctx, feature.Transactions, what); err != nil {
 					return err
 				}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -28,7 +29,7 @@ func (l *ledger) systemRow(id log.TableID, values ...expr.Value) mutation.Mutati
 // redefine returns the mutation that replaces the definition of t, with one text of its JSON replaced.
 func (l *ledger) redefine(t *catalog.Table, text, by string) mutation.Mutation {
 	l.t.Helper()
-	values, err := catalog.EncodeDefinition(t)
+	values, err := catalogstore.EncodeDefinition(t)
 	if err != nil || !strings.Contains(values[5].Str(), text) {
 		l.t.Fatalf("no %s in %v: %v", text, values[5], err)
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -90,12 +91,12 @@ func TestGuardsOfAnEndedStatementAreRemoved(t *testing.T) {
 	c := s.state.Catalog()
 	table, err := c.Table("default", "u")
 	s.must(err)
-	a := table.Alter()
+	a := ddl.Alter(table)
 	s.must(a.AddCheck(catalog.Constraint{
 		Name: "_a0", Expr: expr.Encode(expr.Literal{Value: expr.BoolOf(false)}), Unproven: true,
 		Guard: &catalog.Guard{Node: s.log.Node(), Statement: "_a", Name: "q"},
 	}))
-	guard, err := c.ReplaceTable(a.Table(), 0)
+	guard, err := ddl.Edit(c).ReplaceTable(a.Table(), 0).Result()
 	s.must(err)
 	_, err = s.writer.Write(as("root"), &mutation.Batch{Caller: "root", Mutations: guard})
 	s.must(err)

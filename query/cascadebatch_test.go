@@ -8,7 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // A producer does not choose its batches, so they must not affect the result.
@@ -40,14 +42,14 @@ func TestCascadesFollowEachRowOfABatch(t *testing.T) {
 	if got := s.exec("SELECT p FROM t WHERE id > 2 ORDER BY id").lines(); got != "8\n7\n" {
 		t.Errorf("the children refer to %q", got)
 	}
-	if r, _ := errors.AsType[*catalog.Refusal](write([]int64{5, 5, 99}, []int64{6, 5, 0})); r == nil || r.Mutation != 0 {
+	if r, _ := errors.AsType[*rejection.Refusal](write([]int64{5, 5, 99}, []int64{6, 5, 0})); r == nil || r.Mutation != 0 {
 		t.Errorf("the orphan must be rejected before its duplicate: %+v", r)
 	}
-	if r, _ := errors.AsType[*catalog.Refusal](write([]int64{4}, []int64{6, 6, 4})); r == nil || r.Mutation != 1 {
+	if r, _ := errors.AsType[*rejection.Refusal](write([]int64{4}, []int64{6, 6, 4})); r == nil || r.Mutation != 1 {
 		t.Errorf("the orphan must be rejected, not the deletion before it: %+v", r)
 	}
 	s.exec("ALTER TABLE t DROP CONSTRAINT t_p_fkey; ALTER TABLE t ADD FOREIGN KEY (p) REFERENCES t (u) ON UPDATE CASCADE")
-	if r, _ := errors.AsType[*catalog.Refusal](write([]int64{2}, []int64{6, 6, 7})); r == nil || r.Mutation != 0 {
+	if r, _ := errors.AsType[*rejection.Refusal](write([]int64{2}, []int64{6, 6, 7})); r == nil || r.Mutation != 0 {
 		t.Errorf("the deletion of a parent must be rejected, not its next child: %+v", r)
 	}
 	if _, err := s.run("INSERT INTO t VALUES (1, 20, 0), (1, 21, 0) ON CONFLICT (id) DO UPDATE SET u = excluded.u"); !problem.Is(err, problem.Cardinality) {
@@ -75,7 +77,7 @@ func TestUpsertWithoutItsSerialKeyReplacesNothing(t *testing.T) {
 	s.exec("CREATE TABLE t (id SERIAL PRIMARY KEY); INSERT INTO t VALUES (1)")
 	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	s.must(err)
-	m, _, err := catalog.NewDrafter(table, identity.Root, 0, s.IDs).Put(mutation.Upsert, make([]expr.Value, 1), []bool{false})
+	m, _, err := drafting.NewDrafter(table, identity.Root, 0, s.IDs).Put(mutation.Upsert, make([]expr.Value, 1), []bool{false})
 	s.must(err)
 	if _, err := s.writer.Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{m}}); !problem.Is(err, problem.DuplicateKey) {
 		t.Errorf("got %v, want a duplicate key", err)

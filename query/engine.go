@@ -21,9 +21,11 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/admin"
@@ -50,7 +52,7 @@ type Options struct {
 	Materializer *materializer.Materializer // required
 	Writer       *materializer.Writer       // required
 	// for generated ids; one generator a node, default that of node 1
-	IDs *catalog.IDs
+	IDs *drafting.IDs
 	// may be set later by SetJobs, if the flusher is made after the engine
 	Jobs admin.Jobs
 	// required: data files' paths are relative to it
@@ -128,7 +130,7 @@ type Options struct {
 
 func (o *Options) setDefaults() {
 	if o.IDs == nil {
-		o.IDs = catalog.NewIDs(1)
+		o.IDs = drafting.NewIDs(1)
 	}
 	if o.Clock == nil {
 		o.Clock = clock.System{}
@@ -277,7 +279,7 @@ func (e *Engine) Write(ctx context.Context, b *mutation.Batch) (materializer.Wri
 		return materializer.WriteReceipt{}, problem.New(problem.Forbidden, "the request has no caller")
 	}
 	receipt, err := e.policies.Write(ctx, e.Writer, caller, b, policy.Kind{CatchUp: e.Log.NewCatchUp()}, clock.Micros(e.Clock))
-	return receipt, e.Materializer.Catalog().Redact(caller, b, err)
+	return receipt, rejection.Redact(e.Materializer.Catalog(), caller, b, err)
 }
 
 // WriteAll does for batches of one table what Write does for one batch, and
@@ -289,7 +291,7 @@ func (e *Engine) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 	}
 	all := e.policies.WriteAll(ctx, e.Writer, caller, batches, o, clock.Micros(e.Clock))
 	for i := range all {
-		all[i].Err = e.Materializer.Catalog().Redact(caller, batches[i], all[i].Err)
+		all[i].Err = rejection.Redact(e.Materializer.Catalog(), caller, batches[i], all[i].Err)
 	}
 	return all, nil
 }

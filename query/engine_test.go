@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -240,7 +241,7 @@ func TestFilesOfOlderSchemas(t *testing.T) {
 		{ID: 9, Name: "added", Type: expr.Type{Kind: expr.Text}, Default: &row.Default{Literal: expr.AppendValue(nil, expr.TextOf("d"))}},
 		{ID: 10, Name: "b", Type: expr.Type{Kind: expr.Integer}},
 	}})
-	ms, err := s.state.Catalog().ReplaceTable(&next, 1)
+	ms, err := ddl.Edit(s.state.Catalog()).ReplaceTable(&next, 1).Result()
 	s.must(err)
 	_, err = s.writer.Write(as("root"), &mutation.Batch{Mutations: ms})
 	s.must(err)

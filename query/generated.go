@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -52,7 +53,7 @@ func (e *Engine) Generated(ctx context.Context, table log.TableID, written []mut
 		version = schema.Key[len(schema.Key)-1]
 	}
 	var places []int
-	may, denied := c.RequireSome(caller, identity.Select, t)
+	may, denied := authorize.For(c, caller).RequireSome(identity.Select, t)
 	for i, column := range schema.Columns {
 		if i == version || isGeneratedID(column) && denied == nil && may.Has(identity.Select, &column) {
 			places, g.Columns = append(places, i), append(g.Columns, column)

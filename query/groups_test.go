@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -39,7 +40,7 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 	s.exec("CREATE TABLE t (id BIGINT PRIMARY KEY, v TEXT)")
 	like := *s.table("t")
 	like.Name = "u"
-	_, ms, err := s.state.Catalog().CreateTable(&like, 1)
+	_, ms, err := ddl.Edit(s.state.Catalog()).CreateTable(&like, 1)
 	s.cutOff(ms, err)
 	u := s.table("u")
 	if s.state.Exists(u.ID) {
@@ -56,7 +57,7 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 	wider := *u
 	added := row.Column{ID: 3, Name: "n", Type: expr.Type{Kind: expr.BigInt}}
 	wider.Versions = append(wider.Versions[:1:1], &row.Schema{Version: 2, Columns: append(u.Schema().Columns[:2:2], added), Key: u.Schema().Key})
-	ms, err = s.state.Catalog().ReplaceTable(&wider, 2)
+	ms, err = ddl.Edit(s.state.Catalog()).ReplaceTable(&wider, 2).Result()
 	s.cutOff(ms, err)
 	s.exec("INSERT INTO u VALUES (2, 'two', 22)")
 	if got := s.exec("SELECT * FROM u ORDER BY id").lines(); got != "1 | one | NULL\n2 | two | 22\n" {
@@ -65,7 +66,7 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 
 	late, err := u.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.BigInt, 3), expr.TextOf("late")})
 	s.must(err)
-	ms, err = s.state.Catalog().DropTable(s.table("u"))
+	ms, err = ddl.Edit(s.state.Catalog()).DropTable(s.table("u"), false).Result()
 	s.cutOff(ms, err)
 	if _, err := s.run("SELECT * FROM u"); !problem.Is(err, problem.UnknownTable) {
 		t.Errorf("a dropped table: %v", err)

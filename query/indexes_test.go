@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 // wantRowsRead compares the result of a query with that of DuckDB, and counts the rows that it reads.
@@ -179,7 +180,7 @@ func TestIndexesOfEarlierReleases(t *testing.T) {
 		s.exec("DROP INDEX " + name)
 		table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "people")
 		s.must(err)
-		s.cutOff(s.state.Catalog().DeclareIndex(table, name, ix.Declared, false, 1))
+		s.cutOff(ddl.Edit(s.state.Catalog()).DeclareIndex(table, name, ix.Declared, false, 1).Result())
 		s.awaitRows("SELECT state FROM system.indexes WHERE name = '"+name+"'", "ready\n")
 	}
 	s.wantRowsRead("SELECT id FROM people WHERE lower(name) = 'n200'", 1)

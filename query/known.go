@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -20,13 +21,13 @@ func mayKnow(c *catalog.Catalog, st call.Statement, statement parse.Statement) e
 	tables, schemas := subjects(statement)
 	for _, t := range tables {
 		namespace := st.NamespaceOf(t)
-		if !c.SeesSchema(st.Caller, namespace) && !c.SeesName(st.Caller, namespace, t.Name) {
-			return call.At(c.Missing(st.Caller, identity.Own, namespace, t.Name, nil), t.Position)
+		if !authorize.For(c, st.Caller).SeesSchema(namespace) && !authorize.For(c, st.Caller).SeesName(namespace, t.Name) {
+			return call.At(authorize.For(c, st.Caller).Missing(identity.Own, namespace, t.Name, nil), t.Position)
 		}
 	}
 	for _, s := range schemas {
-		if !c.SeesPartOf(st.Caller, s) {
-			return c.RequireOnSchema(st.Caller, identity.Own, s)
+		if !authorize.For(c, st.Caller).SeesPartOf(s) {
+			return authorize.For(c, st.Caller).RequireOnSchema(identity.Own, s)
 		}
 	}
 	return nil

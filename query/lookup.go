@@ -8,7 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -21,16 +23,16 @@ func (e *Engine) Table(ctx context.Context, a identity.Access, namespace, table 
 	if !ok {
 		return nil, problem.New(problem.Forbidden, "the request has no caller")
 	}
-	t, err := e.Materializer.Catalog().TableFor(caller, a, namespace, table)
+	t, err := authorize.For(e.Materializer.Catalog(), caller).TableFor(a, namespace, table)
 	if err != nil && e.Materializer.CatchUp(ctx, e.Log, err) {
-		return e.Materializer.Catalog().TableFor(caller, a, namespace, table)
+		return authorize.For(e.Materializer.Catalog(), caller).TableFor(a, namespace, table)
 	}
 	return t, err
 }
 
 // TableColumns is Table for code that checks each column with the result: the caller may have the
 // rights on some columns only.
-func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace, table string) (*catalog.Table, *catalog.ColumnRights, error) {
+func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace, table string) (*catalog.Table, *authorize.ColumnRights, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return nil, nil, problem.New(problem.Forbidden, "the request has no caller")
@@ -40,7 +42,7 @@ func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace,
 }
 
 // Writable is TableColumns for a write, which must check the permit before each batch.
-func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Table, *catalog.ColumnRights, *policy.Permit, error) {
+func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Table, *authorize.ColumnRights, *policy.Permit, error) {
 	if err := e.freshness.RefreshCatalog(ctx, &caller); err != nil {
 		return nil, nil, nil, err
 	}
@@ -52,18 +54,18 @@ func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identit
 }
 
 // tableFor is TableColumns, and also returns the catalog that has decided.
-func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Catalog, *catalog.Table, *catalog.ColumnRights, error) {
+func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Catalog, *catalog.Table, *authorize.ColumnRights, error) {
 	for caughtUp := false; ; caughtUp = true {
 		if err := e.freshness.AwaitAccess(ctx, &caller); err != nil {
 			return nil, nil, nil, err
 		}
-		var may *catalog.ColumnRights
+		var may *authorize.ColumnRights
 		c := e.Materializer.Catalog()
 		t, err := c.Table(namespace, table)
 		if err != nil {
-			err = c.Missing(caller, a, namespace, table, err)
+			err = authorize.For(c, caller).Missing(a, namespace, table, err)
 		} else {
-			may, err = c.RequireSome(caller, a, t)
+			may, err = authorize.For(c, caller).RequireSome(a, t)
 		}
 		if err == nil || caughtUp || !e.Materializer.CatchUp(ctx, e.Log, err) {
 			return c, t, may, err
@@ -87,7 +89,7 @@ func (e *Engine) Lookup(ctx context.Context, namespace, table string, key []expr
 
 // LookupIn is Lookup in a table that TableColumns has returned for Select. The caller must be allowed
 // to read the key, and the row has the columns that it may read.
-func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *catalog.ColumnRights, key []expr.Value) (Row, error) {
+func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.ColumnRights, key []expr.Value) (Row, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return Row{}, problem.New(problem.Forbidden, "the request has no caller")
@@ -147,8 +149,8 @@ func completeKey(caller identity.Caller, t *catalog.Table, key []expr.Value) ([]
 }
 
 // row reads a row that the caller may see by its key.
-func (e *Engine) row(t *catalog.Table, may *catalog.ColumnRights, key []expr.Value, seen *policy.Bound) (Row, error) {
-	key, err := t.StoredKey(e.Materializer, key)
+func (e *Engine) row(t *catalog.Table, may *authorize.ColumnRights, key []expr.Value, seen *policy.Bound) (Row, error) {
+	key, err := drafting.StoredKey(t, e.Materializer, key)
 	if err != nil {
 		return Row{}, err
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -17,7 +18,7 @@ func TestColumnsThatDifferOnlyInCase(t *testing.T) {
 	t.Parallel()
 	s := openStack(t)
 	integer := expr.Type{Kind: expr.Integer}
-	_, create, err := s.state.Catalog().CreateTable(&catalog.Table{
+	_, create, err := ddl.Edit(s.state.Catalog()).CreateTable(&catalog.Table{
 		Namespace: catalog.DefaultNamespace, Name: "t", Versions: []*row.Schema{{
 			Version: 1, Key: []int{0},
 			Columns: []row.Column{{Name: "id", Type: integer}, {Name: "A", Type: integer}, {Name: "a", Type: integer}},

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/suite"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -149,7 +149,7 @@ func TestRowsKeepToPolicies(t *testing.T) {
 	table, err := s.state.Catalog().Table("default", "messages")
 	s.must(err)
 	draft := func(op mutation.Op, id int64, author string) mutation.Mutation {
-		m, _, err := catalog.NewDrafter(table, identity.Caller{Name: "ann"}, 0, catalog.NewIDs(1)).
+		m, _, err := drafting.NewDrafter(table, identity.Caller{Name: "ann"}, 0, drafting.NewIDs(1)).
 			Put(op, []expr.Value{expr.IntOf(expr.BigInt, id), {}, expr.TextOf(author), expr.TextOf("new")}, []bool{true, true, true, true})
 		s.must(err)
 		return m

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/indexing"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -235,7 +236,7 @@ func TestIndexBuildGoesOn(t *testing.T) {
 		_, err := s.writer.Write(t.Context(), &mutation.Batch{Mutations: ms})
 		s.must(err)
 	}
-	ms, err := c.CreateIndex(table, "by_n", []string{"n"}, 1)
+	ms, err := ddl.Edit(c).CreateIndex(table, "by_n", []string{"n"}, 1).Result()
 	s.must(err)
 	write(ms...)
 	half, err := row.EncodeKey(nil, []expr.Value{integerParam(4000)})

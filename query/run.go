@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
@@ -266,7 +267,7 @@ func (e *Engine) elsewhere(caller identity.Caller, text string, err error) error
 	}
 	c := e.Materializer.Catalog()
 	for _, t := range c.Tables() {
-		if t.ID >= catalog.FirstUserTable && c.Sees(caller, t) && strings.EqualFold(t.Name, names[len(names)-1]) {
+		if t.ID >= catalog.FirstUserTable && authorize.For(c, caller).Sees(t) && strings.EqualFold(t.Name, names[len(names)-1]) {
 			return p.WithHint("did you mean %s?", t.QualifiedName())
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -81,7 +82,7 @@ func TestTableOfARemovedNode(t *testing.T) {
 	items, err := s.state.Catalog().Table("default", "items")
 	s.must(err)
 	const gone = 7
-	_, ms, err := s.state.Catalog().CreateHidden(&catalog.Table{Namespace: "default", Name: "copy", Kind: catalog.Shared, Partitions: 1, Versions: items.Versions}, gone, "_left", 1)
+	_, ms, err := ddl.Edit(s.state.Catalog()).CreateHidden(&catalog.Table{Namespace: "default", Name: "copy", Kind: catalog.Shared, Partitions: 1, Versions: items.Versions}, gone, "_left", 1)
 	s.must(err)
 	_, err = s.writer.Write(as("root"), &mutation.Batch{Mutations: ms})
 	s.must(err)

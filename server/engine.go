@@ -7,12 +7,12 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query"
 )
 
 func (s *Server) openEngine(context.Context) (err error) {
-	s.ids = catalog.NewIDs(uint64(s.config.Cluster.NodeID))
+	s.ids = drafting.NewIDs(uint64(s.config.Cluster.NodeID))
 	s.engine, err = query.New(query.Options{
 		Clock:             s.clock,
 		Audit:             s.audit,

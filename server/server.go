@@ -31,7 +31,7 @@ import (
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/callers"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/query"
@@ -59,7 +59,7 @@ type Server struct {
 	archive     *archive.Archive
 	backups     *backup.Server
 	cluster     *cluster.Cluster
-	ids         *catalog.IDs
+	ids         *drafting.IDs
 	engine      *query.Engine
 	strategies  *shard.Registry
 	flusher     *flusher.Flusher

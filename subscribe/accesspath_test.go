@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -17,10 +18,10 @@ import (
 func (r *rig) index(t *catalog.Table, columns ...string) {
 	r.t.Helper()
 	name, c := t.Name+"_"+strings.NewReplacer("(", "", ")", "").Replace(strings.Join(columns, "_")), r.state.Catalog()
-	mutations, err := c.CreateIndex(c.TableByID(t.ID), name, columns, 1)
+	mutations, err := ddl.Edit(c).CreateIndex(c.TableByID(t.ID), name, columns, 1).Result()
 	if strings.Contains(columns[0], "(") {
 		n, _ := parse.Expr(columns[0])
-		mutations, err = c.DeclareIndex(c.TableByID(t.ID), name, &catalog.Key{Parts: []catalog.KeyPart{{Expr: expr.Encode(n)}}}, true, 1)
+		mutations, err = ddl.Edit(c).DeclareIndex(c.TableByID(t.ID), name, &catalog.Key{Parts: []catalog.KeyPart{{Expr: expr.Encode(n)}}}, true, 1).Result()
 	}
 	if err != nil {
 		r.t.Fatal(err)
@@ -28,7 +29,7 @@ func (r *rig) index(t *catalog.Table, columns ...string) {
 	r.write(mutations...)
 	c = r.state.Catalog()
 	t = c.TableByID(t.ID)
-	if mutations, err = c.IndexBuilt(t, t.Index(name), 1); err != nil {
+	if mutations, err = ddl.Edit(c).IndexBuilt(t, t.Index(name), 1).Result(); err != nil {
 		r.t.Fatal(err)
 	}
 	r.write(mutations...)
@@ -93,7 +94,7 @@ func TestQueriesOpenByKeyAndIndex(t *testing.T) {
 	part, _ := parse.Expr("abs(id)")
 	partial.LastIndex++
 	partial.Keys = []*catalog.Key{{ID: partial.LastIndex, Name: "partial", Parts: []catalog.KeyPart{{Expr: expr.Encode(part)}}, Where: expr.Encode(where)}}
-	mutations, err := r.state.Catalog().ReplaceTable(&partial, 1)
+	mutations, err := ddl.Edit(r.state.Catalog()).ReplaceTable(&partial, 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}

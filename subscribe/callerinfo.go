@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -13,8 +14,8 @@ import (
 // callerInfo holds what a query needs to know about one caller, other than the visible rows.
 // Queries are shared, so they do not retain it.
 type callerInfo struct {
-	columns *catalog.ColumnRights // nil: all
-	caller  *identity.Caller      // for current_user_id(), current_role() and jwt()
+	columns *authorize.ColumnRights // nil: all
+	caller  *identity.Caller        // for current_user_id(), current_role() and jwt()
 }
 
 // mayRead returns an error if q reads a column that the caller may not read. Columns that policies
@@ -35,7 +36,7 @@ func (r callerInfo) mayRead(q *liveQuery) error {
 }
 
 // hasColumns reports whether other allows reading the same columns as the caller's privileges.
-func (r callerInfo) hasColumns(other *catalog.ColumnRights) bool {
+func (r callerInfo) hasColumns(other *authorize.ColumnRights) bool {
 	if r.columns == nil || other == nil {
 		return r.columns == other
 	}

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 )
 
 // isFenced reports whether the rows read so far may follow a change of privileges that the
@@ -33,7 +34,7 @@ func (s *Subscription) passFence(ctx context.Context) error {
 		c := o.Materializer.Catalog()
 		caller, err := s.caller.Latest()
 		if t := c.TableByID(s.table); err == nil && t != nil {
-			err = c.Require(caller, identity.Subscribe, t)
+			err = authorize.For(c, caller).Require(identity.Subscribe, t)
 		}
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/livequery"
 )
@@ -28,7 +29,7 @@ func (f *follower) CallerChanged(ended *problem.Error) {
 	}
 	caller, err := s.caller.Latest() // at least as new as c
 	if err == nil {
-		err = c.Require(caller, identity.Subscribe, t)
+		err = authorize.For(c, caller).Require(identity.Subscribe, t)
 	}
 	switch {
 	case err != nil:

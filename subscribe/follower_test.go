@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -86,7 +87,7 @@ func TestEndsWithTheRightsOfItsCaller(t *testing.T) {
 		"revoked": {take: func(r *rig, _ *clock.Manual) { r.grant("ann", "default", identity.Select) }, code: problem.Forbidden},
 		"dropped": {
 			take: func(r *rig, _ *clock.Manual) {
-				mutations, err := r.state.Catalog().DropRole("ann")
+				mutations, err := ddl.Edit(r.state.Catalog()).DropRole("ann").Result()
 				if err != nil {
 					r.t.Error(err)
 				}
@@ -166,7 +167,7 @@ func TestRowsDoNotOvertakeARevocation(t *testing.T) {
 		}
 		r.registry.callers.Close()
 		r.grant("ann", "default", identity.Select)
-		lockout, err := r.state.Catalog().ChangeRole(&rights.Role{Name: "bob"}, 1)
+		lockout, err := ddl.Edit(r.state.Catalog()).ChangeRole(&rights.Role{Name: "bob"}, 1).Result()
 		if err != nil {
 			t.Fatal(err)
 		}

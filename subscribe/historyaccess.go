@@ -2,6 +2,7 @@ package subscribe
 
 import (
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -19,7 +20,7 @@ func (s *Subscription) authorizeStart(caller identity.Caller, t *catalog.Table) 
 	if q.From == nil || q.Since != nil && *q.Since == Latest && q.offset == nil {
 		return nil
 	}
-	denied := r.options.Materializer.Catalog().RequireHistory(caller, t)
+	denied := authorize.For(r.options.Materializer.Catalog(), caller).RequireHistory(t)
 	s.readsHistory = denied == nil
 	if denied == nil || q.Since != nil {
 		return denied
@@ -40,7 +41,7 @@ func (s *Subscription) lostHistory() bool {
 	if !s.readsHistory || !s.inFiles && s.changes == nil && s.changeover == nil {
 		return false
 	}
-	return s.registry.options.Materializer.Catalog().RequireHistory(s.caller.Caller(), s.query.table) != nil
+	return authorize.For(s.registry.options.Materializer.Catalog(), s.caller.Caller()).RequireHistory(s.query.table) != nil
 }
 
 // withdrawHistory makes s start over with the rows that its caller may see now.

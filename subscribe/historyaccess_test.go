@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 func TestWithholdingHistoryEndsAReplay(t *testing.T) {
@@ -15,9 +16,9 @@ func TestWithholdingHistoryEndsAReplay(t *testing.T) {
 	r.write(r.put(table, 1, "hidden"))
 	r.write(r.put(table, 1, "mine"))
 	s := r.subscribe(as(testContext(t), "ann"), Request{SQL: "SELECT * FROM comments", Since: new(Earliest)})
-	private := table.Alter()
+	private := ddl.Alter(table)
 	private.Options().PrivateHistory = true
-	mutations, err := r.state.Catalog().ReplaceTable(private.Table(), 0)
+	mutations, err := ddl.Edit(r.state.Catalog()).ReplaceTable(private.Table(), 0).Result()
 	if err != nil {
 		t.Fatal(err)
 	}

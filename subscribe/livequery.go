@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
@@ -239,8 +240,8 @@ func (q *liveQuery) recompile(t *catalog.Table) (*liveQuery, error) {
 // liveTable returns the named table if the caller may subscribe to it. It returns a specific error
 // if the name refers to a view.
 func liveTable(c *catalog.Catalog, caller identity.Caller, namespace, name string) (*catalog.Table, error) {
-	t, err := c.TableFor(caller, identity.Subscribe, namespace, name)
-	if v := c.StoredView(namespace, name); v != nil && c.RequireOnView(caller, identity.OnTables, v) == nil {
+	t, err := authorize.For(c, caller).TableFor(identity.Subscribe, namespace, name)
+	if v := c.StoredView(namespace, name); v != nil && authorize.For(c, caller).RequireOnView(identity.OnTables, v) == nil {
 		return nil, problem.New(problem.Unsupported, "%s.%s is a view: a live query reads a table", namespace, name).
 			WithHint("write the view's query over its table as the live query")
 	}

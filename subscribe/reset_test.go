@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/logstart"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -172,7 +173,7 @@ func (r *rig) alter(t *catalog.Table, change func(*row.Schema)) *catalog.Table {
 	change(&next)
 	altered := *t
 	altered.Versions = append(append([]*row.Schema(nil), t.Versions...), &next)
-	mutations, err := r.state.Catalog().ReplaceTable(&altered, 1)
+	mutations, err := ddl.Edit(r.state.Catalog()).ReplaceTable(&altered, 1).Result()
 	if err != nil {
 		r.t.Fatal(err)
 	}

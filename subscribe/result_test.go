@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -155,7 +156,7 @@ func TestResultAfterAlter(t *testing.T) {
 	left := r.subscribe(testContext(t), Request{SQL: "SELECT max(v) AS v FROM t", Snapshot: true})
 	until(t, left, isReady)
 	left.Close()
-	drop, err := r.state.Catalog().DropTable(table)
+	drop, err := ddl.Edit(r.state.Catalog()).DropTable(table, false).Result()
 	if err != nil {
 		t.Fatal(err)
 	}

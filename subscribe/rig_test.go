@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
@@ -141,7 +142,7 @@ func (r *rig) create(name string, kind catalog.TableKind, partitions, keys int, 
 		s.Columns[i].NotNull = true
 	}
 	def := &catalog.Table{Namespace: "default", Name: name, Kind: kind, Partitions: partitions, Versions: []*row.Schema{s}}
-	t, mutations, err := r.state.Catalog().CreateTable(def, clock.Micros(clock.System{}))
+	t, mutations, err := ddl.Edit(r.state.Catalog()).CreateTable(def, clock.Micros(clock.System{}))
 	if err != nil {
 		r.t.Fatal(err)
 	}

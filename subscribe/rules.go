@@ -9,7 +9,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -84,7 +86,7 @@ func (u rules) undo(c row.Change) (rules, error) {
 	if c.Partition.Table == catalog.SystemTables {
 		return u.undoDefinition(c)
 	}
-	catalog, err := u.catalog.UndoRights(c)
+	catalog, err := catalogstore.UndoRights(u.catalog, c)
 	if err != nil {
 		return u, err
 	}
@@ -115,7 +117,7 @@ func (u rules) undoDefinition(c row.Change) (rules, error) {
 func (u rules) policies(t *catalog.Table) (mine []*rights.Policy, limited bool) {
 	setting, altered := u.security[t.ID]
 	if !altered {
-		return u.catalog.PoliciesFor(u.caller, t, identity.Select)
+		return authorize.For(u.catalog, u.caller).PoliciesFor(t, identity.Select)
 	}
 	if setting == catalog.RowSecurityDisabled {
 		return nil, false
@@ -129,7 +131,7 @@ func (u rules) policies(t *catalog.Table) (mine []*rights.Policy, limited bool) 
 // the caller.
 func (u rules) isSwitched(t *catalog.Table) bool {
 	_, limited := u.policies(t)
-	return limited != u.catalog.HasPoliciesFor(u.caller, t)
+	return limited != authorize.For(u.catalog, u.caller).HasPoliciesFor(t)
 }
 
 // sameFor reports whether u and other impose the same conditions on the rows of tables.

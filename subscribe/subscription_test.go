@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -355,7 +356,7 @@ func TestEnds(t *testing.T) {
 	})
 	t.Run("dropped table", func(t *testing.T) {
 		asleep := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t", Snapshot: true})
-		drop, err := r.state.Catalog().DropTable(table)
+		drop, err := ddl.Edit(r.state.Catalog()).DropTable(table, false).Result()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
@@ -84,7 +85,7 @@ func (r *Registry) dependsOnToken(q *liveQuery, vs *visibilityState) bool {
 	isChosen := func(role string) bool { return role != rights.Everybody && role != rights.Authenticated }
 	byRole := func(p *rights.Policy) bool { return p.For&identity.Select != 0 && slices.ContainsFunc(p.To, isChosen) }
 	return slices.ContainsFunc(vs.tables, func(t *catalog.Table) bool {
-		mine, limited := c.PoliciesFor(vs.caller, t, identity.Select)
+		mine, limited := authorize.For(c, vs.caller).PoliciesFor(t, identity.Select)
 		if foreign && c.HasRowSecurity(t) && (!limited || slices.ContainsFunc(c.Rights().Policies(t.ID), byRole)) {
 			return true // a role exempts the caller from the policies, or selects them
 		}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -20,7 +21,7 @@ func (r *rig) setRowSecurity(t *catalog.Table, to catalog.RowSecurity) {
 	c := r.state.Catalog()
 	altered := *c.TableByID(t.ID)
 	altered.RowSecurity = to
-	mutations, err := c.ReplaceTable(&altered, 1)
+	mutations, err := ddl.Edit(c).ReplaceTable(&altered, 1).Result()
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
@@ -40,7 +41,7 @@ type visibilityState struct {
 func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Caller, t *catalog.Table, q *Request, statement *parsedQuery, before *visibilityState, alarm func()) (*visibilityState, error) {
 	vs := &visibilityState{caller: caller}
 	vs.owner = ownerOf(t, caller)
-	vs.callerInfo = callerInfo{r.options.Materializer.Catalog().StreamedColumns(caller, t), &vs.caller}
+	vs.callerInfo = callerInfo{authorize.For(r.options.Materializer.Catalog(), caller).StreamedColumns(t), &vs.caller}
 	vs.engine = r.policies
 	if r.options.Materializer.Catalog().HasRowSecurity(t) {
 		vs.engine = r.policies.Among(statement.candidates(q, t, vs.visibility))
@@ -51,7 +52,7 @@ func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Calle
 	}
 	for {
 		cat := r.options.Materializer.Catalog()
-		vs.rules, _ = cat.PoliciesFor(caller, t, identity.Select)
+		vs.rules, _ = authorize.For(cat, caller).PoliciesFor(t, identity.Select)
 		if len(vs.watches) > 0 {
 			vs.checked = r.options.Log.Position()
 		}
@@ -175,8 +176,8 @@ func (vs *visibilityState) isAltered(c *catalog.Catalog) bool {
 // isValidFor reports whether the same rules apply to the rows and columns of t with the given
 // catalog and caller. The data that these rules read is covered by the watches.
 func (vs *visibilityState) isValidFor(c *catalog.Catalog, caller identity.Caller, t *catalog.Table) bool {
-	rules, limited := c.PoliciesFor(caller, t, identity.Select)
-	return vs.callerInfo.hasColumns(c.StreamedColumns(caller, t)) && vs.owner == ownerOf(t, caller) && limited == (vs.policy != nil) && slices.Equal(vs.rules, rules) &&
+	rules, limited := authorize.For(c, caller).PoliciesFor(t, identity.Select)
+	return vs.callerInfo.hasColumns(authorize.For(c, caller).StreamedColumns(t)) && vs.owner == ownerOf(t, caller) && limited == (vs.policy != nil) && slices.Equal(vs.rules, rules) &&
 		(vs.catalog == 0 || vs.catalog == c.Version()) &&
 		vs.caller.Login.Claims == caller.Login.Claims && vs.caller.Login.Role == caller.Login.Role
 }

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -27,7 +28,7 @@ func TestIndexIsUnusedWhileItsGroupLags(t *testing.T) {
 	next := *table
 	next.LastIndex = 1
 	next.Indexes = []*catalog.Index{{ID: 1, Name: "by_n", Columns: []uint32{table.Schema().Columns[1].ID}, Ready: true}}
-	ms, err := c.ReplaceTable(&next, 1)
+	ms, err := ddl.Edit(c).ReplaceTable(&next, 1).Result()
 	must(t, err)
 	_, err = materializer.NewWriter(s.options.Log).Write(t.Context(), &mutation.Batch{Mutations: ms}) // writes no copy
 	must(t, err)

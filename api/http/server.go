@@ -27,7 +27,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/service/auth"
@@ -43,7 +43,7 @@ type Options struct {
 	Log          *log.Log                   // required
 	Materializer *materializer.Materializer // required
 	Writer       *materializer.Writer       // required
-	IDs          *catalog.IDs               // required: the node's generator, for column defaults
+	IDs          *drafting.IDs              // required: the node's generator, for column defaults
 	Auth         *auth.Service              // required: authenticates callers
 	Audit        *audit.Log                 // records administrative actions; may be nil
 	Clock        clock.Clock                // default: the system clock
@@ -144,7 +144,7 @@ type Server struct {
 	log          *log.Log
 	materializer *materializer.Materializer
 	writer       *materializer.Writer
-	ids          *catalog.IDs
+	ids          *drafting.IDs
 	auth         *auth.Service
 	schemas      *schemaregistry.Registry
 	iceberg      *iceberg.Catalog

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/service/auth"
 )
@@ -130,7 +131,7 @@ func (s *Server) describeCaller(c *identity.Caller) wire.Me {
 		}
 	}
 	for _, t := range catalog.Tables() {
-		on, columns := catalog.Rights().On(c, t.Namespace, t.ID), catalog.ColumnRights(*c, t).Describe()
+		on, columns := catalog.Rights().On(c, t.Namespace, t.ID), authorize.For(catalog, *c).ColumnRights(t).Describe()
 		if on&^onSchema[t.Namespace] != 0 || columns != nil {
 			me.Tables[t.QualifiedName()] = append(namesOf(on), columns...)
 		}

@@ -27,6 +27,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -78,7 +80,7 @@ func (r *liveRig) start() {
 	must(err)
 	r.server, err = New(Options{
 		Auth: signIn, Engine: new(query.Engine), Registry: r.registry, Log: r.log, Materializer: r.state, Writer: r.writer,
-		IDs: catalog.NewIDs(1), Schemas: newSchemas(r.t, r.log, r.state, r.writer),
+		IDs: drafting.NewIDs(1), Schemas: newSchemas(r.t, r.log, r.state, r.writer),
 	})
 	must(err)
 	r.http = httptest.NewServer(r.server)
@@ -103,7 +105,7 @@ func (r *liveRig) createTable() {
 			{Name: "doc", Type: expr.Type{Kind: expr.JSON}},
 		},
 	}}}
-	_, mutations, err := r.state.Catalog().CreateTable(def, 1)
+	_, mutations, err := ddl.Edit(r.state.Catalog()).CreateTable(def, 1)
 	if err != nil {
 		r.t.Fatal(err)
 	}

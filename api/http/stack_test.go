@@ -20,7 +20,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/query"
@@ -69,7 +69,7 @@ func stackOver(t testing.TB, dir string, l *log.Log, m *materializer.Materialize
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
 	w := m.Writer(l).WithFences(policy.FenceOptions(m, l))
-	ids := catalog.NewIDs(node)
+	ids := drafting.NewIDs(node)
 	metrics := prometheus.NewRegistry()
 	engine, err := query.New(query.Options{IDs: ids, Log: l, Materializer: m, Writer: w, DataDir: dir, Logger: quiet, Registerer: metrics})
 	must(t, err)

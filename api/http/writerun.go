@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/service/errorclass"
@@ -219,5 +220,5 @@ func (k *socket) underPolicy(ctx context.Context, m *wire.SocketRequest) bool {
 	caller, _ := identity.FromContext(ctx)
 	cat := k.server.materializer.Catalog()
 	t, err := cat.Table(cmp.Or(m.Namespace, catalog.DefaultNamespace), m.Table)
-	return err == nil && cat.HasPoliciesFor(caller, t)
+	return err == nil && authorize.For(cat, caller).HasPoliciesFor(t)
 }

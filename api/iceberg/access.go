@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -22,7 +23,7 @@ func (s *Catalog) accessOf(c echo.Context) *access {
 }
 
 func (a *access) checkNamespace(name string) error {
-	if name == catalog.SystemNamespace || !a.catalog.HasNamespace(name) || !a.catalog.SeesPartOf(a.caller, name) {
+	if name == catalog.SystemNamespace || !a.catalog.HasNamespace(name) || !authorize.For(a.catalog, a.caller).SeesPartOf(name) {
 		return problem.New(problem.UnknownNamespace, "schema %q does not exist", name)
 	}
 	return nil
@@ -36,7 +37,7 @@ func (a *access) table(namespace, name string) (*catalog.Table, error) {
 	if strings.Contains(namespace, levelSeparator) {
 		return nil, problem.New(problem.UnknownTable, "table %q does not exist", name)
 	}
-	t, err := a.catalog.TableFor(a.caller, identity.Select, namespace, name)
+	t, err := authorize.For(a.catalog, a.caller).TableFor(identity.Select, namespace, name)
 	if err != nil {
 		return nil, err
 	}
@@ -45,16 +46,16 @@ func (a *access) table(namespace, name string) (*catalog.Table, error) {
 
 // checkTable returns nil if the caller may read the files of t. Column privileges do not count.
 func (a *access) checkTable(t *catalog.Table) error {
-	if err := a.catalog.Require(a.caller, identity.Select, t); err != nil {
+	if err := authorize.For(a.catalog, a.caller).Require(identity.Select, t); err != nil {
 		return err
 	}
 	if t.ID < catalog.FirstUserTable || t.Topic != nil || t.IsQueue() {
 		return problem.New(problem.Unsupported, "%s cannot be read through Iceberg", t.QualifiedName()).
 			WithHint("the catalog has no system tables, queues or Kafka topics")
 	}
-	if !a.catalog.ShowsAllRows(a.caller, t) {
+	if !authorize.For(a.catalog, a.caller).ShowsAllRows(t) {
 		return problem.New(problem.Forbidden, "Iceberg readers cannot enforce the row security of %s", t.QualifiedName()).
-			WithHint("query it with SQL, or as a user with BYPASSRLS").Because(catalog.ErrDenied)
+			WithHint("query it with SQL, or as a user with BYPASSRLS").Because(authorize.ErrDenied)
 	}
-	return a.catalog.RequireHistory(a.caller, t) // the files contain replaced and deleted rows
+	return authorize.For(a.catalog, a.caller).RequireHistory(t) // the files contain replaced and deleted rows
 }

@@ -12,7 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/authorize"
 )
 
 // File serves GET and HEAD /{id}/{name}, which are S3's GetObject and HeadObject. It writes to w.
@@ -24,7 +24,7 @@ func (s *Catalog) File(c echo.Context, w http.ResponseWriter) error {
 	}
 	t := a.catalog.TableByID(log.TableID(id))
 	if t == nil || a.checkTable(t) != nil { // the error must not reveal the name of the table
-		return problem.New(problem.Forbidden, "permission denied for the files of table %d", id).Because(catalog.ErrDenied)
+		return problem.New(problem.Forbidden, "permission denied for the files of table %d", id).Because(authorize.ErrDenied)
 	}
 	file, err := s.Publisher.Open(ctx, t, name)
 	if problem.Is(err, problem.NotFound) && s.Log.NewCatchUp().Wait(ctx) == nil { // another node may just have published it

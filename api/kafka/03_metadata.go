@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 func (s *Server) metadataKey() (apiKey, error) {
@@ -77,7 +78,7 @@ func (s *Server) createMissing(ctx context.Context, access identity.Access, q *k
 		if name == nil || topics.topic(*name) != nil || s.o.Definitions == nil || inSchema(topics.catalog, *name) {
 			continue
 		}
-		if catalog.CheckTopicName(*name) != nil {
+		if validate.TopicName(*name) != nil {
 			impossible = append(impossible, i)
 			continue
 		}

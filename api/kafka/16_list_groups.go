@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/authorize"
 )
 
 func (s *Server) listGroupsKey() (apiKey, error) {
@@ -36,7 +36,7 @@ func (s *Server) serveListGroups(ctx context.Context, _ *peer, q *kmsg.ListGroup
 		return r, nil
 	}
 	caller, _ := identity.FromContext(ctx)
-	all := catalog.Watches(caller)
+	all := authorize.Watches(caller)
 	for _, g := range groups {
 		if !all && !s.mayUseGroup(ctx, g.Group, kmsg.ACLOperationDescribe) {
 			continue

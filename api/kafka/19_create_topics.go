@@ -8,7 +8,9 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 func (s *Server) createTopicsKey() (apiKey, error) {
@@ -65,7 +67,7 @@ func (s *Server) topicOf(q *kmsg.CreateTopicsRequestTopic) (catalog.TopicChange,
 	if q.ReplicationFactor == 0 || q.ReplicationFactor < -1 {
 		return t, errcode.New(errcode.InvalidReplicationFactor, "the replication factor must be larger than 0")
 	}
-	if err := catalog.CheckTopicName(q.Topic); err != nil {
+	if err := validate.TopicName(q.Topic); err != nil {
 		_, why := refusalOf(err)
 		return t, errcode.New(errcode.InvalidTopic, *why)
 	}
@@ -94,7 +96,7 @@ func (s *Server) knowsTopic(ctx context.Context, name string) bool {
 	o := s.topicsFor(ctx, identity.Consume|identity.Produce|identity.Own)
 	t := o.topic(name)
 	return t != nil &&
-		(o.may(t) || o.catalog.RequireOnSchema(o.caller, identity.Create, catalog.TopicNamespace) == nil)
+		(o.may(t) || authorize.For(o.catalog, o.caller).RequireOnSchema(identity.Create, catalog.TopicNamespace) == nil)
 }
 
 // describeCreated enters what a topic that was just made has, or after a dry run would have. The Java

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -51,7 +52,7 @@ func (s *Server) deleteRecords(ctx context.Context, t *topic, partition int32, b
 	if before < 0 || before > int64(s.o.Log.End(at)) {
 		return -1, errcode.OffsetOutOfRange
 	}
-	b := &mutation.Batch{Mutations: []mutation.Mutation{t.table.PublishDelete(partition, log.Offset(before))}}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{kafkarecord.PublishDelete(t.table, partition, log.Offset(before))}}
 	b.Propose.FreesSpace = true
 	if _, err := s.publishBatch(ctx, b); err != nil {
 		code, _ := topicError(err)

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 func (s *Server) describeConfigsKey() (apiKey, error) {
@@ -123,7 +124,7 @@ func (s *Server) describeBroker(p *peer) []kmsg.DescribeConfigsResponseResourceC
 // orInvalid returns the code with which a topic was not found, or says that none can be made with its
 // name.
 func orInvalid(code errcode.Code, name string) errcode.Code {
-	if code == errcode.UnknownTopicOrPartition && catalog.CheckTopicName(name) != nil {
+	if code == errcode.UnknownTopicOrPartition && validate.TopicName(name) != nil {
 		return errcode.InvalidTopic
 	}
 	return code

@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -90,13 +91,13 @@ func TestRightsOfProducers(t *testing.T) {
 		{granted: identity.Produce, also: identity.Update | identity.Delete, finds: true, produces: true},
 		{granted: identity.Create},
 	} {
-		k.write(must(k.state.Catalog().Grant("ann", on, c.granted, rights.Root, 0))(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).Grant("ann", on, c.granted, rights.Root, 0).Result())(t))
 		topics := k.server.topicsFor(as(), identity.Produce)
 		_, code := topics.find("iot.sensors")
 		if (code == errcode.None) != c.finds || topics.mayProduce(topics.topic("iot.sensors"), c.also) != c.produces {
 			t.Errorf("with %s ann finds the topic (%t) and produces (%t)", c.granted, code == errcode.None, !c.produces)
 		}
-		k.write(must(k.state.Catalog().Revoke("ann", on, c.granted, rights.Root))(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).Revoke("ann", on, c.granted, rights.Root).Result())(t))
 	}
 	if !mayUseTransactions(as(), "ann") || mayUseTransactions(as(), "bob") {
 		t.Error("transactions are not those of who has begun them")

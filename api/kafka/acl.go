@@ -9,7 +9,9 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -51,7 +53,7 @@ func (s *Server) aclsOf(caller *identity.Caller) []acl {
 	}
 	var all []acl
 	for _, role := range roles {
-		own := catalog.Watches(*caller) || r.IsMember(caller, role)
+		own := authorize.Watches(*caller) || r.IsMember(caller, role)
 		for _, a := range r.ACLsOf(role) {
 			if own {
 				all = append(all, aclOfStored(a))
@@ -123,7 +125,7 @@ func (s *Server) revoke(ctx context.Context, a acl) error {
 	}
 	on := s.objectOf(a)
 	if isStored(a) {
-		return s.changeStored(ctx, a, role, "REVOKE", (*catalog.Catalog).RemoveACL)
+		return s.changeStored(ctx, a, role, "REVOKE", (*ddl.Editor).RemoveACL)
 	}
 	for _, o := range operations {
 		if o.operation == a.operation {
@@ -158,7 +160,7 @@ func (s *Server) grant(ctx context.Context, a acl) error {
 	}
 	switch {
 	case isStored(a):
-		return s.changeStored(ctx, a, role, "GRANT", (*catalog.Catalog).AddACL)
+		return s.changeStored(ctx, a, role, "GRANT", (*ddl.Editor).AddACL)
 	case a.resource == kmsg.ACLResourceTypeCluster && a.operation == kmsg.ACLOperationIdempotentWrite:
 		return nil // which comes with WRITE
 	case a.resource != kmsg.ACLResourceTypeTopic:

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -34,7 +35,7 @@ func aclStack(t *testing.T) *stack {
 		{"bob", rights.Object{Schema: "hidden"}, identity.Consume},
 		{"bob", rights.Object{Schema: "kafka"}, identity.Produce},
 	} {
-		k.write(must(k.state.Catalog().Grant(g.role, g.on, g.access, rights.Root, 0))(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).Grant(g.role, g.on, g.access, rights.Root, 0).Result())(t))
 	}
 	return k
 }
@@ -153,7 +154,7 @@ func TestACLsBecomeGrants(t *testing.T) {
 func TestDescribeComesWithTheOthers(t *testing.T) {
 	t.Parallel()
 	k := aclStack(t)
-	k.write(must(k.state.Catalog().Revoke(rights.Everybody, rights.Object{Schema: "iot"}, identity.OnSchemas, rights.Root))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Revoke(rights.Everybody, rights.Object{Schema: "iot"}, identity.OnSchemas, rights.Root).Result())(t))
 	q := kmsg.NewPtrCreateACLsRequest()
 	for _, o := range []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationRead} {
 		one := kmsg.NewCreateACLsRequestCreation()
@@ -161,13 +162,13 @@ func TestDescribeComesWithTheOthers(t *testing.T) {
 		one.Principal, one.Host, one.Operation, one.PermissionType = "User:eve", "*", o, kmsg.ACLPermissionTypeAllow
 		q.Creations = append(q.Creations, one)
 	}
-	k.write(must(k.state.Catalog().CreateRole(&rights.Role{Name: "eve"}))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).CreateRole(&rights.Role{Name: "eve"}).Result())(t))
 	ann := k.as("ann", "ann")
 	// the statement of this test grants nothing, so eve may still not describe the topic
 	if r := must(q.RequestWith(t.Context(), ann))(t); r.Results[0].ErrorCode != errcode.InvalidRequest || r.Results[1].ErrorCode != errcode.None {
 		t.Errorf("without a grant: %+v", r.Results)
 	}
-	k.write(must(k.state.Catalog().Grant("eve", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant("eve", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0).Result())(t))
 	if r := must(q.RequestWith(t.Context(), ann))(t); r.Results[0].ErrorCode != errcode.None {
 		t.Errorf("with one: %+v", r.Results)
 	}
@@ -199,9 +200,9 @@ func TestACLFiltersResolveNames(t *testing.T) {
 	t.Parallel()
 	k := aclStack(t)
 	notes := k.createTable(catalog.DefaultNamespace, "notes", 1, 1, column("id", expr.BigInt))
-	k.write(must(k.state.Catalog().CreateRole(&rights.Role{Name: "eve"}))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).CreateRole(&rights.Role{Name: "eve"}).Result())(t))
 	grant := func(role string, on rights.Object, access identity.Access) {
-		k.write(must(k.state.Catalog().Grant(role, on, access, rights.Root, 0))(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).Grant(role, on, access, rights.Root, 0).Result())(t))
 	}
 	grant("ann", rights.Object{Schema: "default"}, identity.Own)
 	grant("ann", rights.Object{Schema: "kafka"}, identity.Own)

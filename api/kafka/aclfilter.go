@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -71,7 +72,7 @@ func (s *Server) tableOfFilter(caller *identity.Caller, f *aclFilter) *catalog.T
 		return nil
 	}
 	t, r := s.currentTopics().topic(*f.name), s.o.Materializer.Catalog().Rights()
-	if t == nil || !catalog.Watches(*caller) && r.OnObject(caller, t.table.Object()) == 0 {
+	if t == nil || !authorize.Watches(*caller) && r.OnObject(caller, t.table.Object()) == 0 {
 		return nil
 	}
 	return t.table

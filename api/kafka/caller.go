@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -116,14 +117,14 @@ func (o *ownTopics) may(t *topic) bool {
 		return false
 	}
 	a := o.access
-	if a&identity.Consume != 0 && (!o.catalog.ShowsAllRows(o.caller, t.table) || o.catalog.StreamedColumns(o.caller, t.table) != nil ||
-		o.catalog.RequireHistory(o.caller, t.table) != nil) {
+	if a&identity.Consume != 0 && (!authorize.For(o.catalog, o.caller).ShowsAllRows(t.table) || authorize.For(o.catalog, o.caller).StreamedColumns(t.table) != nil ||
+		authorize.For(o.catalog, o.caller).RequireHistory(t.table) != nil) {
 		a &^= identity.Consume
 	}
-	if a&identity.Produce != 0 && o.catalog.ColumnRights(o.caller, t.table) != nil && o.mayProduce(t, 0) {
+	if a&identity.Produce != 0 && authorize.For(o.catalog, o.caller).ColumnRights(t.table) != nil && o.mayProduce(t, 0) {
 		return true
 	}
-	return o.catalog.Require(o.caller, a, t.table) == nil
+	return authorize.For(o.catalog, o.caller).Require(a, t.table) == nil
 }
 
 // mayIfExists is may for the topic with a name. It is true if there is no such topic.
@@ -141,8 +142,8 @@ func (o *ownTopics) mayProduce(t *topic, also identity.Access) bool {
 	if o.caller.Admin {
 		return true
 	}
-	may, err := o.catalog.RequireProduce(o.caller, identity.Insert|also, t.table)
-	return err == nil && (!t.made() || o.catalog.ShowsAllRows(o.caller, t.table) && may.HasAll(identity.Insert))
+	may, err := authorize.For(o.catalog, o.caller).RequireProduce(identity.Insert|also, t.table)
+	return err == nil && (!t.made() || authorize.For(o.catalog, o.caller).ShowsAllRows(t.table) && may.HasAll(identity.Insert))
 }
 
 // mayUseTransactions reports whether the caller of ctx may go on with the transactions of a
@@ -156,7 +157,7 @@ func mayUseTransactions(ctx context.Context, user string) bool {
 // sees reports whether the caller may know that there is no topic of a name: because of a right on
 // all tables of its schema, or the right to create it. Names of schemas may contain dots.
 func (o *ownTopics) sees(name string) bool {
-	if o.catalog.RequireOnSchema(o.caller, identity.Create, catalog.TopicNamespace) == nil && !inSchema(o.catalog, name) {
+	if authorize.For(o.catalog, o.caller).RequireOnSchema(identity.Create, catalog.TopicNamespace) == nil && !inSchema(o.catalog, name) {
 		return true
 	}
 	if !strings.Contains(name, ".") {
@@ -171,13 +172,13 @@ func (o *ownTopics) sees(name string) bool {
 }
 
 func (o *ownTopics) seesTablesOf(schema string) bool {
-	return o.catalog.RequireOnSchema(o.caller, identity.OnTables, schema) == nil
+	return authorize.For(o.catalog, o.caller).RequireOnSchema(identity.OnTables, schema) == nil
 }
 
 // conceals reports whether t must look like a missing table of the default schema: it is a client's
 // topic whose name could be that of such a table, and the caller has no right on it or its schema.
 func (o *ownTopics) conceals(t *topic) bool {
-	return t.made() && !o.catalog.SeesSchema(o.caller, catalog.TopicNamespace) &&
+	return t.made() && !authorize.For(o.catalog, o.caller).SeesSchema(catalog.TopicNamespace) &&
 		!strings.Contains(t.name, ".") && o.catalog.Rights().On(&o.caller, t.table.Namespace, t.table.ID) == 0 && !o.may(t)
 }
 
@@ -207,7 +208,7 @@ func (s *Server) mayUseGroups(ctx context.Context, q kmsg.Request) bool {
 	caller, _ := identity.FromContext(ctx)
 	switch q.(type) {
 	case *kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest:
-		if catalog.Watches(caller) {
+		if authorize.Watches(caller) {
 			return true
 		}
 	}

@@ -19,6 +19,8 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -41,13 +43,13 @@ func (k *stack) entriesOf(tables ...*catalog.Table) (all []log.Index) {
 // requirePositive adds CHECK (n > 0) to a table.
 func (k *stack) requirePositive(t *catalog.Table, deadLetters bool) {
 	k.t.Helper()
-	a := k.state.Catalog().TableByID(t.ID).Alter()
+	a := ddl.Alter(k.state.Catalog().TableByID(t.ID))
 	a.Options().DeadLetters = deadLetters
 	positive := expr.Binary{Op: ">", L: expr.Column{Name: "n"}, R: expr.Literal{Value: expr.IntOf(expr.BigInt, 0)}}
 	if err := a.AddCheck(catalog.Constraint{Name: "positive", Expr: expr.Encode(positive)}); err != nil {
 		k.t.Fatal(err)
 	}
-	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(k.t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(k.t))
 }
 
 // transfer begins a transaction with two batches for two partitions of iot.a, one for iot.b and one
@@ -139,8 +141,8 @@ func TestTablesDecideATransactionOnce(t *testing.T) {
 			} else {
 				abort := recordbatch.Marker(stopped.ProducerID, stopped.Epoch, false, k.server.epoch(), time.Now().UnixMilli())
 				k.write([]mutation.Mutation{
-					tables[0].PublishOutcome(abort, stopped.History.Number),
-					tables[1].PublishOutcome(abort, stopped.History.Number),
+					kafkarecord.PublishOutcome(tables[0], abort, stopped.History.Number),
+					kafkarecord.PublishOutcome(tables[1], abort, stopped.History.Number),
 				})
 				script, rows = " Commit=true -> Error=TRANSACTION_ABORTABLE", 0
 			}

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -350,9 +351,9 @@ func TestTopicsFollowTheCatalog(t *testing.T) {
 	check("one")
 	two := k.createTable("a", "two", 1, 1, column("id", expr.BigInt))
 	check("two")
-	k.write(must(k.state.Catalog().RenameTable(two, "three", 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).RenameTable(two, "three", 1).Result())(t))
 	check("renamed")
-	k.write(must(k.state.Catalog().DropTable(k.state.Catalog().TableByID(two.ID)))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).DropTable(k.state.Catalog().TableByID(two.ID), false).Result())(t))
 	k.createTable("a", "three", 1, 1, column("id", expr.BigInt))
 	check("dropped and made anew")
 }
@@ -365,7 +366,7 @@ func TestDroppedAndNewTopics(t *testing.T) {
 	if again := newTopics(k.state.Catalog(), "kalam", k.server.neverWritten).topic("iot.sensors").id; again != first {
 		t.Error("a topic's id changes")
 	}
-	k.write(must(k.state.Catalog().DropTable(sensors))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).DropTable(sensors, false).Result())(t))
 	if k.server.currentTopics().topic("iot.sensors") != nil {
 		t.Error("a dropped table is still a topic")
 	}
@@ -385,7 +386,7 @@ func TestAddedColumn(t *testing.T) {
 	added.Version = 2
 	added.Columns = append(slices.Clone(added.Columns), row.Column{ID: 4, Name: "place", Type: expr.Type{Kind: expr.Text}})
 	wider.Versions = append(slices.Clone(sensors.Versions), &added)
-	k.write(must(k.state.Catalog().ReplaceTable(&wider, time.Now().UnixMicro()))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(&wider, time.Now().UnixMicro()).Result())(t))
 	r := poll(t, k.consumer(kgo.ConsumeTopics("iot.sensors")), 1)[0]
 	if string(r.Value) != `{"id":1,"name":"old","heat":0.5,"place":null}` {
 		t.Errorf("%s", r.Value)

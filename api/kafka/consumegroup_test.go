@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 func inGroup(name string, topics ...string) []kgo.Opt {
@@ -273,7 +274,7 @@ func TestOffsetsOfADroppedTable(t *testing.T) {
 	k := startStack(t, nil)
 	sensors := k.sensors(1)
 	k.simpleCommit("g", "iot.sensors", 0, 7, "")
-	k.write(must(k.state.Catalog().DropTable(sensors))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).DropTable(sensors, false).Result())(t))
 	if got := k.offsets(8, "g", nil); got != nil {
 		t.Errorf("of a table that is gone: %q", got)
 	}

@@ -11,7 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -39,7 +41,7 @@ func (w *rowWrite) bury(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b := &mutation.Batch{Mutations: []mutation.Mutation{to.table.PublishBatch(0, letters)}}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{kafkarecord.PublishBatch(to.table, 0, letters)}}
 	if h := &w.header; h.ProducerID >= 0 { // a batch that comes again finds its letters there
 		digest := fnv.New64a() // a retry may have other bad records than the first attempt
 		if h.Transactional {   // batches for different names can have equal sequence numbers
@@ -102,7 +104,7 @@ func (s *Server) deadLettersOf(ctx context.Context, t *catalog.Table) (*topic, e
 		return nil, errcode.New(errcode.InvalidRecord, "the topic "+name+" for bad records is none that takes them")
 	}
 	c := s.o.Materializer.Catalog()
-	if !c.MayOwnDeadLetters(c.OwnerOf(found.table.Object()), t, c.OwnerOf(t.Object())) {
+	if !authorize.MayOwnDeadLetters(c, c.OwnerOf(found.table.Object()), t, c.OwnerOf(t.Object())) {
 		return nil, errcode.New(errcode.InvalidRecord, "the batch has invalid records, and the owner of the topic "+name+" does not own the table")
 	}
 	return found, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/broker"
 )
@@ -16,14 +17,14 @@ func (definitions) SetBroker(broker.Broker) {}
 func (d definitions) CreateTopic(ctx context.Context, t catalog.TopicChange) error {
 	c := d.stack.state.Catalog()
 	if !c.HasNamespace(catalog.TopicNamespace) {
-		all, err := c.CreateNamespace(catalog.TopicNamespace, 1)
+		all, err := ddl.Edit(c).CreateNamespace(catalog.TopicNamespace, 1).Result()
 		if err := d.write(ctx, false, all, err); err != nil {
 			return err
 		}
 	}
 	def := catalog.NewTopicTable(t.Name, t.Topic)
 	def.Options = t.Options
-	_, all, err := d.stack.state.Catalog().CreateTable(def, 1)
+	_, all, err := ddl.Edit(d.stack.state.Catalog()).CreateTable(def, 1)
 	return d.write(ctx, t.DryRun, all, err)
 }
 
@@ -37,9 +38,9 @@ func (d definitions) AlterTopic(ctx context.Context, name string, dryRun bool, c
 	if err := change(&next); err != nil {
 		return err
 	}
-	altered := t.Alter().Table()
+	altered := ddl.Alter(t).Table()
 	altered.Options, altered.Topic = next.Options, &next.Topic
-	all, err := c.ReplaceTable(altered, 1)
+	all, err := ddl.Edit(c).ReplaceTable(altered, 1).Result()
 	return d.write(ctx, dryRun, all, err)
 }
 
@@ -49,7 +50,7 @@ func (d definitions) DropTopic(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	all, err := c.DropTable(t)
+	all, err := ddl.Edit(c).DropTable(t, false).Result()
 	return d.write(ctx, false, all, err)
 }
 

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
@@ -37,11 +38,11 @@ func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
 	}
 
 	k.rename(renamed, "other")
-	k.write(must(k.state.Catalog().DropTable(dropped))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).DropTable(dropped, false).Result())(t))
 	again := &catalog.Table{
 		Namespace: "app", Name: "dropped", Kind: dropped.Kind, Partitions: 1, Versions: dropped.Versions,
 	}
-	_, mutations, err := k.state.Catalog().CreateTable(again, k.server.o.Clock.Now().UnixMicro())
+	_, mutations, err := ddl.Edit(k.state.Catalog()).CreateTable(again, k.server.o.Clock.Now().UnixMicro())
 	k.write(must(mutations, err)(t))
 	if !k.server.mayUseGroup(stranger, "one", kmsg.ACLOperationRead) {
 		t.Error("the offset of a dropped topic closes the group")

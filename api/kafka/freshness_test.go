@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -53,8 +54,8 @@ func TestProducersOnALaggingNodeGoByTheNewestRights(t *testing.T) {
 	t.Parallel()
 	k := closedStack(t)
 	on := k.sensors(1).Object()
-	k.write(must(k.state.Catalog().Grant("ann", on, identity.Produce|identity.Consume, rights.Root, 0))(t))
-	revocation := must(k.state.Catalog().Revoke("ann", on, identity.Produce, rights.Root))(t)
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant("ann", on, identity.Produce|identity.Consume, rights.Root, 0).Result())(t))
+	revocation := must(ddl.Edit(k.state.Catalog()).Revoke("ann", on, identity.Produce, rights.Root).Result())(t)
 	var acknowledged atomic.Bool // by another node
 	k.lag(func(context.Context) error {
 		if acknowledged.Swap(false) {
@@ -141,7 +142,7 @@ func TestFormerUserLosesPublicGrants(t *testing.T) {
 	t.Parallel()
 	k := closedStack(t)
 	on := k.sensors(1).Object()
-	k.write(must(k.state.Catalog().Grant(rights.Everybody, on, identity.Consume, rights.Root, 0))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant(rights.Everybody, on, identity.Consume, rights.Root, 0).Result())(t))
 	for name, want := range map[string]errcode.Code{"ann": errcode.None, "": errcode.TopicAuthorization} {
 		ctx := identity.NewContext(t.Context(), identity.Caller{Name: name})
 		if _, code := k.server.topicsFor(ctx, identity.Consume).find("iot.sensors"); code != want {

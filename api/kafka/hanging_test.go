@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -48,7 +49,7 @@ func TestHangingTransactionIsAborted(t *testing.T) {
 	binary.BigEndian.PutUint16(late[batchAttributes:], transactional)
 	recordbatch.SetMaxTimestamp(late, time.Now().UnixMilli()) // and the checksum
 	if _, err := k.server.publishBatch(asRoot(t), &mutation.Batch{
-		Mutations: []mutation.Mutation{topic.table.PublishBatch(0, late)},
+		Mutations: []mutation.Mutation{kafkarecord.PublishBatch(topic.table, 0, late)},
 	}); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -136,7 +137,7 @@ func TestKcatSignsIn(t *testing.T) {
 	t.Parallel()
 	k := closedStack(t)
 	k.put(k.sensors(1), 7)
-	k.write(must(k.state.Catalog().Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0).Result())(t))
 	for _, m := range []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"} {
 		got := k.kcat("-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism="+m, "-X", "sasl.username=ann", "-X", "sasl.password=ann",
 			"-C", "-t", "iot.sensors", "-e", "-q", "-f", "%k\n")

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -92,7 +93,7 @@ func (p *produced) publish(ctx context.Context, to *catalog.Table) (int64, error
 
 // propose writes the batch to the log, behind those that came before it on the connection.
 func (p *produced) propose(ctx context.Context, to *catalog.Table) (materializer.WriteReceipt, error) {
-	m := to.PublishBatch(p.part.Partition, p.part.Records)
+	m := kafkarecord.PublishBatch(to, p.part.Partition, p.part.Records)
 	b := &mutation.Batch{Mutations: []mutation.Mutation{m}}
 	write := func() (materializer.WriteReceipt, error) {
 		switch {
@@ -170,7 +171,7 @@ func (p *produced) check() (recordbatch.Header, error) {
 		return h, errcode.New(errcode.MessageTooLarge, "the batch is larger than max.message.bytes of the topic")
 	}
 	keyed, latest := p.topic.table.Topic.Compacts(), p.latest()
-	earliest := p.topic.table.Topic.EarliestTimestamp(clock.Micros(p.server.o.Clock) / 1000)
+	earliest := kafkarecord.EarliestTimestamp(p.topic.table.Topic, clock.Micros(p.server.o.Clock)/1000)
 	newest := int64(math.MinInt64)
 	err = recordbatch.Each(p.part.Records, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 		if keyed && r.Key == nil {

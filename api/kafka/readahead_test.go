@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 // fetchOf asks for the records of a topic's partition 0 from an offset on, at most a megabyte.
@@ -248,9 +249,9 @@ func TestWaitingFetchOmitsADroppedColumn(t *testing.T) {
 		done <- err
 	}()
 	eventually(t, "the fetch waits", watched.waiting.Load)
-	a := table.Alter()
+	a := ddl.Alter(table)
 	must(a, a.DropColumn("secret"))(t)
-	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))
 	now.Move(2 * rereadAfter)
 	watched.waiting.Store(false)
 	produce(`{"id":2,"name":%q}`, 600) // enough only with the dropped column
@@ -279,7 +280,7 @@ func TestDropEndsAWaitingFetch(t *testing.T) {
 	}()
 	eventually(t, "the fetch waits", watched.waiting.Load)
 	now.Move(2 * rereadAfter)
-	k.write(must(k.state.Catalog().DropTable(table))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).DropTable(table, false).Result())(t))
 	k.putBatch(k.sensors(1), 0, 2)
 	eventually(t, "the fetch ends", func() bool { return len(done) > 0 })
 	must(q, <-done)(t)
@@ -296,9 +297,9 @@ func TestReadingAheadOmitsADroppedColumn(t *testing.T) {
 	k.putBatch(table, 0, 25_000)
 	b := k.client().Broker(1)
 	_, next := offsetsOf(t, fetchOf(t, b, "iot.sensors", 0))
-	a := table.Alter()
+	a := ddl.Alter(table)
 	must(a, a.DropColumn("heat"))(t)
-	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))
 	if got := fetchOf(t, b, "iot.sensors", next).RecordBatches; !bytes.Contains(got, []byte(`"name"`)) || bytes.Contains(got, []byte(`"heat"`)) {
 		t.Errorf("got %.200q, want rows without the dropped column", got)
 	}

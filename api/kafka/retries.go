@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // A batch is the retry of a written one only if it has the same topic name, sequence numbers and
@@ -70,7 +71,7 @@ func (p *produced) origin(transaction uint64) mutation.Origin {
 // verifyRetry resolves an UnverifiedRetry: it returns the offset of the batch that an older release
 // wrote to the topic, if that has the same checksum. In every other case it returns failure.
 func (p *produced) verifyRetry(ctx context.Context, to *catalog.Table, failure error) (int64, error) {
-	r, ok := errors.AsType[*catalog.Refusal](failure)
+	r, ok := errors.AsType[*rejection.Refusal](failure)
 	if !ok || !problem.Is(failure, kafkastate.UnverifiedRetry) {
 		return 0, failure
 	}

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -59,8 +60,8 @@ func TestRetryOfABatchOfAnOlderRelease(t *testing.T) {
 	k.mustRun("topic plain 1")
 	topic := k.server.currentTopics().topic("plain").table
 	for sequence := range int32(2) {
-		k.write([]mutation.Mutation{topic.PublishBatch(0, rowBatch(7, sequence, "x"))})
-		k.write([]mutation.Mutation{table.RowsSent(0, rowBatch(7, sequence, `{"n":1}`))})
+		k.write([]mutation.Mutation{kafkarecord.PublishBatch(topic, 0, rowBatch(7, sequence, "x"))})
+		k.write([]mutation.Mutation{kafkarecord.RowsSent(table, 0, rowBatch(7, sequence, `{"n":1}`))})
 	}
 	w := k.dial()
 	w.expectOffset("plain", rowBatch(7, 1, "x"), errcode.None, 1)

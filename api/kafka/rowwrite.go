@@ -16,10 +16,14 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // RowWriter writes rows for the caller in ctx, as the row policies of their tables allow it:
@@ -91,7 +95,7 @@ func (w *rowWrite) checkRetry(ctx context.Context) error {
 	b := &mutation.Batch{Mutations: []mutation.Mutation{w.sequences()}}
 	_, err := w.server.o.Materializer.Preview(b, clock.Micros(w.server.o.Clock))
 	repeats := problem.Is(err, kafkastate.SentBefore) || problem.Is(err, kafkastate.UnverifiedRetry)
-	if _, refused := errors.AsType[*catalog.Refusal](err); refused && !repeats {
+	if _, refused := errors.AsType[*rejection.Refusal](err); refused && !repeats {
 		return nil // the batch may follow one that is still being written
 	}
 	return err
@@ -99,13 +103,13 @@ func (w *rowWrite) checkRetry(ctx context.Context) error {
 
 // sequences returns the mutation that checks and records the producer's sequence numbers.
 func (w *rowWrite) sequences() mutation.Mutation {
-	return w.topic.table.RowsSent(w.part.Partition, w.part.Records).WithOrigin(w.origin(0))
+	return kafkarecord.RowsSent(w.topic.table, w.part.Partition, w.part.Records).WithOrigin(w.origin(0))
 }
 
 // firstOffset turns the refusal of a batch that was written before into the answer that it got then.
 // A batch with dead letters has no offset, because its rows are not at the places of its records.
 func (w *rowWrite) firstOffset(err error) (int64, error) {
-	first, ok := errors.AsType[*catalog.Refusal](err)
+	first, ok := errors.AsType[*rejection.Refusal](err)
 	switch {
 	case !ok || !problem.Is(err, kafkastate.SentBefore):
 		return -1, err
@@ -124,7 +128,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		w.add(-1, mutation.Mutation{}) // commit puts the sequence numbers here
 	}
 	d := rowrecord.NewDrafter(ctx, t, w.part.Partition, caller, clock.Micros(s.o.Clock), s.o.IDs, s.o.Schemas)
-	may, err := s.o.Materializer.Catalog().RequireProduce(caller, identity.Insert, t)
+	may, err := authorize.For(s.o.Materializer.Catalog(), caller).RequireProduce(identity.Insert, t)
 	if err != nil {
 		return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 	}
@@ -143,7 +147,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		if may != nil && problem.Is(err, problem.Forbidden) {
 			return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 		}
-		if p := problem.As(err); p != nil && !errors.Is(err, catalog.ErrNoNumber) {
+		if p := problem.As(err); p != nil && !errors.Is(err, drafting.ErrNoNumber) {
 			w.bad = append(w.bad, badRecord{place, int(w.header.Records), p})
 			return nil
 		}
@@ -219,13 +223,13 @@ func (w *rowWrite) logSkippedUpdates(applied []mutation.Applied) {
 // those behind it have to wait, or they could be overwritten by older rows.
 func (w *rowWrite) once(ctx context.Context) bool {
 	caller, _ := identity.FromContext(ctx)
-	return !w.decided && !w.topic.table.Options.DeadLetters && w.server.o.Materializer.Catalog().ShowsAllRows(caller, w.topic.table)
+	return !w.decided && !w.topic.table.Options.DeadLetters && authorize.For(w.server.o.Materializer.Catalog(), caller).ShowsAllRows(w.topic.table)
 }
 
 // blames reports whether the rows were refused because of one record, which then is a bad one.
 func (w *rowWrite) blames(err error) bool {
 	p := problem.As(err)
-	r, ok := errors.AsType[*catalog.Refusal](err)
+	r, ok := errors.AsType[*rejection.Refusal](err)
 	if p == nil || !ok || r.Mutation >= len(w.records) || w.records[r.Mutation] < 0 {
 		return false
 	}

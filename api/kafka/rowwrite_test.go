@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 // rowBatch is a batch with the numbers of an idempotent producer; values are records without a key.
@@ -183,9 +184,9 @@ func TestDeadLetters(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	def := k.createTable("iot", "sensors", 1, 1, column("id", expr.BigInt), column("heat", expr.Double))
-	a := def.Alter()
+	a := ddl.Alter(def)
 	a.Options().DeadLetters = true
-	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))
 	w := k.dial()
 	for range 2 { // sent again
 		r := w.produce("iot.sensors", 0, rowBatch(7, 0, `{"id":1}`, `hello`, `{"id":2}`, `{"id":3,"_version":5}`))

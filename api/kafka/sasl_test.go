@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/service/auth"
 )
@@ -40,8 +41,8 @@ func closedStack(t testing.TB, adjust ...func(*Options)) *stack {
 		o.Auth = must(auth.New(auth.Options{Log: l, Materializer: m, Writer: m.Writer(l), Clock: o.Clock}))(t)
 	})
 	for _, name := range []string{"ann", "bob"} {
-		k.write(must(k.state.Catalog().CreateRole(&rights.Role{Name: name, CanLogin: true}))(t))
-		k.write(must(k.state.Catalog().SetPassword(name, credential.Store(name)))(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).CreateRole(&rights.Role{Name: name, CanLogin: true}).Result())(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).SetPassword(name, credential.Store(name)).Result())(t))
 	}
 	return k
 }
@@ -57,8 +58,8 @@ func TestClientsSignIn(t *testing.T) {
 	sensors := k.sensors(1)
 	k.createTable("hidden", "other", 1, 1, column("id", expr.BigInt))
 	on := rights.Object{Schema: "iot"}
-	k.write(must(k.state.Catalog().Grant("ann", on, identity.Consume, rights.Root, 0))(t))
-	k.write(must(k.state.Catalog().Grant("bob", rights.Object{Schema: "hidden"}, identity.Consume, rights.Root, 0))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant("ann", on, identity.Consume, rights.Root, 0).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant("bob", rights.Object{Schema: "hidden"}, identity.Consume, rights.Root, 0).Result())(t))
 	k.put(sensors, 1, 2)
 
 	ann := k.as("ann", "ann", kgo.ConsumeTopics("iot.sensors"), kgo.ConsumerGroup("readers"), kgo.DisableAutoCommit())
@@ -89,7 +90,7 @@ func TestClientsSignIn(t *testing.T) {
 		t.Errorf("bob sees the group of ann: %+v", r.Groups)
 	}
 
-	k.write(must(k.state.Catalog().Revoke("ann", on, identity.Consume, rights.Root))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Revoke("ann", on, identity.Consume, rights.Root).Result())(t))
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.TopicAuthorization {
 		t.Errorf("the grant was revoked and ann still sees the topic: %d", code)
 	}
@@ -114,17 +115,17 @@ func TestSignedOut(t *testing.T) {
 	t.Parallel()
 	k := closedStack(t)
 	k.sensors(1)
-	k.write(must(k.state.Catalog().Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0).Result())(t))
 	count := new(connects)
 	ann := oneBroker{k.as("ann", "ann", kgo.WithHooks(count)).SeedBrokers()[0]}
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.None {
 		t.Fatalf("ann gets %d", code)
 	}
-	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann"}, 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ChangeRole(&rights.Role{Name: "ann"}, 1).Result())(t))
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.TopicAuthorization {
 		t.Errorf("ann may not log in and gets %d", code)
 	}
-	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann", CanLogin: true}, 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ChangeRole(&rights.Role{Name: "ann", CanLogin: true}, 1).Result())(t))
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.None || count.Load() != 2 {
 		t.Errorf("ann gets %d, over %d connections", code, count.Load())
 	}
@@ -158,7 +159,7 @@ func TestClientsSignInBySCRAM(t *testing.T) {
 	t.Parallel()
 	k := closedStack(t)
 	k.sensors(1)
-	k.write(must(k.state.Catalog().Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0).Result())(t))
 	for _, password := range []string{"ann", "bob"} {
 		a := scram.Auth{User: "ann", Pass: password}
 		for _, m := range []sasl.Mechanism{a.AsSha256Mechanism(), a.AsSha512Mechanism()} {
@@ -225,7 +226,7 @@ func TestOAuthBearerExchange(t *testing.T) {
 	t.Parallel()
 	k := closedStack(t)
 	token, id, hash := credential.NewToken()
-	k.write(must(k.state.Catalog().CreateToken(&rights.Token{ID: id, Owner: "ann"}, hash))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).CreateToken(&rights.Token{ID: id, Owner: "ann"}, hash).Result())(t))
 	for header, want := range map[string]errcode.Code{"n,,": errcode.None, "n,a=ann,": errcode.None, "n,a=bob,": errcode.SASLAuthentication} {
 		if r := authenticate(k.dial(), mechanismToken, header+"\x01auth=Bearer "+token+"\x01\x01"); r.ErrorCode != want || len(r.SASLAuthBytes) > 0 {
 			t.Errorf("%s: %+v", header, r)
@@ -266,12 +267,12 @@ func TestTokensEnd(t *testing.T) {
 	now := new(watch)
 	k := closedStack(t, func(o *Options) { o.Clock = now })
 	k.sensors(1)
-	k.write(must(k.state.Catalog().Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0).Result())(t))
 	signIn := func(c *wire, minutes int64) int64 {
 		t.Helper()
 		token, id, hash := credential.NewToken()
 		expires := now.Now().UnixMicro() + minutes*time.Minute.Microseconds()
-		k.write(must(k.state.Catalog().CreateToken(&rights.Token{ID: id, Owner: "ann", Expires: expires}, hash))(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).CreateToken(&rights.Token{ID: id, Owner: "ann", Expires: expires}, hash).Result())(t))
 		r := authenticate(c, mechanismToken, "n,,\x01auth=Bearer "+token+"\x01\x01")
 		if r.ErrorCode != errcode.None {
 			t.Fatalf("%+v", r)

@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/broker"
@@ -89,7 +90,7 @@ type Options struct {
 	Definitions  Definitions                          // nil: topics cannot be made or changed
 	Schemas      Schemas                              // required: those of tables
 	Rows         RowWriter                            // of tables; default Writer, which knows no row policies
-	IDs          *catalog.IDs                         // of producers; default those of NodeID
+	IDs          *drafting.IDs                        // of producers; default those of NodeID
 	Cluster      Cluster                              // required, also of one node
 	Auth         Auth                                 // signs clients in; nil: everybody is root
 	Callers      *callers.Watcher                     // reports ended logins; nil: only requests detect them
@@ -136,7 +137,7 @@ func (o *Options) setDefaults() {
 	o.Retention = o.Retention.Or(limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited})
 	setDefault(&o.ClusterID, "kalam")
 	setDefault(&o.Origin, o.ClusterID)
-	setDefault(&o.IDs, catalog.NewIDs(uint64(o.NodeID)))
+	setDefault(&o.IDs, drafting.NewIDs(uint64(o.NodeID)))
 	setDefault(&o.MaxFrameBytes, 1<<20)
 	setDefault(&o.MaxProduceBytes, 32<<20)
 	setDefault(&o.MaxFetchBytes, 8<<20)

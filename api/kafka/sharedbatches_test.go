@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 func TestSharedBatchesAreBounded(t *testing.T) {
@@ -90,10 +91,10 @@ func TestConsumersShareBatches(t *testing.T) {
 	read("iot.sensors.changes", 0, 1<<20, `{"before":null,"after":`+row)
 	read("iot.sensors", 0, 1<<20, row)
 
-	a := table.Alter()
+	a := ddl.Alter(table)
 	if err := a.AddColumn(column("note", expr.Text)); err != nil {
 		t.Fatal(err)
 	}
-	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))
 	read("iot.sensors", 0, 1<<20, `{"id":%d,"name":"batch","heat":0.5,"note":null}`)
 }

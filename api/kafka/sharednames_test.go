@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 func TestStartWarnsOfTopicsThatHideTables(t *testing.T) {
@@ -13,11 +14,11 @@ func TestStartWarnsOfTopicsThatHideTables(t *testing.T) {
 	k := startStack(t, nil)
 	k.mustRun("topic shop.hidden 1\ntopic shop.other 1")
 	d := definitions{k}
-	all, err := k.state.Catalog().CreateNamespace("shop", 1)
+	all, err := ddl.Edit(k.state.Catalog()).CreateNamespace("shop", 1).Result()
 	must(all, d.write(t.Context(), false, all, err))(t)
 	table := catalog.NewTopicTable("hidden", catalog.Topic{Partitions: 1})
 	table.Namespace, table.Topic = "shop", nil
-	_, all, err = k.state.Catalog().CreateTable(table, 1)
+	_, all, err = ddl.Edit(k.state.Catalog()).CreateTable(table, 1)
 	must(all, d.write(t.Context(), false, all, err))(t)
 
 	var logged strings.Builder

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/broker"
 )
@@ -21,7 +22,7 @@ type sqlBroker struct{ s *Server }
 
 func (b sqlBroker) Groups(ctx context.Context) ([]broker.Group, error) {
 	topics := b.s.topicsFor(ctx, identity.Consume)
-	watches, may := catalog.Watches(topics.caller), topics.mayIfExists
+	watches, may := authorize.Watches(topics.caller), topics.mayIfExists
 	if watches {
 		may = nil
 	} else if !topics.caller.May(identity.Consume) {

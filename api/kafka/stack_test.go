@@ -19,6 +19,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -209,9 +211,9 @@ func (k *stack) createAs(def *catalog.Table) *catalog.Table {
 	k.t.Helper()
 	now := time.Now().UnixMicro()
 	if !k.state.Catalog().HasNamespace(def.Namespace) {
-		k.write(must(k.state.Catalog().CreateNamespace(def.Namespace, now))(k.t))
+		k.write(must(ddl.Edit(k.state.Catalog()).CreateNamespace(def.Namespace, now).Result())(k.t))
 	}
-	_, mutations, err := k.state.Catalog().CreateTable(def, now)
+	_, mutations, err := ddl.Edit(k.state.Catalog()).CreateTable(def, now)
 	if err != nil {
 		k.t.Fatal(err)
 	}
@@ -226,8 +228,8 @@ func (k *stack) sensors(partitions int) *catalog.Table {
 		column("id", expr.BigInt), column("name", expr.Text), column("heat", expr.Double))
 }
 
-func (k *stack) drafter(t *catalog.Table) *catalog.Drafter {
-	return catalog.NewDrafter(t, identity.Root, time.Now().UnixMicro(), catalog.NewIDs(1))
+func (k *stack) drafter(t *catalog.Table) *drafting.Drafter {
+	return drafting.NewDrafter(t, identity.Root, time.Now().UnixMicro(), drafting.NewIDs(1))
 }
 
 // put upserts rows of a table of sensors' shape, one batch a row, and returns where each change is.

@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // stagedRows implements txn.Rows: it converts the batches that a transaction has staged to rows.
@@ -40,7 +40,7 @@ func (stagedRows) Rejected(err error) bool {
 		return r.Code != errcode.NotLeaderOrFollower
 	}
 	_, bad := errors.AsType[badRecords](err)
-	_, refused := errors.AsType[*catalog.Refusal](err)
+	_, refused := errors.AsType[*rejection.Refusal](err)
 	return bad || refused && !problem.Is(err, problem.UnknownTable) ||
 		problem.Is(err, problem.NotAtomic) || problem.Is(err, problem.BodyTooLarge) || problem.Is(err, problem.TooExpensive)
 }
@@ -89,7 +89,7 @@ func (r stagedRows) checkKeys(all []*rowWrite) error {
 		if err = p.Add(&b); err == nil && len(all) > 1 {
 			return checkCascades(p, b.Mutations)
 		}
-		refusal, ok := errors.AsType[*catalog.Refusal](err)
+		refusal, ok := errors.AsType[*rejection.Refusal](err)
 		if !ok {
 			return err
 		}
@@ -117,7 +117,7 @@ func checkCascades(p *materializer.Preview, mutations []mutation.Mutation) error
 		for _, c := range p.Cascades(i) {
 			if stores[mutation.Address{Partition: c.Partition, Key: string(c.Key)}] {
 				return problem.New(problem.ForeignKey, "a foreign key would change a row that the transaction also writes").
-					WithHint("change the referenced row in a separate transaction").Because(&catalog.Refusal{Mutation: i})
+					WithHint("change the referenced row in a separate transaction").Because(&rejection.Refusal{Mutation: i})
 			}
 		}
 	}

@@ -12,9 +12,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // The rows that a transaction writes to a table wait in a hidden topic, in the producer's batches.
@@ -58,7 +59,7 @@ func (s *Server) stageRowsOf(ctx context.Context, topics *ownTopics, t *topic) e
 	switch {
 	case t.changes || s.o.Definitions == nil:
 		return errcode.PolicyViolation
-	case !topics.caller.Admin && !topics.catalog.ShowsAllRows(topics.caller, t.table):
+	case !topics.caller.Admin && !authorize.For(topics.catalog, topics.caller).ShowsAllRows(t.table):
 		return errcode.TopicAuthorization
 	case topics.caller.Login.Claims != "" && t.table.Schema().DefaultsFromToken():
 		return errcode.PolicyViolation
@@ -135,7 +136,7 @@ func (w *rowWrite) try(earlier *materializer.Preview) (err error) {
 		if err = earlier.Add(&w.batch); err == nil {
 			break
 		}
-		if r, ok := errors.AsType[*catalog.Refusal](err); ok {
+		if r, ok := errors.AsType[*rejection.Refusal](err); ok {
 			r.Mutation -= len(earlier.Applied)
 		}
 		if !w.blames(err) {

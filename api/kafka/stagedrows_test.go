@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 // Rows of a transaction are in their table when it has committed, once, and never if it is aborted.
@@ -57,7 +58,7 @@ func TestTransactionsOfRows(t *testing.T) {
 		}
 	}
 	staging := k.state.Catalog().StagingOf(events)
-	k.write(must(k.state.Catalog().DropTable(events))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).DropTable(events, false).Result())(t))
 	if staging == nil || k.state.Catalog().TableByID(staging.ID) != nil {
 		t.Errorf("the topic in which its rows waited is still there: %+v", staging)
 	}

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/audit"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -59,7 +59,7 @@ func aclOfStored(a *rights.ACL) acl {
 }
 
 // changeStored keeps an entry, or removes it. Only administrators may: it says what others may not.
-func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, change func(*catalog.Catalog, *rights.ACL) ([]mutation.Mutation, error)) error {
+func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, change func(*ddl.Editor, *rights.ACL) *ddl.Editor) error {
 	caller, _ := identity.FromContext(ctx)
 	if !caller.Admin {
 		p := problem.New(problem.Forbidden, "only an administrator may say who uses a %s", a.resource)
@@ -74,10 +74,10 @@ func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, cha
 		return problem.New(problem.BadRequest, "names have 1 to %d bytes in UTF-8", coordinator.MaxGroupID)
 	}
 	now, cat := clock.Micros(s.o.Clock), s.o.Materializer.Catalog()
-	mutations, err := change(cat, &rights.ACL{
+	mutations, err := change(ddl.Edit(cat), &rights.ACL{
 		ACLResource: rights.ACLResource{Type: a.resource.String(), Name: a.name, Pattern: a.pattern.String()},
 		Role:        role, Operation: a.operation.String(), By: caller.Name, Created: now,
-	})
+	}).Result()
 	if err != nil {
 		return err
 	}

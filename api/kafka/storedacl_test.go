@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -35,8 +36,8 @@ func acls(t *testing.T, c *kgo.Client) (all []string) {
 func TestACLsOnGroupsAndTransactions(t *testing.T) {
 	t.Parallel()
 	k := aclStack(t)
-	k.write(must(k.state.Catalog().SetPassword(rights.Root, credential.Store("root")))(t))
-	k.write(must(k.state.Catalog().Grant("bob", rights.Object{Schema: "iot"}, identity.Produce, rights.Root, 0))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).SetPassword(rights.Root, credential.Store("root")).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Grant("bob", rights.Object{Schema: "iot"}, identity.Produce, rights.Root, 0).Result())(t))
 	root, ann, bob := k.as("root", "root"), k.as("ann", "ann"), k.as("bob", "bob")
 
 	offsets := func(c *kgo.Client, group string) errcode.Code {

@@ -10,16 +10,17 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 func TestRecordsThatViolateKeys(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	table := k.createTable("a", "t", 1, 1, column("id", expr.BigInt), column("up", expr.BigInt))
-	a, parts := table.Alter(), []catalog.KeyPart{{Column: table.Schema().Columns[1].ID}}
+	a, parts := ddl.Alter(table), []catalog.KeyPart{{Column: table.Schema().Columns[1].ID}}
 	a.PutKey(catalog.Key{Name: "one", Parts: parts})
 	a.PutKey(catalog.Key{Name: "up", Parts: parts, References: &catalog.Reference{Order: []int{0}}})
-	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))
 	values := []string{`{"id":1,"up":4}`, `{"id":2,"up":9}`, `{"id":3,"up":4}`, `{"id":4}`}
 	for _, bad := range values[1:3] {
 		if r := k.dial().produce("a.t", 0, rowBatch(7, 0, values[0], bad, values[3])); r.ErrorCode != errcode.InvalidRecord {
@@ -27,7 +28,7 @@ func TestRecordsThatViolateKeys(t *testing.T) {
 		}
 	}
 	a.Options().DeadLetters = true
-	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))
 	c := k.client(kgo.TransactionalID("id"))
 	err := c.BeginTransaction()
 	for _, v := range values { // the parent is in a later batch than its child
@@ -48,9 +49,9 @@ func TestReorderedCascadeFailsTheCommit(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	table := k.createTable("a", "t", 1, 1, column("id", expr.BigInt), column("up", expr.BigInt))
-	a, parts := table.Alter(), []catalog.KeyPart{{Column: table.Schema().Columns[1].ID}}
+	a, parts := ddl.Alter(table), []catalog.KeyPart{{Column: table.Schema().Columns[1].ID}}
 	a.PutKey(catalog.Key{Name: "up", Parts: parts, References: &catalog.Reference{Order: []int{0}, OnDelete: catalog.Cascade}})
-	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))
 	k.dial().produce("a.t", 0, rowBatch(7, 0, `{"id":1}`, `{"id":2,"up":1}`, `{"id":3,"up":2}`))
 	commit := func(records ...kgo.Record) error {
 		c := k.client(kgo.TransactionalID("id"))

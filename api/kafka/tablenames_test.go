@@ -11,12 +11,13 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 func (k *stack) rename(t *catalog.Table, name string) {
 	k.t.Helper()
 	c := k.state.Catalog()
-	k.write(must(c.RenameTable(c.TableByID(t.ID), name, time.Now().UnixMicro()))(k.t))
+	k.write(must(ddl.Edit(c).RenameTable(c.TableByID(t.ID), name, time.Now().UnixMicro()).Result())(k.t))
 }
 
 // sendRow returns a line of a script in which producer 7 sends one row and is told an offset.

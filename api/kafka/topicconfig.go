@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 )
 
 // The settings of topics that mean something here.
@@ -77,7 +78,7 @@ var topicSettings = []topicSetting{
 	{name: "message.downconversion.enable", value: "true", kind: boolSetting},
 	{name: "message.format.version", value: "3.0-IV1", kind: choiceSetting},
 	{name: configTimestampAhead, value: "3600000"},
-	{name: catalog.TimestampBehind, value: maxLong},
+	{name: kafkarecord.TimestampBehind, value: maxLong},
 	{name: "message.timestamp.difference.max.ms", value: maxLong},
 	{name: configTimestampType, value: "CreateTime", kind: choiceSetting, choices: []string{"CreateTime", appendTime}},
 	{name: "min.cleanable.dirty.ratio", value: "0.5", kind: fractionSetting, most: 1},

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -117,7 +118,7 @@ func TestOnlyItsUserWritesToATransaction(t *testing.T) {
 	k := closedStack(t)
 	k.sensors(1)
 	for _, user := range []string{"ann", "bob"} {
-		k.write(must(k.state.Catalog().Grant(user, rights.Object{Schema: "iot"}, identity.Produce, rights.Root, 0))(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).Grant(user, rights.Object{Schema: "iot"}, identity.Produce, rights.Root, 0).Result())(t))
 	}
 	ann := k.as("ann", "ann", kgo.TransactionalID("id"))
 	producer, _, err := ann.ProducerID(t.Context())

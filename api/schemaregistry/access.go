@@ -7,6 +7,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -31,7 +32,7 @@ func (a access) sees(s subject) bool {
 	if s.topic == nil {
 		return a.caller.May(readers)
 	}
-	return a.catalog.Sees(a.caller, s.topic)
+	return authorize.For(a.catalog, a.caller).Sees(s.topic)
 }
 
 // hides reports whether a version of s belongs to a former table that the caller cannot see.
@@ -40,7 +41,7 @@ func (a access) hides(s subject, v *version) bool {
 		return false
 	}
 	t := a.catalog.TableByID(v.owner)
-	return t == nil || !a.catalog.Sees(a.caller, t)
+	return t == nil || !authorize.For(a.catalog, a.caller).Sees(t)
 }
 
 // seesVersion reports whether the caller may know of a version.
@@ -82,7 +83,7 @@ func (a access) restricted(p *registryView, s subject) *registryView {
 // mayDelete checks that the caller owns the former table of a version that is not hidden.
 func (a access) mayDelete(s subject, v *version) error {
 	if t := a.catalog.TableByID(v.owner); s.topic == nil && v.owner != 0 && t != nil {
-		return a.catalog.Require(a.caller, identity.Own, t)
+		return authorize.For(a.catalog, a.caller).Require(identity.Own, t)
 	}
 	return nil
 }
@@ -100,7 +101,7 @@ func (r *Registry) allowed(c echo.Context, rights identity.Access) (subject, err
 	if !a.sees(s) {
 		return s, noSubject(s.name)
 	}
-	return s, a.catalog.Require(a.caller, rights, s.topic)
+	return s, authorize.For(a.catalog, a.caller).Require(rights, s.topic)
 }
 
 // resolveReferences binds each reference to the version that a read of its subject and version

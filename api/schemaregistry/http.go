@@ -12,6 +12,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -154,7 +155,7 @@ func (r *Registry) subjects(c echo.Context, p *registryView) []string {
 		}
 	}
 	for _, t := range a.catalog.Tables() {
-		if t.ID < catalog.FirstUserTable || only || !a.catalog.Sees(a.caller, t) {
+		if t.ID < catalog.FirstUserTable || only || !authorize.For(a.catalog, a.caller).Sees(t) {
 			continue
 		}
 		for _, s := range subjectsOfTable(t) {

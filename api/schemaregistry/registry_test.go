@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -201,10 +202,10 @@ func (r *rig) createTable(name string, columns ...row.Column) *catalog.Table {
 		n := *old
 		s.Version = old.Schema().Version + 1
 		n.Versions = append(slices.Clip(old.Versions), s)
-		mutations, err = r.state.Catalog().ReplaceTable(&n, 1)
+		mutations, err = ddl.Edit(r.state.Catalog()).ReplaceTable(&n, 1).Result()
 	} else {
 		def := &catalog.Table{Namespace: "default", Name: name, Partitions: 1, Versions: []*row.Schema{s}}
-		_, mutations, err = r.state.Catalog().CreateTable(def, 1)
+		_, mutations, err = ddl.Edit(r.state.Catalog()).CreateTable(def, 1)
 	}
 	r.must(err)
 	_, err = r.o.Writer.Write(r.t.Context(), &mutation.Batch{Mutations: mutations})

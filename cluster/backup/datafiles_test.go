@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -30,7 +31,7 @@ func createTableWithLostFile(t *testing.T, k *Server) (drop func()) {
 	}
 	m := k.o.State.(*materializer.Materializer)
 	schema := &row.Schema{Version: 1, Key: []int{0}, Columns: []row.Column{{Name: "n", NotNull: true, Type: expr.Type{Kind: expr.BigInt}}}}
-	table, mutations, err := m.Catalog().CreateTable(&catalog.Table{Namespace: "app", Name: "t", Partitions: 1, Versions: []*row.Schema{schema}}, 1)
+	table, mutations, err := ddl.Edit(m.Catalog()).CreateTable(&catalog.Table{Namespace: "app", Name: "t", Partitions: 1, Versions: []*row.Schema{schema}}, 1)
 	write(mutations, err)
 	v, err := m.View()
 	if err != nil {
@@ -40,7 +41,7 @@ func createTableWithLostFile(t *testing.T, k *Server) (drop func()) {
 	commit := manifest.Commit{Table: table, Flush: 1, Files: []manifest.File{{Path: dataPart}}}
 	batches, err := commit.Batches(v, manifest.DefaultBatchBytes)
 	write(batches[0].Mutations, err)
-	return func() { write(m.Catalog().DropTable(m.Catalog().TableByID(table.ID))) }
+	return func() { write(ddl.Edit(m.Catalog()).DropTable(m.Catalog().TableByID(table.ID), false).Result()) }
 }
 
 func TestBackupAfterDroppingATableWithALostFile(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -272,7 +273,7 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*mutat
 	if err != nil {
 		return nil, err
 	}
-	storages, err := v.Catalog().RenewStorages()
+	storages, err := ddl.Edit(v.Catalog()).RenewStorages().Result()
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -37,20 +38,17 @@ func (r *restore) separateReplacement(now int64) ([][]mutation.Mutation, error) 
 }
 
 func (r *restore) separateCopy(now int64) ([][]mutation.Mutation, error) {
+	c := r.state.Catalog()
 	// The time of the revocation must not be ahead of the clock of the new node.
-	revoked, err := r.state.RotateSigningKey(min(now, r.backup.Created), true)
+	e := ddl.Edit(c).Add(r.state.RotateSigningKey(min(now, r.backup.Created), true))
+	for _, t := range c.Rights().Tokens() {
+		e.DropToken(t.ID)
+	}
+	revoked, err := e.Result()
 	if err != nil {
 		return nil, err
 	}
-	c := r.state.Catalog()
-	for _, t := range c.Rights().Tokens() {
-		ms, err := c.DropToken(t.ID)
-		if err != nil {
-			return nil, err
-		}
-		revoked = append(revoked, ms...)
-	}
-	storages, err := c.AbandonStorages(now)
+	storages, err := ddl.AbandonStorages(c, now)
 	return slices.AppendSeq(storages, slices.Chunk(revoked, batchSize)), err
 }
 

@@ -20,6 +20,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -51,7 +53,7 @@ func newServerOver(t *testing.T, dir string, c *clock.Manual, idle time.Duration
 			t.Error(err)
 		}
 	})
-	mutations, err := m.Catalog().CreateNamespace("app", 1)
+	mutations, err := ddl.Edit(m.Catalog()).CreateNamespace("app", 1).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +196,7 @@ func TestLostViewsAreSaid(t *testing.T) {
 	m, _ := k.o.State.(*materializer.Materializer)
 	writer := materializer.NewWriter(k.o.Log)
 	for i := range 200 {
-		mutations, err := m.Catalog().CreateNamespace(fmt.Sprintf("more%d", i), 1)
+		mutations, err := ddl.Edit(m.Catalog()).CreateNamespace(fmt.Sprintf("more%d", i), 1).Result()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -228,7 +230,7 @@ func TestBackupRefusesAGroupAheadOfTheCatalog(t *testing.T) {
 	k, _ := newServerOver(t, t.TempDir(), clock.NewManual(time.Unix(1000, 0)), time.Hour, open, open)
 	mustBegin(t, k)
 	m := k.o.State.(*materializer.Materializer)
-	drop, err := m.Catalog().CopyMutation(catalog.FirstUserTable|1, 100, nil)
+	drop, err := catalogstore.CopyMutation(m.Catalog(), catalog.FirstUserTable|1, 100, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -63,7 +63,7 @@ type Plugin struct {
 // Versioner is implemented by a Feature whose operation addresses no row, but whose rejections
 // report a version.
 type Versioner interface {
-	// RefusalVersion returns catalog.Refusal.Version for a rejected mutation with Plugin.Op.
+	// RefusalVersion returns rejection.Refusal.Version for a rejected mutation with Plugin.Op.
 	RefusalVersion() int64
 }
 

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -55,7 +56,7 @@ func (e *Entry) Mutation(c *catalog.Catalog) (mutation.Mutation, error) {
 	if outcome == "" {
 		outcome = Done
 	}
-	var ids catalog.IDs
+	var ids drafting.IDs
 	return c.TableByID(catalog.SystemAuditLog).RowMutation(mutation.Insert, []expr.Value{
 		ids.ULID(), expr.IntOf(expr.TimestampTZ, e.At), textOf(e.User, maxName), textOf(e.Address, maxName), textOf(e.Action, maxName),
 		textOf(e.Object, maxName), textOf(outcome, maxName), textOf(e.Detail, maxDetail), expr.IntOf(expr.BigInt, int64(e.Node)),

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"iter"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/concurrent/cow"
@@ -79,13 +80,13 @@ func (c *Catalog) CheckNamespace(name string) error {
 	if c.HasNamespace(name) {
 		return nil
 	}
-	return withSuggestion(problem.New(problem.UnknownNamespace, "schema %q does not exist", name), name, c.namespaces)
+	return suggest.Hint(problem.New(problem.UnknownNamespace, "schema %q does not exist", name), name, c.namespaces)
 }
 
 // Table returns a table by name. The error is a *problem.Error: UnknownNamespace or UnknownTable,
 // with a hint if a similar name exists, or Unsupported for a view.
 func (c *Catalog) Table(namespace, name string) (*Table, error) {
-	if t := c.tables.named(namespace, name); t != nil && t.isVisible() {
+	if t := c.tables.named(namespace, name); t != nil && t.IsVisible() {
 		if t.awaitsRows {
 			return nil, problem.New(problem.UnknownTable, "table %s.%s does not exist on this node yet", namespace, name).WithHint("retry, or use another node")
 		}
@@ -100,7 +101,7 @@ func (c *Catalog) Table(namespace, name string) (*Table, error) {
 	}
 	var names []string
 	for t := range c.tables.in(namespace) {
-		if t.isVisible() {
+		if t.IsVisible() {
 			names = append(names, t.Name)
 		}
 	}
@@ -109,7 +110,7 @@ func (c *Catalog) Table(namespace, name string) (*Table, error) {
 			names = append(names, v.Name)
 		}
 	}
-	return nil, withSuggestion(problem.New(problem.UnknownTable, "table %s.%s does not exist", namespace, name), name, names)
+	return nil, suggest.Hint(problem.New(problem.UnknownTable, "table %s.%s does not exist", namespace, name), name, names)
 }
 
 // TableByID returns the table with the given ID, or nil.
@@ -119,27 +120,24 @@ func (c *Catalog) TableByID(id log.TableID) *Table {
 }
 
 // WasDropped reports whether a table with the given ID has existed and no longer does.
-func (c *Catalog) WasDropped(id log.TableID) bool { return c.wasAssigned(id) && c.TableByID(id) == nil }
+func (c *Catalog) WasDropped(id log.TableID) bool { return c.WasAssigned(id) && c.TableByID(id) == nil }
 
 // HasTable reports whether Table would find the name. For a missing name it is cheaper than Table,
 // which searches for a similar name to suggest.
 func (c *Catalog) HasTable(namespace, name string) bool {
 	t := c.tables.named(namespace, name)
-	return t != nil && t.isVisible()
+	return t != nil && t.IsVisible()
 }
 
-// isVisible reports whether users can refer to the table by name.
-func (t *Table) isVisible() bool { return t.FilledBy == 0 && !isPrivate(t.ID) }
-
-// Rights returns the roles and privileges as of this catalog.
-func (c *Catalog) Rights() *rights.Rights { return c.rights }
+// IsVisible reports whether users can refer to the table by name.
+func (t *Table) IsVisible() bool { return t.FilledBy == 0 && !isPrivate(t.ID) }
 
 // GroupOf returns the Raft group that holds p.
 func (c *Catalog) GroupOf(p log.Partition) log.GroupID { return log.GroupOf(p, c.groups) }
 
 // Tables returns all tables that users can see, sorted by qualified name.
 func (c *Catalog) Tables() []*Table {
-	return slices.DeleteFunc(c.AllTables(), func(t *Table) bool { return !t.isVisible() })
+	return slices.DeleteFunc(c.AllTables(), func(t *Table) bool { return !t.IsVisible() })
 }
 
 // AllTables returns all tables, including those that CREATE TABLE AS is still filling.
@@ -149,9 +147,22 @@ func (c *Catalog) AllTables() []*Table { return c.tables.byName.Values() }
 // or have an index to build. There are few of them.
 func (c *Catalog) Unfinished() []*Table { return c.tables.unfinished.Values() }
 
-func withSuggestion(p *problem.Error, name string, among []string) *problem.Error {
-	if closest := suggest.Closest(name, among); closest != "" {
-		return p.WithHint("did you mean %q?", closest)
-	}
-	return p
+// HasName reports whether a table, view or sequence has a name.
+func (c *Catalog) HasName(namespace, name string) bool {
+	return c.tables.named(namespace, name) != nil || c.StoredView(namespace, name) != nil || c.Sequence(namespace, name) != nil
 }
+
+// WasAssigned reports whether an ID is no longer available for a new table.
+func (c *Catalog) WasAssigned(id log.TableID) bool {
+	_, temporary := c.temporaryIDs.Get(id)
+	return temporary || id <= c.lastID
+}
+
+// TableNamed returns a table by name, even if it is hidden, or nil.
+func (c *Catalog) TableNamed(namespace, name string) *Table { return c.tables.named(namespace, name) }
+
+// TablesIn yields the tables of a namespace, including hidden ones, sorted by name.
+func (c *Catalog) TablesIn(namespace string) iter.Seq[*Table] { return c.tables.in(namespace) }
+
+// LastID returns the highest table ID that was ever assigned outside the temporary range.
+func (c *Catalog) LastID() log.TableID { return c.lastID }

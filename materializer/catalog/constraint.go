@@ -3,7 +3,6 @@ package catalog
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
@@ -68,56 +67,4 @@ func (c Constraint) Columns(s *row.Schema) []string {
 func (t *Table) IsNotNull(column int) bool {
 	c := t.Schema().Columns[column]
 	return c.NotNull || slices.ContainsFunc(t.Checks, func(k Constraint) bool { return k.NotNull == c.Name })
-}
-
-// validateChecks verifies that the constraints can be evaluated against the newest schema.
-func (t *Table) validateChecks() error {
-	names := map[string]bool{}
-	for _, c := range t.Checks {
-		if err := checkIdentifier("constraint", c.Name); err != nil {
-			return err
-		}
-		if names[c.Name] {
-			return invalid("constraint %q of %s appears twice", c.Name, t.Name)
-		}
-		names[c.Name] = true
-		n, err := c.Node()
-		if err != nil {
-			return invalid("constraint %q of %s does not decode", c.Name, t.Name).Because(err)
-		}
-		if _, err := unlimited.CompileFilter(n, t.Schema().Fields()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Violation returns the error for a row of t that violates c.
-func (c Constraint) Violation(t *Table, values []expr.Value) *problem.Error {
-	if c.Guard != nil {
-		c.Name, c.NotNull = c.Guard.Name, c.Guard.NotNull
-	}
-	if c.NotNull != "" {
-		return t.notNull(c.NotNull, values)
-	}
-	p := problem.New(problem.CheckViolation, "the row breaks constraint %q of %s", c.Name, t.QualifiedName())
-	p.Object, p.Reason, p.Err = t.ConstraintObject(c.Name), problem.CheckFailed, t.RowEvidence(values)
-	if n, err := c.Node(); err == nil {
-		return p.WithHint("the constraint is CHECK %s", expr.SQL(n))
-	}
-	return p
-}
-
-// checkCostOfChecks rejects new constraints if compiling all constraints of t is too expensive.
-// Apply compiles them without a budget whenever the definition changes.
-func (t *Table) checkCostOfChecks() error {
-	budget := expr.DefaultBudget()
-	for _, c := range t.Checks {
-		if n, err := c.Node(); err == nil && len(t.Versions) > 0 {
-			if _, err := budget.CompileFilter(n, t.Schema().Fields()); problem.Is(err, problem.TooExpensive) {
-				return err
-			}
-		}
-	}
-	return nil // Validate reports other errors
 }

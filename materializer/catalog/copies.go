@@ -1,72 +1,16 @@
 package catalog
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 
-	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
-
-// The positions of the columns of system.definitions.
-const (
-	copyTableColumn = iota
-	copyOffsetColumn
-	copyDefinitionColumn
-)
-
-// applyCopy stores the definition copy in row, or drops the table if the copy has no definition. It
-// returns the table's ID.
-func (c *Catalog) applyCopy(row []byte) (log.TableID, error) {
-	if row == nil {
-		return 0, problem.New(problem.Forbidden, "a copy of a definition cannot be removed")
-	}
-	r, err := c.TableByID(SystemDefinitions).DecodeRow(row)
-	if err != nil {
-		return 0, err
-	}
-	id := log.TableID(r.Column(copyTableColumn).Int())
-	definition := r.Column(copyDefinitionColumn)
-	if definition.IsNull() {
-		c.tables.remove(id)
-		c.dropped.Set(id, true)
-		return id, nil
-	}
-	t := new(Table)
-	if err := json.Unmarshal([]byte(definition.Str()), t); err != nil || t.ID != id || len(t.Versions) == 0 {
-		return 0, problem.New(problem.InvalidDefinition, "a copy of a definition that does not decode").Because(err)
-	}
-	t.defined = log.Offset(r.Column(copyOffsetColumn).Int())
-	t.Prepare()
-	c.tables.put(t)
-	return id, nil
-}
 
 // HasDropped reports whether the copies in c record that a table was dropped.
 func (c *Catalog) HasDropped(id log.TableID) bool {
 	dropped, _ := c.dropped.Get(id)
 	return dropped
-}
-
-// CopyMutation returns the Upsert of a row of system.definitions, which is skipped if the stored
-// row is newer. A nil definition marks the table as dropped.
-func (c *Catalog) CopyMutation(id log.TableID, defined log.Offset, definition *Table) (mutation.Mutation, error) {
-	text := expr.Value{}
-	if definition != nil {
-		raw, err := json.Marshal(definition)
-		if err != nil {
-			return mutation.Mutation{}, fmt.Errorf("encode definition of %s: %w", definition.QualifiedName(), err)
-		}
-		text = expr.JSONOf(string(raw))
-	}
-	at := expr.IntOf(expr.BigInt, int64(defined))
-	m, err := c.TableByID(SystemDefinitions).RowMutation(mutation.Upsert, []expr.Value{expr.IntOf(expr.BigInt, int64(id)), at, text})
-	m.Where, m.Miss = expr.Binary{Op: "<", L: expr.Column{Name: "defined"}, R: expr.Literal{Value: at}}, mutation.Skip
-	return m, err
 }
 
 // HasCopy reports whether c has a copy of t that is at least as new, or knows that t was dropped.
@@ -133,3 +77,27 @@ func (c *Catalog) newest(copies []*Catalog, id log.TableID) *Table {
 	}
 	return t
 }
+
+// NewerCopy is a change of a table that its Raft group has applied and the catalog has not.
+type NewerCopy struct {
+	ID    log.TableID
+	Table *Table // nil if it was dropped
+}
+
+// NewerCopies returns the changes in copies that c, the catalog of the first group, lacks.
+func (c *Catalog) NewerCopies(copies *Catalog) (all []NewerCopy) {
+	for _, t := range copies.AllTables() {
+		if old := c.TableByID(t.ID); !c.WasAssigned(t.ID) || old != nil && old.defined < t.defined {
+			all = append(all, NewerCopy{t.ID, t})
+		}
+	}
+	for _, id := range copies.dropped.Keys() {
+		if !c.WasAssigned(id) || c.TableByID(id) != nil {
+			all = append(all, NewerCopy{ID: id})
+		}
+	}
+	return all
+}
+
+// HoldsCopies reports whether c is the catalog of a Raft group other than the first.
+func (c *Catalog) HoldsCopies() bool { return c.copies }

@@ -156,9 +156,3 @@ func (t *Table) LocateDerived(dst []byte, values []expr.Value) (_ []byte, p log.
 	}
 	return dst, t.partitionOfHash(hashed), err
 }
-
-// isServerColumn reports whether c is a column that the server adds to a derived table.
-func (t *Table) isServerColumn(c row.Column) bool {
-	return t.IsMaterialized() && c.Hidden && c.Name == KeyColumn ||
-		t.IsQueue() && slices.Contains([]string{JobColumn, DueColumn, AttemptsColumn}, c.Name)
-}

@@ -1,14 +1,10 @@
-// Package catalog defines tables, views, indexes, topics, roles and privileges, and the mutations
-// that change them and their rows.
+// Package catalog holds the definitions of tables, views, indexes, sequences, types, topics and
+// storages, together with the rights on them, and looks them up. A definition also determines the
+// partition and the index entries of a row.
 //
-// A Catalog and its Tables are immutable and safe for concurrent use. The catalog is stored in system
-// tables, so DDL is an ordinary write: methods such as CreateTable and Grant return Mutations, which
-// the caller proposes as one Batch. The materializer passes each resulting change to Catalog.Apply,
-// which returns the next catalog or rejects the change if the result would be inconsistent. At
-// startup, a Loader rebuilds the catalog from the stored rows.
-//
-// A Drafter converts a user's values to mutations. EncodeBatch and BatchReader implement the format
-// in which batches are stored in the Raft log (see materializer/FORMAT.md).
+// A Catalog and its definitions are immutable and safe for concurrent use. The catalog is stored in
+// system tables, so DDL is an ordinary write: package ddl plans its mutations, and package catalogstore
+// builds the next Catalog from the resulting changes.
 //
 // The package performs no I/O. Errors that are caused by a user are of type *problem.Error.
 package catalog

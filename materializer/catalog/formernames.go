@@ -10,9 +10,6 @@ type FormerName struct {
 	Until int64  `json:"until"` // exclusive
 }
 
-// maxFormerNames bounds Table.FormerNames, which keeps the first name and the latest ones.
-const maxFormerNames = 16
-
 // NamedAt returns the time at which t got its current name, in microseconds.
 func (t *Table) NamedAt() int64 {
 	if n := len(t.FormerNames); n > 0 {
@@ -46,14 +43,4 @@ func (c *Catalog) TableNamedAt(namespace, name string, at int64) *Table {
 		}
 	}
 	return nil
-}
-
-// namesUntil returns the former names of t after a rename at the time now.
-func (t *Table) namesUntil(now int64) []FormerName {
-	from := t.NamedAt()
-	all := append(slices.Clone(t.FormerNames), FormerName{t.Name, from, max(now, from+1)})
-	if len(all) > maxFormerNames {
-		all = slices.Delete(all, 1, 2)
-	}
-	return all
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/codec"
@@ -61,8 +60,8 @@ func (t *Table) Declaration(ix *Index) *Key {
 
 // Limits of indexes.
 const (
-	maxIndexes        = 32
-	maxIndexedColumns = 8
+	MaxIndexes        = 32
+	MaxIndexedColumns = 8
 	MaxIndexedKey     = 8192 // a row key of at least this length goes in the entry's value
 )
 
@@ -87,54 +86,6 @@ func (t *Table) IndexedColumns(ix *Index) []int {
 		places[i] = t.Schema().ColumnByID(id)
 	}
 	return places
-}
-
-// checkIndexes verifies that every index can be maintained.
-func (t *Table) checkIndexes() error {
-	if len(t.Indexes) > maxIndexes {
-		return invalid("%s would have more than %d indexes", t.QualifiedName(), maxIndexes)
-	}
-	for i, ix := range t.Indexes {
-		if err := checkName("index", ix.Name); err != nil {
-			return err
-		}
-		if ix.ID == 0 || ix.ID > t.LastIndex || slices.ContainsFunc(t.Indexes[:i], func(o *Index) bool { return o.ID == ix.ID || o.Name == ix.Name }) {
-			return invalid("index %q of %s appears twice", ix.Name, t.QualifiedName())
-		}
-		if err := t.checkIndexed(ix); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (t *Table) checkIndexed(ix *Index) error {
-	if t.Kind == Stream {
-		return problem.New(problem.Unsupported, "%s is a stream: it has no current rows that an index could find", t.QualifiedName())
-	}
-	if !ix.isConsistent() {
-		return invalid("index %q computes what it does not declare", ix.Name)
-	}
-	if ix.Declared != nil {
-		if err := t.validateParts(ix.Declared); err != nil || len(ix.Columns) == 0 {
-			return err
-		}
-	}
-	if len(ix.Columns) == 0 || len(ix.Columns) > maxIndexedColumns {
-		return invalid("an index has 1 to %d columns", maxIndexedColumns)
-	}
-	for i, place := range t.IndexedColumns(ix) {
-		switch {
-		case place < 0:
-			return invalid("index %q of %s needs a column that would not exist any more", ix.Name, t.QualifiedName()).WithHint("drop the index first")
-		case slices.Contains(ix.Columns[:i], ix.Columns[i]):
-			return invalid("column %q appears twice in index %q", t.Schema().Columns[place].Name, ix.Name)
-		case !row.CanBeIndexed(t.Schema().Columns[place].Type.Kind):
-			return problem.New(problem.Unsupported, "column %q cannot be indexed: values of type %s have no order", t.Schema().Columns[place].Name,
-				t.Schema().Columns[place].Type)
-		}
-	}
-	return nil
 }
 
 // IndexPlan holds the data that is precomputed for an index.
@@ -290,4 +241,40 @@ func (ix *IndexPlan) EntryKey(row *row.Row, key []byte) (entry []byte, cut bool,
 	}
 	_, cut, err = KeyOfEntry(storage.Entry{Key: entry[:split], Value: entry[split:]})
 	return entry[:split], cut, err
+}
+
+// Index returns the index with the given name in a namespace, and its table. Both are nil if there
+// is no such index. For the name of a unique key, only the index is nil.
+func (c *Catalog) Index(namespace, name string) (*Table, *Index) {
+	t, ok := c.tables.byIndex.Get(nameKey(namespace, name))
+	if !ok {
+		return nil, nil
+	}
+	return t, t.Index(name)
+}
+
+// IndexedTable returns the table that has an index, a unique key or a primary key with a name, or nil.
+func (c *Catalog) IndexedTable(namespace, name string) *Table {
+	if t, _ := c.Index(namespace, name); t != nil {
+		return t
+	}
+	for t := range c.tables.in(namespace) {
+		if t.PrimaryKeyName() == name && t.HasStoredPrimaryKey() {
+			return t
+		}
+	}
+	return nil
+}
+
+// IndexNames returns the names that t occupies among the indexes of its namespace.
+func (t *Table) IndexNames() (names []string) {
+	for _, ix := range t.Indexes {
+		names = append(names, ix.Name)
+	}
+	for _, k := range t.Keys {
+		if k.IsUnique() {
+			names = append(names, k.Name)
+		}
+	}
+	return names
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -35,22 +34,22 @@ func (ix *Index) Computation() *Key {
 	return k
 }
 
-// isConsistent reports whether Computation can be called.
-func (ix *Index) isConsistent() bool {
+// IsConsistent reports whether Computation can be called.
+func (ix *Index) IsConsistent() bool {
 	k := cmp.Or(ix.Declared, new(Key))
 	first := slices.IndexFunc(k.Parts, KeyPart.isExpression)
 	return (!ix.Partial || k.Where != nil) && (!ix.Computed || first >= 0 && ix.Further >= 0 && ix.Further < len(k.Parts)-first)
 }
 
-// withComputation returns a copy of a declared index that computes as much as it can.
-func (t *Table) withComputation(ix Index) *Index {
+// WithComputation returns a copy of a declared index that computes as much as it can.
+func (t *Table) WithComputation(ix Index) *Index {
 	k, parts := ix.Declared, 0
 	if cmp.Or(k.Method, "hash") != "hash" || t.Derived != nil {
 		return &ix
 	}
 	first := slices.IndexFunc(k.Parts, func(p KeyPart) bool { return p.isExpression() || !slices.Contains(ix.Columns, p.Column) })
 	if first >= 0 && k.Parts[first].isExpression() {
-		for first+parts < min(len(k.Parts), maxIndexedColumns-1) && t.canCompute(k.Parts[first+parts]) {
+		for first+parts < min(len(k.Parts), MaxIndexedColumns-1) && t.canCompute(k.Parts[first+parts]) {
 			parts++
 		}
 	}
@@ -150,32 +149,8 @@ func (ix *IndexPlan) appendComputed(dst []byte, r *row.Row) (entry []byte, flags
 	return entry, flags
 }
 
-// renewComputed renews each index that computes with columns that have other types than before.
-func (t *Table) renewComputed(before *row.Schema) {
-	t.renewIndexes(func(ix *Index) bool { return ix.Computation().CheckEntries(before, t.Schema()) != nil })
-}
-
-// renewIndexes gives new IDs to some declared indexes, so that they are built again.
-func (t *Table) renewIndexes(outdated func(*Index) bool) {
-	t.Indexes = slices.Clone(t.Indexes)
-	for i, old := range t.Indexes {
-		if outdated(old) {
-			t.LastIndex++
-			ix := t.withComputation(*old)
-			ix.ID, ix.Ready, t.Indexes[i] = t.LastIndex, t.IsNew() || ix.IsUnused(), ix
-		}
-	}
-}
-
 // IsDormant reports whether an index is unused only because it predates feature.Safeguards.
-func (t *Table) IsDormant(ix *Index) bool { return ix.IsUnused() && t.withComputation(*ix).Computed }
-
-// ActivateIndexes returns the mutations after which the dormant indexes of t must be backfilled.
-func (c *Catalog) ActivateIndexes(t *Table, now int64) ([]mutation.Mutation, error) {
-	next := *t
-	next.renewIndexes(t.IsDormant)
-	return c.ReplaceTable(&next, now)
-}
+func (t *Table) IsDormant(ix *Index) bool { return ix.IsUnused() && t.WithComputation(*ix).Computed }
 
 // ComputingIndexes returns the usable indexes and keys of t that are Computed or Partial. The keys lack
 // the rows with NULL.

@@ -46,7 +46,7 @@ func (t *Table) ValueOf(k *Key, r *row.Row, eval Evaluator) (v KeyValue, err err
 		v.Parts[i] = row.TrimSpaces(v.Parts[i])
 	}
 	if k.NullsEqual || !slices.ContainsFunc(v.Parts, expr.Value.IsNull) {
-		v.Prefix, err = encodeParts(v.Parts)
+		v.Prefix, err = EncodeParts(v.Parts)
 	}
 	return v, err
 }
@@ -58,17 +58,17 @@ func (k *Key) trims() []int {
 	return k.References.Trims
 }
 
-// encodeParts encodes values as an index does, followed by a hash of whatever an index would omit.
-func encodeParts(parts []expr.Value) (dst []byte, err error) {
+// EncodeParts encodes values as an index does, followed by a hash of whatever an index would omit.
+func EncodeParts(parts []expr.Value) (dst []byte, err error) {
 	var omitted []byte
 	dst = make([]byte, 0, 48)
 	for i, v := range parts {
 		start := len(dst)
-		if i < maxIndexedColumns {
+		if i < MaxIndexedColumns {
 			dst, err = AppendIndexed(dst, v)
 		}
 		switch {
-		case err != nil, i < maxIndexedColumns && len(dst)-start < MaxIndexedText:
+		case err != nil, i < MaxIndexedColumns && len(dst)-start < MaxIndexedText:
 		case v.IsNull():
 			omitted = append(omitted, indexedNull)
 		default:
@@ -105,7 +105,7 @@ func (t *Table) Holder(entry []byte) mutation.Address {
 
 // IsReadable reports whether readers may look rows up in the entries of k.
 func (t *Table) IsReadable(k *Key) bool {
-	return k.Guard == nil && !t.keysLag && !t.private && len(k.Parts) <= maxIndexedColumns && k.trims() == nil
+	return k.Guard == nil && !t.keysLag && !t.private && len(k.Parts) <= MaxIndexedColumns && k.trims() == nil
 }
 
 // KeyIndexes returns the keys of t that readers can use like indexes. They lack the rows with NULL.

@@ -3,7 +3,9 @@ package catalog
 import (
 	"cmp"
 	"slices"
+	"strings"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
@@ -104,9 +106,10 @@ func (k *Key) IsUnique() bool { return k.References == nil }
 func (k *Key) IsStrict() bool { return k.IsUnique() && !k.Deferrable }
 
 // IsPlain reports whether k has neither expressions nor a condition.
-func (k *Key) IsPlain() bool { return len(k.expressions()) == 0 }
+func (k *Key) IsPlain() bool { return len(k.Expressions()) == 0 }
 
-func (k *Key) expressions() (all []Constraint) {
+// Expressions returns the expressions of k, including its condition.
+func (k *Key) Expressions() (all []Constraint) {
 	for _, p := range append(slices.Clip(k.Parts), KeyPart{Expr: k.Where}) {
 		if p.Expr != nil {
 			all = append(all, Constraint{Name: k.Name, Expr: p.Expr})
@@ -126,7 +129,7 @@ func (k *Key) Label() string {
 // Uses reports whether k depends on the column of s at a position.
 func (k *Key) Uses(s *row.Schema, place int) bool {
 	c := &s.Columns[place]
-	return slices.ContainsFunc(k.Parts, func(p KeyPart) bool { return p.Column == c.ID }) || k.computesWith(s, c.Name)
+	return slices.ContainsFunc(k.Parts, func(p KeyPart) bool { return p.Column == c.ID }) || k.ComputesWith(s, c.Name)
 }
 
 // Mentions is like Uses, but also counts the columns of INCLUDE.
@@ -134,8 +137,9 @@ func (k *Key) Mentions(s *row.Schema, place int) bool {
 	return k.Uses(s, place) || slices.Contains(k.Include, s.Columns[place].ID)
 }
 
-func (k *Key) computesWith(s *row.Schema, column string) bool {
-	return slices.ContainsFunc(k.expressions(), func(e Constraint) bool {
+// ComputesWith reports whether an expression of k uses a column.
+func (k *Key) ComputesWith(s *row.Schema, column string) bool {
+	return slices.ContainsFunc(k.Expressions(), func(e Constraint) bool {
 		n, err := e.Node()
 		if err != nil {
 			return false
@@ -215,7 +219,7 @@ func (t *Table) PartNode(p KeyPart) expr.Node {
 	if p.Expr == nil {
 		return expr.Column{Name: t.ColumnOf(p).Name}
 	}
-	n, _ := expr.Decode(p.Expr) // Validate has decoded it
+	n, _ := expr.Decode(p.Expr) // validate.Table has decoded it
 	return n
 }
 
@@ -303,4 +307,55 @@ func (c *Catalog) HasForeignKeys(id log.TableID) (has bool) {
 func (c *Catalog) HasKeyConstraints(id log.TableID) bool {
 	t := c.TableByID(id)
 	return t != nil && len(t.Keys) > 0 || c.HasForeignKeys(id)
+}
+
+// DefaultName returns the name that PostgreSQL gives a constraint or an index.
+func DefaultName(table string, columns []string, suffix string) string {
+	middle := strings.ReplaceAll(strings.Join(columns, "_"), ".", "_")
+	for len(table)+len(middle)+min(len(middle), 1)+1+len(suffix) > MaxNameBytes {
+		if len(table) > len(middle) {
+			table = table[:len(table)-1]
+		} else {
+			middle = middle[:len(middle)-1]
+		}
+	}
+	if middle != "" {
+		table += "_" + middle
+	}
+	return strings.ToValidUTF8(table, "") + "_" + suffix
+}
+
+// CheckKeyable returns an error unless t can take part in both unique constraints and foreign keys.
+func (t *Table) CheckKeyable() error {
+	if t.Kind == Events {
+		return problem.New(problem.Unsupported, "the event table %s cannot take part in a foreign key", t.QualifiedName()).
+			WithHint("only tables of the types shared and user can")
+	}
+	if t.Kind != Shared && t.Kind != User || t.Derived != nil || t.Topic != nil || t.Namespace == SystemNamespace {
+		return problem.New(problem.Unsupported, "%s cannot take part in a unique constraint or a foreign key", t.QualifiedName()).
+			WithHint("tables of the types shared and user can, and event tables can have unique constraints")
+	}
+	return nil
+}
+
+// CheckKeyKind returns an error if t cannot have a unique constraint, or else a foreign key. A unique
+// constraint of an event table requires feature.Safeguards.
+func (t *Table) CheckKeyKind(unique bool) error {
+	if unique && t.Kind == Events {
+		return nil
+	}
+	return t.CheckKeyable()
+}
+
+// OtherReferrers is Referrers without the table's own keys.
+func (c *Catalog) OtherReferrers(id log.TableID) []TableKey {
+	return slices.DeleteFunc(c.Referrers(id), func(r TableKey) bool { return r.Table.ID == id })
+}
+
+// IsPrimary reports whether SQL shows k as the primary key.
+func (k *Key) IsPrimary() bool { return k.ID == 0 || k.Primary }
+
+// AddedPrimaryKey returns the key from ADD PRIMARY KEY, or nil. Rows remain stored by their hidden key.
+func (t *Table) AddedPrimaryKey() *Key {
+	return t.findKey(func(k *Key) bool { return k.Primary && k.Guard == nil })
 }

@@ -62,21 +62,3 @@ func UseDefinitions() mutation.Mutation {
 func ExpectEnd(p log.Partition, end log.Offset) mutation.Mutation {
 	return mutation.Mutation{Op: mutation.Redefine, Partition: p, Version: int64(end)}
 }
-
-// ChangesDefinition reports whether m writes to the catalog, other than to roles and privileges.
-func ChangesDefinition(m *mutation.Mutation) bool {
-	t := m.Partition.Table
-	return t < FirstUserTable && m.Op.IsRowOp() && m.Op != mutation.Check && IsCatalogTable(t) && (!isRights(t) || t == SystemPolicies)
-}
-
-// RedefinedBy returns the table of c that m alters or drops, or nil.
-func (c *Catalog) RedefinedBy(m *mutation.Mutation) *Table {
-	if m.Partition.Table != SystemTables || !ChangesDefinition(m) {
-		return nil
-	}
-	name, err := row.DecodeKey(c.TableByID(SystemTables).Schema(), m.Key)
-	if err != nil {
-		return nil
-	}
-	return c.tables.named(name[0].Str(), name[1].Str())
-}

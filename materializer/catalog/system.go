@@ -1,14 +1,13 @@
 package catalog
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -92,6 +91,10 @@ const (
 	// values are reserved.
 	SystemSequences        log.TableID = 41
 	SystemSequenceCounters log.TableID = 42
+
+	// SystemTypes holds the enums. Each column has a copy of its enum, so apply needs only the
+	// definition of the table. ALTER TYPE replaces all copies in one batch.
+	SystemTypes log.TableID = 43
 )
 
 // ClusterProperty is the row of system.cluster that holds the cluster's ID.
@@ -139,16 +142,9 @@ func (t *Table) groupPartitionOf(key []expr.Value) log.PartitionID {
 // with the given number of Raft groups.
 func BuiltinTables(groups int) []*Table {
 	all := systemDefinitions()
-	if groups > 1 {
-		all = append(all, systemTable(SystemDefinitions, "definitions", 1, col("table_id", expr.Type{Kind: expr.BigInt}),
-			col("defined", expr.Type{Kind: expr.BigInt}), col("definition", expr.Type{Kind: expr.JSON})))
+	if groups <= 1 {
+		all = slices.DeleteFunc(all, func(t *Table) bool { return t.ID == SystemDefinitions })
 	}
-	all = append(all, systemTable(SystemPurges, "purges", 1, col("job", expr.Type{Kind: expr.Text}),
-		col("table_id", expr.Type{Kind: expr.BigInt}), col("step", expr.Type{Kind: expr.Text}), col("plan", expr.Type{Kind: expr.Blob})))
-	all = append(all, systemTable(SystemLogPositions, "log_positions", 3, col("table_id", expr.Type{Kind: expr.BigInt}),
-		col("partition", expr.Type{Kind: expr.Integer}), col("end_offset", expr.Type{Kind: expr.BigInt}), col("entries", expr.Type{Kind: expr.Blob})))
-	all = append(all, sequenceTables()...)
-	all = append(all, typesTable())
 	for _, t := range all {
 		if isPerGroup(t.ID) {
 			t.Partitions = groups
@@ -158,7 +154,7 @@ func BuiltinTables(groups int) []*Table {
 	return all
 }
 
-// systemDefinitions returns the system tables of a cluster with one group.
+// systemDefinitions returns all system tables, each with one partition.
 func systemDefinitions() []*Table {
 	text, bigint := expr.Type{Kind: expr.Text}, expr.Type{Kind: expr.BigInt}
 	integer, instant := expr.Type{Kind: expr.Integer}, expr.Type{Kind: expr.TimestampTZ}
@@ -224,6 +220,15 @@ func systemDefinitions() []*Table {
 		systemTable(SystemLakeSnapshots, "lake_snapshots", 2, col("table_id", bigint), col("snapshot_id", bigint), col("position", text),
 			col("flush", bigint), col("schema_version", integer), col("rows", bigint), col("created", instant), col("expires", instant),
 			col("end_offsets", jsn), col("files", jsn)),
+		systemTable(SystemDefinitions, "definitions", 1, col("table_id", bigint), col("defined", bigint), col("definition", jsn)),
+		systemTable(SystemPurges, "purges", 1, col("job", text), col("table_id", bigint), col("step", text), col("plan", blob)),
+		systemTable(SystemLogPositions, "log_positions", 3, col("table_id", bigint), col("partition", integer), col("end_offset", bigint),
+			col("entries", blob)),
+		systemTable(SystemSequences, "sequences", 2, col("namespace", text), col("name", text), col("definition", jsn)),
+		systemTable(SystemSequenceCounters, "sequence_counters", 1, col("id", text), col("reserved", bigint), col("is_called", boolean),
+			col("updated", instant)),
+		systemTable(SystemTypes, "types", 2, col("namespace", text), col("name", text), col("labels", expr.Type{Kind: expr.List, Elem: &text}),
+			col("definition", jsn)),
 	}
 }
 
@@ -259,50 +264,6 @@ func withColumn(t *Table, c row.Column) *Table {
 	return t
 }
 
-// EncodeDefinition returns a row of system.tables.
-func EncodeDefinition(t *Table) ([]expr.Value, error) {
-	definition, err := json.Marshal(t)
-	if err != nil {
-		return nil, fmt.Errorf("encode definition of %s: %w", t.QualifiedName(), err)
-	}
-	return []expr.Value{
-		expr.TextOf(t.Namespace), expr.TextOf(t.Name), expr.IntOf(expr.BigInt, int64(t.ID)), expr.TextOf(string(t.Kind)),
-		expr.IntOf(expr.Integer, int64(t.Partitions)), expr.JSONOf(string(definition)), expr.IntOf(expr.TimestampTZ, t.Created),
-	}, nil
-}
-
-// decodeDefinition decodes a row from EncodeDefinition. system is the table system.tables.
-func decodeDefinition(system *Table, raw []byte) (*Table, error) {
-	r, err := system.DecodeRow(raw)
-	if err != nil {
-		return nil, err
-	}
-	v := r.Column(5)
-	if v.Kind() != expr.JSON {
-		return nil, fmt.Errorf("row of system.tables without definition: %w", row.ErrDamaged)
-	}
-	t := new(Table)
-	if err := json.Unmarshal([]byte(v.Str()), t); err != nil {
-		return nil, fmt.Errorf("definition in system.tables: %w", err)
-	}
-	if t.Namespace != r.Column(0).Str() || t.Name != r.Column(1).Str() || int64(t.ID) != r.Column(2).Int() {
-		return nil, fmt.Errorf("definition in system.tables belongs to another row: %w", row.ErrDamaged)
-	}
-	return t, nil
-}
-
-// schemaHistoryRow returns a row of system.schema_history.
-func schemaHistoryRow(id log.TableID, s *row.Schema, now int64) ([]expr.Value, error) {
-	columns, err := json.Marshal(s)
-	if err != nil {
-		return nil, fmt.Errorf("encode schema version %d: %w", s.Version, err)
-	}
-	return []expr.Value{
-		expr.IntOf(expr.BigInt, int64(id)), expr.IntOf(expr.Integer, int64(s.Version)),
-		expr.JSONOf(string(columns)), expr.IntOf(expr.TimestampTZ, now),
-	}, nil
-}
-
 // RestoredProperty is the prefix of the rows of system.cluster that record restores. It is followed
 // by the position at which the log continues. The value is the position at which the backup ends.
 const RestoredProperty = "restored/"
@@ -322,4 +283,30 @@ func partitionOfProperty(name string) log.PartitionID {
 		return log.PartitionID(p.Parts()[0].Group - 1)
 	}
 	return 0
+}
+
+// IsCatalogTable reports whether t is one of the system tables that store the catalog.
+func IsCatalogTable(t log.TableID) bool {
+	return t == SystemNamespaces || t == SystemTables || t == SystemSchemaHistory || t == SystemViews || t == SystemSequences || t == SystemTypes || IsRightsTable(t)
+}
+
+// RightsTables are the system tables from which Catalog.Rights is built.
+var RightsTables = []log.TableID{SystemRoles, SystemRoleMembers, SystemGrants, SystemPolicies, SystemTokens, SystemACLs}
+
+// IsRightsTable reports whether t is one of RightsTables.
+func IsRightsTable(t log.TableID) bool { return slices.Contains(RightsTables, t) }
+
+// lockEpochProperty, followed by a Raft group, names the row of system.cluster with the group's lock
+// epoch; see lock/DESIGN.md.
+const lockEpochProperty = "locks/"
+
+// LockEpoch returns the Upsert that stores an epoch, or the Check that expects it.
+func LockEpoch(c *Catalog, op mutation.Op, group log.GroupID, epoch string) (mutation.Mutation, error) {
+	t, name, value := c.TableByID(SystemCluster), expr.TextOf(lockEpochProperty+strconv.Itoa(int(group))), expr.TextOf(epoch)
+	if op == mutation.Upsert {
+		return t.RowMutation(op, []expr.Value{name, value})
+	}
+	m, err := t.KeyMutation(op, []expr.Value{name})
+	m.Where, m.Miss = expr.Binary{Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: value}}, mutation.Refuse
+	return m, err
 }

@@ -74,13 +74,14 @@ type Table struct {
 	// visible.
 	FilledBy log.NodeID `json:"filler,omitempty"`
 
+	Group log.GroupID `json:"-"` // in which to create the table, or 0 for any
+
 	prepared   *tablePlan // nil until Prepare is called
 	defined    log.Offset // see DefinedAt
 	awaitsRows bool       // see AwaitsRows
 
-	private, isNew bool        // see IsPrivate and IsNew
-	group          log.GroupID // in which to create the table, or 0 for any
-	keysLag        bool        // see KeysLag
+	private, isNew bool // see IsPrivate and IsNew
+	keysLag        bool // see KeysLag
 }
 
 // RowSecurity specifies whether the row policies of a table apply.
@@ -154,12 +155,12 @@ func (t *Table) plan() *tablePlan {
 
 func (t *Table) newPlan() *tablePlan {
 	p := &tablePlan{newest: t.Schema(), fields: t.Schema().Fields(), partitionBy: t.partitionColumns()}
-	p.generated = generatedColumns(t.Schema())
+	p.generated = GeneratedColumns(t.Schema())
 	for i := range t.Partitions {
 		p.names = append(p.names, statekey.Rows(t.ID, log.PartitionID(i)))
 	}
 	p.decoder = row.NewDecoder(t.Versions)
-	p.indexes, p.indexCount, p.dependent = t.newIndexPlans(), len(t.Indexes), t.newDependent()
+	p.indexes, p.indexCount, p.dependent = t.newIndexPlans(), len(t.Indexes), t.AsView()
 	return p
 }
 
@@ -235,7 +236,7 @@ func (t *Table) RowMutation(op mutation.Op, values []expr.Value) (mutation.Mutat
 	if m.Row, err = row.Encode(nil, s, values); err != nil || len(s.Key) == 0 {
 		return m, err
 	}
-	m.Key, m.Partition.ID, err = t.address(nil, values)
+	m.Key, m.Partition.ID, err = t.Locate(nil, values)
 	return m, err
 }
 
@@ -264,10 +265,10 @@ func (t *Table) checkKey(key []byte) error {
 		WithHint("make a digest of the value the key, and keep the value in a column that is no key")
 }
 
-// address appends the encoded key of a row of the newest schema to dst, and returns its partition.
+// Locate appends the encoded key of a row of the newest schema to dst, and returns its partition.
 // It is equivalent to row.EncodeKey and PartitionOf, but encodes the key only once if the whole key
 // determines the partition.
-func (t *Table) address(dst []byte, values []expr.Value) (key []byte, p log.PartitionID, err error) {
+func (t *Table) Locate(dst []byte, values []expr.Value) (key []byte, p log.PartitionID, err error) {
 	s, plan := t.Schema(), t.plan()
 	var space, part [96]byte
 	buf, hashed := space[:0], part[:0]
@@ -349,3 +350,19 @@ func NewRowObjects(t *Table) *row.Objects { return row.NewObjects(t, t.Schema(),
 
 // DefinedAt returns the offset of the change in system.tables that this definition comes from.
 func (t *Table) DefinedAt() log.Offset { return t.defined }
+
+// Limits of a table's definition.
+const (
+	MaxNameBytes  = 63
+	MaxColumns    = 1600
+	MaxPartitions = 1024
+	// DefaultPartitions is the number of partitions if CREATE TABLE does not specify one.
+	DefaultPartitions = 4
+)
+
+// Copy returns a shallow copy of t that is not prepared.
+func (t *Table) Copy() *Table {
+	next := *t
+	next.prepared = nil
+	return &next
+}

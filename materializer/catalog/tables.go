@@ -49,13 +49,13 @@ func (s *tables) put(t *Table) {
 	for _, parent := range t.parents() {
 		s.children.Set(readerKey(parent, t.ID), t)
 	}
-	for _, name := range t.indexNames() {
+	for _, name := range t.IndexNames() {
 		s.byIndex.Set(nameKey(t.Namespace, name), t)
 	}
 	if t.Derived != nil {
 		s.derived.Set(t.ID, t)
 	}
-	for _, source := range t.sources() {
+	for _, source := range t.Sources() {
 		s.readers.Set(readerKey(source.Table, t.ID), t)
 	}
 	if t.isUnfinished() {
@@ -72,13 +72,13 @@ func (s *tables) remove(id log.TableID) {
 	s.byName.Delete(t.nameKey())
 	s.unfinished.Delete(id)
 	s.derived.Delete(id)
-	for _, source := range t.sources() {
+	for _, source := range t.Sources() {
 		s.readers.Delete(readerKey(source.Table, id))
 	}
 	for _, parent := range t.parents() {
 		s.children.Delete(readerKey(parent, id))
 	}
-	for _, name := range t.indexNames() {
+	for _, name := range t.IndexNames() {
 		key := nameKey(t.Namespace, name)
 		if now, _ := s.byIndex.Get(key); now == t {
 			s.byIndex.Delete(key)

@@ -7,10 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -53,94 +51,45 @@ type Topic struct {
 
 // The columns of a topic's table.
 const (
-	topicKey = iota
-	topicValue
-	topicHeaders
-	topicTimestamp
+	TopicKey = iota
+	TopicValue
+	TopicHeaders
+	TopicTimestamp
 )
 
-// topicSchema returns the schema of all topics. Its encoding appears in the rows of live queries
+// TopicSchema returns the schema of all topics. Its encoding appears in the rows of live queries
 // and data files.
-func topicSchema() *row.Schema {
+func TopicSchema() *row.Schema {
 	return &row.Schema{Version: 1, Columns: []row.Column{
-		topicKey:       {ID: 1, Name: "key", Type: expr.Type{Kind: expr.Blob}},
-		topicValue:     {ID: 2, Name: "value", Type: expr.Type{Kind: expr.Blob}},
-		topicHeaders:   {ID: 3, Name: "headers", Type: expr.Type{Kind: expr.JSON}},
-		topicTimestamp: {ID: 4, Name: "timestamp", Type: expr.Type{Kind: expr.TimestampTZ}, NotNull: true},
+		TopicKey:       {ID: 1, Name: "key", Type: expr.Type{Kind: expr.Blob}},
+		TopicValue:     {ID: 2, Name: "value", Type: expr.Type{Kind: expr.Blob}},
+		TopicHeaders:   {ID: 3, Name: "headers", Type: expr.Type{Kind: expr.JSON}},
+		TopicTimestamp: {ID: 4, Name: "timestamp", Type: expr.Type{Kind: expr.TimestampTZ}, NotNull: true},
 	}}
 }
 
-// NewTopicTable returns the definition of a topic's table, for Catalog.CreateTable.
+// NewTopicTable returns the definition of a topic's table, for ddl.Editor.CreateTable.
 func NewTopicTable(name string, t Topic) *Table {
 	return &Table{
 		Namespace: TopicNamespace, Name: name, Kind: Stream, Partitions: min(max(1, t.Partitions), topicRowPartitions),
-		Versions: []*row.Schema{topicSchema()}, Topic: &t,
+		Versions: []*row.Schema{TopicSchema()}, Topic: &t,
 	}
 }
 
-// CheckTopicName rejects topic names that a Kafka broker would not accept.
-func CheckTopicName(name string) error {
-	legal := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-'
-	}
-	switch {
-	case name == "" || name == "." || name == "..":
-		return invalid("a topic cannot be called %q", name)
-	case len(name) > MaxTopicName:
-		return invalid("a topic's name has at most %d characters, not %d", MaxTopicName, len(name))
-	case strings.ContainsFunc(name, func(r rune) bool { return !legal(r) }):
-		return invalid("the topic name %q has other characters than ASCII letters, digits, '.', '_' and '-'", name)
-	}
-	return nil
-}
-
-// validateTopic checks the parts of a topic's table that users cannot choose.
-func (t *Table) validateTopic() error {
-	if err := CheckTopicName(t.Name); err != nil {
-		return err
-	}
-	if strings.HasPrefix(t.Name, stagingPrefix) != t.Topic.Staging {
-		return invalid("names that begin with %s are for topics of the server", stagingPrefix)
-	}
-	if t.Topic.Partitions < 1 || t.Topic.Partitions > MaxTopicPartitions {
-		return invalid("%d partitions: a topic has between 1 and %d", t.Topic.Partitions, MaxTopicPartitions)
-	}
-	if t.Namespace != TopicNamespace || t.Kind != Stream || len(t.Versions) != 1 || !sameColumns(t.Schema().Columns, topicSchema().Columns) {
-		return problem.New(problem.Unsupported, "the columns of topic %s are those of all topics", t.Name)
-	}
-	return nil
-}
-
-// checkTopicReplacement verifies that the topic of t is a valid successor of that of old.
-func checkTopicReplacement(old, t *Table) error {
-	if (old.Topic == nil) != (t.Topic == nil) {
-		return invalid("%s cannot become a topic or cease to be one", old.QualifiedName())
-	}
-	if t.Topic != nil && t.Topic.Partitions < old.Topic.Partitions {
-		return invalid("topic %s has %d partitions and cannot have fewer", t.Name, old.Topic.Partitions)
-	}
-	return nil
-}
-
-// stagingPrefix is the name prefix of staging topics; see Topic.Staging.
-const stagingPrefix = "__rows."
+// StagingPrefix is the name prefix of staging topics; see Topic.Staging.
+const StagingPrefix = "__rows."
 
 // StagingTopic returns the definition of the staging topic for transactional writes to t.
 func (t *Table) StagingTopic() TopicChange {
-	return TopicChange{Name: stagingPrefix + strconv.FormatUint(uint64(t.ID), 10), Topic: Topic{Partitions: t.Partitions, Staging: true}}
+	return TopicChange{Name: StagingPrefix + strconv.FormatUint(uint64(t.ID), 10), Topic: Topic{Partitions: t.Partitions, Staging: true}}
 }
 
 // StagingOf returns the staging topic of t, or nil if no transaction has written to t.
 func (c *Catalog) StagingOf(t *Table) *Table {
-	name := t.StagingTopic().Name
-	if !c.HasTable(TopicNamespace, name) {
-		return nil
+	if topic := c.TopicNamed(t.StagingTopic().Name); topic != nil && topic.IsVisible() && topic.Topic.Staging {
+		return topic
 	}
-	topic, err := c.Table(TopicNamespace, name)
-	if err != nil || !topic.Topic.Staging {
-		return nil
-	}
-	return topic
+	return nil
 }
 
 // BatchPartition returns the log partition that holds the record batches of a topic's partition.
@@ -190,16 +139,6 @@ const (
 	MaxCompactionLag = "max.compaction.lag.ms"
 )
 
-// The topic settings that control which records are accepted.
-const (
-	maxMessageBytes = "max.message.bytes"
-	timestampType   = "message.timestamp.type"
-	timestampAhead  = "message.timestamp.after.max.ms"
-	TimestampBehind = "message.timestamp.before.max.ms"
-
-	appendTime = "LogAppendTime" // a value of timestampType
-)
-
 // Compacts reports whether the topic keeps only the newest record for each key.
 func (t *Topic) Compacts() bool { return strings.Contains(t.Config[CleanupPolicy], "compact") }
 
@@ -228,33 +167,20 @@ func (t *Topic) CompactionLag() (least, most time.Duration) {
 	return t.duration(MinCompactionLag, 0), t.duration(MaxCompactionLag, math.MaxInt64)
 }
 
-// EarliestTimestamp returns the earliest timestamp allowed for a record that is written at now.
-// Both are in milliseconds. A record without a timestamp has -1, which is always allowed.
-func (t *Topic) EarliestTimestamp(now int64) int64 {
-	behind := t.number(TimestampBehind, -1)
-	if behind < 0 || behind == math.MaxInt64 || t.Config[timestampType] == appendTime {
-		return math.MinInt64
-	}
-	return now - behind
-}
-
 // duration returns a setting that is given in milliseconds, or its default. Earlier releases
 // accepted -1 for all such settings, which also selects the default.
 func (t *Topic) duration(name string, otherwise time.Duration) time.Duration {
-	millis := t.number(name, -1)
+	millis := t.Number(name, -1)
 	if millis < 0 {
 		return otherwise
 	}
 	return time.Duration(min(millis, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 }
 
-// DropUnusedTopic returns the mutations that drop t unless its definition has changed since c.
-func (c *Catalog) DropUnusedTopic(t *Table) ([]mutation.Mutation, error) {
-	all, err := c.DropTable(t)
-	for i := range all {
-		if all[i].Partition.Table == SystemTables {
-			all[i].Version = int64(t.defined)
-		}
+// Number returns a numeric setting, or its default.
+func (t *Topic) Number(name string, otherwise int64) int64 {
+	if n, err := strconv.ParseInt(t.Config[name], 10, 64); err == nil {
+		return n
 	}
-	return all, err
+	return otherwise
 }

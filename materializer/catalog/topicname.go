@@ -40,7 +40,7 @@ func (c *Catalog) IsTopicOfOtherTable(name string, except log.TableID) bool {
 			namespace, table = DefaultNamespace, qualified
 		}
 		t := c.tables.named(namespace, table)
-		if ok && t != nil && t.ID != except && t.isVisible() && t.Topic == nil && namespace != SystemNamespace {
+		if ok && t != nil && t.ID != except && t.IsVisible() && t.Topic == nil && namespace != SystemNamespace {
 			return true
 		}
 	}
@@ -53,4 +53,23 @@ func (c *Catalog) TopicNamed(name string) *Table {
 		return t
 	}
 	return nil
+}
+
+// DeadLetterTopic returns the name of the topic that receives the invalid records of t if the table
+// has dead letters enabled.
+func (t *Table) DeadLetterTopic() string { return t.QualifiedName() + deadLetterSuffix }
+
+const deadLetterSuffix = ".dead_letters"
+
+// IsDeadLetters reports whether t is the dead-letter topic of a table.
+func (c *Catalog) IsDeadLetters(t *Table) bool { return c.SourceOfDeadLetters(t) != nil }
+
+// SourceOfDeadLetters returns the table whose invalid records go to the topic t, or nil.
+func (c *Catalog) SourceOfDeadLetters(t *Table) *Table {
+	qualified, ok := strings.CutSuffix(t.Name, deadLetterSuffix)
+	if !ok || t.Namespace != TopicNamespace {
+		return nil
+	}
+	namespace, name, _ := strings.Cut(qualified, ".")
+	return c.tables.named(namespace, name)
 }

@@ -8,7 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -180,16 +182,16 @@ func (f *Enforcer) act(at catalog.TableKey, c child, o *Outcome) error {
 func (f *Enforcer) endAction(at catalog.TableKey, c child, err error) error {
 	f.cause = nil
 	p := problem.As(err)
-	if _, described := errors.AsType[*catalog.Refusal](err); p == nil || described {
+	if _, described := errors.AsType[*rejection.Refusal](err); p == nil || described {
 		return err
 	}
 	hidden := problem.New(p.Code, "foreign key %q cannot change a row of %s", at.Key.Name, at.Table.QualifiedName())
 	hidden.Object, hidden.State = p.Object, p.State
-	evidence, violated := errors.AsType[*catalog.Evidence](err)
+	evidence, violated := errors.AsType[*rejection.Evidence](err)
 	if violated {
 		hidden.Reason = p.Reason
 	}
-	return hidden.Because(&catalog.Refusal{Mutation: c.cause.place, Table: at.Table.ID, Detail: p.Message, Evidence: evidence})
+	return hidden.Because(&rejection.Refusal{Mutation: c.cause.place, Table: at.Table.ID, Detail: p.Message, Evidence: evidence})
 }
 
 // rewrite sets the referencing columns of a child, which may change its primary key.
@@ -214,7 +216,7 @@ func (f *Enforcer) rewrite(at catalog.TableKey, c child, raw []byte) error {
 		return err
 	}
 	if err != nil {
-		return t.ExplainNull(err, values)
+		return rejection.ExplainNull(t, err, values)
 	}
 	return f.write(t, m.Op, m.Address(), m.Row)
 }
@@ -235,7 +237,7 @@ func (e *event) newValue(k *catalog.Key, part int, c *row.Column, old expr.Value
 	if err != nil || v.IsNull() {
 		return v, err
 	}
-	return catalog.AssignColumn(*c, v)
+	return drafting.AssignColumn(*c, v)
 }
 
 func (f *Enforcer) write(t *catalog.Table, op mutation.Op, at mutation.Address, raw []byte) error {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -166,7 +167,7 @@ func (f *Enforcer) valueOf(at catalog.TableKey, r *row.Row) (catalog.KeyValue, e
 	}
 	p := problem.As(err)
 	return v, problem.New(p.Code, "index %q of %s cannot be computed for a row", at.Key.Label(), at.Table.QualifiedName()).
-		WithState(p.State).Because(&catalog.Refusal{Mutation: f.newEvent(at, added, v).place, Table: at.Table.ID, Detail: p.Message})
+		WithState(p.State).Because(&rejection.Refusal{Mutation: f.newEvent(at, added, v).place, Table: at.Table.ID, Detail: p.Message})
 }
 
 // violation returns the error for e. Only its Refusal has values.
@@ -201,12 +202,12 @@ func (f *Enforcer) violation(at catalog.TableKey, e *event) *problem.Error {
 		values[i] = fmt.Sprintf("%.100s", e.value.Parts[place].String())
 	}
 	detail := "(" + strings.Join(quoted.Table.PartNames(quoted.Key, places), ", ") + ") = (" + strings.Join(values, ", ") + ")"
-	evidence := quoted.Table.KeyEvidence(quoted.Key, places, e.value.Parts)
+	evidence := rejection.KeyEvidence(quoted.Table, quoted.Key, places, e.value.Parts)
 	if at.Table.Kind == catalog.User && p.Reason == problem.MissingParent && e.entry != nil {
 		evidence.Owner = f.ownerOf(at, e.entry) // a reference to a shared table does not include the user
 	}
-	p.Object = at.Table.ConstraintObject(name)
-	return p.Because(&catalog.Refusal{Mutation: e.place, Table: quoted.Table.ID, Detail: detail, Evidence: evidence})
+	p.Object = rejection.ConstraintObject(at.Table, name)
+	return p.Because(&rejection.Refusal{Mutation: e.place, Table: quoted.Table.ID, Detail: detail, Evidence: evidence})
 }
 
 // ownerOf returns the user whose row of a user table has an entry, or "".

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore/bucket"
@@ -155,7 +156,7 @@ func (s *Store) forget(ctx context.Context, def *catalog.Storage) error {
 			return nil
 		}
 	}
-	ms, err := refs.catalog.ForgetStorage(def)
+	ms, err := ddl.Edit(refs.catalog).ForgetStorage(def).Result()
 	if err == nil {
 		_, err = s.o.Deletion.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: ms})
 	}

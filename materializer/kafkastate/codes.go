@@ -9,7 +9,7 @@ const (
 	DuplicateSequence problem.Code = "duplicate_sequence" // its sequence number is too low; it may not have been written
 )
 
-// Reasons for rejecting a Publish mutation that has a catalog.Origin.
+// Reasons for rejecting a Publish mutation that has a mutation.Origin.
 const (
 	// OutsideTransaction means that the batch is not part of the transaction that is open in its
 	// partition, or that its transaction has ended there.
@@ -17,7 +17,7 @@ const (
 	// UnverifiedRetry means that the batch has the sequence numbers of one that was recorded
 	// without a digest. The Refusal has the offset of that batch as its Version.
 	UnverifiedRetry problem.Code = "unverified_retry"
-	// CommittedBefore and AbortedBefore reject a second Table.PublishOutcome for one transaction.
+	// CommittedBefore and AbortedBefore reject a second kafkarecord.PublishOutcome for one transaction.
 	CommittedBefore problem.Code = "committed_before"
 	AbortedBefore   problem.Code = "aborted_before"
 )

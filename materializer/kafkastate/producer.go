@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -81,14 +82,14 @@ const IdleProducers = 24 * time.Hour
 
 // retainsProducer reports whether t is certain to have the state of a producer that has ever
 // written to it, because the table or the producer is younger than IdleProducers. Producer IDs come
-// from catalog.IDs.Snowflake.
+// from drafting.IDs.Snowflake.
 func retainsProducer(t *catalog.Table, id, now int64) bool {
-	return now-max(catalog.SnowflakeTime(id), t.Created) < IdleProducers.Microseconds()
+	return now-max(drafting.SnowflakeTime(id), t.Created) < IdleProducers.Microseconds()
 }
 
 // newProducer replaces retainsProducer for entries without an Origin.
 func newProducer(t *catalog.Table, id, now int64) bool {
-	made := catalog.SnowflakeTime(id)
+	made := drafting.SnowflakeTime(id)
 	return made > t.Created && max(now-made, made-now) < IdleProducers.Microseconds()
 }
 

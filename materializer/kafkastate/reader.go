@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -58,7 +59,7 @@ type Producer struct {
 	Used          int64 // microseconds
 	InTransaction bool
 	First         log.Offset // first offset of the transaction
-	Transaction   uint64     // see catalog.Origin
+	Transaction   uint64     // see mutation.Origin
 }
 
 // Producers calls f for each producer that a batch partition knows.
@@ -183,7 +184,7 @@ func (r Reader) Forget(t *catalog.Table, since int64, most int) ([]mutation.Muta
 			return nil, err
 		}
 		if keys >= few {
-			all = append(all, t.PublishMutation(int32(number), row))
+			all = append(all, kafkarecord.PublishMutation(t, int32(number), row))
 		}
 	}
 	return all, nil

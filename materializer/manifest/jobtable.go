@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -53,10 +54,10 @@ func (j Job) MayBeManagedBy(c *catalog.Catalog, caller identity.Caller) bool {
 		needs = identity.Own
 	}
 	if t := j.Table(c); t != nil {
-		return c.Require(caller, needs, t) == nil
+		return authorize.For(c, caller).Require(needs, t) == nil
 	}
 	schema := rights.Object{Schema: j.Namespace}
-	return c.RequireOwner(caller, schema) == nil && slices.ContainsFunc(c.Rights().GrantsOn(schema), func(g *rights.Grant) bool {
+	return authorize.For(c, caller).RequireOwner(schema) == nil && slices.ContainsFunc(c.Rights().GrantsOn(schema), func(g *rights.Grant) bool {
 		return g.Access&identity.Own != 0 && g.Created <= j.Created // a newer owner may have only reused the name
 	})
 }

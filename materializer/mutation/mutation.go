@@ -28,7 +28,7 @@ const (
 	// FillIndex backfills an index; see indexing.Range.
 	FillIndex
 	// Publish appends a record batch to a topic or ends a transaction in it; see
-	// Table.PublishBatch.
+	// kafkarecord.PublishBatch.
 	Publish
 	// Advance continues the maintenance of a derived table; see matview.Task.
 	Advance

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 func TestRowRoundTrip(t *testing.T) {
@@ -175,7 +176,7 @@ func TestRowEvolution(t *testing.T) {
 			{ID: 7, Name: "generated", Type: text, Default: &row.Default{Func: "ulid"}},
 		}},
 	}}
-	if err := table.Validate(); err != nil {
+	if err := validate.Table(table); err != nil {
 		t.Fatal(err)
 	}
 	for _, prepared := range []bool{false, true} {

@@ -21,7 +21,7 @@ type counter struct {
 	mu         sync.Mutex // held while the row is written
 	loaded     bool
 	leader     log.Leader // when it was loaded
-	version    int64      // of the row, or catalog.AnyVersion if there is none
+	version    int64      // of the row, or mutation.AnyVersion if there is none
 	rules      catalog.Counter
 	at         Position
 	next, left int64 // the reserved values

@@ -63,10 +63,10 @@ func New(o Options) *Service {
 	return s
 }
 
-// Catalog implements catalog.Counters.
+// Catalog implements drafting.Counters.
 func (s *Service) Catalog() *catalog.Catalog { return s.o.Materializer.Catalog() }
 
-// Take implements catalog.Counters. On the leader it takes one value, which leaves no gap.
+// Take implements drafting.Counters. On the leader it takes one value, which leaves no gap.
 func (s *Service) Take(ctx context.Context, q *catalog.Sequence, most int64) (first, n int64, err error) {
 	if leader, ok := s.leads(); ok {
 		if most = 1; s.o.Log.HasLease() {

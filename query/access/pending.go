@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -78,7 +79,7 @@ func (p *Pending) Changed(at mutation.Address) bool {
 // they have the same effect when they are applied, or are refused. A statement calls it before it
 // reads any table. The rows that the transaction has changed then behave as if they were locked.
 //
-// The error has a *catalog.Refusal if the mutations cannot be applied.
+// The error has a *rejection.Refusal if the mutations cannot be applied.
 func (p *Pending) Settle() error {
 	if p == nil {
 		return nil
@@ -166,7 +167,7 @@ func (p *Pending) Pins() iter.Seq[mutation.Address] { return maps.Keys(p.pins) }
 
 // Lost reports whether err refuses the batch at a pinned row that another client has changed.
 func (p *Pending) Lost(err error) (at mutation.Address, lost bool) {
-	refusal, ok := errors.AsType[*catalog.Refusal](err)
+	refusal, ok := errors.AsType[*rejection.Refusal](err)
 	if !ok || refusal.Table != 0 || refusal.Mutation >= len(p.Batch.Mutations) {
 		return at, false
 	}

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/query/access"
@@ -80,7 +81,7 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 	switch c := e.Materializer.Catalog(); {
 	case manifest.ReadJob(c, row.Row.Column).MayBeManagedBy(c, st.Caller):
 		return nil
-	case catalog.Watches(st.Caller):
+	case authorize.Watches(st.Caller):
 		return problem.New(problem.Forbidden, "permission denied for job %q", id).
 			WithHint("KILL JOB needs the FLUSH privilege on the job's table, or ownership for a purge")
 	}

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -166,7 +167,7 @@ func (e *Engine) checkUnreferenced(ctx context.Context, st call.Statement, t *ca
 	preview := e.Materializer.NewPreview(st.Now)
 	preview.Commits = true
 	if err := preview.Add(&b); !problem.Is(err, problem.NotAtomic) { // the purge takes several batches
-		return v.Catalog().WithDetail(st.Caller, err)
+		return rejection.WithDetail(v.Catalog(), st.Caller, err)
 	}
 	return nil
 }

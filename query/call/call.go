@@ -13,7 +13,9 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/duck"
@@ -28,9 +30,9 @@ type Call struct {
 	Namespace string         // of names without one
 	Session   *cache.Session // of the client's connection; nil: there is none
 	Quota     duck.Quota     // of each query
-	IDs       *catalog.IDs
-	Drawn     *catalog.Drawn // the sequence values of the session, which statements change
-	CatchUp   *log.CatchUp   // a write waits for it before it reads any table
+	IDs       *drafting.IDs
+	Drawn     *drafting.Drawn // the sequence values of the session, which statements change
+	CatchUp   *log.CatchUp    // a write waits for it before it reads any table
 	// Definitions is the interactive transaction of the call, or nil.
 	Definitions Definitions
 	// Snapshot is nil at the isolation level READ COMMITTED.
@@ -101,9 +103,9 @@ func (c *Call) Tables(catalog *catalog.Catalog) cache.Tables {
 func (c *Call) Table(catalog *catalog.Catalog, name parse.TableName, a identity.Access) (*catalog.Table, error) {
 	t, err := c.Tables(catalog).Table(c.NamespaceOf(name), name.Name)
 	if err == nil {
-		err = catalog.RequireEach(c.Caller, a, t)
+		err = authorize.For(catalog, c.Caller).RequireEach(a, t)
 	} else {
-		err = catalog.Missing(c.Caller, a, c.NamespaceOf(name), name.Name, err)
+		err = authorize.For(catalog, c.Caller).Missing(a, c.NamespaceOf(name), name.Name, err)
 	}
 	if err != nil {
 		return nil, placed(err, name.Position)
@@ -115,27 +117,27 @@ func (c *Call) Table(catalog *catalog.Catalog, name parse.TableName, a identity.
 // The definitions of the server's own tables are no secret.
 func (c *Call) Known(cat *catalog.Catalog, name parse.TableName) (*catalog.Table, error) {
 	t, err := c.Tables(cat).Table(c.NamespaceOf(name), name.Name)
-	if err != nil || t.ID >= catalog.FirstUserTable && !cat.Sees(c.Caller, t) {
-		return nil, placed(cat.Missing(c.Caller, identity.Select, c.NamespaceOf(name), name.Name, err), name.Position)
+	if err != nil || t.ID >= catalog.FirstUserTable && !authorize.For(cat, c.Caller).Sees(t) {
+		return nil, placed(authorize.For(cat, c.Caller).Missing(identity.Select, c.NamespaceOf(name), name.Name, err), name.Position)
 	}
 	return t, nil
 }
 
 // Writable resolves the table of a statement that changes rows, for which the caller needs each of
 // the rights in a, on the table or on some columns. The statement must check its columns.
-func (c *Call) Writable(cat *catalog.Catalog, name parse.TableName, a identity.Access) (*catalog.Table, *catalog.ColumnRights, error) {
+func (c *Call) Writable(cat *catalog.Catalog, name parse.TableName, a identity.Access) (*catalog.Table, *authorize.ColumnRights, error) {
 	t, err := c.Tables(cat).Table(c.NamespaceOf(name), name.Name)
 	if err != nil {
-		return nil, nil, placed(cat.Missing(c.Caller, a, c.NamespaceOf(name), name.Name, err), name.Position)
+		return nil, nil, placed(authorize.For(cat, c.Caller).Missing(a, c.NamespaceOf(name), name.Name, err), name.Position)
 	}
-	may, err := cat.RequireSome(c.Caller, a, t)
+	may, err := authorize.For(cat, c.Caller).RequireSome(a, t)
 	if err == nil && t.Namespace == catalog.SystemNamespace {
 		err = problem.New(problem.Forbidden, "%s belongs to the server and cannot be written", t.QualifiedName())
 	}
 	if refused := t.CheckWritable(a); err == nil && refused != nil {
 		err = refused
 	}
-	if err == nil && !c.FiltersRows() && cat.HasPoliciesFor(c.Caller, t) {
+	if err == nil && !c.FiltersRows() && authorize.For(cat, c.Caller).HasPoliciesFor(t) {
 		err = ErrRowSecurity
 	}
 	return t, may, placed(err, name.Position)

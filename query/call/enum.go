@@ -1,6 +1,9 @@
 package call
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import (
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
+)
 
 // ResolveType replaces the name of an enum in t by its definition. If there is none, it returns t
 // with an error.
@@ -10,7 +13,7 @@ func (c *Call) ResolveType(t expr.Type) (expr.Type, error) {
 		return t, nil
 	}
 	if c.Types != nil {
-		if e := c.Catalog(c.Types).ResolveEnum(c.Caller, c.Namespace, name); e != nil {
+		if e := authorize.For(c.Catalog(c.Types), c.Caller).ResolveEnum(c.Namespace, name); e != nil {
 			return t.WithEnum(e), nil
 		}
 	}

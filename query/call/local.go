@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/setting"
@@ -16,7 +17,7 @@ import (
 type Local struct {
 	Settings setting.State
 	Prepared map[string]*Prepared
-	Drawn    catalog.Drawn
+	Drawn    drafting.Drawn
 	// Translations is a cache of package pgdriver.
 	Translations any
 	// ProcessID is the result of pg_backend_pid.

@@ -11,8 +11,11 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -47,12 +50,12 @@ func (s *statement) alterTable(ctx context.Context, st parse.AlterTable, fills b
 			return nil, nil
 		}
 		if err == nil {
-			err = cmp.Or(c.RequireOwner(s.Caller, t.Object()), checkAlterable(t, st.Actions))
+			err = cmp.Or(authorize.For(c, s.Caller).RequireOwner(t.Object()), checkAlterable(t, st.Actions))
 		}
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)
 		}
-		a := &alteration{statement: s, Alteration: t.Alter(), guards: p.keyGuards(t), fills: fills}
+		a := &alteration{statement: s, Alteration: ddl.Alter(t), guards: p.keyGuards(t), fills: fills}
 		all, err := a.applyAll(ctx, c, t, st.Actions, p)
 		warnings = a.warnings
 		return all, cmp.Or(err, s.requireOptions(ctx, a.Options()))
@@ -70,7 +73,7 @@ func (s *statement) alterTable(ctx context.Context, st parse.AlterTable, fills b
 			p.unguard(ctx)
 		}
 	}
-	return result.Summary{Position: position, Warnings: warnings}, s.Catalog(s.Materializer).WithDetail(s.Caller, err)
+	return result.Summary{Position: position, Warnings: warnings}, rejection.WithDetail(s.Catalog(s.Materializer), s.Caller, err)
 }
 
 // applyAll returns the mutations that apply actions to t. It returns errUnproven if they are valid,
@@ -90,29 +93,26 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 		}
 	}
 	// An invalid definition is refused before any row is read. The checks below may still change it.
-	if _, err := c.ReplaceTable(a.Table(), a.Now); err != nil {
+	if err := ddl.Edit(c).ReplaceTable(a.Table(), a.Now).Err(); err != nil {
 		return nil, err
 	}
 	views, err := a.followTableChange(ctx, c, t, a.Schema())
 	if err := cmp.Or(err, a.checkTranslations(c, t)); err != nil {
 		return nil, err
 	}
-	var claims []mutation.Mutation
+	d := ddl.Edit(c)
 	if !t.Options.DeadLetters {
-		if claims, err = a.claimDeadLetters(ctx, c, a.Table(), c.OwnerOf(t.Object())); err != nil {
-			return nil, err
-		}
+		d.Add(a.claimDeadLetters(ctx, c, a.Table(), c.OwnerOf(t.Object())))
 	}
 	setsSecurity := func(action parse.Alteration) bool { return action.Kind == parse.SetRowSecurity }
 	if a.Table().RowSecurity == catalog.RowSecurityEnabled && slices.ContainsFunc(actions, setsSecurity) {
-		protected, warnings, err := a.protectDependents(c, t)
-		if err != nil {
-			return nil, err
-		}
-		claims, a.warnings = append(claims, protected...), append(a.warnings, warnings...)
+		a.warnings = append(a.warnings, a.protectDependents(d, t)...)
+	}
+	if err := d.Add(views, nil).Err(); err != nil {
+		return nil, err
 	}
 	a.recheckRetyped(c, t)
-	return join(append(claims, views...))(a.settle(c, t, p))
+	return d.Add(a.settle(c, t, p)).Result()
 }
 
 // settle returns the mutations that store the altered table and build its new keys, or errUnproven.
@@ -139,7 +139,7 @@ func (a *alteration) recheckRetyped(c *catalog.Catalog, t *catalog.Table) {
 		if unaltered, err := a.Unaltered(k); err != nil || bytes.Equal(unaltered, k.Expr) {
 			continue
 		}
-		if c.ShowsAllRows(a.Caller, t) {
+		if authorize.For(c, a.Caller).ShowsAllRows(t) {
 			a.unproven = append(a.unproven, k.Name)
 		} else if stored, err := a.FindCheck(k.Name); err == nil {
 			stored.Unproven = true
@@ -179,7 +179,7 @@ func isUnknownTable(err error) bool {
 // alteration applies the actions of an ALTER TABLE to a definition.
 type alteration struct {
 	*statement
-	*catalog.Alteration
+	*ddl.Alteration
 	unproven  []string // constraints whose existing rows are to be looked at
 	warnings  []string
 	generated *generator

@@ -1,12 +1,14 @@
 package define
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
@@ -45,20 +47,19 @@ func (s *statement) followTableChange(ctx context.Context, c *catalog.Catalog, t
 }
 
 // retypeViews returns the mutations that give views the types that result from changes.
-func (s *statement) retypeViews(ctx context.Context, c *catalog.Catalog, changes []read.TypeChange) (all []mutation.Mutation, err error) {
+func (s *statement) retypeViews(ctx context.Context, c *catalog.Catalog, changes []read.TypeChange) ([]mutation.Mutation, error) {
 	views, err := s.Reads.FollowTypes(ctx, s.Call, c, changes)
 	if err != nil {
 		return nil, err
 	}
+	d := ddl.Edit(c)
 	for _, v := range views {
 		if strings.Contains(v.Query, translatedView) {
-			return nil, dependsOnType("view "+v.QualifiedName(), changes[0].Column)
+			return nil, cmp.Or[error](d.Err(), dependsOnType("view "+v.QualifiedName(), changes[0].Column))
 		}
-		if all, err = join(all)(c.CreateView(v, true, v.Created)); err != nil {
-			return nil, err
-		}
+		d.CreateView(v, true, v.Created)
 	}
-	return all, nil
+	return d.Result()
 }
 
 // keepsReaders reports whether views and policies may use a column that changes. In PostgreSQL's dialect

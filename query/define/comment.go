@@ -8,7 +8,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -27,10 +29,10 @@ func (e *Engine) Comment(ctx context.Context, of call.Statement, once write.Once
 	if err := s.Writer.Require(ctx, feature.Transactions, "COMMENT ON"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.edit(s.admitWriters(ctx), func(d *catalog.Edit) error { return call.At(s.comment(d, st), st.Name.Position) })
+	return s.edit(s.admitWriters(ctx), func(d *ddl.Editor) error { return call.At(s.comment(d, st), st.Name.Position) })
 }
 
-func (s *statement) comment(d *catalog.Edit, st parse.Comment) error {
+func (s *statement) comment(d *ddl.Editor, st parse.Comment) error {
 	c, namespace := d.Catalog, s.NamespaceOf(st.Name)
 	switch v := c.StoredView(namespace, st.Name.Name); {
 	case st.Noun == "sequence":
@@ -43,14 +45,14 @@ func (s *statement) comment(d *catalog.Edit, st parse.Comment) error {
 		return d.PutSequence(q)
 	case st.Noun == "index":
 		t, ix := c.Index(namespace, st.Name.Name)
-		if ix == nil && t.KeyNamed(st.Name.Name) == nil || !c.Sees(s.Caller, t) {
+		if ix == nil && t.KeyNamed(st.Name.Name) == nil || !authorize.For(c, s.Caller).Sees(t) {
 			return problem.New(problem.UnknownTable, "index %q does not exist in schema %q", st.Name.Name, namespace)
 		}
 		st.Part, st.Name.Name = st.Name.Name, t.Name
 	case v != nil && st.Noun == "view":
 		next := *v
 		next.Comment = st.Text
-		return cmp.Or(c.RequireOwner(s.Caller, v.Object()), d.Add(c.CreateView(&next, true, v.Created)))
+		return cmp.Or(authorize.For(c, s.Caller).RequireOwner(v.Object()), d.CreateView(&next, true, v.Created).Apply())
 	case v != nil:
 		return problem.New(problem.Unsupported, "%s is a view, which only accepts COMMENT ON VIEW", st.Name)
 	}
@@ -61,12 +63,12 @@ func (s *statement) comment(d *catalog.Edit, st parse.Comment) error {
 	if err != nil {
 		return err
 	}
-	return d.Add(c.ReplaceTable(t, s.Now))
+	return d.ReplaceTable(t, s.Now).Apply()
 }
 
 // withComment returns t with a comment on itself or on one of its parts.
 func withComment(old *catalog.Table, st parse.Comment) (*catalog.Table, error) {
-	a := old.Alter()
+	a := ddl.Alter(old)
 	t, id := a.Table(), uint32(0)
 	if k := t.KeyNamed(st.Part); k != nil && st.Noun != "column" {
 		next := *k

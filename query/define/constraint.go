@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -51,7 +52,7 @@ func (s *statement) constraint(t *catalog.Table, schema *row.Schema, c parse.Che
 // mayProve returns an error if the result would tell the caller about rows that it may not see: those
 // of other users in a user table, of which it is the owner. That some column is NULL may be told.
 func (s *statement) mayProve(t *catalog.Table, c catalog.Constraint) error {
-	if c.NotNull != "" || s.Catalog(s.Materializer).ShowsAllRows(s.Caller, t) {
+	if c.NotNull != "" || authorize.For(s.Catalog(s.Materializer), s.Caller).ShowsAllRows(t) {
 		return nil
 	}
 	return problem.New(problem.Forbidden, "%s holds the rows of other users too: only administrators may check those that exist", t.QualifiedName()).

@@ -10,6 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -24,9 +26,9 @@ func (s *statement) widens(c *catalog.Catalog, t *catalog.Table, action parse.Al
 	if err != nil || missing != nil {
 		return true // alterTable reports it
 	}
-	a := t.Alter()
+	a := ddl.Alter(t)
 	if err = a.SetType(action.Name, to); err == nil {
-		_, err = c.ReplaceTable(a.Table(), s.Now)
+		err = ddl.Edit(c).ReplaceTable(a.Table(), s.Now).Err()
 	}
 	return err == nil && !narrows(column.Type, to)
 }
@@ -82,7 +84,7 @@ func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, er
 		if err != nil {
 			return v, err
 		}
-		return catalog.AssignColumn(row.Column{Name: a.Name, Type: a.Column.Type, Trimmed: trims}, v)
+		return drafting.AssignColumn(row.Column{Name: a.Name, Type: a.Column.Type, Trimmed: trims}, v)
 	}, program.Misread()
 }
 
@@ -150,9 +152,9 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 	if err != nil {
 		return err
 	}
-	if err := p.step(ctx, func(d *catalog.Edit) error {
+	if err := p.step(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
-		return cmp.Or(policy.CheckColumn(c, t, old.Name, false), d.ReplaceColumn(p.table(), place, a.Column.Type),
+		return cmp.Or(policy.CheckColumn(c, t, old.Name, false), d.ReplaceColumn(p.table(), place, a.Column.Type, p.Now),
 			p.Reads.CheckColumnChange(ctx, c, t.Namespace, t.Name, []string{old.Name}))
 	}); err != nil {
 		return err
@@ -166,7 +168,7 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 	}
 	for i, k := range keys {
 		if k.Table.ID == t.ID {
-			keys[i].Key = k.Key.WithColumn(old.ID, next.Columns[place].ID)
+			keys[i].Key = ddl.KeyWithColumn(k.Key, old.ID, next.Columns[place].ID)
 		}
 	}
 	p.converted = append(p.converted, old.Name)

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
@@ -24,21 +25,22 @@ func (e *Engine) DefaultPrivileges(ctx context.Context, of call.Statement, once 
 	if err := s.Writer.Require(ctx, feature.Safeguards, "ALTER DEFAULT PRIVILEGES"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, _ error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		objects, err := s.futureObjects(c, st)
+		if err != nil {
+			return nil, err
+		}
+		d := ddl.Edit(c)
 		for _, on := range objects {
 			for _, role := range distinct(s.roles(st.Action.Roles)) {
 				if st.Action.Revoke {
-					all, err = join(all)(c.Revoke(role, on, s.withStreaming(st.Action.Access), s.Caller.Name))
+					d.Revoke(role, on, s.withStreaming(st.Action.Access), s.Caller.Name)
 				} else {
-					all, err = join(all)(c.Grant(role, on, st.Action.Access, s.Caller.Name, s.Now))
-				}
-				if err != nil {
-					return nil, err
+					d.Grant(role, on, st.Action.Access, s.Caller.Name, s.Now)
 				}
 			}
 		}
-		return all, err
+		return d.Result()
 	})
 }
 
@@ -102,7 +104,7 @@ func takesDefaults(schema string) bool {
 
 // defaultGrants returns the mutations that grant the default privileges of owner on a new object.
 // A new sequence must already be in c.
-func (s *statement) defaultGrants(c *catalog.Catalog, o rights.Object, owner string) (all []mutation.Mutation, err error) {
+func (s *statement) defaultGrants(c *catalog.Catalog, o rights.Object, owner string) ([]mutation.Mutation, error) {
 	if o == (rights.Object{Schema: o.Schema}) || !takesDefaults(o.Schema) {
 		return nil, nil
 	}
@@ -117,17 +119,16 @@ func (s *statement) defaultGrants(c *catalog.Catalog, o rights.Object, owner str
 	for _, g := range c.Rights().Defaults(applies) {
 		granted[g.Role] |= g.Access
 	}
+	d := ddl.Edit(c)
 	for _, role := range slices.Sorted(maps.Keys(granted)) {
-		if all, err = join(all)(c.Grant(role, o, granted[role], owner, s.Now)); err != nil {
-			return nil, err
-		}
+		d.Grant(role, o, granted[role], owner, s.Now)
 	}
-	return all, nil
+	return d.Result()
 }
 
 // addSequence creates a sequence that belongs to a table, with the default privileges of the table's
 // owner.
-func (s *statement) addSequence(d *catalog.Edit, q catalog.Sequence) error {
+func (s *statement) addSequence(d *ddl.Editor, q catalog.Sequence) error {
 	owner, err := s.owner()
 	if t := d.Catalog.TableByID(q.Table); t != nil {
 		owner, err = d.Catalog.OwnerOf(t.Object()), nil
@@ -135,5 +136,5 @@ func (s *statement) addSequence(d *catalog.Edit, q catalog.Sequence) error {
 	if err := cmp.Or(err, d.PutSequence(q)); err != nil {
 		return err
 	}
-	return d.Add(s.defaultGrants(d.Catalog, q.Object(), owner))
+	return d.Add(s.defaultGrants(d.Catalog, q.Object(), owner)).Apply()
 }

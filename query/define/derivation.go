@@ -12,8 +12,11 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
@@ -41,7 +44,7 @@ func (d *derivation) define(ctx context.Context) error {
 	name, g := d.Table.Table, &d.generation
 	d.table = &catalog.Table{Namespace: d.NamespaceOf(name), Name: name.Name, Partitions: d.Partitions, Derived: new(catalog.Derivation)}
 	if d.old != nil {
-		d.table = d.old.Alter().Table()
+		d.table = ddl.Alter(d.old).Table()
 	}
 	if err := d.setOptions(); err != nil {
 		return err
@@ -91,7 +94,7 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 		if len(plan.Views) > 0 {
 			break // the planner refuses views, whose tables the caller may not know
 		}
-		if c.RequireOwner(d.Caller, t.Object()) != nil || c.Require(d.Caller, identity.Select, t) != nil || !c.ShowsAllRows(d.Caller, t) {
+		if authorize.For(c, d.Caller).RequireOwner(t.Object()) != nil || authorize.For(c, d.Caller).Require(identity.Select, t) != nil || !authorize.For(c, d.Caller).ShowsAllRows(t) {
 			return d.withRefreshHint(problem.New(problem.Forbidden, "must be owner of %s and see all its rows to maintain a query on it", t.QualifiedName()))
 		}
 		if err := d.Materializer.AwaitView(ctx, t); err != nil {
@@ -136,7 +139,7 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		switch {
 		case c.Name == catalog.UserColumn && c.Type == "TEXT" && !d.Queue:
 			order = slices.Insert(order, 0, i)
-		case catalog.IsReservedColumn(c.Name) || strings.Contains(c.Name, ".") || len(c.Name) > catalog.MaxNameBytes:
+		case validate.IsReservedColumn(c.Name) || strings.Contains(c.Name, ".") || len(c.Name) > catalog.MaxNameBytes:
 			return problem.New(problem.InvalidDefinition, "%q cannot be the name of a column", c.Name).WithHint("give column %d another name with AS", i+1)
 		default:
 			order = append(order, i)
@@ -277,7 +280,7 @@ func (d *derivation) fitOld() error {
 			return err
 		}
 	}
-	return d.table.WithNext(&d.generation).Activated().Validate()
+	return validate.Table(ddl.Activated(ddl.WithNext(d.table, &d.generation)))
 }
 
 // protect enables row security if the query reads rows that not every reader of its sources sees.
@@ -286,7 +289,7 @@ func (d *derivation) protect(plan *read.Plan) error {
 	perUser := t.Kind == catalog.User && d.planned.PerUser
 	restricts := func(source *catalog.Table) bool {
 		return d.catalog.HasRowSecurity(source) || source.Kind == catalog.User && !perUser ||
-			source.Topic != nil && !d.catalog.ShowsAllRows(identity.Caller{}, source) // dead letters
+			source.Topic != nil && !authorize.For(d.catalog, identity.Caller{}).ShowsAllRows(source) // dead letters
 	}
 	if t.RowSecurity != "" || !slices.ContainsFunc(plan.Tables, restricts) {
 		return nil

@@ -8,7 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -42,25 +44,21 @@ func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once writ
 		return sum, err
 	}
 	var warnings []string
-	_, err = s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
+	_, err = s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if c.Version() != cat.Version() {
 			return nil, duck.ErrCatalogChanged
 		}
+		edit := ddl.Edit(c)
 		if d.old != nil && c.HasRowSecurity(d.old) {
-			if all, warnings, err = s.protectDependents(c, d.old); err != nil {
-				return nil, err
-			}
+			warnings = s.protectDependents(edit, d.old)
 		}
 		for _, source := range d.generation.Sources {
-			m, err := c.Unchanged(c.TableByID(source.Table))
-			if all = append(all, m); err != nil {
-				return nil, err
-			}
+			edit.ExpectUnchanged(c.TableByID(source.Table))
 		}
 		if d.old != nil {
-			return join(all)(c.ReplaceTable(d.table.WithNext(&d.generation), s.Now))
+			return edit.ReplaceTable(ddl.WithNext(d.table, &d.generation), s.Now).Result()
 		}
-		return join(all)(s.create(ctx, c, d.table.WithNext(&d.generation), name))
+		return edit.Add(s.create(ctx, c, ddl.WithNext(d.table, &d.generation), name)).Result()
 	})
 	if err == nil {
 		sum, err = s.awaitBuilt(ctx, name)
@@ -91,14 +89,14 @@ func (e *Engine) Rebuild(ctx context.Context, of call.Statement, once write.Once
 		case st.Cancel && t.Derived.Next == nil:
 			return nil, nil
 		case st.Cancel:
-			return c.ReplaceTable(t.WithNext(nil), s.Now)
+			return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, nil), s.Now).Result()
 		case t.Derived.Next != nil:
 			return nil, problem.New(problem.InvalidDefinition, "%s is already being rebuilt", t.QualifiedName()).WithHint("ALTER MATERIALIZED VIEW ... CANCEL cancels that")
 		}
 		if err := s.checkRebuild(t, false); err != nil {
 			return nil, err
 		}
-		return c.ReplaceTable(t.WithNext(t.Derived.Active), s.Now)
+		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, t.Derived.Active), s.Now).Result()
 	})
 	if err != nil || st.Cancel {
 		return sum, err
@@ -113,7 +111,7 @@ func (s *statement) checkRebuild(t *catalog.Table, force bool) error {
 		return problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
 			WithHint("drop it and create it again; a view WITH (type = 'shared') can be replaced")
 	}
-	if p := s.Materializer.Catalog().CheckReplaceable(t); p != nil {
+	if p := authorize.CheckReplaceable(s.Materializer.Catalog(), t); p != nil {
 		return p
 	}
 	if force || t.Derived.Active == nil {
@@ -182,9 +180,9 @@ func (s *statement) abandon(ctx context.Context, id log.TableID, number uint32) 
 		case t == nil || t.Derived.Next == nil || t.Derived.Next.Number != number:
 			return nil, nil
 		case t.Derived.Active == nil:
-			return c.DropTable(t)
+			return ddl.Edit(c).DropTable(t, false).Result()
 		}
-		return c.ReplaceTable(t.WithNext(nil), s.Now)
+		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, nil), s.Now).Result()
 	})
 	return err
 }
@@ -198,24 +196,22 @@ func checkAlterable(t *catalog.Table, actions []parse.Alteration) error {
 	return problem.New(problem.Unsupported, "%s is a %s: its query defines its columns and constraints", t.QualifiedName(), t.Noun())
 }
 
-// protectDependents returns the mutations that enable row security on the materialized views and
-// queues that show rows of t, as if they had been created after t was protected.
-func (s *statement) protectDependents(c *catalog.Catalog, t *catalog.Table) (all []mutation.Mutation, warnings []string, err error) {
-	for _, dependent := range c.UnprotectedDependents(t) {
+// protectDependents enables row security on the materialized views and queues that show rows of t,
+// as if they had been created after t was protected.
+func (s *statement) protectDependents(d *ddl.Editor, t *catalog.Table) (warnings []string) {
+	for _, dependent := range authorize.UnprotectedDependents(d.Catalog, t) {
 		warning := "the policies of " + t.QualifiedName() + " do not apply to " + dependent.QualifiedName() + ", whose row security is disabled"
 		if dependent.RowSecurity != catalog.RowSecurityDisabled {
-			a := dependent.Alter()
+			a := ddl.Alter(dependent)
 			a.SetRowSecurity(catalog.RowSecurityEnabled)
-			if all, err = join(all)(c.ReplaceTable(a.Table(), s.Now)); err != nil {
-				return nil, nil, err
-			}
+			d.ReplaceTable(a.Table(), s.Now)
 			warning = protectedWarning(dependent)
 		}
-		if c.Sees(s.Caller, dependent) {
+		if authorize.For(d.Catalog, s.Caller).Sees(dependent) {
 			warnings = append(warnings, warning)
 		}
 	}
-	return all, warnings, nil
+	return warnings
 }
 
 func protectedWarning(t *catalog.Table) string {

@@ -9,7 +9,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -43,7 +45,7 @@ func (s *statement) dropTable(st parse.DropTable) change {
 			return nil, s.withState(problem.New(problem.Unsupported, "%s is a view", st.Table).WithHint("use DROP VIEW"), wrongObjectType)
 		}
 		if err == nil {
-			err = c.RequireOwner(s.Caller, t.Object())
+			err = authorize.For(c, s.Caller).RequireOwner(t.Object())
 		}
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)
@@ -54,11 +56,8 @@ func (s *statement) dropTable(st parse.DropTable) change {
 		if err := policy.CheckTable(c, t); err != nil {
 			return nil, err
 		}
-		drop, err := c.DropTable(t)
-		if st.Cascade {
-			drop, err = c.DropTableCascade(t)
-		}
-		if err != nil {
+		d := ddl.Edit(c).DropTable(t, st.Cascade)
+		if err := d.Err(); err != nil {
 			return nil, err
 		}
 		ids, err := s.liveQueriesOf(t)
@@ -69,7 +68,7 @@ func (s *statement) dropTable(st parse.DropTable) change {
 			return nil, problem.New(problem.DependentObjects, "%s is read by live queries: %s", t.QualifiedName(), some(ids)).
 				WithHint("end them with KILL LIVE QUERY, or use DROP %s ... CASCADE", strings.ToUpper(t.Noun()))
 		}
-		return join(drop)(removeLiveQueries(c, ids))
+		return d.Add(removeLiveQueries(c, ids)).Result()
 	}
 }
 

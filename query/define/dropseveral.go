@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -28,12 +29,12 @@ func (e *Engine) DropSeveral(ctx context.Context, of call.Statement, once write.
 				}
 			}
 		}
-		d := &catalog.Edit{Catalog: c, Now: s.Now}
-		err := d.Add(c.DropForeignKeys(keysAmong(c, tables), true))
+		d := ddl.Edit(c)
+		err := d.DropForeignKeys(keysAmong(c, tables), true).Apply()
 		for open := st.Drops; err == nil && len(open) > 0; {
 			open, err = s.dropIndependent(d, open)
 		}
-		return d.Mutations, err
+		return d.Result()
 	})
 }
 
@@ -45,12 +46,12 @@ func keysAmong(c *catalog.Catalog, tables []*catalog.Table) (keys []catalog.Tabl
 }
 
 // dropIndependent drops the objects on which nothing depends, at least one, and returns the others.
-func (s *statement) dropIndependent(d *catalog.Edit, drops []parse.Statement) (rest []parse.Statement, _ error) {
+func (s *statement) dropIndependent(d *ddl.Editor, drops []parse.Statement) (rest []parse.Statement, _ error) {
 	for _, one := range drops {
 		all, err := s.dropOne(one, true)(d.Catalog)
 		if problem.Is(err, problem.DependentObjects) && len(rest) < len(drops)-1 {
 			rest = append(rest, one)
-		} else if err := d.Add(all, err); err != nil {
+		} else if err := d.Add(all, err).Apply(); err != nil {
 			return nil, err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
@@ -30,7 +31,7 @@ type Options struct {
 	// judges the queries of views, and looks whether rows break constraints
 	Reads  *read.Engine
 	Writes *write.Engine // fills the tables of CREATE TABLE AS
-	IDs    *catalog.IDs
+	IDs    *drafting.IDs
 	Clock  clock.Clock
 	Logger *slog.Logger
 	// of CREATE TABLE

@@ -9,8 +9,11 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -34,7 +37,7 @@ func (e *Engine) CreateType(ctx context.Context, of call.Statement, once write.O
 		case len(st.Labels) == 0:
 			return nil, problem.New(problem.Unsupported, "an enum needs at least one label")
 		}
-		return c.PutEnum(enum, s.Now)
+		return ddl.Edit(c).PutEnum(enum, s.Now).Result()
 	})
 }
 
@@ -47,14 +50,14 @@ func (e *Engine) AlterType(ctx context.Context, of call.Statement, once write.On
 			return nil, err
 		}
 		for _, t := range c.TablesWith(enum) {
-			if t.Derived == nil && c.RequireOwner(s.Caller, t.Object()) != nil {
+			if t.Derived == nil && authorize.For(c, s.Caller).RequireOwner(t.Object()) != nil {
 				return nil, problem.New(problem.Forbidden, "must be owner of all tables that use type %s", enum)
 			}
 		}
 		if enum, err = withLabel(enum, st); err != nil {
 			return nil, err
 		}
-		return c.PutEnum(enum, s.Now)
+		return ddl.Edit(c).PutEnum(enum, s.Now).Result()
 	})
 }
 
@@ -90,7 +93,7 @@ func (s *statement) dropType(st parse.DropType) change {
 		if err != nil {
 			return nil, err
 		}
-		return c.DropEnum(enum)
+		return ddl.Edit(c).DropEnum(enum).Result()
 	}
 }
 
@@ -98,7 +101,7 @@ func (s *statement) enumToChange(c *catalog.Catalog, name *expr.Enum) (*expr.Enu
 	if err := s.mayCreateIn(c, cmp.Or(name.Namespace, s.Namespace)); err != nil {
 		return nil, err
 	}
-	enum := c.ResolveEnum(s.Caller, s.Namespace, name)
+	enum := authorize.For(c, s.Caller).ResolveEnum(s.Namespace, name)
 	if enum == nil {
 		return nil, problem.New(problem.UnknownType, "type %q does not exist", name).At(name.Position)
 	}
@@ -109,7 +112,7 @@ func (s *statement) enumToChange(c *catalog.Catalog, name *expr.Enum) (*expr.Enu
 func (s *statement) checkEnumUnused(c *catalog.Catalog, enum *expr.Enum, except string) (err error) {
 	uses := func(namespace, name string) {
 		user := "another object"
-		if c.SeesName(s.Caller, namespace, name) {
+		if authorize.For(c, s.Caller).SeesName(namespace, name) {
 			user = namespace + "." + name
 		}
 		if namespace != except && err == nil {
@@ -140,7 +143,7 @@ func withEnumOf(c *catalog.Catalog, column catalog.ViewColumn, t expr.Type) expr
 
 // requireRichTypes refuses definitions with JSONB or INTERVAL until all nodes know these types.
 func (s *statement) requireRichTypes(ctx context.Context, c *catalog.Catalog, all []mutation.Mutation) error {
-	if s.Writer.Has(feature.Transactions) || !slices.ContainsFunc(c.DefinedBy(all), hasRichTypes) {
+	if s.Writer.Has(feature.Transactions) || !slices.ContainsFunc(catalogstore.DefinedBy(c, all), hasRichTypes) {
 		return nil
 	}
 	return s.Writer.Require(ctx, feature.Transactions, "a definition with JSONB or INTERVAL")

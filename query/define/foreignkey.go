@@ -6,7 +6,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -42,7 +44,7 @@ func (s *statement) reference(c *catalog.Catalog, t *catalog.Table, k *catalog.K
 func checkReferenceTypes(t *catalog.Table, k *catalog.Key, target catalog.TableKey) error {
 	for _, i := range k.References.Order {
 		from, to := t.ColumnOf(k.Parts[i]), target.Table.ColumnOf(target.Key.Parts[i])
-		if !catalog.KeepsKeys(from.Type, to.Type) && !catalog.KeepsKeys(to.Type, from.Type) {
+		if !validate.KeepsKeys(from.Type, to.Type) && !validate.KeepsKeys(to.Type, from.Type) {
 			return problem.New(problem.TypeMismatch, "column %q of type %s cannot reference column %q of type %s", from.Name, from.Type, to.Name, to.Type)
 		}
 	}
@@ -57,7 +59,7 @@ func (s *statement) referencedTable(c *catalog.Catalog, t *catalog.Table, name p
 	}
 	parent, err := s.Known(c, name)
 	if err == nil {
-		err = cmp.Or(parent.CheckKeyable(), c.RequireOwner(s.Caller, parent.Object()))
+		err = cmp.Or(parent.CheckKeyable(), authorize.For(c, s.Caller).RequireOwner(parent.Object()))
 	}
 	if err == nil && identity.IsTemporary(parent.Namespace) != identity.IsTemporary(t.Namespace) {
 		err = problem.New(problem.InvalidDefinition, "a foreign key cannot connect a temporary and a permanent table")

@@ -12,7 +12,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -36,12 +38,12 @@ func isGenerated(c parse.ColumnDef) bool {
 // those of the table.
 type generator struct {
 	*statement
-	catalog.Edit
+	*ddl.Editor
 	table *catalog.Table
 }
 
 func (s *statement) generator(c *catalog.Catalog, t *catalog.Table) *generator {
-	return &generator{s, catalog.Edit{Catalog: c, Now: s.Now}, t}
+	return &generator{s, ddl.Edit(c), t}
 }
 
 // createWithGenerated is create for a table whose columns may have sequences and expressions.
@@ -57,7 +59,7 @@ func (s *statement) createWithGenerated(ctx context.Context, c *catalog.Catalog,
 	if err != nil {
 		return nil, err
 	}
-	t, _, err := c.CreateTable(keyed, s.Now) // a copy with its ID
+	t, _, err := ddl.Edit(c).CreateTable(keyed, s.Now) // a copy with its ID
 	if err != nil {
 		return nil, call.At(err, st.Table.Position)
 	}
@@ -69,7 +71,7 @@ func (s *statement) createWithGenerated(ctx context.Context, c *catalog.Catalog,
 	}
 	complete := *def
 	complete.Versions = t.Versions
-	return join(g.Mutations)(s.createWithKeys(ctx, c, &complete, st))
+	return g.Add(s.createWithKeys(ctx, c, &complete, st)).Result()
 }
 
 func (s *statement) createWithKeys(ctx context.Context, c *catalog.Catalog, def *catalog.Table, st parse.CreateTable) ([]mutation.Mutation, error) {
@@ -127,7 +129,7 @@ func (g *generator) useSequence(argument expr.Node) (*row.Default, error) {
 	if err != nil {
 		return nil, err
 	}
-	q, err := g.Catalog.SequenceFor(g.Caller, identity.Insert|identity.Update, g.NamespaceOf(name), name.Name)
+	q, err := authorize.For(g.Catalog, g.Caller).SequenceFor(identity.Insert|identity.Update, g.NamespaceOf(name), name.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +145,7 @@ func (g *generator) createSequence(c *row.Column, o parse.SequenceOptions) (*row
 	if err := cmp.Or(g.mayCreateIn(g.Catalog, t.Namespace), setSequenceOptions(&q, o)); err != nil {
 		return nil, err
 	}
-	return &row.Default{Func: row.NextValue, Sequence: q.ID, Identity: row.Identity(o.Identity)}, g.addSequence(&g.Edit, q)
+	return &row.Default{Func: row.NextValue, Sequence: q.ID, Identity: row.Identity(o.Identity)}, g.addSequence(g.Editor, q)
 }
 
 // freeName returns the name that PostgreSQL would give the sequence of a column.
@@ -192,7 +194,7 @@ func (g *generator) change(ctx context.Context, c *row.Column, o parse.SequenceO
 	if q == nil { // the table's Raft group is ahead of the catalog
 		return duck.ErrCatalogChanged
 	}
-	return g.changeSequence(ctx, &g.Edit, *q, o)
+	return g.changeSequence(ctx, g.Editor, *q, o)
 }
 
 func (g *generator) addColumn(a *alteration, action parse.Alteration) error {
@@ -247,13 +249,10 @@ func (g *generator) replaceTable(a *alteration) ([]mutation.Mutation, error) {
 	_ = a.DropCheck(emptyCheck) // usually there is none
 	c, s := g.Catalog, a.Schema()
 	a.SyncPrimaryIndex(true)
-	all, err := a.replace(c)
-	if err != nil {
-		return nil, err
-	}
 	orphans := slices.DeleteFunc(c.SequencesOf(g.table), func(q *catalog.Sequence) bool {
 		i := s.ColumnByID(q.Column)
 		return i >= 0 && (!q.Identity || s.Columns[i].Identity() != "" && s.Columns[i].Sequence() == q.ID)
 	})
-	return join(g.Mutations)(c.DropSequences(all, orphans, false))
+	d := a.replace(c).DropSequences(orphans, false)
+	return ddl.Edit(c).Add(g.Result()).Add(d.Result()).Result()
 }

@@ -9,7 +9,9 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
@@ -32,26 +34,24 @@ func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, 
 		}
 	}
 	var objects []rights.Object
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) (_ []mutation.Mutation, err error) {
 		if objects, err = s.grantable(c, st); err != nil {
 			return nil, err
 		}
+		d := ddl.Edit(c)
 		for _, on := range objects {
 			for _, role := range st.Roles {
 				if st.Revoke {
-					all, err = join(all)(s.revoke(c, s.role(role), on, st))
+					d.Add(s.revoke(c, s.role(role), on, st))
 				} else {
-					all, err = join(all)(s.grant(c, s.role(role), on, st))
-				}
-				if err != nil {
-					return nil, err
+					d.Add(s.grant(c, s.role(role), on, st))
 				}
 			}
 		}
 		if st.Revoke {
-			err = c.CheckColumnLimits(all)
+			return withdrawal(d)
 		}
-		return all, err
+		return d.Result()
 	})
 	if err == nil && st.Revoke {
 		for _, on := range objects {
@@ -125,7 +125,7 @@ func columnPrivileges(c *catalog.Catalog, on rights.Object, st parse.Grant) (all
 }
 
 // grant gives rights to a role.
-func (s *statement) grant(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) (all []mutation.Mutation, err error) {
+func (s *statement) grant(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) ([]mutation.Mutation, error) {
 	privileges, union, err := columnPrivileges(c, on, st)
 	if err != nil {
 		return nil, err
@@ -135,15 +135,13 @@ func (s *statement) grant(c *catalog.Catalog, role string, on rights.Object, st 
 	}
 	marker := on
 	marker.Column = rights.ColumnMarker
+	d := ddl.Edit(c)
 	for _, p := range append(privileges, privilege{marker, union}, privilege{on, st.Access}) {
-		if p.access == 0 {
-			continue
-		}
-		if all, err = join(all)(c.Grant(role, p.on, p.access, s.Caller.Name, s.Now)); err != nil {
-			return nil, err
+		if p.access != 0 {
+			d.Grant(role, p.on, p.access, s.Caller.Name, s.Now)
 		}
 	}
-	return all, nil
+	return d.Result()
 }
 
 // grantable returns what the statement names, if the caller may grant rights on it.
@@ -175,7 +173,7 @@ func (s *statement) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Obje
 		if o.Schema == catalog.SystemNamespace {
 			return nil, problem.New(problem.Unsupported, "nobody is granted rights on the tables of the server").WithHint("GRANT monitor TO ... lets a role read them")
 		}
-		if err := c.RequireOwner(s.Caller, o); err != nil {
+		if err := authorize.For(c, s.Caller).RequireOwner(o); err != nil {
 			return nil, err
 		}
 	}
@@ -198,7 +196,7 @@ func (s *statement) existingTables(c *catalog.Catalog, st parse.Grant) (objects 
 		if err := c.CheckNamespace(schema); err != nil {
 			return nil, err
 		}
-		if whole := (rights.Object{Schema: schema}); st.Revoke && c.RequireOwner(s.Caller, whole) == nil {
+		if whole := (rights.Object{Schema: schema}); st.Revoke && authorize.For(c, s.Caller).RequireOwner(whole) == nil {
 			objects = append(objects, whole)
 			continue
 		}
@@ -206,7 +204,7 @@ func (s *statement) existingTables(c *catalog.Catalog, st parse.Grant) (objects 
 			if o.Schema != schema {
 				continue
 			}
-			if c.RequireOwner(s.Caller, o) != nil { // its error would name a table that may be hidden
+			if authorize.For(c, s.Caller).RequireOwner(o) != nil { // its error would name a table that may be hidden
 				return nil, problem.New(problem.Forbidden, "must be owner of schema %s or of all its tables and views", schema).
 					WithHint("name the tables that you own")
 			}
@@ -231,22 +229,22 @@ func (s *statement) revoke(c *catalog.Catalog, role string, on rights.Object, st
 		return nil, problem.New(problem.Unsupported, "%s has privileges in schema %s, and needs no USAGE to use them", role, on.Schema).WithHint("revoke those privileges")
 	}
 	st.Access = s.withStreaming(st.Access)
-	all, err := c.Revoke(role, on, st.Access, s.Caller.Name)
+	d := ddl.Edit(c).Revoke(role, on, st.Access, s.Caller.Name)
 	for _, g := range c.Rights().Grants(role) {
 		within := g.Column != 0 && g.Table == on.Table
 		if st.InAll && on == (rights.Object{Schema: on.Schema}) {
 			within = g.On().Schema == on.Schema && g.On() != on && g.Access&identity.Own == 0 && c.Sequence(g.Schema, g.View) == nil
 		}
-		if err != nil || !within || g.Column == rights.ColumnMarker && st.Access|identity.History != identity.OnTables&^identity.Own {
+		if !within || g.Column == rights.ColumnMarker && st.Access|identity.History != identity.OnTables&^identity.Own {
 			continue
 		}
 		a := st.Access
 		if i := slices.IndexFunc(columns, func(p privilege) bool { return p.on.Column == g.Column }); i >= 0 {
 			a |= columns[i].access
 		}
-		all, err = join(all)(c.Revoke(role, g.On(), a, s.Caller.Name))
+		d.Revoke(role, g.On(), a, s.Caller.Name)
 	}
-	return all, err
+	return d.Result()
 }
 
 // withStreaming returns the privileges that a REVOKE of a removes. PostgreSQL's clients grant the
@@ -289,23 +287,21 @@ func (e *Engine) GrantRole(ctx context.Context, of call.Statement, once write.On
 	if err := s.requireAdmin("grant roles"); err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		d := ddl.Edit(c)
 		for _, role := range st.Roles {
 			for _, member := range st.Members {
 				if st.Revoke {
-					all, err = join(all)(c.RemoveMember(role, s.role(member)))
+					d.RemoveMember(role, s.role(member))
 				} else {
-					all, err = join(all)(c.AddMember(role, s.role(member), s.Caller.Name, s.Now))
-				}
-				if err != nil {
-					return nil, err
+					d.AddMember(role, s.role(member), s.Caller.Name, s.Now)
 				}
 			}
 		}
 		if st.Revoke {
-			err = c.CheckColumnLimits(all)
+			return withdrawal(d)
 		}
-		return all, err
+		return d.Result()
 	})
 	if !st.Revoke && slices.Contains(st.Members, rights.Everybody) {
 		sum.Warnings = []string{"everybody is now a member of " + strings.Join(st.Roles, ", ") + ", even without signing in"}

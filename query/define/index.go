@@ -8,7 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -59,7 +61,7 @@ func (s *statement) createIndex(c *catalog.Catalog, t *catalog.Table, name strin
 		}
 	}
 	if len(columns) == len(st.Parts) && st.Where == nil && st.Method == "" && len(st.Include) == 0 {
-		if all, err := c.CreateIndex(t, name, columns, s.Now); err == nil || !s.Translated {
+		if all, err := ddl.Edit(c).CreateIndex(t, name, columns, s.Now).Result(); err == nil || !s.Translated {
 			return all, err
 		}
 	}
@@ -67,7 +69,7 @@ func (s *statement) createIndex(c *catalog.Catalog, t *catalog.Table, name strin
 	if err := s.resolveParts(t, k, st); err != nil {
 		return nil, err
 	}
-	return c.DeclareIndex(t, name, k, s.Writer.Has(feature.Safeguards), s.Now)
+	return ddl.Edit(c).DeclareIndex(t, name, k, s.Writer.Has(feature.Safeguards), s.Now).Result()
 }
 
 // resolveParts gives k the columns, expressions and options of st.
@@ -107,12 +109,12 @@ func (s *statement) dropIndex(st parse.DropIndex) change {
 		namespace := s.NamespaceOf(st.Index)
 		t, ix := c.Index(namespace, st.Index.Name)
 		switch {
-		case ix != nil && !ix.Primary && c.Sees(s.Caller, t):
-			if err := c.RequireOwner(s.Caller, t.Object()); err != nil {
+		case ix != nil && !ix.Primary && authorize.For(c, s.Caller).Sees(t):
+			if err := authorize.For(c, s.Caller).RequireOwner(t.Object()); err != nil {
 				return nil, err
 			}
-			return c.DropIndex(t, ix, s.Now)
-		case t.KeyNamed(st.Index.Name) != nil && c.Sees(s.Caller, t):
+			return ddl.Edit(c).DropIndex(t, ix, s.Now).Result()
+		case t.KeyNamed(st.Index.Name) != nil && authorize.For(c, s.Caller).Sees(t):
 			return s.dropUniqueIndex(c, t, st)
 		case st.IfExists:
 			return nil, nil

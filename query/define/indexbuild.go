@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/indexing"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -87,7 +88,7 @@ func (b *indexBuilder) step(ctx context.Context) (ok bool) {
 	case !ix.Ready:
 		err = b.build(ctx, t, ix)
 	case b.Writer.Has(feature.Safeguards):
-		err = b.redefine(ctx, t, ix, (*catalog.Catalog).ActivateIndexes)
+		err = b.redefine(ctx, t, ix, (*ddl.Editor).ActivateIndexes)
 	default:
 		return false
 	}
@@ -122,8 +123,8 @@ func (b *indexBuilder) build(ctx context.Context, t *catalog.Table, ix *catalog.
 			return err
 		}
 		if len(ranges) == 0 {
-			return b.redefine(ctx, t, ix, func(c *catalog.Catalog, t *catalog.Table, now int64) ([]mutation.Mutation, error) {
-				return c.IndexBuilt(t, ix, now)
+			return b.redefine(ctx, t, ix, func(d *ddl.Editor, t *catalog.Table, now int64) *ddl.Editor {
+				return d.IndexBuilt(t, ix, now)
 			})
 		}
 		if _, err := b.Writer.Write(ctx, &mutation.Batch{Mutations: ranges}); err != nil {
@@ -183,7 +184,7 @@ func (e *entryRoom) fill(v *materializer.View, t *catalog.Table, r *indexing.Ran
 	return nil
 }
 
-type redefinition func(c *catalog.Catalog, t *catalog.Table, now int64) ([]mutation.Mutation, error)
+type redefinition func(d *ddl.Editor, t *catalog.Table, now int64) *ddl.Editor
 
 // redefine changes the current definition of t, unless that no longer has the index.
 func (b *indexBuilder) redefine(ctx context.Context, t *catalog.Table, ix *catalog.Index, by redefinition) error {
@@ -198,7 +199,7 @@ func (b *indexBuilder) redefine(ctx context.Context, t *catalog.Table, ix *catal
 		if now == nil || now.Index(ix.Name) == nil || now.Index(ix.Name).ID != ix.ID {
 			return nil, nil
 		}
-		return by(c, now, clock.Micros(b.Clock))
+		return by(ddl.Edit(c), now, clock.Micros(b.Clock)).Result()
 	})
 	if err == nil && len(batch.Mutations) > 0 {
 		_, err = b.Writer.Write(ctx, &batch)

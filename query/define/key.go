@@ -10,7 +10,9 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -30,10 +32,10 @@ func (s *statement) withKeys(ctx context.Context, c *catalog.Catalog, def *catal
 	if err := s.mayCreateIn(c, def.Namespace); err != nil {
 		return nil, err
 	}
-	if _, _, err := c.CreateTable(def, s.Now); err != nil {
+	if _, _, err := ddl.Edit(c).CreateTable(def, s.Now); err != nil {
 		return nil, call.At(err, st.Table.Position)
 	}
-	a := &alteration{statement: s, Alteration: def.Alter()}
+	a := &alteration{statement: s, Alteration: ddl.Alter(def)}
 	if st.KeyName != def.PrimaryKeyName() && s.requireKeys(ctx) == nil { // earlier releases ignore the name
 		a.NamePrimaryKey(st.KeyName)
 	}
@@ -243,16 +245,16 @@ func (a *alteration) dropReferrers(c *catalog.Catalog, cascade bool) error {
 	if cascade {
 		return nil
 	}
-	_, err := c.DropForeignKeys(lost, false)
+	err := ddl.Edit(c).DropForeignKeys(lost, false).Err()
 	return err
 }
 
 // dropUniqueIndex returns the mutations of DROP INDEX for a key of t.
 func (s *statement) dropUniqueIndex(c *catalog.Catalog, t *catalog.Table, st parse.DropIndex) ([]mutation.Mutation, error) {
-	if err := c.RequireOwner(s.Caller, t.Object()); err != nil {
+	if err := authorize.For(c, s.Caller).RequireOwner(t.Object()); err != nil {
 		return nil, err
 	}
-	k, a := t.KeyNamed(st.Index.Name), &alteration{statement: s, Alteration: t.Alter()}
+	k, a := t.KeyNamed(st.Index.Name), &alteration{statement: s, Alteration: ddl.Alter(t)}
 	if !k.IsIndex {
 		return nil, problem.New(problem.DependentObjects, "%q is a constraint of %s", k.Name, t.QualifiedName()).WithHint("use ALTER TABLE ... DROP CONSTRAINT")
 	}
@@ -260,14 +262,10 @@ func (s *statement) dropUniqueIndex(c *catalog.Catalog, t *catalog.Table, st par
 	if err := a.dropReferrers(c, st.Cascade); err != nil {
 		return nil, err
 	}
-	return a.replace(c)
+	return a.replace(c).Result()
 }
 
-// replace returns the mutations that store the altered table and drop the orphans.
-func (a *alteration) replace(c *catalog.Catalog) ([]mutation.Mutation, error) {
-	all, err := c.DropForeignKeys(a.orphans, true)
-	if err != nil {
-		return nil, err
-	}
-	return join(all)(c.ReplaceTable(a.Table(), a.Now))
+// replace plans the replacement of the table, after dropping the foreign keys that lose their target.
+func (a *alteration) replace(c *catalog.Catalog) *ddl.Editor {
+	return ddl.Edit(c).DropForeignKeys(a.orphans, true).ReplaceTable(a.Table(), a.Now)
 }

@@ -8,11 +8,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/indexing"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // The batch that defines a key also adds the rows of a small table to it. A larger table first gets
@@ -39,10 +42,10 @@ func (p *proofs) settleKeys(c *catalog.Catalog, t *catalog.Table, a *alteration)
 		if !slices.Contains(a.unbuilt, k.ID) || built || a.isEmpty(t, k) {
 			continue
 		}
-		if (!k.IsPlain() || !k.IsUnique() && !k.Unproven) && !c.ShowsAllRows(p.Caller, t) && !p.hasNoRows(t) {
+		if (!k.IsPlain() || !k.IsUnique() && !k.Unproven) && !authorize.For(c, p.Caller).ShowsAllRows(t) && !p.hasNoRows(t) {
 			return nil, problem.New(problem.Forbidden, "%s holds the rows of other users too: only administrators may check those that exist", t.QualifiedName())
 		}
-		keys, guardable = append(keys, k), guardable && k.CheckEntries(t.Schema(), a.Schema()) == nil
+		keys, guardable = append(keys, k), guardable && validate.SameEntries(k, t.Schema(), a.Schema()) == nil
 		all = append(all, wholeBuild(t, k)...)
 	}
 	withCatalog := c.GroupOf(log.Partition{Table: t.ID}) == c.GroupOf(log.Partition{Table: catalog.SystemTables})
@@ -110,7 +113,7 @@ func (p *proofs) nextRanges(t *catalog.Table, from indexing.Range) (ranges []ind
 }
 
 // guardKeys adds a guard for each new key to an alteration of t.
-func (p *proofs) guardKeys(t *catalog.Table, a *catalog.Alteration) error {
+func (p *proofs) guardKeys(t *catalog.Table, a *ddl.Alteration) error {
 	for _, k := range p.keys {
 		if t.LastIndex != p.lastIndex { // the ID is taken
 			return errAltered(t)

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -40,7 +42,7 @@ func (n *notices) existing(skips bool, noun, name string) {
 func (n *notices) has(in parse.TableName, name string) bool {
 	c, namespace := n.catalog, n.NamespaceOf(in)
 	t, _ := c.Index(namespace, name)
-	return t != nil && c.Sees(n.Caller, t) || c.HasName(namespace, name) && c.SeesName(n.Caller, namespace, name)
+	return t != nil && authorize.For(c, n.Caller).Sees(t) || c.HasName(namespace, name) && authorize.For(c, n.Caller).SeesName(namespace, name)
 }
 
 func (n *notices) dropped(noun string, name parse.TableName) {
@@ -72,7 +74,7 @@ func (n *notices) add(st parse.Statement) {
 	case parse.DropIndex:
 		n.dropped("index", x.Index)
 	case parse.DropType:
-		n.missing(n.catalog.ResolveEnum(n.Caller, n.Namespace, x.Type) == nil, "type", x.Type.Name)
+		n.missing(authorize.For(n.catalog, n.Caller).ResolveEnum(n.Namespace, x.Type) == nil, "type", x.Type.Name)
 	case parse.DropSequence:
 		for _, name := range x.Sequences {
 			n.dropped("sequence", name)
@@ -102,7 +104,7 @@ func (n *notices) altered(st parse.AlterTable) {
 		case a.Kind == parse.DropColumn:
 			n.missing(!exists, fmt.Sprintf("column %q of relation", a.Name), t.Name)
 		case a.Kind == parse.DropConstraint:
-			_, err := t.Alter().FindCheck(a.Name)
+			_, err := ddl.Alter(t).FindCheck(a.Name)
 			n.missing(err != nil && t.KeyNamed(a.Name) == nil && !dropsStoredKey(t, a), fmt.Sprintf("constraint %q of relation", a.Name), t.Name)
 		}
 	}

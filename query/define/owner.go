@@ -5,7 +5,9 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
@@ -39,25 +41,22 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 			}
 			return nil, err
 		}
-		all, err := c.SetOwner(on, owner, s.Caller.Name, s.Now)
-		if t := c.TableByID(on.Table); err == nil && on.Table != 0 && t != nil {
+		d := ddl.Edit(c).SetOwner(on, owner, s.Caller.Name, s.Now)
+		if t := c.TableByID(on.Table); on.Table != 0 && t != nil {
 			if t.Derived != nil && !s.Caller.Admin { // the owner determines what it reads, and sees its errors
 				return nil, problem.New(problem.Forbidden, "only administrators can change the owner of a %s", t.Noun())
 			}
-			if all, err = join(all)(s.markAltered(c, t)); err != nil {
-				return nil, err
-			}
-			return join(all)(s.moveDeadLetters(c, t, owner))
+			return d.Add(s.markAltered(c, t)).Add(s.moveDeadLetters(c, t, owner)).Result()
 		}
-		if v := c.StoredView(on.Schema, on.View); err == nil && v != nil {
+		if v := c.StoredView(on.Schema, on.View); v != nil {
 			if err := s.mayReadAs(c, owner); err != nil {
 				return nil, err
 			}
 			next := *v
 			next.Owner = owner
-			all, err = join(all)(c.CreateView(&next, true, v.Created))
+			d.CreateView(&next, true, v.Created)
 		}
-		return all, err
+		return d.Result()
 	})
 }
 
@@ -86,7 +85,7 @@ func (s *statement) ownedObject(c *catalog.Catalog, st parse.SetOwner) (rights.O
 	if on.Schema == catalog.SystemNamespace {
 		return on, problem.New(problem.Forbidden, "the schema %q belongs to the server", on.Schema)
 	}
-	return on, c.RequireOwner(s.Caller, on)
+	return on, authorize.For(c, s.Caller).RequireOwner(on)
 }
 
 // mayOwn decides whether the caller may give something to a role.

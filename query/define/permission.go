@@ -3,7 +3,9 @@ package define
 import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
@@ -57,17 +59,13 @@ func (s *statement) ownedByCaller(c *catalog.Catalog, o rights.Object, create []
 	if err != nil {
 		return nil, err
 	}
-	own, err := c.SetOwner(o, owner, s.Caller.Name, s.Now)
-	if err != nil {
-		return nil, err
-	}
-	return join(append(create, own...))(s.defaultGrants(c, o, owner))
+	return ddl.Edit(c).Add(create, nil).SetOwner(o, owner, s.Caller.Name, s.Now).Add(s.defaultGrants(c, o, owner)).Result()
 }
 
 // mayReadAs decides whether the caller may make a view that reads with the rights of a role: who owns
 // the schema alone, or has a token for a part of what a user may do, would see more than it may.
 func (s *statement) mayReadAs(c *catalog.Catalog, owner string) error {
-	as := c.ViewOwner(&catalog.StoredView{Owner: owner})
+	as := authorize.ViewOwner(c, &catalog.StoredView{Owner: owner})
 	if s.Caller.Admin || !as.Admin && c.Rights().IsMember(&s.Caller, owner) {
 		return nil
 	}
@@ -94,10 +92,10 @@ func (s *statement) ownTable(c *catalog.Catalog, name parse.TableName) (*catalog
 	if err != nil {
 		return nil, err
 	}
-	return t, c.RequireOwner(s.Caller, t.Object())
+	return t, authorize.For(c, s.Caller).RequireOwner(t.Object())
 }
 
 // mayCreateIn returns an error if the caller may not create tables and views in a schema.
 func (s *statement) mayCreateIn(c *catalog.Catalog, schema string) error {
-	return c.RequireOnSchema(s.Caller, identity.Create, schema)
+	return authorize.For(c, s.Caller).RequireOnSchema(identity.Create, schema)
 }

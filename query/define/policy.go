@@ -8,7 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
@@ -22,7 +24,7 @@ import (
 func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write.Once, st parse.CreatePolicy) (result.Summary, error) {
 	s := &statement{e, of, once}
 	var warnings []string
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, _ error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.owned(c, st.Table)
 		if err != nil {
 			return nil, err
@@ -30,15 +32,14 @@ func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write
 		if policyOf(c, t, st.Name) != nil {
 			return nil, problem.New(problem.DuplicatePolicy, "policy %q for table %q already exists", st.Name, t.Name)
 		}
+		d := ddl.Edit(c)
 		if t.RowSecurity != catalog.RowSecurityDisabled {
-			if all, warnings, err = s.protectDependents(c, t); err != nil {
-				return nil, err
-			}
+			warnings = s.protectDependents(d, t)
 		}
-		return join(all)(s.statePolicy(c, mutation.Insert, &rights.Policy{
+		return d.Add(s.statePolicy(c, mutation.Insert, &rights.Policy{
 			Table: t.ID, Name: st.Name, Restrictive: st.Restrictive, For: st.For, To: s.roles(st.To), Using: s.condition(st.Using), Check: s.condition(st.Check),
 			Schema: s.Namespace,
-		}, st.Using, st.Check))
+		}, st.Using, st.Check)).Result()
 	})
 	sum.Warnings = warnings
 	return sum, err
@@ -107,13 +108,13 @@ func (s *statement) secure(c *catalog.Catalog, t *catalog.Table) (ms []mutation.
 	if t.PoliciesSince != 0 {
 		return nil, t.PoliciesSince, nil
 	}
-	next := t.Alter().Table()
+	next := ddl.Alter(t).Table()
 	next.RowSecurity = cmp.Or(t.RowSecurity, catalog.RowSecurityEnabled)
 	next.PoliciesSince = max(s.Now, 1)
 	for _, p := range c.Rights().Policies(t.ID) { // the clock may have gone back
 		next.PoliciesSince = max(next.PoliciesSince, p.Created+1)
 	}
-	ms, err = c.ReplaceTable(next, s.Now)
+	ms, err = ddl.Edit(c).ReplaceTable(next, s.Now).Result()
 	return ms, next.PoliciesSince, err
 }
 
@@ -138,7 +139,7 @@ func (s *statement) owned(c *catalog.Catalog, name parse.TableName) (*catalog.Ta
 		err = problem.New(problem.Forbidden, "%s belongs to the server", t.QualifiedName())
 	}
 	if err == nil {
-		err = c.RequireOwner(s.Caller, t.Object())
+		err = authorize.For(c, s.Caller).RequireOwner(t.Object())
 	}
 	return t, call.At(err, name.Position)
 }

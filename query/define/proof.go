@@ -11,7 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -53,7 +55,7 @@ func (p *proofs) owns(g *catalog.Guard) bool {
 
 // settle marks the named constraints of an alteration of t as proven. It returns errUnproven if the
 // existing rows have not been checked yet.
-func (p *proofs) settle(t *catalog.Table, a *catalog.Alteration, names []string) error {
+func (p *proofs) settle(t *catalog.Table, a *ddl.Alteration, names []string) error {
 	var all []guarded
 	for _, name := range names {
 		c, err := a.FindCheck(name)
@@ -125,7 +127,7 @@ func (p *proofs) prove(ctx context.Context) error {
 
 // guard returns the mutations that give t the guards that it lacks.
 func (p *proofs) guard(c *catalog.Catalog, t *catalog.Table) ([]mutation.Mutation, error) {
-	a := t.Alter()
+	a := ddl.Alter(t)
 	if err := p.guardKeys(t, a); err != nil {
 		return nil, err
 	}
@@ -138,7 +140,7 @@ func (p *proofs) guard(c *catalog.Catalog, t *catalog.Table) ([]mutation.Mutatio
 			return nil, err
 		}
 	}
-	return c.ReplaceTable(a.Table(), p.Now)
+	return ddl.Edit(c).ReplaceTable(a.Table(), p.Now).Result()
 }
 
 // unguard removes the guards of a statement that has failed, also if ctx has ended. If that fails
@@ -157,11 +159,11 @@ func (p *proofs) unguard(ctx context.Context) {
 
 // dropGuards returns the mutations that remove unwanted guards of t, none if it has none.
 func dropGuards(c *catalog.Catalog, t *catalog.Table, unwanted func(*catalog.Guard) bool, now int64) ([]mutation.Mutation, error) {
-	a := t.Alter()
+	a := ddl.Alter(t)
 	if !a.DropGuards(unwanted) {
 		return nil, nil
 	}
-	return c.ReplaceTable(a.Table(), now)
+	return ddl.Edit(c).ReplaceTable(a.Table(), now).Result()
 }
 
 // brokenBy returns the error for existing rows that break a constraint.
@@ -171,9 +173,9 @@ func brokenBy(t *catalog.Table, c catalog.Constraint) error {
 	}
 	if c.NotNull != "" {
 		return problem.New(problem.NotNull, "column %q of %s holds NULL in rows that exist", c.NotNull, t.QualifiedName()).
-			On(t.ColumnObject(c.NotNull)).WithReason(problem.ExistingNull)
+			On(rejection.ColumnObject(t, c.NotNull)).WithReason(problem.ExistingNull)
 	}
 	return problem.New(problem.CheckViolation, "rows that exist break constraint %q of %s", c.Name, t.QualifiedName()).
-		On(t.ConstraintObject(c.Name)).WithReason(problem.ExistingFailure).
+		On(rejection.ConstraintObject(t, c.Name)).WithReason(problem.ExistingFailure).
 		WithHint("find them with WHERE NOT %s, or add the constraint NOT VALID", describe.Condition(c))
 }

@@ -7,7 +7,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
@@ -26,13 +28,14 @@ func (p *stepper) hideKey(ctx context.Context) error {
 		return err
 	}
 	c := p.x.Catalog()
-	d := catalog.Edit{Catalog: c, Now: p.Now}
-	if err := d.ReplaceWithHiddenKey(p.table()); err != nil {
+	d := ddl.Edit(c)
+	all, err := d.Add(nil, d.ReplaceWithHiddenKey(p.table(), p.Now)).Result()
+	if err != nil {
 		return err
 	}
 	rows, err := p.copies(ctx, d.Catalog)
 	if err == nil {
-		err = p.x.Define(ctx, c, d.Mutations)
+		err = p.x.Define(ctx, c, all)
 	}
 	if err == nil {
 		err = p.x.Write(ctx, rows)
@@ -97,7 +100,7 @@ func (p *stepper) suspendKeys(ctx context.Context, wanted func(*catalog.Key) boo
 		}
 	}
 	for _, k := range keys {
-		if !k.Key.IsUnique() && !c.ShowsAllRows(p.Caller, k.Table) {
+		if !k.Key.IsUnique() && !authorize.For(c, p.Caller).ShowsAllRows(k.Table) {
 			return nil, problem.New(problem.Forbidden, "foreign key %q has rows that only administrators may check", k.Key.Name)
 		}
 	}
@@ -105,7 +108,7 @@ func (p *stepper) suspendKeys(ctx context.Context, wanted func(*catalog.Key) boo
 		if now != c {
 			return nil, duck.ErrCatalogChanged
 		}
-		return c.DropForeignKeys(keys, true)
+		return ddl.Edit(c).DropForeignKeys(keys, true).Result()
 	})
 }
 
@@ -138,9 +141,9 @@ func (p *stepper) restoreKey(c *catalog.Catalog, t *catalog.Table, k catalog.Key
 			return nil, err
 		}
 	}
-	a := t.Alter()
+	a := ddl.Alter(t)
 	k.ID = 0
 	added := a.PutKey(k)
-	all, err := c.ReplaceTable(a.Table(), p.Now)
+	all, err := ddl.Edit(c).ReplaceTable(a.Table(), p.Now).Result()
 	return append(all, wholeBuild(t, added)...), err
 }

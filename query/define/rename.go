@@ -6,7 +6,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -20,16 +22,16 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 		return s.AlterSequence(ctx, s.Statement, s.once, parse.AlterSequence{Sequence: st.Table, Options: parse.SequenceOptions{Name: parse.TableName{Name: to}}})
 	}
 	var warnings []string
-	sum, err := s.edit(ctx, func(d *catalog.Edit) error {
+	sum, err := s.edit(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
 		t, err := s.ownTable(c, st.Table)
 		switch v, indexed := c.StoredView(namespace, name), c.IndexedTable(namespace, name); {
-		case indexed != nil && c.Sees(s.Caller, indexed) && (st.Noun == "index" || st.Noun == "" && !c.HasName(namespace, name)):
+		case indexed != nil && authorize.For(c, s.Caller).Sees(indexed) && (st.Noun == "index" || st.Noun == "" && !c.HasName(namespace, name)):
 			return s.renameIndex(ctx, d, indexed, name, to)
 		case st.Noun == "index":
 			err = problem.New(problem.UnknownTable, "index %q does not exist in schema %q", name, namespace)
 		case v != nil:
-			if err = c.RequireOwner(s.Caller, v.Object()); err == nil {
+			if err = authorize.For(c, s.Caller).RequireOwner(v.Object()); err == nil {
 				return s.withViews(ctx, d, st, func() error { return d.RenameView(v, to) })
 			}
 		case err == nil && st.Noun == "view":
@@ -47,20 +49,20 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 	return sum, err
 }
 
-func (s *statement) renameTable(ctx context.Context, d *catalog.Edit, t *catalog.Table, to string) error {
+func (s *statement) renameTable(ctx context.Context, d *ddl.Editor, t *catalog.Table, to string) error {
 	if err := policy.CheckRename(d.Catalog, t); err != nil {
 		return err
 	}
 	if s.Translated && t.HasStoredPrimaryKey() && t.CheckKeyable() == nil && s.Writer.Has(feature.Transactions) {
-		a := t.Alter()
+		a := ddl.Alter(t)
 		a.NamePrimaryKey(t.PrimaryKeyName())
 		t = a.Table()
 	}
-	return d.Add(s.rename(ctx, d.Catalog, t, to))
+	return d.Add(s.rename(ctx, d.Catalog, t, to)).Apply()
 }
 
 // withViews calls rename, and makes the views that read the relation follow it.
-func (s *statement) withViews(ctx context.Context, d *catalog.Edit, st parse.AlterTable, rename func() error) (err error) {
+func (s *statement) withViews(ctx context.Context, d *ddl.Editor, st parse.AlterTable, rename func() error) (err error) {
 	c, old := d.Catalog, parse.TableName{Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name}
 	if err := d.DetachViews(old.String()); err != nil {
 		return err
@@ -77,11 +79,11 @@ func (s *statement) withViews(ctx context.Context, d *catalog.Edit, st parse.Alt
 	return d.PutViews(views)
 }
 
-func (s *statement) renameIndex(ctx context.Context, d *catalog.Edit, t *catalog.Table, name, to string) error {
-	c, a := d.Catalog, t.Alter()
-	if err := cmp.Or(c.RequireOwner(s.Caller, t.Object()), s.Writer.Require(ctx, feature.Transactions, "ALTER INDEX"), a.CheckKeyName(c, to, true)); err != nil {
+func (s *statement) renameIndex(ctx context.Context, d *ddl.Editor, t *catalog.Table, name, to string) error {
+	c, a := d.Catalog, ddl.Alter(t)
+	if err := cmp.Or(authorize.For(c, s.Caller).RequireOwner(t.Object()), s.Writer.Require(ctx, feature.Transactions, "ALTER INDEX"), a.CheckKeyName(c, to, true)); err != nil {
 		return err
 	}
 	a.RenameIndex(name, to)
-	return d.Add(c.ReplaceTable(a.Table(), s.Now))
+	return d.ReplaceTable(a.Table(), s.Now).Apply()
 }

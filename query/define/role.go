@@ -8,7 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
@@ -42,20 +44,21 @@ func (e *Engine) CreateRole(ctx context.Context, of call.Statement, once write.O
 		if user := c.Rights().RoleOfAddress(st.Name); user != nil {
 			return nil, problem.New(problem.DuplicateRole, "user %q has already signed up, with the ID %q", st.Name, user.Name)
 		}
-		all, err := c.CreateRole(role)
+		d := ddl.Edit(c).CreateRole(role)
+		err := d.Err()
 		if err == nil {
 			warnings, err = s.checkInheritedRows(c, role)
 		}
-		if err == nil && password.Hash != "" {
-			all, err = join(all)(c.SetPassword(st.Name, password))
+		if err != nil {
+			return nil, err
+		}
+		if password.Hash != "" {
+			d.SetPassword(st.Name, password)
 		}
 		for _, group := range st.Options.In {
-			if err != nil {
-				return nil, err
-			}
-			all, err = join(all)(c.JoinNew(group, st.Name, s.Caller.Name, s.Now))
+			d.JoinNew(group, st.Name, s.Caller.Name, s.Now)
 		}
-		return all, err
+		return d.Result()
 	})
 	sum.Warnings = append(optionWarnings(st.Options), warnings...)
 	return sum, err
@@ -82,11 +85,13 @@ func (s *statement) checkInheritedRows(c *catalog.Catalog, r *rights.Role) (warn
 		WithHint("choose another name, or write CREATE USER to take the rows over")
 }
 
-// join returns a function that adds mutations to all.
-func join(all []mutation.Mutation) func([]mutation.Mutation, error) ([]mutation.Mutation, error) {
-	return func(more []mutation.Mutation, err error) ([]mutation.Mutation, error) {
-		return append(all, more...), err
+// withdrawal returns the result of a REVOKE or DROP ROLE, unless it would expose more columns.
+func withdrawal(d *ddl.Editor) ([]mutation.Mutation, error) {
+	all, err := d.Result()
+	if err != nil {
+		return nil, err
 	}
+	return all, authorize.CheckColumnLimits(d.Catalog, all)
 }
 
 // AlterRole runs ALTER ROLE and ALTER USER. Users change their own password; administrators change
@@ -101,9 +106,9 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 	if err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if name == rights.Root && onlyPassword(st.Options) {
-			return c.SetPassword(name, password)
+			return ddl.Edit(c).SetPassword(name, password).Result()
 		}
 		old, err := c.FindRole(name)
 		if err != nil {
@@ -113,15 +118,14 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 		if err := s.setRole(&next, st.Options); err != nil {
 			return nil, err
 		}
-		if all, err = c.ChangeRole(&next, s.Now); err == nil && st.Options.Password != nil {
-			all, err = join(all)(c.SetPassword(name, password))
+		d := ddl.Edit(c).ChangeRole(&next, s.Now)
+		if st.Options.Password != nil {
+			d.SetPassword(name, password)
 		}
 		for _, group := range st.Options.In {
-			if err == nil {
-				all, err = join(all)(c.AddMember(group, name, s.Caller.Name, s.Now))
-			}
+			d.AddMember(group, name, s.Caller.Name, s.Now)
 		}
-		return all, err
+		return d.Result()
 	})
 	sum.Warnings = optionWarnings(st.Options)
 	return sum, err
@@ -136,7 +140,7 @@ func (s *statement) mayAlterRole(name string, o parse.RoleOptions) error {
 	if himself && onlyPassword(o) {
 		return s.checkOwnPassword(o.Password.Reveal(s.Params))
 	}
-	if !s.Caller.Admin && name == s.Caller.Name && onlyPassword(o) && catalog.IsSession(login.Token) {
+	if !s.Caller.Admin && name == s.Caller.Name && onlyPassword(o) && ddl.IsSession(login.Token) {
 		return problem.New(problem.Forbidden, "changing a password requires the current password").
 			WithHint("use the client's method for changing a password, or POST /v1/auth/password")
 	}
@@ -219,7 +223,8 @@ func (e *Engine) DropRole(ctx context.Context, of call.Statement, once write.Onc
 	if err := s.requireAdmin("drop roles"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.drop(ctx, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		d := ddl.Edit(c)
 		for _, name := range st.Names {
 			name = s.role(name)
 			if st.IfExists && !c.Rights().Exists(name) {
@@ -228,14 +233,12 @@ func (e *Engine) DropRole(ctx context.Context, of call.Statement, once write.Onc
 			if name == s.Caller.Name && !s.Caller.Login.Foreign {
 				return nil, problem.New(problem.Forbidden, "the current user cannot be dropped")
 			}
-			if all, err = join(all)(c.DropRole(name)); err == nil {
-				all, err = join(all)(s.leave(c, name))
-			}
-			if err != nil {
+			if err := d.DropRole(name).Err(); err != nil {
 				return nil, err
 			}
+			d.Add(s.leave(c, name))
 		}
-		return all, c.CheckColumnLimits(all)
+		return withdrawal(d)
 	})
 }
 

@@ -7,7 +7,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
@@ -33,7 +35,7 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 		if identity.IsTemporary(st.Name) {
 			return nil, problem.New(problem.InvalidDefinition, "schema name %q is reserved for temporary objects", st.Name)
 		}
-		all, err := c.CreateNamespace(st.Name, s.Now)
+		all, err := ddl.Edit(c).CreateNamespace(st.Name, s.Now).Result()
 		if err != nil {
 			return nil, err
 		}
@@ -52,7 +54,7 @@ func (s *statement) dropSchema(st parse.DropSchema) change {
 		if st.IfExists && !c.HasNamespace(st.Name) {
 			return nil, nil
 		}
-		if err := c.RequireOwner(s.Caller, rights.Object{Schema: st.Name}); err != nil {
+		if err := authorize.For(c, s.Caller).RequireOwner(rights.Object{Schema: st.Name}); err != nil {
 			return nil, err
 		}
 		if err := checkPoliciesOn(c, st.Name); err != nil {
@@ -63,7 +65,7 @@ func (s *statement) dropSchema(st parse.DropSchema) change {
 				return nil, err
 			}
 		}
-		return c.DropNamespace(st.Name, st.Cascade)
+		return ddl.Edit(c).DropNamespace(st.Name, st.Cascade).Result()
 	}
 }
 

@@ -10,7 +10,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -22,18 +24,25 @@ import (
 )
 
 // edit changes the catalog with the mutations that f collects.
-func (s *statement) edit(ctx context.Context, f func(*catalog.Edit) error) (result.Summary, error) {
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		e := catalog.Edit{Catalog: c, Now: s.Now}
-		err := f(&e)
-		return e.Mutations, err
-	})
+func (s *statement) edit(ctx context.Context, f func(*ddl.Editor) error) (result.Summary, error) {
+	return s.alter(ctx, edited(f))
+}
+
+// edited returns the change that consists of the edits of f.
+func edited(f func(*ddl.Editor) error) change {
+	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		d := ddl.Edit(c)
+		if err := f(d); err != nil {
+			return nil, err
+		}
+		return d.Result()
+	}
 }
 
 // CreateSequence runs CREATE SEQUENCE.
 func (e *Engine) CreateSequence(ctx context.Context, of call.Statement, once write.Once, st parse.CreateSequence) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.edit(ctx, func(d *catalog.Edit) error {
+	return s.edit(ctx, func(d *ddl.Editor) error {
 		q := catalog.Sequence{ID: rand.Text(), Namespace: s.NamespaceOf(st.Sequence), Name: st.Sequence.Name}
 		if err := s.mayCreateIn(d.Catalog, q.Namespace); err != nil || st.IfNotExists && d.Catalog.HasName(q.Namespace, q.Name) {
 			return err
@@ -47,19 +56,19 @@ func (e *Engine) CreateSequence(ctx context.Context, of call.Statement, once wri
 		if err := d.PutSequence(q); err != nil {
 			return call.At(err, st.Sequence.Position)
 		}
-		return d.Add(s.ownedByCaller(d.Catalog, q.Object(), nil))
+		return d.Add(s.ownedByCaller(d.Catalog, q.Object(), nil)).Apply()
 	})
 }
 
 func (s *statement) ownSequence(c *catalog.Catalog, name parse.TableName) (*catalog.Sequence, error) {
-	q, err := c.SequenceFor(s.Caller, identity.Own, s.NamespaceOf(name), name.Name)
+	q, err := authorize.For(c, s.Caller).SequenceFor(identity.Own, s.NamespaceOf(name), name.Name)
 	return q, call.At(err, name.Position)
 }
 
 // AlterSequence runs ALTER SEQUENCE.
 func (e *Engine) AlterSequence(ctx context.Context, of call.Statement, once write.Once, st parse.AlterSequence) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.edit(ctx, func(d *catalog.Edit) error {
+	return s.edit(ctx, func(d *ddl.Editor) error {
 		old, err := s.ownSequence(d.Catalog, st.Sequence)
 		if st.IfExists && isUnknownTable(err) {
 			return nil
@@ -77,12 +86,12 @@ func (e *Engine) AlterSequence(ctx context.Context, of call.Statement, once writ
 		if q.Table != 0 {
 			owner = rights.Root // which stores no owner; that of the table counts
 		}
-		return d.Add(d.Catalog.SetOwner(q.Object(), owner, s.Caller.Name, s.Now))
+		return d.SetOwner(q.Object(), owner, s.Caller.Name, s.Now).Apply()
 	})
 }
 
 // changeSequence applies options to an existing sequence.
-func (s *statement) changeSequence(ctx context.Context, d *catalog.Edit, old catalog.Sequence, o parse.SequenceOptions) error {
+func (s *statement) changeSequence(ctx context.Context, d *ddl.Editor, old catalog.Sequence, o parse.SequenceOptions) error {
 	q := old
 	if err := setSequenceOptions(&q, o); err != nil {
 		return err
@@ -143,7 +152,7 @@ func visibleColumn(s *row.Schema, name string) (*row.Column, int, error) {
 // DropSequence runs DROP SEQUENCE.
 func (e *Engine) DropSequence(ctx context.Context, of call.Statement, once write.Once, st parse.DropSequence) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.edit(ctx, func(d *catalog.Edit) error {
+	return s.edit(ctx, func(d *ddl.Editor) error {
 		for _, name := range st.Sequences {
 			q, err := s.ownSequence(d.Catalog, name)
 			switch {
@@ -155,7 +164,7 @@ func (e *Engine) DropSequence(ctx context.Context, of call.Statement, once write
 				return problem.New(problem.DependentObjects, "sequence %s belongs to an identity column", q.QualifiedName()).
 					WithHint("use ALTER TABLE ... ALTER COLUMN ... DROP IDENTITY")
 			}
-			if err := d.DropSequence(q, st.Cascade); err != nil {
+			if err := d.DropSequence(q, st.Cascade, s.Now); err != nil {
 				return err
 			}
 		}
@@ -169,7 +178,7 @@ func (e *Engine) RestartIdentity(ctx context.Context, of call.Statement, once wr
 	once = once.Statement(1)
 	once.Progress = nil
 	s := &statement{e, of, once}
-	restart := func(d *catalog.Edit) error {
+	restart := func(d *ddl.Editor) error {
 		tables, err := s.Writes.Truncated(of, st)
 		for i := 0; err == nil && i < len(tables); i++ {
 			err = s.restartSequences(d, tables[i])
@@ -178,7 +187,7 @@ func (e *Engine) RestartIdentity(ctx context.Context, of call.Statement, once wr
 	}
 	tables, err := s.Writes.Truncated(of, st)
 	if err == nil {
-		err = restart(&catalog.Edit{Catalog: s.Catalog(s.Materializer)})
+		err = restart(ddl.Edit(s.Catalog(s.Materializer)))
 	}
 	if x := s.transaction(); err == nil && x != nil {
 		err = x.Lock(ctx, lock.OnTable(tables[0].ID, lock.Update))
@@ -194,9 +203,9 @@ func (e *Engine) RestartIdentity(ctx context.Context, of call.Statement, once wr
 	return s.edit(ctx, restart)
 }
 
-func (s *statement) restartSequences(d *catalog.Edit, t *catalog.Table) error {
+func (s *statement) restartSequences(d *ddl.Editor, t *catalog.Table) error {
 	for _, old := range d.Catalog.SequencesOf(t) {
-		if err := d.Catalog.RequireOwner(s.Caller, old.Object()); err != nil {
+		if err := authorize.For(d.Catalog, s.Caller).RequireOwner(old.Object()); err != nil {
 			return err
 		}
 		q := *old

@@ -7,8 +7,12 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -33,7 +37,7 @@ func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 	t, err := s.ownTable(c, st.Table)
 	return err == nil && t.CheckKeyable() == nil && slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool {
 		if a.Kind == parse.DropColumn && a.Cascade {
-			if views, _ := c.DropColumnReaders(t, t.Schema().Spelling(a.Name)); len(views) > 0 {
+			if views, _ := ddl.Edit(c).DropColumnReaders(t, t.Schema().Spelling(a.Name)).Result(); len(views) > 0 {
 				return true
 			}
 		}
@@ -60,7 +64,7 @@ func (s *statement) alterInSteps(ctx context.Context, c *catalog.Catalog, st par
 		return none, write.ErrNeedsTransaction
 	}
 	t, err := s.ownTable(c, st.Table)
-	if err == nil && !c.ShowsAllRows(s.Caller, t) {
+	if err == nil && !authorize.For(c, s.Caller).ShowsAllRows(t) {
 		err = problem.New(problem.Forbidden, "%s holds the rows of other users too: only administrators may rewrite them", t.QualifiedName())
 	}
 	if err == nil {
@@ -69,7 +73,7 @@ func (s *statement) alterInSteps(ctx context.Context, c *catalog.Catalog, st par
 	for i := 0; err == nil && i < len(st.Actions); i++ {
 		err = call.At(p.apply(ctx, st.Actions[i]), st.Actions[i].Position)
 	}
-	return result.Summary{Warnings: p.warnings}, p.x.Catalog().WithDetail(s.Caller, err)
+	return result.Summary{Warnings: p.warnings}, rejection.WithDetail(p.x.Catalog(), s.Caller, err)
 }
 
 // table returns the current definition, which the lock keeps from being dropped.
@@ -79,12 +83,8 @@ func (p *stepper) table() *catalog.Table {
 }
 
 // step changes the catalog without an entry in the audit log.
-func (p *stepper) step(ctx context.Context, f func(*catalog.Edit) error) error {
-	return addTo(ctx, p.x, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		d := catalog.Edit{Catalog: c, Now: p.Now}
-		err := f(&d)
-		return d.Mutations, err
-	})
+func (p *stepper) step(ctx context.Context, f func(*ddl.Editor) error) error {
+	return addTo(ctx, p.x, edited(f))
 }
 
 // redefine applies actions that write no rows.
@@ -104,7 +104,9 @@ func (p *stepper) apply(ctx context.Context, a parse.Alteration) (err error) {
 		err = p.hideKey(ctx)
 	}
 	if t := p.table(); err == nil && a.Kind == parse.DropColumn && a.Cascade {
-		err = p.step(ctx, func(d *catalog.Edit) error { return d.Add(d.Catalog.DropColumnReaders(t, t.Schema().Spelling(a.Name))) })
+		err = p.step(ctx, func(d *ddl.Editor) error {
+			return d.DropColumnReaders(t, t.Schema().Spelling(a.Name)).Apply()
+		})
 	}
 	if err != nil {
 		return err
@@ -137,7 +139,7 @@ func (p *stepper) fillColumn(ctx context.Context, c parse.ColumnDef) error {
 		fill := parse.Update{Table: p.name, Set: []parse.Set{{Column: c.Name}}}
 		return p.Writes.Update(ctx, p.Statement, p.x.Terms(p.Call), fill, new(result.Buffer))
 	}
-	t, numbers := p.table(), catalog.Numbers{IDs: p.Call.IDs, Catalog: p.x.Catalog(), Drawn: p.Drawn}
+	t, numbers := p.table(), drafting.Numbers{IDs: p.Call.IDs, Catalog: p.x.Catalog(), Drawn: p.Drawn}
 	patches, err := p.inKeyOrder(ctx, t)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
@@ -37,7 +38,7 @@ func (e *Engine) CreateStorage(ctx context.Context, of call.Statement, once writ
 	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		switch old, _ := c.Storage(st.Name); {
 		case old == nil:
-			return c.PutStorage(def)
+			return ddl.Edit(c).PutStorage(def).Result()
 		case st.IfNotExists:
 			return nil, nil
 		}
@@ -64,7 +65,7 @@ func (e *Engine) AlterStorage(ctx context.Context, of call.Statement, once write
 			return nil, problem.New(problem.Unsupported, "the url of a storage cannot be changed").
 				WithHint("create another storage, and move the tables with ALTER TABLE ... SET (storage = ...)")
 		}
-		return c.PutStorage(def)
+		return ddl.Edit(c).PutStorage(def).Result()
 	})
 }
 
@@ -77,7 +78,7 @@ func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.
 	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		old, err := c.Storage(st.Name)
 		if dropped := droppedStorage(c, st.Name); st.Force && dropped != nil {
-			ms, err := c.ForgetStorage(dropped)
+			ms, err := ddl.Edit(c).ForgetStorage(dropped).Result()
 			return ms, cmp.Or(err, s.checkMovesDone(dropped))
 		}
 		if st.Force && old != nil {
@@ -94,7 +95,7 @@ func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.
 		}
 		def := *old
 		def.Dropped = s.Now
-		return c.PutStorage(def)
+		return ddl.Edit(c).PutStorage(def).Result()
 	})
 }
 

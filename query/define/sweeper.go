@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -112,7 +113,7 @@ func (u *sweeper) drop(ctx context.Context) error {
 		if t.FilledBy == 0 {
 			ms, err = dropGuards(c, t, func(g *catalog.Guard) bool { return ended(g.Node, g.Statement) }, clock.Micros(u.Clock))
 		} else if ended(t.FilledBy, t.Name) {
-			ms, err = c.DropTable(t)
+			ms, err = ddl.Edit(c).DropTable(t, false).Result()
 		}
 		if err != nil {
 			return err

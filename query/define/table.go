@@ -10,7 +10,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -27,7 +29,7 @@ func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.
 		return result.Summary{}, err
 	}
 	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) && c.SeesName(s.Caller, def.Namespace, def.Name) {
+		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) && authorize.For(c, s.Caller).SeesName(def.Namespace, def.Name) {
 			return nil, nil
 		}
 		return s.createWithGenerated(ctx, c, def, st)
@@ -54,7 +56,7 @@ func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog
 		return nil, err
 	}
 	s.place(c, def)
-	t, all, err := c.CreateTable(def, s.Now)
+	t, all, err := ddl.Edit(c).CreateTable(def, s.Now)
 	if err != nil {
 		return nil, call.At(err, name.Position)
 	}
@@ -104,7 +106,7 @@ func (s *statement) definition(ctx context.Context, st parse.CreateTable) (*cata
 		def.Options.PartitionBy[i] = schema.Spelling(name)
 	}
 	def.Versions = []*row.Schema{schema}
-	a := def.Alter()
+	a := ddl.Alter(def)
 	for _, check := range st.Checks {
 		c, err := s.constraint(def, schema, check)
 		if err != nil {

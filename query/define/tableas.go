@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -62,7 +63,7 @@ func (s *statement) fill(ctx context.Context, def *catalog.Table, st parse.Creat
 			return nil, err
 		}
 		s.place(c, def)
-		if t, all, err = c.CreateHidden(def, s.Log.Node(), name, s.Now); err != nil {
+		if t, all, err = ddl.Edit(c).CreateHidden(def, s.Log.Node(), name, s.Now); err != nil {
 			return nil, call.At(err, st.Table.Table.Position)
 		}
 		owner, err := s.owner()

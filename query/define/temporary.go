@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 )
@@ -28,7 +29,7 @@ func (e *Engine) CreateTemporarySchema(ctx context.Context, of *call.Call) error
 	}
 	s := &statement{Engine: e, Statement: call.Statement{Call: of}}
 	_, err := s.propose(ctx, s.once, log.ProposeOptions{}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		return c.CreateNamespace(of.Caller.Login.Temporary, of.Now)
+		return ddl.Edit(c).CreateNamespace(of.Caller.Login.Temporary, of.Now).Result()
 	})
 	return err
 }
@@ -49,7 +50,7 @@ func (u *sweeper) dropTemporary(ctx context.Context) error {
 	for _, name := range names {
 		if node, _ := identity.TemporaryNode(name); ended(log.NodeID(node), name) {
 			_, failed := s.propose(ctx, s.once, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-				return c.DropNamespace(name, true)
+				return ddl.Edit(c).DropNamespace(name, true).Result()
 			})
 			err = errors.Join(err, failed)
 		}

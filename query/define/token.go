@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
@@ -43,7 +44,7 @@ func (e *Engine) CreateToken(ctx context.Context, of call.Statement, once write.
 				return nil, err
 			}
 		}
-		return c.CreateToken(token, hash)
+		return ddl.Edit(c).CreateToken(token, hash).Result()
 	}))
 	if err == nil && receipt.Replayed {
 		err = problem.New(problem.IdempotencyMismatch, "the request was done before, and its token is shown only once").
@@ -134,7 +135,7 @@ func (e *Engine) DropToken(ctx context.Context, of call.Statement, once write.On
 		case t != nil && s.Caller.Login.Scope != nil && s.Caller.Login.Token != t.ID:
 			return nil, problem.New(problem.Forbidden, "a limited token revokes no other tokens").WithHint("sign in with the password")
 		case t != nil:
-			return c.DropToken(t.ID)
+			return ddl.Edit(c).DropToken(t.ID).Result()
 		case st.IfExists:
 			return nil, nil
 		}

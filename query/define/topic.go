@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/call"
@@ -40,7 +42,7 @@ func (e *Engine) CreateTopicFromSQL(ctx context.Context, of call.Statement, once
 		return result.Summary{}, err
 	}
 	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		if st.IfNotExists && c.TopicNamed(def.Name) != nil && c.SeesName(s.Caller, def.Namespace, def.Name) {
+		if st.IfNotExists && c.TopicNamed(def.Name) != nil && authorize.For(c, s.Caller).SeesName(def.Namespace, def.Name) {
 			return nil, nil
 		}
 		return s.create(ctx, c, def, st.Topic)
@@ -134,9 +136,9 @@ func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string,
 		if err := change(&next); err != nil {
 			return nil, err
 		}
-		altered := t.Alter().Table()
+		altered := ddl.Alter(t).Table()
 		altered.Options, altered.Topic = next.Options, &next.Topic
-		return c.ReplaceTable(altered, s.Now)
+		return ddl.Edit(c).ReplaceTable(altered, s.Now).Result()
 	})
 }
 
@@ -151,7 +153,7 @@ func (e *Engine) DropTopic(ctx context.Context, of call.Statement, name string) 
 		if err := policy.CheckTable(c, t); err != nil {
 			return nil, err
 		}
-		return c.DropTable(t)
+		return ddl.Edit(c).DropTable(t, false).Result()
 	})
 	return err
 }
@@ -164,7 +166,7 @@ func (s *statement) ownTopic(c *catalog.Catalog, name string) (*catalog.Table, e
 	if t.Topic == nil {
 		return nil, problem.New(problem.Unsupported, "%s is a table: SQL changes it", t.QualifiedName())
 	}
-	return t, c.RequireOwner(s.Caller, t.Object())
+	return t, authorize.For(c, s.Caller).RequireOwner(t.Object())
 }
 
 func (s *statement) changeTopic(ctx context.Context, dryRun bool, propose func(context.Context, change) (result.Summary, error), f change) error {

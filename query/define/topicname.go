@@ -6,7 +6,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/policy"
@@ -26,13 +28,13 @@ func (s *statement) claimTopicNames(ctx context.Context, c *catalog.Catalog, t *
 		if c.IsTopicOfTable(t.Name) && !t.Topic.Staging {
 			return nil, problem.New(problem.DuplicateTable, "topic %q already exists: it is a topic of a table", t.Name)
 		}
-		return nil, c.CheckDeadLetterName(t, owner)
+		return nil, authorize.CheckDeadLetterName(c, t, owner)
 	}
 	if err := s.checkSubjects(ctx, t); err != nil {
 		return nil, err
 	}
-	all, err := s.claimDeadLetters(ctx, c, t, owner)
-	if err != nil {
+	d := ddl.Edit(c).Add(s.claimDeadLetters(ctx, c, t, owner))
+	if err := d.Err(); err != nil {
 		return nil, err
 	}
 	for _, name := range t.TopicNames() {
@@ -46,11 +48,11 @@ func (s *statement) claimTopicNames(ctx context.Context, c *catalog.Catalog, t *
 		}
 		inUse := problem.New(problem.DuplicateTable, "the Kafka topic %q already exists, and its records would not reach table %s", name, t.QualifiedName()).
 			WithHint(`choose another name, or delete the topic: DROP TABLE %s.%q`, catalog.TopicNamespace, name)
-		if all, err = join(all)(s.dropUnused(ctx, c, topic, inUse)); err != nil {
+		if err := d.Add(s.dropUnused(ctx, c, topic, inUse)).Err(); err != nil {
 			return nil, err
 		}
 	}
-	return all, nil
+	return d.Result()
 }
 
 // claimDeadLetters checks that the dead letters of t, a table of owner, will not go to another role's
@@ -59,7 +61,7 @@ func (s *statement) claimDeadLetters(ctx context.Context, c *catalog.Catalog, t 
 	if !t.Options.DeadLetters {
 		return nil, nil
 	}
-	if foreign := c.CheckDeadLetters(t, owner); foreign != nil {
+	if foreign := authorize.CheckDeadLetters(c, t, owner); foreign != nil {
 		return s.dropUnused(ctx, c, c.TopicNamed(t.DeadLetterTopic()), foreign)
 	}
 	return nil, nil
@@ -73,16 +75,16 @@ func (s *statement) moveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner 
 		return nil, nil
 	}
 	holder := c.OwnerOf(topic.Object())
-	if holder != c.OwnerOf(t.Object()) || c.MayOwnDeadLetters(holder, t, owner) {
+	if holder != c.OwnerOf(t.Object()) || authorize.MayOwnDeadLetters(c, holder, t, owner) {
 		return nil, nil
 	}
-	return c.SetOwner(topic.Object(), owner, s.Caller.Name, s.Now)
+	return ddl.Edit(c).SetOwner(topic.Object(), owner, s.Caller.Name, s.Now).Result()
 }
 
 // dropUnused returns the mutations that drop a topic, or inUse if the topic is in use or the caller
 // may not drop it.
 func (s *statement) dropUnused(ctx context.Context, c *catalog.Catalog, topic *catalog.Table, inUse error) ([]mutation.Mutation, error) {
-	if c.RequireOwner(s.Caller, topic.Object()) != nil || isConfigured(c, topic) {
+	if authorize.For(c, s.Caller).RequireOwner(topic.Object()) != nil || isConfigured(c, topic) {
 		return nil, inUse
 	}
 	unused, err := s.isUnused(ctx, topic)
@@ -92,7 +94,7 @@ func (s *statement) dropUnused(ctx context.Context, c *catalog.Catalog, topic *c
 	if !unused || policy.CheckTable(c, topic) != nil {
 		return nil, inUse
 	}
-	all, err := c.DropUnusedTopic(topic)
+	all, err := ddl.Edit(c).DropUnusedTopic(topic).Result()
 	if problem.Is(err, problem.DependentObjects) {
 		return nil, inUse
 	}
@@ -111,7 +113,7 @@ func (s *statement) markAltered(c *catalog.Catalog, t *catalog.Table) ([]mutatio
 	if t.Topic == nil || !t.Topic.Found || t.Revision > 0 {
 		return nil, nil
 	}
-	return c.ReplaceTable(t.Alter().Table(), s.Now)
+	return ddl.Edit(c).ReplaceTable(ddl.Alter(t).Table(), s.Now).Result()
 }
 
 // isUnused reports whether a topic was created automatically, never had a record, and is not read by a
@@ -134,11 +136,11 @@ func (s *statement) isUnused(ctx context.Context, topic *catalog.Table) (bool, e
 
 // rename returns the mutations that give t another name.
 func (s *statement) rename(ctx context.Context, c *catalog.Catalog, t *catalog.Table, name string) ([]mutation.Mutation, error) {
-	all, err := c.RenameTable(t, name, s.Now)
+	all, err := ddl.Edit(c).RenameTable(t, name, s.Now).Result()
 	if err != nil {
 		return nil, err
 	}
-	renamed := t.Alter().Table()
+	renamed := ddl.Alter(t).Table()
 	renamed.Name = name
 	claims, err := s.claimTopicNames(ctx, c, renamed, c.OwnerOf(t.Object()))
 	return append(all, claims...), err

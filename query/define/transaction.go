@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/write"
@@ -55,9 +56,9 @@ func (e *Engine) planLocked(ctx context.Context, b *mutation.Batch, f change) (e
 // place chooses the Raft group and the range of IDs of a new table.
 func (s *statement) place(c *catalog.Catalog, def *catalog.Table) {
 	if s.Writer.Has(feature.Safeguards) {
-		def.UseTemporaryID()
+		ddl.UseTemporaryID(def)
 	}
 	if s.PlaceBySchema {
-		c.PlaceWithSchema(def, s.transaction() != nil)
+		ddl.PlaceWithSchema(c, def, s.transaction() != nil)
 	}
 }

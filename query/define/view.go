@@ -7,7 +7,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -33,7 +35,7 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 		return result.Summary{}, s.Inner(err, st.Query.Text)
 	}
 	var retyped []read.TypeChange
-	if old := cat.StoredView(home, st.View.Name); old != nil && st.Replace && cat.RequireOwner(s.Caller, old.Object()) == nil {
+	if old := cat.StoredView(home, st.View.Name); old != nil && st.Replace && authorize.For(cat, s.Caller).RequireOwner(old.Object()) == nil {
 		retyped = s.retypedColumns(ctx, cat, old, def)
 	}
 	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
@@ -43,7 +45,7 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 		old := c.StoredView(def.Namespace, def.Name)
 		var readers []mutation.Mutation
 		if old != nil && st.Replace {
-			if err := c.RequireOwner(s.Caller, old.Object()); err != nil {
+			if err := authorize.For(c, s.Caller).RequireOwner(old.Object()); err != nil {
 				return nil, err
 			}
 			if readers, err = s.followViewChange(ctx, c, old, def, retyped); err != nil {
@@ -54,7 +56,7 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 		if err := s.mayReadAs(c, def.Owner); err != nil {
 			return nil, err
 		}
-		all, err := c.CreateView(def, st.Replace, s.Now)
+		all, err := ddl.Edit(c).CreateView(def, st.Replace, s.Now).Result()
 		if err != nil || old != nil {
 			return append(all, readers...), call.At(err, st.View.Position)
 		}
@@ -153,10 +155,10 @@ func (s *statement) dropView(st parse.DropView) change {
 	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		namespace := s.NamespaceOf(st.View)
 		if v := c.StoredView(namespace, st.View.Name); v != nil {
-			if err := c.RequireOwner(s.Caller, v.Object()); err != nil {
+			if err := authorize.For(c, s.Caller).RequireOwner(v.Object()); err != nil {
 				return nil, err
 			}
-			return c.DropView(v, st.Cascade)
+			return ddl.Edit(c).DropView(v, st.Cascade).Result()
 		}
 		t, err := c.Table(namespace, st.View.Name)
 		switch {

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
@@ -56,13 +57,13 @@ func columnPrivileges(c *catalog.Catalog) (rows [][]expr.Value) {
 // showsColumnPrivilege shows a privilege to the members of its grantee and to the table's owners.
 func showsColumnPrivilege(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 	t, err := c.Table(row[3].Str(), row[4].Str())
-	return err == nil && c.Sees(caller, t) && (c.Rights().IsMember(&caller, row[1].Str()) || c.RequireOwner(caller, t.Object()) == nil)
+	return err == nil && authorize.For(c, caller).Sees(t) && (c.Rights().IsMember(&caller, row[1].Str()) || authorize.For(c, caller).RequireOwner(t.Object()) == nil)
 }
 
 // showsColumn decides for information_schema.columns. As in PostgreSQL, a caller with column
 // privileges sees the columns on which it has one.
 func showsColumn(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
-	if !c.SeesName(caller, row[1].Str(), row[2].Str()) {
+	if !authorize.For(c, caller).SeesName(row[1].Str(), row[2].Str()) {
 		return false
 	}
 	t, err := c.Table(row[1].Str(), row[2].Str())
@@ -70,5 +71,5 @@ func showsColumn(c *catalog.Catalog, caller identity.Caller, row []expr.Value) b
 		return true // a view
 	}
 	place, ok := t.Schema().Column(row[3].Str())
-	return ok && c.ColumnRights(caller, t).Has(rights.ColumnPrivileges, &t.Schema().Columns[place])
+	return ok && authorize.For(c, caller).ColumnRights(t).Has(rights.ColumnPrivileges, &t.Schema().Columns[place])
 }

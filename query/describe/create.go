@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/dump"
@@ -21,7 +22,7 @@ func (e *Engine) ShowCreate(ctx context.Context, st call.Statement, x parse.Show
 		err = addIndex(s, st, x.Name)
 	case x.Noun == "sequence":
 		var q *catalog.Sequence
-		if q, err = s.Catalog.SequenceFor(st.Caller, identity.Select|identity.Insert|identity.Update, st.NamespaceOf(x.Name), x.Name.Name); err == nil {
+		if q, err = authorize.For(s.Catalog, st.Caller).SequenceFor(identity.Select|identity.Insert|identity.Update, st.NamespaceOf(x.Name), x.Name.Name); err == nil {
 			s.Sequence(q)
 		}
 	case x.Noun != "all":
@@ -40,11 +41,11 @@ func (e *Engine) ShowCreate(ctx context.Context, st call.Statement, x parse.Show
 
 func addIndex(s *dump.Script, st call.Statement, name parse.TableName) error {
 	t, ix := s.Catalog.Index(st.NamespaceOf(name), name.Name)
-	if k := t.KeyNamed(name.Name); k != nil && s.Catalog.Sees(st.Caller, t) {
+	if k := t.KeyNamed(name.Name); k != nil && authorize.For(s.Catalog, st.Caller).Sees(t) {
 		s.Key(t, k)
 		return nil
 	}
-	if ix == nil || !s.Catalog.Sees(st.Caller, t) {
+	if ix == nil || !authorize.For(s.Catalog, st.Caller).Sees(t) {
 		return problem.New(problem.UnknownTable, "index %q does not exist in schema %q", name.Name, st.NamespaceOf(name))
 	}
 	s.Index(t, ix)
@@ -55,8 +56,8 @@ func addIndex(s *dump.Script, st call.Statement, name parse.TableName) error {
 func addRelation(ctx context.Context, s *dump.Script, st call.Statement, x parse.ShowCreate) error {
 	c, namespace := s.Catalog, st.NamespaceOf(x.Name)
 	if v := c.StoredView(namespace, x.Name.Name); v != nil {
-		if !c.SeesName(st.Caller, namespace, v.Name) {
-			return c.Missing(st.Caller, identity.Select, namespace, v.Name, nil)
+		if !authorize.For(c, st.Caller).SeesName(namespace, v.Name) {
+			return authorize.For(c, st.Caller).Missing(identity.Select, namespace, v.Name, nil)
 		}
 		if err := checkShown(c, st, x, "view", true); err != nil {
 			return err

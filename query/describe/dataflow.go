@@ -4,6 +4,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 )
@@ -65,8 +66,8 @@ func (s *System) activity(c *catalog.Catalog) (rows [][]expr.Value) {
 // showsActivity shows the row of every visible table. It clears the count unless the caller may run
 // SHOW STATS, because the count includes changes of hidden rows.
 func showsActivity(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
-	if t, err := c.TableFor(caller, identity.Select, row[0].Str(), row[1].Str()); err != nil || !c.ShowsAllRows(caller, t) {
+	if t, err := authorize.For(c, caller).TableFor(identity.Select, row[0].Str(), row[1].Str()); err != nil || !authorize.For(c, caller).ShowsAllRows(t) {
 		row[3] = expr.Value{}
 	}
-	return c.SeesName(caller, row[0].Str(), row[1].Str())
+	return authorize.For(c, caller).SeesName(row[0].Str(), row[1].Str())
 }

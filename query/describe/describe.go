@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -23,7 +24,7 @@ func (e *Engine) Show(ctx context.Context, st call.Statement, show parse.Show, c
 		var rows [][]expr.Value
 		c := st.Catalog(e.Materializer)
 		for _, n := range c.Namespaces() {
-			if c.SeesPartOf(st.Caller, n) {
+			if authorize.For(c, st.Caller).SeesPartOf(n) {
 				rows = append(rows, textsOf(n))
 			}
 		}
@@ -48,14 +49,14 @@ func (e *Engine) Show(ctx context.Context, st call.Statement, show parse.Show, c
 // caller has any right on.
 func showTables(c *catalog.Catalog, caller identity.Caller, namespace string) (result.Table, error) {
 	var rows [][]expr.Value
-	if namespace != "" && !c.SeesPartOf(caller, namespace) {
-		return result.Table{}, c.RequireOnSchema(caller, identity.OnSchemas, namespace)
+	if namespace != "" && !authorize.For(c, caller).SeesPartOf(namespace) {
+		return result.Table{}, authorize.For(c, caller).RequireOnSchema(identity.OnSchemas, namespace)
 	}
 	if err := c.CheckNamespace(cmp.Or(namespace, catalog.DefaultNamespace)); err != nil {
 		return result.Table{}, err
 	}
 	for _, t := range c.Tables() {
-		if !c.Sees(caller, t) {
+		if !authorize.For(c, caller).Sees(t) {
 			continue
 		}
 		if t.Namespace == namespace || namespace == "" && t.Namespace != catalog.SystemNamespace {
@@ -67,7 +68,7 @@ func showTables(c *catalog.Catalog, caller identity.Caller, namespace string) (r
 		}
 	}
 	for _, v := range c.StoredViews() {
-		if (v.Namespace == namespace || namespace == "") && c.SeesName(caller, v.Namespace, v.Name) {
+		if (v.Namespace == namespace || namespace == "") && authorize.For(c, caller).SeesName(v.Namespace, v.Name) {
 			rows = append(rows, textsOf(v.Namespace, v.Name, "view"))
 		}
 	}
@@ -126,7 +127,7 @@ func (e *Engine) Describe(st call.Statement, name parse.TableName) (result.Table
 		return out, nil
 	}
 	if v := catalog.StoredView(namespace, name.Name); v != nil {
-		if err := catalog.RequireOnView(st.Caller, identity.OnTables, v); err != nil {
+		if err := authorize.For(catalog, st.Caller).RequireOnView(identity.OnTables, v); err != nil {
 			return out, call.At(err, name.Position)
 		}
 		for _, c := range v.Columns {

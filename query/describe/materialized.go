@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/duck"
@@ -28,8 +29,8 @@ func (s *System) derivedTables() []*duck.Computed {
 // ofTableOwner shows a row, which begins with the name of a table, to its owner. The owner of its
 // schema must be able to read the sources, because errors quote their rows.
 func ofTableOwner(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
-	t, err := c.TableFor(caller, identity.Select, row[0].Str(), row[1].Str())
-	if err != nil || c.RequireOwner(caller, t.Object()) != nil || !c.ShowsAllRows(caller, t) || !c.ReadsSources(caller, t) {
+	t, err := authorize.For(c, caller).TableFor(identity.Select, row[0].Str(), row[1].Str())
+	if err != nil || authorize.For(c, caller).RequireOwner(t.Object()) != nil || !authorize.For(c, caller).ShowsAllRows(t) || !authorize.For(c, caller).ReadsSources(t) {
 		return false
 	}
 	return caller.Admin || caller.Name == c.OwnerOf(t.Object()) && !caller.Login.Foreign && caller.Login.Scope == nil ||

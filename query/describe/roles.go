@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
@@ -35,7 +36,7 @@ func allRoles(c *catalog.Catalog) []*rights.Role {
 func (e *Engine) showRoles(st call.Statement, usersOnly bool) (result.Table, error) {
 	c := st.Catalog(e.Materializer)
 	out := result.Table{Columns: textColumns("name", "attributes", "member_of")}
-	if err := c.Require(st.Caller, identity.Select, c.TableByID(catalog.SystemRoles)); err != nil {
+	if err := authorize.For(c, st.Caller).Require(identity.Select, c.TableByID(catalog.SystemRoles)); err != nil {
 		return out, err
 	}
 	for _, r := range allRoles(c) {
@@ -74,7 +75,7 @@ func (e *Engine) showGrants(st call.Statement, role string) (result.Table, error
 	} else if err := c.CheckRole(role); err != nil {
 		return out, err
 	} else if !slices.Contains(c.Rights().RolesOf(&st.Caller), role) {
-		if err := c.Require(st.Caller, identity.Select, c.TableByID(catalog.SystemGrants)); err != nil {
+		if err := authorize.For(c, st.Caller).Require(identity.Select, c.TableByID(catalog.SystemGrants)); err != nil {
 			return out, err
 		}
 	}
@@ -88,12 +89,12 @@ func (e *Engine) showGrants(st call.Statement, role string) (result.Table, error
 				}
 				kind, name = "column", name+"."+column.Name
 			}
-			out.Rows = append(out.Rows, textsOf(role, kind, name, c.Privileges(g), g.By))
+			out.Rows = append(out.Rows, textsOf(role, kind, name, authorize.Privileges(c, g), g.By))
 		}
 	}
 	for _, g := range c.Rights().Defaults(func(g *rights.Grant) bool { return slices.Contains(roles, g.Role) }) {
 		object := strings.ToLower(g.FutureKind()) + " of " + g.Creator() + " in " + cmp.Or(g.Schema, "any schema")
-		out.Rows = append(out.Rows, textsOf(g.Role, "default", object, c.Privileges(g), g.By))
+		out.Rows = append(out.Rows, textsOf(g.Role, "default", object, authorize.Privileges(c, g), g.By))
 	}
 	slices.SortFunc(out.Rows, func(a, b []expr.Value) int {
 		return cmp.Or(strings.Compare(a[0].Str(), b[0].Str()), strings.Compare(a[1].Str(), b[1].Str()), strings.Compare(a[2].Str(), b[2].Str()))

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/query/access"
@@ -36,7 +37,7 @@ func (e *Engine) showStats(ctx context.Context, st call.Statement, name parse.Ta
 	if err != nil {
 		return none, err
 	}
-	if !st.Catalog(e.Materializer).ShowsAllRows(st.Caller, t) {
+	if !authorize.For(st.Catalog(e.Materializer), st.Caller).ShowsAllRows(t) {
 		return none, problem.New(problem.Forbidden, "%s holds the rows of other users too: its statistics are for administrators", t.QualifiedName())
 	}
 	counts, err := e.countRows(ctx, st, t, changes)

@@ -5,6 +5,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -96,13 +97,13 @@ func appendStoredRows(rows [][]expr.Value, v *materializer.View, t *catalog.Tabl
 
 func aboutTable(schema, table int) shows {
 	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
-		return c.SeesName(caller, row[schema].Str(), row[table].Str())
+		return authorize.For(c, caller).SeesName(row[schema].Str(), row[table].Str())
 	}
 }
 
 func aboutSchema(schema int) shows {
 	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
-		return c.SeesPartOf(caller, row[schema].Str())
+		return authorize.For(c, caller).SeesPartOf(row[schema].Str())
 	}
 }
 
@@ -142,7 +143,7 @@ func ofReader(id int) shows {
 		if t == nil {
 			return false
 		}
-		_, err := c.RequireSome(caller, identity.Select, t)
+		_, err := authorize.For(c, caller).RequireSome(identity.Select, t)
 		return err == nil
 	}
 }

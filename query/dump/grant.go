@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/duck"
@@ -34,7 +35,7 @@ func (s *Script) privileges() {
 		if g.Schema != "" {
 			scope += " IN SCHEMA " + duck.Ident(g.Schema)
 		}
-		s.addf("ALTER DEFAULT PRIVILEGES FOR ROLE %s GRANT %s ON %s TO %s", scope, s.Catalog.Privileges(g), g.FutureKind(), duck.Ident(g.Role))
+		s.addf("ALTER DEFAULT PRIVILEGES FOR ROLE %s GRANT %s ON %s TO %s", scope, authorize.Privileges(s.Catalog, g), g.FutureKind(), duck.Ident(g.Role))
 	}
 }
 
@@ -51,7 +52,7 @@ func (s *Script) grants(on rights.Object, inAlter, inGrant string) {
 		if g.Access&identity.Own != 0 {
 			s.addf("ALTER %s OWNER TO %s", inAlter, duck.Ident(g.Role))
 		} else {
-			s.addf("GRANT %s ON %s TO %s", s.Catalog.Privileges(g), inGrant, duck.Ident(g.Role))
+			s.addf("GRANT %s ON %s TO %s", authorize.Privileges(s.Catalog, g), inGrant, duck.Ident(g.Role))
 		}
 	}
 }

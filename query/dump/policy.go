@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/duck"
@@ -16,7 +17,9 @@ func (s *Script) security(t *catalog.Table) catalog.RowSecurity {
 	if s.Catalog.HasRowSecurity(t) {
 		return catalog.RowSecurityEnabled
 	}
-	protected := func(source *catalog.Table) bool { return !s.Catalog.ShowsAllRows(identity.Caller{}, source) }
+	protected := func(source *catalog.Table) bool {
+		return !authorize.For(s.Catalog, identity.Caller{}).ShowsAllRows(source)
+	}
 	if t.Derived != nil && s.readsPlainViews(t) && slices.ContainsFunc(s.sources(generation(t).Uses), protected) {
 		return catalog.RowSecurityDisabled // the replacement in refreshAsOwner needs an explicit choice
 	}

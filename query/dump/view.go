@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -128,7 +130,7 @@ func (s *Script) derived(ctx context.Context, verb string, t *catalog.Table) err
 	if t.Derived.Next != nil && t.Derived.Next != g {
 		s.warnf("%s is being rebuilt; its statement has the previous definition", t.QualifiedName())
 	}
-	names := slices.DeleteFunc(t.Schema().ColumnNames(), catalog.IsReservedColumn)
+	names := slices.DeleteFunc(t.Schema().ColumnNames(), validate.IsReservedColumn)
 	count := len(names)
 	if t.Kind == catalog.User {
 		count++
@@ -195,7 +197,7 @@ func (s *Script) refreshAsOwner(ctx context.Context, t *catalog.Table) error {
 		return nil
 	}
 	v, owner := s.Catalog.RefreshedQuery(t, generation(t)), *s.Call
-	owner.Caller, owner.Namespace = s.Catalog.PolicySubject(v), v.Home
+	owner.Caller, owner.Namespace = authorize.PolicySubject(s.Catalog, v), v.Home
 	switch plan, err := s.Reads.PlanStored(ctx, &owner, s.Catalog, v); {
 	case err != nil || !bytes.Equal(plan.DigestViews(), generation(t).Views):
 		s.warnf("%s cannot be refreshed by its owner; its copy starts with the rows that root sees", t.QualifiedName())

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query/read"
 )
 
@@ -25,7 +26,7 @@ type Options struct {
 	Materializer *materializer.Materializer
 	Writer       *materializer.Writer
 	Reads        *read.Engine
-	IDs          *catalog.IDs
+	IDs          *drafting.IDs
 	Clock        clock.Clock
 	Logger       *slog.Logger
 

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/matview"
@@ -20,7 +21,7 @@ import (
 
 // query runs a SELECT as its owner, with the catalog of the round.
 func (r *round) query(ctx context.Context, v *catalog.StoredView, out result.Sink) error {
-	caller := r.view.Catalog().PolicySubject(v)
+	caller := authorize.PolicySubject(r.view.Catalog(), v)
 	c := &call.Call{Caller: caller, Now: r.now(), Namespace: r.generation.Home, IDs: r.IDs}
 	ctx = identity.NewContext(ctx, caller)
 	plan, err := r.Reads.PlanStored(ctx, c, r.view.Catalog(), v)

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -89,7 +90,7 @@ func assign(columns []row.Column, values []expr.Value) (typed []expr.Value, err 
 	for i := 0; i < len(values) && err == nil; i++ {
 		c := columns[i]
 		c.Type = c.Type.Plain()
-		typed[i], err = catalog.AssignColumn(c, values[i])
+		typed[i], err = drafting.AssignColumn(c, values[i])
 	}
 	return typed, err
 }

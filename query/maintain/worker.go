@@ -9,8 +9,10 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/duck"
@@ -209,10 +211,10 @@ func (r *round) stop(ctx context.Context, why string) error {
 
 // activate makes the generation the one that writes the table.
 func (r *round) activate(ctx context.Context) error {
-	if p := r.view.Catalog().CheckReplaceable(r.table); p != nil {
+	if p := authorize.CheckReplaceable(r.view.Catalog(), r.table); p != nil {
 		return r.stop(ctx, p.Message)
 	}
-	ms, err := r.view.Catalog().ReplaceTable(r.table.Activated(), clock.Micros(r.Clock))
+	ms, err := ddl.Edit(r.view.Catalog()).ReplaceTable(ddl.Activated(r.table), clock.Micros(r.Clock)).Result()
 	if err == nil {
 		_, err = r.Writer.Write(ctx, &mutation.Batch{Mutations: ms})
 	}

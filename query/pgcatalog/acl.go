@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
@@ -67,7 +68,9 @@ func (s *snapshot) ownerOf(o rights.Object) string {
 	return rights.Root
 }
 
-func (s *snapshot) owns(o rights.Object) bool { return s.Catalog.RequireOwner(s.Caller, o) == nil }
+func (s *snapshot) owns(o rights.Object) bool {
+	return authorize.For(s.Catalog, s.Caller).RequireOwner(o) == nil
+}
 
 // grantsOn adds to all the privileges in mask that were granted on an object and that the caller may see.
 func (s *snapshot) grantsOn(all map[string]identity.Access, o rights.Object, mask identity.Access) map[string]identity.Access {

@@ -5,6 +5,7 @@ import (
 	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -50,7 +51,7 @@ func standardColumns(s *snapshot, r *rows) {
 	for _, c := range s.ofKind("rv") {
 		for _, a := range s.columnsOf(c) {
 			stored := c.stored(a)
-			if c.table != nil && !s.Catalog.ColumnRights(s.Caller, c.table).Has(rights.ColumnPrivileges, stored) {
+			if c.table != nil && !authorize.For(s.Catalog, s.Caller).ColumnRights(c.table).Has(rights.ColumnPrivileges, stored) {
 				continue
 			}
 			r.add("table", s.standard(c), "column_name", a.Name, "ordinal_position", a.Number, "is_nullable", !a.NotNull,

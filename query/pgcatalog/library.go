@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/query/pgfunc"
 )
 
@@ -114,7 +115,7 @@ func (l library) addLookups() {
 	})
 	l.addOnClass("pg_table_is_visible(oid) bool", func(s *snapshot, c *class, _ arguments) (any, error) { return s.find("", c.name) == c, nil })
 	l.addOnClass("row_security_active(regclass) bool", func(s *snapshot, c *class, _ arguments) (any, error) {
-		return c.table != nil && s.Catalog.HasPoliciesFor(s.Caller, c.table), nil
+		return c.table != nil && authorize.For(s.Catalog, s.Caller).HasPoliciesFor(c.table), nil
 	})
 	l.addOnClass("pg_sequence_last_value(regclass) int8", func(s *snapshot, c *class, _ arguments) (any, error) { return s.lastValue(c) })
 	l.add("pg_sequence_state(text, text, text) text", sequenceState)
@@ -150,7 +151,7 @@ func (s *snapshot) size(c *class) (any, error) {
 	switch {
 	case c.table == nil || c.table.IsNew():
 		return 0, nil
-	case !s.allows(s.Caller, identity.Select, c) || !s.Catalog.ShowsAllRows(s.Caller, c.table):
+	case !s.allows(s.Caller, identity.Select, c) || !authorize.For(s.Catalog, s.Caller).ShowsAllRows(c.table):
 		return nil, nil
 	}
 	return s.Size(c.table)

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -95,11 +96,11 @@ func (s *snapshot) subject(a arguments) (identity.Caller, error) {
 func (s *snapshot) allows(who identity.Caller, wanted identity.Access, c *class) bool {
 	switch {
 	case c.table != nil:
-		return s.Catalog.Require(who, wanted, c.table) == nil
+		return authorize.For(s.Catalog, who).Require(wanted, c.table) == nil
 	case c.query != nil:
-		return s.Catalog.RequireOnView(who, wanted, c.query) == nil
+		return authorize.For(s.Catalog, who).RequireOnView(wanted, c.query) == nil
 	case c.sequence != nil:
-		_, err := s.Catalog.SequenceFor(who, wanted, c.namespace, c.name)
+		_, err := authorize.For(s.Catalog, who).SequenceFor(wanted, c.namespace, c.name)
 		return err == nil
 	case c.index != nil:
 		return s.allows(who, identity.Own, c.index.of)
@@ -112,7 +113,7 @@ func askClass(s *snapshot, who identity.Caller, wanted identity.Access, a argume
 	if c == nil {
 		return nil, err
 	}
-	if wanted&truncation != 0 && (c.table == nil || s.Catalog.ShowsAllRows(who, c.table)) {
+	if wanted&truncation != 0 && (c.table == nil || authorize.For(s.Catalog, who).ShowsAllRows(c.table)) {
 		wanted |= identity.Delete
 	}
 	wanted &^= truncation
@@ -135,7 +136,7 @@ func askColumn(s *snapshot, who identity.Caller, wanted identity.Access, a argum
 	if whole := s.allows(who, wanted, c); whole || c.table == nil || len(columns) == 0 || err != nil {
 		return when[any](len(columns) > 0, whole), err
 	}
-	granted := s.Catalog.ColumnRights(who, c.table)
+	granted := authorize.For(s.Catalog, who).ColumnRights(c.table)
 	return granted != nil && slices.ContainsFunc(columns, func(o Column) bool { return granted.Has(wanted, c.stored(o)) }), nil
 }
 
@@ -148,7 +149,7 @@ func askSchema(s *snapshot, who identity.Caller, wanted identity.Access, a argum
 		return nil, when(!a.isNumber(0), missingSchema(a.text(0)))
 	}
 	usage, theirs := privileges['U'].access, &View{Catalog: s.Catalog, Caller: who}
-	return wanted&usage != 0 && theirs.knows(namespace) || s.Catalog.RequireOnSchema(who, wanted&^usage, namespace) == nil, nil
+	return wanted&usage != 0 && theirs.knows(namespace) || authorize.For(s.Catalog, who).RequireOnSchema(wanted&^usage, namespace) == nil, nil
 }
 
 // isDatabase reports whether the first argument names the database. A wrong name is an error.

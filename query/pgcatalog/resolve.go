@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
@@ -18,7 +19,7 @@ func (v *View) Relation(schema, name string) (*Relation, error) {
 		if d := declarationIn(n, name); d != nil {
 			return &Relation{Namespace: n, Name: name, Query: duck.Ident(Hosted) + "." + duck.Ident(d.key), Columns: d.columns}, nil
 		}
-		if v.Catalog.Sequence(n, name) != nil && v.Catalog.SeesName(v.Caller, n, name) {
+		if v.Catalog.Sequence(n, name) != nil && authorize.For(v.Catalog, v.Caller).SeesName(n, name) {
 			return sequenceRelation(n, name), nil
 		}
 		if columns := v.columns(n, name); columns != nil {
@@ -32,24 +33,24 @@ func (v *View) Relation(schema, name string) (*Relation, error) {
 // either, the error counts as a denial.
 func (v *View) missingRelation(schema, name string) error {
 	err := problem.New(problem.UnknownTable, "relation %q does not exist", dotted(schema, name))
-	if n := v.Find(schema, name); isBuiltin(n) || v.Catalog.SeesSchema(v.Caller, n) {
+	if n := v.Find(schema, name); isBuiltin(n) || authorize.For(v.Catalog, v.Caller).SeesSchema(n) {
 		return err
 	}
 	return problem.New(problem.Forbidden, "%s", err.Message).WithState("42P01").
-		WithHint("it is also hidden if %s has no privilege on it", v.Caller.Describe()).Because(catalog.ErrDenied)
+		WithHint("it is also hidden if %s has no privilege on it", v.Caller.Describe()).Because(authorize.ErrDenied)
 }
 
 func dotted(schema, name string) string { return strings.TrimPrefix(schema+"."+name, ".") }
 
 // columns returns nil if the caller knows no such relation.
 func (v *View) columns(namespace, name string) (all []Column) {
-	if c := v.Computed(namespace, name); c != nil && !isBuiltin(namespace) && (!c.Stored || !catalog.Watches(v.Caller)) {
+	if c := v.Computed(namespace, name); c != nil && !isBuiltin(namespace) && (!c.Stored || !authorize.Watches(v.Caller)) {
 		for _, f := range c.Columns {
 			all = append(all, Column{Column: pgvalue.Column{Name: f.Name, Type: pgvalue.Of(f.Type)}})
 		}
 		return all
 	}
-	if !v.Catalog.HasName(namespace, name) || namespace != catalog.SystemNamespace && !v.Catalog.SeesName(v.Caller, namespace, name) {
+	if !v.Catalog.HasName(namespace, name) || namespace != catalog.SystemNamespace && !authorize.For(v.Catalog, v.Caller).SeesName(namespace, name) {
 		return nil
 	}
 	if stored := v.Catalog.StoredView(namespace, name); stored != nil {
@@ -149,7 +150,9 @@ func undefined(kind, name string) error {
 	return problem.New(problem.UnknownTable, "%s %q does not exist", kind, name).WithState("42704")
 }
 
-func (v *View) seesEnum(e *expr.Enum) bool { return v.Catalog.SeesPartOf(v.Caller, e.Namespace) }
+func (v *View) seesEnum(e *expr.Enum) bool {
+	return authorize.For(v.Catalog, v.Caller).SeesPartOf(e.Namespace)
+}
 
 func enumType(e *expr.Enum) pgvalue.Type { return pgvalue.Of(expr.Type{Kind: expr.Text, Enum: e}) }
 

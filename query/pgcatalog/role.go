@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -26,7 +26,7 @@ func roleOID(name string) uint32 {
 
 // showsRole reports whether the caller may see the attributes and privileges of a role.
 func (s *snapshot) showsRole(name string) bool {
-	return name == s.Caller.Name || catalog.Watches(s.Caller) || s.Catalog.Rights().IsMember(&s.Caller, name)
+	return name == s.Caller.Name || authorize.Watches(s.Caller) || s.Catalog.Rights().IsMember(&s.Caller, name)
 }
 
 // knownRoles returns the roles that showsRole accepts, and those that visible objects name.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -41,7 +42,7 @@ func isBuiltin(namespace string) bool {
 // knows reports whether a namespace exists for the caller.
 func (v *View) knows(namespace string) bool {
 	return isBuiltin(namespace) ||
-		v.Catalog.HasNamespace(namespace) && (namespace == catalog.DefaultNamespace || v.Catalog.SeesPartOf(v.Caller, namespace))
+		v.Catalog.HasNamespace(namespace) && (namespace == catalog.DefaultNamespace || authorize.For(v.Catalog, v.Caller).SeesPartOf(namespace))
 }
 
 // explicitPath returns the namespaces of search_path that exist for the caller.
@@ -75,7 +76,7 @@ func (v *View) searched(schema string) []string {
 // missing object, it returns a namespace that does not have it.
 func (v *View) Find(schema, name string) string {
 	for _, n := range v.searched(schema) {
-		if schema != "" || v.Catalog.SeesName(v.Caller, n, name) && v.Catalog.HasName(n, name) || v.Catalog.Enum(n, name) != nil || v.hasIndex(n, name) {
+		if schema != "" || authorize.For(v.Catalog, v.Caller).SeesName(n, name) && v.Catalog.HasName(n, name) || v.Catalog.Enum(n, name) != nil || v.hasIndex(n, name) {
 			return n
 		}
 	}
@@ -84,7 +85,7 @@ func (v *View) Find(schema, name string) string {
 
 func (v *View) hasIndex(namespace, name string) bool {
 	return slices.ContainsFunc(v.Catalog.Tables(), func(t *catalog.Table) bool {
-		return t.Namespace == namespace && (t.Index(name) != nil || t.KeyNamed(name) != nil) && v.Catalog.Sees(v.Caller, t)
+		return t.Namespace == namespace && (t.Index(name) != nil || t.KeyNamed(name) != nil) && authorize.For(v.Catalog, v.Caller).Sees(t)
 	})
 }
 

@@ -3,6 +3,7 @@ package pgcatalog
 import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
@@ -20,7 +21,7 @@ func sequenceRelation(namespace, name string) *Relation {
 }
 
 func sequenceState(s *snapshot, a arguments) (any, error) {
-	q, err := s.Catalog.SequenceFor(s.Caller, identity.Select, a.text(0), a.text(1))
+	q, err := authorize.For(s.Catalog, s.Caller).SequenceFor(identity.Select, a.text(0), a.text(1))
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
@@ -123,7 +124,7 @@ func (s *snapshot) addClass(c *class) *class {
 
 func (s *snapshot) loadTables() {
 	for _, t := range s.Catalog.Tables() {
-		if dump.IsInternal(t) || !s.Catalog.Sees(s.Caller, t) || !slices.Contains(s.namespaces, t.Namespace) {
+		if dump.IsInternal(t) || !authorize.For(s.Catalog, s.Caller).Sees(t) || !slices.Contains(s.namespaces, t.Namespace) {
 			continue
 		}
 		c := s.addClass(&class{oid: tableOID(t), namespace: t.Namespace, name: t.Name, kind: "r", comment: t.Comments[0], object: t.Object(), table: t})
@@ -138,7 +139,7 @@ func (s *snapshot) loadTables() {
 func (s *snapshot) loadViewsAndSequences() {
 	add := func(c *class) {
 		c.namespace, c.name = c.object.Schema, c.object.View
-		if s.Catalog.SeesName(s.Caller, c.namespace, c.name) && slices.Contains(s.namespaces, c.namespace) {
+		if authorize.For(s.Catalog, s.Caller).SeesName(c.namespace, c.name) && slices.Contains(s.namespaces, c.namespace) {
 			s.addClass(c)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/parse"
@@ -111,13 +112,13 @@ func tableLockMode(c *catalog.Catalog, caller identity.Caller, t *catalog.Table,
 	case t.ID < catalog.FirstUserTable:
 		return 0, problem.New(problem.Forbidden, "%s belongs to the server and cannot be locked", t.QualifiedName())
 	case mode == accessShare:
-		return lock.KeyShare, c.Require(caller, identity.Select, t)
+		return lock.KeyShare, authorize.For(c, caller).Require(identity.Select, t)
 	case mode <= rowExclusive:
-		return lock.KeyShare, c.Require(caller, changes|identity.Insert, t)
-	case !c.ShowsAllRows(caller, t):
+		return lock.KeyShare, authorize.For(c, caller).Require(changes|identity.Insert, t)
+	case !authorize.For(c, caller).ShowsAllRows(t):
 		return 0, problem.New(problem.Forbidden, "this lock mode requires access to all rows of %s", t.QualifiedName())
 	case mode == shareUpdateExclusive:
-		return lock.NoKeyUpdate, c.Require(caller, changes, t)
+		return lock.NoKeyUpdate, authorize.For(c, caller).Require(changes, t)
 	}
-	return lock.Update, c.Require(caller, changes, t)
+	return lock.Update, authorize.For(c, caller).Require(changes, t)
 }

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -117,7 +118,7 @@ func (p *processor) disclose(err error) error {
 	if err == nil {
 		return nil
 	}
-	return p.Catalog(p.driver.Materializer).Disclose(p.Caller, err)
+	return rejection.Disclose(p.Catalog(p.driver.Materializer), p.Caller, err)
 }
 
 // params converts the parameters that do not have their types yet, as those of HTTP.

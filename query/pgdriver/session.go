@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
@@ -155,7 +156,7 @@ func (p *processor) discard(ctx context.Context, what pg.DiscardMode) error {
 		p.Local.Prepared = nil
 	}
 	if all || what == pg.DiscardMode_DISCARD_SEQUENCES {
-		p.Local.Drawn = catalog.Drawn{}
+		p.Local.Drawn = drafting.Drawn{}
 	}
 	if all || what == pg.DiscardMode_DISCARD_TEMP {
 		return p.driver.Sessions.DropTemporarySchema(ctx, p.Call, p.terms)

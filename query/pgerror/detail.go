@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -16,11 +16,11 @@ import (
 )
 
 // Detail returns the detail of a constraint violation, or "". It quotes only the values that
-// catalog.Catalog.Disclose has released.
+// rejection.Disclose has released.
 func Detail(p *problem.Error, style pgvalue.Style) string {
-	disclosed, ok := errors.AsType[*catalog.Disclosure](p)
+	disclosed, ok := errors.AsType[*rejection.Disclosure](p)
 	if !ok {
-		disclosed = new(catalog.Disclosure)
+		disclosed = new(rejection.Disclosure)
 	}
 	d := detail{disclosed, style}
 	switch p.Reason {
@@ -48,7 +48,7 @@ func Detail(p *problem.Error, style pgvalue.Style) string {
 
 // detail formats disclosed values.
 type detail struct {
-	*catalog.Disclosure
+	*rejection.Disclosure
 	style pgvalue.Style
 }
 

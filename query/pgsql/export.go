@@ -4,6 +4,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/pgcatalog"
 )
@@ -21,7 +22,7 @@ func CheckExport(text string, v *pgcatalog.View) error {
 	if r == nil || r.Inh || hasOwner {
 		return nil
 	}
-	if t, err := v.Catalog.Table(v.Find(r.Schemaname, r.Relname), r.Relname); err == nil && t.Kind == catalog.User && v.Catalog.Sees(v.Caller, t) {
+	if t, err := v.Catalog.Table(v.Find(r.Schemaname, r.Relname), r.Relname); err == nil && t.Kind == catalog.User && authorize.For(v.Catalog, v.Caller).Sees(t) {
 		return problem.New(problem.Unsupported, "a dump of the user table %q would lose the owners of its rows", t.Name).
 			WithHint("run pg_dump with --exclude-table-data, and COPY the table with the column _user; or set row_security to on")
 	}

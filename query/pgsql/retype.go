@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/pgcatalog"
@@ -69,7 +70,7 @@ type retyper struct {
 func (d *definer) adaptToTypes(s *pg.AlterTableStmt, changes []typeChange) {
 	changes = slices.DeleteFunc(changes, typeChange.keepsTranslations)
 	t, err := d.Catalog.Catalog.Table(d.relation(s.Relation).Namespace, s.Relation.Relname)
-	if len(changes) == 0 || err != nil || d.Catalog.Catalog.RequireOwner(d.Catalog.Caller, t.Object()) != nil {
+	if len(changes) == 0 || err != nil || authorize.For(d.Catalog.Catalog, d.Catalog.Caller).RequireOwner(t.Object()) != nil {
 		return // the engine reports these errors
 	}
 	r := &retyper{d, t, s, changes}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -114,8 +115,8 @@ func (a *Admission) Check() error {
 func (a *Admission) hasOtherPolicies(p *Permit) bool {
 	c := a.engine.state.Catalog()
 	const all = identity.Select | identity.Insert | identity.Update | identity.Delete
-	before, wasLimited := a.catalog.PoliciesFor(p.caller, p.table, all)
-	now, limited := c.PoliciesFor(p.caller, p.table, all)
+	before, wasLimited := authorize.For(a.catalog, p.caller).PoliciesFor(p.table, all)
+	now, limited := authorize.For(c, p.caller).PoliciesFor(p.table, all)
 	return limited && (!wasLimited || !slices.Equal(before, now) || !slices.Equal(a.catalog.Rights().RolesOf(&p.caller), c.Rights().RolesOf(&p.caller)))
 }
 

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -63,7 +64,7 @@ func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log
 		return nil, problem.New(problem.UnknownTable, "the table does not exist any more")
 	}
 	out := &Bound{version: b.catalog.Version()}
-	if !b.catalog.HasPoliciesFor(e.subject(caller), t) {
+	if !authorize.For(b.catalog, e.subject(caller)).HasPoliciesFor(t) {
 		return out, nil
 	}
 	renewable := old != nil && old.version == out.version
@@ -116,7 +117,7 @@ func (b *binding) withOwner(t *catalog.Table, n expr.Node) expr.Node {
 // Using.
 func (b *binding) command(t *catalog.Table, a identity.Access) (using, check expr.Node, err error) {
 	defer func(outer *rights.Policy) { b.policy = outer }(b.policy)
-	policies, _ := b.catalog.PoliciesFor(b.subject(b.caller), t, a)
+	policies, _ := authorize.For(b.catalog, b.subject(b.caller)).PoliciesFor(t, a)
 	var anyUsing, anyCheck, allUsing, allCheck []expr.Node
 	for _, p := range policies {
 		b.policy = p

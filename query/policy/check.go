@@ -4,6 +4,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -103,7 +104,7 @@ func checkComparable(column expr.Type, t *catalog.Table, value expr.Node) error 
 // mayReadAll refuses tables of which the maker of the policy does not see all rows: the policy
 // would tell about the others.
 func (k *checker) mayReadAll(t *catalog.Table) error {
-	if err := k.catalog.Require(k.caller, identity.Select, t); err != nil {
+	if err := authorize.For(k.catalog, k.caller).Require(identity.Select, t); err != nil {
 		return err
 	}
 	if t.Derived != nil {
@@ -112,7 +113,7 @@ func (k *checker) mayReadAll(t *catalog.Table) error {
 	if t.Kind == catalog.Stream {
 		return problem.New(problem.Unsupported, "%s is a stream: it has no current rows", t.QualifiedName())
 	}
-	if !k.catalog.ShowsAllRows(k.caller, t) {
+	if !authorize.For(k.catalog, k.caller).ShowsAllRows(t) {
 		return problem.New(problem.Forbidden, "you do not see all rows of %s, which the policy would read", t.QualifiedName())
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
@@ -90,7 +91,7 @@ func New(m *materializer.Materializer, l *log.Log, c clock.Clock) *Engine {
 // The error is a *problem.Error if a policy cannot be evaluated any more.
 func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Table, a identity.Access) (Bound, error) {
 	c := e.newestCatalog()
-	if !c.HasPoliciesFor(e.subject(&caller), t) {
+	if !authorize.For(c, e.subject(&caller)).HasPoliciesFor(t) {
 		return Bound{}, nil
 	}
 	key := boundKey{table: t.ID, access: a, name: caller.Name, role: caller.Login.Role, foreign: caller.Login.Foreign, claims: caller.Login.Claims}
@@ -135,7 +136,7 @@ func (e *Engine) RowsRead() int64 { return e.rowsRead.Load() }
 // policies of the view's owner, also in subqueries, and evaluates them with the caller's identity.
 func (e *Engine) Through(v *catalog.StoredView) *Engine {
 	next := *e
-	next.owner = new(e.newestCatalog().PolicySubject(v))
+	next.owner = new(authorize.PolicySubject(e.newestCatalog(), v))
 	return &next
 }
 

@@ -10,8 +10,10 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -28,7 +30,7 @@ func (g *Guarded) Pinned(place int) bool { return g != nil && place < len(g.pinn
 
 // Lost reports whether a batch was refused only because a row has changed since it was guarded.
 func (g *Guarded) Lost(err error) bool {
-	refusal, ok := errors.AsType[*catalog.Refusal](err)
+	refusal, ok := errors.AsType[*rejection.Refusal](err)
 	return ok && g.Pinned(refusal.Mutation) && (problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateKey) || problem.Is(err, problem.KeyNotFound))
 }
 
@@ -115,7 +117,7 @@ func limitedIn(c *catalog.Catalog, caller identity.Caller, ms []mutation.Mutatio
 		if i == 0 || m.Partition.Table != table {
 			table = m.Partition.Table
 			t := c.TableByID(table)
-			applies = t != nil && c.HasPoliciesFor(caller, t)
+			applies = t != nil && authorize.For(c, caller).HasPoliciesFor(t)
 		}
 		limited = limited || applies
 		reads = reads || applies && m.Op != mutation.EndStatement && (m.Op != mutation.Insert || m.Miss == mutation.Skip)
@@ -414,14 +416,14 @@ func hiddenRow(t *catalog.Table) error {
 // Hide removes from the error of a refused batch what it tells about a row that the caller does not
 // see: that row is not there, except for the key, which cannot be taken.
 func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *mutation.Batch, err error) error {
-	refusal, ok := errors.AsType[*catalog.Refusal](err)
+	refusal, ok := errors.AsType[*rejection.Refusal](err)
 	about := problem.Is(err, problem.DuplicateKey) || problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.KeyNotFound)
 	if !ok || !about || refusal.Version == problem.NoVersion || refusal.Mutation >= len(b.Mutations) {
 		return err
 	}
 	m := &b.Mutations[refusal.Mutation]
 	t := e.newestCatalog().TableByID(m.Partition.Table)
-	if t == nil || !e.newestCatalog().HasPoliciesFor(caller, t) || t.Kind == catalog.Events && m.Op == mutation.Insert { // see Redact
+	if t == nil || !authorize.For(e.newestCatalog(), caller).HasPoliciesFor(t) || t.Kind == catalog.Events && m.Op == mutation.Insert { // see Redact
 		return err
 	}
 	seen, failed := e.For(ctx, caller, t, identity.Select)

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
@@ -16,7 +17,7 @@ import (
 // visibleIn returns the condition for the rows of t that a subquery of the current policy sees.
 // These are the rows that the caller would see with a grant on t.
 func (b *binding) visibleIn(t *catalog.Table) (expr.Node, error) {
-	if b.catalog.ShowsAllRows(b.subject(b.caller), t) || readsWhole(b.catalog, b.policy, t) {
+	if authorize.For(b.catalog, b.subject(b.caller)).ShowsAllRows(t) || readsWhole(b.catalog, b.policy, t) {
 		return truth(true), nil
 	}
 	var parts []expr.Node
@@ -24,7 +25,7 @@ func (b *binding) visibleIn(t *catalog.Table) (expr.Node, error) {
 		name := expr.Literal{Value: expr.TextOf(b.caller.Name)}
 		parts = append(parts, expr.Binary{Op: "=", L: expr.Column{Name: catalog.UserColumn}, R: name})
 	}
-	if b.catalog.HasPoliciesFor(b.subject(b.caller), t) {
+	if authorize.For(b.catalog, b.subject(b.caller)).HasPoliciesFor(t) {
 		using, _, err := b.command(t, identity.Select)
 		if err != nil {
 			return nil, err

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
@@ -88,7 +89,7 @@ func (p *Permit) lost(c *catalog.Catalog) bool {
 
 // newlyLimited reports whether c subjects the caller to row policies that did not apply before.
 func (p *Permit) newlyLimited(c *catalog.Catalog) bool {
-	return c.HasPoliciesFor(p.caller, p.table) && !p.catalog.HasPoliciesFor(p.caller, p.table)
+	return authorize.For(c, p.caller).HasPoliciesFor(p.table) && !authorize.For(p.catalog, p.caller).HasPoliciesFor(p.table)
 }
 
 // Check is for a write that cannot be planned again. It returns a *problem.Error Forbidden if the

@@ -5,9 +5,9 @@ import (
 	"sort"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // Filter selects the row groups of data files that may contain rows that satisfy a condition.
@@ -44,7 +44,7 @@ func (r *Rows) Filter() Filter {
 func (f Filter) Match(group datafile.Bounds) bool {
 	for i := range f {
 		r, known := group[f[i].id]
-		if known && catalog.KeepsKeys(r.Type, f[i].Type) && !f[i].meets(r) {
+		if known && validate.KeepsKeys(r.Type, f[i].Type) && !f[i].meets(r) {
 			return false
 		}
 	}

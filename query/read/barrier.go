@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -76,7 +77,7 @@ func (b *barrier) checkPast(c *catalog.Catalog, caller identity.Caller) error {
 		if r.table == nil {
 			return r.view != nil && r.view.NamesCaller()
 		}
-		return !c.ShowsAllRows(caller, r.table) || c.HasPoliciesFor(c.PolicySubject(r.within), r.table)
+		return !authorize.For(c, caller).ShowsAllRows(r.table) || authorize.For(c, authorize.PolicySubject(c, r.within)).HasPoliciesFor(r.table)
 	}) {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -126,14 +127,14 @@ func hidesOtherUsers(c *call.Call, t *catalog.Table) bool {
 // hidesStoredRows reports whether the files of t may have rows that the caller must not learn of,
 // apart from those that policies hide: the rows of other users, or replaced and deleted rows.
 func (s *snapshot) hidesStoredRows(c *call.Call, t *catalog.Table) bool {
-	return hidesOtherUsers(c, t) || s.catalog.RequireHistory(c.Caller, t) != nil
+	return hidesOtherUsers(c, t) || authorize.For(s.catalog, c.Caller).RequireHistory(t) != nil
 }
 
 // wholeTables returns the tables of a plan whose rows the caller may all read without a view.
 // Information about the other tables, such as their size, must not be shown to the caller.
 func (p *Plan) wholeTables(c *catalog.Catalog, caller identity.Caller) []*catalog.Table {
 	return slices.DeleteFunc(slices.Clone(p.Tables), func(t *catalog.Table) bool {
-		return !c.ShowsAllRows(caller, t) || !readsDirectly(c, caller, []reading{{table: t}})
+		return !authorize.For(c, caller).ShowsAllRows(t) || !readsDirectly(c, caller, []reading{{table: t}})
 	})
 }
 

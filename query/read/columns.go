@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -74,7 +75,7 @@ func (p *planner) allColumnNames(namespace, name string) []string {
 
 // check returns an error if the caller may not read the columns of t.
 func (r *columnReads) check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table) error {
-	may, err := c.RequireSome(caller, identity.Select, t)
+	may, err := authorize.For(c, caller).RequireSome(identity.Select, t)
 	if err != nil {
 		return err
 	}
@@ -86,9 +87,9 @@ func (r *columnReads) check(c *catalog.Catalog, caller identity.Caller, t *catal
 func (s *scan) masked(ctx context.Context, c *call.Call, snap *snapshot, source string) (string, error) {
 	reader := c.Caller
 	if v := s.reads.within; v != nil {
-		reader = snap.catalog.ViewOwner(v)
+		reader = authorize.ViewOwner(snap.catalog, v)
 	}
-	if s.table.ID < catalog.FirstUserTable || snap.catalog.Require(reader, identity.Select, s.table) == nil {
+	if s.table.ID < catalog.FirstUserTable || authorize.For(snap.catalog, reader).Require(identity.Select, s.table) == nil {
 		return source, nil
 	}
 	visible := duck.VisibleColumns(s.table)

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -71,7 +72,7 @@ func (e *Engine) openWhole(ctx context.Context, c *call.Call, p *Plan, changes *
 // CheckDelegation returns an error if the owner of a view could make p store rows that are private to
 // reader. User tables and system tables show the rows of the reader, even through a view.
 func (p *Plan) CheckDelegation(c *catalog.Catalog, reader string) error {
-	foreign := func(v *catalog.StoredView) bool { return v.Owner != reader && !c.ViewOwner(v).Admin }
+	foreign := func(v *catalog.StoredView) bool { return v.Owner != reader && !authorize.ViewOwner(c, v).Admin }
 	private := func(r reading) bool {
 		return r.computed != nil || r.table != nil && (r.table.Kind == catalog.User || r.table.ID < catalog.FirstUserTable)
 	}

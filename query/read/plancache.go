@@ -7,6 +7,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/call"
@@ -43,7 +44,7 @@ type Prepared struct {
 type spot struct{ at, end int }
 
 func keyOf(r *reader, c *call.Call, piece parse.Piece) (planKey, parse.NormalForm) {
-	k := planKey{text: piece.Text(), namespace: c.Namespace, watches: catalog.Watches(c.Caller), reader: r}
+	k := planKey{text: piece.Text(), namespace: c.Namespace, watches: authorize.Watches(c.Caller), reader: r}
 	n, ok := piece.Normalize()
 	if ok {
 		k.text = n.Key
@@ -101,7 +102,7 @@ func (p *Prepared) current(tables cache.Tables) bool {
 // hasSameEnums reports whether the types in casts are those that the caller would get now.
 func (p *Prepared) hasSameEnums(c *call.Call, catalog *catalog.Catalog) bool {
 	return p.Query == nil || !slices.ContainsFunc(p.Query.enums, func(e *expr.Enum) bool {
-		return catalog.Version() != p.Query.catalog || catalog.ResolveEnum(c.Caller, "", e) != e
+		return catalog.Version() != p.Query.catalog || authorize.For(catalog, c.Caller).ResolveEnum("", e) != e
 	})
 }
 

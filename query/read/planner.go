@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -178,7 +179,7 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 		if at.isChanges() {
 			return "", nil, errNoChanges(namespace, name)
 		}
-		whole := catalog.Watches(p.caller) && !c.Private && c.Hosted == nil
+		whole := authorize.Watches(p.caller) && !c.Private && c.Hosted == nil
 		return c.Source(whole && !p.catalog.IsPrivate() && p.repeatable == nil), nil, p.need(reading{computed: c, whole: whole})
 	}
 	if v := p.catalog.StoredView(namespace, name); v != nil {
@@ -193,7 +194,7 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 	}
 	t, err := p.catalog.Table(namespace, name)
 	if err != nil {
-		return "", nil, p.catalog.Missing(p.caller, identity.Select, namespace, name, err)
+		return "", nil, authorize.For(p.catalog, p.caller).Missing(identity.Select, namespace, name, err)
 	}
 	if err := p.need(reading{table: t, columns: p.reads[r], past: at != nil}); err != nil {
 		return "", nil, err
@@ -216,7 +217,7 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 // computedTable returns the computed table of a name, nil if there is none for the caller.
 func (p *planner) computedTable(namespace, name string) *duck.Computed {
 	c := p.computed[namespace+"."+name]
-	if c != nil && c.Stored && catalog.Watches(p.caller) {
+	if c != nil && c.Stored && authorize.Watches(p.caller) {
 		return nil
 	}
 	return c

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -30,7 +31,7 @@ func (e *Engine) Restate(ctx context.Context, c *catalog.Catalog, v *catalog.Sto
 	if err != nil {
 		return "", false, inView(err, v)
 	}
-	p := &planner{reader: r, catalog: c, caller: identity.Caller{Admin: true, Login: c.ViewOwner(v).Login}, within: v, namespace: v.Home, Shape: sh, plan: &Plan{Text: text[:end]}}
+	p := &planner{reader: r, catalog: c, caller: identity.Caller{Admin: true, Login: authorize.ViewOwner(c, v).Login}, within: v, namespace: v.Home, Shape: sh, plan: &Plan{Text: text[:end]}}
 	for _, table := range p.Tables {
 		if !table.CTE {
 			p.restateTable(table)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -13,7 +14,7 @@ import (
 // nameEnums replaces the names of enums in casts. DuckDB reports those that do not exist.
 func (p *planner) nameEnums(name func(*expr.Enum) string) {
 	for _, use := range parse.TypeUses(p.Text) {
-		e := p.catalog.ResolveEnum(p.caller, p.namespace, use.Name)
+		e := authorize.For(p.catalog, p.caller).ResolveEnum(p.namespace, use.Name)
 		p.plan.unknownType = p.plan.unknownType || e == nil
 		if e != nil {
 			p.plan.enums = append(p.plan.enums, e)

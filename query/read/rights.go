@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -38,21 +39,21 @@ func (r *reading) check(c *catalog.Catalog, caller identity.Caller) error {
 		return err
 	}
 	if r.view != nil {
-		return c.RequireViewHistory(caller, r.view)
+		return authorize.For(c, caller).RequireViewHistory(r.view)
 	}
-	return c.RequireHistory(caller, r.table)
+	return authorize.For(c, caller).RequireHistory(r.table)
 }
 
 func (r *reading) checkSelect(c *catalog.Catalog, caller identity.Caller) error {
 	switch {
 	case r.table != nil && r.columns == nil:
-		return c.Require(caller, identity.Select, r.table)
+		return authorize.For(c, caller).Require(identity.Select, r.table)
 	case r.table != nil:
 		return r.columns.check(c, caller, r.table)
 	case r.view != nil:
-		return c.RequireOnView(caller, identity.Select, r.view)
-	case r.whole && !catalog.Watches(caller), !r.whole && r.computed.Shows == nil && r.computed.RowsFor == nil && r.computed.Hosted == nil:
-		return catalog.DeniedSystem(r.computed.Namespace + "." + r.computed.Name)
+		return authorize.For(c, caller).RequireOnView(identity.Select, r.view)
+	case r.whole && !authorize.Watches(caller), !r.whole && r.computed.Shows == nil && r.computed.RowsFor == nil && r.computed.Hosted == nil:
+		return authorize.DeniedSystem(r.computed.Namespace + "." + r.computed.Name)
 	}
 	return nil
 }
@@ -68,7 +69,7 @@ func (e *Engine) CheckRights(of *call.Call, p *Plan) error {
 		}
 	}
 	if !of.FiltersRows() && slices.ContainsFunc(p.readings, func(r reading) bool {
-		return r.table != nil && (c.HasPoliciesFor(caller, r.table) || r.within != nil && c.HasPoliciesFor(c.PolicySubject(r.within), r.table))
+		return r.table != nil && (authorize.For(c, caller).HasPoliciesFor(r.table) || r.within != nil && authorize.For(c, authorize.PolicySubject(c, r.within)).HasPoliciesFor(r.table))
 	}) {
 		return call.ErrRowSecurity
 	}
@@ -104,7 +105,7 @@ func (r *reading) checkReader(c *catalog.Catalog, caller identity.Caller) error 
 	if r.within == nil {
 		return r.check(c, caller)
 	}
-	if err := r.check(c, c.ViewOwner(r.within)); err != nil {
+	if err := r.check(c, authorize.ViewOwner(c, r.within)); err != nil {
 		return ownerDenied(r.within, err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -93,7 +94,7 @@ func (e *Engine) PlanSearch(ctx context.Context, c *call.Call, sel parse.Select)
 	}
 	cat := c.Catalog(e.Materializer)
 	key := planKey{
-		text: sel.Text, namespace: c.Namespace, user: c.Caller.Name, watches: catalog.Watches(c.Caller), reader: r,
+		text: sel.Text, namespace: c.Namespace, user: c.Caller.Name, watches: authorize.Watches(c.Caller), reader: r,
 		private: cat.IsPrivate() || c.Snapshot != nil, composed: fmt.Sprint(sel.Internal, sel.Bytes),
 	}
 	if p, ok := e.Plans.find(key, c, cat); ok {

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -29,7 +30,7 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	if err != nil {
 		return "", nil, inView(err, v)
 	}
-	in := &planner{reader: p.reader, catalog: p.catalog, caller: p.catalog.ViewOwner(v), within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable}
+	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewOwner(p.catalog, v), within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable}
 	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, Views: append(p.plan.Views, v), past: p.plan.past}
 	if err := in.rewrite(ctx); problem.Is(err, problem.Forbidden) {
 		return "", nil, ownerDenied(v, err)

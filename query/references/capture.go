@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -152,7 +152,7 @@ func (c *nameChecker) checkQualified(table, column string, from *level) *problem
 				WithHint("for the column of the outer query, give the two tables different aliases")
 		}
 	}
-	if has != present && !catalog.IsReservedColumn(column) && c.hasFieldsBeside(in, s, table) {
+	if has != present && !validate.IsReservedColumn(column) && c.hasFieldsBeside(in, s, table) {
 		return problem.New(problem.UnknownColumn, "column %q does not exist in table %q", column, table).
 			WithHint("for a field of the column %s, write that column with its table", table)
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // presence describes whether a source has a column.
@@ -194,7 +194,7 @@ func (o *origins) inTable(s *source, name string, place int) origin {
 	switch {
 	case place >= 0 && place < len(columns):
 		return origin{presence: present, scalar: o.HasFields == nil || !o.HasFields(s.table, columns[place])}
-	case columns == nil || catalog.IsReservedColumn(name): // a system column
+	case columns == nil || validate.IsReservedColumn(name): // a system column
 		return origin{presence: possible}
 	case slices.ContainsFunc(columns[min(len(s.names), len(columns)):], func(c string) bool { return isExpressionOf(c, name) }):
 		return origin{presence: derived}

@@ -3,7 +3,7 @@ package references
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // WholeRow is a location at which a table name refers to the table's whole row.
@@ -37,7 +37,7 @@ func (s *Shape) WholeRows(columnsOf func(*Table) []string) []WholeRow {
 // isColumn reports whether name may be a column or an alias at the levels from in to last.
 func (o *origins) isColumn(in, last *level, name string) bool {
 	for ; ; in = in.outer {
-		if o.among(in.sources, name).presence == present || in != last && hasName(in.aliases, name) || catalog.IsReservedColumn(name) {
+		if o.among(in.sources, name).presence == present || in != last && hasName(in.aliases, name) || validate.IsReservedColumn(name) {
 			return true
 		}
 		if in == last {

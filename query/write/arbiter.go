@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -159,7 +160,7 @@ func (in *inserter) keepsKey(set parse.Set) bool {
 	name, excluded := strings.CutPrefix(value.Name, excludedPrefix)
 	place, ok := in.schema.Column(set.Column)
 	return ok && strings.EqualFold(name, set.Column) && in.schema.IsKey(place) && (!excluded || len(in.arbiter.Keys) == 0) &&
-		catalog.CheckAssignable(&in.schema.Columns[place]) == nil
+		drafting.CheckAssignable(&in.schema.Columns[place]) == nil
 }
 
 // proposedKeys has the values of the conflict target in the rows of an INSERT.

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -20,7 +21,7 @@ type columnNeeds struct {
 }
 
 // requireColumns returns an error if a caller with column privileges may not run a statement.
-func requireColumns(may *catalog.ColumnRights, schema *row.Schema, st parse.Statement) error {
+func requireColumns(may *authorize.ColumnRights, schema *row.Schema, st parse.Statement) error {
 	if may == nil {
 		return nil
 	}
@@ -41,7 +42,7 @@ func requireColumns(may *catalog.ColumnRights, schema *row.Schema, st parse.Stat
 	return n.require(may)
 }
 
-func (n *columnNeeds) require(may *catalog.ColumnRights) error {
+func (n *columnNeeds) require(may *authorize.ColumnRights) error {
 	for i, names := range [][]string{n.inserted, n.update, n.read} {
 		if len(names) == 0 {
 			continue

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -90,7 +91,7 @@ func (x *Interactive) preconditions(ctx context.Context) ([]mutation.Mutation, e
 
 // explain converts the error of a batch that began with some checks.
 func (x *Interactive) explain(ctx context.Context, err error, checks int) error {
-	if refusal, ok := errors.AsType[*catalog.Refusal](err); ok {
+	if refusal, ok := errors.AsType[*rejection.Refusal](err); ok {
 		if refusal.Mutation -= checks; refusal.Mutation < 0 || problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.KeyNotFound) {
 			return errOvertaken
 		}

@@ -9,9 +9,11 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -82,7 +84,7 @@ func (x *Interactive) recheck(ctx context.Context, c *call.Call) error {
 	err := x.engine.Log.NewCatchUp().Wait(ctx)
 	for ; err == nil; err = x.Lock(ctx, x.missing...) {
 		if err := x.tx.changes.Evaluate([]mutation.Mutation{m}); !errors.Is(err, errUnlocked) {
-			return cmp.Or(all.WithDetail(c.Caller, err), x.count(m))
+			return cmp.Or(rejection.WithDetail(all, c.Caller, err), x.count(m))
 		}
 	}
 	return err
@@ -90,7 +92,7 @@ func (x *Interactive) recheck(ctx context.Context, c *call.Call) error {
 
 func constraintsNamed(all *catalog.Catalog, c *call.Call, name parse.TableName) (keys []catalog.TableKey, err error) {
 	for _, t := range all.Tables() {
-		if t.Namespace != c.NamespaceOf(name) || !all.Sees(c.Caller, t) {
+		if t.Namespace != c.NamespaceOf(name) || !authorize.For(all, c.Caller).Sees(t) {
 			continue
 		}
 		for _, k := range t.DeclaredKeys() {

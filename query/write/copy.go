@@ -10,8 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -138,7 +138,7 @@ func (c *copier) finish(ctx context.Context) error {
 }
 
 func (c *copier) explain(err error) error {
-	switch refusal, ok := errors.AsType[*catalog.Refusal](err); {
+	switch refusal, ok := errors.AsType[*rejection.Refusal](err); {
 	case errors.Is(err, duck.ErrCatalogChanged):
 		err = problem.New(problem.Serialization, "the privileges, policies or definition of the table changed during COPY").WithHint("run it again")
 	case problem.Is(err, problem.NotAtomic) && !c.Steps:

@@ -11,8 +11,10 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -41,7 +43,7 @@ func (x *Interactive) Changes() *access.Pending {
 // duck.ErrCatalogChanged if it must be planned again.
 func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations []mutation.Mutation) error {
 	for i := range mutations {
-		if t := c.RedefinedBy(&mutations[i]); t != nil && t.Topic != nil && !t.Topic.Staging && mutations[i].Op == mutation.Remove {
+		if t := catalogstore.RedefinedBy(c, &mutations[i]); t != nil && t.Topic != nil && !t.Topic.Staging && mutations[i].Op == mutation.Remove {
 			return problem.New(problem.Unsupported, "a topic cannot be dropped in a transaction")
 		}
 	}
@@ -54,7 +56,7 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 		}
 		err = x.tx.changes.Evaluate(mutations)
 	}
-	if _, refused := errors.AsType[*catalog.Refusal](err); refused && !x.Catalog().OnlyTemporarySince(c.Version()) {
+	if _, refused := errors.AsType[*rejection.Refusal](err); refused && !x.Catalog().OnlyTemporarySince(c.Version()) {
 		return duck.ErrCatalogChanged
 	}
 	if err != nil {

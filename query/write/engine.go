@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -144,7 +145,7 @@ func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.C
 
 // writable returns the table that a statement changes, or an error if the caller lacks one of the
 // rights that the statement needs on it or on its columns.
-func (s *statement) writable(name parse.TableName, st parse.Statement) (*catalog.Table, *catalog.ColumnRights, error) {
+func (s *statement) writable(name parse.TableName, st parse.Statement) (*catalog.Table, *authorize.ColumnRights, error) {
 	catalog, needs := s.Catalog(s.Materializer), Needs(st)
 	t, may, err := s.Writable(catalog, name, needs)
 	if err != nil {

@@ -8,8 +8,11 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -23,20 +26,20 @@ type inserter struct {
 	parse.Insert
 	table    *catalog.Table
 	schema   *row.Schema
-	may      *catalog.ColumnRights
+	may      *authorize.ColumnRights
 	places   []int // indexes of the columns that the rows have values for
 	serial   []int // for INSERT OR REPLACE, the indexes of the key columns that have a sequence
-	drafter  *catalog.Drafter
+	drafter  *drafting.Drafter
 	values   []expr.Value
 	set      []bool
 	batch    *proposal
 	update   *patcher // makes the changes of ON CONFLICT DO UPDATE, else nil
 	arbiter  constraint.Arbiter
 	proposed proposedKeys
-	refused  error                  // why a row of the query cannot be inserted
-	bytes    int                    // size of the batch's rows
-	records  *catalog.RecordDrafter // of a topic, else nil
-	steps    *writing               // not nil if the rows may be inserted in several steps
+	refused  error                // why a row of the query cannot be inserted
+	bytes    int                  // size of the batch's rows
+	records  *kafkarecord.Drafter // of a topic, else nil
+	steps    *writing             // not nil if the rows may be inserted in several steps
 	step     func() error
 }
 
@@ -48,7 +51,7 @@ func newInserter(s *statement, t *catalog.Table, st parse.Insert) (*inserter, er
 		if err := in.checkTopic(); err != nil {
 			return nil, err
 		}
-		in.records = catalog.NewRecordDrafter(t, s.Now)
+		in.records = kafkarecord.NewDrafter(t, s.Now)
 	}
 	return in, in.resolve()
 }
@@ -242,7 +245,7 @@ func (in *inserter) draft(ctx context.Context) error {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
 				clear(in.proposed.seen)
 				if in.records != nil {
-					in.records = catalog.NewRecordDrafter(in.table, in.Now)
+					in.records = kafkarecord.NewDrafter(in.table, in.Now)
 				}
 				return in.draftQuery(ctx)
 			}

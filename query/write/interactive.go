@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -144,10 +145,10 @@ func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b
 		err = x.evaluate(ctx, s, *b, ret != nil, searched)
 	}
 	if err != nil {
-		if refusal, ok := errors.AsType[*catalog.Refusal](err); ok {
+		if refusal, ok := errors.AsType[*rejection.Refusal](err); ok {
 			refusal.Mutation -= from
 		}
-		return s.Catalog(s.Materializer).Redact(s.Caller, &b.Batch, s.policies().Hide(ctx, s.Caller, &b.Batch, err))
+		return rejection.Redact(s.Catalog(s.Materializer), s.Caller, &b.Batch, s.policies().Hide(ctx, s.Caller, &b.Batch, err))
 	}
 	if s.permit != nil {
 		x.tx.permits = append(x.tx.permits, s.permit)

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -30,7 +31,7 @@ type merger struct {
 	schema  *row.Schema
 	places  [][]int // indexes of the columns that each action sets
 	first   []int   // index at which the values of each action begin in those of all actions
-	drafter *catalog.Drafter
+	drafter *drafting.Drafter
 	row     []expr.Value
 	set     []bool
 	batch   *proposal
@@ -80,7 +81,7 @@ func (m *merger) prepare() error {
 			return err
 		}
 		for i, place := range places {
-			if err := catalog.CheckAssignable(&m.schema.Columns[place]); err != nil && !a.Sets[i].Value.Empty() {
+			if err := drafting.CheckAssignable(&m.schema.Columns[place]); err != nil && !a.Sets[i].Value.Empty() {
 				return call.At(err, a.Position)
 			}
 		}

@@ -6,7 +6,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
@@ -17,7 +19,7 @@ import (
 // so the query returns them.
 type mover struct {
 	*statement
-	drafter *catalog.Drafter
+	drafter *drafting.Drafter
 	schema  *row.Schema
 	given   map[int]expr.Node // values that use no columns; nil for the default
 	row     []expr.Value
@@ -111,7 +113,7 @@ func (s *searcher) moved(old mutation.Mutation, key, values []expr.Value) (mutat
 	}
 	next, err := m.draft(old)
 	if err != nil {
-		err = s.Catalog(s.Materializer).RedactDraft(s.Caller, s.table, err)
+		err = rejection.RedactDraft(s.Catalog(s.Materializer), s.Caller, s.table, err)
 	}
 	return next, err
 }

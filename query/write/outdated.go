@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
@@ -54,13 +55,13 @@ func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.W
 	if withheld := withhold(ctx, err, w.returning != nil, w.permit); withheld != nil {
 		return receipt, withheld
 	}
-	return receipt, w.Catalog(w.Materializer).Redact(w.Caller, &b.Batch, err)
+	return receipt, rejection.Redact(w.Catalog(w.Materializer), w.Caller, &b.Batch, err)
 }
 
 // withhold returns an error that replaces the outcome of a write if that may show rows which the
 // caller has lost the right to see, else nil. err is that of the write.
 func withhold(ctx context.Context, err error, returning bool, permits ...*policy.Permit) error {
-	_, refused := errors.AsType[*catalog.Refusal](err)
+	_, refused := errors.AsType[*rejection.Refusal](err)
 	if !refused && (err != nil || !returning) {
 		return nil //nolint:nilerr // such an outcome shows no row, so it stays
 	}

@@ -9,7 +9,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -33,7 +35,7 @@ type patcher struct {
 
 	// computed has the columns that are set to DEFAULT and have a sequence, an expression or a local default.
 	computed []int
-	source   catalog.Numbers
+	source   drafting.Numbers
 }
 
 // newPatcher checks a SET clause and a condition for a table. With excluded, expressions may use
@@ -103,7 +105,7 @@ func (p *patcher) place(set parse.Set) (int, error) {
 	case slices.Contains(p.places, place), slices.Contains(p.computed, place):
 		return 0, problem.New(problem.DuplicateColumn, "column %q is set twice", set.Column).At(set.Position)
 	case set.Value != nil || set.Beyond || set.Of > 0:
-		return place, call.At(catalog.CheckAssignable(&s.Columns[place]), set.Position)
+		return place, call.At(drafting.CheckAssignable(&s.Columns[place]), set.Position)
 	}
 	return place, nil
 }
@@ -148,7 +150,7 @@ func (p *patcher) check(place int, n expr.Node, fields []expr.Field, position in
 	}
 	// PostgreSQL refuses NULL only if the statement finds a row, which it quotes. Apply does the same.
 	if err == nil && v.IsNull() && c.NotNull && (!p.Translated || p.keys) {
-		err = p.table.NullAssigned(c.Name, nil)
+		err = rejection.NullAssigned(p.table, c.Name, nil)
 	}
 	return program, call.At(err, position)
 }

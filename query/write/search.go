@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -305,7 +306,7 @@ func (s *searcher) computedValue(c row.Column, v expr.Value) (expr.Value, error)
 		return v, expr.InColumn(c.Name, err)
 	}
 	if v.IsNull() && c.NotNull && (!s.Translated || s.mover != nil) { // see patcher.check
-		return v, s.table.NullAssigned(c.Name, nil)
+		return v, rejection.NullAssigned(s.table, c.Name, nil)
 	}
 	row, err := result.Keep([]expr.Value{v})
 	if err != nil {

@@ -7,7 +7,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/call"
@@ -15,12 +17,12 @@ import (
 )
 
 // numbers returns a source of sequence values for the statement.
-func (s *statement) numbers() catalog.Numbers {
-	return catalog.Numbers{IDs: s.IDs, Catalog: s.Catalog(s.Materializer), Drawn: s.Drawn}
+func (s *statement) numbers() drafting.Numbers {
+	return drafting.Numbers{IDs: s.IDs, Catalog: s.Catalog(s.Materializer), Drawn: s.Drawn}
 }
 
-func (s *statement) newDrafter(t *catalog.Table) *catalog.Drafter {
-	d := catalog.NewDrafter(t, s.Caller, s.Now, s.IDs)
+func (s *statement) newDrafter(t *catalog.Table) *drafting.Drafter {
+	d := drafting.NewDrafter(t, s.Caller, s.Now, s.IDs)
 	d.Numbers, d.Defaults = s.numbers(), s.Defaults
 	return d
 }
@@ -28,7 +30,7 @@ func (s *statement) newDrafter(t *catalog.Table) *catalog.Drafter {
 // sequencer evaluates sequence functions.
 type sequencer struct {
 	*statement
-	source *catalog.Numbers
+	source *drafting.Numbers
 }
 
 // resolve returns n with the results of its sequence functions. It calls all of them, also those in a
@@ -130,7 +132,7 @@ func (s sequencer) evaluate(ctx context.Context, f expr.Call) (null expr.Value, 
 }
 
 func (s sequencer) find(name parse.TableName, a identity.Access) (*catalog.Sequence, error) {
-	return s.source.Catalog.SequenceFor(s.Caller, a, s.NamespaceOf(name), name.Name)
+	return authorize.For(s.source.Catalog, s.Caller).SequenceFor(a, s.NamespaceOf(name), name.Name)
 }
 
 func (s sequencer) current(name parse.TableName) (expr.Value, error) {
@@ -184,11 +186,11 @@ func (in *inserter) checkGenerated(place int) error {
 		in.set[place] = in.OverridesSystem
 		return nil
 	}
-	return catalog.CheckAssignable(c)
+	return drafting.CheckAssignable(c)
 }
 
 // defaultFor is defaultNode for one row: it takes the next value if the default is a sequence.
-func (s *statement) defaultFor(c row.Column, numbers *catalog.Numbers) (expr.Node, error) {
+func (s *statement) defaultFor(c row.Column, numbers *drafting.Numbers) (expr.Node, error) {
 	if local := s.Defaults.Of(&c); local != nil {
 		v, err := local()
 		return expr.Literal{Value: v}, err

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/queue"
@@ -63,7 +64,7 @@ func (s *statement) taking(take parse.Take) (*writing, error) {
 	case !t.IsQueue():
 		return nil, problem.New(problem.Unsupported, "%s is a %s, not a queue", t.QualifiedName(), t.Noun()).At(take.Queue.Position).
 			WithHint("CREATE QUEUE name AS SELECT ... creates a queue of its rows")
-	case !c.ShowsAllRows(s.Caller, t):
+	case !authorize.For(c, s.Caller).ShowsAllRows(t):
 		return nil, problem.New(problem.Forbidden, "TAKE is not possible for a user to whom the row security of %s applies", t.QualifiedName())
 	}
 	s.permit = s.Policies.Permit(c, s.Caller, t, Needs(take))

@@ -2,6 +2,7 @@ package write
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
 )
 
 // checkTopic returns an error if the records of an INSERT cannot be written as the statement says.
@@ -13,7 +14,7 @@ func (in *inserter) checkTopic() error {
 	case in.Transaction != nil:
 		return problem.New(problem.Unsupported, "%s is a topic: it cannot be written between BEGIN and COMMIT", name).
 			WithHint("one INSERT appends all of its records or none").At(in.Table.Position)
-	case !in.Catalog(in.Materializer).ShowsAllRows(in.Caller, in.table):
+	case !authorize.For(in.Catalog(in.Materializer), in.Caller).ShowsAllRows(in.table):
 		return problem.New(problem.Forbidden, "row policies of %s are about you, and records are not checked against them", name).At(in.Table.Position)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -158,7 +159,7 @@ func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, retu
 		if earlier := x.changes.Settle(); earlier != nil {
 			return earlier
 		}
-		if refusal, ok := errors.AsType[*catalog.Refusal](err); ok {
+		if refusal, ok := errors.AsType[*rejection.Refusal](err); ok {
 			refusal.Mutation += len(x.changes.Batch.Mutations)
 		}
 		return err
@@ -182,8 +183,8 @@ func (x *Transaction) Blame(ctx context.Context, err error) error {
 		x.lost = &at
 	}
 	err = x.policies.Hide(ctx, x.caller, x.changes.Batch, err)
-	err = x.changes.Catalog().Redact(x.caller, x.changes.Batch, err)
-	refusal, ok := errors.AsType[*catalog.Refusal](err)
+	err = rejection.Redact(x.changes.Catalog(), x.caller, x.changes.Batch, err)
+	refusal, ok := errors.AsType[*rejection.Refusal](err)
 	if !ok {
 		return err
 	}

@@ -6,9 +6,11 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -76,7 +78,7 @@ func (s *statement) truncated(st parse.Truncate) (tables []*catalog.Table, permi
 		for _, by := range c.OtherReferrers(t.ID) {
 			child := parse.TableName{Namespace: by.Table.Namespace, Name: by.Table.Name}
 			isChild := func(n parse.TableName) bool { return n.Name == child.Name && s.NamespaceOf(n) == child.Namespace }
-			if !slices.ContainsFunc(named, isChild) && (!st.Cascade || !c.Sees(s.Caller, by.Table)) {
+			if !slices.ContainsFunc(named, isChild) && (!st.Cascade || !authorize.For(c, s.Caller).Sees(by.Table)) {
 				return nil, nil, problem.New(problem.Unsupported, "%s cannot be truncated, because foreign key %q references it", t.QualifiedName(), by.Key.Label()).
 					At(open[0].Position).WithHint("truncate both tables in one statement, or use DELETE")
 			}
@@ -84,7 +86,7 @@ func (s *statement) truncated(st parse.Truncate) (tables []*catalog.Table, permi
 		}
 	}
 	for _, t := range tables {
-		if (len(tables) > 1 || s.Translated) && !c.ShowsAllRows(s.Caller, t) {
+		if (len(tables) > 1 || s.Translated) && !authorize.For(c, s.Caller).ShowsAllRows(t) {
 			return nil, nil, problem.New(problem.Forbidden, "%s may have rows that %s cannot see", t.QualifiedName(), s.Caller.Describe()).WithHint("use DELETE")
 		}
 	}
@@ -125,7 +127,7 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 		}
 	}
 	if err := x.Write(ctx, all); err != nil {
-		return x.Catalog().WithDetail(s.Caller, err)
+		return rejection.WithDetail(x.Catalog(), s.Caller, err)
 	}
 	x.tx.permits = append(x.tx.permits, permits...)
 	return result.Table{}.Send(s.out, result.Summary{RowCount: int64(len(all)), Batches: 1, Position: s.Log.Position(), PlanCache: s.PlanCache})

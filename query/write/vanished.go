@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -73,7 +74,7 @@ func (c *changer) awaitRows(ctx context.Context) (waited bool, err error) {
 		return all
 	}
 	if x := c.Interactive(); x != nil {
-		if x.Catalog().HasPoliciesFor(c.Caller, c.table) { // they may still exclude the rows
+		if authorize.For(x.Catalog(), c.Caller).HasPoliciesFor(c.table) { // they may still exclude the rows
 			return true, x.await(ctx, c.table, claims())
 		}
 		return true, x.Lock(ctx, claims()...)

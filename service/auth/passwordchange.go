@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -82,7 +83,7 @@ func (s *Service) ChangePassword(ctx context.Context, refreshToken, current, nex
 	if err != nil {
 		return err
 	}
-	all, err := s.materializer.Catalog().SetPasswordInSession(t, sessionHash(t.ID, stored.Hash, secret)+receipt, stored)
+	all, err := ddl.Edit(s.materializer.Catalog()).SetPasswordInSession(t, sessionHash(t.ID, stored.Hash, secret)+receipt, stored).Result()
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/audit"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -53,7 +53,7 @@ const (
 const extensions = 30
 
 var (
-	refreshTokenForm       = regexp.MustCompile(`^kalam_` + catalog.SessionPrefix + `[0-9a-f]{20}_[A-Z2-7]{26,}$`)
+	refreshTokenForm       = regexp.MustCompile(`^kalam_` + ddl.SessionPrefix + `[0-9a-f]{20}_[A-Z2-7]{26,}$`)
 	errInvalidRefreshToken = errors.New("the refresh token is not valid")
 )
 
@@ -96,7 +96,7 @@ func (s *Service) Refresh(ctx context.Context, refreshToken, address string) (_ 
 	extended, idle := *t, s.sessions.IdleTimeout.Microseconds()
 	if expires := clock.Micros(s.clock) + idle; expires-t.Expires > idle/extensions {
 		// If the write fails, as on a full disk, the session keeps its expiry time.
-		if all, err := s.materializer.Catalog().ExtendSession(t, expires); err == nil && s.propose(ctx, all) == nil {
+		if all, err := ddl.Edit(s.materializer.Catalog()).ExtendSession(t, expires).Result(); err == nil && s.propose(ctx, all) == nil {
 			extended.Expires = expires
 		}
 	}
@@ -117,7 +117,7 @@ func (s *Service) SignOut(ctx context.Context, refreshToken, address string) err
 	case err != nil:
 		return err
 	}
-	all, err := s.materializer.Catalog().EndSessions(t)
+	all, err := ddl.Edit(s.materializer.Catalog()).EndSessions(t).Result()
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (s *Service) awaitSessions(ctx context.Context) error {
 // sessionID derives the ID of a session from an idempotency key. It is random if key is empty.
 func sessionID(user, key string) string {
 	digest := markOf([]byte(user), cmp.Or(key, rand.Text()))
-	return fmt.Sprintf("%s%x", catalog.SessionPrefix, digest[:10])
+	return fmt.Sprintf("%s%x", ddl.SessionPrefix, digest[:10])
 }
 
 // sessionHash returns a session's value in system.credentials.
@@ -152,7 +152,7 @@ func sessionHash(id, passwordHash, secret string) string {
 func (s *Service) startSession(ctx context.Context, id, user, passwordHash string, before []mutation.Mutation) (Session, error) {
 	now, secret := clock.Micros(s.clock), rand.Text()
 	t := &rights.Token{ID: id, Owner: user, Comment: "session", Created: now, Expires: now + s.sessions.IdleTimeout.Microseconds()}
-	all, err := s.materializer.Catalog().CreateSession(t, sessionHash(id, passwordHash, secret))
+	all, err := ddl.Edit(s.materializer.Catalog()).CreateSession(t, sessionHash(id, passwordHash, secret)).Result()
 	if err == nil {
 		err = s.propose(ctx, append(before, all...))
 	}
@@ -196,7 +196,7 @@ func (s *Service) findSession(refreshToken string) (*rights.Token, error) {
 // activeSession returns a session and the hash of its secret. It fails if the session has expired
 // or was started with another password than the current one.
 func (s *Service) activeSession(id string) (t *rights.Token, hash string, err error) {
-	if t = s.rights().Token(id); t == nil || !catalog.IsSession(id) || t.Expires <= clock.Micros(s.clock) {
+	if t = s.rights().Token(id); t == nil || !ddl.IsSession(id) || t.Expires <= clock.Micros(s.clock) {
 		return nil, "", sessionEnded()
 	}
 	stored, err := s.secrets.get(tokenKind, id)
@@ -224,7 +224,7 @@ func (s *Service) verifySigned(ctx context.Context, token string) (*signed, erro
 		}
 	}
 	t, err := s.openSigned(token)
-	if err != nil || !catalog.IsSession(t.Token) {
+	if err != nil || !ddl.IsSession(t.Token) {
 		return t, err
 	}
 	if !s.sessions.Enabled {

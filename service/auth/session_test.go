@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -56,7 +57,7 @@ func TestSessionLifetime(t *testing.T) {
 	if n := len(s.rights().Tokens()); n != 2 {
 		t.Errorf("%d sessions, want the expired one removed", n)
 	}
-	for range catalog.MaxSessions - 1 {
+	for range ddl.MaxSessions - 1 {
 		signIn()
 	}
 	refused(s.Refresh(ctx, active.RefreshToken, ""))
@@ -151,7 +152,7 @@ func TestChangePassword(t *testing.T) {
 	failsWith(t, problem.InvalidValue)(nil, s.ChangePassword(ctx, own.RefreshToken, "secret", "short", ""))
 	loser, err := s.findSession(other.RefreshToken)
 	must(t, err)
-	concurrent, err := s.materializer.Catalog().SetPasswordInSession(loser, "hash", credential.Stored{Hash: credential.HashOfNothing()})
+	concurrent, err := ddl.Edit(s.materializer.Catalog()).SetPasswordInSession(loser, "hash", credential.Stored{Hash: credential.HashOfNothing()}).Result()
 	must(t, err)
 	for range 2 { // as after a lost response
 		must(t, s.ChangePassword(ctx, own.RefreshToken, "secret", next, ""))

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -55,7 +56,7 @@ func (s *Service) SetRootPassword(ctx context.Context, password string) error {
 }
 
 func (s *Service) setRootPassword(ctx context.Context, op mutation.Op, password string) error {
-	all, err := s.materializer.Catalog().SetPassword(rights.Root, credential.Store(password))
+	all, err := ddl.Edit(s.materializer.Catalog()).SetPassword(rights.Root, credential.Store(password)).Result()
 	if err != nil {
 		return err
 	}

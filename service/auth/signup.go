@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -65,15 +65,11 @@ func (s *Service) createUser(ctx context.Context, sessionID, name, password, add
 	if err != nil {
 		return Session{}, err
 	}
-	all, err := createMember(c, &rights.Role{Name: id, CanLogin: true, Created: clock.Micros(s.clock)}, group)
+	all, err := createMember(c, &rights.Role{Name: id, CanLogin: true, Created: clock.Micros(s.clock)}, group).SetPassword(id, stored).Result()
 	if err != nil {
 		return Session{}, err
 	}
-	secrets, err := c.SetPassword(id, stored)
-	if err != nil {
-		return Session{}, err
-	}
-	session, err := s.startSession(ctx, sessionID, id, stored.Hash, append(all, secrets...))
+	session, err := s.startSession(ctx, sessionID, id, stored.Hash, all)
 	if (problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateRole)) && s.rights().Exists(id) { // a concurrent sign-up
 		return Session{}, errUnavailable(name)
 	}
@@ -83,18 +79,13 @@ func (s *Service) createUser(ctx context.Context, sessionID, name, password, add
 	return session, err
 }
 
-// createMember returns the mutations that create a user with the membership and limits of a group.
-func createMember(c *catalog.Catalog, user *rights.Role, group string) ([]mutation.Mutation, error) {
+// createMember plans the creation of a user with the membership and limits of a group.
+func createMember(c *catalog.Catalog, user *rights.Role, group string) *ddl.Editor {
 	if group == rights.Authenticated {
-		return c.CreateRole(user)
+		return ddl.Edit(c).CreateRole(user)
 	}
 	user.Limits = c.Rights().Role(group).Limits
-	created, err := c.CreateRole(user)
-	if err != nil {
-		return nil, err
-	}
-	joined, err := c.JoinNew(group, user.Name, rights.Root, user.Created)
-	return append(created, joined...), err
+	return ddl.Edit(c).CreateRole(user).JoinNew(group, user.Name, rights.Root, user.Created)
 }
 
 // checkSignupRole returns an error unless the role exists and is safe to grant to anyone.

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/predicate"
@@ -108,7 +109,7 @@ func (s *Service) isTaken(name string) bool {
 
 // wasUsed reports whether an ID is that of a dropped role, or has rows in a user table.
 func (s *Service) wasUsed(id string) (bool, error) {
-	if dropped, _, err := s.materializer.Credential(catalog.DroppedRoleKey(id)); err != nil || dropped != "" {
+	if dropped, _, err := s.materializer.Credential(ddl.DroppedRoleKey(id)); err != nil || dropped != "" {
 		return true, err
 	}
 	view, err := s.materializer.View()

@@ -14,8 +14,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
@@ -196,7 +197,7 @@ func (in *Loader) draft(c *chunk, raw []byte) error {
 		return in.reject(c, raw, in.readErr)
 	}
 	m, conditional, err := in.Drafter.Draft(raw)
-	if p := problem.As(err); p != nil && in.Rejects != nil && !errors.Is(err, catalog.ErrNoNumber) {
+	if p := problem.As(err); p != nil && in.Rejects != nil && !errors.Is(err, drafting.ErrNoNumber) {
 		return in.reject(c, raw, p)
 	}
 	if err != nil {
@@ -308,7 +309,7 @@ func (in *Loader) chunkError(w outcome) error {
 	if in.Atomic && p.Code == problem.BodyTooLarge {
 		return notAtomic().Because(p)
 	}
-	var r *catalog.Refusal
+	var r *rejection.Refusal
 	if errors.As(w.err, &r) && r.Table != 0 { // a unique constraint or a foreign key
 		return inRow(w.chunk.first+int64(r.Mutation), w.err)
 	}

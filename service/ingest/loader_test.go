@@ -17,6 +17,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -66,7 +68,7 @@ func quakes(t *testing.T) *catalog.Table {
 		{ID: 2, Name: "felt", Type: expr.Type{Kind: expr.Integer}},
 		{ID: 3, Name: "place", Type: expr.Type{Kind: expr.Text}},
 	}
-	table, _, err := m.Catalog().CreateTable(&catalog.Table{
+	table, _, err := ddl.Edit(m.Catalog()).CreateTable(&catalog.Table{
 		Namespace: "default", Name: "quakes", Versions: []*row.Schema{{Version: 1, Columns: columns, Key: []int{0}}},
 	}, 0)
 	if err != nil {
@@ -77,7 +79,7 @@ func quakes(t *testing.T) *catalog.Table {
 
 func (r *recorder) loader(t *testing.T, body io.Reader, key string, cond rowjson.Precondition) *Loader {
 	t.Helper()
-	d := rowjson.NewDrafter(quakes(t), identity.Root, 0, catalog.NewIDs(1), rowjson.Upsert, cond)
+	d := rowjson.NewDrafter(quakes(t), identity.Root, 0, drafting.NewIDs(1), rowjson.Upsert, cond)
 	return &Loader{Rows: tabular.NewJSON(body, nil, 1<<20), Drafter: d, Write: r.write, Key: key, Caller: "root"}
 }
 

@@ -12,7 +12,9 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
@@ -27,7 +29,7 @@ type Rejects struct {
 // NewRejects returns a Rejects that stores in t the invalid rows of an input for target. firstRow
 // is the number, from 1, of the input's first row in the file that it is part of. caller, now and
 // ids are as for rowjson.NewDrafter.
-func NewRejects(t, target *catalog.Table, caller identity.Caller, now int64, ids *catalog.IDs, firstRow int64) *Rejects {
+func NewRejects(t, target *catalog.Table, caller identity.Caller, now int64, ids *drafting.IDs, firstRow int64) *Rejects {
 	r := &Rejects{
 		drafter: rowjson.NewDrafter(t, caller, now, ids, rowjson.Insert, rowjson.AnyRow()),
 		target:  target.QualifiedName(),
@@ -93,7 +95,7 @@ func (in *Loader) commit(ctx context.Context, c *chunk) (materializer.WriteRecei
 // exceeded budget applies to the whole chunk, so it is not attributed to a row.
 func (in *Loader) rejectRefused(c *chunk, refused error) bool {
 	reason := problem.As(refused)
-	var r *catalog.Refusal
+	var r *rejection.Refusal
 	if reason == nil || reason.Code == problem.TooExpensive || !errors.As(refused, &r) || r.Mutation >= len(c.texts) || c.rejected[r.Mutation] {
 		return false
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -105,7 +106,7 @@ func (c *comparer) olderView(t *testing.T) {
 	view := *cat.StoredView(catalog.DefaultNamespace, "older")
 	view.Query = `SELECT id, E'\u00e4' AS v FROM fresh WHERE (i, id) > (0, 0) AND id <= 2
 		AND E'C:\users' = 'C:users' AND id::numeric * id::numeric * id::numeric * id::numeric > 0`
-	mutations, err := cat.CreateView(&view, true, view.Created)
+	mutations, err := ddl.Edit(cat).CreateView(&view, true, view.Created).Result()
 	c.must(err)
 	_, err = c.writer.Write(c.ctx, &mutation.Batch{Caller: "root", Mutations: mutations})
 	c.must(err)

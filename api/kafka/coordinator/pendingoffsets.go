@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // Offsets that are committed in a transaction are pending until it ends. They are stored in
@@ -152,7 +153,7 @@ func (c *Coordinator) EndPending(ctx context.Context, group string, t *Transacti
 		if err == nil {
 			err = c.write(ctx, append(fence, ends...), log.ProposeOptions{FreesSpace: true})
 		}
-		if r, ok := errors.AsType[*catalog.Refusal](err); !ok || !conflicting(err) || r.Mutation < len(fence) {
+		if r, ok := errors.AsType[*rejection.Refusal](err); !ok || !conflicting(err) || r.Mutation < len(fence) {
 			return c.writeCode(group, err)
 		}
 		// A pending offset was superseded or removed in the meantime, so retry.

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -178,7 +179,7 @@ func (c *Coordinator) fenceOf(term uint64) ([]mutation.Mutation, error) {
 // deposed reports whether err shows that another node is the coordinator: the fence, which is the
 // first mutation of each batch, was rejected.
 func deposed(err error) bool {
-	var r *catalog.Refusal
+	var r *rejection.Refusal
 	return conflicting(err) && errors.As(err, &r) && r.Mutation == 0
 }
 

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 )
 
 // What the schemas of Kafka Connect say of numbers and texts is kept.
@@ -58,7 +59,7 @@ func TestTypesOfConnect(t *testing.T) {
 			`{"schema":{` + fields + `},"payload":{"id":1,"v":` + c.value + `}}`,
 			`{"schema":{"fields":[{"field":"after",` + fields + `}]},"payload":{"before":null,"after":{"id":1,"v":` + c.value + `},"op":"r"}}`,
 		} {
-			d := NewDrafter(t.Context(), table, 0, identity.Root, 0, catalog.NewIDs(1), nil)
+			d := NewDrafter(t.Context(), table, 0, identity.Root, 0, drafting.NewIDs(1), nil)
 			m, err := d.Draft(&recordbatch.Record{Value: []byte(value)})
 			if want, bad := strings.CutPrefix(c.want, "!"); bad {
 				if p := problem.As(err); p == nil || !strings.Contains(p.Message, want) || !strings.Contains(p.Message, `"v"`) {

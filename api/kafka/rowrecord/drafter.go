@@ -7,7 +7,9 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
@@ -38,7 +40,7 @@ type Drafter struct {
 
 // NewDrafter drafts for t on behalf of caller. Rows without a key go to the partition that the
 // producer has named. now, in microseconds, is what now() gives in defaults.
-func NewDrafter(ctx context.Context, t *catalog.Table, partition int32, caller identity.Caller, now int64, ids *catalog.IDs, payloads Payloads) *Drafter {
+func NewDrafter(ctx context.Context, t *catalog.Table, partition int32, caller identity.Caller, now int64, ids *drafting.IDs, payloads Payloads) *Drafter {
 	d := &Drafter{ctx: ctx, table: t, schema: t.Schema(), caller: caller, payloads: payloads}
 	mode := rowjson.Upsert
 	if t.Kind == catalog.Stream || t.Kind == catalog.Events {
@@ -54,7 +56,7 @@ func NewDrafter(ctx context.Context, t *catalog.Table, partition int32, caller i
 }
 
 // Limit makes d refuse rows that write columns on which the caller lacks the privilege.
-func (d *Drafter) Limit(may *catalog.ColumnRights) { d.put.Columns = may }
+func (d *Drafter) Limit(may *authorize.ColumnRights) { d.put.Columns = may }
 
 // Deletes reports whether a record was to delete a row.
 func (d *Drafter) Deletes() bool { return d.deletes }

@@ -14,6 +14,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -41,7 +43,7 @@ func tableOf(t testing.TB, kind catalog.TableKind, key int, columns ...string) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	table, _, err := m.Catalog().CreateTable(&catalog.Table{Namespace: "default", Name: "t", Kind: kind, Versions: []*row.Schema{s}}, 0)
+	table, _, err := ddl.Edit(m.Catalog()).CreateTable(&catalog.Table{Namespace: "default", Name: "t", Kind: kind, Versions: []*row.Schema{s}}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,7 +154,7 @@ func TestRecordsOfTables(t *testing.T) {
 			}
 			return []byte(s)
 		}
-		d := NewDrafter(t.Context(), c.table, 0, c.caller, 0, catalog.NewIDs(1), registry{})
+		d := NewDrafter(t.Context(), c.table, 0, c.caller, 0, drafting.NewIDs(1), registry{})
 		m, err := d.Draft(&recordbatch.Record{Key: text(c.key), Value: text(c.value)})
 		if want, bad := strings.CutPrefix(c.want, "!"); bad {
 			if p := problem.As(err); p == nil || !strings.Contains(p.Message, want) {
@@ -178,7 +180,7 @@ func TestPartitionOfStreams(t *testing.T) {
 	t.Parallel()
 	events := tableOf(t, catalog.Stream, 0, "n BIGINT")
 	for p := range int32(events.Partitions) {
-		d := NewDrafter(t.Context(), events, p, identity.Root, 0, catalog.NewIDs(1), nil)
+		d := NewDrafter(t.Context(), events, p, identity.Root, 0, drafting.NewIDs(1), nil)
 		m, err := d.Draft(&recordbatch.Record{Value: []byte(`{"n":1}`)})
 		if err != nil || m.Partition.ID != log.PartitionID(p) {
 			t.Errorf("partition %d: %+v, %v", p, m.Partition, err)
@@ -197,7 +199,7 @@ func FuzzRecord(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		for _, table := range tables {
-			d := NewDrafter(t.Context(), table, 0, identity.Caller{Name: "ann"}, 0, catalog.NewIDs(1), nil)
+			d := NewDrafter(t.Context(), table, 0, identity.Caller{Name: "ann"}, 0, drafting.NewIDs(1), nil)
 			if _, err := d.Draft(&recordbatch.Record{Key: key, Value: value}); err != nil && problem.As(err) == nil {
 				t.Errorf("%q %q: %v is no problem", key, value, err)
 			}

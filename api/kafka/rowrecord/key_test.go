@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 )
 
 // A record and a tombstone with the same key are about the same row.
@@ -24,7 +25,7 @@ func TestTextKeys(t *testing.T) {
 		rows[key] = key
 	}
 	check := func(table *catalog.Table, key, row string) {
-		d := NewDrafter(t.Context(), table, 0, identity.Caller{Name: "ann"}, 0, catalog.NewIDs(1), registry{})
+		d := NewDrafter(t.Context(), table, 0, identity.Caller{Name: "ann"}, 0, drafting.NewIDs(1), registry{})
 		for op, value := range map[string][]byte{"upsert": []byte("{}"), "remove": nil} {
 			m, err := d.Draft(&recordbatch.Record{Key: []byte(key), Value: value})
 			if err != nil {
@@ -42,7 +43,7 @@ func TestTextKeys(t *testing.T) {
 	check(user, `["ann","a"]`, "ann a")
 	check(tableOf(t, catalog.Shared, 1, "id BIGINT"), `{"schema":{"type":"int32"},"payload":7}`, "7")
 	for _, key := range []string{"{}", `{"x":1}`, `["ann","a"]`, `{"schema":{"type":"string"},"payload":null}`} {
-		d := NewDrafter(t.Context(), shared, 0, identity.Root, 0, catalog.NewIDs(1), registry{})
+		d := NewDrafter(t.Context(), shared, 0, identity.Root, 0, drafting.NewIDs(1), registry{})
 		if _, err := d.Draft(&recordbatch.Record{Key: []byte(key)}); !problem.Is(err, problem.InvalidValue) {
 			t.Errorf("a tombstone for %s: %v, want a refusal", key, err)
 		}
@@ -53,7 +54,7 @@ func TestKeysOfEvents(t *testing.T) {
 	t.Parallel()
 	table := tableOf(t, catalog.Events, 2, "stream TEXT", "version BIGINT")
 	for key, want := range map[string]string{"a": "a 0", "1.0": "1.0 0", `{"stream":"a"}`: "a 0", `["a",3]`: "a 3"} {
-		d := NewDrafter(t.Context(), table, 0, identity.Root, 0, catalog.NewIDs(1), registry{})
+		d := NewDrafter(t.Context(), table, 0, identity.Root, 0, drafting.NewIDs(1), registry{})
 		m, err := d.Draft(&recordbatch.Record{Key: []byte(key), Value: []byte("{}")})
 		if err != nil {
 			t.Fatalf("key %s: %v", key, err)

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -144,7 +145,7 @@ func TestPayloadValuesInColumns(t *testing.T) {
 			v.Default = &row.Default{Literal: expr.AppendValue(nil, expr.TextOf("new"))}
 			v.NotNull = strings.HasSuffix(options, "NOT NULL")
 		}
-		d := NewDrafter(t.Context(), table, 0, identity.Root, 0, catalog.NewIDs(1), c.value)
+		d := NewDrafter(t.Context(), table, 0, identity.Root, 0, drafting.NewIDs(1), c.value)
 		m, err := d.Draft(&recordbatch.Record{Key: []byte("1"), Value: []byte{0}})
 		if want, bad := strings.CutPrefix(c.want, "!"); bad {
 			if p := problem.As(err); p == nil || !strings.Contains(p.Message, want) {
@@ -158,7 +159,7 @@ func TestPayloadValuesInColumns(t *testing.T) {
 	}
 
 	named := tableOf(t, catalog.Shared, 1, "name TEXT")
-	d := NewDrafter(t.Context(), named, 0, identity.Root, 0, catalog.NewIDs(1), inAvro(t, `"bytes"`, "\x06abc"))
+	d := NewDrafter(t.Context(), named, 0, identity.Root, 0, drafting.NewIDs(1), inAvro(t, `"bytes"`, "\x06abc"))
 	if m, err := d.Draft(&recordbatch.Record{Key: []byte{0}}); err != nil || described(t, named, &m) != "remove [abc]" {
 		t.Errorf("a binary key: %q, %v", m.Key, err)
 	}

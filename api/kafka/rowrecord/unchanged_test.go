@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 )
 
 const marker = "__debezium_unavailable_value"
@@ -18,7 +19,7 @@ const marker = "__debezium_unavailable_value"
 func drafted(t *testing.T, table *catalog.Table, registry Payloads, value string) string {
 	t.Helper()
 	r := &recordbatch.Record{Key: []byte(`{"schema":{},"payload":{"id":1}}`), Value: []byte(value)}
-	m, err := NewDrafter(t.Context(), table, 0, identity.Root, 0, catalog.NewIDs(1), registry).Draft(r)
+	m, err := NewDrafter(t.Context(), table, 0, identity.Root, 0, drafting.NewIDs(1), registry).Draft(r)
 	if err != nil {
 		return err.Error()
 	}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -62,7 +63,7 @@ func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 func (c *Coordinator) outcomes(t *Transaction, tables []*catalog.Table, commit bool) []mutation.Mutation {
 	all := make([]mutation.Mutation, len(tables))
 	for i, table := range tables {
-		all[i] = table.PublishOutcome(c.marker(t.Producer(), commit), t.History.Number)
+		all[i] = kafkarecord.PublishOutcome(table, c.marker(t.Producer(), commit), t.History.Number)
 	}
 	return all
 }

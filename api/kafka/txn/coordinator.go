@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -70,7 +71,7 @@ type Options struct {
 	Rows         Rows
 	Log          Log
 	Materializer Materializer
-	IDs          *catalog.IDs  // generates producer IDs
+	IDs          *drafting.IDs // generates producer IDs
 	MaxTimeout   time.Duration // the longest transaction timeout that a producer may request
 	Clock        clock.Clock
 	Logger       *slog.Logger

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -174,7 +175,7 @@ func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]mutation.Mutatio
 		if table, rows := markedTopic(cat, p.Table); table != nil {
 			group := groupOfTable(cat, table)
 			marker := c.marker(t.Producer(), t.State == PrepareCommit && !rows)
-			all[group] = append(all[group], table.PublishMarker(p.Partition, marker).WithOrigin(origin))
+			all[group] = append(all[group], kafkarecord.PublishMarker(table, p.Partition, marker).WithOrigin(origin))
 		}
 	}
 	return all

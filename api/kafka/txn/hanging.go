@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -102,7 +103,7 @@ func (t *Transaction) owns(c *catalog.Catalog, h *openTransaction) bool {
 
 // abortOpen aborts h. It has no effect on a later transaction of the producer.
 func (c *Coordinator) abortOpen(ctx context.Context, h *openTransaction) error {
-	marker := h.topic.PublishMarker(h.partition, c.marker(Producer{h.ID, h.Epoch}, false))
+	marker := kafkarecord.PublishMarker(h.topic, h.partition, c.marker(Producer{h.ID, h.Epoch}, false))
 	_, err := c.write(ctx, marker.WithOrigin(mutation.Origin{Transaction: h.Transaction}))
 	if err == nil {
 		c.o.Logger.Warn("kafka: a transaction was aborted that had ended everywhere else",

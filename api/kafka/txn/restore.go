@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -46,5 +47,5 @@ func (c *Coordinator) fencedByRestore(t *Transaction, producer int64) (bool, err
 		return false, fmt.Errorf("open view of restores: %w", err)
 	}
 	at, err := v.RestoredAt()
-	return catalog.SnowflakeTime(producer) < at, errors.Join(err, v.Close())
+	return drafting.SnowflakeTime(producer) < at, errors.Join(err, v.Close())
 }

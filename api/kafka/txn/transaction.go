@@ -51,7 +51,7 @@ func (t *Transaction) Producer() Producer { return Producer{t.ProducerID, t.Epoc
 
 // History is the state that the coordinator needs to recognize delayed and retried requests.
 type History struct {
-	// Number counts the transactions of the ID; see catalog.Origin. It is 0 for a transaction
+	// Number counts the transactions of the ID; see mutation.Origin. It is 0 for a transaction
 	// that an older release began.
 	Number uint64 `json:"number,omitempty"`
 

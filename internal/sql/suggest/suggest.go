@@ -4,10 +4,20 @@ package suggest
 import (
 	"strings"
 	"unicode/utf8"
+
+	"kalamlog.dev/kalam/internal/problem"
 )
 
 // maxNameRunes limits the work for very long names, which get no suggestion.
 const maxNameRunes = 128
+
+// Hint returns p with a hint that names the Closest candidate, if there is one.
+func Hint(p *problem.Error, name string, candidates []string) *problem.Error {
+	if closest := Closest(name, candidates); closest != "" {
+		return p.WithHint("did you mean %q?", closest)
+	}
+	return p
+}
 
 // Closest returns the candidate that is most similar to name, or "" if none is similar enough: at
 // most a third of the letters may differ, and not all of them. Upper and lower case are the same.

@@ -17,7 +17,7 @@ var readsErrorText = map[string]string{
 
 	// Libraries and servers whose errors have no types.
 	"api/http.unknownMember":                 "encoding/json",
-	"materializer/catalog.unknownField":      "encoding/json",
+	"materializer/validate.unknownField":     "encoding/json",
 	"cmd/internal/reach.explain":             "net/http",
 	"cmd/internal/reach.reason":              "crypto/x509",
 	"internal/sql/expr.compileRegexp":        "regexp",

@@ -6,7 +6,9 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // DraftTable returns a table of the given kind that has a default of each sort.
@@ -30,7 +32,7 @@ func DraftTable(t *testing.T, kind catalog.TableKind) *catalog.Table {
 	case catalog.Shared, catalog.Events:
 	}
 	table := &catalog.Table{ID: 1000, Namespace: "app", Name: "t", Kind: kind, Partitions: 4, Versions: []*row.Schema{s}}
-	if err := table.Validate(); err != nil {
+	if err := validate.Table(table); err != nil {
 		t.Fatal(err)
 	}
 	table.Prepare()
@@ -54,6 +56,6 @@ func Given(table *catalog.Table, by map[string]expr.Value) (values []expr.Value,
 const Day20000 = 20000 * 24 * 3600 * 1_000_000
 
 // NewDrafter returns a Drafter for the user "ann" at the time Day20000.
-func NewDrafter(table *catalog.Table) *catalog.Drafter {
-	return catalog.NewDrafter(table, identity.Caller{Name: "ann"}, Day20000, catalog.NewIDs(3))
+func NewDrafter(table *catalog.Table) *drafting.Drafter {
+	return drafting.NewDrafter(table, identity.Caller{Name: "ann"}, Day20000, drafting.NewIDs(3))
 }

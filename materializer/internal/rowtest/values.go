@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // ScalarTypes are those that may stand in a key.
@@ -115,7 +116,7 @@ func EveryType(t testing.TB) *catalog.Table {
 		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 2), Name: "c" + string(rune('a'+i)), Type: typ})
 	}
 	table := &catalog.Table{ID: 1000, Namespace: "app", Name: "every", Kind: catalog.Shared, Partitions: 4, Versions: []*row.Schema{s}}
-	if err := table.Validate(); err != nil {
+	if err := validate.Table(table); err != nil {
 		t.Fatal(err)
 	}
 	table.Prepare()

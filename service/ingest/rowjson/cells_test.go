@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 )
 
 // BenchmarkDraftCells is BenchmarkDraft for CSV.
@@ -31,7 +31,7 @@ func BenchmarkDraftCells(b *testing.B) {
 	b.ReportAllocs()
 	buf := make([]byte, 0, 64<<10)
 	for b.Loop() {
-		d := NewDrafter(table, identity.Root, 0, catalog.NewIDs(1), Upsert, AnyRow())
+		d := NewDrafter(table, identity.Root, 0, drafting.NewIDs(1), Upsert, AnyRow())
 		r := tabular.NewCSV(strings.NewReader(body.String()), buf, 1<<20, tabular.CSVOptions{Separator: ',', Names: names})
 		r.Take = d.Cells
 		for {

@@ -15,6 +15,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -63,7 +65,7 @@ func tableOf(t testing.TB, name string, fields []field) *catalog.Table {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table, _, err := m.Catalog().CreateTable(&catalog.Table{
+	table, _, err := ddl.Edit(m.Catalog()).CreateTable(&catalog.Table{
 		Namespace: "default", Name: name, Versions: []*row.Schema{{Version: 1, Columns: columns, Key: []int{0}}},
 	}, 0)
 	if err != nil {
@@ -181,7 +183,7 @@ func FuzzBody(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		checkScan(t, body, newDecoder(table, false))
 		s := tabular.NewJSON(bytes.NewReader(body), nil, 4<<10)
-		d := NewDrafter(table, identity.Root, 0, catalog.NewIDs(1), Upsert, AnyRow())
+		d := NewDrafter(table, identity.Root, 0, drafting.NewIDs(1), Upsert, AnyRow())
 		for {
 			row, err := s.Next()
 			if err == nil {
@@ -254,7 +256,7 @@ func benchmarkDraft(b *testing.B, table *catalog.Table, row func(i int) string) 
 	buf := make([]byte, 0, 64<<10)
 	for b.Loop() {
 		s := tabular.NewJSON(strings.NewReader(body.String()), buf, 1<<20)
-		d := NewDrafter(table, identity.Root, 0, catalog.NewIDs(1), Upsert, AnyRow())
+		d := NewDrafter(table, identity.Root, 0, drafting.NewIDs(1), Upsert, AnyRow())
 		s.End = d.End
 		for range rows {
 			row, err := s.Next()

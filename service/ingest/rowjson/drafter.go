@@ -11,7 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -63,21 +65,21 @@ type Drafter struct {
 
 	// Columns restricts the columns that rows may write. It is nil if the caller's privileges cover
 	// the whole table.
-	Columns *catalog.ColumnRights
+	Columns *authorize.ColumnRights
 
 	// Keep lists the positions of columns that an upsert leaves unchanged. If there are any, the row
 	// must exist.
 	Keep []int
 
 	decoder *decoder
-	drafter *catalog.Drafter
+	drafter *drafting.Drafter
 }
 
 // NewDrafter returns a Drafter that writes to t on behalf of caller. now is the value of now() in
 // column defaults, in microseconds.
-func NewDrafter(t *catalog.Table, caller identity.Caller, now int64, ids *catalog.IDs, mode Mode, cond Precondition) *Drafter {
+func NewDrafter(t *catalog.Table, caller identity.Caller, now int64, ids *drafting.IDs, mode Mode, cond Precondition) *Drafter {
 	return &Drafter{
-		Table: t, Mode: mode, Cond: cond, decoder: newDecoder(t, caller.AllRows), drafter: catalog.NewDrafter(t, caller, now, ids),
+		Table: t, Mode: mode, Cond: cond, decoder: newDecoder(t, caller.AllRows), drafter: drafting.NewDrafter(t, caller, now, ids),
 	}
 }
 

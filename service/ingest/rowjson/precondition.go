@@ -16,7 +16,7 @@ const VersionMember = "_version"
 // Precondition is a condition that a row must satisfy before it is written. It comes from If-Match
 // or If-None-Match for a single row, or from the _version member of each row.
 type Precondition struct {
-	Version int64 // the expected version, or catalog.AnyVersion
+	Version int64 // the expected version, or mutation.AnyVersion
 	Exists  bool  // If-Match: *, "_version": "*"
 	Absent  bool  // If-None-Match: *, "_version": null
 }

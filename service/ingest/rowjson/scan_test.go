@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -169,7 +169,7 @@ func TestDraftAfterEnd(t *testing.T) {
 func draftAll(t *testing.T, body string, mode Mode, ahead bool) []string {
 	t.Helper()
 	rows := tabular.NewJSON(iotest.HalfReader(strings.NewReader(body)), make([]byte, 64), 1<<20)
-	d := NewDrafter(quakes(t), identity.Root, 0, catalog.NewIDs(1), mode, AnyRow())
+	d := NewDrafter(quakes(t), identity.Root, 0, drafting.NewIDs(1), mode, AnyRow())
 	if ahead {
 		rows.End = d.End
 	}

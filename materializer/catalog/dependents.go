@@ -1,0 +1,106 @@
+package catalog
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+)
+
+// DerivedTables returns all materialized views and queues, ordered by ID.
+func (c *Catalog) DerivedTables() []*Table { return c.tables.derived.Values() }
+
+// Readers returns the derived tables that have a table as a Source, ordered by ID.
+func (c *Catalog) Readers(source log.TableID) (all []*Table) {
+	c.tables.readers.Ascend(readerKey(source, 0), func(key uint64, t *Table) bool {
+		if log.TableID(key>>32) != source {
+			return false
+		}
+		all = append(all, t)
+		return true
+	})
+	return all
+}
+
+func readerKey(source, reader log.TableID) uint64 { return uint64(source)<<32 | uint64(reader) }
+
+// Sources returns the sources of all generations of t.
+func (t *Table) Sources() (all []Source) {
+	for _, g := range t.Derived.Generations() {
+		all = append(all, g.Sources...)
+	}
+	return all
+}
+
+// AsView describes a derived table as a view, so that both follow the same dependency rules.
+func (t *Table) AsView() *StoredView {
+	if t.Derived == nil {
+		return nil
+	}
+	v := &StoredView{Namespace: t.Namespace, Name: t.Name, Table: t}
+	for _, g := range t.Derived.Generations() {
+		v.Uses = append(v.Uses, g.Uses...)
+	}
+	return v
+}
+
+// Dependents returns all views, materialized views and queues.
+func (c *Catalog) Dependents() []*StoredView {
+	all := c.StoredViews()
+	for _, t := range c.DerivedTables() {
+		all = append(all, t.plan().dependent)
+	}
+	return all
+}
+
+// RefreshedQuery describes the query of a generation with Refresh as a view. Both are stored as text,
+// and must keep their meaning when their sources are altered.
+func (c *Catalog) RefreshedQuery(t *Table, g *Generation) *StoredView {
+	return &StoredView{Namespace: t.Namespace, Name: t.Name, Query: g.Query, Home: g.Home, Uses: g.Uses, Owner: c.OwnerOf(t.Object())}
+}
+
+// StoredQueries returns all views and all results of RefreshedQuery.
+func (c *Catalog) StoredQueries() []*StoredView {
+	all := c.StoredViews()
+	for _, t := range c.DerivedTables() {
+		for _, g := range t.Derived.Generations() {
+			if g.Refresh > 0 {
+				all = append(all, c.RefreshedQuery(t, g))
+			}
+		}
+	}
+	return all
+}
+
+// DerivedFrom returns the materialized views and queues that read t directly or indirectly, each
+// after those that it reads.
+func (c *Catalog) DerivedFrom(t *Table) (all []*Table) {
+	for _, v := range slices.Backward(c.DependentViews(t.QualifiedName(), nil)) {
+		if v.Table != nil {
+			all = append(all, v.Table)
+		}
+	}
+	return all
+}
+
+// DependentViews appends to seen the views that depend on name directly or indirectly, each before
+// its own dependencies.
+func (c *Catalog) DependentViews(name string, seen []*StoredView) []*StoredView {
+	for _, v := range c.Dependents() {
+		if _, uses := v.UseOf(name); uses && !slices.Contains(seen, v) {
+			seen = c.DependentViews(v.QualifiedName(), seen)
+			seen = append(seen, v)
+		}
+	}
+	return seen
+}
+
+// ViewsOn returns the plain views that read a table or view directly.
+func (c *Catalog) ViewsOn(qualified string) []*StoredView {
+	return slices.DeleteFunc(c.StoredViews(), func(v *StoredView) bool {
+		_, uses := v.UseOf(qualified)
+		return !uses
+	})
+}
+
+// Dependent returns the element of Catalog.Dependents that stands for t, or nil if t is not derived.
+func (t *Table) Dependent() *StoredView { return t.plan().dependent }

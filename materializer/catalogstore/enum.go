@@ -1,0 +1,80 @@
+package catalogstore
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
+)
+
+// applyEnum applies a change of system.types. It follows the changes of the tables in its batch.
+func applyEnum(b catalog.Builder, change *row.Change) error {
+	c := b.Catalog()
+	if change.New == nil {
+		return removeEnum(b, change.Key)
+	}
+	e, err := decodeEnum(c, change.New)
+	if err != nil {
+		return err
+	}
+	if old := c.Enum(e.Namespace, e.Name); old != nil && (len(old.Labels) == len(e.Labels) || !extends(e, old)) {
+		return validate.ConcurrentChange("type %s was changed at the same time", e)
+	}
+	b.PutEnum(e)
+	for _, t := range c.TablesWith(e) {
+		err = cmp.Or(err, checkEnumsOf(c, t))
+	}
+	return cmp.Or(err, c.CheckNamespace(e.Namespace), validate.Name("type", e.Name))
+}
+
+// removeEnum takes the key of the row, because the changes of a ddl.Editor have no old row.
+func removeEnum(b catalog.Builder, key []byte) error {
+	c := b.Catalog()
+	name, err := row.DecodeKey(c.TableByID(catalog.SystemTypes).Schema(), key)
+	if err != nil {
+		return err
+	}
+	e := &expr.Enum{Namespace: name[0].Str(), Name: name[1].Str()}
+	if len(c.TablesWith(e)) > 0 {
+		return problem.New(problem.DependentObjects, "a table uses type %s", e).WithHint("drop its columns of this type first")
+	}
+	b.RemoveEnum(e)
+	return nil
+}
+
+func decodeEnum(c *catalog.Catalog, raw []byte) (*expr.Enum, error) {
+	r, err := c.TableByID(catalog.SystemTypes).DecodeRow(raw)
+	if err != nil {
+		return nil, err
+	}
+	e := new(expr.Enum)
+	if json.Unmarshal([]byte(r.Column(3).String()), e) != nil || e.Labels == nil || len(e.Labels) != len(e.Ranks) {
+		return nil, problem.New(problem.InvalidDefinition, "the definition of a type does not decode")
+	}
+	return e, nil
+}
+
+// checkEnumsOf verifies that the enums of t exist, and that its copies lack no label.
+func checkEnumsOf(c *catalog.Catalog, t *catalog.Table) error {
+	for _, own := range t.EnumCopies() {
+		if e := c.Enum(own.Namespace, own.Name); e == nil || !extends(own, e) {
+			return validate.ConcurrentChange("type %s was changed at the same time", own)
+		}
+	}
+	return nil
+}
+
+// extends reports whether e has all labels of old, with the same ranks.
+func extends(e, old *expr.Enum) bool {
+	for i, rank := range old.Ranks {
+		if at, ok := slices.BinarySearch(e.Ranks, rank); !ok || e.Labels[at] != old.Labels[i] {
+			return false
+		}
+	}
+	return true
+}

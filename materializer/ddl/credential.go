@@ -1,0 +1,127 @@
+package ddl
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+const (
+	// SessionPrefix begins the ID of each row of system.tokens that is a session.
+	SessionPrefix = "session-"
+	// MaxSessions is the number of sessions that one user can have.
+	MaxSessions = 20
+	// maxSwept is the number of expired sessions that a new session removes.
+	maxSwept = 100
+)
+
+// maxTokens is the largest number of API tokens that one user may have.
+const maxTokens = 100
+
+// IsSession reports whether a token ID is that of a session.
+func IsSession(id string) bool { return strings.HasPrefix(id, SessionPrefix) }
+
+// PutCredential stores a hash, replacing any previous one.
+func (e *Editor) PutCredential(kind credential.Kind, name, hash string) *Editor {
+	return e.put(mutation.Upsert, catalog.SystemCredentials, expr.TextOf(string(kind)), expr.TextOf(name), expr.TextOf(hash))
+}
+
+func (e *Editor) removeCredentials(name string, kinds ...credential.Kind) *Editor {
+	for _, kind := range kinds {
+		e.remove(catalog.SystemCredentials, expr.TextOf(string(kind)), expr.TextOf(name)).ifExists()
+	}
+	return e
+}
+
+// SetPassword stores a user's password hash and verifiers, or removes them if p has no hash. It also
+// ends the user's sessions. Its first mutation is that of the hash, if there is one. Root can have a
+// password without being in system.roles.
+func (e *Editor) SetPassword(user string, p credential.Stored) *Editor {
+	return e.setPassword(user, p, e.Catalog.Rights().TokensOf(user))
+}
+
+// SetPasswordInSession is like SetPassword for the owner of a session, but that session continues
+// with a new hash. The batch is rejected if it has ended.
+func (e *Editor) SetPasswordInSession(session *rights.Token, hash string, p credential.Stored) *Editor {
+	others := slices.DeleteFunc(slices.Clone(e.Catalog.Rights().TokensOf(session.Owner)), func(t *rights.Token) bool { return t.ID == session.ID })
+	key := []expr.Value{expr.TextOf(string(credential.Token)), expr.TextOf(session.ID)}
+	update, err := e.Catalog.TableByID(catalog.SystemCredentials).KeyMutation(mutation.Patch, key)
+	update.Set = []mutation.Assignment{{Column: len(key), Expr: expr.Literal{Value: expr.TextOf(hash)}}}
+	return e.setPassword(session.Owner, p, others).Add([]mutation.Mutation{update}, err)
+}
+
+func (e *Editor) setPassword(user string, p credential.Stored, ended []*rights.Token) *Editor {
+	if p.Hash == "" {
+		return e.EndSessions(ended...).removeCredentials(user, credential.Password, credential.SCRAM)
+	}
+	e.PutCredential(credential.Password, user, p.Hash)
+	if p.Verifiers == "" {
+		return e.EndSessions(ended...).removeCredentials(user, credential.SCRAM)
+	}
+	return e.PutCredential(credential.SCRAM, user, p.Verifiers).EndSessions(ended...)
+}
+
+// CreateToken stores an API token and the hash of its secret, and removes the user's expired tokens.
+func (e *Editor) CreateToken(t *rights.Token, hash string) *Editor {
+	left := 0
+	for _, old := range e.Catalog.Rights().TokensOf(t.Owner) {
+		switch {
+		case IsSession(old.ID):
+		case old.Expires != 0 && old.Expires <= t.Created:
+			e.DropToken(old.ID)
+		default:
+			left++
+		}
+	}
+	if left >= maxTokens {
+		return e.check(problem.New(problem.Unsupported, "user %q has %d tokens already", t.Owner, maxTokens).WithHint("DROP TOKEN those that nobody uses"))
+	}
+	return e.putEntity(mutation.Insert, catalog.SystemTokens, t).PutCredential(credential.Token, t.ID, hash)
+}
+
+// DropToken plans DROP TOKEN.
+func (e *Editor) DropToken(id string) *Editor {
+	return e.remove(catalog.SystemTokens, expr.TextOf(id)).removeCredentials(id, credential.Token)
+}
+
+// CreateSession stores a session and the hash of its secret. It also removes expired sessions of all
+// users and, if the owner has too many, those that expire first.
+func (e *Editor) CreateSession(t *rights.Token, hash string) *Editor {
+	var expired, own []*rights.Token
+	for _, old := range e.Catalog.Rights().Tokens() {
+		switch {
+		case !IsSession(old.ID):
+		case old.Expires <= t.Created && len(expired) < maxSwept:
+			expired = append(expired, old)
+		case old.Owner == t.Owner:
+			own = append(own, old)
+		}
+	}
+	slices.SortFunc(own, func(a, b *rights.Token) int { return cmp.Compare(a.Expires, b.Expires) })
+	e.EndSessions(expired...).EndSessions(own[:max(0, len(own)+1-MaxSessions)]...)
+	return e.putEntity(mutation.Insert, catalog.SystemTokens, t).PutCredential(credential.Token, t.ID, hash)
+}
+
+// ExtendSession sets a session's expiry time. The batch is rejected if the session has ended.
+func (e *Editor) ExtendSession(t *rights.Token, expires int64) *Editor {
+	extended := *t
+	extended.Expires = expires
+	return e.patch(catalog.SystemTokens, t, &extended, nil)
+}
+
+// EndSessions removes the sessions among tokens, if they still exist.
+func (e *Editor) EndSessions(tokens ...*rights.Token) *Editor {
+	for _, t := range tokens {
+		if IsSession(t.ID) {
+			e.remove(catalog.SystemTokens, expr.TextOf(t.ID)).ifExists().removeCredentials(t.ID, credential.Token)
+		}
+	}
+	return e
+}

@@ -1,0 +1,69 @@
+package ddl
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// PutEnum creates an enum, or replaces it by one with an additional label.
+func (e *Editor) PutEnum(enum *expr.Enum, now int64) *Editor {
+	old, op := e.Catalog.Enum(enum.Namespace, enum.Name), mutation.Insert
+	if old != nil {
+		op = mutation.Upsert
+	}
+	for _, t := range e.Catalog.TablesWith(enum) {
+		next := withEnum(t, old, enum)
+		e.putTable(mutation.Upsert, next, next.Versions[len(t.Versions):], now)
+	}
+	labels := make([]expr.Value, len(enum.Labels))
+	for i, label := range enum.Labels {
+		labels[i] = expr.TextOf(label)
+	}
+	return e.put(op, catalog.SystemTypes, expr.TextOf(enum.Namespace), expr.TextOf(enum.Name), expr.ListOf(labels), e.encode(enum))
+}
+
+// DropEnum plans DROP TYPE. The batch is rejected if a table uses the type.
+func (e *Editor) DropEnum(enum *expr.Enum) *Editor {
+	return e.remove(catalog.SystemTypes, expr.TextOf(enum.Namespace), expr.TextOf(enum.Name))
+}
+
+// withEnum returns the next revision of t, in which e replaces old.
+func withEnum(t *catalog.Table, old, e *expr.Enum) *catalog.Table {
+	replaced := func(columns []row.Column) []row.Column {
+		columns = slices.Clone(columns)
+		for i, c := range columns {
+			if e.Is(c.Type.BaseEnum()) {
+				columns[i].Type = c.Type.WithEnum(e)
+			}
+		}
+		return columns
+	}
+	a := Alter(t)
+	a.schema.Columns, a.columns = replaced(a.schema.Columns), slices.ContainsFunc(t.Enums(), e.Is)
+	next := a.Table()
+	next.Revision++
+	if t.Derived == nil {
+		return next
+	}
+	generation := func(g *catalog.Generation) *catalog.Generation {
+		if g != nil {
+			g = new(*g)
+			g.Added, g.Plan = replaced(g.Added), bytes.ReplaceAll(g.Plan, enumJSON(old), enumJSON(e))
+		}
+		return g
+	}
+	d := *t.Derived
+	d.Active, d.Next, next.Derived = generation(d.Active), generation(d.Next), &d
+	return next
+}
+
+func enumJSON(e *expr.Enum) []byte {
+	raw, _ := json.Marshal(e) //nolint:errchkjson // the ranks are finite
+	return raw
+}

@@ -1,0 +1,78 @@
+package ddl
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// PlaceWithSchema makes CreateTable put def into the Raft group of the other tables of its schema.
+// With nearCatalog, the first table of a schema goes to the group of the catalog, as all tables of
+// the default schema do. Topics are always spread over the groups.
+func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, nearCatalog bool) {
+	def.Group = 0
+	if def.Topic != nil {
+		return
+	}
+	if nearCatalog || identity.IsTemporary(def.Namespace) || def.Namespace == catalog.DefaultNamespace {
+		def.Group = c.GroupOf(log.Partition{Table: catalog.SystemTables})
+	}
+	if def.Namespace == catalog.DefaultNamespace {
+		return
+	}
+	oldest := c.LastID() + 1
+	for t := range c.TablesIn(def.Namespace) {
+		if t.Derived == nil && t.ID < oldest {
+			oldest, def.Group = t.ID, c.GroupOf(log.Partition{Table: t.ID})
+		}
+	}
+}
+
+// UseTemporaryID makes CreateTable take the ID from the temporary range if t is a temporary table. It
+// requires feature.Safeguards.
+func UseTemporaryID(t *catalog.Table) {
+	if identity.IsTemporary(t.Namespace) {
+		t.ID = catalog.FirstTemporaryID
+	}
+}
+
+// nextID returns the ID for a new table, which determines its Raft group. A derived table is placed
+// with its first source that is not a topic, and a table with a foreign key with its parent.
+func nextID(c *catalog.Catalog, t *catalog.Table, now int64) log.TableID {
+	id, group := c.LastID()+1, t.Group
+	for _, k := range t.Keys {
+		if k.References != nil && k.References.Table != 0 {
+			group = c.GroupOf(log.Partition{Table: k.References.Table})
+		}
+	}
+	for _, s := range t.Sources() {
+		if source := c.TableByID(s.Table); source != nil && source.Topic == nil {
+			group = c.GroupOf(log.Partition{Table: s.Table})
+			break
+		}
+	}
+	if catalog.IsTemporaryID(t.ID) && identity.IsTemporary(t.Namespace) {
+		return nextTemporaryID(c, t, group, now)
+	}
+	for group != 0 && c.GroupOf(log.Partition{Table: id}) != group {
+		id++
+	}
+	return id
+}
+
+// nextTemporaryID returns an unused ID in a Raft group, by default that of the catalog. A statement
+// gets the same one each time it asks. The name of the schema is random.
+func nextTemporaryID(c *catalog.Catalog, t *catalog.Table, group log.GroupID, now int64) log.TableID {
+	group = cmp.Or(group, c.GroupOf(log.Partition{Table: catalog.SystemTables}))
+	for n := xxhash.Sum64(fmt.Appendln(nil, t.Namespace, t.Name, now)); ; n++ {
+		id := catalog.FirstTemporaryID + log.TableID(n%catalog.TemporaryIDCount)
+		if !c.WasAssigned(id) && c.GroupOf(log.Partition{Table: id}) == group {
+			return id
+		}
+	}
+}

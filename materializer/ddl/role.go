@@ -1,0 +1,131 @@
+package ddl
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/validate"
+)
+
+// CreateRole plans CREATE ROLE.
+func (e *Editor) CreateRole(r *rights.Role) *Editor {
+	e.check(validate.RoleName(r.Name))
+	if e.Catalog.Rights().Exists(r.Name) {
+		return e.check(problem.New(problem.DuplicateRole, "role %q already exists", r.Name))
+	}
+	return e.putEntity(mutation.Insert, catalog.SystemRoles, r)
+}
+
+// ChangeRole plans ALTER ROLE: r replaces the role of its name. NOLOGIN ends the user's sessions,
+// connections and tickets.
+func (e *Editor) ChangeRole(r *rights.Role, now int64) *Editor {
+	old, err := e.Catalog.FindRole(r.Name)
+	if err != nil {
+		return e.check(err)
+	}
+	e.patch(catalog.SystemRoles, old, r, nil)
+	if !r.CanLogin {
+		e.EndSessions(e.Catalog.Rights().TokensOf(r.Name)...)
+	}
+	if r.CanLogin || !old.CanLogin || r.Name == rights.Anonymous {
+		return e
+	}
+	at := max(now, e.Catalog.Rights().Lockout(r.Name)+1) // the clock may have been set back
+	return e.PutCredential(credential.Lockout, r.Name, strconv.FormatInt(at, 10))
+}
+
+// DropRole plans DROP ROLE, which also removes the role's memberships, grants, ACLs, tokens and
+// password. It is an error if the role owns an object or is named in a policy.
+func (e *Editor) DropRole(name string) *Editor {
+	_, err := e.Catalog.FindRole(name)
+	e.check(err, checkOwnsNothing(e.Catalog, name))
+	r := e.Catalog.Rights()
+	for _, group := range r.Groups(name) {
+		e.removeMembership(group, name)
+	}
+	for _, member := range r.Members(name) {
+		e.removeMembership(name, member)
+	}
+	e.removeGrants(r.Grants(name)...)
+	for _, g := range r.DefaultsNaming(name) {
+		e.removeGrants(g).ifExists() // one statement may drop both the creator and the grantee
+	}
+	for _, t := range r.TokensOf(name) {
+		e.DropToken(t.ID)
+	}
+	for _, a := range r.ACLsOf(name) {
+		e.remove(catalog.SystemACLs, a.Key()...)
+	}
+	e.removeCredentials(name, credential.Password, credential.SCRAM, credential.Lockout)
+	kind, key := DroppedRoleKey(name)
+	return e.remove(catalog.SystemRoles, expr.TextOf(name)).PutCredential(kind, key, "true")
+}
+
+// AddMember plans GRANT role TO member.
+func (e *Editor) AddMember(role, member, by string, now int64) *Editor {
+	if err := validate.Membership(e.Catalog, role, member); err != nil || e.Catalog.Rights().IsDirectMember(member, role) {
+		return e.check(err)
+	}
+	return e.JoinNew(role, member, by, now)
+}
+
+// JoinNew is like AddMember for a member that is created in the same batch.
+func (e *Editor) JoinNew(role, member, by string, now int64) *Editor {
+	e.check(e.Catalog.CheckRole(role))
+	return e.put(mutation.Insert, catalog.SystemRoleMembers, expr.TextOf(role), expr.TextOf(member), expr.TextOf(by), expr.IntOf(expr.TimestampTZ, now))
+}
+
+// RemoveMember plans REVOKE role FROM member.
+func (e *Editor) RemoveMember(role, member string) *Editor {
+	e.check(e.Catalog.CheckRole(role), e.Catalog.CheckRole(member))
+	if e.Catalog.Rights().IsDirectMember(member, role) {
+		e.removeMembership(role, member)
+	}
+	return e
+}
+
+func (e *Editor) removeMembership(role, member string) {
+	e.remove(catalog.SystemRoleMembers, expr.TextOf(role), expr.TextOf(member)).ifExists() // one statement may drop both roles
+}
+
+// checkOwnsNothing returns an error that lists the objects that a role owns and the policies that
+// name it, if there are any.
+func checkOwnsNothing(c *catalog.Catalog, role string) error {
+	var needs []string
+	for _, g := range c.Rights().Grants(role) {
+		if g.Access&identity.Own != 0 {
+			needs = append(needs, "owner of "+c.NameOf(g.On()))
+		}
+	}
+	for _, p := range c.Rights().PoliciesTo(role) {
+		if t := c.TableByID(p.Table); t != nil {
+			needs = append(needs, "target of policy "+p.Name+" on table "+t.QualifiedName())
+		}
+	}
+	if len(needs) == 0 {
+		return nil
+	}
+	const most = 5
+	if len(needs) > most {
+		needs = append(needs[:most], fmt.Sprintf("and %d more", len(needs)-most))
+	}
+	return problem.New(problem.DependentObjects, "role %q cannot be dropped: it is %s", role, strings.Join(needs, ", ")).
+		WithHint("drop these first, or write ALTER TABLE ... OWNER TO")
+}
+
+// DroppedRoleKey returns the key of the row in system.credentials that records a dropped role, so
+// that nobody can sign up with its name. The name is hashed because it may be an e-mail address.
+func DroppedRoleKey(role string) (kind credential.Kind, name string) {
+	sum := sha256.Sum256([]byte(strings.ToLower(role)))
+	return "dropped", hex.EncodeToString(sum[:])
+}

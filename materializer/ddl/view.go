@@ -1,0 +1,99 @@
+package ddl
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/validate"
+)
+
+// CreateView plans CREATE VIEW. With replace, it replaces an existing view of the same name.
+func (e *Editor) CreateView(def *catalog.StoredView, replace bool, now int64) *Editor {
+	v := *def
+	v.Created = now
+	op := mutation.Insert
+	if e.Catalog.StoredView(v.Namespace, v.Name) != nil {
+		if !replace {
+			return e.check(problem.New(problem.DuplicateTable, "view %s already exists", v.QualifiedName()).WithHint("write CREATE OR REPLACE VIEW"))
+		}
+		op = mutation.Upsert
+	}
+	return e.check(validate.View(e.Catalog, &v)).put(op, catalog.SystemViews,
+		expr.TextOf(v.Namespace), expr.TextOf(v.Name), expr.TextOf(v.Query), e.encode(&v), expr.TextOf(v.Owner), expr.IntOf(expr.TimestampTZ, now))
+}
+
+// DropView plans DROP VIEW. With cascade, it also drops the views that depend on v.
+func (e *Editor) DropView(v *catalog.StoredView, cascade bool) *Editor {
+	return e.dropDependents(v.QualifiedName(), cascade).dropViews(v)
+}
+
+// dropDependents drops the views that depend on the named object, each before its own dependencies.
+// Without cascade, it is an error if there are any.
+func (e *Editor) dropDependents(name string, cascade bool) *Editor {
+	if !cascade {
+		return e.check(validate.Unused(e.Catalog, name))
+	}
+	return e.dropViews(e.Catalog.DependentViews(name, nil)...)
+}
+
+func (e *Editor) dropViews(views ...*catalog.StoredView) *Editor {
+	for _, v := range views {
+		if v.Table != nil {
+			e.removeTable(v.Table)
+		} else {
+			e.removeRightsOn(v.Object()).remove(catalog.SystemViews, expr.TextOf(v.Namespace), expr.TextOf(v.Name))
+		}
+	}
+	return e
+}
+
+// DropColumnReaders drops the views of any kind that depend on a column.
+func (e *Editor) DropColumnReaders(t *catalog.Table, column string) *Editor {
+	var all []*catalog.StoredView
+	for _, v := range e.Catalog.Dependents() {
+		if use, _ := v.UseOf(t.QualifiedName()); slices.Contains(use.Columns, column) && !slices.Contains(all, v) {
+			all = append(e.Catalog.DependentViews(v.QualifiedName(), all), v)
+		}
+	}
+	return e.dropViews(all...)
+}
+
+// PutViews replaces the definitions of views.
+func (e *Editor) PutViews(views []*catalog.StoredView) error {
+	for _, v := range views {
+		if err := e.CreateView(v, true, v.Created).Apply(); err != nil {
+			return err
+		}
+	}
+	return e.Apply()
+}
+
+// RenameView renames a view on which no other depends.
+func (e *Editor) RenameView(v *catalog.StoredView, name string) error {
+	next := *v
+	next.Name = name
+	if e.Catalog.HasName(v.Namespace, name) {
+		return problem.New(problem.DuplicateTable, "%s already exists", next.QualifiedName())
+	}
+	return e.CreateView(&next, true, v.Created).copyGrants(e.Catalog.Rights().GrantsOn(v.Object()), next.Object()).DropView(v, false).Apply()
+}
+
+// DetachViews makes the plain views forget that they read a table or view, so that its name can be
+// removed. The same batch must restore them with PutViews.
+func (e *Editor) DetachViews(qualified string) error {
+	for _, v := range e.Catalog.DependentViews(qualified, nil) {
+		if v.Table != nil {
+			return problem.New(problem.DependentObjects, "%s %s uses %s", v.Noun(), v.QualifiedName(), qualified).
+				WithHint("drop the view first, and create it again with the new name")
+		}
+	}
+	views := e.Catalog.ViewsOn(qualified)
+	for i, v := range views {
+		views[i] = new(*v)
+		views[i].Uses = slices.DeleteFunc(slices.Clone(v.Uses), func(u catalog.ViewUse) bool { return u.String() == qualified })
+	}
+	return e.PutViews(views)
+}

@@ -1,0 +1,61 @@
+package kafkarecord
+
+import (
+	"fmt"
+	"math"
+
+	"kalamlog.dev/kalam/internal/format/recordbatch"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Unpack returns the records of a record batch as encoded changes that insert the rows of a
+// topic's table.
+func Unpack(batch []byte) ([][]byte, error) {
+	h, err := recordbatch.ReadHeader(batch)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", err, row.ErrDamaged)
+	}
+	u := unpacker{schema: catalog.TopicSchema(), changes: make([][]byte, 0, max(0, min(int(h.Records), len(batch))))}
+	u.schema.Prepare()
+	if err := recordbatch.Each(batch, math.MaxInt32, u.add); err != nil {
+		return nil, fmt.Errorf("%w: %w", err, row.ErrDamaged)
+	}
+	return u.changes, nil
+}
+
+// unpacker turns records into changes.
+type unpacker struct {
+	schema  *row.Schema
+	row     []byte
+	changes [][]byte
+	values  [4]expr.Value
+}
+
+func (u *unpacker) add(r *recordbatch.Record) error {
+	u.values = [4]expr.Value{
+		catalog.TopicKey: blobOrNull(r.Key), catalog.TopicValue: blobOrNull(r.Value), catalog.TopicHeaders: headersValue(r.Headers),
+		catalog.TopicTimestamp: expr.IntOf(expr.TimestampTZ, clampTime(r.Timestamp)),
+	}
+	var err error
+	if u.row, err = row.Encode(u.row[:0], u.schema, u.values[:]); err != nil {
+		return err
+	}
+	change := make([]byte, 0, len(u.row)+4)
+	u.changes = append(u.changes, row.AppendChange(change, &row.Change{Op: row.Inserted, New: u.row}))
+	return nil
+}
+
+func blobOrNull(b []byte) expr.Value {
+	if b == nil {
+		return expr.Value{}
+	}
+	return expr.BlobOf(b)
+}
+
+// clampTime converts a producer's milliseconds to microseconds within the range of a column.
+func clampTime(millis int64) int64 {
+	const most = 253402300799999 // the last millisecond of the year 9999
+	return min(max(millis, -62135596800000), most) * 1000
+}
