@@ -8,7 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/acl"
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/protocol"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -31,7 +33,7 @@ func TestEveryKeyAsksForItsAccess(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if codes := decodedCodes(t, r, q.GetVersion()); !slices.Equal(codes, []errcode.Code{refusalCode(q)}) {
+			if codes := decodedCodes(t, r, q.GetVersion()); !slices.Equal(codes, []errcode.Code{protocol.AuthorizationCode(q)}) {
 				t.Errorf("%+v may make the request: errors %v", caller, codes)
 			}
 		}
@@ -63,7 +65,7 @@ func TestRefusals(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if codes := decodedCodes(t, r, version); !slices.Equal(codes, []errcode.Code{refusalCode(q)}) {
+			if codes := decodedCodes(t, r, version); !slices.Equal(codes, []errcode.Code{protocol.AuthorizationCode(q)}) {
 				t.Errorf("%s version %d: errors %v", key.Name(), version, codes)
 			}
 		}
@@ -92,14 +94,14 @@ func TestRightsOfProducers(t *testing.T) {
 		{granted: identity.Create},
 	} {
 		k.write(must(ddl.Edit(k.state.Catalog()).Grant("ann", on, c.granted, rights.Root, 0).Result())(t))
-		topics := k.server.topicsFor(as(), identity.Produce)
-		_, code := topics.find("iot.sensors")
-		if (code == errcode.None) != c.finds || topics.mayProduce(topics.topic("iot.sensors"), c.also) != c.produces {
+		topics := k.server.topics.For(as(), identity.Produce)
+		_, code := topics.Find("iot.sensors")
+		if (code == errcode.None) != c.finds || topics.MayProduce(topics.ByName("iot.sensors"), c.also) != c.produces {
 			t.Errorf("with %s ann finds the topic (%t) and produces (%t)", c.granted, code == errcode.None, !c.produces)
 		}
 		k.write(must(ddl.Edit(k.state.Catalog()).Revoke("ann", on, c.granted, rights.Root).Result())(t))
 	}
-	if !mayUseTransactions(as(), "ann") || mayUseTransactions(as(), "bob") {
+	if !acl.MayUseTransactions(as(), "ann") || acl.MayUseTransactions(as(), "bob") {
 		t.Error("transactions are not those of who has begun them")
 	}
 }

@@ -12,10 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/fetch"
+	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -88,22 +91,21 @@ func BenchmarkFetch(b *testing.B) {
 func (k *stack) fetchAll(b *testing.B, topic string, end log.Offset) (size int64) {
 	b.Helper()
 	ctx := identity.NewContext(b.Context(), identity.Root)
-	var scan partitionScan
+	var c fetch.Connection
+	defer k.server.fetch.Disconnect(&c)
 	for offset := log.Offset(0); offset < end; {
 		q := kmsg.NewPtrFetchRequest()
 		q.MaxBytes = 50 << 20
 		q.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{fetchPartitionRequest(0, int64(offset))}}}
-		set := newFetchSet()
-		set.update(q)
-		f := newFetcher(ctx, k.server, q, set)
-		p := f.partitions[0]
-		p.scan = scan
-		if f.fill(nil); p.code != errcode.None {
-			b.Fatalf("code %d at offset %d", p.code, offset)
+		r, sent, err := k.server.fetch.Fetch(ctx, &c, q)
+		p := &must(r, err)(b).Topics[0].Partitions[0]
+		if p.ErrorCode != errcode.None {
+			b.Fatalf("code %d at offset %d", p.ErrorCode, offset)
 		}
-		size += int64(len(p.batch.finish()))
-		offset, scan = p.batch.ahead(), p.scan
-		f.release()
+		size += int64(len(p.RecordBatches))
+		_, next := offsetsOf(b, p)
+		offset = log.Offset(next)
+		sent()
 	}
 	return size
 }
@@ -117,7 +119,7 @@ func BenchmarkMetadata(b *testing.B) {
 	ask := func(b *testing.B, topics ...kmsg.MetadataRequestTopic) {
 		q := kmsg.NewPtrMetadataRequest()
 		q.Version, q.Topics = 12, topics
-		must(k.server.serveMetadata(identity.NewContext(b.Context(), identity.Root), &peer{}, q))(b)
+		k.server.admin.Metadata(identity.NewContext(b.Context(), identity.Root), "", q)
 	}
 	b.Run("all", func(b *testing.B) {
 		b.ReportAllocs()
@@ -126,15 +128,15 @@ func BenchmarkMetadata(b *testing.B) {
 		}
 	})
 	b.Run("one of a new catalog", func(b *testing.B) {
-		one := kmsg.NewMetadataRequestTopic()
-		one.Topic = new("many.t7")
+		now := k.state.Catalog()
+		k.write(must(ddl.Edit(now).CreateNamespace(fmt.Sprint("s", now.Version()), 1).Result())(b))
+		other := k.state.Catalog()
+		topics := topic.NewDirectory(func() *catalog.Catalog { return now }, "", k.log.End)
+		topics.Current()
 		b.ReportAllocs()
-		now := k.server.currentTopics()
 		for b.Loop() {
-			before := *now
-			before.version = 0 // as if another table had been made
-			k.server.topics.newest.Store(&before)
-			ask(b, one)
+			now, other = other, now
+			topics.Current().ByName("many.t7")
 		}
 	})
 }

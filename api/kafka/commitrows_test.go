@@ -67,7 +67,7 @@ Produce v12 Topic=iot.a Partition=1 TransactionID=id Records={ProducerID=$p Tran
 Produce v12 Topic=plain TransactionID=id Records={ProducerID=$p Transactional=true Values=v}
 TxnOffsetCommit v5 TransactionalID=id ProducerID=$p ProducerEpoch=0 Group=g Topic=plain Offset=1
 Produce v12 Topic=iot.a Records={ProducerID=$p FirstSequence=1 Values="{\"n\":9}"} -> Error=INVALID_TXN_STATE`)
-	tables = []*catalog.Table{a, b, k.server.currentTopics().topic("plain").table}
+	tables = []*catalog.Table{a, b, k.server.topics.Current().ByName("plain").Table}
 	return tables, fmt.Sprintf("TransactionalID=id ProducerID=%d ProducerEpoch=0", k.known("id").ProducerID)
 }
 
@@ -111,7 +111,7 @@ Fetch v12 Topic=iot.a.dead_letters FetchOffset=0 -> Values="{\"n\":-5}"` + offse
 			if got := len(k.entriesOf(tables...)); got != c.rows {
 				t.Errorf("%d rows, want %d", got, c.rows)
 			}
-			if made := k.server.currentTopics().topic("iot.a.dead_letters") != nil; made != c.deadLetters {
+			if made := k.server.topics.Current().ByName("iot.a.dead_letters") != nil; made != c.deadLetters {
 				t.Errorf("dead letters exist: %v", made)
 			}
 			if failure := k.known("id").History.Failure; strings.Contains(failure, "positive") == c.deadLetters {
@@ -139,7 +139,7 @@ func TestTablesDecideATransactionOnce(t *testing.T) {
 				}
 				k.requirePositive(tables[0], false)
 			} else {
-				abort := recordbatch.Marker(stopped.ProducerID, stopped.Epoch, false, k.server.epoch(), time.Now().UnixMilli())
+				abort := recordbatch.Marker(stopped.ProducerID, stopped.Epoch, false, k.server.node.LeaderEpoch(), time.Now().UnixMilli())
 				k.write([]mutation.Mutation{
 					kafkarecord.PublishOutcome(tables[0], abort, stopped.History.Number),
 					kafkarecord.PublishOutcome(tables[1], abort, stopped.History.Number),

@@ -14,8 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/coordinator"
+	"kalamlog.dev/kalam/api/kafka/fetch"
+	"kalamlog.dev/kalam/api/kafka/produce"
+	"kalamlog.dev/kalam/api/kafka/protocol"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/callers"
 )
 
@@ -34,17 +37,14 @@ type conn struct {
 
 // peer is what handlers know of the client.
 type peer struct {
-	conn       io.Closer
-	local      string                    // the address it connected to
-	remote     string                    // its host
-	clientID   string                    // as the request at hand gives it
-	software   string                    // the client library's name, "" from those that do not tell
-	turn       int                       // fetches so far
-	turns      map[log.Partition]int     // the last fetch that began with each partition
-	next       atomic.Pointer[readAhead] // what the client will likely fetch
-	takesShare bool                      // it is counted in Server.shares
+	conn     io.Closer
+	local    string // the address it connected to
+	remote   string // its host
+	clientID string // as the request at hand gives it
+	software string // the client library's name, "" from those that do not tell
 
-	produceOrder produceOrder
+	consumer fetch.Connection
+	producer produce.Connection
 
 	sent func() // to be called when the response at hand is sent; nil: nothing
 
@@ -66,7 +66,7 @@ func (p *peer) client() *coordinator.Client {
 
 // request is a frame as read.
 type request struct {
-	header
+	protocol.Header
 	rest []byte
 }
 
@@ -87,7 +87,14 @@ func newConn(s *Server, nc net.Conn) *conn {
 	if host, _, err := net.SplitHostPort(remote); err == nil {
 		remote = host
 	}
-	return &conn{s: s, net: nc, peer: peer{conn: nc, local: nc.LocalAddr().String(), remote: remote}}
+	c := &conn{s: s, net: nc, peer: peer{conn: nc, local: nc.LocalAddr().String(), remote: remote}}
+	c.peer.consumer.Caller = func() (identity.Caller, error) {
+		if s.tokenEnded(&c.peer) {
+			return identity.Caller{}, errTokenEnded
+		}
+		return s.callerOf(&c.peer), nil
+	}
+	return c
 }
 
 // stopReading ends the reading of requests: with a deadline that has passed.
@@ -109,10 +116,7 @@ func (c *conn) serve() {
 		gone()
 	}()
 	answerErr := c.answerAll(ctx, requests, idle)
-	if a := c.peer.next.Swap(nil); a != nil {
-		a.drop()
-	}
-	c.s.shares.count(&c.peer, false)
+	c.s.fetch.Disconnect(&c.peer.consumer)
 	c.peer.unwatchLogin()
 	_ = c.net.Close()
 	close(stop)
@@ -131,7 +135,7 @@ func (c *conn) stopIfIdle() {
 // read passes requests on until there are no more, or stop is closed.
 func (c *conn) read(requests chan<- request, stop <-chan struct{}, idle *time.Timer) error {
 	for {
-		h, rest, err := readFrame(c.net, c.limit)
+		h, rest, err := protocol.ReadFrame(c.net, c.limit)
 		if err != nil {
 			return err
 		}
@@ -145,8 +149,8 @@ func (c *conn) read(requests chan<- request, stop <-chan struct{}, idle *time.Ti
 }
 
 // limit is how large a frame may be.
-func (c *conn) limit(h header) int {
-	if h.key == noKey || h.key == produceCode {
+func (c *conn) limit(h protocol.Header) int {
+	if h.Key == protocol.NoKey || h.Key == produceCode {
 		return max(c.s.o.MaxFrameBytes, c.s.o.MaxProduceBytes)
 	}
 	return c.s.o.MaxFrameBytes
@@ -179,7 +183,7 @@ func mayTake(promised []reply) bool {
 // joins reports whether a request may begin before the promised ones are answered: one of their
 // kind.
 func (q *request) joins(promised []reply) bool {
-	return len(promised) == 0 || q.key == promised[0].key && (q.key == offsetCommitCode || q.key == produceCode)
+	return len(promised) == 0 || q.Key == promised[0].key && (q.Key == offsetCommitCode || q.Key == produceCode)
 }
 
 // reply is a response on its way to the client.
@@ -265,20 +269,12 @@ func caught(key int16, err *error) {
 // send writes a response.
 func (c *conn) send(ctx context.Context, r reply) (err error) {
 	defer caught(r.key, &err)
-	if cap(r.spare) > frameChunk {
-		giveBack(&r.spare)
-	}
+	protocol.ReleaseFrame(r.spare)
 	if r.response == nil {
 		return nil
 	}
 	wait := c.throttle(r.response)
-	out := pieces{buf: appendResponseHeader(c.out[:0], r.correlation, r.flexible)}
-	if f, ok := r.response.(*kmsg.FetchResponse); ok {
-		out.fetched(f)
-	} else {
-		out.buf = r.response.AppendTo(out.buf)
-	}
-	all := out.frame()
+	all := protocol.EncodeResponse(c.out, r.correlation, r.flexible, r.response)
 	err = c.write(all)
 	if sent := c.peer.sent; sent != nil {
 		c.peer.sent = nil
@@ -288,7 +284,7 @@ func (c *conn) send(ctx context.Context, r reply) (err error) {
 		c.out = nil
 	}
 	if err == nil && wait > 0 {
-		c.pause(ctx, wait)
+		clock.Sleep(ctx, wait) // as Kafka does, for clients that do not wait
 	}
 	if err == nil && c.peer.refused {
 		return net.ErrClosed
@@ -310,37 +306,27 @@ func (c *conn) throttle(r kmsg.Response) time.Duration {
 	return wait
 }
 
-// pause takes no further request for a while, as Kafka does with clients that do not wait.
-func (c *conn) pause(ctx context.Context, wait time.Duration) {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
 // respond serves a request.
 func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
-	defer caught(q.key, &err)
-	r = reply{key: q.key, correlation: q.correlation}
-	k := c.s.keys.key(q.key)
+	defer caught(q.Key, &err)
+	r = reply{key: q.Key, correlation: q.Correlation}
+	k := c.s.keys.key(q.Key)
 	if k == nil {
-		return r, malformed("API key %d is not spoken", q.key)
+		return r, protocol.Malformed("API key %d is not spoken", q.Key)
 	}
 	c.s.metrics.requests.WithLabelValues(k.name).Inc()
-	if !k.speaks(q.version) {
+	if !k.speaks(q.Version) {
 		if k.code == apiVersionsCode {
 			r.response = unsupportedAPIVersions(k)
 			return r, nil
 		}
-		return r, malformed("%s version %d is not spoken, versions %d to %d are", k.name, q.version, k.min, k.max)
+		return r, protocol.Malformed("%s version %d is not spoken, versions %d to %d are", k.name, q.Version, k.min, k.max)
 	}
-	id, body, err := splitClientID(q.rest, k.flexible(q.version))
+	id, body, err := protocol.SplitClientID(q.rest, k.flexible(q.Version))
 	if err != nil {
 		return r, err
 	}
-	decoded, err := k.decode(q.version, body)
+	decoded, err := k.decode(q.Version, body)
 	if err != nil {
 		return r, err
 	}
@@ -361,7 +347,7 @@ func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
 	if r.response == nil {
 		return r, nil
 	}
-	r.response.SetVersion(q.version)
+	r.response.SetVersion(q.Version)
 	// ApiVersions is answered with the oldest header: its client does not know yet what the server
 	// speaks.
 	r.flexible = r.response.IsFlexible() && k.code != apiVersionsCode
@@ -406,7 +392,7 @@ func (c *conn) report(answerErr, readErr error) {
 	if err == nil {
 		err = readErr
 	}
-	var broken *malformedError
+	var broken *protocol.MalformedError
 	switch {
 	case errors.As(err, &broken):
 		c.s.metrics.malformed.Inc()
@@ -426,4 +412,15 @@ func isDisconnect(err error) bool {
 	var op *net.OpError
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, &op) ||
 		errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, os.ErrDeadlineExceeded)
+}
+
+// firstBytes parts what is to be sent after n bytes.
+func firstBytes(all [][]byte, n int) (first net.Buffers, rest [][]byte) {
+	for i, b := range all {
+		if len(b) > n {
+			return append(first, b[:n]), append([][]byte{b[n:]}, all[i+1:]...)
+		}
+		first, n = append(first, b), n-len(b)
+	}
+	return first, nil
 }

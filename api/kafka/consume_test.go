@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -222,7 +223,7 @@ func (k *stack) timestampOf(table *catalog.Table, offset int64) time.Time {
 	k.t.Helper()
 	r := poll(k.t, k.consumer(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
 		table.QualifiedName(): {0: kgo.NewOffset().At(offset)},
-	})), int(int64(k.log.End((&topic{table: table}).partition(0)))-offset))[0]
+	})), int(int64(k.log.End((&topic.Topic{Table: table}).Partition(0)))-offset))[0]
 	return r.Timestamp
 }
 
@@ -334,15 +335,22 @@ func TestAlias(t *testing.T) {
 func TestTopicsFollowTheCatalog(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
+	var seen []*topic.Topic
 	check := func(step string) {
 		t.Helper()
-		got, want := k.server.currentTopics(), newTopics(k.state.Catalog(), k.server.o.Origin, k.server.neverWritten)
-		if !slices.Equal(got.byName.Keys(), want.byName.Keys()) || !slices.Equal(got.byID.Keys(), want.byID.Keys()) {
-			t.Fatalf("%s: %v, want %v", step, got.byName.Keys(), want.byName.Keys())
+		got, want := k.server.topics.Current(), topic.NewSet(k.state.Catalog(), k.server.o.Origin, k.log.End)
+		if !slices.EqualFunc(got.All(), want.All(), func(a, b *topic.Topic) bool { return a.Name == b.Name && a.ID == b.ID }) {
+			t.Fatalf("%s: %v, want %v", step, got.All(), want.All())
 		}
-		for _, topic := range got.byName.Values() {
-			if !isInternal(topic.name) && topic.table != k.state.Catalog().TableByID(topic.table.ID) {
-				t.Errorf("%s: %s has an old definition", step, topic.name)
+		seen = append(seen, want.All()...)
+		for _, one := range seen {
+			if (got.ByID(one.ID) == nil) != (want.ByID(one.ID) == nil) {
+				t.Fatalf("%s: the ID of %s finds %v", step, one.Name, got.ByID(one.ID))
+			}
+		}
+		for _, one := range got.All() {
+			if !topic.IsInternal(one.Name) && one.Table != k.state.Catalog().TableByID(one.Table.ID) {
+				t.Errorf("%s: %s has an old definition", step, one.Name)
 			}
 		}
 	}
@@ -362,16 +370,16 @@ func TestDroppedAndNewTopics(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	sensors := k.sensors(1)
-	first := k.server.currentTopics().topic("iot.sensors").id
-	if again := newTopics(k.state.Catalog(), "kalam", k.server.neverWritten).topic("iot.sensors").id; again != first {
+	first := k.server.topics.Current().ByName("iot.sensors").ID
+	if again := topic.NewSet(k.state.Catalog(), "kalam", k.log.End).ByName("iot.sensors").ID; again != first {
 		t.Error("a topic's id changes")
 	}
 	k.write(must(ddl.Edit(k.state.Catalog()).DropTable(sensors, false).Result())(t))
-	if k.server.currentTopics().topic("iot.sensors") != nil {
+	if k.server.topics.Current().ByName("iot.sensors") != nil {
 		t.Error("a dropped table is still a topic")
 	}
 	k.sensors(1)
-	if k.server.currentTopics().topic("iot.sensors").id == first {
+	if k.server.topics.Current().ByName("iot.sensors").ID == first {
 		t.Error("a table made anew has the id of the one dropped")
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/protocol"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/ddl"
 )
@@ -346,7 +347,7 @@ func TestFindCoordinator(t *testing.T) {
 		if got := fmt.Sprintf("%s:%d", host, port); got != k.addr || r.ErrorCode != 0 {
 			t.Errorf("version %d: %s, error %d", version, got, r.ErrorCode)
 		}
-		if q.CoordinatorType = coordinatorTransaction; version >= 1 && version < 4 {
+		if q.CoordinatorType = protocol.TransactionCoordinator; version >= 1 && version < 4 {
 			if r = exchange[*kmsg.FindCoordinatorResponse](k.dial(), q); r.ErrorCode != errcode.None || r.NodeID != 1 {
 				t.Errorf("version %d, transactions: error %d", version, r.ErrorCode)
 			}

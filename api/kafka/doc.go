@@ -1,6 +1,5 @@
-// Package kafka serves the Kafka protocol on a dedicated listener. It decodes and authorizes
-// requests and encodes responses. The contents of a topic are read from the log. Package coordinator
-// manages consumer groups and their offsets, and package txn manages transactions.
+// Package kafka serves the Kafka protocol on a dedicated listener. It manages connections,
+// authenticates clients, and dispatches each authorized request to one of the packages below it.
 //
 // Clients can create their own topics, and every table is also a topic. The topic "schema.table"
 // carries the new row of each change (null for a delete), and "schema.table.changes" carries an

@@ -33,7 +33,7 @@ func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
 	commitIn("one", "app.dropped")
 	commitIn("all", "app.kept", "app.dropped.changes", "app.renamed", "app.renamed.changes")
 	stranger := identity.NewContext(t.Context(), identity.Caller{Name: "eve"})
-	if k.server.mayUseGroup(stranger, "one", kmsg.ACLOperationRead) {
+	if k.server.acls.MayUseGroup(stranger, "one", kmsg.ACLOperationRead) {
 		t.Error("the group is open to a user who may not read its topic")
 	}
 
@@ -44,7 +44,7 @@ func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
 	}
 	_, mutations, err := ddl.Edit(k.state.Catalog()).CreateTable(again, k.server.o.Clock.Now().UnixMicro())
 	k.write(must(mutations, err)(t))
-	if !k.server.mayUseGroup(stranger, "one", kmsg.ACLOperationRead) {
+	if !k.server.acls.MayUseGroup(stranger, "one", kmsg.ACLOperationRead) {
 		t.Error("the offset of a dropped topic closes the group")
 	}
 	if got := must(k.server.groups.GroupsWithOffsets())(t); !slices.Equal(got, []string{"all"}) {

@@ -7,13 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
 )
 
 // The preferred leader is the first replica, which leads already, whichever node is asked.
 func TestPreferredLeaderLeads(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, func(o *Options) {
-		o.Cluster = &setting{leader: 2, term: 5, brokers: []Broker{{Node: 3, Host: "c", Port: 3}, {Node: 2, Host: "b", Port: 2}}}
+		o.Cluster = &setting{leader: 2, term: 5, brokers: []node.Broker{{Node: 3, Host: "c", Port: 3}, {Node: 2, Host: "b", Port: 2}}}
 	})
 	k.sensors(1)
 	for _, p := range exchange[*kmsg.MetadataResponse](k.dial(), kmsg.NewPtrMetadataRequest()).Topics[0].Partitions {

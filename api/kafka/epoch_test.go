@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -21,7 +22,7 @@ import (
 // setting is a Cluster as a test wants it.
 type setting struct {
 	mu      sync.Mutex
-	brokers []Broker
+	brokers []node.Broker
 	leader  int32
 	term    uint64
 }
@@ -33,7 +34,7 @@ func (s *setting) change(modify func()) {
 	modify()
 }
 
-func (s *setting) Brokers() ([]Broker, error) {
+func (s *setting) Brokers() ([]node.Broker, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.brokers), nil
@@ -45,8 +46,8 @@ func (s *setting) Leader() (node int32, term uint64) {
 	return s.leader, s.term
 }
 
-func (s *setting) Replicas(context.Context) ([]Replica, error) {
-	return []Replica{{Node: s.leader, Votes: true}}, nil
+func (s *setting) Replicas(context.Context) ([]node.Replica, error) {
+	return []node.Replica{{Node: s.leader, Votes: true}}, nil
 }
 
 // epochs asks every response that has a leader epoch for it; the partition's newest offset is
@@ -116,7 +117,7 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	k.put(k.sensors(1), 1, 2)
-	now := k.server.epoch()
+	now := k.server.node.LeaderEpoch()
 	for _, c := range []struct{ epoch, want int32 }{{0, 0}, {now, now}, {now + 1, now}} {
 		if p := k.epochEnd("iot.sensors", c.epoch, -1); p.ErrorCode != errcode.None || p.EndOffset != 2 || p.LeaderEpoch != c.want {
 			t.Errorf("epoch %d: %+v", c.epoch, p)
@@ -157,9 +158,9 @@ func TestEpochsOfBeforeARestore(t *testing.T) {
 			RowMutation(mutation.Upsert, materializer.GapRow(1, log.Gap{After: at, To: at + 1}))
 		k.write([]mutation.Mutation{must(row, err)(t)})
 		k.put(sensors, 4, 5)
-		c.change(func() { c.term = TermAfterRestore(c.term) + 3 })
+		c.change(func() { c.term = node.TermAfterRestore(c.term) + 3 })
 	}
-	now := k.server.epoch()
+	now := k.server.node.LeaderEpoch()
 	if now <= 7 {
 		t.Fatalf("epoch %d after two restores", now)
 	}
@@ -175,18 +176,5 @@ func TestEpochsOfBeforeARestore(t *testing.T) {
 	f.Topics[0].Partitions[0].CurrentLeaderEpoch = 7
 	if p := exchange[*kmsg.FetchResponse](k.dial(), f).Topics[0].Partitions[0]; p.ErrorCode != errcode.FencedLeaderEpoch {
 		t.Errorf("a fetch of a client from before the restore: error %d, %d bytes", p.ErrorCode, len(p.RecordBatches))
-	}
-}
-
-func TestTermAfterRestore(t *testing.T) {
-	t.Parallel()
-	for _, term := range []uint64{0, 1, 1<<eraBits - 1, 1 << eraBits, 5<<eraBits + 7} {
-		if got := TermAfterRestore(term); got < term+1 || eraOf(int32(got)) != eraOf(int32(term))+1 {
-			t.Errorf("term %d: %d", term, got)
-		}
-	}
-	const last = uint64(lastEra) << eraBits
-	if got := TermAfterRestore(last); got != last {
-		t.Errorf("an epoch has no room for term %d", got)
 	}
 }

@@ -2,17 +2,19 @@ package kafka
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/protocol"
 )
 
 // What is sent in pieces is what the library would encode, in every version.
 func TestFetchResponseInPieces(t *testing.T) {
 	t.Parallel()
-	s := &Server{}
-	spec := must(s.fetchKey())(t)
+	spec := bareRegistry(t).key(kmsg.Fetch.Int16())
 	partition := func(n int32, records []byte, aborted ...int64) kmsg.FetchResponseTopicPartition {
 		p := kmsg.NewFetchResponseTopicPartition()
 		p.Partition, p.ErrorCode, p.HighWatermark, p.LastStableOffset, p.LogStartOffset = n, int16(n), 1<<40, 7, 5
@@ -38,10 +40,13 @@ func TestFetchResponseInPieces(t *testing.T) {
 	}
 	for version := spec.min; version <= spec.max; version++ {
 		r.SetVersion(version)
-		want := finishFrame(r.AppendTo(appendResponseHeader(nil, 77, r.IsFlexible())))
-		p := pieces{buf: appendResponseHeader(nil, 77, r.IsFlexible())}
-		p.fetched(r)
-		all := p.frame()
+		want := []byte{0, 0, 0, 0, 0, 0, 0, 77}
+		if r.IsFlexible() {
+			want = append(want, 0)
+		}
+		want = r.AppendTo(want)
+		binary.BigEndian.PutUint32(want, uint32(len(want)-4))
+		all := protocol.EncodeResponse(nil, 77, r.IsFlexible(), r)
 		if !bytes.Equal(slices.Concat(all...), want) {
 			t.Errorf("version %d differs", version)
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -65,57 +64,10 @@ DeleteRecords v2 Topic=wide Partition=700 Offset=1`, id))
 	if n := counted.ends.Load(); err != nil || n > 50 {
 		t.Fatalf("one record took %d reads of partition ends: %v", n, err)
 	}
-	now.Move(sessionRefresh)
+	now.Move(5 * time.Second) // the session examines its idle partitions again
 	err = k.runScript(fmt.Sprintf("Fetch v12 SessionID=%d SessionEpoch=3 -> Partition=700 LogStartOffset=1", id))
 	if err != nil {
 		t.Error(err)
-	}
-}
-
-func TestSessionLimitsAndUsers(t *testing.T) {
-	t.Parallel()
-	now := clock.NewManual(time.Now())
-	const size = sessionBytes + slotBytes + len("wide")
-	c := newFetchSessions(now, 4*size, must(newMetrics(nil))(t))
-	fetch := func(user string, id, epoch int32, partitions int) (int32, errcode.Code) {
-		now.Move(1)
-		s, code := c.acquire(identity.Caller{Name: user}, sessionRequest(id, epoch, partitions))
-		if code != errcode.None {
-			return 0, code
-		}
-		defer c.release(s)
-		if c.bytes > c.limit {
-			t.Fatalf("%d bytes, the limit is %d", c.bytes, c.limit)
-		}
-		return s.id, errcode.None
-	}
-	var ann []int32
-	for range 5 {
-		id, _ := fetch("ann", 0, 0, 1)
-		ann = append(ann, id)
-	}
-	if ann[3] == 0 || ann[4] != 0 {
-		t.Fatalf("sessions %v, want four", ann)
-	}
-	expect := func(what, user string, id, epoch int32, partitions int, want errcode.Code) {
-		t.Helper()
-		if _, code := fetch(user, id, epoch, partitions); code != want {
-			t.Errorf("%s: error %d, want %d", what, code, want)
-		}
-	}
-	expect("another user's session", "bob", ann[0], 1, 0, errcode.FetchSessionIDNotFound)
-	expect("closing another user's session", "bob", ann[0], -1, 0, errcode.None)
-	expect("its owner afterwards", "ann", ann[0], 1, 0, errcode.None)
-	bob, _ := fetch("bob", 0, 0, 1)
-	expect("a second user's share", "bob", bob, 1, 0, errcode.None)
-	expect("the least recently used session", "ann", ann[1], 1, 0, errcode.FetchSessionIDNotFound)
-	expect("growth past the limit", "ann", ann[2], 1, 100, errcode.FetchSessionIDNotFound)
-	now.Move(sessionIdle)
-	if id, _ := fetch("eve", 0, 0, 30); id == 0 || len(c.byID) != 1 {
-		t.Errorf("session %d of %d after the others expired", id, len(c.byID))
-	}
-	if c.close(); c.bytes != 0 || len(c.byUser) != 0 {
-		t.Errorf("%d bytes of %d users remain", c.bytes, len(c.byUser))
 	}
 }
 
@@ -139,11 +91,9 @@ func TestConsumerGetsEveryRecordOnce(t *testing.T) {
 				next[r.Partition]++
 			}
 		}
-		k.server.sessions.mu.Lock()
-		if n := len(k.server.sessions.byID); n != 1-budget {
+		if n := k.server.fetch.Stats().Sessions; n != 1-budget {
 			t.Errorf("budget %d: %d sessions", budget, n)
 		}
-		k.server.sessions.mu.Unlock()
 	}
 }
 
@@ -157,9 +107,9 @@ func BenchmarkIdlePartitions(b *testing.B) {
 				k.createWide(partitions)
 				producer := k.client(kgo.DefaultProduceTopic("narrow"), kgo.ProducerLinger(0))
 				must(producer.ProduceSync(b.Context(), kgo.StringRecord("x")).First())(b)
-				w, q := k.dial(), sessionRequest(0, noSessionEpoch, partitions)
+				w, q := k.dial(), sessionRequest(0, -1, partitions)
 				if session {
-					q.SessionEpoch = newSessionEpoch
+					q.SessionEpoch = 0 // opens a session
 					q = sessionRequest(exchange[*kmsg.FetchResponse](w, q).SessionID, 1, 0)
 				}
 				busy := []kmsg.FetchRequestTopicPartition{fetchPartitionRequest(0, 0)}

@@ -14,11 +14,11 @@ func TestFormatsOfTheDefaultSchema(t *testing.T) {
 	k := startStack(t, nil)
 	k.createTable("default", "things", 1, 1, column("id", expr.BigInt))
 	for _, name := range []string{"things", "things.changes", "things.avro", "default.things.protobuf"} {
-		if k.server.currentTopics().topic(name) == nil {
+		if k.server.topics.Current().ByName(name) == nil {
 			t.Errorf("there is no topic %s", name)
 		}
 	}
-	if k.server.currentTopics().topic("other.things.avro") != nil {
+	if k.server.topics.Current().ByName("other.things.avro") != nil {
 		t.Error("a topic of another schema is found")
 	}
 }

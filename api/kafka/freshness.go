@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
+	"kalamlog.dev/kalam/api/kafka/protocol"
 	"kalamlog.dev/kalam/internal/system/clock"
 )
 
@@ -46,9 +48,9 @@ func (s *Server) refreshRights(ctx context.Context, q kmsg.Request) (kmsg.Respon
 		s.wg.Go(func() { _ = s.o.Log.RenewLease(s.ctx) }) // a later request reports a failure
 		return nil, nil
 	}
-	timeout, code := storeTimeout, errcode.RequestTimedOut
+	timeout, code := node.WriteTimeout, errcode.RequestTimedOut
 	if coordinated { // the client should soon look for another coordinator
-		timeout, code = catchUpTimeout, errcode.CoordinatorNotAvailable
+		timeout, code = node.CatchUpTimeout, errcode.CoordinatorNotAvailable
 	}
 	// A producer that wants no acknowledgment may have closed its connection already.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
@@ -67,8 +69,8 @@ func (s *Server) refreshRights(ctx context.Context, q kmsg.Request) (kmsg.Respon
 	case q.Key() == produceCode:
 		return nil, fmt.Errorf("%w: %w", errLagging, err)
 	}
-	return refusalWith(q, code), nil
+	return protocol.Refusal(q, code), nil
 }
 
 // isIsolated reports whether clients should move to another broker.
-func (s *Server) isIsolated() bool { return s.o.Log.Isolated() != nil && !s.leads() }
+func (s *Server) isIsolated() bool { return s.o.Log.Isolated() != nil && !s.node.Leads() }

@@ -129,11 +129,19 @@ func TestStoredACLsAwaitTheOtherNodes(t *testing.T) {
 	k := closedStack(t)
 	l := k.lag(context.Context.Err)
 	ctx := identity.NewContext(t.Context(), identity.Root)
-	a := acl{kmsg.ACLResourceTypeGroup, "g", kmsg.ACLResourcePatternTypeLiteral, "User:bob", kmsg.ACLOperationRead}
-	for i, change := range []func(context.Context, acl) error{k.server.grant, k.server.revoke} {
-		if err := change(ctx, a); err != nil || int(l.awaited.Load()) != i+1 {
-			t.Errorf("change %d: %d waits, %v", i, l.awaited.Load(), err)
-		}
+	created := k.server.security.CreateACLs(ctx, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
+		ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: "g", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal: "User:bob", Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow,
+	}}})
+	if codes := decodedCodes(t, created, 3); len(codes) > 0 || l.awaited.Load() != 1 {
+		t.Errorf("CreateAcls: %d waits, errors %v", l.awaited.Load(), codes)
+	}
+	deleted := k.server.security.DeleteACLs(ctx, &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{
+		ResourceType: kmsg.ACLResourceTypeGroup, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+	}}})
+	if codes := decodedCodes(t, deleted, 3); len(codes) > 0 || l.awaited.Load() != 2 {
+		t.Errorf("DeleteAcls: %d waits, errors %v", l.awaited.Load(), codes)
 	}
 }
 
@@ -145,7 +153,7 @@ func TestFormerUserLosesPublicGrants(t *testing.T) {
 	k.write(must(ddl.Edit(k.state.Catalog()).Grant(rights.Everybody, on, identity.Consume, rights.Root, 0).Result())(t))
 	for name, want := range map[string]errcode.Code{"ann": errcode.None, "": errcode.TopicAuthorization} {
 		ctx := identity.NewContext(t.Context(), identity.Caller{Name: name})
-		if _, code := k.server.topicsFor(ctx, identity.Consume).find("iot.sensors"); code != want {
+		if _, code := k.server.topics.For(ctx, identity.Consume).Find("iot.sensors"); code != want {
 			t.Errorf("user %q: error %d, want %d", name, code, want)
 		}
 	}

@@ -33,12 +33,12 @@ func TestHangingTransactionIsAborted(t *testing.T) {
 	if err := c.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	topic := k.server.currentTopics().topic("hangs")
+	topic := k.server.topics.Current().ByName("hangs")
 	expect := func(what string, stable, end, rows log.Offset) {
 		t.Helper()
-		at := topic.partition(0)
-		if got := must(k.state.StableEnd(at))(t); got != stable || k.log.End(at) != end || k.log.End(log.Partition{Table: topic.table.ID}) != rows {
-			t.Errorf("%s: stable up to %d of %d with %d rows, want %d, %d, %d", what, got, k.log.End(at), k.log.End(log.Partition{Table: topic.table.ID}), stable, end, rows)
+		at := topic.Partition(0)
+		if got := must(k.state.StableEnd(at))(t); got != stable || k.log.End(at) != end || k.log.End(log.Partition{Table: topic.Table.ID}) != rows {
+			t.Errorf("%s: stable up to %d of %d with %d rows, want %d, %d, %d", what, got, k.log.End(at), k.log.End(log.Partition{Table: topic.Table.ID}), stable, end, rows)
 		}
 	}
 	expect("a commit", 2, 2, 1)
@@ -48,8 +48,8 @@ func TestHangingTransactionIsAborted(t *testing.T) {
 	const transactional = 1 << 4
 	binary.BigEndian.PutUint16(late[batchAttributes:], transactional)
 	recordbatch.SetMaxTimestamp(late, time.Now().UnixMilli()) // and the checksum
-	if _, err := k.server.publishBatch(asRoot(t), &mutation.Batch{
-		Mutations: []mutation.Mutation{kafkarecord.PublishBatch(topic.table, 0, late)},
+	if _, err := k.server.node.Write(asRoot(t), &mutation.Batch{
+		Mutations: []mutation.Mutation{kafkarecord.PublishBatch(topic.Table, 0, late)},
 	}); err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ func TestRecordsOfSQL(t *testing.T) {
 	if err := k.client(kgo.DefaultProduceTopic("mixed")).ProduceSync(t.Context(), kgo.KeyStringRecord("a", "sent")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	d := kafkarecord.NewDrafter(k.server.currentTopics().topic("mixed").table, 5_000_000)
+	d := kafkarecord.NewDrafter(k.server.topics.Current().ByName("mixed").Table, 5_000_000)
 	for i := range int64(2) {
 		row := []expr.Value{expr.IntOf(expr.BigInt, i), expr.TextOf("inserted"), expr.JSONOf(`{"from": "sql"}`), {}}
 		if _, err := d.Add(row, []bool{true, true, true, false}); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -14,7 +15,7 @@ type isolatedLog struct{ Log }
 
 func (isolatedLog) Isolated() *problem.Error { return problem.New(problem.ShuttingDown, "isolated") }
 
-type leaderlessCluster struct{ Cluster }
+type leaderlessCluster struct{ node.Cluster }
 
 func (leaderlessCluster) Leader() (int32, uint64) { return 0, 1 }
 

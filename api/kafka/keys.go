@@ -1,153 +1,114 @@
 package kafka
 
-import (
-	"context"
-	"fmt"
+import "kalamlog.dev/kalam/internal/security/identity"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kalamlog.dev/kalam/internal/security/identity"
-)
-
-// apiKey is one kind of request: the versions spoken, the layout of its body and what answers it.
-type apiKey struct {
-	access   identity.Access // what the caller needs
-	code     int16
-	name     string
-	min, max int16
-	layout   layout
-	request  func() kmsg.Request
-	serve    func(context.Context, *peer, kmsg.Request) (kmsg.Response, error)
-}
-
-// keySpec is how a key's file declares it.
-type keySpec struct {
-	name     string
-	min, max int16
-	layout   string
-}
-
-// newKey joins a declaration with the request type and the handler. The handler's response gets the
-// request's version; an error from it closes the connection and is logged, so what the protocol can
-// say belongs into the response.
-func newKey[Q kmsg.Request](
-	spec keySpec, request func() Q, serve func(context.Context, *peer, Q) (kmsg.Response, error),
-) (apiKey, error) {
-	l, err := parseLayout(spec.layout)
-	if err != nil {
-		return apiKey{}, fmt.Errorf("declare API key %s: %w", spec.name, err)
-	}
-	return apiKey{
-		code: request().Key(), name: spec.name, min: spec.min, max: spec.max, layout: l,
-		request: func() kmsg.Request { return request() },
-		serve: func(ctx context.Context, p *peer, q kmsg.Request) (kmsg.Response, error) {
-			return serve(ctx, p, q.(Q))
-		},
-	}, nil
-}
-
-// registry holds the API keys in ascending order. What it holds is what ApiVersions advertises. It
-// does not change once built.
-type registry struct {
-	keys   []apiKey
-	byCode map[int16]*apiKey
-}
-
-// declaration is one line of the registry: an access, and the function of the key's own file that
-// declares the rest. Its literals name no fields, so that none can be left out.
-type declaration struct {
-	access  identity.Access
-	declare func() (apiKey, error)
-}
-
-// newRegistry lists every API key that the server speaks. A new one begins here, with a line and a
-// file of its own.
+// newRegistry lists the supported API keys in ascending order. Each has a name, a range of versions,
+// the required privileges, a handler, and the layout of its body (see protocol.Layout).
 func newRegistry(s *Server) (*registry, error) {
+	const read, write = identity.Consume, identity.Insert | identity.Produce
 	r := &registry{byCode: make(map[int16]*apiKey)}
-	for _, d := range []declaration{
-		{identity.Insert | identity.Produce, s.produceKey},
-		{identity.Consume, s.fetchKey},
-		{identity.Consume, s.listOffsetsKey},
-		{identity.Consume | identity.Insert | identity.Produce | identity.Create, s.metadataKey},
-		{identity.Consume, s.offsetCommitKey},
-		{identity.Consume, s.offsetFetchKey},
-		{identity.Consume | identity.Insert | identity.Produce, s.findCoordinatorKey},
-		{identity.Consume, s.joinGroupKey},
-		{identity.Consume, s.heartbeatKey},
-		{identity.Consume, s.leaveGroupKey},
-		{identity.Consume, s.syncGroupKey},
-		{identity.Consume | identity.Monitor, s.describeGroupsKey},
-		{identity.Consume | identity.Monitor, s.listGroupsKey},
-		{identity.Public, s.saslHandshakeKey},
-		{identity.Public, s.apiVersionsKey}, // clients ask before they sign in
-		{identity.Create, s.createTopicsKey},
-		{identity.Own, s.deleteTopicsKey},
-		{identity.Own, s.deleteRecordsKey},
-		{identity.Insert | identity.Produce, s.initProducerIDKey},
-		{identity.Consume, s.offsetForLeaderEpochKey},
-		{identity.Insert | identity.Produce, s.addPartitionsToTxnKey},
-		{identity.Consume, s.addOffsetsToTxnKey},
-		{identity.Insert | identity.Produce, s.endTxnKey},
-		{identity.Consume, s.txnOffsetCommitKey},
-		{identity.Connect, s.describeACLsKey},
-		{identity.Own, s.createACLsKey},
-		{identity.Own, s.deleteACLsKey},
-		{identity.Consume | identity.Insert | identity.Produce | identity.Own, s.describeConfigsKey},
-		{identity.Own, s.alterConfigsKey},
-		{identity.Consume | identity.Insert | identity.Produce | identity.Monitor, s.describeLogDirsKey},
-		{identity.Public, s.saslAuthenticateKey},
-		{identity.Own, s.createPartitionsKey},
-		{identity.Consume, s.deleteGroupsKey},
-		{identity.Admin, s.electLeadersKey},
-		{identity.Own, s.incrementalAlterConfigsKey},
-		{identity.Consume | identity.Insert | identity.Produce | identity.Own, s.listPartitionReassignmentsKey},
-		{identity.Consume, s.offsetDeleteKey},
-		{identity.Monitor, s.describeClientQuotasKey},
-		{identity.Monitor, s.describeUserSCRAMCredentialsKey},
-		{identity.Connect, s.alterUserSCRAMCredentialsKey}, // users change their own password
-		{identity.Monitor, s.describeQuorumKey},
-		{identity.Consume | identity.Insert | identity.Produce | identity.Create | identity.Monitor, s.describeClusterKey},
-		{identity.Consume, s.describeProducersKey},
-		{identity.Insert | identity.Produce | identity.Monitor, s.describeTransactionsKey},
-		{identity.Insert | identity.Produce | identity.Monitor, s.listTransactionsKey},
-		{identity.Consume, s.consumerGroupHeartbeatKey},
-		{identity.Consume | identity.Monitor, s.consumerGroupDescribeKey},
-	} {
-		k, err := d.declare()
-		if err != nil {
-			return nil, err
-		}
-		k.access = d.access
-		r.keys = append(r.keys, k)
-	}
-	for i := range r.keys {
-		r.byCode[r.keys[i].code] = &r.keys[i]
-	}
-	return r, nil
+	// Versions below 3 are advertised for librdkafka's sake, which does not compress without them.
+	r.add("Produce", 0, 12, write, withPeer(s.serveProduce),
+		"v3:nstr i16 i32 (str (i32 nbytes))")
+	// Versions above 12 name topics by id.
+	r.add("Fetch", 4, 12, read, withPeer(s.serveFetch),
+		"i32 i32 i32 v3:i32 v4:i8 v7:i32 v7:i32 (str (i32 v9:i32 i64 v12:i32 v5:i64 i32)) v7:(str [i32]) v11:str !1")
+	r.add("ListOffsets", 1, 7, read, direct(s.offsets.ListOffsets),
+		"i32 v2:i8 (str (i32 v4:i32 i64 v0-0:i32))")
+	r.add("Metadata", 0, 12, read|write|identity.Create, withAddress(s.admin.Metadata),
+		"(v10:uuid v0-9:str v10:nstr) v4:bool v8-10:bool v8:bool")
+	// Version 9 is used by the consumer protocol, in which the generation is the member epoch.
+	r.add("OffsetCommit", 2, 9, read, withPeer(s.serveOffsetCommit),
+		"str v1:i32 v1:str v7:nstr v2-4:i64 (str (i32 i64 v1-1:i64 v6:i32 nstr))")
+	r.add("OffsetFetch", 1, 9, read, direct(s.groups.OffsetFetch),
+		"v0-7:str v0-7:(str [i32]) v8:(str v9:nstr v9:i32 (str [i32])) v7:bool")
+	r.add("FindCoordinator", 0, 4, read|write, withAddress(s.admin.FindCoordinator),
+		"v0-3:str v1:i8 v4:[str]")
+	r.add("JoinGroup", 0, 9, read, withClient(s.groups.Join),
+		"str i32 v1:i32 str v5:nstr str (str bytes) v8:nstr")
+	r.add("Heartbeat", 0, 4, read, direct(s.groups.Heartbeat),
+		"str i32 str v3:nstr")
+	r.add("LeaveGroup", 0, 5, read, direct(s.groups.Leave),
+		"str v0-2:str v3:(str nstr v5:nstr)")
+	r.add("SyncGroup", 0, 5, read, direct(s.groups.Sync),
+		"str i32 str v3:nstr v5:nstr v5:nstr (str bytes)")
+	r.add("DescribeGroups", 0, 5, read|identity.Monitor, direct(s.admin.DescribeGroups),
+		"[str] v3:bool")
+	r.add("ListGroups", 0, 5, read|identity.Monitor, direct(s.admin.ListGroups),
+		"v4:[str] v5:[str]")
+	// Version 0, in which the credentials would follow without a header, is advertised because
+	// librdkafka asks for it before it uses version 1. It is refused.
+	r.add("SaslHandshake", 0, 1, identity.Public, withPeer(s.serveSASLHandshake),
+		"str")
+	// Clients ask before they sign in.
+	r.add("ApiVersions", 0, 4, identity.Public, withPeer(s.serveAPIVersions),
+		"v3:str v3:str")
+	r.add("CreateTopics", 0, 7, identity.Create, withAddress(s.admin.CreateTopics),
+		"(str i32 i16 (i32 [i32]) (str nstr)) i32 v1:bool")
+	r.add("DeleteTopics", 0, 6, identity.Own, direct(s.admin.DeleteTopics),
+		"v0-5:[str] v6:(nstr uuid) i32")
+	r.add("DeleteRecords", 0, 2, identity.Own, direct(s.admin.DeleteRecords),
+		"(str (i32 i64)) i32")
+	r.add("InitProducerId", 0, 5, write, direct(s.produce.InitProducerID),
+		"nstr i32 v3:i64 v3:i16")
+	r.add("OffsetForLeaderEpoch", 2, 4, read, direct(s.offsets.OffsetForLeaderEpoch),
+		"v3:i32 (str (i32 v2:i32 i32))")
+	r.add("AddPartitionsToTxn", 0, 3, write, direct(s.produce.AddPartitionsToTxn),
+		"str i64 i16 (str [i32])")
+	r.add("AddOffsetsToTxn", 0, 4, read, direct(s.transactions.AddOffsets),
+		"str i64 i16 str")
+	r.add("EndTxn", 0, 5, write, direct(s.transactions.End),
+		"str i64 i16 bool")
+	r.add("TxnOffsetCommit", 0, 5, read, direct(s.transactions.CommitOffsets),
+		"str str i64 i16 v3:i32 v3:str v3:nstr (str (i32 i64 v2:i32 nstr))")
+	r.add("DescribeAcls", 0, 3, identity.Connect, direct(s.security.DescribeACLs),
+		"i8 nstr v1:i8 nstr nstr i8 i8")
+	r.add("CreateAcls", 0, 3, identity.Own, direct(s.security.CreateACLs),
+		"(i8 str v1:i8 str str i8 i8)")
+	r.add("DeleteAcls", 0, 3, identity.Own, direct(s.security.DeleteACLs),
+		"(i8 nstr v1:i8 nstr nstr i8 i8)")
+	r.add("DescribeConfigs", 0, 4, read|write|identity.Own, withAddress(s.admin.DescribeConfigs),
+		"(i8 str [str]) v1:bool v3:bool")
+	r.add("AlterConfigs", 0, 2, identity.Own, direct(s.admin.AlterConfigs),
+		"(i8 str (str nstr)) bool")
+	// Older versions have no place for the error of a caller who may not ask.
+	r.add("DescribeLogDirs", 3, 4, read|write|identity.Monitor, direct(s.admin.DescribeLogDirs),
+		"(str [i32])")
+	r.add("SaslAuthenticate", 0, 2, identity.Public, withPeer(s.serveSASLAuthenticate),
+		"bytes")
+	r.add("CreatePartitions", 0, 3, identity.Own, direct(s.admin.CreatePartitions),
+		"(str i32 ([i32])) i32 bool")
+	r.add("DeleteGroups", 0, 2, read, direct(s.admin.DeleteGroups),
+		"[str]")
+	r.add("ElectLeaders", 1, 2, identity.Admin, withAddress(s.admin.ElectLeaders),
+		"i8 (str [i32]) i32")
+	r.add("IncrementalAlterConfigs", 0, 1, identity.Own, direct(s.admin.IncrementalAlterConfigs),
+		"(i8 str (str i8 nstr)) bool")
+	r.add("ListPartitionReassignments", 0, 0, read|write|identity.Own, direct(s.admin.ListPartitionReassignments),
+		"i32 (str [i32])")
+	r.add("OffsetDelete", 0, 0, read, direct(s.groups.DeleteOffsets),
+		"str (str (i32))")
+	r.add("DescribeClientQuotas", 0, 1, identity.Monitor, direct(s.admin.DescribeClientQuotas),
+		"(str i8 nstr) bool")
+	r.add("DescribeUserScramCredentials", 0, 0, identity.Monitor, withPeer(s.serveDescribeSCRAM),
+		"(str)")
+	// Users change their own password.
+	r.add("AlterUserScramCredentials", 0, 0, identity.Connect, direct(s.security.AlterUserSCRAMCredentials),
+		"(str i8) (str i8 i32 bytes bytes)")
+	r.add("DescribeQuorum", 0, 2, identity.Monitor, withAddress(s.node.DescribeQuorum),
+		"(str (i32))")
+	r.add("DescribeCluster", 0, 1, read|write|identity.Create|identity.Monitor, withAddress(s.node.DescribeCluster),
+		"bool v1:i8")
+	r.add("DescribeProducers", 0, 0, read, direct(s.admin.DescribeProducers),
+		"(str [i32])")
+	r.add("DescribeTransactions", 0, 0, write|identity.Monitor, direct(s.admin.DescribeTransactions),
+		"[str]")
+	r.add("ListTransactions", 0, 1, write|identity.Monitor, direct(s.admin.ListTransactions),
+		"[str] [i64] v1:i64")
+	// Clients use the consumer protocol from version 1, in which they choose their own member IDs.
+	r.add("ConsumerGroupHeartbeat", 0, 1, read, withClient(s.groups.ConsumerHeartbeat),
+		"str str i32 nstr nstr i32 [str] v1:nstr nstr (uuid [i32])")
+	r.add("ConsumerGroupDescribe", 0, 1, read|identity.Monitor, direct(s.admin.ConsumerGroupDescribe),
+		"[str] bool")
+	return r, r.err
 }
-
-// key returns the API key with the code, nil if it is not spoken.
-func (r *registry) key(code int16) *apiKey { return r.byCode[code] }
-
-// decode reads body as a request of the version.
-func (k *apiKey) decode(version int16, body []byte) (kmsg.Request, error) {
-	q := k.request()
-	q.SetVersion(version)
-	if !k.layout.check(body, version, q.IsFlexible()) {
-		return nil, malformed("the body is no %s request of version %d", k.name, version)
-	}
-	if err := q.ReadFrom(body); err != nil {
-		return nil, malformed("the body is no %s request of version %d: %v", k.name, version, err)
-	}
-	return q, nil
-}
-
-// flexible reports whether the version has tagged fields.
-func (k *apiKey) flexible(version int16) bool {
-	q := k.request()
-	q.SetVersion(version)
-	return q.IsFlexible()
-}
-
-// speaks reports whether the version is among those advertised.
-func (k *apiKey) speaks(version int16) bool { return version >= k.min && version <= k.max }

@@ -18,7 +18,7 @@ func TestLagMetric(t *testing.T) {
 	sensors := k.sensors(2)
 	k.putBatch(sensors, 0, 10)
 	for group, to := range map[string]broker.Target{"early": broker.ToEarliest, "late": broker.ToLatest} {
-		must(sqlBroker{k.server}.ResetOffsets(identity.NewContext(t.Context(), identity.Root), broker.Reset{Group: group, Topic: "iot.sensors", To: to}))(t)
+		must(k.server.admin.ResetOffsets(identity.NewContext(t.Context(), identity.Root), broker.Reset{Group: group, Topic: "iot.sensors", To: to}))(t)
 	}
 	k.putBatch(sensors, 10, 3)
 	var got []string

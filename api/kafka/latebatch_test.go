@@ -6,13 +6,14 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/produce"
 	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -21,16 +22,17 @@ func TestBatchOfATransactionWhileNobodyLeads(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	k.client(kgo.DefaultProduceTopic("topic")).ProduceSync(t.Context(), kgo.StringRecord("a"))
-	id := "not known here yet"
-	q := &produced{
-		server: k.server, topic: k.server.currentTopics().topic("topic"), q: &kmsg.ProduceRequest{TransactionID: &id},
-		part: new(kmsg.ProduceRequestTopicPartition), header: recordbatch.Header{ProducerID: 1, Transactional: true},
-	}
+	batch := oneRecord(1, 0)
+	batch[batchAttributes+1] |= 0x10 // transactional
+	recordbatch.SetMaxTimestamp(batch, 1000)
+	q := produceTo("topic")
+	q.TransactionID, q.Topics[0].Partitions[0].Records = new("not known here yet"), batch
 	noLeader, cancel := context.WithCancel(t.Context())
 	cancel()
 	for ctx, want := range map[context.Context]errcode.Code{noLeader: errcode.NotLeaderOrFollower, t.Context(): errcode.InvalidProducerMapping} {
-		_, err := q.transaction(ctx)
-		if code, _ := refusalOf(err); code != want {
+		r, done, _ := k.server.produce.Produce(identity.NewContext(ctx, identity.Root), new(produce.Connection), q)
+		<-done
+		if code := r.Topics[0].Partitions[0].ErrorCode; code != want {
 			t.Errorf("code %d, want %d", code, want)
 		}
 	}
@@ -57,8 +59,8 @@ func TestCoordinatorThatHasSleptEndsNothing(t *testing.T) {
 	if err := k.server.transactions.Finish(asRoot(t), slept); !problem.Is(err, problem.VersionConflict) {
 		t.Errorf("the end of the transaction before: %v", err)
 	}
-	topic := k.server.currentTopics().topic("slept")
-	if stable, rows := must(k.state.StableEnd(topic.partition(0)))(t), k.log.End(log.Partition{Table: topic.table.ID}); stable != 2 || rows != 1 {
+	topic := k.server.topics.Current().ByName("slept")
+	if stable, rows := must(k.state.StableEnd(topic.Partition(0)))(t), k.log.End(log.Partition{Table: topic.Table.ID}); stable != 2 || rows != 1 {
 		t.Errorf("stable up to %d with %d rows, the transaction that goes on begins at 2", stable, rows)
 	}
 }

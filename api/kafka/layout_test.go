@@ -1,11 +1,15 @@
 package kafka
 
 import (
+	"bytes"
+	"encoding/binary"
 	"fmt"
 	"reflect"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/protocol"
 )
 
 // bareRegistry is the registry of a server that can decode but not serve.
@@ -52,7 +56,7 @@ func populate(v reflect.Value) {
 func eachVersion(t *testing.T, f func(t *testing.T, k *apiKey, q kmsg.Request)) {
 	r := bareRegistry(t)
 	for i := range r.keys {
-		k := &r.keys[i]
+		k := r.keys[i]
 		for version := k.min; version <= k.max; version++ {
 			t.Run(fmt.Sprintf("%s v%d", k.name, version), func(t *testing.T) {
 				q := k.request()
@@ -74,9 +78,8 @@ func TestLayoutsAreThoseOfTheRequests(t *testing.T) {
 		if again := back.AppendTo(nil); string(again) != string(body) {
 			t.Fatalf("decoded and encoded again, %x became %x", body, again)
 		}
-		w := walker{src: body, version: q.GetVersion(), flexible: q.IsFlexible()}
-		if w.structure(k.layout); len(w.src) > 0 {
-			t.Fatalf("the layout leaves %d of %d bytes", len(w.src), len(body))
+		if n := len(body); n > 0 && k.layout.Check(body[:n-1], q.GetVersion(), q.IsFlexible()) {
+			t.Fatalf("the layout does not cover all %d bytes", n)
 		}
 		for n := range body {
 			if _, err := k.decode(q.GetVersion(), body[:n]); err == nil {
@@ -131,10 +134,52 @@ func TestFetchTagOfReplicasIsRefused(t *testing.T) {
 	}
 }
 
-func TestLayoutTextIsChecked(t *testing.T) {
-	for _, text := range []string{"i33", "(i32", "i32)", "v:i32", "v1-x:i32", "[", "!x"} {
-		if _, err := parseLayout(text); err == nil {
-			t.Errorf("%q is taken for a layout", text)
+// rawFrame makes a frame of a header and what follows.
+func rawFrame(key, version int16, correlation int32, rest ...byte) []byte {
+	b := binary.BigEndian.AppendUint32(nil, uint32(protocol.HeaderBytes+len(rest)))
+	b = binary.BigEndian.AppendUint16(b, uint16(key))
+	b = binary.BigEndian.AppendUint16(b, uint16(version))
+	b = binary.BigEndian.AppendUint32(b, uint32(correlation))
+	return append(b, rest...)
+}
+
+// FuzzRequest feeds bytes to all that reads a request before a handler sees it. What the layout
+// lets pass must decode.
+func FuzzRequest(f *testing.F) {
+	r := bareRegistry(f)
+	for i := range r.keys {
+		k := r.keys[i]
+		for _, version := range []int16{k.min, k.max} {
+			q := k.request()
+			q.SetVersion(version)
+			f.Add(rawFrame(k.code, version, 1, append([]byte{0, 0}, q.AppendTo(nil)...)...))
+			f.Add(rawFrame(k.code, version, 1, append([]byte{0, 0, 0}, q.AppendTo(nil)...)...))
 		}
 	}
+	f.Fuzz(func(t *testing.T, raw []byte) {
+		h, rest, err := protocol.ReadFrame(bytes.NewReader(raw), func(protocol.Header) int { return 1 << 16 })
+		if err != nil {
+			return
+		}
+		k := r.key(h.Key)
+		if k == nil || !k.speaks(h.Version) {
+			return
+		}
+		_, body, err := protocol.SplitClientID(rest, k.flexible(h.Version))
+		if err != nil {
+			return
+		}
+		q := k.request()
+		q.SetVersion(h.Version)
+		if !k.layout.Check(body, h.Version, q.IsFlexible()) {
+			return
+		}
+		if err := q.ReadFrom(body); err != nil {
+			t.Fatalf("%s version %d passes its layout and does not decode: %v", k.name, h.Version, err)
+		}
+		response, err := k.decode(h.Version, body)
+		if err != nil || response.GetVersion() != h.Version {
+			t.Fatalf("%s version %d: %v", k.name, h.Version, err)
+		}
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // metrics counts what the server does.
@@ -13,39 +15,72 @@ type metrics struct {
 	connections prometheus.Gauge
 	refused     prometheus.Counter
 	malformed   prometheus.Counter
-	fetched     prometheus.Counter
-
-	sessions, sessionBytes prometheus.Gauge
 }
 
-// newMetrics registers with r, which may be nil.
-func newMetrics(r prometheus.Registerer) (*metrics, error) {
-	counter := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Namespace: "kalam", Subsystem: "kafka", Name: name, Help: help})
+// newMetrics registers the metrics of s, if it has a Registerer.
+func newMetrics(s *Server) (*metrics, error) {
+	counter := func(name, help string) prometheus.CounterOpts {
+		return prometheus.CounterOpts{Namespace: "kalam", Subsystem: "kafka", Name: name, Help: help}
 	}
-	gauge := func(name, help string) prometheus.Gauge {
-		return prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "kalam", Subsystem: "kafka", Name: name, Help: help})
-	}
+	gauge := func(name, help string) prometheus.GaugeOpts { return prometheus.GaugeOpts(counter(name, help)) }
 	m := &metrics{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: "kalam", Subsystem: "kafka", Name: "requests_total", Help: "Kafka requests by API key.",
-		}, []string{"key"}),
-		connections:  gauge("connections", "Kafka connections open."),
-		sessions:     gauge("fetch_sessions", "Fetch sessions of Kafka consumers."),
-		sessionBytes: gauge("fetch_session_bytes", "Estimated memory of the fetch sessions."),
-		refused:      counter("connections_refused_total", "Kafka connections refused for being too many."),
-		malformed:    counter("malformed_total", "Kafka connections closed because of a frame that breaks the protocol."),
-		fetched:      counter("fetch_bytes_total", "Bytes of record batches sent to Kafka consumers."),
+		requests:    prometheus.NewCounterVec(counter("requests_total", "Kafka requests by API key."), []string{"key"}),
+		connections: prometheus.NewGauge(gauge("connections", "Kafka connections open.")),
+		refused:     prometheus.NewCounter(counter("connections_refused_total", "Kafka connections refused for being too many.")),
+		malformed:   prometheus.NewCounter(counter("malformed_total", "Kafka connections closed because of a frame that breaks the protocol.")),
 	}
-	if r == nil {
+	if s.o.Registerer == nil {
 		return m, nil
 	}
 	var errs []error
-	for _, c := range []prometheus.Collector{m.requests, m.connections, m.refused, m.malformed, m.fetched, m.sessions, m.sessionBytes} {
-		errs = append(errs, r.Register(c))
+	for _, c := range []prometheus.Collector{
+		m.requests, m.connections, m.refused, m.malformed, lagCollector{s},
+		prometheus.NewGaugeFunc(gauge("fetch_sessions", "Fetch sessions of Kafka consumers."),
+			func() float64 { return float64(s.fetch.Stats().Sessions) }),
+		prometheus.NewGaugeFunc(gauge("fetch_session_bytes", "Estimated memory of the fetch sessions."),
+			func() float64 { return float64(s.fetch.Stats().SessionBytes) }),
+		prometheus.NewCounterFunc(counter("fetch_bytes_total", "Bytes of record batches sent to Kafka consumers."),
+			func() float64 { return float64(s.fetch.Stats().SentBytes) }),
+	} {
+		errs = append(errs, s.o.Registerer.Register(c))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("register Kafka metrics: %w", err)
 	}
 	return m, nil
+}
+
+var lagDescription = prometheus.NewDesc("kalam_kafka_consumer_group_lag",
+	"Offsets between a consumer group's commits and the end of a topic, summed over its partitions. Only the coordinator exports it.",
+	[]string{"group", "topic"}, nil)
+
+// lagCollector exports the lag of consumer groups. Other nodes than the coordinator export nothing,
+// so a sum over a cluster counts each group once.
+type lagCollector struct{ s *Server }
+
+// Describe implements prometheus.Collector.
+func (lagCollector) Describe(out chan<- *prometheus.Desc) { out <- lagDescription }
+
+// Collect implements prometheus.Collector.
+func (c lagCollector) Collect(out chan<- prometheus.Metric) {
+	if c.s.ctx.Err() != nil || !c.s.node.Leads() {
+		return
+	}
+	groups, err := c.s.admin.Groups(identity.NewContext(c.s.ctx, identity.Root))
+	if err != nil {
+		c.s.o.Logger.Warn("kafka: the lag of consumer groups cannot be read", "error", err)
+		return
+	}
+	for _, g := range groups {
+		lags := map[string]int64{}
+		for _, o := range g.Offsets {
+			lags[o.Topic] += max(0, o.End-o.Offset)
+		}
+		for topic, lag := range lags {
+			// Only a name that is not UTF-8 fails, and that must not fail the scrape.
+			if m, err := prometheus.NewConstMetric(lagDescription, prometheus.GaugeValue, float64(lag), g.ID, topic); err == nil {
+				out <- m
+			}
+		}
+	}
 }

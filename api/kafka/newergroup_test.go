@@ -348,7 +348,7 @@ func TestCommitWithTheEpochBefore(t *testing.T) {
 		q.Version, q.Group, q.MemberID, q.MemberEpoch, q.RebalanceTimeoutMillis = 1, "g", member, epoch, 10_000
 		q.SubscribedTopicNames, q.Topics = []string{"iot.sensors"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		if len(owned) > 0 {
-			q.Topics = append(q.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: k.server.currentTopics().topic("iot.sensors").id, Partitions: owned})
+			q.Topics = append(q.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: k.server.topics.Current().ByName("iot.sensors").ID, Partitions: owned})
 		}
 		r := exchange[*kmsg.ConsumerGroupHeartbeatResponse](w, q)
 		if r.ErrorCode != errcode.None {

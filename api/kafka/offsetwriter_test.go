@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -52,7 +53,7 @@ func TestCommitsWithoutWaiting(t *testing.T) {
 }
 
 // fullDisk takes no offsets.
-type fullDisk struct{ Writer }
+type fullDisk struct{ node.Writer }
 
 func (d fullDisk) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
 	for i := range b.Mutations {

@@ -31,7 +31,7 @@ func TestStoredBatchesComeAsTheyWereSent(t *testing.T) {
 			must(alter.RequestWith(t.Context(), c))(t)
 		}
 		offset := must(c.ProduceSync(t.Context(), kgo.SliceRecord(value)).First())(t).Offset
-		stored := must(k.log.Read(k.server.currentTopics().topic("texts").partition(0), log.Offset(offset), 1<<20))(t)
+		stored := must(k.log.Read(k.server.topics.Current().ByName("texts").Partition(0), log.Offset(offset), 1<<20))(t)
 		if size := len(stored[0].Data); size < len(value)/2 != s.compresses {
 			t.Errorf("compression.type=%s: the log takes %d bytes for %d", s.codec, size, len(value))
 		}

@@ -3,7 +3,6 @@ package kafka
 import (
 	"encoding/binary"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -64,21 +63,4 @@ func TestProducersSendAhead(t *testing.T) {
 			offset++
 		}
 	}
-}
-
-// The request between two for one partition may be for another, and have its answers first.
-func TestTurnIsDoneWithThoseBefore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var o produceOrder
-		first, second := o.next(), o.next()
-		go second.end()
-		synctest.Wait()
-		select {
-		case <-second.done:
-			t.Error("the second request is done before the first")
-		default:
-		}
-		first.end()
-		<-second.done
-	})
 }

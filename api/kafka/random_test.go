@@ -60,7 +60,7 @@ func TestRandomRequests(t *testing.T) {
 	r := seed.Rand(t)
 	p := &peer{local: k.addr, remote: "10.0.0.1", clientID: "random"}
 	for range 3_000 {
-		key := &k.server.keys.keys[r.IntN(len(k.server.keys.keys))]
+		key := k.server.keys.keys[r.IntN(len(k.server.keys.keys))]
 		q := key.request()
 		scramble(r, reflect.ValueOf(q).Elem())
 		version := key.min + int16(r.IntN(int(key.max-key.min)+1))

@@ -38,7 +38,7 @@ func fetchOf(t *testing.T, b *kgo.Broker, topic string, offset int64) *kmsg.Fetc
 }
 
 // offsetsOf returns the first offset of a response's batches and the one behind them.
-func offsetsOf(t *testing.T, p *kmsg.FetchResponseTopicPartition) (first, next int64) {
+func offsetsOf(t testing.TB, p *kmsg.FetchResponseTopicPartition) (first, next int64) {
 	t.Helper()
 	first = -1
 	for rest := p.RecordBatches; len(rest) > 0; {
@@ -71,7 +71,7 @@ func TestReadingAhead(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := c.Broker(1)
-	waiting := func() bool { return k.server.ahead.Load() > 0 }
+	waiting := func() bool { return k.server.fetch.Stats().ReadAheadBytes > 0 }
 
 	next := int64(0)
 	for next < records {
@@ -112,7 +112,7 @@ func TestReadingAheadInATable(t *testing.T) {
 	for first := int64(0); first < rows; first += each {
 		k.putBatch(table, first, each)
 	}
-	for _, most := range []int32{aheadLeast / 4, 2 * aheadLeast} {
+	for _, most := range []int32{minReadAhead / 4, 2 * minReadAhead} {
 		c := k.client(kgo.ConsumeTopics("iot.sensors"), kgo.FetchMaxPartitionBytes(most))
 		for next := int64(0); next < rows; {
 			fetches := c.PollFetches(t.Context())
@@ -161,7 +161,7 @@ func TestReadingAheadInParallel(t *testing.T) {
 func TestReadingAheadIsFair(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	const partitions, most = 2, 2 * aheadLeast
+	const partitions, most = 2, 2 * minReadAhead
 	k.putBatch(k.sensors(partitions), 0, 30_000)
 	for rotation := range int32(2) {
 		b := k.client().Broker(1)

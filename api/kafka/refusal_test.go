@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/internal/security/identity"
 )
 
@@ -14,7 +15,7 @@ import (
 // committed", after which a consumer begins anew.
 func TestOffsetFetchRefusesEachPartition(t *testing.T) {
 	t.Parallel()
-	elsewhere := &setting{leader: 2, term: 3, brokers: []Broker{{Node: 2, Host: "two", Port: 2}}}
+	elsewhere := &setting{leader: 2, term: 3, brokers: []node.Broker{{Node: 2, Host: "two", Port: 2}}}
 	for _, c := range []struct {
 		name, group string
 		adjust      func(*Options)
@@ -107,7 +108,7 @@ func TestGroupsWithoutLeader(t *testing.T) {
 // answers, whichever node is asked.
 func TestGroupsWhereTheLeaderSpeaksNoKafka(t *testing.T) {
 	t.Parallel()
-	c := &setting{leader: 3, term: 3, brokers: []Broker{{Node: 1, Host: "one", Port: 1, Down: true}, {Node: 2}, {Node: 4, Host: "four", Port: 4}}}
+	c := &setting{leader: 3, term: 3, brokers: []node.Broker{{Node: 1, Host: "one", Port: 1, Down: true}, {Node: 2}, {Node: 4, Host: "four", Port: 4}}}
 	k := startStack(t, func(o *Options) { o.Cluster, o.NodeID = c, 2 })
 	k.sensors(1)
 	find := func() int32 {

@@ -21,7 +21,7 @@ func TestProducerFollowsRenamedTopics(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	k.mustRun("topic a 1\ntopic n 1")
-	a, n := k.server.currentTopics().topic("a").table, k.server.currentTopics().topic("n").table
+	a, n := k.server.topics.Current().ByName("a").Table, k.server.topics.Current().ByName("n").Table
 	w := k.dial()
 	w.expectOffset("a", rowBatch(7, 0, "x"), errcode.None, 0)
 	w.expectOffset("n", rowBatch(7, 0, "x"), errcode.None, 0)
@@ -58,7 +58,7 @@ func TestRetryOfABatchOfAnOlderRelease(t *testing.T) {
 	k := startStack(t, nil)
 	table := k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
 	k.mustRun("topic plain 1")
-	topic := k.server.currentTopics().topic("plain").table
+	topic := k.server.topics.Current().ByName("plain").Table
 	for sequence := range int32(2) {
 		k.write([]mutation.Mutation{kafkarecord.PublishBatch(topic, 0, rowBatch(7, sequence, "x"))})
 		k.write([]mutation.Mutation{kafkarecord.RowsSent(table, 0, rowBatch(7, sequence, `{"n":1}`))})
@@ -70,14 +70,4 @@ func TestRetryOfABatchOfAnOlderRelease(t *testing.T) {
 	w.expectOffset("a.t.avro", rowBatch(7, 0, `{"n":2}`), errcode.UnknownServer, -1)
 	w.expectOffset("a.t", rowBatch(7, 2, `{"n":2}`), errcode.None, 0)
 	w.expectOffset("a.t", rowBatch(7, 1, `{"n":2}`), errcode.UnknownServer, -1)
-}
-
-// Digests are stored.
-func TestDigestIsStable(t *testing.T) {
-	t.Parallel()
-	var d recordsDigest
-	d.add(&recordbatch.Record{Value: []byte("v"), Headers: []recordbatch.RecordHeader{{Key: "h", Value: []byte{}}}})
-	if got := d.sum(); got != 0xb357cc84 {
-		t.Errorf("the digest is %#x", got)
-	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -326,7 +327,7 @@ func TestFetchErrors(t *testing.T) {
 			q.Topics[0].Topic = "system.consumer_groups"
 		}, errcode.UnknownTopicOrPartition},
 		"later epoch": {func(_ *kmsg.FetchRequest, p *kmsg.FetchRequestTopicPartition) {
-			p.CurrentLeaderEpoch = k.server.epoch() + 1
+			p.CurrentLeaderEpoch = k.server.node.LeaderEpoch() + 1
 		}, errcode.UnknownLeaderEpoch},
 	}
 	for name, c := range edits {
@@ -447,7 +448,7 @@ func TestMetadata(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, func(o *Options) { o.AdvertisedAddress = "kalam.example:9999" })
 	k.sensors(2)
-	id := k.server.currentTopics().topic("iot.sensors").id
+	id := k.server.topics.Current().ByName("iot.sensors").ID
 	name := func(n string) kmsg.MetadataRequestTopic { return kmsg.MetadataRequestTopic{Topic: &n} }
 	for version := range int16(13) {
 		ask := func(topics []kmsg.MetadataRequestTopic) *kmsg.MetadataResponse {
@@ -478,11 +479,11 @@ func TestMetadata(t *testing.T) {
 		if got[0].ErrorCode != 0 || len(got[0].Partitions) != 2 || got[1].ErrorCode != errcode.UnknownTopicOrPartition || got[2].ErrorCode != errcode.InvalidTopic {
 			t.Errorf("version %d: %+v", version, got)
 		}
-		if version >= 10 && (got[0].TopicID != id || id == topicID{}) {
+		if version >= 10 && (got[0].TopicID != id || id == topic.ID{}) {
 			t.Errorf("version %d: topic id %v", version, got[0].TopicID)
 		}
 		if version >= 12 {
-			got = ask([]kmsg.MetadataRequestTopic{{TopicID: id}, {TopicID: topicID{9}}}).Topics
+			got = ask([]kmsg.MetadataRequestTopic{{TopicID: id}, {TopicID: topic.ID{9}}}).Topics
 			if got[0].ErrorCode != 0 || *got[0].Topic != "iot.sensors" || got[1].ErrorCode != errcode.UnknownTopicID {
 				t.Errorf("by id: %+v", got)
 			}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -14,38 +12,6 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/ddl"
 )
-
-func TestSharedBatchesAreBounded(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var s sharedBatches
-		batch := bytes.Repeat([]byte{1}, batchBytes)
-		kept := func(base log.Offset) bool {
-			b, ok := s.find(batchKey{base: base})
-			return ok && b.next == base+1 && len(b.bytes) == batchBytes && b.bytes[0] == 1
-		}
-		if s.made(batchKey{}, batch, 1); kept(0) {
-			t.Error("a batch is kept that was made once")
-		}
-		s.made(batchKey{}, batch, 1)
-		if batch[0] = 2; !kept(0) {
-			t.Error("a batch that was made twice is not kept as it was")
-		}
-		batch[0] = 1
-		const many = 4 * sharedMost / batchBytes
-		for base := range log.Offset(many) {
-			s.made(batchKey{base: base}, batch, base+1)
-			s.made(batchKey{base: base}, batch, base+1)
-		}
-		if n := len(s.young) + len(s.older); kept(0) || !kept(many-1) || n*batchBytes > 2*sharedMost {
-			t.Errorf("%d batches are kept; the first: %t, the last: %t", n, kept(0), kept(many-1))
-		}
-		time.Sleep(2*sharedFor + time.Millisecond)
-		if kept(many-1) || s.aging != nil {
-			t.Error("a quiet server keeps batches")
-		}
-	})
-}
 
 // scannedLog counts scans.
 type scannedLog struct {
@@ -84,7 +50,7 @@ func TestConsumersShareBatches(t *testing.T) {
 		return scans.Load() == 0
 	})
 	for _, from := range []int64{0, 1, batchOffsets, 3*batchOffsets - 1, rows - 1} {
-		for _, most := range []int32{sharedLeast * 2, batchBytes, 1 << 20} {
+		for _, most := range []int32{minSharedBatch * 2, batchBytes, 1 << 20} {
 			read("iot.sensors", from, most, row)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -116,16 +117,16 @@ func (k *stack) serve(address string) {
 // alone is the Cluster of one node.
 type alone struct{ log *log.Log }
 
-func (alone) Brokers() ([]Broker, error) { return nil, nil }
+func (alone) Brokers() ([]node.Broker, error) { return nil, nil }
 
 func (a alone) Leader() (node int32, term uint64) {
 	l := a.log.Leader()
 	return int32(l.Node()), l.Term
 }
 
-func (a alone) Replicas(context.Context) ([]Replica, error) {
-	node, _ := a.Leader()
-	return []Replica{{Node: node, Votes: true, Applied: int64(a.log.Position().Part(1).Index)}}, nil
+func (a alone) Replicas(context.Context) ([]node.Replica, error) {
+	id, _ := a.Leader()
+	return []node.Replica{{Node: id, Votes: true, Applied: int64(a.log.Position().Part(1).Index)}}, nil
 }
 
 // testLog writes the server's log into the test's.

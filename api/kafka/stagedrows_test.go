@@ -52,9 +52,9 @@ func TestTransactionsOfRows(t *testing.T) {
 	if got := len(k.consumed("iot.sensors", 9)); got != 9 {
 		t.Errorf("%d changes of a table with a key", got)
 	}
-	for _, topic := range k.server.currentTopics().byName.Values() {
-		if topic.table.Topic != nil && topic.table.Topic.Staging {
-			t.Errorf("clients see the topic %s", topic.name)
+	for _, topic := range k.server.topics.Current().All() {
+		if topic.Table.Topic != nil && topic.Table.Topic.Staging {
+			t.Errorf("clients see the topic %s", topic.Name)
 		}
 	}
 	staging := k.state.Catalog().StagingOf(events)

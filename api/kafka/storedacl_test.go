@@ -77,14 +77,20 @@ func TestACLsOnGroupsAndTransactions(t *testing.T) {
 
 	create := kmsg.NewPtrCreateACLsRequest()
 	const literal, prefixed = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed
-	for _, a := range []acl{
+	for _, a := range []struct {
+		resource  kmsg.ACLResourceType
+		name      string
+		pattern   kmsg.ACLResourcePatternType
+		principal string
+		operation kmsg.ACLOperation
+	}{
 		{kmsg.ACLResourceTypeGroup, "readers", literal, "User:bob", kmsg.ACLOperationRead},
 		{kmsg.ACLResourceTypeGroup, "team-", prefixed, "User:ann", kmsg.ACLOperationAll},
 		{kmsg.ACLResourceTypeGroup, "*", literal, "User:bob", kmsg.ACLOperationDescribe},
 		{kmsg.ACLResourceTypeTransactionalId, "t", literal, "User:bob", kmsg.ACLOperationWrite},
 	} {
 		create.Creations = append(create.Creations, kmsg.CreateACLsRequestCreation{
-			ResourceType: a.resource, ResourceName: a.name, ResourcePatternType: a.pattern, Principal: a.principal, Host: anything,
+			ResourceType: a.resource, ResourceName: a.name, ResourcePatternType: a.pattern, Principal: a.principal, Host: "*",
 			Operation: a.operation, PermissionType: kmsg.ACLPermissionTypeAllow,
 		})
 	}

@@ -38,7 +38,7 @@ func TestRecordsThatViolateKeys(t *testing.T) {
 	if r := k.dial().produce("a.t", 0, rowBatch(7, 0, values...)); err != nil || r.ErrorCode != errcode.None {
 		t.Fatalf("%v, %+v", err, r)
 	}
-	letters := k.server.currentTopics().topic("a.t.dead_letters").table
+	letters := k.server.topics.Current().ByName("a.t.dead_letters").Table
 	if rows, bad := k.log.End(log.Partition{Table: table.ID}), k.log.End(letters.BatchPartition(0)); rows != 4 || bad != 4 {
 		t.Errorf("%d changes and %d dead letters, want 4 of each", rows, bad)
 	}

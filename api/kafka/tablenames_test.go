@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -91,7 +92,7 @@ func TestRowsAndDeadLettersOfSeveralNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	letters := k.server.currentTopics().topic("a.t.dead_letters").table
+	letters := k.server.topics.Current().ByName("a.t.dead_letters").Table
 	if rows, bad := len(k.entriesOf(table)), k.log.End(letters.BatchPartition(0)); rows != 4 || bad != 4 {
 		t.Errorf("%d rows and %d dead letters, want 4 of each", rows, bad)
 	}
@@ -102,13 +103,13 @@ func TestIDsAndOffsetsOfRenamedTables(t *testing.T) {
 	k := startStack(t, nil)
 	blue := k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
 	green := k.createTable("a", "next", 1, 0, column("n", expr.BigInt))
-	id := func(name string) topicID { return k.server.currentTopics().topic(name).id }
+	id := func(name string) topic.ID { return k.server.topics.Current().ByName(name).ID }
 	const commit = "OffsetCommit v8 Group=g Generation=-1 Topic=a.t Offset="
 	const fetch = "\nOffsetFetch v7 Group=g Topics={Topic=a.t Partitions=0} -> Offset="
 	first, changes := id("a.t"), id("a.t.changes")
 	k.mustRun(commit + "3" + fetch + "3")
 	k.rename(blue, "old")
-	if id("a.old") == first || id("a.old.changes") == changes || k.server.currentTopics().withID(first) != nil {
+	if id("a.old") == first || id("a.old.changes") == changes || k.server.topics.Current().ByID(first) != nil {
 		t.Error("a renamed table keeps a topic id")
 	}
 	k.rename(green, "t")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -16,7 +17,7 @@ import (
 
 // faultyWriter calls before with each batch, and fails with its error.
 type faultyWriter struct {
-	Writer
+	node.Writer
 	before func(*mutation.Batch) error
 }
 

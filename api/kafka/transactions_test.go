@@ -52,7 +52,7 @@ func TestProducersAreFenced(t *testing.T) {
 	if err := newer.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Error(err)
 	}
-	rows := log.Partition{Table: k.server.currentTopics().topic("fenced").table.ID}
+	rows := log.Partition{Table: k.server.topics.Current().ByName("fenced").Table.ID}
 	if n := k.log.End(rows); n != 1 {
 		t.Errorf("%d rows", n)
 	}
@@ -70,7 +70,7 @@ func TestLeftTransactions(t *testing.T) {
 	if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "left", Value: []byte("v")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	at := k.server.currentTopics().topic("left").partition(0)
+	at := k.server.topics.Current().ByName("left").Partition(0)
 	if stable := must(k.state.StableEnd(at))(t); stable != 0 {
 		t.Errorf("stable up to %d while the transaction is open", stable)
 	}

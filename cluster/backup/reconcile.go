@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -65,7 +65,7 @@ func (r *restore) reconcile(ctx context.Context, l *log.Restoring) (log.Position
 	if err != nil {
 		return adopted, fmt.Errorf("open view: %w", err)
 	}
-	offsets, errOffsets := kafka.RewindOffsets(v)
+	offsets, errOffsets := coordinator.RewindOffsets(v)
 	ms, err := v.InvalidateLagging(clock.Micros(clock.System{}))
 	producers, errProducers := txn.RetireProducers(v)
 	if err := errors.Join(err, errOffsets, errProducers, v.Close()); err != nil {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -28,7 +28,7 @@ func Recover(ctx context.Context, dir string, id log.Identity, l log.Replayed, s
 		return done, err
 	}
 	done = Restored{Backup: r.backup, Cluster: r.identity.Cluster, At: at}
-	if err := l.Finish(kafka.TermAfterRestore(l.Term)); err != nil {
+	if err := l.Finish(node.TermAfterRestore(l.Term)); err != nil {
 		return done, err
 	}
 	return done, log.WriteIdentity(dir, r.identity)

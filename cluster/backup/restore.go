@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/uuid"
 
-	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cluster/timekeeper"
 	"kalamlog.dev/kalam/internal/feature"
@@ -181,7 +181,7 @@ func (r *restore) makeLog(ctx context.Context) (at log.Position, err error) {
 	if at, err = r.beginCluster(ctx, l, gaps); err != nil {
 		return at, err
 	}
-	return at, l.Finish(kafka.TermAfterRestore(r.backup.Term))
+	return at, l.Finish(node.TermAfterRestore(r.backup.Term))
 }
 
 // beginCluster writes the first entries of the new cluster, and returns their position.

@@ -82,11 +82,16 @@ func (m *matrix) testAPIKeys() {
 	for actor := range actors() {
 		brokers[actor] = m.broker(actor)
 	}
-	names := inSource(m.t, "api/kafka", `\{identity\.[^{}]*, s\.(\w+)Key\}`)
+	names := inSource(m.t, "api/kafka", `r\.add\("(\w+)"`)
 	if len(names) < 19 {
 		m.t.Fatalf("these are not all: %q", names)
 	}
 	for _, name := range names {
+		for entry := range apiKeys() {
+			if strings.EqualFold(entry, name) {
+				name = entry
+			}
+		}
 		access, known := apiKeys()[name]
 		key, spoken := requests[strings.ToLower(name)]
 		if !known || !spoken {

@@ -8,6 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/topic"
+	"kalamlog.dev/kalam/internal/security/identity"
 )
 
 // committer is the sender of an offset commit, as the request identifies it.
@@ -49,7 +51,7 @@ func (c *Coordinator) beginCommit(ctx context.Context, by *committer, requested 
 	if code := c.Coordinate(ctx); code != errcode.None {
 		return nil, nil, code
 	}
-	topics := c.o.Node.CallerTopics(ctx)
+	topics := c.o.Topics.For(ctx, identity.Consume)
 	var partitions []consumergroup.Partition
 	for i := range requested {
 		o := &requested[i]
@@ -57,7 +59,7 @@ func (c *Coordinator) beginCommit(ctx context.Context, by *committer, requested 
 		if code == errcode.None {
 			partitions = append(partitions, consumergroup.Partition{Topic: t.ID, Number: o.partition})
 			var good groupOffset
-			if good, code = checkOffset(topics, t, o); code == errcode.None {
+			if good, code = c.checkOffset(t, o); code == errcode.None {
 				offsets = append(offsets, good)
 			}
 		}
@@ -76,9 +78,9 @@ func (c *Coordinator) beginCommit(ctx context.Context, by *committer, requested 
 
 // checkOffset returns the offset to store, or the reason for rejecting it. kafkajs resets consumers
 // with the offsets -1 and -2, which mean latest and earliest, as in ListOffsets.
-func checkOffset(topics CallerTopics, t *Topic, requested *requestedOffset) (groupOffset, errcode.Code) {
+func (c *Coordinator) checkOffset(t *topic.Topic, requested *requestedOffset) (groupOffset, errcode.Code) {
 	switch {
-	case requested.partition < 0 || requested.partition >= t.Partitions:
+	case !t.Has(requested.partition):
 		return groupOffset{}, errcode.UnknownTopicOrPartition
 	case requested.metadata != nil && utf8.RuneCountInString(*requested.metadata) > MaxOffsetMetadata:
 		return groupOffset{}, errcode.OffsetMetadataTooLarge
@@ -95,7 +97,9 @@ func checkOffset(topics CallerTopics, t *Topic, requested *requestedOffset) (gro
 	if requested.offset >= 0 {
 		return o, errcode.None
 	}
-	at := topics.ListOffset(t, requested.partition, requested.offset)
+	q := kmsg.NewListOffsetsRequestTopicPartition()
+	q.Partition, q.Timestamp = requested.partition, requested.offset
+	at := c.o.Offsets.ListOffset(t, &q, false)
 	o.offset, o.epoch = at.Offset, at.LeaderEpoch
 	return o, at.ErrorCode
 }

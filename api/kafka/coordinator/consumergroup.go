@@ -97,12 +97,12 @@ func (c *Coordinator) applyHeartbeat(ctx context.Context, group string, h *consu
 }
 
 func (c *Coordinator) heartbeatOf(ctx context.Context, client *Client, q *kmsg.ConsumerGroupHeartbeatRequest) *consumergroup.Heartbeat {
-	topics := c.o.Node.CallerTopics(ctx)
+	topics := c.o.Topics.For(ctx, identity.Consume)
 	caller, _ := identity.FromContext(ctx)
 	h := &consumergroup.Heartbeat{
 		Member: q.MemberID, Epoch: q.MemberEpoch, ClientID: client.ID, Host: client.Host, User: caller.Name,
 		Topics: q.SubscribedTopicNames, Regex: q.SubscribedTopicRegex,
-		Version: topics.Version(), Resolve: topics.Subscription,
+		Version: topics.Version, Resolve: resolver{topics}.resolve,
 	}
 	for to, from := range map[*string]*string{&h.Instance: q.InstanceID, &h.Rack: q.RackID, &h.Assignor: q.ServerAssignor} {
 		if from != nil {

@@ -5,33 +5,14 @@ import (
 	"log/slog"
 	"sync"
 
-	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
+	"kalamlog.dev/kalam/api/kafka/offsets"
+	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/mutation"
 )
-
-// Node is the Kafka server on which the coordinator runs.
-type Node interface {
-	// Term returns the log's current term, and whether clients are sent to this node as the
-	// coordinator.
-	Term() (term uint64, coordinates bool)
-	// Era returns the era of a term. A restore from a backup starts a new era.
-	Era(term uint64) uint64
-	// LeaderEpoch returns the current leader epoch of all partitions.
-	LeaderEpoch() int32
-	// CatchUp waits until every acknowledged write is readable on this node.
-	CatchUp(ctx context.Context) errcode.Code
-	// Write writes b to the log. It has its own timeout and ignores the cancellation of ctx, which
-	// would leave the outcome unknown.
-	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
-	// Topics returns the current topics.
-	Topics() Topics
-	// CallerTopics returns the current topics with the privileges of the caller in ctx.
-	CallerTopics(ctx context.Context) CallerTopics
-}
 
 // Log is the part of *log.Log that the coordinator uses.
 type Log interface {
@@ -49,8 +30,9 @@ type Materializer interface {
 
 // Options configures a Coordinator. All fields are required.
 type Options struct {
-	Node         Node
-	NodeID       int32
+	Node         *node.Node
+	Topics       *topic.Directory
+	Offsets      *offsets.Service
 	Log          Log
 	Materializer Materializer
 	Clock        clock.Clock

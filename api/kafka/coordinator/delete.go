@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -52,13 +53,13 @@ func (c *Coordinator) DeleteOffsets(ctx context.Context, q *kmsg.OffsetDeleteReq
 	if r.ErrorCode = code; code != errcode.None {
 		return r
 	}
-	topics := c.o.Node.CallerTopics(ctx)
+	topics := c.o.Topics.For(ctx, identity.Consume)
 	removed := make(map[topicPartition]struct{})
 	for i := range q.Topics {
 		t := kmsg.NewOffsetDeleteResponseTopic()
 		t.Topic = q.Topics[i].Topic
 		found, code := topics.Find(t.Topic)
-		if code == errcode.None && c.groups.subscribes(q.Group, func(name string) bool { return canonicalName(topics, name) == found.Name }) {
+		if code == errcode.None && c.groups.subscribes(q.Group, func(name string) bool { return canonicalName(topics.Set, name) == found.Name }) {
 			code = errcode.GroupSubscribedToTopic
 		}
 		for _, asked := range q.Topics[i].Partitions {

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/topic"
 )
 
 // Describe serves a DescribeGroups request for one group of either protocol.
@@ -26,7 +27,7 @@ func (c *Coordinator) describeMembers(r *kmsg.DescribeGroupsResponseGroup) bool 
 	}
 	found := false
 	if g, _ := c.groups.consumerGroup(r.Group, false); g != nil {
-		topics := c.o.Node.Topics()
+		topics := c.o.Topics.Current()
 		g.do(func(state *consumergroup.Group) {
 			state.Expire(c.o.Clock.Now())
 			if found = !state.Empty(); found {
@@ -39,7 +40,7 @@ func (c *Coordinator) describeMembers(r *kmsg.DescribeGroupsResponseGroup) bool 
 
 // describeAsClassic describes a consumer protocol group to clients that know only the classic
 // protocol.
-func describeAsClassic(topics Topics, state *consumergroup.Group, r *kmsg.DescribeGroupsResponseGroup) {
+func describeAsClassic(topics *topic.Set, state *consumergroup.Group, r *kmsg.DescribeGroupsResponseGroup) {
 	r.State, r.ProtocolType, r.Protocol = string(groupStable), consumerProtocol, state.Assignor()
 	if state.State() != r.State {
 		r.State = string(groupCompleting)
@@ -139,7 +140,7 @@ func (c *Coordinator) describeMember(m *consumergroup.Member) kmsg.ConsumerGroup
 }
 
 func (c *Coordinator) describeAssignment(all consumergroup.Partitions) []kmsg.AssignmentTopicPartition {
-	topics := c.o.Node.Topics()
+	topics := c.o.Topics.Current()
 	var described []kmsg.AssignmentTopicPartition
 	for id, numbers := range all.ByTopic() {
 		if t := topics.ByID(id); t != nil {

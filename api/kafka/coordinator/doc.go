@@ -7,5 +7,5 @@
 // coordinator cannot overwrite the data of its successor.
 //
 // The caller must check that a client may use a group. The coordinator checks privileges on topics
-// through CallerTopics. DESIGN.md explains the design and the lock order.
+// itself. DESIGN.md explains the design and the lock order.
 package coordinator

@@ -61,7 +61,7 @@ func (c *Coordinator) removeDropped(ctx context.Context, groups []groupCommits) 
 // droppedRemovals returns the mutations for removeDropped. Offsets under a table's former name are
 // kept, because the table may get that name back.
 func (c *Coordinator) droppedRemovals(groups []groupCommits) (all []mutation.Mutation) {
-	topics := c.o.Node.Topics()
+	topics := c.o.Topics.Current()
 	former := topics.FormerNames()
 	for _, g := range groups {
 		for i := range g.rows {

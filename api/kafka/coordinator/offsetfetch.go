@@ -24,7 +24,7 @@ func (c *Coordinator) FetchOffsets(ctx context.Context, q *kmsg.OffsetFetchReque
 		r.Topics = allOffsets(stored)
 		return r
 	}
-	topics := c.o.Node.Topics()
+	topics := c.o.Topics.Current()
 	for i := range q.Topics {
 		t := kmsg.NewOffsetFetchResponseGroupTopic()
 		t.Topic = q.Topics[i].Topic
@@ -87,4 +87,46 @@ func allOffsets(stored storedOffsets) []kmsg.OffsetFetchResponseGroupTopic {
 		last.Partitions = append(last.Partitions, stored.response(at.topic, at.partition))
 	}
 	return topics
+}
+
+// severalGroups is the version from which on a request asks for several groups.
+const severalGroups = 8
+
+// OffsetFetch returns the committed offsets of one or, in newer versions, several groups.
+func (c *Coordinator) OffsetFetch(ctx context.Context, q *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
+	r := kmsg.NewPtrOffsetFetchResponse()
+	if q.Version >= severalGroups {
+		for i := range q.Groups {
+			r.Groups = append(r.Groups, c.FetchOffsets(ctx, &q.Groups[i], q.RequireStable))
+		}
+		return r
+	}
+	g := kmsg.NewOffsetFetchRequestGroup()
+	g.Group = q.Group
+	for i := range q.Topics {
+		t := kmsg.NewOffsetFetchRequestGroupTopic()
+		t.Topic, t.Partitions = q.Topics[i].Topic, q.Topics[i].Partitions
+		g.Topics = append(g.Topics, t)
+	}
+	if q.Topics != nil && g.Topics == nil {
+		g.Topics = []kmsg.OffsetFetchRequestGroupTopic{}
+	}
+	answer := c.FetchOffsets(ctx, &g, q.RequireStable)
+	r.ErrorCode = answer.ErrorCode
+	r.Topics = oneGroupTopics(answer.Topics)
+	return r
+}
+
+// oneGroupTopics gives topics the form of versions below 8.
+func oneGroupTopics(topics []kmsg.OffsetFetchResponseGroupTopic) []kmsg.OffsetFetchResponseTopic {
+	converted := make([]kmsg.OffsetFetchResponseTopic, 0, len(topics))
+	for i := range topics {
+		t := kmsg.NewOffsetFetchResponseTopic()
+		t.Topic = topics[i].Topic
+		for _, p := range topics[i].Partitions {
+			t.Partitions = append(t.Partitions, kmsg.OffsetFetchResponseTopicPartition(p))
+		}
+		converted = append(converted, t)
+	}
+	return converted
 }

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 
+	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
@@ -17,7 +18,7 @@ import (
 func (c *Coordinator) inFuture(stored int64) bool { return c.o.Log.Corrected(stored) != stored }
 
 // isOffsetOf reports whether a row of system.consumer_groups belongs to t, which may be nil.
-func (c *Coordinator) isOffsetOf(t *Topic, row *materializer.KeyedRow) bool {
+func (c *Coordinator) isOffsetOf(t *topic.Topic, row *materializer.KeyedRow) bool {
 	if t == nil {
 		return false
 	}
@@ -31,7 +32,7 @@ func (c *Coordinator) isOffsetOf(t *Topic, row *materializer.KeyedRow) bool {
 // isCurrentOffset reports whether a row of system.consumer_groups belongs to the topic that has its
 // name now.
 func (c *Coordinator) isCurrentOffset(row *materializer.KeyedRow) bool {
-	return c.isOffsetOf(c.o.Node.Topics().ByName(row.Row.Column(columnTopic).Str()), row)
+	return c.isOffsetOf(c.o.Topics.Current().ByName(row.Row.Column(columnTopic).Str()), row)
 }
 
 // committedAt returns the time from which the retention of a committed offset counts.
@@ -49,7 +50,7 @@ func (c *Coordinator) redate(values []expr.Value) bool {
 	if !c.inFuture(updated) {
 		return false
 	}
-	t := c.o.Node.Topics().ByName(values[columnTopic].Str())
+	t := c.o.Topics.Current().ByName(values[columnTopic].Str())
 	if t == nil || t.Table.NamedAt() >= updated {
 		return false
 	}

@@ -1,11 +1,15 @@
 package coordinator
 
 import (
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/topic"
 )
 
 // ConsumesOnly reports whether may returns true for every topic that a group consumes: the topics
@@ -63,4 +67,51 @@ func (g *classicGroup) subscribesWithin(m *member, may func(topic string) bool) 
 		}
 	}
 	return true
+}
+
+// canonicalName returns the name under which the offsets of a topic are stored.
+func canonicalName(topics *topic.Set, name string) string {
+	if t := topics.ByName(name); t != nil {
+		return t.Name
+	}
+	return name
+}
+
+// resolver resolves subscriptions with the privileges of one caller.
+type resolver struct{ topics *topic.View }
+
+// resolve returns the named topics that already exist, and the topics that the caller may consume and
+// whose entire name matches regex. Its errors have the type *errcode.Error.
+func (r resolver) resolve(names []string, regex string) ([]consumergroup.Topic, error) {
+	var all []consumergroup.Topic
+	found := make(map[topic.ID]struct{})
+	add := func(t *topic.Topic) {
+		if _, twice := found[t.ID]; !twice {
+			found[t.ID] = struct{}{}
+			all = append(all, consumergroup.Topic{ID: t.ID, Name: t.Name, Partitions: int32(t.Partitions())})
+		}
+	}
+	for _, name := range names {
+		switch t, code := r.topics.Find(name); code {
+		case errcode.None:
+			add(t)
+		case errcode.TopicAuthorization:
+			return nil, errcode.New(code, "the user may not consume topic "+name)
+		}
+	}
+	if regex == "" {
+		return all, nil
+	}
+	pattern, err := regexp.Compile(`^(?:` + regex + `)$`)
+	if err != nil {
+		return nil, errcode.New(errcode.InvalidRegex, err.Error())
+	}
+	for _, t := range r.topics.All() {
+		if pattern.MatchString(t.Name) && r.topics.May(t) {
+			add(t)
+		}
+	}
+	// The order must be stable, because a different order would look like a new subscription.
+	slices.SortFunc(all, func(a, b consumergroup.Topic) int { return strings.Compare(a.Name, b.Name) })
+	return all, nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
@@ -61,7 +62,7 @@ func (c *Coordinator) takeOver(ctx context.Context, term uint64) error {
 	if err != nil {
 		return err
 	}
-	sameEra := before > 0 && c.o.Node.Era(before) == c.o.Node.Era(term)
+	sameEra := before > 0 && node.Era(before) == node.Era(term)
 	var removals []mutation.Mutation
 	if !sameEra {
 		if removals, err = c.memberRemovals(); err != nil {
@@ -149,7 +150,7 @@ func (c *Coordinator) setProperty(name, value string) (mutation.Mutation, error)
 // claim records that this node is the coordinator of term, together with other mutations. On
 // return, all earlier writes are readable on this node.
 func (c *Coordinator) claim(ctx context.Context, term uint64, others []mutation.Mutation) error {
-	m, err := c.setProperty(propertyCoordinator, coordinatorName(c.o.NodeID, term))
+	m, err := c.setProperty(propertyCoordinator, coordinatorName(c.o.Node.ID(), term))
 	if err != nil {
 		return err
 	}
@@ -171,7 +172,7 @@ func (c *Coordinator) fenceOf(term uint64) ([]mutation.Mutation, error) {
 	}
 	m.Partition = log.Partition{Table: catalog.SystemCluster}
 	m.Where = expr.Binary{
-		Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: expr.TextOf(coordinatorName(c.o.NodeID, term))},
+		Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: expr.TextOf(coordinatorName(c.o.Node.ID(), term))},
 	}
 	return []mutation.Mutation{m}, nil
 }

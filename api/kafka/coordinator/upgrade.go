@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/security/identity"
 )
 
@@ -33,7 +34,7 @@ func (c *Coordinator) upgrade(id string) error {
 	var err error
 	c.groups.with(id, false, func(g *classicGroup) {
 		var members []*consumergroup.Member
-		if members, err = g.consumerMembers(c.o.Node.Topics()); err != nil {
+		if members, err = g.consumerMembers(c.o.Topics.Current()); err != nil {
 			return
 		}
 		state := consumergroup.Restore(consumerLimits(), members, c.o.Clock.Now())
@@ -45,7 +46,7 @@ func (c *Coordinator) upgrade(id string) error {
 }
 
 // consumerMembers converts the members to those of a consumer protocol group.
-func (g *classicGroup) consumerMembers(topics Topics) ([]*consumergroup.Member, error) {
+func (g *classicGroup) consumerMembers(topics *topic.Set) ([]*consumergroup.Member, error) {
 	if len(g.members) > 0 && (g.protocolType != consumerProtocol || !slices.Contains(commonStrategies(), g.selectProtocol())) {
 		return nil, errcode.New(errcode.GroupIDNotFound, "the members of the group assign partitions by a strategy of their own: end them first")
 	}
@@ -62,7 +63,7 @@ func (g *classicGroup) consumerMembers(topics Topics) ([]*consumergroup.Member, 
 		n.Names = slices.Compact(slices.Sorted(slices.Values(wants.Topics)))
 		for _, name := range n.Names {
 			if t := topics.ByName(name); t != nil {
-				n.Subscribed = append(n.Subscribed, consumergroup.Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions})
+				n.Subscribed = append(n.Subscribed, consumergroup.Topic{ID: t.ID, Name: t.Name, Partitions: int32(t.Partitions())})
 			}
 		}
 		n.Assigned = consumergroup.Partitions{}
@@ -78,7 +79,7 @@ func (g *classicGroup) consumerMembers(topics Topics) ([]*consumergroup.Member, 
 }
 
 // addPartitions adds partitions of a topic to a set.
-func addPartitions(topics Topics, all consumergroup.Partitions, name string, numbers []int32, since int32) {
+func addPartitions(topics *topic.Set, all consumergroup.Partitions, name string, numbers []int32, since int32) {
 	if found := topics.ByName(name); found != nil {
 		for _, n := range numbers {
 			all[consumergroup.Partition{Topic: found.ID, Number: n}] = since
@@ -103,12 +104,12 @@ func (c *Coordinator) joinConsumerGroup(ctx context.Context, client *Client, q *
 		}
 	}
 	session := time.Duration(q.SessionTimeoutMillis) * time.Millisecond
-	topics := c.o.Node.CallerTopics(ctx)
+	topics := c.o.Topics.For(ctx, identity.Consume)
 	caller, _ := identity.FromContext(ctx)
 	h := &consumergroup.Heartbeat{
 		Member: q.MemberID, ClientID: client.ID, Host: client.Host, User: caller.Name, Classic: true, Session: session,
 		RebalanceTimeout: session, Topics: append([]string{}, wants.Topics...), Owned: consumergroup.Partitions{},
-		Version: topics.Version(), Resolve: topics.Subscription,
+		Version: topics.Version, Resolve: resolver{topics}.resolve,
 	}
 	if q.RebalanceTimeoutMillis > 0 {
 		h.RebalanceTimeout = time.Duration(q.RebalanceTimeoutMillis) * time.Millisecond
@@ -117,7 +118,7 @@ func (c *Coordinator) joinConsumerGroup(ctx context.Context, client *Client, q *
 		h.Instance = *q.InstanceID
 	}
 	for _, t := range wants.OwnedPartitions {
-		addPartitions(topics, h.Owned, t.Topic, t.Partitions, 0)
+		addPartitions(topics.Set, h.Owned, t.Topic, t.Partitions, 0)
 	}
 	a, err := c.heartbeatInTerm(ctx, q.Group, h)
 	if err != nil {
@@ -161,7 +162,7 @@ func (c *Coordinator) heartbeatConsumerGroup(g *consumerGroup, q *kmsg.Heartbeat
 // syncConsumerGroup returns the assignment that a classic member was given when it joined.
 func (c *Coordinator) syncConsumerGroup(g *consumerGroup, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
 	r := syncFailed(errcode.UnknownMemberID)
-	topics := c.o.Node.Topics()
+	topics := c.o.Topics.Current()
 	g.do(func(state *consumergroup.Group) {
 		m, code := findClassicMember(state, q.MemberID, q.InstanceID, q.Generation)
 		if r.ErrorCode = code; code != errcode.None {
@@ -173,7 +174,7 @@ func (c *Coordinator) syncConsumerGroup(g *consumerGroup, q *kmsg.SyncGroupReque
 }
 
 // encodeAssignment encodes a member's partitions for the classic protocol.
-func encodeAssignment(topics Topics, m *consumergroup.Member) []byte {
+func encodeAssignment(topics *topic.Set, m *consumergroup.Member) []byte {
 	var has kmsg.ConsumerMemberAssignment
 	for id, numbers := range m.Assigned.ByTopic() {
 		if found := topics.ByID(id); found != nil {
@@ -184,7 +185,7 @@ func encodeAssignment(topics Topics, m *consumergroup.Member) []byte {
 }
 
 // subscribedName returns the name by which a member subscribes to a topic.
-func subscribedName(topics Topics, m *consumergroup.Member, wanted *Topic) string {
+func subscribedName(topics *topic.Set, m *consumergroup.Member, wanted *topic.Topic) string {
 	for _, name := range m.Names {
 		if t := topics.ByName(name); t != nil && t.ID == wanted.ID {
 			return name

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"kalamlog.dev/kalam/api/kafka/acl"
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -30,7 +31,7 @@ type Batch struct {
 // be called on any node.
 func (c *Coordinator) ForBatch(ctx context.Context, b *Batch) (*Transaction, error) {
 	t, err := c.Read(b.TransactionalID)
-	if err != nil || t.Producer() == b.Producer && !t.isRetired(t.ProducerID) && t.accepts(b.Partition) && c.o.Node.MayUse(ctx, t.User) {
+	if err != nil || t.Producer() == b.Producer && !t.isRetired(t.ProducerID) && t.accepts(b.Partition) && acl.MayUseTransactions(ctx, t.User) {
 		return t, err
 	}
 	err = c.updateTransaction(ctx, b.TransactionalID, func(locked *Transaction) error {

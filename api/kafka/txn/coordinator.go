@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -17,19 +18,6 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
-
-// Node is the Kafka server on which the coordinator runs.
-type Node interface {
-	// LeaderEpoch returns the current leader epoch of all partitions.
-	LeaderEpoch() int32
-	// CatchUp waits until every acknowledged write is readable on this node.
-	CatchUp(ctx context.Context) errcode.Code
-	// Write writes b to the log. It has its own timeout and ignores the cancellation of ctx, which
-	// would leave the outcome unknown.
-	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
-	// MayUse reports whether the caller in ctx may use a transactional ID that belongs to owner.
-	MayUse(ctx context.Context, owner string) bool
-}
 
 // Groups is the part of *coordinator.Coordinator that the transaction coordinator uses.
 type Groups interface {
@@ -66,7 +54,7 @@ type Materializer interface {
 
 // Options configures a Coordinator. All fields are required.
 type Options struct {
-	Node         Node
+	Node         *node.Node
 	Groups       Groups
 	Rows         Rows
 	Log          Log

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"kalamlog.dev/kalam/api/kafka/acl"
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 )
@@ -103,7 +104,7 @@ func (c *Coordinator) updateTransaction(ctx context.Context, id string, f func(*
 		if err != nil {
 			return err
 		}
-		if t.Version != problem.NoVersion && !c.o.Node.MayUse(ctx, t.User) {
+		if t.Version != problem.NoVersion && !acl.MayUseTransactions(ctx, t.User) {
 			return errcode.New(errcode.TransactionalIDAuthorization, "")
 		}
 		err = f(t)

@@ -1,0 +1,148 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/protocol"
+	"kalamlog.dev/kalam/api/kafka/topic"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
+	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// DeleteRecords advances the start offsets of partitions.
+func (s *Service) DeleteRecords(ctx context.Context, q *kmsg.DeleteRecordsRequest) *kmsg.DeleteRecordsResponse {
+	r := kmsg.NewPtrDeleteRecordsResponse()
+	for i := range q.Topics {
+		t := kmsg.NewDeleteRecordsResponseTopic()
+		t.Topic = q.Topics[i].Topic
+		found, code := s.ownTopic(ctx, t.Topic)
+		for _, asked := range q.Topics[i].Partitions {
+			p := kmsg.NewDeleteRecordsResponseTopicPartition()
+			p.Partition, p.LowWatermark, p.ErrorCode = asked.Partition, -1, code
+			if code == errcode.None {
+				p.LowWatermark, p.ErrorCode = s.deleteRecords(ctx, found, asked.Partition, asked.Offset)
+			}
+			t.Partitions = append(t.Partitions, p)
+		}
+		r.Topics = append(r.Topics, t)
+	}
+	return r
+}
+
+// deleteRecords returns the new start offset. The offset -1 means the end of the partition.
+func (s *Service) deleteRecords(ctx context.Context, t *topic.Topic, partition int32, before int64) (int64, errcode.Code) {
+	if !t.Has(partition) {
+		return -1, errcode.UnknownTopicOrPartition
+	}
+	if t.HoldsBatches() && !t.Table.Topic.Deletes() { // as in Kafka: it is to have the newest record of every key
+		return -1, errcode.PolicyViolation
+	}
+	at := t.Partition(partition)
+	if before == -1 {
+		before = int64(s.o.Log.End(at))
+	}
+	if before < 0 || before > int64(s.o.Log.End(at)) {
+		return -1, errcode.OffsetOutOfRange
+	}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{kafkarecord.PublishDelete(t.Table, partition, log.Offset(before))}}
+	b.Propose.FreesSpace = true
+	if _, err := s.o.Node.Write(ctx, b); err != nil {
+		code, _ := protocol.ErrorFields(err)
+		return -1, code
+	}
+	return int64(s.o.Offsets.Start(t, at)), errcode.None
+}
+
+// DescribeLogDirs returns the local size of each partition. The real path is not disclosed.
+func (s *Service) DescribeLogDirs(ctx context.Context, q *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
+	r := kmsg.NewPtrDescribeLogDirsResponse()
+	dir := kmsg.NewDescribeLogDirsResponseDir()
+	dir.Dir = "log"
+	topics := s.o.Topics.For(ctx, identity.Consume|identity.Produce|identity.Monitor)
+	if q.Topics == nil {
+		for _, t := range topics.Listed() {
+			if topics.May(t) {
+				dir.Topics = append(dir.Topics, s.describeSizes(t, nil))
+			}
+		}
+	}
+	for i := range q.Topics {
+		if t, code := topics.Find(q.Topics[i].Topic); code == errcode.None {
+			dir.Topics = append(dir.Topics, s.describeSizes(t, q.Topics[i].Partitions))
+		}
+	}
+	r.Dirs = append(r.Dirs, dir)
+	return r
+}
+
+// describeSizes lists the given partitions of a topic, or all.
+func (s *Service) describeSizes(t *topic.Topic, partitions []int32) kmsg.DescribeLogDirsResponseDirTopic {
+	d := kmsg.NewDescribeLogDirsResponseDirTopic()
+	d.Topic = t.Name
+	if len(partitions) == 0 {
+		for i := range t.Partitions() {
+			partitions = append(partitions, int32(i))
+		}
+	}
+	for _, number := range partitions {
+		if !t.Has(number) {
+			continue
+		}
+		p := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
+		p.Partition = number
+		segments, err := s.o.Log.Segments(t.Partition(number))
+		if err != nil {
+			s.o.Logger.Warn("kafka: the size of a partition cannot be told", "topic", t.Name, "partition", number, "error", err)
+		}
+		for _, segment := range segments {
+			p.Size += segment.Bytes
+		}
+		d.Partitions = append(d.Partitions, p)
+	}
+	return d
+}
+
+// DescribeProducers lists the producers that the partitions know.
+func (s *Service) DescribeProducers(ctx context.Context, q *kmsg.DescribeProducersRequest) *kmsg.DescribeProducersResponse {
+	r := kmsg.NewPtrDescribeProducersResponse()
+	topics := s.o.Topics.For(ctx, identity.Consume)
+	for i := range q.Topics {
+		t := kmsg.NewDescribeProducersResponseTopic()
+		t.Topic = q.Topics[i].Topic
+		found, code := topics.Find(t.Topic)
+		for _, number := range q.Topics[i].Partitions {
+			p := kmsg.NewDescribeProducersResponseTopicPartition()
+			p.Partition, p.ErrorCode = number, code
+			if code == errcode.None && !found.Has(number) {
+				p.ErrorCode = errcode.UnknownTopicOrPartition
+			}
+			if p.ErrorCode == errcode.None && found.HoldsBatches() {
+				err := s.o.Materializer.Producers(found.Partition(number), func(of kafkastate.Producer) {
+					p.ActiveProducers = append(p.ActiveProducers, describeProducer(of))
+				})
+				if err != nil {
+					p.ErrorCode = errcode.Storage
+				}
+			}
+			t.Partitions = append(t.Partitions, p)
+		}
+		r.Topics = append(r.Topics, t)
+	}
+	return r
+}
+
+func describeProducer(of kafkastate.Producer) kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
+	p := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
+	p.ProducerID, p.ProducerEpoch, p.LastSequence = of.ID, int32(of.Epoch), of.LastSequence
+	p.LastTimestamp, p.CoordinatorEpoch, p.CurrentTxnStartOffset = of.Used/1000, -1, -1
+	if of.InTransaction {
+		p.CurrentTxnStartOffset = int64(of.First)
+	}
+	return p
+}

@@ -1,0 +1,350 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
+	"kalamlog.dev/kalam/api/kafka/protocol"
+	"kalamlog.dev/kalam/api/kafka/topic"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+)
+
+// fetcher collects the records of one Fetch request, in one goroutine. As the protocol requires,
+// the first record of a response may exceed the limits.
+type fetcher struct {
+	s           *Service
+	q           *kmsg.FetchRequest
+	set         *fetchSet
+	partitions  []*fetchPartition // those of the set that were pending
+	bytes       int               // of records so far
+	maxBytes    int
+	epoch       int32
+	ahead       bool // an offset lies beyond the end known here
+	encoder     recordEncoder
+	nextCatalog <-chan struct{} // closed when the catalog changes
+}
+
+// fetchPartition is one partition's share.
+type fetchPartition struct {
+	slot     *fetchSlot
+	request  kmsg.FetchRequestTopicPartition // a copy, since the session's next request may change it
+	topic    *topic.Topic                    // nil if unknown
+	batch    batches
+	scan     partitionScan // has come to the end of batch
+	start    log.Offset    // of the partition, when the request came
+	stable   log.Offset    // where transactions that are not decided begin, when the partition was read last
+	seen     log.Offset    // the topic's end then
+	turn     int           // the connection's last fetch that began with this partition, or 0
+	code     errcode.Code
+	full     bool // nothing more fits
+	replaced bool // see failReplaced
+}
+
+// newFetcher opens the pending partitions of a set. q gives the limits.
+func newFetcher(ctx context.Context, s *Service, q *kmsg.FetchRequest, set *fetchSet) *fetcher {
+	f := &fetcher{s: s, q: q, set: set, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o)), epoch: s.o.Node.LeaderEpoch()}
+	f.nextCatalog = *s.nextCatalog.Load()
+	f.openPending(ctx)
+	return f
+}
+
+// openPending returns the pending partitions, after adding those that are new to this request.
+func (f *fetcher) openPending(ctx context.Context) []*fetchPartition {
+	slots := f.set.take()
+	topics := f.s.o.Topics.For(ctx, identity.Consume)
+	pending := make([]*fetchPartition, len(slots))
+	for i, slot := range slots {
+		if slot.open == nil {
+			slot.open = f.open(topics, slot)
+			f.partitions = append(f.partitions, slot.open)
+		}
+		pending[i] = slot.open
+	}
+	return pending
+}
+
+// reopen discards what was read and checks the partitions again.
+func (f *fetcher) reopen(ctx context.Context) {
+	f.release()
+	f.bytes, f.epoch = 0, f.s.o.Node.LeaderEpoch()
+	topics := f.s.o.Topics.For(ctx, identity.Consume)
+	for _, p := range f.partitions {
+		if !p.replaced {
+			*p = *f.open(topics, p.slot)
+		}
+	}
+}
+
+// open checks what the client asks of a partition.
+func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
+	t, code := topics.Find(slot.topic)
+	p := &fetchPartition{slot: slot, request: slot.request, topic: t, code: code}
+	r := &p.request
+	if slot.replacedIn(topics.Set) {
+		p.failReplaced()
+	}
+	if p.code != errcode.None {
+		return p
+	}
+	slot.topicID = t.ID
+	if !t.Has(r.Partition) {
+		p.topic, p.code = nil, errcode.UnknownTopicOrPartition
+		return p
+	}
+	if p.code = node.CheckEpoch(r.CurrentLeaderEpoch, f.epoch); p.code != errcode.None {
+		return p
+	}
+	at := t.Partition(r.Partition)
+	f.ahead = f.ahead || r.FetchOffset > int64(f.s.o.Log.End(at))
+	p.start = f.s.o.Offsets.Start(t, at)
+	if r.FetchOffset < 0 || log.Offset(r.FetchOffset) < p.start || log.Offset(r.FetchOffset) > f.s.o.Log.End(at) {
+		p.code = errcode.OffsetOutOfRange
+		return p
+	}
+	if t.HoldsBatches() {
+		p.batch = &packedBatches{next: log.Offset(r.FetchOffset)}
+	} else {
+		p.batch = newRowBatches(log.Offset(r.FetchOffset), &f.s.shared)
+	}
+	return p
+}
+
+// failBeyondEnd sets code for each offset beyond the local end, because a lagging node cannot know
+// whether it is out of range.
+func (f *fetcher) failBeyondEnd(code errcode.Code) {
+	for _, p := range f.partitions {
+		if p.code == errcode.OffsetOutOfRange && p.topic != nil && p.request.FetchOffset > int64(f.s.o.Log.End(p.topic.Partition(p.request.Partition))) {
+			p.code = code
+		}
+	}
+}
+
+// fill reads what is there and fits, each partition in turn. ahead holds partitions that were read
+// in advance.
+func (f *fetcher) fill(ahead []*fetchPartition) {
+	for _, p := range f.inTurn() {
+		f.take(p, ahead)
+		f.fillPartition(p)
+	}
+}
+
+// inTurn returns the partitions in the order in which they are filled. The one that has waited longest
+// for the first place comes first, so that none starves, however the client orders its requests.
+func (f *fetcher) inTurn() []*fetchPartition {
+	if len(f.partitions) < 2 {
+		return f.partitions
+	}
+	sorted := slices.Clone(f.partitions)
+	slices.SortStableFunc(sorted, func(a, b *fetchPartition) int { return cmp.Compare(a.turn, b.turn) })
+	return sorted
+}
+
+// wantsMore reports whether the partition can take more records in this response.
+func (p *fetchPartition) wantsMore() bool { return p.batch != nil && !p.full && p.code == errcode.None }
+
+func (f *fetcher) fillPartition(p *fetchPartition) {
+	if !p.wantsMore() {
+		return
+	}
+	p.seen = f.s.o.Log.End(p.topic.Partition(p.request.Partition))
+	switch b := p.batch.(type) {
+	case *packedBatches:
+		f.fillPacked(p, b)
+	case *rowBatches:
+		f.fillRows(p, b)
+	}
+	if p.batch.size() < minReadAhead { // what many partitions have read would be much more than the response
+		p.scan = partitionScan{}
+	}
+}
+
+// release gives the buffers of all partitions back.
+func (f *fetcher) release() {
+	for _, p := range f.partitions {
+		if p.batch != nil {
+			p.batch.Release()
+		}
+	}
+}
+
+// room is how many bytes of records the partition may still take.
+func (f *fetcher) room(p *fetchPartition) int {
+	return min(f.maxBytes-f.bytes, int(p.request.PartitionMaxBytes)-p.batch.size())
+}
+
+// fail ends a partition's share. What was gathered before the failure is still delivered: the next
+// request meets it again.
+func (f *fetcher) fail(p *fetchPartition, err error) {
+	p.full = true
+	if p.batch.size() > 0 {
+		return
+	}
+	if problem.Is(err, problem.Trimmed) || problem.Is(err, problem.OutOfRange) {
+		p.code = errcode.OffsetOutOfRange
+		return
+	}
+	p.code = errcode.Storage
+	f.s.o.Logger.Error("kafka: fetch failed", "topic", p.topic.Name, "partition", p.request.Partition,
+		"offset", uint64(p.batch.nextOffset()), "error", err)
+}
+
+// complete reports whether there is nothing to wait for.
+func (f *fetcher) complete() bool {
+	waiting := len(f.set.slots) > len(f.partitions) // for the idle ones
+	for _, p := range f.partitions {
+		if p.code != errcode.None {
+			return true
+		}
+		waiting = waiting || !p.full
+	}
+	return f.bytes >= max(0, int(f.q.MinBytes)) || f.bytes >= f.maxBytes || !waiting
+}
+
+// await reads new records until the request is complete or ctx ends.
+func (f *fetcher) await(ctx context.Context) {
+	for read := f.partitions; !f.complete(); {
+		for _, p := range read {
+			if p.wantsMore() && !f.watch(p) {
+				return
+			}
+		}
+		select {
+		case <-f.set.ready:
+		case <-f.nextCatalog:
+			f.followCatalog()
+		case <-ctx.Done():
+			return
+		}
+		read = f.openPending(ctx)
+		for _, p := range read {
+			f.fillPartition(p)
+		}
+	}
+}
+
+// watch makes the partition pending when it has more than was read. It reports whether it could.
+func (f *fetcher) watch(p *fetchPartition) bool {
+	err := f.set.watch(f.s.o.Log, p.slot, p.topic.Partition(p.request.Partition), p.seen)
+	if err != nil {
+		f.fail(p, err)
+	}
+	return err == nil
+}
+
+// suspend prepares the set for the session's next request. A partition stays pending until the
+// client has moved to its end, because a client may discard a response.
+func (f *fetcher) suspend() {
+	for _, p := range f.partitions {
+		p.slot.open = nil
+		if !p.wantsMore() || log.Offset(p.request.FetchOffset) != p.seen || !f.watch(p) {
+			f.set.mark(p.slot)
+		}
+	}
+}
+
+// recheck removes the records that the caller may no longer consume.
+func (f *fetcher) recheck(topics *topic.View) {
+	f.failReplaced()
+	for _, p := range f.partitions {
+		if p.topic != nil && !topics.May(p.topic) {
+			p.topic, p.batch, p.code = nil, nil, errcode.TopicAuthorization
+		}
+	}
+}
+
+// response lists the partitions with records, an error, or bounds that the client does not know. For
+// a full request these are all partitions, in its order.
+func (f *fetcher) response() []kmsg.FetchResponseTopic {
+	var topics []kmsg.FetchResponseTopic
+	for _, p := range f.partitions {
+		r := f.partitionResponse(p)
+		if !p.slot.report(&r) {
+			continue
+		}
+		if len(topics) == 0 || topics[len(topics)-1].Topic != p.slot.topic {
+			topics = append(topics, kmsg.FetchResponseTopic{Topic: p.slot.topic})
+		}
+		last := &topics[len(topics)-1]
+		last.Partitions = append(last.Partitions, r)
+	}
+	return topics
+}
+
+func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPartition {
+	r := kmsg.NewFetchResponseTopicPartition()
+	r.Partition = p.request.Partition
+	r.ErrorCode = p.code
+	r.PreferredReadReplica = -1
+	r.HighWatermark, r.LastStableOffset, r.LogStartOffset = -1, -1, -1
+	r.RecordBatches = []byte{}
+	if p.topic == nil {
+		if f.q.IsolationLevel == protocol.ReadCommitted {
+			r.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+		}
+		return r
+	}
+	at := p.topic.Partition(p.request.Partition)
+	r.HighWatermark = int64(f.s.o.Log.End(at)) // read after the records: it never lies below them
+	r.LastStableOffset = r.HighWatermark
+	if p.batch == nil { // nothing was read
+		p.start, p.stable = f.s.o.Offsets.Start(p.topic, at), log.Offset(r.HighWatermark)
+	}
+	r.LogStartOffset = int64(p.start)
+	if p.topic.HoldsBatches() {
+		r.LastStableOffset = int64(max(p.stable, p.start))
+	}
+	if f.q.IsolationLevel == protocol.ReadCommitted {
+		var err error
+		if r.AbortedTransactions, err = f.aborted(p); err != nil { // records without it would be taken for committed
+			f.s.o.Logger.Error("kafka: the aborted transactions cannot be read", "topic", p.topic.Name, "partition", p.request.Partition, "error", err)
+			r.ErrorCode = errcode.Storage
+			return r
+		}
+	}
+	if p.batch != nil {
+		r.RecordBatches = p.batch.finish()
+	}
+	return r
+}
+
+// replacedIn reports whether the topic that the slot has read was dropped or renamed. Its name may now
+// belong to another topic.
+func (slot *fetchSlot) replacedIn(all *topic.Set) bool {
+	t := all.ByName(slot.topic)
+	return slot.topicID != topic.ID{} && (t == nil || t.ID != slot.topicID)
+}
+
+// failReplaced gives an error to the open partitions whose topic was dropped or renamed.
+func (f *fetcher) failReplaced() {
+	all := f.s.o.Topics.Current()
+	for _, p := range f.partitions {
+		if p.slot.replacedIn(all) {
+			p.failReplaced()
+		}
+	}
+}
+
+// failReplaced reports the topic as unknown. The next request looks up the name again.
+func (p *fetchPartition) failReplaced() {
+	p.topic, p.batch, p.code, p.replaced = nil, nil, errcode.UnknownTopicOrPartition, true
+	p.slot.topicID = topic.ID{}
+}
+
+// followCatalog checks all partitions after a change of the catalog, including the idle ones.
+func (f *fetcher) followCatalog() {
+	f.nextCatalog = *f.s.nextCatalog.Load()
+	f.failReplaced()
+	all := f.s.o.Topics.Current()
+	for _, slot := range f.set.slots {
+		if slot.replacedIn(all) {
+			f.set.mark(slot)
+		}
+	}
+}

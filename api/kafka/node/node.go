@@ -1,0 +1,86 @@
+// Package node presents this node and its cluster in Kafka's terms: brokers, a leader and a leader
+// epoch. It also bounds the waits for the log and the writes that the other packages make.
+package node
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// Log is the part of *log.Log that this package uses.
+type Log interface {
+	Barrier(ctx context.Context) (log.Position, error)
+}
+
+// Writer writes a batch to the log for the caller in ctx.
+type Writer interface {
+	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
+}
+
+// Options configures a Node. All fields but AdvertisedAddress are required.
+type Options struct {
+	NodeID            int32
+	ClusterID         string
+	AdvertisedAddress string // host:port; default the address to which each client has connected
+	Cluster           Cluster
+	Log               Log
+	Writer            Writer
+	Logger            *slog.Logger
+}
+
+// Node is the local node. It is safe for concurrent use.
+type Node struct{ o Options }
+
+// New returns a Node.
+func New(o Options) *Node { return &Node{o} }
+
+// ID returns the node's broker ID.
+func (n *Node) ID() int32 { return n.o.NodeID }
+
+// LogLeader returns the leader of the log, or 0 if there is none. It may have no Kafka listener.
+func (n *Node) LogLeader() int32 {
+	leader, _ := n.o.Cluster.Leader()
+	return leader
+}
+
+// Term returns the log's current term, and whether this node is the coordinator.
+func (n *Node) Term() (term uint64, coordinates bool) {
+	leader, term := n.o.Cluster.Leader()
+	return term, leader == n.o.NodeID || n.Leads()
+}
+
+// Leads reports whether clients are sent to this node as the coordinator.
+func (n *Node) Leads() bool {
+	return n.Leader(n.Members()) == n.o.NodeID
+}
+
+// CatchUpTimeout bounds the wait for the newest entries of the log.
+const CatchUpTimeout = 5 * time.Second
+
+// CatchUp waits until every acknowledged write is readable on this node. If that fails, it returns
+// a code on which clients try another node.
+func (n *Node) CatchUp(ctx context.Context) errcode.Code {
+	ctx, cancel := context.WithTimeout(ctx, CatchUpTimeout)
+	defer cancel()
+	if _, err := n.o.Log.Barrier(ctx); err != nil {
+		return errcode.NotLeaderOrFollower
+	}
+	return errcode.None
+}
+
+// WriteTimeout bounds a write, which is not canceled when its connection closes.
+const WriteTimeout = 10 * time.Second
+
+// Write writes to topics and system tables. A write is not canceled when its connection
+// closes, because that would needlessly leave its outcome unknown.
+func (n *Node) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), WriteTimeout)
+	defer cancel()
+	return n.o.Writer.Write(ctx, b)
+}

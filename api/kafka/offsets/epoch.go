@@ -1,0 +1,111 @@
+package offsets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sort"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
+	"kalamlog.dev/kalam/api/kafka/topic"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// OffsetForLeaderEpoch returns the end offsets of epochs, from which clients detect truncation.
+// Only a restore truncates a log.
+func (s *Service) OffsetForLeaderEpoch(ctx context.Context, q *kmsg.OffsetForLeaderEpochRequest) *kmsg.OffsetForLeaderEpochResponse {
+	r := kmsg.NewPtrOffsetForLeaderEpochResponse()
+	behind := s.o.Node.CatchUp(ctx) // the end of a node that lags would look like a cut
+	topics := s.o.Topics.For(ctx, identity.Consume)
+	for i := range q.Topics {
+		t := kmsg.NewOffsetForLeaderEpochResponseTopic()
+		t.Topic = q.Topics[i].Topic
+		found, code := topics.Find(t.Topic)
+		for j := range q.Topics[i].Partitions {
+			asked := &q.Topics[i].Partitions[j]
+			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition() // of no epoch, at no offset
+			p.Partition, p.ErrorCode = asked.Partition, behind
+			if code == errcode.TopicAuthorization {
+				p.ErrorCode = code
+			} else if behind == errcode.None {
+				s.epochEnd(found, asked, &p)
+			}
+			t.Partitions = append(t.Partitions, p)
+		}
+		r.Topics = append(r.Topics, t)
+	}
+	return r
+}
+
+// epochEnd sets the newest epoch that is not above the requested one, and its end. It leaves r
+// unchanged for an epoch of a future era.
+func (s *Service) epochEnd(
+	t *topic.Topic, q *kmsg.OffsetForLeaderEpochRequestTopicPartition, r *kmsg.OffsetForLeaderEpochResponseTopicPartition,
+) {
+	if t == nil || !t.Has(q.Partition) {
+		r.ErrorCode = errcode.UnknownTopicOrPartition
+		return
+	}
+	now := s.o.Node.LeaderEpoch()
+	if r.ErrorCode = node.CheckEpoch(q.CurrentLeaderEpoch, now); r.ErrorCode != errcode.None || q.LeaderEpoch < 0 || node.Era(q.LeaderEpoch) > node.Era(now) {
+		return
+	}
+	end, err := s.endOf(t, t.Partition(q.Partition), q.LeaderEpoch)
+	if err != nil {
+		s.o.Logger.Error("kafka: the end of an epoch cannot be found", "topic", t.Name, "partition", q.Partition, "error", err)
+		r.ErrorCode = errcode.Storage
+		return
+	}
+	r.LeaderEpoch, r.EndOffset = min(q.LeaderEpoch, now), int64(end)
+}
+
+// endOf returns the offset up to which the partition still has the records that it had in an epoch.
+func (s *Service) endOf(t *topic.Topic, at log.Partition, epoch int32) (log.Offset, error) {
+	eras := node.Era(s.o.Node.LeaderEpoch()) - node.Era(epoch)
+	if eras <= 0 {
+		return s.o.Log.End(at), nil
+	}
+	v, err := s.o.Materializer.View()
+	if err != nil {
+		return 0, fmt.Errorf("open view of restores: %w", err)
+	}
+	gaps, err := materializer.GapsOf(v, v.Catalog().GroupOf(at))
+	start, failed := v.Start(at)
+	if err = errors.Join(err, failed, v.Close()); err != nil {
+		return 0, err
+	}
+	if eras > len(gaps) { // millions of elections look like a restore
+		return s.o.Log.End(at), nil
+	}
+	// earlier ones may be of releases that knew no eras
+	gap := gaps[len(gaps)-eras]
+	if start.Index > gap.After && s.InFiles(t, int32(at.ID), 0) {
+		// Data files do not show where the backup ended, so any of their offsets may have been reused.
+		return start.Expired, nil
+	}
+	return s.endBefore(at, gap)
+}
+
+// endBefore returns the end that the partition had at the restore that caused the gap.
+func (s *Service) endBefore(at log.Partition, g log.Gap) (log.Offset, error) {
+	first, end := s.o.Log.Start(at), s.o.Log.End(at)
+	var failed error
+	n := sort.Search(int(end-first), func(i int) bool {
+		records, err := s.o.Log.Read(at, first+log.Offset(i), 1)
+		if problem.Is(err, problem.Trimmed) {
+			return false
+		}
+		if err != nil || len(records) == 0 {
+			failed = errors.Join(failed, err)
+			return true
+		}
+		return records[0].Index > g.After
+	})
+	return first + log.Offset(n), failed
+}

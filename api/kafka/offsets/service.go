@@ -1,0 +1,100 @@
+// Package offsets looks up offsets in partitions: the first one, the one at a time, and the end of a
+// leader epoch. It searches both the log and the data files.
+package offsets
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"kalamlog.dev/kalam/api/kafka/node"
+	"kalamlog.dev/kalam/api/kafka/topic"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/archive"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/logstart"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Log is the part of *log.Log that this package uses.
+type Log interface {
+	Read(p log.Partition, from log.Offset, maxBytes int) ([]log.Record, error)
+	Start(p log.Partition) log.Offset
+	End(p log.Partition) log.Offset
+	OffsetAtTime(p log.Partition, micros int64) (log.Offset, int64, error)
+}
+
+// Materializer is the part of *materializer.Materializer that this package uses.
+type Materializer interface {
+	Catalog() *catalog.Catalog
+	View() (*materializer.View, error)
+	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
+	StableEnd(p log.Partition) (log.Offset, error)
+	Deleted(p log.Partition) (log.Offset, error)
+}
+
+// Options configures a Service. Fields are required unless nil is documented.
+type Options struct {
+	Node         *node.Node
+	Topics       *topic.Directory
+	Log          Log
+	Materializer Materializer
+	Archive      *archive.Archive // nil: the topics of tables begin where their log does
+	Logger       *slog.Logger
+}
+
+// Service looks up offsets. It is safe for concurrent use.
+type Service struct {
+	o   Options
+	ctx context.Context
+}
+
+// New returns a Service. Its reads of data files are canceled when ctx ends.
+func New(ctx context.Context, o Options) *Service { return &Service{o, ctx} }
+
+// Start returns the first offset that consumers can fetch.
+func (s *Service) Start(t *topic.Topic, at log.Partition) log.Offset {
+	start := s.o.Log.Start(at)
+	var deleted log.Offset
+	var err error
+	if t.HoldsBatches() {
+		deleted, err = s.o.Materializer.Deleted(at)
+	} else if start > 0 && s.o.Archive != nil {
+		start, err = s.startOfFiles(t.Table, at)
+	}
+	if err != nil {
+		s.o.Logger.Error("kafka: where a partition begins cannot be read", "topic", t.Name, "error", err)
+	}
+	return max(start, deleted)
+}
+
+// InFiles reports whether an offset of a topic is read from data files.
+func (s *Service) InFiles(t *topic.Topic, partition int32, offset log.Offset) bool {
+	return s.o.Archive != nil && !t.HoldsBatches() && offset < s.o.Log.Start(t.Partition(partition))
+}
+
+// startOfFiles returns the first offset of a table whose log has been trimmed. As in a compacted
+// topic, that offset may have no record.
+func (s *Service) startOfFiles(t *catalog.Table, at log.Partition) (log.Offset, error) {
+	if t.Kind != catalog.Stream {
+		return 0, nil
+	}
+	starts := s.o.Materializer.Catalog().TableByID(catalog.SystemLogStarts)
+	values := []expr.Value{expr.IntOf(expr.BigInt, int64(at.Table)), expr.IntOf(expr.Integer, int64(at.ID))}
+	key, err := row.EncodeKey(nil, values)
+	if err != nil {
+		return 0, err
+	}
+	home, err := starts.PartitionOf(values)
+	if err != nil {
+		return 0, err
+	}
+	r, _, err := s.o.Materializer.Row(starts, home, key)
+	if err != nil {
+		return 0, fmt.Errorf("read system.log_starts: %w", err)
+	}
+	_, start := logstart.Decode(r.Row)
+	return start.Expired, nil
+}

@@ -1,0 +1,128 @@
+package produce
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"hash/fnv"
+	"slices"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/topic"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkarecord"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// A table can divert invalid records to a dead-letter topic instead of rejecting their batches. They are
+// written before the valid rows. If that fails, the producer retries the batch, so no record is lost.
+
+// reasonHeader is the header of a dead letter that says what is wrong with it.
+const reasonHeader = "kalam.reason"
+
+// divertBad writes the new invalid records as dead letters, or rejects the batch if the table has
+// none.
+func (w *rowWrite) divertBad(ctx context.Context) error {
+	if len(w.bad) == w.diverted {
+		return nil
+	}
+	if !w.topic.Table.Options.DeadLetters && !w.decided {
+		slices.SortFunc(w.bad, func(a, b badRecord) int { return a.place - b.place })
+		return w.bad
+	}
+	to, err := w.s.deadLettersOf(ctx, w.topic.Table)
+	if err != nil {
+		return err
+	}
+	letters, err := w.letters(w.bad[w.diverted:])
+	if err != nil {
+		return err
+	}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{kafkarecord.PublishBatch(to.Table, 0, letters)}}
+	if h := &w.header; h.ProducerID >= 0 { // a batch that comes again finds its letters there
+		digest := fnv.New64a() // a retry may have other bad records than the first attempt
+		if h.Transactional {   // batches for different names can have equal sequence numbers
+			_, _ = fmt.Fprintf(digest, "%d/", w.stagedAt)
+		} else {
+			_, _ = fmt.Fprintf(digest, "%q%d/", w.sentTo, w.topic.Table.NamedAt())
+		}
+		for _, bad := range w.bad[w.diverted:] {
+			_, _ = digest.Write(binary.AppendUvarint(nil, uint64(bad.place)))
+		}
+		b.IdempotencyKey = fmt.Sprintf("kafka/%d/%d/%d/%d/%d/%x",
+			w.topic.Table.ID, w.part.Partition, h.ProducerID, h.ProducerEpoch, h.BaseSequence, digest.Sum64())
+	}
+	if _, err := w.s.o.Node.Write(ctx, b); err != nil {
+		return fmt.Errorf("write the bad records to %s: %w", to.Name, err)
+	}
+	w.diverted = len(w.bad)
+	return nil
+}
+
+// letters returns a batch of the invalid records, each with its reason in a header.
+func (w *rowWrite) letters(bad []badRecord) ([]byte, error) {
+	reasons := make(map[int]string, len(bad))
+	for i := range bad {
+		reasons[bad[i].place] = bad[i].reason()
+	}
+	var all []recordbatch.Record
+	place := -1
+	err := recordbatch.Each(w.part.Records, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
+		place++
+		reason, ok := reasons[place]
+		if !ok {
+			return nil
+		}
+		letter := *r
+		letter.Headers = append(slices.Clone(r.Headers), recordbatch.RecordHeader{Key: reasonHeader, Value: []byte(reason)})
+		all = append(all, letter)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return recordbatch.New(all), nil
+}
+
+// deadLettersOf returns the dead-letter topic of a table. It creates a missing one for the table's
+// owner.
+func (s *Service) deadLettersOf(ctx context.Context, t *catalog.Table) (*topic.Topic, error) {
+	name := t.DeadLetterTopic()
+	found := s.o.Topics.Current().ByName(name)
+	if found == nil || !found.HoldsBatches() {
+		if err := s.createDeadLetters(ctx, t); err != nil {
+			return nil, err
+		}
+		found = s.o.Topics.Current().ByName(name)
+	}
+	if found == nil || !found.HoldsBatches() {
+		return nil, errcode.New(errcode.InvalidRecord, "the topic "+name+" for bad records is none that takes them")
+	}
+	c := s.o.Materializer.Catalog()
+	if !authorize.MayOwnDeadLetters(c, c.OwnerOf(found.Table.Object()), t, c.OwnerOf(t.Object())) {
+		return nil, errcode.New(errcode.InvalidRecord, "the batch has invalid records, and the owner of the topic "+name+" does not own the table")
+	}
+	return found, nil
+}
+
+// createDeadLetters creates the dead-letter topic of t, unless another node has.
+func (s *Service) createDeadLetters(ctx context.Context, t *catalog.Table) error {
+	if s.o.Definitions == nil {
+		return errcode.New(errcode.PolicyViolation, "topics cannot be made here")
+	}
+	name := t.DeadLetterTopic()
+	owner := identity.Caller{Name: s.o.Materializer.Catalog().OwnerOf(t.Object()), Admin: true, AllRows: true}
+	change := catalog.TopicChange{Name: name, Topic: catalog.Topic{Partitions: 1}}
+	err := s.o.Definitions.CreateTopic(identity.NewContext(context.WithoutCancel(ctx), owner), change)
+	if err != nil && !problem.Is(err, problem.DuplicateTable) {
+		return fmt.Errorf("make topic %s: %w", name, err)
+	}
+	if code := s.o.Node.CatchUp(ctx); code != errcode.None {
+		return errcode.New(code, "")
+	}
+	return nil
+}
