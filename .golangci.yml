@@ -61,10 +61,10 @@ linters:
     exhaustive: # a new member, such as a column type, is named in each of these switches and maps
       check: [switch, mapliteral]
       default-signifies-exhaustive: false
-      ignore-constants: ['/internal/sql/expr\.[a-z]'] # kinds that no column has
+      ignore-constants: ['/internal/sql/datum\.([a-z]|TinyInt|HugeInt|U[A-Za-z]*Int|BigNum|TimeTZ|AnyList|Struct)'] # kinds that no column has
       ignore-types: # in switches over these a default stands for the members without a case
         - ^(github\.com/(apache|parquet-go|pganalyze|tidwall)/|google\.golang\.org/protobuf/|reflect\.)
-        - /(api/kafka/coordinator\.groupState|test/chaos/history\.(Kind|Outcome)|internal/sql/expr\.(FunctionKind|Place)|internal/problem\.(Code|Reason)|link\.use)$
+        - /(api/kafka/coordinator\.groupState|test/chaos/history\.(Kind|Outcome)|internal/sql/(funckind\.FunctionKind|expr\.Place)|internal/problem\.(Code|Reason)|link\.use)$
         - /(materializer/(mutation\.Op|rejection\.Mismatch)|query/parse\.(AlterationKind|TokenKind|hidden)|query/sqltree\.Kind|subscribe\.EventType)$
     forbidigo:
       analyze-types: true

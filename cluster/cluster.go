@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -221,7 +221,7 @@ func (c *Cluster) identify(ctx context.Context) error {
 // name proposes an id. Of several nodes that do the first wins.
 func (c *Cluster) name(ctx context.Context) (string, error) {
 	m, err := c.table(catalog.SystemCluster).RowMutation(mutation.Insert,
-		[]expr.Value{expr.TextOf(catalog.ClusterProperty), expr.TextOf(uuid.NewString())})
+		[]datum.Value{datum.TextOf(catalog.ClusterProperty), datum.TextOf(uuid.NewString())})
 	if err == nil {
 		m.Miss = mutation.Skip
 		err = c.writeWithFirstVersion(ctx, m)
@@ -239,7 +239,7 @@ func (c *Cluster) property(name string) (value string, err error) {
 		return "", fmt.Errorf("open view: %w", err)
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(name)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(name)})
 	if err != nil {
 		return "", err
 	}

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -79,7 +79,7 @@ func (c *Cluster) raise(ctx context.Context, want feature.Version) (obstacles st
 // writeVersion sets the cluster's version, in one batch with others.
 func (c *Cluster) writeVersion(ctx context.Context, v feature.Version, others ...mutation.Mutation) error {
 	m, err := c.table(catalog.SystemCluster).RowMutation(mutation.Upsert,
-		[]expr.Value{expr.TextOf(materializer.FeatureProperty), expr.TextOf(v.String())})
+		[]datum.Value{datum.TextOf(materializer.FeatureProperty), datum.TextOf(v.String())})
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -43,14 +43,14 @@ const (
 // readReplicaSuffix follows the state of a read replica in the column state.
 const readReplicaSuffix = " read replica"
 
-func (n Node) values() []expr.Value {
+func (n Node) values() []datum.Value {
 	if n.ReadReplica {
 		n.State += readReplicaSuffix
 	}
-	text := func(s string) expr.Value { return expr.TextOf(s) }
-	return []expr.Value{
-		expr.IntOf(expr.BigInt, int64(n.ID)), expr.IntOf(expr.BigInt, int64(n.Replica)), text(n.State), text(n.Target), text(n.Raft),
-		text(n.HTTP), text(n.Kafka), text(n.Version), expr.IntOf(expr.TimestampTZ, n.Started),
+	text := func(s string) datum.Value { return datum.TextOf(s) }
+	return []datum.Value{
+		datum.IntOf(datum.BigInt, int64(n.ID)), datum.IntOf(datum.BigInt, int64(n.Replica)), text(n.State), text(n.Target), text(n.Raft),
+		text(n.HTTP), text(n.Kafka), text(n.Version), datum.IntOf(datum.TimestampTZ, n.Started),
 	}
 }
 
@@ -152,7 +152,7 @@ func (c *Cluster) put(ctx context.Context, n Node, o log.ProposeOptions) error {
 
 // drop removes a node's row.
 func (c *Cluster) drop(ctx context.Context, id log.NodeID) error {
-	m, err := c.table(catalog.SystemNodes).KeyMutation(mutation.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(id))})
+	m, err := c.table(catalog.SystemNodes).KeyMutation(mutation.Remove, []datum.Value{datum.IntOf(datum.BigInt, int64(id))})
 	if err == nil {
 		m.Miss = mutation.Skip
 		err = c.writeWith(ctx, useReserve, m)

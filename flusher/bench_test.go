@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	_ "github.com/duckdb/duckdb-go/v2"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -25,20 +25,20 @@ const benchRows = 500_000
 
 // flights is a table with the columns of the public flights data set.
 func flights() *catalog.Table {
-	kinds := []expr.Kind{expr.Text, expr.Timestamp, expr.Integer, expr.Integer, expr.Text, expr.Text}
+	kinds := []datum.Kind{datum.Text, datum.Timestamp, datum.Integer, datum.Integer, datum.Text, datum.Text}
 	s := &row.Schema{Version: 1, Key: []int{0}}
 	for i, name := range []string{"id", "date", "delay", "distance", "origin", "destination"} {
-		s.Columns = append(s.Columns, row.Column{Name: name, Type: expr.Type{Kind: kinds[i]}, NotNull: i == 0})
+		s.Columns = append(s.Columns, row.Column{Name: name, Type: datum.Type{Kind: kinds[i]}, NotNull: i == 0})
 	}
 	return &catalog.Table{Name: "flights", Partitions: 4, Versions: []*row.Schema{s}}
 }
 
-func flight(i int) []expr.Value {
+func flight(i int) []datum.Value {
 	x := uint64(i) * 0x9E3779B97F4A7C15
-	return []expr.Value{
-		expr.TextOf(fmt.Sprintf("%c%07d", rune('a'+i%26), i)), expr.IntOf(expr.Timestamp, 978307200000000+int64(i)*60_000_000),
-		expr.IntOf(expr.Integer, int64(x>>40%180)-30), expr.IntOf(expr.Integer, int64(x>>30%2500)+30),
-		expr.TextOf(fmt.Sprintf("A%02d", x>>20%200)), expr.TextOf(fmt.Sprintf("B%02d", x>>25%200)),
+	return []datum.Value{
+		datum.TextOf(fmt.Sprintf("%c%07d", rune('a'+i%26), i)), datum.IntOf(datum.Timestamp, 978307200000000+int64(i)*60_000_000),
+		datum.IntOf(datum.Integer, int64(x>>40%180)-30), datum.IntOf(datum.Integer, int64(x>>30%2500)+30),
+		datum.TextOf(fmt.Sprintf("A%02d", x>>20%200)), datum.TextOf(fmt.Sprintf("B%02d", x>>25%200)),
 	}
 }
 

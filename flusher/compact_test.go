@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kalamlog.dev/kalam/internal/config/limit"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -117,7 +117,7 @@ func TestCompactionConvertsOldSchemas(t *testing.T) {
 	r.flush(r.f, table)
 	next := *table.Schema()
 	next.Version = 2
-	next.Columns = append(slices.Clone(next.Columns), row.Column{ID: 4, Name: "more", Type: expr.Type{Kind: expr.BigInt}})
+	next.Columns = append(slices.Clone(next.Columns), row.Column{ID: 4, Name: "more", Type: datum.Type{Kind: datum.BigInt}})
 	table = r.alter(table, &next)
 	r.scribble(rng, table, 50)
 	r.mustCompact(r.f, table)

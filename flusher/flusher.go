@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -196,7 +196,7 @@ func (f *Flusher) storedStatus(id string) (s Status, err error) {
 		return Status{}, fmt.Errorf("open view: %w", err)
 	}
 	defer closeView(v, &err)
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(id)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(id)})
 	if err != nil {
 		return Status{}, fmt.Errorf("encode job id: %w", err)
 	}

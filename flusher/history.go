@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -234,7 +234,7 @@ func (r *flushedRow) compare(t *catalog.Table, c *row.Change) error {
 		if !r.schema.Columns[place].Type.Equal(column.Type) && !got.IsNull() {
 			got = row.Widen(got, row.Casts(t.Versions[r.schema.Version-1:], column.ID))
 		}
-		if want := rw.Column(i); expr.Compare(got, want) != 0 {
+		if want := rw.Column(i); datum.Compare(got, want) != 0 {
 			return fmt.Errorf("column %q is %s, in the log %s", column.Name, got, want)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -116,12 +116,12 @@ const (
 
 // mutation puts s into system.jobs.
 func (s *Status) mutation(jobs *catalog.Table) (mutation.Mutation, error) {
-	m, err := jobs.RowMutation(mutation.Upsert, []expr.Value{
-		jobID: expr.TextOf(s.ID), jobKind: expr.TextOf(s.Kind), jobNamespace: expr.TextOf(s.Namespace), jobTable: expr.TextOf(s.Table),
-		jobState: expr.TextOf(string(s.State)), jobProgress: expr.FloatOf(expr.Double, s.Progress), jobRows: expr.IntOf(expr.BigInt, s.Rows),
+	m, err := jobs.RowMutation(mutation.Upsert, []datum.Value{
+		jobID: datum.TextOf(s.ID), jobKind: datum.TextOf(s.Kind), jobNamespace: datum.TextOf(s.Namespace), jobTable: datum.TextOf(s.Table),
+		jobState: datum.TextOf(string(s.State)), jobProgress: datum.FloatOf(datum.Double, s.Progress), jobRows: datum.IntOf(datum.BigInt, s.Rows),
 		jobLocation: textOrNull(s.Location), jobError: textOrNull(s.Error),
 		jobCreated: timeOrNull(s.Created), jobStarted: timeOrNull(s.Started), jobFinished: timeOrNull(s.Finished),
-		jobNode: expr.IntOf(expr.BigInt, int64(s.Node)),
+		jobNode: datum.IntOf(datum.BigInt, int64(s.Node)),
 	})
 	if err != nil {
 		return m, fmt.Errorf("encode job %s: %w", s.ID, err)
@@ -129,18 +129,18 @@ func (s *Status) mutation(jobs *catalog.Table) (mutation.Mutation, error) {
 	return m, nil
 }
 
-func textOrNull(s string) expr.Value {
+func textOrNull(s string) datum.Value {
 	if s == "" {
-		return expr.Value{}
+		return datum.Value{}
 	}
-	return expr.TextOf(s)
+	return datum.TextOf(s)
 }
 
-func timeOrNull(micros int64) expr.Value {
+func timeOrNull(micros int64) datum.Value {
 	if micros == 0 {
-		return expr.Value{}
+		return datum.Value{}
 	}
-	return expr.IntOf(expr.TimestampTZ, micros)
+	return datum.IntOf(datum.TimestampTZ, micros)
 }
 
 // decodeStatus reads a row of system.jobs.

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -39,12 +39,12 @@ func TestUserTableIsShardedByUser(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), nil)
 	table := r.createTable(&catalog.Table{Name: "notes", Kind: catalog.User, Partitions: 2, Options: catalog.TableOptions{Sharding: "alphabetic"}, Versions: []*row.Schema{{
 		Version: 1, Key: []int{0, 1}, Columns: []row.Column{
-			{Name: catalog.UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true},
-			{Name: "id", Type: expr.Type{Kind: expr.BigInt}, NotNull: true},
+			{Name: catalog.UserColumn, Type: datum.Type{Kind: datum.Text}, NotNull: true, Hidden: true},
+			{Name: "id", Type: datum.Type{Kind: datum.BigInt}, NotNull: true},
 		},
 	}}})
 	for i, user := range []string{"ada", "Bob", "ann", "7of9", "ada"} {
-		m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.TextOf(user), expr.IntOf(expr.BigInt, int64(i))})
+		m, err := table.RowMutation(mutation.Insert, []datum.Value{datum.TextOf(user), datum.IntOf(datum.BigInt, int64(i))})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,11 +65,11 @@ func TestStreamWithoutKeyIsShardedByPartition(t *testing.T) {
 		table := r.createTable(&catalog.Table{
 			Name: "events", Kind: catalog.Stream, Partitions: 3, Options: catalog.TableOptions{Sharding: sharding},
 			Versions: []*row.Schema{{Version: 1, Columns: []row.Column{
-				{Name: "text", Type: expr.Type{Kind: expr.Text}, NotNull: true}, {Name: "blob", Type: expr.Type{Kind: expr.Blob}},
+				{Name: "text", Type: datum.Type{Kind: datum.Text}, NotNull: true}, {Name: "blob", Type: datum.Type{Kind: datum.Blob}},
 			}}},
 		})
 		for i := range 30 {
-			m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.TextOf(fmt.Sprint("event ", i)), {}})
+			m, err := table.RowMutation(mutation.Insert, []datum.Value{datum.TextOf(fmt.Sprint("event ", i)), {}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -156,9 +156,9 @@ func TestRowsOfOldSchemaVersionsAreWrittenInTheNewest(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, vfs.NewMem(), nil)
 	old := people(1)
-	old.Versions[0].Columns[1].Type = expr.Type{Kind: expr.Integer}
+	old.Versions[0].Columns[1].Type = datum.Type{Kind: datum.Integer}
 	table := r.createTable(old)
-	put := func(values ...expr.Value) {
+	put := func(values ...datum.Value) {
 		t.Helper()
 		m, err := table.RowMutation(mutation.Upsert, values)
 		if err != nil {
@@ -167,21 +167,21 @@ func TestRowsOfOldSchemaVersionsAreWrittenInTheNewest(t *testing.T) {
 		r.mustWrite(m)
 	}
 	r.withFlusher(func(f *Flusher) {
-		put(expr.TextOf("ada"), expr.IntOf(expr.Integer, 1), expr.TextOf("x"))
+		put(datum.TextOf("ada"), datum.IntOf(datum.Integer, 1), datum.TextOf("x"))
 		r.flush(f, table)
-		put(expr.TextOf("bob"), expr.IntOf(expr.Integer, 2), expr.TextOf("y"))
+		put(datum.TextOf("bob"), datum.IntOf(datum.Integer, 2), datum.TextOf("y"))
 
 		// n becomes BIGINT, note is renamed, extra is added.
 		next := *r.table("people").Schema()
 		next.Version, next.Columns = 2, slices.Clone(next.Columns)
-		next.Columns[1].Type.Kind = expr.BigInt
+		next.Columns[1].Type.Kind = datum.BigInt
 		next.Columns[2].Name = "remark"
 		next.Columns = append(next.Columns, row.Column{
-			ID: 4, Name: "extra", Type: expr.Type{Kind: expr.Integer},
-			Default: &row.Default{Literal: expr.AppendValue(nil, expr.IntOf(expr.Integer, 7))},
+			ID: 4, Name: "extra", Type: datum.Type{Kind: datum.Integer},
+			Default: &row.Default{Literal: datum.AppendValue(nil, datum.IntOf(datum.Integer, 7))},
 		})
 		table = r.alter(table, &next)
-		put(expr.TextOf("cyd"), expr.IntOf(expr.BigInt, 3), expr.TextOf("z"), expr.IntOf(expr.Integer, 8))
+		put(datum.TextOf("cyd"), datum.IntOf(datum.BigInt, 3), datum.TextOf("z"), datum.IntOf(datum.Integer, 8))
 		r.mustWrite(removal(r, table, "ada"))
 		r.flush(f, table)
 		m := r.check(table)
@@ -193,8 +193,8 @@ func TestRowsOfOldSchemaVersionsAreWrittenInTheNewest(t *testing.T) {
 		last := *table.Schema()
 		last.Version, last.Columns = 3, slices.Delete(slices.Clone(last.Columns), 2, 3)
 		table = r.alter(table, &last)
-		put(expr.TextOf("dan"), expr.IntOf(expr.BigInt, 4), expr.Value{})
-		put(expr.TextOf("cyd"), expr.IntOf(expr.BigInt, 5), expr.IntOf(expr.Integer, 9))
+		put(datum.TextOf("dan"), datum.IntOf(datum.BigInt, 4), datum.Value{})
+		put(datum.TextOf("cyd"), datum.IntOf(datum.BigInt, 5), datum.IntOf(datum.Integer, 9))
 		r.flush(f, table)
 		r.check(table)
 	})

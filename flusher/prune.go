@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
@@ -85,7 +85,7 @@ func (f *Flusher) old(table log.TableID, isOld func(row.Row) bool) (ms []mutatio
 		if !isOld(r.Row) || len(ms) == maxPruned {
 			continue
 		}
-		m, err := t.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(r.Row.Column(0).Str())})
+		m, err := t.KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(r.Row.Column(0).Str())})
 		if err != nil {
 			return nil, fmt.Errorf("encode the key of a row of %s: %w", t.QualifiedName(), err)
 		}

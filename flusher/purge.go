@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -150,15 +150,15 @@ func (f *Flusher) savePurge(ctx context.Context, r *purgeRecord) error {
 func (r *purgeRecord) mutations(v *materializer.View, purges *catalog.Table) ([]mutation.Mutation, error) {
 	var m mutation.Mutation
 	plan, err := json.Marshal(r)
-	switch id := expr.TextOf(r.status.ID); {
+	switch id := datum.TextOf(r.status.ID); {
 	case err != nil:
 	case r.status.State.Ended():
-		m, err = purges.KeyMutation(mutation.Remove, []expr.Value{id})
+		m, err = purges.KeyMutation(mutation.Remove, []datum.Value{id})
 	case r.version == mutation.AnyVersion && len(plan) > manifest.DefaultBatchBytes/2: // it can still grow
 		err = problem.New(problem.TooExpensive, "the condition selects too many rows for one purge").WithHint("divide it into several statements")
 	default:
-		m, err = purges.RowMutation(mutation.Upsert, []expr.Value{
-			purgeJob: id, purgeTable: expr.IntOf(expr.BigInt, int64(r.table)), purgeStep: expr.TextOf(r.step), purgePlan: expr.BlobOf(plan),
+		m, err = purges.RowMutation(mutation.Upsert, []datum.Value{
+			purgeJob: id, purgeTable: datum.IntOf(datum.BigInt, int64(r.table)), purgeStep: datum.TextOf(r.step), purgePlan: datum.BlobOf(plan),
 		})
 	}
 	if err != nil {
@@ -172,7 +172,7 @@ func (r *purgeRecord) mutations(v *materializer.View, purges *catalog.Table) ([]
 // loadPurge returns a problem.UnknownJob if the purge has ended.
 func (f *Flusher) loadPurge(id string) (*purgeRecord, error) {
 	return viewTable(f, catalog.SystemPurges, func(v *materializer.View, purges *catalog.Table) (*purgeRecord, error) {
-		key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(id)})
+		key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(id)})
 		if err != nil {
 			return nil, err
 		}

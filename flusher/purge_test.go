@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/s3test"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -67,7 +67,7 @@ func startPurge(r *rig) (table *catalog.Table, job string) {
 	r.change = func(o *Options) { o.Purges, o.Leads = &soloHost{Materializer: r.m}, func() bool { return false } }
 	r.withFlusher(func(f *Flusher) {
 		commit := func(ms []mutation.Mutation) error { return r.write(ms...) }
-		match := func(r expr.Row) (bool, error) { return r.Column(1).Int() == 13, nil }
+		match := func(r datum.Row) (bool, error) { return r.Column(1).Int() == 13, nil }
 		report, err := f.Purge(r.t.Context(), manifest.PurgeRequest{Table: table, Match: match, Commit: commit})
 		if err != nil {
 			r.t.Fatal(err)

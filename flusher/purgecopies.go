@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -89,7 +89,7 @@ func copiesIn(d *catalog.Table, program *dataflow.Program, port int, c row.Colum
 	return places
 }
 
-func hashColumns(r expr.Row, places []int) uint64 {
+func hashColumns(r datum.Row, places []int) uint64 {
 	key := make([]byte, 0, 128)
 	for _, place := range places {
 		key = append(key, 0)

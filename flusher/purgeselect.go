@@ -14,7 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -233,7 +233,7 @@ func (f *Flusher) checkLinks(r *purgeRecord) error {
 // to its deletion, so another row that has the same key at another time must match by itself.
 type selection struct {
 	table   *catalog.Table
-	match   func(expr.Row) (bool, error)
+	match   func(datum.Row) (bool, error)
 	offsets *roaring64.Bitmap
 	rows    int64
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -105,7 +105,7 @@ func (p *purge) traceView(ctx context.Context, d, t *catalog.Table, paths []copy
 	trace := &viewTrace{Changes: purgedOffsets{}, Deletions: map[log.PartitionID]int64{}}
 	shared := slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.from, t) })
 	keyIsCopied := !slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.to, d) })
-	match := func(r expr.Row) (bool, error) {
+	match := func(r datum.Row) (bool, error) {
 		return slices.ContainsFunc(paths, func(c copyPath) bool { return c.purged[hashColumns(r, c.to)] }), nil
 	}
 	return trace, p.scanPartitions(ctx, d, func(scan *changeScan, part log.PartitionID) error {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -60,7 +60,7 @@ func (m findActive) handle(a *actor) {
 // checkEarlierCompactions fails if, since t was last altered, one of its compactions was killed or has
 // failed within compactionRetry.
 func checkEarlierCompactions(v *materializer.View, t *catalog.Table, now time.Time) error {
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(t.Namespace), datum.TextOf(t.Name)})
 	if err != nil {
 		return err
 	}

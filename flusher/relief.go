@@ -9,7 +9,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"kalamlog.dev/kalam/internal/config/limit"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -210,7 +210,7 @@ func (r *retention) planDiscard(v *materializer.View, t *catalog.Table) (relief,
 
 // alteredLast reports whether the definition of t is newer than all of its changes.
 func (r *retention) alteredLast(v *materializer.View, t *catalog.Table) (bool, error) {
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(t.Namespace), datum.TextOf(t.Name)})
 	if err != nil {
 		return false, err
 	}

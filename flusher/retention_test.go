@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -232,11 +232,11 @@ func TestStreamsExpire(t *testing.T) {
 	r := newRetentionRig(t, func(o *Options) { o.FileGrace = time.Minute })
 	table := r.createTable(&catalog.Table{
 		Name: "events", Kind: catalog.Stream, Partitions: 2, Options: catalog.TableOptions{TTL: limit.Duration(time.Hour)},
-		Versions: []*row.Schema{{Version: 1, Columns: []row.Column{{Name: "n", Type: expr.Type{Kind: expr.BigInt}}}}},
+		Versions: []*row.Schema{{Version: 1, Columns: []row.Column{{Name: "n", Type: datum.Type{Kind: datum.BigInt}}}}},
 	})
 	write := func(n int) {
 		for i := range n {
-			m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.BigInt, int64(i))})
+			m, err := table.RowMutation(mutation.Insert, []datum.Value{datum.IntOf(datum.BigInt, int64(i))})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -304,9 +304,9 @@ func TestExpiryFencesFlushes(t *testing.T) {
 	r := newRetentionRig(t, nil)
 	table := r.createTable(&catalog.Table{
 		Name: "events", Kind: catalog.Stream, Partitions: 1, Options: catalog.TableOptions{TTL: limit.Duration(time.Hour)},
-		Versions: []*row.Schema{{Version: 1, Columns: []row.Column{{Name: "n", Type: expr.Type{Kind: expr.BigInt}}}}},
+		Versions: []*row.Schema{{Version: 1, Columns: []row.Column{{Name: "n", Type: datum.Type{Kind: datum.BigInt}}}}},
 	})
-	m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.BigInt, 1)})
+	m, err := table.RowMutation(mutation.Insert, []datum.Value{datum.IntOf(datum.BigInt, 1)})
 	if err != nil {
 		t.Fatal(err)
 	}

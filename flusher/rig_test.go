@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/flusher/shard"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -148,18 +148,18 @@ func (r *rig) manifest(t *catalog.Table) *manifest.Manifest {
 func people(partitions int) *catalog.Table {
 	return &catalog.Table{Name: "people", Partitions: partitions, Versions: []*row.Schema{{
 		Version: 1, Key: []int{0}, Columns: []row.Column{
-			{Name: "name", Type: expr.Type{Kind: expr.Text}, NotNull: true},
-			{Name: "n", Type: expr.Type{Kind: expr.BigInt}},
-			{Name: "note", Type: expr.Type{Kind: expr.Text}},
+			{Name: "name", Type: datum.Type{Kind: datum.Text}, NotNull: true},
+			{Name: "n", Type: datum.Type{Kind: datum.BigInt}},
+			{Name: "note", Type: datum.Type{Kind: datum.Text}},
 		},
 	}}}
 }
 
 func person(r *rig, t *catalog.Table, name string, n int64) mutation.Mutation {
 	r.t.Helper()
-	values := []expr.Value{expr.TextOf(name), expr.IntOf(expr.BigInt, n), expr.TextOf(fmt.Sprintf("note %d of %s", n, name))}
+	values := []datum.Value{datum.TextOf(name), datum.IntOf(datum.BigInt, n), datum.TextOf(fmt.Sprintf("note %d of %s", n, name))}
 	for len(values) < len(t.Schema().Columns) {
-		values = append(values, expr.Value{})
+		values = append(values, datum.Value{})
 	}
 	m, err := t.RowMutation(mutation.Upsert, values)
 	if err != nil {
@@ -170,7 +170,7 @@ func person(r *rig, t *catalog.Table, name string, n int64) mutation.Mutation {
 
 func removal(r *rig, t *catalog.Table, name string) mutation.Mutation {
 	r.t.Helper()
-	m, err := t.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(name)})
+	m, err := t.KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(name)})
 	if err != nil {
 		r.t.Fatal(err)
 	}

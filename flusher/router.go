@@ -8,7 +8,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
@@ -85,9 +85,9 @@ func (r *sharder) shard(row row.Row, p log.PartitionID) string {
 }
 
 // text spells the first column of a key. It is valid until the next call.
-func (r *sharder) text(v expr.Value) string {
+func (r *sharder) text(v datum.Value) string {
 	switch k := v.Kind(); {
-	case k == expr.Text:
+	case k == datum.Text:
 		return v.Str()
 	case k.IsInteger():
 		return r.number(v.Int())

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
@@ -122,7 +123,7 @@ func (f *Flusher) record(ctx context.Context, s *Status) error {
 }
 
 func inState(s JobState) expr.Node {
-	return expr.Binary{Op: "=", L: expr.Column{Name: "state"}, R: expr.Literal{Value: expr.TextOf(string(s))}}
+	return expr.Binary{Op: "=", L: expr.Column{Name: "state"}, R: expr.Literal{Value: datum.TextOf(string(s))}}
 }
 
 // statusMutation puts s into system.jobs.

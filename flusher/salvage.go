@@ -9,7 +9,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -226,12 +226,12 @@ func (s *salvage) describeLoss() string {
 		for p := range s.loss {
 			until = max(until, s.startAfterUnlogged(p).Time)
 		}
-		return fmt.Sprintf("%d of the rows written before %s", s.loss.Count(), expr.IntOf(expr.TimestampTZ, until))
+		return fmt.Sprintf("%d of the rows written before %s", s.loss.Count(), datum.IntOf(datum.TimestampTZ, until))
 	}
 	for _, start := range s.starts {
 		until = max(until, start.Time)
 	}
-	return fmt.Sprintf("the history before %s (%d past changes, no current rows)", expr.IntOf(expr.TimestampTZ, until), s.loss.Count())
+	return fmt.Sprintf("the history before %s (%d past changes, no current rows)", datum.IntOf(datum.TimestampTZ, until), s.loss.Count())
 }
 
 // logCursor reads single changes of a partition, and keeps the last chunk.

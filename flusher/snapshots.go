@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -69,7 +69,7 @@ func readTrimmable(v *materializer.View, t *catalog.Table) (*tableFiles, error) 
 // readers cannot read. It is false if the run cannot be read.
 func (f *Flusher) lacksElementIDs(ctx context.Context, t *catalog.Table, run *manifest.Run) bool {
 	schema := t.SchemaAt(run.Files[0].Schema)
-	if schema == nil || !slices.ContainsFunc(schema.Columns, func(c row.Column) bool { return c.Type.Kind == expr.List }) {
+	if schema == nil || !slices.ContainsFunc(schema.Columns, func(c row.Column) bool { return c.Type.Kind == datum.List }) {
 		return false
 	}
 	layout, err := datafile.NewLayout(schema)

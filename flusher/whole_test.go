@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/flusher/shard"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -137,10 +137,10 @@ func (n *node) churn(t *catalog.Table, rng *rand.Rand, batches int) {
 			var m mutation.Mutation
 			var err error
 			if rng.IntN(4) == 0 {
-				m, err = t.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(name)})
+				m, err = t.KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(name)})
 				m.Miss = mutation.Skip
 			} else {
-				m, err = t.RowMutation(mutation.Upsert, []expr.Value{expr.TextOf(name), expr.IntOf(expr.BigInt, rng.Int64()), expr.TextOf("x")})
+				m, err = t.RowMutation(mutation.Upsert, []datum.Value{datum.TextOf(name), datum.IntOf(datum.BigInt, rng.Int64()), datum.TextOf("x")})
 			}
 			if err != nil {
 				n.t.Error(err)

@@ -2,7 +2,10 @@ package materializer
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -25,11 +28,11 @@ func refuse(p *problem.Error) (effect, error) { return effect{refused: p}, nil }
 // earlier mutations of the batch have left of its budget.
 type applier struct {
 	programs *programs
-	values   []expr.Value
+	values   []datum.Value
 	row      []byte
 
-	allowance expr.Allowance // of the batch; zero: no limit
-	budget    expr.Budget
+	allowance meter.Allowance // of the batch; zero: no limit
+	budget    meter.Budget
 	overdrawn func() // not nil: the batch goes on without a limit if it exceeds its budget
 
 	visible func(row []byte) (bool, error) // see Preview.Visible; nil when the log is applied
@@ -40,7 +43,7 @@ type applier struct {
 func (a *applier) apply(t *catalog.Table, cur row.Stored, m *mutation.Raw) (e effect, err error) {
 	defer func() {
 		if value := recover(); value != nil {
-			e, err = refuse(expr.Panicked(value))
+			e, err = refuse(operand.Panicked(value))
 		}
 	}()
 	e, err = a.change(t, cur, m)
@@ -49,7 +52,7 @@ func (a *applier) apply(t *catalog.Table, cur row.Stored, m *mutation.Raw) (e ef
 	}
 	if a.overdrawn != nil && e.refused != nil && e.refused.Code == problem.TooExpensive {
 		a.overdrawn()
-		a.begin(expr.Allowance{}, nil)
+		a.begin(meter.Allowance{}, nil)
 		return a.apply(t, cur, m)
 	}
 	return e, err
@@ -191,7 +194,7 @@ func (a *applier) load(t *catalog.Table, row row.Row) {
 func (a *applier) encode(t *catalog.Table, op row.ChangeOp) (effect, error) {
 	for _, place := range t.GeneratedColumns() {
 		c := t.Schema().Columns[place]
-		v, err := a.evaluate(t, a.meter().Over(expr.Values(a.values)), c, c.Generated.Expr)
+		v, err := a.evaluate(t, a.meter().Over(datum.Values(a.values)), c, c.Generated.Expr)
 		if err != nil {
 			p, err := refusalOf(err)
 			return effect{refused: p}, err
@@ -269,20 +272,20 @@ func assigned(t *catalog.Table, version uint32, column int) (int, *problem.Error
 	return place, nil
 }
 
-func (a *applier) evaluate(t *catalog.Table, row expr.Row, c row.Column, encoded []byte) (expr.Value, error) {
+func (a *applier) evaluate(t *catalog.Table, row datum.Row, c row.Column, encoded []byte) (datum.Value, error) {
 	program, err := a.compile(t, encoded, len(encoded))
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	v, err := program.Eval(row)
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	if v.IsNull() || program.Type().Equal(c.Type) {
 		return c.Trim(v), nil
 	}
-	if err := a.meter().Spend(expr.CastCost(v, c.Type)); err != nil {
-		return expr.Value{}, err
+	if err := a.meter().Spend(datum.CastCost(v, c.Type)); err != nil {
+		return datum.Value{}, err
 	}
 	return drafting.AssignColumn(c, v)
 }
@@ -303,7 +306,7 @@ func (a *applier) checked(t *catalog.Table, e effect) (effect, error) {
 			p, err := refusalOf(err)
 			return effect{refused: p}, err
 		}
-		if v.Kind() == expr.Bool && !v.Bool() {
+		if v.Kind() == datum.Bool && !v.Bool() {
 			return refuse(rejection.CheckViolation(c, t, row.Values()))
 		}
 	}
@@ -311,10 +314,10 @@ func (a *applier) checked(t *catalog.Table, e effect) (effect, error) {
 }
 
 // holds evaluates a constraint: NULL if it is unknown.
-func (a *applier) holds(t *catalog.Table, c catalog.Constraint, row expr.Row) (expr.Value, error) {
+func (a *applier) holds(t *catalog.Table, c catalog.Constraint, row datum.Row) (datum.Value, error) {
 	program, err := a.compile(t, c.Expr, len(c.Expr)/checkShare)
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	return program.Eval(row)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -22,7 +23,7 @@ func TestInsertUpdateDelete(t *testing.T) {
 	users := l.createTable(usersTable(1))
 	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(10)), l.row(users, mutation.Insert, big(2), str("bob"), big(20)))
 	l.mustWrite(l.patch(users, 1, "n", op("-", column("n"), lit(big(1)))))
-	l.mustWrite(l.row(users, mutation.Upsert, big(2), expr.Value{}, big(21)))
+	l.mustWrite(l.row(users, mutation.Upsert, big(2), datum.Value{}, big(21)))
 	r := l.mustWrite(l.key(users, mutation.Remove, big(1)))
 	if want := (mutation.Applied{Done: true, Partition: log.Partition{Table: users.ID}, Offset: 4}); r.Applied[0] != want {
 		t.Errorf("applied %v, want %v", r.Applied[0], want)
@@ -84,13 +85,13 @@ func TestRefusals(t *testing.T) {
 			return where(l.key(users, mutation.Remove, big(1)), op(">", column("n"), lit(big(10))))
 		}, problem.VersionConflict, "the condition does not hold for key (1) of app.users", 0},
 		{"condition that is NULL", func(l *ledger, users *catalog.Table) mutation.Mutation {
-			return where(l.key(users, mutation.Remove, big(1)), op(">", column("n"), lit(expr.Value{})))
+			return where(l.key(users, mutation.Remove, big(1)), op(">", column("n"), lit(datum.Value{})))
 		}, problem.VersionConflict, "the condition does not hold for key (1) of app.users", 0},
 		{"condition on an unknown column, skipping", func(l *ledger, users *catalog.Table) mutation.Mutation {
 			return skip(where(l.key(users, mutation.Remove, big(1)), op(">", column("m"), lit(big(10)))))
 		}, problem.UnknownColumn, "", 0},
 		{"NULL where it must not be", func(l *ledger, users *catalog.Table) mutation.Mutation {
-			return l.patch(users, 1, "n", lit(expr.Value{}))
+			return l.patch(users, 1, "n", lit(datum.Value{}))
 		}, problem.NotNull, `column "n" of app.users must not be NULL`, 0},
 		{"overflow", func(l *ledger, users *catalog.Table) mutation.Mutation {
 			return l.patch(users, 1, "n", op("*", column("n"), lit(big(1<<62))))
@@ -215,9 +216,9 @@ func TestSeesOwnWrites(t *testing.T) {
 func TestPatchIsSimultaneous(t *testing.T) {
 	l := newLedger(t)
 	def := usersTable(1)
-	def.Versions[0].Columns = append(def.Versions[0].Columns, row.Column{Name: "m", Type: expr.Type{Kind: expr.SmallInt}})
+	def.Versions[0].Columns = append(def.Versions[0].Columns, row.Column{Name: "m", Type: datum.Type{Kind: datum.SmallInt}})
 	users := l.createTable(def)
-	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(1), expr.IntOf(expr.SmallInt, 2)))
+	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(1), datum.IntOf(datum.SmallInt, 2)))
 	swap := l.patch(users, 1, "n", column("m"))
 	swap.Set = append(swap.Set, mutation.Assignment{Column: 3, Expr: column("n")})
 	l.mustWrite(swap)
@@ -297,9 +298,9 @@ func TestOlderSchema(t *testing.T) {
 	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(1)))
 	altered := *users
 	altered.Versions = append(slices.Clone(users.Versions), &row.Schema{Version: 2, Key: []int{1}, Columns: []row.Column{
-		{ID: 3, Name: "amount", Type: expr.Type{Kind: expr.Decimal, Precision: 25, Scale: 2}, NotNull: true},
+		{ID: 3, Name: "amount", Type: datum.Type{Kind: datum.Decimal, Precision: 25, Scale: 2}, NotNull: true},
 		{ID: 1, Name: "id", Type: bigint},
-		{ID: 4, Name: "added", Type: text, NotNull: true, Default: &row.Default{Literal: expr.AppendValue(nil, str("new"))}},
+		{ID: 4, Name: "added", Type: text, NotNull: true, Default: &row.Default{Literal: datum.AppendValue(nil, str("new"))}},
 	}})
 	ms, err := ddl.Edit(l.m.Catalog()).ReplaceTable(&altered, l.now).Result()
 	if err != nil {

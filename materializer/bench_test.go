@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -48,8 +48,8 @@ func newBenchRig(b *testing.B) *benchRig {
 			{Name: "id", Type: bigint},
 			{Name: "name", Type: text},
 			{Name: "n", Type: bigint},
-			{Name: "at", Type: expr.Type{Kind: expr.TimestampTZ}},
-			{Name: "price", Type: expr.Type{Kind: expr.Decimal, Precision: 12, Scale: 2}},
+			{Name: "at", Type: datum.Type{Kind: datum.TimestampTZ}},
+			{Name: "price", Type: datum.Type{Kind: datum.Decimal, Precision: 12, Scale: 2}},
 		},
 	}}}, 1)
 	r.apply(ms, err)
@@ -106,9 +106,9 @@ func (r *benchRig) applyRaw(raw []byte) {
 	}
 }
 
-func (r *benchRig) values(id int64) []expr.Value {
-	return []expr.Value{
-		big(id), str(fmt.Sprintf("name of user %d", id)), big(id * 7), expr.IntOf(expr.TimestampTZ, id), expr.DecimalOf(0, uint64(id), 2),
+func (r *benchRig) values(id int64) []datum.Value {
+	return []datum.Value{
+		big(id), str(fmt.Sprintf("name of user %d", id)), big(id * 7), datum.IntOf(datum.TimestampTZ, id), datum.DecimalOf(0, uint64(id), 2),
 	}
 }
 
@@ -202,7 +202,7 @@ func BenchmarkApplyPatch(b *testing.B) {
 	set := []mutation.Assignment{{Column: 2, Expr: op("-", column("n"), lit(big(1)))}}
 	r.run(func() []byte {
 		return r.batchOf(benchBatch, func(int) mutation.Mutation {
-			m, err := r.users.KeyMutation(mutation.Patch, []expr.Value{big(rng.Int64N(rows))})
+			m, err := r.users.KeyMutation(mutation.Patch, []datum.Value{big(rng.Int64N(rows))})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -255,7 +255,7 @@ func BenchmarkDecodeRowColumn(b *testing.B) {
 
 func BenchmarkPartitionOf(b *testing.B) {
 	r := newBenchRig(b)
-	key := []expr.Value{big(4711)}
+	key := []datum.Value{big(4711)}
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := r.users.PartitionOf(key); err != nil {

@@ -8,15 +8,16 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // unlimited is the budget for what earlier releases have stored, which must keep its meaning.
-var unlimited *expr.Budget
+var unlimited *meter.Budget
 
 // fallback is the allowance of a batch that has none. Replicas must agree on it, so it is fixed.
-var fallback = expr.Allowance{Steps: 1 << 26, MaxSteps: 1 << 31, Bytes: 32 << 20}
+var fallback = meter.Allowance{Steps: 1 << 26, MaxSteps: 1 << 31, Bytes: 32 << 20}
 
 // checkShare divides the size of a CHECK where it counts as input of a row. It counts less than an
 // expression of the mutation, because the batch does not grow with it.
@@ -24,12 +25,12 @@ const checkShare = 16
 
 // allowance returns the budget of a batch. A time limit on the caller's statements lowers it,
 // because apply cannot be interrupted: all steps then take about an eighth of that time.
-func (w *Writer) allowance(ctx context.Context) expr.Allowance {
-	steps := cmp.Or(w.steps, expr.DefaultSteps)
+func (w *Writer) allowance(ctx context.Context) meter.Allowance {
+	steps := cmp.Or(w.steps, meter.DefaultSteps)
 	if limit := w.statementLimit(ctx); limit > 0 {
 		steps = min(steps, max(limit.Nanoseconds()/256, 1<<20))
 	}
-	return expr.AllowanceOf(steps)
+	return meter.AllowanceOf(steps)
 }
 
 // statementLimit returns the time limit of the caller's statements, or 0 if there is none.
@@ -46,12 +47,12 @@ func (w *Writer) statementLimit(ctx context.Context) time.Duration {
 // none and must have the result that it had. It is metered all the same, so that the operator
 // learns which entry it is if the server does not survive it.
 func (s *step) beginBudget(meta log.EntryMeta) {
-	if s.reader.Budget != (expr.Allowance{}) {
+	if s.reader.Budget != (meter.Allowance{}) {
 		s.applier.begin(s.reader.Budget, nil)
 		return
 	}
 	if preview := meta.Index == 0; preview {
-		s.applier.begin(expr.AllowanceOf(s.m.all.steps), nil)
+		s.applier.begin(meter.AllowanceOf(s.m.all.steps), nil)
 		return
 	}
 	if from, ok := s.m.all.budgetFrom[s.m.id]; ok && meta.Index >= from {
@@ -66,15 +67,15 @@ func (s *step) beginBudget(meta log.EntryMeta) {
 }
 
 // begin starts a batch.
-func (a *applier) begin(allowance expr.Allowance, overdrawn func()) {
+func (a *applier) begin(allowance meter.Allowance, overdrawn func()) {
 	a.allowance, a.overdrawn = allowance, overdrawn
 	a.budget.Reset(allowance)
 	a.programs.paid, a.programs.paidBytes = nil, 0
 }
 
 // meter returns the budget of the batch.
-func (a *applier) meter() *expr.Budget {
-	if a.allowance == (expr.Allowance{}) {
+func (a *applier) meter() *meter.Budget {
+	if a.allowance == (meter.Allowance{}) {
 		return unlimited
 	}
 	return &a.budget

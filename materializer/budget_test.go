@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -65,7 +66,7 @@ func TestBudgetDoesNotDependOnTheCache(t *testing.T) {
 		l.mustWrite(l.row(users, mutation.Insert, big(1), str("a"), big(5)))
 		a := l.patch(users, 1, "n", lengthOfRepeated(lit(str("a")), 120_000))
 		b := l.patch(users, 1, "n", lengthOfRepeated(lit(str("b")), 120_000))
-		small := expr.AllowanceOf(1_000_000)
+		small := meter.AllowanceOf(1_000_000)
 		if warm {
 			l.mustWrite(a, b)
 			for _, m := range []mutation.Mutation{a, b} {
@@ -115,7 +116,7 @@ func TestSharedParameterIsNotCopiedWithoutBound(t *testing.T) {
 }
 
 func TestBudgetFormat(t *testing.T) {
-	b := &mutation.Batch{Budget: expr.Allowance{Steps: 1, MaxSteps: 300, Bytes: 2}}
+	b := &mutation.Batch{Budget: meter.Allowance{Steps: 1, MaxSteps: 300, Bytes: 2}}
 	raw := mutation.EncodeBatch(b)
 	if want := "\x03\x01\xac\x02\x02" + string(mutation.EncodeBatch(&mutation.Batch{})[1:]); string(raw) != want {
 		t.Errorf("got %x, want %x", raw, want)

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
@@ -285,7 +285,7 @@ func TestCatalogGuard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	broken[5] = expr.JSONOf(`{"id": "x"}`)
+	broken[5] = datum.JSONOf(`{"id": "x"}`)
 	l.refused(problem.InvalidDefinition, l.row(tables, mutation.Upsert, broken...))
 	l.refused(problem.InvalidDefinition, definition(func(d *catalog.Table) { d.ID = 2000 }))
 	// its id is taken

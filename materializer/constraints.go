@@ -2,7 +2,8 @@ package materializer
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -22,7 +23,7 @@ func (s constraintStep) Redirected() {
 	}
 }
 
-func (s constraintStep) Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (expr.Value, error) {
+func (s constraintStep) Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (datum.Value, error) {
 	return s.applier.keyPart(t, encoded, r)
 }
 
@@ -36,10 +37,10 @@ func (s constraintStep) Cascade(t *catalog.Table, m *mutation.Raw) (*problem.Err
 }
 
 // keyPart is a catalog.Evaluator.
-func (a *applier) keyPart(t *catalog.Table, encoded []byte, r *row.Row) (v expr.Value, err error) {
+func (a *applier) keyPart(t *catalog.Table, encoded []byte, r *row.Row) (v datum.Value, err error) {
 	defer func() {
 		if value := recover(); value != nil {
-			err = expr.Panicked(value)
+			err = operand.Panicked(value)
 		}
 	}()
 	return a.holds(t, catalog.Constraint{Expr: encoded}, a.meter().Over(r))

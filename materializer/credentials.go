@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -16,7 +16,7 @@ import (
 
 // Credential returns a secret of system.credentials, "" if there is none, and its version.
 func (m *Materializer) Credential(kind credential.Kind, name string) (secret string, version int64, err error) {
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(string(kind)), expr.TextOf(name)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(string(kind)), datum.TextOf(name)})
 	if err != nil {
 		return "", mutation.AnyVersion, err
 	}

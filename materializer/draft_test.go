@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -23,10 +24,10 @@ func TestLongKey(t *testing.T) {
 	users := l.createTable(def)
 	fits := strings.Repeat("x", storage.MaxKey-2) // a text ends with two bytes
 	l.mustWrite(l.row(users, mutation.Insert, big(1), str(fits), big(1)))
-	if _, err := users.RowMutation(mutation.Insert, []expr.Value{big(1), str(fits + "x"), big(1)}); !problem.Is(err, problem.OutOfRange) {
+	if _, err := users.RowMutation(mutation.Insert, []datum.Value{big(1), str(fits + "x"), big(1)}); !problem.Is(err, problem.OutOfRange) {
 		t.Errorf("RowMutation: %v", err)
 	}
-	if _, err := users.KeyMutation(mutation.Remove, []expr.Value{str(fits + "x")}); !problem.Is(err, problem.OutOfRange) {
+	if _, err := users.KeyMutation(mutation.Remove, []datum.Value{str(fits + "x")}); !problem.Is(err, problem.OutOfRange) {
 		t.Errorf("KeyMutation: %v", err)
 	}
 }
@@ -43,16 +44,16 @@ func TestDraftKeyed(t *testing.T) {
 		}
 		return m
 	}
-	put := func(by map[string]expr.Value) mutation.Mutation {
+	put := func(by map[string]datum.Value) mutation.Mutation {
 		values, set := rowtest.Given(table, by)
 		m, _, err := d.Put(mutation.Insert, values, set)
 		return draft(m, err)
 	}
-	l.mustWrite(put(map[string]expr.Value{"id": big(1), "name": str("x")}))
-	l.mustWrite(put(map[string]expr.Value{"id": big(1), "name": str("y"), catalog.UserColumn: str("bob")}))
-	values, set := rowtest.Given(table, map[string]expr.Value{"id": big(1), "name": str("z"), "n": str("9")})
+	l.mustWrite(put(map[string]datum.Value{"id": big(1), "name": str("x")}))
+	l.mustWrite(put(map[string]datum.Value{"id": big(1), "name": str("y"), catalog.UserColumn: str("bob")}))
+	values, set := rowtest.Given(table, map[string]datum.Value{"id": big(1), "name": str("z"), "n": str("9")})
 	l.mustWrite(draft(d.Patch(values, set)))
-	l.refused(problem.DuplicateKey, put(map[string]expr.Value{"id": big(1), "name": str("x")}))
+	l.refused(problem.DuplicateKey, put(map[string]datum.Value{"id": big(1), "name": str("x")}))
 	p, key, err := d.Locate(values, set)
 	if err != nil {
 		t.Fatal(err)
@@ -71,32 +72,32 @@ func TestDraftKeyed(t *testing.T) {
 // before keep what they have.
 func TestDraftWidths(t *testing.T) {
 	l := newLedger(t)
-	width := func(k expr.Kind, n int) expr.Type {
-		typ, err := expr.Type{Kind: k}.WithWidth(n)
+	width := func(k datum.Kind, n int) datum.Type {
+		typ, err := datum.Type{Kind: k}.WithWidth(n)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return typ
 	}
 	table := l.createTable(&catalog.Table{Namespace: "app", Name: "w", Kind: catalog.Shared, Partitions: 1, Versions: []*row.Schema{{Version: 1, Key: []int{0}, Columns: []row.Column{
-		{ID: 1, Name: "id", Type: bigint}, {ID: 2, Name: "s", Type: width(expr.Text, 3)}, {ID: 3, Name: "at", Type: width(expr.Timestamp, 0)},
+		{ID: 1, Name: "id", Type: bigint}, {ID: 2, Name: "s", Type: width(datum.Text, 3)}, {ID: 3, Name: "at", Type: width(datum.Timestamp, 0)},
 	}}}})
 	d := rowtest.NewDrafter(table)
-	values, set := rowtest.Given(table, map[string]expr.Value{"id": big(1), "s": str("abcd")})
+	values, set := rowtest.Given(table, map[string]datum.Value{"id": big(1), "s": str("abcd")})
 	if _, _, err := d.Put(mutation.Insert, values, set); !problem.Is(err, problem.OutOfRange) || !strings.Contains(err.Error(), `"s"`) {
 		t.Errorf("a text that is too long: %v", err)
 	}
 	if _, err := d.Patch(values, set); !problem.Is(err, problem.OutOfRange) {
 		t.Errorf("a patch to it: %v", err)
 	}
-	values, set = rowtest.Given(table, map[string]expr.Value{"id": big(1), "s": str("abc"), "at": str("2024-01-01 10:00:00.789")})
+	values, set = rowtest.Given(table, map[string]datum.Value{"id": big(1), "s": str("abc"), "at": str("2024-01-01 10:00:00.789")})
 	m, row, err := d.Put(mutation.Insert, values, set)
 	if err != nil || row[2].String() != "2024-01-01 10:00:01" {
 		t.Fatalf("row %v %v", row, err)
 	}
 	l.mustWrite(m)
 	longer := expr.Binary{Op: "||", L: expr.Column{Name: "s"}, R: expr.Literal{Value: str("d")}}
-	patch, err := table.KeyMutation(mutation.Patch, []expr.Value{big(1)})
+	patch, err := table.KeyMutation(mutation.Patch, []datum.Value{big(1)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +105,7 @@ func TestDraftWidths(t *testing.T) {
 	l.refused(problem.OutOfRange, patch)
 
 	a := ddl.Alter(table)
-	if err := a.SetType("s", width(expr.Text, 2)); err != nil {
+	if err := a.SetType("s", width(datum.Text, 2)); err != nil {
 		t.Fatal(err)
 	}
 	altered := a.Table()

@@ -3,6 +3,7 @@ package materializer
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -41,7 +42,7 @@ func dropScales(t *catalog.Table, m *mutation.Mutation) {
 	}
 	values := r.Values()
 	for i, v := range values {
-		values[i] = expr.WithoutScales(v)
+		values[i] = datum.WithoutScales(v)
 	}
 	if raw, err := row.Encode(nil, s, values); err == nil {
 		m.Schema, m.Row = s.Version, raw

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
@@ -62,7 +62,7 @@ func (m *groupState) loadFeatureVersion() error {
 	if m.id != 1 {
 		return nil
 	}
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(FeatureProperty)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(FeatureProperty)})
 	if err != nil {
 		return err
 	}

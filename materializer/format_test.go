@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
@@ -86,13 +86,13 @@ func TestOlderFormats(t *testing.T) {
 }
 
 // sampleValues are a value of each type, in the order of rowtest.EveryType.
-func sampleValues() []expr.Value {
-	return []expr.Value{
-		big(-2), expr.BoolOf(true), expr.IntOf(expr.SmallInt, -300), expr.IntOf(expr.Integer, 70000), big(1 << 40), expr.FloatOf(expr.Real, 1.5),
-		expr.FloatOf(expr.Double, -2.25), expr.DecimalOf(0, 12345, 2), expr.DecimalOf(1, 2, 5), str("te\x00xt"), expr.BlobOf([]byte{0, 1, 255}),
-		expr.IntOf(expr.Date, 20000), expr.IntOf(expr.Time, 1), expr.IntOf(expr.Timestamp, -1), expr.IntOf(expr.TimestampTZ, 1_700_000_000_000_000),
-		expr.UUIDOf([16]byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}), expr.JSONOf(`{"a":1}`),
-		expr.ListOf([]expr.Value{expr.IntOf(expr.Integer, 1), {}}),
+func sampleValues() []datum.Value {
+	return []datum.Value{
+		big(-2), datum.BoolOf(true), datum.IntOf(datum.SmallInt, -300), datum.IntOf(datum.Integer, 70000), big(1 << 40), datum.FloatOf(datum.Real, 1.5),
+		datum.FloatOf(datum.Double, -2.25), datum.DecimalOf(0, 12345, 2), datum.DecimalOf(1, 2, 5), str("te\x00xt"), datum.BlobOf([]byte{0, 1, 255}),
+		datum.IntOf(datum.Date, 20000), datum.IntOf(datum.Time, 1), datum.IntOf(datum.Timestamp, -1), datum.IntOf(datum.TimestampTZ, 1_700_000_000_000_000),
+		datum.UUIDOf([16]byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}), datum.JSONOf(`{"a":1}`),
+		datum.ListOf([]datum.Value{datum.IntOf(datum.Integer, 1), {}}),
 		{},
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
@@ -17,9 +17,9 @@ import (
 
 // GapRow returns the row of system.cluster that notes a restore of a group, in whose partition it
 // lies. It is written once, by the restore itself, before anybody reads.
-func GapRow(group log.GroupID, g log.Gap) []expr.Value {
+func GapRow(group log.GroupID, g log.Gap) []datum.Value {
 	at := func(i log.Index) string { return log.PositionOf(log.Part{Group: group, Index: i}).String() }
-	return []expr.Value{expr.TextOf(catalog.RestoredProperty + at(g.To)), expr.TextOf(at(g.After))}
+	return []datum.Value{datum.TextOf(catalog.RestoredProperty + at(g.To)), datum.TextOf(at(g.After))}
 }
 
 // Gaps implements log.Fold.

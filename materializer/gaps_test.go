@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -71,7 +71,7 @@ func TestReadersAreRefusedDuringARestore(t *testing.T) {
 		if _, err := to.m.View(); !problem.Is(err, problem.Overloaded) {
 			t.Errorf("view of half a state: %v", err)
 		}
-		key, err := row.EncodeKey(nil, []expr.Value{big(1)})
+		key, err := row.EncodeKey(nil, []datum.Value{big(1)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -53,7 +53,7 @@ func (h indexHistory) fill(table, name string, p log.PartitionID, from, to int64
 }
 
 func idKey(id int64) []byte {
-	key, _ := row.EncodeKey(nil, []expr.Value{big(id)})
+	key, _ := row.EncodeKey(nil, []datum.Value{big(id)})
 	return key
 }
 
@@ -100,10 +100,10 @@ func (r *indexRig) table() *catalog.Table {
 }
 
 // text is NULL, short, long or nearly as long as another.
-func (r *indexRig) text() expr.Value {
+func (r *indexRig) text() datum.Value {
 	switch r.rng.IntN(8) {
 	case 0:
-		return expr.Value{}
+		return datum.Value{}
 	case 1:
 		return str(strings.Repeat("long", 300) + strconv.Itoa(r.rng.IntN(3)))
 	case 2:
@@ -112,7 +112,7 @@ func (r *indexRig) text() expr.Value {
 	return str(strconv.Itoa(r.rng.IntN(10)))
 }
 
-func (r *indexRig) key() expr.Value {
+func (r *indexRig) key() datum.Value {
 	if r.rng.IntN(10) == 0 {
 		return str(strings.Repeat("k", catalog.MaxIndexedKey+r.rng.IntN(3)))
 	}
@@ -205,7 +205,7 @@ func (r *indexRig) check() {
 
 func (r *indexRig) compare(ix *catalog.Index, a, b *IndexedRow) int {
 	for _, place := range r.table().IndexedColumns(ix) {
-		if c := expr.Compare(a.Row.Column(place), b.Row.Column(place)); c != 0 {
+		if c := datum.Compare(a.Row.Column(place), b.Row.Column(place)); c != 0 {
 			return c
 		}
 	}

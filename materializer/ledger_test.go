@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -280,8 +281,8 @@ func (l *ledger) verify() int64 {
 // Shorthands for definitions and values.
 
 var (
-	bigint = expr.Type{Kind: expr.BigInt}
-	text   = expr.Type{Kind: expr.Text}
+	bigint = datum.Type{Kind: datum.BigInt}
+	text   = datum.Type{Kind: datum.Text}
 )
 
 func usersTable(partitions int) *catalog.Table {
@@ -291,15 +292,15 @@ func usersTable(partitions int) *catalog.Table {
 	}}}
 }
 
-func big(i int64) expr.Value     { return expr.IntOf(expr.BigInt, i) }
-func str(s string) expr.Value    { return expr.TextOf(s) }
-func column(n string) expr.Node  { return expr.Column{Name: n} }
-func lit(v expr.Value) expr.Node { return expr.Literal{Value: v} }
+func big(i int64) datum.Value     { return datum.IntOf(datum.BigInt, i) }
+func str(s string) datum.Value    { return datum.TextOf(s) }
+func column(n string) expr.Node   { return expr.Column{Name: n} }
+func lit(v datum.Value) expr.Node { return expr.Literal{Value: v} }
 func op(o string, l, r expr.Node) expr.Node {
 	return expr.Binary{Op: o, L: l, R: r}
 }
 
-func (l *ledger) row(t *catalog.Table, o mutation.Op, values ...expr.Value) mutation.Mutation {
+func (l *ledger) row(t *catalog.Table, o mutation.Op, values ...datum.Value) mutation.Mutation {
 	l.t.Helper()
 	m, err := t.RowMutation(o, values)
 	if err != nil {
@@ -308,7 +309,7 @@ func (l *ledger) row(t *catalog.Table, o mutation.Op, values ...expr.Value) muta
 	return m
 }
 
-func (l *ledger) key(t *catalog.Table, o mutation.Op, key ...expr.Value) mutation.Mutation {
+func (l *ledger) key(t *catalog.Table, o mutation.Op, key ...datum.Value) mutation.Mutation {
 	l.t.Helper()
 	m, err := t.KeyMutation(o, key)
 	if err != nil {

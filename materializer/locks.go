@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -131,7 +132,7 @@ func (m *Materializer) claimsOf(b *mutation.Batch) (claims []lock.Claim) {
 // neverMatches holds for a mutation whose row a policy hides.
 func neverMatches(m *mutation.Mutation) bool {
 	where, constant := m.Where.(expr.Literal)
-	return constant && m.Op != mutation.Upsert && where.Value.Kind() == expr.Bool && !where.Value.Bool()
+	return constant && m.Op != mutation.Upsert && where.Value.Kind() == datum.Bool && !where.Value.Bool()
 }
 
 // RowClaim returns the lock that an operation needs to change a row, if it needs one. The events of

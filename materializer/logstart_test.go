@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -23,7 +23,7 @@ import (
 // flushedTo notes that data files hold the changes of p before end.
 func (l *ledger) flushedTo(p log.Partition, end int64) {
 	l.t.Helper()
-	l.mustWrite(l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), mutation.Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID)), big(end), big(1)))
+	l.mustWrite(l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), mutation.Upsert, big(int64(p.Table)), datum.IntOf(datum.Integer, int64(p.ID)), big(end), big(1)))
 }
 
 func (l *ledger) start(p log.Partition, offset log.Offset, index log.Index, expired log.Offset) mutation.Mutation {
@@ -71,11 +71,11 @@ func TestLogStart(t *testing.T) {
 		}
 	}
 	// Together with the flush that allows it.
-	flushed := l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), mutation.Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, 1), big(20), big(2))
+	flushed := l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), mutation.Upsert, big(int64(p.Table)), datum.IntOf(datum.Integer, 1), big(20), big(2))
 	l.mustWrite(flushed, l.start(p, 20, 77, 0))
 	// A row that goes, with its table, deletes nothing.
 	l.starts = map[log.Partition]log.Start{}
-	m := l.key(l.m.Catalog().TableByID(catalog.SystemLogStarts), mutation.Remove, big(int64(p.Table)), expr.IntOf(expr.Integer, 1))
+	m := l.key(l.m.Catalog().TableByID(catalog.SystemLogStarts), mutation.Remove, big(int64(p.Table)), datum.IntOf(datum.Integer, 1))
 	l.mustWrite(m)
 	if len(l.starts) > 0 {
 		t.Errorf("a removed row told the log %v", l.starts)
@@ -160,7 +160,7 @@ func TestVerifyComparesAcrossSchemaVersions(t *testing.T) {
 	if diffs := l.differences(history(1 << 40)); len(diffs) > 0 {
 		t.Errorf("differences %+v", diffs)
 	}
-	wantDifference(t, l.differences(history(207)), rowtest.MustKey(t, []expr.Value{big(7)}), "the row is not the one that offset 207 put")
+	wantDifference(t, l.differences(history(207)), rowtest.MustKey(t, []datum.Value{big(7)}), "the row is not the one that offset 207 put")
 }
 
 // The old changes of a system table go without being flushed: its rows stay, and what the log still
@@ -169,7 +169,7 @@ func TestVerifyWithoutTheBeginning(t *testing.T) {
 	l := newLedger(t)
 	jobs := l.m.Catalog().TableByID(catalog.SystemJobs)
 	at := log.Partition{Table: catalog.SystemJobs}
-	null := expr.Value{}
+	null := datum.Value{}
 	put := func(id, state string) mutation.Mutation {
 		return l.row(jobs, mutation.Upsert, str(id), str("flush"), str("app"), str("t"), str(state), null, null, null, null, null, null, null, null)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
@@ -43,7 +43,7 @@ func (o *Options) setDefaults() error {
 		return errors.New("materializer: Options.Backend is nil")
 	}
 	if o.ExpressionSteps == 0 {
-		o.ExpressionSteps = expr.DefaultSteps
+		o.ExpressionSteps = meter.DefaultSteps
 	}
 	if o.Features == nil {
 		o.Features = feature.NewState(feature.Options{})

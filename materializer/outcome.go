@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -40,8 +40,8 @@ func conflictKey(s *row.Schema, key []byte) string {
 		if i > 0 {
 			out = append(out, ',')
 		}
-		out = expr.AppendJSON(out, expr.TextOf(s.Columns[s.Key[i]].Name))
-		out = expr.AppendJSON(append(out, ':'), v)
+		out = datum.AppendJSON(out, datum.TextOf(s.Columns[s.Key[i]].Name))
+		out = datum.AppendJSON(append(out, ':'), v)
 		if len(out) >= maxConflictKey {
 			return ""
 		}

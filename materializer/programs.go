@@ -5,7 +5,9 @@ import (
 	"encoding/binary"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -47,20 +49,20 @@ func newPrograms() *programs {
 // compile returns the program of an encoded expression over rows of t's newest schema, and what the
 // batch has to pay for it. A batch pays at its first use of an expression, whether that was
 // compiled before or not. The error is a *problem.Error, or a decoding error.
-func (p *programs) compile(t *catalog.Table, encoded []byte, a expr.Allowance) (*expr.Program, expr.Cost, error) {
+func (p *programs) compile(t *catalog.Table, encoded []byte, a meter.Allowance) (*expr.Program, datum.Cost, error) {
 	p.key = binary.LittleEndian.AppendUint32(p.key[:0], uint32(t.ID))
 	p.key = binary.LittleEndian.AppendUint32(p.key, t.Schema().Version)
 	p.key = append(mutation.AppendFormat(p.key, a), encoded...) // another allowance may not suffice
 	if program, ok := p.paid[string(p.key)]; ok {
-		return program, expr.Cost{}, nil
+		return program, datum.Cost{}, nil
 	}
 	entry, err := p.find(t, encoded, a)
 	if err != nil {
-		return nil, expr.Cost{}, err
+		return nil, datum.Cost{}, err
 	}
 	cost := entry.program.Cost()
 	if cost.Steps <= freeSteps {
-		return entry.program, expr.Cost{}, nil
+		return entry.program, datum.Cost{}, nil
 	}
 	if p.paidBytes < a.Bytes {
 		if p.paid == nil {
@@ -72,7 +74,7 @@ func (p *programs) compile(t *catalog.Table, encoded []byte, a expr.Allowance) (
 }
 
 // find returns the entry of p.key, which it compiles if the LRU list does not have it.
-func (p *programs) find(t *catalog.Table, encoded []byte, a expr.Allowance) (*programEntry, error) {
+func (p *programs) find(t *catalog.Table, encoded []byte, a meter.Allowance) (*programEntry, error) {
 	if e, ok := p.byKey[string(p.key)]; ok {
 		p.order.MoveToFront(e)
 		return e.Value.(*programEntry), nil
@@ -82,10 +84,10 @@ func (p *programs) find(t *catalog.Table, encoded []byte, a expr.Allowance) (*pr
 		return nil, problem.New(problem.BadRequest, "an expression that does not decode").Because(err)
 	}
 	budget := unlimited
-	if a != (expr.Allowance{}) {
-		budget = expr.NewBudget(a)
+	if a != (meter.Allowance{}) {
+		budget = meter.NewBudget(a)
 	}
-	program, err := budget.CompileStored(node, t.Fields())
+	program, err := expr.CompileStoredWithin(budget, node, t.Fields())
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -215,7 +215,7 @@ func TestLargeTransaction(t *testing.T) {
 
 func TestTopicsAreNotWrittenAsTables(t *testing.T) {
 	l := newTopicLedger(t)
-	row := []expr.Value{{}, {}, {}, expr.IntOf(expr.TimestampTZ, 1)}
+	row := []datum.Value{{}, {}, {}, datum.IntOf(datum.TimestampTZ, 1)}
 	m, err := l.topic.RowMutation(mutation.Insert, row)
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
@@ -66,8 +66,8 @@ func wantDifference(t *testing.T, diffs []Difference, key []byte, why string) {
 
 // TestVerifyState changes the state behind the materializer's back.
 func TestVerifyState(t *testing.T) {
-	key := rowtest.MustKey(t, []expr.Value{big(7)})
-	gone := rowtest.MustKey(t, []expr.Value{big(50)})
+	key := rowtest.MustKey(t, []datum.Value{big(7)})
+	gone := rowtest.MustKey(t, []datum.Value{big(50)})
 	for _, tt := range []struct {
 		name string
 		hurt func(b storage.Backend, p storage.PartitionName, state []byte) error
@@ -115,7 +115,7 @@ func TestVerifyState(t *testing.T) {
 // TestVerifyHistory changes the history.
 func TestVerifyHistory(t *testing.T) {
 	l, users := verifyRig(t)
-	key := rowtest.MustKey(t, []expr.Value{big(7)})
+	key := rowtest.MustKey(t, []datum.Value{big(7)})
 	changed := func(f func(c *row.Change) (keep bool)) History {
 		return historyFunc(func(table *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error] {
 			return func(yield func(row.Change, error) bool) {
@@ -127,7 +127,7 @@ func TestVerifyHistory(t *testing.T) {
 			}
 		})
 	}
-	wantDifference(t, l.differences(changed(func(c *row.Change) bool { return c.Offset != 107 })), rowtest.MustKey(t, []expr.Value{big(8)}), "offset 108 where 107 is due")
+	wantDifference(t, l.differences(changed(func(c *row.Change) bool { return c.Offset != 107 })), rowtest.MustKey(t, []datum.Value{big(8)}), "offset 108 where 107 is due")
 	wantDifference(t, l.differences(changed(func(c *row.Change) bool { return c.Offset < 300 })), nil, "the history ends at offset 300, the state at 301")
 	wantDifference(t, l.differences(changed(func(c *row.Change) bool {
 		if c.Offset == 107 {
@@ -154,13 +154,13 @@ func TestVerifyHistory(t *testing.T) {
 func TestVerifyManyDifferences(t *testing.T) {
 	l, users := verifyRig(t)
 	p := statekey.Rows(users.ID, 0)
-	state, err := l.m.backend.Value(p, rowtest.MustKey(t, []expr.Value{big(1)}))
+	state, err := l.m.backend.Value(p, rowtest.MustKey(t, []datum.Value{big(1)}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	batch := l.m.backend.NewBatch()
 	for i := range int64(5000) {
-		batch.Put(p, rowtest.MustKey(t, []expr.Value{big(1000 + i)}), state)
+		batch.Put(p, rowtest.MustKey(t, []datum.Value{big(1000 + i)}), state)
 	}
 	if err := batch.Commit(); err != nil {
 		t.Fatal(err)
@@ -169,7 +169,7 @@ func TestVerifyManyDifferences(t *testing.T) {
 	if len(diffs) == 0 || len(diffs) > maxDifferences {
 		t.Fatalf("%d differences", len(diffs))
 	}
-	if err := l.m.backend.Put(p, rowtest.MustKey(t, []expr.Value{big(1)}), []byte{1, 2, 3, 4}); err != nil {
+	if err := l.m.backend.Put(p, rowtest.MustKey(t, []datum.Value{big(1)}), []byte{1, 2, 3, 4}); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := Verify(context.Background(), l.view(), l, nil); !errors.Is(err, row.ErrDamaged) {

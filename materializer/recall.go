@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
@@ -157,7 +157,7 @@ func (m *Materializer) ChangedSince(id log.TableID, timestamp int64) bool {
 	if t == nil {
 		return true
 	}
-	at, err := definitions.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
+	at, err := definitions.KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(t.Namespace), datum.TextOf(t.Name)})
 	if err != nil {
 		return true
 	}

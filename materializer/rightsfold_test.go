@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -17,7 +17,7 @@ import (
 )
 
 // raw returns the mutation that stores a row about rights without the checks of a statement.
-func (l *ledger) raw(table *catalog.Table, r interface{ Row() ([]expr.Value, error) }) mutation.Mutation {
+func (l *ledger) raw(table *catalog.Table, r interface{ Row() ([]datum.Value, error) }) mutation.Mutation {
 	l.t.Helper()
 	row, err := r.Row()
 	if err != nil {
@@ -36,7 +36,7 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 	roles, members, grants := c.TableByID(catalog.SystemRoles), c.TableByID(catalog.SystemRoleMembers), c.TableByID(catalog.SystemGrants)
 	tokens, policies, acls := c.TableByID(catalog.SystemTokens), c.TableByID(catalog.SystemPolicies), c.TableByID(catalog.SystemACLs)
 	member := func(role, of string) mutation.Mutation {
-		return l.row(members, mutation.Upsert, str(of), str(role), str("root"), expr.Value{})
+		return l.row(members, mutation.Upsert, str(of), str(role), str("root"), datum.Value{})
 	}
 	for _, name := range []string{"a", "b", "c"} {
 		l.mustWrite(l.mutations(ddl.Edit(c).CreateRole(&rights.Role{Name: name, CanLogin: true}).Result())...)

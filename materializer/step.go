@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/cpu"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -488,7 +488,7 @@ func (s *step) releaseMemory() {
 	clear(s.ordered)
 	s.reader = mutation.BatchReader{} // it points into the entry
 	s.outcomes, s.redefined = nil, nil
-	s.applier.begin(expr.Allowance{}, nil)
+	s.applier.begin(meter.Allowance{}, nil)
 	if cap(s.drafts) > maxIdleWrites {
 		s.drafts, s.writes, s.applied, s.prefetch = nil, nil, nil, prefetch{}
 	}

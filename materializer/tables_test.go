@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -113,7 +113,7 @@ func TestLostTableAfterStart(t *testing.T) {
 			lost.ID++
 		}
 		first, copies := m.groups[0].emptyCatalog(), m.groups[1].emptyCatalog()
-		history, err := first.TableByID(catalog.SystemSchemaHistory).KeyMutation(mutation.Check, []expr.Value{big(int64(lost.ID)), big(1)})
+		history, err := first.TableByID(catalog.SystemSchemaHistory).KeyMutation(mutation.Check, []datum.Value{big(int64(lost.ID)), big(1)})
 		if err != nil {
 			t.Fatal(err)
 		}

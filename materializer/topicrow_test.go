@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 )
 
 // record returns the values of a row, and that all of them are set.
-func record(key, value, headers, at expr.Value) ([]expr.Value, []bool) {
-	return []expr.Value{key, value, headers, at}, []bool{true, true, true, true}
+func record(key, value, headers, at datum.Value) ([]datum.Value, []bool) {
+	return []datum.Value{key, value, headers, at}, []bool{true, true, true, true}
 }
 
 // What is written as rows is read as the same rows, and lies where a producer would put it.
@@ -20,12 +20,12 @@ func TestRowsBecomeRecords(t *testing.T) {
 	t.Parallel()
 	l := newTopicLedger(t)
 	d := kafkarecord.NewDrafter(l.topic, 7_000_000)
-	none := expr.Value{}
-	for _, r := range [][4]expr.Value{
-		{expr.TextOf("a"), expr.TextOf(`{"x":"\\n"}`), expr.JSONOf(`{"b":"2","a":null}`), none},
-		{expr.IntOf(expr.BigInt, 42), expr.JSONOf(`{"n":1}`), expr.JSONOf(`[{"key":"k","base64":"/w=="}]`), expr.IntOf(expr.TimestampTZ, 1_234_567)},
+	none := datum.Value{}
+	for _, r := range [][4]datum.Value{
+		{datum.TextOf("a"), datum.TextOf(`{"x":"\\n"}`), datum.JSONOf(`{"b":"2","a":null}`), none},
+		{datum.IntOf(datum.BigInt, 42), datum.JSONOf(`{"n":1}`), datum.JSONOf(`[{"key":"k","base64":"/w=="}]`), datum.IntOf(datum.TimestampTZ, 1_234_567)},
 		{none, none, none, none},
-		{expr.BlobOf([]byte{0xff}), expr.BlobOf([]byte{0, 1}), none, none},
+		{datum.BlobOf([]byte{0xff}), datum.BlobOf([]byte{0, 1}), none, none},
 	} {
 		if _, err := d.Add(record(r[0], r[1], r[2], r[3])); err != nil {
 			t.Fatal(err)

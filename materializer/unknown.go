@@ -9,7 +9,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -65,11 +67,11 @@ func (s *step) unknownInExpressions(t *catalog.Table, m *mutation.Raw) error {
 			continue
 		}
 		n, err := expr.Decode(a.Expr)
-		if errors.Is(err, expr.ErrUnknown) {
+		if errors.Is(err, datum.ErrUnknown) {
 			return err
 		}
 		// The releases that wrote batches without a budget did not call checkKnown.
-		if err == nil && s.reader.Budget != (expr.Allowance{}) {
+		if err == nil && s.reader.Budget != (meter.Allowance{}) {
 			if err := compileUnsure(t, n, s.reader.Budget); problem.Is(err, problem.UnknownFunction) {
 				return err
 			}
@@ -79,11 +81,11 @@ func (s *step) unknownInExpressions(t *catalog.Table, m *mutation.Raw) error {
 }
 
 // compileUnsure compiles n as apply does, unless it surely has only known functions and operators.
-func compileUnsure(t *catalog.Table, n expr.Node, a expr.Allowance) error {
+func compileUnsure(t *catalog.Table, n expr.Node, a meter.Allowance) error {
 	if expr.SurelyKnown(n) {
 		return nil
 	}
-	_, err := expr.NewBudget(a).CompileStored(n, t.Fields())
+	_, err := expr.CompileStoredWithin(meter.NewBudget(a), n, t.Fields())
 	return err
 }
 

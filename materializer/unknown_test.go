@@ -9,17 +9,19 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
-func (l *ledger) systemRow(id log.TableID, values ...expr.Value) mutation.Mutation {
+func (l *ledger) systemRow(id log.TableID, values ...datum.Value) mutation.Mutation {
 	l.t.Helper()
 	t := l.m.Catalog().TableByID(id)
-	m, err := t.RowMutation(mutation.Upsert, append(values, make([]expr.Value, len(t.Schema().Columns)-len(values))...))
+	m, err := t.RowMutation(mutation.Upsert, append(values, make([]datum.Value, len(t.Schema().Columns)-len(values))...))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -33,7 +35,7 @@ func (l *ledger) redefine(t *catalog.Table, text, by string) mutation.Mutation {
 	if err != nil || !strings.Contains(values[5].Str(), text) {
 		l.t.Fatalf("no %s in %v: %v", text, values[5], err)
 	}
-	values[5] = expr.JSONOf(strings.Replace(values[5].Str(), text, by, 1))
+	values[5] = datum.JSONOf(strings.Replace(values[5].Str(), text, by, 1))
 	return l.systemRow(catalog.SystemTables, values...)
 }
 
@@ -42,11 +44,11 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	users := l.createTable(usersTable(1))
 	l.mustWrite(l.row(users, mutation.Insert, big(1), str("ann"), big(10)))
 	encode := func(m mutation.Mutation) []byte {
-		return mutation.EncodeBatch(&mutation.Batch{Budget: expr.AllowanceOf(expr.DefaultSteps), Mutations: []mutation.Mutation{m}})
+		return mutation.EncodeBatch(&mutation.Batch{Budget: meter.AllowanceOf(meter.DefaultSteps), Mutations: []mutation.Mutation{m}})
 	}
 	edited := func(raw []byte, at int, b byte) []byte { raw[at] = b; return raw }
 	insert := l.row(users, mutation.Insert, big(2), str("bob"), big(1))
-	head := len(mutation.EncodeBatch(&mutation.Batch{Budget: expr.AllowanceOf(expr.DefaultSteps)}))
+	head := len(mutation.EncodeBatch(&mutation.Batch{Budget: meter.AllowanceOf(meter.DefaultSteps)}))
 	patch := encode(l.patch(users, 1, "n", column("n")))
 	future := expr.Call{Name: "future"}
 	check, _ := json.Marshal([]catalog.Constraint{{Name: "c", Expr: expr.Encode(future)}})
@@ -54,7 +56,7 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	system.Partition.Table = 999
 	wider := l.systemRow(catalog.SystemJobs, str("id"))
 	wider.Schema, wider.Row[1] = 9, 9
-	literal := encode(l.patch(users, 1, "n", lit(expr.Value{})))
+	literal := encode(l.patch(users, 1, "n", lit(datum.Value{})))
 
 	for want, payload := range map[string][]byte{
 		"batch: unknown format":            edited(encode(insert), 0, mutation.BatchFormat+1),
@@ -73,9 +75,9 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 		"has an unknown type":              encode(l.redefine(users, `"type":{"kind":`, `"type":{"kind":9`)),
 		"unknown default function":         encode(l.redefine(users, `"name":"n"`, `"name":"n","default":{"func":"future"}`)),
 		`constraint "c"`:                   encode(l.redefine(users, `"options":{`, `"checks":`+string(check)+`,"options":{`)),
-		`unknown field "materialized"`:     encode(l.systemRow(catalog.SystemViews, str("app"), str("v"), str(""), expr.JSONOf(`{"materialized":true}`))),
-		`unknown field "cpu"`:              encode(l.systemRow(catalog.SystemRoles, str("ann"), expr.Value{}, expr.Value{}, expr.Value{}, expr.Value{}, expr.JSONOf(`{"cpu":1}`))),
-		`unknown field "tables"`:           encode(l.systemRow(catalog.SystemTokens, str("id"), str("root"), str(""), expr.JSONOf(`{"tables":["t"]}`))),
+		`unknown field "materialized"`:     encode(l.systemRow(catalog.SystemViews, str("app"), str("v"), str(""), datum.JSONOf(`{"materialized":true}`))),
+		`unknown field "cpu"`:              encode(l.systemRow(catalog.SystemRoles, str("ann"), datum.Value{}, datum.Value{}, datum.Value{}, datum.Value{}, datum.JSONOf(`{"cpu":1}`))),
+		`unknown field "tables"`:           encode(l.systemRow(catalog.SystemTokens, str("id"), str("root"), str(""), datum.JSONOf(`{"tables":["t"]}`))),
 		`"TAKE" is not a privilege`:        encode(l.systemRow(catalog.SystemGrants, str("public"), str("app"), big(0), str(""), str("TAKE"), str("root"))),
 		"run a newer release":              encode(l.systemRow(catalog.SystemCluster, str(FeatureProperty), str((feature.Latest + 1).String()))),
 	} {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
@@ -38,11 +38,11 @@ func TestView(t *testing.T) {
 	if end, err := l.m.End(p); end != 7 || err != nil {
 		t.Errorf("end now %d %v", end, err)
 	}
-	row, err := v.Row(users, 0, rowtest.MustKey(t, []expr.Value{big(3)}))
+	row, err := v.Row(users, 0, rowtest.MustKey(t, []datum.Value{big(3)}))
 	if err != nil || row.Row.Column(2).Int() != 3 || row.Version != 3 || row.Timestamp == 0 {
 		t.Errorf("row %+v %v", row, err)
 	}
-	if _, err := l.view().Row(users, 0, rowtest.MustKey(t, []expr.Value{big(4)})); !problem.Is(err, problem.KeyNotFound) {
+	if _, err := l.view().Row(users, 0, rowtest.MustKey(t, []datum.Value{big(4)})); !problem.Is(err, problem.KeyNotFound) {
 		t.Errorf("row that was deleted: %v", err)
 	}
 	if err := v.Close(); err != nil {
@@ -61,7 +61,7 @@ func TestScanRows(t *testing.T) {
 		l.mustWrite(l.row(users, mutation.Insert, big(i), str(fmt.Sprint("name ", i)), big(i)))
 	}
 	var rows []KeyedRow
-	r := storage.Range{Start: rowtest.MustKey(t, []expr.Value{big(10)}), End: rowtest.MustKey(t, []expr.Value{big(2990)}), Reverse: true}
+	r := storage.Range{Start: rowtest.MustKey(t, []datum.Value{big(10)}), End: rowtest.MustKey(t, []datum.Value{big(2990)}), Reverse: true}
 	for row, err := range l.view().Scan(users, 0, r) {
 		if err != nil {
 			t.Fatal(err)
@@ -73,7 +73,7 @@ func TestScanRows(t *testing.T) {
 	}
 	slices.Reverse(rows)
 	for i, row := range rows {
-		if got, want := row.Row.Column(1).Str(), fmt.Sprint("name ", i+10); got != want || string(row.Key) != string(rowtest.MustKey(t, []expr.Value{big(int64(i + 10))})) {
+		if got, want := row.Row.Column(1).Str(), fmt.Sprint("name ", i+10); got != want || string(row.Key) != string(rowtest.MustKey(t, []datum.Value{big(int64(i + 10))})) {
 			t.Fatalf("row %d is %s", i, got)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -172,7 +172,7 @@ func (r *recomputation) add(raw []byte, err error) {
 }
 
 // Put implements dataflow.Sink.
-func (r *recomputation) Put(key []byte, values []expr.Value, _ bool) {
+func (r *recomputation) Put(key []byte, values []datum.Value, _ bool) {
 	r.add(r.AppendRow(r.buf[:0], key, values))
 }
 

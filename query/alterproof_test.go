@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -93,7 +94,7 @@ func TestGuardsOfAnEndedStatementAreRemoved(t *testing.T) {
 	s.must(err)
 	a := ddl.Alter(table)
 	s.must(a.AddCheck(catalog.Constraint{
-		Name: "_a0", Expr: expr.Encode(expr.Literal{Value: expr.BoolOf(false)}), Unproven: true,
+		Name: "_a0", Expr: expr.Encode(expr.Literal{Value: datum.BoolOf(false)}), Unproven: true,
 		Guard: &catalog.Guard{Node: s.log.Node(), Statement: "_a", Name: "q"},
 	}))
 	guard, err := ddl.Edit(c).ReplaceTable(a.Table(), 0).Result()

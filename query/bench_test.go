@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // drop is a Sink that drops everything.
 type drop struct{}
 
-func (drop) Begin([]Column) error   { return nil }
-func (drop) Row([]expr.Value) error { return nil }
-func (drop) End(Summary) error      { return nil }
+func (drop) Begin([]Column) error    { return nil }
+func (drop) Row([]datum.Value) error { return nil }
+func (drop) End(Summary) error       { return nil }
 
 func benchStack(b *testing.B, rows int) *stack {
 	b.Helper()
@@ -31,12 +31,12 @@ func benchStack(b *testing.B, rows int) *stack {
 	return s
 }
 
-func (s *stack) loop(b *testing.B, sql string, params func(i int) []expr.Value) {
+func (s *stack) loop(b *testing.B, sql string, params func(i int) []datum.Value) {
 	ctx := as("root")
 	b.ReportAllocs()
 	i := 0
 	for b.Loop() {
-		var p []expr.Value
+		var p []datum.Value
 		if params != nil {
 			p = params(i)
 		}
@@ -49,7 +49,7 @@ func (s *stack) loop(b *testing.B, sql string, params func(i int) []expr.Value) 
 
 func BenchmarkKeyRead(b *testing.B) {
 	s := benchStack(b, 10000)
-	s.loop(b, "SELECT * FROM t WHERE id = $1", func(i int) []expr.Value { return []expr.Value{integerParam(i % 10000)} })
+	s.loop(b, "SELECT * FROM t WHERE id = $1", func(i int) []datum.Value { return []datum.Value{integerParam(i % 10000)} })
 }
 
 func BenchmarkLookup(b *testing.B) {
@@ -59,7 +59,7 @@ func BenchmarkLookup(b *testing.B) {
 	i := 0
 	for b.Loop() {
 		i++
-		if _, err := s.Lookup(ctx, "default", "t", []expr.Value{integerParam(i % 10000)}, s.log.Position()); err != nil {
+		if _, err := s.Lookup(ctx, "default", "t", []datum.Value{integerParam(i % 10000)}, s.log.Position()); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -77,12 +77,12 @@ func BenchmarkQueryAfterWrite(b *testing.B) {
 
 func BenchmarkUpdate(b *testing.B) {
 	s := benchStack(b, 10000)
-	s.loop(b, "UPDATE t SET v = v + 1 WHERE id = $1", func(i int) []expr.Value { return []expr.Value{integerParam(i % 10000)} })
+	s.loop(b, "UPDATE t SET v = v + 1 WHERE id = $1", func(i int) []datum.Value { return []datum.Value{integerParam(i % 10000)} })
 }
 
 func BenchmarkInsertRow(b *testing.B) {
 	s := benchStack(b, 10)
-	s.loop(b, "INSERT INTO t VALUES ($1, 1, 1, 'x')", func(i int) []expr.Value { return []expr.Value{integerParam(1000 + i)} })
+	s.loop(b, "INSERT INTO t VALUES ($1, 1, 1, 'x')", func(i int) []datum.Value { return []datum.Value{integerParam(1000 + i)} })
 }
 
 // BenchmarkCreateTable makes a table beside others and drops it again. How many others there are

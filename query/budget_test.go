@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
@@ -73,7 +73,7 @@ type stalled struct {
 	gone    <-chan struct{}
 }
 
-func (s stalled) Row([]expr.Value) error {
+func (s stalled) Row([]datum.Value) error {
 	s.reading <- struct{}{}
 	<-s.gone
 	return context.Canceled
@@ -193,7 +193,7 @@ type leaving struct {
 	rows  *int
 }
 
-func (l leaving) Row([]expr.Value) error {
+func (l leaving) Row([]datum.Value) error {
 	l.leave()
 	*l.rows++
 	return nil

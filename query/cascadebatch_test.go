@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -24,9 +24,9 @@ func TestCascadesFollowEachRowOfABatch(t *testing.T) {
 	write := func(rows ...[]int64) error { // a key alone is a deletion
 		var b mutation.Batch
 		for _, r := range rows {
-			var values []expr.Value
+			var values []datum.Value
 			for _, n := range r {
-				values = append(values, expr.IntOf(expr.Integer, n))
+				values = append(values, datum.IntOf(datum.Integer, n))
 			}
 			m, err := table.KeyMutation(mutation.Remove, values[:1])
 			if len(r) > 1 {
@@ -77,7 +77,7 @@ func TestUpsertWithoutItsSerialKeyReplacesNothing(t *testing.T) {
 	s.exec("CREATE TABLE t (id SERIAL PRIMARY KEY); INSERT INTO t VALUES (1)")
 	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	s.must(err)
-	m, _, err := drafting.NewDrafter(table, identity.Root, 0, s.IDs).Put(mutation.Upsert, make([]expr.Value, 1), []bool{false})
+	m, _, err := drafting.NewDrafter(table, identity.Root, 0, s.IDs).Put(mutation.Upsert, make([]datum.Value, 1), []bool{false})
 	s.must(err)
 	if _, err := s.writer.Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{m}}); !problem.Is(err, problem.DuplicateKey) {
 		t.Errorf("got %v, want a duplicate key", err)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -19,7 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-func integerParam(n int) expr.Value { return expr.IntOf(expr.Integer, int64(n)) }
+func integerParam(n int) datum.Value { return datum.IntOf(datum.Integer, int64(n)) }
 
 func TestConcurrentUpdatesEndWithTheExactSum(t *testing.T) {
 	s := openStack(t)
@@ -61,7 +61,7 @@ func TestConcurrentUpsertsLoseNothing(t *testing.T) {
 	for range 16 {
 		wg.Go(func() {
 			for i := range 20 {
-				_, err := s.run("INSERT INTO c VALUES ($1, 1) ON CONFLICT (id) DO UPDATE SET n = c.n + excluded.n", expr.TextOf(strconv.Itoa(i%5)))
+				_, err := s.run("INSERT INTO c VALUES ($1, 1) ON CONFLICT (id) DO UPDATE SET n = c.n + excluded.n", datum.TextOf(strconv.Itoa(i%5)))
 				if err != nil {
 					t.Error(err)
 				}
@@ -136,7 +136,7 @@ type stopAt struct {
 
 var errStop = errors.New("enough")
 
-func (s *stopAt) Row(v []expr.Value) error {
+func (s *stopAt) Row(v []datum.Value) error {
 	if s.left--; s.left < 0 {
 		return errStop
 	}
@@ -165,28 +165,28 @@ func TestLookup(t *testing.T) {
 	s.exec("CREATE TABLE a (x INTEGER, y TEXT, v TEXT, PRIMARY KEY (y, x)); INSERT INTO a VALUES (1, 'p', 'q')")
 	s.exec("CREATE TABLE u (id INTEGER PRIMARY KEY, v TEXT) WITH (type = 'user')")
 	s.must(s.Run(as("ann"), Request{SQL: "INSERT INTO u VALUES (1, 'ann')"}, &collect{}))
-	row, err := s.Lookup(as("root"), "default", "a", []expr.Value{expr.TextOf("p"), expr.TextOf("1")}, s.log.Position())
+	row, err := s.Lookup(as("root"), "default", "a", []datum.Value{datum.TextOf("p"), datum.TextOf("1")}, s.log.Position())
 	s.must(err)
 	if fmt.Sprint(row.Columns, row.Values) != "[x y v] [1 p q]" || row.Position.IsZero() {
 		t.Errorf("%+v", row)
 	}
-	row, err = s.Lookup(as("ann"), "default", "u", []expr.Value{integerParam(1)}, row.Position)
+	row, err = s.Lookup(as("ann"), "default", "u", []datum.Value{integerParam(1)}, row.Position)
 	s.must(err)
 	if fmt.Sprint(row.Columns, row.Values) != "[id v] [1 ann]" {
 		t.Errorf("%+v", row)
 	}
 	for _, tc := range []struct {
 		user, table string
-		key         []expr.Value
+		key         []datum.Value
 		want        problem.Code
 	}{
-		{"root", "a", []expr.Value{expr.TextOf("p"), integerParam(2)}, problem.KeyNotFound},
-		{"root", "a", []expr.Value{expr.TextOf("p")}, problem.BadRequest},
-		{"root", "a", []expr.Value{expr.TextOf("p"), expr.TextOf("x")}, problem.InvalidValue},
-		{"root", "a", []expr.Value{expr.TextOf("p"), {}}, problem.NotNull},
+		{"root", "a", []datum.Value{datum.TextOf("p"), integerParam(2)}, problem.KeyNotFound},
+		{"root", "a", []datum.Value{datum.TextOf("p")}, problem.BadRequest},
+		{"root", "a", []datum.Value{datum.TextOf("p"), datum.TextOf("x")}, problem.InvalidValue},
+		{"root", "a", []datum.Value{datum.TextOf("p"), {}}, problem.NotNull},
 		{"root", "b", nil, problem.UnknownTable},
-		{"bob", "u", []expr.Value{integerParam(1)}, problem.KeyNotFound},
-		{"bob", "u", []expr.Value{expr.TextOf("ann"), integerParam(1)}, problem.Forbidden},
+		{"bob", "u", []datum.Value{integerParam(1)}, problem.KeyNotFound},
+		{"bob", "u", []datum.Value{datum.TextOf("ann"), integerParam(1)}, problem.Forbidden},
 	} {
 		if _, err := s.Lookup(as(tc.user), "default", tc.table, tc.key, row.Position); !problem.Is(err, tc.want) {
 			t.Errorf("%v: got %v", tc, err)
@@ -237,9 +237,9 @@ func TestFilesOfOlderSchemas(t *testing.T) {
 	old := table.Schema()
 	next.Versions = append(append([]*row.Schema{}, table.Versions...), &row.Schema{Version: 2, Key: []int{0}, Columns: []row.Column{
 		old.Columns[0],
-		{ID: 2, Name: "wide", Type: expr.Type{Kind: expr.BigInt}},
-		{ID: 9, Name: "added", Type: expr.Type{Kind: expr.Text}, Default: &row.Default{Literal: expr.AppendValue(nil, expr.TextOf("d"))}},
-		{ID: 10, Name: "b", Type: expr.Type{Kind: expr.Integer}},
+		{ID: 2, Name: "wide", Type: datum.Type{Kind: datum.BigInt}},
+		{ID: 9, Name: "added", Type: datum.Type{Kind: datum.Text}, Default: &row.Default{Literal: datum.AppendValue(nil, datum.TextOf("d"))}},
+		{ID: 10, Name: "b", Type: datum.Type{Kind: datum.Integer}},
 	}})
 	ms, err := ddl.Edit(s.state.Catalog()).ReplaceTable(&next, 1).Result()
 	s.must(err)
@@ -304,7 +304,7 @@ func TestPositionsOfTheFutureAreRefused(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	s.exec("CREATE TABLE a (id INTEGER PRIMARY KEY)")
-	if _, err := s.Lookup(as("root"), "default", "a", []expr.Value{integerParam(1)}, future); !problem.Is(err, problem.PositionInvalid) {
+	if _, err := s.Lookup(as("root"), "default", "a", []datum.Value{integerParam(1)}, future); !problem.Is(err, problem.PositionInvalid) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
@@ -88,6 +88,6 @@ func (e *Engine) analyze(ctx context.Context, st call.Statement, of parse.Statem
 // counter is a Sink that drops the rows.
 type counter struct{ rows int64 }
 
-func (c *counter) Begin([]Column) error   { return nil }
-func (c *counter) Row([]expr.Value) error { return nil }
-func (c *counter) End(s Summary) error    { c.rows += s.RowCount; return nil }
+func (c *counter) Begin([]Column) error    { return nil }
+func (c *counter) Row([]datum.Value) error { return nil }
+func (c *counter) End(s Summary) error     { c.rows += s.RowCount; return nil }

@@ -12,7 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/shard"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -92,7 +92,7 @@ func (m model) lines() string {
 // step makes one random change in the table and in the model.
 func (m model) step(s *stack, r *rand.Rand) {
 	k, n := r.IntN(400), r.IntN(1000)
-	key, val := expr.IntOf(expr.Integer, int64(k)), expr.IntOf(expr.Integer, int64(n))
+	key, val := datum.IntOf(datum.Integer, int64(k)), datum.IntOf(datum.Integer, int64(n))
 	switch r.IntN(5) {
 	case 0:
 		s.exec("DELETE FROM t WHERE k = $1", key)

@@ -7,12 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 )
 
 // functionsFile says of each function of DuckDB what its value follows from, or that nobody may
 // call it.
-const functionsFile = "../internal/sql/expr/functions.txt"
+const functionsFile = "../internal/sql/builtin/functions.txt"
 
 // TestFunctionsOfSelect compares that list with DuckDB's own catalog. A function that a new DuckDB
 // brings is refused until somebody has taken the word away from its line.
@@ -27,7 +28,7 @@ func TestFunctionsOfSelect(t *testing.T) {
 	want := make([]string, 0, len(catalog))
 	for _, line := range catalog {
 		if name, _, _ := strings.Cut(line, " "); !slices.Contains(listed, line) {
-			line = name + " " + string(expr.Refused)
+			line = name + " " + string(funckind.Refused)
 		}
 		want = append(want, line)
 	}
@@ -51,11 +52,11 @@ func TestFunctionsOfSelect(t *testing.T) {
 
 func TestKindOf(t *testing.T) {
 	t.Parallel()
-	for name, kind := range map[string]expr.FunctionKind{
-		"strftime": expr.Plain, "NOW": expr.Clock, "uuid": expr.Random, "ulid": expr.Random, "current_user_id": expr.Caller, "list": expr.Aggregate,
-		"lag": expr.Window, "^": expr.Plain, "nextval": expr.Refused, "Current_Setting": expr.Refused, "nope": "",
+	for name, kind := range map[string]funckind.FunctionKind{
+		"strftime": funckind.Plain, "NOW": funckind.Clock, "uuid": funckind.Random, "ulid": funckind.Random, "current_user_id": funckind.Caller, "list": funckind.Aggregate,
+		"lag": funckind.Window, "^": funckind.Plain, "nextval": funckind.Refused, "Current_Setting": funckind.Refused, "nope": "",
 	} {
-		if got := expr.FunctionKindOf(name); got != kind {
+		if got := builtin.FunctionKindOf(name); got != kind {
 			t.Errorf("%s is of kind %q, want %q", name, got, kind)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/log"
@@ -20,7 +21,7 @@ import (
 // generated ID, and the version of an event.
 type Generated struct {
 	Columns []row.Column
-	Rows    [][]expr.Value
+	Rows    [][]datum.Value
 }
 
 // Generates reports whether t has a column for Generated.
@@ -80,7 +81,7 @@ func (e *Engine) Generated(ctx context.Context, table log.TableID, written []mut
 		if err != nil {
 			return g, err
 		}
-		values := make([]expr.Value, len(places))
+		values := make([]datum.Value, len(places))
 		for i, place := range places {
 			if shown || place == version {
 				values[i] = r.Column(place).Clone()

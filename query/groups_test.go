@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -55,7 +55,7 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 	s.exec("INSERT INTO u VALUES (1, 'one')")
 
 	wider := *u
-	added := row.Column{ID: 3, Name: "n", Type: expr.Type{Kind: expr.BigInt}}
+	added := row.Column{ID: 3, Name: "n", Type: datum.Type{Kind: datum.BigInt}}
 	wider.Versions = append(wider.Versions[:1:1], &row.Schema{Version: 2, Columns: append(u.Schema().Columns[:2:2], added), Key: u.Schema().Key})
 	ms, err = ddl.Edit(s.state.Catalog()).ReplaceTable(&wider, 2).Result()
 	s.cutOff(ms, err)
@@ -64,7 +64,7 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 		t.Errorf("after a column was added:\n%s", got)
 	}
 
-	late, err := u.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.BigInt, 3), expr.TextOf("late")})
+	late, err := u.RowMutation(mutation.Insert, []datum.Value{datum.IntOf(datum.BigInt, 3), datum.TextOf("late")})
 	s.must(err)
 	ms, err = ddl.Edit(s.state.Catalog()).DropTable(s.table("u"), false).Result()
 	s.cutOff(ms, err)
@@ -89,7 +89,7 @@ func TestWritesToTablesOfSeveralGroups(t *testing.T) {
 	row := func(name string, id int64) mutation.Mutation {
 		table, err := s.state.Catalog().Table("default", name)
 		s.must(err)
-		m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.BigInt, id)})
+		m, err := table.RowMutation(mutation.Insert, []datum.Value{datum.IntOf(datum.BigInt, id)})
 		s.must(err)
 		return m
 	}

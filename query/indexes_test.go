@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 // wantRowsRead compares the result of a query with that of DuckDB, and counts the rows that it reads.
-func (s *stack) wantRowsRead(sql string, want int, params ...expr.Value) {
+func (s *stack) wantRowsRead(sql string, want int, params ...datum.Value) {
 	s.Helper()
 	if state, duckdb, _ := s.bothWays(sql, strings.Contains(sql, "ORDER BY"), params...); state != duckdb {
 		s.Errorf("%.200s\n  state:  %.300s\n  duckdb: %.300s", sql, state, duckdb)
@@ -22,7 +22,7 @@ func (s *stack) wantRowsRead(sql string, want int, params ...expr.Value) {
 }
 
 // wantTranslatedRowsRead is wantRowsRead in PostgreSQL's dialect.
-func (s *stack) wantTranslatedRowsRead(sql string, want int, params ...expr.Value) {
+func (s *stack) wantTranslatedRowsRead(sql string, want int, params ...datum.Value) {
 	s.Helper()
 	session, request := s.OpenSession(), Request{SQL: sql, Params: params, Postgres: true}
 	defer session.Close(as("root"))
@@ -95,10 +95,10 @@ func TestTranslatedExpressionIndexes(t *testing.T) {
 		{"price * tenant = $1", "103", 1},
 		{"upper(name::text) LIKE upper($1)", "n20%", 10},
 	} {
-		s.wantTranslatedRowsRead(query+c.where, c.want, expr.TextOf(c.value))
+		s.wantTranslatedRowsRead(query+c.where, c.want, datum.TextOf(c.value))
 		s.wantTranslatedRowsRead(query+strings.ReplaceAll(c.where, "$1", "'"+c.value+"'"), c.want)
 	}
-	s.wantPlan(Request{SQL: query + "(data -> $1::text) = '200'", Params: []expr.Value{expr.TextOf("j")}, Postgres: true}, "no key or index")
+	s.wantPlan(Request{SQL: query + "(data -> $1::text) = '200'", Params: []datum.Value{datum.TextOf("j")}, Postgres: true}, "no key or index")
 }
 
 func TestPartialIndexes(t *testing.T) {
@@ -120,13 +120,13 @@ func TestPartialIndexes(t *testing.T) {
 			s.wantPlan(Request{SQL: "SELECT id FROM jobs WHERE " + where}, "no key or index")
 		}
 		const next = "SELECT id FROM jobs WHERE state = $1 ORDER BY run_at LIMIT 1"
-		s.wantRowsRead(next, 1, expr.TextOf("pending"))
-		if got := s.exec(next, expr.TextOf("done")).lines(); got != "0\n" {
+		s.wantRowsRead(next, 1, datum.TextOf("pending"))
+		if got := s.exec(next, datum.TextOf("done")).lines(); got != "0\n" {
 			t.Errorf("the first finished job is %s", got)
 		}
 		s.exec("CREATE INDEX ON jobs (state); CREATE INDEX ON jobs (run_at)")
-		s.wantTranslatedRowsRead(next, 1, expr.TextOf("pending"))
-		s.wantPlan(Request{SQL: next + " FOR UPDATE SKIP LOCKED", Params: []expr.Value{expr.TextOf("pending")}, Postgres: true}, "index due")
+		s.wantTranslatedRowsRead(next, 1, datum.TextOf("pending"))
+		s.wantPlan(Request{SQL: next + " FOR UPDATE SKIP LOCKED", Params: []datum.Value{datum.TextOf("pending")}, Postgres: true}, "index due")
 		s.exec("ALTER TABLE jobs ALTER tries TYPE BIGINT USING tries - 5; ALTER TABLE jobs RENAME tries TO n; CREATE INDEX last ON jobs (id, n)")
 		s.wantRowsRead("SELECT id FROM jobs WHERE worker IS NULL AND n > 0", 4)
 		s.verifyAll()
@@ -197,15 +197,15 @@ func TestLongListsAreLookedUp(t *testing.T) {
 		lengths = append(lengths, 10_000)
 	}
 	for _, n := range lengths {
-		var values []expr.Value
+		var values []datum.Value
 		var literals, params []string
 		for i := range n {
-			values = append(values, expr.IntOf(expr.BigInt, int64(2*i)))
+			values = append(values, datum.IntOf(datum.BigInt, int64(2*i)))
 			literals, params = append(literals, strconv.Itoa(2*i)), append(params, "$"+strconv.Itoa(i+1))
 		}
 		for _, query := range []string{"SELECT sum(n) FROM t WHERE id", "SELECT sum(n) FROM t WHERE parent"} {
-			for _, check := range []func(string, int, ...expr.Value){s.wantRowsRead, s.wantTranslatedRowsRead} {
-				check(query+" = ANY($1)", n, expr.ListOf(values))
+			for _, check := range []func(string, int, ...datum.Value){s.wantRowsRead, s.wantTranslatedRowsRead} {
+				check(query+" = ANY($1)", n, datum.ListOf(values))
 				check(query+" IN ("+strings.Join(literals, ", ")+")", n)
 				check(query+" IN ("+strings.Join(params, ", ")+")", n, values...)
 			}

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -15,13 +15,13 @@ import (
 )
 
 // dialog returns a function that runs SQL in one session, and returns the last rows or the error code.
-func (s *stack) dialog(user string) func(sql string, params ...expr.Value) string {
+func (s *stack) dialog(user string) func(sql string, params ...datum.Value) string {
 	session, ctx := s.OpenSession(), as(user)
 	if user == "root" {
 		ctx = identity.NewContext(ctx, identity.Root)
 	}
 	s.Cleanup(func() { session.Close(ctx) })
-	return func(sql string, params ...expr.Value) string {
+	return func(sql string, params ...datum.Value) string {
 		var out collect
 		if err := session.Run(ctx, Request{SQL: sql, Params: params}, &out); problem.As(err) != nil {
 			return string(problem.As(err).Code)
@@ -64,7 +64,7 @@ func TestCommitDoesNotDependOnLocks(t *testing.T) {
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY, v INT)")
 	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	s.must(err)
-	m, err := table.RowMutation(mutation.Upsert, []expr.Value{integerParam(1), integerParam(10)})
+	m, err := table.RowMutation(mutation.Upsert, []datum.Value{integerParam(1), integerParam(10)})
 	s.must(err)
 	run := s.dialog("root")
 	for _, sql := range []string{"INSERT INTO t VALUES (1, 1)", "UPDATE t SET v = 2", "DELETE FROM t", "SELECT 1 FROM t FOR UPDATE"} {
@@ -98,7 +98,7 @@ func BenchmarkInteractiveTransaction(b *testing.B) {
 			for b.Loop() {
 				run("BEGIN")
 				for range size {
-					run(statements[n%3], expr.IntOf(expr.Integer, int64(n/3)))
+					run(statements[n%3], datum.IntOf(datum.Integer, int64(n/3)))
 					n++
 				}
 				if failed := run("COMMIT"); failed != "" {

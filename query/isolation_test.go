@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -196,8 +196,8 @@ func (p *isolated) readKeys(t *testing.T) {
 		keys = append(keys, bobsNumber(0, i), bobsNumber(1, i))
 	}
 	for _, k := range keys {
-		number := expr.IntOf(expr.Integer, int64(k))
-		for _, key := range [][]expr.Value{{number}, {expr.TextOf("bob"), number}} {
+		number := datum.IntOf(datum.Integer, int64(k))
+		for _, key := range [][]datum.Value{{number}, {datum.TextOf("bob"), number}} {
 			for _, table := range []string{"u", "d"} {
 				var told [2]string
 				for i, w := range p.worlds {

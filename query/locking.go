@@ -4,9 +4,10 @@ import (
 	"context"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -39,7 +40,7 @@ func (e *Engine) runLocking(ctx context.Context, c *call.Call, piece parse.Piece
 func constantQuery(t result.Table) string {
 	limit := ""
 	if len(t.Rows) == 0 {
-		t.Rows, limit = [][]expr.Value{make([]expr.Value, len(t.Columns))}, " LIMIT 0"
+		t.Rows, limit = [][]datum.Value{make([]datum.Value, len(t.Columns))}, " LIMIT 0"
 	}
 	rows, items := make([]string, len(t.Rows)), make([]string, len(t.Columns))
 	for i, row := range t.Rows {
@@ -49,7 +50,7 @@ func constantQuery(t result.Table) string {
 		rows[i] = "(" + strings.Join(items, ", ") + ")"
 	}
 	for j, c := range t.Columns {
-		items[j] = duck.Ident(c.Name)
+		items[j] = sqlquote.Ident(c.Name)
 	}
 	return "SELECT * FROM (VALUES " + strings.Join(rows, ", ") + ") AS _locked (" + strings.Join(items, ", ") + ")" + limit
 }

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -76,7 +76,7 @@ func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identit
 // Lookup reads one row by its key without SQL. The key of a user table may leave out the user, who
 // then is the caller. The error is a *problem.Error: KeyNotFound, UnknownTable, TypeMismatch,
 // Forbidden.
-func (e *Engine) Lookup(ctx context.Context, namespace, table string, key []expr.Value, atLeast log.Position) (Row, error) {
+func (e *Engine) Lookup(ctx context.Context, namespace, table string, key []datum.Value, atLeast log.Position) (Row, error) {
 	if err := e.Log.Reach(ctx, atLeast); err != nil {
 		return Row{}, err
 	}
@@ -89,7 +89,7 @@ func (e *Engine) Lookup(ctx context.Context, namespace, table string, key []expr
 
 // LookupIn is Lookup in a table that TableColumns has returned for Select. The caller must be allowed
 // to read the key, and the row has the columns that it may read.
-func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.ColumnRights, key []expr.Value) (Row, error) {
+func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.ColumnRights, key []datum.Value) (Row, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return Row{}, problem.New(problem.Forbidden, "the request has no caller")
@@ -122,18 +122,18 @@ func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.
 }
 
 // completeKey casts the key's values and puts the caller before a user table's own columns.
-func completeKey(caller identity.Caller, t *catalog.Table, key []expr.Value) ([]expr.Value, error) {
+func completeKey(caller identity.Caller, t *catalog.Table, key []datum.Value) ([]datum.Value, error) {
 	s := t.Schema()
 	if t.Kind == catalog.User && len(key) == len(s.Key)-1 {
-		key = append([]expr.Value{expr.TextOf(caller.Name)}, key...)
+		key = append([]datum.Value{datum.TextOf(caller.Name)}, key...)
 	}
 	if len(key) != len(s.Key) {
 		return nil, problem.New(problem.BadRequest, "the key of %s has %d columns, not %d", t.QualifiedName(), len(s.Key), len(key))
 	}
-	out := make([]expr.Value, len(key))
+	out := make([]datum.Value, len(key))
 	for i, v := range key {
 		c := s.Columns[s.Key[i]]
-		w, err := expr.CastInput(v, c.Type)
+		w, err := datum.CastInput(v, c.Type)
 		if err != nil {
 			return nil, err
 		}
@@ -149,7 +149,7 @@ func completeKey(caller identity.Caller, t *catalog.Table, key []expr.Value) ([]
 }
 
 // row reads a row that the caller may see by its key.
-func (e *Engine) row(t *catalog.Table, may *authorize.ColumnRights, key []expr.Value, seen *policy.Bound) (Row, error) {
+func (e *Engine) row(t *catalog.Table, may *authorize.ColumnRights, key []datum.Value, seen *policy.Bound) (Row, error) {
 	key, err := drafting.StoredKey(t, e.Materializer, key)
 	if err != nil {
 		return Row{}, err
@@ -168,7 +168,7 @@ func (e *Engine) row(t *catalog.Table, may *authorize.ColumnRights, key []expr.V
 		return Row{}, materializer.NoSuchKey(t, raw)
 	}
 	columns := t.Schema().Columns
-	out := Row{Version: row.Version, Position: position, Columns: make([]string, 0, len(columns)), Values: make([]expr.Value, 0, len(columns))}
+	out := Row{Version: row.Version, Position: position, Columns: make([]string, 0, len(columns)), Values: make([]datum.Value, 0, len(columns))}
 	for i := range columns {
 		if !columns[i].Hidden && may.Has(identity.Select, &columns[i]) {
 			out.Columns, out.Values = append(out.Columns, columns[i].Name), append(out.Values, row.Row.Column(i))

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -17,7 +17,7 @@ import (
 func TestColumnsThatDifferOnlyInCase(t *testing.T) {
 	t.Parallel()
 	s := openStack(t)
-	integer := expr.Type{Kind: expr.Integer}
+	integer := datum.Type{Kind: datum.Integer}
 	_, create, err := ddl.Edit(s.state.Catalog()).CreateTable(&catalog.Table{
 		Namespace: catalog.DefaultNamespace, Name: "t", Versions: []*row.Schema{{
 			Version: 1, Key: []int{0},

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -40,7 +40,7 @@ func TestThePastIsExact(t *testing.T) {
 	compare := func(i int) {
 		t.Helper()
 		want := past[i]
-		at := expr.IntOf(expr.TimestampTZ, want.time)
+		at := datum.IntOf(datum.TimestampTZ, want.time)
 		if got := s.exec("SELECT k, n FROM t AS OF TIMESTAMP $1 ORDER BY k", at).lines(); got != want.rows.lines() {
 			t.Fatalf("state %d at %s:\n%s\nwant\n%s", i, at, got, want.rows.lines())
 		}

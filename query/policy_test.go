@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -150,7 +151,7 @@ func TestRowsKeepToPolicies(t *testing.T) {
 	s.must(err)
 	draft := func(op mutation.Op, id int64, author string) mutation.Mutation {
 		m, _, err := drafting.NewDrafter(table, identity.Caller{Name: "ann"}, 0, drafting.NewIDs(1)).
-			Put(op, []expr.Value{expr.IntOf(expr.BigInt, id), {}, expr.TextOf(author), expr.TextOf("new")}, []bool{true, true, true, true})
+			Put(op, []datum.Value{datum.IntOf(datum.BigInt, id), {}, datum.TextOf(author), datum.TextOf("new")}, []bool{true, true, true, true})
 		s.must(err)
 		return m
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -19,7 +19,7 @@ func BenchmarkPolicies(b *testing.B) {
 	for _, user := range []string{"root", "u7"} {
 		b.Run("read/"+user, func(b *testing.B) {
 			for i := range b.N {
-				if _, err := s.Lookup(as(user), "default", "messages", []expr.Value{expr.IntOf(expr.BigInt, int64(i%1000))}, log.Position{}); err != nil {
+				if _, err := s.Lookup(as(user), "default", "messages", []datum.Value{datum.IntOf(datum.BigInt, int64(i%1000))}, log.Position{}); err != nil {
 					b.Fatal(err)
 				}
 			}

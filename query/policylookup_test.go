@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -108,7 +108,7 @@ func TestBoundPoliciesKeepTheirMoment(t *testing.T) {
 	for i, b := range bounds {
 		got := ""
 		for code := range int64(6) {
-			shown, err := b.Evaluate(expr.Values{{}, expr.IntOf(expr.Integer, code), {}})
+			shown, err := b.Evaluate(datum.Values{{}, datum.IntOf(datum.Integer, code), {}})
 			s.must(err)
 			if shown {
 				got += fmt.Sprintln(code)
@@ -129,7 +129,7 @@ func TestFailedLookupIsAnError(t *testing.T) {
 	s.exec("CREATE POLICY p ON replies USING (NOT EXISTS (SELECT 1 FROM tickets t WHERE t.id = replies.ticket + 1))")
 	b := s.repliesOfAnn(s.Policies())
 	s.exec("DROP POLICY p ON replies; DROP TABLE tickets")
-	if shown, err := b.Shows(expr.Values{{}, expr.IntOf(expr.Integer, 1), {}}); shown || err == nil {
+	if shown, err := b.Shows(datum.Values{{}, datum.IntOf(datum.Integer, 1), {}}); shown || err == nil {
 		t.Errorf("got %t, %v", shown, err)
 	}
 }

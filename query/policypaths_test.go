@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -124,7 +124,7 @@ func (s *stack) checkPaths(user string, want []string, what string) {
 	}
 	var byKey []string
 	for i := range 30 {
-		_, err := s.Lookup(as(user), "default", "docs", []expr.Value{expr.IntOf(expr.Integer, int64(i))}, log.Position{})
+		_, err := s.Lookup(as(user), "default", "docs", []datum.Value{datum.IntOf(datum.Integer, int64(i))}, log.Position{})
 		if err == nil {
 			byKey = append(byKey, strconv.Itoa(i))
 		} else if !problem.Is(err, problem.KeyNotFound) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -147,7 +147,7 @@ func TestRangeReadsEqualDuckDB(t *testing.T) {
 
 // bothWays runs a query from the state, if that is possible, and with DuckDB. Rows are sorted
 // unless their order is exact.
-func (s *stack) bothWays(sql string, exact bool, params ...expr.Value) (state, duckdb, way string) {
+func (s *stack) bothWays(sql string, exact bool, params ...datum.Value) (state, duckdb, way string) {
 	s.Helper()
 	show := func(c collect, err error) string {
 		if err != nil {
@@ -239,7 +239,7 @@ func TestIndexBuildGoesOn(t *testing.T) {
 	ms, err := ddl.Edit(c).CreateIndex(table, "by_n", []string{"n"}, 1).Result()
 	s.must(err)
 	write(ms...)
-	half, err := row.EncodeKey(nil, []expr.Value{integerParam(4000)})
+	half, err := row.EncodeKey(nil, []datum.Value{integerParam(4000)})
 	s.must(err)
 	write(indexing.Range{Index: 1, Partition: log.Partition{Table: table.ID, ID: 1}, To: half, Rows: 1000}.Mutation())
 	s.openEngine()

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/cache"
@@ -24,9 +24,9 @@ type Quota = duck.Quota
 // Request is one or more statements, separated by semicolons, with what they share.
 type Request struct {
 	SQL       string
-	Params    []expr.Value // of $1, $2, ..., shared by all statements
-	AtLeast   log.Position // what reads must include; zero: what is applied here
-	Namespace string       // of unqualified names, default "default"
+	Params    []datum.Value // of $1, $2, ..., shared by all statements
+	AtLeast   log.Position  // what reads must include; zero: what is applied here
+	Namespace string        // of unqualified names, default "default"
 	// an UPDATE or DELETE of many rows may take several steps, each all or nothing
 	NotAtomic bool
 	Session   *ClientSession // of the client's connection; nil: each request stands alone
@@ -83,7 +83,7 @@ type (
 // Row is one current row.
 type Row struct {
 	Columns  []string
-	Values   []expr.Value
+	Values   []datum.Value
 	Version  log.Offset
 	Position log.Position // that the row includes
 }

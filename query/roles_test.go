@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -25,7 +25,7 @@ func (s *stack) secret(kind credential.Kind, name string) string {
 	v, err := s.state.View()
 	s.must(err)
 	defer v.Close()
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(string(kind)), expr.TextOf(name)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(string(kind)), datum.TextOf(name)})
 	s.must(err)
 	row, err := v.Row(v.Catalog().TableByID(catalog.SystemCredentials), 0, key)
 	if problem.Is(err, problem.KeyNotFound) {
@@ -60,7 +60,7 @@ func TestPasswordsAreStoredAsHashes(t *testing.T) {
 	if hash := s.secret(credential.Password, "ann"); !credential.CheckPassword(hash, word) {
 		t.Errorf("%q is not the hash of the password", hash)
 	}
-	s.exec("ALTER USER ann PASSWORD $1", expr.TextOf(word+"2"))
+	s.exec("ALTER USER ann PASSWORD $1", datum.TextOf(word+"2"))
 	if hash := s.secret(credential.Password, "ann"); !credential.CheckPassword(hash, word+"2") {
 		t.Errorf("%q is not the hash of the second password", hash)
 	}

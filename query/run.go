@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/activity"
@@ -238,7 +238,7 @@ func (r *Request) fingerprint(user string) uint64 {
 	}
 	var buf []byte
 	for i, p := range r.Params {
-		buf = expr.AppendValue(buf[:0], p)
+		buf = datum.AppendValue(buf[:0], p)
 		if slices.Contains(secrets, i+1) {
 			passwords = append(passwords, string(buf))
 			continue

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
@@ -50,7 +50,7 @@ func TestSearchedCountersEndWithTheExactSum(t *testing.T) {
 		wg.Go(func() {
 			for i := range each {
 				key := string("ab"[i%2])
-				if _, err := s.run("UPDATE c SET n = (SELECT o.n + 1 FROM c AS o WHERE o.id = c.id) WHERE id = $1", expr.TextOf(key)); err != nil {
+				if _, err := s.run("UPDATE c SET n = (SELECT o.n + 1 FROM c AS o WHERE o.id = c.id) WHERE id = $1", datum.TextOf(key)); err != nil {
 					t.Error(err)
 				}
 			}

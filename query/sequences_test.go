@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/sequence"
 )
@@ -42,10 +42,10 @@ func TestSequenceHasNoGapAfterShutdown(t *testing.T) {
 	s.exec("CREATE SEQUENCE s; SELECT nextval('s')")
 	s.must(s.Close())
 	s.openEngine()
-	if got := s.exec("SELECT nextval($1)", expr.TextOf("s")).lines(); got != "2\n" {
+	if got := s.exec("SELECT nextval($1)", datum.TextOf("s")).lines(); got != "2\n" {
 		t.Errorf("the second value is %s", got)
 	}
-	if got := s.exec("SELECT setval($1, i + $2), nextval($1) FROM range(1) r(i)", expr.TextOf("s"), expr.IntOf(expr.BigInt, 7)).lines(); got != "7 | 8\n" {
+	if got := s.exec("SELECT setval($1, i + $2), nextval($1) FROM range(1) r(i)", datum.TextOf("s"), datum.IntOf(datum.BigInt, 7)).lines(); got != "7 | 8\n" {
 		t.Errorf("after setval to 7: %s", got)
 	}
 }

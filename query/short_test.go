@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -90,11 +91,11 @@ func TestRowsRead(t *testing.T) {
 		"SELECT id FROM customers WHERE name = 'n7' AND state = 'active'":                                                                                                          1,
 		"SELECT id FROM orders WHERE upper(note) IN ('NOTE7', 'NOTE8', 'x')":                                                                                                       2,
 	} {
-		seven := expr.IntOf(expr.BigInt, 7)
+		seven := datum.IntOf(datum.BigInt, 7)
 		if state, duckdb, _ := s.bothWays(sql, strings.Contains(sql, "ORDER BY") && !strings.Contains(sql, "LATERAL"), seven); state != duckdb {
 			t.Errorf("%s\n  state:  %s\n  duckdb: %s", sql, state, duckdb)
 		}
-		s.wantPlan(Request{SQL: sql, Params: []expr.Value{seven}}, fmt.Sprintf(", of %d looked at", want))
+		s.wantPlan(Request{SQL: sql, Params: []datum.Value{seven}}, fmt.Sprintf(", of %d looked at", want))
 	}
 	for sql, want := range map[string]string{
 		"SELECT json_agg(o ORDER BY o.id) FROM orders o WHERE customer = 7":                       "of 10 looked at",
@@ -129,11 +130,11 @@ func TestExecutorsAgreeOnValues(t *testing.T) {
 		"SELECT min(b.day) FROM t a JOIN t b ON b.sold > a.day WHERE a.id = 1":  "2026-01-02",
 		"SELECT min(b.day) FROM t a JOIN t b ON b.day = a.sold WHERE a.id > 1":  "2026-01-03",
 	} {
-		document := expr.JSONOf(`{"a": 77}`)
+		document := datum.JSONOf(`{"a": 77}`)
 		if state, duckdb, _ := s.bothWays(sql, false, document); state != duckdb || !strings.Contains(state, want) {
 			t.Errorf("%s\n  state:  %s\n  duckdb: %s\n  want:   %s", sql, state, duckdb, want)
 		}
-		s.wantPlan(Request{SQL: sql, Params: []expr.Value{document}}, "looked at")
+		s.wantPlan(Request{SQL: sql, Params: []datum.Value{document}}, "looked at")
 	}
 }
 
@@ -183,7 +184,7 @@ func TestPlansServeOtherValues(t *testing.T) {
 		"SELECT id FROM orders WHERE id < 9 AND id = coalesce(nullif(%s::INT, 2), id)",
 		"SELECT id FROM orders WHERE id = %s + 1", "SELECT id FROM orders WHERE id IN (%s, 9)", "SELECT id FROM orders WHERE id BETWEEN %s AND 8",
 	} {
-		for _, v := range []expr.Value{integerParam(2), integerParam(5), expr.DecimalOf(0, 35, 1), expr.DecimalOf(0, 40, 1), expr.TextOf("3"), expr.TextOf("3.5"), {}} {
+		for _, v := range []datum.Value{integerParam(2), integerParam(5), datum.DecimalOf(0, 35, 1), datum.DecimalOf(0, 40, 1), datum.TextOf("3"), datum.TextOf("3.5"), {}} {
 			for _, operand := range []string{"$1", expr.SQL(expr.Literal{Value: v})} {
 				sql := fmt.Sprintf(form, operand)
 				if state, duckdb, _ := s.bothWays(sql, false, v); state != duckdb {

@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -160,7 +160,7 @@ func (c *collect) Begin(columns []Column) error {
 	return nil
 }
 
-func (c *collect) Row(values []expr.Value) error {
+func (c *collect) Row(values []datum.Value) error {
 	row := make([]string, len(values))
 	for i, v := range values {
 		row[i] = v.String()
@@ -176,14 +176,14 @@ func (c *collect) End(s Summary) error {
 }
 
 // run runs a request as root and returns the results.
-func (s *stack) run(sql string, params ...expr.Value) ([]reply, error) {
+func (s *stack) run(sql string, params ...datum.Value) ([]reply, error) {
 	var c collect
 	err := s.Run(as("root"), Request{SQL: sql, Params: params}, &c)
 	return c.results, err
 }
 
 // exec runs statements that must not fail and returns the last result.
-func (s *stack) exec(sql string, params ...expr.Value) reply {
+func (s *stack) exec(sql string, params ...datum.Value) reply {
 	s.Helper()
 	results, err := s.run(sql, params...)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -14,7 +14,7 @@ import (
 )
 
 // planned makes the plan of a query.
-func (s *stack) planned(sql string, params ...expr.Value) (call.Statement, *read.Plan) {
+func (s *stack) planned(sql string, params ...datum.Value) (call.Statement, *read.Plan) {
 	s.Helper()
 	pieces, err := parse.Split(sql)
 	s.must(err)
@@ -28,7 +28,7 @@ func (s *stack) planned(sql string, params ...expr.Value) (call.Statement, *read
 
 // both runs a query the usual way and with DuckDB alone, and reports whether the first took the key
 // path.
-func (s *stack) both(sql string, params ...expr.Value) (usual, duckdb string, byKey bool) {
+func (s *stack) both(sql string, params ...datum.Value) (usual, duckdb string, byKey bool) {
 	usual, duckdb, way := s.bothWays(sql, true, params...)
 	return usual, duckdb, way == "key"
 }
@@ -87,16 +87,16 @@ func TestKeyReadsEqualDuckDB(t *testing.T) {
 func TestKeyReadsWithParameters(t *testing.T) {
 	s := openStack(t)
 	s.exec("CREATE TABLE p (a INTEGER, b TEXT, c TIMESTAMPTZ, PRIMARY KEY (b, a)); INSERT INTO p VALUES (1, 'x', '2024-01-01 00:00:00+00'), (2, 'y', NULL)")
-	for _, params := range [][]expr.Value{
-		{integerParam(1), expr.TextOf("x")},
-		{expr.TextOf("1"), expr.TextOf("x")},
-		{expr.TextOf("z"), expr.TextOf("x")},
-		{{}, expr.TextOf("x")},
-		{expr.FloatOf(expr.Double, 1), expr.TextOf("x")},
-		{expr.IntOf(expr.BigInt, 1<<40), expr.TextOf("x")},
-		{expr.DecimalOf(0, 10, 1), expr.TextOf("x")},
+	for _, params := range [][]datum.Value{
+		{integerParam(1), datum.TextOf("x")},
+		{datum.TextOf("1"), datum.TextOf("x")},
+		{datum.TextOf("z"), datum.TextOf("x")},
+		{{}, datum.TextOf("x")},
+		{datum.FloatOf(datum.Double, 1), datum.TextOf("x")},
+		{datum.IntOf(datum.BigInt, 1<<40), datum.TextOf("x")},
+		{datum.DecimalOf(0, 10, 1), datum.TextOf("x")},
 		{integerParam(2), integerParam(2)},
-		{expr.BoolOf(true), expr.TextOf("x")},
+		{datum.BoolOf(true), datum.TextOf("x")},
 	} {
 		for _, sql := range []string{
 			"SELECT * FROM p WHERE a = $1 AND b = $2", "SELECT c IS NULL AS n, $1 AS p FROM p WHERE b = $2 AND a = $1 AND (c IS NULL OR c < '2025-01-01')",

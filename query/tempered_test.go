@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/flusher"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/duck"
 )
 
 // temper says which rows are in Parquet when a query reads them.
@@ -150,7 +150,7 @@ func (r *tempered) flushAll() {
 			changed = changed || ends[id] != r.flushed[id]
 		}
 		if changed {
-			r.flushTable(r.jobs, duck.Ident(t.Namespace)+"."+duck.Ident(t.Name))
+			r.flushTable(r.jobs, sqlquote.Ident(t.Namespace)+"."+sqlquote.Ident(t.Name))
 			maps.Copy(r.flushed, ends)
 		}
 	}
@@ -184,7 +184,7 @@ func (r *tempered) touch(namespace string) {
 
 // again writes a row as it is.
 func (r *tempered) again(t *catalog.Table, row materializer.KeyedRow) mutation.Mutation {
-	values := make([]expr.Value, len(t.Schema().Columns))
+	values := make([]datum.Value, len(t.Schema().Columns))
 	for i := range values {
 		values[i] = row.Row.Column(i)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -68,7 +69,7 @@ func TestQueriesGetTheChangesWithinTheirConditions(t *testing.T) {
 	s.must(err)
 	pending := access.NewPending(&mutation.Batch{}, s.state, 0)
 	for i := range 100 {
-		m, err := table.RowMutation(mutation.Insert, []expr.Value{integerParam(i), integerParam(i)})
+		m, err := table.RowMutation(mutation.Insert, []datum.Value{integerParam(i), integerParam(i)})
 		s.must(err)
 		pending.Add([]mutation.Mutation{m})
 	}

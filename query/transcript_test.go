@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -100,14 +100,14 @@ func (s *stack) transcript(t *testing.T, d *datadriven.TestData, session *Sessio
 }
 
 // param reads a parameter of a transcript as JSON would be read.
-func param(s string) expr.Value {
-	for _, k := range []expr.Kind{expr.Integer, expr.BigInt, expr.Double, expr.Bool} {
-		if v, err := expr.CastValue(expr.TextOf(s), expr.Type{Kind: k}); err == nil && v.String() == s {
+func param(s string) datum.Value {
+	for _, k := range []datum.Kind{datum.Integer, datum.BigInt, datum.Double, datum.Bool} {
+		if v, err := datum.CastValue(datum.TextOf(s), datum.Type{Kind: k}); err == nil && v.String() == s {
 			return v
 		}
 	}
 	if s == "null" {
-		return expr.Value{}
+		return datum.Value{}
 	}
-	return expr.TextOf(s)
+	return datum.TextOf(s)
 }

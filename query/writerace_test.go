@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -189,7 +189,7 @@ func TestWritesOnALaggingNodeSeeAcknowledgedWrites(t *testing.T) {
 	lagging.must(err)
 	writes := map[string]func(context.Context) (int64, error){
 		"row": func(ctx context.Context) (int64, error) {
-			m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.IntOf(expr.Integer, 3), expr.IntOf(expr.Integer, 2), {}, {}})
+			m, err := table.RowMutation(mutation.Insert, []datum.Value{datum.IntOf(datum.Integer, 3), datum.IntOf(datum.Integer, 2), {}, {}})
 			if err == nil {
 				_, err = lagging.Write(ctx, &mutation.Batch{Mutations: []mutation.Mutation{m}})
 			}

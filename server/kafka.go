@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/api/kafka"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -59,5 +59,5 @@ func (s *Server) openKafka(context.Context) error {
 type unseen struct{}
 
 func (unseen) Begin([]query.Column) error { return nil }
-func (unseen) Row([]expr.Value) error     { return nil }
+func (unseen) Row([]datum.Value) error    { return nil }
 func (unseen) End(query.Summary) error    { return nil }

@@ -3,6 +3,7 @@ package subscribe
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -87,7 +88,7 @@ type sortValues struct {
 }
 
 // sortValue returns the value of r that o sorts by.
-func (q *liveQuery) sortValue(r row.Row, o access.Order) (expr.Value, error) {
+func (q *liveQuery) sortValue(r row.Row, o access.Order) (datum.Value, error) {
 	if i := o.Place - len(q.table.Schema().Columns); i >= 0 {
 		return q.sorted.programs[i].Eval(q.bounded(r))
 	}
@@ -98,7 +99,7 @@ func (q *liveQuery) sortValue(r row.Row, o access.Order) (expr.Value, error) {
 func (s *resultScan) mayBeMisplaced(q *liveQuery, r row.Row) bool {
 	return s.cut && s.part.Index != nil && s.part.Index.Computed || slices.ContainsFunc(s.order, func(o access.Order) bool {
 		v, err := q.sortValue(r, o)
-		return err != nil || (v.Kind() == expr.Text || v.Kind() == expr.Blob) && len(v.Str()) >= catalog.MaxIndexedText
+		return err != nil || (v.Kind() == datum.Text || v.Kind() == datum.Blob) && len(v.Str()) >= catalog.MaxIndexedText
 	})
 }
 

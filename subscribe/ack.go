@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -116,7 +116,7 @@ func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request,
 // patch updates columns of a named query's row. It returns errConflict if the row has changed since
 // it was read.
 func (s *store) patch(ctx context.Context, row *storedQuery, set ...mutation.Assignment) error {
-	m, err := s.table.KeyMutation(mutation.Patch, []expr.Value{expr.TextOf(row.key)})
+	m, err := s.table.KeyMutation(mutation.Patch, []datum.Value{datum.TextOf(row.key)})
 	if err != nil {
 		return err
 	}

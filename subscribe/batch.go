@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/subscribe/result"
 )
@@ -72,7 +72,7 @@ func (b *batch) addSubscribed(id string, q *liveQuery) {
 		b.buf = append(b.buf, `{"name":`...)
 		b.buf = appendString(b.buf, o.name)
 		b.buf = append(b.buf, `,"type":`...)
-		b.buf = appendString(b.buf, expr.WireName(o.typ.String()))
+		b.buf = appendString(b.buf, datum.WireName(o.typ.String()))
 		b.buf = append(b.buf, '}')
 	}
 	b.buf = append(b.buf, "]}"...)
@@ -171,11 +171,11 @@ func appendMetadata(dst []byte, meta metadata) []byte {
 	dst = append(dst, `,"offset":`...)
 	dst = strconv.AppendUint(dst, uint64(meta.offset), 10)
 	dst = append(dst, `,"timestamp":`...)
-	dst = expr.AppendJSON(dst, expr.IntOf(expr.TimestampTZ, meta.timestamp))
+	dst = datum.AppendJSON(dst, datum.IntOf(datum.TimestampTZ, meta.timestamp))
 	return append(dst, '}')
 }
 
 // appendString appends s as a JSON string.
 func appendString(dst []byte, s string) []byte {
-	return expr.AppendJSON(dst, expr.TextOf(s))
+	return datum.AppendJSON(dst, datum.TextOf(s))
 }

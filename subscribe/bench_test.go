@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -110,18 +110,18 @@ func BenchmarkFanOut(b *testing.B) {
 // given a number.
 var filterKinds = []struct {
 	name, where string
-	params      func(i int) []expr.Value
+	params      func(i int) []datum.Value
 	any         bool
 }{
-	{name: "equality", where: "a = $1", params: func(i int) []expr.Value { return []expr.Value{bigint(i)} }},
-	{name: "equality-any", where: "a = $1", params: func(i int) []expr.Value { return []expr.Value{bigint(i)} }, any: true},
-	{name: "in", where: "a IN ($1, $2)", params: func(i int) []expr.Value { return []expr.Value{bigint(i), bigint(-i - 1)} }},
-	{name: "range", where: "a BETWEEN $1 AND $2", params: func(i int) []expr.Value { return []expr.Value{bigint(i), bigint(i)} }},
-	{name: "prefix", where: "b LIKE $1", params: func(i int) []expr.Value { return []expr.Value{expr.TextOf(device(i) + "%")} }},
-	{name: "contains", where: "b LIKE $1", params: func(i int) []expr.Value { return []expr.Value{expr.TextOf("%" + device(i) + "%")} }},
+	{name: "equality", where: "a = $1", params: func(i int) []datum.Value { return []datum.Value{bigint(i)} }},
+	{name: "equality-any", where: "a = $1", params: func(i int) []datum.Value { return []datum.Value{bigint(i)} }, any: true},
+	{name: "in", where: "a IN ($1, $2)", params: func(i int) []datum.Value { return []datum.Value{bigint(i), bigint(-i - 1)} }},
+	{name: "range", where: "a BETWEEN $1 AND $2", params: func(i int) []datum.Value { return []datum.Value{bigint(i), bigint(i)} }},
+	{name: "prefix", where: "b LIKE $1", params: func(i int) []datum.Value { return []datum.Value{datum.TextOf(device(i) + "%")} }},
+	{name: "contains", where: "b LIKE $1", params: func(i int) []datum.Value { return []datum.Value{datum.TextOf("%" + device(i) + "%")} }},
 }
 
-func bigint(i int) expr.Value { return expr.IntOf(expr.BigInt, int64(i)) }
+func bigint(i int) datum.Value { return datum.IntOf(datum.BigInt, int64(i)) }
 
 func device(i int) string { return fmt.Sprintf("device-%07d/", i) }
 

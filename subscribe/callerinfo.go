@@ -5,7 +5,10 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -57,7 +60,7 @@ func (r callerInfo) bind(s *parse.Relational) (bound *parse.Relational, results 
 			return n
 		}
 		v, _, failed := session.Call(n.(expr.Call))
-		encoded, err = expr.AppendValue(encoded, v), cmp.Or(err, failed)
+		encoded, err = datum.AppendValue(encoded, v), cmp.Or(err, failed)
 		return expr.Literal{Value: v}
 	})
 	return bound, string(encoded), err
@@ -74,7 +77,7 @@ func usesCaller(s *parse.Relational) (uses bool) {
 
 func isCallerFunction(n expr.Node) bool {
 	call, ok := n.(expr.Call)
-	return ok && expr.FunctionKindOf(call.Name) == expr.Caller
+	return ok && builtin.FunctionKindOf(call.Name) == funckind.Caller
 }
 
 // mapParts is like mapExpressions, but applies f to every node of every expression.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -103,7 +103,7 @@ func (c *changeover) read(ctx context.Context, b *batch, maxBytes int) (done boo
 	}
 	if c.streamRows != nil {
 		both := &differencePart{left: true, entered: true}
-		return c.streamRows.each(ctx, maxBytes, func(row expr.Row, meta metadata) (bool, error) {
+		return c.streamRows.each(ctx, maxBytes, func(row datum.Row, meta metadata) (bool, error) {
 			err := c.compare(b, both, nil, row, meta)
 			return b.size() < maxBytes, err
 		})
@@ -163,7 +163,7 @@ func (c *changeover) emitChange(b *batch, r log.Record) error {
 }
 
 // staysVisible reports whether every query after the first one matches a row.
-func (c *changeover) staysVisible(row expr.Row) (bool, error) {
+func (c *changeover) staysVisible(row datum.Row) (bool, error) {
 	for _, q := range c.interim {
 		if ok, err := q.match(row); !ok || err != nil {
 			return false, err
@@ -181,7 +181,7 @@ func (c *changeover) rowID(key []byte, p log.PartitionID, offset log.Offset) str
 }
 
 // has reports whether the subscriber has a row, which may be nil.
-func (c *changeover) has(id string, row expr.Row) (bool, error) {
+func (c *changeover) has(id string, row datum.Row) (bool, error) {
 	if _, withheld := c.withheld[id]; withheld {
 		return false, nil
 	}
@@ -190,7 +190,7 @@ func (c *changeover) has(id string, row expr.Row) (bool, error) {
 
 // compare emits a delete for a current row that the subscriber has but should not have, or an
 // insert in the opposite case. part determines which of the two apply.
-func (c *changeover) compare(b *batch, part *differencePart, key []byte, row expr.Row, meta metadata) error {
+func (c *changeover) compare(b *batch, part *differencePart, key []byte, row datum.Row, meta metadata) error {
 	had, err := c.has(c.rowID(key, meta.partition, meta.offset), row)
 	if err != nil {
 		return err

@@ -1,10 +1,14 @@
 package subscribe
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import (
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
+)
 
 // The expressions of a live query run for every change, so their budget is smaller than that of a
 // statement. It applies to the compilation of the query, and then to each row.
-var liveAllowance = expr.Allowance{Steps: 1 << 23, MaxSteps: 1 << 30, Bytes: 4 << 20}
+var liveAllowance = meter.Allowance{Steps: 1 << 23, MaxSteps: 1 << 30, Bytes: 4 << 20}
 
 // queryCost is the cost of a live query, as determined during compilation.
 type queryCost struct {
@@ -24,20 +28,20 @@ func (e *queryCost) add(p *expr.Program) {
 }
 
 // bounded wraps row so that all expressions of q share one budget.
-func (q *liveQuery) bounded(row expr.Row) expr.Row {
+func (q *liveQuery) bounded(row datum.Row) datum.Row {
 	if !q.cost.costly {
 		return row
 	}
-	if _, ok := row.(*expr.Budget); ok {
+	if _, ok := row.(*meter.Budget); ok {
 		return row
 	}
-	return expr.NewBudget(liveAllowance).Over(row)
+	return meter.NewBudget(liveAllowance).Over(row)
 }
 
 // charge deducts n bytes of an event from the budget of row, if it has one.
-func charge(row expr.Row, n int) error {
-	b, _ := row.(*expr.Budget)
-	return b.Spend(expr.Cost{Steps: int64(n), Bytes: int64(n)})
+func charge(row datum.Row, n int) error {
+	b, _ := row.(*meter.Budget)
+	return b.Spend(datum.Cost{Steps: int64(n), Bytes: int64(n)})
 }
 
 // The feed evaluates the queries of all users sequentially. For each row of a change, every query
@@ -52,7 +56,7 @@ const (
 // feedBudget limits the work that a feed spends on one change.
 type feedBudget struct {
 	extra         int64 // remainder of feedExtraSteps
-	before, after expr.Budget
+	before, after meter.Budget
 	rows          rowChange
 }
 
@@ -68,14 +72,14 @@ func (f *feed) emit(q *liveQuery, b *batch, c *rowChange) error {
 	allowance.MaxSteps = min(own+min(m.extra, feedExtraSteps/feedExtraShare), allowance.MaxSteps)
 	m.rows = rowChange{Change: c.Change, before: within(&m.before, allowance, c.before), after: within(&m.after, allowance, c.after)}
 	err := q.emit(b, &m.rows, f.changeCursor)
-	for _, side := range [...]*expr.Budget{&m.before, &m.after} {
+	for _, side := range [...]*meter.Budget{&m.before, &m.after} {
 		m.extra = max(m.extra-max(min(side.Spent().Steps, allowance.MaxSteps)-own, 0), 0)
 	}
 	return err
 }
 
 // within resets b and wraps row, which may be nil, so that evaluation is charged to b.
-func within(b *expr.Budget, a expr.Allowance, row expr.Row) expr.Row {
+func within(b *meter.Budget, a meter.Allowance, row datum.Row) datum.Row {
 	b.Reset(a)
 	if row == nil {
 		return nil
@@ -84,7 +88,7 @@ func within(b *expr.Budget, a expr.Allowance, row expr.Row) expr.Row {
 }
 
 // isOverBudget reports whether row has a budget and has exceeded it.
-func isOverBudget(row expr.Row) bool {
-	b, _ := row.(*expr.Budget)
+func isOverBudget(row datum.Row) bool {
+	b, _ := row.(*meter.Budget)
 	return b.Exceeded()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -103,7 +104,7 @@ func without(shown, hidden []expr.Node) []expr.Node {
 	}
 	a.List = slices.DeleteFunc(slices.Clone(a.List), func(v expr.Node) bool { return both[textOf(v)] })
 	if less[place] = a; len(a.List) == 0 {
-		less[place] = expr.Literal{Value: expr.BoolOf(false)}
+		less[place] = expr.Literal{Value: datum.BoolOf(false)}
 	}
 	return less
 }

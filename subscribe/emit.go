@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -13,7 +13,7 @@ import (
 // rowChange is a change with its rows decoded for one schema version of the table.
 type rowChange struct {
 	row.Change
-	before, after expr.Row // nil: no row
+	before, after datum.Row // nil: no row
 }
 
 // decodeRows decodes the rows of c.
@@ -21,7 +21,7 @@ func decodeRows(t *catalog.Table, c row.Change) (*rowChange, error) {
 	r := &rowChange{Change: c}
 	for _, side := range [...]struct {
 		raw []byte
-		row *expr.Row
+		row *datum.Row
 	}{{c.Old, &r.before}, {c.New, &r.after}} {
 		if side.raw == nil {
 			continue
@@ -73,7 +73,7 @@ func (q *liveQuery) emitMatched(b *batch, c *rowChange, oldMatch, newMatch bool,
 }
 
 // matchOrNone reports whether row matches. A nil row does not match.
-func (q *liveQuery) matchOrNone(row expr.Row) (bool, error) {
+func (q *liveQuery) matchOrNone(row datum.Row) (bool, error) {
 	if row == nil {
 		return false, nil
 	}
@@ -104,7 +104,7 @@ func eventOf(op row.ChangeOp, oldMatch, newMatch bool) rowEvent {
 	return rowEvent{}
 }
 
-func (q *liveQuery) emitRow(b *batch, t rowEvent, row expr.Row, meta metadata, cursor func() log.Position) error {
+func (q *liveQuery) emitRow(b *batch, t rowEvent, row datum.Row, meta metadata, cursor func() log.Position) error {
 	var err error
 	if b.after, err = q.appendRow(b.after[:0], row); err != nil {
 		return err
@@ -114,7 +114,7 @@ func (q *liveQuery) emitRow(b *batch, t rowEvent, row expr.Row, meta metadata, c
 }
 
 // emitUpdate appends an update, unless the selected columns are unchanged.
-func (q *liveQuery) emitUpdate(b *batch, before, after expr.Row, meta metadata, cursor func() log.Position) error {
+func (q *liveQuery) emitUpdate(b *batch, before, after datum.Row, meta metadata, cursor func() log.Position) error {
 	var err error
 	if b.before, err = q.appendRow(b.before[:0], before); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (q *liveQuery) cursorAt(p log.Position) log.Position {
 }
 
 // emitInitialRow appends row if it matches.
-func (q *liveQuery) emitInitialRow(b *batch, row expr.Row, meta metadata) error {
+func (q *liveQuery) emitInitialRow(b *batch, row datum.Row, meta metadata) error {
 	if ok, err := q.match(row); !ok || err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package subscribe
 import (
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -23,7 +24,7 @@ func checkExpansion(r *Request, s *parse.Relational) error {
 	}
 	mapParts(s, func(n expr.Node) expr.Node {
 		if l, ok := n.(expr.Literal); ok && room >= 0 {
-			room -= l.Value.Size() - expr.Value{}.Size()
+			room -= l.Value.Size() - datum.Value{}.Size()
 		}
 		return n
 	})

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -51,7 +51,7 @@ func TestSameQueryIsShared(t *testing.T) {
 	r := newRig(t, Options{Progress: time.Hour})
 	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "room TEXT")
 	same := func(room string) Request {
-		return Request{SQL: "SELECT id FROM t WHERE room = $1", Params: []expr.Value{expr.TextOf(room)}}
+		return Request{SQL: "SELECT id FROM t WHERE room = $1", Params: []datum.Value{datum.TextOf(room)}}
 	}
 	var all []*Subscription
 	for _, name := range []string{"ann", "bob", "eve"} {

@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -29,7 +29,7 @@ func (r *rig) setRole(role rights.Role) {
 }
 
 // unset removes a row of a system table.
-func (r *rig) unset(table log.TableID, key ...expr.Value) {
+func (r *rig) unset(table log.TableID, key ...datum.Value) {
 	r.t.Helper()
 	m, err := r.state.Catalog().TableByID(table).KeyMutation(mutation.Remove, key)
 	if err != nil {
@@ -97,7 +97,7 @@ func TestEndsWithTheRightsOfItsCaller(t *testing.T) {
 		"locked": {take: func(r *rig, _ *clock.Manual) { r.setRole(rights.Role{Name: "ann"}) }, code: problem.Unauthorized},
 		"token revoked": {
 			login: identity.Login{Token: "t"}, code: problem.Unauthorized,
-			take: func(r *rig, _ *clock.Manual) { r.unset(catalog.SystemTokens, expr.TextOf("t")) },
+			take: func(r *rig, _ *clock.Manual) { r.unset(catalog.SystemTokens, datum.TextOf("t")) },
 		},
 		"token expired": {
 			login: identity.Login{Expires: later}, code: problem.Unauthorized,

@@ -5,7 +5,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -23,20 +26,20 @@ import (
 type liveQuery struct {
 	sql        string
 	table      *catalog.Table
-	bound      boundQuery      // the same query, not tied to a schema version
-	conditions []*expr.Program // a row must match all of them; evaluated in this order
-	cost       *queryCost      // of all its expressions
-	hiding     int             // number of leading conditions that never return an error
-	limits     []*expr.Limit   // of the simple conditions, for the filter index
-	outputs    []output        // the selected columns
-	plan       *result.Plan    // nil: the matching rows are sent directly
-	order      []access.Order  // of plan, followed by the key; nil if it sorts groups
-	extremes   []access.Order  // for each aggregate if all are a min or max over all rows
-	sorted     sortValues      // of order and extremes
-	coalesce   bool            // events carry the data needed to merge them
-	versions   *versions       // shared by all versions of the query
-	key        queryKey        // of the first version in the query cache
-	statement  *parsedText     // keeps the parsed text in the query cache
+	bound      boundQuery       // the same query, not tied to a schema version
+	conditions []*expr.Program  // a row must match all of them; evaluated in this order
+	cost       *queryCost       // of all its expressions
+	hiding     int              // number of leading conditions that never return an error
+	limits     []*operand.Limit // of the simple conditions, for the filter index
+	outputs    []output         // the selected columns
+	plan       *result.Plan     // nil: the matching rows are sent directly
+	order      []access.Order   // of plan, followed by the key; nil if it sorts groups
+	extremes   []access.Order   // for each aggregate if all are a min or max over all rows
+	sorted     sortValues       // of order and extremes
+	coalesce   bool             // events carry the data needed to merge them
+	versions   *versions        // shared by all versions of the query
+	key        queryKey         // of the first version in the query cache
+	statement  *parsedText      // keeps the parsed text in the query cache
 
 	fingerprint fingerprint // equal for all versions; zero for a watch query
 	tag         log.Tag     // of the positions that it sends
@@ -45,7 +48,7 @@ type liveQuery struct {
 // output is one selected column.
 type output struct {
 	name    string
-	typ     expr.Type
+	typ     datum.Type
 	member  []byte        // `"name":`, as it appears in a payload
 	column  int           // index of the table's column, if program is nil
 	program *expr.Program // computes the value
@@ -124,11 +127,11 @@ func (sh boundQuery) compile(sql string, t *catalog.Table) (*liveQuery, error) {
 // the WHERE clause, so that clause is never evaluated on a hidden row. Simple conditions are the
 // exception: they come first, because they cannot fail. The filter index can therefore skip a row
 // that does not match a simple condition, without suppressing an error of the other conditions.
-func (q *liveQuery) addConditions(where []*plan.Condition, fields []expr.Field, budget *expr.Budget) error {
+func (q *liveQuery) addConditions(where []*plan.Condition, fields []datum.Field, budget *meter.Budget) error {
 	var all, others []*expr.Program
 	visible, hiding := q.bound.conditions(), 0
 	for _, n := range visible {
-		p, err := budget.CompileFilter(n, fields)
+		p, err := expr.CompileFilterWithin(budget, n, fields)
 		if err == nil {
 			err = p.Misread()
 		}
@@ -154,7 +157,7 @@ func (q *liveQuery) addConditions(where []*plan.Condition, fields []expr.Field, 
 }
 
 // match reports whether row matches all conditions.
-func (q *liveQuery) match(row expr.Row) (bool, error) {
+func (q *liveQuery) match(row datum.Row) (bool, error) {
 	for i, p := range q.conditions {
 		if i == q.hiding { // policies have the same budget as in a SELECT
 			row = q.bounded(row)
@@ -171,7 +174,7 @@ func (q *liveQuery) match(row expr.Row) (bool, error) {
 }
 
 // appendRow appends the selected columns of row as a JSON object.
-func (q *liveQuery) appendRow(dst []byte, row expr.Row) ([]byte, error) {
+func (q *liveQuery) appendRow(dst []byte, row datum.Row) ([]byte, error) {
 	dst, row = append(dst, '{'), q.bounded(row)
 	start, paid := len(dst), len(dst)
 	for i := range q.outputs {
@@ -190,14 +193,14 @@ func (q *liveQuery) appendRow(dst []byte, row expr.Row) ([]byte, error) {
 		}
 		dst = append(dst, o.member...)
 		if o.program == nil {
-			dst = expr.AppendJSON(dst, row.Column(o.column))
+			dst = datum.AppendJSON(dst, row.Column(o.column))
 			continue
 		}
 		v, err := o.program.Eval(row)
 		if err != nil {
 			return dst, err
 		}
-		dst = expr.AppendJSON(dst, v)
+		dst = datum.AppendJSON(dst, v)
 	}
 	return append(dst, '}'), nil
 }

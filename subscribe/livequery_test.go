@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -23,7 +23,7 @@ func TestCompiledQueries(t *testing.T) {
 	r.putRows(table, 3, func(i int) []any { return []any{i, i % 2, fmt.Sprint("x", i/2), nil} })
 	fixed := *table
 	fixed.ID, fixed.Created = 1, 1
-	params := []expr.Value{expr.IntOf(expr.BigInt, 2), expr.TextOf("0.5")}
+	params := []datum.Value{datum.IntOf(datum.BigInt, 2), datum.TextOf("0.5")}
 	datadriven.RunTest(t, "testdata/queries.txt", func(t *testing.T, d *datadriven.TestData) string {
 		s, err := r.registry.Subscribe(testContext(t), Request{SQL: d.Input, Params: params, Snapshot: true})
 		if err != nil {

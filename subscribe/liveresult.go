@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/subscribe/result"
@@ -182,7 +182,7 @@ func (r *liveResult) applyChange(c row.Change) error {
 
 // add adds a matching row to the result. A costly query can produce a large value from a small row,
 // so its memory is checked immediately instead of after a batch of changes.
-func (r *liveResult) add(id string, row expr.Row) error {
+func (r *liveResult) add(id string, row datum.Row) error {
 	if err := r.output.Add(id, r.query.bounded(row)); err != nil || !r.query.cost.costly {
 		return err
 	}

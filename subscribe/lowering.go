@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
@@ -15,16 +17,16 @@ import (
 type lowering struct {
 	*plan.Query
 	live      *liveQuery
-	budget    *expr.Budget
+	budget    *meter.Budget
 	where     []*plan.Condition
 	projected map[plan.Column]*plan.Scalar // the columns that are computed from the current row
-	fields    []expr.Field                 // of the current row
+	fields    []datum.Field                // of the current row
 	grouped   bool
 }
 
 // lower binds q.bound, and sets the programs of q.
 func (q *liveQuery) lower() error {
-	live := &bind.Live{Table: q.table, Budget: expr.NewBudget(liveAllowance), Repeat: new(repetition).add}
+	live := &bind.Live{Table: q.table, Budget: meter.NewBudget(liveAllowance), Repeat: new(repetition).add}
 	bound, err := bind.Query(q.bound.Relational, bind.Options{Standing: true, Live: live})
 	switch {
 	case problem.As(err) != nil:
@@ -36,7 +38,7 @@ func (q *liveQuery) lower() error {
 	}
 	fields := q.table.Fields()
 	q.cost = newQueryCost(len(fields))
-	l := &lowering{Query: bound.Query, live: q, budget: expr.NewBudget(liveAllowance), projected: map[plan.Column]*plan.Scalar{}, fields: fields}
+	l := &lowering{Query: bound.Query, live: q, budget: meter.NewBudget(liveAllowance), projected: map[plan.Column]*plan.Scalar{}, fields: fields}
 	if err := l.node(l.Root); err != nil {
 		return err
 	}
@@ -77,7 +79,7 @@ func (l *lowering) filter(on []*plan.Condition) (err error) {
 	for i, c := range on {
 		parts[i] = l.Expand(c.Node, l.expression)
 	}
-	l.live.plan.Grouping.Having, err = l.budget.CompileFilter(parse.Balanced("AND", parts), l.fields)
+	l.live.plan.Grouping.Having, err = expr.CompileFilterWithin(l.budget, parse.Balanced("AND", parts), l.fields)
 	return err
 }
 
@@ -101,7 +103,7 @@ func (l *lowering) program(c plan.Column) (*expr.Program, error) {
 		l.live.cost.add(s.Program)
 		return s.Program, nil
 	}
-	p, err := l.budget.Compile(l.expression(c), l.fields)
+	p, err := expr.CompileWithin(l.budget, l.expression(c), l.fields)
 	if err == nil && !l.grouped {
 		l.live.cost.add(p)
 	}
@@ -116,7 +118,7 @@ func (l *lowering) output(of plan.Output) (o output, err error) {
 		l.live.cost.add(nil)
 		return o, nil
 	case l.grouped:
-		o.program, err = l.budget.CompileOutput(l.expression(c), l.fields)
+		o.program, err = expr.CompileOutputWithin(l.budget, l.expression(c), l.fields)
 	default:
 		o.program, err = l.program(c)
 	}

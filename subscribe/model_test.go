@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -27,7 +28,7 @@ import (
 type modelQuery struct {
 	sql     string
 	filter  *expr.Program
-	project func(expr.Row) (id, row string)
+	project func(datum.Row) (id, row string)
 }
 
 // randomQuery makes a query over (id BIGINT, a BIGINT, b TEXT, c DOUBLE).
@@ -42,18 +43,18 @@ func randomQuery(t testing.TB, rnd *rand.Rand, table *catalog.Table) modelQuery 
 	if err != nil {
 		t.Fatalf("%s: %v", where, err)
 	}
-	text := func(v expr.Value) string { return string(expr.AppendJSON(nil, v)) }
+	text := func(v datum.Value) string { return string(datum.AppendJSON(nil, v)) }
 	q := modelQuery{filter: filter}
 	if rnd.IntN(2) == 0 {
 		q.sql = "SELECT * FROM t WHERE " + where
-		q.project = func(r expr.Row) (string, string) {
+		q.project = func(r datum.Row) (string, string) {
 			id := text(r.Column(0))
 			return id, `{"id":` + id + `,"a":` + text(r.Column(1)) + `,"b":` + text(r.Column(2)) + `,"c":` + text(r.Column(3)) + `}`
 		}
 		return q
 	}
 	q.sql = "SELECT b, id FROM t WHERE " + where
-	q.project = func(r expr.Row) (string, string) {
+	q.project = func(r datum.Row) (string, string) {
 		id := text(r.Column(0))
 		return id, `{"b":` + text(r.Column(2)) + `,"id":` + id + `}`
 	}

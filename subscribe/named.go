@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
@@ -135,7 +135,7 @@ func (s *store) claim(ctx context.Context, sub *Subscription, row *storedQuery) 
 		s.markStored(sub, row.delivered, row.version)
 		return nil
 	default:
-		m, err = s.table.KeyMutation(mutation.Patch, []expr.Value{expr.TextOf(sub.id)})
+		m, err = s.table.KeyMutation(mutation.Patch, []datum.Value{datum.TextOf(sub.id)})
 		m.Set = []mutation.Assignment{assignOptions(options)}
 		m.Version = row.version
 	}

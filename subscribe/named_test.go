@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -18,7 +18,7 @@ import (
 // named starts or resumes the live query "orders" and returns its first events.
 func (r *rig) named(change func(*Request)) (*Subscription, []received) {
 	r.t.Helper()
-	q := Request{Name: "orders", SQL: "SELECT id FROM t WHERE id > $1", Params: []expr.Value{expr.IntOf(expr.BigInt, 0)}, Snapshot: true}
+	q := Request{Name: "orders", SQL: "SELECT id FROM t WHERE id > $1", Params: []datum.Value{datum.IntOf(datum.BigInt, 0)}, Snapshot: true}
 	if change != nil {
 		change(&q)
 	}
@@ -133,7 +133,7 @@ func TestNamedQueryHasOneSubscriber(t *testing.T) {
 
 	for name, q := range map[string]Request{
 		"another query":      {Name: "orders", SQL: "SELECT id FROM t"},
-		"another parameter":  {Name: "orders", SQL: "SELECT id FROM t WHERE id > $1", Params: []expr.Value{expr.IntOf(expr.BigInt, 1)}},
+		"another parameter":  {Name: "orders", SQL: "SELECT id FROM t WHERE id > $1", Params: []datum.Value{datum.IntOf(datum.BigInt, 1)}},
 		"another's":          {Name: "orders"},
 		"the id of no query": {Name: now.ID() + "x"},
 		"no name":            {Name: "a b", SQL: "SELECT id FROM t"},
@@ -269,7 +269,7 @@ func TestNamedQueryResumedByManyAtOnce(t *testing.T) {
 
 // FuzzStoredOptions reads options that a user may have written into the table.
 func FuzzStoredOptions(f *testing.F) {
-	f.Add(string(encodeOptions(Request{Name: "x", Ack: AckClient, LastRows: 5, Params: []expr.Value{expr.TextOf("it's"), {}, expr.IntOf(expr.BigInt, -1)}}, 3)))
+	f.Add(string(encodeOptions(Request{Name: "x", Ack: AckClient, LastRows: 5, Params: []datum.Value{datum.TextOf("it's"), {}, datum.IntOf(datum.BigInt, -1)}}, 3)))
 	f.Add(`{"namespace":"app","params":["AQ=="],"snapshot":true}`)
 	f.Add(`{"params":[""],"last_rows":-1}`)
 	f.Fuzz(func(t *testing.T, raw string) {

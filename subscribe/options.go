@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -44,7 +44,7 @@ type Options struct {
 
 	// Select runs a query as the caller in ctx and calls row for each row. It is used to read
 	// stream rows that are no longer in the log. If it is nil, those rows are omitted.
-	Select func(ctx context.Context, sql string, row func([]expr.Value) error) error
+	Select func(ctx context.Context, sql string, row func([]datum.Value) error) error
 
 	// Archive provides the changes that have left the log. If it is nil, Earliest starts in the log.
 	Archive *archive.Archive

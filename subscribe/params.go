@@ -5,13 +5,15 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
 // bindParams replaces $1, $2 and so on in s with params.
-func bindParams(s *parse.Relational, params []expr.Value) (*parse.Relational, error) {
+func bindParams(s *parse.Relational, params []datum.Value) (*parse.Relational, error) {
 	var failed error
 	bound := mapExpressions(s, func(n expr.Node) expr.Node {
 		b, err := expr.Bind(n, params)
@@ -28,7 +30,7 @@ func bindParams(s *parse.Relational, params []expr.Value) (*parse.Relational, er
 
 // exactTexts applies expr.ExactTexts to the expressions of s. They may reference aggregates
 // and aliases, and call caller functions such as jwt().
-func exactTexts(s *parse.Relational, params []expr.Value, fields []expr.Field, v visibility) *parse.Relational {
+func exactTexts(s *parse.Relational, params []datum.Value, fields []datum.Field, v visibility) *parse.Relational {
 	if !slices.ContainsFunc(params, expr.IsFractionText) {
 		return s
 	}
@@ -48,25 +50,25 @@ func exactTexts(s *parse.Relational, params []expr.Value, fields []expr.Field, v
 		return mapExpressions(s, exact)
 	}
 	fields = slices.Clone(fields)
-	budget := expr.DefaultBudget()
+	budget := meter.DefaultBudget()
 	compile := func(n expr.Node) *expr.Program { // nil on an error, which newLiveQuery reports
 		bound, err := bind(exact(n))
 		if n == nil || err != nil {
 			return nil
 		}
-		p, _ := budget.Compile(bound, fields)
+		p, _ := expr.CompileWithin(budget, bound, fields)
 		return p
 	}
 	for i, c := range s.Terms {
 		if arg := compile(argumentOf(c)); arg != nil || len(c.Args) == 0 {
 			if a, err := result.NewAggregate(c.Name, arg, nil, c.Distinct); err == nil {
-				fields = append(fields, expr.Field{Name: parse.TermName(i), Type: a.Type})
+				fields = append(fields, datum.Field{Name: parse.TermName(i), Type: a.Type})
 			}
 		}
 	}
 	for _, item := range s.Items {
 		if p := compile(item.Expr); p != nil { // a column with the same name takes precedence
-			fields = append(fields, expr.Field{Name: item.Alias, Type: p.Type()})
+			fields = append(fields, datum.Field{Name: item.Alias, Type: p.Type()})
 		}
 	}
 	return mapExpressions(s, exact)
@@ -74,8 +76,8 @@ func exactTexts(s *parse.Relational, params []expr.Value, fields []expr.Field, v
 
 // widened applies expr.Widen to the per-row expressions of s. The grouping keys of a result are
 // left unchanged, because its other expressions repeat them.
-func widened(s *parse.Relational, params []expr.Value, fields []expr.Field) *parse.Relational {
-	if !slices.ContainsFunc(params, func(v expr.Value) bool { return v.Kind() == expr.BigInt || expr.IsFractionText(v) }) {
+func widened(s *parse.Relational, params []datum.Value, fields []datum.Field) *parse.Relational {
+	if !slices.ContainsFunc(params, func(v datum.Value) bool { return v.Kind() == datum.BigInt || expr.IsFractionText(v) }) {
 		return s
 	}
 	widen := func(n expr.Node) expr.Node {
@@ -126,12 +128,12 @@ func argumentOf(t parse.Term) expr.Node {
 	return t.Args[0]
 }
 
-func bindBound(b *parse.LimitValue, params []expr.Value) error {
+func bindBound(b *parse.LimitValue, params []datum.Value) error {
 	v, err := expr.Bind(expr.Param{Number: b.Param}, params)
 	if err != nil {
 		return err
 	}
-	n, err := expr.CastValue(v.(expr.Literal).Value, expr.Type{Kind: expr.BigInt})
+	n, err := datum.CastValue(v.(expr.Literal).Value, datum.Type{Kind: datum.BigInt})
 	if err != nil || n.IsNull() {
 		return problem.New(problem.TypeMismatch, "$%d is a LIMIT or OFFSET and must be a number", b.Param)
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -175,12 +175,12 @@ func TestChangedPolicies(t *testing.T) {
 	}{
 		{"a policy for staff", func() {
 			c.setPolicy(c.messages, "staff", "true", "staff")
-			c.set(catalog.SystemRoleMembers, []expr.Value{expr.TextOf("staff"), expr.TextOf("ann"), expr.TextOf("root"), expr.IntOf(expr.TimestampTZ, 0)})
+			c.set(catalog.SystemRoleMembers, []datum.Value{datum.TextOf("staff"), datum.TextOf("ann"), datum.TextOf("root"), datum.IntOf(datum.TimestampTZ, 0)})
 		}, "insert old"},
-		{"no longer staff", func() { c.unset(catalog.SystemRoleMembers, expr.TextOf("staff"), expr.TextOf("ann")) }, "delete old"},
+		{"no longer staff", func() { c.unset(catalog.SystemRoleMembers, datum.TextOf("staff"), datum.TextOf("ann")) }, "delete old"},
 		{"no policies", func() {
-			c.unset(catalog.SystemPolicies, expr.IntOf(expr.BigInt, int64(c.messages.ID)), expr.TextOf("staff"))
-			c.unset(catalog.SystemPolicies, expr.IntOf(expr.BigInt, int64(c.messages.ID)), expr.TextOf("members"))
+			c.unset(catalog.SystemPolicies, datum.IntOf(datum.BigInt, int64(c.messages.ID)), datum.TextOf("staff"))
+			c.unset(catalog.SystemPolicies, datum.IntOf(datum.BigInt, int64(c.messages.ID)), datum.TextOf("members"))
 		}, "insert old"},
 	} {
 		step.change()

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -48,13 +48,13 @@ func (c *queryCache) parseText(sql string) (*parsedText, error) {
 type parsedQuery struct {
 	*parsedText // shared by texts that differ only in literals
 
-	params   int          // number of parameters in the text itself
-	literals []expr.Value // values of the parameters that replace literals
+	params   int           // number of parameters in the text itself
+	literals []datum.Value // values of the parameters that replace literals
 }
 
 // bind substitutes params for the parameters, and the literals for the parameters that replaced
 // them.
-func (s *parsedQuery) bind(params []expr.Value, fields []expr.Field, v visibility) (*parse.Relational, error) {
+func (s *parsedQuery) bind(params []datum.Value, fields []datum.Field, v visibility) (*parse.Relational, error) {
 	if len(s.literals) > 0 {
 		if len(params) < s.params {
 			return nil, problem.New(problem.BadRequest, "parameter $%d is not given", s.params).WithHint("the statement has %d params", len(params))
@@ -85,9 +85,9 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *catalog.Table, v vis
 	}
 	var params []byte
 	for _, v := range r.Params {
-		params = expr.AppendValue(params, v)
+		params = datum.AppendValue(params, v)
 		if document, ok := v.Document(); ok { // equal lists can have different documents
-			params = expr.AppendValue(append(params, 0xff), document)
+			params = datum.AppendValue(append(params, 0xff), document)
 		}
 	}
 	// A slow subscriber to a result receives only the latest version anyway.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -36,7 +36,7 @@ func (s *store) writeNamed(ctx context.Context, sub *Subscription, m mutation.Mu
 	if refusal == nil {
 		return version, nil
 	}
-	if m, err = s.table.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(sub.id)}); err == nil {
+	if m, err = s.table.KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(sub.id)}); err == nil {
 		m.Version = version
 		_, err = s.writeRow(context.WithoutCancel(ctx), m)
 	}
@@ -74,11 +74,11 @@ func (s *store) quotaUsage(sub *Subscription) (count, bytes int, err error) {
 	defer view.Close()
 	var keys storage.Range
 	if prefix := livequery.Key(sub.owner, ""); prefix != "" {
-		if keys.Start, err = row.EncodeKey(nil, []expr.Value{expr.TextOf(prefix)}); err != nil {
+		if keys.Start, err = row.EncodeKey(nil, []datum.Value{datum.TextOf(prefix)}); err != nil {
 			return 0, 0, err
 		}
 		// no name begins with a tilde or a later character
-		if keys.End, err = row.EncodeKey(nil, []expr.Value{expr.TextOf(prefix + "~")}); err != nil {
+		if keys.End, err = row.EncodeKey(nil, []datum.Value{datum.TextOf(prefix + "~")}); err != nil {
 			return 0, 0, err
 		}
 	}

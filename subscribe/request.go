@@ -5,14 +5,14 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 )
 
 // Request specifies what to subscribe to and where to start.
 type Request struct {
 	SQL       string // SELECT ..., or SUBSCRIBE TO SELECT ...
-	Params    []expr.Value
+	Params    []datum.Value
 	Namespace string // of unqualified table names, default "default"
 	Coalesce  bool   // merge the pending changes of each row
 

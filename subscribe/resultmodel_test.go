@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -25,17 +26,17 @@ type resultModel struct {
 	sql     string
 	filter  *expr.Program
 	ordered bool
-	rows    func([]expr.Row) []string // as JSON
+	rows    func([]datum.Row) []string // as JSON
 }
 
 // term is an expression as SQL, and what it is of some rows: of one, or of those of a group.
 type term struct {
 	sql string
-	of  func([]expr.Row) expr.Value
+	of  func([]datum.Row) datum.Value
 }
 
 func columnTerm(name string, column int) term {
-	return term{name, func(rows []expr.Row) expr.Value { return rows[0].Column(column) }}
+	return term{name, func(rows []datum.Row) datum.Value { return rows[0].Column(column) }}
 }
 
 // The columns of the model's table, (id BIGINT, a BIGINT, b TEXT, c DOUBLE).
@@ -47,8 +48,8 @@ const (
 )
 
 // values returns a column of the rows without its NULLs.
-func values(rows []expr.Row, column int) []expr.Value {
-	var out []expr.Value
+func values(rows []datum.Row, column int) []datum.Value {
+	var out []datum.Value
 	for _, r := range rows {
 		if v := r.Column(column); !v.IsNull() {
 			out = append(out, v)
@@ -57,54 +58,54 @@ func values(rows []expr.Row, column int) []expr.Value {
 	return out
 }
 
-func modelInt(n int) expr.Value { return expr.IntOf(expr.BigInt, int64(n)) }
+func modelInt(n int) datum.Value { return datum.IntOf(datum.BigInt, int64(n)) }
 
 // modelAggregates are the aggregates that the model knows.
 func modelAggregates() []term {
-	sum := func(rows []expr.Row) (total int64) {
+	sum := func(rows []datum.Row) (total int64) {
 		for _, v := range values(rows, modelA) {
 			total += v.Int()
 		}
 		return total
 	}
-	orNone := func(column int, fn func([]expr.Row) expr.Value) func([]expr.Row) expr.Value {
-		return func(rows []expr.Row) expr.Value {
+	orNone := func(column int, fn func([]datum.Row) datum.Value) func([]datum.Row) datum.Value {
+		return func(rows []datum.Row) datum.Value {
 			if len(values(rows, column)) == 0 {
-				return expr.Value{}
+				return datum.Value{}
 			}
 			return fn(rows)
 		}
 	}
 	return []term{
-		{"count(*)", func(rows []expr.Row) expr.Value { return modelInt(len(rows)) }},
-		{"count(b)", func(rows []expr.Row) expr.Value { return modelInt(len(values(rows, modelB))) }},
-		{"sum(a)", orNone(modelA, func(rows []expr.Row) expr.Value { return modelInt(int(sum(rows))) })},
-		{"avg(a)", orNone(modelA, func(rows []expr.Row) expr.Value {
-			return expr.FloatOf(expr.Double, float64(sum(rows))/float64(len(values(rows, modelA))))
+		{"count(*)", func(rows []datum.Row) datum.Value { return modelInt(len(rows)) }},
+		{"count(b)", func(rows []datum.Row) datum.Value { return modelInt(len(values(rows, modelB))) }},
+		{"sum(a)", orNone(modelA, func(rows []datum.Row) datum.Value { return modelInt(int(sum(rows))) })},
+		{"avg(a)", orNone(modelA, func(rows []datum.Row) datum.Value {
+			return datum.FloatOf(datum.Double, float64(sum(rows))/float64(len(values(rows, modelA))))
 		})},
-		{"sum(c)", orNone(modelC, func(rows []expr.Row) expr.Value {
+		{"sum(c)", orNone(modelC, func(rows []datum.Row) datum.Value {
 			total := 0.0
 			for _, v := range values(rows, modelC) {
 				total += v.Float()
 			}
-			return expr.FloatOf(expr.Double, total)
+			return datum.FloatOf(datum.Double, total)
 		})},
-		{"min(c)", orNone(modelC, func(rows []expr.Row) expr.Value { return slices.MinFunc(values(rows, modelC), expr.Compare) })},
-		{"max(b)", orNone(modelB, func(rows []expr.Row) expr.Value { return slices.MaxFunc(values(rows, modelB), expr.Compare) })},
-		{"max(id) - min(id)", func(rows []expr.Row) expr.Value {
+		{"min(c)", orNone(modelC, func(rows []datum.Row) datum.Value { return slices.MinFunc(values(rows, modelC), datum.Compare) })},
+		{"max(b)", orNone(modelB, func(rows []datum.Row) datum.Value { return slices.MaxFunc(values(rows, modelB), datum.Compare) })},
+		{"max(id) - min(id)", func(rows []datum.Row) datum.Value {
 			ids := values(rows, modelID)
 			if len(ids) == 0 {
-				return expr.Value{}
+				return datum.Value{}
 			}
-			return modelInt(int(slices.MaxFunc(ids, expr.Compare).Int() - slices.MinFunc(ids, expr.Compare).Int()))
+			return modelInt(int(slices.MaxFunc(ids, datum.Compare).Int() - slices.MinFunc(ids, datum.Compare).Int()))
 		}},
-		{"count(DISTINCT a)", func(rows []expr.Row) expr.Value {
+		{"count(DISTINCT a)", func(rows []datum.Row) datum.Value {
 			all := values(rows, modelA)
-			slices.SortFunc(all, expr.Compare)
-			return modelInt(len(slices.CompactFunc(all, func(a, b expr.Value) bool { return a.Int() == b.Int() })))
+			slices.SortFunc(all, datum.Compare)
+			return modelInt(len(slices.CompactFunc(all, func(a, b datum.Value) bool { return a.Int() == b.Int() })))
 		}},
-		{"count(*) FILTER (WHERE a > 4)", func(rows []expr.Row) expr.Value {
-			return modelInt(len(slices.DeleteFunc(values(rows, modelA), func(v expr.Value) bool { return v.Int() <= 4 })))
+		{"count(*) FILTER (WHERE a > 4)", func(rows []datum.Row) datum.Value {
+			return modelInt(len(slices.DeleteFunc(values(rows, modelA), func(v datum.Value) bool { return v.Int() <= 4 })))
 		}},
 	}
 }
@@ -132,13 +133,13 @@ func randomResult(t testing.TB, rnd *rand.Rand, table *catalog.Table) resultMode
 		rnd.Shuffle(len(calls), func(i, j int) { calls[i], calls[j] = calls[j], calls[i] })
 		items, unique = slices.Concat(keys, calls[:1+rnd.IntN(4)]), keys
 		tail = groupBy(keys)
-		group = func(rows []expr.Row) [][]expr.Row { return groupRows(rows, keys) }
+		group = func(rows []datum.Row) [][]datum.Row { return groupRows(rows, keys) }
 		if rnd.IntN(3) == 0 {
 			least := rnd.IntN(4)
 			tail += " HAVING count(*) >= " + strconv.Itoa(least)
 			all := group
-			group = func(rows []expr.Row) [][]expr.Row {
-				return slices.DeleteFunc(all(rows), func(g []expr.Row) bool { return len(g) < least })
+			group = func(rows []datum.Row) [][]datum.Row {
+				return slices.DeleteFunc(all(rows), func(g []datum.Row) bool { return len(g) < least })
 			}
 		}
 	} else {
@@ -156,16 +157,16 @@ func randomResult(t testing.TB, rnd *rand.Rand, table *catalog.Table) resultMode
 		list = append(list, fmt.Sprintf("%s AS x%d", item.sql, i))
 	}
 	m.sql = "SELECT " + strings.Join(list, ", ") + " FROM t WHERE " + where + tail
-	m.rows = func(rows []expr.Row) []string {
+	m.rows = func(rows []datum.Row) []string {
 		groups := group(rows)
-		slices.SortFunc(groups, func(a, b []expr.Row) int { return compareGroups(order, a, b) })
+		slices.SortFunc(groups, func(a, b []datum.Row) int { return compareGroups(order, a, b) })
 		groups = groups[min(offset, len(groups)):]
 		groups = groups[:min(limit, len(groups))]
 		var out []string
 		for _, g := range groups {
 			var members []string
 			for i, item := range items {
-				members = append(members, fmt.Sprintf(`"x%d":%s`, i, expr.AppendJSON(nil, item.of(g))))
+				members = append(members, fmt.Sprintf(`"x%d":%s`, i, datum.AppendJSON(nil, item.of(g))))
 			}
 			out = append(out, "{"+strings.Join(members, ",")+"}")
 		}
@@ -190,29 +191,29 @@ func groupBy(keys []term) string {
 
 // groupRows puts rows that have equal keys together. Without keys all are one group, even if there
 // are none.
-func groupRows(rows []expr.Row, keys []term) [][]expr.Row {
+func groupRows(rows []datum.Row, keys []term) [][]datum.Row {
 	if len(keys) == 0 {
-		return [][]expr.Row{rows}
+		return [][]datum.Row{rows}
 	}
-	groups := map[string][]expr.Row{}
+	groups := map[string][]datum.Row{}
 	for _, r := range rows {
 		var id []byte
 		for _, k := range keys {
-			id = append(expr.AppendJSON(id, k.of([]expr.Row{r})), ' ')
+			id = append(datum.AppendJSON(id, k.of([]datum.Row{r})), ' ')
 		}
 		groups[string(id)] = append(groups[string(id)], r)
 	}
-	var out [][]expr.Row
+	var out [][]datum.Row
 	for _, g := range groups {
 		out = append(out, g)
 	}
 	return out
 }
 
-func eachRow(rows []expr.Row) [][]expr.Row {
-	var out [][]expr.Row
+func eachRow(rows []datum.Row) [][]datum.Row {
+	var out [][]datum.Row
 	for _, r := range rows {
-		out = append(out, []expr.Row{r})
+		out = append(out, []datum.Row{r})
 	}
 	return out
 }
@@ -245,7 +246,7 @@ func orderBy(order []modelOrder) string {
 	return " ORDER BY " + strings.Join(parts, ", ")
 }
 
-func compareGroups(order []modelOrder, a, b []expr.Row) int {
+func compareGroups(order []modelOrder, a, b []datum.Row) int {
 	for _, o := range order {
 		x, y := o.of(a), o.of(b)
 		var c int
@@ -257,9 +258,9 @@ func compareGroups(order []modelOrder, a, b []expr.Row) int {
 				c = -1
 			}
 		case o.desc:
-			c = expr.Compare(y, x)
+			c = datum.Compare(y, x)
 		default:
-			c = expr.Compare(x, y)
+			c = datum.Compare(x, y)
 		}
 		if c != 0 {
 			return c
@@ -271,7 +272,7 @@ func compareGroups(order []modelOrder, a, b []expr.Row) int {
 // at evaluates m over the rows that the log says there were at cursor.
 func (m resultModel) at(t testing.TB, c *changes, cursor log.Position) []string {
 	t.Helper()
-	var rows []expr.Row
+	var rows []datum.Row
 	for _, row := range c.rowsAt(t, cursor) {
 		if ok, err := m.filter.Match(row); err != nil {
 			t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
@@ -36,16 +37,16 @@ func (q *liveQuery) startPlan() error {
 
 func (l *lowering) group(op *plan.Group) error {
 	g := new(result.Grouping)
-	var fields []expr.Field
+	var fields []datum.Field
 	for _, c := range op.Keys {
 		p, err := l.program(c)
 		if err == nil {
-			err = expr.CheckGroupKey(p.Type())
+			err = datum.CheckGroupKey(p.Type())
 		}
 		if err != nil {
 			return err
 		}
-		g.Keys, fields = append(g.Keys, p), append(fields, expr.Field{Name: l.Fields[c].Name, Type: p.Type()})
+		g.Keys, fields = append(g.Keys, p), append(fields, datum.Field{Name: l.Fields[c].Name, Type: p.Type()})
 	}
 	extremes := len(op.Keys) == 0 && !slices.ContainsFunc(op.Aggregates, func(a *plan.Aggregate) bool {
 		return a.Function != plan.Min && a.Function != plan.Max || a.Filter != nil
@@ -55,7 +56,7 @@ func (l *lowering) group(op *plan.Group) error {
 		if err != nil {
 			return err
 		}
-		g.Aggregates, fields = append(g.Aggregates, a), append(fields, expr.Field{Name: l.Fields[call.Result].Name, Type: a.Type})
+		g.Aggregates, fields = append(g.Aggregates, a), append(fields, datum.Field{Name: l.Fields[call.Result].Name, Type: a.Type})
 	}
 	l.live.plan.Grouping, l.fields, l.grouped = g, fields, true
 	clear(l.projected)

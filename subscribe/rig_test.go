@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -131,7 +131,7 @@ func (r *rig) create(name string, kind catalog.TableKind, partitions, keys int, 
 	r.t.Helper()
 	s := &row.Schema{Version: 1}
 	if kind == catalog.User {
-		s.Columns = append(s.Columns, row.Column{Name: catalog.UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true})
+		s.Columns = append(s.Columns, row.Column{Name: catalog.UserColumn, Type: datum.Type{Kind: datum.Text}, NotNull: true, Hidden: true})
 		keys++
 	}
 	for _, c := range columns {
@@ -156,7 +156,7 @@ func column(t testing.TB, text string) row.Column {
 	if _, err := fmt.Sscan(text, &name, &typ); err != nil {
 		t.Fatal(err)
 	}
-	parsed, err := expr.ParseType(typ)
+	parsed, err := datum.ParseType(typ)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func (r *rig) grant(role, schema string, a identity.Access) {
 }
 
 // set writes a row of a system table.
-func (r *rig) set(table log.TableID, row []expr.Value) {
+func (r *rig) set(table log.TableID, row []datum.Value) {
 	r.t.Helper()
 	m, err := r.state.Catalog().TableByID(table).RowMutation(mutation.Upsert, row)
 	if err != nil {
@@ -218,15 +218,15 @@ func (r *rig) remove(t *catalog.Table, key ...any) mutation.Mutation {
 	return m
 }
 
-func (r *rig) values(t *catalog.Table, values []any) []expr.Value {
+func (r *rig) values(t *catalog.Table, values []any) []datum.Value {
 	r.t.Helper()
-	out := make([]expr.Value, len(values))
+	out := make([]datum.Value, len(values))
 	for i, v := range values {
 		raw, err := json.Marshal(v)
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		if out[i], err = expr.FromJSON(raw, t.Schema().Columns[i].Type); err != nil {
+		if out[i], err = datum.FromJSON(raw, t.Schema().Columns[i].Type); err != nil {
 			r.t.Fatal(err)
 		}
 	}

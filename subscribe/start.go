@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/archive"
@@ -43,7 +43,7 @@ func (q *Request) StartAt(text string) error {
 			q.From = &at
 			return nil
 		}
-		time, noTime := expr.CastValue(expr.TextOf(text), expr.Type{Kind: expr.TimestampTZ})
+		time, noTime := datum.CastValue(datum.TextOf(text), datum.Type{Kind: datum.TimestampTZ})
 		if noTime != nil {
 			return problem.As(err).WithHint("use a position as a reply or an event carried it, such as 1:4711, a time such as 2026-01-31T12:00:00Z, earliest or latest")
 		}
@@ -84,7 +84,7 @@ func (r *Registry) resolveStart(ctx context.Context, q *Request, find func(*cata
 		at, err = r.options.Log.Earliest(t.ID, t.Partitions)
 	case int64(*q.Since) > now:
 		return problem.New(problem.PositionInvalid, "the time to start from is in the future").
-			WithHint("the server's time is %s; from=latest starts now", expr.IntOf(expr.TimestampTZ, now))
+			WithHint("the server's time is %s; from=latest starts now", datum.IntOf(datum.TimestampTZ, now))
 	default:
 		at, err = r.positionAtTime(ctx, t, int64(*q.Since))
 	}

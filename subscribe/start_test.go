@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -37,7 +37,7 @@ func TestStartAt(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			at := expr.IntOf(expr.TimestampTZ, record[0].Timestamp).String()
+			at := datum.IntOf(datum.TimestampTZ, record[0].Timestamp).String()
 
 			latest := r.from("latest")
 			until(t, latest, isReady)

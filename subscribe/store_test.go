@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -55,7 +55,7 @@ func TestStoredWhileOpen(t *testing.T) {
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
 	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	ctx := as(testContext(t), "ann")
-	q := Request{SQL: "SELECT id FROM t WHERE id > $1", Params: []expr.Value{expr.IntOf(expr.BigInt, 0)}, Snapshot: true}
+	q := Request{SQL: "SELECT id FROM t WHERE id > $1", Params: []datum.Value{datum.IntOf(datum.BigInt, 0)}, Snapshot: true}
 	s := r.subscribe(ctx, q)
 	until(t, s, isReady)
 	r.write(r.put(table, 1))
@@ -65,7 +65,7 @@ func TestStoredWhileOpen(t *testing.T) {
 	r.eventually("stored with its position", func() bool {
 		var ok bool
 		row, ok = r.storedRows()[s.ID()]
-		return ok && row.Column(columnPosition).Kind() == expr.Text && row.Column(columnPosition).Str() == told.Cursor.String()
+		return ok && row.Column(columnPosition).Kind() == datum.Text && row.Column(columnPosition).Str() == told.Cursor.String()
 	})
 	if row.Column(columnSQL).Str() != q.SQL || row.Column(columnOwner).Str() != "ann" || row.Column(columnDelivered).Int() != 1 {
 		t.Errorf("got %v", row.Values())
@@ -97,7 +97,7 @@ func TestStoredQueryIsResumedAfterRestart(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
 	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "name TEXT")
-	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t WHERE name = $1", Params: []expr.Value{expr.TextOf("it's")}, Snapshot: true})
+	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t WHERE name = $1", Params: []datum.Value{datum.TextOf("it's")}, Snapshot: true})
 	until(t, s, isReady)
 	r.write(r.put(table, 1, "it's"))
 	exactly(t, s, 1)

@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -108,7 +108,7 @@ func optionsOf(q Request, node uint64) storedOptions {
 		Snapshot: q.Snapshot, LastRows: q.LastRows, Coalesce: q.Coalesce, Named: q.Name != "", Ack: q.Ack, Mark: q.mark,
 	}
 	for _, v := range q.Params {
-		o.Params = append(o.Params, expr.AppendValue(nil, v))
+		o.Params = append(o.Params, datum.AppendValue(nil, v))
 	}
 	return o
 }
@@ -139,7 +139,7 @@ func (o *storedOptions) restore(q *Request) error {
 	q.Namespace, q.Snapshot, q.LastRows, q.Coalesce, q.Ack, q.Params = o.Namespace, o.Snapshot, o.LastRows, o.Coalesce, cmp.Or(q.Ack, o.Ack), nil
 	q.mark = o.Mark
 	for _, p := range o.Params {
-		v, n, err := expr.DecodeValue(p)
+		v, n, err := datum.DecodeValue(p)
 		if err != nil {
 			return fmt.Errorf("decode parameter: %w", err)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -135,7 +136,7 @@ func (s *store) rowWriteOf(id string) (rowWrite, error) {
 	case row.sub != nil:
 		m, err = s.updatedRow(row.sub)
 	case s.isRemoved(id):
-		m, err = s.table.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(id)})
+		m, err = s.table.KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(id)})
 		if version, ok := s.version(id); ok {
 			m.Version = version // another node may have taken the live query over
 		}
@@ -154,8 +155,8 @@ func (s *store) updatedRow(sub *Subscription) (mutation.Mutation, error) {
 		return s.newRow(mutation.Upsert, sub)
 	}
 	cursor, delivered := sub.confirmed()
-	m, err := s.table.KeyMutation(mutation.Patch, []expr.Value{expr.TextOf(sub.id)})
-	m.Set = []mutation.Assignment{{Column: columnDelivered, Expr: expr.Literal{Value: expr.IntOf(expr.BigInt, delivered)}}}
+	m, err := s.table.KeyMutation(mutation.Patch, []datum.Value{datum.TextOf(sub.id)})
+	m.Set = []mutation.Assignment{{Column: columnDelivered, Expr: expr.Literal{Value: datum.IntOf(datum.BigInt, delivered)}}}
 	if !cursor.IsZero() && sub.request.Ack != AckClient {
 		m.Set = append(m.Set, assignPosition(cursor))
 	}
@@ -168,22 +169,22 @@ func (s *store) updatedRow(sub *Subscription) (mutation.Mutation, error) {
 // newRow returns the mutation that writes the whole row of sub.
 func (s *store) newRow(op mutation.Op, sub *Subscription) (mutation.Mutation, error) {
 	cursor, delivered := sub.confirmed()
-	position := expr.Value{}
+	position := datum.Value{}
 	if cursor.Tag() != 0 {
-		position = expr.TextOf(cursor.String())
+		position = datum.TextOf(cursor.String())
 	}
-	return s.table.RowMutation(op, []expr.Value{
-		expr.TextOf(sub.id), expr.TextOf(sub.request.SQL), expr.JSONOf(string(encodeOptions(sub.request, s.registry.options.Node))), expr.TextOf(sub.owner), position,
-		expr.IntOf(expr.TimestampTZ, clock.Micros(s.registry.options.Clock)), expr.IntOf(expr.BigInt, delivered),
+	return s.table.RowMutation(op, []datum.Value{
+		datum.TextOf(sub.id), datum.TextOf(sub.request.SQL), datum.JSONOf(string(encodeOptions(sub.request, s.registry.options.Node))), datum.TextOf(sub.owner), position,
+		datum.IntOf(datum.TimestampTZ, clock.Micros(s.registry.options.Clock)), datum.IntOf(datum.BigInt, delivered),
 	})
 }
 
 func assignOptions(o storedOptions) mutation.Assignment {
-	return mutation.Assignment{Column: columnOptions, Expr: expr.Literal{Value: expr.JSONOf(string(o.encode()))}}
+	return mutation.Assignment{Column: columnOptions, Expr: expr.Literal{Value: datum.JSONOf(string(o.encode()))}}
 }
 
 func assignPosition(p log.Position) mutation.Assignment {
-	return mutation.Assignment{Column: columnPosition, Expr: expr.Literal{Value: expr.TextOf(p.String())}}
+	return mutation.Assignment{Column: columnPosition, Expr: expr.Literal{Value: datum.TextOf(p.String())}}
 }
 
 // recordWrite updates the store after a row was written, or was skipped because its version had

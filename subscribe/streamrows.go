@@ -3,7 +3,7 @@ package subscribe
 import (
 	"context"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // streamRows reads all rows of a stream in the order in which they were written. Rows that expire
@@ -24,7 +24,7 @@ func newStreamRows(source *streamSource, q *liveQuery) (*streamRows, error) {
 }
 
 func (r *streamRows) read(ctx context.Context, b *batch, maxBytes int) (bool, error) {
-	return r.each(ctx, maxBytes, func(row expr.Row, meta metadata) (bool, error) {
+	return r.each(ctx, maxBytes, func(row datum.Row, meta metadata) (bool, error) {
 		err := r.query.emitInitialRow(b, row, meta)
 		return b.size() < maxBytes, err
 	})
@@ -32,7 +32,7 @@ func (r *streamRows) read(ctx context.Context, b *batch, maxBytes int) (bool, er
 
 // each calls visit for each row until visit returns false. It returns true after the last row. It
 // reads about maxBytes of the log at once.
-func (r *streamRows) each(ctx context.Context, maxBytes int, visit func(expr.Row, metadata) (more bool, err error)) (done bool, err error) {
+func (r *streamRows) each(ctx context.Context, maxBytes int, visit func(datum.Row, metadata) (more bool, err error)) (done bool, err error) {
 	for looked, more := 0, true; more; looked++ {
 		if looked%checkEvery == 0 && ctx.Err() != nil {
 			return false, context.Cause(ctx)

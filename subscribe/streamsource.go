@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -28,8 +29,8 @@ type streamSource struct {
 
 // streamRecord is a row of a stream.
 type streamRecord struct {
-	log.Record             // Index and Data are zero for a row from a data file
-	values     expr.Values // of a row from a data file
+	log.Record              // Index and Data are zero for a row from a data file
+	values     datum.Values // of a row from a data file
 }
 
 // Each SELECT is expensive, so a subscription buffers up to fileBytes of rows from data files.
@@ -108,7 +109,7 @@ func (s *streamSource) readFiles(ctx context.Context, r *offsetRange, maxBytes i
 	}
 	end = min(end, r.start+s.window)
 	bytes := 0
-	err = s.options.Select(identity.NewContext(ctx, identity.Root), s.statement(r.partition, r.start, end), func(values []expr.Value) error {
+	err = s.options.Select(identity.NewContext(ctx, identity.Root), s.statement(r.partition, r.start, end), func(values []datum.Value) error {
 		row, err := s.recordOf(r.partition, values)
 		if rows, bytes = append(rows, row), bytes+row.size(); err == nil && bytes >= maxBytes {
 			return errPageFull
@@ -143,7 +144,7 @@ func (s *streamSource) statement(p log.Partition, start, end log.Offset) string 
 }
 
 // recordOf copies a row that the statement has returned.
-func (s *streamSource) recordOf(p log.Partition, values []expr.Value) (streamRecord, error) {
+func (s *streamSource) recordOf(p log.Partition, values []datum.Value) (streamRecord, error) {
 	kept, err := result.Keep(values[2:])
 	return streamRecord{Record: log.Record{Partition: p, Offset: log.Offset(values[0].Int()), Timestamp: values[1].Int()}, values: kept}, err
 }
@@ -153,7 +154,7 @@ func (r *streamRecord) size() int {
 	const valueBytes = 48
 	size := len(r.Data) + eventOverhead
 	for _, v := range r.values {
-		size += valueBytes + len(expr.AppendValue(nil, v))
+		size += valueBytes + len(datum.AppendValue(nil, v))
 	}
 	return size
 }
@@ -167,7 +168,7 @@ func (r *streamRecord) before(o *streamRecord) bool {
 }
 
 // row returns the row in the newest schema version of t.
-func (r *streamRecord) row(t *catalog.Table) (expr.Row, error) {
+func (r *streamRecord) row(t *catalog.Table) (datum.Row, error) {
 	if r.values != nil {
 		return r.values, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -110,7 +111,7 @@ func (h *hasher) addColumn(name string) {
 	switch c := h.schema.Columns[i]; {
 	case c.Type.Kind.IsInteger():
 		h.add(c.ID, "integer")
-	case c.Type.Kind == expr.Decimal:
+	case c.Type.Kind == datum.Decimal:
 		h.add(c.ID, "decimal", c.Type.Scale)
 	default:
 		h.add(c.ID, c.Type.InDuckDB()) // it identifies the labels of an enum

@@ -2,6 +2,7 @@ package subscribe
 
 import (
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -33,7 +34,7 @@ func ownerOf(t *catalog.Table, caller identity.Caller) string {
 func (v visibility) conditions() []expr.Node {
 	var nodes []expr.Node
 	if v.owner != "" {
-		nodes = append(nodes, expr.Binary{Op: "=", L: expr.Column{Name: catalog.UserColumn}, R: expr.Literal{Value: expr.TextOf(v.owner)}})
+		nodes = append(nodes, expr.Binary{Op: "=", L: expr.Column{Name: catalog.UserColumn}, R: expr.Literal{Value: datum.TextOf(v.owner)}})
 	}
 	return append(nodes, expr.Conjuncts(v.policy)...)
 }

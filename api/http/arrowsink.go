@@ -13,7 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -58,7 +58,7 @@ func (s *arrowSink) open(columns []query.Column) {
 }
 
 // Row implements query.Sink.
-func (s *arrowSink) Row(values []expr.Value) error {
+func (s *arrowSink) Row(values []datum.Value) error {
 	for i, v := range values {
 		if err := appendArrow(s.rows.Field(i), v); err != nil {
 			return err
@@ -115,56 +115,56 @@ func arrowField(name, sqlType string) arrow.Field {
 	f := arrow.Field{Name: name, Nullable: true}
 	t := resultType(sqlType)
 	f.Type = arrowType(t)
-	if t.Kind == expr.UUID || t.Kind == expr.JSON { // Arrow has extension types for these
+	if t.Kind == datum.UUID || t.Kind == datum.JSON { // Arrow has extension types for these
 		name := "arrow." + strings.ToLower(t.Kind.String())
 		f.Metadata = arrow.MetadataFrom(map[string]string{ipc.ExtensionTypeKeyName: name, ipc.ExtensionMetadataKeyName: ""})
 	}
-	if t.Elem != nil && (t.Elem.Kind == expr.UUID || t.Elem.Kind == expr.JSON) {
+	if t.Elem != nil && (t.Elem.Kind == datum.UUID || t.Elem.Kind == datum.JSON) {
 		f.Metadata = arrow.MetadataFrom(map[string]string{tabular.ArrowElementKey: t.Elem.Kind.String()})
 	}
 	return f
 }
 
-func arrowType(t expr.Type) arrow.DataType {
+func arrowType(t datum.Type) arrow.DataType {
 	switch t.Kind {
-	case expr.Bool:
+	case datum.Bool:
 		return arrow.FixedWidthTypes.Boolean
-	case expr.SmallInt:
+	case datum.SmallInt:
 		return arrow.PrimitiveTypes.Int16
-	case expr.Integer:
+	case datum.Integer:
 		return arrow.PrimitiveTypes.Int32
-	case expr.BigInt:
+	case datum.BigInt:
 		return arrow.PrimitiveTypes.Int64
-	case expr.Real:
+	case datum.Real:
 		return arrow.PrimitiveTypes.Float32
-	case expr.Double:
+	case datum.Double:
 		return arrow.PrimitiveTypes.Float64
-	case expr.Decimal:
+	case datum.Decimal:
 		return &arrow.Decimal128Type{Precision: int32(t.Precision), Scale: int32(t.Scale)}
-	case expr.Blob:
+	case datum.Blob:
 		return arrow.BinaryTypes.Binary
-	case expr.Date:
+	case datum.Date:
 		return arrow.FixedWidthTypes.Date32
-	case expr.Time:
+	case datum.Time:
 		return arrow.FixedWidthTypes.Time64us
-	case expr.Timestamp:
+	case datum.Timestamp:
 		return &arrow.TimestampType{Unit: arrow.Microsecond}
-	case expr.TimestampTZ:
+	case datum.TimestampTZ:
 		return arrow.FixedWidthTypes.Timestamp_us
-	case expr.UUID:
+	case datum.UUID:
 		return &arrow.FixedSizeBinaryType{ByteWidth: 16}
-	case expr.List:
+	case datum.List:
 		if t.Elem != nil {
 			return arrow.ListOf(arrowType(*t.Elem))
 		}
 		return arrow.ListOf(arrow.BinaryTypes.String)
-	case expr.Null, expr.Text, expr.JSON, expr.JSONB, expr.Interval:
+	case datum.Null, datum.Text, datum.JSON, datum.JSONB, datum.Interval:
 	}
 	return arrow.BinaryTypes.String
 }
 
 // appendArrow appends a value to a column.
-func appendArrow(to array.Builder, v expr.Value) error {
+func appendArrow(to array.Builder, v datum.Value) error {
 	if v.IsNull() {
 		to.AppendNull()
 		return nil
@@ -192,7 +192,7 @@ func appendArrow(to array.Builder, v expr.Value) error {
 	return nil
 }
 
-func appendArrowWide(to array.Builder, v expr.Value) error {
+func appendArrowWide(to array.Builder, v datum.Value) error {
 	switch b := to.(type) {
 	case *array.Date32Builder:
 		b.Append(arrow.Date32(v.Int()))
@@ -220,12 +220,12 @@ func appendArrowWide(to array.Builder, v expr.Value) error {
 
 // appendArrowDecimal also accepts the values of integer columns wider than 64 bits. Each value
 // arrives in the smallest type that holds it.
-func appendArrowDecimal(b *array.Decimal128Builder, v expr.Value) error {
+func appendArrowDecimal(b *array.Decimal128Builder, v datum.Value) error {
 	switch k := v.Kind(); {
-	case k == expr.Decimal:
+	case k == datum.Decimal:
 		hi, lo, _ := v.DecimalParts()
 		b.Append(decimal128.New(int64(hi), lo))
-	case k == expr.BigInt:
+	case k == datum.BigInt:
 		b.Append(decimal128.FromI64(v.Int()))
 	default:
 		return problem.New(problem.OutOfRange, "%s has more digits than an Arrow decimal", v).WithHint("cast it to text or DOUBLE")

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -30,14 +30,14 @@ func (s *csvSink) Begin(columns []query.Column) error {
 	}
 	s.oneColumn = len(columns) == 1
 	for i, c := range columns {
-		s.field(i, s.escapeFormula(expr.Text, c.Name))
+		s.field(i, s.escapeFormula(datum.Text, c.Name))
 	}
 	s.out.buf = append(s.out.buf, "\r\n"...)
 	return s.single.next()
 }
 
 // Row implements query.Sink.
-func (s *csvSink) Row(values []expr.Value) error {
+func (s *csvSink) Row(values []datum.Value) error {
 	for i, v := range values {
 		switch {
 		case !v.IsNull():
@@ -56,20 +56,20 @@ func (s *csvSink) Row(values []expr.Value) error {
 
 // csvText returns the text of v. Blobs, lists and times use their JSON form, so that both formats
 // agree.
-func csvText(v expr.Value) string {
+func csvText(v datum.Value) string {
 	switch k := v.Kind(); {
-	case k == expr.Text || k.IsJSON():
+	case k == datum.Text || k.IsJSON():
 		return v.Str()
-	case k == expr.List:
-		return string(expr.AppendJSON(nil, v))
+	case k == datum.List:
+		return string(datum.AppendJSON(nil, v))
 	}
-	return strings.Trim(string(expr.AppendJSON(nil, v)), `"`)
+	return strings.Trim(string(datum.AppendJSON(nil, v)), `"`)
 }
 
 // escapeFormula prefixes an apostrophe to text that a spreadsheet would evaluate as a formula,
 // unless formulas are allowed.
-func (s *csvSink) escapeFormula(k expr.Kind, text string) string {
-	if s.formulas || k != expr.Text && !k.IsJSON() || text == "" || !strings.ContainsRune("=+-@\t\r", rune(text[0])) {
+func (s *csvSink) escapeFormula(k datum.Kind, text string) string {
+	if s.formulas || k != datum.Text && !k.IsJSON() || text == "" || !strings.ContainsRune("=+-@\t\r", rune(text[0])) {
 		return text
 	}
 	return "'" + text

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/service/ingest"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
@@ -33,13 +33,13 @@ func (s *Server) generatedMembers(ctx context.Context, in *ingest.Loader) []byte
 	for _, values := range g.Rows {
 		dst = append(dst, '{')
 		for i, v := range values {
-			dst = append(expr.AppendJSON(append(appendString(dst, g.Columns[i].Name), ':'), v), ',')
+			dst = append(datum.AppendJSON(append(appendString(dst, g.Columns[i].Name), ':'), v), ',')
 		}
 		dst = append(dst[:len(dst)-1], "},"...)
 	}
 	columns := make([]wire.Column, len(g.Columns))
 	for i, c := range g.Columns {
-		columns[i] = wire.Column{Name: c.Name, Type: expr.WireName(c.Type.String())}
+		columns[i] = wire.Column{Name: c.Name, Type: datum.WireName(c.Type.String())}
 	}
 	return append(append(dst[:len(dst)-1], `],"generated_columns":`...), encode(columns)...)
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query"
 )
@@ -44,7 +44,7 @@ func (j *jsonSink) Begin(columns []query.Column) error {
 		buf = append(buf, `{"name":`...)
 		buf = appendString(buf, c.Name)
 		buf = append(buf, `,"type":`...)
-		buf = appendString(buf, expr.WireName(c.Type))
+		buf = appendString(buf, datum.WireName(c.Type))
 		buf = append(buf, '}')
 	}
 	j.out.buf = append(buf, `],"rows":[`...)
@@ -52,7 +52,7 @@ func (j *jsonSink) Begin(columns []query.Column) error {
 }
 
 // Row implements query.Sink.
-func (j *jsonSink) Row(values []expr.Value) error {
+func (j *jsonSink) Row(values []datum.Value) error {
 	buf := j.out.buf
 	if j.rows++; j.rows > 1 {
 		buf = append(buf, ',')
@@ -62,7 +62,7 @@ func (j *jsonSink) Row(values []expr.Value) error {
 		if i > 0 {
 			buf = append(buf, ',')
 		}
-		buf = expr.AppendJSON(buf, v)
+		buf = datum.AppendJSON(buf, v)
 	}
 	j.out.buf = append(buf, ']')
 	if limit := j.out.server.limits.Result; limit > 0 && j.out.sent+int64(len(j.out.buf)) > limit {

@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
@@ -124,7 +124,7 @@ func splitRowPath(u *url.URL) (namespace, table string, key []string, err error)
 
 // parseKey converts the segments of a key to the types of t's key columns. The user column of a
 // user table may be omitted, in which case Lookup uses the caller.
-func parseKey(t *catalog.Table, segments []string, inBase64 bool) ([]expr.Value, error) {
+func parseKey(t *catalog.Table, segments []string, inBase64 bool) ([]datum.Value, error) {
 	s := t.Schema()
 	columns := s.Key
 	if t.Kind == catalog.User && len(segments) == len(columns)-1 {
@@ -137,26 +137,26 @@ func parseKey(t *catalog.Table, segments []string, inBase64 bool) ([]expr.Value,
 		return nil, problem.New(problem.BadRequest, "the key of %s has %d columns, the path has %d", t.QualifiedName(), len(columns), len(segments)).
 			WithHint("separate them by a slash; write a slash within a value as %%2F")
 	}
-	key := make([]expr.Value, len(columns))
+	key := make([]datum.Value, len(columns))
 	for i, place := range columns {
 		v, err := parseKeyColumn(segments[i], s.Columns[place].Type, inBase64)
 		if err != nil {
-			return nil, expr.InColumn(s.Columns[place].Name, err)
+			return nil, datum.InColumn(s.Columns[place].Name, err)
 		}
 		key[i] = v
 	}
 	return key, nil
 }
 
-func parseKeyColumn(text string, t expr.Type, inBase64 bool) (expr.Value, error) {
-	if inBase64 && t.Kind == expr.Blob {
-		return expr.FromJSONText(text, t)
+func parseKeyColumn(text string, t datum.Type, inBase64 bool) (datum.Value, error) {
+	if inBase64 && t.Kind == datum.Blob {
+		return datum.FromJSONText(text, t)
 	}
-	return expr.CastInput(expr.TextOf(text), t)
+	return datum.CastInput(datum.TextOf(text), t)
 }
 
 // appendObject appends a row as a JSON object.
-func appendObject(dst []byte, columns []string, values []expr.Value) []byte {
+func appendObject(dst []byte, columns []string, values []datum.Value) []byte {
 	dst = append(dst, '{')
 	for i, name := range columns {
 		if i > 0 {
@@ -164,9 +164,9 @@ func appendObject(dst []byte, columns []string, values []expr.Value) []byte {
 		}
 		dst = appendString(dst, name)
 		dst = append(dst, ':')
-		dst = expr.AppendJSON(dst, values[i])
+		dst = datum.AppendJSON(dst, values[i])
 	}
 	return append(dst, '}')
 }
 
-func appendString(dst []byte, s string) []byte { return expr.AppendJSON(dst, expr.TextOf(s)) }
+func appendString(dst []byte, s string) []byte { return datum.AppendJSON(dst, datum.TextOf(s)) }

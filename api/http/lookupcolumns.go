@@ -7,7 +7,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // getRowWithColumns is like getRow, but with columns=true the response also contains the column
@@ -35,7 +35,7 @@ func (s *Server) getRowWithColumns(c echo.Context) error {
 	columns := []wire.Column{}
 	for _, column := range t.Schema().Columns {
 		if !column.Hidden && slices.Contains(row.Columns, column.Name) {
-			columns = append(columns, wire.Column{Name: column.Name, Type: expr.WireName(column.Type.String())})
+			columns = append(columns, wire.Column{Name: column.Name, Type: datum.WireName(column.Type.String())})
 		}
 	}
 	reply := appendRowReply(nil, &row)

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -47,7 +47,7 @@ func distinctNames(columns []query.Column) []string {
 }
 
 // Row implements query.Sink.
-func (n *ndjsonSink) Row(values []expr.Value) error {
+func (n *ndjsonSink) Row(values []datum.Value) error {
 	n.out.buf = append(appendObject(n.out.buf, n.columns, values), '\n')
 	return n.out.spill()
 }

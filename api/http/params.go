@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // maxDigits is the maximum precision of a DECIMAL.
@@ -21,8 +21,8 @@ const maxListDepth = 16
 // sqlParams converts the JSON values of $1, $2, ... An integer is a BIGINT, or an exact DECIMAL if
 // it is out of range. A number with a decimal point is an exact DECIMAL. A number with an exponent
 // or too many digits is a DOUBLE. Arrays of one type are lists; other arrays and objects are JSON.
-func sqlParams(raw []json.RawMessage) ([]expr.Value, error) {
-	params := make([]expr.Value, len(raw))
+func sqlParams(raw []json.RawMessage) ([]datum.Value, error) {
+	params := make([]datum.Value, len(raw))
 	for i, r := range raw {
 		v, err := param(r, 0)
 		if err != nil {
@@ -31,7 +31,7 @@ func sqlParams(raw []json.RawMessage) ([]expr.Value, error) {
 			return nil, &p
 		}
 		var document bytes.Buffer
-		if params[i] = v; v.Kind() == expr.List && respellsNumbers(v) && json.Compact(&document, r) == nil {
+		if params[i] = v; v.Kind() == datum.List && respellsNumbers(v) && json.Compact(&document, r) == nil {
 			params[i] = v.WithDocument(document.String())
 		}
 	}
@@ -41,65 +41,65 @@ func sqlParams(raw []json.RawMessage) ([]expr.Value, error) {
 // respellsNumbers reports whether a list may format its elements differently from the array that it
 // was read from. Other lists produce the same JSON as in earlier releases, so they equal stored
 // values.
-func respellsNumbers(v expr.Value) bool {
-	if v.Kind() == expr.List {
+func respellsNumbers(v datum.Value) bool {
+	if v.Kind() == datum.List {
 		return slices.ContainsFunc(v.List(), respellsNumbers)
 	}
-	return v.Kind() == expr.Decimal || v.Kind() == expr.Double
+	return v.Kind() == datum.Decimal || v.Kind() == datum.Double
 }
 
 // param converts a value that is nested in depth arrays.
-func param(raw []byte, depth int) (expr.Value, error) {
+func param(raw []byte, depth int) (datum.Value, error) {
 	raw = bytes.TrimSpace(raw)
 	if len(raw) == 0 {
-		return expr.Value{}, problem.New(problem.BadJSON, "a value is missing")
+		return datum.Value{}, problem.New(problem.BadJSON, "a value is missing")
 	}
 	switch raw[0] {
 	case 'n':
-		return expr.FromJSON(raw, expr.Type{Kind: expr.Text})
+		return datum.FromJSON(raw, datum.Type{Kind: datum.Text})
 	case 't', 'f':
-		return expr.FromJSON(raw, expr.Type{Kind: expr.Bool})
+		return datum.FromJSON(raw, datum.Type{Kind: datum.Bool})
 	case '"':
-		return expr.FromJSON(raw, expr.Type{Kind: expr.Text})
+		return datum.FromJSON(raw, datum.Type{Kind: datum.Text})
 	case '{':
-		return expr.FromJSON(raw, expr.Type{Kind: expr.JSON})
+		return datum.FromJSON(raw, datum.Type{Kind: datum.JSON})
 	case '[':
 		return listParam(raw, depth)
 	}
-	return expr.FromJSON(raw, numberType(string(raw)))
+	return datum.FromJSON(raw, numberType(string(raw)))
 }
 
 // numberType returns the type that represents a JSON number exactly, or DOUBLE if there is none.
-func numberType(text string) expr.Type {
+func numberType(text string) datum.Type {
 	if strings.ContainsAny(text, "eE") {
-		return expr.Type{Kind: expr.Double}
+		return datum.Type{Kind: datum.Double}
 	}
 	whole, fraction, pointed := strings.Cut(strings.TrimPrefix(text, "-"), ".")
 	switch digits := len(whole) + len(fraction); {
 	case digits > maxDigits:
-		return expr.Type{Kind: expr.Double}
+		return datum.Type{Kind: datum.Double}
 	case pointed:
-		return expr.Type{Kind: expr.Decimal, Precision: maxDigits, Scale: uint8(len(fraction))}
+		return datum.Type{Kind: datum.Decimal, Precision: maxDigits, Scale: uint8(len(fraction))}
 	}
-	if _, err := expr.FromJSON([]byte(text), expr.Type{Kind: expr.BigInt}); problem.Is(err, problem.OutOfRange) {
-		return expr.Type{Kind: expr.Decimal, Precision: maxDigits}
+	if _, err := datum.FromJSON([]byte(text), datum.Type{Kind: datum.BigInt}); problem.Is(err, problem.OutOfRange) {
+		return datum.Type{Kind: datum.Decimal, Precision: maxDigits}
 	}
-	return expr.Type{Kind: expr.BigInt}
+	return datum.Type{Kind: datum.BigInt}
 }
 
-func listParam(raw []byte, depth int) (expr.Value, error) {
+func listParam(raw []byte, depth int) (datum.Value, error) {
 	if depth == maxListDepth {
-		return expr.FromJSON(raw, expr.Type{Kind: expr.JSON})
+		return datum.FromJSON(raw, datum.Type{Kind: datum.JSON})
 	}
 	var items []json.RawMessage
 	if err := json.Unmarshal(raw, &items); err != nil {
-		return expr.Value{}, problem.New(problem.BadJSON, "the array is not valid JSON").Because(err)
+		return datum.Value{}, problem.New(problem.BadJSON, "the array is not valid JSON").Because(err)
 	}
-	values := make([]expr.Value, len(items))
+	values := make([]datum.Value, len(items))
 	for i, item := range items {
 		v, err := param(item, depth+1)
 		if err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 		values[i] = v
 	}
@@ -109,14 +109,14 @@ func listParam(raw []byte, depth int) (expr.Value, error) {
 			return list, nil
 		}
 	}
-	return expr.FromJSON(raw, expr.Type{Kind: expr.JSON})
+	return datum.FromJSON(raw, datum.Type{Kind: datum.JSON})
 }
 
 // typeOfAll returns the common type of values, which for numbers is the widest. ok is false for
 // objects and for mixed types, which only JSON can represent.
-func typeOfAll(values []expr.Value) (t expr.Type, ok bool) {
+func typeOfAll(values []datum.Value) (t datum.Type, ok bool) {
 	for _, v := range values {
-		if v.Kind() == expr.JSON {
+		if v.Kind() == datum.JSON {
 			return t, false
 		}
 		if t, ok = widest(t, typeOf(v)); !ok {
@@ -127,29 +127,29 @@ func typeOfAll(values []expr.Value) (t expr.Type, ok bool) {
 }
 
 // listOf casts each value to t and returns them as a list.
-func listOf(values []expr.Value, t expr.Type) (expr.Value, error) {
+func listOf(values []datum.Value, t datum.Type) (datum.Value, error) {
 	for i, v := range values {
 		if v.IsNull() || typeOf(v).Equal(t) {
 			continue
 		}
-		cast, err := expr.CastValue(v, t)
+		cast, err := datum.CastValue(v, t)
 		if err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 		values[i] = cast
 	}
-	return expr.ListOf(values), nil
+	return datum.ListOf(values), nil
 }
 
 // typeOf returns the type of a value that param returned.
-func typeOf(v expr.Value) expr.Type {
-	t := expr.Type{Kind: v.Kind()}
+func typeOf(v datum.Value) datum.Type {
+	t := datum.Type{Kind: v.Kind()}
 	switch {
-	case t.Kind == expr.Decimal:
+	case t.Kind == datum.Decimal:
 		_, _, t.Scale = v.DecimalParts()
 		t.Precision = maxDigits
-	case t.Kind == expr.List:
-		var elem expr.Type
+	case t.Kind == datum.List:
+		var elem datum.Type
 		for _, e := range v.List() {
 			elem, _ = widest(elem, typeOf(e))
 		}
@@ -159,24 +159,24 @@ func typeOf(v expr.Value) expr.Type {
 }
 
 // widest returns the type that can hold the values of both a and b.
-func widest(a, b expr.Type) (expr.Type, bool) {
+func widest(a, b datum.Type) (datum.Type, bool) {
 	switch {
-	case a.Kind == expr.Null || a.Equal(b):
+	case a.Kind == datum.Null || a.Equal(b):
 		return b, true
-	case b.Kind == expr.Null:
+	case b.Kind == datum.Null:
 		return a, true
-	case a.Kind == expr.List && b.Kind == expr.List:
+	case a.Kind == datum.List && b.Kind == datum.List:
 		elem, ok := widest(*a.Elem, *b.Elem)
-		return expr.Type{Kind: expr.List, Elem: &elem}, ok
+		return datum.Type{Kind: datum.List, Elem: &elem}, ok
 	case !numeric(a.Kind) || !numeric(b.Kind):
 		return a, false
-	case a.Kind == expr.Double || b.Kind == expr.Double:
-		return expr.Type{Kind: expr.Double}, true
+	case a.Kind == datum.Double || b.Kind == datum.Double:
+		return datum.Type{Kind: datum.Double}, true
 	}
-	return expr.Type{Kind: expr.Decimal, Precision: maxDigits, Scale: max(a.Scale, b.Scale)}, true
+	return datum.Type{Kind: datum.Decimal, Precision: maxDigits, Scale: max(a.Scale, b.Scale)}, true
 }
 
-func numeric(k expr.Kind) bool { return k == expr.BigInt || k == expr.Decimal || k == expr.Double }
+func numeric(k datum.Kind) bool { return k == datum.BigInt || k == datum.Decimal || k == datum.Double }
 
 // boolParam parses a Boolean query parameter. It returns def if text is empty.
 func boolParam(text, name string, def bool) (bool, error) {

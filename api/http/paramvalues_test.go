@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
@@ -56,7 +56,7 @@ func isList(t *testing.T, param json.RawMessage) bool {
 	t.Helper()
 	values, err := sqlParams([]json.RawMessage{param})
 	must(t, err)
-	return values[0].Kind() == expr.List
+	return values[0].Kind() == datum.List
 }
 
 // sameValue compares a parameter with a value of a reply, in which a DECIMAL is a string.

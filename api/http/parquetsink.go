@@ -3,7 +3,7 @@ package http
 import (
 	"net/http"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/query"
 )
@@ -14,8 +14,8 @@ type parquetSink struct {
 	out    *resultWriter
 	single singleResult
 	writer *datafile.ResultWriter // nil until a statement returns rows
-	types  []expr.Type
-	values []expr.Value
+	types  []datum.Type
+	values []datum.Value
 }
 
 // Begin implements query.Sink.
@@ -36,7 +36,7 @@ func (s *parquetSink) Begin(columns []query.Column) error {
 }
 
 // Row implements query.Sink.
-func (s *parquetSink) Row(values []expr.Value) error {
+func (s *parquetSink) Row(values []datum.Value) error {
 	s.values = s.values[:0]
 	for i, v := range values {
 		v, err := resultValue(v, s.types[i])

@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/internal/sql/pgeval"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/result"
@@ -130,7 +130,7 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 		} else if o.Shape.Into == "" {
 			csv.CheckNames = func(names []string) error { return checkLoneHeader(names, o, t) }
 		}
-		csv.KindOf = func(name string) expr.Kind { return kindOfCell(name, o, t) }
+		csv.KindOf = func(name string) datum.Kind { return kindOfCell(name, o, t) }
 		csv.SpacedKeys = func() bool { return s.hasSpacedKeys(ctx, t) }
 		f.csv = tabular.NewCSV(body, buf, s.limits.Row, csv)
 		if o.Lenient && o.Shape.Into == "" && len(o.Shape.Paths) == 0 {
@@ -159,26 +159,26 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 func (s *Server) hasSpacedKeys(ctx context.Context, t *catalog.Table) (found bool) {
 	var keys []string
 	for _, place := range t.Schema().Key {
-		if c := t.Schema().Columns[place]; c.Type.Kind == expr.Text && !c.Hidden {
-			keys = append(keys, pgeval.Quote(c.Name))
+		if c := t.Schema().Columns[place]; c.Type.Kind == datum.Text && !c.Hidden {
+			keys = append(keys, sqlquote.Ident(c.Name))
 		}
 	}
 	if len(keys) > 0 { // a caller who cannot read the table can still write it
-		_ = s.engine.Run(ctx, query.Request{SQL: tabular.SpacedKeysQuery(pgeval.Quote(t.Namespace)+"."+pgeval.Quote(t.Name), keys)},
-			result.Rows(func([]expr.Value) error { found = true; return nil }))
+		_ = s.engine.Run(ctx, query.Request{SQL: tabular.SpacedKeysQuery(sqlquote.Ident(t.Namespace)+"."+sqlquote.Ident(t.Name), keys)},
+			result.Rows(func([]datum.Value) error { found = true; return nil }))
 	}
 	return found
 }
 
 // kindOfCell returns the kind of the column of t that receives the named field, or Null if there is
 // none.
-func kindOfCell(name string, o *tabular.Options, t *catalog.Table) expr.Kind {
+func kindOfCell(name string, o *tabular.Options, t *catalog.Table) datum.Kind {
 	if i := slices.IndexFunc(o.Shape.Paths, func(p tabular.Path) bool { return p.Path == name }); i >= 0 {
 		name = o.Shape.Paths[i].Column
 	}
-	kind := expr.Null
+	kind := datum.Null
 	for _, c := range t.Schema().Columns {
-		if c.Name == name || kind == expr.Null && strings.EqualFold(c.Name, name) {
+		if c.Name == name || kind == datum.Null && strings.EqualFold(c.Name, name) {
 			kind = c.Type.Kind
 		}
 	}
@@ -189,7 +189,7 @@ func kindOfCell(name string, o *tabular.Options, t *catalog.Table) expr.Kind {
 func textColumns(o *tabular.Options, t *catalog.Table) []string {
 	var names []string
 	for _, c := range t.Schema().Columns {
-		if tabular.Element(c.Type).Kind != expr.Text {
+		if tabular.Element(c.Type).Kind != datum.Text {
 			continue
 		}
 		name := c.Name
@@ -223,7 +223,7 @@ func checkHeader(csv *tabular.CSV, t *catalog.Table) error {
 // checkLoneHeader rejects a single-line CSV unless the line names columns, because it may be a row.
 func checkLoneHeader(names []string, o *tabular.Options, t *catalog.Table) error {
 	unknown := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return name == rowjson.VersionMember || kindOfCell(name, o, t) != expr.Null
+		return name == rowjson.VersionMember || kindOfCell(name, o, t) != datum.Null
 	})
 	if partial := o.Lenient || len(o.Shape.Paths) > 0; len(unknown) == 0 || partial && len(unknown) < len(names) {
 		return nil

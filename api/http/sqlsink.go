@@ -7,7 +7,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query"
 )
@@ -82,40 +82,40 @@ func (s *singleResult) next() error {
 // resultType returns the type of a result column for formats that support only Kalam's column
 // types. Integer types that occur only in queries are widened, and all other such types become
 // text, as in JSON.
-func resultType(sqlType string) expr.Type {
+func resultType(sqlType string) datum.Type {
 	switch sqlType {
 	case "TINYINT", "UTINYINT":
-		return expr.Type{Kind: expr.SmallInt}
+		return datum.Type{Kind: datum.SmallInt}
 	case "USMALLINT":
-		return expr.Type{Kind: expr.Integer}
+		return datum.Type{Kind: datum.Integer}
 	case "UINTEGER":
-		return expr.Type{Kind: expr.BigInt}
+		return datum.Type{Kind: datum.BigInt}
 	case "HUGEINT", "UBIGINT", "UHUGEINT":
-		return expr.Type{Kind: expr.Decimal, Precision: maxDigits}
+		return datum.Type{Kind: datum.Decimal, Precision: maxDigits}
 	}
-	t, err := expr.ParseType(expr.WireName(sqlType))
-	if err != nil || t.Kind == expr.Null {
-		return expr.Type{Kind: expr.Text}
+	t, err := datum.ParseType(datum.WireName(sqlType))
+	if err != nil || t.Kind == datum.Null {
+		return datum.Type{Kind: datum.Text}
 	}
 	return t
 }
 
 // resultValue converts v to the type of its column. A value of an unsupported type becomes text.
-func resultValue(v expr.Value, t expr.Type) (expr.Value, error) {
+func resultValue(v datum.Value, t datum.Type) (datum.Value, error) {
 	switch {
-	case v.IsNull() || v.Kind() == t.Kind && t.Kind != expr.List:
+	case v.IsNull() || v.Kind() == t.Kind && t.Kind != datum.List:
 		return v, nil
-	case t.Kind == expr.Text:
-		return expr.TextOf(csvText(v)), nil
-	case t.Kind != expr.List:
-		return expr.CastValue(v, t)
+	case t.Kind == datum.Text:
+		return datum.TextOf(csvText(v)), nil
+	case t.Kind != datum.List:
+		return datum.CastValue(v, t)
 	}
-	elements := make([]expr.Value, len(v.List()))
+	elements := make([]datum.Value, len(v.List()))
 	for i, e := range v.List() {
 		var err error
 		if elements[i], err = resultValue(e, *t.Elem); err != nil {
 			return v, err
 		}
 	}
-	return expr.ListOf(elements), nil
+	return datum.ListOf(elements), nil
 }

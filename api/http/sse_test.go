@@ -23,7 +23,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/net/certificate"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -100,9 +100,9 @@ func (r *liveRig) createTable() {
 	r.t.Helper()
 	def := &catalog.Table{Namespace: "default", Name: "t", Partitions: 2, Versions: []*row.Schema{{
 		Version: 1, Key: []int{0}, Columns: []row.Column{
-			{Name: "id", Type: expr.Type{Kind: expr.BigInt}, NotNull: true},
-			{Name: "name", Type: expr.Type{Kind: expr.Text}},
-			{Name: "doc", Type: expr.Type{Kind: expr.JSON}},
+			{Name: "id", Type: datum.Type{Kind: datum.BigInt}, NotNull: true},
+			{Name: "name", Type: datum.Type{Kind: datum.Text}},
+			{Name: "doc", Type: datum.Type{Kind: datum.JSON}},
 		},
 	}}}
 	_, mutations, err := ddl.Edit(r.state.Catalog()).CreateTable(def, 1)
@@ -127,7 +127,7 @@ func (r *liveRig) row(id int64, name string) mutation.Mutation {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	m, err := t.RowMutation(mutation.Upsert, []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf(name), expr.JSONOf("{\n\"a\":\r\n[1,\r2]}")})
+	m, err := t.RowMutation(mutation.Upsert, []datum.Value{datum.IntOf(datum.BigInt, id), datum.TextOf(name), datum.JSONOf("{\n\"a\":\r\n[1,\r2]}")})
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -22,8 +22,8 @@ func aclStack(t *testing.T) *stack {
 	t.Helper()
 	k := closedStack(t)
 	sensors := k.sensors(1)
-	k.createTable("hidden", "other", 1, 1, column("id", expr.BigInt))
-	k.createTable(catalog.TopicNamespace, "made", 1, 1, column("id", expr.BigInt))
+	k.createTable("hidden", "other", 1, 1, column("id", datum.BigInt))
+	k.createTable(catalog.TopicNamespace, "made", 1, 1, column("id", datum.BigInt))
 	for _, g := range []struct {
 		role   string
 		on     rights.Object
@@ -199,7 +199,7 @@ func TestDeletedACLsAreRevoked(t *testing.T) {
 func TestACLFiltersResolveNames(t *testing.T) {
 	t.Parallel()
 	k := aclStack(t)
-	notes := k.createTable(catalog.DefaultNamespace, "notes", 1, 1, column("id", expr.BigInt))
+	notes := k.createTable(catalog.DefaultNamespace, "notes", 1, 1, column("id", datum.BigInt))
 	k.write(must(ddl.Edit(k.state.Catalog()).CreateRole(&rights.Role{Name: "eve"}).Result())(t))
 	grant := func(role string, on rights.Object, access identity.Access) {
 		k.write(must(ddl.Edit(k.state.Catalog()).Grant(role, on, access, rights.Root, 0).Result())(t))

@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/fetch"
 	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -26,14 +26,14 @@ import (
 func (k *stack) flights(n int64) *catalog.Table {
 	k.t.Helper()
 	t := k.createTable("air", "flights", 1, 1,
-		column("id", expr.BigInt), column("carrier", expr.Text), column("origin", expr.Text), column("destination", expr.Text),
-		column("departed", expr.TimestampTZ), column("delay", expr.Integer), column("distance", expr.Double),
-		column("remark", expr.Text))
-	k.load(t, n, func(id int64) []expr.Value {
-		return []expr.Value{
-			expr.IntOf(expr.BigInt, id), expr.TextOf("KL"), expr.TextOf("AMS"), expr.TextOf("JFK"),
-			expr.IntOf(expr.TimestampTZ, 1_700_000_000_000_000+id*1_000_003), expr.IntOf(expr.Integer, id%240-60),
-			expr.FloatOf(expr.Double, float64(id%9000)+0.5), expr.TextOf(fmt.Sprintf("flight %d left the gate on time, more or less", id)),
+		column("id", datum.BigInt), column("carrier", datum.Text), column("origin", datum.Text), column("destination", datum.Text),
+		column("departed", datum.TimestampTZ), column("delay", datum.Integer), column("distance", datum.Double),
+		column("remark", datum.Text))
+	k.load(t, n, func(id int64) []datum.Value {
+		return []datum.Value{
+			datum.IntOf(datum.BigInt, id), datum.TextOf("KL"), datum.TextOf("AMS"), datum.TextOf("JFK"),
+			datum.IntOf(datum.TimestampTZ, 1_700_000_000_000_000+id*1_000_003), datum.IntOf(datum.Integer, id%240-60),
+			datum.FloatOf(datum.Double, float64(id%9000)+0.5), datum.TextOf(fmt.Sprintf("flight %d left the gate on time, more or less", id)),
 		}
 	})
 	return t
@@ -43,17 +43,17 @@ func (k *stack) flights(n int64) *catalog.Table {
 func (k *stack) events(n int64) {
 	k.t.Helper()
 	t := k.createTable("app", "events", 1, 0,
-		column("at", expr.BigInt), column("user", expr.BigInt), column("total", expr.BigInt), column("text", expr.Text))
-	k.load(t, n, func(i int64) []expr.Value {
-		return []expr.Value{
-			expr.IntOf(expr.BigInt, 1_766_554_432_000+i), expr.IntOf(expr.BigInt, i*7919%1_000_000), expr.IntOf(expr.BigInt, i*31%100_000),
-			expr.TextOf("the order was sent to the customer, who asks to leave it at the door and to call before"),
+		column("at", datum.BigInt), column("user", datum.BigInt), column("total", datum.BigInt), column("text", datum.Text))
+	k.load(t, n, func(i int64) []datum.Value {
+		return []datum.Value{
+			datum.IntOf(datum.BigInt, 1_766_554_432_000+i), datum.IntOf(datum.BigInt, i*7919%1_000_000), datum.IntOf(datum.BigInt, i*31%100_000),
+			datum.TextOf("the order was sent to the customer, who asks to leave it at the door and to call before"),
 		}
 	})
 }
 
 // load writes n rows.
-func (k *stack) load(t *catalog.Table, n int64, row func(int64) []expr.Value) {
+func (k *stack) load(t *catalog.Table, n int64, row func(int64) []datum.Value) {
 	k.t.Helper()
 	d := k.drafter(t)
 	for i := int64(0); i < n; {
@@ -114,7 +114,7 @@ func (k *stack) fetchAll(b *testing.B, topic string, end log.Offset) (size int64
 func BenchmarkMetadata(b *testing.B) {
 	k := startStack(b, nil)
 	for i := range 2000 {
-		k.createTable("many", fmt.Sprintf("t%d", i), 4, 1, column("id", expr.BigInt), column("name", expr.Text))
+		k.createTable("many", fmt.Sprintf("t%d", i), 4, 1, column("id", datum.BigInt), column("name", datum.Text))
 	}
 	ask := func(b *testing.B, topics ...kmsg.MetadataRequestTopic) {
 		q := kmsg.NewPtrMetadataRequest()

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -32,7 +32,7 @@ func BenchmarkCommit(b *testing.B) {
 		d := k.drafter(sensors)
 		for b.Loop() {
 			m, _, err := d.Put(mutation.Upsert,
-				[]expr.Value{expr.IntOf(expr.BigInt, 1), expr.TextOf("one"), expr.FloatOf(expr.Double, 1)}, []bool{true, true, true})
+				[]datum.Value{datum.IntOf(datum.BigInt, 1), datum.TextOf("one"), datum.FloatOf(datum.Double, 1)}, []bool{true, true, true})
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -45,7 +46,7 @@ func (k *stack) requirePositive(t *catalog.Table, deadLetters bool) {
 	k.t.Helper()
 	a := ddl.Alter(k.state.Catalog().TableByID(t.ID))
 	a.Options().DeadLetters = deadLetters
-	positive := expr.Binary{Op: ">", L: expr.Column{Name: "n"}, R: expr.Literal{Value: expr.IntOf(expr.BigInt, 0)}}
+	positive := expr.Binary{Op: ">", L: expr.Column{Name: "n"}, R: expr.Literal{Value: datum.IntOf(datum.BigInt, 0)}}
 	if err := a.AddCheck(catalog.Constraint{Name: "positive", Expr: expr.Encode(positive)}); err != nil {
 		k.t.Fatal(err)
 	}
@@ -56,8 +57,8 @@ func (k *stack) requirePositive(t *catalog.Table, deadLetters bool) {
 // for a topic. It returns these tables and the fields that name the producer.
 func (k *stack) transfer() (tables []*catalog.Table, producer string) {
 	k.t.Helper()
-	a := k.createTable("iot", "a", 2, 0, column("n", expr.BigInt))
-	b := k.createTable("iot", "b", 1, 1, column("n", expr.BigInt))
+	a := k.createTable("iot", "a", 2, 0, column("n", datum.BigInt))
+	b := k.createTable("iot", "b", 1, 1, column("n", datum.BigInt))
 	k.mustRun(`
 topic plain 1
 InitProducerID v5 TransactionalID=id TransactionTimeoutMillis=600000 -> ProducerID=?p
@@ -180,7 +181,7 @@ func TestTransactionWithTooManyRows(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	k := startStack(t, nil)
-	table := k.createTable("iot", "texts", 1, 0, column("s", expr.Text))
+	table := k.createTable("iot", "texts", 1, 0, column("s", datum.Text))
 	c := k.client(kgo.TransactionalID("id"), kgo.TransactionTimeout(k.server.o.MaxTransactionTimeout), kgo.DefaultProduceTopic("iot.texts"))
 	row := `{"s":"` + strings.Repeat("x", 900_000) + `"}`
 	const fit = maxTransactionBytes / 900_000

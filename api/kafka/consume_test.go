@@ -12,7 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/topic"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -114,9 +114,9 @@ func TestKeysAndHiddenColumns(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	composite := k.createTable("shop", "stock", 1, 2,
-		column("shelf", expr.Text), column("slot", expr.Integer), column("n", expr.Integer))
+		column("shelf", datum.Text), column("slot", datum.Integer), column("n", datum.Integer))
 	m, _, err := k.drafter(composite).Put(mutation.Upsert,
-		[]expr.Value{expr.TextOf("a"), expr.IntOf(expr.Integer, 3), {}}, []bool{true, true, true})
+		[]datum.Value{datum.TextOf("a"), datum.IntOf(datum.Integer, 3), {}}, []bool{true, true, true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,8 +125,8 @@ func TestKeysAndHiddenColumns(t *testing.T) {
 	if string(r.Key) != `["a",3]` || string(r.Value) != `{"shelf":"a","slot":3,"n":null}` {
 		t.Errorf("composite key: %s %s", r.Key, r.Value)
 	}
-	stream := k.createTable("shop", "clicks", 1, 0, column("page", expr.Text))
-	if m, _, err = k.drafter(stream).Put(mutation.Insert, []expr.Value{expr.TextOf("/")}, []bool{true}); err != nil {
+	stream := k.createTable("shop", "clicks", 1, 0, column("page", datum.Text))
+	if m, _, err = k.drafter(stream).Put(mutation.Insert, []datum.Value{datum.TextOf("/")}, []bool{true}); err != nil {
 		t.Fatal(err)
 	}
 	k.write([]mutation.Mutation{m})
@@ -144,14 +144,14 @@ func TestUserTablesHideTheUserColumn(t *testing.T) {
 		Versions: []*row.Schema{{
 			Version: 1, Key: []int{0, 1},
 			Columns: []row.Column{
-				{Name: catalog.UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true},
-				{Name: "id", Type: expr.Type{Kind: expr.Integer}, NotNull: true},
-				column("text", expr.Text),
+				{Name: catalog.UserColumn, Type: datum.Type{Kind: datum.Text}, NotNull: true, Hidden: true},
+				{Name: "id", Type: datum.Type{Kind: datum.Integer}, NotNull: true},
+				column("text", datum.Text),
 			},
 		}},
 	})
 	m, _, err := k.drafter(notes).Put(mutation.Upsert,
-		[]expr.Value{{}, expr.IntOf(expr.Integer, 5), expr.TextOf("hi")}, []bool{false, true, true})
+		[]datum.Value{{}, datum.IntOf(datum.Integer, 5), datum.TextOf("hi")}, []bool{false, true, true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -313,7 +313,7 @@ func TestAlias(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	k.put(k.createTable("default", "things", 1, 1,
-		column("id", expr.BigInt), column("name", expr.Text), column("heat", expr.Double)), 1)
+		column("id", datum.BigInt), column("name", datum.Text), column("heat", datum.Double)), 1)
 	k.sensors(1)
 	if r := poll(t, k.consumer(kgo.ConsumeTopics("things")), 1)[0]; r.Topic != "things" || string(r.Key) != "1" {
 		t.Errorf("alias: %s %s", r.Topic, r.Key)
@@ -355,14 +355,14 @@ func TestTopicsFollowTheCatalog(t *testing.T) {
 		}
 	}
 	check("none")
-	k.createTable("a", "one", 1, 1, column("id", expr.BigInt))
+	k.createTable("a", "one", 1, 1, column("id", datum.BigInt))
 	check("one")
-	two := k.createTable("a", "two", 1, 1, column("id", expr.BigInt))
+	two := k.createTable("a", "two", 1, 1, column("id", datum.BigInt))
 	check("two")
 	k.write(must(ddl.Edit(k.state.Catalog()).RenameTable(two, "three", 1).Result())(t))
 	check("renamed")
 	k.write(must(ddl.Edit(k.state.Catalog()).DropTable(k.state.Catalog().TableByID(two.ID), false).Result())(t))
-	k.createTable("a", "three", 1, 1, column("id", expr.BigInt))
+	k.createTable("a", "three", 1, 1, column("id", datum.BigInt))
 	check("dropped and made anew")
 }
 
@@ -392,7 +392,7 @@ func TestAddedColumn(t *testing.T) {
 	wider := *sensors
 	added := *sensors.Schema()
 	added.Version = 2
-	added.Columns = append(slices.Clone(added.Columns), row.Column{ID: 4, Name: "place", Type: expr.Type{Kind: expr.Text}})
+	added.Columns = append(slices.Clone(added.Columns), row.Column{ID: 4, Name: "place", Type: datum.Type{Kind: datum.Text}})
 	wider.Versions = append(slices.Clone(sensors.Versions), &added)
 	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(&wider, time.Now().UnixMicro()).Result())(t))
 	r := poll(t, k.consumer(kgo.ConsumeTopics("iot.sensors")), 1)[0]

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 )
@@ -16,7 +16,7 @@ func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	create := func(name string) *catalog.Table {
-		return k.createTable("app", name, 1, 1, column("id", expr.BigInt))
+		return k.createTable("app", name, 1, 1, column("id", datum.BigInt))
 	}
 	create("kept")
 	dropped, renamed := create("dropped"), create("renamed")

@@ -6,13 +6,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/schemaregistry"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 func TestFormatsOfTheDefaultSchema(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	k.createTable("default", "things", 1, 1, column("id", expr.BigInt))
+	k.createTable("default", "things", 1, 1, column("id", datum.BigInt))
 	for _, name := range []string{"things", "things.changes", "things.avro", "default.things.protobuf"} {
 		if k.server.topics.Current().ByName(name) == nil {
 			t.Errorf("there is no topic %s", name)

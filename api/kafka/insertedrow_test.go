@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 )
 
@@ -20,7 +20,7 @@ func TestRecordsOfSQL(t *testing.T) {
 	}
 	d := kafkarecord.NewDrafter(k.server.topics.Current().ByName("mixed").Table, 5_000_000)
 	for i := range int64(2) {
-		row := []expr.Value{expr.IntOf(expr.BigInt, i), expr.TextOf("inserted"), expr.JSONOf(`{"from": "sql"}`), {}}
+		row := []datum.Value{datum.IntOf(datum.BigInt, i), datum.TextOf("inserted"), datum.JSONOf(`{"from": "sql"}`), {}}
 		if _, err := d.Add(row, []bool{true, true, true, false}); err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
@@ -136,7 +136,7 @@ func TestNewerGroupByRegularExpression(t *testing.T) {
 	if r := exchange[*kmsg.ConsumerGroupHeartbeatResponse](k.dial(), q); r.ErrorCode != errcode.InvalidRegex || !strings.Contains(*r.ErrorMessage, "missing closing )") {
 		t.Errorf("a broken expression: %+v", r)
 	}
-	k.put(k.createTable("iot", "seeds", 1, 1, column("id", expr.BigInt), column("name", expr.Text), column("heat", expr.Double)), 2)
+	k.put(k.createTable("iot", "seeds", 1, 1, column("id", datum.BigInt), column("name", datum.Text), column("heat", datum.Double)), 2)
 	if r := poll(t, c, 1); r[0].Topic != "iot.seeds" {
 		t.Errorf("a record of %s", r[0].Topic)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -233,7 +233,7 @@ func TestWaitingFetchOmitsADroppedColumn(t *testing.T) {
 	t.Parallel()
 	watched, now := &watchedLog{}, clock.NewManual(time.Now())
 	k := startStack(t, func(o *Options) { watched.Log, o.Log, o.Clock = o.Log, watched, now })
-	table := k.createTable("iot", "sensors", 1, 1, column("id", expr.BigInt), column("name", expr.Text), column("secret", expr.Text))
+	table := k.createTable("iot", "sensors", 1, 1, column("id", datum.BigInt), column("name", datum.Text), column("secret", datum.Text))
 	produce := func(format string, size int) {
 		row := &kgo.Record{Topic: "iot.sensors", Value: fmt.Appendf(nil, format, strings.Repeat("x", size))}
 		must(row, k.client().ProduceSync(t.Context(), row).FirstErr())(t)

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -37,7 +37,7 @@ func TestProducerFollowsRenamedTopics(t *testing.T) {
 func TestRetryHasTheSameRecords(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
+	k.createTable("a", "t", 1, 0, column("n", datum.BigInt))
 	k.mustRun("topic plain 1")
 	for _, topic := range []string{"a.t", "plain"} {
 		k.dial().expectOffset(topic, rowBatch(7, 0, `{"n":1}`, `{"n":2}`), errcode.None, 0)
@@ -56,7 +56,7 @@ func TestRetryHasTheSameRecords(t *testing.T) {
 func TestRetryOfABatchOfAnOlderRelease(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	table := k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
+	table := k.createTable("a", "t", 1, 0, column("n", datum.BigInt))
 	k.mustRun("topic plain 1")
 	topic := k.server.topics.Current().ByName("plain").Table
 	for sequence := range int32(2) {

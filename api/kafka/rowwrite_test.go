@@ -14,7 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -88,7 +88,7 @@ func TestProduceRows(t *testing.T) {
 	}
 	for i, suffix := range []string{"", ".changes", ".avro", ".protobuf", ".jsonschema"} {
 		name := fmt.Sprintf("copy%d", i)
-		k.createTable("iot", name, 3, 1, column("id", expr.BigInt), column("name", expr.Text), column("heat", expr.Double))
+		k.createTable("iot", name, 3, 1, column("id", datum.BigInt), column("name", datum.Text), column("heat", datum.Double))
 		c := k.client(kgo.ConsumeTopics("iot.sensors" + suffix))
 		for n := 0; n < 20; {
 			fetches := c.PollFetches(t.Context())
@@ -109,7 +109,7 @@ func TestProduceRows(t *testing.T) {
 func TestProduceToStreams(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	events := k.createTable("default", "events", 3, 0, column("n", expr.BigInt))
+	events := k.createTable("default", "events", 3, 0, column("n", datum.BigInt))
 	w := k.dial()
 	for i := range int64(2) {
 		if r := w.produce("events", 2, rowBatch(-1, 0, `{"n":1}`, `{"n":2}`)); r.ErrorCode != errcode.None || r.BaseOffset != 2*i {
@@ -129,7 +129,7 @@ func TestProduceToStreams(t *testing.T) {
 func TestIdempotentProducersOfRows(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	events := k.createTable("iot", "events", 1, 0, column("n", expr.BigInt))
+	events := k.createTable("iot", "events", 1, 0, column("n", datum.BigInt))
 	for range 2 {
 		w := k.dial()
 		for sequence := int32(0); sequence < 6; sequence += 2 {
@@ -183,7 +183,7 @@ func TestBadRecords(t *testing.T) {
 func TestDeadLetters(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	def := k.createTable("iot", "sensors", 1, 1, column("id", expr.BigInt), column("heat", expr.Double))
+	def := k.createTable("iot", "sensors", 1, 1, column("id", datum.BigInt), column("heat", datum.Double))
 	a := ddl.Alter(def)
 	a.Options().DeadLetters = true
 	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))

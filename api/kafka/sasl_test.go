@@ -20,7 +20,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -56,7 +56,7 @@ func TestClientsSignIn(t *testing.T) {
 	t.Parallel()
 	k := closedStack(t)
 	sensors := k.sensors(1)
-	k.createTable("hidden", "other", 1, 1, column("id", expr.BigInt))
+	k.createTable("hidden", "other", 1, 1, column("id", datum.BigInt))
 	on := rights.Object{Schema: "iot"}
 	k.write(must(ddl.Edit(k.state.Catalog()).Grant("ann", on, identity.Consume, rights.Root, 0).Result())(t))
 	k.write(must(ddl.Edit(k.state.Catalog()).Grant("bob", rights.Object{Schema: "hidden"}, identity.Consume, rights.Root, 0).Result())(t))

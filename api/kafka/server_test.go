@@ -19,7 +19,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/topic"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -636,10 +636,10 @@ func (k *stack) retain(t *catalog.Table, offset log.Offset) {
 	p := log.Partition{Table: t.ID}
 	last := must(k.log.Read(p, offset-1, 1))(k.t)
 	flushed, starts := k.state.Catalog().TableByID(catalog.SystemFlushed), k.state.Catalog().TableByID(catalog.SystemLogStarts)
-	one := expr.IntOf(expr.BigInt, 1)
+	one := datum.IntOf(datum.BigInt, 1)
 	k.write([]mutation.Mutation{
-		must(flushed.RowMutation(mutation.Upsert, []expr.Value{
-			expr.IntOf(expr.BigInt, int64(t.ID)), expr.IntOf(expr.Integer, 0), expr.IntOf(expr.BigInt, int64(offset)), one,
+		must(flushed.RowMutation(mutation.Upsert, []datum.Value{
+			datum.IntOf(datum.BigInt, int64(t.ID)), datum.IntOf(datum.Integer, 0), datum.IntOf(datum.BigInt, int64(offset)), one,
 		}))(k.t),
 		must(starts.RowMutation(mutation.Upsert, logstart.Row(p, logstart.Record{
 			Start: log.Start{Offset: offset, Index: last[0].Index},

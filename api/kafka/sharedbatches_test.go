@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/ddl"
 )
@@ -58,7 +58,7 @@ func TestConsumersShareBatches(t *testing.T) {
 	read("iot.sensors", 0, 1<<20, row)
 
 	a := ddl.Alter(table)
-	if err := a.AddColumn(column("note", expr.Text)); err != nil {
+	if err := a.AddColumn(column("note", datum.Text)); err != nil {
 		t.Fatal(err)
 	}
 	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))

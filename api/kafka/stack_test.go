@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/port"
 	"kalamlog.dev/kalam/log"
@@ -189,8 +189,8 @@ func (k *stack) systemColumn(id log.TableID, column int) (all []string) {
 }
 
 // column is one column of a test table.
-func column(name string, kind expr.Kind) row.Column {
-	return row.Column{Name: name, Type: expr.Type{Kind: kind}}
+func column(name string, kind datum.Kind) row.Column {
+	return row.Column{Name: name, Type: datum.Type{Kind: kind}}
 }
 
 // createTable makes a table whose first key columns are its primary key.
@@ -226,7 +226,7 @@ func (k *stack) createAs(def *catalog.Table) *catalog.Table {
 func (k *stack) sensors(partitions int) *catalog.Table {
 	k.t.Helper()
 	return k.createTable("iot", "sensors", partitions, 1,
-		column("id", expr.BigInt), column("name", expr.Text), column("heat", expr.Double))
+		column("id", datum.BigInt), column("name", datum.Text), column("heat", datum.Double))
 }
 
 func (k *stack) drafter(t *catalog.Table) *drafting.Drafter {
@@ -245,7 +245,7 @@ func (k *stack) put(t *catalog.Table, ids ...int64) []log.Partition {
 
 func (k *stack) putRow(t *catalog.Table, id int64, name string) log.Partition {
 	k.t.Helper()
-	values := []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf(name), expr.FloatOf(expr.Double, float64(id)/2)}
+	values := []datum.Value{datum.IntOf(datum.BigInt, id), datum.TextOf(name), datum.FloatOf(datum.Double, float64(id)/2)}
 	m, _, err := k.drafter(t).Put(mutation.Upsert, values, []bool{true, true, true})
 	if err != nil {
 		k.t.Fatal(err)
@@ -256,7 +256,7 @@ func (k *stack) putRow(t *catalog.Table, id int64, name string) log.Partition {
 
 func (k *stack) remove(t *catalog.Table, id int64) {
 	k.t.Helper()
-	m := must(k.drafter(t).Remove([]expr.Value{expr.IntOf(expr.BigInt, id), {}, {}}, []bool{true, false, false}))(k.t)
+	m := must(k.drafter(t).Remove([]datum.Value{datum.IntOf(datum.BigInt, id), {}, {}}, []bool{true, false, false}))(k.t)
 	k.write([]mutation.Mutation{m})
 }
 
@@ -266,7 +266,7 @@ func (k *stack) putBatch(t *catalog.Table, first, n int64) {
 	d := k.drafter(t)
 	var mutations []mutation.Mutation
 	for id := first; id < first+n; id++ {
-		values := []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf("batch"), expr.FloatOf(expr.Double, 0.5)}
+		values := []datum.Value{datum.IntOf(datum.BigInt, id), datum.TextOf("batch"), datum.FloatOf(datum.Double, 0.5)}
 		m, _, err := d.Put(mutation.Upsert, values, []bool{true, true, true})
 		if err != nil {
 			k.t.Fatal(err)

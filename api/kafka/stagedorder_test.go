@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // The requests are sent without waiting for answers, so several of them share a log entry.
@@ -17,7 +17,7 @@ func TestRowsOfATransactionKeepTheirOrder(t *testing.T) {
 	t.Parallel()
 	const batches, partitions = 60, 3
 	k := startStack(t, nil)
-	k.createTable("a", "t", partitions, 1, column("id", expr.BigInt), column("v", expr.BigInt))
+	k.createTable("a", "t", partitions, 1, column("id", datum.BigInt), column("v", datum.BigInt))
 	k.mustRun("InitProducerID v5 TransactionalID=id TransactionTimeoutMillis=600000")
 	producer, w := k.known("id").ProducerID, k.dial()
 	q := kmsg.NewPtrProduceRequest()

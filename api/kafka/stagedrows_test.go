@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -18,7 +18,7 @@ func TestTransactionsOfRows(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	k := startStack(t, nil)
-	events := k.createTable("iot", "events", 1, 0, column("n", expr.BigInt))
+	events := k.createTable("iot", "events", 1, 0, column("n", datum.BigInt))
 	k.sensors(2)
 	rows := func() log.Offset { return k.log.End(log.Partition{Table: events.ID}) }
 	for round := range log.Offset(3) {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -16,7 +16,7 @@ import (
 func TestRecordsThatViolateKeys(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	table := k.createTable("a", "t", 1, 1, column("id", expr.BigInt), column("up", expr.BigInt))
+	table := k.createTable("a", "t", 1, 1, column("id", datum.BigInt), column("up", datum.BigInt))
 	a, parts := ddl.Alter(table), []catalog.KeyPart{{Column: table.Schema().Columns[1].ID}}
 	a.PutKey(catalog.Key{Name: "one", Parts: parts})
 	a.PutKey(catalog.Key{Name: "up", Parts: parts, References: &catalog.Reference{Order: []int{0}}})
@@ -48,7 +48,7 @@ func TestRecordsThatViolateKeys(t *testing.T) {
 func TestReorderedCascadeFailsTheCommit(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	table := k.createTable("a", "t", 1, 1, column("id", expr.BigInt), column("up", expr.BigInt))
+	table := k.createTable("a", "t", 1, 1, column("id", datum.BigInt), column("up", datum.BigInt))
 	a, parts := ddl.Alter(table), []catalog.KeyPart{{Column: table.Schema().Columns[1].ID}}
 	a.PutKey(catalog.Key{Name: "up", Parts: parts, References: &catalog.Reference{Order: []int{0}, OnDelete: catalog.Cascade}})
 	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))

@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/topic"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 )
@@ -31,7 +31,7 @@ Produce v9 Topic=%s Records={ProducerID=7 FirstSequence=%d Timestamps=1000 Value
 func TestSequencesBelongToTopicNames(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	table := k.createTable("default", "t", 1, 0, column("n", expr.BigInt))
+	table := k.createTable("default", "t", 1, 0, column("n", datum.BigInt))
 	var script string
 	for sequence := range 2 {
 		for i, name := range []string{"t", "default.t", "t.avro", "default.t.jsonschema"} {
@@ -51,8 +51,8 @@ func TestSequencesBelongToTopicNames(t *testing.T) {
 func TestProducerFollowsSwappedTables(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	blue := k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
-	green := k.createTable("a", "next", 1, 0, column("n", expr.BigInt))
+	blue := k.createTable("a", "t", 1, 0, column("n", datum.BigInt))
+	green := k.createTable("a", "next", 1, 0, column("n", datum.BigInt))
 	w := k.dial()
 	send := func(topic string, sequence int32, want int64) {
 		t.Helper()
@@ -76,7 +76,7 @@ func TestProducerFollowsSwappedTables(t *testing.T) {
 func TestRowsAndDeadLettersOfSeveralNames(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	table := k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
+	table := k.createTable("a", "t", 1, 0, column("n", datum.BigInt))
 	k.requirePositive(table, true)
 	send := func(c *kgo.Client) (err error) {
 		for _, name := range []string{"a.t", "a.t.avro"} {
@@ -101,8 +101,8 @@ func TestRowsAndDeadLettersOfSeveralNames(t *testing.T) {
 func TestIDsAndOffsetsOfRenamedTables(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	blue := k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
-	green := k.createTable("a", "next", 1, 0, column("n", expr.BigInt))
+	blue := k.createTable("a", "t", 1, 0, column("n", datum.BigInt))
+	green := k.createTable("a", "next", 1, 0, column("n", datum.BigInt))
 	id := func(name string) topic.ID { return k.server.topics.Current().ByName(name).ID }
 	const commit = "OffsetCommit v8 Group=g Generation=-1 Topic=a.t Offset="
 	const fetch = "\nOffsetFetch v7 Group=g Topics={Topic=a.t Partitions=0} -> Offset="

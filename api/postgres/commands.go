@@ -10,7 +10,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/result"
@@ -38,7 +38,7 @@ func (x commands) describe(ctx context.Context, st *statement) (d description, e
 	return d, nil
 }
 
-func (x commands) execute(ctx context.Context, st *statement, params []expr.Value, out *rowWriter) (o outcome, err error) {
+func (x commands) execute(ctx context.Context, st *statement, params []datum.Value, out *rowWriter) (o outcome, err error) {
 	defer x.session.Busy(ctx)()
 	if x.session.Status() == query.Failed {
 		return o, errAborted
@@ -70,7 +70,7 @@ func (st *statement) detached() *statement {
 	return &inner
 }
 
-func (x commands) declare(ctx context.Context, st *statement, params []expr.Value) error {
+func (x commands) declare(ctx context.Context, st *statement, params []datum.Value) error {
 	d := st.local.GetDeclareCursorStmt()
 	if d.Options&cursorScroll != 0 && d.Options&cursorNoScroll != 0 {
 		return pgError("42P11", "cannot specify both SCROLL and NO SCROLL")
@@ -169,7 +169,7 @@ func (x commands) executePrepared(ctx context.Context, st *statement, out *rowWr
 }
 
 // evaluate computes the arguments of EXECUTE.
-func (x commands) evaluate(ctx context.Context, arguments []string, types []pgvalue.Type) (values []expr.Value, err error) {
+func (x commands) evaluate(ctx context.Context, arguments []string, types []pgvalue.Type) (values []datum.Value, err error) {
 	if len(arguments) == 0 {
 		return nil, nil
 	}
@@ -181,7 +181,7 @@ func (x commands) evaluate(ctx context.Context, arguments []string, types []pgva
 		arguments[i] = "CAST(" + arguments[i] + ` AS "` + name + `")`
 	}
 	rows := 0
-	err = x.run(ctx, query.Request{SQL: "SELECT " + strings.Join(arguments, ", ")}, result.Rows(func(row []expr.Value) (err error) {
+	err = x.run(ctx, query.Request{SQL: "SELECT " + strings.Join(arguments, ", ")}, result.Rows(func(row []datum.Value) (err error) {
 		values, err = result.Keep(row)
 		rows++
 		return err

@@ -13,7 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/api/postgres/copyformat"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
@@ -93,7 +93,7 @@ func (in *copyIn) open(ctx context.Context, columns []pgvalue.Column) (_ write.S
 	}
 	context.AfterFunc(ctx, in.endIfStalled)
 	c.send(copyResponse(in.Format, len(columns)))
-	return func() ([]expr.Value, int64, error) {
+	return func() ([]datum.Value, int64, error) {
 		values, err := in.reader.Read()
 		return values, in.reader.Line, err
 	}, c.flush()
@@ -168,7 +168,7 @@ func (o *copyOut) Begin(result []query.Column) (err error) {
 	return err
 }
 
-func (o *copyOut) Row(values []expr.Value) error {
+func (o *copyOut) Row(values []datum.Value) error {
 	start := len(o.conn.out) + 1
 	b, err := o.writer.AppendRow(append(o.conn.out, 'd', 0, 0, 0, 0), values)
 	if err != nil {

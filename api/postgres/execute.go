@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query"
 )
@@ -56,7 +56,7 @@ func (c *conn) simpleStatement(ctx context.Context, st *statement, last bool) (e
 }
 
 // execute runs a statement to its end.
-func (c *conn) execute(ctx context.Context, st *statement, params []expr.Value, out *rowWriter) (o outcome, err error) {
+func (c *conn) execute(ctx context.Context, st *statement, params []datum.Value, out *rowWriter) (o outcome, err error) {
 	if err := ctx.Err(); err != nil {
 		return o, err
 	}

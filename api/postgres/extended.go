@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query"
 )
@@ -93,13 +93,13 @@ func (x extended) bind(ctx context.Context, body []byte) error {
 	return nil
 }
 
-func (x extended) decodeParams(m *pgproto3.Bind, st *statement) (values []expr.Value, err error) {
+func (x extended) decodeParams(m *pgproto3.Bind, st *statement) (values []datum.Value, err error) {
 	types := st.params
 	if len(m.Parameters) != len(types) {
 		return nil, violation("bind message supplies %d parameters, but prepared statement %q requires %d", len(m.Parameters), m.PreparedStatement, len(types))
 	}
 	codes, style := formats(m.ParameterFormatCodes), x.session.Style()
-	err, values = codes.check(len(types), "bind message has %d parameter formats but %d parameters"), make([]expr.Value, len(types))
+	err, values = codes.check(len(types), "bind message has %d parameter formats but %d parameters"), make([]datum.Value, len(types))
 	for i := 0; i < len(types) && err == nil; i++ {
 		raw, t, binary := m.Parameters[i], types[i], codes.of(i) == pgproto3.BinaryFormat
 		if t.IsArray() && slices.Contains([]string{"SELECT", "INSERT", "UPDATE", "DELETE"}, st.tag) { // the engine adapts these

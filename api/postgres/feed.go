@@ -5,7 +5,7 @@ import (
 	"iter"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -13,8 +13,8 @@ import (
 // feed runs a subscription as a coroutine, which is suspended between fetches.
 type feed struct {
 	description
-	yield  func([]expr.Value) bool // nil stands for the end of a batch
-	next   func() ([]expr.Value, bool)
+	yield  func([]datum.Value) bool // nil stands for the end of a batch
+	next   func() ([]datum.Value, bool)
 	stop   func()
 	cancel context.CancelFunc
 	list   func() (done func()) // shows it as a running statement
@@ -27,7 +27,7 @@ type feed struct {
 func startFeed(ctx context.Context, c *conn, r query.Request) (*feed, error) {
 	life, cancel := context.WithCancel(c.life)
 	f := &feed{cancel: cancel, list: func() func() { return c.session.ListSubscription(r.SQL) }}
-	f.next, f.stop = iter.Pull(func(yield func([]expr.Value) bool) {
+	f.next, f.stop = iter.Pull(func(yield func([]datum.Value) bool) {
 		f.yield = yield
 		f.err = c.subscribe(life, r, f)
 	})
@@ -42,7 +42,7 @@ func (f *feed) Begin(columns []query.Column) error {
 	return f.Flush()
 }
 
-func (f *feed) Row(values []expr.Value) error {
+func (f *feed) Row(values []datum.Value) error {
 	if !f.yield(values) {
 		return context.Canceled
 	}

@@ -9,7 +9,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -25,7 +25,7 @@ const (
 // portal is a statement with its parameters, which Bind or DECLARE has created.
 type portal struct {
 	statement *statement
-	params    []expr.Value
+	params    []datum.Value
 	columns   []query.Column
 	formats   formats
 	options   int32
@@ -77,9 +77,9 @@ func (p *portal) stream(ctx context.Context, out *rowWriter, alone bool) (outcom
 	case !alone:
 		p.rows.conn, out.overflow = out.conn, p.rows.Row
 	case reads:
-		out.overflow = func([]expr.Value) error { return errEnoughRows }
+		out.overflow = func([]datum.Value) error { return errEnoughRows }
 	default:
-		out.overflow = func([]expr.Value) error { return nil }
+		out.overflow = func([]datum.Value) error { return nil }
 	}
 	p.started, p.failed = true, true // it must not fetch from itself
 	o, err := out.conn.execute(ctx, p.statement, p.params, out)

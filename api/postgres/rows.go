@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query"
 )
@@ -70,7 +70,7 @@ type rowWriter struct {
 	announced bool
 	columns   []query.Column
 	// overflow, if set, takes the rows after the first limit.
-	overflow func([]expr.Value) error
+	overflow func([]datum.Value) error
 	limit    int64
 
 	style pgvalue.Style
@@ -93,7 +93,7 @@ func (w *rowWriter) Begin(columns []query.Column) error {
 	return nil
 }
 
-func (w *rowWriter) Row(values []expr.Value) (err error) {
+func (w *rowWriter) Row(values []datum.Value) (err error) {
 	if w.overflow != nil && w.sent == w.limit {
 		return w.overflow(values)
 	}

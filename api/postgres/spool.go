@@ -12,7 +12,7 @@ import (
 	"sort"
 
 	"kalamlog.dev/kalam/internal/format/size"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 const (
@@ -35,7 +35,7 @@ type spool struct {
 
 	loaded [][]byte // the rows of one block
 	first  int64    // the number of loaded[0]
-	values []expr.Value
+	values []datum.Value
 }
 
 // spoolEnd has the totals up to the end of a block.
@@ -48,11 +48,11 @@ func (s *spool) before(block int) spoolEnd {
 	return s.blocks[block-1]
 }
 
-func (s *spool) Row(values []expr.Value) error {
+func (s *spool) Row(values []datum.Value) error {
 	start := len(s.tail)
 	s.tail = append(s.tail, 0, 0, 0, 0)
 	for _, v := range values {
-		s.tail = expr.AppendValue(s.tail, v)
+		s.tail = datum.AppendValue(s.tail, v)
 	}
 	binary.BigEndian.PutUint32(s.tail[start:], uint32(len(s.tail)-start))
 	if s.count, s.width = s.count+1, len(values); len(s.tail) < spoolBlockBytes {
@@ -91,7 +91,7 @@ func (s *spool) spill() error {
 }
 
 // row returns row i, counted from 0. The result is valid until the next call.
-func (s *spool) row(i int64) ([]expr.Value, error) {
+func (s *spool) row(i int64) ([]datum.Value, error) {
 	if i < s.first || i >= s.first+int64(len(s.loaded)) {
 		if err := s.load(sort.Search(len(s.blocks), func(b int) bool { return s.blocks[b].rows > i })); err != nil {
 			return nil, err
@@ -99,7 +99,7 @@ func (s *spool) row(i int64) ([]expr.Value, error) {
 	}
 	s.values = s.values[:0]
 	for b := s.loaded[i-s.first]; len(s.values) < s.width; {
-		v, n, err := expr.DecodeValue(b)
+		v, n, err := datum.DecodeValue(b)
 		if err != nil {
 			return nil, fmt.Errorf("read the row of a cursor: %w", err)
 		}

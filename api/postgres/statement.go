@@ -11,7 +11,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
@@ -55,7 +55,7 @@ type description struct {
 }
 
 func (d *description) Begin(columns []query.Column) error { d.columns = columns; return nil }
-func (d *description) Row([]expr.Value) error             { return nil }
+func (d *description) Row([]datum.Value) error            { return nil }
 func (d *description) End(s query.Summary) error          { d.params = s.PostgresParams; return nil }
 func (d *description) Flush() error                       { return nil }
 
@@ -175,7 +175,7 @@ func (st *statement) controlsBlock() bool {
 	return st.control != "" && st.control != parse.SetModesWord && st.control != parse.SetConstraintsWord
 }
 
-func (st *statement) request(params []expr.Value) query.Request {
+func (st *statement) request(params []datum.Value) query.Request {
 	return query.Request{SQL: st.sql, Params: params, ParamTypes: st.declared, LiteralStyle: st.style}
 }
 

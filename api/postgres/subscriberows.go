@@ -3,7 +3,7 @@ package postgres
 import (
 	"github.com/tidwall/gjson"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/subscribe"
@@ -18,7 +18,7 @@ type eventRows struct {
 	announced  string // the columns of the Subscribed event
 	ready      bool   // the snapshot is complete
 	positioned bool   // the last row had a position
-	values     []expr.Value
+	values     []datum.Value
 }
 
 func (r *eventRows) describe() (columns []query.Column) {
@@ -31,9 +31,9 @@ func (r *eventRows) describe() (columns []query.Column) {
 }
 
 func (r *eventRows) send(e *subscribe.Event) error {
-	var position expr.Value
+	var position datum.Value
 	if e.MovesCursor() || e.Type == subscribe.Reset {
-		position = expr.TextOf(e.Cursor.String())
+		position = datum.TextOf(e.Cursor.String())
 	}
 	operation, member := string(e.Type), "row"
 	switch e.Type {
@@ -50,7 +50,7 @@ func (r *eventRows) send(e *subscribe.Event) error {
 	case subscribe.Ready, subscribe.Reset:
 		r.ready = e.Type == subscribe.Ready
 	case subscribe.Updated:
-		if err := r.row(expr.Value{}, "update_old", gjson.GetBytes(e.Data, "old")); err != nil {
+		if err := r.row(datum.Value{}, "update_old", gjson.GetBytes(e.Data, "old")); err != nil {
 			return err
 		}
 		operation, member = "update_new", "new"
@@ -63,9 +63,9 @@ func (r *eventRows) send(e *subscribe.Event) error {
 }
 
 // row sends the members of object, or NULLs if the event has no row.
-func (r *eventRows) row(position expr.Value, operation string, object gjson.Result) error {
-	r.values, r.positioned = append(r.values[:0], position, expr.TextOf(operation)), !position.IsNull()
-	r.values = append(r.values, make([]expr.Value, len(r.columns))...)
+func (r *eventRows) row(position datum.Value, operation string, object gjson.Result) error {
+	r.values, r.positioned = append(r.values[:0], position, datum.TextOf(operation)), !position.IsNull()
+	r.values = append(r.values, make([]datum.Value, len(r.columns))...)
 	values, columns := r.values[2:], r.columns
 	var err error
 	object.ForEach(func(_, member gjson.Result) bool {
@@ -79,21 +79,21 @@ func (r *eventRows) row(position expr.Value, operation string, object gjson.Resu
 	return r.out.Row(r.values)
 }
 
-func eventValue(member gjson.Result, t pgvalue.Type) (_ expr.Value, err error) {
+func eventValue(member gjson.Result, t pgvalue.Type) (_ datum.Value, err error) {
 	switch {
 	case member.Type == gjson.Null:
-		return expr.Value{}, nil
-	case t.Held.Kind == expr.Text || t.Held.Kind.IsJSON(): // an enum may have gained labels
-		return expr.StringOf(t.Held.Kind, member.String()), nil
-	case t.Held.Kind == expr.Decimal:
+		return datum.Value{}, nil
+	case t.Held.Kind == datum.Text || t.Held.Kind.IsJSON(): // an enum may have gained labels
+		return datum.StringOf(t.Held.Kind, member.String()), nil
+	case t.Held.Kind == datum.Decimal:
 		return pgvalue.ParseText(member.String(), t, nil)
 	case t.IsArray():
 		members := member.Array()
-		values := make([]expr.Value, len(members))
+		values := make([]datum.Value, len(members))
 		for i := 0; i < len(values) && err == nil; i++ {
 			values[i], err = eventValue(members[i], t.Element())
 		}
-		return expr.ListOf(values), err
+		return datum.ListOf(values), err
 	}
-	return expr.FromJSON([]byte(member.Raw), t.Held)
+	return datum.FromJSON([]byte(member.Raw), t.Held)
 }

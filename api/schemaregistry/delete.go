@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -34,7 +34,7 @@ func (r *Registry) deleteSubject(ctx context.Context, s subject, permanent bool)
 			numbers = append(numbers, v.number)
 		}
 		if _, own := e.settings[s.name]; own && permanent && s.name != "" {
-			e.remove(catalog.SystemSchemaSettings, expr.TextOf(s.name))
+			e.remove(catalog.SystemSchemaSettings, datum.TextOf(s.name))
 		}
 		return nil
 	})
@@ -87,7 +87,7 @@ func (e *edit) deleteVersion(s subject, v *version, permanent bool, with []*vers
 		e.write(catalog.SystemSchemaVersions, mutation.Upsert, n.row())
 		return nil
 	}
-	e.remove(catalog.SystemSchemaVersions, expr.TextOf(v.subject), expr.IntOf(expr.Integer, int64(v.number)))
+	e.remove(catalog.SystemSchemaVersions, datum.TextOf(v.subject), datum.IntOf(datum.Integer, int64(v.number)))
 	e.forget(v)
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -87,13 +87,13 @@ func (e *edit) requireUnchanged() {
 	}
 }
 
-func (e *edit) write(table log.TableID, op mutation.Op, row []expr.Value) {
+func (e *edit) write(table log.TableID, op mutation.Op, row []datum.Value) {
 	t := e.r.o.Materializer.Catalog().TableByID(table)
 	m, err := t.RowMutation(op, row)
 	e.add(t, m, err)
 }
 
-func (e *edit) remove(table log.TableID, key ...expr.Value) {
+func (e *edit) remove(table log.TableID, key ...datum.Value) {
 	t := e.r.o.Materializer.Catalog().TableByID(table)
 	m, err := t.KeyMutation(mutation.Remove, key)
 	e.add(t, m, err)

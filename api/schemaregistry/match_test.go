@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -70,7 +70,7 @@ func TestSettingsOfEarlierReleases(t *testing.T) {
 	r := newRig(t)
 	table := *r.state.Catalog().TableByID(catalog.SystemSchemaSettings)
 	table.Versions = table.Versions[:1]
-	m, err := table.RowMutation(mutation.Insert, []expr.Value{expr.TextOf(""), expr.TextOf("FULL"), {}, {}})
+	m, err := table.RowMutation(mutation.Insert, []datum.Value{datum.TextOf(""), datum.TextOf("FULL"), {}, {}})
 	r.must(err)
 	_, err = r.o.Writer.Write(t.Context(), &mutation.Batch{Mutations: []mutation.Mutation{m}})
 	r.must(err)

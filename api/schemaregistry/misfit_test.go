@@ -3,16 +3,16 @@ package schemaregistry
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // A table's subject accepts a schema if the table can accept its records.
 func TestSchemasThatFitATable(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	body := column("body", expr.BigInt)
+	body := column("body", datum.BigInt)
 	body.NotNull = true
-	r.createTable("notes", column("id", expr.BigInt), body)
+	r.createTable("notes", column("id", datum.BigInt), body)
 	for _, c := range []struct {
 		d    *definition
 		fits bool
@@ -40,7 +40,7 @@ func TestTablesNamedLikeAvroTypes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	for _, name := range []string{"long", "bytes", "string", "null"} {
-		r.createTable(name, column("id", expr.BigInt))
+		r.createTable(name, column("id", datum.BigInt))
 		r.must(r.makeVersions(t.Context(), subjectOf(r.state.Catalog(), name+"-value")))
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/api/schemaregistry/tableschema"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -73,7 +73,7 @@ func (r *Registry) part(ctx context.Context, s subject) (recordPart, error) {
 }
 
 // AppendValue appends a row as the value of a record.
-func (w *RecordWriter) AppendValue(dst []byte, row expr.Row) []byte {
+func (w *RecordWriter) AppendValue(dst []byte, row datum.Row) []byte {
 	return w.values.encoder.Append(append(dst, w.values.header...), row)
 }
 
@@ -86,5 +86,5 @@ func (w *RecordWriter) AppendKey(dst, key []byte) ([]byte, error) {
 	if err != nil {
 		return dst, fmt.Errorf("decode key: %w", err)
 	}
-	return w.keys.encoder.Append(append(dst, w.keys.header...), expr.Values(values)), nil
+	return w.keys.encoder.Append(append(dst, w.keys.header...), datum.Values(values)), nil
 }

@@ -13,7 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -215,8 +215,8 @@ func (r *rig) createTable(name string, columns ...row.Column) *catalog.Table {
 	return t
 }
 
-func column(name string, k expr.Kind) row.Column {
-	return row.Column{Name: name, Type: expr.Type{Kind: k}}
+func column(name string, k datum.Kind) row.Column {
+	return row.Column{Name: name, Type: datum.Type{Kind: k}}
 }
 
 // TestTableHasItsSchemas looks at the subjects of a table before and after its columns change, and at
@@ -224,7 +224,7 @@ func column(name string, k expr.Kind) row.Column {
 func TestTableHasItsSchemas(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.createTable("notes", column("id", expr.BigInt), column("body", expr.Text))
+	r.createTable("notes", column("id", datum.BigInt), column("body", datum.Text))
 	latestOf := func(name string) (*version, string) {
 		t.Helper()
 		s := subjectOf(r.state.Catalog(), name)
@@ -258,7 +258,7 @@ func TestTableHasItsSchemas(t *testing.T) {
 	if v, _ := latestOf("notes-value"); v.number != 1 {
 		t.Errorf("the newest version is %d, which is not the table's", v.number)
 	}
-	r.createTable("notes", column("id", expr.BigInt), column("body", expr.Text), column("at", expr.Date))
+	r.createTable("notes", column("id", datum.BigInt), column("body", datum.Text), column("at", datum.Date))
 	if v, text := latestOf("notes-value"); v.number != 3 || !strings.Contains(text, `"name":"at"`) {
 		t.Errorf("version %d after the columns have changed: %s", v.number, text)
 	}
@@ -273,13 +273,13 @@ func TestTableHasItsSchemas(t *testing.T) {
 func TestRecords(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	table := r.createTable("notes", column("id", expr.BigInt), column("body", expr.Text))
-	key, err := row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, 7)})
+	table := r.createTable("notes", column("id", datum.BigInt), column("body", datum.Text))
+	key, err := row.EncodeKey(nil, []datum.Value{datum.IntOf(datum.BigInt, 7)})
 	r.must(err)
 	for _, as := range schema.Types() {
 		w, err := r.Writer(t.Context(), table, as)
 		r.must(err)
-		value := w.AppendValue(nil, expr.Values{expr.IntOf(expr.BigInt, 7), expr.TextOf("x")})
+		value := w.AppendValue(nil, datum.Values{datum.IntOf(datum.BigInt, 7), datum.TextOf("x")})
 		keyed, err := w.AppendKey(nil, key)
 		r.must(err)
 		for part, want := range map[string]string{string(value): `{"id":7,"body":"x"}`, string(keyed): `{"id":7}`} {

@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -126,7 +126,7 @@ func (r *Registry) set(c echo.Context, change func(*settings)) (before settings,
 		case subject == "":
 			e.changed = true // each change writes this row
 		case after == settings{}:
-			e.remove(catalog.SystemSchemaSettings, expr.TextOf(subject))
+			e.remove(catalog.SystemSchemaSettings, datum.TextOf(subject))
 		default:
 			e.write(catalog.SystemSchemaSettings, mutation.Upsert, after.row(subject, e.now))
 		}

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -167,21 +167,21 @@ func (p *registryView) addEntry(row materializer.KeyedRow) error {
 	return nil
 }
 
-func (e *entry) row() ([]expr.Value, error) {
-	row := []expr.Value{expr.IntOf(expr.Integer, int64(e.id)), expr.TextOf(string(e.kind)), {}, {}, {}, {}, expr.IntOf(expr.TimestampTZ, e.created)}
+func (e *entry) row() ([]datum.Value, error) {
+	row := []datum.Value{datum.IntOf(datum.Integer, int64(e.id)), datum.TextOf(string(e.kind)), {}, {}, {}, {}, datum.IntOf(datum.TimestampTZ, e.created)}
 	if e.text == "" {
 		return row, nil
 	}
-	row[2], row[5] = expr.TextOf(e.text), expr.BlobOf([]byte(e.digest))
+	row[2], row[5] = datum.TextOf(e.text), datum.BlobOf([]byte(e.digest))
 	if len(e.references) > 0 {
 		text, err := json.Marshal(e.references)
 		if err != nil {
 			return nil, fmt.Errorf("encode references: %w", err)
 		}
-		row[3] = expr.JSONOf(string(text))
+		row[3] = datum.JSONOf(string(text))
 	}
 	if len(e.contract) > 0 {
-		row[4] = expr.JSONOf(string(e.contract))
+		row[4] = datum.JSONOf(string(e.contract))
 	}
 	return row, nil
 }
@@ -207,18 +207,18 @@ func (p *registryView) addVersion(row materializer.KeyedRow) error {
 	return nil
 }
 
-func (v *version) row() []expr.Value {
-	row := []expr.Value{
-		expr.TextOf(v.subject), expr.IntOf(expr.Integer, int64(v.number)), expr.IntOf(expr.Integer, int64(v.schema)),
+func (v *version) row() []datum.Value {
+	row := []datum.Value{
+		datum.TextOf(v.subject), datum.IntOf(datum.Integer, int64(v.number)), datum.IntOf(datum.Integer, int64(v.schema)),
 		{},
 		{},
-		expr.BoolOf(v.deleted), expr.IntOf(expr.TimestampTZ, v.created),
+		datum.BoolOf(v.deleted), datum.IntOf(datum.TimestampTZ, v.created),
 	}
 	if v.owner != 0 {
-		row[3] = expr.IntOf(expr.BigInt, int64(v.owner))
+		row[3] = datum.IntOf(datum.BigInt, int64(v.owner))
 	}
 	if v.table != 0 {
-		row[4] = expr.IntOf(expr.Integer, int64(v.columns))
+		row[4] = datum.IntOf(datum.Integer, int64(v.columns))
 	}
 	return row
 }
@@ -236,16 +236,16 @@ func (p *registryView) addSettings(row materializer.KeyedRow) error {
 	return nil
 }
 
-func (s settings) row(subject string, now int64) []expr.Value {
-	row := []expr.Value{expr.TextOf(subject), {}, {}, expr.IntOf(expr.TimestampTZ, now), {}}
+func (s settings) row(subject string, now int64) []datum.Value {
+	row := []datum.Value{datum.TextOf(subject), {}, {}, datum.IntOf(datum.TimestampTZ, now), {}}
 	if s.compatibility != "" {
-		row[1] = expr.TextOf(string(s.compatibility))
+		row[1] = datum.TextOf(string(s.compatibility))
 	}
 	if s.mode != "" {
-		row[2] = expr.TextOf(string(s.mode))
+		row[2] = datum.TextOf(string(s.mode))
 	}
 	if s.normalize.Valid {
-		row[4] = expr.BoolOf(s.normalize.V)
+		row[4] = datum.BoolOf(s.normalize.V)
 	}
 	return row
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -30,7 +30,7 @@ func createTableWithLostFile(t *testing.T, k *Server) (drop func()) {
 		}
 	}
 	m := k.o.State.(*materializer.Materializer)
-	schema := &row.Schema{Version: 1, Key: []int{0}, Columns: []row.Column{{Name: "n", NotNull: true, Type: expr.Type{Kind: expr.BigInt}}}}
+	schema := &row.Schema{Version: 1, Key: []int{0}, Columns: []row.Column{{Name: "n", NotNull: true, Type: datum.Type{Kind: datum.BigInt}}}}
 	table, mutations, err := ddl.Edit(m.Catalog()).CreateTable(&catalog.Table{Namespace: "app", Name: "t", Partitions: 1, Versions: []*row.Schema{schema}}, 1)
 	write(mutations, err)
 	v, err := m.View()

@@ -17,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/cluster/timekeeper"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -305,11 +305,11 @@ func dropSnapshots(v *materializer.View, batches []*mutation.Batch) error {
 // rename gives the cluster its new id, notes the first one that it had, and forgets its nodes.
 func (r *restore) rename(v *materializer.View) ([]mutation.Mutation, error) {
 	settings := v.Catalog().TableByID(catalog.SystemCluster)
-	m, err := settings.RowMutation(mutation.Upsert, []expr.Value{expr.TextOf(catalog.ClusterProperty), expr.TextOf(r.identity.Cluster)})
+	m, err := settings.RowMutation(mutation.Upsert, []datum.Value{datum.TextOf(catalog.ClusterProperty), datum.TextOf(r.identity.Cluster)})
 	if err != nil {
 		return nil, err
 	}
-	origin, err := settings.RowMutation(mutation.Insert, []expr.Value{expr.TextOf(catalog.OriginProperty), expr.TextOf(r.backup.Cluster)})
+	origin, err := settings.RowMutation(mutation.Insert, []datum.Value{datum.TextOf(catalog.OriginProperty), datum.TextOf(r.backup.Cluster)})
 	if err != nil {
 		return nil, err
 	}
@@ -320,7 +320,7 @@ func (r *restore) rename(v *materializer.View) ([]mutation.Mutation, error) {
 		if err != nil {
 			return nil, err
 		}
-		m, err := nodes.KeyMutation(mutation.Remove, []expr.Value{row.Row.Column(0)})
+		m, err := nodes.KeyMutation(mutation.Remove, []datum.Value{row.Row.Column(0)})
 		if err != nil {
 			return nil, err
 		}

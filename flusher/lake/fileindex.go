@@ -8,7 +8,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
@@ -17,9 +17,9 @@ import (
 
 // fileIndex is what snapshots need to know of a data file. It is immutable.
 type fileIndex struct {
-	offsets    manifest.Offsets         // of its rows
-	superseded manifest.Offsets         // by its rows, in this file or in earlier ones
-	extremes   map[uint32][2]expr.Value // by column ID
+	offsets    manifest.Offsets          // of its rows
+	superseded manifest.Offsets          // by its rows, in this file or in earlier ones
+	extremes   map[uint32][2]datum.Value // by column ID
 	bytes      int
 }
 
@@ -106,10 +106,10 @@ func (p *Publisher) readIndex(ctx context.Context, t *catalog.Table, f *manifest
 	if !r.HasElementIDs() {
 		return nil, ErrNeedsCompaction
 	}
-	x := &fileIndex{offsets: manifest.Offsets{}, superseded: manifest.Offsets{}, extremes: map[uint32][2]expr.Value{}}
+	x := &fileIndex{offsets: manifest.Offsets{}, superseded: manifest.Offsets{}, extremes: map[uint32][2]datum.Value{}}
 	for i, c := range layout.Schema().Columns {
 		low, high := r.Extremes(i)
-		x.extremes[c.ID] = [2]expr.Value{low.Clone(), high.Clone()}
+		x.extremes[c.ID] = [2]datum.Value{low.Clone(), high.Clone()}
 		x.bytes += low.Size() + high.Size()
 	}
 	return x, x.readOffsets(r)

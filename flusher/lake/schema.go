@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -33,39 +33,39 @@ func schemaOf(t *catalog.Table, version uint32) object {
 }
 
 // typeOf returns the Iceberg type for the values of a column inside depth lists.
-func typeOf(t expr.Type, column uint32, depth int) any {
+func typeOf(t datum.Type, column uint32, depth int) any {
 	switch t.Kind {
-	case expr.Bool:
+	case datum.Bool:
 		return "boolean"
-	case expr.SmallInt, expr.Integer:
+	case datum.SmallInt, datum.Integer:
 		return "int"
-	case expr.BigInt:
+	case datum.BigInt:
 		return "long"
-	case expr.Real:
+	case datum.Real:
 		return "float"
-	case expr.Double:
+	case datum.Double:
 		return "double"
-	case expr.Decimal:
+	case datum.Decimal:
 		return fmt.Sprintf("decimal(%d, %d)", t.Precision, t.Scale)
-	case expr.Text, expr.Interval, expr.JSON, expr.JSONB:
+	case datum.Text, datum.Interval, datum.JSON, datum.JSONB:
 		return "string"
-	case expr.Blob:
+	case datum.Blob:
 		return "binary"
-	case expr.UUID:
+	case datum.UUID:
 		return "uuid"
-	case expr.Date:
+	case datum.Date:
 		return "date"
-	case expr.Time:
+	case datum.Time:
 		return "time"
-	case expr.Timestamp:
+	case datum.Timestamp:
 		return "timestamp"
-	case expr.TimestampTZ:
+	case datum.TimestampTZ:
 		return "timestamptz"
-	case expr.List:
+	case datum.List:
 		return object{
 			"type": "list", "element-id": datafile.ElementID(column, depth), "element": typeOf(*t.Elem, column, depth+1), "element-required": false,
 		}
-	case expr.Null:
+	case datum.Null:
 	}
 	panic("lake: no Iceberg type for " + t.String())
 }
@@ -113,15 +113,15 @@ const (
 )
 
 // boundOf returns v in the binary form of a bound of a column of the given kind, or nil.
-func boundOf(v expr.Value, k expr.Kind) []byte {
-	isTimestamp := k == expr.Timestamp || k == expr.TimestampTZ
+func boundOf(v datum.Value, k datum.Kind) []byte {
+	isTimestamp := k == datum.Timestamp || k == datum.TimestampTZ
 	switch {
 	case v.IsNull():
-	case k == expr.Text:
+	case k == datum.Text:
 		return []byte(v.Str())
-	case k == expr.SmallInt, k == expr.Integer, k == expr.Date && v.Int() >= firstDay && v.Int() <= lastDay:
+	case k == datum.SmallInt, k == datum.Integer, k == datum.Date && v.Int() >= firstDay && v.Int() <= lastDay:
 		return binary.LittleEndian.AppendUint32(nil, uint32(v.Int()))
-	case k == expr.BigInt, isTimestamp && v.Int() >= firstDay*dayMicros && v.Int() <= lastDay*dayMicros:
+	case k == datum.BigInt, isTimestamp && v.Int() >= firstDay*dayMicros && v.Int() <= lastDay*dayMicros:
 		return binary.LittleEndian.AppendUint64(nil, uint64(v.Int()))
 	}
 	return nil

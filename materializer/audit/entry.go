@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -57,16 +57,16 @@ func (e *Entry) Mutation(c *catalog.Catalog) (mutation.Mutation, error) {
 		outcome = Done
 	}
 	var ids drafting.IDs
-	return c.TableByID(catalog.SystemAuditLog).RowMutation(mutation.Insert, []expr.Value{
-		ids.ULID(), expr.IntOf(expr.TimestampTZ, e.At), textOf(e.User, maxName), textOf(e.Address, maxName), textOf(e.Action, maxName),
-		textOf(e.Object, maxName), textOf(outcome, maxName), textOf(e.Detail, maxDetail), expr.IntOf(expr.BigInt, int64(e.Node)),
+	return c.TableByID(catalog.SystemAuditLog).RowMutation(mutation.Insert, []datum.Value{
+		ids.ULID(), datum.IntOf(datum.TimestampTZ, e.At), textOf(e.User, maxName), textOf(e.Address, maxName), textOf(e.Action, maxName),
+		textOf(e.Object, maxName), textOf(outcome, maxName), textOf(e.Detail, maxDetail), datum.IntOf(datum.BigInt, int64(e.Node)),
 	})
 }
 
 // textOf returns a text that may come from anybody, NULL if it is empty.
-func textOf(s string, most int) expr.Value {
+func textOf(s string, most int) datum.Value {
 	if s == "" {
-		return expr.Value{}
+		return datum.Value{}
 	}
 	if len(s) > most {
 		for most > 0 && !utf8.RuneStart(s[most]) {
@@ -74,5 +74,5 @@ func textOf(s string, most int) expr.Value {
 		}
 		s = s[:most] + "…"
 	}
-	return expr.TextOf(strings.ReplaceAll(strings.ToValidUTF8(s, "�"), "\x00", "�"))
+	return datum.TextOf(strings.ReplaceAll(strings.ToValidUTF8(s, "�"), "\x00", "�"))
 }

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -62,7 +62,7 @@ func PolicySubject(c *catalog.Catalog, v *catalog.StoredView) identity.Caller {
 }
 
 // ResolveEnum returns the enum that a name refers to for a caller whose default schema is home, or nil.
-func (k *Checker) ResolveEnum(home string, name *expr.Enum) *expr.Enum {
+func (k *Checker) ResolveEnum(home string, name *datum.Enum) *datum.Enum {
 	e := k.catalog.Enum(cmp.Or(name.Namespace, home), name.Name)
 	if e == nil || !k.SeesPartOf(e.Namespace) {
 		return nil

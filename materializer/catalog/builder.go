@@ -3,7 +3,7 @@ package catalog
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -86,10 +86,10 @@ func (b Builder) PutView(v *StoredView) { b.c.views.Set(nameKey(v.Namespace, v.N
 func (b Builder) RemoveView(namespace, name string) { b.c.views.Delete(nameKey(namespace, name)) }
 
 // PutEnum adds or replaces an enum.
-func (b Builder) PutEnum(e *expr.Enum) { b.c.enums.Set(nameKey(e.Namespace, e.Name), e) }
+func (b Builder) PutEnum(e *datum.Enum) { b.c.enums.Set(nameKey(e.Namespace, e.Name), e) }
 
 // RemoveEnum removes the enum with the name of e.
-func (b Builder) RemoveEnum(e *expr.Enum) { b.c.enums.Delete(nameKey(e.Namespace, e.Name)) }
+func (b Builder) RemoveEnum(e *datum.Enum) { b.c.enums.Delete(nameKey(e.Namespace, e.Name)) }
 
 // PutSequence adds or replaces a sequence. A former name remains until RemoveSequence.
 func (b Builder) PutSequence(q *Sequence) {

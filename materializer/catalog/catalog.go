@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/concurrent/cow"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -20,7 +20,7 @@ type Catalog struct {
 	namespaces []string    // sorted
 	tables     tables
 	views      cow.Map[string, *StoredView] // by nameKey
-	enums      cow.Map[string, *expr.Enum]  // by nameKey
+	enums      cow.Map[string, *datum.Enum] // by nameKey
 	sequences  sequences
 	rights     *rights.Rights
 	storages   []*Storage

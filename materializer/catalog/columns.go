@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -16,7 +17,7 @@ func WithUserColumn(s *row.Schema) *row.Schema {
 	if id > 0 {
 		id++
 	}
-	user := row.Column{ID: id, Name: UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true}
+	user := row.Column{ID: id, Name: UserColumn, Type: datum.Type{Kind: datum.Text}, NotNull: true, Hidden: true}
 	out := &row.Schema{Version: s.Version, Columns: append([]row.Column{user}, s.Columns...), Key: []int{0}}
 	for _, k := range s.Key {
 		out.Key = append(out.Key, k+1)
@@ -27,7 +28,7 @@ func WithUserColumn(s *row.Schema) *row.Schema {
 // WithHiddenKey returns s, which has no key, with a hidden key column that identifies its rows.
 func WithHiddenKey(s *row.Schema) *row.Schema {
 	key := row.Column{
-		ID: uint32(len(s.Columns) + 1), Name: KeyColumn, Type: expr.Type{Kind: expr.UUID}, NotNull: true, Hidden: true,
+		ID: uint32(len(s.Columns) + 1), Name: KeyColumn, Type: datum.Type{Kind: datum.UUID}, NotNull: true, Hidden: true,
 		Default: &row.Default{Func: "uuid_v7"},
 	}
 	return &row.Schema{Version: s.Version, Columns: append([]row.Column{key}, s.Columns...), Key: []int{0}}
@@ -41,7 +42,7 @@ func (t *Table) HasHiddenKey() bool {
 
 // IsHiddenKey reports whether c is the column that WithHiddenKey adds.
 func IsHiddenKey(c *row.Column) bool {
-	return c.Hidden && c.Name == KeyColumn && c.Type.Kind == expr.UUID && c.Default != nil
+	return c.Hidden && c.Name == KeyColumn && c.Type.Kind == datum.UUID && c.Default != nil
 }
 
 // NextVersion is the version of a proposed event that is appended at the end of its stream. Apply
@@ -73,5 +74,5 @@ func CompileGenerated(s *row.Schema, place int) (*expr.Program, error) {
 	if err != nil {
 		return nil, problem.New(problem.InvalidDefinition, "the expression of column %q does not decode", s.Columns[place].Name).Because(err)
 	}
-	return unlimited.CompileStored(n, s.Fields())
+	return expr.CompileStoredWithin(unlimited, n, s.Fields())
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -40,7 +41,7 @@ type Guard struct {
 
 // unlimited is the budget for expressions that are already stored. They must keep their meaning,
 // even if an earlier release accepted them without a limit.
-var unlimited *expr.Budget
+var unlimited *meter.Budget
 
 // Node returns the condition.
 func (c Constraint) Node() (expr.Node, error) { return expr.Decode(c.Expr) }
@@ -51,7 +52,7 @@ func (c Constraint) Columns(s *row.Schema) []string {
 	if err != nil {
 		return nil
 	}
-	p, err := unlimited.CompileFilter(n, s.Fields())
+	p, err := expr.CompileFilterWithin(unlimited, n, s.Fields())
 	if err != nil {
 		return nil
 	}

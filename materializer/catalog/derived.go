@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
@@ -145,7 +145,7 @@ func (t *Table) FeaturePartitions() (names []storage.PartitionName) {
 
 // LocateDerived appends the key of a complete row of a materialized view to dst, and returns its
 // partition. The key may contain NULL.
-func (t *Table) LocateDerived(dst []byte, values []expr.Value) (_ []byte, p log.PartitionID, err error) {
+func (t *Table) LocateDerived(dst []byte, values []datum.Value) (_ []byte, p log.PartitionID, err error) {
 	start := len(dst)
 	if dst, err = row.AppendKey(dst, t.Schema(), values); err != nil {
 		return nil, 0, err

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -16,7 +16,7 @@ import (
 // CaptureMarker returns the mutation at which replicas take the capture with the given ID. It
 // changes nothing.
 func (c *Catalog) CaptureMarker(group log.GroupID, id string) (mutation.Mutation, error) {
-	m, err := c.TableByID(SystemCluster).KeyMutation(mutation.Check, []expr.Value{expr.TextOf("capture/" + id)})
+	m, err := c.TableByID(SystemCluster).KeyMutation(mutation.Check, []datum.Value{datum.TextOf("capture/" + id)})
 	m.Partition.ID, m.Miss = log.PartitionID(group-1), mutation.Skip
 	return m, err
 }

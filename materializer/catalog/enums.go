@@ -5,20 +5,20 @@ import (
 	"encoding/json"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Enums returns all enums, sorted by qualified name.
-func (c *Catalog) Enums() []*expr.Enum { return c.enums.Values() }
+func (c *Catalog) Enums() []*datum.Enum { return c.enums.Values() }
 
 // Enum returns an enum by name, or nil.
-func (c *Catalog) Enum(namespace, name string) *expr.Enum {
+func (c *Catalog) Enum(namespace, name string) *datum.Enum {
 	e, _ := c.enums.Get(nameKey(namespace, name))
 	return e
 }
 
 // Enums returns the enums of the columns of t.
-func (t *Table) Enums() (all []*expr.Enum) {
+func (t *Table) Enums() (all []*datum.Enum) {
 	for _, column := range t.Schema().Columns {
 		if e := column.Type.BaseEnum(); e != nil {
 			all = append(all, e)
@@ -28,7 +28,7 @@ func (t *Table) Enums() (all []*expr.Enum) {
 }
 
 // EnumCopies returns the copies of enums in the newest schema of t and in its plans.
-func (t *Table) EnumCopies() []*expr.Enum {
+func (t *Table) EnumCopies() []*datum.Enum {
 	all := t.Enums()
 	for _, g := range t.Derived.Generations() {
 		for _, column := range g.Added {
@@ -37,7 +37,7 @@ func (t *Table) EnumCopies() []*expr.Enum {
 			}
 		}
 		for _, rest := range bytes.Split(g.Plan, []byte(`"enum":`))[1:] {
-			if e := new(expr.Enum); json.NewDecoder(bytes.NewReader(rest)).Decode(e) == nil {
+			if e := new(datum.Enum); json.NewDecoder(bytes.NewReader(rest)).Decode(e) == nil {
 				all = append(all, e)
 			}
 		}
@@ -46,11 +46,11 @@ func (t *Table) EnumCopies() []*expr.Enum {
 }
 
 // TablesWith returns the tables that use an enum.
-func (c *Catalog) TablesWith(e *expr.Enum) []*Table {
+func (c *Catalog) TablesWith(e *datum.Enum) []*Table {
 	return slices.DeleteFunc(c.AllTables(), func(t *Table) bool { return !slices.ContainsFunc(t.EnumCopies(), e.Is) })
 }
 
 // EnumsIn returns the enums of a namespace.
-func (c *Catalog) EnumsIn(namespace string) []*expr.Enum {
-	return slices.DeleteFunc(c.Enums(), func(e *expr.Enum) bool { return e.Namespace != namespace })
+func (c *Catalog) EnumsIn(namespace string) []*datum.Enum {
+	return slices.DeleteFunc(c.Enums(), func(e *datum.Enum) bool { return e.Namespace != namespace })
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -31,8 +32,8 @@ type Fence struct {
 // FenceMutation returns the Upsert of f, which is skipped unless it advances the stored fence.
 func (c *Catalog) FenceMutation(f Fence) (mutation.Mutation, error) {
 	name := fmt.Sprintf("fence/%s/%d/%d", f.Kind, f.Group, f.Needs.Group)
-	index := expr.TextOf(fmt.Sprintf("%020d", f.Needs.Index)) // compared as text
-	m, err := c.TableByID(SystemCluster).RowMutation(mutation.Upsert, []expr.Value{expr.TextOf(name), index})
+	index := datum.TextOf(fmt.Sprintf("%020d", f.Needs.Index)) // compared as text
+	m, err := c.TableByID(SystemCluster).RowMutation(mutation.Upsert, []datum.Value{datum.TextOf(name), index})
 	m.Where, m.Miss = expr.Binary{Op: "<", L: expr.Column{Name: "value"}, R: expr.Literal{Value: index}}, mutation.Skip
 	return m, err
 }

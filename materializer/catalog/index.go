@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/codec"
@@ -177,14 +178,14 @@ func (ix *IndexPlan) AppendEntry(dst []byte, r *row.Row, key []byte) (entry []by
 	return dst, split, nil
 }
 
-func truncateText(v expr.Value) (expr.Value, bool) {
+func truncateText(v datum.Value) (datum.Value, bool) {
 	switch {
-	case v.Kind() == expr.Text && len(v.Str()) > MaxIndexedText:
-		return expr.TextOf(v.Str()[:MaxIndexedText]), true
+	case v.Kind() == datum.Text && len(v.Str()) > MaxIndexedText:
+		return datum.TextOf(v.Str()[:MaxIndexedText]), true
 	case v.Kind().HasSortKey():
-		return truncateText(expr.StringOf(expr.Blob, v.SortKey()))
-	case v.Kind() == expr.Blob && len(v.Str()) > MaxIndexedText:
-		return expr.BlobOf([]byte(v.Str()[:MaxIndexedText])), true
+		return truncateText(datum.StringOf(datum.Blob, v.SortKey()))
+	case v.Kind() == datum.Blob && len(v.Str()) > MaxIndexedText:
+		return datum.BlobOf([]byte(v.Str()[:MaxIndexedText])), true
 	}
 	return v, false
 }
@@ -205,7 +206,7 @@ func KeyOfEntry(e storage.Entry) (key []byte, cut bool, err error) {
 
 // AppendIndexed appends the index encoding of v to dst, which holds the encoding of the preceding
 // columns.
-func AppendIndexed(dst []byte, v expr.Value) ([]byte, error) {
+func AppendIndexed(dst []byte, v datum.Value) ([]byte, error) {
 	if v.IsNull() {
 		return append(dst, indexedNull), nil
 	}
@@ -214,7 +215,7 @@ func AppendIndexed(dst []byte, v expr.Value) ([]byte, error) {
 }
 
 // CutIndexed decodes the first column of an entry that is not truncated.
-func CutIndexed(t expr.Type, entry []byte) (v expr.Value, rest []byte, ok bool) {
+func CutIndexed(t datum.Type, entry []byte) (v datum.Value, rest []byte, ok bool) {
 	switch {
 	case len(entry) == 0:
 		return v, nil, false

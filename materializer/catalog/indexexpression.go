@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -17,7 +19,7 @@ const indexedFailure = 3
 func IndexedFailures(prefix []byte) []byte { return append(slices.Clip(prefix), indexedFailure) }
 
 // indexAllowance is the budget of one expression for one row. It determines stored entries.
-var indexAllowance = expr.Allowance{Steps: 1 << 14, MaxSteps: 1 << 26, Bytes: 1 << 20}
+var indexAllowance = meter.Allowance{Steps: 1 << 14, MaxSteps: 1 << 26, Bytes: 1 << 20}
 
 func (p KeyPart) isExpression() bool { return p.Expr != nil }
 
@@ -70,7 +72,7 @@ func (t *Table) canCompute(part KeyPart) bool {
 	enums := false
 	n := expr.Replace(t.PartNode(part), func(n expr.Node) expr.Node {
 		if t.comparesLabels(n) {
-			return expr.Literal{Value: expr.BoolOf(true)}
+			return expr.Literal{Value: datum.BoolOf(true)}
 		}
 		cast, _ := n.(expr.Cast)
 		enums = enums || cast.Type.BaseEnum() != nil
@@ -98,7 +100,7 @@ func (t *Table) comparesLabels(n expr.Node) bool {
 			n = cast.X
 		}
 		label, _ := n.(expr.Literal)
-		return label.Value.Kind() != expr.Text || !slices.Contains(enum.Labels, label.Value.Str())
+		return label.Value.Kind() != datum.Text || !slices.Contains(enum.Labels, label.Value.Str())
 	})
 }
 
@@ -114,11 +116,11 @@ func (ix *IndexPlan) compile(t *Table) {
 	}
 }
 
-func evalIndexed(p *expr.Program, r row.Row) (v expr.Value, ok bool) {
+func evalIndexed(p *expr.Program, r row.Row) (v datum.Value, ok bool) {
 	if p == nil {
 		return v, false
 	}
-	v, err := p.Eval(expr.NewBudget(indexAllowance).Over(r))
+	v, err := p.Eval(meter.NewBudget(indexAllowance).Over(r))
 	return v, err == nil
 }
 

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -13,11 +13,11 @@ import (
 )
 
 // Evaluator computes an encoded expression for a row of t.
-type Evaluator func(t *Table, encoded []byte, r *row.Row) (expr.Value, error)
+type Evaluator func(t *Table, encoded []byte, r *row.Row) (datum.Value, error)
 
 // KeyValue is the value of a key in one row.
 type KeyValue struct {
-	Parts []expr.Value
+	Parts []datum.Value
 
 	// Prefix is the encoding of Parts, with which the row's entry starts. It is nil if the row has no
 	// entry, because of a NULL or the key's condition.
@@ -34,7 +34,7 @@ func (t *Table) ValueOf(k *Key, r *row.Row, eval Evaluator) (v KeyValue, err err
 			return v, err
 		}
 	}
-	v.Parts = make([]expr.Value, len(k.Parts))
+	v.Parts = make([]datum.Value, len(k.Parts))
 	for i, p := range k.Parts {
 		if p.Expr == nil {
 			v.Parts[i] = r.Column(t.Schema().ColumnByID(p.Column))
@@ -45,7 +45,7 @@ func (t *Table) ValueOf(k *Key, r *row.Row, eval Evaluator) (v KeyValue, err err
 	for _, i := range k.trims() {
 		v.Parts[i] = row.TrimSpaces(v.Parts[i])
 	}
-	if k.NullsEqual || !slices.ContainsFunc(v.Parts, expr.Value.IsNull) {
+	if k.NullsEqual || !slices.ContainsFunc(v.Parts, datum.Value.IsNull) {
 		v.Prefix, err = EncodeParts(v.Parts)
 	}
 	return v, err
@@ -59,7 +59,7 @@ func (k *Key) trims() []int {
 }
 
 // EncodeParts encodes values as an index does, followed by a hash of whatever an index would omit.
-func EncodeParts(parts []expr.Value) (dst []byte, err error) {
+func EncodeParts(parts []datum.Value) (dst []byte, err error) {
 	var omitted []byte
 	dst = make([]byte, 0, 48)
 	for i, v := range parts {

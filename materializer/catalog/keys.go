@@ -144,7 +144,7 @@ func (k *Key) ComputesWith(s *row.Schema, column string) bool {
 		if err != nil {
 			return false
 		}
-		p, err := unlimited.CompileStored(n, s.Fields())
+		p, err := expr.CompileStoredWithin(unlimited, n, s.Fields())
 		return err == nil && slices.ContainsFunc(p.Columns(), func(i int) bool { return s.Columns[i].Name == column })
 	})
 }

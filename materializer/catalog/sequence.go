@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/concurrent/cow"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
@@ -14,14 +14,14 @@ import (
 // Sequence is the definition of a sequence. It is immutable, and is stored as JSON in
 // system.sequences. Its position is not part of the catalog; see package sequence.
 type Sequence struct {
-	ID        string    `json:"id"` // random; column defaults refer to it
-	Namespace string    `json:"namespace"`
-	Name      string    `json:"name"`
-	Type      expr.Type `json:"type"`
-	Start     int64     `json:"start"`
-	Counter   Counter   `json:"counter"`
-	Revision  uint64    `json:"revision"`
-	Comment   string    `json:"comment,omitempty"`
+	ID        string     `json:"id"` // random; column defaults refer to it
+	Namespace string     `json:"namespace"`
+	Name      string     `json:"name"`
+	Type      datum.Type `json:"type"`
+	Start     int64      `json:"start"`
+	Counter   Counter    `json:"counter"`
+	Revision  uint64     `json:"revision"`
+	Comment   string     `json:"comment,omitempty"`
 
 	// Table and Column identify the column that owns the sequence, if any.
 	Table    log.TableID `json:"table,omitempty"`

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -122,7 +123,7 @@ func isPerGroup(t log.TableID) bool {
 // groupPartitionOf returns the partition of a system table that holds the row with the given key.
 // The key may be followed by the row's other values. A row about a table is stored in that table's
 // Raft group.
-func (t *Table) groupPartitionOf(key []expr.Value) log.PartitionID {
+func (t *Table) groupPartitionOf(key []datum.Value) log.PartitionID {
 	if t.Partitions == 1 {
 		return 0
 	}
@@ -156,10 +157,10 @@ func BuiltinTables(groups int) []*Table {
 
 // systemDefinitions returns all system tables, each with one partition.
 func systemDefinitions() []*Table {
-	text, bigint := expr.Type{Kind: expr.Text}, expr.Type{Kind: expr.BigInt}
-	integer, instant := expr.Type{Kind: expr.Integer}, expr.Type{Kind: expr.TimestampTZ}
-	blob, jsn := expr.Type{Kind: expr.Blob}, expr.Type{Kind: expr.JSON}
-	double, boolean := expr.Type{Kind: expr.Double}, expr.Type{Kind: expr.Bool}
+	text, bigint := datum.Type{Kind: datum.Text}, datum.Type{Kind: datum.BigInt}
+	integer, instant := datum.Type{Kind: datum.Integer}, datum.Type{Kind: datum.TimestampTZ}
+	blob, jsn := datum.Type{Kind: datum.Blob}, datum.Type{Kind: datum.JSON}
+	double, boolean := datum.Type{Kind: datum.Double}, datum.Type{Kind: datum.Bool}
 	return []*Table{
 		systemTable(SystemNamespaces, "namespaces", 1, col("name", text), col("created", instant)),
 		systemTable(SystemTables, "tables", 2, col("namespace", text), col("name", text), col("id", bigint), col("kind", text),
@@ -227,7 +228,7 @@ func systemDefinitions() []*Table {
 		systemTable(SystemSequences, "sequences", 2, col("namespace", text), col("name", text), col("definition", jsn)),
 		systemTable(SystemSequenceCounters, "sequence_counters", 1, col("id", text), col("reserved", bigint), col("is_called", boolean),
 			col("updated", instant)),
-		systemTable(SystemTypes, "types", 2, col("namespace", text), col("name", text), col("labels", expr.Type{Kind: expr.List, Elem: &text}),
+		systemTable(SystemTypes, "types", 2, col("namespace", text), col("name", text), col("labels", datum.Type{Kind: datum.List, Elem: &text}),
 			col("definition", jsn)),
 	}
 }
@@ -235,7 +236,7 @@ func systemDefinitions() []*Table {
 // isPrivate reports whether a table is inaccessible by name, in SQL and in every other interface.
 func isPrivate(t log.TableID) bool { return t == SystemCredentials }
 
-func col(name string, t expr.Type) row.Column { return row.Column{Name: name, Type: t} }
+func col(name string, t datum.Type) row.Column { return row.Column{Name: name, Type: t} }
 
 // systemTable returns a definition whose primary key consists of the first key columns.
 func systemTable(id log.TableID, name string, key int, columns ...row.Column) *Table {
@@ -302,11 +303,11 @@ const lockEpochProperty = "locks/"
 
 // LockEpoch returns the Upsert that stores an epoch, or the Check that expects it.
 func LockEpoch(c *Catalog, op mutation.Op, group log.GroupID, epoch string) (mutation.Mutation, error) {
-	t, name, value := c.TableByID(SystemCluster), expr.TextOf(lockEpochProperty+strconv.Itoa(int(group))), expr.TextOf(epoch)
+	t, name, value := c.TableByID(SystemCluster), datum.TextOf(lockEpochProperty+strconv.Itoa(int(group))), datum.TextOf(epoch)
 	if op == mutation.Upsert {
-		return t.RowMutation(op, []expr.Value{name, value})
+		return t.RowMutation(op, []datum.Value{name, value})
 	}
-	m, err := t.KeyMutation(op, []expr.Value{name})
+	m, err := t.KeyMutation(op, []datum.Value{name})
 	m.Where, m.Miss = expr.Binary{Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: value}}, mutation.Refuse
 	return m, err
 }

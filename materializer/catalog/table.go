@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -129,7 +129,7 @@ type tablePlan struct {
 	decoder     row.Decoder
 	partitionBy []int // positions in the key
 	generated   []int
-	fields      []expr.Field
+	fields      []datum.Field
 	indexes     []*IndexPlan
 	indexCount  int         // including the unused ones
 	dependent   *StoredView // nil unless the table is derived
@@ -188,7 +188,7 @@ func (t *Table) Schema() *row.Schema { return t.Versions[len(t.Versions)-1] }
 
 // Fields returns the columns of the newest version in the form that expr.Compile needs. The caller
 // must not modify them.
-func (t *Table) Fields() []expr.Field { return t.plan().fields }
+func (t *Table) Fields() []datum.Field { return t.plan().fields }
 
 // SchemaAt returns the given schema version, or nil if t does not have it.
 func (t *Table) SchemaAt(version uint32) *row.Schema {
@@ -204,7 +204,7 @@ func (t *Table) QualifiedName() string { return t.Namespace + "." + t.Name }
 // PartitionOf returns the partition of a key: the hash of the partition columns modulo the number
 // of partitions. key must have all key columns, in key order and of the columns' types. It is an
 // error to call it for a stream without a key, whose writers choose the partition.
-func (t *Table) PartitionOf(key []expr.Value) (log.PartitionID, error) {
+func (t *Table) PartitionOf(key []datum.Value) (log.PartitionID, error) {
 	s := t.Schema()
 	if len(s.Key) == 0 {
 		return 0, problem.New(problem.Unsupported, "%s has no key that could choose a partition", t.QualifiedName())
@@ -229,7 +229,7 @@ func (t *Table) PartitionOf(key []expr.Value) (log.PartitionID, error) {
 // RowMutation returns the Insert or Upsert of a complete row. The values are in the column order of
 // the newest schema. For a stream without a key, the mutation goes to partition 0, which the caller
 // may change.
-func (t *Table) RowMutation(op mutation.Op, values []expr.Value) (mutation.Mutation, error) {
+func (t *Table) RowMutation(op mutation.Op, values []datum.Value) (mutation.Mutation, error) {
 	s := t.Schema()
 	m := mutation.Mutation{Op: op, Schema: s.Version, Version: mutation.AnyVersion, Partition: log.Partition{Table: t.ID}}
 	var err error
@@ -242,7 +242,7 @@ func (t *Table) RowMutation(op mutation.Op, values []expr.Value) (mutation.Mutat
 
 // KeyMutation returns a Patch or Remove of the row with the given key. The caller sets Set, Where,
 // Version and Miss.
-func (t *Table) KeyMutation(op mutation.Op, key []expr.Value) (mutation.Mutation, error) {
+func (t *Table) KeyMutation(op mutation.Op, key []datum.Value) (mutation.Mutation, error) {
 	p, err := t.PartitionOf(key)
 	if err != nil {
 		return mutation.Mutation{}, err
@@ -268,13 +268,13 @@ func (t *Table) checkKey(key []byte) error {
 // Locate appends the encoded key of a row of the newest schema to dst, and returns its partition.
 // It is equivalent to row.EncodeKey and PartitionOf, but encodes the key only once if the whole key
 // determines the partition.
-func (t *Table) Locate(dst []byte, values []expr.Value) (key []byte, p log.PartitionID, err error) {
+func (t *Table) Locate(dst []byte, values []datum.Value) (key []byte, p log.PartitionID, err error) {
 	s, plan := t.Schema(), t.plan()
 	var space, part [96]byte
 	buf, hashed := space[:0], part[:0]
 	for _, c := range s.Key {
 		if buf, err = row.AppendKeyColumn(buf, values[c]); err != nil {
-			return nil, 0, expr.InColumn(s.Columns[c].Name, err)
+			return nil, 0, datum.InColumn(s.Columns[c].Name, err)
 		}
 	}
 	if t.Namespace == SystemNamespace {
@@ -295,7 +295,7 @@ func (t *Table) Locate(dst []byte, values []expr.Value) (key []byte, p log.Parti
 // PartitionsOf returns the partitions of the rows in which each key column has one of the listed
 // values. A nil list matches any value. If there are more than most combinations, it returns all
 // partitions.
-func (t *Table) PartitionsOf(columns [][]expr.Value, most int) []log.PartitionID {
+func (t *Table) PartitionsOf(columns [][]datum.Value, most int) []log.PartitionID {
 	keys := [][]byte{nil}
 	for _, i := range t.plan().partitionBy {
 		if columns[i] == nil || len(keys)*len(columns[i]) > most {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -61,10 +61,10 @@ const (
 // and data files.
 func TopicSchema() *row.Schema {
 	return &row.Schema{Version: 1, Columns: []row.Column{
-		TopicKey:       {ID: 1, Name: "key", Type: expr.Type{Kind: expr.Blob}},
-		TopicValue:     {ID: 2, Name: "value", Type: expr.Type{Kind: expr.Blob}},
-		TopicHeaders:   {ID: 3, Name: "headers", Type: expr.Type{Kind: expr.JSON}},
-		TopicTimestamp: {ID: 4, Name: "timestamp", Type: expr.Type{Kind: expr.TimestampTZ}, NotNull: true},
+		TopicKey:       {ID: 1, Name: "key", Type: datum.Type{Kind: datum.Blob}},
+		TopicValue:     {ID: 2, Name: "value", Type: datum.Type{Kind: datum.Blob}},
+		TopicHeaders:   {ID: 3, Name: "headers", Type: datum.Type{Kind: datum.JSON}},
+		TopicTimestamp: {ID: 4, Name: "timestamp", Type: datum.Type{Kind: datum.TimestampTZ}, NotNull: true},
 	}}
 }
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -164,21 +164,21 @@ func applyHistory(b catalog.Builder, key []byte) error {
 	if err != nil {
 		return err
 	}
-	if values[0].Kind() == expr.BigInt {
+	if values[0].Kind() == datum.BigInt {
 		b.AssignID(log.TableID(values[0].Int()))
 	}
 	return nil
 }
 
 // EncodeDefinition returns a row of system.tables.
-func EncodeDefinition(t *catalog.Table) ([]expr.Value, error) {
+func EncodeDefinition(t *catalog.Table) ([]datum.Value, error) {
 	definition, err := json.Marshal(t)
 	if err != nil {
 		return nil, fmt.Errorf("encode definition of %s: %w", t.QualifiedName(), err)
 	}
-	return []expr.Value{
-		expr.TextOf(t.Namespace), expr.TextOf(t.Name), expr.IntOf(expr.BigInt, int64(t.ID)), expr.TextOf(string(t.Kind)),
-		expr.IntOf(expr.Integer, int64(t.Partitions)), expr.JSONOf(string(definition)), expr.IntOf(expr.TimestampTZ, t.Created),
+	return []datum.Value{
+		datum.TextOf(t.Namespace), datum.TextOf(t.Name), datum.IntOf(datum.BigInt, int64(t.ID)), datum.TextOf(string(t.Kind)),
+		datum.IntOf(datum.Integer, int64(t.Partitions)), datum.JSONOf(string(definition)), datum.IntOf(datum.TimestampTZ, t.Created),
 	}, nil
 }
 
@@ -189,7 +189,7 @@ func decodeDefinition(system *catalog.Table, raw []byte) (*catalog.Table, error)
 		return nil, err
 	}
 	v := r.Column(5)
-	if v.Kind() != expr.JSON {
+	if v.Kind() != datum.JSON {
 		return nil, fmt.Errorf("row of system.tables without definition: %w", row.ErrDamaged)
 	}
 	t := new(catalog.Table)
@@ -235,7 +235,7 @@ func decodeView(system *catalog.Table, raw []byte) (*catalog.StoredView, error) 
 		return nil, err
 	}
 	definition := r.Column(3)
-	if definition.Kind() != expr.JSON {
+	if definition.Kind() != datum.JSON {
 		return nil, fmt.Errorf("row of system.views without definition: %w", row.ErrDamaged)
 	}
 	v := new(catalog.StoredView)

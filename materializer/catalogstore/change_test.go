@@ -3,7 +3,7 @@ package catalogstore
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -17,13 +17,13 @@ func FuzzDecodeDefinitions(f *testing.F) {
 	c := catalog.New(1)
 	f.Fuzz(func(t *testing.T, definition string) {
 		for _, system := range []*catalog.Table{c.TableByID(catalog.SystemTables), c.TableByID(catalog.SystemViews)} {
-			values := make([]expr.Value, len(system.Schema().Columns))
+			values := make([]datum.Value, len(system.Schema().Columns))
 			for i, column := range system.Schema().Columns {
 				switch column.Type.Kind {
-				case expr.JSON:
-					values[i] = expr.JSONOf(definition)
-				case expr.Text:
-					values[i] = expr.TextOf("name")
+				case datum.JSON:
+					values[i] = datum.JSONOf(definition)
+				case datum.Text:
+					values[i] = datum.TextOf("name")
 				}
 			}
 			raw, err := row.Encode(nil, system.Schema(), values)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -45,16 +46,16 @@ func applyCopy(b catalog.Builder, row []byte) (log.TableID, error) {
 // CopyMutation returns the Upsert of a row of system.definitions, which is skipped if the stored
 // row is newer. A nil definition marks the table as dropped.
 func CopyMutation(c *catalog.Catalog, id log.TableID, defined log.Offset, definition *catalog.Table) (mutation.Mutation, error) {
-	text := expr.Value{}
+	text := datum.Value{}
 	if definition != nil {
 		raw, err := json.Marshal(definition)
 		if err != nil {
 			return mutation.Mutation{}, fmt.Errorf("encode definition of %s: %w", definition.QualifiedName(), err)
 		}
-		text = expr.JSONOf(string(raw))
+		text = datum.JSONOf(string(raw))
 	}
-	at := expr.IntOf(expr.BigInt, int64(defined))
-	m, err := c.TableByID(catalog.SystemDefinitions).RowMutation(mutation.Upsert, []expr.Value{expr.IntOf(expr.BigInt, int64(id)), at, text})
+	at := datum.IntOf(datum.BigInt, int64(defined))
+	m, err := c.TableByID(catalog.SystemDefinitions).RowMutation(mutation.Upsert, []datum.Value{datum.IntOf(datum.BigInt, int64(id)), at, text})
 	m.Where, m.Miss = expr.Binary{Op: "<", L: expr.Column{Name: "defined"}, R: expr.Literal{Value: at}}, mutation.Skip
 	return m, err
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
@@ -39,7 +39,7 @@ func removeEnum(b catalog.Builder, key []byte) error {
 	if err != nil {
 		return err
 	}
-	e := &expr.Enum{Namespace: name[0].Str(), Name: name[1].Str()}
+	e := &datum.Enum{Namespace: name[0].Str(), Name: name[1].Str()}
 	if len(c.TablesWith(e)) > 0 {
 		return problem.New(problem.DependentObjects, "a table uses type %s", e).WithHint("drop its columns of this type first")
 	}
@@ -47,12 +47,12 @@ func removeEnum(b catalog.Builder, key []byte) error {
 	return nil
 }
 
-func decodeEnum(c *catalog.Catalog, raw []byte) (*expr.Enum, error) {
+func decodeEnum(c *catalog.Catalog, raw []byte) (*datum.Enum, error) {
 	r, err := c.TableByID(catalog.SystemTypes).DecodeRow(raw)
 	if err != nil {
 		return nil, err
 	}
-	e := new(expr.Enum)
+	e := new(datum.Enum)
 	if json.Unmarshal([]byte(r.Column(3).String()), e) != nil || e.Labels == nil || len(e.Labels) != len(e.Ranks) {
 		return nil, problem.New(problem.InvalidDefinition, "the definition of a type does not decode")
 	}
@@ -70,7 +70,7 @@ func checkEnumsOf(c *catalog.Catalog, t *catalog.Table) error {
 }
 
 // extends reports whether e has all labels of old, with the same ranks.
-func extends(e, old *expr.Enum) bool {
+func extends(e, old *datum.Enum) bool {
 	for i, rank := range old.Ranks {
 		if at, ok := slices.BinarySearch(e.Ranks, rank); !ok || e.Labels[at] != old.Labels[i] {
 			return false

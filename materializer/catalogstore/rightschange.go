@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -39,7 +39,7 @@ func changeRights(b catalog.Builder, table log.TableID, key, raw []byte) error {
 }
 
 // checkRights verifies that the objects that the row with the given key refers to exist.
-func checkRights(c *catalog.Catalog, table log.TableID, id []expr.Value) error {
+func checkRights(c *catalog.Catalog, table log.TableID, id []datum.Value) error {
 	switch table {
 	case catalog.SystemRoles:
 		if rights.IsPredefined(id[0].Str()) {
@@ -109,7 +109,7 @@ func changedRights(c *catalog.Catalog, table log.TableID, key, raw []byte) (*rig
 	if err != nil {
 		return nil, err
 	}
-	var values []expr.Value
+	var values []datum.Value
 	if raw != nil {
 		decoded, err := t.DecodeRow(slices.Clone(raw)) // the strings of a row share its memory
 		if err != nil {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -222,7 +222,7 @@ func (f *Enforcer) rewrite(at catalog.TableKey, c child, raw []byte) error {
 }
 
 // newValue returns what the action of e stores in column c, which is a part of k.
-func (e *event) newValue(k *catalog.Key, part int, c *row.Column, old expr.Value) (v expr.Value, err error) {
+func (e *event) newValue(k *catalog.Key, part int, c *row.Column, old datum.Value) (v datum.Value, err error) {
 	switch action, only := e.action(k), k.References.Sets; {
 	case action == catalog.Cascade:
 		v = e.next[part]
@@ -232,7 +232,7 @@ func (e *event) newValue(k *catalog.Key, part int, c *row.Column, old expr.Value
 	case c.Default.Func != "":
 		err = problem.New(problem.Unsupported, "SET DEFAULT needs a constant default in column %q", c.Name)
 	default:
-		v, _, err = expr.DecodeValue(c.Default.Literal)
+		v, _, err = datum.DecodeValue(c.Default.Literal)
 	}
 	if err != nil || v.IsNull() {
 		return v, err

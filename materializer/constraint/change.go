@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/internal/codec"
@@ -21,12 +21,12 @@ type event struct {
 	key        keyID
 	kind       eventKind
 	value      catalog.KeyValue
-	next       []expr.Value // what replaces an updated value
-	nextPrefix []byte       // of next
-	pass       int          // of the action that has caused it, or 0
-	merged     bool         // its action applies only to the children that its round has written
-	entry      []byte       // of an added value
-	place      int          // of the mutation that has caused it
+	next       []datum.Value // what replaces an updated value
+	nextPrefix []byte        // of next
+	pass       int           // of the action that has caused it, or 0
+	merged     bool          // its action applies only to the children that its round has written
+	entry      []byte        // of an added value
+	place      int           // of the mutation that has caused it
 }
 
 type eventKind uint8

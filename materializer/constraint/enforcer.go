@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -24,7 +24,7 @@ type Step interface {
 	// Place returns the position of the current mutation in its batch.
 	Place() int
 	// Evaluate is a catalog.Evaluator that charges the budget of the batch.
-	Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (expr.Value, error)
+	Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (datum.Value, error)
 	// Cascade is like Mutate, but the change is not the outcome of a mutation.
 	Cascade(t *catalog.Table, m *mutation.Raw) (*problem.Error, error)
 	// Redirected reports that the current mutation addresses another row now.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -56,7 +56,7 @@ func (b *Batch) Reset() {
 func (b *Batch) Append(metas []Meta, rows []row.Row) {
 	for i := range b.layout.columns {
 		c := &b.layout.columns[i]
-		if c.typ.Kind == expr.List {
+		if c.typ.Kind == datum.List {
 			b.appendLists(i, c, metas, rows)
 		} else {
 			b.appendScalars(i, c, metas, rows)
@@ -123,7 +123,7 @@ func (b *Batch) extend(i, n int) []parquet.Value {
 
 func (b *Batch) appendLists(i int, c *column, metas []Meta, rows []row.Row) {
 	for j := range rows {
-		var v expr.Value
+		var v datum.Value
 		if metas[j].Op != row.Deleted {
 			v = rows[j].Column(i)
 		}
@@ -154,12 +154,12 @@ func (b *Batch) appendMetas(metas []Meta) {
 // two definition levels (it is not NULL, it is not empty), and a value that is not NULL adds one.
 // repetition is the repetition level of the first value in v. depth is the number of lists around
 // v.
-func (b *Batch) appendList(leaf int, lt leafType, t *expr.Type, v expr.Value, repetition, depth, def int) {
+func (b *Batch) appendList(leaf int, lt leafType, t *datum.Type, v datum.Value, repetition, depth, def int) {
 	if v.IsNull() {
 		b.pushAt(leaf, parquet.Value{}, repetition, def)
 		return
 	}
-	if t.Kind != expr.List {
+	if t.Kind != datum.List {
 		b.pushAt(leaf, b.value(lt, t, &v), repetition, def+1)
 		return
 	}
@@ -181,7 +181,7 @@ func (b *Batch) pushAt(leaf int, v parquet.Value, repetition, definition int) {
 }
 
 // value returns v as a Parquet value, whose bytes are those of v or are in the arena.
-func (b *Batch) value(lt leafType, t *expr.Type, v *expr.Value) parquet.Value {
+func (b *Batch) value(lt leafType, t *datum.Type, v *datum.Value) parquet.Value {
 	switch lt {
 	case leafBool:
 		return parquet.BooleanValue(v.Bool())
@@ -204,7 +204,7 @@ func (b *Batch) value(lt leafType, t *expr.Type, v *expr.Value) parquet.Value {
 	return b.decimal(lt, t, v)
 }
 
-func (b *Batch) decimal(lt leafType, t *expr.Type, v *expr.Value) parquet.Value {
+func (b *Batch) decimal(lt leafType, t *datum.Type, v *datum.Value) parquet.Value {
 	hi, lo, _ := v.DecimalParts()
 	if lt == leafDecimal32 {
 		return parquet.Int32Value(int32(lo))

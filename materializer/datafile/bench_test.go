@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
@@ -16,7 +16,7 @@ const benchRows = 500_000
 
 // flightsSchema is the schema of the public flights data set.
 func flightsSchema() *row.Schema {
-	kinds := []expr.Kind{expr.BigInt, expr.Timestamp, expr.Integer, expr.Integer, expr.Text, expr.Text}
+	kinds := []datum.Kind{datum.BigInt, datum.Timestamp, datum.Integer, datum.Integer, datum.Text, datum.Text}
 	s := &row.Schema{Version: 1, Key: []int{0}}
 	for i, name := range []string{"id", "date", "delay", "distance", "origin", "destination"} {
 		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 1), Name: name, Type: scalar(kinds[i])})
@@ -24,11 +24,11 @@ func flightsSchema() *row.Schema {
 	return s
 }
 
-func flight(i int) []expr.Value {
+func flight(i int) []datum.Value {
 	x := uint64(i) * 0x9E3779B97F4A7C15
-	return []expr.Value{
-		expr.IntOf(expr.BigInt, int64(i)), expr.IntOf(expr.Timestamp, 978307200000000+int64(i)*60_000_000), expr.IntOf(expr.Integer, int64(x>>40%180)-30),
-		expr.IntOf(expr.Integer, int64(x>>30%2500)+30), expr.TextOf(fmt.Sprintf("A%02d", x>>20%200)), expr.TextOf(fmt.Sprintf("B%02d", x>>25%200)),
+	return []datum.Value{
+		datum.IntOf(datum.BigInt, int64(i)), datum.IntOf(datum.Timestamp, 978307200000000+int64(i)*60_000_000), datum.IntOf(datum.Integer, int64(x>>40%180)-30),
+		datum.IntOf(datum.Integer, int64(x>>30%2500)+30), datum.TextOf(fmt.Sprintf("A%02d", x>>20%200)), datum.TextOf(fmt.Sprintf("B%02d", x>>25%200)),
 	}
 }
 

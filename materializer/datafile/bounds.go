@@ -5,7 +5,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -16,7 +16,7 @@ type Bounds map[uint32]Range
 // Range is the range of a column's values. The encodings as keys of all values that are not NULL
 // are in [Low, High). Low is nil if there is no lower bound, High if there is no upper one.
 type Range struct {
-	Type      expr.Type // type of the values
+	Type      datum.Type // type of the values
 	Low, High []byte
 	Empty     bool // all values are NULL
 }
@@ -50,7 +50,7 @@ func (r *Reader) Bounds() []Bounds {
 
 // Extremes returns the smallest and the largest value of a column in the whole file. Both are NULL
 // if they are unknown, or if the column has no values.
-func (r *Reader) Extremes(place int) (low, high expr.Value) {
+func (r *Reader) Extremes(place int) (low, high datum.Value) {
 	c := &r.layout.columns[place]
 	for _, group := range r.file.Metadata().RowGroups {
 		m := &group.Columns[place].MetaData
@@ -59,12 +59,12 @@ func (r *Reader) Extremes(place int) (low, high expr.Value) {
 			continue
 		}
 		if !row.CanBeKey(c.typ.Kind) || s.MinValue == nil || s.MaxValue == nil || max(len(s.MinValue), len(s.MaxValue)) > longestBound {
-			return expr.Value{}, expr.Value{}
+			return datum.Value{}, datum.Value{}
 		}
-		if v := c.scalar(&c.typ, c.leaf.kind().Value(s.MinValue)); low.IsNull() || expr.Compare(v, low) < 0 {
+		if v := c.scalar(&c.typ, c.leaf.kind().Value(s.MinValue)); low.IsNull() || datum.Compare(v, low) < 0 {
 			low = v
 		}
-		if v := c.scalar(&c.typ, c.leaf.kind().Value(s.MaxValue)); high.IsNull() || expr.Compare(v, high) > 0 {
+		if v := c.scalar(&c.typ, c.leaf.kind().Value(s.MaxValue)); high.IsNull() || datum.Compare(v, high) > 0 {
 			high = v
 		}
 	}
@@ -76,7 +76,7 @@ func (c *column) bound(plain []byte) []byte {
 	if len(plain) > longestBound {
 		return nil
 	}
-	key, err := row.EncodeKey(nil, []expr.Value{c.scalar(&c.typ, c.leaf.kind().Value(plain))})
+	key, err := row.EncodeKey(nil, []datum.Value{c.scalar(&c.typ, c.leaf.kind().Value(plain))})
 	if err != nil {
 		panic(fmt.Sprintf("datafile: bound of %s: %v", c.name, err)) // Bounds has checked CanBeKey
 	}

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
@@ -22,20 +22,20 @@ import (
 // shape is the distribution of a column. value gets the row number and a random number.
 type shape struct {
 	name, query, encoding string
-	value                 func(i, x int64) expr.Value
+	value                 func(i, x int64) datum.Value
 }
 
 var shapes = []shape{
-	{"serial", "sum(serial) FROM %s", "DELTA_BINARY_PACKED", func(i, _ int64) expr.Value { return expr.IntOf(expr.BigInt, i) }},
-	{"instant", "sum(epoch_us(instant)) FROM %s", "DELTA_BINARY_PACKED", func(i, x int64) expr.Value { return expr.IntOf(expr.Timestamp, 1<<50+i*1000+x%1000) }},
-	{"random", "sum(random) FROM %s", "PLAIN", func(_, x int64) expr.Value { return expr.IntOf(expr.BigInt, x) }},
-	{"amount", "sum(amount) FROM %s", "DELTA_BINARY_PACKED", func(_, x int64) expr.Value { return expr.IntOf(expr.BigInt, x%1_000_000) }},
-	{"room", "count(*) FROM %s GROUP BY room", "RLE_DICTIONARY", func(_, x int64) expr.Value { return expr.IntOf(expr.Integer, x%1000) }},
-	{"cyclic", "count(*) FROM %s GROUP BY cyclic", "RLE_DICTIONARY", func(i, _ int64) expr.Value { return expr.TextOf(fmt.Sprint("user-", i%5000)) }},
-	{"author", "count(*) FROM %s GROUP BY author", "RLE_DICTIONARY", func(_, x int64) expr.Value { return expr.TextOf(fmt.Sprint("someone-", x%5000, "@example.org")) }},
-	{"body", "sum(strlen(body)) FROM %s", "PLAIN", func(_, x int64) expr.Value { return expr.TextOf(fmt.Sprint("message number ", x)) }},
-	{"tenant", "count(*) FROM %s GROUP BY tenant", "RLE_DICTIONARY", func(_, x int64) expr.Value { return expr.UUIDOf([16]byte{0: byte(x), 15: byte(x % 3)}) }},
-	{"price", "sum(price) FROM %s", "RLE_DICTIONARY", func(_, x int64) expr.Value { return expr.FloatOf(expr.Double, float64(x%2000)/100) }},
+	{"serial", "sum(serial) FROM %s", "DELTA_BINARY_PACKED", func(i, _ int64) datum.Value { return datum.IntOf(datum.BigInt, i) }},
+	{"instant", "sum(epoch_us(instant)) FROM %s", "DELTA_BINARY_PACKED", func(i, x int64) datum.Value { return datum.IntOf(datum.Timestamp, 1<<50+i*1000+x%1000) }},
+	{"random", "sum(random) FROM %s", "PLAIN", func(_, x int64) datum.Value { return datum.IntOf(datum.BigInt, x) }},
+	{"amount", "sum(amount) FROM %s", "DELTA_BINARY_PACKED", func(_, x int64) datum.Value { return datum.IntOf(datum.BigInt, x%1_000_000) }},
+	{"room", "count(*) FROM %s GROUP BY room", "RLE_DICTIONARY", func(_, x int64) datum.Value { return datum.IntOf(datum.Integer, x%1000) }},
+	{"cyclic", "count(*) FROM %s GROUP BY cyclic", "RLE_DICTIONARY", func(i, _ int64) datum.Value { return datum.TextOf(fmt.Sprint("user-", i%5000)) }},
+	{"author", "count(*) FROM %s GROUP BY author", "RLE_DICTIONARY", func(_, x int64) datum.Value { return datum.TextOf(fmt.Sprint("someone-", x%5000, "@example.org")) }},
+	{"body", "sum(strlen(body)) FROM %s", "PLAIN", func(_, x int64) datum.Value { return datum.TextOf(fmt.Sprint("message number ", x)) }},
+	{"tenant", "count(*) FROM %s GROUP BY tenant", "RLE_DICTIONARY", func(_, x int64) datum.Value { return datum.UUIDOf([16]byte{0: byte(x), 15: byte(x % 3)}) }},
+	{"price", "sum(price) FROM %s", "RLE_DICTIONARY", func(_, x int64) datum.Value { return datum.FloatOf(datum.Double, float64(x%2000)/100) }},
 }
 
 // shapesFile writes a file with the shapes as columns, and returns its path as an SQL string.
@@ -52,7 +52,7 @@ func shapesFile(t testing.TB, shapes []shape, rows int64) string {
 	}
 	var out bytes.Buffer
 	w, batch, rng := datafile.NewWriter(layout, &out, datafile.WriterOptions{}), layout.NewBatch(), rand.New(rand.NewPCG(1, 2))
-	values := make([]expr.Value, len(shapes))
+	values := make([]datum.Value, len(shapes))
 	for i := range rows {
 		for c, shape := range shapes {
 			values[c] = shape.value(i, rng.Int64())
@@ -94,18 +94,18 @@ func TestFloatDictionariesKeepNaNAndNegativeZero(t *testing.T) {
 	t.Parallel()
 	const rows = 300_000
 	special := map[int64]float64{rows / 2: -7, rows/2 + 1: math.NaN(), rows/2 + 2: math.Copysign(0, -1)}
-	column := func(name string, kind expr.Kind, repeated int64) shape {
-		return shape{name: name, value: func(i, _ int64) expr.Value {
+	column := func(name string, kind datum.Kind, repeated int64) shape {
+		return shape{name: name, value: func(i, _ int64) datum.Value {
 			f, ok := special[i]
 			if !ok && i < repeated {
 				f = float64(i % 5)
 			} else if !ok {
 				f = float64(i)
 			}
-			return expr.FloatOf(kind, f)
+			return datum.FloatOf(kind, f)
 		}}
 	}
-	columns := []shape{shapes[0], column("r", expr.Real, rows), column("d", expr.Double, rows), column("spills", expr.Double, 20_000), column("plain", expr.Double, 0)}
+	columns := []shape{shapes[0], column("r", datum.Real, rows), column("d", datum.Double, rows), column("spills", datum.Double, 20_000), column("plain", datum.Double, 0)}
 	db, file := openDuckDB(t), shapesFile(t, columns, rows)
 	for _, c := range columns[1:] {
 		for _, condition := range []string{" = 'NaN'", " > 1e9", " < 0", "::TEXT = '-0.0'"} {

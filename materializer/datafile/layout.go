@@ -8,7 +8,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -50,7 +50,7 @@ type Layout struct {
 type column struct {
 	id       uint32
 	name     string
-	typ      expr.Type
+	typ      datum.Type
 	key      bool
 	required bool
 	leaf     leafType
@@ -73,7 +73,7 @@ func NewLayout(s *row.Schema) (*Layout, error) {
 		col.id, col.name, col.typ, col.leaf = c.ID, c.Name, c.Type, leafTypeOf(c.Type)
 		// The row of a delete has only the key columns. A table without a key is a stream, which
 		// has no deletes.
-		col.required = c.Type.Kind != expr.List && c.NotNull && (col.key || len(s.Key) == 0)
+		col.required = c.Type.Kind != datum.List && c.NotNull && (col.key || len(s.Key) == 0)
 	}
 	l.parquet = l.schema(nil)
 	for op, name := range map[row.ChangeOp]string{
@@ -117,8 +117,8 @@ func (l *Layout) schema(sample *Batch) *parquet.Schema {
 }
 
 // node returns the node of the type t inside depth lists of the column.
-func (c *column) node(t expr.Type, depth int, e encoding.Encoding) parquet.Node {
-	if t.Kind == expr.List {
+func (c *column) node(t datum.Type, depth int, e encoding.Encoding) parquet.Node {
+	if t.Kind == datum.List {
 		return parquet.List(parquet.FieldID(parquet.Optional(c.node(*t.Elem, depth+1, e)), ElementID(c.id, depth)))
 	}
 	return parquet.Encoded(typeNode(t), e)

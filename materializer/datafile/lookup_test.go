@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
@@ -30,7 +30,7 @@ func TestRowsAt(t *testing.T) {
 	suite.Long(t)
 	const total = 20_000
 	schema := flightsSchema()
-	schema.Columns = append(schema.Columns, row.Column{ID: 99, Name: "stops", Type: list(scalar(expr.Text))})
+	schema.Columns = append(schema.Columns, row.Column{ID: 99, Name: "stops", Type: list(scalar(datum.Text))})
 	layout, err := datafile.NewLayout(schema)
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestRowsAt(t *testing.T) {
 		var metas []datafile.Meta
 		var rows []row.Row
 		for i := first; i < first+100; i++ {
-			stops := expr.ListOf(slices.Repeat([]expr.Value{expr.TextOf(fmt.Sprint(sha256.Sum256([]byte(strconv.Itoa(i)))))}, i%4))
+			stops := datum.ListOf(slices.Repeat([]datum.Value{datum.TextOf(fmt.Sprint(sha256.Sum256([]byte(strconv.Itoa(i)))))}, i%4))
 			metas = append(metas, datafile.Meta{Op: row.Inserted, Offset: log.Offset(i), Timestamp: int64(7 * i)})
 			rows = append(rows, encoded(t, schema, append(flight(i), stops))...)
 		}

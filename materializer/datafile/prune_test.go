@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
@@ -59,7 +59,7 @@ func TestDuckDBPrunesNoRowItShouldFind(t *testing.T) {
 // group has only a few different ones.
 func manyGroups(t *testing.T, cases []typeCase) []byte {
 	t.Helper()
-	s := &row.Schema{Version: 1, Columns: []row.Column{{ID: 1, Name: "id", Type: scalar(expr.BigInt)}}, Key: []int{0}}
+	s := &row.Schema{Version: 1, Columns: []row.Column{{ID: 1, Name: "id", Type: scalar(datum.BigInt)}}, Key: []int{0}}
 	for i, c := range cases {
 		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 2), Name: fmt.Sprint("c", i), Type: c.typ})
 	}
@@ -73,10 +73,10 @@ func manyGroups(t *testing.T, cases []typeCase) []byte {
 	rng := rand.New(rand.NewPCG(11, 12))
 	for group := range 60 {
 		for r := range 1 + rng.IntN(3) {
-			values := []expr.Value{expr.IntOf(expr.BigInt, int64(group*10+r))}
+			values := []datum.Value{datum.IntOf(datum.BigInt, int64(group*10+r))}
 			for _, c := range cases {
 				if rng.IntN(8) == 0 {
-					values = append(values, expr.Value{})
+					values = append(values, datum.Value{})
 				} else {
 					values = append(values, c.values[rng.IntN(len(c.values))])
 				}

@@ -10,7 +10,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/row"
@@ -20,7 +20,7 @@ import (
 // of the layout.
 type Row struct {
 	Meta
-	Values []expr.Value
+	Values []datum.Value
 }
 
 // Reader reads a file's rows. It is not safe for concurrent use.
@@ -131,7 +131,7 @@ func (r *Reader) decode(raw parquet.Row) (row Row, err error) {
 		ok = raw[system+place].Column() == l.system(place) && l.decodeMeta(place, raw[system+place], &row.Meta)
 	}
 	if ok && (r.Skip == nil || !r.Skip(row.Partition, row.Offset)) {
-		row.Values = make([]expr.Value, len(l.columns))
+		row.Values = make([]datum.Value, len(l.columns))
 		raw[:system].Range(func(leaf int, values []parquet.Value) bool {
 			if ok = len(values) > 0 && leaf < len(l.columns); ok {
 				row.Values[leaf] = l.columns[leaf].decode(values)
@@ -169,8 +169,8 @@ func (l *Layout) decodeMeta(place int, v parquet.Value, m *Meta) bool {
 	return true
 }
 
-func (c *column) decode(values []parquet.Value) expr.Value {
-	if c.typ.Kind != expr.List {
+func (c *column) decode(values []parquet.Value) datum.Value {
+	if c.typ.Kind != datum.List {
 		return c.scalar(&c.typ, values[0])
 	}
 	v, _ := c.list(&c.typ, values, 0, 0)
@@ -180,49 +180,49 @@ func (c *column) decode(values []parquet.Value) expr.Value {
 // list decodes a value of type t from the beginning of values and returns it with the remaining
 // values. The value is NULL if the definition level is not above def. depth is the number of lists
 // around it.
-func (c *column) list(t *expr.Type, values []parquet.Value, depth, def int) (expr.Value, []parquet.Value) {
+func (c *column) list(t *datum.Type, values []parquet.Value, depth, def int) (datum.Value, []parquet.Value) {
 	first := values[0]
 	if first.DefinitionLevel() <= def {
-		return expr.Value{}, values[1:]
+		return datum.Value{}, values[1:]
 	}
-	if t.Kind != expr.List {
+	if t.Kind != datum.List {
 		return c.scalar(t, first), values[1:]
 	}
 	if first.DefinitionLevel() == def+1 {
-		return expr.ListOf([]expr.Value{}), values[1:]
+		return datum.ListOf([]datum.Value{}), values[1:]
 	}
-	var elements []expr.Value
+	var elements []datum.Value
 	for {
-		var e expr.Value
+		var e datum.Value
 		e, values = c.list(t.Elem, values, depth+1, def+2)
 		elements = append(elements, e)
 		if len(values) == 0 || values[0].RepetitionLevel() != depth+1 {
-			return expr.ListOf(elements), values
+			return datum.ListOf(elements), values
 		}
 	}
 }
 
-func (c *column) scalar(t *expr.Type, v parquet.Value) expr.Value {
+func (c *column) scalar(t *datum.Type, v parquet.Value) datum.Value {
 	if v.IsNull() {
-		return expr.Value{}
+		return datum.Value{}
 	}
 	switch c.leaf {
 	case leafBool:
-		return expr.BoolOf(v.Boolean())
+		return datum.BoolOf(v.Boolean())
 	case leafInt32:
-		return expr.IntOf(t.Kind, int64(v.Int32()))
+		return datum.IntOf(t.Kind, int64(v.Int32()))
 	case leafInt64:
-		return expr.IntOf(t.Kind, v.Int64())
+		return datum.IntOf(t.Kind, v.Int64())
 	case leafFloat:
-		return expr.FloatOf(t.Kind, float64(v.Float()))
+		return datum.FloatOf(t.Kind, float64(v.Float()))
 	case leafDouble:
-		return expr.FloatOf(t.Kind, v.Double())
+		return datum.FloatOf(t.Kind, v.Double())
 	case leafUUID:
 		var u [16]byte
 		copy(u[:], v.ByteArray())
-		return expr.UUIDOf(u)
+		return datum.UUIDOf(u)
 	case leafBytes:
-		return expr.StringOf(t.Kind, string(v.ByteArray()))
+		return datum.StringOf(t.Kind, string(v.ByteArray()))
 	case leafDecimal32:
 		return smallDecimal(int64(v.Int32()), t.Scale)
 	case leafDecimal64:
@@ -232,12 +232,12 @@ func (c *column) scalar(t *expr.Type, v parquet.Value) expr.Value {
 	return decimalOfBytes(v.ByteArray(), t.Scale)
 }
 
-func smallDecimal(unscaled int64, scale uint8) expr.Value {
-	return expr.DecimalOf(uint64(unscaled>>63), uint64(unscaled), scale)
+func smallDecimal(unscaled int64, scale uint8) datum.Value {
+	return datum.DecimalOf(uint64(unscaled>>63), uint64(unscaled), scale)
 }
 
 // decimalOfBytes decodes a big-endian two's complement number of up to 16 bytes.
-func decimalOfBytes(b []byte, scale uint8) expr.Value {
+func decimalOfBytes(b []byte, scale uint8) datum.Value {
 	var hi, lo uint64
 	if len(b) > 0 && b[0]&0x80 != 0 {
 		hi, lo = ^uint64(0), ^uint64(0)
@@ -245,5 +245,5 @@ func decimalOfBytes(b []byte, scale uint8) expr.Value {
 	for _, c := range b {
 		hi, lo = hi<<8|lo>>56, lo<<8|uint64(c)
 	}
-	return expr.DecimalOf(hi, lo, scale)
+	return datum.DecimalOf(hi, lo, scale)
 }

@@ -6,13 +6,13 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // ResultColumn is a column of a query's result.
 type ResultColumn struct {
 	Name string
-	Type expr.Type
+	Type datum.Type
 }
 
 // A row group of a result ends at so many rows or encoded bytes. It is what is held in memory.
@@ -47,7 +47,7 @@ func NewResultWriter(columns []ResultColumn, out io.Writer) *ResultWriter {
 }
 
 // Write adds a row. The values may not change before Close.
-func (w *ResultWriter) Write(values []expr.Value) error {
+func (w *ResultWriter) Write(values []datum.Value) error {
 	for i := range values {
 		c := &w.batch.layout.columns[i]
 		w.batch.appendList(i, c.leaf, &c.typ, values[i], 0, 0, 0)

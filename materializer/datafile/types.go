@@ -3,7 +3,7 @@ package datafile
 import (
 	"github.com/parquet-go/parquet-go"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // leafType is the way in which the values of a type are stored in a Parquet leaf.
@@ -23,27 +23,27 @@ const (
 )
 
 // leafTypeOf returns the leaf type of t. For a list this is that of its innermost elements.
-func leafTypeOf(t expr.Type) leafType {
+func leafTypeOf(t datum.Type) leafType {
 	switch t.Kind.Physical() {
-	case expr.PhysicalBool:
+	case datum.PhysicalBool:
 		return leafBool
-	case expr.PhysicalInt16, expr.PhysicalInt32:
+	case datum.PhysicalInt16, datum.PhysicalInt32:
 		return leafInt32
-	case expr.PhysicalInt64:
+	case datum.PhysicalInt64:
 		return leafInt64
-	case expr.PhysicalFloat32:
+	case datum.PhysicalFloat32:
 		return leafFloat
-	case expr.PhysicalFloat64:
+	case datum.PhysicalFloat64:
 		return leafDouble
-	case expr.PhysicalBytes:
+	case datum.PhysicalBytes:
 		return leafBytes
-	case expr.PhysicalUUID:
+	case datum.PhysicalUUID:
 		return leafUUID
-	case expr.PhysicalDecimal:
+	case datum.PhysicalDecimal:
 		return decimalLeaf(t.Precision)
-	case expr.PhysicalList:
+	case datum.PhysicalList:
 		return leafTypeOf(*t.Elem)
-	case expr.PhysicalNull:
+	case datum.PhysicalNull:
 	}
 	panic("datafile: no leaf for type " + t.String())
 }
@@ -66,46 +66,46 @@ func decimalBytes(precision uint8) int {
 }
 
 // typeNode returns the Parquet node of a type, with the plain encoding.
-func typeNode(t expr.Type) parquet.Node {
+func typeNode(t datum.Type) parquet.Node {
 	switch t.Kind {
-	case expr.Bool:
+	case datum.Bool:
 		return parquet.Leaf(parquet.BooleanType)
-	case expr.SmallInt:
+	case datum.SmallInt:
 		return parquet.Int(16)
-	case expr.Integer:
+	case datum.Integer:
 		return parquet.Int(32)
-	case expr.BigInt:
+	case datum.BigInt:
 		return parquet.Int(64)
-	case expr.Real:
+	case datum.Real:
 		return parquet.Leaf(nanFloat{parquet.FloatType, new(bool)})
-	case expr.Double:
+	case datum.Double:
 		return parquet.Leaf(nanFloat{parquet.DoubleType, new(bool)})
-	case expr.Decimal:
+	case datum.Decimal:
 		return decimalNode(t)
-	case expr.Text, expr.Interval:
+	case datum.Text, datum.Interval:
 		return parquet.String()
-	case expr.Blob:
+	case datum.Blob:
 		return parquet.Leaf(parquet.ByteArrayType)
-	case expr.JSON, expr.JSONB:
+	case datum.JSON, datum.JSONB:
 		return parquet.JSON()
-	case expr.UUID:
+	case datum.UUID:
 		return parquet.UUID()
-	case expr.List:
+	case datum.List:
 		return parquet.List(parquet.Optional(typeNode(*t.Elem)))
-	case expr.Date:
+	case datum.Date:
 		return parquet.Date()
-	case expr.Time:
+	case datum.Time:
 		return parquet.TimeAdjusted(parquet.Microsecond, false)
-	case expr.Timestamp:
+	case datum.Timestamp:
 		return parquet.TimestampAdjusted(parquet.Microsecond, false)
-	case expr.TimestampTZ:
+	case datum.TimestampTZ:
 		return parquet.TimestampAdjusted(parquet.Microsecond, true)
-	case expr.Null:
+	case datum.Null:
 	}
 	panic("datafile: no node for type " + t.String())
 }
 
-func decimalNode(t expr.Type) parquet.Node {
+func decimalNode(t datum.Type) parquet.Node {
 	leaf := decimalLeaf(t.Precision)
 	if leaf == leafDecimal32 {
 		return parquet.Decimal(int(t.Scale), int(t.Precision), parquet.Int32Type)

@@ -12,7 +12,7 @@ import (
 
 	_ "github.com/duckdb/duckdb-go/v2"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -20,107 +20,107 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-func scalar(k expr.Kind) expr.Type { return expr.Type{Kind: k} }
-func decimal(precision, scale uint8) expr.Type {
-	return expr.Type{Kind: expr.Decimal, Precision: precision, Scale: scale}
+func scalar(k datum.Kind) datum.Type { return datum.Type{Kind: k} }
+func decimal(precision, scale uint8) datum.Type {
+	return datum.Type{Kind: datum.Decimal, Precision: precision, Scale: scale}
 }
-func list(t expr.Type) expr.Type { return expr.Type{Kind: expr.List, Elem: &t} }
+func list(t datum.Type) datum.Type { return datum.Type{Kind: datum.List, Elem: &t} }
 
 // dec returns a decimal with a small unscaled value.
-func dec(unscaled int64, scale uint8) expr.Value {
-	return expr.DecimalOf(uint64(unscaled>>63), uint64(unscaled), scale)
+func dec(unscaled int64, scale uint8) datum.Value {
+	return datum.DecimalOf(uint64(unscaled>>63), uint64(unscaled), scale)
 }
 
 // typeCase has values of one type and the SQL literals that DuckDB must find equal to them.
 type typeCase struct {
-	typ    expr.Type
+	typ    datum.Type
 	duck   string // DuckDB's name for the type
-	values []expr.Value
+	values []datum.Value
 	sql    []string
 }
 
 func typeCases() []typeCase {
-	null := expr.Value{}
-	nines38 := expr.DecimalOf(0x4b3b4ca85a86c47a, 0x098a223fffffffff, 0)
-	minus38 := expr.DecimalOf(^uint64(0x4b3b4ca85a86c47a), ^uint64(0x098a223fffffffff)+1, 0)
-	ints := func(k expr.Kind, is ...int64) (vs []expr.Value) {
+	null := datum.Value{}
+	nines38 := datum.DecimalOf(0x4b3b4ca85a86c47a, 0x098a223fffffffff, 0)
+	minus38 := datum.DecimalOf(^uint64(0x4b3b4ca85a86c47a), ^uint64(0x098a223fffffffff)+1, 0)
+	ints := func(k datum.Kind, is ...int64) (vs []datum.Value) {
 		for _, i := range is {
-			vs = append(vs, expr.IntOf(k, i))
+			vs = append(vs, datum.IntOf(k, i))
 		}
 		return vs
 	}
 	long := strings.Repeat("long ", 20_000)
 	return []typeCase{
-		{scalar(expr.Bool), "BOOLEAN", []expr.Value{expr.BoolOf(true), expr.BoolOf(false)}, []string{"true", "false"}},
-		{scalar(expr.SmallInt), "SMALLINT", ints(expr.SmallInt, 0, -1, math.MinInt16, math.MaxInt16), []string{"0", "-1", "-32768", "32767"}},
-		{scalar(expr.Integer), "INTEGER", ints(expr.Integer, 0, math.MinInt32, math.MaxInt32), []string{"0", "-2147483648", "2147483647"}},
-		{scalar(expr.BigInt), "BIGINT", ints(expr.BigInt, 0, math.MinInt64, math.MaxInt64), []string{"0", "-9223372036854775808", "9223372036854775807"}},
+		{scalar(datum.Bool), "BOOLEAN", []datum.Value{datum.BoolOf(true), datum.BoolOf(false)}, []string{"true", "false"}},
+		{scalar(datum.SmallInt), "SMALLINT", ints(datum.SmallInt, 0, -1, math.MinInt16, math.MaxInt16), []string{"0", "-1", "-32768", "32767"}},
+		{scalar(datum.Integer), "INTEGER", ints(datum.Integer, 0, math.MinInt32, math.MaxInt32), []string{"0", "-2147483648", "2147483647"}},
+		{scalar(datum.BigInt), "BIGINT", ints(datum.BigInt, 0, math.MinInt64, math.MaxInt64), []string{"0", "-9223372036854775808", "9223372036854775807"}},
 		{
-			scalar(expr.Real), "FLOAT",
-			[]expr.Value{expr.FloatOf(expr.Real, 1.5), expr.FloatOf(expr.Real, math.MaxFloat32), expr.FloatOf(expr.Real, math.NaN()), expr.FloatOf(expr.Real, math.Inf(-1))},
+			scalar(datum.Real), "FLOAT",
+			[]datum.Value{datum.FloatOf(datum.Real, 1.5), datum.FloatOf(datum.Real, math.MaxFloat32), datum.FloatOf(datum.Real, math.NaN()), datum.FloatOf(datum.Real, math.Inf(-1))},
 			[]string{"1.5", "3.4028234663852886e38", "'NaN'", "'-Infinity'"},
 		},
 		{
-			scalar(expr.Double), "DOUBLE",
-			[]expr.Value{expr.FloatOf(expr.Double, 0.1), expr.FloatOf(expr.Double, math.SmallestNonzeroFloat64), expr.FloatOf(expr.Double, math.NaN()), expr.FloatOf(expr.Double, math.Inf(1))},
+			scalar(datum.Double), "DOUBLE",
+			[]datum.Value{datum.FloatOf(datum.Double, 0.1), datum.FloatOf(datum.Double, math.SmallestNonzeroFloat64), datum.FloatOf(datum.Double, math.NaN()), datum.FloatOf(datum.Double, math.Inf(1))},
 			[]string{"0.1::DOUBLE", "5e-324", "'NaN'", "'Infinity'"},
 		},
-		{decimal(4, 2), "DECIMAL(4,2)", []expr.Value{dec(0, 2), dec(-9999, 2), dec(1, 2)}, []string{"0", "-99.99", "0.01"}},
-		{decimal(9, 0), "DECIMAL(9,0)", []expr.Value{dec(999_999_999, 0), dec(-999_999_999, 0)}, []string{"999999999", "-999999999"}},
-		{decimal(18, 6), "DECIMAL(18,6)", []expr.Value{dec(999_999_999_999_999_999, 6), dec(-1, 6)}, []string{"999999999999.999999", "-0.000001"}},
+		{decimal(4, 2), "DECIMAL(4,2)", []datum.Value{dec(0, 2), dec(-9999, 2), dec(1, 2)}, []string{"0", "-99.99", "0.01"}},
+		{decimal(9, 0), "DECIMAL(9,0)", []datum.Value{dec(999_999_999, 0), dec(-999_999_999, 0)}, []string{"999999999", "-999999999"}},
+		{decimal(18, 6), "DECIMAL(18,6)", []datum.Value{dec(999_999_999_999_999_999, 6), dec(-1, 6)}, []string{"999999999999.999999", "-0.000001"}},
 		{
 			decimal(19, 0), "DECIMAL(19,0)",
-			[]expr.Value{dec(-1, 0), dec(math.MaxInt64, 0), expr.DecimalOf(0, 9_999_999_999_999_999_999, 0)},
+			[]datum.Value{dec(-1, 0), dec(math.MaxInt64, 0), datum.DecimalOf(0, 9_999_999_999_999_999_999, 0)},
 			[]string{"-1", "9223372036854775807", "9999999999999999999"},
 		},
 		{
 			decimal(38, 0), "DECIMAL(38,0)",
-			[]expr.Value{dec(0, 0), nines38, minus38},
+			[]datum.Value{dec(0, 0), nines38, minus38},
 			[]string{"0", strings.Repeat("9", 38), "-" + strings.Repeat("9", 38)},
 		},
-		{decimal(38, 38), "DECIMAL(38,38)", []expr.Value{dec(1, 38), dec(-1, 38)}, []string{"0." + strings.Repeat("0", 37) + "1", "-0." + strings.Repeat("0", 37) + "1"}},
+		{decimal(38, 38), "DECIMAL(38,38)", []datum.Value{dec(1, 38), dec(-1, 38)}, []string{"0." + strings.Repeat("0", 37) + "1", "-0." + strings.Repeat("0", 37) + "1"}},
 		{
-			scalar(expr.Text), "VARCHAR",
-			[]expr.Value{expr.TextOf(""), expr.TextOf("it's"), expr.TextOf("日本\U0001f600"), expr.TextOf(long), expr.TextOf("a\x00b")},
+			scalar(datum.Text), "VARCHAR",
+			[]datum.Value{datum.TextOf(""), datum.TextOf("it's"), datum.TextOf("日本\U0001f600"), datum.TextOf(long), datum.TextOf("a\x00b")},
 			[]string{"''", "'it''s'", "'日本\U0001f600'", "repeat('long ', 20000)", "'a' || chr(0) || 'b'"},
 		},
-		{scalar(expr.Blob), "BLOB", []expr.Value{expr.BlobOf(nil), expr.BlobOf([]byte{0, 0xff, 'x'})}, []string{"''::BLOB", `'\x00\xFFx'::BLOB`}},
+		{scalar(datum.Blob), "BLOB", []datum.Value{datum.BlobOf(nil), datum.BlobOf([]byte{0, 0xff, 'x'})}, []string{"''::BLOB", `'\x00\xFFx'::BLOB`}},
 		{
-			scalar(expr.Date), "DATE", ints(expr.Date, 0, -719528, 20000, math.MaxInt32, -math.MaxInt32),
+			scalar(datum.Date), "DATE", ints(datum.Date, 0, -719528, 20000, math.MaxInt32, -math.MaxInt32),
 			[]string{"DATE '1970-01-01'", "DATE '0000-01-01'", "DATE '2024-10-04'", "'infinity'", "'-infinity'"},
 		},
-		{scalar(expr.Time), "TIME", ints(expr.Time, 0, 86_399_999_999, 86_400_000_000), []string{"TIME '00:00:00'", "TIME '23:59:59.999999'", "TIME '24:00:00'"}},
+		{scalar(datum.Time), "TIME", ints(datum.Time, 0, 86_399_999_999, 86_400_000_000), []string{"TIME '00:00:00'", "TIME '23:59:59.999999'", "TIME '24:00:00'"}},
 		{
-			scalar(expr.Timestamp), "TIMESTAMP", ints(expr.Timestamp, 0, -1, 1_700_000_000_123_456, math.MaxInt64),
+			scalar(datum.Timestamp), "TIMESTAMP", ints(datum.Timestamp, 0, -1, 1_700_000_000_123_456, math.MaxInt64),
 			[]string{"TIMESTAMP '1970-01-01 00:00:00'", "TIMESTAMP '1969-12-31 23:59:59.999999'", "TIMESTAMP '2023-11-14 22:13:20.123456'", "'infinity'"},
 		},
 		{
-			scalar(expr.TimestampTZ), "TIMESTAMP WITH TIME ZONE", ints(expr.TimestampTZ, 0, 1_700_000_000_123_456, -math.MaxInt64),
+			scalar(datum.TimestampTZ), "TIMESTAMP WITH TIME ZONE", ints(datum.TimestampTZ, 0, 1_700_000_000_123_456, -math.MaxInt64),
 			[]string{"TIMESTAMPTZ '1970-01-01 00:00:00Z'", "TIMESTAMPTZ '2023-11-14 22:13:20.123456Z'", "'-infinity'"},
 		},
 		{
-			scalar(expr.UUID), "UUID",
-			[]expr.Value{expr.UUIDOf([16]byte{}), expr.UUIDOf([16]byte{0xff, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15})},
+			scalar(datum.UUID), "UUID",
+			[]datum.Value{datum.UUIDOf([16]byte{}), datum.UUIDOf([16]byte{0xff, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15})},
 			[]string{"'00000000-0000-0000-0000-000000000000'", "'ff010203-0405-0607-0809-0a0b0c0d0e0f'"},
 		},
-		{scalar(expr.JSON), "JSON", []expr.Value{expr.JSONOf(`{"a": [1, null]}`), expr.JSONOf("null")}, []string{`'{"a": [1, null]}'`, "'null'"}},
+		{scalar(datum.JSON), "JSON", []datum.Value{datum.JSONOf(`{"a": [1, null]}`), datum.JSONOf("null")}, []string{`'{"a": [1, null]}'`, "'null'"}},
 		{
-			list(scalar(expr.Integer)), "INTEGER[]",
-			[]expr.Value{expr.ListOf(nil), expr.ListOf([]expr.Value{null}), expr.ListOf([]expr.Value{expr.IntOf(expr.Integer, 7), null, expr.IntOf(expr.Integer, -7)})},
+			list(scalar(datum.Integer)), "INTEGER[]",
+			[]datum.Value{datum.ListOf(nil), datum.ListOf([]datum.Value{null}), datum.ListOf([]datum.Value{datum.IntOf(datum.Integer, 7), null, datum.IntOf(datum.Integer, -7)})},
 			[]string{"[]", "[NULL]", "[7, NULL, -7]"},
 		},
-		{list(list(scalar(expr.Text))), "VARCHAR[][]", []expr.Value{
-			expr.ListOf([]expr.Value{}), expr.ListOf([]expr.Value{expr.ListOf(nil), null, expr.ListOf([]expr.Value{expr.TextOf("a"), null}), expr.ListOf([]expr.Value{expr.TextOf("b")})}),
+		{list(list(scalar(datum.Text))), "VARCHAR[][]", []datum.Value{
+			datum.ListOf([]datum.Value{}), datum.ListOf([]datum.Value{datum.ListOf(nil), null, datum.ListOf([]datum.Value{datum.TextOf("a"), null}), datum.ListOf([]datum.Value{datum.TextOf("b")})}),
 		}, []string{"[]", "[[], NULL, ['a', NULL], ['b']]"}},
-		{list(decimal(20, 2)), "DECIMAL(20,2)[]", []expr.Value{expr.ListOf([]expr.Value{dec(-150, 2), dec(25, 2)})}, []string{"[-1.5, 0.25]"}},
+		{list(decimal(20, 2)), "DECIMAL(20,2)[]", []datum.Value{datum.ListOf([]datum.Value{dec(-150, 2), dec(25, 2)})}, []string{"[-1.5, 0.25]"}},
 	}
 }
 
 // typesFile writes a file with a column of every type. Row i has value i of each type, and a last
 // row is all NULL.
-func typesFile(t *testing.T, cases []typeCase) (*datafile.Layout, []byte, [][]expr.Value) {
+func typesFile(t *testing.T, cases []typeCase) (*datafile.Layout, []byte, [][]datum.Value) {
 	t.Helper()
-	s := &row.Schema{Version: 1, Columns: []row.Column{{ID: 1, Name: "Key of row", Type: scalar(expr.BigInt)}}, Key: []int{0}}
+	s := &row.Schema{Version: 1, Columns: []row.Column{{ID: 1, Name: "Key of row", Type: scalar(datum.BigInt)}}, Key: []int{0}}
 	most := 0
 	for i, c := range cases {
 		s.Columns = append(s.Columns, row.Column{ID: uint32(100 - i), Name: fmt.Sprint("c", i), Type: c.typ})
@@ -131,14 +131,14 @@ func typesFile(t *testing.T, cases []typeCase) (*datafile.Layout, []byte, [][]ex
 		t.Fatal(err)
 	}
 	b := layout.NewBatch()
-	var rows [][]expr.Value
+	var rows [][]datum.Value
 	for i := range most + 1 {
-		values := []expr.Value{expr.IntOf(expr.BigInt, int64(i))}
+		values := []datum.Value{datum.IntOf(datum.BigInt, int64(i))}
 		for _, c := range cases {
 			if i < len(c.values) {
 				values = append(values, c.values[i])
 			} else {
-				values = append(values, expr.Value{})
+				values = append(values, datum.Value{})
 			}
 		}
 		rows = append(rows, values)
@@ -162,7 +162,7 @@ func typesFile(t *testing.T, cases []typeCase) (*datafile.Layout, []byte, [][]ex
 }
 
 // encoded returns a row of s as the log stores it.
-func encoded(t testing.TB, s *row.Schema, values []expr.Value) []row.Row {
+func encoded(t testing.TB, s *row.Schema, values []datum.Value) []row.Row {
 	t.Helper()
 	raw, err := row.Encode(nil, s, values)
 	if err != nil {
@@ -231,7 +231,7 @@ func TestDuckDBReadsEveryTypeExactly(t *testing.T) {
 				t.Errorf("%s: row %d reads as %s, want %s", c.typ, row, text.String, want)
 			}
 			// This query uses the statistics, by which DuckDB skips row groups.
-			if want != "NULL" && c.typ.Kind != expr.List {
+			if want != "NULL" && c.typ.Kind != datum.List {
 				var n int
 				q := fmt.Sprintf(`SELECT count(*) FROM f WHERE %s = (%s)::%s AND "Key of row" = %d AND _op <> 'delete'`, name, want, c.duck, row)
 				if err := db.QueryRow(q).Scan(&n); err != nil || n != 1 {
@@ -309,7 +309,7 @@ func TestReaderReadsEveryType(t *testing.T) {
 			continue
 		}
 		for i, v := range rows[n] {
-			if expr.Compare(v, got.Values[i]) != 0 || v.String() != got.Values[i].String() {
+			if datum.Compare(v, got.Values[i]) != 0 || v.String() != got.Values[i].String() {
 				t.Errorf("row %d, column %d: read %s, want %s", n, i, got.Values[i], v)
 			}
 		}

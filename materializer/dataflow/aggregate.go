@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/aggregate"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -24,35 +24,35 @@ type aggregator struct {
 	order    ordering
 	function aggregate.Func // unless ordered
 	retracts bool           // its input can retract rows
-	result   expr.Type
+	result   datum.Type
 }
 
 // accumulator is the state of one aggregate in one group.
 type accumulator struct {
 	aggregate.Tally
 
-	first     expr.Value // NULL if there are no rows
-	key       []byte     // the sort key of first
-	retracted bool       // first is gone, and key is a lower bound of the others
+	first     datum.Value // NULL if there are no rows
+	key       []byte      // the sort key of first
+	retracted bool        // first is gone, and key is a lower bound of the others
 }
 
 // AggregateType returns the result type of an aggregate function. No column can be a HUGEINT, so a
 // sum of integers is a BIGINT.
-func AggregateType(function string, of expr.Type) (expr.Type, error) {
+func AggregateType(function string, of datum.Type) (datum.Type, error) {
 	if function == first {
 		return of, nil
 	}
 	f, err := aggregate.New(function, of, false)
-	if f.Kind == aggregate.Sum && (of.Kind.IsInteger() || of.Kind == expr.Bool) {
-		return expr.Type{Kind: expr.BigInt}, err
+	if f.Kind == aggregate.Sum && (of.Kind.IsInteger() || of.Kind == datum.Bool) {
+		return datum.Type{Kind: datum.BigInt}, err
 	}
 	return f.Type, err
 }
 
-func (c *compiler) aggregate(op *operator, i int, in []expr.Field) aggregator {
+func (c *compiler) aggregate(op *operator, i int, in []datum.Field) aggregator {
 	spec := op.Aggregates[i]
 	a := aggregator{op: op, part: i + 1, arg: -1, ordered: spec.Func == first, order: c.ordering(in, spec.Order), retracts: !op.appendOnly}
-	var arg expr.Field
+	var arg datum.Field
 	if spec.Arg != "" {
 		a.arg, arg = c.column(in, spec.Arg)
 	}
@@ -65,7 +65,7 @@ func (c *compiler) aggregate(op *operator, i int, in []expr.Field) aggregator {
 }
 
 func (a *aggregator) add(r *Run, group []byte, acc *accumulator, d *Delta, sortKey []byte) {
-	var v expr.Value
+	var v datum.Value
 	if a.arg >= 0 {
 		if v = d.Values[a.arg]; v.IsNull() {
 			return
@@ -98,7 +98,7 @@ func (a *aggregator) addOrdered(r *Run, group []byte, acc *accumulator, d *Delta
 		return
 	}
 	if a.retracts {
-		r.track(a.op.key(a.part, group, key), d.Weight, expr.AppendValue(nil, d.Values[a.arg]))
+		r.track(a.op.key(a.part, group, key), d.Weight, datum.AppendValue(nil, d.Values[a.arg]))
 	}
 	if order := bytes.Compare(key, acc.key); d.Weight < 0 {
 		acc.retracted = acc.retracted || order == 0
@@ -121,7 +121,7 @@ func (a *aggregator) settle(r *Run, group []byte, acc *accumulator) {
 	}
 }
 
-func (a *aggregator) value(acc *accumulator) (expr.Value, error) {
+func (a *aggregator) value(acc *accumulator) (datum.Value, error) {
 	if a.ordered {
 		return acc.first, nil
 	}
@@ -129,13 +129,13 @@ func (a *aggregator) value(acc *accumulator) (expr.Value, error) {
 	if err != nil || v.IsNull() || a.result.Kind == a.function.Type.Kind {
 		return v, err
 	}
-	return expr.CastValue(v, a.result)
+	return datum.CastValue(v, a.result)
 }
 
 func (a *aggregator) encode(dst []byte, acc *accumulator) []byte {
 	switch {
 	case a.ordered:
-		return expr.AppendValue(codec.AppendBytes(dst, acc.key), acc.first)
+		return datum.AppendValue(codec.AppendBytes(dst, acc.key), acc.first)
 	case a.function.Kind == aggregate.Count:
 		return binary.AppendVarint(dst, acc.Count)
 	}
@@ -151,7 +151,7 @@ func (a *aggregator) decode(in *codec.Decoder, acc *accumulator) {
 	case a.function.Kind == aggregate.Count:
 		acc.Count = in.Varint()
 	default:
-		acc.Sum, err = expr.DecodeSum(in.Bytes())
+		acc.Sum, err = aggregate.DecodeSum(in.Bytes())
 	}
 	intact(err == nil)
 }

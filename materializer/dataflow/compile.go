@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -25,7 +26,7 @@ type operator struct {
 	number     int // from 1; its queue has the same number
 	parent     *operator
 	port       int // which input of parent it is
-	fields     []expr.Field
+	fields     []datum.Field
 	appendOnly bool // it never retracts a row
 	origin     int  // the source whose IDs its rows have, or -1
 
@@ -55,7 +56,7 @@ func Compile(raw []byte) (*Program, error) {
 func (p *Program) AppendOnly() bool { return p.operators[len(p.operators)-1].appendOnly }
 
 // Fields returns the columns of the result.
-func (p *Program) Fields() []expr.Field { return p.operators[len(p.operators)-1].fields }
+func (p *Program) Fields() []datum.Field { return p.operators[len(p.operators)-1].fields }
 
 // compiler builds a Program. It retains the first error.
 type compiler struct {
@@ -103,7 +104,7 @@ func (c *compiler) node(n *Node) *operator {
 }
 
 // expression compiles an encoded expression. It returns nil if there is none or it is invalid.
-func (c *compiler) expression(raw []byte, fields []expr.Field) (p *expr.Program) {
+func (c *compiler) expression(raw []byte, fields []datum.Field) (p *expr.Program) {
 	if raw == nil {
 		return nil
 	}
@@ -117,16 +118,16 @@ func (c *compiler) expression(raw []byte, fields []expr.Field) (p *expr.Program)
 }
 
 // column returns the position and the description of a column.
-func (c *compiler) column(fields []expr.Field, name string) (int, expr.Field) {
-	i := slices.IndexFunc(fields, func(f expr.Field) bool { return f.Name == name })
+func (c *compiler) column(fields []datum.Field, name string) (int, datum.Field) {
+	i := slices.IndexFunc(fields, func(f datum.Field) bool { return f.Name == name })
 	if i < 0 {
 		c.err = cmp.Or(c.err, fmt.Errorf("the plan has no column %q", name))
-		return i, expr.Field{}
+		return i, datum.Field{}
 	}
 	return i, fields[i]
 }
 
-func (c *compiler) columns(fields []expr.Field, names []string) (places []int, found []expr.Field) {
+func (c *compiler) columns(fields []datum.Field, names []string) (places []int, found []datum.Field) {
 	for _, name := range names {
 		i, f := c.column(fields, name)
 		places, found = append(places, i), append(found, f)
@@ -134,7 +135,7 @@ func (c *compiler) columns(fields []expr.Field, names []string) (places []int, f
 	return places, found
 }
 
-func (c *compiler) ordering(fields []expr.Field, order []Order) (o ordering) {
+func (c *compiler) ordering(fields []datum.Field, order []Order) (o ordering) {
 	for _, by := range order {
 		i, f := c.column(fields, by.Column)
 		o = append(o, sortColumn{by, i, f.Type})
@@ -142,6 +143,6 @@ func (c *compiler) ordering(fields []expr.Field, order []Order) (o ordering) {
 	return o
 }
 
-func withField(fields []expr.Field, name string, t expr.Type) []expr.Field {
-	return append(slices.Clip(fields), expr.Field{Name: name, Type: t})
+func withField(fields []datum.Field, name string, t datum.Type) []datum.Field {
+	return append(slices.Clip(fields), datum.Field{Name: name, Type: t})
 }

@@ -3,6 +3,7 @@ package dataflow
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -28,7 +29,7 @@ func (p *Program) CopiesOf(source, column int) []int {
 // copiedTo returns the column of op that column i of its parent copies, or -1.
 func (op *operator) copiedTo(i int) int {
 	named := func(name string) int {
-		return slices.IndexFunc(op.fields, func(f expr.Field) bool { return f.Name == name })
+		return slices.IndexFunc(op.fields, func(f datum.Field) bool { return f.Name == name })
 	}
 	switch parent := op.parent; parent.Op {
 	case Project:

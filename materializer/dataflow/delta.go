@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
@@ -13,7 +13,7 @@ import (
 // insertion. Its slices are immutable.
 type Delta struct {
 	ID     []byte // distinguishes the row from all others in its relation
-	Values []expr.Value
+	Values []datum.Value
 	Weight int64  // 1 or -1
 	Port   int    // the source of the plan, or the input of an operator
 	Error  string // why a source row could not be read; it then has no Values
@@ -26,11 +26,11 @@ const bytesPerUnit = 512
 func (d *Delta) units() int64 { return 1 + int64(len(d.ID)+SizeOf(d.Values))/bytesPerUnit }
 
 // SizeOf returns a size that, unlike Value.Size, is the same for a decoded copy.
-func SizeOf(values []expr.Value) (n int) {
+func SizeOf(values []datum.Value) (n int) {
 	for i := range values {
-		if p := values[i].Kind().Physical(); p == expr.PhysicalBytes {
+		if p := values[i].Kind().Physical(); p == datum.PhysicalBytes {
 			n += len(values[i].Str())
-		} else if p == expr.PhysicalList {
+		} else if p == datum.PhysicalList {
 			n += SizeOf(values[i].List())
 		}
 	}
@@ -52,24 +52,24 @@ func DecodeDeltas(raw []byte) (all []Delta, ok bool) {
 	return all, !d.Bad
 }
 
-func appendValues(dst []byte, values []expr.Value) []byte {
+func appendValues(dst []byte, values []datum.Value) []byte {
 	dst = binary.AppendUvarint(slices.Grow(dst, SizeOf(values)), uint64(len(values)))
 	for _, v := range values {
-		dst = expr.AppendValue(dst, v)
+		dst = datum.AppendValue(dst, v)
 	}
 	return dst
 }
 
-func readValues(d *codec.Decoder) []expr.Value {
-	values := make([]expr.Value, d.Count(1))
+func readValues(d *codec.Decoder) []datum.Value {
+	values := make([]datum.Value, d.Count(1))
 	for i := range values {
 		values[i] = readValue(d)
 	}
 	return values
 }
 
-func readValue(d *codec.Decoder) expr.Value {
-	v, n, err := expr.DecodeValue(d.Src)
+func readValue(d *codec.Decoder) datum.Value {
+	v, n, err := datum.DecodeValue(d.Src)
 	if d.Src = d.Src[n:]; err != nil {
 		d.Fail()
 	}
@@ -77,13 +77,13 @@ func readValue(d *codec.Decoder) expr.Value {
 }
 
 // SameValues reports whether two rows have the same encoding.
-func SameValues(a, b []expr.Value) bool {
-	return slices.EqualFunc(a, b, func(x, y expr.Value) bool {
+func SameValues(a, b []datum.Value) bool {
+	return slices.EqualFunc(a, b, func(x, y datum.Value) bool {
 		var one, other [32]byte
-		return x == y || bytes.Equal(expr.AppendValue(one[:0], x), expr.AppendValue(other[:0], y))
+		return x == y || bytes.Equal(datum.AppendValue(one[:0], x), datum.AppendValue(other[:0], y))
 	})
 }
 
-func withValue(values []expr.Value, v expr.Value) []expr.Value {
-	return append(append(make([]expr.Value, 0, len(values)+1), values...), v)
+func withValue(values []datum.Value, v datum.Value) []datum.Value {
+	return append(append(make([]datum.Value, 0, len(values)+1), values...), v)
 }

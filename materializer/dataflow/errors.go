@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
@@ -40,7 +40,7 @@ func (r *Run) reject(op *operator, d *Delta, cause error) {
 			message = p.Message
 		}
 		raw := binary.AppendVarint(binary.AppendVarint(nil, int64(op.origin)), r.Now)
-		raw = codec.AppendBytes(raw, truncate(string(expr.AppendJSON(nil, expr.ListOf(d.Values)))))
+		raw = codec.AppendBytes(raw, truncate(string(datum.AppendJSON(nil, datum.ListOf(d.Values)))))
 		r.store.Set(key, codec.AppendBytes(raw, truncate(message)))
 		r.listed++
 	}

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
@@ -19,12 +19,12 @@ type grouping struct {
 // group is a group that a Run changes.
 type group struct {
 	id           []byte
-	keys         []expr.Value
+	keys         []datum.Value
 	rows         int64
 	accumulators []accumulator
 	stored       bool
 
-	before       []expr.Value // its previous output; nil: none
+	before       []datum.Value // its previous output; nil: none
 	failedBefore error
 }
 
@@ -47,10 +47,10 @@ func (r *Run) emitEmptyGroups() {
 		if op.Op != Group || len(op.Keys) > 0 {
 			continue
 		}
-		values := make([]expr.Value, len(op.Aggregates))
+		values := make([]datum.Value, len(op.Aggregates))
 		for i, a := range op.Aggregates {
 			if a.Func == "count" {
-				values[i] = expr.IntOf(expr.BigInt, 0)
+				values[i] = datum.IntOf(datum.BigInt, 0)
 			}
 		}
 		r.emit(op, Delta{Values: values, Weight: 1})
@@ -97,9 +97,9 @@ func (g *grouping) sortKeys(d *Delta, keys [][]byte) (err error) {
 }
 
 func (g *grouping) load(r *Run, id []byte, d *Delta) *group {
-	one := &group{id: id, accumulators: make([]accumulator, len(g.aggregates)), keys: make([]expr.Value, len(g.keys))}
+	one := &group{id: id, accumulators: make([]accumulator, len(g.aggregates)), keys: make([]datum.Value, len(g.keys))}
 	for i, place := range g.keys {
-		one.keys[i] = expr.Canonical(d.Values[place])
+		one.keys[i] = datum.Canonical(d.Values[place])
 	}
 	if raw := r.get(g.key(0, id, nil)); raw != nil {
 		in := codec.Decoder{Src: raw}
@@ -114,11 +114,11 @@ func (g *grouping) load(r *Run, id []byte, d *Delta) *group {
 }
 
 // result returns the output of a group, or nil if it has none.
-func (g *grouping) result(one *group) ([]expr.Value, error) {
+func (g *grouping) result(one *group) ([]datum.Value, error) {
 	if one.rows == 0 && len(g.keys) > 0 {
 		return nil, nil
 	}
-	values := append(make([]expr.Value, 0, len(g.fields)), one.keys...)
+	values := append(make([]datum.Value, 0, len(g.fields)), one.keys...)
 	for i := range g.aggregates {
 		v, err := g.aggregates[i].value(&one.accumulators[i])
 		if err != nil {
@@ -147,7 +147,7 @@ func (g *grouping) save(r *Run, one *group) {
 	}
 }
 
-func (g *grouping) emitResult(r *Run, one *group, values []expr.Value, failed error, weight int64) {
+func (g *grouping) emitResult(r *Run, one *group, values []datum.Value, failed error, weight int64) {
 	if failed != nil {
 		r.reject(g.operator, &Delta{ID: one.id, Values: one.keys, Weight: weight}, failed)
 	} else if values != nil {

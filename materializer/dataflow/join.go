@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -21,16 +22,16 @@ type join struct {
 	*operator
 	keys  [2][]int
 	where *expr.Program
-	nulls []expr.Value // the right half of a row without a match
+	nulls []datum.Value // the right half of a row without a match
 }
 
-func (c *compiler) join(op *operator, others []expr.Field) {
+func (c *compiler) join(op *operator, others []datum.Field) {
 	both := slices.Concat(op.fields, others)
-	j := &join{operator: op, where: c.expression(op.Where, both), nulls: make([]expr.Value, len(others))}
+	j := &join{operator: op, where: c.expression(op.Where, both), nulls: make([]datum.Value, len(others))}
 	j.keys[left], _ = c.columns(op.fields, op.Keys)
 	j.keys[right], _ = c.columns(others, op.RightKeys)
 	if op.Op == MarkJoin {
-		both = withField(op.fields, op.Name, expr.Type{Kind: expr.Bool})
+		both = withField(op.fields, op.Name, datum.Type{Kind: datum.Bool})
 	}
 	op.fields, op.origin, op.appendOnly = both, -1, op.appendOnly && op.Op == InnerJoin
 	op.drain = func(r *Run) bool {
@@ -60,7 +61,7 @@ func (j *join) change(r *Run, d *Delta) bool {
 	return true
 }
 
-func joinEntry(matches int64, values []expr.Value) []byte {
+func joinEntry(matches int64, values []datum.Value) []byte {
 	return appendValues(binary.AppendVarint(nil, matches), values)
 }
 
@@ -134,7 +135,7 @@ func (j *join) pair(r *Run, d *Delta, stored storage.Entry, id []byte) {
 // emitLeft emits the output that depends on whether a left row has matches.
 func (j *join) emitLeft(r *Run, d *Delta, matches, weight int64) {
 	if j.Op == MarkJoin {
-		r.emit(j.operator, Delta{ID: d.ID, Values: withValue(d.Values, expr.BoolOf(matches > 0)), Weight: weight})
+		r.emit(j.operator, Delta{ID: d.ID, Values: withValue(d.Values, datum.BoolOf(matches > 0)), Weight: weight})
 	} else if j.Op == LeftJoin && matches == 0 {
 		r.emit(j.operator, Delta{ID: j.id(d.ID, nil), Values: slices.Concat(d.Values, j.nulls), Weight: weight})
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -44,10 +44,10 @@ func childID(id, other []byte, n int) []byte {
 }
 
 // groupKey returns bytes that are equal for the rows that GROUP BY treats as equal. It reuses buf.
-func groupKey(buf []byte, values []expr.Value, places ...int) []byte {
+func groupKey(buf []byte, values []datum.Value, places ...int) []byte {
 	buf = buf[:0]
 	for _, i := range places {
-		buf = expr.AppendValue(buf, expr.Canonical(values[i]))
+		buf = datum.AppendValue(buf, datum.Canonical(values[i]))
 	}
 	return shorten(buf)
 }
@@ -58,7 +58,7 @@ type ordering []sortColumn
 type sortColumn struct {
 	Order
 	place int
-	typ   expr.Type
+	typ   datum.Type
 }
 
 // MaxKey is the maximum size in bytes of the values by which a row is sorted or published.
@@ -75,8 +75,8 @@ func (o ordering) key(dst []byte, d *Delta) (_ []byte, err error) {
 		case v.IsNull():
 			dst = append(dst, 2)
 			continue
-		case v.Kind() == expr.JSON:
-			v = expr.TextOf(v.Str())
+		case v.Kind() == datum.JSON:
+			v = datum.TextOf(v.Str())
 		}
 		start := len(dst) + 1
 		if dst, err = row.AppendKeyColumn(append(dst, 1), v); err != nil {

@@ -5,16 +5,16 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // Sink is the table that receives the result.
 type Sink interface {
 	// Key returns the key of a result row, of at most MaxKey bytes. An error leaves the row out.
-	Key(id []byte, values []expr.Value) ([]byte, error)
+	Key(id []byte, values []datum.Value) ([]byte, error)
 	// Put writes a row. entered reports that the previous result lacked its key.
-	Put(key []byte, values []expr.Value, entered bool)
+	Put(key []byte, values []datum.Value, entered bool)
 	// Delete deletes a row.
 	Delete(key []byte)
 	// Keys returns the first keys in the table that are not less than from. The first publication

@@ -1,6 +1,6 @@
 package dataflow
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import "kalamlog.dev/kalam/internal/sql/datum"
 
 // Version is the version of new plans. Any change to the results, the state or the work units of an
 // operator needs a new version, because logs are replayed.
@@ -36,19 +36,19 @@ type Node struct {
 	Op     Op      `json:"op"`
 	Inputs []*Node `json:"inputs,omitempty"`
 
-	Source     int          `json:"source,omitempty"` // Delta.Port of its rows
-	AppendOnly bool         `json:"append_only,omitempty"`
-	Fields     []expr.Field `json:"fields,omitempty"`
-	Where      []byte       `json:"where,omitempty"`
-	Columns    []Column     `json:"columns,omitempty"`
-	Keys       []string     `json:"keys,omitempty"`
-	RightKeys  []string     `json:"right_keys,omitempty"`
-	Aggregates []Aggregate  `json:"aggregates,omitempty"`
-	Order      []Order      `json:"order,omitempty"`
-	Limit      int          `json:"limit,omitempty"`
-	Step       int64        `json:"step,omitempty"`
-	Bounds     []Bound      `json:"bounds,omitempty"`
-	Name       string       `json:"name,omitempty"`
+	Source     int           `json:"source,omitempty"` // Delta.Port of its rows
+	AppendOnly bool          `json:"append_only,omitempty"`
+	Fields     []datum.Field `json:"fields,omitempty"`
+	Where      []byte        `json:"where,omitempty"`
+	Columns    []Column      `json:"columns,omitempty"`
+	Keys       []string      `json:"keys,omitempty"`
+	RightKeys  []string      `json:"right_keys,omitempty"`
+	Aggregates []Aggregate   `json:"aggregates,omitempty"`
+	Order      []Order       `json:"order,omitempty"`
+	Limit      int           `json:"limit,omitempty"`
+	Step       int64         `json:"step,omitempty"`
+	Bounds     []Bound       `json:"bounds,omitempty"`
+	Name       string        `json:"name,omitempty"`
 
 	// Identity is the input of a join or a Top, counted from 1, whose IDs the output rows keep. Its
 	// rows must match at most once. With 0, a join combines both IDs, and a Top of one row uses the group.

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -31,8 +33,8 @@ type Run struct {
 	budget int64 // remaining units of work
 	queues []queue
 	staged map[string]*stagedKey
-	meter  expr.Budget
-	row    expr.Values // that meter reads
+	meter  meter.Budget
+	row    datum.Values // that meter reads
 
 	partners map[string][]storage.Entry // caches all stored rows of one input of a join, by key prefix
 }
@@ -52,8 +54,8 @@ func (r *Run) Submit(t Transaction) {
 	}
 	r.Received++
 	q := &r.queues[inbox]
-	q.back = append(q.back, Delta{Weight: int64(len(t.Deltas)), Values: []expr.Value{
-		expr.IntOf(expr.BigInt, t.Time), expr.IntOf(expr.BigInt, t.Index), expr.BoolOf(t.Partial),
+	q.back = append(q.back, Delta{Weight: int64(len(t.Deltas)), Values: []datum.Value{
+		datum.IntOf(datum.BigInt, t.Time), datum.IntOf(datum.BigInt, t.Index), datum.BoolOf(t.Partial),
 	}})
 	q.back = append(q.back, t.Deltas...)
 }
@@ -165,9 +167,9 @@ const stepsPerUnit = 2048
 
 // rowAllowance is the budget of one expression for one row. Each row gets all of it, so that a
 // retraction fails exactly if the insertion did.
-var rowAllowance = expr.Allowance{Steps: 1 << 22, MaxSteps: 1 << 28, Bytes: 4 << 20}
+var rowAllowance = meter.Allowance{Steps: 1 << 22, MaxSteps: 1 << 28, Bytes: 4 << 20}
 
-func (r *Run) eval(p *expr.Program, values []expr.Value) (expr.Value, error) {
+func (r *Run) eval(p *expr.Program, values []datum.Value) (datum.Value, error) {
 	r.meter.Reset(rowAllowance)
 	r.row = values
 	v, err := p.Eval(r.meter.Over(&r.row))

@@ -2,6 +2,7 @@ package dataflow
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -29,16 +30,16 @@ func (r *Run) match(op *operator, where *expr.Program, d *Delta) bool {
 func (c *compiler) project(op *operator) {
 	n, in := len(op.Columns), op.fields
 	places, programs := make([]int, n), make([]*expr.Program, n)
-	op.fields = make([]expr.Field, n)
+	op.fields = make([]datum.Field, n)
 	for i, column := range op.Columns {
 		if programs[i] = c.expression(column.Expr, in); programs[i] != nil {
-			op.fields[i] = expr.Field{Name: column.Name, Type: programs[i].Type()}
+			op.fields[i] = datum.Field{Name: column.Name, Type: programs[i].Type()}
 		} else {
 			places[i], op.fields[i] = c.column(in, column.Name)
 		}
 	}
 	op.push = func(r *Run, d Delta) {
-		values := make([]expr.Value, n)
+		values := make([]datum.Value, n)
 		for i, p := range programs {
 			var err error
 			if p == nil {
@@ -87,17 +88,17 @@ func (c *compiler) expand(op *operator) {
 }
 
 // elements returns the list first, or the series from first to last with a positive step.
-func elements(first, last expr.Value, step int64) (all []expr.Value) {
+func elements(first, last datum.Value, step int64) (all []datum.Value) {
 	switch {
 	case first.IsNull() || last.IsNull():
 		return nil
-	case first.Kind() == expr.List:
+	case first.Kind() == datum.List:
 		return first.List()
 	case first.Int() > last.Int():
 		return nil
 	}
 	for i := range min(uint64(last.Int()-first.Int())/uint64(step), maxElements) + 1 {
-		all = append(all, expr.IntOf(first.Kind(), first.Int()+int64(i)*step))
+		all = append(all, datum.IntOf(first.Kind(), first.Int()+int64(i)*step))
 	}
 	return all
 }

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -35,7 +35,7 @@ func (c *compiler) temporal(op *operator) {
 }
 
 // period returns the half-open interval in which a row passes the filter.
-func (t *temporal) period(values []expr.Value) (from, until int64) {
+func (t *temporal) period(values []datum.Value) (from, until int64) {
 	until = math.MaxInt64
 	for i, b := range t.Bounds {
 		v := values[t.places[i]]

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -39,7 +39,7 @@ func (c *compiler) top(op *operator) {
 	t := &top{operator: op, order: c.ordering(op.fields, op.Order), retracts: !op.appendOnly, failing: *op}
 	t.keys, _ = c.columns(op.fields, op.Keys)
 	if op.Name != "" {
-		op.fields = withField(op.fields, op.Name, expr.Type{Kind: expr.BigInt})
+		op.fields = withField(op.fields, op.Name, datum.Type{Kind: datum.BigInt})
 	}
 	op.appendOnly, op.origin, op.drain = false, -1, t.drainRows
 }
@@ -151,7 +151,7 @@ func (t *top) emitMissing(r *Run, g *ranking, rows, others []storage.Entry, weig
 			d.ID = g.id // a new first row updates the group's row
 		}
 		if t.Name != "" {
-			d.Values = withValue(d.Values, expr.IntOf(expr.BigInt, int64(rank+1)))
+			d.Values = withValue(d.Values, datum.IntOf(datum.BigInt, int64(rank+1)))
 		}
 		r.emit(t.operator, d)
 		count++

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -66,8 +67,8 @@ func (a *Alteration) column(name string) (*row.Column, int, error) {
 	return &a.schema.Columns[i], i, nil
 }
 
-func visible(s *row.Schema) []expr.Field {
-	return slices.DeleteFunc(s.Fields(), func(f expr.Field) bool { return f.Name == catalog.UserColumn || f.Name == catalog.KeyColumn })
+func visible(s *row.Schema) []datum.Field {
+	return slices.DeleteFunc(s.Fields(), func(f datum.Field) bool { return f.Name == catalog.UserColumn || f.Name == catalog.KeyColumn })
 }
 
 // AddColumn appends a column. In existing rows, it reads as its default.
@@ -171,7 +172,7 @@ func (a *Alteration) RenameColumn(name, to string) error {
 }
 
 // SetType widens a column's type.
-func (a *Alteration) SetType(name string, t expr.Type) error {
+func (a *Alteration) SetType(name string, t datum.Type) error {
 	c, place, err := a.column(name)
 	if err != nil {
 		return err
@@ -185,7 +186,7 @@ func (a *Alteration) SetType(name string, t expr.Type) error {
 	if err := validate.Widening(name, c.Type, t, a.schema.IsKey(place)); err != nil {
 		return err
 	}
-	c.KeepsScales = a.KeepsScales && t.Kind == expr.JSONB
+	c.KeepsScales = a.KeepsScales && t.Kind == datum.JSONB
 	if c.Default, err = convertedDefault(c, t); err != nil {
 		return err
 	}
@@ -201,17 +202,17 @@ func (a *Alteration) checkRetypable(place int) error {
 	return a.checkNotGenerating(place, problem.Unsupported)
 }
 
-func convertedDefault(c *row.Column, t expr.Type) (*row.Default, error) {
+func convertedDefault(c *row.Column, t datum.Type) (*row.Default, error) {
 	if c.Default == nil || c.Default.Func != "" {
 		return c.Default, nil
 	}
-	v, _, err := expr.DecodeValue(c.Default.Literal)
-	if err == nil && c.KeepsScales && t.Kind == expr.JSONB {
-		v, err = expr.CastExact(v, t)
+	v, _, err := datum.DecodeValue(c.Default.Literal)
+	if err == nil && c.KeepsScales && t.Kind == datum.JSONB {
+		v, err = datum.CastExact(v, t)
 	} else if err == nil {
-		v, err = expr.CastTyped(v, c.Type, t)
+		v, err = datum.CastTyped(v, c.Type, t)
 	}
-	return &row.Default{Literal: expr.AppendValue(nil, v)}, err
+	return &row.Default{Literal: datum.AppendValue(nil, v)}, err
 }
 
 // SetDefault sets or removes the default of a column. It affects only future rows.

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -30,12 +31,12 @@ func IsSession(id string) bool { return strings.HasPrefix(id, SessionPrefix) }
 
 // PutCredential stores a hash, replacing any previous one.
 func (e *Editor) PutCredential(kind credential.Kind, name, hash string) *Editor {
-	return e.put(mutation.Upsert, catalog.SystemCredentials, expr.TextOf(string(kind)), expr.TextOf(name), expr.TextOf(hash))
+	return e.put(mutation.Upsert, catalog.SystemCredentials, datum.TextOf(string(kind)), datum.TextOf(name), datum.TextOf(hash))
 }
 
 func (e *Editor) removeCredentials(name string, kinds ...credential.Kind) *Editor {
 	for _, kind := range kinds {
-		e.remove(catalog.SystemCredentials, expr.TextOf(string(kind)), expr.TextOf(name)).ifExists()
+		e.remove(catalog.SystemCredentials, datum.TextOf(string(kind)), datum.TextOf(name)).ifExists()
 	}
 	return e
 }
@@ -51,9 +52,9 @@ func (e *Editor) SetPassword(user string, p credential.Stored) *Editor {
 // with a new hash. The batch is rejected if it has ended.
 func (e *Editor) SetPasswordInSession(session *rights.Token, hash string, p credential.Stored) *Editor {
 	others := slices.DeleteFunc(slices.Clone(e.Catalog.Rights().TokensOf(session.Owner)), func(t *rights.Token) bool { return t.ID == session.ID })
-	key := []expr.Value{expr.TextOf(string(credential.Token)), expr.TextOf(session.ID)}
+	key := []datum.Value{datum.TextOf(string(credential.Token)), datum.TextOf(session.ID)}
 	update, err := e.Catalog.TableByID(catalog.SystemCredentials).KeyMutation(mutation.Patch, key)
-	update.Set = []mutation.Assignment{{Column: len(key), Expr: expr.Literal{Value: expr.TextOf(hash)}}}
+	update.Set = []mutation.Assignment{{Column: len(key), Expr: expr.Literal{Value: datum.TextOf(hash)}}}
 	return e.setPassword(session.Owner, p, others).Add([]mutation.Mutation{update}, err)
 }
 
@@ -88,7 +89,7 @@ func (e *Editor) CreateToken(t *rights.Token, hash string) *Editor {
 
 // DropToken plans DROP TOKEN.
 func (e *Editor) DropToken(id string) *Editor {
-	return e.remove(catalog.SystemTokens, expr.TextOf(id)).removeCredentials(id, credential.Token)
+	return e.remove(catalog.SystemTokens, datum.TextOf(id)).removeCredentials(id, credential.Token)
 }
 
 // CreateSession stores a session and the hash of its secret. It also removes expired sessions of all
@@ -120,7 +121,7 @@ func (e *Editor) ExtendSession(t *rights.Token, expires int64) *Editor {
 func (e *Editor) EndSessions(tokens ...*rights.Token) *Editor {
 	for _, t := range tokens {
 		if IsSession(t.ID) {
-			e.remove(catalog.SystemTokens, expr.TextOf(t.ID)).ifExists().removeCredentials(t.ID, credential.Token)
+			e.remove(catalog.SystemTokens, datum.TextOf(t.ID)).ifExists().removeCredentials(t.ID, credential.Token)
 		}
 	}
 	return e

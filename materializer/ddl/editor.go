@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -73,13 +74,13 @@ func (e *Editor) check(errs ...error) *Editor {
 func (e *Editor) last() *mutation.Mutation { return &e.mutations[len(e.mutations)-1] }
 
 // put writes a row of a system table.
-func (e *Editor) put(op mutation.Op, table log.TableID, values ...expr.Value) *Editor {
+func (e *Editor) put(op mutation.Op, table log.TableID, values ...datum.Value) *Editor {
 	m, err := e.Catalog.TableByID(table).RowMutation(op, values)
 	return e.Add([]mutation.Mutation{m}, err)
 }
 
 // remove removes a row of a system table.
-func (e *Editor) remove(table log.TableID, key ...expr.Value) *Editor {
+func (e *Editor) remove(table log.TableID, key ...datum.Value) *Editor {
 	m, err := e.Catalog.TableByID(table).KeyMutation(mutation.Remove, key)
 	return e.Add([]mutation.Mutation{m}, err)
 }
@@ -91,7 +92,7 @@ func (e *Editor) ifExists() *Editor {
 }
 
 // entity is an object of package rights that is stored as a row.
-type entity interface{ Row() ([]expr.Value, error) }
+type entity interface{ Row() ([]datum.Value, error) }
 
 func (e *Editor) putEntity(op mutation.Op, table log.TableID, x entity) *Editor {
 	values, err := x.Row()
@@ -107,7 +108,7 @@ func (e *Editor) patch(table log.TableID, old, next entity, where expr.Node) *Ed
 	m, err := t.KeyMutation(mutation.Patch, before[:key])
 	m.Where = where
 	for i := key; i < len(before); i++ {
-		if !bytes.Equal(expr.AppendValue(nil, before[i]), expr.AppendValue(nil, after[i])) {
+		if !bytes.Equal(datum.AppendValue(nil, before[i]), datum.AppendValue(nil, after[i])) {
 			m.Set = append(m.Set, mutation.Assignment{Column: i, Expr: expr.Literal{Value: after[i]}})
 		}
 	}
@@ -118,14 +119,14 @@ func (e *Editor) patch(table log.TableID, old, next entity, where expr.Node) *Ed
 }
 
 // encode returns a definition as a JSON value.
-func (e *Editor) encode(definition any) expr.Value {
+func (e *Editor) encode(definition any) datum.Value {
 	raw, err := json.Marshal(definition)
 	if err != nil {
 		e.check(fmt.Errorf("encode definition: %w", err))
 	}
-	return expr.JSONOf(string(raw))
+	return datum.JSONOf(string(raw))
 }
 
-func columnEquals(name string, v expr.Value) expr.Node {
+func columnEquals(name string, v datum.Value) expr.Node {
 	return expr.Binary{Op: "=", L: expr.Column{Name: name}, R: expr.Literal{Value: v}}
 }

@@ -5,14 +5,14 @@ import (
 	"encoding/json"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // PutEnum creates an enum, or replaces it by one with an additional label.
-func (e *Editor) PutEnum(enum *expr.Enum, now int64) *Editor {
+func (e *Editor) PutEnum(enum *datum.Enum, now int64) *Editor {
 	old, op := e.Catalog.Enum(enum.Namespace, enum.Name), mutation.Insert
 	if old != nil {
 		op = mutation.Upsert
@@ -21,20 +21,20 @@ func (e *Editor) PutEnum(enum *expr.Enum, now int64) *Editor {
 		next := withEnum(t, old, enum)
 		e.putTable(mutation.Upsert, next, next.Versions[len(t.Versions):], now)
 	}
-	labels := make([]expr.Value, len(enum.Labels))
+	labels := make([]datum.Value, len(enum.Labels))
 	for i, label := range enum.Labels {
-		labels[i] = expr.TextOf(label)
+		labels[i] = datum.TextOf(label)
 	}
-	return e.put(op, catalog.SystemTypes, expr.TextOf(enum.Namespace), expr.TextOf(enum.Name), expr.ListOf(labels), e.encode(enum))
+	return e.put(op, catalog.SystemTypes, datum.TextOf(enum.Namespace), datum.TextOf(enum.Name), datum.ListOf(labels), e.encode(enum))
 }
 
 // DropEnum plans DROP TYPE. The batch is rejected if a table uses the type.
-func (e *Editor) DropEnum(enum *expr.Enum) *Editor {
-	return e.remove(catalog.SystemTypes, expr.TextOf(enum.Namespace), expr.TextOf(enum.Name))
+func (e *Editor) DropEnum(enum *datum.Enum) *Editor {
+	return e.remove(catalog.SystemTypes, datum.TextOf(enum.Namespace), datum.TextOf(enum.Name))
 }
 
 // withEnum returns the next revision of t, in which e replaces old.
-func withEnum(t *catalog.Table, old, e *expr.Enum) *catalog.Table {
+func withEnum(t *catalog.Table, old, e *datum.Enum) *catalog.Table {
 	replaced := func(columns []row.Column) []row.Column {
 		columns = slices.Clone(columns)
 		for i, c := range columns {
@@ -63,7 +63,7 @@ func withEnum(t *catalog.Table, old, e *expr.Enum) *catalog.Table {
 	return next
 }
 
-func enumJSON(e *expr.Enum) []byte {
+func enumJSON(e *datum.Enum) []byte {
 	raw, _ := json.Marshal(e) //nolint:errchkjson // the ranks are finite
 	return raw
 }

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -42,7 +42,7 @@ func (e *Editor) Revoke(role string, on rights.Object, a identity.Access, by str
 // changeGrant replaces the privileges of a grant, or removes the grant if none remain. The batch is
 // rejected if the grant has changed concurrently.
 func (e *Editor) changeGrant(old *rights.Grant, a identity.Access, by string) *Editor {
-	unchanged := columnEquals("privileges", expr.TextOf(old.Access.String()))
+	unchanged := columnEquals("privileges", datum.TextOf(old.Access.String()))
 	switch {
 	case a == old.Access:
 	case a == 0:
@@ -84,7 +84,7 @@ func (e *Editor) copyGrants(grants []*rights.Grant, to rights.Object) *Editor {
 
 func (e *Editor) removeGrants(all ...*rights.Grant) *Editor {
 	for _, g := range all {
-		e.remove(catalog.SystemGrants, expr.TextOf(g.Role), expr.TextOf(g.Schema), expr.IntOf(expr.BigInt, int64(g.Table)), expr.TextOf(g.On().Part()))
+		e.remove(catalog.SystemGrants, datum.TextOf(g.Role), datum.TextOf(g.Schema), datum.IntOf(datum.BigInt, int64(g.Table)), datum.TextOf(g.On().Part()))
 	}
 	return e
 }
@@ -98,7 +98,7 @@ func (e *Editor) removeRightsOn(o rights.Object) *Editor {
 
 func (e *Editor) removePolicies(table log.TableID) *Editor {
 	for _, p := range e.Catalog.Rights().Policies(table) {
-		e.remove(catalog.SystemPolicies, expr.IntOf(expr.BigInt, int64(table)), expr.TextOf(p.Name))
+		e.remove(catalog.SystemPolicies, datum.IntOf(datum.BigInt, int64(table)), datum.TextOf(p.Name))
 	}
 	return e
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -17,7 +17,7 @@ func (e *Editor) CreateNamespace(name string, now int64) *Editor {
 	if e.Catalog.HasNamespace(name) {
 		return e.check(problem.New(problem.DuplicateNamespace, "schema %q already exists", name))
 	}
-	return e.put(mutation.Insert, catalog.SystemNamespaces, expr.TextOf(name), expr.IntOf(expr.TimestampTZ, now))
+	return e.put(mutation.Insert, catalog.SystemNamespaces, datum.TextOf(name), datum.IntOf(datum.TimestampTZ, now))
 }
 
 // DropNamespace plans DROP SCHEMA. With cascade, it also drops the contents of the namespace, and the
@@ -35,7 +35,7 @@ func (e *Editor) DropNamespace(name string, cascade bool) *Editor {
 		}
 	}
 	e.check(contents.err).DropForeignKeys(referrersOutside(c, name), cascade).Add(contents.Result())
-	return e.removeRightsOn(rights.Object{Schema: name}).remove(catalog.SystemNamespaces, expr.TextOf(name))
+	return e.removeRightsOn(rights.Object{Schema: name}).remove(catalog.SystemNamespaces, datum.TextOf(name))
 }
 
 // dropContents drops the views and tables of a namespace, each view before its dependencies.

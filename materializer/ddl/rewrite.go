@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -14,7 +14,7 @@ import (
 
 // ReplaceColumn replaces a column that no key mentions with one of another type. The new column is
 // NULL in all rows, so the same batch must update each of them, which also checks the constraints.
-func (e *Editor) ReplaceColumn(t *catalog.Table, place int, typ expr.Type, now int64) error {
+func (e *Editor) ReplaceColumn(t *catalog.Table, place int, typ datum.Type, now int64) error {
 	a := Alter(t)
 	if err := a.replaceColumn(place, typ); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (e *Editor) ReplaceWithHiddenKey(old *catalog.Table, now int64) error {
 	return e.PutViews(c.ViewsOn(old.QualifiedName()))
 }
 
-func (a *Alteration) replaceColumn(place int, typ expr.Type) error {
+func (a *Alteration) replaceColumn(place int, typ datum.Type) error {
 	t, old, id := &a.table, a.schema.Columns[place], a.nextColumnID()
 	def, err := convertedDefault(&old, typ)
 	if err = cmp.Or(a.checkRetypable(place), err); err != nil {

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -68,7 +68,7 @@ func (e *Editor) DropRole(name string) *Editor {
 	}
 	e.removeCredentials(name, credential.Password, credential.SCRAM, credential.Lockout)
 	kind, key := DroppedRoleKey(name)
-	return e.remove(catalog.SystemRoles, expr.TextOf(name)).PutCredential(kind, key, "true")
+	return e.remove(catalog.SystemRoles, datum.TextOf(name)).PutCredential(kind, key, "true")
 }
 
 // AddMember plans GRANT role TO member.
@@ -82,7 +82,7 @@ func (e *Editor) AddMember(role, member, by string, now int64) *Editor {
 // JoinNew is like AddMember for a member that is created in the same batch.
 func (e *Editor) JoinNew(role, member, by string, now int64) *Editor {
 	e.check(e.Catalog.CheckRole(role))
-	return e.put(mutation.Insert, catalog.SystemRoleMembers, expr.TextOf(role), expr.TextOf(member), expr.TextOf(by), expr.IntOf(expr.TimestampTZ, now))
+	return e.put(mutation.Insert, catalog.SystemRoleMembers, datum.TextOf(role), datum.TextOf(member), datum.TextOf(by), datum.IntOf(datum.TimestampTZ, now))
 }
 
 // RemoveMember plans REVOKE role FROM member.
@@ -95,7 +95,7 @@ func (e *Editor) RemoveMember(role, member string) *Editor {
 }
 
 func (e *Editor) removeMembership(role, member string) {
-	e.remove(catalog.SystemRoleMembers, expr.TextOf(role), expr.TextOf(member)).ifExists() // one statement may drop both roles
+	e.remove(catalog.SystemRoleMembers, datum.TextOf(role), datum.TextOf(member)).ifExists() // one statement may drop both roles
 }
 
 // checkOwnsNothing returns an error that lists the objects that a role owns and the policies that

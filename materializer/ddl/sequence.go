@@ -3,7 +3,7 @@ package ddl
 import (
 	"cmp"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -12,7 +12,7 @@ import (
 // PutSequence creates a sequence, or replaces the one with its ID. Grants follow a new name.
 func (e *Editor) PutSequence(q catalog.Sequence) error {
 	q.Revision++
-	e.put(mutation.Upsert, catalog.SystemSequences, expr.TextOf(q.Namespace), expr.TextOf(q.Name), e.encode(&q))
+	e.put(mutation.Upsert, catalog.SystemSequences, datum.TextOf(q.Namespace), datum.TextOf(q.Name), e.encode(&q))
 	if old := e.Catalog.SequenceByID(q.ID); old != nil && old.Name != q.Name {
 		return e.copyGrants(e.Catalog.Rights().GrantsOn(old.Object()), q.Object()).DropSequence(old, false, 0)
 	}
@@ -41,7 +41,7 @@ func (e *Editor) DropSequence(q *catalog.Sequence, cascade bool, now int64) erro
 			e.ReplaceTable(a.Table(), cmp.Or(now, t.Created))
 		}
 	}
-	return e.removeRightsOn(q.Object()).remove(catalog.SystemSequences, expr.TextOf(q.Namespace), expr.TextOf(q.Name)).Apply()
+	return e.removeRightsOn(q.Object()).remove(catalog.SystemSequences, datum.TextOf(q.Namespace), datum.TextOf(q.Name)).Apply()
 }
 
 // DropSequences drops sequences after the pending mutations, without advancing Catalog.

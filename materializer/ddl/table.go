@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -77,7 +77,7 @@ func (e *Editor) putTable(op mutation.Op, t *catalog.Table, versions []*row.Sche
 
 func (e *Editor) putVersion(id log.TableID, s *row.Schema, now int64) *Editor {
 	return e.put(mutation.Insert, catalog.SystemSchemaHistory,
-		expr.IntOf(expr.BigInt, int64(id)), expr.IntOf(expr.Integer, int64(s.Version)), e.encode(s), expr.IntOf(expr.TimestampTZ, now))
+		datum.IntOf(datum.BigInt, int64(id)), datum.IntOf(datum.Integer, int64(s.Version)), e.encode(s), datum.IntOf(datum.TimestampTZ, now))
 }
 
 // DropTable plans DROP TABLE. The rows are removed when the mutations are applied. The log removes
@@ -112,8 +112,8 @@ func (e *Editor) removeTable(t *catalog.Table) *Editor {
 }
 
 func (e *Editor) removeTableRow(t *catalog.Table) *Editor {
-	e.remove(catalog.SystemTables, expr.TextOf(t.Namespace), expr.TextOf(t.Name))
-	e.last().Where = columnEquals("id", expr.IntOf(expr.BigInt, int64(t.ID)))
+	e.remove(catalog.SystemTables, datum.TextOf(t.Namespace), datum.TextOf(t.Name))
+	e.last().Where = columnEquals("id", datum.IntOf(datum.BigInt, int64(t.ID)))
 	return e
 }
 

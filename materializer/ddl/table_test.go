@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -18,7 +18,7 @@ func TestFreeNameKeepsCharactersWhole(t *testing.T) {
 }
 
 func TestValidate(t *testing.T) {
-	integers := expr.Type{Kind: expr.Integer}
+	integers := datum.Type{Kind: datum.Integer}
 	long := strings.Repeat("x", catalog.MaxNameBytes+1)
 	for name, change := range map[string]func(d *catalog.Table){
 		"no name":             func(d *catalog.Table) { d.Name = "" },
@@ -36,12 +36,12 @@ func TestValidate(t *testing.T) {
 		"negative key":        func(d *catalog.Table) { d.Versions[0].Key = []int{-1} },
 		"key twice":           func(d *catalog.Table) { d.Versions[0].Key = []int{0, 0} },
 		"hidden":              func(d *catalog.Table) { d.Versions[0].Columns[1].Hidden = true },
-		"JSON in the key":     func(d *catalog.Table) { d.Versions[0].Columns[0].Type = expr.Type{Kind: expr.JSON} },
-		"list in the key":     func(d *catalog.Table) { d.Versions[0].Columns[0].Type = expr.Type{Kind: expr.List, Elem: &integers} },
-		"no type":             func(d *catalog.Table) { d.Versions[0].Columns[1].Type = expr.Type{} },
-		"bad type":            func(d *catalog.Table) { d.Versions[0].Columns[1].Type = expr.Type{Kind: expr.Decimal, Precision: 90} },
+		"JSON in the key":     func(d *catalog.Table) { d.Versions[0].Columns[0].Type = datum.Type{Kind: datum.JSON} },
+		"list in the key":     func(d *catalog.Table) { d.Versions[0].Columns[0].Type = datum.Type{Kind: datum.List, Elem: &integers} },
+		"no type":             func(d *catalog.Table) { d.Versions[0].Columns[1].Type = datum.Type{} },
+		"bad type":            func(d *catalog.Table) { d.Versions[0].Columns[1].Type = datum.Type{Kind: datum.Decimal, Precision: 90} },
 		"default of another type": func(d *catalog.Table) {
-			d.Versions[0].Columns[1].Default = &row.Default{Literal: expr.AppendValue(nil, big(1))}
+			d.Versions[0].Columns[1].Default = &row.Default{Literal: datum.AppendValue(nil, big(1))}
 		},
 		"damaged default":         func(d *catalog.Table) { d.Versions[0].Columns[1].Default = &row.Default{Literal: []byte{255}} },
 		"unknown function":        func(d *catalog.Table) { d.Versions[0].Columns[1].Default = &row.Default{Func: "random"} },
@@ -69,11 +69,11 @@ func TestValidate(t *testing.T) {
 }
 
 var (
-	bigint = expr.Type{Kind: expr.BigInt}
-	text   = expr.Type{Kind: expr.Text}
+	bigint = datum.Type{Kind: datum.BigInt}
+	text   = datum.Type{Kind: datum.Text}
 )
 
-func big(i int64) expr.Value { return expr.IntOf(expr.BigInt, i) }
+func big(i int64) datum.Value { return datum.IntOf(datum.BigInt, i) }
 
 func usersTable(partitions int) *catalog.Table {
 	return &catalog.Table{Namespace: "app", Name: "users", Partitions: partitions, Versions: []*row.Schema{{

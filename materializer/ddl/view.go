@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/validate"
@@ -22,7 +22,7 @@ func (e *Editor) CreateView(def *catalog.StoredView, replace bool, now int64) *E
 		op = mutation.Upsert
 	}
 	return e.check(validate.View(e.Catalog, &v)).put(op, catalog.SystemViews,
-		expr.TextOf(v.Namespace), expr.TextOf(v.Name), expr.TextOf(v.Query), e.encode(&v), expr.TextOf(v.Owner), expr.IntOf(expr.TimestampTZ, now))
+		datum.TextOf(v.Namespace), datum.TextOf(v.Name), datum.TextOf(v.Query), e.encode(&v), datum.TextOf(v.Owner), datum.IntOf(datum.TimestampTZ, now))
 }
 
 // DropView plans DROP VIEW. With cascade, it also drops the views that depend on v.
@@ -44,7 +44,7 @@ func (e *Editor) dropViews(views ...*catalog.StoredView) *Editor {
 		if v.Table != nil {
 			e.removeTable(v.Table)
 		} else {
-			e.removeRightsOn(v.Object()).remove(catalog.SystemViews, expr.TextOf(v.Namespace), expr.TextOf(v.Name))
+			e.removeRightsOn(v.Object()).remove(catalog.SystemViews, datum.TextOf(v.Namespace), datum.TextOf(v.Name))
 		}
 	}
 	return e

@@ -8,7 +8,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -37,14 +40,14 @@ type Drafter struct {
 	keyOf   []bool          // by column: part of the key
 	keyless log.PartitionID // partition for rows without a key
 	version *row.Column     // of an event table, else nil
-	row     []expr.Value    // reused
+	row     []datum.Value   // reused
 	memory  slab            // for keys and rows
 
 	paddedKeys []*catalog.Key
 
 	generated []int           // see Table.GeneratedColumns
 	programs  []*expr.Program // of generated
-	budget    *expr.Budget
+	budget    *meter.Budget
 }
 
 // NewDrafter returns a Drafter for the newest schema of t. now is the value of now() in defaults,
@@ -70,7 +73,7 @@ func (d *Drafter) SpreadTo(partition log.PartitionID) { d.keyless = partition }
 
 // Put drafts an Insert or Upsert of a whole row. It also returns the completed row, which is valid
 // until the next call or until values is modified.
-func (d *Drafter) Put(op mutation.Op, values []expr.Value, set []bool) (mutation.Mutation, []expr.Value, error) {
+func (d *Drafter) Put(op mutation.Op, values []datum.Value, set []bool) (mutation.Mutation, []datum.Value, error) {
 	if refused := d.table.CheckWritable(identity.Insert); refused != nil {
 		return mutation.Mutation{}, nil, refused
 	}
@@ -107,7 +110,7 @@ func (d *Drafter) Put(op mutation.Op, values []expr.Value, set []bool) (mutation
 
 // Patch drafts a Patch that sets the supplied columns in the row identified by the supplied key
 // columns.
-func (d *Drafter) Patch(values []expr.Value, set []bool) (mutation.Mutation, error) {
+func (d *Drafter) Patch(values []datum.Value, set []bool) (mutation.Mutation, error) {
 	m, err := d.keyed(mutation.Patch, values, set)
 	if err != nil {
 		return mutation.Mutation{}, err
@@ -132,13 +135,13 @@ func (d *Drafter) Patch(values []expr.Value, set []bool) (mutation.Mutation, err
 }
 
 // Remove drafts a Remove of the row identified by the supplied key columns.
-func (d *Drafter) Remove(values []expr.Value, set []bool) (mutation.Mutation, error) {
+func (d *Drafter) Remove(values []datum.Value, set []bool) (mutation.Mutation, error) {
 	return d.keyed(mutation.Remove, values, set)
 }
 
 // Locate encodes the given key columns and finds their partition. UserColumn defaults to the
 // caller.
-func (d *Drafter) Locate(values []expr.Value, set []bool) (log.Partition, []byte, error) {
+func (d *Drafter) Locate(values []datum.Value, set []bool) (log.Partition, []byte, error) {
 	if d.table.Kind == catalog.Stream {
 		return log.Partition{}, nil, problem.New(problem.Unsupported, "%s is a stream table: its rows are appended and cannot be addressed by key", d.table.QualifiedName())
 	}
@@ -147,7 +150,7 @@ func (d *Drafter) Locate(values []expr.Value, set []bool) (log.Partition, []byte
 		c := d.schema.Columns[i]
 		v, given := values[i], set[i]
 		if !given && c.Name == catalog.UserColumn {
-			v, given = expr.TextOf(d.caller.Name), true
+			v, given = datum.TextOf(d.caller.Name), true
 		}
 		if !given {
 			return log.Partition{}, nil, problem.New(problem.BadRequest, "key column %q of %s is missing", c.Name, d.table.QualifiedName())
@@ -167,7 +170,7 @@ func (d *Drafter) Locate(values []expr.Value, set []bool) (log.Partition, []byte
 	return d.locate(row)
 }
 
-func (d *Drafter) keyed(op mutation.Op, values []expr.Value, set []bool) (mutation.Mutation, error) {
+func (d *Drafter) keyed(op mutation.Op, values []datum.Value, set []bool) (mutation.Mutation, error) {
 	if refused := d.table.CheckWritable(identity.Delete); refused != nil {
 		return mutation.Mutation{}, refused
 	}
@@ -180,7 +183,7 @@ func (d *Drafter) keyed(op mutation.Op, values []expr.Value, set []bool) (mutati
 
 // complete casts the supplied values and fills in the others. It returns values itself if no change
 // is needed.
-func (d *Drafter) complete(values []expr.Value, set []bool) ([]expr.Value, error) {
+func (d *Drafter) complete(values []datum.Value, set []bool) ([]datum.Value, error) {
 	row, own := values, d.generated != nil
 	if own {
 		row = d.scratch()
@@ -213,12 +216,12 @@ func (d *Drafter) complete(values []expr.Value, set []bool) ([]expr.Value, error
 }
 
 // fitsColumn reports whether the user's value v can be stored in column c without conversion.
-func fitsColumn(c *row.Column, v *expr.Value) bool {
+func fitsColumn(c *row.Column, v *datum.Value) bool {
 	return v.Fits(c.Type) || v.IsNull() && !c.NotNull || v.FitsDecimal(c.Type)
 }
 
 // columnValue returns the value to store in column c. given reports whether the user supplied v.
-func (d *Drafter) columnValue(c *row.Column, v expr.Value, given bool) (expr.Value, error) {
+func (d *Drafter) columnValue(c *row.Column, v datum.Value, given bool) (datum.Value, error) {
 	if c == d.version {
 		return eventVersion(c, v, given)
 	}
@@ -226,35 +229,35 @@ func (d *Drafter) columnValue(c *row.Column, v expr.Value, given bool) (expr.Val
 		return AssignInput(*c, v)
 	}
 	if c.Name == catalog.UserColumn && d.table.Kind == catalog.User {
-		return expr.TextOf(d.caller.Name), nil
+		return datum.TextOf(d.caller.Name), nil
 	}
 	if c.Default == nil {
-		return expr.Value{}, nil
+		return datum.Value{}, nil
 	}
 	v, err := d.defaultValue(c)
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
-	if v.Kind() == expr.Text || c.Type.HoldsJSONB() { // such as a claim, in a column of any type
+	if v.Kind() == datum.Text || c.Type.HoldsJSONB() { // such as a claim, in a column of any type
 		return AssignInput(*c, v)
 	}
 	return AssignColumn(*c, v)
 }
 
-func (d *Drafter) defaultValue(c *row.Column) (expr.Value, error) {
+func (d *Drafter) defaultValue(c *row.Column) (datum.Value, error) {
 	if local := d.Defaults.Of(c); local != nil {
 		return local()
 	}
 	def := c.Default
 	if def.Func == "" {
-		v, _, err := expr.DecodeValue(def.Literal)
+		v, _, err := datum.DecodeValue(def.Literal)
 		return v, err
 	}
 	if def.Sequence != "" {
 		return d.Numbers.Next(def.Sequence)
 	}
 	s := expr.Session{Now: d.now, User: d.caller.Name, Role: d.caller.Role(), IDs: d.ids}
-	if def.Func == expr.ClaimFunction {
+	if def.Func == builtin.ClaimFunction {
 		s.Claim = d.caller.Login.Claim
 	}
 	n := c.DefaultCall()
@@ -267,7 +270,7 @@ func (d *Drafter) defaultValue(c *row.Column) (expr.Value, error) {
 }
 
 // evaluateIn evaluates an expression without columns that may call the functions of a session.
-func evaluateIn(s expr.Session, n expr.Node) (_ expr.Value, failed error) {
+func evaluateIn(s expr.Session, n expr.Node) (_ datum.Value, failed error) {
 	v, err := expr.Constant(expr.Rewrite(n, func(n expr.Node) expr.Node {
 		if f, ok := n.(expr.Call); ok {
 			if v, ok, err := s.Call(f); ok {
@@ -281,7 +284,7 @@ func evaluateIn(s expr.Session, n expr.Node) (_ expr.Value, failed error) {
 }
 
 // locate encodes the key of a completed row and picks its partition.
-func (d *Drafter) locate(row []expr.Value) (log.Partition, []byte, error) {
+func (d *Drafter) locate(row []datum.Value) (log.Partition, []byte, error) {
 	if len(d.schema.Key) == 0 {
 		return log.Partition{Table: d.table.ID, ID: d.keyless}, nil, nil
 	}
@@ -292,56 +295,56 @@ func (d *Drafter) locate(row []expr.Value) (log.Partition, []byte, error) {
 	return log.Partition{Table: d.table.ID, ID: p}, d.memory.keep(key), nil
 }
 
-func (d *Drafter) scratch() []expr.Value {
+func (d *Drafter) scratch() []datum.Value {
 	if d.row == nil {
-		d.row = make([]expr.Value, len(d.schema.Columns))
+		d.row = make([]datum.Value, len(d.schema.Columns))
 	}
 	clear(d.row)
 	return d.row
 }
 
 // AssignInput is like AssignColumn for a value that a user supplied.
-func AssignInput(c row.Column, v expr.Value) (expr.Value, error) {
+func AssignInput(c row.Column, v datum.Value) (datum.Value, error) {
 	if v.Fits(c.Type) {
 		return v, nil
 	}
-	v, err := expr.CastInput(v, c.Type)
+	v, err := datum.CastInput(v, c.Type)
 	if err != nil {
-		return expr.Value{}, expr.InColumn(c.Name, err)
+		return datum.Value{}, datum.InColumn(c.Name, err)
 	}
 	return AssignColumn(c, v)
 }
 
 // AssignColumn converts v to a value that can be stored in column c.
-func AssignColumn(c row.Column, v expr.Value) (expr.Value, error) {
-	out, err := expr.AssignValue(v, c.Type)
+func AssignColumn(c row.Column, v datum.Value) (datum.Value, error) {
+	out, err := datum.AssignValue(v, c.Type)
 	if err != nil {
 		if c.Spelling == "bpchar" && problem.HasReason(err, problem.VarcharTooLong) {
 			err = problem.As(err).WithReason(problem.CharTooLong)
 		}
-		return expr.Value{}, expr.InColumn(c.Name, err)
+		return datum.Value{}, datum.InColumn(c.Name, err)
 	}
 	return c.Trim(out), nil
 }
 
 // castColumn converts v for comparison with column c. A value that is too long for the column
 // matches no stored value.
-func castColumn(c row.Column, v expr.Value) (expr.Value, error) {
-	out, err := expr.CastInput(v, c.Type)
+func castColumn(c row.Column, v datum.Value) (datum.Value, error) {
+	out, err := datum.CastInput(v, c.Type)
 	if err != nil {
-		return expr.Value{}, expr.InColumn(c.Name, err)
+		return datum.Value{}, datum.InColumn(c.Name, err)
 	}
 	return c.Trim(out), nil
 }
 
-func (d *Drafter) missingValue(column string, values []expr.Value) error {
+func (d *Drafter) missingValue(column string, values []datum.Value) error {
 	return rejection.NotNull(d.table, column, values).WithHint("give %q a value, or create the column with a DEFAULT", column)
 }
 
 // failingRow completes a row that has NULL after the columns in done. It returns nil if another
 // value is invalid too.
-func (d *Drafter) failingRow(done, values []expr.Value, set []bool) []expr.Value {
-	all := make([]expr.Value, len(d.schema.Columns))
+func (d *Drafter) failingRow(done, values []datum.Value, set []bool) []datum.Value {
+	all := make([]datum.Value, len(d.schema.Columns))
 	for i := copy(all, done) + 1; i < len(all); i++ {
 		if c := &d.schema.Columns[i]; c.Generated == nil {
 			v, err := d.columnValue(c, values[i], set[i])
@@ -359,7 +362,7 @@ func (d *Drafter) failingRow(done, values []expr.Value, set []bool) []expr.Value
 
 // Replace drafts a Patch that replaces an existing row as an Upsert does, except that the columns
 // at the positions in keep retain their stored values.
-func (d *Drafter) Replace(values []expr.Value, set []bool, keep []int) (mutation.Mutation, error) {
+func (d *Drafter) Replace(values []datum.Value, set []bool, keep []int) (mutation.Mutation, error) {
 	m, err := d.keyed(mutation.Patch, values, set)
 	if err != nil {
 		return mutation.Mutation{}, err
@@ -383,12 +386,12 @@ func (d *Drafter) Replace(values []expr.Value, set []bool, keep []int) (mutation
 
 // generate computes the generated columns of a drafted row. Apply computes them again, but row
 // policies and ON CONFLICT need the values earlier.
-func (d *Drafter) generate(values []expr.Value) error {
+func (d *Drafter) generate(values []datum.Value) error {
 	if d.budget == nil {
-		d.budget = new(expr.Budget)
+		d.budget = new(meter.Budget)
 	}
-	*d.budget = *expr.DefaultBudget()
-	over := d.budget.Over(expr.Values(values))
+	*d.budget = *meter.DefaultBudget()
+	over := d.budget.Over(datum.Values(values))
 	for i, place := range d.generated {
 		if i == len(d.programs) {
 			p, err := catalog.CompileGenerated(d.schema, place)
@@ -423,9 +426,9 @@ func CheckAssignable(c *row.Column) error {
 }
 
 // eventVersion returns the value to propose in the version column c.
-func eventVersion(c *row.Column, v expr.Value, given bool) (expr.Value, error) {
+func eventVersion(c *row.Column, v datum.Value, given bool) (datum.Value, error) {
 	if !given || v.IsNull() {
-		return expr.IntOf(expr.BigInt, catalog.NextVersion), nil
+		return datum.IntOf(datum.BigInt, catalog.NextVersion), nil
 	}
 	v, err := AssignInput(*c, v)
 	if err == nil && v.Int() < 1 {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
@@ -16,7 +16,7 @@ import (
 func TestDraftDefaults(t *testing.T) {
 	table := rowtest.DraftTable(t, catalog.Shared)
 	d := rowtest.NewDrafter(table)
-	values, set := rowtest.Given(table, map[string]expr.Value{"name": str("x")})
+	values, set := rowtest.Given(table, map[string]datum.Value{"name": str("x")})
 	m, row, err := d.Put(mutation.Insert, values, set)
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestDraftDefaults(t *testing.T) {
 	if err != nil || string(same.Key) != string(m.Key) || string(same.Row) != string(m.Row) || same.Partition != m.Partition {
 		t.Errorf("RowMutation gives %+v %v, the drafter %+v", same, err, m)
 	}
-	values, set = rowtest.Given(table, map[string]expr.Value{"id": str("5"), "name": str("x"), "n": {}, "by": {}})
+	values, set = rowtest.Given(table, map[string]datum.Value{"id": str("5"), "name": str("x"), "n": {}, "by": {}})
 	if _, row, err = d.Put(mutation.Upsert, values, set); err != nil || row[0].Int() != 5 || !row[2].IsNull() || !row[4].IsNull() {
 		t.Errorf("row %v %v: NULL that is given is no default, text is cast", row, err)
 	}
@@ -39,28 +39,28 @@ func TestDraftRefusals(t *testing.T) {
 	table := rowtest.DraftTable(t, catalog.Shared)
 	d := rowtest.NewDrafter(table)
 	for name, tt := range map[string]struct {
-		by   map[string]expr.Value
+		by   map[string]datum.Value
 		code problem.Code
 		says string
 	}{
-		"not null":      {map[string]expr.Value{"id": big(1)}, problem.NotNull, `"name"`},
-		"null given":    {map[string]expr.Value{"name": {}}, problem.NotNull, `"name"`},
-		"range":         {map[string]expr.Value{"name": str("x"), "n": big(1 << 40)}, problem.OutOfRange, `"n"`},
-		"invalid":       {map[string]expr.Value{"name": str("x"), "at": str("2026-13-01")}, problem.InvalidValue, `"at"`},
-		"key invalid":   {map[string]expr.Value{"name": str("x"), "id": str("x")}, problem.InvalidValue, `"id"`},
-		"key null":      {map[string]expr.Value{"name": str("x"), "id": {}}, problem.NotNull, `"id"`},
-		"n not a digit": {map[string]expr.Value{"name": str("x"), "n": str("a")}, problem.InvalidValue, `"n"`},
+		"not null":      {map[string]datum.Value{"id": big(1)}, problem.NotNull, `"name"`},
+		"null given":    {map[string]datum.Value{"name": {}}, problem.NotNull, `"name"`},
+		"range":         {map[string]datum.Value{"name": str("x"), "n": big(1 << 40)}, problem.OutOfRange, `"n"`},
+		"invalid":       {map[string]datum.Value{"name": str("x"), "at": str("2026-13-01")}, problem.InvalidValue, `"at"`},
+		"key invalid":   {map[string]datum.Value{"name": str("x"), "id": str("x")}, problem.InvalidValue, `"id"`},
+		"key null":      {map[string]datum.Value{"name": str("x"), "id": {}}, problem.NotNull, `"id"`},
+		"n not a digit": {map[string]datum.Value{"name": str("x"), "n": str("a")}, problem.InvalidValue, `"n"`},
 	} {
 		values, set := rowtest.Given(table, tt.by)
 		if _, _, err := d.Put(mutation.Insert, values, set); !problem.Is(err, tt.code) || !strings.Contains(problem.As(err).Message, tt.says) {
 			t.Errorf("%s: %v, want %s about %s", name, err, tt.code, tt.says)
 		}
 	}
-	values, set := rowtest.Given(table, map[string]expr.Value{"name": str("x")})
+	values, set := rowtest.Given(table, map[string]datum.Value{"name": str("x")})
 	if _, err := d.Remove(values, set); !problem.Is(err, problem.BadRequest) {
 		t.Errorf("remove without key: %v", err)
 	}
-	values, set = rowtest.Given(table, map[string]expr.Value{"id": big(1), "name": {}})
+	values, set = rowtest.Given(table, map[string]datum.Value{"id": big(1), "name": {}})
 	if _, err := d.Patch(values, set); !problem.Is(err, problem.NotNull) {
 		t.Errorf("patch to NULL: %v", err)
 	}
@@ -69,7 +69,7 @@ func TestDraftRefusals(t *testing.T) {
 func TestDraftStream(t *testing.T) {
 	table := rowtest.DraftTable(t, catalog.Stream)
 	d := rowtest.NewDrafter(table)
-	values, set := rowtest.Given(table, map[string]expr.Value{"id": big(1), "name": str("x")})
+	values, set := rowtest.Given(table, map[string]datum.Value{"id": big(1), "name": str("x")})
 	m, _, err := d.Put(mutation.Insert, values, set)
 	if err != nil || len(m.Key) != 0 || int(m.Partition.ID) >= table.Partitions {
 		t.Errorf("%+v %v", m, err)
@@ -112,5 +112,5 @@ func TestSnowflake(t *testing.T) {
 	}
 }
 
-func big(i int64) expr.Value  { return expr.IntOf(expr.BigInt, i) }
-func str(s string) expr.Value { return expr.TextOf(s) }
+func big(i int64) datum.Value  { return datum.IntOf(datum.BigInt, i) }
+func str(s string) datum.Value { return datum.TextOf(s) }

@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/oklog/ulid/v2"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // The layout of a snowflake ID is the same as Twitter's: 41 bits of milliseconds since
@@ -56,10 +56,10 @@ func SnowflakeTime(id int64) int64 {
 }
 
 // UUIDv7 returns a random ID that sorts by creation time (RFC 9562).
-func (g *IDs) UUIDv7() (expr.Value, error) {
+func (g *IDs) UUIDv7() (datum.Value, error) {
 	u, err := uuid.NewV7()
-	return expr.UUIDOf(u), err
+	return datum.UUIDOf(u), err
 }
 
 // ULID returns a sortable random ID as a string of 26 characters.
-func (g *IDs) ULID() expr.Value { return expr.TextOf(ulid.Make().String()) }
+func (g *IDs) ULID() datum.Value { return datum.TextOf(ulid.Make().String()) }

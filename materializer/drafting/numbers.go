@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -91,7 +91,7 @@ const (
 )
 
 // Next returns the next value of the sequence with the given ID.
-func (n *Numbers) Next(id string) (expr.Value, error) {
+func (n *Numbers) Next(id string) (datum.Value, error) {
 	r := n.runs[id]
 	if r == nil || r.used > runShare && time.Since(r.taken) > runLifetime {
 		r = new(numberRun)
@@ -105,7 +105,7 @@ func (n *Numbers) Next(id string) (expr.Value, error) {
 			if p := problem.As(err); p != nil && p.Code != problem.SequenceLimit {
 				err = p.Because(errors.Join(ErrNoNumber, p.Err))
 			}
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 	}
 	v := r.next
@@ -114,7 +114,7 @@ func (n *Numbers) Next(id string) (expr.Value, error) {
 		n.Drawn.Set(id, v)
 		n.Drawn.Last = id
 	}
-	return expr.IntOf(expr.BigInt, v), nil
+	return datum.IntOf(datum.BigInt, v), nil
 }
 
 // Forget discards the values that were taken ahead.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -34,7 +34,7 @@ func paddedKeys(t *catalog.Table) []*catalog.Key {
 }
 
 // StoredKey returns the values of a primary key with the padding under which its row is stored.
-func StoredKey(t *catalog.Table, state StoredKeys, key []expr.Value) ([]expr.Value, error) {
+func StoredKey(t *catalog.Table, state StoredKeys, key []datum.Value) ([]datum.Value, error) {
 	if keys := paddedKeys(t); len(keys) > 0 && keys[len(keys)-1].ID == 0 {
 		return storedPadding(t, state, keys[len(keys)-1], key)
 	}
@@ -43,25 +43,25 @@ func StoredKey(t *catalog.Table, state StoredKeys, key []expr.Value) ([]expr.Val
 
 // storedPadding looks for a value of k as it is given, without padding, and with full padding. It
 // returns the first form that is stored, or else the given one.
-func storedPadding(t *catalog.Table, state StoredKeys, k *catalog.Key, given []expr.Value) ([]expr.Value, error) {
+func storedPadding(t *catalog.Table, state StoredKeys, k *catalog.Key, given []datum.Value) ([]datum.Value, error) {
 	target := catalog.TableKey{Table: t, Key: k}
 	if !k.IsUnique() {
 		target = state.Catalog().Target(t, k)
 	}
-	if target.Key == nil || slices.ContainsFunc(given, expr.Value.IsNull) {
+	if target.Key == nil || slices.ContainsFunc(given, datum.Value.IsNull) {
 		return given, nil
 	}
 	trimmed, padded := slices.Clone(given), slices.Clone(given)
 	for i, p := range k.Parts {
 		if c := t.ColumnOf(p); mayBePadded(*c) {
 			trimmed[i] = row.TrimSpaces(given[i])
-			padded[i] = expr.TextOf(fmt.Sprintf("%-*s", c.Type.Width, trimmed[i].Str()))
+			padded[i] = datum.TextOf(fmt.Sprintf("%-*s", c.Type.Width, trimmed[i].Str()))
 		}
 	}
 	if slices.Equal(trimmed, padded) {
 		return given, nil
 	}
-	for _, parts := range [][]expr.Value{given, trimmed, padded} {
+	for _, parts := range [][]datum.Value{given, trimmed, padded} {
 		prefix, err := catalog.EncodeParts(parts)
 		if err != nil {
 			return nil, err
@@ -77,9 +77,9 @@ func storedPadding(t *catalog.Table, state StoredKeys, k *catalog.Key, given []e
 func (d *Drafter) KeepPadding() { d.paddedKeys = nil }
 
 // matchPadding applies storedPadding to the keys of a row.
-func (d *Drafter) matchPadding(values []expr.Value) error {
+func (d *Drafter) matchPadding(values []datum.Value) error {
 	for _, k := range d.paddedKeys {
-		parts := make([]expr.Value, len(k.Parts))
+		parts := make([]datum.Value, len(k.Parts))
 		for i, p := range k.Parts {
 			parts[i] = values[d.schema.ColumnByID(p.Column)]
 		}

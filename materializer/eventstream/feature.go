@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -132,7 +132,7 @@ func WithVersion(step apply.Step, t *catalog.Table, r row.Row) (row.Row, error) 
 	if err != nil {
 		return r, err
 	}
-	values[t.VersionColumn()] = expr.IntOf(expr.BigInt, last+1)
+	values[t.VersionColumn()] = datum.IntOf(datum.BigInt, last+1)
 	raw, err := row.Encode(nil, t.Schema(), values)
 	if err != nil {
 		return r, err
@@ -146,7 +146,7 @@ func setVersion(t *catalog.Table, m *mutation.Raw, version int64) error {
 		return err
 	}
 	values := r.Values()
-	values[t.VersionColumn()] = expr.IntOf(expr.BigInt, version)
+	values[t.VersionColumn()] = datum.IntOf(datum.BigInt, version)
 	if m.Row, err = row.Encode(nil, t.Schema(), values); err == nil {
 		m.Key, err = row.AppendKey(nil, t.Schema(), values)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -47,7 +47,7 @@ func NewDrafter(topic *catalog.Table, now int64) *Drafter {
 
 // Add adds a row that consists of the values marked in set, and returns its size in bytes. It does
 // not retain values.
-func (d *Drafter) Add(values []expr.Value, set []bool) (int, error) {
+func (d *Drafter) Add(values []datum.Value, set []bool) (int, error) {
 	if !set[catalog.TopicValue] {
 		return 0, problem.New(problem.NotNull, "a record needs a value").WithHint("name the column value; NULL is a tombstone")
 	}
@@ -144,11 +144,11 @@ func recordSize(r *recordbatch.Record) int {
 
 // recordBytes converts a value to the bytes of a record. A BLOB is used as is, and any other value
 // is converted to text.
-func recordBytes(v expr.Value) []byte {
+func recordBytes(v datum.Value) []byte {
 	switch v.Kind() { //nolint:exhaustive // the others have a text
-	case expr.Null:
+	case datum.Null:
 		return nil
-	case expr.Blob, expr.Text, expr.JSON:
+	case datum.Blob, datum.Text, datum.JSON:
 		return []byte(v.Str())
 	}
 	return []byte(v.String())

@@ -9,15 +9,15 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // headersValue returns the headers of a record as JSON: [{"key":"a","value":"text"}]. A value that
 // is not valid UTF-8 has the member "base64" instead of "value". The result is NULL if there are no
 // headers.
-func headersValue(headers []recordbatch.RecordHeader) expr.Value {
+func headersValue(headers []recordbatch.RecordHeader) datum.Value {
 	if len(headers) == 0 {
-		return expr.Value{}
+		return datum.Value{}
 	}
 	out := []byte{'['}
 	for i, h := range headers {
@@ -25,30 +25,30 @@ func headersValue(headers []recordbatch.RecordHeader) expr.Value {
 			out = append(out, ',')
 		}
 		out = append(out, `{"key":`...)
-		out = expr.AppendJSON(out, expr.TextOf(validText(h.Key)))
+		out = datum.AppendJSON(out, datum.TextOf(validText(h.Key)))
 		switch {
 		case h.Value == nil:
 			out = append(out, `,"value":null`...)
 		case utf8.Valid(h.Value):
 			out = append(out, `,"value":`...)
-			out = expr.AppendJSON(out, expr.TextOf(string(h.Value)))
+			out = datum.AppendJSON(out, datum.TextOf(string(h.Value)))
 		default:
 			out = append(out, `,"base64":"`...)
 			out = append(base64.StdEncoding.AppendEncode(out, h.Value), '"')
 		}
 		out = append(out, '}')
 	}
-	return expr.JSONOf(string(append(out, ']')))
+	return datum.JSONOf(string(append(out, ']')))
 }
 
 // readHeaders is the inverse of headersValue. It also accepts an object of strings: {"a":"text"}.
-func readHeaders(v expr.Value) ([]recordbatch.RecordHeader, error) {
+func readHeaders(v datum.Value) ([]recordbatch.RecordHeader, error) {
 	if v.IsNull() {
 		return nil, nil
 	}
 	wrong := problem.New(problem.InvalidValue, "these are no headers of a record").
 		WithHint(`write them as {"name": "value"}, or as [{"key": "name", "value": "value"}]`)
-	if v.Kind() != expr.JSON && v.Kind() != expr.Text {
+	if v.Kind() != datum.JSON && v.Kind() != datum.Text {
 		return nil, wrong
 	}
 	var all []struct {

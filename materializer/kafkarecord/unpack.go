@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -30,13 +30,13 @@ type unpacker struct {
 	schema  *row.Schema
 	row     []byte
 	changes [][]byte
-	values  [4]expr.Value
+	values  [4]datum.Value
 }
 
 func (u *unpacker) add(r *recordbatch.Record) error {
-	u.values = [4]expr.Value{
+	u.values = [4]datum.Value{
 		catalog.TopicKey: blobOrNull(r.Key), catalog.TopicValue: blobOrNull(r.Value), catalog.TopicHeaders: headersValue(r.Headers),
-		catalog.TopicTimestamp: expr.IntOf(expr.TimestampTZ, clampTime(r.Timestamp)),
+		catalog.TopicTimestamp: datum.IntOf(datum.TimestampTZ, clampTime(r.Timestamp)),
 	}
 	var err error
 	if u.row, err = row.Encode(u.row[:0], u.schema, u.values[:]); err != nil {
@@ -47,11 +47,11 @@ func (u *unpacker) add(r *recordbatch.Record) error {
 	return nil
 }
 
-func blobOrNull(b []byte) expr.Value {
+func blobOrNull(b []byte) datum.Value {
 	if b == nil {
-		return expr.Value{}
+		return datum.Value{}
 	}
-	return expr.BlobOf(b)
+	return datum.BlobOf(b)
 }
 
 // clampTime converts a producer's milliseconds to microseconds within the range of a column.

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -47,7 +47,7 @@ func CheckScope(c identity.Caller, schema string) error {
 
 // Row returns the row with a key, or nil.
 func Row(v *materializer.View, key string) (*materializer.KeyedRow, error) {
-	encoded, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(key)})
+	encoded, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(key)})
 	if err != nil {
 		return nil, err
 	}

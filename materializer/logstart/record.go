@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
@@ -32,10 +32,10 @@ const (
 )
 
 // Row returns a row of system.log_starts. now is in microseconds.
-func Row(p log.Partition, s Record, now int64) []expr.Value {
-	return []expr.Value{
-		expr.IntOf(expr.BigInt, int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID)), expr.IntOf(expr.BigInt, int64(s.Offset)),
-		expr.IntOf(expr.BigInt, int64(s.Index)), expr.IntOf(expr.BigInt, int64(s.Expired)), expr.IntOf(expr.TimestampTZ, now),
+func Row(p log.Partition, s Record, now int64) []datum.Value {
+	return []datum.Value{
+		datum.IntOf(datum.BigInt, int64(p.Table)), datum.IntOf(datum.Integer, int64(p.ID)), datum.IntOf(datum.BigInt, int64(s.Offset)),
+		datum.IntOf(datum.BigInt, int64(s.Index)), datum.IntOf(datum.BigInt, int64(s.Expired)), datum.IntOf(datum.TimestampTZ, now),
 	}
 }
 
@@ -49,7 +49,7 @@ func Decode(r row.Row) (log.Partition, Record) {
 
 // partitionKey returns the key of the row that a system table has for a partition.
 func partitionKey(p log.Partition) ([]byte, error) {
-	return row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID))})
+	return row.EncodeKey(nil, []datum.Value{datum.IntOf(datum.BigInt, int64(p.Table)), datum.IntOf(datum.Integer, int64(p.ID))})
 }
 
 // Read returns the Record of p, which is zero if retention has not trimmed the partition. home is

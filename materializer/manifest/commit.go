@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -141,14 +141,14 @@ func (c *Commit) file(v *materializer.View, f *File) (mutation.Mutation, error) 
 	if err != nil {
 		return mutation.Mutation{}, fmt.Errorf("encode offsets of %s: %w", f.Path, err)
 	}
-	return put(v, catalog.SystemDataFiles, nil, bigint(int64(c.Table.ID)), expr.TextOf(f.Path), expr.TextOf(f.Shard), expr.TextOf(f.Strategy),
-		bigint(f.Flush), integer(int64(f.Schema)), bigint(f.Rows), bigint(f.Bytes), expr.BlobOf(f.Checksum), expr.JSONOf(string(offsets)),
-		expr.IntOf(expr.TimestampTZ, c.Now))
+	return put(v, catalog.SystemDataFiles, nil, bigint(int64(c.Table.ID)), datum.TextOf(f.Path), datum.TextOf(f.Shard), datum.TextOf(f.Strategy),
+		bigint(f.Flush), integer(int64(f.Schema)), bigint(f.Rows), bigint(f.Bytes), datum.BlobOf(f.Checksum), datum.JSONOf(string(offsets)),
+		datum.IntOf(datum.TimestampTZ, c.Now))
 }
 
 // removal takes f out of the manifest of t. It is refused if somebody else has done so.
 func removal(v *materializer.View, t *catalog.Table, f *File) (mutation.Mutation, error) {
-	m, err := v.Catalog().TableByID(catalog.SystemDataFiles).KeyMutation(mutation.Remove, []expr.Value{bigint(int64(t.ID)), expr.TextOf(f.Path)})
+	m, err := v.Catalog().TableByID(catalog.SystemDataFiles).KeyMutation(mutation.Remove, []datum.Value{bigint(int64(t.ID)), datum.TextOf(f.Path)})
 	if err != nil {
 		return m, fmt.Errorf("encode key of %s: %w", f.Path, err)
 	}
@@ -170,7 +170,7 @@ func addOffsets(v *materializer.View, system, t log.TableID, offsets Offsets) ([
 }
 
 func addToChunk(v *materializer.View, system, t log.TableID, k chunk, bits *roaring.Bitmap) (mutation.Mutation, error) {
-	key := []expr.Value{bigint(int64(t)), integer(int64(k.partition)), bigint(k.number)}
+	key := []datum.Value{bigint(int64(t)), integer(int64(k.partition)), bigint(k.number)}
 	row, err := current(v, system, key...)
 	if err != nil {
 		return mutation.Mutation{}, err
@@ -187,11 +187,11 @@ func addToChunk(v *materializer.View, system, t log.TableID, k chunk, bits *roar
 	if err != nil {
 		return mutation.Mutation{}, fmt.Errorf("encode bitmap: %w", err)
 	}
-	return put(v, system, row, append(key, expr.BlobOf(raw))...)
+	return put(v, system, row, append(key, datum.BlobOf(raw))...)
 }
 
 // current returns the row of a system table, nil if there is none.
-func current(v *materializer.View, system log.TableID, key ...expr.Value) (*materializer.KeyedRow, error) {
+func current(v *materializer.View, system log.TableID, key ...datum.Value) (*materializer.KeyedRow, error) {
 	table := v.Catalog().TableByID(system)
 	raw, err := row.EncodeKey(nil, key)
 	if err != nil {
@@ -212,7 +212,7 @@ func current(v *materializer.View, system log.TableID, key ...expr.Value) (*mate
 }
 
 // put replaces row, or inserts if it is nil; either is refused if the row has changed meanwhile.
-func put(v *materializer.View, system log.TableID, row *materializer.KeyedRow, values ...expr.Value) (mutation.Mutation, error) {
+func put(v *materializer.View, system log.TableID, row *materializer.KeyedRow, values ...datum.Value) (mutation.Mutation, error) {
 	table := v.Catalog().TableByID(system)
 	op, version := mutation.Insert, int64(mutation.AnyVersion)
 	if row != nil {
@@ -237,7 +237,7 @@ func Forget(v *materializer.View, t log.TableID, limit int) ([]*mutation.Batch, 
 	} {
 		table := v.Catalog().TableByID(system)
 		err := scan(v, system, t, func(r materializer.KeyedRow) error {
-			key := make([]expr.Value, len(table.Schema().Key))
+			key := make([]datum.Value, len(table.Schema().Key))
 			for i := range key {
 				key[i] = r.Row.Column(i)
 			}

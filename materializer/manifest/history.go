@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -53,7 +53,7 @@ func MoveHistoryStarts(v *materializer.View, t *catalog.Table, starts map[log.Pa
 		if err != nil {
 			return nil, err
 		}
-		m, err := put(v, catalog.SystemHistoryStarts, row, table, partition, bigint(int64(starts[p].Offset)), expr.IntOf(expr.TimestampTZ, starts[p].Time))
+		m, err := put(v, catalog.SystemHistoryStarts, row, table, partition, bigint(int64(starts[p].Offset)), datum.IntOf(datum.TimestampTZ, starts[p].Time))
 		if err != nil {
 			return nil, err
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -20,7 +20,7 @@ type Job struct {
 }
 
 // ReadJob reads a row of system.jobs.
-func ReadJob(c *catalog.Catalog, column func(int) expr.Value) Job {
+func ReadJob(c *catalog.Catalog, column func(int) datum.Value) Job {
 	schema := c.TableByID(catalog.SystemJobs).Schema()
 	var j Job
 	texts := map[string]*string{"kind": &j.Kind, "namespace": &j.Namespace, "table": &j.Name, "location": &j.Location}

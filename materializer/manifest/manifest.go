@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -140,11 +140,11 @@ func Ends(v *materializer.View, t *catalog.Table) (map[log.PartitionID]log.Offse
 // scan calls each for the rows of a system table whose first key column is t.
 func scan(v *materializer.View, system, t log.TableID, each func(materializer.KeyedRow) error) error {
 	table := v.Catalog().TableByID(system)
-	prefix, err := row.EncodeKey(nil, []expr.Value{bigint(int64(t))})
+	prefix, err := row.EncodeKey(nil, []datum.Value{bigint(int64(t))})
 	if err != nil {
 		return fmt.Errorf("encode key of %s: %w", table.QualifiedName(), err)
 	}
-	end, err := row.EncodeKey(nil, []expr.Value{bigint(int64(t) + 1)})
+	end, err := row.EncodeKey(nil, []datum.Value{bigint(int64(t) + 1)})
 	if err != nil {
 		return fmt.Errorf("encode key of %s: %w", table.QualifiedName(), err)
 	}
@@ -183,8 +183,8 @@ func decodeFile(r row.Row) (File, error) {
 // own copies a text out of the row, whose memory is only lent.
 func own(r row.Row, column int) string { return string([]byte(r.Column(column).Str())) }
 
-func bigint(i int64) expr.Value  { return expr.IntOf(expr.BigInt, i) }
-func integer(i int64) expr.Value { return expr.IntOf(expr.Integer, i) }
+func bigint(i int64) datum.Value  { return datum.IntOf(datum.BigInt, i) }
+func integer(i int64) datum.Value { return datum.IntOf(datum.Integer, i) }
 
 // AllPaths returns the paths of all data files that any manifest names.
 func AllPaths(v *materializer.View) (map[string]struct{}, error) {

@@ -3,7 +3,7 @@ package manifest
 import (
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -49,7 +49,7 @@ func StorageOf(c *catalog.Catalog, path string) *catalog.Storage {
 // Checksum returns the SHA-256 of a data file, or nil if no manifest lists it.
 func Checksum(v *materializer.View, path string) ([]byte, error) {
 	table, _ := ParsePath(path)
-	r, err := current(v, catalog.SystemDataFiles, bigint(int64(table)), expr.TextOf(path))
+	r, err := current(v, catalog.SystemDataFiles, bigint(int64(table)), datum.TextOf(path))
 	if err != nil || r == nil {
 		return nil, err
 	}

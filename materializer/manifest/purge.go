@@ -1,7 +1,7 @@
 package manifest
 
 import (
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -9,7 +9,7 @@ import (
 // PurgeRequest asks for a job that erases versions of the rows of a table.
 type PurgeRequest struct {
 	Table *catalog.Table
-	Match func(expr.Row) (bool, error)
+	Match func(datum.Row) (bool, error)
 	// PastOnly selects the matching versions that were replaced or deleted, and the earlier versions of
 	// their rows. Otherwise all versions of a row are selected if one of them matches.
 	PastOnly bool

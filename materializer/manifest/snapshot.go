@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -88,7 +89,7 @@ func Pinned(v *materializer.View) (map[string]struct{}, error) {
 // Pin returns a batch that stores s, which describes the manifest in v. The batch is rejected if the
 // manifest has changed since v. It does not affect concurrent flushes.
 func Pin(v *materializer.View, s *Snapshot) (*mutation.Batch, error) {
-	key := []expr.Value{bigint(int64(s.Table)), integer(0)}
+	key := []datum.Value{bigint(int64(s.Table)), integer(0)}
 	flushed, err := current(v, catalog.SystemFlushed, key...)
 	if err != nil {
 		return nil, err
@@ -103,16 +104,16 @@ func Pin(v *materializer.View, s *Snapshot) (*mutation.Batch, error) {
 	check.Version = int64(flushed.Version)
 	ends, _ := json.Marshal(s.Ends) // neither type can fail
 	files, _ := json.Marshal(s.Files)
-	insert, err := put(v, catalog.SystemLakeSnapshots, nil, key[0], bigint(s.ID), expr.TextOf(s.Position), bigint(s.Flush),
-		integer(int64(s.Schema)), bigint(s.Rows), expr.IntOf(expr.TimestampTZ, s.Created), expr.IntOf(expr.TimestampTZ, s.Expires),
-		expr.JSONOf(string(ends)), expr.JSONOf(string(files)))
+	insert, err := put(v, catalog.SystemLakeSnapshots, nil, key[0], bigint(s.ID), datum.TextOf(s.Position), bigint(s.Flush),
+		integer(int64(s.Schema)), bigint(s.Rows), datum.IntOf(datum.TimestampTZ, s.Created), datum.IntOf(datum.TimestampTZ, s.Expires),
+		datum.JSONOf(string(ends)), datum.JSONOf(string(files)))
 	return newBatch([]mutation.Mutation{check, insert}), err
 }
 
 // Extend returns a batch that changes when s expires. It is rejected if s has been removed.
 func Extend(v *materializer.View, s *Snapshot, expires int64) (*mutation.Batch, error) {
-	m, err := v.Catalog().TableByID(catalog.SystemLakeSnapshots).KeyMutation(mutation.Patch, []expr.Value{bigint(int64(s.Table)), bigint(s.ID)})
-	m.Set = []mutation.Assignment{{Column: snapshotExpires, Expr: expr.Literal{Value: expr.IntOf(expr.TimestampTZ, expires)}}}
+	m, err := v.Catalog().TableByID(catalog.SystemLakeSnapshots).KeyMutation(mutation.Patch, []datum.Value{bigint(int64(s.Table)), bigint(s.ID)})
+	m.Set = []mutation.Assignment{{Column: snapshotExpires, Expr: expr.Literal{Value: datum.IntOf(datum.TimestampTZ, expires)}}}
 	return newBatch([]mutation.Mutation{m}), err
 }
 
@@ -157,7 +158,7 @@ func ExpireSnapshots(v *materializer.View, now int64, outdated bool) (batches ma
 }
 
 func snapshotRemoval(v *materializer.View, r *materializer.KeyedRow) (mutation.Mutation, error) {
-	m, err := v.Catalog().TableByID(catalog.SystemLakeSnapshots).KeyMutation(mutation.Remove, []expr.Value{r.Row.Column(0), r.Row.Column(snapshotID)})
+	m, err := v.Catalog().TableByID(catalog.SystemLakeSnapshots).KeyMutation(mutation.Remove, []datum.Value{r.Row.Column(0), r.Row.Column(snapshotID)})
 	m.Miss = mutation.Skip
 	return m, err
 }

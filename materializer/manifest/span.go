@@ -6,7 +6,7 @@ import (
 	"iter"
 	"sort"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -68,8 +68,8 @@ func decodeSpan(raw []byte) (s Span, err error) {
 	return s, nil
 }
 
-func spanKey(p log.Partition, end log.Offset) []expr.Value {
-	return []expr.Value{bigint(int64(p.Table)), integer(int64(p.ID)), bigint(int64(end))}
+func spanKey(p log.Partition, end log.Offset) []datum.Value {
+	return []datum.Value{bigint(int64(p.Table)), integer(int64(p.ID)), bigint(int64(end))}
 }
 
 // spanRows yields the rows of the spans of p that end at or after an offset.
@@ -129,7 +129,7 @@ func AddSpan(v *materializer.View, p log.Partition, s Span) (*mutation.Batch, er
 	if err != nil {
 		return nil, err
 	}
-	m, err := put(v, catalog.SystemLogPositions, nil, append(spanKey(p, s.End().Offset), expr.BlobOf(s.encode()))...)
+	m, err := put(v, catalog.SystemLogPositions, nil, append(spanKey(p, s.End().Offset), datum.BlobOf(s.encode()))...)
 	m.Miss = mutation.Skip // a concurrent purge may store the same span
 	b := newBatch([]mutation.Mutation{m})
 	if err != nil || end >= s[0].Offset {

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -87,7 +87,7 @@ func Redate(v *materializer.View, t *catalog.Table, corrected func(int64) int64)
 			return nil
 		}
 		values := r.Row.Values()
-		values[fileCreated] = expr.IntOf(expr.TimestampTZ, created)
+		values[fileCreated] = datum.IntOf(datum.TimestampTZ, created)
 		m, err := put(v, catalog.SystemDataFiles, &r, values...)
 		m.Miss = mutation.Skip
 		ms = append(ms, m)

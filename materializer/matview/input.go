@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -62,19 +62,19 @@ func (in *Input) byOffset() bool {
 }
 
 // Delta returns the insertion of r. It shares the memory of r and of the key.
-func (in *Input) Delta(at Origin, r expr.Row) dataflow.Delta {
-	d := dataflow.Delta{ID: at.Key, Values: make([]expr.Value, len(in.places)), Weight: 1, Port: in.port}
+func (in *Input) Delta(at Origin, r datum.Row) dataflow.Delta {
+	d := dataflow.Delta{ID: at.Key, Values: make([]datum.Value, len(in.places)), Weight: 1, Port: in.port}
 	if in.byOffset() {
 		d.ID = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(make([]byte, 0, 10), uint16(at.Partition)), uint64(at.Offset))
 	}
 	for i, place := range in.places {
 		switch place {
 		case catalog.SourcePartition:
-			d.Values[i] = expr.IntOf(expr.Integer, int64(at.Partition))
+			d.Values[i] = datum.IntOf(datum.Integer, int64(at.Partition))
 		case catalog.SourceOffset:
-			d.Values[i] = expr.IntOf(expr.BigInt, int64(at.Offset))
+			d.Values[i] = datum.IntOf(datum.BigInt, int64(at.Offset))
 		case catalog.SourceTimestamp:
-			d.Values[i] = expr.IntOf(expr.TimestampTZ, at.Timestamp)
+			d.Values[i] = datum.IntOf(datum.TimestampTZ, at.Timestamp)
 		default:
 			d.Values[i] = r.Column(place)
 		}

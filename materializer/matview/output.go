@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -44,7 +44,7 @@ func SplitKey(key []byte) (log.PartitionID, []byte) {
 const maxRowBytes = 4 << 20
 
 // Key implements dataflow.Sink.
-func (o Output) Key(id []byte, values []expr.Value) ([]byte, error) {
+func (o Output) Key(id []byte, values []datum.Value) ([]byte, error) {
 	if dataflow.SizeOf(values) > maxRowBytes {
 		return nil, problem.New(problem.OutOfRange, "the result row has more than %d MiB", maxRowBytes>>20)
 	}
@@ -53,7 +53,7 @@ func (o Output) Key(id []byte, values []expr.Value) ([]byte, error) {
 	}
 	if o.hidden >= 0 { // the key is _key, or _user and _key
 		sum := sha256.Sum256(slices.Concat(o.table.Derived.Salt, id))
-		values = append(slices.Clip(values[:o.hidden]), expr.UUIDOf([16]byte(sum[:])))
+		values = append(slices.Clip(values[:o.hidden]), datum.UUIDOf([16]byte(sum[:])))
 	}
 	key, p, err := o.table.LocateDerived(make([]byte, 2, 32), values)
 	if err != nil {
@@ -67,9 +67,9 @@ func (o Output) Key(id []byte, values []expr.Value) ([]byte, error) {
 }
 
 // AppendRow appends the encoding of the result row with a key.
-func (o Output) AppendRow(dst, key []byte, values []expr.Value) ([]byte, error) {
+func (o Output) AppendRow(dst, key []byte, values []datum.Value) ([]byte, error) {
 	if o.hidden >= 0 {
-		values = slices.Insert(slices.Clip(values), o.hidden, expr.UUIDOf([16]byte(key[len(key)-16:])))
+		values = slices.Insert(slices.Clip(values), o.hidden, datum.UUIDOf([16]byte(key[len(key)-16:])))
 	}
 	return row.Encode(dst, o.table.Schema(), values)
 }

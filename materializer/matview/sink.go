@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -24,7 +24,7 @@ type sink struct {
 }
 
 // Put implements dataflow.Sink.
-func (s *sink) Put(key []byte, values []expr.Value, entered bool) {
+func (s *sink) Put(key []byte, values []datum.Value, entered bool) {
 	p, stored := SplitKey(key)
 	switch t := s.table; {
 	case t.IsQueue():
@@ -33,8 +33,8 @@ func (s *sink) Put(key []byte, values []expr.Value, entered bool) {
 		}
 		// The time keeps a lease from matching another job after a restore, or in a recreated queue.
 		*s.lastJob = max(*s.lastJob+1, s.step.Entry().Timestamp)
-		job := expr.IntOf(expr.BigInt, *s.lastJob)
-		values = append(slices.Clip(values), job, expr.IntOf(expr.TimestampTZ, s.step.Entry().Timestamp), expr.IntOf(expr.Integer, 0))
+		job := datum.IntOf(datum.BigInt, *s.lastJob)
+		values = append(slices.Clip(values), job, datum.IntOf(datum.TimestampTZ, s.step.Entry().Timestamp), datum.IntOf(datum.Integer, 0))
 		p, stored = 0, must(row.AppendKeyColumn(nil, job))
 	case t.Kind == catalog.Stream: // the ID begins with the partition of a source row
 		p, stored = p%log.PartitionID(t.Partitions), nil

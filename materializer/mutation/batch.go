@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -20,7 +20,7 @@ type Batch struct {
 	Fingerprint uint64
 
 	IdempotencyLimits IdempotencyLimits // for the stored keys; set by the Writer
-	Budget            expr.Allowance    // for all expressions of the batch; set by the Writer
+	Budget            meter.Allowance   // for all expressions of the batch; set by the Writer
 	Caller            string
 	Mutations         []Mutation
 

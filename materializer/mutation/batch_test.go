@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/log"
@@ -84,11 +85,11 @@ func drawBytes(t *rapid.T, label string) []byte {
 	return rapid.SliceOfN(rapid.Byte(), 0, 20).Draw(t, label)
 }
 
-func str(s string) expr.Value { return expr.TextOf(s) }
+func str(s string) datum.Value { return datum.TextOf(s) }
 
 func column(n string) expr.Node { return expr.Column{Name: n} }
 
-func lit(v expr.Value) expr.Node { return expr.Literal{Value: v} }
+func lit(v datum.Value) expr.Node { return expr.Literal{Value: v} }
 
 func op(o string, l, r expr.Node) expr.Node {
 	return expr.Binary{Op: o, L: l, R: r}
@@ -98,4 +99,4 @@ func drawText(t *rapid.T, label string) string {
 	return rapid.OneOf(rapid.StringOfN(rapid.RuneFrom([]rune{0, 1, 'a', 'b', 0x7f, 'ä', '世'}), 0, 6, -1), rapid.StringN(0, 40, -1)).Draw(t, label)
 }
 
-func big(i int64) expr.Value { return expr.IntOf(expr.BigInt, i) }
+func big(i int64) datum.Value { return datum.IntOf(datum.BigInt, i) }

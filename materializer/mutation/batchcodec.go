@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/row"
@@ -59,8 +60,8 @@ func AppendBatch(dst []byte, b *Batch) []byte {
 }
 
 // AppendFormat appends the format version of a batch, followed by its budget if it has one.
-func AppendFormat(dst []byte, a expr.Allowance) []byte {
-	if a == (expr.Allowance{}) {
+func AppendFormat(dst []byte, a meter.Allowance) []byte {
+	if a == (meter.Allowance{}) {
 		return append(dst, batchFormat2)
 	}
 	dst = append(dst, BatchFormat)
@@ -71,12 +72,12 @@ func AppendFormat(dst []byte, a expr.Allowance) []byte {
 }
 
 // decodeBudget reads the budget that follows the format version.
-func decodeBudget(d *codec.Decoder, format byte) expr.Allowance {
+func decodeBudget(d *codec.Decoder, format byte) meter.Allowance {
 	if format != BatchFormat {
-		return expr.Allowance{}
+		return meter.Allowance{}
 	}
 	const most = 1 << 50
-	a := expr.Allowance{Steps: int64(d.UpTo(most)), MaxSteps: int64(d.UpTo(most)), Bytes: int64(d.UpTo(most))}
+	a := meter.Allowance{Steps: int64(d.UpTo(most)), MaxSteps: int64(d.UpTo(most)), Bytes: int64(d.UpTo(most))}
 	if a.MaxSteps == 0 {
 		d.Fail()
 	}
@@ -199,7 +200,7 @@ type BatchReader struct {
 	d                 codec.Decoder
 	IdempotencyKey    []byte
 	IdempotencyLimits IdempotencyLimits // zero without a key
-	Budget            expr.Allowance    // zero in the formats that have none
+	Budget            meter.Allowance   // zero in the formats that have none
 	Fingerprint       uint64
 	Caller            []byte
 	Remaining         int // number of unread mutations

@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -111,8 +111,8 @@ func leased(t *catalog.Table, stored []byte, now int64) ([]byte, error) {
 		return nil, err
 	}
 	values, due := r.Values(), dueColumn(t)
-	values[due] = expr.IntOf(expr.TimestampTZ, now+time.Duration(t.Derived.Queue.Lease).Microseconds())
-	values[due+1] = expr.IntOf(expr.Integer, values[due+1].Int()+1)
+	values[due] = datum.IntOf(datum.TimestampTZ, now+time.Duration(t.Derived.Queue.Lease).Microseconds())
+	values[due+1] = datum.IntOf(datum.Integer, values[due+1].Int()+1)
 	return row.Encode(nil, t.Schema(), values)
 }
 

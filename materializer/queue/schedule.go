@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
@@ -52,7 +52,7 @@ func jobOf(t *catalog.Table, key, raw []byte) (job, error) {
 		j.slot = append(readyPrefix(r.Column(due).Int()), key...)
 	}
 	for _, place := range q.OrderedBy {
-		j.group = expr.AppendValue(j.group, expr.Canonical(r.Column(place)))
+		j.group = datum.AppendValue(j.group, datum.Canonical(r.Column(place)))
 	}
 	if j.group != nil {
 		sum := sha256.Sum256(j.group)

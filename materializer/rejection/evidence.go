@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -30,23 +30,23 @@ func (*Evidence) Error() string { return "a constraint is violated" }
 // maxEvidenceValue bounds the encoding of a value, in bytes. Of a larger one, a prefix of its text is kept.
 const maxEvidenceValue = 8 << 10
 
-func (e *Evidence) add(part catalog.KeyPart, v expr.Value) {
-	encoded := expr.AppendValue(nil, v)
+func (e *Evidence) add(part catalog.KeyPart, v datum.Value) {
+	encoded := datum.AppendValue(nil, v)
 	if len(encoded) > maxEvidenceValue {
-		encoded = expr.AppendValue(nil, expr.TextOf(fmt.Sprintf("%.100s...", v.String())))
+		encoded = datum.AppendValue(nil, datum.TextOf(fmt.Sprintf("%.100s...", v.String())))
 	}
 	e.fields = binary.AppendUvarint(e.fields, uint64(part.Column))
 	e.fields = codec.AppendBytes(codec.AppendBytes(e.fields, part.Expr), encoded)
 }
 
-func (e *Evidence) noteOwner(c *row.Column, v expr.Value) {
-	if c.Name == catalog.UserColumn && v.Kind() == expr.Text {
+func (e *Evidence) noteOwner(c *row.Column, v datum.Value) {
+	if c.Name == catalog.UserColumn && v.Kind() == datum.Text {
 		e.Owner = strings.Clone(v.Str())
 	}
 }
 
 // KeyEvidence returns the evidence of the parts of k at places. values has one value for each part.
-func KeyEvidence(t *catalog.Table, k *catalog.Key, places []int, values []expr.Value) *Evidence {
+func KeyEvidence(t *catalog.Table, k *catalog.Key, places []int, values []datum.Value) *Evidence {
 	e := &Evidence{table: t.ID}
 	for i, p := range k.Parts {
 		if p.Expr == nil {
@@ -60,7 +60,7 @@ func KeyEvidence(t *catalog.Table, k *catalog.Key, places []int, values []expr.V
 }
 
 // rowEvidence returns the evidence of a row in the newest schema. values is nil if the row is unknown.
-func rowEvidence(t *catalog.Table, values []expr.Value) *Evidence {
+func rowEvidence(t *catalog.Table, values []datum.Value) *Evidence {
 	e := &Evidence{table: t.ID}
 	for i, v := range values {
 		c := &t.Schema().Columns[i]
@@ -89,8 +89,8 @@ type Disclosure struct {
 
 	Table   *catalog.Table // nil if the caller may not see the row
 	Parts   []catalog.KeyPart
-	Values  []expr.Value // one for each part
-	Partial bool         // some parts are omitted
+	Values  []datum.Value // one for each part
+	Partial bool          // some parts are omitted
 
 	// ByColumn is set if the caller has no SELECT privilege on the whole table.
 	ByColumn bool
@@ -134,7 +134,7 @@ func (d *Disclosure) fill(t *catalog.Table, may *authorize.ColumnRights, e *Evid
 		} else {
 			readable = t.Schema().ColumnByID(part.Column) >= 0 && may.Has(identity.Select, t.ColumnOf(part))
 		}
-		if v, _, err := expr.DecodeValue(in.Bytes()); err == nil && readable {
+		if v, _, err := datum.DecodeValue(in.Bytes()); err == nil && readable {
 			d.Parts, d.Values = append(d.Parts, part), append(d.Values, v)
 		} else {
 			d.Partial = true

@@ -2,6 +2,7 @@ package rejection
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -18,17 +19,17 @@ func ColumnObject(t *catalog.Table, name string) problem.Object {
 }
 
 // NotNull returns the error for a row with NULL in a column. values is nil if the row is unknown.
-func NotNull(t *catalog.Table, column string, values []expr.Value) *problem.Error {
+func NotNull(t *catalog.Table, column string, values []datum.Value) *problem.Error {
 	return withNull(t, problem.New(problem.NotNull, "column %q of %s is NOT NULL", column, t.QualifiedName()), column, values)
 }
 
 // NullAssigned is like NotNull for a statement that sets the column to NULL.
-func NullAssigned(t *catalog.Table, column string, values []expr.Value) *problem.Error {
+func NullAssigned(t *catalog.Table, column string, values []datum.Value) *problem.Error {
 	return withNull(t, problem.New(problem.NotNull, "column %q of %s must not be NULL", column, t.QualifiedName()), column, values)
 }
 
 // ExplainNull adds the table and the row to an error from encoding values, if NOT NULL is its cause.
-func ExplainNull(t *catalog.Table, err error, values []expr.Value) error {
+func ExplainNull(t *catalog.Table, err error, values []datum.Value) error {
 	if !problem.Is(err, problem.NotNull) {
 		return err
 	}
@@ -40,7 +41,7 @@ func ExplainNull(t *catalog.Table, err error, values []expr.Value) error {
 	return err
 }
 
-func withNull(t *catalog.Table, p *problem.Error, column string, values []expr.Value) *problem.Error {
+func withNull(t *catalog.Table, p *problem.Error, column string, values []datum.Value) *problem.Error {
 	return p.On(ColumnObject(t, column)).WithReason(problem.NullValue).Because(rowEvidence(t, values))
 }
 
@@ -56,7 +57,7 @@ func duplicateKey(t *catalog.Table, key []byte) *problem.Error {
 }
 
 // CheckViolation returns the error for a row of t that violates c.
-func CheckViolation(c catalog.Constraint, t *catalog.Table, values []expr.Value) *problem.Error {
+func CheckViolation(c catalog.Constraint, t *catalog.Table, values []datum.Value) *problem.Error {
 	if c.Guard != nil {
 		c.Name, c.NotNull = c.Guard.Name, c.Guard.NotNull
 	}

@@ -3,7 +3,7 @@ package rights
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // ACL lets a role use a consumer group or a transactional id of Kafka. Those that some ACL names are
@@ -36,17 +36,17 @@ func (r ACLResource) IsAny() bool { return r.Pattern == Literal && r.Name == Any
 func (r ACLResource) key() string { return r.Type + " " + r.Pattern + " " + r.Name }
 
 // Key returns the values of the primary key in system.acls.
-func (a *ACL) Key() []expr.Value {
-	return []expr.Value{expr.TextOf(a.Type), expr.TextOf(a.Name), expr.TextOf(a.Pattern), expr.TextOf(a.Role), expr.TextOf(a.Operation)}
+func (a *ACL) Key() []datum.Value {
+	return []datum.Value{datum.TextOf(a.Type), datum.TextOf(a.Name), datum.TextOf(a.Pattern), datum.TextOf(a.Role), datum.TextOf(a.Operation)}
 }
 
 // Row returns the row of system.acls.
-func (a *ACL) Row() ([]expr.Value, error) {
-	return append(a.Key(), expr.TextOf(a.By), expr.IntOf(expr.TimestampTZ, a.Created)), nil
+func (a *ACL) Row() ([]datum.Value, error) {
+	return append(a.Key(), datum.TextOf(a.By), datum.IntOf(datum.TimestampTZ, a.Created)), nil
 }
 
 // aclOf returns the ACL of a row, or of its key alone.
-func aclOf(row []expr.Value) *ACL {
+func aclOf(row []datum.Value) *ACL {
 	a := &ACL{ACLResource: ACLResource{row[0].Str(), row[1].Str(), row[2].Str()}, Role: row[3].Str(), Operation: row[4].Str()}
 	if len(row) > 5 {
 		a.By, a.Created = row[5].Str(), microsOf(row[6])
@@ -55,7 +55,7 @@ func aclOf(row []expr.Value) *ACL {
 }
 
 // PutACL adds or replaces an ACL by its row in system.acls; nil removes the one with the key.
-func (r *Rights) PutACL(key, row []expr.Value) {
+func (r *Rights) PutACL(key, row []datum.Value) {
 	a := aclOf(key)
 	all, _ := r.acls.Get(a.key())
 	all = slices.DeleteFunc(slices.Clone(all), func(b *ACL) bool { return b.Role == a.Role && b.Operation == a.Operation })

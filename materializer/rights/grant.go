@@ -2,7 +2,7 @@ package rights
 
 import (
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -19,14 +19,14 @@ type Grant struct {
 }
 
 // Row returns the row of system.grants.
-func (g *Grant) Row() ([]expr.Value, error) {
-	return []expr.Value{
-		expr.TextOf(g.Role), expr.TextOf(g.Schema), expr.IntOf(expr.BigInt, int64(g.Table)), expr.TextOf(g.On().Part()),
-		expr.TextOf(g.Access.String()), expr.TextOf(g.By), expr.IntOf(expr.TimestampTZ, g.Created),
+func (g *Grant) Row() ([]datum.Value, error) {
+	return []datum.Value{
+		datum.TextOf(g.Role), datum.TextOf(g.Schema), datum.IntOf(datum.BigInt, int64(g.Table)), datum.TextOf(g.On().Part()),
+		datum.TextOf(g.Access.String()), datum.TextOf(g.By), datum.IntOf(datum.TimestampTZ, g.Created),
 	}, nil
 }
 
-func grantOf(row []expr.Value) (*Grant, error) {
+func grantOf(row []datum.Value) (*Grant, error) {
 	access, err := identity.ParseAccess(row[4].Str())
 	on := ObjectOf(row[1].Str(), log.TableID(row[2].Int()), row[3].Str())
 	return NewGrant(row[0].Str(), on, access, row[5].Str(), microsOf(row[6])), err

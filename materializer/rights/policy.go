@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -23,15 +23,15 @@ type Policy struct {
 }
 
 // Row returns the row of system.policies.
-func (p *Policy) Row() ([]expr.Value, error) {
+func (p *Policy) Row() ([]datum.Value, error) {
 	roles, err := json.Marshal(p.To)
-	return []expr.Value{
-		expr.IntOf(expr.BigInt, int64(p.Table)), expr.TextOf(p.Name), expr.BoolOf(p.Restrictive), expr.TextOf(p.For.String()),
-		expr.JSONOf(string(roles)), expr.TextOf(p.Using), expr.TextOf(p.Check), expr.TextOf(p.Schema), expr.IntOf(expr.TimestampTZ, p.Created),
+	return []datum.Value{
+		datum.IntOf(datum.BigInt, int64(p.Table)), datum.TextOf(p.Name), datum.BoolOf(p.Restrictive), datum.TextOf(p.For.String()),
+		datum.JSONOf(string(roles)), datum.TextOf(p.Using), datum.TextOf(p.Check), datum.TextOf(p.Schema), datum.IntOf(datum.TimestampTZ, p.Created),
 	}, err
 }
 
-func policyOf(row []expr.Value) (*Policy, error) {
+func policyOf(row []datum.Value) (*Policy, error) {
 	access, err := identity.ParseAccess(row[3].Str())
 	if err != nil {
 		return nil, err

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/concurrent/cow"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -44,7 +44,7 @@ func (r *Rights) Change(f func(n *Rights) error) (*Rights, error) {
 // The methods that put and remove what a row of a system table says are for Change alone.
 
 // PutRole adds or replaces a role by its row in system.roles; nil removes the role called name.
-func (r *Rights) PutRole(name string, row []expr.Value) error {
+func (r *Rights) PutRole(name string, row []datum.Value) error {
 	if row == nil {
 		r.roles.Delete(name)
 		return nil
@@ -68,7 +68,7 @@ func (r *Rights) PutMember(role, member string, is bool) {
 }
 
 // PutGrant adds or replaces a grant by its row in system.grants; nil removes it.
-func (r *Rights) PutGrant(role string, on Object, row []expr.Value) error {
+func (r *Rights) PutGrant(role string, on Object, row []datum.Value) error {
 	all, _ := r.grantsByRole(on).Get(role)
 	all = slices.DeleteFunc(slices.Clone(all), func(g *Grant) bool { return g.On().is(on) })
 	if row != nil {
@@ -83,7 +83,7 @@ func (r *Rights) PutGrant(role string, on Object, row []expr.Value) error {
 }
 
 // PutPolicy adds or replaces a policy by its row in system.policies; nil removes it.
-func (r *Rights) PutPolicy(table log.TableID, name string, row []expr.Value) error {
+func (r *Rights) PutPolicy(table log.TableID, name string, row []datum.Value) error {
 	all, _ := r.policies.Get(table)
 	all = slices.DeleteFunc(slices.Clone(all), func(p *Policy) bool { return p.Name == name })
 	if row != nil {
@@ -98,7 +98,7 @@ func (r *Rights) PutPolicy(table log.TableID, name string, row []expr.Value) err
 }
 
 // PutToken adds or replaces a token by its row in system.tokens; nil removes it.
-func (r *Rights) PutToken(id string, row []expr.Value) error {
+func (r *Rights) PutToken(id string, row []datum.Value) error {
 	if row == nil {
 		r.tokens.Delete(id)
 		return nil

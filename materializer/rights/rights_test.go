@@ -6,14 +6,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 )
 
 // rower is what has a row in a system table.
-type rower interface{ Row() ([]expr.Value, error) }
+type rower interface{ Row() ([]datum.Value, error) }
 
-func rowOf(t *testing.T, r rower) []expr.Value {
+func rowOf(t *testing.T, r rower) []datum.Value {
 	t.Helper()
 	row, err := r.Row()
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // The predefined roles. They exist without a row, cannot be changed or dropped, and are granted to
@@ -39,15 +39,15 @@ func IsPredefined(name string) bool {
 }
 
 // Row returns the row of system.roles.
-func (r *Role) Row() ([]expr.Value, error) {
+func (r *Role) Row() ([]datum.Value, error) {
 	limits, err := json.Marshal(r.Limits)
-	return []expr.Value{
-		expr.TextOf(r.Name), expr.BoolOf(r.CanLogin), expr.BoolOf(r.Superuser), expr.BoolOf(r.AllRows), instantOf(r.ValidUntil),
-		expr.JSONOf(string(limits)), expr.IntOf(expr.TimestampTZ, r.Created),
+	return []datum.Value{
+		datum.TextOf(r.Name), datum.BoolOf(r.CanLogin), datum.BoolOf(r.Superuser), datum.BoolOf(r.AllRows), instantOf(r.ValidUntil),
+		datum.JSONOf(string(limits)), datum.IntOf(datum.TimestampTZ, r.Created),
 	}, err
 }
 
-func roleOf(row []expr.Value) (*Role, error) {
+func roleOf(row []datum.Value) (*Role, error) {
 	r := &Role{
 		Name: row[0].Str(), CanLogin: isTrue(row[1]), Superuser: isTrue(row[2]), AllRows: isTrue(row[3]),
 		ValidUntil: microsOf(row[4]), Created: microsOf(row[6]),
@@ -56,24 +56,24 @@ func roleOf(row []expr.Value) (*Role, error) {
 }
 
 // instantOf returns an instant, NULL for 0.
-func instantOf(micros int64) expr.Value {
+func instantOf(micros int64) datum.Value {
 	if micros == 0 {
-		return expr.Value{}
+		return datum.Value{}
 	}
-	return expr.IntOf(expr.TimestampTZ, micros)
+	return datum.IntOf(datum.TimestampTZ, micros)
 }
 
-func microsOf(v expr.Value) int64 {
+func microsOf(v datum.Value) int64 {
 	if v.IsNull() {
 		return 0
 	}
 	return v.Int()
 }
 
-func isTrue(v expr.Value) bool { return !v.IsNull() && v.Bool() }
+func isTrue(v datum.Value) bool { return !v.IsNull() && v.Bool() }
 
 // decode reads a JSON column; NULL leaves into as it is.
-func decode(v expr.Value, into any) error {
+func decode(v datum.Value, into any) error {
 	if v.IsNull() {
 		return nil
 	}

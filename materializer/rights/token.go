@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Token is an API token. Its secret is not here, but in the private table system.credentials.
@@ -37,15 +37,15 @@ type TokenScope struct {
 }
 
 // Row returns the row of system.tokens.
-func (t *Token) Row() ([]expr.Value, error) {
+func (t *Token) Row() ([]datum.Value, error) {
 	scope, err := json.Marshal(TokenScope{t.Scope, t.Limits, t.Maker})
-	return []expr.Value{
-		expr.TextOf(t.ID), expr.TextOf(t.Owner), expr.TextOf(t.Comment), expr.JSONOf(string(scope)),
-		expr.IntOf(expr.TimestampTZ, t.Created), instantOf(t.Expires),
+	return []datum.Value{
+		datum.TextOf(t.ID), datum.TextOf(t.Owner), datum.TextOf(t.Comment), datum.JSONOf(string(scope)),
+		datum.IntOf(datum.TimestampTZ, t.Created), instantOf(t.Expires),
 	}, err
 }
 
-func tokenOf(row []expr.Value) (*Token, error) {
+func tokenOf(row []datum.Value) (*Token, error) {
 	t := &Token{ID: row[0].Str(), Owner: row[1].Str(), Comment: row[2].Str(), Created: microsOf(row[4]), Expires: microsOf(row[5])}
 	var scope TokenScope
 	err := decode(row[3], &scope)

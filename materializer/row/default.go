@@ -3,6 +3,8 @@ package row
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -59,15 +61,15 @@ func (d *Default) Call() expr.Node {
 	case Expression:
 		n, _ := expr.Decode(d.Expr)
 		return n
-	case expr.ClaimFunction:
-		return expr.Call{Name: d.Func, Args: []expr.Node{expr.Literal{Value: expr.TextOf(d.Claim)}}}
+	case builtin.ClaimFunction:
+		return expr.Call{Name: d.Func, Args: []expr.Node{expr.Literal{Value: datum.TextOf(d.Claim)}}}
 	}
 	return expr.Call{Name: d.Func}
 }
 
 // DefaultCall is like Default.Call, but its result can be assigned to c.
 func (c *Column) DefaultCall() expr.Node {
-	if c.Type.Kind == expr.Time && c.Default.Func == "now" { // a TIMESTAMPTZ has no cast to TIME
+	if c.Type.Kind == datum.Time && c.Default.Func == "now" { // a TIMESTAMPTZ has no cast to TIME
 		return expr.Call{Name: "localtimestamp"}
 	}
 	return c.Default.Call()
@@ -77,15 +79,15 @@ func (c *Column) DefaultCall() expr.Node {
 // the user name.
 func (s *Schema) DefaultsFromToken() bool {
 	return slices.ContainsFunc(s.Columns, func(c Column) bool {
-		return c.Default != nil && (c.Default.Func == expr.ClaimFunction || c.Default.Func == "current_role")
+		return c.Default != nil && (c.Default.Func == builtin.ClaimFunction || c.Default.Func == "current_role")
 	})
 }
 
 // LocalDefaults supplies the defaults whose values depend on the time zone of a session. It may be nil.
-type LocalDefaults func(*Column) func() (expr.Value, error)
+type LocalDefaults func(*Column) func() (datum.Value, error)
 
 // Of returns the function that computes the default of c, or nil if the stored default applies.
-func (l LocalDefaults) Of(c *Column) func() (expr.Value, error) {
+func (l LocalDefaults) Of(c *Column) func() (datum.Value, error) {
 	if l == nil || c.Default == nil {
 		return nil
 	}

@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // EncodeKey appends the order-preserving, prefix-free encoding of key to dst. bytes.Compare orders
 // encoded keys in the same way as their values, column by column. All integer types share one
 // encoding, as do both float types, so widening a key column does not change existing keys. NULL is
 // rejected with NotNull, and JSON and lists with InvalidDefinition.
-func EncodeKey(dst []byte, key []expr.Value) ([]byte, error) {
+func EncodeKey(dst []byte, key []datum.Value) ([]byte, error) {
 	var err error
 	for _, v := range key {
 		if dst, err = AppendKeyColumn(dst, v); err != nil {
@@ -28,35 +28,35 @@ func EncodeKey(dst []byte, key []expr.Value) ([]byte, error) {
 const signBit = 1 << 63
 
 // AppendKeyColumn appends the encoding of one key column to dst; see EncodeKey.
-func AppendKeyColumn(dst []byte, v expr.Value) ([]byte, error) {
+func AppendKeyColumn(dst []byte, v datum.Value) ([]byte, error) {
 	switch v.Kind().Physical() {
-	case expr.PhysicalNull:
+	case datum.PhysicalNull:
 		return nil, problem.New(problem.NotNull, "a key column must not be NULL")
-	case expr.PhysicalBool:
+	case datum.PhysicalBool:
 		if v.Bool() {
 			return append(dst, 1), nil
 		}
 		return append(dst, 0), nil
-	case expr.PhysicalInt16, expr.PhysicalInt32, expr.PhysicalInt64:
+	case datum.PhysicalInt16, datum.PhysicalInt32, datum.PhysicalInt64:
 		return binary.BigEndian.AppendUint64(dst, uint64(v.Int())^signBit), nil
-	case expr.PhysicalFloat32, expr.PhysicalFloat64:
+	case datum.PhysicalFloat32, datum.PhysicalFloat64:
 		return binary.BigEndian.AppendUint64(dst, orderedFloat(v.Float())), nil
-	case expr.PhysicalDecimal:
+	case datum.PhysicalDecimal:
 		hi, lo, _ := v.DecimalParts()
 		return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, hi^signBit), lo), nil
-	case expr.PhysicalUUID:
+	case datum.PhysicalUUID:
 		u := v.UUIDBytes()
 		return append(dst, u[:]...), nil
-	case expr.PhysicalBytes:
+	case datum.PhysicalBytes:
 		if CanBeKey(v.Kind()) {
 			return appendEscaped(dst, v.Str()), nil
 		}
 		if v.Kind().HasSortKey() {
 			return appendEscaped(dst, v.SortKey()), nil
 		}
-	case expr.PhysicalList:
+	case datum.PhysicalList:
 	}
-	return nil, problem.New(problem.InvalidDefinition, "a value of type %s cannot be part of a key", expr.Type{Kind: v.Kind()})
+	return nil, problem.New(problem.InvalidDefinition, "a value of type %s cannot be part of a key", datum.Type{Kind: v.Kind()})
 }
 
 // orderedFloat maps floats to integers in the same order. -0 equals 0, and every NaN maps to the
@@ -124,12 +124,12 @@ func unescape(b []byte) (s string, rest []byte, ok bool) {
 
 // DecodeKey decodes a key of s into values of the key columns' types. It returns ErrDamaged if key
 // was not produced by EncodeKey.
-func DecodeKey(s *Schema, key []byte) ([]expr.Value, error) {
-	return DecodeKeyInto(make([]expr.Value, 0, len(s.Key)), s, key)
+func DecodeKey(s *Schema, key []byte) ([]datum.Value, error) {
+	return DecodeKeyInto(make([]datum.Value, 0, len(s.Key)), s, key)
 }
 
 // DecodeKeyInto is DecodeKey with a buffer for the result.
-func DecodeKeyInto(buffer []expr.Value, s *Schema, key []byte) ([]expr.Value, error) {
+func DecodeKeyInto(buffer []datum.Value, s *Schema, key []byte) ([]datum.Value, error) {
 	values := buffer[:0]
 	for _, c := range s.Key {
 		v, rest, ok := CutKeyColumn(s.Columns[c].Type, key)
@@ -146,54 +146,54 @@ func DecodeKeyInto(buffer []expr.Value, s *Schema, key []byte) ([]expr.Value, er
 }
 
 // CutKeyColumn decodes the first column of an encoded key.
-func CutKeyColumn(t expr.Type, key []byte) (v expr.Value, rest []byte, ok bool) {
+func CutKeyColumn(t datum.Type, key []byte) (v datum.Value, rest []byte, ok bool) {
 	if !CanBeKey(t.Kind) {
 		return v, nil, false
 	}
 	switch t.Kind.Physical() {
-	case expr.PhysicalBytes:
+	case datum.PhysicalBytes:
 		s, rest, ok := unescape(key)
 		if !ok {
 			return v, nil, false
 		}
-		return expr.StringOf(t.Kind, s), rest, true
-	case expr.PhysicalBool:
+		return datum.StringOf(t.Kind, s), rest, true
+	case datum.PhysicalBool:
 		if len(key) < 1 || key[0] > 1 {
 			return v, nil, false
 		}
-		return expr.BoolOf(key[0] == 1), key[1:], true
-	case expr.PhysicalUUID:
+		return datum.BoolOf(key[0] == 1), key[1:], true
+	case datum.PhysicalUUID:
 		if len(key) < 16 {
 			return v, nil, false
 		}
-		return expr.UUIDOf([16]byte(key[:16])), key[16:], true
-	case expr.PhysicalDecimal:
+		return datum.UUIDOf([16]byte(key[:16])), key[16:], true
+	case datum.PhysicalDecimal:
 		if len(key) < 16 {
 			return v, nil, false
 		}
 		hi, lo := binary.BigEndian.Uint64(key)^signBit, binary.BigEndian.Uint64(key[8:])
-		return expr.DecimalOf(hi, lo, t.Scale), key[16:], true
-	case expr.PhysicalInt16, expr.PhysicalInt32, expr.PhysicalInt64, expr.PhysicalFloat32, expr.PhysicalFloat64:
+		return datum.DecimalOf(hi, lo, t.Scale), key[16:], true
+	case datum.PhysicalInt16, datum.PhysicalInt32, datum.PhysicalInt64, datum.PhysicalFloat32, datum.PhysicalFloat64:
 		if len(key) < 8 {
 			return v, nil, false
 		}
 		v, ok = keyWord(t.Kind, binary.BigEndian.Uint64(key))
 		return v, key[8:], ok
-	case expr.PhysicalNull, expr.PhysicalList:
+	case datum.PhysicalNull, datum.PhysicalList:
 	}
 	return v, nil, false
 }
 
 // keyWord decodes a key column of a type whose encoding has eight bytes.
-func keyWord(k expr.Kind, u uint64) (expr.Value, bool) {
+func keyWord(k datum.Kind, u uint64) (datum.Value, bool) {
 	p := k.Physical()
-	if p == expr.PhysicalFloat32 || p == expr.PhysicalFloat64 {
+	if p == datum.PhysicalFloat32 || p == datum.PhysicalFloat64 {
 		f := floatOfOrdered(u)
-		return expr.FloatOf(k, f), p == expr.PhysicalFloat64 || f != f || f == float64(float32(f))
+		return datum.FloatOf(k, f), p == datum.PhysicalFloat64 || f != f || f == float64(float32(f))
 	}
 	i := int64(u ^ signBit)
-	fits := p == expr.PhysicalInt64 || p == expr.PhysicalInt32 && i == int64(int32(i)) || i == int64(int16(i))
-	return expr.IntOf(k, i), fits
+	fits := p == datum.PhysicalInt64 || p == datum.PhysicalInt32 && i == int64(int32(i)) || i == int64(int16(i))
+	return datum.IntOf(k, i), fits
 }
 
 // FormatKey formats an encoded key for messages, such as "(5, a)". Long keys are truncated.
@@ -226,7 +226,7 @@ func EncodeTextPrefix(prefix string) []byte {
 }
 
 // CanBeKey reports whether values of kind k can be part of a key.
-func CanBeKey(k expr.Kind) bool { return CanBeIndexed(k) && !k.HasSortKey() }
+func CanBeKey(k datum.Kind) bool { return CanBeIndexed(k) && !k.HasSortKey() }
 
 // CanBeIndexed reports whether AppendKeyColumn accepts values of kind k. DecodeKey needs CanBeKey.
-func CanBeIndexed(k expr.Kind) bool { return k != expr.Null && k != expr.JSON && k != expr.List }
+func CanBeIndexed(k datum.Kind) bool { return k != datum.Null && k != datum.JSON && k != datum.List }

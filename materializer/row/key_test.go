@@ -9,14 +9,14 @@ import (
 	"pgregory.net/rapid"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-func drawKeyOf(t *rapid.T, s *row.Schema) []expr.Value {
-	var key []expr.Value
+func drawKeyOf(t *rapid.T, s *row.Schema) []datum.Value {
+	var key []datum.Value
 	for _, c := range s.Key {
 		key = append(key, rowtest.DrawValue(t, s.Columns[c].Type))
 	}
@@ -24,9 +24,9 @@ func drawKeyOf(t *rapid.T, s *row.Schema) []expr.Value {
 }
 
 // compareKeys orders keys column by column.
-func compareKeys(a, b []expr.Value) int {
+func compareKeys(a, b []datum.Value) int {
 	for i := range a {
-		if c := expr.Compare(a[i], b[i]); c != 0 {
+		if c := datum.Compare(a[i], b[i]); c != 0 {
 			return c
 		}
 	}
@@ -60,30 +60,30 @@ func TestKeyOrder(t *testing.T) {
 }
 
 func TestKeyEdges(t *testing.T) {
-	ordered := [][]expr.Value{
+	ordered := [][]datum.Value{
 		{
-			expr.FloatOf(expr.Double, math.Inf(-1)), expr.FloatOf(expr.Double, -1), expr.FloatOf(expr.Double, 0), expr.FloatOf(expr.Double, math.SmallestNonzeroFloat64),
-			expr.FloatOf(expr.Double, math.MaxFloat64), expr.FloatOf(expr.Double, math.Inf(1)), expr.FloatOf(expr.Double, math.NaN()),
+			datum.FloatOf(datum.Double, math.Inf(-1)), datum.FloatOf(datum.Double, -1), datum.FloatOf(datum.Double, 0), datum.FloatOf(datum.Double, math.SmallestNonzeroFloat64),
+			datum.FloatOf(datum.Double, math.MaxFloat64), datum.FloatOf(datum.Double, math.Inf(1)), datum.FloatOf(datum.Double, math.NaN()),
 		},
 		{big(math.MinInt64), big(-1), big(0), big(1), big(math.MaxInt64)},
 		{str(""), str("\x00"), str("\x00\x00"), str("\x00\x01"), str("\x00\xff"), str("\x01"), str("a"), str("a\x00"), str("aa"), str("b")},
 	}
 	for _, values := range ordered {
-		if !slices.IsSortedFunc(values, func(a, b expr.Value) int {
-			return bytes.Compare(rowtest.MustKey(t, []expr.Value{a}), rowtest.MustKey(t, []expr.Value{b}))
+		if !slices.IsSortedFunc(values, func(a, b datum.Value) int {
+			return bytes.Compare(rowtest.MustKey(t, []datum.Value{a}), rowtest.MustKey(t, []datum.Value{b}))
 		}) {
 			t.Errorf("%v are not in order", values)
 		}
 	}
-	zero, negative := expr.FloatOf(expr.Double, 0), expr.FloatOf(expr.Double, math.Copysign(0, -1))
-	if !bytes.Equal(rowtest.MustKey(t, []expr.Value{zero}), rowtest.MustKey(t, []expr.Value{negative})) {
+	zero, negative := datum.FloatOf(datum.Double, 0), datum.FloatOf(datum.Double, math.Copysign(0, -1))
+	if !bytes.Equal(rowtest.MustKey(t, []datum.Value{zero}), rowtest.MustKey(t, []datum.Value{negative})) {
 		t.Error("0 and -0 are two keys")
 	}
-	if !bytes.Equal(rowtest.MustKey(t, []expr.Value{expr.IntOf(expr.SmallInt, -5)}), rowtest.MustKey(t, []expr.Value{big(-5)})) {
+	if !bytes.Equal(rowtest.MustKey(t, []datum.Value{datum.IntOf(datum.SmallInt, -5)}), rowtest.MustKey(t, []datum.Value{big(-5)})) {
 		t.Error("a widened integer is another key")
 	}
-	for code, bad := range map[problem.Code]expr.Value{problem.NotNull: {}, problem.InvalidDefinition: expr.JSONOf("1")} {
-		if _, err := row.EncodeKey(nil, []expr.Value{bad}); !problem.Is(err, code) {
+	for code, bad := range map[problem.Code]datum.Value{problem.NotNull: {}, problem.InvalidDefinition: datum.JSONOf("1")} {
+		if _, err := row.EncodeKey(nil, []datum.Value{bad}); !problem.Is(err, code) {
 			t.Errorf("key of %v: %v, want %s", bad.Kind(), err, code)
 		}
 	}
@@ -91,12 +91,12 @@ func TestKeyEdges(t *testing.T) {
 
 func TestKeyText(t *testing.T) {
 	s := rowtest.KeySchema(bigint, text)
-	for want, key := range map[string][]expr.Value{"(5, a)": {big(5), str("a")}, "(-1, )": {big(-1), str("")}} {
+	for want, key := range map[string][]datum.Value{"(5, a)": {big(5), str("a")}, "(-1, )": {big(-1), str("")}} {
 		if got := row.FormatKey(s, rowtest.MustKey(t, key)); got != want {
 			t.Errorf("key reads %s, want %s", got, want)
 		}
 	}
-	long := row.FormatKey(s, rowtest.MustKey(t, []expr.Value{big(1), str(string(bytes.Repeat([]byte("é"), 500)))}))
+	long := row.FormatKey(s, rowtest.MustKey(t, []datum.Value{big(1), str(string(bytes.Repeat([]byte("é"), 500)))}))
 	if len(long) > 220 {
 		t.Errorf("a long key takes %d bytes in a message", len(long))
 	}
@@ -108,8 +108,8 @@ func TestKeyText(t *testing.T) {
 func FuzzDecodeKey(f *testing.F) {
 	types := rowtest.ScalarTypes()
 	for i, typ := range types {
-		rapidValue := rapid.Custom(func(t *rapid.T) expr.Value { return rowtest.DrawValue(t, typ) })
-		raw, err := row.EncodeKey(nil, []expr.Value{rapidValue.Example(i)})
+		rapidValue := rapid.Custom(func(t *rapid.T) datum.Value { return rowtest.DrawValue(t, typ) })
+		raw, err := row.EncodeKey(nil, []datum.Value{rapidValue.Example(i)})
 		if err != nil {
 			f.Fatal(err)
 		}

@@ -3,7 +3,7 @@ package row
 import (
 	"encoding/binary"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // layout describes where the columns are located in a row of one schema. See
@@ -23,8 +23,8 @@ type layout struct {
 // slot is the location of a column: an offset in the fixed-width area, or an index among the
 // variable-length columns.
 type slot struct {
-	kind     expr.Kind
-	physical expr.Physical // of kind
+	kind     datum.Kind
+	physical datum.Physical // of kind
 	scale    uint8
 	width    uint8 // 0: variable length
 	at       int   // offset in the row, or index
@@ -53,7 +53,7 @@ func newLayout(s *Schema) *layout {
 			sl.at = at
 			at += int(sl.width)
 		}
-		if c.Type.Kind == expr.List {
+		if c.Type.Kind == datum.List {
 			l.lists = append(l.lists, i)
 		}
 		l.slots = append(l.slots, sl)
@@ -65,24 +65,24 @@ func newLayout(s *Schema) *layout {
 
 // fixedWidth returns the size in bytes of a value of t in the fixed-width area, or 0 for
 // variable-length types.
-func fixedWidth(t expr.Type) uint8 {
+func fixedWidth(t datum.Type) uint8 {
 	switch t.Kind.Physical() {
-	case expr.PhysicalBool:
+	case datum.PhysicalBool:
 		return 1
-	case expr.PhysicalInt16:
+	case datum.PhysicalInt16:
 		return 2
-	case expr.PhysicalInt32, expr.PhysicalFloat32:
+	case datum.PhysicalInt32, datum.PhysicalFloat32:
 		return 4
-	case expr.PhysicalInt64, expr.PhysicalFloat64:
+	case datum.PhysicalInt64, datum.PhysicalFloat64:
 		return 8
-	case expr.PhysicalDecimal:
+	case datum.PhysicalDecimal:
 		if t.Precision <= 18 {
 			return 8
 		}
 		return 16
-	case expr.PhysicalUUID:
+	case datum.PhysicalUUID:
 		return 16
-	case expr.PhysicalBytes, expr.PhysicalList, expr.PhysicalNull:
+	case datum.PhysicalBytes, datum.PhysicalList, datum.PhysicalNull:
 	}
 	return 0
 }

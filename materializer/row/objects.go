@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"unsafe"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 // Objects writes the rows of a table as JSON objects that contain its visible columns. Values are
@@ -34,7 +36,7 @@ func NewObjects(t Table, schema *Schema, d Decoder) *Objects {
 		if len(o.members) > 0 {
 			name = []byte{','}
 		}
-		name = append(expr.AppendJSONString(name, schema.Columns[i].Name), ':')
+		name = append(jsonscan.AppendString(name, schema.Columns[i].Name), ':')
 		o.members = append(o.members, objectMember{slot: sl, column: i, name: name})
 	}
 	return o
@@ -55,18 +57,18 @@ func (o *Objects) Append(dst, raw []byte) ([]byte, error) {
 		dst = append(dst, m.name...)
 		switch {
 		case !row.view.isNewest:
-			dst = expr.AppendJSON(dst, row.Column(m.column))
+			dst = datum.AppendJSON(dst, row.Column(m.column))
 		case l.isNull(raw, m.column):
 			dst = append(dst, "null"...)
-		case m.kind == expr.BigInt:
-			dst = expr.AppendInt(dst, int64(binary.LittleEndian.Uint64(raw[m.at:])))
-		case m.kind == expr.Integer:
-			dst = expr.AppendInt(dst, int64(int32(binary.LittleEndian.Uint32(raw[m.at:]))))
-		case m.kind == expr.Text:
+		case m.kind == datum.BigInt:
+			dst = numeric.AppendInt(dst, int64(binary.LittleEndian.Uint64(raw[m.at:])))
+		case m.kind == datum.Integer:
+			dst = numeric.AppendInt(dst, int64(int32(binary.LittleEndian.Uint32(raw[m.at:]))))
+		case m.kind == datum.Text:
 			text := l.bytes(raw, m.at)
-			dst = expr.AppendJSONString(dst, unsafe.String(unsafe.SliceData(text), len(text)))
+			dst = jsonscan.AppendString(dst, unsafe.String(unsafe.SliceData(text), len(text)))
 		default:
-			dst = expr.AppendJSON(dst, l.value(raw, m.column))
+			dst = datum.AppendJSON(dst, l.value(raw, m.column))
 		}
 	}
 	return append(dst, '}'), nil

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
@@ -26,7 +26,7 @@ func TestRowObjectsHaveTheValuesOfEveryType(t *testing.T) {
 		}
 		var members []string
 		for i, c := range table.Schema().Columns {
-			members = append(members, `"`+c.Name+`":`+string(expr.AppendJSON(nil, values[i])))
+			members = append(members, `"`+c.Name+`":`+string(datum.AppendJSON(nil, values[i])))
 		}
 		want := "row={" + strings.Join(members, ",") + "}"
 		if got, err := objects.Append([]byte("row="), raw); err != nil || string(got) != want {
@@ -39,18 +39,18 @@ func TestRowObjectsHaveTheValuesOfEveryType(t *testing.T) {
 }
 
 func TestRowObjectsShowTheVisibleColumnsOfTheNewestSchema(t *testing.T) {
-	integer := expr.Type{Kind: expr.Integer}
+	integer := datum.Type{Kind: datum.Integer}
 	hidden := row.Column{ID: 1, Name: "hidden", Type: bigint, Hidden: true}
 	table := &catalog.Table{ID: 1000, Namespace: "app", Name: "t", Kind: catalog.Stream, Partitions: 1, Versions: []*row.Schema{
 		{Version: 1, Columns: []row.Column{hidden, {ID: 2, Name: "dropped", Type: text}, {ID: 3, Name: "widened", Type: integer}}},
 		{Version: 2, Columns: []row.Column{hidden, {ID: 3, Name: "widened", Type: bigint}, {ID: 4, Name: `"added"`, Type: text}}},
 	}}
 	for version, c := range []struct {
-		values []expr.Value
+		values []datum.Value
 		want   string
 	}{
-		{[]expr.Value{big(1), str("x"), expr.IntOf(expr.Integer, -2)}, `{"widened":-2,"\"added\"":null}`},
-		{[]expr.Value{big(1), big(1 << 40), str("y")}, `{"widened":1099511627776,"\"added\"":"y"}`},
+		{[]datum.Value{big(1), str("x"), datum.IntOf(datum.Integer, -2)}, `{"widened":-2,"\"added\"":null}`},
+		{[]datum.Value{big(1), big(1 << 40), str("y")}, `{"widened":1099511627776,"\"added\"":"y"}`},
 	} {
 		raw, err := row.Encode(nil, table.Versions[version], c.values)
 		if err != nil {

@@ -1,6 +1,6 @@
 package row
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import "kalamlog.dev/kalam/internal/sql/datum"
 
 // projection maps rows of one schema version to the newest version.
 type projection struct {
@@ -11,8 +11,8 @@ type projection struct {
 
 // projected is one column of the newest schema.
 type projected struct {
-	from    int        // position in the older schema, or -1 if absent
-	missing expr.Value // value of an absent column
+	from    int         // position in the older schema, or -1 if absent
+	missing datum.Value // value of an absent column
 	cast    bool
 	casts   []Cast
 }
@@ -38,7 +38,7 @@ func newProjection(versions []*Schema, i int) *projection {
 
 // AddedDefault returns the literal default of c in the first of versions that has the column, cast
 // to the current type of c.
-func AddedDefault(versions []*Schema, c Column) expr.Value {
+func AddedDefault(versions []*Schema, c Column) datum.Value {
 	for _, s := range versions {
 		i := s.ColumnByID(c.ID)
 		if i < 0 {
@@ -46,31 +46,31 @@ func AddedDefault(versions []*Schema, c Column) expr.Value {
 		}
 		d := s.Columns[i].Default
 		if d == nil || d.Func != "" {
-			return expr.Value{}
+			return datum.Value{}
 		}
-		v, _, err := expr.DecodeValue(d.Literal)
+		v, _, err := datum.DecodeValue(d.Literal)
 		if err != nil || v.IsNull() {
-			return expr.Value{}
+			return datum.Value{}
 		}
 		if !c.Stepwise {
 			return Widen(v, []Cast{{To: c.Type}})
 		}
 		return Widen(v, append([]Cast{{To: s.Columns[i].Type}}, Casts(versions, c.ID)...))
 	}
-	return expr.Value{}
+	return datum.Value{}
 }
 
 // Cast is one conversion of a stored value. From is nil if the type change was not stepwise.
 type Cast struct {
-	From *expr.Type
-	To   expr.Type
+	From *datum.Type
+	To   datum.Type
 
 	KeepsScales bool // see Column
 }
 
 // Casts returns the conversions of a column from the first of versions that has it to the last.
 func Casts(versions []*Schema, column uint32) (casts []Cast) {
-	var before *expr.Type
+	var before *datum.Type
 	for _, s := range versions {
 		i := s.ColumnByID(column)
 		if i < 0 {
@@ -91,19 +91,19 @@ func Casts(versions []*Schema, column uint32) (casts []Cast) {
 }
 
 // Widen applies casts to v. The catalog allows only type changes whose casts cannot fail.
-func Widen(v expr.Value, casts []Cast) expr.Value {
+func Widen(v datum.Value, casts []Cast) datum.Value {
 	for _, c := range casts {
 		var err error
 		switch {
 		case c.KeepsScales:
-			v, err = expr.CastExact(v, c.To)
+			v, err = datum.CastExact(v, c.To)
 		case c.From != nil:
-			v, err = expr.CastTyped(v, *c.From, c.To)
+			v, err = datum.CastTyped(v, *c.From, c.To)
 		default:
-			v, err = expr.CastValue(v, c.To)
+			v, err = datum.CastValue(v, c.To)
 		}
 		if err != nil {
-			return expr.Value{}
+			return datum.Value{}
 		}
 	}
 	return v

@@ -10,7 +10,7 @@ import (
 	"unsafe"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Format is the first byte of every encoded row.
@@ -22,7 +22,7 @@ var ErrDamaged = errors.New("materializer: damaged encoding")
 // Encode appends the encoded row to dst. The values must be in column order and have the types of
 // their columns. Equal values produce equal bytes. The error is a *problem.Error: NotNull,
 // TypeMismatch or OutOfRange.
-func Encode(dst []byte, s *Schema, values []expr.Value) ([]byte, error) {
+func Encode(dst []byte, s *Schema, values []datum.Value) ([]byte, error) {
 	if len(values) != len(s.Columns) {
 		return nil, problem.New(problem.TypeMismatch, "a row of %d values for %d columns", len(values), len(s.Columns))
 	}
@@ -44,8 +44,8 @@ func Encode(dst []byte, s *Schema, values []expr.Value) ([]byte, error) {
 			err = wrongKind(sl.kind, *v)
 		case sl.width != 0:
 			err = sl.putFixed(dst[start+sl.at:start+sl.at+int(sl.width)], v)
-		case sl.kind == expr.List:
-			dst = expr.AppendValue(dst, *v)
+		case sl.kind == datum.List:
+			dst = datum.AppendValue(dst, *v)
 		default:
 			dst = append(dst, v.Str()...)
 		}
@@ -53,17 +53,17 @@ func Encode(dst []byte, s *Schema, values []expr.Value) ([]byte, error) {
 			err = l.putEnd(dst, start, sl)
 		}
 		if err != nil {
-			return nil, expr.InColumn(s.Columns[i].Name, err)
+			return nil, datum.InColumn(s.Columns[i].Name, err)
 		}
 	}
 	return dst, nil
 }
 
 // textBytes returns the total size of the string values.
-func (l *layout) textBytes(values []expr.Value) int {
+func (l *layout) textBytes(values []datum.Value) int {
 	n := 0
 	for i := range l.slots {
-		if v := &values[i]; l.slots[i].width == 0 && v.Kind().Physical() == expr.PhysicalBytes {
+		if v := &values[i]; l.slots[i].width == 0 && v.Kind().Physical() == datum.PhysicalBytes {
 			n += len(v.Str())
 		}
 	}
@@ -81,36 +81,36 @@ func (l *layout) putEnd(dst []byte, start int, sl *slot) error {
 	return nil
 }
 
-func wrongKind(want expr.Kind, v expr.Value) error {
-	return problem.New(problem.TypeMismatch, "a value of type %s where %s is due", expr.Type{Kind: v.Kind()}, expr.Type{Kind: want})
+func wrongKind(want datum.Kind, v datum.Value) error {
+	return problem.New(problem.TypeMismatch, "a value of type %s where %s is due", datum.Type{Kind: v.Kind()}, datum.Type{Kind: want})
 }
 
 // putFixed writes a value of the column's kind.
-func (sl *slot) putFixed(b []byte, v *expr.Value) error {
+func (sl *slot) putFixed(b []byte, v *datum.Value) error {
 	switch sl.physical {
-	case expr.PhysicalBool:
+	case datum.PhysicalBool:
 		if v.Bool() {
 			b[0] = 1
 		}
-	case expr.PhysicalInt16:
+	case datum.PhysicalInt16:
 		binary.LittleEndian.PutUint16(b, uint16(v.Int()))
-	case expr.PhysicalInt32:
+	case datum.PhysicalInt32:
 		if int64(int32(v.Int())) != v.Int() {
 			return problem.New(problem.OutOfRange, "%d does not fit", v.Int())
 		}
 		binary.LittleEndian.PutUint32(b, uint32(v.Int()))
-	case expr.PhysicalInt64:
+	case datum.PhysicalInt64:
 		binary.LittleEndian.PutUint64(b, uint64(v.Int()))
-	case expr.PhysicalFloat32:
+	case datum.PhysicalFloat32:
 		binary.LittleEndian.PutUint32(b, math.Float32bits(float32(canonicalNaN(v.Float()))))
-	case expr.PhysicalFloat64:
+	case datum.PhysicalFloat64:
 		binary.LittleEndian.PutUint64(b, math.Float64bits(canonicalNaN(v.Float())))
-	case expr.PhysicalDecimal:
+	case datum.PhysicalDecimal:
 		return sl.putDecimal(b, v)
-	case expr.PhysicalUUID:
+	case datum.PhysicalUUID:
 		u := v.UUIDBytes()
 		copy(b, u[:])
-	case expr.PhysicalNull, expr.PhysicalBytes, expr.PhysicalList: // have no fixed width
+	case datum.PhysicalNull, datum.PhysicalBytes, datum.PhysicalList: // have no fixed width
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func canonicalNaN(f float64) float64 {
 	return f
 }
 
-func (sl *slot) putDecimal(b []byte, v *expr.Value) error {
+func (sl *slot) putDecimal(b []byte, v *datum.Value) error {
 	hi, lo, scale := v.DecimalParts()
 	if scale != sl.scale {
 		return problem.New(problem.TypeMismatch, "a decimal of scale %d where %d is due", scale, sl.scale)
@@ -218,7 +218,7 @@ func (l *layout) check(raw []byte) error {
 			continue
 		}
 		b := l.bytes(raw, l.slots[i].at)
-		if v, n, err := expr.DecodeValue(b); err != nil || n != len(b) || v.Kind() != expr.List {
+		if v, n, err := datum.DecodeValue(b); err != nil || n != len(b) || v.Kind() != datum.List {
 			return ErrDamaged
 		}
 	}
@@ -240,56 +240,56 @@ func (l *layout) bytes(raw []byte, n int) []byte {
 }
 
 // value reads column i of a row that check has accepted.
-func (l *layout) value(raw []byte, i int) expr.Value {
+func (l *layout) value(raw []byte, i int) datum.Value {
 	if l.isNull(raw, i) {
-		return expr.Value{}
+		return datum.Value{}
 	}
 	sl := &l.slots[i]
 	switch sl.physical {
-	case expr.PhysicalBool:
-		return expr.BoolOf(raw[sl.at] != 0)
-	case expr.PhysicalInt16:
-		return expr.IntOf(sl.kind, int64(int16(binary.LittleEndian.Uint16(raw[sl.at:]))))
-	case expr.PhysicalInt32:
-		return expr.IntOf(sl.kind, int64(int32(binary.LittleEndian.Uint32(raw[sl.at:]))))
-	case expr.PhysicalInt64:
-		return expr.IntOf(sl.kind, int64(binary.LittleEndian.Uint64(raw[sl.at:])))
-	case expr.PhysicalFloat32:
-		return expr.FloatOf(sl.kind, float64(math.Float32frombits(binary.LittleEndian.Uint32(raw[sl.at:]))))
-	case expr.PhysicalFloat64:
-		return expr.FloatOf(sl.kind, math.Float64frombits(binary.LittleEndian.Uint64(raw[sl.at:])))
-	case expr.PhysicalDecimal:
+	case datum.PhysicalBool:
+		return datum.BoolOf(raw[sl.at] != 0)
+	case datum.PhysicalInt16:
+		return datum.IntOf(sl.kind, int64(int16(binary.LittleEndian.Uint16(raw[sl.at:]))))
+	case datum.PhysicalInt32:
+		return datum.IntOf(sl.kind, int64(int32(binary.LittleEndian.Uint32(raw[sl.at:]))))
+	case datum.PhysicalInt64:
+		return datum.IntOf(sl.kind, int64(binary.LittleEndian.Uint64(raw[sl.at:])))
+	case datum.PhysicalFloat32:
+		return datum.FloatOf(sl.kind, float64(math.Float32frombits(binary.LittleEndian.Uint32(raw[sl.at:]))))
+	case datum.PhysicalFloat64:
+		return datum.FloatOf(sl.kind, math.Float64frombits(binary.LittleEndian.Uint64(raw[sl.at:])))
+	case datum.PhysicalDecimal:
 		return sl.decimal(raw)
-	case expr.PhysicalUUID:
-		return expr.UUIDOf([16]byte(raw[sl.at : sl.at+16]))
-	case expr.PhysicalBytes, expr.PhysicalList:
+	case datum.PhysicalUUID:
+		return datum.UUIDOf([16]byte(raw[sl.at : sl.at+16]))
+	case datum.PhysicalBytes, datum.PhysicalList:
 		return sl.variable(l.bytes(raw, sl.at))
-	case expr.PhysicalNull:
+	case datum.PhysicalNull:
 	}
-	return expr.Value{}
+	return datum.Value{}
 }
 
-func (sl *slot) decimal(raw []byte) expr.Value {
+func (sl *slot) decimal(raw []byte) datum.Value {
 	lo := binary.LittleEndian.Uint64(raw[sl.at:])
 	hi := uint64(int64(lo) >> 63)
 	if sl.width == 16 {
 		hi = binary.LittleEndian.Uint64(raw[sl.at+8:])
 	}
-	return expr.DecimalOf(hi, lo, sl.scale)
+	return datum.DecimalOf(hi, lo, sl.scale)
 }
 
 // variable decodes a variable-length value. A string shares b's memory, because rows are immutable,
 // and copying every string that a filter reads would cost more than the filter.
-func (sl *slot) variable(b []byte) expr.Value {
+func (sl *slot) variable(b []byte) datum.Value {
 	switch {
-	case sl.kind == expr.Blob:
-		return expr.BlobOf(b)
-	case sl.physical == expr.PhysicalBytes:
-		return expr.StringOf(sl.kind, unsafe.String(unsafe.SliceData(b), len(b)))
+	case sl.kind == datum.Blob:
+		return datum.BlobOf(b)
+	case sl.physical == datum.PhysicalBytes:
+		return datum.StringOf(sl.kind, unsafe.String(unsafe.SliceData(b), len(b)))
 	}
-	v, _, err := expr.DecodeValue(b)
+	v, _, err := datum.DecodeValue(b)
 	if err != nil {
-		return expr.Value{} // unreachable: check has already decoded the value
+		return datum.Value{} // unreachable: check has already decoded the value
 	}
 	return v
 }
@@ -299,7 +299,7 @@ func (r Row) Size() int { return len(r.raw) }
 
 // Column returns the value of column i of the newest schema. It takes constant time and does not
 // allocate for scalars. A text value shares the row's memory; use Values to retain it longer.
-func (r Row) Column(i int) expr.Value {
+func (r Row) Column(i int) datum.Value {
 	c := &r.view.columns[i]
 	if c.from < 0 {
 		return c.missing
@@ -327,13 +327,13 @@ func (r *Row) Int(i int) (n int64, ok bool) {
 		return 0, false
 	}
 	sl := &l.slots[c.from]
-	if sl.physical == expr.PhysicalInt64 {
+	if sl.physical == datum.PhysicalInt64 {
 		return int64(binary.LittleEndian.Uint64(r.raw[sl.at:])), true
 	}
-	if sl.physical == expr.PhysicalInt32 {
+	if sl.physical == datum.PhysicalInt32 {
 		return int64(int32(binary.LittleEndian.Uint32(r.raw[sl.at:]))), true
 	}
-	if sl.physical == expr.PhysicalInt16 {
+	if sl.physical == datum.PhysicalInt16 {
 		return int64(int16(binary.LittleEndian.Uint16(r.raw[sl.at:]))), true
 	}
 	return r.Column(i).Int(), true
@@ -374,9 +374,9 @@ func (r *Row) Bytes(i int) (b []byte, ok bool) {
 }
 
 // Values returns all columns of the newest schema. They share no memory with the row.
-func (r Row) Values() []expr.Value {
+func (r Row) Values() []datum.Value {
 	own := Row{raw: bytes.Clone(r.raw), view: r.view}
-	values := make([]expr.Value, len(r.view.columns))
+	values := make([]datum.Value, len(r.view.columns))
 	for i := range values {
 		values[i] = own.Column(i)
 	}

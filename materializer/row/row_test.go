@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
@@ -76,7 +76,7 @@ func TestRowInt(t *testing.T) {
 			if got := integer(func() (int64, bool) { return row.Int(i) }); got != want {
 				t.Fatalf("%s gives %s, want %s", c.Type, got, want)
 			}
-			if v := row.Column(i); c.Type.Kind == expr.Double {
+			if v := row.Column(i); c.Type.Kind == datum.Double {
 				if f, ok := row.Float(i); ok == v.IsNull() || ok && math.Float64bits(f) != math.Float64bits(v.Float()) {
 					t.Fatalf("%s gives %v, %t, want %s", c.Type, f, ok, v)
 				}
@@ -121,7 +121,7 @@ func readRow(t interface{ Fatalf(string, ...any) }, table *catalog.Table, raw []
 
 func FuzzDecodeRow(f *testing.F) {
 	table := rowtest.EveryType(f)
-	rows := rapid.Custom(func(t *rapid.T) []expr.Value { return rowtest.DrawRow(t, table.Schema()) })
+	rows := rapid.Custom(func(t *rapid.T) []datum.Value { return rowtest.DrawRow(t, table.Schema()) })
 	for i := range 20 {
 		raw, err := row.Encode(nil, table.Schema(), rows.Example(i))
 		if err != nil {
@@ -134,18 +134,18 @@ func FuzzDecodeRow(f *testing.F) {
 
 func TestRowRefusals(t *testing.T) {
 	s := &row.Schema{Version: 1, Columns: []row.Column{
-		{ID: 1, Name: "id", Type: bigint, NotNull: true}, {ID: 2, Name: "d", Type: expr.Type{Kind: expr.Decimal, Precision: 10, Scale: 2}},
+		{ID: 1, Name: "id", Type: bigint, NotNull: true}, {ID: 2, Name: "d", Type: datum.Type{Kind: datum.Decimal, Precision: 10, Scale: 2}},
 	}}
 	for _, tt := range []struct {
 		name   string
-		values []expr.Value
+		values []datum.Value
 		code   problem.Code
 	}{
-		{"NULL", []expr.Value{{}, {}}, problem.NotNull},
-		{"other type", []expr.Value{str("1"), {}}, problem.TypeMismatch},
-		{"too few", []expr.Value{big(1)}, problem.TypeMismatch},
-		{"other scale", []expr.Value{big(1), expr.DecimalOf(0, 1, 3)}, problem.TypeMismatch},
-		{"too wide", []expr.Value{big(1), expr.DecimalOf(1, 1, 2)}, problem.OutOfRange},
+		{"NULL", []datum.Value{{}, {}}, problem.NotNull},
+		{"other type", []datum.Value{str("1"), {}}, problem.TypeMismatch},
+		{"too few", []datum.Value{big(1)}, problem.TypeMismatch},
+		{"other scale", []datum.Value{big(1), datum.DecimalOf(0, 1, 3)}, problem.TypeMismatch},
+		{"too wide", []datum.Value{big(1), datum.DecimalOf(1, 1, 2)}, problem.OutOfRange},
 	} {
 		if _, err := row.Encode(nil, s, tt.values); !problem.Is(err, tt.code) {
 			t.Errorf("%s: %v, want %s", tt.name, err, tt.code)
@@ -155,8 +155,8 @@ func TestRowRefusals(t *testing.T) {
 
 // TestRowEvolution reads rows of the first schema version with the third.
 func TestRowEvolution(t *testing.T) {
-	integer, double := expr.Type{Kind: expr.Integer}, expr.Type{Kind: expr.Double}
-	literal := func(v expr.Value) *row.Default { return &row.Default{Literal: expr.AppendValue(nil, v)} }
+	integer, double := datum.Type{Kind: datum.Integer}, datum.Type{Kind: datum.Double}
+	literal := func(v datum.Value) *row.Default { return &row.Default{Literal: datum.AppendValue(nil, v)} }
 	table := &catalog.Table{ID: 1000, Namespace: "app", Name: "t", Kind: catalog.Shared, Partitions: 1, Versions: []*row.Schema{
 		{Version: 1, Key: []int{0}, Columns: []row.Column{
 			{ID: 1, Name: "id", Type: integer}, {ID: 2, Name: "dropped", Type: text}, {ID: 3, Name: "widened", Type: integer}, {ID: 4, Name: "named", Type: text},
@@ -165,13 +165,13 @@ func TestRowEvolution(t *testing.T) {
 			{ID: 1, Name: "id", Type: bigint},
 			{ID: 3, Name: "widened", Type: bigint},
 			{ID: 4, Name: "renamed", Type: text},
-			{ID: 5, Name: "added", Type: integer, NotNull: true, Default: literal(expr.IntOf(expr.Integer, 7))},
+			{ID: 5, Name: "added", Type: integer, NotNull: true, Default: literal(datum.IntOf(datum.Integer, 7))},
 		}},
 		{Version: 3, Key: []int{1}, Columns: []row.Column{
 			{ID: 4, Name: "renamed", Type: text},
 			{ID: 1, Name: "id", Type: bigint},
 			{ID: 3, Name: "widened", Type: bigint},
-			{ID: 5, Name: "added", Type: double, NotNull: true, Default: literal(expr.FloatOf(expr.Double, 8))},
+			{ID: 5, Name: "added", Type: double, NotNull: true, Default: literal(datum.FloatOf(datum.Double, 8))},
 			{ID: 6, Name: "later", Type: text},
 			{ID: 7, Name: "generated", Type: text, Default: &row.Default{Func: "ulid"}},
 		}},
@@ -183,8 +183,8 @@ func TestRowEvolution(t *testing.T) {
 		if prepared {
 			table.Prepare()
 		}
-		raw, err := row.Encode(nil, table.SchemaAt(1), []expr.Value{
-			expr.IntOf(expr.Integer, 1), str("x"), expr.IntOf(expr.Integer, -2), str("n"),
+		raw, err := row.Encode(nil, table.SchemaAt(1), []datum.Value{
+			datum.IntOf(datum.Integer, 1), str("x"), datum.IntOf(datum.Integer, -2), str("n"),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -193,9 +193,9 @@ func TestRowEvolution(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rowtest.WantValues(t, row.Values(), []expr.Value{str("n"), big(1), big(-2), expr.FloatOf(expr.Double, 7), {}, {}})
+		rowtest.WantValues(t, row.Values(), []datum.Value{str("n"), big(1), big(-2), datum.FloatOf(datum.Double, 7), {}, {}})
 	}
-	unknown, err := row.Encode(nil, &row.Schema{Version: 4, Columns: table.Schema().Columns}, []expr.Value{{}, big(1), {}, expr.FloatOf(expr.Double, 7), {}, {}})
+	unknown, err := row.Encode(nil, &row.Schema{Version: 4, Columns: table.Schema().Columns}, []datum.Value{{}, big(1), {}, datum.FloatOf(datum.Double, 7), {}, {}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,8 +206,8 @@ func TestRowEvolution(t *testing.T) {
 
 func TestColumnDoesNotAllocate(t *testing.T) {
 	table := rowtest.EveryType(t)
-	values := rapid.Custom(func(t *rapid.T) []expr.Value {
-		var values []expr.Value
+	values := rapid.Custom(func(t *rapid.T) []datum.Value {
+		var values []datum.Value
 		for _, c := range table.Schema().Columns {
 			values = append(values, rowtest.DrawValue(t, c.Type))
 		}
@@ -222,7 +222,7 @@ func TestColumnDoesNotAllocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, c := range table.Schema().Columns {
-		if c.Type.Kind == expr.Blob || c.Type.Kind == expr.List {
+		if c.Type.Kind == datum.Blob || c.Type.Kind == datum.List {
 			continue
 		}
 		if n := testing.AllocsPerRun(100, func() { row.Column(i) }); n > 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -21,12 +22,12 @@ type Schema struct {
 
 // Column is a column of a Schema. Its ID is stable across renames and schema versions.
 type Column struct {
-	ID      uint32    `json:"id"`
-	Name    string    `json:"name"`
-	Type    expr.Type `json:"type"`
-	NotNull bool      `json:"not_null,omitempty"`
-	Hidden  bool      `json:"hidden,omitempty"` // omitted from SELECT *
-	Default *Default  `json:"default,omitempty"`
+	ID      uint32     `json:"id"`
+	Name    string     `json:"name"`
+	Type    datum.Type `json:"type"`
+	NotNull bool       `json:"not_null,omitempty"`
+	Hidden  bool       `json:"hidden,omitempty"` // omitted from SELECT *
+	Default *Default   `json:"default,omitempty"`
 	// Stepwise makes type changes from this version on convert the values of the preceding type.
 	// Without it, a value is cast directly from the type in which it was written.
 	Stepwise bool `json:"stepwise,omitempty"`
@@ -58,10 +59,10 @@ type Generation struct {
 func (s *Schema) Prepare() { s.prepared = newLayout(s) }
 
 // Fields returns all columns in order, including hidden ones, in the form that expr.Compile needs.
-func (s *Schema) Fields() []expr.Field {
-	fields := make([]expr.Field, len(s.Columns))
+func (s *Schema) Fields() []datum.Field {
+	fields := make([]datum.Field, len(s.Columns))
 	for i, c := range s.Columns {
-		fields[i] = expr.Field{Name: c.Name, Type: c.Type}
+		fields[i] = datum.Field{Name: c.Name, Type: c.Type}
 	}
 	return fields
 }

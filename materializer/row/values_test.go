@@ -1,11 +1,11 @@
 package row_test
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import "kalamlog.dev/kalam/internal/sql/datum"
 
 var (
-	bigint = expr.Type{Kind: expr.BigInt}
-	text   = expr.Type{Kind: expr.Text}
+	bigint = datum.Type{Kind: datum.BigInt}
+	text   = datum.Type{Kind: datum.Text}
 )
 
-func big(i int64) expr.Value  { return expr.IntOf(expr.BigInt, i) }
-func str(s string) expr.Value { return expr.TextOf(s) }
+func big(i int64) datum.Value  { return datum.IntOf(datum.BigInt, i) }
+func str(s string) datum.Value { return datum.TextOf(s) }

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -127,7 +127,7 @@ func (c *counter) load(ctx context.Context) error {
 		return err
 	}
 	t := c.o.Materializer.Catalog().TableByID(catalog.SystemSequenceCounters)
-	m, err := t.KeyMutation(mutation.Check, []expr.Value{expr.TextOf(c.rules.ID)})
+	m, err := t.KeyMutation(mutation.Check, []datum.Value{datum.TextOf(c.rules.ID)})
 	if err != nil {
 		return err
 	}
@@ -145,8 +145,8 @@ func (c *counter) load(ctx context.Context) error {
 // store ends the reservation and writes p, provided that no other node has written the row.
 func (c *counter) store(ctx context.Context, p Position) error {
 	c.loaded, c.left = false, 0
-	m, err := c.o.Materializer.Catalog().TableByID(catalog.SystemSequenceCounters).RowMutation(mutation.Upsert, []expr.Value{
-		expr.TextOf(c.rules.ID), expr.IntOf(expr.BigInt, p.Value), expr.BoolOf(p.Called), expr.IntOf(expr.TimestampTZ, clock.Micros(c.o.Clock)),
+	m, err := c.o.Materializer.Catalog().TableByID(catalog.SystemSequenceCounters).RowMutation(mutation.Upsert, []datum.Value{
+		datum.TextOf(c.rules.ID), datum.IntOf(datum.BigInt, p.Value), datum.BoolOf(p.Called), datum.IntOf(datum.TimestampTZ, clock.Micros(c.o.Clock)),
 	})
 	if err != nil {
 		return err

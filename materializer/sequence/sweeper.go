@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -67,7 +67,7 @@ func (w *sweeper) removals(s *Service) (all []mutation.Mutation) {
 		}
 		if version, ok := before[id]; !ok || version != r.Version {
 			w.orphans[id] = r.Version
-		} else if m, err := t.KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(id)}); err == nil {
+		} else if m, err := t.KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(id)}); err == nil {
 			m.Version, m.Miss = int64(version), mutation.Skip
 			all = append(all, m)
 			s.counters.Delete(id)

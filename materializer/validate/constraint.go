@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -13,7 +14,7 @@ import (
 
 // unlimited is the budget for expressions that are already stored. They must keep their meaning,
 // even if an earlier release accepted them without a limit.
-var unlimited *expr.Budget
+var unlimited *meter.Budget
 
 // checkConditions verifies that the constraints can be evaluated against the newest schema.
 func checkConditions(t *catalog.Table) error {
@@ -30,7 +31,7 @@ func checkConditions(t *catalog.Table) error {
 		if err != nil {
 			return invalid("constraint %q of %s does not decode", c.Name, t.Name).Because(err)
 		}
-		if _, err := unlimited.CompileFilter(n, t.Schema().Fields()); err != nil {
+		if _, err := expr.CompileFilterWithin(unlimited, n, t.Schema().Fields()); err != nil {
 			return err
 		}
 	}
@@ -40,10 +41,10 @@ func checkConditions(t *catalog.Table) error {
 // CostOfChecks rejects new constraints if compiling all constraints of t is too expensive.
 // Apply compiles them without a budget whenever the definition changes.
 func CostOfChecks(t *catalog.Table) error {
-	budget := expr.DefaultBudget()
+	budget := meter.DefaultBudget()
 	for _, c := range t.Checks {
 		if n, err := c.Node(); err == nil && len(t.Versions) > 0 {
-			if _, err := budget.CompileFilter(n, t.Schema().Fields()); problem.Is(err, problem.TooExpensive) {
+			if _, err := expr.CompileFilterWithin(budget, n, t.Schema().Fields()); problem.Is(err, problem.TooExpensive) {
 				return err
 			}
 		}
@@ -138,7 +139,7 @@ func checkParts(t *catalog.Table, k *catalog.Key) error {
 		if p.Expr == nil && t.Schema().ColumnByID(p.Column) < 0 || t.PartNode(p) == nil {
 			return invalid("constraint %q of %s needs a column that does not exist", k.Label(), t.QualifiedName())
 		}
-		program, err := unlimited.CompileStored(t.PartNode(p), t.Schema().Fields())
+		program, err := expr.CompileStoredWithin(unlimited, t.PartNode(p), t.Schema().Fields())
 		if err != nil {
 			return err
 		}

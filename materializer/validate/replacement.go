@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -127,31 +127,31 @@ func checkEvolution(t *catalog.Table, older, newer *row.Schema) error {
 
 // KeepsKeys reports whether casting from one type to the other preserves the key encoding, so that
 // encoded keys of both types can be compared.
-func KeepsKeys(from, to expr.Type) bool { return Widening("", from, to, true) == nil }
+func KeepsKeys(from, to datum.Type) bool { return Widening("", from, to, true) == nil }
 
 // Widening allows only type changes whose cast is lossless and cannot fail. For a key column,
 // the change must also preserve the encoding.
-func Widening(name string, from, to expr.Type, key bool) error {
+func Widening(name string, from, to datum.Type, key bool) error {
 	from, to = from.Plain(), to.Plain() // a width applies only to future writes
 	if from.Equal(to) {
 		return nil
 	}
 	ok := false
 	switch digits := from.Kind.Digits(); {
-	case digits > 0 && to.Kind.Digits() > digits, from.Kind == expr.Real && to.Kind == expr.Double:
+	case digits > 0 && to.Kind.Digits() > digits, from.Kind == datum.Real && to.Kind == datum.Double:
 		ok = true
-	case from.Kind == expr.Decimal && to.Kind == expr.Decimal:
+	case from.Kind == datum.Decimal && to.Kind == datum.Decimal:
 		ok = to.Scale >= from.Scale && to.Precision-to.Scale >= from.Precision-from.Scale
 		ok = ok && (!key || to.Scale == from.Scale)
 	case key, to.Enum != nil:
 	case from.Kind.IsJSON() && to.Kind.IsJSON():
 		ok = true
-	case digits > 0 && to.Kind == expr.Double:
-		ok = from.Kind != expr.BigInt
-	case digits > 0 && to.Kind == expr.Decimal:
+	case digits > 0 && to.Kind == datum.Double:
+		ok = from.Kind != datum.BigInt
+	case digits > 0 && to.Kind == datum.Decimal:
 		ok = int(to.Precision)-int(to.Scale) >= digits
-	case to.Kind == expr.Text:
-		ok = from.Kind != expr.List
+	case to.Kind == datum.Text:
+		ok = from.Kind != datum.List
 	}
 	if ok {
 		return nil

@@ -9,7 +9,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -95,7 +96,7 @@ func checkSchema(t *catalog.Table, s *row.Schema) error {
 
 func checkColumn(t *catalog.Table, s *row.Schema, i int) error {
 	c := s.Columns[i]
-	if c.Hidden && t.Kind == catalog.User && i == 0 && c.Name == catalog.UserColumn && c.Type.Kind == expr.Text || isServerColumn(t, c) || catalog.IsHiddenKey(&c) && s.IsKey(i) {
+	if c.Hidden && t.Kind == catalog.User && i == 0 && c.Name == catalog.UserColumn && c.Type.Kind == datum.Text || isServerColumn(t, c) || catalog.IsHiddenKey(&c) && s.IsKey(i) {
 		return nil
 	}
 	if c.Hidden {
@@ -104,7 +105,7 @@ func checkColumn(t *catalog.Table, s *row.Schema, i int) error {
 	if err := Name("column", c.Name); err != nil {
 		return err
 	}
-	if c.Type.Kind == expr.Null || !c.Type.Valid() {
+	if c.Type.Kind == datum.Null || !c.Type.Valid() {
 		return invalid("column %q has no valid type", c.Name)
 	}
 	return checkDefault(c)
@@ -116,19 +117,19 @@ func checkDefault(c row.Column) error {
 		return nil
 	}
 	if d.Func == "" {
-		v, n, err := expr.DecodeValue(d.Literal)
+		v, n, err := datum.DecodeValue(d.Literal)
 		if err != nil || n != len(d.Literal) {
 			return invalid("the default of column %q does not decode", c.Name)
 		}
 		return checkLiteral(c, v)
 	}
-	kinds := expr.DefaultKinds(d.Func)
+	kinds := builtin.DefaultKinds(d.Func)
 	if d.Func == row.NextValue && d.Sequence != "" {
-		kinds = []expr.Kind{expr.SmallInt, expr.Integer, expr.BigInt, expr.Decimal, expr.Double, expr.Text}
+		kinds = []datum.Kind{datum.SmallInt, datum.Integer, datum.BigInt, datum.Decimal, datum.Double, datum.Text}
 	}
 	if kinds == nil {
 		return invalid("unknown default function %s() of column %q", d.Func, c.Name).
-			WithHint("write DEFAULT %s", expr.DefaultFunctions())
+			WithHint("write DEFAULT %s", builtin.DefaultFunctions())
 	}
 	if !slices.Contains(kinds, c.Type.Kind) {
 		return invalid("%s() cannot be the default of column %q of type %s", d.Func, c.Name, c.Type)
@@ -137,15 +138,15 @@ func checkDefault(c row.Column) error {
 }
 
 // checkLiteral verifies that v can be stored in column c without conversion.
-func checkLiteral(c row.Column, v expr.Value) error {
-	if _, err := expr.AssignValue(v, c.Type); err != nil {
-		return expr.InColumn(c.Name, err)
+func checkLiteral(c row.Column, v datum.Value) error {
+	if _, err := datum.AssignValue(v, c.Type); err != nil {
+		return datum.InColumn(c.Name, err)
 	}
 	if v.IsNull() {
 		return nil
 	}
 	one := &row.Schema{Version: 1, Columns: []row.Column{c}}
-	if _, err := row.Encode(nil, one, []expr.Value{v}); err != nil {
+	if _, err := row.Encode(nil, one, []datum.Value{v}); err != nil {
 		return invalid("the default of column %q is not of type %s", c.Name, c.Type).Because(err)
 	}
 	return nil
@@ -211,7 +212,7 @@ func isServerColumn(t *catalog.Table, c row.Column) bool {
 
 func checkEvents(t *catalog.Table) error {
 	s := t.Schema()
-	if len(s.Key) < 2 || s.Columns[t.VersionColumn()].Type.Kind != expr.BigInt {
+	if len(s.Key) < 2 || s.Columns[t.VersionColumn()].Type.Kind != datum.BigInt {
 		return invalid("the primary key of an event table consists of the stream and a BIGINT version").
 			WithHint("write stream TEXT, version BIGINT, ..., PRIMARY KEY (stream, version)")
 	}

@@ -9,6 +9,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -34,7 +36,7 @@ func Understood(t *catalog.Table, m *mutation.Raw) error {
 	case !ok:
 		return nil
 	case t.ID == catalog.SystemTypes:
-		return unknownField(row.Column(place), new(expr.Enum))
+		return unknownField(row.Column(place), new(datum.Enum))
 	case t.ID == catalog.SystemSequences:
 		return unknownField(row.Column(place), new(catalog.Sequence))
 	case t.ID == catalog.SystemViews:
@@ -48,7 +50,7 @@ func Understood(t *catalog.Table, m *mutation.Raw) error {
 }
 
 func unknownInRights(t *catalog.Table, row row.Row) error {
-	named := func(name string) expr.Value {
+	named := func(name string) datum.Value {
 		place, _ := t.Schema().Column(name)
 		return row.Column(place)
 	}
@@ -66,7 +68,7 @@ func unknownInRights(t *catalog.Table, row row.Row) error {
 	}
 }
 
-func unknownPrivilege(v expr.Value) error {
+func unknownPrivilege(v datum.Value) error {
 	if v.IsNull() || v.Str() == "" {
 		return nil
 	}
@@ -76,8 +78,8 @@ func unknownPrivilege(v expr.Value) error {
 
 // unknownField decodes a JSON value, and returns an error only for a field that into lacks. Apply
 // rejects JSON that is invalid in other ways.
-func unknownField(v expr.Value, into any) error {
-	if v.Kind() != expr.JSON {
+func unknownField(v datum.Value, into any) error {
+	if v.Kind() != datum.JSON {
 		return nil
 	}
 	d := json.NewDecoder(strings.NewReader(v.Str()))
@@ -105,13 +107,13 @@ func unknownPart(t *catalog.Table) error {
 			if !c.Type.IsKnown() {
 				return fmt.Errorf("column %q has an unknown type", c.Name)
 			}
-			if d := c.Default; d != nil && d.Func != "" && d.Func != row.NextValue && d.Func != row.Expression && expr.DefaultKinds(d.Func) == nil {
+			if d := c.Default; d != nil && d.Func != "" && d.Func != row.NextValue && d.Func != row.Expression && builtin.DefaultKinds(d.Func) == nil {
 				return fmt.Errorf("unknown default function %s()", d.Func)
 			}
 		}
 	}
 	for _, place := range catalog.GeneratedColumns(t.Schema()) {
-		if _, err := catalog.CompileGenerated(t.Schema(), place); errors.Is(err, expr.ErrUnknown) || problem.Is(err, problem.UnknownFunction) {
+		if _, err := catalog.CompileGenerated(t.Schema(), place); errors.Is(err, datum.ErrUnknown) || problem.Is(err, problem.UnknownFunction) {
 			return fmt.Errorf("generated column: %w", err)
 		}
 	}
@@ -122,9 +124,9 @@ func unknownPart(t *catalog.Table) error {
 	for _, c := range stored {
 		n, err := c.Node()
 		if err == nil && !expr.SurelyKnown(n) {
-			_, err = unlimited.CompileFilter(n, t.Schema().Fields())
+			_, err = expr.CompileFilterWithin(unlimited, n, t.Schema().Fields())
 		}
-		if errors.Is(err, expr.ErrUnknown) || problem.Is(err, problem.UnknownFunction) {
+		if errors.Is(err, datum.ErrUnknown) || problem.Is(err, problem.UnknownFunction) {
 			return fmt.Errorf("constraint %q: %w", c.Name, err)
 		}
 	}

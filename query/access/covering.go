@@ -3,7 +3,7 @@ package access
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -18,13 +18,13 @@ func (p *Path) Covers(places []int) bool {
 	return !slices.ContainsFunc(places, func(place int) bool { return !slices.Contains(held, place) }) &&
 		!slices.ContainsFunc(held, func(place int) bool {
 			k := t.Schema().Columns[place].Type.Kind
-			return !row.CanBeKey(k) || k == expr.Real || k == expr.Double // a key has no -0
+			return !row.CanBeKey(k) || k == datum.Real || k == datum.Double // a key has no -0
 		})
 }
 
 // DecodeEntry sets the columns of the index and of the key in values, which has an element for each
 // column of the table.
-func (p *Path) DecodeEntry(r *Row, values []expr.Value) error {
+func (p *Path) DecodeEntry(r *Row, values []datum.Value) error {
 	s := p.Table.Schema()
 	rest := r.Entry
 	var ok bool

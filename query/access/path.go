@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -14,7 +14,7 @@ import (
 // Path is the way to a statement's rows in the state: keys, or ranges of the key or of an index.
 type Path struct {
 	Table *catalog.Table
-	Keys  [][]expr.Value // the rows have these keys, or fewer exist
+	Keys  [][]datum.Value // the rows have these keys, or fewer exist
 	// unless there are keys: what ranges are of; nil: the rows by their key
 	Index      *catalog.Index
 	Ranges     []storage.Range   // in the order to read them
@@ -120,7 +120,7 @@ func (p *Path) Unpartitioned(r *predicate.Rows, places []int) *Path {
 func (p *Path) Shape() (fixed int, ranged, unique bool) { return p.listed, p.ranged, p.unique }
 
 // ToKeys returns the path to the rows with some keys.
-func ToKeys(t *catalog.Table, keys ...[]expr.Value) *Path {
+func ToKeys(t *catalog.Table, keys ...[]datum.Value) *Path {
 	return &Path{Table: t, Keys: keys, unique: true, listed: len(t.Schema().Key), layout: predicate.Index{Places: t.Schema().Key}}
 }
 

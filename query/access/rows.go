@@ -4,7 +4,7 @@ import (
 	"iter"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -73,7 +73,7 @@ func (p *Path) isForeign(row *materializer.IndexedRow) bool {
 }
 
 // AddressOf returns the partition and the encoded key of a row.
-func AddressOf(t *catalog.Table, key []expr.Value) (log.PartitionID, []byte, error) {
+func AddressOf(t *catalog.Table, key []datum.Value) (log.PartitionID, []byte, error) {
 	p, err := t.PartitionOf(key)
 	if err != nil {
 		return 0, nil, err

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -77,7 +77,7 @@ func failuresFirst(prefixes [][]byte, ranges []storage.Range) (all []storage.Ran
 }
 
 // extend appends each value to each prefix, in order.
-func (sp *space) extend(prefixes [][]byte, values []expr.Value) [][]byte {
+func (sp *space) extend(prefixes [][]byte, values []datum.Value) [][]byte {
 	out := make([][]byte, 0, len(prefixes)*len(values))
 	for _, p := range prefixes {
 		for _, v := range values {
@@ -86,7 +86,7 @@ func (sp *space) extend(prefixes [][]byte, values []expr.Value) [][]byte {
 			if sp.index != nil {
 				key, err = catalog.AppendIndexed(slices.Clip(p), v)
 			} else {
-				key, err = row.EncodeKey(slices.Clip(p), []expr.Value{v})
+				key, err = row.EncodeKey(slices.Clip(p), []datum.Value{v})
 			}
 			if err == nil { // limits hold values of the columns' types alone
 				out = append(out, key)

@@ -7,7 +7,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -220,7 +220,7 @@ func (w *written) byKey(path *Path, v *materializer.View) Rows {
 }
 
 // read returns the row with a key, or a *problem.Error KeyNotFound.
-func (w *written) read(t *catalog.Table, v *materializer.View, key []expr.Value) (r Row, err error) {
+func (w *written) read(t *catalog.Table, v *materializer.View, key []datum.Value) (r Row, err error) {
 	partition, raw, err := AddressOf(t, key)
 	if err != nil {
 		return r, err

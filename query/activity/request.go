@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -74,7 +74,7 @@ func (r *Request) Advance(i int) {
 }
 
 // Row implements result.Sink.
-func (r *Request) Row(values []expr.Value) error {
+func (r *Request) Row(values []datum.Value) error {
 	err := r.Sink.Row(values)
 	r.declined = err != nil && problem.Is(err, problem.Cancelled)
 	return err

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/result"
@@ -23,7 +23,7 @@ func KillQuery(t *activity.Tracker, caller identity.Caller, id string) (result.S
 
 // ClearStatistics runs CLEAR STATISTICS or pg_stat_statements_reset. The optional arguments are a
 // user, a database and a query ID, for each of which 0 selects all.
-func ClearStatistics(t *activity.Tracker, caller identity.Caller, args ...expr.Value) error {
+func ClearStatistics(t *activity.Tracker, caller identity.Caller, args ...datum.Value) error {
 	if !caller.Admin {
 		return problem.New(problem.Forbidden, "only administrators can clear the statement statistics")
 	}

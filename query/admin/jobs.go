@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -45,7 +45,7 @@ func (e *Engine) StartJob(
 
 // JobResult returns the result of a statement that has started a job.
 func JobResult(id string) result.Table {
-	return result.Table{Columns: []result.Column{{Name: "job_id", Type: expr.Text.String()}}, Rows: [][]expr.Value{{expr.TextOf(id)}}}
+	return result.Table{Columns: []result.Column{{Name: "job_id", Type: datum.Text.String()}}, Rows: [][]datum.Value{{datum.TextOf(id)}}}
 }
 
 // KillJob ends a job for who may flush its table.
@@ -67,7 +67,7 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 	}
 	unknown := problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("SELECT * FROM system.jobs lists the jobs that you may see")
 	t := e.Materializer.Catalog().TableByID(catalog.SystemJobs)
-	partition, key, err := access.AddressOf(t, []expr.Value{expr.TextOf(id)})
+	partition, key, err := access.AddressOf(t, []datum.Value{datum.TextOf(id)})
 	if err != nil {
 		return unknown
 	}

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
@@ -28,13 +29,13 @@ func (e *Engine) KillLiveQuery(ctx context.Context, st call.Statement, once writ
 	if err != nil {
 		return result.Summary{}, err
 	}
-	m, err := e.Materializer.Catalog().TableByID(catalog.SystemLiveQueries).KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(key)})
+	m, err := e.Materializer.Catalog().TableByID(catalog.SystemLiveQueries).KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(key)})
 	if err != nil {
 		return result.Summary{}, err
 	}
 	m.Miss = mutation.Skip
 	if !st.Caller.Admin {
-		m.Where = expr.Binary{Op: "=", L: expr.Column{Name: "owner"}, R: expr.Literal{Value: expr.TextOf(st.Caller.Name)}}
+		m.Where = expr.Binary{Op: "=", L: expr.Column{Name: "owner"}, R: expr.Literal{Value: datum.TextOf(st.Caller.Name)}}
 	}
 	b := once.Batch(st.Call)
 	b.Mutations = []mutation.Mutation{m}

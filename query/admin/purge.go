@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -130,8 +131,8 @@ func convertedColumns(t *catalog.Table, where expr.Node) (places []int) {
 }
 
 // withoutNulls makes a match fail if a converted column is NULL, because that may not have been its value.
-func withoutNulls(match func(expr.Row) (bool, error), name string, place int) func(expr.Row) (bool, error) {
-	return func(r expr.Row) (bool, error) {
+func withoutNulls(match func(datum.Row) (bool, error), name string, place int) func(datum.Row) (bool, error) {
+	return func(r datum.Row) (bool, error) {
 		matches, err := match(r)
 		if matches && r.Column(place).IsNull() {
 			return false, problem.New(problem.Unsupported, "the condition matches NULL in column %q, which all rows had before its conversion", name).
@@ -142,7 +143,7 @@ func withoutNulls(match func(expr.Row) (bool, error), name string, place int) fu
 }
 
 // checkUnreferenced returns the error with which foreign keys would refuse to delete the matching rows.
-func (e *Engine) checkUnreferenced(ctx context.Context, st call.Statement, t *catalog.Table, match func(expr.Row) (bool, error)) error {
+func (e *Engine) checkUnreferenced(ctx context.Context, st call.Statement, t *catalog.Table, match func(datum.Row) (bool, error)) error {
 	v, err := e.Materializer.View()
 	if err != nil {
 		return err
@@ -208,7 +209,7 @@ func (e *Engine) replayedPurge(inserted mutation.Applied) (string, error) {
 }
 
 // purgeCondition compiles where. It is never evaluated on rows that the caller cannot see.
-func purgeCondition(st call.Statement, t *catalog.Table, where expr.Node) (func(expr.Row) (bool, error), error) {
+func purgeCondition(st call.Statement, t *catalog.Table, where expr.Node) (func(datum.Row) (bool, error), error) {
 	where, err := st.Fix(st.Widen(where, t.Fields()))
 	if err != nil {
 		return nil, err
@@ -217,7 +218,7 @@ func purgeCondition(st call.Statement, t *catalog.Table, where expr.Node) (func(
 	if err == nil {
 		err = filter.Misread()
 	}
-	return func(r expr.Row) (bool, error) {
+	return func(r datum.Row) (bool, error) {
 		if t.Kind == catalog.User && !st.Caller.AllRows && r.Column(t.Schema().Key[0]).Str() != st.Caller.Name {
 			return false, nil
 		}

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -12,7 +12,7 @@ import (
 )
 
 // RepairColumns are the result columns of REPAIR TABLE.
-var RepairColumns = []result.Column{{Name: "job_id", Type: expr.Text.String()}, {Name: "lost", Type: expr.Text.String()}}
+var RepairColumns = []result.Column{{Name: "job_id", Type: datum.Text.String()}, {Name: "lost", Type: datum.Text.String()}}
 
 // RepairTable runs REPAIR TABLE. It needs ownership, because its messages count the rows of all users.
 func (e *Engine) RepairTable(ctx context.Context, st call.Statement, x parse.RepairTable) (none result.Table, _ error) {
@@ -28,9 +28,9 @@ func (e *Engine) RepairTable(ctx context.Context, st call.Statement, x parse.Rep
 		e.Audit.Write(ctx, audit.By(&st.Caller, "REPAIR TABLE", t.QualifiedName()))
 	}
 	id, lost, err := jobs.Repair(ctx, t, x.AcceptLoss)
-	values := []expr.Value{expr.TextOf(id), {}}
+	values := []datum.Value{datum.TextOf(id), {}}
 	if lost != "" {
-		values[1] = expr.TextOf(lost)
+		values[1] = datum.TextOf(lost)
 	}
-	return result.Table{Columns: RepairColumns, Rows: [][]expr.Value{values}}, err
+	return result.Table{Columns: RepairColumns, Rows: [][]datum.Value{values}}, err
 }

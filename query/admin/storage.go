@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -34,7 +34,7 @@ func (e *Engine) CheckStorage(ctx context.Context, st call.Statement, x parse.Ch
 	began := e.Clock.Now()
 	err = e.Remote.Check(ctx, s, func(operation string) {
 		now := e.Clock.Now()
-		t.Rows = append(t.Rows, []expr.Value{expr.TextOf(operation), expr.IntOf(expr.BigInt, now.Sub(began).Milliseconds())})
+		t.Rows = append(t.Rows, []datum.Value{datum.TextOf(operation), datum.IntOf(datum.BigInt, now.Sub(began).Milliseconds())})
 		began = now
 	})
 	if err != nil && ctx.Err() == nil {
@@ -45,4 +45,4 @@ func (e *Engine) CheckStorage(ctx context.Context, st call.Statement, x parse.Ch
 }
 
 // StorageCheckColumns are the result columns of STORAGE CHECK.
-var StorageCheckColumns = []result.Column{{Name: "operation", Type: expr.Text.String()}, {Name: "milliseconds", Type: expr.BigInt.String()}}
+var StorageCheckColumns = []result.Column{{Name: "operation", Type: datum.Text.String()}, {Name: "milliseconds", Type: datum.BigInt.String()}}

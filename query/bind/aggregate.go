@@ -3,6 +3,8 @@ package bind
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/aggregate"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
@@ -73,7 +75,7 @@ func (b *block) aggregate(t *parse.Term, bindArg func(expr.Node) expr.Node) expr
 // argument compiles a bound argument of an aggregate. filter may be nil.
 func (b *binder) argument(function string, n, filter expr.Node) *plan.Scalar {
 	if b.Standing && slices.Contains([]string{"count_if", "bool_and", "bool_or"}, function) {
-		n = expr.Cast{X: n, Type: expr.Type{Kind: expr.Bool}}
+		n = expr.Cast{X: n, Type: datum.Type{Kind: datum.Bool}}
 	}
 	if b.Standing && filter != nil { // it must not fail for an excluded row
 		n = expr.Case{Whens: []expr.When{{Cond: filter, Then: n}}}
@@ -82,7 +84,7 @@ func (b *binder) argument(function string, n, filter expr.Node) *plan.Scalar {
 }
 
 // resolveAggregate sets the function of a, and returns the type of its result.
-func (b *binder) resolveAggregate(a *plan.Aggregate, args []*plan.Scalar) (t expr.Type) {
+func (b *binder) resolveAggregate(a *plan.Aggregate, args []*plan.Scalar) (t datum.Type) {
 	name := a.Name
 	is := func(count int, names ...string) bool { return len(args) == count && slices.Contains(names, name) }
 	if len(args) > 0 {
@@ -94,18 +96,18 @@ func (b *binder) resolveAggregate(a *plan.Aggregate, args []*plan.Scalar) (t exp
 		a.Function, t = plan.Count, bigint
 	case IsUntyped(t) && !b.Standing:
 		refuse("it uses the aggregate %s without a typed argument", name)
-	case is(1, "sum", "count_if") && b.Stored && (t.Kind.IsInteger() || t.Kind == expr.Bool):
+	case is(1, "sum", "count_if") && b.Stored && (t.Kind.IsInteger() || t.Kind == datum.Bool):
 		a.Function, t = plan.Sum, bigint
 	case is(1, "sum"):
 		a.Function = plan.Sum
-		t, err = expr.SumType(t)
+		t, err = aggregate.SumType(t)
 	case is(1, "avg"):
 		a.Function = plan.Average
-		t, err = expr.AverageType(t)
-	case is(1, "min"), is(1, "bool_and") && t.Kind == expr.Bool, is(2, "arg_min", "argmin", "min_by"):
+		t, err = aggregate.AverageType(t)
+	case is(1, "min"), is(1, "bool_and") && t.Kind == datum.Bool, is(2, "arg_min", "argmin", "min_by"):
 		a.Function = plan.Min
 		b.checkOrdered(args[len(args)-1].Type())
-	case is(1, "max"), is(1, "bool_or") && t.Kind == expr.Bool, is(2, "arg_max", "argmax", "max_by"):
+	case is(1, "max"), is(1, "bool_or") && t.Kind == datum.Bool, is(2, "arg_max", "argmax", "max_by"):
 		a.Function = plan.Max
 		b.checkOrdered(args[len(args)-1].Type())
 	case is(1, "any_value", "first"):
@@ -121,4 +123,4 @@ func (b *binder) resolveAggregate(a *plan.Aggregate, args []*plan.Scalar) (t exp
 	return t
 }
 
-func isText(t expr.Type) bool { return t.Kind == expr.Text && t.Enum == nil }
+func isText(t datum.Type) bool { return t.Kind == datum.Text && t.Enum == nil }

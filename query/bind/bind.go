@@ -10,7 +10,9 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
@@ -24,7 +26,7 @@ type Options struct {
 	View func(*catalog.StoredView) (*parse.Relational, error)
 	// Params are the values of the parameters. The plan is also valid for others with the same
 	// Signature, apart from plan.Query.Inlined.
-	Params []expr.Value
+	Params []datum.Value
 	// Literals is the number of parameters at the end that stand for literals of the text.
 	Literals int
 	// Translated tells that PostgreSQL's dialect has given each parameter its type.
@@ -71,7 +73,7 @@ const (
 type binder struct {
 	Options
 	Result
-	budget *expr.Budget
+	budget *meter.Budget
 	nodes  int
 	root   *parse.Relational
 
@@ -91,7 +93,7 @@ func Query(q *parse.Relational, o Options) (Result, error) {
 }
 
 func attempt(q *parse.Relational, o Options, inlineAll bool) (failed Result, err error) {
-	b := &binder{Options: o, root: q, budget: expr.DefaultBudget(), known: map[string]plan.Column{}, inlineAll: inlineAll}
+	b := &binder{Options: o, root: q, budget: meter.DefaultBudget(), known: map[string]plan.Column{}, inlineAll: inlineAll}
 	defer func() {
 		switch cause := recover().(type) {
 		case nil:
@@ -142,13 +144,13 @@ func (b *binder) grow() {
 	}
 }
 
-func (b *binder) newColumn(t expr.Type) plan.Column {
+func (b *binder) newColumn(t datum.Type) plan.Column {
 	b.grow()
-	b.Fields = append(b.Fields, expr.Field{Name: strconv.Itoa(len(b.Fields)), Type: t.Plain()})
+	b.Fields = append(b.Fields, datum.Field{Name: strconv.Itoa(len(b.Fields)), Type: t.Plain()})
 	return plan.Column(len(b.Fields) - 1)
 }
 
-var bigint = expr.Type{Kind: expr.BigInt}
+var bigint = datum.Type{Kind: datum.BigInt}
 
 func (b *binder) program(n expr.Node, filter bool) (*expr.Program, error) {
 	switch {
@@ -159,7 +161,7 @@ func (b *binder) program(n expr.Node, filter bool) (*expr.Program, error) {
 	case b.Stored:
 		return expr.Compile(n, b.Fields)
 	}
-	return b.budget.CompileInQuery(n, b.Fields, filter)
+	return expr.CompileInQuery(b.budget, n, b.Fields, filter)
 }
 
 // compile compiles a bound expression, or with filter a condition.
@@ -246,4 +248,4 @@ func (b *binder) typed(r relation) relation {
 }
 
 // IsUntyped reports whether t is the type of NULL, or of a list of NULLs.
-func IsUntyped(t expr.Type) bool { return t.Kind == expr.Null || t.Elem != nil && IsUntyped(*t.Elem) }
+func IsUntyped(t datum.Type) bool { return t.Kind == datum.Null || t.Elem != nil && IsUntyped(*t.Elem) }

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
@@ -273,8 +274,8 @@ func (b *binder) order(items []parse.OrderItem, ids []plan.Column) []plan.Order 
 	return order
 }
 
-func (b *binder) checkOrdered(t expr.Type) {
-	if (t.Kind == expr.List || t.Kind == expr.JSON) && !b.Standing {
+func (b *binder) checkOrdered(t datum.Type) {
+	if (t.Kind == datum.List || t.Kind == datum.JSON) && !b.Standing {
 		refuse("it sorts values of the type %s", t)
 	}
 }
@@ -285,10 +286,10 @@ func (b *block) limit() {
 		case !v.Given:
 			return b.scalar(expr.Literal{})
 		case v.Param == 0:
-			return b.scalar(expr.Literal{Value: expr.IntOf(expr.BigInt, v.N)})
+			return b.scalar(expr.Literal{Value: datum.IntOf(datum.BigInt, v.N)})
 		}
 		p := expr.Param{Number: v.Param}
-		if value := b.valueOf(p); !value.Kind().IsInteger() && !value.IsNull() && (value.Kind() != expr.Text || expr.IsFractionText(value)) {
+		if value := b.valueOf(p); !value.Kind().IsInteger() && !value.IsNull() && (value.Kind() != datum.Text || expr.IsFractionText(value)) {
 			refuse("its LIMIT or OFFSET is not an integer")
 		}
 		return b.scalar(expr.Cast{X: b.slot(p), Type: bigint})

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/plan"
@@ -41,7 +42,7 @@ func (b *binder) escapedPrefix(like expr.Binary) string {
 	}
 	pattern, _ := b.constant(call.Args[0], false)
 	escape, _ := b.constant(call.Args[1], false)
-	if pattern.Kind() != expr.Text || escape.Kind() != expr.Text || len(escape.Str()) != 1 {
+	if pattern.Kind() != datum.Text || escape.Kind() != datum.Text || len(escape.Str()) != 1 {
 		return ""
 	}
 	var prefix []byte
@@ -61,7 +62,7 @@ func (b *binder) escapedPrefix(like expr.Binary) string {
 func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.Bound) {
 	switch n := s.Node.(type) {
 	case expr.Column:
-		all = b.comparison(n, "=", expr.Literal{Value: expr.BoolOf(true)})
+		all = b.comparison(n, "=", expr.Literal{Value: datum.BoolOf(true)})
 	case expr.Unary:
 		all = b.test(n)
 	case expr.In:
@@ -96,7 +97,7 @@ func (b *binder) binaryBounds(n expr.Binary) (all []*plan.Bound, branches [][]*p
 		return b.disjunction(n)
 	}
 	if prefix := b.escapedPrefix(n); prefix != "" {
-		return b.bounds(b.predicate(expr.Call{Name: "starts_with", Args: []expr.Node{n.L, expr.Literal{Value: expr.TextOf(prefix)}}}))
+		return b.bounds(b.predicate(expr.Call{Name: "starts_with", Args: []expr.Node{n.L, expr.Literal{Value: datum.TextOf(prefix)}}}))
 	}
 	return append(b.comparison(n.L, n.Op, n.R), b.comparison(n.R, mirrored[n.Op], n.L)...), nil
 }
@@ -106,7 +107,7 @@ func (b *binder) test(n expr.Unary) []*plan.Bound {
 	case ok && n.Op == "IS NULL":
 		return []*plan.Bound{{Column: c, Relation: plan.IsNull}}
 	case n.Op == "NOT" || n.Op == "IS FALSE" || n.Op == "IS TRUE":
-		return b.comparison(n.X, "=", expr.Literal{Value: expr.BoolOf(n.Op == "IS TRUE")})
+		return b.comparison(n.X, "=", expr.Literal{Value: datum.BoolOf(n.Op == "IS TRUE")})
 	}
 	return nil
 }
@@ -129,7 +130,7 @@ var relations = map[string]plan.Relation{
 	"=": plan.Equal, "= ANY": plan.Equal, "<": plan.AtMost, "<=": plan.AtMost, ">": plan.AtLeast, ">=": plan.AtLeast,
 }
 
-func (b *binder) boundOf(t expr.Type, op string, values []expr.Node) *plan.Bound {
+func (b *binder) boundOf(t datum.Type, op string, values []expr.Node) *plan.Bound {
 	relation, ok := relations[op]
 	if !ok || relation != plan.Equal && (t.Enum != nil || t.Kind.HasSortKey()) {
 		return nil
@@ -142,13 +143,13 @@ func (b *binder) boundOf(t expr.Type, op string, values []expr.Node) *plan.Bound
 		}
 		s = b.selected(s)
 		of := s.Type()
-		if t.Kind == expr.Date && isTimestamp(of) || isTimestamp(t) && of.Kind == expr.Date { // the cast may round down
-			s, of, bound.Strict = b.scalar(expr.Cast{X: s.Node, Type: expr.Type{Kind: t.Kind}}), t, false
+		if t.Kind == datum.Date && isTimestamp(of) || isTimestamp(t) && of.Kind == datum.Date { // the cast may round down
+			s, of, bound.Strict = b.scalar(expr.Cast{X: s.Node, Type: datum.Type{Kind: t.Kind}}), t, false
 		}
 		if op == "= ANY" && of.Elem != nil {
 			of = *of.Elem
 		}
-		if !comparesDirectly(t, of) && of.Kind != expr.Null {
+		if !comparesDirectly(t, of) && of.Kind != datum.Null {
 			return nil
 		}
 		bound.Values, bound.Reads = append(bound.Values, s), bound.Reads.Union(s.Reads)
@@ -157,7 +158,7 @@ func (b *binder) boundOf(t expr.Type, op string, values []expr.Node) *plan.Bound
 }
 
 // comparesDirectly reports whether values of two types compare as their encoded keys do.
-func comparesDirectly(x, y expr.Type) bool {
+func comparesDirectly(x, y datum.Type) bool {
 	if !x.Valid() || !y.Valid() {
 		return false
 	}
@@ -165,7 +166,7 @@ func comparesDirectly(x, y expr.Type) bool {
 		x.Kind == y.Kind && x.Scale == y.Scale && x.Enum.Is(y.Enum) && row.CanBeIndexed(x.Kind)
 }
 
-func isTimestamp(t expr.Type) bool { return t.Kind == expr.Timestamp || t.Kind == expr.TimestampTZ }
+func isTimestamp(t datum.Type) bool { return t.Kind == datum.Timestamp || t.Kind == datum.TimestampTZ }
 
 // disjunction returns the bounds that hold in all operands of an OR, and those of each operand.
 func (b *binder) disjunction(n expr.Node) (common []*plan.Bound, branches [][]*plan.Bound) {

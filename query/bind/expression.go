@@ -8,7 +8,10 @@ import (
 
 	"github.com/google/uuid"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -44,7 +47,7 @@ func (b *block) resolve(n expr.Node) expr.Node {
 	case nil:
 		return nil
 	case expr.Literal:
-		if x.Value.Kind() == expr.Blob && !b.Standing {
+		if x.Value.Kind() == datum.Blob && !b.Standing {
 			refuse("it has a binary literal")
 		}
 	case expr.Column:
@@ -71,17 +74,17 @@ func (b *block) resolve(n expr.Node) expr.Node {
 }
 
 func (b *block) call(c expr.Call) expr.Node {
-	switch kind := expr.FunctionKindOf(c.Name); {
+	switch kind := builtin.FunctionKindOf(c.Name); {
 	case b.Live != nil: // the compiler explains why it cannot have the following
 	case c.Name == "pg_per_row" && len(c.Args) == 0: // it only influences DuckDB's plan
-		return expr.Literal{Value: expr.BoolOf(true)}
-	case kind == expr.Clock || kind == expr.Caller:
+		return expr.Literal{Value: datum.BoolOf(true)}
+	case kind == funckind.Clock || kind == funckind.Caller:
 		v, ok, err := expr.Session{}.Call(c)
 		if !ok || err != nil || !b.Standing && b.scope.capturesKeyword(c.Name) {
 			refuse("it calls %s", c.Name)
 		}
-		return b.input(c, expr.TypeOf(v).Shown(), plan.Input{Call: &c})
-	case kind == expr.Random:
+		return b.input(c, datum.TypeOf(v).Shown(), plan.Input{Call: &c})
+	case kind == funckind.Random:
 		return b.generate(c)
 	case c.Name == seriesFunction:
 		return b.series(c)
@@ -95,10 +98,10 @@ func (b *block) call(c expr.Call) expr.Node {
 	return expr.MapChildren(c, b.resolve)
 }
 
-func randomUUID() expr.Value { return expr.UUIDOf(uuid.New()) }
+func randomUUID() datum.Value { return datum.UUIDOf(uuid.New()) }
 
-var generators = map[string]func() expr.Value{
-	"random": func() expr.Value { return expr.FloatOf(expr.Double, rand.Float64()) },
+var generators = map[string]func() datum.Value{
+	"random": func() datum.Value { return datum.FloatOf(datum.Double, rand.Float64()) },
 	"uuid":   randomUUID, "gen_random_uuid": randomUUID, "pg_gen_random_uuid": randomUUID,
 }
 
@@ -109,7 +112,7 @@ func (b *block) generate(c expr.Call) expr.Node {
 	if next == nil || len(c.Args) > 0 || b.Standing || b.Relational != b.root || b.rel.Node == nil || b.generates && b.clause != inSelect {
 		refuse("the result of %s() does not follow from the rows", c.Name)
 	}
-	op := &plan.Generate{Column: b.newColumn(expr.TypeOf(next())), Next: next}
+	op := &plan.Generate{Column: b.newColumn(datum.TypeOf(next())), Next: next}
 	b.rel.add(op)
 	b.generates, b.Plain = true, false
 	return plan.Ref(op.Column)
@@ -132,13 +135,13 @@ func (b *block) document(n expr.Node) expr.Node {
 			for _, arg := range x.Args {
 				record.Fields = append(record.Fields, b.scalar(b.document(arg)))
 			}
-			return b.lazy(record, expr.Type{Kind: expr.JSON})
+			return b.lazy(record, datum.Type{Kind: datum.JSON})
 		}
 	}
 	return b.bind(n)
 }
 
-func (b *binder) lazy(l *plan.Lazy, t expr.Type) expr.Node {
+func (b *binder) lazy(l *plan.Lazy, t datum.Type) expr.Node {
 	if l.Rows != nil {
 		l.Reads = l.Rows.Free
 	}
@@ -151,19 +154,19 @@ func (b *binder) lazy(l *plan.Lazy, t expr.Type) expr.Node {
 }
 
 func (b *binder) exists(rows *plan.Node) expr.Node {
-	return b.lazy(&plan.Lazy{Kind: plan.Exists, Rows: rows}, expr.Type{Kind: expr.Bool})
+	return b.lazy(&plan.Lazy{Kind: plan.Exists, Rows: rows}, datum.Type{Kind: datum.Bool})
 }
 
 func (b *binder) list(rows *plan.Node, value plan.Column) expr.Node {
 	return b.lazy(&plan.Lazy{Kind: plan.List, Rows: rows, Value: value}, listOf(b.Fields[value].Type))
 }
 
-func listOf(t expr.Type) expr.Type {
+func listOf(t datum.Type) datum.Type {
 	t = t.Plain()
 	if !t.Valid() {
 		refuse("it needs a list of %s", t)
 	}
-	return expr.Type{Kind: expr.List, Elem: &t}
+	return datum.Type{Kind: datum.List, Elem: &t}
 }
 
 func (b *block) term(i int) expr.Node {
@@ -200,7 +203,7 @@ func (b *block) subquery(t *parse.Term) expr.Node {
 		return b.lazy(&plan.Lazy{Kind: plan.Single, Rows: r.Node, Value: value}, b.Fields[value].Type)
 	}
 	if t.Kind == parse.InTerm && b.Standing {
-		return b.lazy(&plan.Lazy{Kind: plan.Member, Rows: r.Node, Value: value, Fields: b.scalars(b.bindAll(t.Args))}, expr.Type{Kind: expr.Bool})
+		return b.lazy(&plan.Lazy{Kind: plan.Member, Rows: r.Node, Value: value, Fields: b.scalars(b.bindAll(t.Args))}, datum.Type{Kind: datum.Bool})
 	}
 	return b.list(r.Node, value)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -81,7 +82,7 @@ func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation
 	if t.Kind == catalog.Stream && !b.Standing {
 		refuse("%s is a stream", t.QualifiedName())
 	}
-	add := func(name string, t expr.Type, hidden bool) {
+	add := func(name string, t datum.Type, hidden bool) {
 		r.columns = append(r.columns, column{name: name, id: b.newColumn(t), hidden: hidden})
 	}
 	for i, c := range t.Schema().Columns {

@@ -3,6 +3,7 @@ package bind
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/plan"
@@ -57,4 +58,6 @@ func listsValues(bound *plan.Bound) bool {
 }
 
 // equalsOnlyItself reports whether no expression can tell equal values of a kind apart.
-func equalsOnlyItself(k expr.Kind) bool { return row.CanBeKey(k) && k != expr.Real && k != expr.Double }
+func equalsOnlyItself(k datum.Kind) bool {
+	return row.CanBeKey(k) && k != datum.Real && k != datum.Double
+}

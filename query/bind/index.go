@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/plan"
@@ -45,7 +46,7 @@ func (b *binder) placeOfPart(s *plan.Scan, part catalog.KeyPart) int {
 
 type nullRow struct{}
 
-func (nullRow) Column(int) expr.Value { return expr.Value{} }
+func (nullRow) Column(int) datum.Value { return datum.Value{} }
 
 // placesOfCondition returns the fields of a predicate.Index for a stored condition.
 func (b *binder) placesOfCondition(s *plan.Scan, encoded []byte) (requires, fixes []int) {

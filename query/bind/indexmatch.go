@@ -4,7 +4,10 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -15,7 +18,7 @@ func (b *binder) indexBounds(c *plan.Condition) (all []*plan.Bound) {
 		case !x.Reads.Overlaps(c.Reads):
 		case x.Conjunct:
 			if premise, ok := b.implies(c, x.Scalar); ok {
-				isTrue := &expr.Limit{Values: []expr.Value{expr.BoolOf(true)}}
+				isTrue := &operand.Limit{Values: []datum.Value{datum.BoolOf(true)}}
 				all = append(all, &plan.Bound{Column: x.Column, Relation: plan.Constant, Limit: isTrue, If: premise})
 			}
 		default:
@@ -110,10 +113,10 @@ func (b *binder) withAnyKey(n expr.Node) expr.Node {
 	key, _ := call.Args[1].(expr.Literal)
 	document, err := b.compile(call.Args[0], false)
 	switch {
-	case err != nil || document.Type().Kind != expr.JSONB || key.Value.Kind() != expr.Text || strings.IndexAny(key.Value.Str(), "$/") == 0:
+	case err != nil || document.Type().Kind != datum.JSONB || key.Value.Kind() != datum.Text || strings.IndexAny(key.Value.Str(), "$/") == 0:
 		return n
 	case call.Name == "jsonb_get":
-		return expr.Cast{X: expr.Call{Name: "pg_json_get", Args: call.Args}, Type: expr.Type{Kind: expr.JSONB}}
+		return expr.Cast{X: expr.Call{Name: "pg_json_get", Args: call.Args}, Type: datum.Type{Kind: datum.JSONB}}
 	}
 	return expr.Call{Name: "pg_json_get_text", Args: call.Args}
 }
@@ -133,17 +136,17 @@ type inputRow struct {
 	unknown bool
 }
 
-func (r *inputRow) eval(n expr.Node) (v expr.Value) {
+func (r *inputRow) eval(n expr.Node) (v datum.Value) {
 	s, err := r.compile(n, false)
 	if err == nil {
-		v, err = s.Eval(expr.DefaultBudget().Over(r))
+		v, err = s.Eval(meter.DefaultBudget().Over(r))
 	}
 	r.unknown = r.unknown || err != nil
 	return v
 }
 
 // Column implements expr.Row.
-func (r *inputRow) Column(i int) expr.Value {
+func (r *inputRow) Column(i int) datum.Value {
 	switch in := r.Inputs[slices.IndexFunc(r.Inputs, func(in plan.Input) bool { return in.Column == plan.Column(i) })]; {
 	case in.Value != nil:
 		return r.eval(in.Value.Node)
@@ -152,5 +155,5 @@ func (r *inputRow) Column(i int) expr.Value {
 		return r.Params[in.Param-1]
 	}
 	r.unknown = true
-	return expr.Value{}
+	return datum.Value{}
 }

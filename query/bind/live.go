@@ -5,7 +5,9 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -15,11 +17,11 @@ import (
 // bounds, because it outlives the table's indexes; see Search.
 type Live struct {
 	Table  *catalog.Table // replaces the catalog: the query follows its table, whatever its name
-	Budget *expr.Budget   // for compilation
+	Budget *meter.Budget  // for compilation
 	// Repeat is called for each expression that replaces an alias or the number of an item.
 	Repeat func(expr.Node) error
 
-	fields []expr.Field // of Table
+	fields []datum.Field // of Table
 }
 
 // liveProgram compiles a bound expression. Its errors name the columns of the table.
@@ -36,9 +38,9 @@ func (b *binder) liveProgram(n expr.Node, filter bool) (*expr.Program, error) {
 		named, fields = n, b.Fields
 	}
 	if filter {
-		return b.Live.Budget.CompileFilter(named, fields)
+		return expr.CompileFilterWithin(b.Live.Budget, named, fields)
 	}
-	return b.Live.Budget.Compile(named, fields)
+	return expr.CompileWithin(b.Live.Budget, named, fields)
 }
 
 // unlessLive returns the clause for GROUP BY or HAVING. A live query resolves their names like those
@@ -67,8 +69,8 @@ func (b *block) liveName(name string) expr.Node {
 }
 
 // liveItem returns the item that a constant in GROUP BY or ORDER BY stands for, or nil.
-func (b *block) liveItem(number expr.Value) expr.Node {
-	if number.Kind() != expr.Integer {
+func (b *block) liveItem(number datum.Value) expr.Node {
+	if number.Kind() != datum.Integer {
 		return nil
 	}
 	if number.Int() < 1 || number.Int() > int64(len(b.items)) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -84,7 +85,7 @@ func (b *binder) selected(s *plan.Scalar) *plan.Scalar {
 }
 
 // constant evaluates a bound expression, or with filter a condition, if it reads no columns or inputs.
-func (b *binder) constant(n expr.Node, filter bool) (v expr.Value, ok bool) {
+func (b *binder) constant(n expr.Node, filter bool) (v datum.Value, ok bool) {
 	s, err := b.compile(n, filter)
 	if err != nil || len(s.Columns()) > 0 {
 		return v, false

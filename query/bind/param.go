@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -12,11 +13,11 @@ import (
 // inlined as a literal, and the plan is valid only for that value.
 
 // AppendSignature appends what a plan depends on of the parameters that it has not inlined.
-func AppendSignature(dst []byte, params []expr.Value) []byte {
+func AppendSignature(dst []byte, params []datum.Value) []byte {
 	for _, v := range params {
 		dst = append(dst, byte(v.Kind()))
-		if k := v.Kind(); k == expr.Decimal || k == expr.List {
-			dst = append(dst, expr.CommonType(v).String()...)
+		if k := v.Kind(); k == datum.Decimal || k == datum.List {
+			dst = append(dst, datum.CommonType(v).String()...)
 		}
 		if expr.IsFractionText(v) {
 			dst = append(dst, '.')
@@ -25,7 +26,7 @@ func AppendSignature(dst []byte, params []expr.Value) []byte {
 	return dst
 }
 
-func (b *binder) valueOf(p expr.Param) expr.Value {
+func (b *binder) valueOf(p expr.Param) datum.Value {
 	if p.Number > len(b.Params) {
 		refuse("parameter $%d has no value", p.Number)
 	}
@@ -35,7 +36,7 @@ func (b *binder) valueOf(p expr.Param) expr.Value {
 func (b *binder) isLiteral(p expr.Param) bool { return p.Number > len(b.Params)-b.Literals }
 
 // input returns the column for an expression that is constant during an execution.
-func (b *binder) input(n expr.Node, t expr.Type, in plan.Input) expr.Node {
+func (b *binder) input(n expr.Node, t datum.Type, in plan.Input) expr.Node {
 	key := string(expr.Encode(n))
 	if c, ok := b.known[key]; ok {
 		return plan.Ref(c)
@@ -49,7 +50,7 @@ func (b *binder) slot(p expr.Param) expr.Node {
 	if b.valueOf(p).IsNull() {
 		return expr.Literal{}
 	}
-	return b.input(p, expr.CommonType(b.valueOf(p)), plan.Input{Param: p.Number})
+	return b.input(p, datum.CommonType(b.valueOf(p)), plan.Input{Param: p.Number})
 }
 
 // bindParams replaces the parameters of an expression whose names are resolved.
@@ -120,7 +121,7 @@ func (b *binder) operand(p expr.Param) expr.Node {
 		return p
 	}
 	b.Plain = false
-	if k := b.valueOf(p).Kind(); !b.Translated && (k == expr.Text || k == expr.List || k.IsJSON()) {
+	if k := b.valueOf(p).Kind(); !b.Translated && (k == datum.Text || k == datum.List || k.IsJSON()) {
 		return p
 	}
 	return b.slot(p)
@@ -129,20 +130,20 @@ func (b *binder) operand(p expr.Param) expr.Node {
 // nullTest decides IS [NOT] NULL for a parameter. A cast of it remains an input, because it can fail.
 func (b *binder) nullTest(x expr.Unary) expr.Node {
 	if p, ok := x.X.(expr.Param); ok {
-		return expr.Literal{Value: expr.BoolOf(b.valueOf(p).IsNull() == (x.Op == "IS NULL"))}
+		return expr.Literal{Value: datum.BoolOf(b.valueOf(p).IsNull() == (x.Op == "IS NULL"))}
 	}
 	x.X = b.slots(x.X)
 	if _, isInput := plan.ColumnOf(x.X); isInput && b.isPresent(x.X) {
-		return expr.Literal{Value: expr.BoolOf(x.Op != "IS NULL")}
+		return expr.Literal{Value: datum.BoolOf(x.Op != "IS NULL")}
 	}
 	return x
 }
 
 func (b *binder) cast(x expr.Cast) expr.Node {
 	p, isParam := x.X.(expr.Param)
-	if isParam && !b.isLiteral(p) && b.valueOf(p).Kind() == expr.Text && !x.Try && !expr.IsFractionText(b.valueOf(p)) {
+	if isParam && !b.isLiteral(p) && b.valueOf(p).Kind() == datum.Text && !x.Try && !expr.IsFractionText(b.valueOf(p)) {
 		x.X = b.slot(p)
-	} else if !isParam || b.valueOf(p).Kind() != expr.List || !x.Type.Kind.IsJSON() {
+	} else if !isParam || b.valueOf(p).Kind() != datum.List || !x.Type.Kind.IsJSON() {
 		x.X = b.slots(x.X)
 	}
 	if c, ok := plan.ColumnOf(x.X); ok && b.Fields[c].Type.Equal(x.Type) {
@@ -177,7 +178,7 @@ func (b *binder) binary(x expr.Binary) expr.Node {
 
 // compared handles an operand and the values that it is compared with.
 func (b *binder) compared(operand expr.Node, values ...expr.Node) (expr.Node, []expr.Node) {
-	var t expr.Type
+	var t datum.Type
 	if _, isParam := operand.(expr.Param); !isParam {
 		operand = b.slots(operand)
 	}
@@ -203,19 +204,19 @@ func (b *binder) compared(operand expr.Node, values ...expr.Node) (expr.Node, []
 	return operand, out
 }
 
-func (b *binder) hasType(n expr.Node, t expr.Type) bool {
+func (b *binder) hasType(n expr.Node, t datum.Type) bool {
 	s, err := b.compile(n, false)
-	return err == nil && (comparesDirectly(t, s.Type()) || s.Type().Kind == expr.Null)
+	return err == nil && (comparesDirectly(t, s.Type()) || s.Type().Kind == datum.Null)
 }
 
 // comparand handles a parameter that is compared with a value of type t.
-func (b *binder) comparand(p expr.Param, t expr.Type) expr.Node {
+func (b *binder) comparand(p expr.Param, t datum.Type) expr.Node {
 	v := b.valueOf(p)
-	parsed := t.Enum != nil || t.Kind == expr.UUID || t.Kind == expr.Date || isTimestamp(t) || t.Kind.IsInteger()
+	parsed := t.Enum != nil || t.Kind == datum.UUID || t.Kind == datum.Date || isTimestamp(t) || t.Kind.IsInteger()
 	switch {
-	case v.IsNull(), comparesDirectly(t, expr.CommonType(v)):
+	case v.IsNull(), comparesDirectly(t, datum.CommonType(v)):
 		return b.slot(p)
-	case v.Kind() == expr.Text && parsed && !expr.IsFractionText(v):
+	case v.Kind() == datum.Text && parsed && !expr.IsFractionText(v):
 		return b.hoist(expr.Cast{X: b.slot(p), Type: t})
 	}
 	return p

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
@@ -70,7 +71,7 @@ func (b *block) policyColumn(n expr.Node) expr.Node {
 	if place, ok := name.Source.Table.Schema().Column(name.Name); ok {
 		name.Column, name.Name = name.Source.Columns[place], name.Source.Name(place)
 	} else {
-		name.Column = b.newColumn(expr.Type{})
+		name.Column = b.newColumn(datum.Type{})
 		b.inputs = b.inputs.With(name.Column)
 	}
 	b.Names = append(b.Names, name)

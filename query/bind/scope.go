@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
@@ -63,7 +63,7 @@ func (s *scope) child(columns []column) *scope {
 }
 
 // resolve returns the column that a name refers to.
-func (s *scope) resolve(path []string, fields []expr.Field) plan.Column {
+func (s *scope) resolve(path []string, fields []datum.Field) plan.Column {
 	for ; s != nil; s = s.parent {
 		if i := find(s.columns, path...); i >= 0 {
 			return s.columns[i].id

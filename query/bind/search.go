@@ -1,6 +1,7 @@
 package bind
 
 import (
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -14,10 +15,10 @@ const maxTypedTexts = 256
 // have no parameters and no subqueries. The plan has no outputs if one of the values is not supported.
 func Search(c *catalog.Catalog, t *catalog.Table, where expr.Node, values []expr.Node) *plan.Query {
 	// As in the template of a query, a string gets the type of what it is compared with.
-	var texts []expr.Value
+	var texts []datum.Value
 	typed := expr.Rewrite(where, func(n expr.Node) expr.Node {
 		l, _ := n.(expr.Literal)
-		if k := l.Value.Kind(); k != expr.Text && k != expr.Blob || len(texts) == maxTypedTexts {
+		if k := l.Value.Kind(); k != datum.Text && k != datum.Blob || len(texts) == maxTypedTexts {
 			return n
 		}
 		texts = append(texts, l.Value)

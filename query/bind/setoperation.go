@@ -4,13 +4,14 @@ import (
 	"slices"
 	"strconv"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 )
 
 // commonType returns the type to which two values are converted in one column.
-func (b *binder) commonType(x, y *plan.Scalar) expr.Type {
+func (b *binder) commonType(x, y *plan.Scalar) datum.Type {
 	if !b.Standing {
 		return wider(x.Type(), y.Type())
 	}
@@ -22,17 +23,17 @@ func (b *binder) commonType(x, y *plan.Scalar) expr.Type {
 }
 
 // wider is commonType for the cases in which DuckDB's choice is certain.
-func wider(x, y expr.Type) expr.Type {
+func wider(x, y datum.Type) datum.Type {
 	switch {
-	case x.Equal(y) || y.Kind == expr.Null || x.Kind.IsInteger() && y.Kind.IsInteger() && x.Kind > y.Kind:
+	case x.Equal(y) || y.Kind == datum.Null || x.Kind.IsInteger() && y.Kind.IsInteger() && x.Kind > y.Kind:
 		return x
-	case x.Kind != expr.Null && (!x.Kind.IsInteger() || !y.Kind.IsInteger()):
+	case x.Kind != datum.Null && (!x.Kind.IsInteger() || !y.Kind.IsInteger()):
 		refuse("it mixes %s and %s in one column", x, y)
 	}
 	return y
 }
 
-func converted(n expr.Node, from, to expr.Type) expr.Node {
+func converted(n expr.Node, from, to datum.Type) expr.Node {
 	if from.Equal(to) {
 		return n
 	}
@@ -40,7 +41,7 @@ func converted(n expr.Node, from, to expr.Type) expr.Node {
 }
 
 func (b *block) values(s *scope) (r relation) {
-	v, types := new(plan.Values), make([]expr.Type, len(b.Values[0]))
+	v, types := new(plan.Values), make([]datum.Type, len(b.Values[0]))
 	for _, list := range b.Values {
 		if len(list) != len(types) {
 			refuse("its VALUES lists differ in length")
@@ -131,7 +132,7 @@ func (b *binder) recursion(w *withQuery, s *scope) relation {
 		refuse("a recursive query is more than a UNION")
 	}
 	first := b.typed(b.query(q.Union[0], s))
-	previous := b.newColumn(expr.Type{Kind: expr.List, Elem: new(expr.Type)})
+	previous := b.newColumn(datum.Type{Kind: datum.List, Elem: new(datum.Type)})
 	inner := s.child(nil)
 	inner.with = &withQuery{Relation: w.Relation, columns: first.columns, previous: previous}
 	step := b.query(q.Union[1], inner)

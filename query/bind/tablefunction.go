@@ -3,6 +3,7 @@ package bind
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
@@ -56,7 +57,7 @@ func (b *block) unnestItems(s *scope) (r relation, ok bool) {
 func (b *block) unnest(s *scope, lists ...expr.Node) (r relation) {
 	op := &plan.Unnest{Lists: b.scalars(b.within(s).bindAll(lists))}
 	for _, list := range op.Lists {
-		if list.Type().Kind != expr.List {
+		if list.Type().Kind != datum.List {
 			refuse("the argument of unnest is not a list")
 		}
 		r.columns = append(r.columns, column{id: b.newColumn(*list.Type().Elem)})
@@ -73,10 +74,10 @@ func (b *block) series(c expr.Call) expr.Node {
 		refuse("it calls %s without two or three integers", c.Name)
 	}
 	switch t := b.commonType(args[0], args[1]); {
-	case t.Kind == expr.Date:
-		element = expr.Type{Kind: expr.Timestamp}
+	case t.Kind == datum.Date:
+		element = datum.Type{Kind: datum.Timestamp}
 	case isTimestamp(t):
 		element = t
 	}
-	return b.lazy(&plan.Lazy{Kind: plan.Series, Fields: args}, expr.Type{Kind: expr.List, Elem: &element})
+	return b.lazy(&plan.Lazy{Kind: plan.Series, Fields: args}, datum.Type{Kind: datum.List, Elem: &element})
 }

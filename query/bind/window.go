@@ -3,7 +3,9 @@ package bind
 import (
 	"cmp"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -36,7 +38,7 @@ func (b *block) window(t *parse.Term) expr.Node {
 	switch n := len(args); {
 	case len(t.Order) > 0:
 		refuse("it uses %s with ORDER BY", t.Name)
-	case f.function == plan.Framed && expr.FunctionKindOf(t.Name) == expr.Aggregate:
+	case f.function == plan.Framed && builtin.FunctionKindOf(t.Name) == funckind.Aggregate:
 		result = b.resolveAggregate(call, args)
 	case f.function == plan.Framed, n < f.least, n > f.most, t.Distinct, t.Filter != nil,
 		n > 0 && IsUntyped(args[0].Type()), n > 1 && !args[1].Type().Kind.IsInteger():

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/log"
@@ -25,7 +26,7 @@ import (
 // Call holds what all statements of a request share. It is immutable.
 type Call struct {
 	Caller    identity.Caller
-	Params    []expr.Value   // of $1, $2, ...
+	Params    []datum.Value  // of $1, $2, ...
 	Now       int64          // microseconds: what now() gives
 	Namespace string         // of names without one
 	Session   *cache.Session // of the client's connection; nil: there is none
@@ -197,7 +198,7 @@ func At(err error, position int) error {
 
 // UnknownColumn returns the error about a column that is not among the fields. Its hint names a
 // similar one.
-func UnknownColumn(fields []expr.Field, name string, position int) error {
+func UnknownColumn(fields []datum.Field, name string, position int) error {
 	if _, err := expr.Compile(expr.Column{Name: name}, fields); err != nil {
 		return At(err, position)
 	}

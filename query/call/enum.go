@@ -1,13 +1,14 @@
 package call
 
 import (
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/authorize"
 )
 
 // ResolveType replaces the name of an enum in t by its definition. If there is none, it returns t
 // with an error.
-func (c *Call) ResolveType(t expr.Type) (expr.Type, error) {
+func (c *Call) ResolveType(t datum.Type) (datum.Type, error) {
 	name := t.BaseEnum()
 	if name == nil || name.Labels != nil {
 		return t, nil

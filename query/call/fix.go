@@ -1,6 +1,10 @@
 package call
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import (
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
+)
 
 // Fix binds the parameters of an expression and replaces what differs from call to call or from
 // node to node (now(), generated ids, the caller) by values: what is proposed must mean the same
@@ -17,7 +21,7 @@ func (c *Call) Fix(n expr.Node) (expr.Node, error) {
 }
 
 // Widen is expr.Widen with the parameters of the call. It comes before Fix.
-func (c *Call) Widen(n expr.Node, fields []expr.Field) expr.Node {
+func (c *Call) Widen(n expr.Node, fields []datum.Field) expr.Node {
 	return expr.Widen(n, c.Params, fields, c.Fix)
 }
 
@@ -47,22 +51,22 @@ func (c *Call) Functions() expr.Session {
 }
 
 // Constant evaluates an expression that reads no column.
-func (c *Call) Constant(n expr.Node) (expr.Value, error) {
-	return c.ConstantWithin(expr.DefaultBudget(), n)
+func (c *Call) Constant(n expr.Node) (datum.Value, error) {
+	return c.ConstantWithin(meter.DefaultBudget(), n)
 }
 
 // ConstantWithin is Constant for expressions that share a budget.
-func (c *Call) ConstantWithin(b *expr.Budget, n expr.Node) (expr.Value, error) {
+func (c *Call) ConstantWithin(b *meter.Budget, n expr.Node) (datum.Value, error) {
 	fixed, err := c.Fix(c.Widen(n, nil))
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
-	return b.Input(fixed)
+	return expr.Input(b, fixed)
 }
 
 // PlainValue returns the value of a literal or parameter without compiling it. n may cast it to its own
 // type, or to a wider integer. Otherwise, and for JSON and lists, ok is false.
-func (c *Call) PlainValue(n expr.Node) (v expr.Value, ok bool) {
+func (c *Call) PlainValue(n expr.Node) (v datum.Value, ok bool) {
 	switch n := n.(type) {
 	case expr.Literal:
 		v = n.Value
@@ -71,10 +75,10 @@ func (c *Call) PlainValue(n expr.Node) (v expr.Value, ok bool) {
 			v = c.Params[n.Number-1]
 		}
 	case expr.Cast:
-		if v, ok = c.PlainValue(n.X); ok && v.Kind().IsInteger() && n.Type.Kind == expr.BigInt {
-			v = expr.IntOf(expr.BigInt, v.Int())
+		if v, ok = c.PlainValue(n.X); ok && v.Kind().IsInteger() && n.Type.Kind == datum.BigInt {
+			v = datum.IntOf(datum.BigInt, v.Int())
 		}
 		return v, ok && v.Fits(n.Type)
 	}
-	return v, !v.IsNull() && !v.Kind().IsJSON() && v.Kind() != expr.List
+	return v, !v.IsNull() && !v.Kind().IsJSON() && v.Kind() != datum.List
 }

@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -53,11 +55,11 @@ func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, 
 	if def == nil {
 		return def, nil
 	}
-	if def.Func != "" && (!a.Translated || expr.Calls(c.Default, expr.Random)) {
+	if def.Func != "" && (!a.Translated || expr.Calls(c.Default, funckind.Random)) {
 		a.warnings = append(a.warnings, fmt.Sprintf("existing rows have NULL in column %q, because its default is not a constant; UPDATE can fill them", c.Name))
 		return def, nil
 	}
-	v, _, err := expr.DecodeValue(def.Literal)
+	v, _, err := datum.DecodeValue(def.Literal)
 	column := row.Column{Type: c.Type, Default: def, Trimmed: a.trims(c)}
 	if local := a.Defaults.Of(&column); local != nil {
 		v, err = local()
@@ -65,10 +67,10 @@ func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, 
 		v, err = a.Constant(column.DefaultCall())
 	}
 	if err == nil {
-		v, err = expr.AssignValue(v, c.Type)
+		v, err = datum.AssignValue(v, c.Type)
 	}
 	if err != nil {
-		return nil, expr.InColumn(c.Name, err)
+		return nil, datum.InColumn(c.Name, err)
 	}
 	return &row.Default{Literal: a.literal(column.Trim(v)), Source: def.Source}, nil
 }
@@ -94,7 +96,7 @@ func addedBytes(t *catalog.Table, s *row.Schema) (sum int) {
 			continue
 		}
 		sum += len(c.Default.Literal)
-		if v, _, err := expr.DecodeValue(c.Default.Literal); err == nil {
+		if v, _, err := datum.DecodeValue(c.Default.Literal); err == nil {
 			sum += elementBytes(v)
 		}
 	}
@@ -102,8 +104,8 @@ func addedBytes(t *catalog.Table, s *row.Schema) (sum int) {
 }
 
 // elementBytes returns what the elements of a list take in DuckDB apart from their content.
-func elementBytes(v expr.Value) (sum int) {
-	if v.Kind() == expr.List {
+func elementBytes(v datum.Value) (sum int) {
+	if v.Kind() == datum.List {
 		for _, e := range v.List() {
 			sum += 16 + elementBytes(e)
 		}

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
@@ -114,11 +114,11 @@ func (s *statement) retypedColumns(ctx context.Context, c *catalog.Catalog, old,
 		change := read.ViewTypeChange(old, before.Name, before, next.Columns[i])
 		texts := strings.Contains(before.Type, "TEXT") || strings.Contains(before.Type, "JSON")
 		hidden := special && texts || before.Enum != next.Columns[i].Enum
-		if !hidden && (before.Type == next.Columns[i].Type || change.To.Kind != expr.Null && keepsMeaning(change.From, change.To)) {
+		if !hidden && (before.Type == next.Columns[i].Type || change.To.Kind != datum.Null && keepsMeaning(change.From, change.To)) {
 			continue
 		}
 		if hidden || s.Translated {
-			change.To = expr.Type{}
+			change.To = datum.Type{}
 		}
 		changes = append(changes, change)
 	}
@@ -145,7 +145,7 @@ func hasSpecialTexts(c *catalog.Catalog, v *catalog.StoredView) bool {
 // currentColumns returns the columns of v with the types that they have now. The stored types may be
 // out of date, and are used only if the view cannot be read.
 func (s *statement) currentColumns(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView) []catalog.ViewColumn {
-	batch, err := parse.Batch("SELECT * FROM " + duck.Ident(v.Namespace) + "." + duck.Ident(v.Name))
+	batch, err := parse.Batch("SELECT * FROM " + sqlquote.Ident(v.Namespace) + "." + sqlquote.Ident(v.Name))
 	if err != nil {
 		return v.Columns
 	}
@@ -166,10 +166,10 @@ func (s *statement) currentColumns(ctx context.Context, c *catalog.Catalog, v *c
 
 // keepsMeaning reports whether values compare, compute and print alike in both types, except that
 // fewer results overflow.
-func keepsMeaning(from, to expr.Type) bool {
+func keepsMeaning(from, to datum.Type) bool {
 	from, to = from.Plain(), to.Plain()
 	switch {
-	case from.Kind == expr.Decimal && to.Kind == expr.Decimal:
+	case from.Kind == datum.Decimal && to.Kind == datum.Decimal:
 		// Beside a DECIMAL with more digits before the point, others lose digits after it.
 		wider := to.Precision > from.Precision && to.Precision-to.Scale <= 18
 		return to.Scale == from.Scale && (wider || to.Precision == from.Precision)

@@ -8,7 +8,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -29,7 +31,7 @@ func (s *statement) constraint(t *catalog.Table, schema *row.Schema, c parse.Che
 	if err != nil {
 		return k, call.At(s.Locate(parse.ExplainSelectOnly(expr.InCheck, s.Text, err)), c.Position)
 	}
-	if program.Type().Kind != expr.Bool {
+	if program.Type().Kind != datum.Bool {
 		return k, problem.New(problem.TypeMismatch, "a CHECK is a condition, not %s", program.Type()).At(c.Position)
 	}
 	k.Expr = expr.Encode(program.ToStore(c.Expr))
@@ -74,9 +76,9 @@ func (s *statement) breaks(ctx context.Context, t *catalog.Table, c catalog.Cons
 	if err != nil {
 		return false, err
 	}
-	check := result.Rows(func(values []expr.Value) error {
-		v, err := program.Eval(expr.Values(values))
-		if err == nil && v.Kind() == expr.Bool && !v.Bool() {
+	check := result.Rows(func(values []datum.Value) error {
+		v, err := program.Eval(datum.Values(values))
+		if err == nil && v.Kind() == datum.Bool && !v.Bool() {
 			return errBroken
 		}
 		return err
@@ -100,17 +102,17 @@ func proofQuery(t *catalog.Table, c catalog.Constraint) (string, *expr.Program, 
 	if err != nil {
 		return "", nil, err
 	}
-	var fields []expr.Field
+	var fields []datum.Field
 	var list []string
 	names := c.Columns(t.Schema())
 	for _, f := range t.Schema().Fields() {
 		if slices.Contains(names, f.Name) {
-			fields, list = append(fields, f), append(list, duck.Ident(f.Name))
+			fields, list = append(fields, f), append(list, sqlquote.Ident(f.Name))
 		}
 	}
-	text := "SELECT " + strings.Join(append(list, "true"), ", ") + " FROM " + duck.Ident(t.Namespace) + "." + duck.Ident(t.Name)
+	text := "SELECT " + strings.Join(append(list, "true"), ", ") + " FROM " + sqlquote.Ident(t.Namespace) + "." + sqlquote.Ident(t.Name)
 	if c.NotNull != "" {
-		text += " WHERE " + duck.Ident(c.NotNull) + " IS NULL"
+		text += " WHERE " + sqlquote.Ident(c.NotNull) + " IS NULL"
 	}
 	program, err := expr.CompileStored(n, fields)
 	return text, program, err

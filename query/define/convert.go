@@ -8,7 +8,9 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -33,23 +35,23 @@ func (s *statement) widens(c *catalog.Catalog, t *catalog.Table, action parse.Al
 	return err == nil && !narrows(column.Type, to)
 }
 
-func narrows(from, to expr.Type) bool {
+func narrows(from, to datum.Type) bool {
 	if from.Elem != nil && to.Elem != nil {
 		return narrows(*from.Elem, *to.Elem)
 	}
-	return to.Width > 0 && to.Kind != expr.Decimal && (from.Kind != to.Kind || from.Width == 0 || from.Width > to.Width)
+	return to.Width > 0 && to.Kind != datum.Decimal && (from.Kind != to.Kind || from.Width == 0 || from.Width > to.Width)
 }
 
 // isBareNumeric reports whether a column of type t rejects the digits that a cast would round.
-func isBareNumeric(t expr.Type) bool {
+func isBareNumeric(t datum.Type) bool {
 	if t.Elem != nil {
 		return isBareNumeric(*t.Elem)
 	}
-	return t.Kind == expr.Decimal && t.Width > 0
+	return t.Kind == datum.Decimal && t.Width > 0
 }
 
 // converter computes the new value of a column in a row.
-type converter = func(*row.Row) (expr.Value, error)
+type converter = func(*row.Row) (datum.Value, error)
 
 func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, error) {
 	n := a.Using
@@ -73,8 +75,8 @@ func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, er
 	if slices.ContainsFunc(program.Columns(), func(i int) bool { return slices.Contains(p.converted, t.Fields()[i].Name) }) {
 		return nil, problem.New(problem.Unsupported, "USING cannot read a column that the same statement has converted").WithHint("use two statements")
 	}
-	random, trims := expr.Calls(n, expr.Random), p.trims(a.Column)
-	return func(r *row.Row) (v expr.Value, err error) {
+	random, trims := expr.Calls(n, funckind.Random), p.trims(a.Column)
+	return func(r *row.Row) (v datum.Value, err error) {
 		if random {
 			program, err = compile()
 		}
@@ -129,11 +131,11 @@ func (p *stepper) checkUnchanged(ctx context.Context, t *catalog.Table, place in
 	}
 	return p.x.Scan(ctx, t, func(_ mutation.Mutation, r *row.Row) error {
 		v, err := value(r)
-		widened, failed := expr.CastTyped(r.Column(place), t.Fields()[place].Type, a.Column.Type)
-		if a.Column.Type.Kind == expr.JSONB {
-			widened, failed = expr.CastExact(r.Column(place), a.Column.Type)
+		widened, failed := datum.CastTyped(r.Column(place), t.Fields()[place].Type, a.Column.Type)
+		if a.Column.Type.Kind == datum.JSONB {
+			widened, failed = datum.CastExact(r.Column(place), a.Column.Type)
 		}
-		if err == nil && (failed != nil || !bytes.Equal(expr.AppendValue(nil, v), expr.AppendValue(nil, widened))) {
+		if err == nil && (failed != nil || !bytes.Equal(datum.AppendValue(nil, v), datum.AppendValue(nil, widened))) {
 			return errChanged
 		}
 		return err
@@ -182,7 +184,7 @@ func (p *stepper) patches(ctx context.Context, t *catalog.Table, place int, a pa
 	}
 	return p.x.ForRows(ctx, nil, t, func(m mutation.Mutation, r *row.Row) (mutation.Mutation, error) {
 		v, err := value(r)
-		kept, failed := result.Keep([]expr.Value{v})
+		kept, failed := result.Keep([]datum.Value{v})
 		if failed == nil {
 			m.Set = []mutation.Assignment{{Column: place, Expr: expr.Literal{Value: kept[0]}}}
 		}

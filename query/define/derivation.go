@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -230,7 +230,7 @@ func (d *derivation) shapeView() (err error) {
 	case usable >= 0:
 		s.Key = d.withUser(d.planned.Keys[usable])
 	default:
-		s.Columns = slices.Insert(s.Columns, len(user), row.Column{Name: catalog.KeyColumn, Type: expr.Type{Kind: expr.UUID}, NotNull: true, Hidden: true})
+		s.Columns = slices.Insert(s.Columns, len(user), row.Column{Name: catalog.KeyColumn, Type: datum.Type{Kind: datum.UUID}, NotNull: true, Hidden: true})
 		s.Key, t.Derived.Salt = append(user, len(user)), []byte(rand.Text())
 	}
 	return err
@@ -243,9 +243,9 @@ func (d *derivation) shapeQueue() (err error) {
 	t := d.table
 	t.Kind, t.Partitions = catalog.Shared, 1
 	t.Versions = []*row.Schema{{Version: 1, Key: []int{len(d.columns)}, Columns: append(slices.Clip(d.columns),
-		row.Column{Name: catalog.JobColumn, Type: expr.Type{Kind: expr.BigInt}, NotNull: true},
-		row.Column{Name: catalog.DueColumn, Type: expr.Type{Kind: expr.TimestampTZ}, NotNull: true},
-		row.Column{Name: catalog.AttemptsColumn, Type: expr.Type{Kind: expr.Integer}, NotNull: true},
+		row.Column{Name: catalog.JobColumn, Type: datum.Type{Kind: datum.BigInt}, NotNull: true},
+		row.Column{Name: catalog.DueColumn, Type: datum.Type{Kind: datum.TimestampTZ}, NotNull: true},
+		row.Column{Name: catalog.AttemptsColumn, Type: datum.Type{Kind: datum.Integer}, NotNull: true},
 	)}}
 	t.Derived.Queue.OrderedBy, err = d.places(d.orderedBy)
 	return err

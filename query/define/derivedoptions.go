@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/parse"
@@ -61,7 +61,7 @@ func (d *derivation) setDerivedOption(o parse.Option) (err error) {
 		record := catalog.NewTopicTable("", catalog.Topic{}).Schema()
 		for name := range strings.SplitSeq(o.Value, ",") {
 			i, ok := record.Column(strings.TrimSpace(name))
-			if !ok || record.Columns[i].Type.Kind != expr.Blob {
+			if !ok || record.Columns[i].Type.Kind != datum.Blob {
 				return invalidOption(o, "'value', 'key' or 'key, value'").WithHint("the schema registry knows the format; plain JSON needs no option")
 			}
 			g.Decoded = append(g.Decoded, int64(record.Columns[i].ID))

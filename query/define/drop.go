@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -87,7 +87,7 @@ func some(names []string) string {
 
 func removeLiveQueries(c *catalog.Catalog, ids []string) (all []mutation.Mutation, err error) {
 	for _, id := range ids {
-		m, err := c.TableByID(catalog.SystemLiveQueries).KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(id)})
+		m, err := c.TableByID(catalog.SystemLiveQueries).KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(id)})
 		if err != nil {
 			return nil, err
 		}

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -166,7 +166,7 @@ func (s *statement) repeated(ctx context.Context, b *mutation.Batch, refused err
 	if b.IdempotencyKey == "" {
 		return none, refused
 	}
-	m, err := s.Materializer.Catalog().TableByID(catalog.SystemTokens).KeyMutation(mutation.Remove, []expr.Value{expr.TextOf("")})
+	m, err := s.Materializer.Catalog().TableByID(catalog.SystemTokens).KeyMutation(mutation.Remove, []datum.Value{datum.TextOf("")})
 	if err != nil {
 		return none, refused
 	}

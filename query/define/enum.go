@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -26,13 +27,13 @@ func (e *Engine) CreateType(ctx context.Context, of call.Statement, once write.O
 	s := &statement{e, of, once}
 	namespace, name := cmp.Or(st.Type.Namespace, s.Namespace), st.Type.Name
 	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		enum, err := expr.NewEnum(namespace, name, st.Labels)
+		enum, err := datum.NewEnum(namespace, name, st.Labels)
 		switch err := cmp.Or(s.mayCreateIn(c, namespace), err, s.Writer.Require(ctx, feature.Transactions, "CREATE TYPE")); {
 		case err != nil:
 			return nil, err
 		case namespace == catalog.SystemNamespace:
 			return nil, problem.New(problem.Forbidden, "the schema %q belongs to the server", namespace)
-		case c.Enum(namespace, name) != nil || expr.IsBuiltinType(name):
+		case c.Enum(namespace, name) != nil || datum.IsBuiltinType(name):
 			return nil, problem.New(problem.DuplicateObject, "type %q already exists", name).At(st.Type.Position)
 		case len(st.Labels) == 0:
 			return nil, problem.New(problem.Unsupported, "an enum needs at least one label")
@@ -61,7 +62,7 @@ func (e *Engine) AlterType(ctx context.Context, of call.Statement, once write.On
 	})
 }
 
-func withLabel(enum *expr.Enum, st parse.AlterType) (*expr.Enum, error) {
+func withLabel(enum *datum.Enum, st parse.AlterType) (*datum.Enum, error) {
 	if st.Neighbor == nil {
 		return enum.WithLabel(st.Label, len(enum.Labels))
 	}
@@ -97,7 +98,7 @@ func (s *statement) dropType(st parse.DropType) change {
 	}
 }
 
-func (s *statement) enumToChange(c *catalog.Catalog, name *expr.Enum) (*expr.Enum, error) {
+func (s *statement) enumToChange(c *catalog.Catalog, name *datum.Enum) (*datum.Enum, error) {
 	if err := s.mayCreateIn(c, cmp.Or(name.Namespace, s.Namespace)); err != nil {
 		return nil, err
 	}
@@ -109,7 +110,7 @@ func (s *statement) enumToChange(c *catalog.Catalog, name *expr.Enum) (*expr.Enu
 }
 
 // checkEnumUnused returns an error if a table or view outside the schema except uses an enum.
-func (s *statement) checkEnumUnused(c *catalog.Catalog, enum *expr.Enum, except string) (err error) {
+func (s *statement) checkEnumUnused(c *catalog.Catalog, enum *datum.Enum, except string) (err error) {
 	uses := func(namespace, name string) {
 		user := "another object"
 		if authorize.For(c, s.Caller).SeesName(namespace, name) {
@@ -134,7 +135,7 @@ func (s *statement) checkEnumUnused(c *catalog.Catalog, enum *expr.Enum, except 
 }
 
 // withEnumOf returns t, the type of a column of a query, with the enum that the column has.
-func withEnumOf(c *catalog.Catalog, column catalog.ViewColumn, t expr.Type) expr.Type {
+func withEnumOf(c *catalog.Catalog, column catalog.ViewColumn, t datum.Type) datum.Type {
 	if namespace, name, ok := strings.Cut(column.Enum, "."); ok {
 		return t.WithEnum(c.Enum(namespace, name))
 	}
@@ -162,8 +163,8 @@ func hasRichTypes(t *catalog.Table) bool {
 			return true
 		}
 		for _, c := range g.Added {
-			fields = append(fields, expr.Field{Type: c.Type})
+			fields = append(fields, datum.Field{Type: c.Type})
 		}
 	}
-	return slices.ContainsFunc(fields, func(f expr.Field) bool { return f.Type.IsRich() })
+	return slices.ContainsFunc(fields, func(f datum.Field) bool { return f.Type.IsRich() })
 }

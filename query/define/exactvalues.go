@@ -2,6 +2,7 @@ package define
 
 import (
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -11,7 +12,7 @@ import (
 // Definitions get the rules of feature.Safeguards for casts and char(n) only if all nodes have them.
 
 // adaptCasts makes encoded expressions, which may be nil, valid for every node of the cluster.
-func (s *statement) adaptCasts(fields []expr.Field, all ...*[]byte) error {
+func (s *statement) adaptCasts(fields []datum.Field, all ...*[]byte) error {
 	for _, encoded := range all {
 		if *encoded == nil || s.Writer.Has(feature.Safeguards) {
 			continue
@@ -29,11 +30,11 @@ func (s *statement) adaptCasts(fields []expr.Field, all ...*[]byte) error {
 }
 
 // literal returns the row.Default.Literal for a value.
-func (s *statement) literal(v expr.Value) []byte {
+func (s *statement) literal(v datum.Value) []byte {
 	if !s.Writer.Has(feature.Safeguards) {
-		v = expr.WithoutScales(v)
+		v = datum.WithoutScales(v)
 	}
-	return expr.AppendValue(nil, v)
+	return datum.AppendValue(nil, v)
 }
 
 // trims returns row.Column.Trimmed for a new column.

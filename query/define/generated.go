@@ -11,7 +11,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -100,7 +102,7 @@ func (g *generator) define(schema *row.Schema, def parse.ColumnDef) error {
 
 func (g *generator) generation(schema *row.Schema, def parse.ColumnDef) (*row.Generation, error) {
 	n := expr.ForColumn(def.Generated, def.Type)
-	if t := cmp.Or(def.Type.Elem, &def.Type); t.Kind != expr.Decimal || t.Width == 0 { // a plain NUMERIC must not round
+	if t := cmp.Or(def.Type.Elem, &def.Type); t.Kind != datum.Decimal || t.Width == 0 { // a plain NUMERIC must not round
 		n = expr.Cast{X: n, Type: def.Type.Plain()}
 	}
 	p, err := expr.Compile(n, schema.Fields())
@@ -108,7 +110,7 @@ func (g *generator) generation(schema *row.Schema, def parse.ColumnDef) (*row.Ge
 		err = p.Misread()
 	}
 	if problem.Is(err, problem.Unsupported) || problem.Is(err, problem.UnknownFunction) {
-		if l, ok := errors.AsType[*expr.SelectOnly](err); ok && strings.HasPrefix(l.Name, "pg_") { // the user has not written this name
+		if l, ok := errors.AsType[*funckind.SelectOnly](err); ok && strings.HasPrefix(l.Name, "pg_") { // the user has not written this name
 			err = problem.New(problem.Unsupported, "the expression has a function or time zone that a generated column does not support")
 		}
 		err = problem.As(err).WithHint("a generated column can use the same functions as CHECK, and depends only on its row")
@@ -121,7 +123,7 @@ func (g *generator) generation(schema *row.Schema, def parse.ColumnDef) (*row.Ge
 }
 
 func (g *generator) useSequence(argument expr.Node) (*row.Default, error) {
-	v, err := expr.Constant(expr.Cast{X: argument, Type: expr.Type{Kind: expr.Text}})
+	v, err := expr.Constant(expr.Cast{X: argument, Type: datum.Type{Kind: datum.Text}})
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +140,7 @@ func (g *generator) useSequence(argument expr.Node) (*row.Default, error) {
 
 func (g *generator) createSequence(c *row.Column, o parse.SequenceOptions) (*row.Default, error) {
 	t := g.table
-	if o.Type.Kind != expr.Null || cmp.Or(o.Name.Namespace, t.Namespace) != t.Namespace {
+	if o.Type.Kind != datum.Null || cmp.Or(o.Name.Namespace, t.Namespace) != t.Namespace {
 		return nil, problem.New(problem.SyntaxError, "the sequence of an identity column has the type of the column and the schema of the table")
 	}
 	q := catalog.Sequence{ID: rand.Text(), Namespace: t.Namespace, Name: g.freeName(c.Name), Type: c.Type, Table: t.ID, Column: c.ID, Identity: o.Identity != ""}
@@ -208,7 +210,7 @@ func (g *generator) addColumn(a *alteration, action parse.Alteration) error {
 	}
 	if !a.fills && !slices.Contains(a.unproven, emptyCheck) {
 		a.unproven = slices.Insert(a.unproven, 0, emptyCheck)
-		if err := a.AddCheck(catalog.Constraint{Name: emptyCheck, Expr: expr.Encode(expr.Literal{Value: expr.BoolOf(false)})}); err != nil {
+		if err := a.AddCheck(catalog.Constraint{Name: emptyCheck, Expr: expr.Encode(expr.Literal{Value: datum.BoolOf(false)})}); err != nil {
 			return err
 		}
 	}

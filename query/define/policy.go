@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -196,5 +196,5 @@ func (s *statement) putPolicy(c *catalog.Catalog, op mutation.Op, p *rights.Poli
 
 func dropPolicyRow(c *catalog.Catalog, p *rights.Policy) (mutation.Mutation, error) {
 	return c.TableByID(catalog.SystemPolicies).
-		KeyMutation(mutation.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.TextOf(p.Name)})
+		KeyMutation(mutation.Remove, []datum.Value{datum.IntOf(datum.BigInt, int64(p.Table)), datum.TextOf(p.Name)})
 }

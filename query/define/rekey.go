@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -67,7 +67,7 @@ func (p *stepper) copies(ctx context.Context, next *catalog.Catalog) ([]mutation
 		return nil, err
 	}
 	rows, err := p.inKeyOrder(ctx, old)
-	keys := make(map[string]expr.Value, len(rows)) // the new keys have the order of the old ones
+	keys := make(map[string]datum.Value, len(rows)) // the new keys have the order of the old ones
 	for i := 0; i < len(rows) && err == nil; i++ {
 		keys[string(rows[i].Key)], err = p.Call.IDs.UUIDv7()
 	}
@@ -79,7 +79,7 @@ func (p *stepper) copies(ctx context.Context, next *catalog.Catalog) ([]mutation
 		if !ok {
 			return m, errAltered(old)
 		}
-		return t.RowMutation(mutation.Insert, append([]expr.Value{key}, r.Values()...))
+		return t.RowMutation(mutation.Insert, append([]datum.Value{key}, r.Values()...))
 	})
 }
 

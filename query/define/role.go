@@ -7,7 +7,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -147,12 +148,12 @@ func (s *statement) mayAlterRole(name string, o parse.RoleOptions) error {
 	return s.requireAdmin("change roles")
 }
 
-func (s *statement) checkOwnPassword(v expr.Value) error {
+func (s *statement) checkOwnPassword(v datum.Value) error {
 	if s.Caller.Admin || s.CheckOwnPassword == nil {
 		return nil
 	}
 	password := ""
-	if !v.IsNull() && v.Kind() == expr.Text {
+	if !v.IsNull() && v.Kind() == datum.Text {
 		password = v.Str()
 	}
 	return s.CheckOwnPassword(&s.Caller, password)
@@ -176,7 +177,7 @@ func (s *statement) setRole(r *rights.Role, o parse.RoleOptions) error {
 	if o.ValidUntil != nil {
 		r.ValidUntil = 0
 		if *o.ValidUntil != "" {
-			v, err := expr.CastValue(expr.TextOf(*o.ValidUntil), expr.Type{Kind: expr.TimestampTZ})
+			v, err := datum.CastValue(datum.TextOf(*o.ValidUntil), datum.Type{Kind: datum.TimestampTZ})
 			if err != nil {
 				return err
 			}
@@ -203,7 +204,7 @@ func (s *statement) password(p *parse.Secret) (credential.Stored, error) {
 	switch v := p.Reveal(s.Params); {
 	case v.IsNull():
 		return credential.Stored{}, nil
-	case v.Kind() != expr.Text:
+	case v.Kind() != datum.Text:
 		return credential.Stored{}, problem.New(problem.TypeMismatch, "a password is a text")
 	case v.Str() == "":
 		return credential.Stored{}, problem.New(problem.InvalidValue, "the password is empty").WithHint("PASSWORD NULL takes a password away")
@@ -252,7 +253,7 @@ func (s *statement) leave(c *catalog.Catalog, user string) ([]mutation.Mutation,
 	if t != nil {
 		return nil, problem.New(problem.DependentObjects, "role %q cannot be dropped: it has rows in %s", user, t.QualifiedName()).
 			WithHint("DELETE FROM %s WHERE %s = %s removes them; ALTER ROLE ... NOLOGIN keeps them and lets nobody in",
-				t.QualifiedName(), catalog.UserColumn, expr.SQL(expr.Literal{Value: expr.TextOf(user)}))
+				t.QualifiedName(), catalog.UserColumn, sqlquote.String(user))
 	}
 	const owner = 3
 	ids, err := s.liveQueries(func(row row.Row) bool { return row.Column(owner).Str() == user })

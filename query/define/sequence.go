@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -255,7 +255,7 @@ func setSequenceOptions(q *catalog.Sequence, o parse.SequenceOptions) error {
 		}
 	}
 	before := largestOf(q.Type.Kind)
-	q.Name, q.Type = cmp.Or(o.Name.Name, q.Name), expr.Type{Kind: cmp.Or(o.Type.Kind, q.Type.Kind, expr.BigInt)}
+	q.Name, q.Type = cmp.Or(o.Name.Name, q.Name), datum.Type{Kind: cmp.Or(o.Type.Kind, q.Type.Kind, datum.BigInt)}
 	largest := largestOf(q.Type.Kind)
 	if c.Max == before { // a bound of the type follows the type
 		c.Max = largest
@@ -292,8 +292,8 @@ func checkSequence(q *catalog.Sequence) error {
 }
 
 // largestOf returns the largest value of an integer type, and 0 for other types.
-func largestOf(k expr.Kind) int64 {
-	return map[expr.Kind]int64{expr.SmallInt: math.MaxInt16, expr.Integer: math.MaxInt32, expr.BigInt: math.MaxInt64}[k] //nolint:exhaustive // integers only
+func largestOf(k datum.Kind) int64 {
+	return map[datum.Kind]int64{datum.SmallInt: math.MaxInt16, datum.Integer: math.MaxInt32, datum.BigInt: math.MaxInt64}[k] //nolint:exhaustive // integers only
 }
 
 func checkWithin(what string, v, low, high int64) error {

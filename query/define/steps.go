@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -48,7 +49,7 @@ func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 // addsComputed reports whether an action adds a column whose value differs between rows.
 func addsComputed(t *catalog.Table, a parse.Alteration) bool {
 	_, exists := t.Schema().Column(a.Name)
-	return a.Kind == parse.AddColumn && !exists && (isGenerated(a.Column) || expr.Calls(a.Column.Default, expr.Random))
+	return a.Kind == parse.AddColumn && !exists && (isGenerated(a.Column) || expr.Calls(a.Column.Default, funckind.Random))
 }
 
 func dropsStoredKey(t *catalog.Table, a parse.Alteration) bool {

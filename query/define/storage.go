@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -146,7 +146,7 @@ func (s *statement) configureStorage(def *catalog.Storage, options []parse.Stora
 			return problem.New(problem.InvalidDefinition, "unknown or repeated storage option %q", o.Name).
 				WithHint("the options are url, endpoint, region, url_style, access_key_id and secret_access_key")
 		}
-		if value.Kind() != expr.Text || len(value.Str()) > 512 {
+		if value.Kind() != datum.Text || len(value.Str()) > 512 {
 			return problem.New(problem.InvalidDefinition, "option %s must be a text of at most 512 bytes", o.Name)
 		}
 		*fields[o.Name] = value.Str()

@@ -9,7 +9,11 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -161,7 +165,7 @@ func (s *statement) spelling(c parse.ColumnDef) string {
 // expressionDefault returns the default of a column if it is valid and depends on the time or on
 // random values, but not on the caller.
 func (s *statement) expressionDefault(c parse.ColumnDef) *row.Default {
-	if !expr.Calls(c.Default, expr.Clock) && !expr.Calls(c.Default, expr.Random) || expr.Calls(c.Default, expr.Caller) {
+	if !expr.Calls(c.Default, funckind.Clock) && !expr.Calls(c.Default, funckind.Random) || expr.Calls(c.Default, funckind.Caller) {
 		return nil
 	}
 	n, err := s.FixCalls(expr.Cast{X: c.Default, Type: c.Type.Plain()})
@@ -180,10 +184,10 @@ func (s *statement) columnDefault(c parse.ColumnDef) (*row.Default, error) {
 		d.Source = s.source(c.Source)
 		return d, nil
 	}
-	v, err := expr.DefaultBudget().Input(expr.ForColumn(expr.Rewrite(c.Default, s.ResolveCast), c.Type))
+	v, err := expr.Input(meter.DefaultBudget(), expr.ForColumn(expr.Rewrite(c.Default, s.ResolveCast), c.Type))
 	if err != nil && s.Translated {
 		if p, failed := expr.CompileLocal(c.Default, nil); failed == nil { // it may need the session's time zone
-			v, err = p.Eval(expr.Values(nil))
+			v, err = p.Eval(datum.Values(nil))
 		}
 	}
 	err = parse.ExplainSelectOnly(expr.InDefault, s.Text, err)
@@ -195,10 +199,10 @@ func (s *statement) columnDefault(c parse.ColumnDef) (*row.Default, error) {
 		return nil, problem.New(problem.InvalidDefinition, "the default of column %q names another column", c.Name).WithHint("%s", hint)
 	}
 	if err == nil {
-		v, err = expr.CastInput(v, c.Type)
+		v, err = datum.CastInput(v, c.Type)
 	}
 	if err != nil {
-		return nil, expr.InColumn(c.Name, err)
+		return nil, datum.InColumn(c.Name, err)
 	}
 	if v.IsNull() {
 		return nil, nil //nolint:nilnil // DEFAULT NULL is none
@@ -215,15 +219,15 @@ func functionDefault(c parse.ColumnDef) *row.Default {
 		n = cast.X
 	}
 	call, ok := n.(expr.Call)
-	if !ok || isCast && expr.FunctionKindOf(call.Name) != expr.Caller {
+	if !ok || isCast && builtin.FunctionKindOf(call.Name) != funckind.Caller {
 		return nil
 	}
-	switch f := expr.DefaultFunction(call.Name); {
-	case f == expr.ClaimFunction && len(call.Args) == 1:
-		if path, err := expr.Constant(call.Args[0]); err == nil && path.Kind() == expr.Text {
+	switch f := builtin.DefaultFunction(call.Name); {
+	case f == builtin.ClaimFunction && len(call.Args) == 1:
+		if path, err := expr.Constant(call.Args[0]); err == nil && path.Kind() == datum.Text {
 			return &row.Default{Func: f, Claim: path.Str()}
 		}
-	case f != "" && f != expr.ClaimFunction && len(call.Args) == 0:
+	case f != "" && f != builtin.ClaimFunction && len(call.Args) == 0:
 		return &row.Default{Func: f}
 	}
 	return nil

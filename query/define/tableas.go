@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -150,7 +151,7 @@ func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
 	if table == nil || q == nil {
 		return
 	}
-	var types []expr.Type
+	var types []datum.Type
 	for _, item := range q.Items {
 		types = append(types, typesOf(item, table.Schema())...)
 	}
@@ -166,16 +167,16 @@ func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
 
 // typesOf returns the declared types of the columns that an item of a select list stands for; that
 // of an expression is the zero Type.
-func typesOf(item parse.SelectItem, schema *row.Schema) []expr.Type {
+func typesOf(item parse.SelectItem, schema *row.Schema) []datum.Type {
 	if !item.Star {
 		if c, ok := item.Expr.(expr.Column); ok {
 			if place, ok := schema.Column(c.Name); ok {
-				return []expr.Type{schema.Columns[place].Type}
+				return []datum.Type{schema.Columns[place].Type}
 			}
 		}
-		return make([]expr.Type, 1)
+		return make([]datum.Type, 1)
 	}
-	var types []expr.Type
+	var types []datum.Type
 	for _, c := range schema.Columns {
 		if !c.Hidden {
 			types = append(types, c.Type)
@@ -185,7 +186,7 @@ func typesOf(item parse.SelectItem, schema *row.Schema) []expr.Type {
 }
 
 // columnType returns the type in which a table stores a column of a query.
-func columnType(c *catalog.Catalog, column catalog.ViewColumn) (expr.Type, error) {
+func columnType(c *catalog.Catalog, column catalog.ViewColumn) (datum.Type, error) {
 	t, err := storedType(column.Type)
 	if err != nil {
 		return t, problem.New(problem.InvalidDefinition, "column %q of the query is of type %s, which tables do not have", column.Name, column.Type).
@@ -195,16 +196,16 @@ func columnType(c *catalog.Catalog, column catalog.ViewColumn) (expr.Type, error
 }
 
 // storedType returns the type of a column for values of a type that queries use.
-func storedType(name string) (expr.Type, error) {
+func storedType(name string) (datum.Type, error) {
 	switch name {
 	case "TINYINT", "UTINYINT":
-		return expr.Type{Kind: expr.SmallInt}, nil
+		return datum.Type{Kind: datum.SmallInt}, nil
 	case "USMALLINT", "NULL":
-		return expr.Type{Kind: expr.Integer}, nil
+		return datum.Type{Kind: datum.Integer}, nil
 	case "UINTEGER", "HUGEINT": // a sum of integers is one
-		return expr.Type{Kind: expr.BigInt}, nil
+		return datum.Type{Kind: datum.BigInt}, nil
 	case "UBIGINT":
-		return expr.Type{Kind: expr.Decimal, Precision: 20}, nil
+		return datum.Type{Kind: datum.Decimal, Precision: 20}, nil
 	}
-	return expr.ParseType(name)
+	return datum.ParseType(name)
 }

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -54,12 +54,12 @@ func (e *Engine) CreateToken(ctx context.Context, of call.Statement, once write.
 		return t, sum, err
 	}
 	sum.Position = receipt.Position
-	expires := expr.Value{}
+	expires := datum.Value{}
 	if token.Expires != 0 {
-		expires = expr.IntOf(expr.TimestampTZ, token.Expires)
+		expires = datum.IntOf(datum.TimestampTZ, token.Expires)
 	}
 	t.Columns = TokenColumns
-	t.Rows = [][]expr.Value{{expr.TextOf(text), expr.TextOf(id), expires}}
+	t.Rows = [][]datum.Value{{datum.TextOf(text), datum.TextOf(id), expires}}
 	return t, sum, nil
 }
 

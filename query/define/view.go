@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -118,12 +118,12 @@ func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st p
 // keepDeclared gives those columns of a query that are plain columns of its table the types that
 // they are declared with there: VARCHAR(5), not TEXT.
 func keepDeclared(shown []catalog.ViewColumn, items []parse.SelectItem, s *row.Schema) {
-	var types []expr.Type
+	var types []datum.Type
 	for _, item := range items {
 		types = append(types, typesOf(item, s)...)
 	}
 	for i := range shown {
-		if len(types) == len(shown) && types[i].Kind != expr.Null {
+		if len(types) == len(shown) && types[i].Kind != datum.Null {
 			shown[i].Type = types[i].Declared()
 		}
 	}

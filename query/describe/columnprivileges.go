@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -28,7 +28,7 @@ func grantedColumn(c *catalog.Catalog, g *rights.Grant) (*catalog.Table, *row.Co
 
 // columnPrivileges returns the rows of information_schema.column_privileges: one for each privilege
 // that a role was granted on a column, directly or on its table or schema.
-func columnPrivileges(c *catalog.Catalog) (rows [][]expr.Value) {
+func columnPrivileges(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		grants := slices.Concat(c.Rights().GrantsOn(t.Object()), c.Rights().GrantsOn(rights.Object{Schema: t.Namespace}))
 		for _, column := range t.Schema().Columns {
@@ -55,14 +55,14 @@ func columnPrivileges(c *catalog.Catalog) (rows [][]expr.Value) {
 }
 
 // showsColumnPrivilege shows a privilege to the members of its grantee and to the table's owners.
-func showsColumnPrivilege(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+func showsColumnPrivilege(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 	t, err := c.Table(row[3].Str(), row[4].Str())
 	return err == nil && authorize.For(c, caller).Sees(t) && (c.Rights().IsMember(&caller, row[1].Str()) || authorize.For(c, caller).RequireOwner(t.Object()) == nil)
 }
 
 // showsColumn decides for information_schema.columns. As in PostgreSQL, a caller with column
 // privileges sees the columns on which it has one.
-func showsColumn(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+func showsColumn(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 	if !authorize.For(c, caller).SeesName(row[1].Str(), row[2].Str()) {
 		return false
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -11,7 +13,7 @@ import (
 )
 
 // checksText lists the constraints that name a column, NULL if there are none.
-func checksText(t *catalog.Table, column string) expr.Value {
+func checksText(t *catalog.Table, column string) datum.Value {
 	var all []string
 	for _, c := range t.Checks {
 		if c.NotNull != "" && !c.Unproven || c.Guard != nil || !slices.Contains(c.Columns(t.Schema()), column) {
@@ -24,28 +26,28 @@ func checksText(t *catalog.Table, column string) expr.Value {
 		all = append(all, text)
 	}
 	if len(all) == 0 {
-		return expr.Value{}
+		return datum.Value{}
 	}
-	return expr.TextOf(strings.Join(all, "; "))
+	return datum.TextOf(strings.Join(all, "; "))
 }
 
 // defaultText prints a column's default as SQL, NULL if it has none.
-func defaultText(c row.Column) expr.Value {
+func defaultText(c row.Column) datum.Value {
 	switch {
 	case dump.Generated(c) != "":
-		return expr.TextOf(dump.Generated(c))
+		return datum.TextOf(dump.Generated(c))
 	case c.Default == nil:
-		return expr.Value{}
-	case c.Default.Func == expr.ClaimFunction, c.Default.Func == row.Expression:
-		return expr.TextOf(expr.SQL(c.Default.Call()))
+		return datum.Value{}
+	case c.Default.Func == builtin.ClaimFunction, c.Default.Func == row.Expression:
+		return datum.TextOf(expr.SQL(c.Default.Call()))
 	case c.Default.Func != "":
-		return expr.TextOf(c.Default.Func + "()")
+		return datum.TextOf(c.Default.Func + "()")
 	}
-	v, _, err := expr.DecodeValue(c.Default.Literal)
+	v, _, err := datum.DecodeValue(c.Default.Literal)
 	if err != nil {
-		return expr.Value{}
+		return datum.Value{}
 	}
-	return expr.TextOf(expr.SQL(expr.Literal{Value: v}))
+	return datum.TextOf(expr.SQL(expr.Literal{Value: v}))
 }
 
 // Condition prints the condition of a constraint as SQL.

@@ -1,28 +1,28 @@
 package describe
 
 import (
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/result"
 )
 
 // ConsumerGroups returns the result of SHOW CONSUMER GROUPS. A group without offsets has one row.
 func ConsumerGroups(groups []broker.Group) result.Table {
-	text, number := expr.Text, expr.BigInt
+	text, number := datum.Text, datum.BigInt
 	out := result.Table{Columns: columnsOf(fields(
-		"group", text, "members", expr.Integer, "topic", text, "partition", expr.Integer, "offset", number,
-		"log_start", number, "log_end", number, "lag", number, "updated", expr.TimestampTZ, "namespace", text, "table", text))}
+		"group", text, "members", datum.Integer, "topic", text, "partition", datum.Integer, "offset", number,
+		"log_start", number, "log_end", number, "lag", number, "updated", datum.TimestampTZ, "namespace", text, "table", text))}
 	for _, g := range groups {
 		if len(g.Offsets) == 0 {
-			row := make([]expr.Value, len(out.Columns))
-			row[0], row[1] = expr.TextOf(g.ID), integer(g.Members)
+			row := make([]datum.Value, len(out.Columns))
+			row[0], row[1] = datum.TextOf(g.ID), integer(g.Members)
 			out.Rows = append(out.Rows, row)
 		}
 		for _, o := range g.Offsets {
-			out.Rows = append(out.Rows, []expr.Value{
-				expr.TextOf(g.ID), integer(g.Members), expr.TextOf(o.Topic), integer(int(o.Partition)), bigint(o.Offset),
-				bigint(o.Start), bigint(o.End), bigint(max(0, o.End-o.Offset)), expr.IntOf(expr.TimestampTZ, o.Updated),
-				expr.TextOf(o.Table.Namespace), expr.TextOf(o.Table.Name),
+			out.Rows = append(out.Rows, []datum.Value{
+				datum.TextOf(g.ID), integer(g.Members), datum.TextOf(o.Topic), integer(int(o.Partition)), bigint(o.Offset),
+				bigint(o.Start), bigint(o.End), bigint(max(0, o.End-o.Offset)), datum.IntOf(datum.TimestampTZ, o.Updated),
+				datum.TextOf(o.Table.Namespace), datum.TextOf(o.Table.Name),
 			})
 		}
 	}
@@ -31,9 +31,9 @@ func ConsumerGroups(groups []broker.Group) result.Table {
 
 // Offsets returns the result of ALTER CONSUMER GROUP.
 func Offsets(offsets []broker.Offset) result.Table {
-	out := result.Table{Columns: columnsOf(fields("partition", expr.Integer, "offset", expr.BigInt))}
+	out := result.Table{Columns: columnsOf(fields("partition", datum.Integer, "offset", datum.BigInt))}
 	for _, o := range offsets {
-		out.Rows = append(out.Rows, []expr.Value{integer(int(o.Partition)), bigint(o.Offset)})
+		out.Rows = append(out.Rows, []datum.Value{integer(int(o.Partition)), bigint(o.Offset)})
 	}
 	return out
 }

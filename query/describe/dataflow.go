@@ -2,7 +2,7 @@ package describe
 
 import (
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -11,16 +11,16 @@ import (
 
 // flowTables returns the system tables that show where changes flow, and how many.
 func (s *System) flowTables() []*duck.Computed {
-	text := expr.Text
+	text := datum.Text
 	return []*duck.Computed{
 		{Namespace: "system", Name: "dependencies", Rows: dependencies, Shows: showsQuery, Columns: fields(
 			"namespace", text, "name", text, "type", text, "source_namespace", text, "source_name", text)},
 		{Namespace: "system", Name: "table_activity", Live: true, Rows: s.activity, Shows: showsActivity, Columns: fields(
-			"namespace", text, "name", text, "type", text, "changes", expr.BigInt)},
+			"namespace", text, "name", text, "type", text, "changes", datum.BigInt)},
 	}
 }
 
-func dependencies(c *catalog.Catalog) (rows [][]expr.Value) {
+func dependencies(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, v := range c.StoredViews() {
 		for _, u := range v.Uses {
 			rows = append(rows, textsOf(v.Namespace, v.Name, "view", u.Namespace, u.Name))
@@ -36,14 +36,14 @@ func dependencies(c *catalog.Catalog) (rows [][]expr.Value) {
 
 // showsQuery shows a row, which begins with the name of a view or derived table, to those who may
 // read its query.
-func showsQuery(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+func showsQuery(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 	if c.StoredView(row[0].Str(), row[1].Str()) != nil {
 		return ofOwner(0, 1)(c, caller, row)
 	}
 	return ofTableOwner(c, caller, row)
 }
 
-func (s *System) activity(c *catalog.Catalog) (rows [][]expr.Value) {
+func (s *System) activity(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		kind := string(t.Kind)
 		switch {
@@ -65,9 +65,9 @@ func (s *System) activity(c *catalog.Catalog) (rows [][]expr.Value) {
 
 // showsActivity shows the row of every visible table. It clears the count unless the caller may run
 // SHOW STATS, because the count includes changes of hidden rows.
-func showsActivity(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+func showsActivity(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 	if t, err := authorize.For(c, caller).TableFor(identity.Select, row[0].Str(), row[1].Str()); err != nil || !authorize.For(c, caller).ShowsAllRows(t) {
-		row[3] = expr.Value{}
+		row[3] = datum.Value{}
 	}
 	return authorize.For(c, caller).SeesName(row[0].Str(), row[1].Str())
 }

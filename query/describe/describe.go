@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
@@ -21,7 +21,7 @@ import (
 func (e *Engine) Show(ctx context.Context, st call.Statement, show parse.Show, changes *access.Pending) (result.Table, error) {
 	switch show.What {
 	case "schemas":
-		var rows [][]expr.Value
+		var rows [][]datum.Value
 		c := st.Catalog(e.Materializer)
 		for _, n := range c.Namespaces() {
 			if authorize.For(c, st.Caller).SeesPartOf(n) {
@@ -48,7 +48,7 @@ func (e *Engine) Show(ctx context.Context, st call.Statement, show parse.Show, c
 // showTables answers SHOW TABLES: of one schema, or of all but the server's own. It lists what the
 // caller has any right on.
 func showTables(c *catalog.Catalog, caller identity.Caller, namespace string) (result.Table, error) {
-	var rows [][]expr.Value
+	var rows [][]datum.Value
 	if namespace != "" && !authorize.For(c, caller).SeesPartOf(namespace) {
 		return result.Table{}, authorize.For(c, caller).RequireOnSchema(identity.OnSchemas, namespace)
 	}
@@ -72,7 +72,7 @@ func showTables(c *catalog.Catalog, caller identity.Caller, namespace string) (r
 			rows = append(rows, textsOf(v.Namespace, v.Name, "view"))
 		}
 	}
-	slices.SortFunc(rows, func(a, b []expr.Value) int {
+	slices.SortFunc(rows, func(a, b []datum.Value) int {
 		return cmp.Or(strings.Compare(a[0].Str(), b[0].Str()), strings.Compare(a[1].Str(), b[1].Str()))
 	})
 	return result.Table{Columns: textColumns("namespace", "name", "type"), Rows: rows}, nil
@@ -84,12 +84,12 @@ func (e *Engine) showIndexes(st call.Statement, name parse.TableName) (result.Ta
 	if err != nil {
 		return result.Table{}, err
 	}
-	var rows [][]expr.Value
+	var rows [][]datum.Value
 	for _, unique := range uniqueIndexes(t) {
 		rows = append(rows, unique[2:5])
 	}
 	for _, ix := range t.Indexes {
-		rows = append(rows, []expr.Value{expr.TextOf(ix.Name), expr.TextOf(indexedColumns(t, ix)), expr.TextOf(indexState(ix))})
+		rows = append(rows, []datum.Value{datum.TextOf(ix.Name), datum.TextOf(indexedColumns(t, ix)), datum.TextOf(indexState(ix))})
 	}
 	return result.Table{Columns: textColumns("name", "columns", "state"), Rows: rows}, nil
 }
@@ -122,7 +122,7 @@ func (e *Engine) Describe(st call.Statement, name parse.TableName) (result.Table
 	catalog, namespace := st.Catalog(e.Materializer), st.NamespaceOf(name)
 	if c := e.Reads.Computed(namespace, name.Name); c != nil && !c.Stored {
 		for _, f := range c.Columns {
-			out.Rows = append(out.Rows, append(textsOf(f.Name, f.Type.String(), "YES"), expr.Value{}, expr.Value{}, expr.Value{}))
+			out.Rows = append(out.Rows, append(textsOf(f.Name, f.Type.String(), "YES"), datum.Value{}, datum.Value{}, datum.Value{}))
 		}
 		return out, nil
 	}
@@ -131,7 +131,7 @@ func (e *Engine) Describe(st call.Statement, name parse.TableName) (result.Table
 			return out, call.At(err, name.Position)
 		}
 		for _, c := range v.Columns {
-			out.Rows = append(out.Rows, append(textsOf(c.Name, c.Type, "YES"), expr.Value{}, expr.Value{}, expr.Value{}))
+			out.Rows = append(out.Rows, append(textsOf(c.Name, c.Type, "YES"), datum.Value{}, datum.Value{}, datum.Value{}))
 		}
 		return out, nil
 	}

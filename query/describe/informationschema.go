@@ -1,21 +1,21 @@
 package describe
 
 import (
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 )
 
-func schemata(c *catalog.Catalog) (rows [][]expr.Value) {
+func schemata(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, n := range append(c.Namespaces(), "information_schema") {
 		rows = append(rows, textsOf(duck.Catalog, n))
 	}
 	return rows
 }
 
-func schemaTables(c *catalog.Catalog) (rows [][]expr.Value) {
+func schemaTables(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		kind := "BASE TABLE"
 		if t.IsMaterialized() {
@@ -29,14 +29,14 @@ func schemaTables(c *catalog.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func schemaViews(c *catalog.Catalog) (rows [][]expr.Value) {
+func schemaViews(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, v := range c.StoredViews() {
 		rows = append(rows, textsOf(duck.Catalog, v.Namespace, v.Name, parse.WithJSONBOperators(v.Query), "NONE", "NO"))
 	}
 	return rows
 }
 
-func schemaColumns(c *catalog.Catalog) (rows [][]expr.Value) {
+func schemaColumns(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		place := 0
 		for i, col := range t.Schema().Columns {
@@ -48,18 +48,18 @@ func schemaColumns(c *catalog.Catalog) (rows [][]expr.Value) {
 			if t.IsNotNull(i) {
 				null = "NO"
 			}
-			rows = append(rows, append([]expr.Value{
-				expr.TextOf(duck.Catalog), expr.TextOf(t.Namespace), expr.TextOf(t.Name), expr.TextOf(col.Name), integer(place),
-				standardDefault(c, col), expr.TextOf(null), expr.TextOf(col.Type.Declared()),
+			rows = append(rows, append([]datum.Value{
+				datum.TextOf(duck.Catalog), datum.TextOf(t.Namespace), datum.TextOf(t.Name), datum.TextOf(col.Name), integer(place),
+				standardDefault(c, col), datum.TextOf(null), datum.TextOf(col.Type.Declared()),
 			}, generationOf(col)...))
 		}
 	}
 	for _, v := range c.StoredViews() {
 		for i, col := range v.Columns {
-			rows = append(rows, append([]expr.Value{
-				expr.TextOf(duck.Catalog), expr.TextOf(v.Namespace), expr.TextOf(v.Name), expr.TextOf(col.Name), integer(i + 1),
+			rows = append(rows, append([]datum.Value{
+				datum.TextOf(duck.Catalog), datum.TextOf(v.Namespace), datum.TextOf(v.Name), datum.TextOf(col.Name), integer(i + 1),
 				{},
-				expr.TextOf("YES"), expr.TextOf(col.Type),
+				datum.TextOf("YES"), datum.TextOf(col.Type),
 			}, generationOf(row.Column{})...))
 		}
 	}

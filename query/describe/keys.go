@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/dump"
@@ -14,18 +14,18 @@ import (
 
 // constraintTables returns the computed tables that list constraints.
 func constraintTables() []*duck.Computed {
-	const schema, text = "information_schema", expr.Text
-	ofTable := func(more ...any) []expr.Field {
+	const schema, text = "information_schema", datum.Text
+	ofTable := func(more ...any) []datum.Field {
 		return append(fields("constraint_catalog", text, "constraint_schema", text, "constraint_name", text, "table_catalog", text,
 			"table_schema", text, "table_name", text), fields(more...)...)
 	}
 	return []*duck.Computed{
 		{Namespace: "system", Name: "constraints", Rows: systemConstraints, Shows: aboutTable(0, 1), Columns: fields(
-			"namespace", text, "table", text, "name", text, "type", text, "definition", text, "validated", expr.Bool)},
+			"namespace", text, "table", text, "name", text, "type", text, "definition", text, "validated", datum.Bool)},
 		{Namespace: schema, Name: "table_constraints", Rows: tableConstraints, Shows: aboutTable(4, 5), Columns: ofTable(
 			"constraint_type", text, "is_deferrable", text, "initially_deferred", text)},
 		{Namespace: schema, Name: "key_column_usage", Rows: keyColumns, Shows: aboutTable(4, 5), Columns: ofTable(
-			"column_name", text, "ordinal_position", expr.Integer, "position_in_unique_constraint", expr.Integer)},
+			"column_name", text, "ordinal_position", datum.Integer, "position_in_unique_constraint", datum.Integer)},
 		{Namespace: schema, Name: "constraint_column_usage", Rows: usedColumns, Shows: aboutTable(4, 5), Columns: ofTable("column_name", text)},
 		{Namespace: schema, Name: "referential_constraints", Rows: references, Shows: aboutTable(4, 5), Columns: ofTable(
 			"unique_constraint_catalog", text, "unique_constraint_schema", text, "unique_constraint_name", text, "match_option", text,
@@ -50,7 +50,7 @@ func declaredChecks(t *catalog.Table) []catalog.Constraint {
 	return slices.DeleteFunc(slices.Clone(t.Checks), func(k catalog.Constraint) bool { return k.Guard != nil || k.NotNull != "" })
 }
 
-func constraintRow(t *catalog.Table, name string, more ...string) []expr.Value {
+func constraintRow(t *catalog.Table, name string, more ...string) []datum.Value {
 	return append(textsOf(duck.Catalog, t.Namespace, name, duck.Catalog, t.Namespace, t.Name), textsOf(more...)...)
 }
 
@@ -61,20 +61,20 @@ func either(condition bool, yes, no string) string {
 	return no
 }
 
-func systemConstraints(c *catalog.Catalog) (rows [][]expr.Value) {
+func systemConstraints(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		for _, k := range t.DeclaredKeys() {
-			rows = append(rows, append(textsOf(t.Namespace, t.Name, k.Name, dump.KeyKind(k), dump.KeyDefinition(c, t, k)), expr.BoolOf(!k.Unproven)))
+			rows = append(rows, append(textsOf(t.Namespace, t.Name, k.Name, dump.KeyKind(k), dump.KeyDefinition(c, t, k)), datum.BoolOf(!k.Unproven)))
 		}
 		for _, k := range declaredChecks(t) {
 			definition := "CHECK (" + Condition(k) + either(k.Unproven, ") NOT VALID", ")")
-			rows = append(rows, append(textsOf(t.Namespace, t.Name, k.Name, "CHECK", definition), expr.BoolOf(!k.Unproven)))
+			rows = append(rows, append(textsOf(t.Namespace, t.Name, k.Name, "CHECK", definition), datum.BoolOf(!k.Unproven)))
 		}
 	}
 	return rows
 }
 
-func tableConstraints(c *catalog.Catalog) (rows [][]expr.Value) {
+func tableConstraints(c *catalog.Catalog) (rows [][]datum.Value) {
 	for t, k := range keyConstraints(c) {
 		rows = append(rows, constraintRow(t, k.Name, dump.KeyKind(k), either(k.Deferrable, "YES", "NO"), either(k.Deferred, "YES", "NO")))
 	}
@@ -86,10 +86,10 @@ func tableConstraints(c *catalog.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func keyColumns(c *catalog.Catalog) (rows [][]expr.Value) {
+func keyColumns(c *catalog.Catalog) (rows [][]datum.Value) {
 	for t, k := range keyConstraints(c) {
 		for i, place := range t.ShownParts(k) {
-			var referenced expr.Value
+			var referenced datum.Value
 			if !k.IsUnique() {
 				referenced = integer(place + 1 - slices.Min(k.References.Order))
 			}
@@ -100,7 +100,7 @@ func keyColumns(c *catalog.Catalog) (rows [][]expr.Value) {
 }
 
 // usedColumns lists the columns of unique keys, and those that foreign keys reference.
-func usedColumns(c *catalog.Catalog) (rows [][]expr.Value) {
+func usedColumns(c *catalog.Catalog) (rows [][]datum.Value) {
 	for t, k := range keyConstraints(c) {
 		used := catalog.TableKey{Table: t, Key: k}
 		if !k.IsUnique() {
@@ -113,7 +113,7 @@ func usedColumns(c *catalog.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func references(c *catalog.Catalog) (rows [][]expr.Value) {
+func references(c *catalog.Catalog) (rows [][]datum.Value) {
 	for t, k := range keyConstraints(c) {
 		if r := k.References; r != nil {
 			to := c.Target(t, k)
@@ -125,25 +125,25 @@ func references(c *catalog.Catalog) (rows [][]expr.Value) {
 }
 
 // uniqueIndexes returns the rows of system.indexes for the unique keys of t.
-func uniqueIndexes(t *catalog.Table) (rows [][]expr.Value) {
+func uniqueIndexes(t *catalog.Table) (rows [][]datum.Value) {
 	for _, k := range t.Keys {
 		if k.IsUnique() && t.Index(k.Name) == nil {
 			columns, state := strings.Join(t.PartNames(k, t.ShownParts(k)), ", "), either(k.Guard == nil, "ready", "building")
-			rows = append(rows, append(textsOf(t.Namespace, t.Name, k.Label(), columns, state), expr.IntOf(expr.TimestampTZ, k.Created)))
+			rows = append(rows, append(textsOf(t.Namespace, t.Name, k.Label(), columns, state), datum.IntOf(datum.TimestampTZ, k.Created)))
 		}
 	}
 	return rows
 }
 
 // keyText returns the column "key" of DESCRIBE: the strongest kind of key that uses a column.
-func keyText(t *catalog.Table, place int) (text expr.Value) {
+func keyText(t *catalog.Table, place int) (text datum.Value) {
 	for _, k := range t.DeclaredKeys() {
 		switch {
 		case !k.IsPlain() || !k.Uses(t.Schema(), place):
 		case k.IsUnique():
-			return expr.TextOf(either(k.IsPrimary(), "PRI", "UNI"))
+			return datum.TextOf(either(k.IsPrimary(), "PRI", "UNI"))
 		default:
-			text = expr.TextOf("REF")
+			text = datum.TextOf("REF")
 		}
 	}
 	return text

@@ -4,19 +4,19 @@ import (
 	"context"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 )
 
 func (s *System) lockTables() []*duck.Computed {
-	text, number := expr.Text, expr.BigInt
+	text, number := datum.Text, datum.BigInt
 	return []*duck.Computed{{Namespace: "system", Name: "lock_waits", Live: true, Rows: s.lockWaits, Columns: fields(
-		"namespace", text, "table", text, "object", text, "mode", text, "since", expr.TimestampTZ,
+		"namespace", text, "table", text, "object", text, "mode", text, "since", datum.TimestampTZ,
 		"waiter", number, "waiter_user", text, "waiter_node", number, "blocker", number, "blocker_user", text, "blocker_node", number)}}
 }
 
-func (s *System) lockWaits(c *catalog.Catalog) (rows [][]expr.Value) {
+func (s *System) lockWaits(c *catalog.Catalog) (rows [][]datum.Value) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	waits, err := s.Materializer.Locks().Waits(ctx)
@@ -24,13 +24,13 @@ func (s *System) lockWaits(c *catalog.Catalog) (rows [][]expr.Value) {
 		s.Logger.Warn("cannot list the lock waits", "error", err)
 	}
 	for _, w := range waits {
-		row := make([]expr.Value, 2, 11)
+		row := make([]datum.Value, 2, 11)
 		if t := c.TableByID(w.Claim.Partition.Table); t != nil {
 			copy(row, textsOf(t.Namespace, t.Name))
 		}
-		rows = append(rows, append(row, expr.TextOf(w.Claim.Object()), expr.TextOf(w.Claim.Mode.String()), expr.IntOf(expr.TimestampTZ, w.Since.UnixMicro()),
-			expr.IntOf(expr.BigInt, w.Waiter.ID), expr.TextOf(w.Waiter.User), expr.IntOf(expr.BigInt, int64(w.Waiter.Node)),
-			expr.IntOf(expr.BigInt, w.Blocker.ID), expr.TextOf(w.Blocker.User), expr.IntOf(expr.BigInt, int64(w.Blocker.Node))))
+		rows = append(rows, append(row, datum.TextOf(w.Claim.Object()), datum.TextOf(w.Claim.Mode.String()), datum.IntOf(datum.TimestampTZ, w.Since.UnixMicro()),
+			datum.IntOf(datum.BigInt, w.Waiter.ID), datum.TextOf(w.Waiter.User), datum.IntOf(datum.BigInt, int64(w.Waiter.Node)),
+			datum.IntOf(datum.BigInt, w.Blocker.ID), datum.TextOf(w.Blocker.User), datum.IntOf(datum.BigInt, int64(w.Blocker.Node))))
 	}
 	return rows
 }

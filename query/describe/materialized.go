@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -16,19 +16,19 @@ import (
 
 // derivedTables returns the system tables about materialized views and queues.
 func (s *System) derivedTables() []*duck.Computed {
-	text, number := expr.Text, expr.BigInt
+	text, number := datum.Text, datum.BigInt
 	return []*duck.Computed{
 		{Namespace: "system", Name: "materialized_views", Live: true, Private: true, Rows: s.reportRows(s.statusRows), Shows: ofTableOwner, Columns: fields(
-			"namespace", text, "name", text, "type", text, "state", text, "position", text, "lag_seconds", expr.Double, "pending", number,
+			"namespace", text, "name", text, "type", text, "state", text, "position", text, "lag_seconds", datum.Double, "pending", number,
 			"backfilled", number, "rows", number, "state_entries", number, "errors", number, "message", text, "query", text)},
 		{Namespace: "system", Name: "view_errors", Live: true, Private: true, Rows: s.reportRows(errorRows), Shows: ofTableOwner, Columns: fields(
-			"namespace", text, "name", text, "source", text, "source_row", text, "input", text, "error", text, "since", expr.TimestampTZ)},
+			"namespace", text, "name", text, "source", text, "source_row", text, "input", text, "error", text, "since", datum.TimestampTZ)},
 	}
 }
 
 // ofTableOwner shows a row, which begins with the name of a table, to its owner. The owner of its
 // schema must be able to read the sources, because errors quote their rows.
-func ofTableOwner(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+func ofTableOwner(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 	t, err := authorize.For(c, caller).TableFor(identity.Select, row[0].Str(), row[1].Str())
 	if err != nil || authorize.For(c, caller).RequireOwner(t.Object()) != nil || !authorize.For(c, caller).ShowsAllRows(t) || !authorize.For(c, caller).ReadsSources(t) {
 		return false
@@ -37,8 +37,8 @@ func ofTableOwner(c *catalog.Catalog, caller identity.Caller, row []expr.Value) 
 		!slices.ContainsFunc(t.Derived.Generations(), func(g *catalog.Generation) bool { return g.Refresh > 0 })
 }
 
-func (s *System) reportRows(of func(*materializer.View, *materializer.ViewReport) ([][]expr.Value, error)) func(*catalog.Catalog) [][]expr.Value {
-	return func(*catalog.Catalog) (all [][]expr.Value) {
+func (s *System) reportRows(of func(*materializer.View, *materializer.ViewReport) ([][]datum.Value, error)) func(*catalog.Catalog) [][]datum.Value {
+	return func(*catalog.Catalog) (all [][]datum.Value) {
 		var reports []materializer.ViewReport
 		v, err := s.Materializer.View()
 		if err == nil {
@@ -46,7 +46,7 @@ func (s *System) reportRows(of func(*materializer.View, *materializer.ViewReport
 			reports, err = v.ViewReports()
 		}
 		for i := 0; err == nil && i < len(reports); i++ {
-			var rows [][]expr.Value
+			var rows [][]datum.Value
 			rows, err = of(v, &reports[i])
 			all = append(all, rows...)
 		}
@@ -57,49 +57,49 @@ func (s *System) reportRows(of func(*materializer.View, *materializer.ViewReport
 	}
 }
 
-func (s *System) statusRows(_ *materializer.View, r *materializer.ViewReport) ([][]expr.Value, error) {
+func (s *System) statusRows(_ *materializer.View, r *materializer.ViewReport) ([][]datum.Value, error) {
 	kind := "incremental"
 	if r.Table.IsQueue() {
 		kind = "queue"
 	} else if r.Generation.Refresh > 0 {
 		kind = "refresh"
 	}
-	var position, message expr.Value
+	var position, message datum.Value
 	if !r.Position.IsZero() {
-		position = expr.TextOf(r.Position.String())
+		position = datum.TextOf(r.Position.String())
 	}
 	if r.Message != "" {
-		message = expr.TextOf(r.Message)
+		message = datum.TextOf(r.Message)
 	}
-	return [][]expr.Value{append(textsOf(r.Table.Namespace, r.Table.Name, kind, r.Condition),
-		position, expr.FloatOf(expr.Double, r.Lag(clock.Micros(s.Clock))), bigint(r.Pending),
-		bigint(r.Scanned), bigint(r.Rows), bigint(r.State), bigint(r.Errors), message, expr.TextOf(r.Generation.Query))}, nil
+	return [][]datum.Value{append(textsOf(r.Table.Namespace, r.Table.Name, kind, r.Condition),
+		position, datum.FloatOf(datum.Double, r.Lag(clock.Micros(s.Clock))), bigint(r.Pending),
+		bigint(r.Scanned), bigint(r.Rows), bigint(r.State), bigint(r.Errors), message, datum.TextOf(r.Generation.Query))}, nil
 }
 
-func errorRows(v *materializer.View, r *materializer.ViewReport) (rows [][]expr.Value, _ error) {
+func errorRows(v *materializer.View, r *materializer.ViewReport) (rows [][]datum.Value, _ error) {
 	if r.Generation != r.Table.Derived.Generations()[0] {
 		return nil, nil
 	}
 	inputs := matview.Inputs(v.Catalog(), r.Table, r.Generation)
 	all, err := v.ViewErrors(r.Table, r.Generation)
 	for _, e := range all {
-		var source, where expr.Value
+		var source, where datum.Value
 		if e.Source >= 0 && inputs[e.Source].Table != nil {
-			source, where = expr.TextOf(inputs[e.Source].Table.QualifiedName()), expr.TextOf(inputs[e.Source].Describe(e.ID))
+			source, where = datum.TextOf(inputs[e.Source].Table.QualifiedName()), datum.TextOf(inputs[e.Source].Describe(e.ID))
 		}
 		rows = append(rows, append(textsOf(r.Table.Namespace, r.Table.Name),
-			source, where, expr.TextOf(e.Values), expr.TextOf(e.Message), expr.IntOf(expr.TimestampTZ, e.Time)))
+			source, where, datum.TextOf(e.Values), datum.TextOf(e.Message), datum.IntOf(datum.TimestampTZ, e.Time)))
 	}
 	return rows, err
 }
 
 // withoutDerivation removes the query and the salt from a definition that any reader may see.
-func withoutDerivation(definition expr.Value) (expr.Value, error) {
+func withoutDerivation(definition datum.Value) (datum.Value, error) {
 	var t catalog.Table
 	if err := json.Unmarshal([]byte(definition.Str()), &t); err != nil || t.Derived == nil {
 		return definition, err
 	}
 	t.Derived = &catalog.Derivation{Queue: t.Derived.Queue}
 	raw, err := json.Marshal(&t)
-	return expr.JSONOf(string(raw)), err
+	return datum.JSONOf(string(raw)), err
 }

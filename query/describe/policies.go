@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -32,9 +32,9 @@ func (e *Engine) showPolicies(st call.Statement, name parse.TableName) (result.T
 		row := textsOf(p.Name, kind, command, roles)
 		for _, condition := range []string{p.Using, p.Check} {
 			if condition == "" {
-				row = append(row, expr.Value{})
+				row = append(row, datum.Value{})
 			} else {
-				row = append(row, expr.TextOf(condition))
+				row = append(row, datum.TextOf(condition))
 			}
 		}
 		out.Rows = append(out.Rows, row)

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -16,10 +16,10 @@ import (
 )
 
 // users lists the roles that may log in.
-func users(c *catalog.Catalog) (rows [][]expr.Value) {
+func users(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, r := range allRoles(c) {
 		if r.CanLogin {
-			rows = append(rows, []expr.Value{expr.TextOf(r.Name), expr.BoolOf(r.Superuser)})
+			rows = append(rows, []datum.Value{datum.TextOf(r.Name), datum.BoolOf(r.Superuser)})
 		}
 	}
 	return rows
@@ -60,7 +60,7 @@ func attributes(r *rights.Role) string {
 		all = append(all, "NOLOGIN")
 	}
 	if r.ValidUntil != 0 {
-		all = append(all, "VALID UNTIL '"+expr.IntOf(expr.TimestampTZ, r.ValidUntil).String()+"'")
+		all = append(all, "VALID UNTIL '"+datum.IntOf(datum.TimestampTZ, r.ValidUntil).String()+"'")
 	}
 	return strings.Join(all, " ")
 }
@@ -96,7 +96,7 @@ func (e *Engine) showGrants(st call.Statement, role string) (result.Table, error
 		object := strings.ToLower(g.FutureKind()) + " of " + g.Creator() + " in " + cmp.Or(g.Schema, "any schema")
 		out.Rows = append(out.Rows, textsOf(g.Role, "default", object, authorize.Privileges(c, g), g.By))
 	}
-	slices.SortFunc(out.Rows, func(a, b []expr.Value) int {
+	slices.SortFunc(out.Rows, func(a, b []datum.Value) int {
 		return cmp.Or(strings.Compare(a[0].Str(), b[0].Str()), strings.Compare(a[1].Str(), b[1].Str()), strings.Compare(a[2].Str(), b[2].Str()))
 	})
 	return out, nil

@@ -5,12 +5,12 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -23,12 +23,12 @@ func (e *Engine) showSchemaHistory(st call.Statement, name parse.TableName) (res
 		return result.Table{}, err
 	}
 	history := st.Catalog(e.Materializer).TableByID(catalog.SystemSchemaHistory)
-	var rows [][]expr.Value
+	var rows [][]datum.Value
 	before := &row.Schema{}
 	for _, v := range t.Versions {
-		created := expr.IntOf(expr.TimestampTZ, t.Created)
+		created := datum.IntOf(datum.TimestampTZ, t.Created)
 		if t.ID >= catalog.FirstUserTable { // the server's own tables have no history
-			partition, key, err := access.AddressOf(history, []expr.Value{bigint(int64(t.ID)), integer(int(v.Version))})
+			partition, key, err := access.AddressOf(history, []datum.Value{bigint(int64(t.ID)), integer(int(v.Version))})
 			if err != nil {
 				return result.Table{}, err
 			}
@@ -37,22 +37,22 @@ func (e *Engine) showSchemaHistory(st call.Statement, name parse.TableName) (res
 			case err == nil:
 				created = row.Row.Column(len(history.Schema().Columns) - 1)
 			case t.IsPrivate() && problem.Is(err, problem.KeyNotFound):
-				created = expr.IntOf(expr.TimestampTZ, st.Now)
+				created = datum.IntOf(datum.TimestampTZ, st.Now)
 			default:
 				return result.Table{}, err
 			}
 		}
-		rows = append(rows, []expr.Value{integer(int(v.Version)), expr.TextOf(strings.Join(schemaChanges(before, v), ", ")), created})
+		rows = append(rows, []datum.Value{integer(int(v.Version)), datum.TextOf(strings.Join(schemaChanges(before, v), ", ")), created})
 		before = v
 	}
-	return result.Table{Columns: columnsOf(fields("version", expr.Integer, "changes", expr.Text, "created", expr.TimestampTZ)), Rows: rows}, nil
+	return result.Table{Columns: columnsOf(fields("version", datum.Integer, "changes", datum.Text, "created", datum.TimestampTZ)), Rows: rows}, nil
 }
 
 // schemaChanges says what ALTER TABLE would, to come from one version to the next.
 func schemaChanges(from, to *row.Schema) (changes []string) {
 	for _, c := range from.Columns {
 		if !slices.ContainsFunc(to.Columns, func(d row.Column) bool { return d.ID == c.ID }) {
-			changes = append(changes, "DROP "+duck.Ident(c.Name))
+			changes = append(changes, "DROP "+sqlquote.Ident(c.Name))
 		}
 	}
 	for _, c := range to.Columns {
@@ -70,7 +70,7 @@ func schemaChanges(from, to *row.Schema) (changes []string) {
 }
 
 func columnText(c row.Column) string {
-	text := duck.Ident(c.Name) + " " + c.Type.Declared()
+	text := sqlquote.Ident(c.Name) + " " + c.Type.Declared()
 	if c.NotNull {
 		text += " NOT NULL"
 	}
@@ -81,9 +81,9 @@ func columnText(c row.Column) string {
 }
 
 func columnChanges(from, to row.Column) (changes []string) {
-	name := duck.Ident(to.Name)
+	name := sqlquote.Ident(to.Name)
 	if from.Name != to.Name {
-		changes = append(changes, "RENAME "+duck.Ident(from.Name)+" TO "+name)
+		changes = append(changes, "RENAME "+sqlquote.Ident(from.Name)+" TO "+name)
 	}
 	if !from.Type.Equal(to.Type) {
 		changes = append(changes, "ALTER "+name+" TYPE "+to.Type.Declared())

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
@@ -13,7 +13,7 @@ import (
 
 // sequenceTables returns the computed tables of sequences and comments.
 func sequenceTables() []*duck.Computed {
-	text := expr.Text
+	text := datum.Text
 	return []*duck.Computed{
 		{Namespace: "information_schema", Name: "sequences", Rows: sequences, Shows: aboutTable(1, 2), Columns: fields(
 			"sequence_catalog", text, "sequence_schema", text, "sequence_name", text, "data_type", text, "start_value", text,
@@ -23,7 +23,7 @@ func sequenceTables() []*duck.Computed {
 	}
 }
 
-func sequences(c *catalog.Catalog) (rows [][]expr.Value) {
+func sequences(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, q := range c.Sequences() {
 		texts, cycles := []string{duck.Catalog, q.Namespace, q.Name, q.Type.String()}, "NO"
 		for _, n := range []int64{q.Start, q.Counter.Min, q.Counter.Max, q.Counter.Increment} {
@@ -39,7 +39,7 @@ func sequences(c *catalog.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func comments(c *catalog.Catalog) (rows [][]expr.Value) {
+func comments(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, k := range dump.Comments(c) {
 		rows = append(rows, textsOf(k.Namespace, k.Name, k.Kind, cmp.Or(k.Part, k.Name), k.Text))
 	}
@@ -47,24 +47,24 @@ func comments(c *catalog.Catalog) (rows [][]expr.Value) {
 }
 
 // currentDefault is defaultText with the name of the sequence.
-func currentDefault(cat *catalog.Catalog, c row.Column) expr.Value {
+func currentDefault(cat *catalog.Catalog, c row.Column) datum.Value {
 	if c.Sequence() != "" && c.Identity() == "" {
-		return expr.TextOf(dump.NextValue(cat, c))
+		return datum.TextOf(dump.NextValue(cat, c))
 	}
 	return defaultText(c)
 }
 
 // standardDefault returns column_default, which identity and generated columns do not have.
-func standardDefault(cat *catalog.Catalog, c row.Column) expr.Value {
+func standardDefault(cat *catalog.Catalog, c row.Column) datum.Value {
 	if dump.Generated(c) != "" {
-		return expr.Value{}
+		return datum.Value{}
 	}
 	return currentDefault(cat, c)
 }
 
 // generationOf returns is_identity, identity_generation, is_generated and generation_expression.
-func generationOf(c row.Column) []expr.Value {
-	values := []expr.Value{expr.TextOf("NO"), {}, expr.TextOf("NEVER"), {}}
+func generationOf(c row.Column) []datum.Value {
+	values := []datum.Value{datum.TextOf("NO"), {}, datum.TextOf("NEVER"), {}}
 	if c.Identity() != "" {
 		copy(values, textsOf("YES", string(c.Identity())))
 	}

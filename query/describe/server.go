@@ -3,7 +3,7 @@ package describe
 import (
 	"sync/atomic"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 )
@@ -30,22 +30,22 @@ type Subscription struct {
 	Behind           int64  // changes, negative: unknown
 }
 
-func (s *System) settings(*catalog.Catalog) (rows [][]expr.Value) {
+func (s *System) settings(*catalog.Catalog) (rows [][]datum.Value) {
 	for _, one := range s.Settings {
 		rows = append(rows, textsOf(one.Name, one.Value, one.Default, one.Description))
 	}
 	return rows
 }
 
-func (s *System) storages(*catalog.Catalog) (rows [][]expr.Value) {
+func (s *System) storages(*catalog.Catalog) (rows [][]datum.Value) {
 	if s.Storages == nil {
 		return nil
 	}
-	size := func(n int64) expr.Value {
+	size := func(n int64) datum.Value {
 		if n < 0 {
-			return expr.Value{}
+			return datum.Value{}
 		}
-		return expr.IntOf(expr.BigInt, n)
+		return datum.IntOf(datum.BigInt, n)
 	}
 	for _, one := range s.Storages() {
 		rows = append(rows, append(textsOf(one.Name, one.Kind, one.Place), size(one.Bytes), size(one.Free), nonEmpty(one.Endpoint), nonEmpty(one.Error)))
@@ -53,17 +53,17 @@ func (s *System) storages(*catalog.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func (s *System) subscriptions(*catalog.Catalog) (rows [][]expr.Value) {
+func (s *System) subscriptions(*catalog.Catalog) (rows [][]datum.Value) {
 	if s.Subscriptions == nil {
 		return nil
 	}
 	for _, one := range s.Subscriptions() {
-		row := append(textsOf(one.ID, one.Table, one.Owner), expr.BoolOf(one.Named), expr.BoolOf(one.Connected), expr.Value{}, expr.Value{})
+		row := append(textsOf(one.ID, one.Table, one.Owner), datum.BoolOf(one.Named), datum.BoolOf(one.Connected), datum.Value{}, datum.Value{})
 		if one.Position != "" {
-			row[5] = expr.TextOf(one.Position)
+			row[5] = datum.TextOf(one.Position)
 		}
 		if one.Behind >= 0 {
-			row[6] = expr.IntOf(expr.BigInt, one.Behind)
+			row[6] = datum.IntOf(datum.BigInt, one.Behind)
 		}
 		rows = append(rows, row)
 	}
@@ -72,13 +72,13 @@ func (s *System) subscriptions(*catalog.Catalog) (rows [][]expr.Value) {
 
 // clientSessions lists the sessions of this node in the order of their beginning. One that has not
 // run a statement yet has no user.
-func (s *System) clientSessions(*catalog.Catalog) (rows [][]expr.Value) {
+func (s *System) clientSessions(*catalog.Catalog) (rows [][]datum.Value) {
 	for _, one := range s.Sessions.All() {
-		user, used := expr.Value{}, expr.Value{}
+		user, used := datum.Value{}, datum.Value{}
 		if one.Statements > 0 {
-			user, used = expr.TextOf(one.User), expr.IntOf(expr.TimestampTZ, one.Used)
+			user, used = datum.TextOf(one.User), datum.IntOf(datum.TimestampTZ, one.Used)
 		}
-		rows = append(rows, []expr.Value{bigint(one.ID), user, expr.IntOf(expr.TimestampTZ, one.Since), bigint(one.Statements), used})
+		rows = append(rows, []datum.Value{bigint(one.ID), user, datum.IntOf(datum.TimestampTZ, one.Since), bigint(one.Statements), used})
 	}
 	return rows
 }
@@ -90,9 +90,9 @@ type Cache struct {
 	*cache.Counts
 }
 
-func (s *System) caches(c *catalog.Catalog) (rows [][]expr.Value) {
+func (s *System) caches(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, one := range s.Caches(c) {
-		values := []expr.Value{expr.TextOf(one.Name), bigint(int64(one.Entries)), bigint(int64(one.Capacity))}
+		values := []datum.Value{datum.TextOf(one.Name), bigint(int64(one.Entries)), bigint(int64(one.Capacity))}
 		for _, n := range []*atomic.Int64{&one.Hits, &one.Misses, &one.Full, &one.Schema, &one.Idle, &one.Cleared} {
 			values = append(values, bigint(n.Load()))
 		}
@@ -101,7 +101,7 @@ func (s *System) caches(c *catalog.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func cacheFields() []expr.Field {
-	return fields("cache", expr.Text, "entries", expr.BigInt, "capacity", expr.BigInt, "hits", expr.BigInt, "misses", expr.BigInt, "evicted_full", expr.BigInt,
-		"evicted_schema", expr.BigInt, "evicted_idle", expr.BigInt, "evicted_cleared", expr.BigInt)
+func cacheFields() []datum.Field {
+	return fields("cache", datum.Text, "entries", datum.BigInt, "capacity", datum.BigInt, "hits", datum.BigInt, "misses", datum.BigInt, "evicted_full", datum.BigInt,
+		"evicted_schema", datum.BigInt, "evicted_idle", datum.BigInt, "evicted_cleared", datum.BigInt)
 }

@@ -4,15 +4,15 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/duck"
 )
 
 func (s *System) statementTables() []*duck.Computed {
-	text, number, millis := expr.Text, expr.BigInt, expr.Double
+	text, number, millis := datum.Text, datum.BigInt, datum.Double
 	return []*duck.Computed{
 		{Namespace: "system", Name: "running_statements", Live: true, Private: true, RowsFor: s.runningStatements, Columns: fields(
-			"id", number, "pid", expr.Integer, "user", text, "interface", text, "address", text, "started", expr.TimestampTZ, "elapsed_ms", millis,
+			"id", number, "pid", datum.Integer, "user", text, "interface", text, "address", text, "started", datum.TimestampTZ, "elapsed_ms", millis,
 			"query_id", number, "query", text)},
 		{Namespace: "system", Name: "statement_statistics", Live: true, Private: true, RowsFor: s.statementStatistics, Columns: fields(
 			"user", text, "query_id", number, "query", text, "calls", number, "errors", number, "total_ms", millis, "mean_ms", millis, "max_ms", millis,
@@ -20,37 +20,37 @@ func (s *System) statementTables() []*duck.Computed {
 	}
 }
 
-func (s *System) runningStatements(caller identity.Caller) (rows [][]expr.Value) {
+func (s *System) runningStatements(caller identity.Caller) (rows [][]datum.Value) {
 	for _, r := range s.Activity.Running(&caller) {
 		elapsed := float64(s.Clock.Now().Sub(r.Started)) / float64(time.Millisecond)
-		rows = append(rows, []expr.Value{
-			bigint(r.ID), integer(int(r.ProcessID)), expr.TextOf(r.Owner.Name), expr.TextOf(r.Interface), nonEmpty(r.Address),
-			expr.IntOf(expr.TimestampTZ, r.Started.UnixMicro()), double(elapsed), bigint(int64(r.Piece.ShapeID())), expr.TextOf(r.Text()),
+		rows = append(rows, []datum.Value{
+			bigint(r.ID), integer(int(r.ProcessID)), datum.TextOf(r.Owner.Name), datum.TextOf(r.Interface), nonEmpty(r.Address),
+			datum.IntOf(datum.TimestampTZ, r.Started.UnixMicro()), double(elapsed), bigint(int64(r.Piece.ShapeID())), datum.TextOf(r.Text()),
 		})
 	}
 	return rows
 }
 
-func (s *System) statementStatistics(caller identity.Caller) (rows [][]expr.Value) {
+func (s *System) statementStatistics(caller identity.Caller) (rows [][]datum.Value) {
 	for _, t := range s.Activity.Totals(&caller) {
-		var read expr.Value
+		var read datum.Value
 		if t.Usage.Path != "" {
 			read = bigint(t.Usage.Rows)
 		}
-		rows = append(rows, []expr.Value{
-			expr.TextOf(t.Owner.Name), bigint(t.QueryID), expr.TextOf(t.Query), bigint(t.Calls), bigint(t.Errors), double(t.Time), double(t.Mean()), double(t.Max),
+		rows = append(rows, []datum.Value{
+			datum.TextOf(t.Owner.Name), bigint(t.QueryID), datum.TextOf(t.Query), bigint(t.Calls), bigint(t.Errors), double(t.Time), double(t.Mean()), double(t.Max),
 			bigint(t.Rows), read, nonEmpty(t.Usage.Path), nonEmpty(t.Usage.Reason), nonEmpty(t.Usage.MissingIndex),
 		})
 	}
 	return rows
 }
 
-func double(f float64) expr.Value { return expr.FloatOf(expr.Double, f) }
+func double(f float64) datum.Value { return datum.FloatOf(datum.Double, f) }
 
 // nonEmpty returns NULL for an empty text.
-func nonEmpty(s string) expr.Value {
+func nonEmpty(s string) datum.Value {
 	if s == "" {
-		return expr.Value{}
+		return datum.Value{}
 	}
-	return expr.TextOf(s)
+	return datum.TextOf(s)
 }

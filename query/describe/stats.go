@@ -6,7 +6,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -14,7 +15,6 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -53,25 +53,25 @@ func (e *Engine) showStats(ctx context.Context, st call.Statement, name parse.Ta
 	if err != nil {
 		return none, fmt.Errorf("read statistics of %s: %w", t.QualifiedName(), err)
 	}
-	var rows [][]expr.Value
+	var rows [][]datum.Value
 	for p := range parts {
 		one := &parts[p]
 		one.rows = counts[log.PartitionID(p)]
 		all.rows += one.rows
-		rows = append(rows, append([]expr.Value{integer(p)}, one.values()...))
+		rows = append(rows, append([]datum.Value{integer(p)}, one.values()...))
 	}
-	total := append([]expr.Value{{}}, all.values()...)
+	total := append([]datum.Value{{}}, all.values()...)
 	// offsets are a partition's
-	total[2], total[3], total[4] = expr.Value{}, expr.Value{}, expr.Value{}
-	columns := columnsOf(fields("partition", expr.Integer, "rows", expr.BigInt, "log_start", expr.BigInt, "log_end", expr.BigInt,
-		"flushed", expr.BigInt, "log_bytes", expr.BigInt, "data_files", expr.BigInt, "data_bytes", expr.BigInt))
+	total[2], total[3], total[4] = datum.Value{}, datum.Value{}, datum.Value{}
+	columns := columnsOf(fields("partition", datum.Integer, "rows", datum.BigInt, "log_start", datum.BigInt, "log_end", datum.BigInt,
+		"flushed", datum.BigInt, "log_bytes", datum.BigInt, "data_files", datum.BigInt, "data_bytes", datum.BigInt))
 	return result.Table{Columns: columns, Rows: append(rows, total)}, nil
 }
 
-func (p *partitionStats) values() []expr.Value {
-	var out []expr.Value
+func (p *partitionStats) values() []datum.Value {
+	var out []datum.Value
 	for _, n := range []int64{p.rows, int64(p.start), int64(p.end), int64(p.flushed), p.logBytes, p.files, p.fileSize} {
-		out = append(out, expr.IntOf(expr.BigInt, n))
+		out = append(out, datum.IntOf(datum.BigInt, n))
 	}
 	return out
 }
@@ -134,13 +134,13 @@ func (e *Engine) statsOf(view *materializer.View, t *catalog.Table) (parts []par
 // countRows returns how many rows each partition has. DuckDB counts them: it reads one column of
 // the data files, where the state would go through every row.
 func (e *Engine) countRows(ctx context.Context, st call.Statement, t *catalog.Table, changes *access.Pending) (map[log.PartitionID]int64, error) {
-	text := "SELECT _partition, count(*) FROM " + duck.Ident(t.Namespace) + "." + duck.Ident(t.Name) + " GROUP BY _partition"
+	text := "SELECT _partition, count(*) FROM " + sqlquote.Ident(t.Namespace) + "." + sqlquote.Ident(t.Name) + " GROUP BY _partition"
 	plan, err := e.Reads.Plan(ctx, st.Call, st.Catalog(e.Materializer), parse.Select{Text: text})
 	if err != nil {
 		return nil, err
 	}
 	counts := map[log.PartitionID]int64{}
-	err = e.Reads.Run(ctx, st, plan, changes, result.Rows(func(values []expr.Value) error {
+	err = e.Reads.Run(ctx, st, plan, changes, result.Rows(func(values []datum.Value) error {
 		counts[log.PartitionID(values[0].Int())] = values[1].Int()
 		return nil
 	}))

@@ -2,7 +2,7 @@ package describe
 
 import (
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -15,7 +15,7 @@ import (
 )
 
 // shows decides whether an ordinary user sees a row of a table of the server.
-type shows = func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool
+type shows = func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool
 
 // storedTables returns the tables of the server that ordinary users read too, each the rows that
 // concern them. They read none of the others.
@@ -44,8 +44,8 @@ func (s *System) storedTables() (all []*duck.Computed) {
 
 // rowsOf returns the function that reads the rows of a table of the server. One that cannot be read
 // is empty, and the log of the server says why.
-func (s *System) rowsOf(t *catalog.Table) func(*catalog.Catalog) [][]expr.Value {
-	return func(*catalog.Catalog) [][]expr.Value {
+func (s *System) rowsOf(t *catalog.Table) func(*catalog.Catalog) [][]datum.Value {
+	return func(*catalog.Catalog) [][]datum.Value {
 		rows, err := s.read(t)
 		if err != nil {
 			s.Logger.Error("a table of the server cannot be read", "table", t.QualifiedName(), "error", err)
@@ -54,7 +54,7 @@ func (s *System) rowsOf(t *catalog.Table) func(*catalog.Catalog) [][]expr.Value 
 	}
 }
 
-func (s *System) read(t *catalog.Table) (rows [][]expr.Value, err error) {
+func (s *System) read(t *catalog.Table) (rows [][]datum.Value, err error) {
 	v, err := s.Materializer.View()
 	if err != nil {
 		return nil, err
@@ -68,17 +68,17 @@ func (s *System) read(t *catalog.Table) (rows [][]expr.Value, err error) {
 	return rows, nil
 }
 
-func appendStoredRows(rows [][]expr.Value, v *materializer.View, t *catalog.Table, p log.PartitionID) ([][]expr.Value, error) {
+func appendStoredRows(rows [][]datum.Value, v *materializer.View, t *catalog.Table, p log.PartitionID) ([][]datum.Value, error) {
 	for row, err := range v.Scan(t, p, storage.Range{}) {
 		if err != nil {
 			return nil, err
 		}
-		values := make([]expr.Value, len(t.Schema().Columns))
+		values := make([]datum.Value, len(t.Schema().Columns))
 		for i := range values {
 			values[i] = row.Row.Column(i)
 		}
 		if t.ID == catalog.SystemLiveQueries {
-			values[0] = expr.TextOf(livequery.Name(values[0].Str()))
+			values[0] = datum.TextOf(livequery.Name(values[0].Str()))
 		}
 		if place, ok := t.Schema().Column("definition"); ok && t.ID == catalog.SystemTables {
 			if values[place], err = withoutDerivation(values[place]); err != nil {
@@ -96,19 +96,19 @@ func appendStoredRows(rows [][]expr.Value, v *materializer.View, t *catalog.Tabl
 // The functions below return rules by the places of the columns that name what a row is about.
 
 func aboutTable(schema, table int) shows {
-	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 		return authorize.For(c, caller).SeesName(row[schema].Str(), row[table].Str())
 	}
 }
 
 func aboutSchema(schema int) shows {
-	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 		return authorize.For(c, caller).SeesPartOf(row[schema].Str())
 	}
 }
 
 func aboutUser(name int) shows {
-	return func(_ *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(_ *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 		return !row[name].IsNull() && row[name].Str() == caller.Name
 	}
 }
@@ -117,28 +117,28 @@ func aboutUser(name int) shows {
 // all have the same name.
 func ofUser(name int) shows {
 	own := aboutUser(name)
-	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 		return !livequery.IsAnonymous(caller) && own(c, caller, row)
 	}
 }
 
 // aboutRole shows what concerns the roles that the caller acts through.
 func aboutRole(role int) shows {
-	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 		return c.Rights().IsMember(&caller, row[role].Str())
 	}
 }
 
 // ofOwner shows the definitions of views to their owners.
 func ofOwner(schema, view int) shows {
-	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 		return c.Rights().OnView(&caller, row[schema].Str(), row[view].Str())&identity.Own != 0
 	}
 }
 
 // ofReader shows the rows about a table to those who may select from it.
 func ofReader(id int) shows {
-	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 		t := c.TableByID(log.TableID(row[id].Int()))
 		if t == nil {
 			return false
@@ -149,6 +149,6 @@ func ofReader(id int) shows {
 }
 
 // ofFlusher shows jobs to those who may start them.
-func ofFlusher(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
-	return manifest.ReadJob(c, func(i int) expr.Value { return row[i] }).MayBeManagedBy(c, caller)
+func ofFlusher(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
+	return manifest.ReadJob(c, func(i int) datum.Value { return row[i] }).MayBeManagedBy(c, caller)
 }

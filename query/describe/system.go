@@ -3,7 +3,7 @@ package describe
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
@@ -14,7 +14,7 @@ import (
 // everybody. Shows decides which rows an ordinary user sees; without it the table is for those who
 // watch over the server.
 func (s *System) Tables() []*duck.Computed {
-	text, integers, number, truth, instant := expr.Text, expr.Integer, expr.BigInt, expr.Bool, expr.TimestampTZ
+	text, integers, number, truth, instant := datum.Text, datum.Integer, datum.BigInt, datum.Bool, datum.TimestampTZ
 	return append(slices.Concat(s.storedTables(), s.derivedTables(), s.flowTables(), s.lockTables(), s.statementTables(), sequenceTables(), constraintTables()),
 		&duck.Computed{Namespace: "system", Name: "columns", Rows: systemColumns, Shows: aboutTable(0, 1), Columns: fields(
 			"namespace", text, "table", text, "name", text, "position", integers, "type", text, "not_null", truth, "default", text,
@@ -52,28 +52,28 @@ func (s *System) Tables() []*duck.Computed {
 	)
 }
 
-func systemColumns(c *catalog.Catalog) (rows [][]expr.Value) {
+func systemColumns(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		s := t.Schema()
 		for i, col := range s.Columns {
-			key := expr.Value{}
+			key := datum.Value{}
 			if at := slices.Index(s.Key, i); at >= 0 {
 				key = integer(at + 1)
 			}
-			rows = append(rows, []expr.Value{
-				expr.TextOf(t.Namespace), expr.TextOf(t.Name), expr.TextOf(col.Name), integer(i + 1), expr.TextOf(col.Type.Declared()),
-				expr.BoolOf(t.IsNotNull(i)), currentDefault(c, col), key, expr.BoolOf(col.Hidden),
+			rows = append(rows, []datum.Value{
+				datum.TextOf(t.Namespace), datum.TextOf(t.Name), datum.TextOf(col.Name), integer(i + 1), datum.TextOf(col.Type.Declared()),
+				datum.BoolOf(t.IsNotNull(i)), currentDefault(c, col), key, datum.BoolOf(col.Hidden),
 			})
 		}
 	}
 	return rows
 }
 
-func systemIndexes(c *catalog.Catalog) (rows [][]expr.Value) {
+func systemIndexes(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		rows = append(rows, uniqueIndexes(t)...)
 		for _, ix := range t.Indexes {
-			rows = append(rows, append(textsOf(t.Namespace, t.Name, ix.Name, indexedColumns(t, ix), indexState(ix)), expr.IntOf(expr.TimestampTZ, ix.Created)))
+			rows = append(rows, append(textsOf(t.Namespace, t.Name, ix.Name, indexedColumns(t, ix), indexState(ix)), datum.IntOf(datum.TimestampTZ, ix.Created)))
 		}
 	}
 	return rows
@@ -81,7 +81,7 @@ func systemIndexes(c *catalog.Catalog) (rows [][]expr.Value) {
 
 // segments lists the segments of the log on this node. A partition whose files cannot be read is
 // left out. The batches of a topic have segments of their own, by Kafka partition and offset.
-func (s *System) segments(c *catalog.Catalog) (rows [][]expr.Value) {
+func (s *System) segments(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		for _, at := range t.LogPartitions() {
 			p := int(at.ID % log.FirstBatches)
@@ -90,9 +90,9 @@ func (s *System) segments(c *catalog.Catalog) (rows [][]expr.Value) {
 				s.Logger.Warn("segments cannot be listed", "table", t.QualifiedName(), "partition", p, "error", err)
 			}
 			for _, segment := range infos {
-				rows = append(rows, []expr.Value{
-					expr.TextOf(t.Namespace), expr.TextOf(t.Name), integer(p), bigint(int64(segment.Base)), bigint(int64(segment.End)),
-					bigint(segment.Bytes), expr.BoolOf(segment.Sealed), expr.BoolOf(at.ID >= log.FirstBatches),
+				rows = append(rows, []datum.Value{
+					datum.TextOf(t.Namespace), datum.TextOf(t.Name), integer(p), bigint(int64(segment.Base)), bigint(int64(segment.End)),
+					bigint(segment.Bytes), datum.BoolOf(segment.Sealed), datum.BoolOf(at.ID >= log.FirstBatches),
 				})
 			}
 		}
@@ -102,14 +102,14 @@ func (s *System) segments(c *catalog.Catalog) (rows [][]expr.Value) {
 
 // raftGroups lists the Raft groups as this node knows them: the node that leads each, NULL while
 // there is none, and how far it is applied here.
-func (s *System) raftGroups(*catalog.Catalog) (rows [][]expr.Value) {
+func (s *System) raftGroups(*catalog.Catalog) (rows [][]datum.Value) {
 	at := s.Log.Position()
 	for i, l := range s.Log.Leaders() {
-		leader := expr.Value{}
+		leader := datum.Value{}
 		if l.Node() != 0 {
 			leader = bigint(int64(l.Node()))
 		}
-		rows = append(rows, []expr.Value{integer(i + 1), leader, bigint(int64(l.Term)), bigint(int64(at.Part(log.GroupID(i + 1)).Index))})
+		rows = append(rows, []datum.Value{integer(i + 1), leader, bigint(int64(l.Term)), bigint(int64(at.Part(log.GroupID(i + 1)).Index))})
 	}
 	return rows
 }

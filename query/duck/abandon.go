@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // interruptGrace is how long QueryInTime waits for an interrupted query to end.
@@ -19,7 +19,7 @@ type queried struct {
 // QueryInTime is Query, but keeps the deadline of ctx even while DuckDB is in one long call of a
 // function, which cannot be interrupted. The query then goes on until that call ends, and keeps its
 // connection and its part of the user's share. After an error the snapshot may only be closed.
-func (s *Snapshot) QueryInTime(ctx context.Context, sql string, params []expr.Value) (*Rows, error) {
+func (s *Snapshot) QueryInTime(ctx context.Context, sql string, params []datum.Value) (*Rows, error) {
 	if _, timed := ctx.Deadline(); !timed {
 		return s.Query(ctx, sql, params)
 	}

@@ -7,7 +7,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // chunks adds data chunks to a table within the connection's transaction.
@@ -52,11 +52,11 @@ type appender struct {
 }
 
 // newAppender opens table of the internal schema, whose columns have the given types.
-func newAppender(c *Conn, table string, types []expr.Type) (*appender, error) {
+func newAppender(c *Conn, table string, types []datum.Type) (*appender, error) {
 	return newAppenderIn(c, Catalog, Internal, table, types)
 }
 
-func newAppenderIn(c *Conn, catalog, schema, table string, types []expr.Type) (*appender, error) {
+func newAppenderIn(c *Conn, catalog, schema, table string, types []datum.Type) (*appender, error) {
 	logical := make([]capi.LogicalType, len(types))
 	for i, t := range types {
 		logical[i] = logicalType(t)
@@ -83,7 +83,7 @@ func newAppenderIn(c *Conn, catalog, schema, table string, types []expr.Type) (*
 }
 
 // append adds a row of one value for each column, of the column's type or NULL.
-func (a *appender) append(values []expr.Value) error {
+func (a *appender) append(values []datum.Value) error {
 	for i, w := range a.writers {
 		w.put(a.rows, values[i])
 	}
@@ -126,37 +126,37 @@ type writer struct {
 	vec      capi.Vector
 	data     unsafe.Pointer
 	validity unsafe.Pointer // nil until the first NULL
-	put1     func(row int, v expr.Value)
+	put1     func(row int, v datum.Value)
 	elem     *writer // writes the elements of a list, nil for other types
 	used     int     // elements of the list's child vector that have been written
 }
 
-func newWriter(t expr.Type) *writer {
+func newWriter(t datum.Type) *writer {
 	w := &writer{}
 	switch t.Kind.Physical() {
-	case expr.PhysicalBool:
-		w.put1 = func(row int, v expr.Value) { *at[bool](w.data, row) = v.Bool() }
-	case expr.PhysicalInt16:
-		w.put1 = func(row int, v expr.Value) { *at[int16](w.data, row) = int16(v.Int()) }
-	case expr.PhysicalInt32:
-		w.put1 = func(row int, v expr.Value) { *at[int32](w.data, row) = int32(v.Int()) }
-	case expr.PhysicalInt64:
-		w.put1 = func(row int, v expr.Value) { *at[int64](w.data, row) = v.Int() }
-	case expr.PhysicalFloat32:
-		w.put1 = func(row int, v expr.Value) { *at[float32](w.data, row) = float32(v.Float()) }
-	case expr.PhysicalFloat64:
-		w.put1 = func(row int, v expr.Value) { *at[float64](w.data, row) = v.Float() }
-	case expr.PhysicalDecimal:
+	case datum.PhysicalBool:
+		w.put1 = func(row int, v datum.Value) { *at[bool](w.data, row) = v.Bool() }
+	case datum.PhysicalInt16:
+		w.put1 = func(row int, v datum.Value) { *at[int16](w.data, row) = int16(v.Int()) }
+	case datum.PhysicalInt32:
+		w.put1 = func(row int, v datum.Value) { *at[int32](w.data, row) = int32(v.Int()) }
+	case datum.PhysicalInt64:
+		w.put1 = func(row int, v datum.Value) { *at[int64](w.data, row) = v.Int() }
+	case datum.PhysicalFloat32:
+		w.put1 = func(row int, v datum.Value) { *at[float32](w.data, row) = float32(v.Float()) }
+	case datum.PhysicalFloat64:
+		w.put1 = func(row int, v datum.Value) { *at[float64](w.data, row) = v.Float() }
+	case datum.PhysicalDecimal:
 		w.decimal(t.Precision)
-	case expr.PhysicalUUID:
-		w.put1 = func(row int, v expr.Value) {
+	case datum.PhysicalUUID:
+		w.put1 = func(row int, v datum.Value) {
 			hi, lo := uuidWords(v)
 			*at[[2]uint64](w.data, row) = [2]uint64{lo, hi ^ 1<<63}
 		}
-	case expr.PhysicalList:
+	case datum.PhysicalList:
 		w.list(*t.Elem)
-	case expr.PhysicalBytes, expr.PhysicalNull:
-		w.put1 = func(row int, v expr.Value) { capi.VectorAssignStringElement(w.vec, capi.IdxT(row), v.Str()) }
+	case datum.PhysicalBytes, datum.PhysicalNull:
+		w.put1 = func(row int, v datum.Value) { capi.VectorAssignStringElement(w.vec, capi.IdxT(row), v.Str()) }
 	}
 	return w
 }
@@ -169,7 +169,7 @@ func (w *writer) load(v capi.Vector) {
 	}
 }
 
-func (w *writer) put(row int, v expr.Value) {
+func (w *writer) put(row int, v datum.Value) {
 	if !v.IsNull() {
 		w.put1(row, v)
 		return
@@ -182,7 +182,7 @@ func (w *writer) put(row int, v expr.Value) {
 }
 
 func (w *writer) decimal(precision uint8) {
-	w.put1 = func(row int, v expr.Value) {
+	w.put1 = func(row int, v datum.Value) {
 		hi, lo, _ := v.DecimalParts()
 		switch {
 		case precision <= 4:
@@ -197,9 +197,9 @@ func (w *writer) decimal(precision uint8) {
 	}
 }
 
-func (w *writer) list(elem expr.Type) {
+func (w *writer) list(elem datum.Type) {
 	w.elem = newWriter(elem)
-	w.put1 = func(row int, v expr.Value) {
+	w.put1 = func(row int, v datum.Value) {
 		vs := v.List()
 		w.grow(w.used + len(vs))
 		for i, e := range vs {

@@ -11,6 +11,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -34,7 +35,7 @@ func Behind(source string, columns []string, where string) string {
 func Barrier(columns []string) string {
 	items := make([]string, len(columns))
 	for i, c := range columns {
-		c = Ident(c)
+		c = sqlquote.Ident(c)
 		items[i] = "CASE WHEN " + seenFunction + "() THEN " + c + " ELSE cast_to_type(" + seenFunction + "()::VARCHAR, " + c + ") END AS " + c
 	}
 	return "(SELECT " + strings.Join(items, ", ") + " FROM "

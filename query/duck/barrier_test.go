@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // TestConditionsStayOutside makes sure that DuckDB evaluates no condition of a query on rows that
@@ -40,7 +40,7 @@ func TestConditionsStayOutside(t *testing.T) {
 			}
 		}
 	}
-	if _, err := c.Text(ctx, "SELECT body::INTEGER::TEXT FROM kalam._kalam.t WHERE id = $1", expr.IntOf(expr.BigInt, 1)); err == nil {
+	if _, err := c.Text(ctx, "SELECT body::INTEGER::TEXT FROM kalam._kalam.t WHERE id = $1", datum.IntOf(datum.BigInt, 1)); err == nil {
 		t.Error("the text of a hidden row is a number")
 	}
 }

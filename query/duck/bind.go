@@ -9,13 +9,13 @@ import (
 	capi "github.com/duckdb/duckdb-go-bindings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // bind gives a prepared statement its parameters. If the statement determines a parameter's type, a
 // text is converted to it as a string literal would be.
-func bind(stmt capi.PreparedStatement, sql string, params []expr.Value) error {
+func bind(stmt capi.PreparedStatement, sql string, params []datum.Value) error {
 	want := int(capi.NParams(stmt))
 	if want > len(params) {
 		return problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", want, len(params))
@@ -28,7 +28,7 @@ func bind(stmt capi.PreparedStatement, sql string, params []expr.Value) error {
 	return nil
 }
 
-func bindOne(stmt capi.PreparedStatement, sql string, place capi.IdxT, params []expr.Value) error {
+func bindOne(stmt capi.PreparedStatement, sql string, place capi.IdxT, params []datum.Value) error {
 	n, err := parameterNumber(capi.ParameterName(stmt, place))
 	if err != nil || n > len(params) {
 		return problem.New(problem.BadRequest, "parameter %s has no value", capi.ParameterName(stmt, place)).
@@ -51,11 +51,11 @@ func bindOne(stmt capi.PreparedStatement, sql string, place capi.IdxT, params []
 	if document, ok := v.Document(); ok && takesJSON(stmt, place) {
 		if usedOnce(sql, n) {
 			v = document
-		} else if err := expr.CheckSharedArray(v); err != nil {
+		} else if err := datum.CheckSharedArray(v); err != nil {
 			return err
 		}
 	}
-	cv, err := newValue(v, expr.CommonType(v))
+	cv, err := newValue(v, datum.CommonType(v))
 	if err != nil {
 		return problem.New(problem.InvalidValue, "parameter $%d cannot be used in a query: %v", n, err)
 	}
@@ -68,15 +68,15 @@ func bindOne(stmt capi.PreparedStatement, sql string, place capi.IdxT, params []
 
 // losesPart reports whether v lacks a part of the text that it was converted from: leading zeros, a
 // time of day or an offset from UTC.
-func losesPart(text, v expr.Value) bool {
+func losesPart(text, v datum.Value) bool {
 	switch k := v.Kind(); {
-	case text.Kind() != expr.Text:
+	case text.Kind() != datum.Text:
 	case k.IsInteger():
 		return v.String() != text.Str()
-	case k == expr.Date || k == expr.Timestamp:
-		instant := expr.Type{Kind: expr.TimestampTZ}
-		whole, err := expr.CastInput(text, instant)
-		part, other := expr.CastValue(v, instant)
+	case k == datum.Date || k == datum.Timestamp:
+		instant := datum.Type{Kind: datum.TimestampTZ}
+		whole, err := datum.CastInput(text, instant)
+		part, other := datum.CastValue(v, instant)
 		return err == nil && other == nil && whole.Int() != part.Int()
 	}
 	return false
@@ -109,27 +109,27 @@ func parameterNumber(name string) (int, error) {
 
 // coerceText converts a text to the type that a statement expects of a parameter, if that is a type
 // that Kalam has.
-func coerceText(v expr.Value, want capi.Type) (expr.Value, error) {
-	if v.Kind() != expr.Text {
+func coerceText(v datum.Value, want capi.Type) (datum.Value, error) {
+	if v.Kind() != datum.Text {
 		return v, nil
 	}
 	k := parameterKind(want)
-	if k == expr.Null {
+	if k == datum.Null {
 		return v, nil
 	}
-	return expr.CastInput(v, expr.Type{Kind: k})
+	return datum.CastInput(v, datum.Type{Kind: k})
 }
 
 // newValue returns v, which has the type t, as a DuckDB value that the caller must destroy. DuckDB
 // returns a nil handle for a value that it cannot create, and crashes if it is given one.
-func newValue(v expr.Value, t expr.Type) (capi.Value, error) {
+func newValue(v datum.Value, t datum.Type) (capi.Value, error) {
 	var cv capi.Value
 	switch k := v.Kind(); {
-	case k != t.Kind && k != expr.Null:
+	case k != t.Kind && k != datum.Null:
 		return cv, fmt.Errorf("a list of %s has an element of type %s", t, k)
-	case k == expr.List:
+	case k == datum.List:
 		return newList(v.List(), *t.Elem)
-	case (k == expr.Text || k == expr.JSON) && !utf8.ValidString(v.Str()):
+	case (k == datum.Text || k == datum.JSON) && !utf8.ValidString(v.Str()):
 		return cv, errors.New("the text is not valid UTF-8")
 	}
 	if cv = newScalar(v); cv.Ptr == nil {
@@ -138,55 +138,55 @@ func newValue(v expr.Value, t expr.Type) (capi.Value, error) {
 	return cv, nil
 }
 
-func newScalar(v expr.Value) capi.Value {
+func newScalar(v datum.Value) capi.Value {
 	switch v.Kind() {
-	case expr.Bool:
+	case datum.Bool:
 		return capi.CreateBool(v.Bool())
-	case expr.SmallInt:
+	case datum.SmallInt:
 		return capi.CreateInt16(int16(v.Int()))
-	case expr.Integer:
+	case datum.Integer:
 		return capi.CreateInt32(int32(v.Int()))
-	case expr.BigInt:
+	case datum.BigInt:
 		return capi.CreateInt64(v.Int())
-	case expr.Real:
+	case datum.Real:
 		return capi.CreateFloat(float32(v.Float()))
-	case expr.Double:
+	case datum.Double:
 		return capi.CreateDouble(v.Float())
-	case expr.Decimal:
+	case datum.Decimal:
 		hi, lo, scale := v.DecimalParts()
-		return capi.CreateDecimal(capi.NewDecimal(expr.CommonType(v).Precision, scale, capi.NewHugeInt(lo, int64(hi))))
-	case expr.Interval:
+		return capi.CreateDecimal(capi.NewDecimal(datum.CommonType(v).Precision, scale, capi.NewHugeInt(lo, int64(hi))))
+	case datum.Interval:
 		return capi.CreateInterval(capi.NewInterval(v.IntervalParts()))
-	case expr.Text, expr.JSON, expr.JSONB:
+	case datum.Text, datum.JSON, datum.JSONB:
 		return capi.CreateVarchar(v.Str())
-	case expr.Blob:
+	case datum.Blob:
 		return newBlob(v)
-	case expr.Date:
+	case datum.Date:
 		return capi.CreateDate(capi.NewDate(int32(v.Int())))
-	case expr.Time:
+	case datum.Time:
 		return capi.CreateTime(capi.NewTime(v.Int()))
-	case expr.Timestamp:
+	case datum.Timestamp:
 		return capi.CreateTimestamp(capi.NewTimestamp(v.Int()))
-	case expr.TimestampTZ:
+	case datum.TimestampTZ:
 		return capi.CreateTimestampTZ(capi.NewTimestamp(v.Int()))
-	case expr.UUID:
+	case datum.UUID:
 		hi, lo := uuidWords(v)
 		return capi.CreateUUID(capi.NewUHugeInt(lo, hi))
-	case expr.Null, expr.List:
+	case datum.Null, datum.List:
 	}
 	return capi.CreateNullValue()
 }
 
 // newBlob gives an empty blob a capacity: the bindings take the address of the first byte, which an
 // empty slice may not have.
-func newBlob(v expr.Value) capi.Value {
+func newBlob(v datum.Value) capi.Value {
 	if b := []byte(v.Str()); len(b) > 0 {
 		return capi.CreateBlob(b)
 	}
 	return capi.CreateBlob(make([]byte, 0, 1))
 }
 
-func newList(vs []expr.Value, elem expr.Type) (list capi.Value, err error) {
+func newList(vs []datum.Value, elem datum.Type) (list capi.Value, err error) {
 	elems := make([]capi.Value, len(vs))
 	defer func() {
 		for i := range elems {
@@ -199,7 +199,7 @@ func newList(vs []expr.Value, elem expr.Type) (list capi.Value, err error) {
 		}
 	}
 	var t capi.LogicalType
-	if elem.Kind == expr.Null {
+	if elem.Kind == datum.Null {
 		t = capi.CreateLogicalType(capi.TypeSQLNull)
 	} else {
 		t = logicalType(elem)
@@ -214,7 +214,7 @@ func newList(vs []expr.Value, elem expr.Type) (list capi.Value, err error) {
 	return list, nil
 }
 
-func uuidWords(v expr.Value) (hi, lo uint64) {
+func uuidWords(v datum.Value) (hi, lo uint64) {
 	u := v.UUIDBytes()
 	for i := range 8 {
 		hi, lo = hi<<8|uint64(u[i]), lo<<8|uint64(u[8+i])

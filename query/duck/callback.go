@@ -15,35 +15,37 @@ import (
 	capi "github.com/duckdb/duckdb-go-bindings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // callback is a scalar function that Go implements.
 type callback struct {
 	name    string
-	result  expr.Type
-	prepare func(types []expr.Type, constants []expr.Value) (evaluator, error)
+	result  datum.Type
+	prepare func(types []datum.Type, constants []datum.Value) (evaluator, error)
 
-	parameters []expr.Type               // nil: any
+	parameters []datum.Type              // nil: any
 	unary      func(*reader) rowFunction // replaces prepare if it is not nil
 }
 
-type evaluator func(expr.Row) (expr.Value, error)
+type evaluator func(datum.Row) (datum.Value, error)
 
 var callbacks = sync.OnceValue(func() (all []callback) {
-	for _, f := range expr.JSONBFunctions() {
-		all = append(all, callback{name: f.Name, result: expr.Type{Kind: f.Result}, prepare: func(types []expr.Type, constants []expr.Value) (evaluator, error) {
-			program, err := f.Compile(types, constants)
+	for _, f := range builtin.JSONBFunctions() {
+		all = append(all, callback{name: f.Name, result: datum.Type{Kind: f.Result}, prepare: func(types []datum.Type, constants []datum.Value) (evaluator, error) {
+			program, err := expr.CompileJSONB(f, types, constants)
 			return program.Eval, err
 		}})
 	}
-	for _, f := range expr.Extensions() {
-		all = append(all, callback{name: f.Name, result: f.Result, prepare: func(_ []expr.Type, constants []expr.Value) (evaluator, error) {
+	for _, f := range builtin.Extensions() {
+		all = append(all, callback{name: f.Name, result: f.Result, prepare: func(_ []datum.Type, constants []datum.Value) (evaluator, error) {
 			return f.Caller(constants), nil
 		}})
 	}
 	all = append(all, jsonbCallbacks()...)
-	return append(all, callback{name: hostCallback, result: expr.Type{Kind: expr.Text}, prepare: prepareHostCall})
+	return append(all, callback{name: hostCallback, result: datum.Type{Kind: datum.Text}, prepare: prepareHostCall})
 })
 
 // portionBytes bounds the results that wait in Go's memory, which no limit of DuckDB covers.
@@ -56,7 +58,7 @@ func addCast(c *Conn, from, to capi.LogicalType, cost int) {
 
 // addFunction adds an overload that calls one of callbacks. Without parameters, it accepts any
 // arguments.
-func addFunction(c *Conn, name, implementation string, parameters ...expr.Type) error {
+func addFunction(c *Conn, name, implementation string, parameters ...datum.Type) error {
 	f := capi.CreateScalarFunction()
 	defer capi.DestroyScalarFunction(&f)
 	set := func(setter func(capi.ScalarFunction, capi.LogicalType), t capi.LogicalType) {
@@ -65,7 +67,7 @@ func addFunction(c *Conn, name, implementation string, parameters ...expr.Type) 
 	}
 	capi.ScalarFunctionSetName(f, name)
 	capi.ScalarFunctionSetSpecialHandling(f)
-	if slices.ContainsFunc(expr.Extensions(), func(e *expr.Extension) bool { return e.Volatile && e.Name == implementation }) {
+	if slices.ContainsFunc(builtin.Extensions(), func(e *builtin.Extension) bool { return e.Volatile && e.Name == implementation }) {
 		capi.ScalarFunctionSetVolatile(f)
 	}
 	for _, t := range parameters {
@@ -122,26 +124,26 @@ func kalam_compute(w *C.kalam_work) {
 // and a colon follow.
 const OwnError = "kalam "
 
-type rowFunction func(row int) (expr.Value, error)
+type rowFunction func(row int) (datum.Value, error)
 
-func castRows(in capi.Vector, to expr.Type) rowFunction {
+func castRows(in capi.Vector, to datum.Type) rowFunction {
 	r := argumentReader(in, to)
-	return func(row int) (expr.Value, error) {
+	return func(row int) (datum.Value, error) {
 		v := r.value(row)
-		if to.Kind == expr.JSONB && (v.Kind() == expr.Text || v.Kind() == expr.JSON) {
+		if to.Kind == datum.JSONB && (v.Kind() == datum.Text || v.Kind() == datum.JSON) {
 			return v, nil // results.put parses it
 		}
-		return expr.CastExact(v, to)
+		return datum.CastExact(v, to)
 	}
 }
 
 func callRows(f callback, chunk capi.DataChunk) rowFunction {
 	if f.unary != nil && capi.DataChunkGetColumnCount(chunk) == 0 {
-		return func(int) (expr.Value, error) { return expr.Value{}, nil }
+		return func(int) (datum.Value, error) { return datum.Value{}, nil }
 	}
 	args := &argumentRow{}
-	types := make([]expr.Type, capi.DataChunkGetColumnCount(chunk))
-	constants := make([]expr.Value, len(types))
+	types := make([]datum.Type, capi.DataChunkGetColumnCount(chunk))
+	constants := make([]datum.Value, len(types))
 	for i := range types {
 		r := argumentReader(capi.DataChunkGetVector(chunk, capi.IdxT(i)), f.result)
 		if f.unary != nil {
@@ -151,9 +153,9 @@ func callRows(f callback, chunk capi.DataChunk) rowFunction {
 		types[i], constants[i] = r.inspect(int(capi.DataChunkGetSize(chunk)))
 	}
 	eval, err := f.prepare(types, constants)
-	return func(row int) (expr.Value, error) {
+	return func(row int) (datum.Value, error) {
 		if args.row = row; err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 		return eval(args)
 	}
@@ -165,13 +167,13 @@ type argumentRow struct {
 	row     int
 }
 
-func (a *argumentRow) Column(i int) expr.Value { return a.readers[i].value(a.row) }
+func (a *argumentRow) Column(i int) datum.Value { return a.readers[i].value(a.row) }
 
 // argumentReader returns the reader for an argument of a function or cast with the given result.
-func argumentReader(v capi.Vector, result expr.Type) *reader {
-	appendJSON := expr.AppendWithScales
-	if result.Kind == expr.JSONB {
-		appendJSON = expr.AppendToJSONB
+func argumentReader(v capi.Vector, result datum.Type) *reader {
+	appendJSON := datum.AppendWithScales
+	if result.Kind == datum.JSONB {
+		appendJSON = datum.AppendToJSONB
 	}
 	r := (&reader{room: new(rowRoom(math.MaxInt64)), appendJSON: appendJSON}).child(capi.VectorGetColumnType(v))
 	r.load(v)
@@ -179,7 +181,7 @@ func argumentReader(v capi.Vector, result expr.Type) *reader {
 }
 
 // inspect returns the type of a vector's values, and the value if it is the same string in all rows.
-func (r *reader) inspect(rows int) (t expr.Type, constant expr.Value) {
+func (r *reader) inspect(rows int) (t datum.Type, constant datum.Value) {
 	same := r.name == "TEXT" && r.enumName == "" || r.name == "JSON" || r.name == "JSONB"
 	for row := 0; row < rows && same; row++ {
 		same = r.valid(row) && *at[text](r.data, row) == *at[text](r.data, 0)
@@ -187,41 +189,41 @@ func (r *reader) inspect(rows int) (t expr.Type, constant expr.Value) {
 	for row := 0; row < rows && constant.IsNull(); row++ {
 		constant = r.value(row)
 	}
-	if t = expr.TypeOf(constant); same {
+	if t = datum.TypeOf(constant); same {
 		return t, constant
 	}
-	return t, expr.Value{}
+	return t, datum.Value{}
 }
 
 // results fills a vector of scalars without allocating in DuckDB.
 type results struct {
-	typ     expr.Type
+	typ     datum.Type
 	writer  *writer
 	strings []byte // see kalam_work
 }
 
 func newResults(v capi.Vector) *results {
-	t, _ := expr.ParseType(argumentReader(v, expr.Type{}).name) // only column types are registered
+	t, _ := datum.ParseType(argumentReader(v, datum.Type{}).name) // only column types are registered
 	r := &results{typ: t, writer: newWriter(t)}
 	r.writer.load(v)
 	return r
 }
 
-func (r *results) put(row int, v expr.Value) (err error) {
+func (r *results) put(row int, v datum.Value) (err error) {
 	switch {
-	case v.Kind().Physical() != expr.PhysicalBytes:
+	case v.Kind().Physical() != datum.PhysicalBytes:
 		r.writer.put(row, v)
 		return nil
-	case r.typ.Kind == expr.Interval:
+	case r.typ.Kind == datum.Interval:
 		i := at[interval](r.writer.data, row)
 		i.months, i.days, i.micros = v.IntervalParts()
 		return nil
 	}
 	out := append(binary.NativeEndian.AppendUint32(r.strings, uint32(row)), 0, 0, 0, 0)
 	start := len(out)
-	if r.typ.Kind != expr.JSONB || v.Kind() == expr.Blob { // see comparableRows
+	if r.typ.Kind != datum.JSONB || v.Kind() == datum.Blob { // see comparableRows
 		out = append(out, v.Str()...)
-	} else if out, err = expr.PackJSONB(append(out, noPadding), v.Str()); out == nil || err != nil && v.Kind() == expr.Text {
+	} else if out, err = datum.PackJSONB(append(out, noPadding), v.Str()); out == nil || err != nil && v.Kind() == datum.Text {
 		return err
 	}
 	binary.NativeEndian.PutUint32(out[start-4:], uint32(len(out)-start))

@@ -10,7 +10,7 @@ import (
 	capi "github.com/duckdb/duckdb-go-bindings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // kalam_convert_bytes casts texts to BLOB, or blobs to JSON, within the copy that convert_bytes of
@@ -23,9 +23,9 @@ func kalam_convert_bytes(info unsafe.Pointer, count C.uint64_t, output unsafe.Po
 	out := capi.Vector{Ptr: output}
 	logical := capi.VectorGetColumnType(out)
 	defer capi.DestroyLogicalType(&logical)
-	from, to := expr.Blob, expr.Type{Kind: expr.JSON}
+	from, to := datum.Blob, datum.Type{Kind: datum.JSON}
 	if capi.GetTypeId(logical) == capi.TypeBlob {
-		from, to.Kind = expr.Text, expr.Blob
+		from, to.Kind = datum.Text, datum.Blob
 	}
 	data, valid := capi.VectorGetData(out), capi.VectorGetValidity(out)
 	all := true
@@ -33,7 +33,7 @@ func kalam_convert_bytes(info unsafe.Pointer, count C.uint64_t, output unsafe.Po
 		if valid != nil && !capi.ValidityRowIsValid(valid, capi.IdxT(i)) {
 			continue
 		}
-		v, err := expr.Convert(expr.StringOf(from, string(bytesAt(data, i))), to)
+		v, err := datum.Convert(datum.StringOf(from, string(bytesAt(data, i))), to)
 		if err == nil {
 			shortenTo(data, i, v.Str())
 		} else if all = false; !failCast(info, output, i, problem.As(err).Message) {

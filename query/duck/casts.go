@@ -10,7 +10,7 @@ import (
 	capi "github.com/duckdb/duckdb-go-bindings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Package expr has casts of its own: of TEXT to BLOB, of BLOB to JSON and of floats to DECIMAL.
@@ -25,14 +25,14 @@ func kalam_convert(info unsafe.Pointer, count C.uint64_t, input, output unsafe.P
 	from, to := capi.VectorGetColumnType(in), capi.VectorGetColumnType(out)
 	defer capi.DestroyLogicalType(&from)
 	defer capi.DestroyLogicalType(&to)
-	target := expr.Type{Kind: expr.Decimal, Precision: capi.DecimalWidth(to), Scale: capi.DecimalScale(to)}
+	target := datum.Type{Kind: datum.Decimal, Precision: capi.DecimalWidth(to), Scale: capi.DecimalScale(to)}
 	room := rowRoom(math.MaxInt64)
 	r, w := newReader(from, &room), newWriter(target)
 	r.load(in)
 	w.load(out)
 	all := true
 	for i := range int(count) {
-		v, err := expr.Convert(r.value(i), target)
+		v, err := datum.Convert(r.value(i), target)
 		if err == nil {
 			w.put(i, v)
 		} else if all = false; !failCast(info, output, i, problem.As(err).Message) {

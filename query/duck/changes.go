@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -113,7 +114,7 @@ func (p *past) changesDefinition(since string) string {
 		return sql
 	}
 	system := SystemColumns()
-	return sql + " UNION ALL SELECT o.* EXCLUDE (" + IdentList(system) + "), d.* EXCLUDE (" + previousColumn + ") FROM (" + p.changes(columns) +
+	return sql + " UNION ALL SELECT o.* EXCLUDE (" + sqlquote.Idents(system) + "), d.* EXCLUDE (" + previousColumn + ") FROM (" + p.changes(columns) +
 		") o JOIN " + after(slices.Concat(system, []string{previousColumn})) +
 		" d ON o._partition = d._partition AND o._offset = d." + previousColumn + " WHERE d._op = 'delete'"
 }

@@ -8,7 +8,8 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -16,19 +17,19 @@ import (
 // what the server is doing. It is safe for concurrent use.
 type Computed struct {
 	Namespace, Name string
-	Columns         []expr.Field
-	Rows            func(c *catalog.Catalog) [][]expr.Value
+	Columns         []datum.Field
+	Rows            func(c *catalog.Catalog) [][]datum.Value
 	Live            bool // Rows is called for every read, not only when the catalog has changed
 	// Shows reports whether a row exists for a caller who does not watch over the server. If it is
 	// nil, only those who do may read the table.
-	Shows func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool
+	Shows func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool
 	// Stored says that there is a table of that name, which those who watch over the server read
 	// instead.
 	Stored bool
 	// Private means that the rows may quote user data, so Shows also applies to monitoring roles.
 	Private bool
 	// RowsFor replaces Rows and Shows in a Private table whose values depend on the caller.
-	RowsFor func(caller identity.Caller) [][]expr.Value
+	RowsFor func(caller identity.Caller) [][]datum.Value
 	// Hosted, if not nil, returns the column names of a table that Read.Host supplies.
 	Hosted func() []string
 
@@ -77,7 +78,7 @@ func (t *Computed) Source(whole bool) string {
 	if whole {
 		return internal(t.StoreName())
 	}
-	return "temp.main." + Ident(t.StoreName())
+	return "temp.main." + sqlquote.Ident(t.StoreName())
 }
 
 // fill puts all rows into the table that queries share.
@@ -90,20 +91,20 @@ func (t *Computed) fillFor(ctx context.Context, conn *Conn, c *catalog.Catalog, 
 	if t.RowsFor != nil {
 		return t.put(ctx, conn, "temp", "main", t.RowsFor(caller))
 	}
-	rows := slices.DeleteFunc(t.Rows(c), func(row []expr.Value) bool { return !t.Shows(c, caller, row) })
+	rows := slices.DeleteFunc(t.Rows(c), func(row []datum.Value) bool { return !t.Shows(c, caller, row) })
 	return t.put(ctx, conn, "temp", "main", rows)
 }
 
-func (t *Computed) put(ctx context.Context, conn *Conn, catalog, schema string, rows [][]expr.Value) error {
-	defs, types := make([]string, len(t.Columns)), make([]expr.Type, len(t.Columns))
+func (t *Computed) put(ctx context.Context, conn *Conn, catalog, schema string, rows [][]datum.Value) error {
+	defs, types := make([]string, len(t.Columns)), make([]datum.Type, len(t.Columns))
 	for i, f := range t.Columns {
-		defs[i], types[i] = Ident(f.Name)+" "+f.Type.String(), f.Type
+		defs[i], types[i] = sqlquote.Ident(f.Name)+" "+f.Type.String(), f.Type
 	}
 	create := "CREATE OR REPLACE TABLE "
 	if catalog == "temp" {
 		create = "CREATE TEMP TABLE "
 	}
-	sql := create + catalog + "." + schema + "." + Ident(t.StoreName()) + " (" + strings.Join(defs, ", ") + ")"
+	sql := create + catalog + "." + schema + "." + sqlquote.Ident(t.StoreName()) + " (" + strings.Join(defs, ", ") + ")"
 	if err := conn.Exec(ctx, sql); err != nil {
 		return err
 	}

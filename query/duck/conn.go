@@ -11,7 +11,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Conn is a connection to a DB. Only one goroutine at a time may use it.
@@ -88,7 +88,7 @@ func (c *Conn) Exec(ctx context.Context, sql string) error {
 // Query runs one statement with params and returns its result as a stream. The error is an *Error
 // or that of ctx. The caller must close the result before using the connection again. The end of
 // ctx also ends the reading of the result.
-func (c *Conn) Query(ctx context.Context, sql string, params []expr.Value) (*Rows, error) {
+func (c *Conn) Query(ctx context.Context, sql string, params []datum.Value) (*Rows, error) {
 	r := &Rows{conn: c, ctx: ctx}
 	r.stop = c.interruptOn(ctx)
 	if err := r.start(sql, params); err != nil {
@@ -99,7 +99,7 @@ func (c *Conn) Query(ctx context.Context, sql string, params []expr.Value) (*Row
 }
 
 // Text runs a query that returns one row of one column, and returns that value as text.
-func (c *Conn) Text(ctx context.Context, sql string, params ...expr.Value) (string, error) {
+func (c *Conn) Text(ctx context.Context, sql string, params ...datum.Value) (string, error) {
 	rows, err := c.Query(ctx, sql, params)
 	if err != nil {
 		return "", err
@@ -109,7 +109,7 @@ func (c *Conn) Text(ctx context.Context, sql string, params ...expr.Value) (stri
 	if err != nil || !ok {
 		return "", fmt.Errorf("read one value: %w", err)
 	}
-	if v := rows.Values()[0]; v.Kind() == expr.JSON || v.Kind() == expr.Text {
+	if v := rows.Values()[0]; v.Kind() == datum.JSON || v.Kind() == datum.Text {
 		return v.Str(), nil
 	}
 	return rows.Values()[0].String(), nil

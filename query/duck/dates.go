@@ -15,7 +15,8 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/calendar"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // DuckDB reads the text '1/2/24' as a day in the year 1, and it casts texts on its own in many
@@ -67,7 +68,7 @@ func kalam_read_dates(info unsafe.Pointer, owner C.uintptr_t, to C.int, fromJSON
 			if all = false; !failCast(info, output, i, err.Error()) {
 				return false
 			}
-		case kind == expr.Date:
+		case kind == datum.Date:
 			*at[int32](values, i) = int32(v)
 		default:
 			*at[int64](values, i) = v
@@ -86,19 +87,19 @@ func textOfJSON(raw string) *string {
 }
 
 // readDate reads a text as a date or timestamp, in DuckDB's numbers.
-func (d *DB) readDate(text string, kind expr.Kind) (int64, error) {
-	to := expr.Type{Kind: kind}
-	if p := expr.CheckCast(text, to); p != nil {
+func (d *DB) readDate(text string, kind datum.Kind) (int64, error) {
+	to := datum.Type{Kind: kind}
+	if p := datum.CheckCast(text, to); p != nil {
 		return 0, errors.New(p.Message)
 	}
-	v, err := expr.CastExact(expr.TextOf(text), to)
+	v, err := datum.CastExact(datum.TextOf(text), to)
 	if err == nil {
 		return v.Int(), nil
 	}
-	if errors.Is(err, expr.ErrZoneRules) {
+	if errors.Is(err, calendar.ErrZoneRules) {
 		return d.readZoned(strings.TrimSpace(text))
 	}
-	if kind == expr.Date {
+	if kind == datum.Date {
 		return 0, fmt.Errorf("invalid date field format: \"%s\"", text)
 	}
 	return 0, fmt.Errorf("invalid timestamp field format: \"%s\"", text) // as DuckDB says it
@@ -107,12 +108,12 @@ func (d *DB) readDate(text string, kind expr.Kind) (int64, error) {
 // readZoned reads a TIMESTAMPTZ that ends with a time zone whose rules package expr lacks.
 func (d *DB) readZoned(text string) (moment int64, _ error) {
 	space := strings.LastIndexByte(text, ' ')
-	local, err := expr.CastValue(expr.TextOf(text[:space]), expr.Type{Kind: expr.Timestamp})
+	local, err := datum.CastValue(datum.TextOf(text[:space]), datum.Type{Kind: datum.Timestamp})
 	if err != nil {
 		return 0, err
 	}
 	err = d.maintain(func(c *Conn) error {
-		rows, err := c.Query(context.Background(), "SELECT epoch_us(timezone($1, $2))", []expr.Value{expr.TextOf(text[space+1:]), local})
+		rows, err := c.Query(context.Background(), "SELECT epoch_us(timezone($1, $2))", []datum.Value{datum.TextOf(text[space+1:]), local})
 		if err != nil {
 			return err
 		}

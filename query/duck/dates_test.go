@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	capi "github.com/duckdb/duckdb-go-bindings"
+
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // TestDates casts texts to dates and timestamps in the places where DuckDB does so on its own.
@@ -22,7 +24,7 @@ func TestDates(t *testing.T) {
 	} {
 		for typ, want := range map[string]string{"DATE": "2024-01-31", "TIMESTAMP": "2024-01-31 00:00:00", "TIMESTAMPTZ": "2024-01-31 00:00:00+00"} {
 			ask := func(text string) (string, error) {
-				return c.Text(t.Context(), strings.NewReplacer("TYPE", typ, "TEXT", quote(text)).Replace(sql))
+				return c.Text(t.Context(), strings.NewReplacer("TYPE", typ, "TEXT", sqlquote.String(text)).Replace(sql))
 			}
 			for _, text := range []string{"2024-01-31", " 2024/1/31"} {
 				if got, err := ask(text); err != nil || got != want {
@@ -69,7 +71,7 @@ func TestDatesAsDuckDB(t *testing.T) {
 		"2024-10-27 02:30:00 Europe/Berlin", "2024-01-31 10:11:12 PST", "2024-01-31Z", "2024-01-31 ", "2024-01-31x", "infinity", "-infinity", "epoch", "0044-03-15 (BC)", "", "noon", "2024-01-31 10:11:1a",
 	} {
 		for _, typ := range []string{"DATE", "TIMESTAMP", "TIMESTAMPTZ"} {
-			sql := "SELECT string_agg(coalesce(TRY_CAST(v AS " + typ + ")::VARCHAR, 'none'), ',') FROM (VALUES (" + quote(text) + "), (NULL), ('2024-01-31')) t(v)"
+			sql := "SELECT string_agg(coalesce(TRY_CAST(v AS " + typ + ")::VARCHAR, 'none'), ',') FROM (VALUES (" + sqlquote.String(text) + "), (NULL), ('2024-01-31')) t(v)"
 			got, err := ours.Text(t.Context(), sql)
 			want, failed := plain.Text(t.Context(), sql)
 			if err != nil || failed != nil || got != want {

@@ -17,7 +17,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/concurrent/share"
 	"kalamlog.dev/kalam/internal/format/size"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -241,13 +242,13 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 	}
 	now := "getvariable('" + nowVariable + "')::TIMESTAMPTZ"
 	for _, sql := range []string{
-		"SET temp_directory = " + quote(tmp),
-		"SET max_temp_directory_size = " + quote(spillLimit),
+		"SET temp_directory = " + sqlquote.String(tmp),
+		"SET max_temp_directory_size = " + sqlquote.String(spillLimit),
 		"SET GLOBAL TimeZone = 'UTC'",
 		"SET GLOBAL error_on_division_by_zero = false",            // n % 0 is NULL, as package expr has it
 		"SET disabled_optimizers = 'aggregate_function_rewriter'", // it rounds avg differently without GROUP BY
 		"SET GLOBAL lambda_syntax = 'ENABLE_SINGLE_ARROW'",
-		"SET allowed_directories = [" + quote(d.dir) + "]",
+		"SET allowed_directories = [" + sqlquote.String(d.dir) + "]",
 		"SET enable_external_access = false",
 		"ATTACH ':memory:' AS " + Catalog,
 		"CREATE SCHEMA " + Catalog + "." + Internal,
@@ -302,7 +303,7 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 func strict(function, parameters, undefined, what string) string {
 	call := "system.main." + function + "(" + parameters + ")"
 	return "CREATE MACRO " + function + "(" + parameters + ") AS CASE WHEN NOT isfinite(" + call + ") AND (" + undefined + ") THEN " +
-		quote("there is no "+what) + "::DOUBLE ELSE " + call + " END"
+		sqlquote.String("there is no "+what) + "::DOUBLE ELSE " + call + " END"
 }
 
 // Dir returns the absolute data directory.
@@ -388,7 +389,7 @@ func (d *DB) maintain(f func(c *Conn) error) error {
 // JSON describes the error. SyntaxTree does not run the query and does not wait for a connection.
 func (d *DB) SyntaxTree(ctx context.Context, sql string) (tree string, err error) {
 	err = d.maintain(func(c *Conn) error {
-		tree, err = c.Text(ctx, "SELECT json_serialize_sql($1::VARCHAR)", expr.TextOf(sql))
+		tree, err = c.Text(ctx, "SELECT json_serialize_sql($1::VARCHAR)", datum.TextOf(sql))
 		return err
 	})
 	return tree, err
@@ -451,8 +452,3 @@ func (d *DB) disown(c *Conn) {
 	delete(d.mu.readers, c)
 	d.returned.Broadcast()
 }
-
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
-
-// Ident returns name as a quoted identifier.
-func Ident(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

@@ -10,7 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 func openTest(t *testing.T) (*DB, *Conn) {
@@ -33,7 +34,7 @@ func openTest(t *testing.T) (*DB, *Conn) {
 }
 
 // one returns the values of a query's first row and its column types.
-func one(t *testing.T, c *Conn, sql string, params ...expr.Value) ([]expr.Value, []Column) {
+func one(t *testing.T, c *Conn, sql string, params ...datum.Value) ([]datum.Value, []Column) {
 	t.Helper()
 	rows, err := c.Query(context.Background(), sql, params)
 	if err != nil {
@@ -44,7 +45,7 @@ func one(t *testing.T, c *Conn, sql string, params ...expr.Value) ([]expr.Value,
 	if !ok || err != nil {
 		t.Fatalf("%s: no row: %v", sql, err)
 	}
-	return append([]expr.Value{}, rows.Values()...), rows.Columns()
+	return append([]datum.Value{}, rows.Values()...), rows.Columns()
 }
 
 func TestValuesOfEveryType(t *testing.T) {
@@ -99,20 +100,20 @@ func TestValuesOfEveryType(t *testing.T) {
 
 func TestParametersKeepTheirValue(t *testing.T) {
 	_, c := openTest(t)
-	for _, v := range []expr.Value{
+	for _, v := range []datum.Value{
 		{},
-		expr.BoolOf(true), expr.IntOf(expr.SmallInt, -3), expr.IntOf(expr.Integer, 1<<30), expr.IntOf(expr.BigInt, -1<<63),
-		expr.FloatOf(expr.Real, 1.5), expr.FloatOf(expr.Double, 0.1), expr.TextOf(""), expr.TextOf("ü\x01"), expr.BlobOf(nil),
-		expr.BlobOf([]byte{0, 255}), expr.IntOf(expr.Date, -1), expr.IntOf(expr.Time, 1), expr.IntOf(expr.Timestamp, -1),
-		expr.IntOf(expr.TimestampTZ, 1), expr.UUIDOf([16]byte{1, 15: 0xfe}), expr.DecimalOf(0, 5, 1),
-		expr.ListOf([]expr.Value{expr.TextOf("a"), {}}), expr.ListOf(nil),
+		datum.BoolOf(true), datum.IntOf(datum.SmallInt, -3), datum.IntOf(datum.Integer, 1<<30), datum.IntOf(datum.BigInt, -1<<63),
+		datum.FloatOf(datum.Real, 1.5), datum.FloatOf(datum.Double, 0.1), datum.TextOf(""), datum.TextOf("ü\x01"), datum.BlobOf(nil),
+		datum.BlobOf([]byte{0, 255}), datum.IntOf(datum.Date, -1), datum.IntOf(datum.Time, 1), datum.IntOf(datum.Timestamp, -1),
+		datum.IntOf(datum.TimestampTZ, 1), datum.UUIDOf([16]byte{1, 15: 0xfe}), datum.DecimalOf(0, 5, 1),
+		datum.ListOf([]datum.Value{datum.TextOf("a"), {}}), datum.ListOf(nil),
 	} {
 		got, _ := one(t, c, "SELECT $1", v)
 		if got[0].String() != v.String() {
 			t.Errorf("parameter %s came back as %s", v, got[0])
 		}
 	}
-	got, _ := one(t, c, "SELECT DATE '2024-05-01' = $1 AND $2 + 1 = 3", expr.TextOf("2024-05-01"), expr.IntOf(expr.Integer, 2))
+	got, _ := one(t, c, "SELECT DATE '2024-05-01' = $1 AND $2 + 1 = 3", datum.TextOf("2024-05-01"), datum.IntOf(datum.Integer, 2))
 	if !got[0].Bool() {
 		t.Error("a text parameter is not read as a date beside a date")
 	}
@@ -122,10 +123,10 @@ func TestOnlyTheDataDirectoryIsReadable(t *testing.T) {
 	db, c := openTest(t)
 	ctx := context.Background()
 	inside := filepath.Join(db.Dir(), "a.parquet")
-	if err := c.Exec(ctx, "COPY (SELECT 7 AS x) TO "+quote(inside)+" (FORMAT parquet)"); err != nil {
+	if err := c.Exec(ctx, "COPY (SELECT 7 AS x) TO "+sqlquote.String(inside)+" (FORMAT parquet)"); err != nil {
 		t.Fatal(err)
 	}
-	if v, _ := one(t, c, "SELECT x FROM read_parquet("+quote(inside)+")"); v[0].Int() != 7 {
+	if v, _ := one(t, c, "SELECT x FROM read_parquet("+sqlquote.String(inside)+")"); v[0].Int() != 7 {
 		t.Errorf("read %s", v[0])
 	}
 	outside := filepath.Join(t.TempDir(), "b.parquet")
@@ -137,13 +138,13 @@ func TestOnlyTheDataDirectoryIsReadable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, sql := range []string{
-		"SELECT * FROM read_parquet(" + quote(outside) + ")",
+		"SELECT * FROM read_parquet(" + sqlquote.String(outside) + ")",
 		"SELECT * FROM read_text('/etc/passwd')",
 		"SELECT * FROM glob('/etc/*')",
-		"SELECT * FROM read_parquet(" + quote(db.Dir()+"/../"+filepath.Base(filepath.Dir(outside))+"/b.parquet") + ")",
-		"COPY (SELECT 1) TO " + quote(outside+".csv"),
+		"SELECT * FROM read_parquet(" + sqlquote.String(db.Dir()+"/../"+filepath.Base(filepath.Dir(outside))+"/b.parquet") + ")",
+		"COPY (SELECT 1) TO " + sqlquote.String(outside+".csv"),
 		"INSTALL httpfs", "LOAD httpfs", "SET threads = 1", "SET enable_external_access = true",
-		"ATTACH " + quote(outside+".db") + " AS x",
+		"ATTACH " + sqlquote.String(outside+".db") + " AS x",
 		"SELECT * FROM read_csv('https://example.com/x.csv')",
 	} {
 		if err := c.Exec(ctx, sql); err == nil {
@@ -187,37 +188,37 @@ func TestErrorsCarryTheirPlace(t *testing.T) {
 func TestAppendEveryType(t *testing.T) {
 	_, c := openTest(t)
 	ctx := context.Background()
-	list := expr.Type{Kind: expr.List, Elem: &expr.Type{Kind: expr.Text}}
-	nested := expr.Type{Kind: expr.List, Elem: &list}
-	types := []expr.Type{
-		{Kind: expr.Bool},
-		{Kind: expr.SmallInt},
-		{Kind: expr.Integer},
-		{Kind: expr.BigInt},
-		{Kind: expr.Real},
-		{Kind: expr.Double},
-		{Kind: expr.Decimal, Precision: 4, Scale: 2},
-		{Kind: expr.Decimal, Precision: 9, Scale: 2},
-		{Kind: expr.Decimal, Precision: 18, Scale: 2},
-		{Kind: expr.Decimal, Precision: 38, Scale: 2},
-		{Kind: expr.Text},
-		{Kind: expr.Blob},
-		{Kind: expr.Date},
-		{Kind: expr.Time},
-		{Kind: expr.Timestamp},
-		{Kind: expr.TimestampTZ},
-		{Kind: expr.UUID},
-		{Kind: expr.JSON},
+	list := datum.Type{Kind: datum.List, Elem: &datum.Type{Kind: datum.Text}}
+	nested := datum.Type{Kind: datum.List, Elem: &list}
+	types := []datum.Type{
+		{Kind: datum.Bool},
+		{Kind: datum.SmallInt},
+		{Kind: datum.Integer},
+		{Kind: datum.BigInt},
+		{Kind: datum.Real},
+		{Kind: datum.Double},
+		{Kind: datum.Decimal, Precision: 4, Scale: 2},
+		{Kind: datum.Decimal, Precision: 9, Scale: 2},
+		{Kind: datum.Decimal, Precision: 18, Scale: 2},
+		{Kind: datum.Decimal, Precision: 38, Scale: 2},
+		{Kind: datum.Text},
+		{Kind: datum.Blob},
+		{Kind: datum.Date},
+		{Kind: datum.Time},
+		{Kind: datum.Timestamp},
+		{Kind: datum.TimestampTZ},
+		{Kind: datum.UUID},
+		{Kind: datum.JSON},
 		list, nested,
 	}
-	long := expr.TextOf("more than twelve bytes of text")
-	dec := expr.DecimalOf(^uint64(0), ^uint64(124), 2)
-	row := []expr.Value{
-		expr.BoolOf(true), expr.IntOf(expr.SmallInt, -2), expr.IntOf(expr.Integer, -3), expr.IntOf(expr.BigInt, -4), expr.FloatOf(expr.Real, 1.5),
-		expr.FloatOf(expr.Double, 2.5), dec, dec, dec, dec, long, expr.BlobOf([]byte("\x00\x01")), expr.IntOf(expr.Date, 5),
-		expr.IntOf(expr.Time, 6), expr.IntOf(expr.Timestamp, 7), expr.IntOf(expr.TimestampTZ, 8), expr.UUIDOf([16]byte{0xff, 1}),
-		expr.JSONOf(`{"a":[1]}`), expr.ListOf([]expr.Value{long, {}}),
-		expr.ListOf([]expr.Value{expr.ListOf([]expr.Value{long}), {}, expr.ListOf([]expr.Value{{}, expr.TextOf("z")})}),
+	long := datum.TextOf("more than twelve bytes of text")
+	dec := datum.DecimalOf(^uint64(0), ^uint64(124), 2)
+	row := []datum.Value{
+		datum.BoolOf(true), datum.IntOf(datum.SmallInt, -2), datum.IntOf(datum.Integer, -3), datum.IntOf(datum.BigInt, -4), datum.FloatOf(datum.Real, 1.5),
+		datum.FloatOf(datum.Double, 2.5), dec, dec, dec, dec, long, datum.BlobOf([]byte("\x00\x01")), datum.IntOf(datum.Date, 5),
+		datum.IntOf(datum.Time, 6), datum.IntOf(datum.Timestamp, 7), datum.IntOf(datum.TimestampTZ, 8), datum.UUIDOf([16]byte{0xff, 1}),
+		datum.JSONOf(`{"a":[1]}`), datum.ListOf([]datum.Value{long, {}}),
+		datum.ListOf([]datum.Value{datum.ListOf([]datum.Value{long}), {}, datum.ListOf([]datum.Value{{}, datum.TextOf("z")})}),
 	}
 	columns := make([]string, len(types))
 	for i, typ := range types {
@@ -230,7 +231,7 @@ func TestAppendEveryType(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nulls := make([]expr.Value, len(types))
+	nulls := make([]datum.Value, len(types))
 	for i := range 5000 {
 		r := row
 		if i%3 == 1 {
@@ -303,7 +304,7 @@ func TestPlannedOnce(t *testing.T) {
 		"SELECT CASE i WHEN 3000 THEN error('late') ELSE i END FROM range(5000) r(i)": "late",
 	} {
 		ctx := context.Background()
-		unused := []expr.Value{expr.BoolOf(true)}
+		unused := []datum.Value{datum.BoolOf(true)}
 		prepared, once := answer(c.Query(ctx, sql, unused)), answer(c.Query(ctx, sql, nil))
 		if prepared != once || !strings.Contains(once, want) {
 			t.Errorf("%s\nprepared:     %.300s\nplanned once: %.300s\nwant %q in it", sql, prepared, once, want)

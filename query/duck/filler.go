@@ -8,7 +8,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -20,7 +20,7 @@ const systemColumns = 4
 
 // batchColumns returns the names and types of a batch's columns: the system columns, then those of
 // the schema.
-func batchColumns(s *row.Schema) (names []string, types []expr.Type) {
+func batchColumns(s *row.Schema) (names []string, types []datum.Type) {
 	all := tailTypes(s)
 	n := len(s.Columns)
 	names, types = SystemColumns(), append(all[n:n:n], all[n:]...)
@@ -31,14 +31,14 @@ func batchColumns(s *row.Schema) (names []string, types []expr.Type) {
 }
 
 // columnType returns DuckDB's type for a column of a batch. JSON is a text with another name to DuckDB.
-func columnType(t expr.Type) capi.LogicalType {
-	if t.Kind == expr.List {
+func columnType(t datum.Type) capi.LogicalType {
+	if t.Kind == datum.List {
 		elem := columnType(*t.Elem)
 		defer capi.DestroyLogicalType(&elem)
 		return capi.CreateListType(elem)
 	}
 	logical := logicalType(t)
-	if t.Kind == expr.JSON {
+	if t.Kind == datum.JSON {
 		capi.LogicalTypeSetAlias(logical, "JSON")
 	}
 	return logical
@@ -104,7 +104,7 @@ func newFiller(t *catalog.Table, p log.Partition, columns []int) *filler {
 	f := &filler{table: t, partition: p, columns: make([]filled, len(columns)), rows: make([]changedRow, 0, fillRows)}
 	_, types := batchColumns(t.Schema())
 	for i, c := range columns {
-		f.columns[i] = filled{logical: columnType(types[c]), fill: fillSystem(c), texts: types[c].Kind.Physical() == expr.PhysicalBytes}
+		f.columns[i] = filled{logical: columnType(types[c]), fill: fillSystem(c), texts: types[c].Kind.Physical() == datum.PhysicalBytes}
 		if c >= systemColumns {
 			f.columns[i].fill = fillColumn(c-systemColumns, types[c])
 		}
@@ -222,19 +222,19 @@ func fillSystem(column int) func(*filled, []changedRow, int) {
 }
 
 // fillColumn returns a function that fills vectors with column i of the schema.
-func fillColumn(i int, t expr.Type) func(*filled, []changedRow, int) {
+func fillColumn(i int, t datum.Type) func(*filled, []changedRow, int) {
 	switch t.Kind.Physical() {
-	case expr.PhysicalInt16:
+	case datum.PhysicalInt16:
 		return fillNumbers(func(r *changedRow) (int16, bool) { n, ok := r.Int(i); return int16(n), ok })
-	case expr.PhysicalInt32:
+	case datum.PhysicalInt32:
 		return fillNumbers(func(r *changedRow) (int32, bool) { n, ok := r.Int(i); return int32(n), ok })
-	case expr.PhysicalInt64:
+	case datum.PhysicalInt64:
 		return fillNumbers(func(r *changedRow) (int64, bool) { return r.Int(i) })
-	case expr.PhysicalFloat64:
+	case datum.PhysicalFloat64:
 		return fillNumbers(func(r *changedRow) (float64, bool) { return r.Float(i) })
-	case expr.PhysicalBytes:
+	case datum.PhysicalBytes:
 		return fillTexts(func(r *changedRow) ([]byte, bool) { return r.Bytes(i) })
-	case expr.PhysicalBool, expr.PhysicalFloat32, expr.PhysicalDecimal, expr.PhysicalUUID, expr.PhysicalList, expr.PhysicalNull:
+	case datum.PhysicalBool, datum.PhysicalFloat32, datum.PhysicalDecimal, datum.PhysicalUUID, datum.PhysicalList, datum.PhysicalNull:
 	}
 	return fillValues(i, t)
 }
@@ -307,7 +307,7 @@ func (c *filled) placeTexts(n int) {
 }
 
 // fillValues returns a function that fills vectors of any type.
-func fillValues(i int, t expr.Type) func(*filled, []changedRow, int) {
+func fillValues(i int, t datum.Type) func(*filled, []changedRow, int) {
 	w := newWriter(t)
 	return func(c *filled, rows []changedRow, at int) {
 		if at == 0 {

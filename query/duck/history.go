@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -177,7 +178,7 @@ func (p *past) endsWithoutLog(trimmed error) ([]log.Offset, error) {
 func (p *past) checkExpired() error {
 	starts := p.view.Catalog().TableByID(catalog.SystemLogStarts)
 	for id := range p.ends {
-		key := []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table.ID)), expr.IntOf(expr.Integer, int64(id))}
+		key := []datum.Value{datum.IntOf(datum.BigInt, int64(p.Table.ID)), datum.IntOf(datum.Integer, int64(id))}
 		raw, err := row.EncodeKey(nil, key)
 		if err != nil {
 			return err
@@ -215,7 +216,7 @@ func (p *past) checkHistory() error {
 	if err != nil || !trimmed {
 		return err
 	}
-	return problem.New(problem.Trimmed, "the history of %s begins at %s", p.Table.QualifiedName(), expr.IntOf(expr.TimestampTZ, since)).
+	return problem.New(problem.Trimmed, "the history of %s begins at %s", p.Table.QualifiedName(), datum.IntOf(datum.TimestampTZ, since)).
 		WithHint("the table option history sets how long replaced rows are kept")
 }
 
@@ -239,12 +240,12 @@ func (p *past) copyLog(ctx context.Context) error {
 	if err := p.conn.Exec(ctx, "CREATE TEMP TABLE "+name+" ("+tailColumns(schema)+", "+previousColumn+" BIGINT)"); err != nil {
 		return err
 	}
-	types := append(tailTypes(schema), expr.Type{Kind: expr.BigInt})
+	types := append(tailTypes(schema), datum.Type{Kind: datum.BigInt})
 	app, err := newAppenderIn(p.conn, "temp", "main", name, types)
 	if err != nil {
 		return err
 	}
-	w := &tailWriter{table: p.Table, app: app, values: make([]expr.Value, len(types)), replaced: offsets{}, history: true}
+	w := &tailWriter{table: p.Table, app: app, values: make([]datum.Value, len(types)), replaced: offsets{}, history: true}
 	for id, end := range p.ends {
 		from := log.Partition{Table: p.Table.ID, ID: id}
 		if err = w.copy(ctx, p.log, from, p.next.manifest.Flushed[id], end); err != nil {
@@ -314,7 +315,7 @@ func (p *past) createView() string {
 // the moment, less those that another change up to the moment replaced.
 func (p *past) definition() string {
 	columns := append(allColumns(p.Table), SystemColumns()...)
-	sql := p.createView() + "SELECT " + IdentList(columns) + " FROM (" + p.changes(columns) + ") c"
+	sql := p.createView() + "SELECT " + sqlquote.Idents(columns) + " FROM (" + p.changes(columns) + ") c"
 	if p.Table.Kind != catalog.Stream {
 		sql += " ANTI JOIN (SELECT _partition AS p, " + previousColumn + " AS o FROM (" +
 			p.changes(slices.Concat([]string{previousColumn}, SystemColumns())) + ") WHERE " + previousColumn + " IS NOT NULL) r ON c._partition = r.p AND c._offset = r.o"

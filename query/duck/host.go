@@ -8,7 +8,8 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // Host supplies the tables and functions that depend on the session of a read. Within a view, that is
@@ -16,9 +17,9 @@ import (
 type Host interface {
 	// Table returns the contents of a Computed that is Hosted. It may omit the columns that a query does
 	// not name.
-	Table(name, query string) ([]expr.Field, [][]expr.Value, error)
+	Table(name, query string) ([]datum.Field, [][]datum.Value, error)
 	// Call evaluates HostFunction. It is called on DuckDB's threads, one call at a time.
-	Call(name string, args []expr.Value) (expr.Value, error)
+	Call(name string, args []datum.Value) (datum.Value, error)
 }
 
 // HostFunction takes a name and a list of texts, and returns the text that Host.Call computes.
@@ -48,7 +49,7 @@ func (o *opening) showHosted(ctx context.Context, s *Snapshot) error {
 	if o.Host != nil && strings.Contains(o.Text, HostFunction) {
 		s.hostKey, host = rand.Text(), o.Host(ctx)
 		hosts.Store(s.hostKey, &lockedHost{Host: host})
-		if err := o.conn.Exec(ctx, "SET VARIABLE "+hostVariable+" = "+quote(s.hostKey)); err != nil {
+		if err := o.conn.Exec(ctx, "SET VARIABLE "+hostVariable+" = "+sqlquote.String(s.hostKey)); err != nil {
 			return err
 		}
 	}
@@ -73,14 +74,14 @@ func (o *opening) showHosted(ctx context.Context, s *Snapshot) error {
 	return nil
 }
 
-func prepareHostCall(types []expr.Type, _ []expr.Value) (evaluator, error) {
+func prepareHostCall(types []datum.Type, _ []datum.Value) (evaluator, error) {
 	if len(types) != 3 {
 		return nil, errNoHost()
 	}
 	return callHost, nil
 }
 
-func callHost(row expr.Row) (v expr.Value, err error) {
+func callHost(row datum.Row) (v datum.Value, err error) {
 	found, _ := hosts.Load(row.Column(0).String())
 	host, ok := found.(*lockedHost)
 	if !ok {

@@ -1,6 +1,6 @@
 package duck
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import "kalamlog.dev/kalam/internal/sql/datum"
 
 // JSONB is an aliased BIT that holds the result of expr.PackJSONB. DuckDB passes a BIT to the function
 // comparableFunction wherever it compares, groups, joins or sorts it. An overload of that function
@@ -14,41 +14,41 @@ func packedIn(bits []byte) []byte { return bits[min(1, len(bits)):] }
 
 // jsonbCallbacks returns the collation of JSONB, and the casts that parse.RichEdits inserts.
 func jsonbCallbacks() []callback {
-	jsonb := expr.Type{Kind: expr.JSONB}
+	jsonb := datum.Type{Kind: datum.JSONB}
 	return []callback{
-		{name: comparableFunction, result: jsonb, parameters: []expr.Type{jsonb}, unary: comparableRows},
+		{name: comparableFunction, result: jsonb, parameters: []datum.Type{jsonb}, unary: comparableRows},
 		{name: "kalam_document", result: jsonb, unary: func(r *reader) rowFunction { return documentRows(r, false) }},
 		{name: "kalam_try_document", result: jsonb, unary: func(r *reader) rowFunction { return documentRows(r, true) }},
-		{name: "kalam_documents", result: expr.Type{Kind: expr.Text}, unary: documentListRows},
+		{name: "kalam_documents", result: datum.Type{Kind: datum.Text}, unary: documentListRows},
 	}
 }
 
 // comparableRows removes the scales of numbers. Its results are the finished bits, as a BLOB.
 func comparableRows(r *reader) rowFunction {
 	bits := []byte{noPadding}
-	return func(row int) (expr.Value, error) {
+	return func(row int) (datum.Value, error) {
 		if !r.valid(row) {
-			return expr.Value{}, nil
+			return datum.Value{}, nil
 		}
-		bits = expr.AppendComparable(bits[:1], packedIn(bytesAt(r.data, row)))
-		return expr.BlobOf(bits), nil
+		bits = datum.AppendComparable(bits[:1], packedIn(bytesAt(r.data, row)))
+		return datum.BlobOf(bits), nil
 	}
 }
 
 // documentRows casts values of any type to JSONB.
 func documentRows(r *reader, try bool) rowFunction {
 	isText := r.name == "TEXT" && r.enumName == ""
-	return func(row int) (expr.Value, error) {
+	return func(row int) (datum.Value, error) {
 		v := r.value(row)
-		if v.Kind() == expr.Text && !isText {
-			v = expr.JSONOf(string(expr.AppendJSON(nil, v)))
+		if v.Kind() == datum.Text && !isText {
+			v = datum.JSONOf(string(datum.AppendJSON(nil, v)))
 		}
 		if !try && (isText || v.Kind().IsJSON()) {
 			return v, nil // results.put parses it
 		}
-		v, err := expr.CastExact(v, expr.Type{Kind: expr.JSONB})
+		v, err := datum.CastExact(v, datum.Type{Kind: datum.JSONB})
 		if try && err != nil {
-			v, err = expr.Value{}, nil
+			v, err = datum.Value{}, nil
 		}
 		return v, err
 	}
@@ -57,12 +57,12 @@ func documentRows(r *reader, try bool) rowFunction {
 // documentListRows prepares a cast to JSONB[]. A callback cannot return a list, so it returns the text
 // of one. It leaves invalid values for that cast to refuse.
 func documentListRows(r *reader) rowFunction {
-	list := expr.Type{Kind: expr.List, Elem: &expr.Type{Kind: expr.JSONB}}
-	return func(row int) (expr.Value, error) {
+	list := datum.Type{Kind: datum.List, Elem: &datum.Type{Kind: datum.JSONB}}
+	return func(row int) (datum.Value, error) {
 		v := r.value(row)
-		if documents, err := expr.CastExact(v, list); err == nil {
+		if documents, err := datum.CastExact(v, list); err == nil {
 			v = documents
 		}
-		return expr.CastValue(v, expr.Type{Kind: expr.Text})
+		return datum.CastValue(v, datum.Type{Kind: datum.Text})
 	}
 }

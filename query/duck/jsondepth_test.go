@@ -5,7 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
@@ -19,8 +20,8 @@ func TestJSONHasOneLimitOfDepth(t *testing.T) {
 			`["\\", "\"` + strings.Repeat("[", depth) + `"]`,
 			"[" + strings.Repeat("[1],", depth) + "1]",
 		} {
-			got, err := c.Text(t.Context(), "SELECT json_valid($1::TEXT)", expr.TextOf(text))
-			if want := strconv.FormatBool(expr.ValidJSON(text)); got != want {
+			got, err := c.Text(t.Context(), "SELECT json_valid($1::TEXT)", datum.TextOf(text))
+			if want := strconv.FormatBool(jsonscan.Valid(text)); got != want {
 				t.Errorf("%.30s at depth %d: got %s, %v; want %s", text, depth, got, err, want)
 			}
 		}

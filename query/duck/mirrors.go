@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/concurrent/share"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -103,7 +103,7 @@ func (s *Snapshot) release() {
 
 // Read tells Open what a read needs.
 type Read struct {
-	Enums []*expr.Enum // that the query names in casts
+	Enums []*datum.Enum // that the query names in casts
 
 	Tables   []*catalog.Table
 	Past     []Past      // shown under PastName(i); their tables must be in Tables too

@@ -7,7 +7,7 @@ import (
 	capi "github.com/duckdb/duckdb-go-bindings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // onceText runs the query whose text is its parameter. DuckDB plans a statement that reads data
@@ -32,7 +32,7 @@ func (r *Rows) startOnce(sql string) (started bool, err error) {
 	}
 	c.bindThread(true)
 	defer unbindThread()
-	text, err := newValue(expr.TextOf(sql), expr.Type{Kind: expr.Text})
+	text, err := newValue(datum.TextOf(sql), datum.Type{Kind: datum.Text})
 	if err != nil {
 		return false, problem.New(problem.InvalidValue, "the query cannot be run: %v", err)
 	}

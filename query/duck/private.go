@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 )
@@ -60,7 +61,7 @@ func (s *Snapshot) committedRows(ctx context.Context, t *catalog.Table, changes 
 	i := slices.IndexFunc(s.mirrorSnapshots, func(m mirrorSnapshot) bool { return m.next.table.ID == t.ID })
 	items := FullColumns(t)
 	for j, name := range items {
-		items[j] = projectColumn(t, s.mirrorSnapshots[i].next.table.Schema(), name) + " AS " + Ident(name)
+		items[j] = projectColumn(t, s.mirrorSnapshots[i].next.table.Schema(), name) + " AS " + sqlquote.Ident(name)
 	}
 	return "(SELECT " + strings.Join(items, ", ") + " FROM " + source + ")", nil
 }

@@ -8,7 +8,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // reader converts the elements of one column's vectors to values. Its methods follow the memory
@@ -17,13 +17,13 @@ type reader struct {
 	name     string // SQL name of the type
 	data     unsafe.Pointer
 	validity unsafe.Pointer
-	decode   func(row int) expr.Value
+	decode   func(row int) datum.Value
 	attach   func(v capi.Vector)
 	room     *rowRoom
 	texts    strings.Builder // see copyText
 
-	enumName   string                          // of the values or elements: a qualified name, or ENUM; empty for other types
-	appendJSON func([]byte, expr.Value) []byte // writes the fields of structs
+	enumName   string                           // of the values or elements: a qualified name, or ENUM; empty for other types
+	appendJSON func([]byte, datum.Value) []byte // writes the fields of structs
 }
 
 // rowRoom is how many bytes the texts and lists of a row may still take as values, which are much
@@ -75,9 +75,9 @@ func (r *reader) valid(row int) bool {
 	return word&(1<<(row%64)) != 0
 }
 
-func (r *reader) value(row int) expr.Value {
+func (r *reader) value(row int) datum.Value {
 	if !r.valid(row) {
-		return expr.Value{}
+		return datum.Value{}
 	}
 	return r.decode(row)
 }
@@ -90,7 +90,7 @@ func at[T any](p unsafe.Pointer, i int) *T {
 
 // newReader returns a reader for columns of type t.
 func newReader(t capi.LogicalType, room *rowRoom) *reader {
-	return (&reader{room: room, appendJSON: expr.AppendJSON}).of(t)
+	return (&reader{room: room, appendJSON: datum.AppendJSON}).of(t)
 }
 
 // of sets up the reader for type t.
@@ -111,10 +111,10 @@ func (r *reader) of(t capi.LogicalType) *reader {
 	case capi.TypeUnion:
 		r.union(t)
 	case capi.TypeBlob:
-		r.blob("BLOB", expr.BlobOf)
+		r.blob("BLOB", datum.BlobOf)
 	case capi.TypeBit:
 		if capi.LogicalTypeGetAlias(t) == "JSONB" {
-			r.blob("JSONB", func(bits []byte) expr.Value { return expr.UnpackJSONB(packedIn(bits)) })
+			r.blob("JSONB", func(bits []byte) datum.Value { return datum.UnpackJSONB(packedIn(bits)) })
 		} else {
 			r.rare(id)
 		}
@@ -131,29 +131,29 @@ func (r *reader) scalar(id capi.Type) {
 	switch id {
 	case capi.TypeBoolean:
 		r.name = "BOOLEAN"
-		r.decode = func(row int) expr.Value { return expr.BoolOf(*at[uint8](r.data, row) != 0) }
+		r.decode = func(row int) datum.Value { return datum.BoolOf(*at[uint8](r.data, row) != 0) }
 	case capi.TypeTinyInt:
-		integers[int8](r, "TINYINT", expr.SmallInt)
+		integers[int8](r, "TINYINT", datum.SmallInt)
 	case capi.TypeSmallInt:
-		integers[int16](r, "SMALLINT", expr.SmallInt)
+		integers[int16](r, "SMALLINT", datum.SmallInt)
 	case capi.TypeInteger:
-		integers[int32](r, "INTEGER", expr.Integer)
+		integers[int32](r, "INTEGER", datum.Integer)
 	case capi.TypeBigInt:
-		integers[int64](r, "BIGINT", expr.BigInt)
+		integers[int64](r, "BIGINT", datum.BigInt)
 	case capi.TypeUTinyInt:
-		integers[uint8](r, "UTINYINT", expr.SmallInt)
+		integers[uint8](r, "UTINYINT", datum.SmallInt)
 	case capi.TypeUSmallInt:
-		integers[uint16](r, "USMALLINT", expr.Integer)
+		integers[uint16](r, "USMALLINT", datum.Integer)
 	case capi.TypeUInteger:
-		integers[uint32](r, "UINTEGER", expr.BigInt)
+		integers[uint32](r, "UINTEGER", datum.BigInt)
 	case capi.TypeDate:
-		integers[int32](r, "DATE", expr.Date)
+		integers[int32](r, "DATE", datum.Date)
 	case capi.TypeTime:
-		integers[int64](r, "TIME", expr.Time)
+		integers[int64](r, "TIME", datum.Time)
 	case capi.TypeTimestamp:
-		integers[int64](r, "TIMESTAMP", expr.Timestamp)
+		integers[int64](r, "TIMESTAMP", datum.Timestamp)
 	case capi.TypeTimestampTZ:
-		integers[int64](r, "TIMESTAMPTZ", expr.TimestampTZ)
+		integers[int64](r, "TIMESTAMPTZ", datum.TimestampTZ)
 	default:
 		r.wide(id)
 	}
@@ -163,9 +163,9 @@ type integer interface {
 	int8 | int16 | int32 | int64 | uint8 | uint16 | uint32
 }
 
-func integers[T integer](r *reader, name string, k expr.Kind) {
+func integers[T integer](r *reader, name string, k datum.Kind) {
 	r.name = name
-	r.decode = func(row int) expr.Value { return expr.IntOf(k, int64(*at[T](r.data, row))) }
+	r.decode = func(row int) datum.Value { return datum.IntOf(k, int64(*at[T](r.data, row))) }
 }
 
 // wide sets up the reader for floats, 64-bit and 128-bit numbers and other types of fixed size.
@@ -173,25 +173,25 @@ func (r *reader) wide(id capi.Type) {
 	switch id {
 	case capi.TypeFloat:
 		r.name = "REAL"
-		r.decode = func(row int) expr.Value { return expr.FloatOf(expr.Real, float64(*at[float32](r.data, row))) }
+		r.decode = func(row int) datum.Value { return datum.FloatOf(datum.Real, float64(*at[float32](r.data, row))) }
 	case capi.TypeDouble:
 		r.name = "DOUBLE"
-		r.decode = func(row int) expr.Value { return expr.FloatOf(expr.Double, *at[float64](r.data, row)) }
+		r.decode = func(row int) datum.Value { return datum.FloatOf(datum.Double, *at[float64](r.data, row)) }
 	case capi.TypeUBigInt:
 		r.name = "UBIGINT"
-		r.decode = func(row int) expr.Value { return hugeValue(0, *at[uint64](r.data, row)) }
+		r.decode = func(row int) datum.Value { return hugeValue(0, *at[uint64](r.data, row)) }
 	case capi.TypeHugeInt:
 		r.name = "HUGEINT"
-		r.decode = func(row int) expr.Value {
+		r.decode = func(row int) datum.Value {
 			w := at[[2]uint64](r.data, row)
 			return hugeValue(int64(w[1]), w[0])
 		}
 	case capi.TypeUHugeInt:
 		r.name = "UHUGEINT"
-		r.decode = func(row int) expr.Value { return unsignedHuge(at[[2]uint64](r.data, row)) }
+		r.decode = func(row int) datum.Value { return unsignedHuge(at[[2]uint64](r.data, row)) }
 	case capi.TypeUUID:
 		r.name = "UUID"
-		r.decode = func(row int) expr.Value { return uuidValue(at[[2]uint64](r.data, row)) }
+		r.decode = func(row int) datum.Value { return uuidValue(at[[2]uint64](r.data, row)) }
 	case capi.TypeTimestampS, capi.TypeTimestampMS, capi.TypeTimestampNS:
 		r.timestamp(id)
 	default:
@@ -201,9 +201,9 @@ func (r *reader) wide(id capi.Type) {
 
 // hugeValue returns a 128-bit integer as a BIGINT if it fits, else as a DECIMAL(38,0), else as
 // text.
-func hugeValue(hi int64, lo uint64) expr.Value {
+func hugeValue(hi int64, lo uint64) datum.Value {
 	if hi == int64(lo)>>63 {
-		return expr.IntOf(expr.BigInt, int64(lo))
+		return datum.IntOf(datum.BigInt, int64(lo))
 	}
 	mhi, mlo := uint64(hi), lo
 	if hi < 0 {
@@ -213,32 +213,32 @@ func hugeValue(hi int64, lo uint64) expr.Value {
 	}
 	const limitHi, limitLo = 5421010862427522170, 687399551400673280 // 10^38
 	if mhi < limitHi || mhi == limitHi && mlo < limitLo {
-		return expr.DecimalOf(uint64(hi), lo, 0)
+		return datum.DecimalOf(uint64(hi), lo, 0)
 	}
-	return expr.TextOf(bigText(hi < 0, mhi, mlo))
+	return datum.TextOf(bigText(hi < 0, mhi, mlo))
 }
 
-func unsignedHuge(w *[2]uint64) expr.Value {
+func unsignedHuge(w *[2]uint64) datum.Value {
 	if w[1]>>63 == 0 {
 		return hugeValue(int64(w[1]), w[0])
 	}
-	return expr.TextOf(bigText(false, w[1], w[0]))
+	return datum.TextOf(bigText(false, w[1], w[0]))
 }
 
 // uuidValue reads a UUID, which DuckDB stores as a HUGEINT with the highest bit flipped so that it
 // sorts.
-func uuidValue(w *[2]uint64) expr.Value {
+func uuidValue(w *[2]uint64) datum.Value {
 	var u [16]byte
 	binary.BigEndian.PutUint64(u[:8], w[1]^(1<<63))
 	binary.BigEndian.PutUint64(u[8:], w[0])
-	return expr.UUIDOf(u)
+	return datum.UUIDOf(u)
 }
 
 // decimal sets up the reader for DECIMAL, which is stored in the smallest integer type that holds
 // its digits.
 func (r *reader) decimal(t capi.LogicalType) {
 	width, scale := capi.DecimalWidth(t), capi.DecimalScale(t)
-	r.name = expr.Type{Kind: expr.Decimal, Precision: width, Scale: scale}.String()
+	r.name = datum.Type{Kind: datum.Decimal, Precision: width, Scale: scale}.String()
 	load := func(row int) int64 { return *at[int64](r.data, row) }
 	switch {
 	case width <= 4:
@@ -246,15 +246,15 @@ func (r *reader) decimal(t capi.LogicalType) {
 	case width <= 9:
 		load = func(row int) int64 { return int64(*at[int32](r.data, row)) }
 	case width > 18:
-		r.decode = func(row int) expr.Value {
+		r.decode = func(row int) datum.Value {
 			w := at[[2]uint64](r.data, row)
-			return expr.DecimalOf(w[1], w[0], scale)
+			return datum.DecimalOf(w[1], w[0], scale)
 		}
 		return
 	}
-	r.decode = func(row int) expr.Value {
+	r.decode = func(row int) datum.Value {
 		i := load(row)
-		return expr.DecimalOf(uint64(i>>63), uint64(i), scale)
+		return datum.DecimalOf(uint64(i>>63), uint64(i), scale)
 	}
 }
 
@@ -262,17 +262,17 @@ func (r *reader) decimal(t capi.LogicalType) {
 func (r *reader) text(isJSON bool) {
 	if isJSON {
 		r.name = "JSON"
-		r.decode = func(row int) expr.Value { return expr.JSONOf(string(r.bytes(row))) }
+		r.decode = func(row int) datum.Value { return datum.JSONOf(string(r.bytes(row))) }
 		return
 	}
 	r.name = "TEXT"
-	r.decode = func(row int) expr.Value { return expr.TextOf(r.copyText(r.bytes(row))) }
+	r.decode = func(row int) datum.Value { return datum.TextOf(r.copyText(r.bytes(row))) }
 }
 
 // blob sets up the reader for a type whose values are made from bytes.
-func (r *reader) blob(name string, valueOf func([]byte) expr.Value) {
+func (r *reader) blob(name string, valueOf func([]byte) datum.Value) {
 	r.name = name
-	r.decode = func(row int) expr.Value { return valueOf(r.bytes(row)) }
+	r.decode = func(row int) datum.Value { return valueOf(r.bytes(row)) }
 }
 
 // bytesAt returns the bytes of element row of a vector of strings or blobs. They are valid as long

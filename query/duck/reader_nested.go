@@ -7,7 +7,8 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // child returns a reader for t, a part of a nested type. It destroys t.
@@ -21,7 +22,7 @@ func (r *reader) list(t capi.LogicalType) {
 	elem := r.child(capi.ListTypeChildType(t))
 	r.name, r.enumName = elem.name+"[]", elem.enumName
 	r.attach = func(v capi.Vector) { elem.load(capi.ListVectorGetChild(v)) }
-	r.decode = func(row int) expr.Value {
+	r.decode = func(row int) datum.Value {
 		entry := at[[2]uint64](r.data, row)
 		return elements(elem, int(entry[0]), int(entry[1]))
 	}
@@ -33,18 +34,18 @@ func (r *reader) array(t capi.LogicalType) {
 	elem := r.child(capi.ArrayTypeChildType(t))
 	r.name = elem.name + "[" + strconv.Itoa(n) + "]"
 	r.attach = func(v capi.Vector) { elem.load(capi.ArrayVectorGetChild(v)) }
-	r.decode = func(row int) expr.Value { return elements(elem, row*n, n) }
+	r.decode = func(row int) datum.Value { return elements(elem, row*n, n) }
 }
 
-func elements(elem *reader, from, n int) expr.Value {
-	if !elem.room.take(n * int(unsafe.Sizeof(expr.Value{}))) {
+func elements(elem *reader, from, n int) datum.Value {
+	if !elem.room.take(n * int(unsafe.Sizeof(datum.Value{}))) {
 		n = 0
 	}
-	vs := make([]expr.Value, n)
+	vs := make([]datum.Value, n)
 	for i := range vs {
 		vs[i] = elem.value(from + i)
 	}
-	return expr.ListOf(vs)
+	return datum.ListOf(vs)
 }
 
 // structure sets up the reader for STRUCT, which has one child vector for each field. The values
@@ -56,15 +57,15 @@ func (r *reader) structure(t capi.LogicalType) {
 	for i := range n {
 		names[i] = capi.StructTypeChildName(t, capi.IdxT(i))
 		fields[i] = r.child(capi.StructTypeChildType(t, capi.IdxT(i)))
-		parts[i] = Ident(names[i]) + " " + fields[i].name
+		parts[i] = sqlquote.Ident(names[i]) + " " + fields[i].name
 	}
 	r.attach = func(v capi.Vector) { loadFields(fields, v) }
-	r.decode = func(row int) expr.Value { return object(names, fields, row) }
+	r.decode = func(row int) datum.Value { return object(names, fields, row) }
 	if n > 0 && names[0] == "" { // as in row(1, 'a')
 		for i, f := range fields {
 			parts[i] = f.name
 		}
-		r.decode = func(row int) expr.Value { return tuple(fields, row) }
+		r.decode = func(row int) datum.Value { return tuple(fields, row) }
 	}
 	r.name = "STRUCT(" + strings.Join(parts, ", ") + ")"
 }
@@ -75,7 +76,7 @@ func loadFields(fields []*reader, v capi.Vector) {
 	}
 }
 
-func object(names []string, fields []*reader, row int) expr.Value {
+func object(names []string, fields []*reader, row int) datum.Value {
 	dst := []byte{'{'}
 	for i, f := range fields {
 		if i > 0 {
@@ -84,14 +85,14 @@ func object(names []string, fields []*reader, row int) expr.Value {
 		if !f.room.take(len(names[i])) {
 			break
 		}
-		dst = expr.AppendJSON(dst, expr.TextOf(names[i]))
+		dst = datum.AppendJSON(dst, datum.TextOf(names[i]))
 		dst = append(dst, ':')
 		dst = f.appendJSON(dst, f.value(row))
 	}
-	return expr.JSONOf(string(append(dst, '}')))
+	return datum.JSONOf(string(append(dst, '}')))
 }
 
-func tuple(fields []*reader, row int) expr.Value {
+func tuple(fields []*reader, row int) datum.Value {
 	dst := []byte{'['}
 	for i, f := range fields {
 		if i > 0 {
@@ -99,7 +100,7 @@ func tuple(fields []*reader, row int) expr.Value {
 		}
 		dst = f.appendJSON(dst, f.value(row))
 	}
-	return expr.JSONOf(string(append(dst, ']')))
+	return datum.JSONOf(string(append(dst, ']')))
 }
 
 // mapping sets up the reader for MAP, which is stored as a list of keys and values. The values are
@@ -111,18 +112,18 @@ func (r *reader) mapping(t capi.LogicalType) {
 	r.attach = func(v capi.Vector) {
 		loadFields([]*reader{key, val}, capi.ListVectorGetChild(v))
 	}
-	r.decode = func(row int) expr.Value {
+	r.decode = func(row int) datum.Value {
 		entry := at[[2]uint64](r.data, row)
 		dst := []byte{'{'}
-		for i := 0; i < int(entry[1]) && r.room.take(int(unsafe.Sizeof(expr.Value{}))); i++ {
+		for i := 0; i < int(entry[1]) && r.room.take(int(unsafe.Sizeof(datum.Value{}))); i++ {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			dst = expr.AppendJSON(dst, expr.TextOf(key.value(int(entry[0])+i).String()))
+			dst = datum.AppendJSON(dst, datum.TextOf(key.value(int(entry[0])+i).String()))
 			dst = append(dst, ':')
-			dst = expr.AppendJSON(dst, val.value(int(entry[0])+i))
+			dst = datum.AppendJSON(dst, val.value(int(entry[0])+i))
 		}
-		return expr.JSONOf(string(append(dst, '}')))
+		return datum.JSONOf(string(append(dst, '}')))
 	}
 }
 
@@ -131,17 +132,17 @@ func (r *reader) mapping(t capi.LogicalType) {
 func (r *reader) union(t capi.LogicalType) {
 	n := int(capi.UnionTypeMemberCount(t))
 	tag := &reader{}
-	integers[uint8](tag, "UTINYINT", expr.SmallInt)
+	integers[uint8](tag, "UTINYINT", datum.SmallInt)
 	fields, parts := []*reader{tag}, make([]string, n)
 	for i := range n {
 		member := r.child(capi.UnionTypeMemberType(t, capi.IdxT(i)))
 		fields = append(fields, member)
-		parts[i] = Ident(capi.UnionTypeMemberName(t, capi.IdxT(i))) + " " + member.name
+		parts[i] = sqlquote.Ident(capi.UnionTypeMemberName(t, capi.IdxT(i))) + " " + member.name
 	}
 	r.name = "UNION(" + strings.Join(parts, ", ") + ")"
 	r.attach = func(v capi.Vector) { loadFields(fields, v) }
-	r.decode = func(row int) expr.Value {
+	r.decode = func(row int) datum.Value {
 		set := int(tag.value(row).Int()) + 1
-		return expr.JSONOf(string(expr.AppendJSON(nil, fields[set].value(row))))
+		return datum.JSONOf(string(datum.AppendJSON(nil, fields[set].value(row))))
 	}
 }

@@ -9,7 +9,8 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 // rare sets up the reader for INTERVAL and for types that Kalam's columns cannot have. The values of
@@ -18,35 +19,35 @@ func (r *reader) rare(id capi.Type) {
 	switch id {
 	case capi.TypeInterval:
 		r.name = "INTERVAL"
-		r.decode = func(row int) expr.Value {
+		r.decode = func(row int) datum.Value {
 			i := at[interval](r.data, row)
-			return expr.IntervalOf(i.months, i.days, i.micros)
+			return datum.IntervalOf(i.months, i.days, i.micros)
 		}
 	case capi.TypeBit:
 		r.name = "BIT"
-		r.decode = func(row int) expr.Value {
+		r.decode = func(row int) datum.Value {
 			if bits := bytesAt(r.data, row); r.room.take(8 * len(bits)) {
-				return expr.TextOf(bitText(bits))
+				return datum.TextOf(bitText(bits))
 			}
-			return expr.Value{}
+			return datum.Value{}
 		}
 	case capi.TypeTimeTZ:
 		r.name = "TIMETZ"
-		r.decode = func(row int) expr.Value { return expr.TextOf(timeTZText(*at[uint64](r.data, row))) }
+		r.decode = func(row int) datum.Value { return datum.TextOf(timeTZText(*at[uint64](r.data, row))) }
 	case capi.TypeTimeNS:
 		r.name = "TIME_NS"
-		r.decode = func(row int) expr.Value { return expr.TextOf(timeNSText(*at[int64](r.data, row))) }
+		r.decode = func(row int) datum.Value { return datum.TextOf(timeNSText(*at[int64](r.data, row))) }
 	case capi.TypeBigNum:
 		r.name = "BIGNUM"
-		r.decode = func(row int) expr.Value { return expr.TextOf(bigNumText(bytesAt(r.data, row))) }
+		r.decode = func(row int) datum.Value { return datum.TextOf(bigNumText(bytesAt(r.data, row))) }
 	case capi.TypeSQLNull:
 		// DuckDB also gives the type INTEGER to a column that is only NULL, and programs expect
 		// some type.
 		r.name = "INTEGER"
-		r.decode = func(int) expr.Value { return expr.Value{} }
+		r.decode = func(int) datum.Value { return datum.Value{} }
 	default:
 		r.name = "UNKNOWN"
-		r.decode = func(int) expr.Value { return expr.TextOf("(cast this value to TEXT to read it)") }
+		r.decode = func(int) datum.Value { return datum.TextOf("(cast this value to TEXT to read it)") }
 	}
 }
 
@@ -57,28 +58,20 @@ func (r *reader) timestamp(id capi.Type) {
 		capi.TypeTimestampS: "TIMESTAMP_S", capi.TypeTimestampMS: "TIMESTAMP_MS",
 		capi.TypeTimestampNS: "TIMESTAMP_NS",
 	}[id]
-	micros := func(v int64) int64 { return floorDiv(v, 1000) }
+	micros := func(v int64) int64 { return numeric.FloorDiv(v, 1000) }
 	switch id {
 	case capi.TypeTimestampS:
 		micros = func(v int64) int64 { return v * 1_000_000 }
 	case capi.TypeTimestampMS:
 		micros = func(v int64) int64 { return v * 1000 }
 	}
-	r.decode = func(row int) expr.Value {
+	r.decode = func(row int) datum.Value {
 		v := *at[int64](r.data, row)
 		if v != math.MaxInt64 && v != -math.MaxInt64 { // the infinities are the same in all units
 			v = micros(v)
 		}
-		return expr.IntOf(expr.Timestamp, v)
+		return datum.IntOf(datum.Timestamp, v)
 	}
-}
-
-func floorDiv(a, b int64) int64 {
-	q := a / b
-	if a%b < 0 {
-		q--
-	}
-	return q
 }
 
 // interval is DuckDB's layout of an INTERVAL.
@@ -169,16 +162,16 @@ func bigText(negative bool, hi, lo uint64) string {
 // integer type that the dictionary's size allows.
 func (r *reader) enum(t capi.LogicalType) {
 	r.name, r.enumName = "TEXT", cmp.Or(WithEnumNames(capi.LogicalTypeGetAlias(t)), "ENUM")
-	words := make([]expr.Value, capi.EnumDictionarySize(t))
+	words := make([]datum.Value, capi.EnumDictionarySize(t))
 	for i := range words {
-		words[i] = expr.TextOf(capi.EnumDictionaryValue(t, capi.IdxT(i)))
+		words[i] = datum.TextOf(capi.EnumDictionaryValue(t, capi.IdxT(i)))
 	}
 	switch capi.EnumInternalType(t) {
 	case capi.TypeUTinyInt:
-		r.decode = func(row int) expr.Value { return words[*at[uint8](r.data, row)] }
+		r.decode = func(row int) datum.Value { return words[*at[uint8](r.data, row)] }
 	case capi.TypeUSmallInt:
-		r.decode = func(row int) expr.Value { return words[*at[uint16](r.data, row)] }
+		r.decode = func(row int) datum.Value { return words[*at[uint16](r.data, row)] }
 	default:
-		r.decode = func(row int) expr.Value { return words[*at[uint32](r.data, row)] }
+		r.decode = func(row int) datum.Value { return words[*at[uint32](r.data, row)] }
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -54,7 +54,7 @@ func (s *step) copyRows() error {
 	for _, p := range slices.Sorted(maps.Keys(s.next.ends)) {
 		for r, rowErr := range s.view.Scan(t, p, storage.Range{}) {
 			if err = rowErr; err == nil {
-				err = w.addCurrent(r, expr.IntOf(expr.Integer, int64(p)))
+				err = w.addCurrent(r, datum.IntOf(datum.Integer, int64(p)))
 			}
 			if err != nil {
 				break
@@ -69,14 +69,14 @@ func (s *step) copyRows() error {
 
 // addCurrent appends a current row. Its _op is NULL, because the state does not tell whether the
 // row's last change was an insert or an update.
-func (w *tailWriter) addCurrent(r materializer.KeyedRow, partition expr.Value) error {
+func (w *tailWriter) addCurrent(r materializer.KeyedRow, partition datum.Value) error {
 	n := len(w.values) - 4
 	for i := range n {
 		w.values[i] = r.Row.Column(i)
 	}
 	w.values[n] = partition
-	w.values[n+1] = expr.IntOf(expr.BigInt, int64(r.Version))
-	w.values[n+2] = expr.IntOf(expr.TimestampTZ, r.Timestamp)
-	w.values[n+3] = expr.Value{}
+	w.values[n+1] = datum.IntOf(datum.BigInt, int64(r.Version))
+	w.values[n+2] = datum.IntOf(datum.TimestampTZ, r.Timestamp)
+	w.values[n+3] = datum.Value{}
 	return w.app.append(w.values)
 }

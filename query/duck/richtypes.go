@@ -9,12 +9,14 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // heldType returns the type in which tails and batches hold a column. Views cast it to its own.
-func heldType(t expr.Type) expr.Type {
+func heldType(t datum.Type) datum.Type {
 	if t.IsRich() {
 		return t.WithEnum(nil)
 	}
@@ -23,7 +25,7 @@ func heldType(t expr.Type) expr.Type {
 
 // heldColumns returns a select list of columns that have their heldType in the source.
 func heldColumns(t *catalog.Table, names []string) string {
-	rich := map[string]expr.Type{}
+	rich := map[string]datum.Type{}
 	for _, c := range t.Schema().Columns {
 		if c.Type.IsRich() {
 			rich[c.Name] = c.Type
@@ -31,7 +33,7 @@ func heldColumns(t *catalog.Table, names []string) string {
 	}
 	items := make([]string, len(names))
 	for i, name := range names {
-		items[i] = Ident(name)
+		items[i] = sqlquote.Ident(name)
 		if to, ok := rich[name]; ok {
 			items[i] = "CAST(" + items[i] + " AS " + to.InDuckDB() + ") AS " + items[i]
 		}
@@ -40,17 +42,17 @@ func heldColumns(t *catalog.Table, names []string) string {
 }
 
 // literalType is the type of a parameter that accepts a string literal, but no other text.
-var literalType = expr.Type{}
+var literalType = datum.Type{}
 
 // queryType returns the type that queries see, which the caller must destroy.
-func queryType(t expr.Type) capi.LogicalType {
-	if t.Kind == expr.Interval {
+func queryType(t datum.Type) capi.LogicalType {
+	if t.Kind == datum.Interval {
 		return capi.CreateLogicalType(capi.TypeInterval)
 	}
 	if t == literalType {
 		return aliased(capi.TypeVarchar, "LITERAL")
 	}
-	if t.Kind != expr.JSONB {
+	if t.Kind != datum.JSONB {
 		return columnType(t)
 	}
 	return aliased(capi.TypeBit, "JSONB")
@@ -90,7 +92,7 @@ func (r *Read) registerEnums(c *Conn) (err error) {
 }
 
 // add registers an enum with an alias. DuckDB would compare one without an alias as text.
-func (s *enumTypes) add(c *Conn, e *expr.Enum) error {
+func (s *enumTypes) add(c *Conn, e *datum.Enum) error {
 	name := e.DuckName()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +128,7 @@ const (
 // registerRichTypes adds JSONB with its casts and functions, and replaces the cast to INTERVAL.
 func registerRichTypes(c *Conn) error {
 	return c.transact(func() error {
-		if err := registerType(c, queryType(expr.Type{Kind: expr.JSONB})); err != nil {
+		if err := registerType(c, queryType(datum.Type{Kind: datum.JSONB})); err != nil {
 			return err
 		}
 		registerRichCasts(c)
@@ -135,49 +137,49 @@ func registerRichTypes(c *Conn) error {
 }
 
 func registerRichCasts(c *Conn) {
-	of := func(k expr.Kind) capi.LogicalType { return queryType(expr.Type{Kind: k}) }
-	both := func(t expr.Type, toJSONB, fromJSONB int) {
-		addCast(c, queryType(t), of(expr.JSONB), toJSONB)
-		addCast(c, of(expr.JSONB), queryType(t), fromJSONB)
+	of := func(k datum.Kind) capi.LogicalType { return queryType(datum.Type{Kind: k}) }
+	both := func(t datum.Type, toJSONB, fromJSONB int) {
+		addCast(c, queryType(t), of(datum.JSONB), toJSONB)
+		addCast(c, of(datum.JSONB), queryType(t), fromJSONB)
 	}
-	addCast(c, of(expr.Text), of(expr.Interval), -1)
-	addCast(c, capi.CreateLogicalType(capi.TypeStringLiteral), of(expr.JSONB), literalToJSONB)
-	addCast(c, capi.CreateLogicalType(capi.TypeSQLNull), of(expr.JSONB), betweenJSONs)
+	addCast(c, of(datum.Text), of(datum.Interval), -1)
+	addCast(c, capi.CreateLogicalType(capi.TypeStringLiteral), of(datum.JSONB), literalToJSONB)
+	addCast(c, capi.CreateLogicalType(capi.TypeSQLNull), of(datum.JSONB), betweenJSONs)
 	addCast(c, capi.CreateLogicalType(capi.TypeStringLiteral), queryType(literalType), 1)
-	addCast(c, capi.CreateLogicalType(capi.TypeHugeInt), of(expr.JSONB), -1)
-	both(expr.Type{Kind: expr.JSON}, betweenJSONs, betweenJSONs)
-	both(expr.Type{Kind: expr.Text}, -1, betweenJSONs+1)
+	addCast(c, capi.CreateLogicalType(capi.TypeHugeInt), of(datum.JSONB), -1)
+	both(datum.Type{Kind: datum.JSON}, betweenJSONs, betweenJSONs)
+	both(datum.Type{Kind: datum.Text}, -1, betweenJSONs+1)
 	for k := range duckTypes {
-		if t := (expr.Type{Kind: k}); t.Valid() && !k.IsJSON() && k != expr.Text {
+		if t := (datum.Type{Kind: k}); t.Valid() && !k.IsJSON() && k != datum.Text {
 			both(t, -1, -1)
 		}
 	}
 	// A cast from one DECIMAL or list type would hide DuckDB's own cast from all such types to JSON.
-	for t := (expr.Type{Kind: expr.Decimal, Precision: 1}); t.Valid(); t.Precision, t.Scale = t.Precision+1, 0 {
+	for t := (datum.Type{Kind: datum.Decimal, Precision: 1}); t.Valid(); t.Precision, t.Scale = t.Precision+1, 0 {
 		for ; t.Valid(); t.Scale++ {
-			addCast(c, of(expr.JSONB), queryType(t), -1)
+			addCast(c, of(datum.JSONB), queryType(t), -1)
 		}
 	}
 }
 
 func registerCallbacks(c *Conn) (err error) {
-	add := func(name, implementation string, parameters ...expr.Type) {
+	add := func(name, implementation string, parameters ...datum.Type) {
 		err = errors.Join(err, addFunction(c, name, implementation, parameters...))
 	}
 	for _, f := range callbacks() {
 		add(f.name, f.name, f.parameters...)
 	}
-	for _, op := range expr.JSONBOperators() {
+	for _, op := range builtin.JSONBOperators() {
 		add(op.StandIn, op.Function)
 	}
-	jsonb, json, text := expr.Type{Kind: expr.JSONB}, expr.Type{Kind: expr.JSON}, expr.Type{Kind: expr.Text}
-	for _, key := range []expr.Type{text, {Kind: expr.BigInt}} {
+	jsonb, json, text := datum.Type{Kind: datum.JSONB}, datum.Type{Kind: datum.JSON}, datum.Type{Kind: datum.Text}
+	for _, key := range []datum.Type{text, {Kind: datum.BigInt}} {
 		add("json_extract", "jsonb_get", jsonb, key)
 		add("array_extract", "jsonb_get", jsonb, key)
 		add("->>", "jsonb_get_text", jsonb, key)
 		add("-", "jsonb_delete", jsonb, key)
 	}
-	add("-", "jsonb_delete", jsonb, expr.Type{Kind: expr.List, Elem: &text})
+	add("-", "jsonb_delete", jsonb, datum.Type{Kind: datum.List, Elem: &text})
 	add("||", "jsonb_concat", jsonb, jsonb)
 	add("||", "jsonb_concat", jsonb, json)
 	add("||", "jsonb_concat", json, jsonb)

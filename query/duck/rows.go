@@ -6,7 +6,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Column describes a column of a result. Type is the SQL name of its type, as Kalam spells it if
@@ -30,7 +30,7 @@ type Rows struct {
 
 	columns []Column
 	readers []*reader
-	values  []expr.Value
+	values  []datum.Value
 	room    rowRoom
 	row     int  // index in chunk of the next row
 	size    int  // rows of chunk
@@ -39,7 +39,7 @@ type Rows struct {
 	closed  bool
 }
 
-func (r *Rows) start(sql string, params []expr.Value) error {
+func (r *Rows) start(sql string, params []datum.Value) error {
 	if len(params) == 0 {
 		if started, err := r.startOnce(sql); started || err != nil {
 			return err
@@ -98,7 +98,7 @@ func (r *Rows) nextChunk() (bool, error) {
 
 func (r *Rows) describe() {
 	n := int(capi.ColumnCount(&r.result))
-	r.columns, r.readers, r.values = make([]Column, n), make([]*reader, n), make([]expr.Value, n)
+	r.columns, r.readers, r.values = make([]Column, n), make([]*reader, n), make([]datum.Value, n)
 	for i := range n {
 		t := capi.ColumnLogicalType(&r.result, capi.IdxT(i))
 		r.readers[i] = newReader(t, &r.room)
@@ -136,7 +136,7 @@ func (r *Rows) Next() (bool, error) {
 		if rd.valid(r.row) { // a call of value would copy each result once more
 			r.values[i] = rd.decode(r.row)
 		} else {
-			r.values[i] = expr.Value{}
+			r.values[i] = datum.Value{}
 		}
 	}
 	if r.room < 0 {
@@ -167,7 +167,7 @@ func (r *Rows) fetch() (bool, error) {
 }
 
 // Values returns the current row. It is valid until the next call of Next.
-func (r *Rows) Values() []expr.Value { return r.values }
+func (r *Rows) Values() []datum.Value { return r.values }
 
 // Close ends the query. It is idempotent.
 func (r *Rows) Close() {

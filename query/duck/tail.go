@@ -8,7 +8,8 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -72,13 +73,13 @@ func (o offsets) split(at map[log.PartitionID]log.Offset) (below, above offsets)
 
 // tailTypes returns the types of a tail table's columns: those of the schema, then the system
 // columns.
-func tailTypes(s *row.Schema) []expr.Type {
-	types := make([]expr.Type, 0, len(s.Columns)+4)
+func tailTypes(s *row.Schema) []datum.Type {
+	types := make([]datum.Type, 0, len(s.Columns)+4)
 	for _, c := range s.Columns {
 		types = append(types, heldType(c.Type))
 	}
-	return append(types, expr.Type{Kind: expr.Integer}, expr.Type{Kind: expr.BigInt}, expr.Type{Kind: expr.TimestampTZ},
-		expr.Type{Kind: expr.Text})
+	return append(types, datum.Type{Kind: datum.Integer}, datum.Type{Kind: datum.BigInt}, datum.Type{Kind: datum.TimestampTZ},
+		datum.Type{Kind: datum.Text})
 }
 
 // createTail returns the statement that creates a tail table.
@@ -89,7 +90,7 @@ func createTail(name string, s *row.Schema) string {
 func tailColumns(s *row.Schema) string {
 	columns := make([]string, 0, len(s.Columns)+4)
 	for _, c := range s.Columns {
-		columns = append(columns, Ident(c.Name)+" "+heldType(c.Type).String())
+		columns = append(columns, sqlquote.Ident(c.Name)+" "+heldType(c.Type).String())
 	}
 	columns = append(columns, "_partition INTEGER", "_offset BIGINT", "_timestamp TIMESTAMPTZ", "_op TEXT")
 	return strings.Join(columns, ", ")
@@ -102,7 +103,7 @@ func internal(name string) string { return Catalog + "." + Internal + "." + name
 type tailWriter struct {
 	table    *catalog.Table
 	app      *appender
-	values   []expr.Value
+	values   []datum.Value
 	rows     int
 	replaced offsets
 	history  bool // the table also has deletes, and in a last column replaced offsets
@@ -114,7 +115,7 @@ func newTailWriter(c *Conn, name string, t *catalog.Table) (*tailWriter, error) 
 	if err != nil {
 		return nil, fmt.Errorf("open appender of %s: %w", name, err)
 	}
-	return &tailWriter{table: t, app: app, values: make([]expr.Value, len(types)), replaced: offsets{}}, nil
+	return &tailWriter{table: t, app: app, values: make([]datum.Value, len(types)), replaced: offsets{}}, nil
 }
 
 // copy appends the changes of p from offset from up to, but not including, end.
@@ -191,18 +192,18 @@ func (w *tailWriter) addHistory(c row.Change) error {
 		w.values[i] = row.Column(i)
 	}
 	w.system(n, c)
-	w.values[n+4] = expr.Value{}
+	w.values[n+4] = datum.Value{}
 	if c.HasPrevious {
-		w.values[n+4] = expr.IntOf(expr.BigInt, int64(c.Previous))
+		w.values[n+4] = datum.IntOf(datum.BigInt, int64(c.Previous))
 	}
 	return w.app.append(w.values)
 }
 
 func (w *tailWriter) system(n int, c row.Change) {
-	w.values[n] = expr.IntOf(expr.Integer, int64(c.Partition.ID))
-	w.values[n+1] = expr.IntOf(expr.BigInt, int64(c.Offset))
-	w.values[n+2] = expr.IntOf(expr.TimestampTZ, c.Timestamp)
-	w.values[n+3] = expr.TextOf(OpName(c.Op))
+	w.values[n] = datum.IntOf(datum.Integer, int64(c.Partition.ID))
+	w.values[n+1] = datum.IntOf(datum.BigInt, int64(c.Offset))
+	w.values[n+2] = datum.IntOf(datum.TimestampTZ, c.Timestamp)
+	w.values[n+3] = datum.TextOf(OpName(c.Op))
 }
 
 // OpName returns the value of the column _op for a change.
@@ -219,13 +220,13 @@ func OpName(op row.ChangeOp) string {
 
 // fillOffsets appends a set of offsets to a table (_partition, _offset).
 func fillOffsets(c *Conn, name string, set offsets) error {
-	app, err := newAppender(c, name, []expr.Type{{Kind: expr.Integer}, {Kind: expr.BigInt}})
+	app, err := newAppender(c, name, []datum.Type{{Kind: datum.Integer}, {Kind: datum.BigInt}})
 	if err != nil {
 		return err
 	}
-	values := make([]expr.Value, 2)
+	values := make([]datum.Value, 2)
 	err = set.each(func(p log.PartitionID, at log.Offset) error {
-		values[0], values[1] = expr.IntOf(expr.Integer, int64(p)), expr.IntOf(expr.BigInt, int64(at))
+		values[0], values[1] = datum.IntOf(datum.Integer, int64(p)), datum.IntOf(datum.BigInt, int64(at))
 		return app.append(values)
 	})
 	if closing := app.close(); err == nil {

@@ -9,6 +9,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -31,7 +32,7 @@ type textUses struct {
 	conn     *Conn
 	stmt     capi.PreparedStatement
 	sql      string
-	params   []expr.Value
+	params   []datum.Value
 	places   []parse.Parameter
 	counts   map[int]int // of the places, by number
 	examined int
@@ -39,7 +40,7 @@ type textUses struct {
 
 // exactTexts returns a query and its parameters with numbers in place of texts, if stmt, which is sql
 // prepared, would otherwise round one of them.
-func (c *Conn) exactTexts(ctx context.Context, stmt capi.PreparedStatement, sql string, params []expr.Value) (string, []expr.Value, error) {
+func (c *Conn) exactTexts(ctx context.Context, stmt capi.PreparedStatement, sql string, params []datum.Value) (string, []datum.Value, error) {
 	if !slices.ContainsFunc(params, expr.IsFractionText) {
 		return sql, params, nil
 	}
@@ -51,11 +52,11 @@ func (c *Conn) exactTexts(ctx context.Context, stmt capi.PreparedStatement, sql 
 		}
 		u.counts[p.Number]++
 	}
-	uses, numbers, lossy := parse.ValueParameters(u.sql), map[parse.Parameter]expr.Value{}, false
+	uses, numbers, lossy := parse.ValueParameters(u.sql), map[parse.Parameter]datum.Value{}, false
 	for _, fractions := range []bool{true, false} { // whole numbers matter only if a fraction is lost
 		for _, p := range uses {
 			v := params[p.Number-1]
-			if v.Kind() != expr.Text || !expr.IsNumberText(v) || expr.IsFractionText(v) != fractions || isCast(u.sql, p) {
+			if v.Kind() != datum.Text || !expr.IsNumberText(v) || expr.IsFractionText(v) != fractions || isCast(u.sql, p) {
 				continue
 			}
 			t, err := u.typeOf(ctx, p)
@@ -75,7 +76,7 @@ func (c *Conn) exactTexts(ctx context.Context, stmt capi.PreparedStatement, sql 
 
 // withNumbers gives each use its number, unless that is NULL. A parameter that is also used as text is
 // split in two. The others keep their names, which may be part of the names of columns.
-func withNumbers(sql string, params []expr.Value, uses []parse.Parameter, numbers map[parse.Parameter]expr.Value) (string, []expr.Value) {
+func withNumbers(sql string, params []datum.Value, uses []parse.Parameter, numbers map[parse.Parameter]datum.Value) (string, []datum.Value) {
 	isText, target := map[int]bool{}, map[int]int{}
 	for _, p := range uses {
 		isText[p.Number] = isText[p.Number] || numbers[p].IsNull()
@@ -101,7 +102,7 @@ func withNumbers(sql string, params []expr.Value, uses []parse.Parameter, number
 }
 
 // typeOf returns the integer or DECIMAL type to which a use is cast, or else the zero Type.
-func (u *textUses) typeOf(ctx context.Context, use parse.Parameter) (expr.Type, error) {
+func (u *textUses) typeOf(ctx context.Context, use parse.Parameter) (datum.Type, error) {
 	if u.counts[use.Number] == 1 {
 		if t, known := exactType(u.stmt, use.Number); known {
 			return t, nil
@@ -109,7 +110,7 @@ func (u *textUses) typeOf(ctx context.Context, use parse.Parameter) (expr.Type, 
 	}
 	u.examined++
 	if u.examined > max(minExamined, maxExamined/len(u.sql)) {
-		return expr.Type{}, nil
+		return datum.Type{}, nil
 	}
 	t, failure := u.probe(use, func(p parse.Parameter) bool { return p == use })
 	if isHarmless(failure) && u.counts[use.Number] > 1 && strings.Contains(failure, "GROUP BY") { // which repeats the use
@@ -127,27 +128,27 @@ func isHarmless(failure string) bool {
 }
 
 // probe is typeOf with the variants in which only the chosen places are not constants.
-func (u *textUses) probe(use parse.Parameter, chosen func(parse.Parameter) bool) (_ expr.Type, failure string) {
+func (u *textUses) probe(use parse.Parameter, chosen func(parse.Parameter) bool) (_ datum.Type, failure string) {
 	t, known, failure := u.conn.typeOfParameter(u.variant(chosen, "$1"))
 	if known || !isHarmless(failure) || !inArithmetic(u.sql, use) {
 		return t, failure
 	}
 	if _, _, failure = u.conn.typeOfParameter(u.variant(chosen, "CAST(NULL AS UUID)")); integerOperand.MatchString(failure) {
-		return expr.Type{Kind: expr.BigInt}, ""
+		return datum.Type{Kind: datum.BigInt}, ""
 	}
 	return t, failure
 }
 
 // exactType returns the type of a parameter if it is an integer or a DECIMAL. known is false if stmt
 // determines no type.
-func exactType(stmt capi.PreparedStatement, number int) (t expr.Type, known bool) {
+func exactType(stmt capi.PreparedStatement, number int) (t datum.Type, known bool) {
 	switch want := capi.ParamType(stmt, capi.IdxT(number)); {
 	case parameterKind(want).IsInteger() || want == capi.TypeTinyInt || want == capi.TypeHugeInt || want == capi.TypeUBigInt:
-		return expr.Type{Kind: expr.BigInt}, true
+		return datum.Type{Kind: datum.BigInt}, true
 	case want == capi.TypeDecimal:
 		decimal := capi.ParamLogicalType(stmt, capi.IdxT(number))
 		defer capi.DestroyLogicalType(&decimal)
-		return expr.Type{Kind: expr.Decimal, Precision: capi.DecimalWidth(decimal), Scale: capi.DecimalScale(decimal)}, true
+		return datum.Type{Kind: datum.Decimal, Precision: capi.DecimalWidth(decimal), Scale: capi.DecimalScale(decimal)}, true
 	default:
 		return t, want != capi.TypeInvalid
 	}
@@ -200,7 +201,7 @@ func (u *textUses) variant(chosen func(parse.Parameter) bool, with string) strin
 }
 
 // typeOfParameter prepares sql and returns exactType of its first parameter, or DuckDB's error.
-func (c *Conn) typeOfParameter(sql string) (t expr.Type, known bool, failure string) {
+func (c *Conn) typeOfParameter(sql string) (t datum.Type, known bool, failure string) {
 	var stmt capi.PreparedStatement
 	defer capi.DestroyPrepare(&stmt)
 	if capi.Prepare(c.conn, sql, &stmt) == capi.StateError {
@@ -211,20 +212,20 @@ func (c *Conn) typeOfParameter(sql string) (t expr.Type, known bool, failure str
 }
 
 // constantSQL returns a constant that binds as a parameter with the value v does.
-func constantSQL(v expr.Value) string {
+func constantSQL(v datum.Value) string {
 	switch k := v.Kind(); {
-	case k == expr.Null:
+	case k == datum.Null:
 		return "NULL"
-	case k == expr.Text: // a literal, which takes the type of what it meets
+	case k == datum.Text: // a literal, which takes the type of what it meets
 		return expr.SQL(expr.Literal{Value: v})
 	case k.IsInteger(): // more operators take an INTEGER than a BIGINT
 		return fmt.Sprintf("CAST(%d AS INTEGER)", min(max(v.Int(), -1<<30), 1<<30))
-	case k == expr.Decimal || k == expr.Double || k == expr.Bool:
-		return "CAST('" + v.String() + "' AS " + expr.CommonType(v).String() + ")"
-	case k == expr.List && expr.CommonType(v).Elem.Kind == expr.Null:
+	case k == datum.Decimal || k == datum.Double || k == datum.Bool:
+		return "CAST('" + v.String() + "' AS " + datum.CommonType(v).String() + ")"
+	case k == datum.List && datum.CommonType(v).Elem.Kind == datum.Null:
 		return "[]"
 	}
-	return "CAST(NULL AS " + expr.CommonType(v).String() + ")"
+	return "CAST(NULL AS " + datum.CommonType(v).String() + ")"
 }
 
 // numberQuestions returns sql with $1, $2, ... in place of the parameters that are written ?.

@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Store copies tuples into a table that exists until the snapshot is closed, and returns its name.
-func (s *Snapshot) Store(ctx context.Context, types []expr.Type, tuples iter.Seq2[[]expr.Value, error]) (_ string, err error) {
+func (s *Snapshot) Store(ctx context.Context, types []datum.Type, tuples iter.Seq2[[]datum.Value, error]) (_ string, err error) {
 	s.named++
 	name := "tuples" + strconv.Itoa(s.named)
 	columns := make([]string, len(types))

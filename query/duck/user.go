@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // These variables of a connection tell the views of user tables whose rows to show, and give the
@@ -35,7 +36,7 @@ func (c *Conn) SetCaller(by *identity.Caller) error {
 	}
 	c.user = nil
 	sql := fmt.Sprintf("SET VARIABLE %s = %t; SET VARIABLE %s = %s; SET VARIABLE %s = %s; SET VARIABLE %s = %s",
-		allVariable, u.allRows, userVariable, literal(u.name), roleVariable, quote(u.role), claimsVariable, claims(u.claims))
+		allVariable, u.allRows, userVariable, literal(u.name), roleVariable, sqlquote.String(u.role), claimsVariable, claims(u.claims))
 	if err := c.Exec(context.Background(), sql); err != nil {
 		return err
 	}
@@ -56,14 +57,14 @@ func claims(object string) string {
 // literal returns SQL for a text that may contain NUL, which would end the statement.
 func literal(s string) string {
 	if !strings.Contains(s, "\x00") {
-		return quote(s)
+		return sqlquote.String(s)
 	}
 	return fmt.Sprintf("decode(unhex('%x'))", s)
 }
 
 // jwtMacro defines jwt(path) with the meaning of identity.Login.Claim.
 func jwtMacro() string {
-	dotted := "regexp_replace(path, " + quote(identity.PathStep) + `, '.\1\2\3', 'g')[3:]`
+	dotted := "regexp_replace(path, " + sqlquote.String(identity.PathStep) + `, '.\1\2\3', 'g')[3:]`
 	return "CREATE MACRO jwt(path) AS map_extract(getvariable('" + claimsVariable + "'), " +
 		"CASE WHEN left(path, 2) IN ('$.', '$[') THEN " + dotted + " ELSE path END)[1]"
 }

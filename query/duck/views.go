@@ -7,7 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -50,7 +52,7 @@ func EmptyTable(t *catalog.Table, full bool) string {
 	var items []string
 	for _, c := range t.Schema().Columns {
 		if full || !c.Hidden {
-			items = append(items, "CAST(NULL AS "+c.Type.InDuckDB()+") AS "+Ident(c.Name))
+			items = append(items, "CAST(NULL AS "+c.Type.InDuckDB()+") AS "+sqlquote.Ident(c.Name))
 		}
 	}
 	if full {
@@ -105,7 +107,7 @@ func (s *step) where(conditions []string) string {
 // ownRows returns the SQL condition that hides the rows of other users. column holds the name of a
 // row's user.
 func ownRows(column string) string {
-	return fmt.Sprintf("(getvariable('%s') OR %s = getvariable('%s'))", allVariable, Ident(column), userVariable)
+	return fmt.Sprintf("(getvariable('%s') OR %s = getvariable('%s'))", allVariable, sqlquote.Ident(column), userVariable)
 }
 
 // filePart is a group of data files that one SELECT reads.
@@ -154,7 +156,7 @@ func (s *step) hasDead(f *manifest.File) bool {
 func (s *step) source(p *filePart) string {
 	paths := make([]string, len(p.files))
 	for i, f := range p.files {
-		paths[i] = quote(s.db.localPath(f))
+		paths[i] = sqlquote.String(s.db.localPath(f))
 	}
 	return "read_parquet([" + strings.Join(paths, ", ") + "])"
 }
@@ -175,7 +177,7 @@ func (s *step) filesPart(columns []string, p *filePart) string {
 	then := s.next.table.SchemaAt(p.version)
 	items := make([]string, len(columns))
 	for i, name := range columns {
-		items[i] = projectColumn(s.next.table, then, name) + " AS " + Ident(name)
+		items[i] = projectColumn(s.next.table, then, name) + " AS " + sqlquote.Ident(name)
 	}
 	var conditions []string
 	if p.tested {
@@ -193,28 +195,19 @@ func projectColumn(t *catalog.Table, then *row.Schema, name string) string {
 	now := t.Schema()
 	i, ok := now.Column(name)
 	if !ok {
-		return Ident(name)
+		return sqlquote.Ident(name)
 	}
 	column := now.Columns[i]
 	versions, place := t.Versions[then.Version-1:], then.ColumnByID(column.ID)
 	if place < 0 {
 		return "CAST(" + expr.SQL(expr.Literal{Value: row.AddedDefault(versions, column)}) + " AS " + column.Type.InDuckDB() + ")"
 	}
-	value := Ident(then.Columns[place].Name)
+	value := sqlquote.Ident(then.Columns[place].Name)
 	for _, c := range row.Casts(versions, column.ID) {
 		value = "CAST(" + value + " AS " + c.To.String() + ")"
-		if c.To.Kind == expr.JSONB && !c.KeepsScales {
+		if c.To.Kind == datum.JSONB && !c.KeepsScales {
 			value = comparableFunction + "(" + value + ")"
 		}
 	}
 	return "CAST(" + value + " AS " + column.Type.InDuckDB() + ")"
-}
-
-// IdentList returns names as quoted identifiers, separated by commas.
-func IdentList(names []string) string {
-	quoted := make([]string, len(names))
-	for i, n := range names {
-		quoted[i] = Ident(n)
-	}
-	return strings.Join(quoted, ", ")
 }

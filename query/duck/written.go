@@ -7,7 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -52,7 +53,7 @@ func (s *Snapshot) show(ctx context.Context, t *catalog.Table, names map[bool]st
 		own = " AND " + ownRows(catalog.UserColumn)
 	}
 	for full, columns := range map[bool][]string{false: VisibleColumns(t), true: FullColumns(t)} {
-		list := IdentList(columns)
+		list := sqlquote.Idents(columns)
 		sql := "CREATE TEMP VIEW " + strings.TrimPrefix(names[full], "temp.main.") + " AS SELECT " + list + " FROM " + source + " b" + sameKey(t, table) +
 			" UNION ALL SELECT " + heldColumns(t, columns) + " FROM temp.main." + table + " WHERE _op <> 'delete'" + own
 		if err := s.Exec(ctx, sql); err != nil {
@@ -70,7 +71,7 @@ func sameKey(t *catalog.Table, changes string) string {
 	}
 	var same []string
 	for _, k := range t.Schema().Key {
-		name := Ident(t.Schema().Columns[k].Name)
+		name := sqlquote.Ident(t.Schema().Columns[k].Name)
 		same = append(same, "b."+name+" = c."+name)
 	}
 	return " ANTI JOIN temp.main." + changes + " c ON " + strings.Join(same, " AND ")
@@ -78,12 +79,12 @@ func sameKey(t *catalog.Table, changes string) string {
 
 // fillChanges appends changes to a temporary table.
 func fillChanges(c *Conn, name string, t *catalog.Table, changes iter.Seq[row.Change]) error {
-	types := append(tailTypes(t.Schema()), expr.Type{Kind: expr.BigInt})
+	types := append(tailTypes(t.Schema()), datum.Type{Kind: datum.BigInt})
 	app, err := newAppenderIn(c, "temp", "main", name, types)
 	if err != nil {
 		return err
 	}
-	w := &tailWriter{table: t, app: app, values: make([]expr.Value, len(types)), replaced: offsets{}, history: true}
+	w := &tailWriter{table: t, app: app, values: make([]datum.Value, len(types)), replaced: offsets{}, history: true}
 	for change := range changes {
 		if err = w.addHistory(change); err != nil {
 			break

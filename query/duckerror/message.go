@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/query/duck"
 )
@@ -139,7 +139,7 @@ func isDay(typeName string) bool {
 
 // meantType returns the hint for a type that does not exist.
 func meantType(name string) string {
-	if near := suggest.Closest(name, expr.TypeNames()); near != "" {
+	if near := suggest.Closest(name, datum.TypeNames()); near != "" {
 		return "did you mean " + strings.ToUpper(near) + "?"
 	}
 	return ""

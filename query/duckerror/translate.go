@@ -4,7 +4,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -48,7 +49,7 @@ func Translate(e *duck.Error, scope Scope) *problem.Error {
 		return q
 	case e.Subtype == "MISSING_ENTRY" && strings.Contains(e.Entry, "Function"):
 		q := problem.New(problem.UnknownFunction, "function %q does not exist", e.Name).About(e.Name)
-		if instead := expr.InsteadOf(e.Name); instead != "" {
+		if instead := builtin.InsteadOf(e.Name); instead != "" {
 			return q.WithHint("%s", instead)
 		}
 		if near := suggest.Closest(e.Name, strings.Split(strings.ReplaceAll(e.Candidates, " ", ""), ",")); near != "" {
@@ -70,7 +71,7 @@ func Translate(e *duck.Error, scope Scope) *problem.Error {
 		q = q.WithHint("%s", advice(rest))
 	}
 	if named && column != "SUBQUERY" {
-		return problem.As(expr.InColumn(column, q))
+		return problem.As(datum.InColumn(column, q))
 	}
 	return q
 }

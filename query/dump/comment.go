@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/duck"
 )
 
 // Comment is the comment on a table, view or sequence, or on the Part of a table.
@@ -61,12 +61,12 @@ func (s *Script) comments(all []Comment) {
 		on := qualified(c.Namespace, c.Name)
 		switch c.Kind {
 		case "column":
-			on += "." + duck.Ident(c.Part)
+			on += "." + sqlquote.Ident(c.Part)
 		case "constraint":
-			on = duck.Ident(c.Part) + " ON " + on
+			on = sqlquote.Ident(c.Part) + " ON " + on
 		case "index":
 			on = qualified(c.Namespace, c.Part)
 		}
-		s.addf("COMMENT ON %s %s IS %s", strings.ToUpper(c.Kind), on, literal(c.Text))
+		s.addf("COMMENT ON %s %s IS %s", strings.ToUpper(c.Kind), on, sqlquote.String(c.Text))
 	}
 }

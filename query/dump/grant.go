@@ -5,10 +5,10 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/duck"
 )
 
 // privileges adds owners and grants. Columns come before their tables and schemas, because a column
@@ -27,15 +27,15 @@ func (s *Script) privileges() {
 		s.grants(q.Object(), name, name)
 	}
 	for _, schema := range s.schemas() {
-		name := "SCHEMA " + duck.Ident(schema)
+		name := "SCHEMA " + sqlquote.Ident(schema)
 		s.grants(rights.Object{Schema: schema}, name, name)
 	}
 	for _, g := range s.Catalog.Rights().Defaults(func(*rights.Grant) bool { return true }) {
-		scope := duck.Ident(g.Creator())
+		scope := sqlquote.Ident(g.Creator())
 		if g.Schema != "" {
-			scope += " IN SCHEMA " + duck.Ident(g.Schema)
+			scope += " IN SCHEMA " + sqlquote.Ident(g.Schema)
 		}
-		s.addf("ALTER DEFAULT PRIVILEGES FOR ROLE %s GRANT %s ON %s TO %s", scope, authorize.Privileges(s.Catalog, g), g.FutureKind(), duck.Ident(g.Role))
+		s.addf("ALTER DEFAULT PRIVILEGES FOR ROLE %s GRANT %s ON %s TO %s", scope, authorize.Privileges(s.Catalog, g), g.FutureKind(), sqlquote.Ident(g.Role))
 	}
 }
 
@@ -50,9 +50,9 @@ func (s *Script) grantsOn(on rights.Object, column uint32) []*rights.Grant {
 func (s *Script) grants(on rights.Object, inAlter, inGrant string) {
 	for _, g := range s.grantsOn(on, 0) {
 		if g.Access&identity.Own != 0 {
-			s.addf("ALTER %s OWNER TO %s", inAlter, duck.Ident(g.Role))
+			s.addf("ALTER %s OWNER TO %s", inAlter, sqlquote.Ident(g.Role))
 		} else {
-			s.addf("GRANT %s ON %s TO %s", authorize.Privileges(s.Catalog, g), inGrant, duck.Ident(g.Role))
+			s.addf("GRANT %s ON %s TO %s", authorize.Privileges(s.Catalog, g), inGrant, sqlquote.Ident(g.Role))
 		}
 	}
 }
@@ -62,11 +62,11 @@ func (s *Script) grants(on rights.Object, inAlter, inGrant string) {
 func (s *Script) columnGrants(t *catalog.Table) {
 	for _, marker := range s.grantsOn(t.Object(), rights.ColumnMarker) {
 		for _, a := range []identity.Access{identity.Select, identity.Insert, identity.Update} {
-			role := duck.Ident(marker.Role)
+			role := sqlquote.Ident(marker.Role)
 			if columns := s.grantedColumns(t, marker.Role, a); columns != nil {
-				s.addf("GRANT %s (%s) ON %s TO %s", a, duck.IdentList(columns), nameOf(t), role)
+				s.addf("GRANT %s (%s) ON %s TO %s", a, sqlquote.Idents(columns), nameOf(t), role)
 			} else if marker.Access&a != 0 {
-				column := duck.Ident(t.Schema().Columns[0].Name)
+				column := sqlquote.Ident(t.Schema().Columns[0].Name)
 				s.addf("GRANT %s (%s) ON %s TO %s", a, column, nameOf(t), role)
 				s.addf("REVOKE %s (%s) ON %s FROM %s", a, column, nameOf(t), role)
 			}

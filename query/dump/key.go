@@ -3,8 +3,8 @@ package dump
 import (
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/duck"
 )
 
 // KeyKind returns PRIMARY KEY, UNIQUE, UNIQUE INDEX or FOREIGN KEY.
@@ -28,14 +28,14 @@ func KeyDefinition(c *catalog.Catalog, t *catalog.Table, k *catalog.Key) string 
 	sql := KeyKind(k) + when(k.NullsEqual, " NULLS NOT DISTINCT") + " " + partList(t, k, t.ShownParts(k)) + included(t, k)
 	if r := k.References; r != nil {
 		if to := c.Target(t, k); to.Key != nil {
-			sql += " REFERENCES " + nameOf(to.Table) + " (" + duck.IdentList(to.Table.PartNames(to.Key, r.Order)) + ")"
+			sql += " REFERENCES " + nameOf(to.Table) + " (" + sqlquote.Idents(to.Table.PartNames(to.Key, r.Order)) + ")"
 		}
 		var sets []string
 		for _, id := range r.Sets {
 			sets = append(sets, t.ColumnOf(catalog.KeyPart{Column: id}).Name)
 		}
 		sql += when(r.MatchFull, " MATCH FULL") + when(r.OnUpdate != catalog.NoAction, " ON UPDATE "+string(r.OnUpdate)) +
-			when(r.OnDelete != catalog.NoAction, " ON DELETE "+string(r.OnDelete)) + when(sets != nil, " ("+duck.IdentList(sets)+")")
+			when(r.OnDelete != catalog.NoAction, " ON DELETE "+string(r.OnDelete)) + when(sets != nil, " ("+sqlquote.Idents(sets)+")")
 	}
 	return sql + when(k.Deferrable, " DEFERRABLE") + when(k.Deferred, " INITIALLY DEFERRED") + when(k.Unproven, " NOT VALID")
 }
@@ -45,7 +45,7 @@ func included(t *catalog.Table, k *catalog.Key) string {
 	for _, id := range k.Include {
 		names = append(names, t.ColumnOf(catalog.KeyPart{Column: id}).Name)
 	}
-	return when(names != nil, " INCLUDE ("+duck.IdentList(names)+")")
+	return when(names != nil, " INCLUDE ("+sqlquote.Idents(names)+")")
 }
 
 func indexDefinition(t *catalog.Table, k *catalog.Key, places []int) string {
@@ -63,7 +63,7 @@ func partList(t *catalog.Table, k *catalog.Key, places []int) string {
 	list := t.PartNames(k, places)
 	for i, place := range places {
 		if k.Parts[place].Expr == nil {
-			list[i] = duck.Ident(list[i])
+			list[i] = sqlquote.Ident(list[i])
 		} else {
 			list[i] = "(" + list[i] + ")"
 		}
@@ -91,8 +91,8 @@ func (s *Script) keys(t *catalog.Table, unique bool) {
 // Key adds an element of t.Keys.
 func (s *Script) Key(t *catalog.Table, k *catalog.Key) {
 	if k.IsIndex {
-		s.addf("CREATE UNIQUE INDEX %s ON %s %s", duck.Ident(k.Name), nameOf(t), indexDefinition(t, k, t.ShownParts(k)))
+		s.addf("CREATE UNIQUE INDEX %s ON %s %s", sqlquote.Ident(k.Name), nameOf(t), indexDefinition(t, k, t.ShownParts(k)))
 	} else {
-		s.addf("ALTER TABLE %s ADD CONSTRAINT %s %s", nameOf(t), duck.Ident(k.Name), KeyDefinition(s.Catalog, t, k))
+		s.addf("ALTER TABLE %s ADD CONSTRAINT %s %s", nameOf(t), sqlquote.Ident(k.Name), KeyDefinition(s.Catalog, t, k))
 	}
 }

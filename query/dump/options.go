@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -23,7 +24,7 @@ func (o *options) String() string {
 
 func (o *options) text(name, value string) {
 	if value != "" {
-		*o = append(*o, name+" = "+literal(value))
+		*o = append(*o, name+" = "+sqlquote.String(value))
 	}
 }
 

@@ -5,10 +5,10 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -45,7 +45,7 @@ func (s *Script) policies(t *catalog.Table) {
 		if !exact {
 			s.warnf("policy %q of %s may not have the same meaning in a new statement; state it again with ALTER POLICY", p.Name, t.QualifiedName())
 		}
-		s.addf("CREATE POLICY %s ON %s%s", duck.Ident(p.Name), nameOf(t), policyClauses(p))
+		s.addf("CREATE POLICY %s ON %s%s", sqlquote.Ident(p.Name), nameOf(t), policyClauses(p))
 	}
 }
 
@@ -57,7 +57,7 @@ func policyClauses(p *rights.Policy) (sql string) {
 		sql += " FOR " + p.For.String()
 	}
 	if len(p.To) > 0 {
-		sql += " TO " + duck.IdentList(p.To)
+		sql += " TO " + sqlquote.Idents(p.To)
 	}
 	if p.Using != "" {
 		sql += "\n  USING (" + p.Using + ")"

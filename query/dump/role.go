@@ -1,9 +1,9 @@
 package dump
 
 import (
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/duck"
 )
 
 // roles adds the roles and users, each after its groups. Memberships keep their order, which decides
@@ -27,7 +27,7 @@ func (s *Script) roles() {
 	}
 	for _, name := range []string{rights.Root, rights.Everybody, rights.Authenticated, rights.Monitor, rights.Impersonator} {
 		for _, group := range all.Groups(name) {
-			s.addf("GRANT %s TO %s", duck.Ident(group), duck.Ident(name))
+			s.addf("GRANT %s TO %s", sqlquote.Ident(group), sqlquote.Ident(name))
 		}
 		s.warnOfACLs(name)
 	}
@@ -44,7 +44,7 @@ func createRole(r *rights.Role, groups []string) string {
 	if r.CanLogin {
 		sql = "CREATE USER "
 	}
-	sql += duck.Ident(r.Name)
+	sql += sqlquote.Ident(r.Name)
 	if r.Superuser {
 		sql += " SUPERUSER"
 	}
@@ -52,10 +52,10 @@ func createRole(r *rights.Role, groups []string) string {
 		sql += " BYPASSRLS"
 	}
 	if r.ValidUntil != 0 {
-		sql += " VALID UNTIL " + literal(expr.IntOf(expr.TimestampTZ, r.ValidUntil).String())
+		sql += " VALID UNTIL " + sqlquote.String(datum.IntOf(datum.TimestampTZ, r.ValidUntil).String())
 	}
 	if len(groups) > 0 {
-		sql += " IN ROLE " + duck.IdentList(groups)
+		sql += " IN ROLE " + sqlquote.Idents(groups)
 	}
 	with := new(options)
 	with.number("requests", int64(r.Limits.Requests))

@@ -8,11 +8,10 @@ import (
 	"context"
 	"fmt"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/read"
 )
 
@@ -47,9 +46,9 @@ func (s *Script) All(ctx context.Context) error {
 	s.storages()
 	for _, name := range s.schemas() {
 		if name == catalog.DefaultNamespace {
-			s.addf("CREATE SCHEMA IF NOT EXISTS %s", duck.Ident(name)) // an empty script would be an error
+			s.addf("CREATE SCHEMA IF NOT EXISTS %s", sqlquote.Ident(name)) // an empty script would be an error
 		} else {
-			s.addf("CREATE SCHEMA %s", duck.Ident(name))
+			s.addf("CREATE SCHEMA %s", sqlquote.Ident(name))
 		}
 	}
 	s.enums()
@@ -127,8 +126,8 @@ func IsInternal(t *catalog.Table) bool {
 	return t.Namespace == catalog.SystemNamespace || t.Topic != nil && t.Topic.Staging
 }
 
-func qualified(namespace, name string) string { return duck.Ident(namespace) + "." + duck.Ident(name) }
+func qualified(namespace, name string) string {
+	return sqlquote.Ident(namespace) + "." + sqlquote.Ident(name)
+}
 
 func nameOf(t *catalog.Table) string { return qualified(t.Namespace, t.Name) }
-
-func literal(text string) string { return expr.SQL(expr.Literal{Value: expr.TextOf(text)}) }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -25,7 +25,7 @@ func sequenceOptions(q *catalog.Sequence) string {
 // NextValue returns the default of a column with a sequence.
 func NextValue(cat *catalog.Catalog, c row.Column) string {
 	if q := cat.SequenceByID(c.Sequence()); q != nil {
-		return "nextval(" + literal(parse.QuotedName(q.Namespace, q.Name)) + ")"
+		return "nextval(" + sqlquote.String(parse.QuotedName(q.Namespace, q.Name)) + ")"
 	}
 	return "nextval(NULL)" // an earlier schema version whose sequence was dropped
 }
@@ -57,7 +57,7 @@ func (s *Script) columnSource(t *catalog.Table, c row.Column) string {
 	case q == nil:
 		return " DEFAULT " + s.columnDefault(t, c)
 	case c.Identity() != "":
-		return " " + Generated(c) + " (SEQUENCE NAME " + duck.Ident(q.Name) + " " + sequenceOptions(q) + ")"
+		return " " + Generated(c) + " (SEQUENCE NAME " + sqlquote.Ident(q.Name) + " " + sequenceOptions(q) + ")"
 	}
 	return " DEFAULT " + NextValue(s.Catalog, c)
 }
@@ -72,7 +72,7 @@ func (s *Script) isLateDefault(c row.Column) bool {
 func (s *Script) lateDefaults(t *catalog.Table) {
 	for _, c := range t.Schema().Columns {
 		if s.isLateDefault(c) {
-			s.addf("ALTER TABLE %s ALTER COLUMN %s SET DEFAULT %s", nameOf(t), duck.Ident(c.Name), NextValue(s.Catalog, c))
+			s.addf("ALTER TABLE %s ALTER COLUMN %s SET DEFAULT %s", nameOf(t), sqlquote.Ident(c.Name), NextValue(s.Catalog, c))
 		}
 	}
 }
@@ -98,7 +98,7 @@ func (s *Script) ownedSequences(t *catalog.Table) {
 		if q.Identity {
 			s.comments(sequenceComments(q))
 		} else if i := t.Schema().ColumnByID(q.Column); i >= 0 {
-			s.addf("ALTER SEQUENCE %s OWNED BY %s.%s", sequenceName(q), nameOf(t), duck.Ident(t.Schema().Columns[i].Name))
+			s.addf("ALTER SEQUENCE %s OWNED BY %s.%s", sequenceName(q), nameOf(t), sqlquote.Ident(t.Schema().Columns[i].Name))
 		}
 	}
 	s.lateDefaults(t)
@@ -111,7 +111,7 @@ func (s *Script) sequencePositions(ctx context.Context) error {
 			return err
 		}
 		if at.Called || at.Value != q.Start {
-			s.addf("SELECT setval(%s, %d, %t)", literal(sequenceName(q)), at.Value, at.Called)
+			s.addf("SELECT setval(%s, %d, %t)", sqlquote.String(sequenceName(q)), at.Value, at.Called)
 		}
 	}
 	return nil

@@ -1,6 +1,6 @@
 package dump
 
-import "kalamlog.dev/kalam/query/duck"
+import "kalamlog.dev/kalam/internal/sql/sqlquote"
 
 // storages adds the storages without their keys. IF NOT EXISTS lets an administrator create them
 // beforehand, with keys or in another bucket.
@@ -14,7 +14,7 @@ func (s *Script) storages() {
 		with.text("endpoint", def.Endpoint)
 		with.text("region", def.Region)
 		with.text("url_style", def.URLStyle)
-		s.addf("CREATE STORAGE IF NOT EXISTS %s%s", duck.Ident(def.Name), with)
+		s.addf("CREATE STORAGE IF NOT EXISTS %s%s", sqlquote.Ident(def.Name), with)
 		if def.AccessKey != "" {
 			s.warnf("the keys of storage %q are omitted; set them with ALTER STORAGE", def.Name)
 		}

@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -57,7 +59,7 @@ func (s *Script) baseTable(t *catalog.Table) {
 			s.addf("ALTER TABLE %s ADD %s NOT VALID", nameOf(t), s.check(t, c))
 		case t.Topic == nil: // part of CREATE TABLE
 		case c.NotNull != "":
-			s.addf("ALTER TABLE %s ALTER COLUMN %s SET NOT NULL", nameOf(t), duck.Ident(c.NotNull))
+			s.addf("ALTER TABLE %s ALTER COLUMN %s SET NOT NULL", nameOf(t), sqlquote.Ident(c.NotNull))
 		default:
 			s.addf("ALTER TABLE %s ADD %s", nameOf(t), s.check(t, c))
 		}
@@ -70,14 +72,14 @@ func (s *Script) createTable(t *catalog.Table) {
 		if c.Hidden {
 			continue
 		}
-		line := duck.Ident(c.Name) + " " + c.Type.Declared()
+		line := sqlquote.Ident(c.Name) + " " + c.Type.Declared()
 		if t.IsNotNull(i) {
 			line += " NOT NULL"
 		}
 		lines = append(lines, line+s.columnSource(t, c))
 	}
 	if key := visibleNames(t, t.Schema().Key); key != nil {
-		lines = append(lines, when(t.KeyName != "", "CONSTRAINT "+duck.Ident(t.KeyName)+" ")+"PRIMARY KEY ("+duck.IdentList(key)+")")
+		lines = append(lines, when(t.KeyName != "", "CONSTRAINT "+sqlquote.Ident(t.KeyName)+" ")+"PRIMARY KEY ("+sqlquote.Idents(key)+")")
 	}
 	for _, c := range t.Checks {
 		if c.Guard == nil && c.NotNull == "" && !c.Unproven {
@@ -93,7 +95,7 @@ func (s *Script) createTopic(t *catalog.Table) {
 	with.number("partitions", int64(t.Topic.Partitions))
 	for _, name := range slices.Sorted(maps.Keys(t.Topic.Config)) {
 		if name != "retention.ms" && name != "retention.bytes" { // the table options have the values in effect
-			*with = append(*with, duck.Ident(name)+" = "+literal(t.Topic.Config[name]))
+			*with = append(*with, sqlquote.Ident(name)+" = "+sqlquote.String(t.Topic.Config[name]))
 		}
 	}
 	with.table(t.Options)
@@ -118,7 +120,7 @@ func (s *Script) columnDefault(t *catalog.Table, c row.Column) string {
 	if c.Default.Func != "" {
 		return expr.SQL(c.Default.Call())
 	}
-	v, _, err := expr.DecodeValue(c.Default.Literal)
+	v, _, err := datum.DecodeValue(c.Default.Literal)
 	sql := expr.SQL(expr.Literal{Value: v})
 	if err != nil || !isDefaultOf(c, sql) {
 		s.warnf("the default of column %q of %s has no exact form in SQL", c.Name, t.QualifiedName())
@@ -131,11 +133,11 @@ func isDefaultOf(c row.Column, sql string) bool {
 	if err != nil {
 		return false
 	}
-	v, err := expr.DefaultBudget().Input(expr.ForColumn(n, c.Type))
+	v, err := expr.Input(meter.DefaultBudget(), expr.ForColumn(n, c.Type))
 	if err == nil {
-		v, err = expr.CastInput(v, c.Type)
+		v, err = datum.CastInput(v, c.Type)
 	}
-	return err == nil && bytes.Equal(expr.AppendValue(nil, v), c.Default.Literal)
+	return err == nil && bytes.Equal(datum.AppendValue(nil, v), c.Default.Literal)
 }
 
 // check returns the clause of a constraint, and warns unless it parses to the stored condition.
@@ -148,7 +150,7 @@ func (s *Script) check(t *catalog.Table, c catalog.Constraint) string {
 	if !strings.HasPrefix(sql, "(") { // an operator has its own parentheses
 		sql = "(" + sql + ")"
 	}
-	return "CONSTRAINT " + duck.Ident(c.Name) + " CHECK " + sql
+	return "CONSTRAINT " + sqlquote.Ident(c.Name) + " CHECK " + sql
 }
 
 // conditionSQL prints n with a canonical grouping of AND and OR, because the parser regroups them.
@@ -191,5 +193,5 @@ func (s *Script) Index(t *catalog.Table, ix *catalog.Index) {
 	for i := range places {
 		places[i] = i
 	}
-	s.addf("CREATE INDEX %s ON %s %s", duck.Ident(ix.Name), nameOf(t), indexDefinition(t, k, places))
+	s.addf("CREATE INDEX %s ON %s %s", sqlquote.Ident(ix.Name), nameOf(t), indexDefinition(t, k, places))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
@@ -92,7 +93,7 @@ func (s *Script) anyView(ctx context.Context, v view) error {
 // View adds a plain view.
 func (s *Script) View(ctx context.Context, v *catalog.StoredView) error {
 	query, err := s.query(ctx, v, len(v.Columns))
-	s.addf("CREATE VIEW %s (%s) AS\n%s", qualified(v.Namespace, v.Name), duck.IdentList(v.ColumnNames()), query)
+	s.addf("CREATE VIEW %s (%s) AS\n%s", qualified(v.Namespace, v.Name), sqlquote.Idents(v.ColumnNames()), query)
 	s.comments(viewComments(v))
 	return err
 }
@@ -139,9 +140,9 @@ func (s *Script) derived(ctx context.Context, verb string, t *catalog.Table) err
 	if err == nil && t.Kind == catalog.User {
 		names, err = s.withUserColumn(ctx, t, query, names)
 	}
-	list := duck.IdentList(names)
+	list := sqlquote.Idents(names)
 	if key := visibleNames(t, t.Schema().Key); key != nil && !t.IsQueue() {
-		list += ", PRIMARY KEY (" + duck.IdentList(key) + ")"
+		list += ", PRIMARY KEY (" + sqlquote.Idents(key) + ")"
 	}
 	s.addf("%s %s %s (%s)\n %s AS\n%s", verb, strings.ToUpper(t.Noun()), nameOf(t), list, derivedOptions(t, s.optionsOf(t)), query)
 	if t.Options.DeadLetters {

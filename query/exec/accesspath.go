@@ -3,7 +3,7 @@ package exec
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/plan"
@@ -158,7 +158,7 @@ func narrowByConstant(rows *predicate.Rows, op *plan.Scan, b *plan.Bound) {
 }
 
 func isSingle(b *plan.Bound) bool {
-	return b.Relation == plan.Equal && len(b.Values) == 1 && b.Values[0].Type().Kind != expr.List
+	return b.Relation == plan.Equal && len(b.Values) == 1 && b.Values[0].Type().Kind != datum.List
 }
 
 // choose picks the index, and returns the number of columns of want.order that it provides.
@@ -183,7 +183,7 @@ func (r *route) choose(op *plan.Scan, rows *predicate.Rows, want need) (ordered 
 	}
 }
 
-func isOrderedByKey(t expr.Type) bool { return t.Enum == nil && !t.Kind.HasSortKey() }
+func isOrderedByKey(t datum.Type) bool { return t.Enum == nil && !t.Kind.HasSortKey() }
 
 // isNarrowed reports whether the route reads only a part of its key or index.
 func (r *route) isNarrowed() bool {
@@ -218,7 +218,7 @@ func rowsOn(path *access.Path, rows *predicate.Rows) float64 {
 		if len(c.Values) > 1 {
 			lookups *= listRows
 		}
-		if c.Type.Kind != expr.Bool && c.Type.Enum == nil && !c.IsNull() {
+		if c.Type.Kind != datum.Bool && c.Type.Enum == nil && !c.IsNull() {
 			selective++
 			each = prefixRows / selective
 		}

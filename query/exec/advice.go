@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
@@ -28,7 +28,7 @@ func IndexFor(where *predicate.Rows, order ...int) string {
 	t := where.Table
 	var names []string
 	for _, place := range slices.Concat(fixed, next[:min(len(next), 1)]) {
-		names = append(names, expr.SQL(expr.Column{Name: t.Schema().Columns[place].Name}))
+		names = append(names, sqlquote.Ident(t.Schema().Columns[place].Name))
 	}
 	if len(names) == 0 || t.ID < catalog.FirstUserTable {
 		return ""

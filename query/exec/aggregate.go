@@ -5,20 +5,21 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/aggregate"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
-type aggregate struct {
+type aggregateCall struct {
 	*plan.Aggregate
-	of      expr.Type // of the first argument
+	of      datum.Type // of the first argument
 	order   ordering
-	columns []plan.Column             // those of the order, and then the arguments
-	compare func(a, b expr.Value) int // for the last argument
+	columns []plan.Column              // those of the order, and then the arguments
+	compare func(a, b datum.Value) int // for the last argument
 }
 
-func (p *planner) aggregate(of *plan.Aggregate) *aggregate {
-	a := &aggregate{Aggregate: of, order: p.ordering(of.Order), columns: append(plan.ColumnsOf(of.Order), of.Args...)}
+func (p *planner) aggregate(of *plan.Aggregate) *aggregateCall {
+	a := &aggregateCall{Aggregate: of, order: p.ordering(of.Order), columns: append(plan.ColumnsOf(of.Order), of.Args...)}
 	if n := len(of.Args); n > 0 {
 		a.of, a.compare = p.Fields[of.Args[0]].Type, p.Fields[of.Args[n-1]].Type.Comparer()
 	}
@@ -28,21 +29,21 @@ func (p *planner) aggregate(of *plan.Aggregate) *aggregate {
 // accumulator is the state of an aggregate for one group.
 type accumulator struct {
 	count    int64
-	sum      expr.Sum
+	sum      aggregate.RunningSum
 	float    float64 // rounded at each step, as in DuckDB and PostgreSQL
-	args     [2]expr.Value
-	list     []expr.Value
-	unsorted [][]expr.Value
+	args     [2]datum.Value
+	list     []datum.Value
+	unsorted [][]datum.Value
 	seen     counter
 }
 
-func (a *aggregate) add(x *run, s *accumulator) error {
+func (a *aggregateCall) add(x *run, s *accumulator) error {
 	if a.Filter != nil {
 		if ok, err := x.holds(a.Filter); !ok {
 			return err
 		}
 	}
-	var args [2]expr.Value
+	var args [2]datum.Value
 	for i, c := range a.Args {
 		args[i] = x.frame[c]
 		if args[i].IsNull() && !a.KeepsNulls {
@@ -65,7 +66,7 @@ func (a *aggregate) add(x *run, s *accumulator) error {
 	return x.reserve(len(a.order)*valueBytes + args[0].Size() + args[1].Size())
 }
 
-func (a *aggregate) fold(s *accumulator, args []expr.Value) {
+func (a *aggregateCall) fold(s *accumulator, args []datum.Value) {
 	s.count++
 	if s.count == 1 {
 		copy(s.args[:], args)
@@ -87,40 +88,40 @@ func (a *aggregate) fold(s *accumulator, args []expr.Value) {
 	}
 }
 
-func (a *aggregate) result(s *accumulator) (expr.Value, error) {
+func (a *aggregateCall) result(s *accumulator) (datum.Value, error) {
 	slices.SortStableFunc(s.unsorted, a.order.compare)
 	for _, row := range s.unsorted {
 		a.fold(s, row[len(a.order):])
 	}
 	if s.count == 0 && a.Function != plan.Count {
-		return expr.Value{}, nil
+		return datum.Value{}, nil
 	}
 	switch a.Function {
 	case plan.Count:
-		return expr.IntOf(expr.BigInt, s.count), nil
+		return datum.IntOf(datum.BigInt, s.count), nil
 	case plan.Sum, plan.Average:
 		return a.total(s)
 	case plan.Collect:
-		return expr.ListOf(s.list), nil
+		return datum.ListOf(s.list), nil
 	case plan.Concatenate:
 		texts := make([]string, len(s.list))
 		for i, v := range s.list {
 			texts[i] = v.Str()
 		}
-		return expr.TextOf(strings.Join(texts, s.args[1].Str())), nil
+		return datum.TextOf(strings.Join(texts, s.args[1].Str())), nil
 	case plan.Min, plan.Max, plan.First:
 	}
 	return s.args[0], nil
 }
 
-func (a *aggregate) total(s *accumulator) (expr.Value, error) {
+func (a *aggregateCall) total(s *accumulator) (datum.Value, error) {
 	switch average := a.Function == plan.Average; {
 	case math.IsInf(s.float, 0) || math.IsNaN(s.float):
-		return expr.Value{}, errExpression
+		return datum.Value{}, errExpression
 	case isFloat(a.of.Kind) && average:
-		return expr.FloatOf(expr.Double, s.float/float64(s.count)), nil
+		return datum.FloatOf(datum.Double, s.float/float64(s.count)), nil
 	case isFloat(a.of.Kind):
-		return expr.FloatOf(expr.Double, s.float), nil
+		return datum.FloatOf(datum.Double, s.float), nil
 	case average:
 		return s.sum.Average(a.of), nil
 	}

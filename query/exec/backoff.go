@@ -5,7 +5,7 @@ import (
 	"hash/maphash"
 	"sync/atomic"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // skippedRuns is the number of executions that go straight to DuckDB after one has read too much.
@@ -25,10 +25,10 @@ type failure struct {
 
 var seed = maphash.MakeSeed()
 
-func keyOf(user string, params []expr.Value) uint64 {
+func keyOf(user string, params []datum.Value) uint64 {
 	key := append(make([]byte, 0, 128), user...)
 	for _, v := range params {
-		key = expr.AppendValue(key, v)
+		key = datum.AppendValue(key, v)
 	}
 	return maphash.Bytes(seed, key)
 }

@@ -3,7 +3,7 @@ package exec
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -11,7 +11,7 @@ type grouper struct {
 	in         operator
 	keys       []plan.Column // those of presorted come first
 	presorted  ordering      // a group is complete when one of these columns changes
-	aggregates []*aggregate
+	aggregates []*aggregateCall
 }
 
 func (p *planner) group(in *plan.Node, op *plan.Group, want need) estimate {
@@ -54,7 +54,7 @@ type groups struct {
 }
 
 type group struct {
-	values []expr.Value
+	values []datum.Value
 	states []accumulator
 }
 
@@ -148,7 +148,7 @@ func (e *extremes) run(x *run, emit func() error) error {
 		if err != nil {
 			return err
 		}
-		x.frame[a.Result] = expr.Value{}
+		x.frame[a.Result] = datum.Value{}
 		if found {
 			x.frame[a.Result] = x.frame[a.Args[0]]
 		}

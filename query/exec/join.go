@@ -1,7 +1,7 @@
 package exec
 
 import (
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -42,7 +42,7 @@ func (o *optional) run(x *run, emit func() error) (err error) {
 		return err
 	}
 	for _, c := range o.columns {
-		x.frame[c] = expr.Value{}
+		x.frame[c] = datum.Value{}
 	}
 	return emit()
 }

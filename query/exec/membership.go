@@ -3,7 +3,7 @@ package exec
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -24,7 +24,7 @@ func (m *membership) run(x *run, emit func() error) (err error) {
 		}
 		slices.SortFunc(values, compareKeys)
 		if x.lists == nil {
-			x.lists = map[*membership][]expr.Value{}
+			x.lists = map[*membership][]datum.Value{}
 		}
 		x.lists[m] = values
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -82,7 +82,7 @@ type unnest struct{ *plan.Unnest }
 func (unnest) describe() (string, []operator) { return "list", nil }
 
 func (u unnest) run(x *run, emit func() error) error {
-	lists, width, length := make([][]expr.Value, len(u.Lists)), len(u.Columns)/len(u.Lists), 0
+	lists, width, length := make([][]datum.Value, len(u.Lists)), len(u.Columns)/len(u.Lists), 0
 	for i, s := range u.Lists {
 		list, err := x.eval(s)
 		if err = cmp.Or(err, x.reserve(list.Size())); err != nil {
@@ -93,7 +93,7 @@ func (u unnest) run(x *run, emit func() error) error {
 	}
 	for at := 0; at < length; at += width {
 		for i, c := range u.Columns {
-			x.frame[c] = expr.Value{}
+			x.frame[c] = datum.Value{}
 			if list := lists[i/width]; at < len(list) {
 				x.frame[c] = list[at+i%width]
 			}

@@ -3,7 +3,7 @@ package exec
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -11,14 +11,14 @@ import (
 func (x *run) checkPremises() {
 	for i, p := range x.query.Premises {
 		values, err := x.valuesOf(p.Of)
-		if err != nil || slices.ContainsFunc(values, func(v expr.Value) bool { return !x.satisfies(p, v) }) {
+		if err != nil || slices.ContainsFunc(values, func(v datum.Value) bool { return !x.satisfies(p, v) }) {
 			x.refuted = append(x.refuted, i)
 		}
 	}
 }
 
-func (x *run) satisfies(p *plan.Premise, v expr.Value) (ok bool) {
-	v, err := expr.CastValue(v, x.query.Fields[p.Of.Column].Type)
+func (x *run) satisfies(p *plan.Premise, v datum.Value) (ok bool) {
+	v, err := datum.CastValue(v, x.query.Fields[p.Of.Column].Type)
 	if err == nil {
 		x.frame[p.Of.Column] = v
 		ok, _ = x.holds(p.Test) // an error refutes it

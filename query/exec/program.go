@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -21,7 +22,7 @@ import (
 
 // Guard hides rows of a table from the caller.
 type Guard interface {
-	Evaluate(expr.Row) (visible bool, _ error)
+	Evaluate(datum.Row) (visible bool, _ error)
 	// Filter returns conditions that all visible rows satisfy.
 	Filter() expr.Filter
 	// Paths returns paths to all visible rows that do not follow from Filter, or nil. They are shared.
@@ -35,7 +36,7 @@ type Env struct {
 	Catalog uint64             // the version with which the query was bound
 	Changes *access.Pending    // of the transaction, or nil
 
-	Params  []expr.Value
+	Params  []datum.Value
 	Session expr.Session
 	User    string // if not empty, user tables have only the rows of this user
 	Guards  map[*plan.Scan][]Guard
@@ -59,15 +60,15 @@ func (e *Env) candidates(s *plan.Scan) *predicate.Rows {
 
 // Result is the outcome of an execution. Read is also set after an error.
 type Result struct {
-	Values   []expr.Value // row after row
-	Position log.Position // zero if no table was read
-	Read     int          // rows and index entries
-	Path     string       // see call.Usage
+	Values   []datum.Value // row after row
+	Position log.Position  // zero if no table was read
+	Read     int           // rows and index entries
+	Path     string        // see call.Usage
 
-	buffer *[]expr.Value
+	buffer *[]datum.Value
 }
 
-var spareValues = sync.Pool{New: func() any { return new([]expr.Value) }}
+var spareValues = sync.Pool{New: func() any { return new([]datum.Value) }}
 
 // Release lets later executions reuse Values. Calling it is optional.
 func (r *Result) Release() {
@@ -192,7 +193,7 @@ func (p *Program) execute(ctx context.Context, e Env) (Result, error) {
 	x, err := p.start(ctx, e)
 	defer p.finish(x)
 	if err == nil {
-		x.result.buffer, _ = spareValues.Get().(*[]expr.Value)
+		x.result.buffer, _ = spareValues.Get().(*[]datum.Value)
 		x.result.Values = *x.result.buffer
 		err = x.tree.root.op.run(x, x.output)
 	}

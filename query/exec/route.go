@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -43,7 +44,7 @@ func (r *route) path(x *run, op *plan.Scan) (*access.Path, error) {
 }
 
 func (r *route) keyPath(x *run, op *plan.Scan) (_ *access.Path, err error) {
-	key := make([]expr.Value, len(r.key))
+	key := make([]datum.Value, len(r.key))
 	for i, s := range r.key {
 		if key[i], err = x.eval(s); key[i].IsNull() {
 			return nil, err
@@ -53,7 +54,7 @@ func (r *route) keyPath(x *run, op *plan.Scan) (_ *access.Path, err error) {
 }
 
 // valuesOf returns the values of a bound that are not NULL. There are none after an error.
-func (x *run) valuesOf(b *plan.Bound) (all []expr.Value, _ error) {
+func (x *run) valuesOf(b *plan.Bound) (all []datum.Value, _ error) {
 	if b.Limit != nil {
 		all = slices.Clone(b.Limit.Values)
 	}
@@ -61,31 +62,31 @@ func (x *run) valuesOf(b *plan.Bound) (all []expr.Value, _ error) {
 		switch v, err := x.eval(s); {
 		case err != nil:
 			return nil, err
-		case v.Kind() == expr.List:
+		case v.Kind() == datum.List:
 			all = append(all, v.List()...)
 		default:
 			all = append(all, v)
 		}
 	}
-	return slices.DeleteFunc(all, expr.Value.IsNull), nil
+	return slices.DeleteFunc(all, datum.Value.IsNull), nil
 }
 
-func limitOf(b *plan.Bound, values []expr.Value) expr.Limit {
+func limitOf(b *plan.Bound, values []datum.Value) operand.Limit {
 	if b.Relation == plan.AtMost {
-		return expr.Limit{High: slices.MaxFunc(values, compareKeys), Below: b.Strict}
+		return operand.Limit{High: slices.MaxFunc(values, compareKeys), Below: b.Strict}
 	}
 	if b.Relation == plan.AtLeast {
-		return expr.Limit{Low: slices.MinFunc(values, compareKeys), Above: b.Strict}
+		return operand.Limit{Low: slices.MinFunc(values, compareKeys), Above: b.Strict}
 	}
-	return expr.Limit{Values: values}
+	return operand.Limit{Values: values}
 }
 
 // compareKeys compares two values of a bound. Integers and timestamps may differ in their kinds.
-func compareKeys(a, b expr.Value) int {
+func compareKeys(a, b datum.Value) int {
 	if a.Kind() != b.Kind() {
 		return cmp.Compare(a.Int(), b.Int())
 	}
-	return expr.Compare(a, b)
+	return datum.Compare(a, b)
 }
 
 func (r *route) String() string { return r.sample.String() }

@@ -7,7 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
@@ -46,13 +47,13 @@ type run struct {
 	canceled func() error
 	query    *plan.Query
 	tree     *tree
-	frame    []expr.Value // the current value of each column
-	memos    map[plan.Column][]expr.Value
-	tables   map[*scan][]access.Row       // small tables that were read
-	lists    map[*membership][]expr.Value // sorted
-	failed   error                        // of a lazy column
-	budget   expr.Budget
-	scratch  []expr.Value
+	frame    []datum.Value // the current value of each column
+	memos    map[plan.Column][]datum.Value
+	tables   map[*scan][]access.Row        // small tables that were read
+	lists    map[*membership][]datum.Value // sorted
+	failed   error                         // of a lazy column
+	budget   meter.Budget
+	scratch  []datum.Value
 	current  row.Row // for guards
 
 	own, cursor  *materializer.View
@@ -64,11 +65,11 @@ type run struct {
 func (p *Program) start(ctx context.Context, e Env) (x *run, err error) {
 	x, _ = p.runs.Get().(*run)
 	if x == nil {
-		x = &run{frame: make([]expr.Value, len(p.query.Fields))}
+		x = &run{frame: make([]datum.Value, len(p.query.Fields))}
 	}
 	x.Env, x.canceled, x.query = e, ctx.Err, p.query
 	x.tree = &p.empty
-	x.budget.Reset(expr.AllowanceOf(expr.DefaultSteps))
+	x.budget.Reset(meter.AllowanceOf(meter.DefaultSteps))
 	for _, in := range p.query.Inputs {
 		switch v := &x.frame[in.Column]; {
 		case in.Value != nil:
@@ -124,23 +125,23 @@ func (x *run) view() (_ *materializer.View, err error) {
 }
 
 // Column implements expr.Row.
-func (x *run) Column(i int) expr.Value {
+func (x *run) Column(i int) datum.Value {
 	if s := x.tree.lazy[i]; s != nil && x.failed == nil {
 		if err := s.compute(x, plan.Column(i)); err != nil {
-			x.frame[i], x.failed = expr.Value{}, err
+			x.frame[i], x.failed = datum.Value{}, err
 		}
 	}
 	return x.frame[i]
 }
 
 // eval never returns the error of the expression, which DuckDB may not evaluate at all.
-func (x *run) eval(s *plan.Scalar) (expr.Value, error) {
+func (x *run) eval(s *plan.Scalar) (datum.Value, error) {
 	v, err := s.Eval(x.budget.Over(x))
 	switch {
 	case x.failed != nil:
-		return expr.Value{}, x.failed
+		return datum.Value{}, x.failed
 	case err != nil:
-		return expr.Value{}, errExpression
+		return datum.Value{}, errExpression
 	}
 	return v, nil
 }
@@ -176,10 +177,10 @@ func (x *run) reserve(bytes int) error {
 }
 
 // valueBytes is the size of a value without its text or elements.
-var valueBytes = expr.Value{}.Size()
+var valueBytes = datum.Value{}.Size()
 
 // save appends the values of some columns to dst.
-func (x *run) save(dst []expr.Value, columns []plan.Column) []expr.Value {
+func (x *run) save(dst []datum.Value, columns []plan.Column) []datum.Value {
 	dst = slices.Grow(dst, len(columns))
 	for _, c := range columns {
 		dst = append(dst, x.frame[c])
@@ -187,7 +188,7 @@ func (x *run) save(dst []expr.Value, columns []plan.Column) []expr.Value {
 	return dst
 }
 
-func (x *run) restore(columns []plan.Column, values []expr.Value) {
+func (x *run) restore(columns []plan.Column, values []datum.Value) {
 	for i, c := range columns {
 		x.frame[c] = values[i]
 	}
@@ -196,16 +197,16 @@ func (x *run) restore(columns []plan.Column, values []expr.Value) {
 // appendKey encodes some columns so that equal values have equal bytes.
 func (x *run) appendKey(dst []byte, columns []plan.Column) []byte {
 	for _, c := range columns {
-		v := expr.Canonical(expr.Shown(x.frame[c]))
+		v := datum.Canonical(datum.Shown(x.frame[c]))
 		if isFloat(v.Kind()) && math.IsNaN(v.Float()) {
-			v = expr.FloatOf(v.Kind(), math.NaN())
+			v = datum.FloatOf(v.Kind(), math.NaN())
 		}
-		dst = expr.AppendValue(dst, v)
+		dst = datum.AppendValue(dst, v)
 	}
 	return dst
 }
 
-func isFloat(k expr.Kind) bool { return k == expr.Real || k == expr.Double }
+func isFloat(k datum.Kind) bool { return k == datum.Real || k == datum.Double }
 
 func (x *run) output() error {
 	values, width := x.result.Values, len(x.query.Outputs)
@@ -213,7 +214,7 @@ func (x *run) output() error {
 		values = slices.Grow(values, max(width, min(4*len(values), 1024), len(values)))
 	}
 	for _, o := range x.query.Outputs {
-		v := expr.Shown(x.frame[o.Column])
+		v := datum.Shown(x.frame[o.Column])
 		values, x.Room = append(values, v), x.Room-v.Size()
 	}
 	x.result.Values, x.extraSteps = values, x.extraSteps+stepsPerOutput

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -110,7 +110,7 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 
 // readKey reads one row that the transaction has not changed.
 func (s *scan) readKey(x *run, parts []*plan.Scalar, emit func() error) error {
-	key := make([]expr.Value, 0, 4)
+	key := make([]datum.Value, 0, 4)
 	for _, part := range parts {
 		v, err := x.eval(part)
 		if v.IsNull() {
@@ -195,11 +195,11 @@ func (s *scan) set(x *run, row *access.Row) {
 	for _, place := range s.places {
 		switch v := &x.frame[s.Columns[place]]; place - stored {
 		case plan.PartitionColumn:
-			*v = expr.IntOf(expr.Integer, int64(row.Partition))
+			*v = datum.IntOf(datum.Integer, int64(row.Partition))
 		case plan.OffsetColumn:
-			*v = expr.IntOf(expr.BigInt, int64(row.Version))
+			*v = datum.IntOf(datum.BigInt, int64(row.Version))
 		case plan.TimestampColumn:
-			*v = expr.IntOf(expr.TimestampTZ, row.Timestamp)
+			*v = datum.IntOf(datum.TimestampTZ, row.Timestamp)
 		default:
 			*v = row.Row.Column(place)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
@@ -121,6 +122,6 @@ type filterGuard expr.Filter
 
 func (g filterGuard) Filter() expr.Filter { return expr.Filter(g) }
 
-func (g filterGuard) Evaluate(row expr.Row) (bool, error) { return g.Filter().Match(row) }
+func (g filterGuard) Evaluate(row datum.Row) (bool, error) { return g.Filter().Match(row) }
 
 func (filterGuard) Paths(*catalog.Table, string) []*access.Path { return nil }

@@ -3,7 +3,7 @@ package exec
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -105,7 +105,7 @@ func (r *recursion) describe() (string, []operator) { return "recursive union", 
 func (r *recursion) run(x *run, emit func() error) error {
 	var seen counter
 	for side := 0; ; side = 1 {
-		var rows []expr.Value
+		var rows []datum.Value
 		err := r.operand(x, side, func() error {
 			if before, err := seen.add(x, r.Columns, 1); err != nil || before > 0 && r.of.Distinct {
 				return err
@@ -116,6 +116,6 @@ func (r *recursion) run(x *run, emit func() error) error {
 		if err != nil || len(rows) == 0 {
 			return err
 		}
-		x.frame[r.of.Previous] = expr.ListOf(rows)
+		x.frame[r.of.Previous] = datum.ListOf(rows)
 	}
 }

@@ -3,7 +3,7 @@ package exec
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -12,7 +12,7 @@ type ordering []sortKey
 
 type sortKey struct {
 	plan.Order
-	compare func(a, b expr.Value) int
+	compare func(a, b datum.Value) int
 }
 
 func (p *planner) ordering(order []plan.Order) ordering {
@@ -23,7 +23,7 @@ func (p *planner) ordering(order []plan.Order) ordering {
 	return keys
 }
 
-func (o ordering) compare(a, b []expr.Value) int {
+func (o ordering) compare(a, b []datum.Value) int {
 	for i, key := range o {
 		c, reversed := key.compare(a[i], b[i]), key.Desc
 		if a[i].IsNull() || b[i].IsNull() {
@@ -89,8 +89,8 @@ func (s *sorter) run(x *run, emit func() error) error {
 	if err != nil {
 		return err
 	}
-	var rows [][]expr.Value
-	var row, cutoff []expr.Value // no row after cutoff is needed
+	var rows [][]datum.Value
+	var row, cutoff []datum.Value // no row after cutoff is needed
 	flush := func() error {
 		slices.SortStableFunc(rows, s.order.compare)
 		for _, row := range rows {

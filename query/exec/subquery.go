@@ -3,7 +3,7 @@ package exec
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -34,9 +34,9 @@ func (p *planner) subquery(c plan.Column) *subquery {
 // compute sets the column, unless the values that the subquery reads are the same as last time.
 func (s *subquery) compute(x *run, c plan.Column) (err error) {
 	last, known := x.memos[c]
-	if !known || !slices.EqualFunc(s.reads, last, func(c plan.Column, v expr.Value) bool { return x.frame[c] == v }) {
+	if !known || !slices.EqualFunc(s.reads, last, func(c plan.Column, v datum.Value) bool { return x.frame[c] == v }) {
 		if x.memos == nil {
-			x.memos = map[plan.Column][]expr.Value{}
+			x.memos = map[plan.Column][]datum.Value{}
 		}
 		x.memos[c] = x.save(last[:0], s.reads)
 		x.frame[c], err = s.value(x)
@@ -48,20 +48,20 @@ func (s *subquery) compute(x *run, c plan.Column) (err error) {
 	return err
 }
 
-func (s *subquery) value(x *run) (expr.Value, error) {
+func (s *subquery) value(x *run) (datum.Value, error) {
 	switch s.Kind {
 	case plan.Record:
 		return s.record(x)
 	case plan.Series:
 		return s.series(x)
 	case plan.Member:
-		return expr.Value{}, errExpression
+		return datum.Value{}, errExpression
 	case plan.Exists:
 		found, err := x.first(s.op)
-		return expr.BoolOf(found), err
+		return datum.BoolOf(found), err
 	case plan.Single, plan.List:
 	}
-	var all []expr.Value
+	var all []datum.Value
 	err := s.op.run(x, func() error {
 		if s.Kind == plan.Single && len(all) > 0 {
 			return errExpression
@@ -71,15 +71,15 @@ func (s *subquery) value(x *run) (expr.Value, error) {
 	})
 	switch {
 	case s.Kind == plan.List:
-		return expr.ListOf(all), err
+		return datum.ListOf(all), err
 	case len(all) == 0:
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	return all[0], err
 }
 
 // record returns the form in which package pgeval takes a record. It ignores the names of the fields.
-func (s *subquery) record(x *run) (expr.Value, error) {
+func (s *subquery) record(x *run) (datum.Value, error) {
 	object := append(make([]byte, 0, 256), '{')
 	for _, field := range s.Fields {
 		v, err := x.eval(field)
@@ -87,15 +87,15 @@ func (s *subquery) record(x *run) (expr.Value, error) {
 			err = x.reserve(v.Size())
 		}
 		if err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
-		object = append(expr.AppendWithScales(append(object, `"f":`...), expr.Shown(v)), ',')
+		object = append(datum.AppendWithScales(append(object, `"f":`...), datum.Shown(v)), ',')
 	}
 	object[len(object)-1] = '}'
-	return expr.JSONOf(string(object)), nil
+	return datum.JSONOf(string(object)), nil
 }
 
-func (s *subquery) series(x *run) (expr.Value, error) {
+func (s *subquery) series(x *run) (datum.Value, error) {
 	args := [3]int64{2: 1}
 	for i, field := range s.Fields {
 		v, err := x.eval(field)
@@ -107,14 +107,14 @@ func (s *subquery) series(x *run) (expr.Value, error) {
 	const safe = 1 << 61 // sums do not overflow
 	first, last, step := args[0], args[1], args[2]
 	if step == 0 || slices.Min(args[:]) < -safe || slices.Max(args[:]) > safe {
-		return expr.Value{}, errExpression
+		return datum.Value{}, errExpression
 	}
 	if (last-first)/step > maxRows {
-		return expr.Value{}, errSteps
+		return datum.Value{}, errSteps
 	}
-	var all []expr.Value
+	var all []datum.Value
 	for n := first; n == last || (n < last) == (step > 0); n += step {
-		all = append(all, expr.IntOf(expr.BigInt, n))
+		all = append(all, datum.IntOf(datum.BigInt, n))
 	}
-	return expr.ListOf(all), x.step(len(all))
+	return datum.ListOf(all), x.step(len(all))
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -14,7 +14,7 @@ type windower struct {
 	in        operator
 	order     ordering      // by the partition, and then within it
 	columns   []plan.Column // those of the order, the arguments, and then the others
-	aggregate *aggregate
+	aggregate *aggregateCall
 }
 
 func (p *planner) window(in *plan.Node, op *plan.Window, want need) estimate {
@@ -35,7 +35,7 @@ func (p *planner) window(in *plan.Node, op *plan.Window, want need) estimate {
 func (w *windower) describe() (string, []operator) { return "window " + w.Call.Name, []operator{w.in} }
 
 func (w *windower) run(x *run, emit func() error) error {
-	var rows [][]expr.Value
+	var rows [][]datum.Value
 	if err := w.in.run(x, func() error {
 		rows = append(rows, x.save(nil, w.columns))
 		return x.reserve(len(w.columns) * valueBytes)
@@ -54,7 +54,7 @@ func (w *windower) run(x *run, emit func() error) error {
 }
 
 // leading returns the number of rows that sort equal to the first one.
-func (o ordering) leading(rows [][]expr.Value) (n int) {
+func (o ordering) leading(rows [][]datum.Value) (n int) {
 	for n < len(rows) && o.compare(rows[0], rows[n]) == 0 {
 		n++
 	}
@@ -64,13 +64,13 @@ func (o ordering) leading(rows [][]expr.Value) (n int) {
 // partition is the state of a windower.
 type partition struct {
 	*windower
-	rows       [][]expr.Value
+	rows       [][]datum.Value
 	peer, next int // the rows that sort equal to the current one
 	peerGroups int // so far
 
 	from, to int // the rows in state
 	state    accumulator
-	total    expr.Value // of state
+	total    datum.Value // of state
 }
 
 func (p *partition) emitAll(x *run, emit func() error) error {
@@ -91,17 +91,17 @@ func (p *partition) emitAll(x *run, emit func() error) error {
 	return nil
 }
 
-func (p *partition) value(x *run, i int) (v expr.Value, _ error) {
+func (p *partition) value(x *run, i int) (v datum.Value, _ error) {
 	from, to := p.frame(i)
 	switch p.Function {
 	case plan.Framed:
 		return p.framed(x, from, to)
 	case plan.RowNumber:
-		return expr.IntOf(expr.BigInt, int64(i+1)), nil
+		return datum.IntOf(datum.BigInt, int64(i+1)), nil
 	case plan.Rank:
-		return expr.IntOf(expr.BigInt, int64(p.peer+1)), nil
+		return datum.IntOf(datum.BigInt, int64(p.peer+1)), nil
 	case plan.DenseRank:
-		return expr.IntOf(expr.BigInt, int64(p.peerGroups)), nil
+		return datum.IntOf(datum.BigInt, int64(p.peerGroups)), nil
 	case plan.Lag:
 		return p.shifted(i, -1)
 	case plan.Lead:
@@ -116,7 +116,9 @@ func (p *partition) value(x *run, i int) (v expr.Value, _ error) {
 	return v, nil
 }
 
-func (p *partition) arguments(i int) []expr.Value { return p.rows[i][len(p.order):][:len(p.Call.Args)] }
+func (p *partition) arguments(i int) []datum.Value {
+	return p.rows[i][len(p.order):][:len(p.Call.Args)]
+}
 
 // frame returns the first row of a frame, and the one after its last.
 func (p *partition) frame(i int) (from, to int) {
@@ -127,11 +129,11 @@ func (p *partition) frame(i int) (from, to int) {
 	return max(0, from+p.Frame.First), min(len(p.rows), to+p.Frame.Last)
 }
 
-func (p *partition) shifted(i int, direction int64) (expr.Value, error) {
-	args := [3]expr.Value{1: expr.IntOf(expr.Integer, 1)}
+func (p *partition) shifted(i int, direction int64) (datum.Value, error) {
+	args := [3]datum.Value{1: datum.IntOf(datum.Integer, 1)}
 	copy(args[:], p.arguments(i))
 	if args[1].IsNull() {
-		return expr.Value{}, errExpression
+		return datum.Value{}, errExpression
 	}
 	if at := int64(i) + direction*args[1].Int(); at >= 0 && at < int64(len(p.rows)) {
 		return p.arguments(int(at))[0], nil
@@ -140,7 +142,7 @@ func (p *partition) shifted(i int, direction int64) (expr.Value, error) {
 }
 
 // framed aggregates a frame. It continues with the previous one if that has the same start.
-func (p *partition) framed(x *run, from, to int) (_ expr.Value, err error) {
+func (p *partition) framed(x *run, from, to int) (_ datum.Value, err error) {
 	if from != p.from {
 		p.from, p.to, p.state = from, from, accumulator{}
 	} else if to == p.to {

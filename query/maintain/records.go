@@ -8,14 +8,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -49,14 +49,14 @@ func (f *feeder) readFiles(ctx context.Context, in *matview.Input, p log.Partiti
 	t := in.Table
 	end = min(end, *next+fileWindow)
 	sql := fmt.Sprintf("SELECT _offset, _timestamp, %s FROM %s.%s WHERE _partition = %d AND _offset >= %d AND _offset < %d ORDER BY _offset",
-		duck.IdentList(t.Schema().ColumnNames()), duck.Ident(t.Namespace), duck.Ident(t.Name), p.ID, *next, end)
-	err = f.query(ctx, &catalog.StoredView{Query: sql, Owner: identity.Root.Name}, result.Rows(func(values []expr.Value) error {
+		sqlquote.Idents(t.Schema().ColumnNames()), sqlquote.Ident(t.Namespace), sqlquote.Ident(t.Name), p.ID, *next, end)
+	err = f.query(ctx, &catalog.StoredView{Query: sql, Owner: identity.Root.Name}, result.Rows(func(values []datum.Value) error {
 		at := matview.Origin{Partition: p.ID, Offset: log.Offset(values[0].Int()), Timestamp: values[1].Int()}
 		typed, err := assign(t.Schema().Columns, values[2:])
 		if *next = at.Offset + 1; err != nil {
 			return err
 		}
-		return f.add(ctx, in, in.Delta(at, expr.Values(typed)))
+		return f.add(ctx, in, in.Delta(at, datum.Values(typed)))
 	}))
 	*next = end
 	return err
@@ -77,7 +77,7 @@ func (f *feeder) decode(ctx context.Context, d *dataflow.Delta) error {
 			d.Values, d.Error = nil, f.inputs[d.Port].Table.Schema().Columns[column-1].Name+": "+problem.As(err).Message
 			break
 		}
-		d.Values[i] = expr.BlobOf(text)
+		d.Values[i] = datum.BlobOf(text)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -56,7 +56,7 @@ func (r *round) refresh(ctx context.Context) error {
 	if f.columns = slices.DeleteFunc(all, func(c row.Column) bool { return c.Name == catalog.KeyColumn }); len(f.columns) < len(all) {
 		f.copies = map[digest]uint32{}
 	}
-	f.task.Kind, f.Rows = matview.BeginRefresh, func(values []expr.Value) error { return f.row(ctx, values) }
+	f.task.Kind, f.Rows = matview.BeginRefresh, func(values []datum.Value) error { return f.row(ctx, values) }
 	limited, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	v := c.RefreshedQuery(r.table, g)
@@ -85,8 +85,8 @@ func (f *refresher) End(s result.Summary) error {
 }
 
 // assign converts the values of a query to the types of columns.
-func assign(columns []row.Column, values []expr.Value) (typed []expr.Value, err error) {
-	typed = make([]expr.Value, len(values))
+func assign(columns []row.Column, values []datum.Value) (typed []datum.Value, err error) {
+	typed = make([]datum.Value, len(values))
 	for i := 0; i < len(values) && err == nil; i++ {
 		c := columns[i]
 		c.Type = c.Type.Plain()
@@ -95,7 +95,7 @@ func assign(columns []row.Column, values []expr.Value) (typed []expr.Value, err 
 	return typed, err
 }
 
-func (f *refresher) row(ctx context.Context, values []expr.Value) (err error) {
+func (f *refresher) row(ctx context.Context, values []datum.Value) (err error) {
 	if len(values) != len(f.columns) {
 		return problem.New(problem.InvalidDefinition, "the query now returns %d columns instead of %d", len(values), len(f.columns))
 	}

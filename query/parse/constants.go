@@ -9,6 +9,7 @@ import (
 	"github.com/pganalyze/pg_query_go/v6/parser"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // constantWords returns the replacements for the constants that DuckDB reads differently from
@@ -42,7 +43,7 @@ func constantWords(text string, statement tokens) (words []word, err error) {
 				continue
 			}
 		}
-		words = append(words, respelling(text, constant.part(), "'"+strings.ReplaceAll(values[0], "'", "''")+"'"))
+		words = append(words, respelling(text, constant.part(), sqlquote.String(values[0])))
 	}
 	return words, err
 }

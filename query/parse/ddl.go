@@ -8,7 +8,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 func (t *translator) createSchema(s *pg.CreateSchemaStmt) (Statement, error) {
@@ -212,7 +212,7 @@ func optionValue(n *pg.Node) string {
 }
 
 // columnType translates the type of a column, with the length or digits in parentheses after it.
-func (t *translator) columnType(n *pg.TypeName) (expr.Type, error) {
+func (t *translator) columnType(n *pg.TypeName) (datum.Type, error) {
 	typ, err := t.typeName(n)
 	if err != nil {
 		return typ, err
@@ -238,16 +238,16 @@ func textSpelling(n *pg.TypeName) string {
 }
 
 // typeName translates a type in PostgreSQL's or DuckDB's spelling.
-func (t *translator) typeName(n *pg.TypeName) (expr.Type, error) {
+func (t *translator) typeName(n *pg.TypeName) (datum.Type, error) {
 	path := names(n.GetNames())
 	if n.GetSetof() || n.GetPctType() || len(path) == 0 {
-		return expr.Type{}, t.unsupported(n.GetLocation(), "this type is not supported")
+		return datum.Type{}, t.unsupported(n.GetLocation(), "this type is not supported")
 	}
 	if len(path) == 2 && path[0] == "pg_catalog" {
 		path = path[1:]
 	}
-	typ, err := expr.ParseType(strings.Join(path, ".") + typeArguments(path, n.Typmods) + strings.Repeat("[]", len(n.ArrayBounds)))
-	if problem.Is(err, problem.UnknownType) && len(n.Typmods) == 0 && !expr.IsBuiltinType(path[len(path)-1]) {
+	typ, err := datum.ParseType(strings.Join(path, ".") + typeArguments(path, n.Typmods) + strings.Repeat("[]", len(n.ArrayBounds)))
+	if problem.Is(err, problem.UnknownType) && len(n.Typmods) == 0 && !datum.IsBuiltinType(path[len(path)-1]) {
 		return t.enumType(n), nil
 	}
 	if path[0] == "interval" && len(n.Typmods) > 0 {

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -93,7 +94,7 @@ func (n *native) constantOrParam() expr.Node {
 		n.advance()
 		return expr.Param{Number: number}
 	case TokenNumber, TokenString:
-		return expr.Literal{Value: expr.TextOf(n.literal())}
+		return expr.Literal{Value: datum.TextOf(n.literal())}
 	default:
 		n.unexpected()
 		return nil

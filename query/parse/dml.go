@@ -4,6 +4,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -60,7 +61,7 @@ func (t *translator) checkAnd(value *pg.Node) error {
 		return nil
 	}
 	if s := first.GetSval(); s != nil {
-		if _, err := expr.CastValue(expr.TextOf(s.Sval), expr.Type{Kind: expr.Bool}); err == nil {
+		if _, err := datum.CastValue(datum.TextOf(s.Sval), datum.Type{Kind: datum.Bool}); err == nil {
 			return nil
 		}
 	}

@@ -7,18 +7,18 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // CreateType is CREATE TYPE Type AS ENUM (Labels).
 type CreateType struct {
-	Type   *expr.Enum // unresolved, as in the other statements
+	Type   *datum.Enum // unresolved, as in the other statements
 	Labels []string
 }
 
 // AlterType is ALTER TYPE Type ADD VALUE [IF NOT EXISTS] Label [BEFORE | AFTER Neighbor].
 type AlterType struct {
-	Type               *expr.Enum
+	Type               *datum.Enum
 	Label              string
 	Neighbor           *string
 	After, IfNotExists bool
@@ -26,7 +26,7 @@ type AlterType struct {
 
 // DropType is DROP TYPE [IF EXISTS] Type.
 type DropType struct {
-	Type     *expr.Enum
+	Type     *datum.Enum
 	IfExists bool
 }
 
@@ -35,12 +35,12 @@ func (AlterType) statement()  {}
 func (DropType) statement()   {}
 
 // enumName returns the unresolved enum that a qualified name refers to.
-func enumName(path []string, position int) *expr.Enum {
+func enumName(path []string, position int) *datum.Enum {
 	last := len(path) - 1
-	return &expr.Enum{Namespace: strings.Join(path[:last], "."), Name: path[last], Position: position}
+	return &datum.Enum{Namespace: strings.Join(path[:last], "."), Name: path[last], Position: position}
 }
 
-func (t *translator) enumName(list []*pg.Node) *expr.Enum {
+func (t *translator) enumName(list []*pg.Node) *datum.Enum {
 	path := names(list)
 	return enumName(path, t.locate(path[0]))
 }
@@ -59,10 +59,10 @@ func (t *translator) alterType(s *pg.AlterEnumStmt) (Statement, error) {
 }
 
 // enumType returns the type for a name that is not built in.
-func (t *translator) enumType(n *pg.TypeName) expr.Type {
-	typ := expr.Type{Kind: expr.Text, Enum: enumName(names(n.Names), t.at(n.Location))}
+func (t *translator) enumType(n *pg.TypeName) datum.Type {
+	typ := datum.Type{Kind: datum.Text, Enum: enumName(names(n.Names), t.at(n.Location))}
 	for range n.ArrayBounds {
-		typ = expr.Type{Kind: expr.List, Elem: new(typ)}
+		typ = datum.Type{Kind: datum.List, Elem: new(typ)}
 	}
 	return typ
 }
@@ -70,7 +70,7 @@ func (t *translator) enumType(n *pg.TypeName) expr.Type {
 // TypeUse is the name of a type in a cast.
 type TypeUse struct {
 	Part
-	Name *expr.Enum
+	Name *datum.Enum
 }
 
 // TypeUses returns the names in the casts of a text that may refer to enums.
@@ -84,7 +84,7 @@ func TypeUses(text string) (all []TypeUse) {
 		for i, start := range starts {
 			path[i] = cmp.Or(TokenAt(text, start).Name(), path[i])
 		}
-		if len(path) > 0 && !expr.IsBuiltinType(path[len(path)-1]) {
+		if len(path) > 0 && !datum.IsBuiltinType(path[len(path)-1]) {
 			all = append(all, TypeUse{Part{starts[0], end}, enumName(path, 0)})
 		}
 	}

@@ -7,7 +7,10 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 )
 
 // node translates an expression.
@@ -99,13 +102,13 @@ func (t *translator) constant(c *pg.A_Const) (expr.Node, error) {
 	}
 	switch v := c.Val.(type) {
 	case *pg.A_Const_Ival:
-		return expr.Literal{Value: expr.IntOf(expr.Integer, int64(v.Ival.GetIval()))}, nil
+		return expr.Literal{Value: datum.IntOf(datum.Integer, int64(v.Ival.GetIval()))}, nil
 	case *pg.A_Const_Fval:
 		return t.number(v.Fval.GetFval(), c.Location)
 	case *pg.A_Const_Boolval:
-		return expr.Literal{Value: expr.BoolOf(v.Boolval.GetBoolval())}, nil
+		return expr.Literal{Value: datum.BoolOf(v.Boolval.GetBoolval())}, nil
 	case *pg.A_Const_Sval:
-		return expr.Literal{Value: expr.TextOf(v.Sval.GetSval())}, nil
+		return expr.Literal{Value: datum.TextOf(v.Sval.GetSval())}, nil
 	case *pg.A_Const_Bsval:
 		return t.bits(v.Bsval.GetBsval(), c.Location)
 	}
@@ -116,7 +119,7 @@ func (t *translator) constant(c *pg.A_Const) (expr.Node, error) {
 func (t *translator) bits(s string, location int32) (expr.Node, error) {
 	if digits, ok := strings.CutPrefix(s, "x"); ok {
 		if b, err := hex.DecodeString(digits); err == nil {
-			return expr.Literal{Value: expr.BlobOf(b)}, nil
+			return expr.Literal{Value: datum.BlobOf(b)}, nil
 		}
 	}
 	return nil, t.unsupported(location, "bit strings are not supported").WithHint("write a blob as X'6869'")
@@ -133,18 +136,18 @@ func (t *translator) number(s string, location int32) (expr.Node, error) {
 		v, _ := negate(n.(expr.Literal).Value)
 		return expr.Literal{Value: v}, nil
 	}
-	v, err := expr.ParseNumber(s)
+	v, err := datum.ParseNumber(s)
 	if p := problem.As(err); p != nil {
 		return nil, p.At(t.at(location))
 	}
 	return expr.Literal{Value: v}, err
 }
 
-func bigLiteral(i int64) expr.Value {
+func bigLiteral(i int64) datum.Value {
 	if int64(int32(i)) == i {
-		return expr.IntOf(expr.Integer, i)
+		return datum.IntOf(datum.Integer, i)
 	}
-	return expr.IntOf(expr.BigInt, i)
+	return datum.IntOf(datum.BigInt, i)
 }
 
 func (t *translator) param(p *pg.ParamRef) (expr.Node, error) {
@@ -259,11 +262,11 @@ func (t *translator) cast(c *pg.TypeCast) (expr.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if typ.Kind == expr.Time && len(c.TypeName.Typmods) > 0 {
+	if typ.Kind == datum.Time && len(c.TypeName.Typmods) > 0 {
 		return nil, t.unsupported(c.TypeName.Location, "a cast to TIME takes no precision")
 	}
-	if l, ok := x.(expr.Literal); ok && l.Value.Kind() == expr.Text && !try {
-		if p := expr.CheckCast(l.Value.Str(), typ); p != nil {
+	if l, ok := x.(expr.Literal); ok && l.Value.Kind() == datum.Text && !try {
+		if p := datum.CheckCast(l.Value.Str(), typ); p != nil {
 			return nil, p.At(t.at(c.Location))
 		}
 	}
@@ -274,9 +277,9 @@ func (t *translator) cast(c *pg.TypeCast) (expr.Node, error) {
 func intervalOf(number, unit expr.Node) expr.Node {
 	n, constant := number.(expr.Literal)
 	u, named := unit.(expr.Literal)
-	if constant && named && n.Value.Kind() == expr.Integer && u.Value.Kind() == expr.Text {
+	if constant && named && n.Value.Kind() == datum.Integer && u.Value.Kind() == datum.Text {
 		text := n.Value.String() + " " + u.Value.Str()
-		return expr.Call{Name: "interval", Args: []expr.Node{expr.Literal{Value: expr.TextOf(text)}}}
+		return expr.Call{Name: "interval", Args: []expr.Node{expr.Literal{Value: datum.TextOf(text)}}}
 	}
 	return expr.Call{Name: "interval", Args: []expr.Node{number, unit}}
 }
@@ -284,13 +287,13 @@ func intervalOf(number, unit expr.Node) expr.Node {
 // intervalCast translates a cast to INTERVAL. A literal keeps the form that all releases can apply.
 func (t *translator) intervalCast(x expr.Node, to *pg.TypeName, try bool) (expr.Node, error) {
 	if len(to.Typmods) == 0 {
-		if l, ok := x.(expr.Literal); ok && l.Value.Kind() == expr.Text && !try && len(to.ArrayBounds) == 0 {
+		if l, ok := x.(expr.Literal); ok && l.Value.Kind() == datum.Text && !try && len(to.ArrayBounds) == 0 {
 			return expr.Call{Name: "interval", Args: []expr.Node{x}}, nil
 		}
 		typ, err := t.typeName(to)
 		return expr.Cast{X: x, Type: typ, Try: try}, err
 	}
-	lack := &expr.SelectOnly{What: "this cast to INTERVAL", Kind: expr.Plain}
+	lack := &funckind.SelectOnly{What: "this cast to INTERVAL", Kind: funckind.Plain}
 	return nil, problem.New(problem.UnknownType, "%s is not supported here", lack.What).
 		At(t.at(to.Location)).Because(lack)
 }
@@ -303,7 +306,7 @@ func (t *translator) call(f *pg.FuncCall) (expr.Node, error) {
 			At(t.at(f.Location))
 	}
 	inQuery := t.relational != nil && t.policy == nil
-	if lower := strings.ToLower(name); inQuery && (f.Over != nil || expr.FunctionKindOf(lower) == expr.Aggregate) {
+	if lower := strings.ToLower(name); inQuery && (f.Over != nil || builtin.FunctionKindOf(lower) == funckind.Aggregate) {
 		return t.callTerm(f, lower)
 	}
 	if name == RecordFunction && inQuery && !t.single {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 )
 
 // jsonbWords replaces the operators of JSONB that DuckDB cannot parse by their stand-ins. A ? is an
@@ -15,7 +15,7 @@ func jsonbWords(text string, statement tokens) (words []word) {
 		if !t.IsSymbol("#") && !t.IsSymbol("?") || !c.endsOperand(i-1) {
 			continue
 		}
-		for _, op := range expr.JSONBOperators() {
+		for _, op := range builtin.JSONBOperators() {
 			if strings.HasPrefix(text[t.Start:], op.Symbol) && c.at(i+len(op.Symbol)).beginsOperand() {
 				words = append(words, word{t.Start, len(op.Symbol), op.StandIn})
 				break
@@ -61,9 +61,9 @@ func WithJSONBOperators(text string) string {
 	return p.text
 }
 
-func jsonbOperator(symbol string) (op expr.JSONBOperator, ok bool) {
-	all := expr.JSONBOperators()
-	if i := slices.IndexFunc(all, func(op expr.JSONBOperator) bool { return op.StandIn == symbol }); i >= 0 {
+func jsonbOperator(symbol string) (op builtin.JSONBOperator, ok bool) {
+	all := builtin.JSONBOperators()
+	if i := slices.IndexFunc(all, func(op builtin.JSONBOperator) bool { return op.StandIn == symbol }); i >= 0 {
 		return all[i], true
 	}
 	return op, false

@@ -1,14 +1,13 @@
 package parse
 
 import (
-	"strings"
-
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // LiteralAt returns the value of the number, with its sign, or of the plain string '...' that
 // begins at a byte offset of text. ok is false if something else begins there.
-func LiteralAt(text string, at int) (v expr.Value, ok bool) {
+func LiteralAt(text string, at int) (v datum.Value, ok bool) {
 	if at < 0 || at >= len(text) || isSpace(text[at]) {
 		return v, false
 	}
@@ -17,18 +16,18 @@ func LiteralAt(text string, at int) (v expr.Value, ok bool) {
 	case t.Start != at:
 		return v, false
 	case t.Kind == TokenNumber:
-		v, err = expr.ParseNumber(t.Text)
+		v, err = datum.ParseNumber(t.Text)
 		return v, err == nil
 	case t.IsSymbol("-"):
 		if t = TokenAt(text, t.End); t.Kind != TokenNumber {
 			return v, false
 		}
-		if v, err = expr.ParseNumber(t.Text); err != nil {
+		if v, err = datum.ParseNumber(t.Text); err != nil {
 			return v, false
 		}
 		return negate(v)
 	case t.Kind == TokenString && t.Text[0] == '\'':
-		return expr.TextOf(strings.ReplaceAll(t.Text[1:len(t.Text)-1], "''", "'")), true
+		return datum.TextOf(sqlquote.Unquote(t.Text)), true
 	}
 	return v, false
 }

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 )
 
 // aggregateNames returns the aggregate functions that live queries support.
@@ -42,7 +43,7 @@ func (s Select) Live() (*Relational, error) {
 	}
 	t := translator{Piece: pieces[0]}
 	out, err := t.live(q)
-	var lack *expr.SelectOnly
+	var lack *funckind.SelectOnly
 	if p := problem.As(err); p != nil && !errors.As(err, &lack) {
 		return nil, beyondResult(p.Message)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // isNative reports whether this package's own grammar parses a statement. PostgreSQL's grammar
@@ -310,7 +311,7 @@ func (n *native) literal() string {
 	switch {
 	case t.Kind == TokenString && strings.HasPrefix(t.Text, "'"):
 		n.advance()
-		return strings.ReplaceAll(t.Text[1:len(t.Text)-1], "''", "'")
+		return sqlquote.Unquote(t.Text)
 	case t.Kind == TokenNumber:
 		n.advance()
 		return t.Text

@@ -5,7 +5,9 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 )
 
 // clauseOfDuckDB names a clause of a query that a SELECT may have but PostgreSQL's grammar lacks.
@@ -40,8 +42,8 @@ func (p Piece) checkLiveAggregates() error {
 		if t.Kind != TokenWord || !m.token(1).IsSymbol("(") || m.token(-1).Is("fetch") {
 			continue
 		}
-		if name := t.Name(); expr.FunctionKindOf(name) == expr.Aggregate && !slices.Contains(aggregateNames(), name) {
-			lack := &expr.SelectOnly{What: "function " + name, Name: name, Kind: expr.Aggregate}
+		if name := t.Name(); builtin.FunctionKindOf(name) == funckind.Aggregate && !slices.Contains(aggregateNames(), name) {
+			lack := &funckind.SelectOnly{What: "function " + name, Name: name, Kind: funckind.Aggregate}
 			refused := problem.New(problem.Unsupported, "%s", lack.Error()).At(charPosition(p.text, t.Start))
 			return expr.InLiveQuery.Explain(refused.Because(lack))
 		}

@@ -9,7 +9,10 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 )
 
 // operator translates A_Expr, the grammar's node for operators, IN, LIKE, BETWEEN, IS DISTINCT FROM
@@ -60,7 +63,7 @@ func (t *translator) operator(e *pg.A_Expr) (expr.Node, error) {
 // regexpMatch translates ~, which matches anywhere in a text, and ~*, which also ignores case.
 func regexpMatch(op string, sides []expr.Node) expr.Node {
 	if strings.HasSuffix(op, "*") {
-		sides = append(sides, expr.Literal{Value: expr.TextOf("i")})
+		sides = append(sides, expr.Literal{Value: datum.TextOf("i")})
 	}
 	return expr.Call{Name: "regexp_matches", Args: sides}
 }
@@ -137,30 +140,30 @@ func (t *translator) prefix(e *pg.A_Expr) (expr.Node, error) {
 // may support it.
 func (t *translator) unknownOperator(e *pg.A_Expr, symbol string) error {
 	p := problem.New(problem.UnknownFunction, "operator %s does not exist", near(symbol)).WithReason(problem.UnknownOperator).At(t.at(e.Location))
-	if expr.FunctionKindOf(symbol) != "" {
-		return p.Because(&expr.SelectOnly{What: "operator " + symbol, Kind: expr.Plain})
+	if builtin.FunctionKindOf(symbol) != "" {
+		return p.Because(&funckind.SelectOnly{What: "operator " + symbol, Kind: funckind.Plain})
 	}
 	return p
 }
 
 // negate returns the negative of a numeric literal.
-func negate(v expr.Value) (expr.Value, bool) {
+func negate(v datum.Value) (datum.Value, bool) {
 	switch k := v.Kind(); {
-	case k == expr.Integer || k == expr.BigInt:
+	case k == datum.Integer || k == datum.BigInt:
 		return bigLiteral(-v.Int()), true
-	case k == expr.Double:
-		return expr.FloatOf(expr.Double, -v.Float()), true
-	case k == expr.Decimal:
+	case k == datum.Double:
+		return datum.FloatOf(datum.Double, -v.Float()), true
+	case k == datum.Decimal:
 		hi, lo, scale := v.DecimalParts()
 		u := new(big.Int).Add(new(big.Int).Lsh(new(big.Int).SetUint64(hi), 64), new(big.Int).SetUint64(lo))
 		if scale == 0 && u.Cmp(new(big.Int).Lsh(big.NewInt(1), 63)) == 0 {
-			return expr.IntOf(expr.BigInt, -1<<63), true
+			return datum.IntOf(datum.BigInt, -1<<63), true
 		}
 		lo, borrow := -lo, uint64(0)
 		if lo != 0 {
 			borrow = 1
 		}
-		return expr.DecimalOf(-hi-borrow, lo, scale), true
+		return datum.DecimalOf(-hi-borrow, lo, scale), true
 	}
 	return v, false
 }

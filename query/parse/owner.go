@@ -4,7 +4,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // SetOwner is ALTER TABLE, VIEW or SCHEMA ... OWNER TO Owner. It has either a Schema or a Table,
@@ -14,7 +14,7 @@ type SetOwner struct {
 	Table    TableName
 	IfExists bool
 	Owner    string
-	Type     *expr.Enum // set instead of Schema and Table by ALTER TYPE
+	Type     *datum.Enum // set instead of Schema and Table by ALTER TYPE
 }
 
 func (SetOwner) statement() {}

@@ -10,6 +10,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -33,7 +34,7 @@ func ParsePolicy(sql string, table TableName, stored bool) (*PolicyQuery, error)
 		return nil, problem.New(problem.SyntaxError, "expected one expression")
 	}
 	q := &PolicyQuery{piece: pieces[0], stored: stored}
-	q.From, q.Items = &Relation{Table: table, Alias: table.Name}, []SelectItem{{Expr: expr.Literal{Value: expr.BoolOf(true)}}}
+	q.From, q.Items = &Relation{Table: table, Alias: table.Name}, []SelectItem{{Expr: expr.Literal{Value: datum.BoolOf(true)}}}
 	q.Where, err = parseExpr(q.piece, translator{relational: &q.Relational, policy: q})
 	return q, q.Locate(err)
 }

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // CreateRole is CREATE ROLE or CREATE USER [IF NOT EXISTS] Name with options. A user is a role that
@@ -210,7 +210,7 @@ func (n *native) password() *Secret {
 	case n.tok.Kind == TokenParam:
 		s.param, _ = strconv.Atoi(n.tok.Text[1:])
 	case n.tok.Kind == TokenString && n.tok.Text[0] == '\'':
-		s.value = expr.TextOf(n.literal())
+		s.value = datum.TextOf(n.literal())
 		return s
 	case !n.tok.Is("null"):
 		n.unexpected()

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 func TestWithoutPasswords(t *testing.T) {
@@ -42,7 +42,7 @@ func TestSecretsDoNotPrint(t *testing.T) {
 			t.Errorf("it prints %s", text)
 		}
 	}
-	if st.Options.Password.Reveal([]expr.Value{expr.TextOf("x")}).Str() != "xyzzy" {
+	if st.Options.Password.Reveal([]datum.Value{datum.TextOf("x")}).Str() != "xyzzy" {
 		t.Error("a parameter replaces a password that was written")
 	}
 }

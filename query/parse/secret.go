@@ -5,17 +5,17 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Secret is a text that nobody may see again, such as a password. It prints as stars.
 type Secret struct {
-	value expr.Value // NULL: there shall be none
-	param int        // it is the value of the parameter $param, if that is not 0
+	value datum.Value // NULL: there shall be none
+	param int         // it is the value of the parameter $param, if that is not 0
 }
 
 // Reveal returns the secret, which may be one of the parameters of the request.
-func (s Secret) Reveal(params []expr.Value) expr.Value {
+func (s Secret) Reveal(params []datum.Value) datum.Value {
 	if s.param > 0 && s.param <= len(params) {
 		return params[s.param-1]
 	}

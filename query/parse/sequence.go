@@ -10,12 +10,13 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // SequenceOptions are the options of a sequence that a statement gives.
 type SequenceOptions struct {
-	Type expr.Type // zero if not given
+	Type datum.Type // zero if not given
 
 	// Numbers has "increment", "minvalue", "maxvalue", "start", "restart" and "cache". The value is nil
 	// for NO MINVALUE, NO MAXVALUE and RESTART without a number.

@@ -6,7 +6,10 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // sequenceFunctions begins with the two that change a sequence.
@@ -67,7 +70,7 @@ func QuotedName(namespace, name string) string {
 	parts := []string{namespace, name}
 	for i, part := range parts {
 		if t := TokenAt(part, 0); t.Kind != TokenWord || t.Name() != part {
-			parts[i] = `"` + strings.ReplaceAll(part, `"`, `""`) + `"`
+			parts[i] = sqlquote.Ident(part)
 		}
 	}
 	return strings.Join(parts, ".")
@@ -177,7 +180,7 @@ func (ts tokens) withoutColumns(text string) (expr.Node, bool) {
 	expr.Rewrite(n, func(n expr.Node) expr.Node {
 		f, isCall := n.(expr.Call)
 		_, isColumn := n.(expr.Column)
-		constant = constant && !isColumn && (!isCall || expr.FunctionKindOf(f.Name) != expr.Aggregate)
+		constant = constant && !isColumn && (!isCall || builtin.FunctionKindOf(f.Name) != funckind.Aggregate)
 		return n
 	})
 	return n, constant

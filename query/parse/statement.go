@@ -1,6 +1,9 @@
 package parse
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import (
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
 
 // Statement is a parsed statement: one of the types of this package that are named after one, such
 // as CreateTable, Insert or Select.
@@ -59,7 +62,7 @@ type CreateTableAs struct {
 // ColumnDef is one column of a CreateTable.
 type ColumnDef struct {
 	Name     string
-	Type     expr.Type
+	Type     datum.Type
 	Spelling string // "varchar", "bpchar" or empty
 	NotNull  bool
 	Default  expr.Node    // nil: none

@@ -1,6 +1,6 @@
 package parse
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import "kalamlog.dev/kalam/internal/sql/datum"
 
 // CreateStorage is CREATE STORAGE [IF NOT EXISTS] Name WITH (name = 'value', ...).
 type CreateStorage struct {
@@ -59,7 +59,7 @@ func (n *native) storage(word string) Statement {
 // storageOptions reads (name = 'value', ...), or (name, ...). A value may be a parameter.
 func (n *native) storageOptions(values bool) (all []StorageOption) {
 	for n.symbol("("); n.err == nil; n.advance() {
-		o := StorageOption{Name: n.identifier(), Value: Secret{value: expr.TextOf("")}}
+		o := StorageOption{Name: n.identifier(), Value: Secret{value: datum.TextOf("")}}
 		if values {
 			n.symbol("=")
 			if value := n.password(); value != nil {

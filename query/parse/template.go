@@ -5,15 +5,16 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // Template is a query whose literals in comparisons are replaced by parameters. Queries that differ
 // only in these literals have the same Text, so they need to be parsed only once.
 type Template struct {
-	Text     string       // the query with a parameter in place of each literal
-	Params   int          // highest parameter of the query itself; the literals have those after it
-	Literals []expr.Value // the values of these parameters
+	Text     string        // the query with a parameter in place of each literal
+	Params   int           // highest parameter of the query itself; the literals have those after it
+	Literals []datum.Value // the values of these parameters
 }
 
 // Built is a query that was printed from a tree, and so need not be parsed.
@@ -54,7 +55,7 @@ type templater struct {
 	list     bool // inside the parentheses of IN
 	params   int
 	places   []Part // where the literals are
-	literals []expr.Value
+	literals []datum.Value
 }
 
 func (b *templater) param(t Token) bool {
@@ -80,17 +81,17 @@ func (b *templater) take(t Token) bool {
 	if rest := b.src[t.End:]; rest != "" && (isWordPart(rest[0]) || rest[0] == '.' || rest[0] == '\'') {
 		return false
 	}
-	var v expr.Value
+	var v datum.Value
 	switch {
 	case t.Kind == TokenNumber:
 		var err error
-		if v, err = expr.ParseNumber(t.Text); err != nil {
+		if v, err = datum.ParseNumber(t.Text); err != nil {
 			return false
 		}
 	case t.Text[0] != '\'':
 		return false
 	default:
-		v = expr.TextOf(strings.ReplaceAll(t.Text[1:len(t.Text)-1], "''", "'"))
+		v = datum.TextOf(sqlquote.Unquote(t.Text))
 	}
 	b.places, b.literals = append(b.places, Part{t.Start, t.End}), append(b.literals, v)
 	return true

@@ -1,6 +1,10 @@
 package parse
 
-import "strings"
+import (
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
+)
 
 // TokenKind is the lexical class of a Token.
 type TokenKind uint8
@@ -32,7 +36,7 @@ func (t Token) Name() string {
 	case TokenWord:
 		return strings.ToLower(t.Text)
 	case TokenQuoted:
-		return strings.ReplaceAll(t.Text[1:len(t.Text)-1], `""`, `"`)
+		return sqlquote.Unquote(t.Text)
 	default:
 		return ""
 	}

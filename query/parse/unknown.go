@@ -4,7 +4,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 )
 
 // ExplainUnknownColumn completes the error for a column that does not exist. It adds the position
@@ -24,10 +25,10 @@ func ExplainUnknownColumn(text string, p *problem.Error) *problem.Error {
 	}
 	first := runes[p.Position-1]
 	plain := strings.Trim(name, "‘’“”„«»`")
-	switch kind := expr.FunctionKindOf(name); {
+	switch kind := builtin.FunctionKindOf(name); {
 	case plain != name, p.Hint == "" && (first == '"' || first == '`'):
 		return p.WithHint("a text is written in single quotes: '%s'", plain)
-	case first != '"' && (kind == expr.Clock || kind == expr.Random):
+	case first != '"' && (kind == funckind.Clock || kind == funckind.Random):
 		return p.WithHint("a function is called with parentheses: %s()", name)
 	case p.Hint == "" && strings.EqualFold(name, "rowid"):
 		return p.WithHint("rows are known by their primary key")

@@ -10,10 +10,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -101,7 +101,7 @@ func (s *snapshot) grantedOnColumn(all map[string]identity.Access, c *class, sto
 
 func aclItem(role, granted, owner string) string {
 	quoted := func(name string) string {
-		return either(Identifier("_" + strings.ToLower(name))[0] == '"', duck.Ident(name), name)
+		return either(Identifier("_" + strings.ToLower(name))[0] == '"', sqlquote.Ident(name), name)
 	}
 	return when(role != rights.Everybody, quoted(role)) + "=" + granted + "/" + quoted(owner)
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/dump"
 )
@@ -48,7 +49,7 @@ func (s *snapshot) options(t *catalog.Table) (all []string) {
 	for _, option := range dump.Options(t) {
 		name, value, _ := strings.Cut(option, " = ")
 		if value[0] == '\'' {
-			value = strings.ReplaceAll(value[1:len(value)-1], "''", "'")
+			value = sqlquote.Unquote(value)
 		}
 		if option = name + "=" + value; option != "type=shared" && option != "partitions="+strconv.Itoa(s.DefaultPartitions) {
 			all = append(all, option)

@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/dump"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -52,7 +53,7 @@ func printNodeTree(s *snapshot, a arguments) (any, error) {
 func (s *snapshot) restate(kind DefinitionKind, c *class, sql string, pretty bool, result pgvalue.Column) string {
 	inputs := []any{when(kind == Policy, c.oid), strconv.Quote(sql), pretty, result.Type.OID}
 	for _, a := range c.table.Schema().Columns { // many tables have the same expressions
-		if name := duck.Ident(a.Name); strings.Contains(sql, name) {
+		if name := sqlquote.Ident(a.Name); strings.Contains(sql, name) {
 			inputs = append(inputs, name, a.Type.Declared())
 		}
 	}
@@ -81,12 +82,12 @@ func (s *snapshot) columnDefault(c *class, a Column, pretty bool) string {
 	case stored.Default.Func != "":
 		return s.restate(Expression, c, expr.SQL(stored.Default.Call()), pretty, a.Column)
 	}
-	v, _, _ := expr.DecodeValue(stored.Default.Literal) // the server has encoded it
+	v, _, _ := datum.DecodeValue(stored.Default.Literal) // the server has encoded it
 	return s.constant(v, a.Type)
 }
 
 // constant returns a value as PostgreSQL prints it in a definition.
-func (s *snapshot) constant(value expr.Value, t pgvalue.Type) string {
+func (s *snapshot) constant(value datum.Value, t pgvalue.Type) string {
 	if value.IsNull() {
 		return "NULL::" + s.CastType(t, -1)
 	} else if t.OID == pgvalue.Bool {

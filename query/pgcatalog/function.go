@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -105,36 +105,36 @@ func (f *function) emit(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result, _ error)
 	r.Node = call
 	if f.result.IsArray() {
 		r.Node = extract("$[*]")
-	} else if f.set == nil && f.result.Held.Kind != expr.Text {
+	} else if f.set == nil && f.result.Held.Kind != datum.Text {
 		r.Node = sqltree.Cast.With(f.result.Held.String(), call)
 	}
 	return r, nil
 }
 
 // Call implements duck.Host.
-func (s *snapshot) Call(declaration string, values []expr.Value) (expr.Value, error) {
+func (s *snapshot) Call(declaration string, values []datum.Value) (datum.Value, error) {
 	name, _, _ := strings.Cut(declaration, "(")
 	i := slices.IndexFunc(functions()[name], func(f *function) bool { return f.declaration == declaration && len(values) <= len(f.parameters) })
 	if i < 0 {
-		return expr.Value{}, problem.New(problem.UnknownFunction, "function %s does not exist", declaration)
+		return datum.Value{}, problem.New(problem.UnknownFunction, "function %s does not exist", declaration)
 	}
 	f, a := functions()[name][i], make(arguments, len(values))
 	for i, v := range values {
 		if !v.IsNull() {
 			a[i] = argument{strings.Clone(v.Str()), f.parameters[i]}
 		} else if name != "format_type" || i == 0 {
-			return expr.Value{}, nil
+			return datum.Value{}, nil
 		}
 	}
 	result, err := f.eval(s, a)
 	if result == nil || err != nil {
-		return expr.Value{}, asFunctionError(err)
+		return datum.Value{}, asFunctionError(err)
 	}
 	if f.set == nil && !f.result.IsArray() {
-		return expr.TextOf(fmt.Sprint(result)), nil
+		return datum.TextOf(fmt.Sprint(result)), nil
 	}
 	encoded, err := json.Marshal(result)
-	return expr.TextOf(either(string(encoded) == "null", "[]", string(encoded))), err
+	return datum.TextOf(either(string(encoded) == "null", "[]", string(encoded))), err
 }
 
 // objectStates has the SQLSTATEs of the codes that DuckDB's errors cannot carry.

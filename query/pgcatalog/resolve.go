@@ -5,19 +5,19 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/duck"
 )
 
 // Relation resolves a name. Its error reveals nothing about objects that the caller may not know.
 func (v *View) Relation(schema, name string) (*Relation, error) {
 	for _, n := range v.searched(schema) {
 		if d := declarationIn(n, name); d != nil {
-			return &Relation{Namespace: n, Name: name, Query: duck.Ident(Hosted) + "." + duck.Ident(d.key), Columns: d.columns}, nil
+			return &Relation{Namespace: n, Name: name, Query: sqlquote.Ident(Hosted) + "." + sqlquote.Ident(d.key), Columns: d.columns}, nil
 		}
 		if v.Catalog.Sequence(n, name) != nil && authorize.For(v.Catalog, v.Caller).SeesName(n, name) {
 			return sequenceRelation(n, name), nil
@@ -150,11 +150,11 @@ func undefined(kind, name string) error {
 	return problem.New(problem.UnknownTable, "%s %q does not exist", kind, name).WithState("42704")
 }
 
-func (v *View) seesEnum(e *expr.Enum) bool {
+func (v *View) seesEnum(e *datum.Enum) bool {
 	return authorize.For(v.Catalog, v.Caller).SeesPartOf(e.Namespace)
 }
 
-func enumType(e *expr.Enum) pgvalue.Type { return pgvalue.Of(expr.Type{Kind: expr.Text, Enum: e}) }
+func enumType(e *datum.Enum) pgvalue.Type { return pgvalue.Of(datum.Type{Kind: datum.Text, Enum: e}) }
 
 // TypeByOID resolves the declared type of a parameter.
 func (v *View) TypeByOID(oid uint32) (pgvalue.Type, error) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -91,7 +91,7 @@ func (s *snapshot) members(role string) []uint32 {
 func pgGroup(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
 		if !o.CanLogin && s.showsRole(o.Name) {
-			r.add("groname", o.Name, "grosysid", roleOID(o.Name), "grolist", expr.ListOf(nil))
+			r.add("groname", o.Name, "grosysid", roleOID(o.Name), "grolist", datum.ListOf(nil))
 			r.set("grolist", s.members(o.Name))
 		}
 	}

@@ -7,18 +7,18 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // rows collects the contents of a built-in relation.
 type rows struct {
 	*declaration
 	shown    map[string]int // the position of each column in a row, or -1 if the query does not name it
-	fields   []expr.Field
-	defaults []expr.Value // zero for a column that is NOT NULL
-	all      [][]expr.Value
+	fields   []datum.Field
+	defaults []datum.Value // zero for a column that is NOT NULL
+	all      [][]datum.Value
 	err      error
 }
 
@@ -50,12 +50,12 @@ var generators = map[string]func(*snapshot, *rows){
 }
 
 // Table implements duck.Host. A translation quotes all column names and has no stars.
-func (s *snapshot) Table(name, query string) ([]expr.Field, [][]expr.Value, error) {
+func (s *snapshot) Table(name, query string) ([]datum.Field, [][]datum.Value, error) {
 	r := &rows{declaration: declarations()[name], shown: map[string]int{}}
 	for i, c := range r.columns {
-		if r.shown[c.Name] = -1; i == 0 || strings.Contains(query, duck.Ident(c.Name)) {
+		if r.shown[c.Name] = -1; i == 0 || strings.Contains(query, sqlquote.Ident(c.Name)) {
 			r.shown[c.Name] = len(r.fields)
-			r.fields, r.defaults = append(r.fields, expr.Field{Name: c.Name, Type: c.Type.Held}), append(r.defaults, r.zero(c))
+			r.fields, r.defaults = append(r.fields, datum.Field{Name: c.Name, Type: c.Type.Held}), append(r.defaults, r.zero(c))
 		}
 	}
 	if fill := generators[strings.TrimPrefix(name, informationSchema+".")]; fill != nil {
@@ -64,18 +64,18 @@ func (s *snapshot) Table(name, query string) ([]expr.Field, [][]expr.Value, erro
 	return r.fields, r.all, r.err
 }
 
-func (r *rows) zero(c Column) expr.Value {
+func (r *rows) zero(c Column) datum.Value {
 	switch kind := c.Type.Held.Kind; {
 	case c.Hidden:
 		return valueOf(r.oid, &c.Type.Held)
-	case !c.NotNull || kind == expr.Blob:
-		return expr.Value{}
-	case kind == expr.Bool:
-		return expr.BoolOf(false)
-	case kind == expr.Text:
-		return expr.TextOf("")
-	case kind == expr.List:
-		return expr.ListOf(nil)
+	case !c.NotNull || kind == datum.Blob:
+		return datum.Value{}
+	case kind == datum.Bool:
+		return datum.BoolOf(false)
+	case kind == datum.Text:
+		return datum.TextOf("")
+	case kind == datum.List:
+		return datum.ListOf(nil)
 	}
 	return valueOf(0, &c.Type.Held)
 }
@@ -121,33 +121,33 @@ func (r *rows) checked(value any, err error) any {
 	return value
 }
 
-func valueOf(x any, t *expr.Type) expr.Value {
-	if v, ok := x.(expr.Value); ok || x == nil || x == "" {
+func valueOf(x any, t *datum.Type) datum.Value {
+	if v, ok := x.(datum.Value); ok || x == nil || x == "" {
 		return v
 	}
 	switch v := reflect.ValueOf(x); {
 	case v.Kind() == reflect.String:
-		return expr.TextOf(v.String())
-	case v.Kind() == reflect.Bool && t.Kind == expr.Text:
-		return expr.TextOf(either(v.Bool(), "YES", "NO"))
+		return datum.TextOf(v.String())
+	case v.Kind() == reflect.Bool && t.Kind == datum.Text:
+		return datum.TextOf(either(v.Bool(), "YES", "NO"))
 	case v.Kind() == reflect.Bool:
-		return expr.BoolOf(v.Bool())
-	case t.Kind == expr.List:
-		list := make([]expr.Value, v.Len())
+		return datum.BoolOf(v.Bool())
+	case t.Kind == datum.List:
+		list := make([]datum.Value, v.Len())
 		for i := range list {
 			list[i] = valueOf(v.Index(i).Interface(), t.Elem)
 		}
-		return when(len(list) > 0, expr.ListOf(list))
-	case t.Kind == expr.Text:
-		return expr.TextOf(fmt.Sprint(x))
-	case t.Kind == expr.Real:
-		return expr.FloatOf(t.Kind, v.Convert(reflect.TypeFor[float32]()).Float())
-	case t.Kind == expr.Double:
-		return expr.FloatOf(t.Kind, v.Convert(reflect.TypeFor[float64]()).Float())
+		return when(len(list) > 0, datum.ListOf(list))
+	case t.Kind == datum.Text:
+		return datum.TextOf(fmt.Sprint(x))
+	case t.Kind == datum.Real:
+		return datum.FloatOf(t.Kind, v.Convert(reflect.TypeFor[float32]()).Float())
+	case t.Kind == datum.Double:
+		return datum.FloatOf(t.Kind, v.Convert(reflect.TypeFor[float64]()).Float())
 	case v.CanUint():
-		return expr.IntOf(t.Kind, int64(v.Uint()))
+		return datum.IntOf(t.Kind, int64(v.Uint()))
 	default:
-		return expr.IntOf(t.Kind, v.Int())
+		return datum.IntOf(t.Kind, v.Int())
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -43,7 +43,7 @@ type snapshot struct {
 	namespaces  []string
 	classes     []*class
 	constraints []*constraint
-	enums       []*expr.Enum
+	enums       []*datum.Enum
 	objects     map[uint32]any
 	named       map[[2]string]*class
 	grants      map[rights.Object][]*rights.Grant

@@ -12,8 +12,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/pgeval"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -40,7 +39,7 @@ func number(text string) int64 {
 	return n
 }
 
-var literal = pgeval.Literal
+var literal = sqlquote.String
 
 var keywords = sync.OnceValue(func() map[string]pg.KeywordKind {
 	text := strings.Join(slices.Collect(maps.Keys(pg.Token_value)), " ") + " "
@@ -58,7 +57,7 @@ var keywords = sync.OnceValue(func() map[string]pg.KeywordKind {
 // Identifier quotes a name if that is necessary.
 func Identifier(name string) string {
 	plain := name != "" && name[0] > '9' && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_") == ""
-	return either(plain && keywords()[name] <= pg.KeywordKind_UNRESERVED_KEYWORD, name, duck.Ident(name))
+	return either(plain && keywords()[name] <= pg.KeywordKind_UNRESERVED_KEYWORD, name, sqlquote.Ident(name))
 }
 
 func identifierList(names []string) string {
@@ -69,7 +68,7 @@ func identifierList(names []string) string {
 func nameParts(text string) (parts []string) {
 	for m := namePart().FindStringSubmatch(text); m != nil; m = namePart().FindStringSubmatch(text) {
 		folded := strings.Map(func(r rune) rune { return either(r <= 'Z', unicode.ToLower(r), r) }, m[2])
-		parts, text = append(parts, strings.ReplaceAll(m[1], `""`, `"`)+folded), text[len(m[0]):]
+		parts, text = append(parts, sqlquote.Unescape(m[1])+folded), text[len(m[0]):]
 		if m[3] == "" {
 			return parts
 		}

@@ -3,7 +3,7 @@ package pgdriver
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -17,7 +17,7 @@ func (p *processor) withStatementTime(o pgsql.Options, piece parse.Piece) pgsql.
 	if !slices.Contains([]string{"select", "with", "values", "insert", "update", "delete", "merge"}, piece.FirstWord()) {
 		return o
 	}
-	others, now := o.Functions, expr.IntOf(expr.TimestampTZ, clock.Micros(p.driver.Clock))
+	others, now := o.Functions, datum.IntOf(datum.TimestampTZ, clock.Micros(p.driver.Clock))
 	o.Functions = func(name string) []pgfunc.Signature {
 		if name != "statement_timestamp" {
 			return others(name)

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
@@ -60,12 +60,12 @@ func (t CopyTable) run(ctx context.Context, p *processor, _ parse.Piece, out res
 	if err != nil {
 		return err
 	}
-	table, names := pgeval.Quote(t.Name), make([]string, len(columns))
+	table, names := sqlquote.Ident(t.Name), make([]string, len(columns))
 	if t.Schema != "" {
-		table = pgeval.Quote(t.Schema) + "." + table
+		table = sqlquote.Ident(t.Schema) + "." + table
 	}
 	for i, c := range columns {
-		names[i] = pgeval.Quote(c.Name)
+		names[i] = sqlquote.Ident(c.Name)
 	}
 	pieces, err := parse.SplitVerbatim("SELECT " + strings.Join(names, ", ") + " FROM ONLY " + table)
 	if err != nil {

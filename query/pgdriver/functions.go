@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/parse"
@@ -49,7 +49,7 @@ func plainParam(n *sqltree.Node) int {
 // inlineSetting translates current_setting to its value.
 func (p *processor) inlineSetting(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result, err error) {
 	r.Node = sqltree.Cast.With("TEXT", sqltree.Null)
-	args := make([]expr.Value, len(c.Args))
+	args := make([]datum.Value, len(c.Args))
 	for i, x := range c.Args {
 		switch number := plainParam(x.Node); {
 		case x.Constant != nil:
@@ -100,7 +100,7 @@ func effects(name string) []string {
 }
 
 // runEffects computes the effects of a statement in its rows. Outside a transaction, they form one.
-func (p *processor) runEffects(ctx context.Context, st *translation, rows [][]expr.Value) (err error) {
+func (p *processor) runEffects(ctx context.Context, st *translation, rows [][]datum.Value) (err error) {
 	if s := &p.Local.Settings; p.terms.Interactive() == nil {
 		s.Begin(s.Modes())
 		defer func() {
@@ -121,14 +121,14 @@ func (p *processor) runEffects(ctx context.Context, st *translation, rows [][]ex
 	return nil
 }
 
-var void = expr.TextOf("")
+var void = datum.TextOf("")
 
-func (p *processor) runEffect(ctx context.Context, name string, args []expr.Value) (expr.Value, error) {
+func (p *processor) runEffect(ctx context.Context, name string, args []datum.Value) (datum.Value, error) {
 	if name == "set_config" {
 		return p.setConfig(args[0], args[1], args[2])
 	}
-	if slices.ContainsFunc(args, expr.Value.IsNull) {
-		return expr.Value{}, nil
+	if slices.ContainsFunc(args, datum.Value.IsNull) {
+		return datum.Value{}, nil
 	}
 	switch name {
 	case "current_setting":
@@ -151,23 +151,23 @@ func (p *processor) runEffect(ctx context.Context, name string, args []expr.Valu
 	return p.advisory(ctx, name, args)
 }
 
-func (p *processor) signalBackend(pid int64, fatal error) (expr.Value, error) {
+func (p *processor) signalBackend(pid int64, fatal error) (datum.Value, error) {
 	found, err := p.driver.Sessions.Signal(p.Call, pid, fatal)
 	if !found {
 		p.warnings = []string{fmt.Sprintf("PID %d is not a connection of this node", pid)}
 	}
-	return expr.BoolOf(found), err
+	return datum.BoolOf(found), err
 }
 
-func (p *processor) currentSetting(args []expr.Value) (expr.Value, error) {
+func (p *processor) currentSetting(args []datum.Value) (datum.Value, error) {
 	text, err := p.Local.Settings.Show(args[0].Str(), p.driver.Sessions.SettingContext(p.Call))
 	if missingOK := len(args) > 1 && args[1].Bool(); missingOK && problem.Is(err, problem.UnknownSetting) {
-		return expr.Value{}, nil
+		return datum.Value{}, nil
 	}
-	return expr.TextOf(text), err
+	return datum.TextOf(text), err
 }
 
-func (p *processor) setConfig(name, value, local expr.Value) (none expr.Value, _ error) {
+func (p *processor) setConfig(name, value, local datum.Value) (none datum.Value, _ error) {
 	if name.IsNull() {
 		return none, problem.New(problem.InvalidSetting, "SET requires parameter name").WithState("22004")
 	}
@@ -181,7 +181,7 @@ func (p *processor) setConfig(name, value, local expr.Value) (none expr.Value, _
 	if _, err := p.Local.Settings.Set(x, p.driver.Sessions.SettingContext(p.Call)); err != nil {
 		return none, err
 	}
-	return p.currentSetting([]expr.Value{name})
+	return p.currentSetting([]datum.Value{name})
 }
 
 var errTerminated = problem.New(problem.Cancelled, "terminating connection due to administrator command").WithState("57P01")

@@ -3,15 +3,17 @@ package pgdriver
 import (
 	"sync"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/pgsql"
 )
 
 // localDefaults returns the defaults of one statement in the session's time zone.
 func (p *processor) localDefaults() row.LocalDefaults {
-	var known map[*row.Default]func() (expr.Value, error)
-	return func(c *row.Column) func() (expr.Value, error) {
+	var known map[*row.Default]func() (datum.Value, error)
+	return func(c *row.Column) func() (datum.Value, error) {
 		d, storedIn := c.Default, "UTC"
 		if d.Func == "" && d.Source != nil {
 			storedIn = d.Source.Zone
@@ -20,7 +22,7 @@ func (p *processor) localDefaults() row.LocalDefaults {
 			return nil
 		}
 		if known == nil {
-			known = map[*row.Default]func() (expr.Value, error){}
+			known = map[*row.Default]func() (datum.Value, error){}
 		}
 		f, ok := known[d]
 		if !ok {
@@ -31,7 +33,7 @@ func (p *processor) localDefaults() row.LocalDefaults {
 	}
 }
 
-func (p *processor) localDefault(c *row.Column) func() (expr.Value, error) {
+func (p *processor) localDefault(c *row.Column) func() (datum.Value, error) {
 	visible := p.visibleCatalog()
 	cache := p.translations(visible)
 	n, ok := cache.defaults[c.Default]
@@ -42,18 +44,18 @@ func (p *processor) localDefault(c *row.Column) func() (expr.Value, error) {
 	if n == nil {
 		return nil
 	}
-	evaluate := func() (expr.Value, error) {
+	evaluate := func() (datum.Value, error) {
 		fixed, err := p.FixCalls(n)
 		if err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 		program, err := expr.CompileLocal(fixed, nil)
 		if err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
-		return program.Eval(expr.Values(nil))
+		return program.Eval(datum.Values(nil))
 	}
-	if expr.Calls(n, expr.Random) {
+	if expr.Calls(n, funckind.Random) {
 		return evaluate
 	}
 	return sync.OnceValues(evaluate)

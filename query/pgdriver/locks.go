@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -20,7 +20,7 @@ import (
 )
 
 // advisory runs a function that takes or releases one advisory lock.
-func (p *processor) advisory(ctx context.Context, name string, args []expr.Value) (none expr.Value, _ error) {
+func (p *processor) advisory(ctx context.Context, name string, args []datum.Value) (none datum.Value, _ error) {
 	if p.session() == nil {
 		return none, problem.New(problem.Unsupported, "advisory locks need a session")
 	}
@@ -30,7 +30,7 @@ func (p *processor) advisory(ctx context.Context, name string, args []expr.Value
 		if !held {
 			p.warnings = []string{"you don't own a lock of type " + advisoryModes[claim.Mode]}
 		}
-		return expr.BoolOf(held), nil
+		return datum.BoolOf(held), nil
 	}
 	if p.Local.Advisory == nil {
 		if err := p.driver.Writer.Require(ctx, feature.Transactions, "an advisory lock"); err != nil {
@@ -44,7 +44,7 @@ func (p *processor) advisory(ctx context.Context, name string, args []expr.Value
 	o := lock.AdvisoryOptions{Try: strings.Contains(name, "_try_"), Transaction: strings.Contains(name, "_xact_")}
 	granted, err := p.Local.Advisory.Lock(ctx, claim, o)
 	if o.Try {
-		return expr.BoolOf(granted), err
+		return datum.BoolOf(granted), err
 	}
 	return void, err
 }
@@ -52,7 +52,7 @@ func (p *processor) advisory(ctx context.Context, name string, args []expr.Value
 var advisoryModes = map[lock.Mode]string{lock.Share: "ShareLock", lock.Update: "ExclusiveLock"} //nolint:exhaustive // advisory locks have no other modes
 
 // advisoryClaim returns a claim whose key has the columns classid, objid and objsubid of pg_locks.
-func advisoryClaim(args []expr.Value, shared bool) lock.Claim {
+func advisoryClaim(args []datum.Value, shared bool) lock.Claim {
 	high, low, mode := args[0].Int()>>32, args[0].Int(), lock.Update
 	if len(args) == 2 {
 		high, low = args[0].Int(), args[1].Int()

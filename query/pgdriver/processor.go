@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
@@ -122,7 +122,7 @@ func (p *processor) disclose(err error) error {
 }
 
 // params converts the parameters that do not have their types yet, as those of HTTP.
-func (p *processor) params(st *translation) (values []expr.Value, err error) {
+func (p *processor) params(st *translation) (values []datum.Value, err error) {
 	if len(p.Params) < len(st.Params) {
 		return nil, problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", len(st.Params), len(p.Params))
 	}
@@ -136,10 +136,10 @@ func (p *processor) params(st *translation) (values []expr.Value, err error) {
 }
 
 // constantParam returns a parameter for a translation that contains its value. A description has none.
-func (p *processor) constantParam(number int) expr.Value {
+func (p *processor) constantParam(number int) datum.Value {
 	if number > len(p.Params) {
 		p.volatile = true
-		return expr.Value{}
+		return datum.Value{}
 	}
 	p.constants = append(p.constants, constantParam{number, p.Params[number-1].Clone()})
 	return p.Params[number-1]

@@ -9,7 +9,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -126,9 +126,9 @@ func (p *processor) show(name string) (t result.Table, err error) {
 		t.Rows = nil
 	}
 	if name == "" {
-		t.Columns = append(t.Columns, result.Column{Name: "description", Type: expr.Text.String()})
+		t.Columns = append(t.Columns, result.Column{Name: "description", Type: datum.Text.String()})
 		for i := range t.Rows {
-			t.Rows[i] = append(t.Rows[i], expr.TextOf(""))
+			t.Rows[i] = append(t.Rows[i], datum.TextOf(""))
 		}
 	}
 	for i, c := range t.Columns {

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -15,7 +15,7 @@ type postgresSink struct {
 	statement *translation
 	describes bool
 	columns   []result.Column
-	row       []expr.Value
+	row       []datum.Value
 }
 
 func postgresColumns(columns []pgvalue.Column) []result.Column {
@@ -39,19 +39,19 @@ func (s *postgresSink) Begin(actual []result.Column) error {
 	return s.Sink.Begin(s.columns)
 }
 
-func (s *postgresSink) Row(values []expr.Value) (err error) {
+func (s *postgresSink) Row(values []datum.Value) (err error) {
 	values = values[:len(s.columns)]
 	for i := range values {
 		if t := &s.columns[i].Postgres.Type; values[i].Kind() != t.Held.Kind && !values[i].IsNull() {
 			s.row = append(s.row[:0], values...)
 			values = s.row
-			if values[i], err = expr.CastValue(values[i], t.Held.Plain()); err != nil {
+			if values[i], err = datum.CastValue(values[i], t.Held.Plain()); err != nil {
 				return err
 			}
 		} else if t.OID == pgvalue.BPChar && !values[i].IsNull() { // columns store it without padding
 			s.row = append(s.row[:0], values...)
 			values = s.row
-			values[i] = expr.TextOf(values[i].Str() + strings.Repeat(" ", max(0, int(t.Held.Width)-len([]rune(values[i].Str())))))
+			values[i] = datum.TextOf(values[i].Str() + strings.Repeat(" ", max(0, int(t.Held.Width)-len([]rune(values[i].Str())))))
 		}
 	}
 	return s.Sink.Row(values)
@@ -79,7 +79,7 @@ type limitedSink struct {
 	room int
 }
 
-func (s *limitedSink) Row(values []expr.Value) error {
+func (s *limitedSink) Row(values []datum.Value) error {
 	for _, v := range values {
 		if s.room -= 64 + v.Size(); s.room < 0 {
 			return problem.New(problem.TooExpensive, "a query with a session function can return at most %d MiB", maxEffectBytes>>20)

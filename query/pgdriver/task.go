@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
@@ -26,7 +26,7 @@ func WithTask(ctx context.Context, t Task) context.Context {
 // LiveQuery is the Task that translates a query for package subscribe. Its fields are the result.
 type LiveQuery struct {
 	*pgsql.Statement
-	Values []expr.Value // of the parameters, unless the request only describes
+	Values []datum.Value // of the parameters, unless the request only describes
 }
 
 func (t *LiveQuery) run(ctx context.Context, p *processor, piece parse.Piece, _ result.Sink) (err error) {

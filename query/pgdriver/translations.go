@@ -6,6 +6,7 @@ import (
 	"strings"
 	"weak"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -53,7 +54,7 @@ func newTranslation(text string, o pgsql.Options) (*translation, error) {
 // constantParam is a parameter whose value is part of a translation.
 type constantParam struct {
 	number int
-	value  expr.Value
+	value  datum.Value
 }
 
 // fits reports whether t is valid for the parameters of p.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/duck"
@@ -100,10 +100,10 @@ func (d detail) value(i int) string {
 	if v.IsNull() {
 		return "null"
 	}
-	t := expr.TypeOf(v)
+	t := datum.TypeOf(v)
 	if part := d.Parts[i]; part.Expr == nil && d.Table.ColumnOf(part).Type.Kind == v.Kind() {
 		c := d.Table.ColumnOf(part)
-		if c.Spelling == "bpchar" && v.Kind() == expr.Text {
+		if c.Spelling == "bpchar" && v.Kind() == datum.Text {
 			return fmt.Sprintf("%-*s", int(min(c.Type.Width, maxPadding)), v.Str())
 		}
 		t = c.Type

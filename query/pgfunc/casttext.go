@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -51,7 +51,7 @@ func (e *Env) textFormat(x Expr) (_ Expr, err error) {
 	switch t, base := x.Type, baseOf(x.Type); {
 	case t.OID == pgvalue.Record && t.Fields != nil:
 		return e.recordText(x)
-	case t.Held.Kind == expr.Text && t.Held.Enum == nil:
+	case t.Held.Kind == datum.Text && t.Held.Enum == nil:
 		return heldAs(Padded(x), text), nil
 	case isRegType(t):
 		x, err = e.callScalar(t.Definition().Name+"out", x)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -102,9 +102,9 @@ func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
 	node := spellValue(v, baseOf(t))
 	x := castAs(node, t)
 	switch k := v.Kind(); {
-	case k == expr.Bool, k == expr.Text && t.Held.Enum == nil, k == expr.Integer && v.Int() != math.MinInt32:
+	case k == datum.Bool, k == datum.Text && t.Held.Enum == nil, k == datum.Integer && v.Int() != math.MinInt32:
 		x.Node, x.Bare = node, node
-	case k.IsInteger(), k == expr.Text, k == expr.UUID, k == expr.Decimal && t.Held.Precision < narrowDigits:
+	case k.IsInteger(), k == datum.Text, k == datum.UUID, k == datum.Decimal && t.Held.Precision < narrowDigits:
 		x.Bare = node
 	}
 	x.Constant = new(string(pgvalue.AppendText(nil, v, &t, e.Zone)))
@@ -112,12 +112,12 @@ func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
 }
 
 // typeOfLiteral gives t the digits and dimensions of v.
-func typeOfLiteral(v expr.Value, t pgvalue.Type) pgvalue.Type {
-	if v.Kind() == expr.Decimal {
+func typeOfLiteral(v datum.Value, t pgvalue.Type) pgvalue.Type {
+	if v.Kind() == datum.Decimal {
 		whole, fraction, _ := strings.Cut(strings.TrimLeft(v.String(), "-0"), ".")
 		return numericOf(max(len(whole), 1)+len(fraction), len(fraction), false)
 	}
-	if v.Kind() != expr.List || isVectorType(t) {
+	if v.Kind() != datum.List || isVectorType(t) {
 		return t
 	}
 	var elements []pgvalue.Type
@@ -133,18 +133,18 @@ func typeOfLiteral(v expr.Value, t pgvalue.Type) pgvalue.Type {
 }
 
 // spellValue returns an expression that Kalam's cast converts to v.
-func spellValue(v expr.Value, base pgvalue.Type) *sqltree.Node {
+func spellValue(v datum.Value, base pgvalue.Type) *sqltree.Node {
 	switch k, text := v.Kind(), v.String(); {
-	case k == expr.Null, k == expr.Bool:
+	case k == datum.Null, k == datum.Bool:
 		return sqltree.Constant.With(text)
-	case k.IsInteger(), k == expr.Decimal && base.Held.Precision < narrowDigits:
+	case k.IsInteger(), k == datum.Decimal && base.Held.Precision < narrowDigits:
 		if text[0] == '-' {
 			return sqltree.Group.Of(sqltree.Constant.With(text))
 		}
 		return sqltree.Constant.With(text)
-	case k == expr.Blob:
+	case k == datum.Blob:
 		return sqltree.String.With(`\x` + hex.EncodeToString([]byte(v.Str())))
-	case k == expr.List && len(v.List()) > 0:
+	case k == datum.List && len(v.List()) > 0:
 		items := make([]*sqltree.Node, len(v.List()))
 		for i, item := range v.List() {
 			items[i] = spellValue(item, base)

@@ -4,7 +4,7 @@ import (
 	"math/big"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -21,7 +21,7 @@ const (
 )
 
 func numericOf(precision, scale int, unscaled bool) pgvalue.Type {
-	held := expr.Type{Kind: expr.Decimal, Precision: uint8(min(max(precision, 1), maxDigits)), Scale: uint8(scale)}
+	held := datum.Type{Kind: datum.Decimal, Precision: uint8(min(max(precision, 1), maxDigits)), Scale: uint8(scale)}
 	if unscaled {
 		held.Width = 1
 	}

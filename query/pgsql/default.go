@@ -6,7 +6,10 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -34,7 +37,7 @@ func (d *definer) computedInUTC(n *pg.Node, c pgvalue.Column) *sqltree.Node {
 		return call
 	}
 	tree, err := parse.Expr(assigned.Node.String())
-	return when(err == nil && (expr.Calls(tree, expr.Clock) || expr.Calls(tree, expr.Random)), assigned.Node)
+	return when(err == nil && (expr.Calls(tree, funckind.Clock) || expr.Calls(tree, funckind.Random)), assigned.Node)
 }
 
 // LocalDefault returns the default of a column in the time zone of o, for expr.CompileLocal. The result
@@ -67,46 +70,46 @@ func LocalDefault(c *row.Column, o Options) (local expr.Node) {
 // to localtimestamp and to the assignment, but explicit casts stay in UTC.
 func localClock(c *row.Column, zone *time.Location) expr.Node {
 	n := c.Default.Call()
-	if !expr.Calls(n, expr.Clock) {
+	if !expr.Calls(n, funckind.Clock) {
 		return nil
 	}
-	convert := func(function string, n expr.Node, to expr.Kind) expr.Node {
-		args := []expr.Node{n, expr.Literal{Value: expr.TextOf(zone.String())}}
-		return expr.Cast{X: expr.Call{Name: function, Args: args}, Type: expr.Type{Kind: to}}
+	convert := func(function string, n expr.Node, to datum.Kind) expr.Node {
+		args := []expr.Node{n, expr.Literal{Value: datum.TextOf(zone.String())}}
+		return expr.Cast{X: expr.Call{Name: function, Args: args}, Type: datum.Type{Kind: to}}
 	}
-	isLocal := func(k expr.Kind) bool { return k == expr.Date || k == expr.Time || k == expr.Timestamp }
+	isLocal := func(k datum.Kind) bool { return k == datum.Date || k == datum.Time || k == datum.Timestamp }
 	from, hasLocal := kindOf(n), false
 	n = expr.Rewrite(n, func(n expr.Node) expr.Node {
-		if f, ok := n.(expr.Call); ok && expr.FunctionKindOf(f.Name) == expr.Clock && isLocal(kindOf(f)) {
+		if f, ok := n.(expr.Call); ok && builtin.FunctionKindOf(f.Name) == funckind.Clock && isLocal(kindOf(f)) {
 			hasLocal = true
 			return convert("pg_to_local", expr.Call{Name: "now"}, kindOf(f))
 		}
 		return n
 	})
 	switch to := c.Type.Kind; {
-	case from == expr.TimestampTZ && hasLocal: // a cast in UTC would misread the local time
+	case from == datum.TimestampTZ && hasLocal: // a cast in UTC would misread the local time
 		return nil
-	case from == expr.TimestampTZ && isLocal(to):
+	case from == datum.TimestampTZ && isLocal(to):
 		return convert("pg_to_local", n, to)
 	case !hasLocal:
 		return nil
-	case isLocal(from) && to == expr.TimestampTZ:
+	case isLocal(from) && to == datum.TimestampTZ:
 		return convert("pg_from_local", n, to)
 	}
 	return n
 }
 
 // kindOf returns the kind of an expression that may read the clock, or Null if it does not compile.
-func kindOf(n expr.Node) expr.Kind {
+func kindOf(n expr.Node) datum.Kind {
 	p, err := expr.Compile(expr.Rewrite(n, func(n expr.Node) expr.Node {
-		if f, ok := n.(expr.Call); ok && expr.FunctionKindOf(f.Name) == expr.Clock {
+		if f, ok := n.(expr.Call); ok && builtin.FunctionKindOf(f.Name) == funckind.Clock {
 			v, _, _ := expr.Session{}.Call(f) // the default is valid
 			return expr.Literal{Value: v}
 		}
 		return n
 	}), nil)
 	if err != nil {
-		return expr.Null
+		return datum.Null
 	}
 	return p.Type().Kind
 }

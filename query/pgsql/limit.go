@@ -7,7 +7,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -38,7 +38,7 @@ func (a *analyzer) limit(st *pg.SelectStmt, s *scope) tail {
 
 // constantCount returns the value of a parameter of LIMIT or OFFSET, or nil for NULL.
 func (a *analyzer) constantCount(p *pg.ParamRef, state string) *sqltree.Node {
-	v, err := expr.Convert(a.Value(int(p.Number)), expr.Type{Kind: expr.BigInt})
+	v, err := datum.Convert(a.Value(int(p.Number)), datum.Type{Kind: datum.BigInt})
 	if a.check(p.Location, err); v.IsNull() {
 		return nil
 	}
@@ -56,7 +56,7 @@ type countParam struct {
 
 // ExplainCounts replaces the engine's error for a negative parameter of LIMIT or OFFSET with
 // PostgreSQL's. A check in advance would also refuse a subquery that never runs.
-func (s *Statement) ExplainCounts(err error, params []expr.Value) error {
+func (s *Statement) ExplainCounts(err error, params []datum.Value) error {
 	if !problem.Is(err, problem.InvalidValue) && !problem.Is(err, problem.OutOfRange) {
 		return err
 	}
@@ -64,7 +64,7 @@ func (s *Statement) ExplainCounts(err error, params []expr.Value) error {
 		if c.number > len(params) {
 			continue
 		}
-		v, invalid := expr.Convert(params[c.number-1], expr.Type{Kind: expr.BigInt})
+		v, invalid := datum.Convert(params[c.number-1], datum.Type{Kind: datum.BigInt})
 		if invalid == nil && !v.IsNull() && v.Int() < 0 {
 			return problem.New(problem.As(err).Code, "%s must not be negative", c.word).WithState(c.state)
 		}

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -20,7 +20,7 @@ var (
 // LiftIntegers replaces integer literals with parameters of type int4, so that statements that differ only
 // in them share a translation. It replaces only operands of comparisons and sums in SET and WHERE, and
 // items of VALUES, where a parameter has the same meaning. text must have no parameters.
-func LiftIntegers(text string) (template string, values []expr.Value) {
+func LiftIntegers(text string) (template string, values []datum.Value) {
 	first := parse.TokenAt(text, 0)
 	if !slices.ContainsFunc(liftedStatements, first.Is) || strings.ContainsAny(text, "/[") {
 		return text, nil
@@ -40,7 +40,7 @@ func LiftIntegers(text string) (template string, values []expr.Value) {
 		}
 		if lifting && t.Kind == parse.TokenNumber && context.Kind == parse.TokenSymbol && strings.Contains("=<>+(,", context.Text) {
 			if n, err := strconv.ParseInt(text[start:t.End], 10, 32); err == nil && endsOperand(parse.TokenAt(text, t.End), t) {
-				values = append(values, expr.IntOf(expr.Integer, n))
+				values = append(values, datum.IntOf(datum.Integer, n))
 				b.WriteString(text[copied:start] + "$" + strconv.Itoa(len(values)))
 				copied = t.End
 			}

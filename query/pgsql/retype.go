@@ -7,6 +7,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -32,11 +33,11 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []typeChang
 	old, to := d.expr(own, d.scope), d.columnType(def)
 	using := d.must(def.Location)(d.env.Assign(d.expr(cmp.Or(def.RawDefault, own), d.scope), pgvalue.Column{Name: name, Type: to}))
 	plain, from := def.RawDefault == nil, old.Type.Held
-	if cast := def.RawDefault.GetTypeCast(); cast != nil && (to.Held.Kind != expr.Text || to.Held.Width == 0) { // a cast truncates texts
+	if cast := def.RawDefault.GetTypeCast(); cast != nil && (to.Held.Kind != datum.Text || to.Held.Width == 0) { // a cast truncates texts
 		plain = !to.IsArray() && d.expr(cast.Arg, d.scope).Node.Equal(old.Node) && d.typeName(cast.TypeName).Held.Equal(to.Held)
 	}
-	if plain && to.OID == pgvalue.Numeric && (from.Kind == expr.Real || from.Kind == expr.Double) { // a cast would round tiny values to 0
-		digits := of(pgvalue.Text, sqltree.Call.With("pg_float_digits", old.Node, sqltree.Bool(from.Kind == expr.Real)))
+	if plain && to.OID == pgvalue.Numeric && (from.Kind == datum.Real || from.Kind == datum.Double) { // a cast would round tiny values to 0
+		digits := of(pgvalue.Text, sqltree.Call.With("pg_float_digits", old.Node, sqltree.Bool(from.Kind == datum.Real)))
 		using = d.must(def.Location)(d.env.Coerce(digits, to, pgfunc.Explicit))
 	}
 	if def.RawDefault = nil; !plain || from.Kind != to.Held.Kind && !from.Kind.IsInteger() || to.IsArray() || old.Type.OID == pgvalue.BPChar {
@@ -146,7 +147,7 @@ func (r *retyper) defaultSource(d *row.Default, t pgvalue.Type) *pg.Node {
 	} else if d.Func != "" {
 		return r.guess(d.Call())
 	}
-	v, _, err := expr.DecodeValue(d.Literal)
+	v, _, err := datum.DecodeValue(d.Literal)
 	require(err == nil)
 	return r.castTo(pg.MakeAConstStrNode(string(pgvalue.AppendText(nil, v, &t, r.Zone)), -1), t)
 }

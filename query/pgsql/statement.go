@@ -15,7 +15,7 @@ import (
 	"github.com/pganalyze/pg_query_go/v6/parser"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/pgcatalog"
@@ -35,7 +35,7 @@ type Options struct {
 	// Params, if not nil, replaces Declared with complete types.
 	Params []pgvalue.Type
 	// Value returns the value of a parameter that must become a constant. It may be nil.
-	Value func(number int) expr.Value
+	Value func(number int) datum.Value
 	// Functions returns the overloads of a function that reads the session.
 	Functions func(name string) []pgfunc.Signature
 	// Effects returns the declarations of a function that changes the session or waits.

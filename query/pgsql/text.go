@@ -7,11 +7,11 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"kalamlog.dev/kalam/internal/sql/pgeval"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
-var quote, literal = pgeval.Quote, pgeval.Literal
+var quote, literal = sqlquote.Ident, sqlquote.String
 
 func each[S, T any](list []S, f func(S) T) []T {
 	out := make([]T, len(list))

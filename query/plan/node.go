@@ -1,7 +1,7 @@
 package plan
 
 import (
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/predicate"
 )
@@ -55,10 +55,10 @@ const (
 )
 
 // SystemFields describes the system columns.
-var SystemFields = [...]expr.Field{
-	PartitionColumn: {Name: "_partition", Type: expr.Type{Kind: expr.Integer}},
-	OffsetColumn:    {Name: "_offset", Type: expr.Type{Kind: expr.BigInt}},
-	TimestampColumn: {Name: "_timestamp", Type: expr.Type{Kind: expr.TimestampTZ}},
+var SystemFields = [...]datum.Field{
+	PartitionColumn: {Name: "_partition", Type: datum.Type{Kind: datum.Integer}},
+	OffsetColumn:    {Name: "_offset", Type: datum.Type{Kind: datum.BigInt}},
+	TimestampColumn: {Name: "_timestamp", Type: datum.Type{Kind: datum.TimestampTZ}},
 }
 
 // Scan has the rows of a table that the caller may see.
@@ -145,7 +145,7 @@ func (p *Project) uses() usage {
 // Generate adds a column that gets a new value for each row.
 type Generate struct {
 	Column Column
-	Next   func() expr.Value
+	Next   func() datum.Value
 }
 
 func (g *Generate) uses() usage { return usage{defines: []Column{g.Column}} }

@@ -1,7 +1,9 @@
 package plan
 
 import (
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/operand"
 )
 
 // Column identifies a value. It is an index in Query.Fields.
@@ -11,7 +13,7 @@ type Column int
 type Query struct {
 	Root    *Node
 	Outputs []Output
-	Fields  []expr.Field
+	Fields  []datum.Field
 	Inputs  []Input // in the order of their evaluation
 	Scans   []*Scan
 	// Indexed has the indexed expressions of all scans.
@@ -104,7 +106,7 @@ type Bound struct {
 	Relation Relation
 	Strict   bool
 	Values   []*Scalar
-	Limit    *expr.Limit
+	Limit    *operand.Limit
 	Reads    Set
 	If       *Premise // nil: it holds in each execution
 }

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -106,7 +107,7 @@ func (b *binding) withOwner(t *catalog.Table, n expr.Node) expr.Node {
 	}
 	return safe(t, expr.Rewrite(n, func(n expr.Node) expr.Node {
 		if c, ok := n.(expr.Column); ok && strings.EqualFold(c.Name, catalog.UserColumn) {
-			return expr.Cast{X: expr.Literal{Value: expr.TextOf(b.caller.Name)}, Type: expr.Type{Kind: expr.Text}}
+			return expr.Cast{X: expr.Literal{Value: datum.TextOf(b.caller.Name)}, Type: datum.Type{Kind: datum.Text}}
 		}
 		return n
 	}))
@@ -242,7 +243,7 @@ func possible(t *catalog.Table, n expr.Cast) expr.Node {
 	}
 	p, err := expr.Compile(n, t.Fields()) // the fields resolve the name of an enum
 	if err == nil {
-		_, err = p.Eval(expr.Values(nil))
+		_, err = p.Eval(datum.Values(nil))
 	}
 	if err != nil {
 		n.X = expr.Literal{}
@@ -259,11 +260,11 @@ func unknownOfNullList(n expr.Binary) expr.Node {
 	return expr.Case{Whens: []expr.When{{Cond: expr.Unary{Op: "IS NOT NULL", X: n.R}, Then: n}}}
 }
 
-func truth(b bool) expr.Node { return expr.Literal{Value: expr.BoolOf(b)} }
+func truth(b bool) expr.Node { return expr.Literal{Value: datum.BoolOf(b)} }
 
 func isTruth(n expr.Node, b bool) bool {
 	l, ok := n.(expr.Literal)
-	return ok && l.Value.Kind() == expr.Bool && l.Value.Bool() == b
+	return ok && l.Value.Kind() == datum.Bool && l.Value.Bool() == b
 }
 
 // all joins conditions with AND, some with OR. There may be none.

@@ -3,6 +3,8 @@ package policy
 import (
 	"errors"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -42,21 +44,21 @@ type Set struct {
 }
 
 // Shows reports whether a row of the table exists for the caller. row has the newest schema.
-func (b *Bound) Shows(row expr.Row) (bool, error) { return holds(b.using, row) }
+func (b *Bound) Shows(row datum.Row) (bool, error) { return holds(b.using, row) }
 
 // Evaluate is like Shows, but also fails if the policies exceed their budget on the row.
-func (b *Bound) Evaluate(row expr.Row) (bool, error) { return b.using.Match(row) }
+func (b *Bound) Evaluate(row datum.Row) (bool, error) { return b.using.Match(row) }
 
 // Admits reports whether the caller may write a row. row has the newest schema.
-func (b *Bound) Admits(row expr.Row) (bool, error) { return holds(b.check, row) }
+func (b *Bound) Admits(row datum.Row) (bool, error) { return holds(b.check, row) }
 
 // Filter returns the compiled Using, which tells where the rows can be.
 func (b *Bound) Filter() expr.Filter { return b.using }
 
 // holds fails only if a lookup does. Any other error could quote the row, and hides it.
-func holds(f expr.Filter, row expr.Row) (bool, error) {
+func holds(f expr.Filter, row datum.Row) (bool, error) {
 	ok, err := f.Match(row)
-	if _, unread := errors.AsType[expr.ProbeError](err); unread {
+	if _, unread := errors.AsType[builtin.ProbeError](err); unread {
 		return false, err
 	}
 	return ok, nil

@@ -3,6 +3,7 @@ package policy
 import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -39,7 +40,7 @@ func (k *checker) condition(t *catalog.Table, c condition) error {
 			return n
 		}
 		if call.Name == memberCall {
-			var result expr.Type
+			var result datum.Type
 			result, failed = k.member(t, c.Members[memberOf(call)], call.Args[1:])
 			return unknown(result)
 		}
@@ -59,17 +60,17 @@ func (k *checker) condition(t *catalog.Table, c condition) error {
 	if err != nil {
 		return err
 	}
-	if program.Type().Kind != expr.Bool {
+	if program.Type().Kind != datum.Bool {
 		return problem.New(problem.TypeMismatch, "a policy is a condition, not %s", program.Type())
 	}
 	return nil
 }
 
-func unknown(t expr.Type) expr.Node { return expr.Cast{X: expr.Literal{}, Type: t} }
+func unknown(t datum.Type) expr.Node { return expr.Cast{X: expr.Literal{}, Type: t} }
 
 // member checks a subquery and returns the type of its result.
-func (k *checker) member(t *catalog.Table, m membership, values []expr.Node) (expr.Type, error) {
-	result := expr.Type{Kind: expr.Bool}
+func (k *checker) member(t *catalog.Table, m membership, values []expr.Node) (datum.Type, error) {
+	result := datum.Type{Kind: datum.Bool}
 	of, err := tableOf(k.catalog, k.namespace, m.Table)
 	if err != nil {
 		return result, err
@@ -92,9 +93,9 @@ func (k *checker) member(t *catalog.Table, m membership, values []expr.Node) (ex
 }
 
 // checkComparable returns an error if a column cannot be compared with an expression over t.
-func checkComparable(column expr.Type, t *catalog.Table, value expr.Node) error {
+func checkComparable(column datum.Type, t *catalog.Table, value expr.Node) error {
 	p, err := expr.Compile(value, t.Fields())
-	if err != nil || p.Type().Kind == expr.Null {
+	if err != nil || p.Type().Kind == datum.Null {
 		return err
 	}
 	_, err = expr.Compile(expr.Binary{Op: "=", L: unknown(column), R: unknown(p.Type())}, nil)

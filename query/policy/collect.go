@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -148,7 +149,7 @@ func (b *binding) scan(q *subquery, stop func() bool) error {
 }
 
 // take adds a matching row to the result if rows is 1, and removes it if rows is -1.
-func (q *subquery) take(row expr.Row, rows int) error {
+func (q *subquery) take(row datum.Row, rows int) error {
 	q.looked += rows
 	if ok, err := q.matches(row); err != nil || !ok {
 		return err

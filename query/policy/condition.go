@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/parse"
@@ -105,7 +106,7 @@ func (b *block) expand(n expr.Node) expr.Node {
 			values = append(values, b.expand(f.Node))
 		}
 		m, correlated := b.open(l.Rows, l.Value).membership(l.Kind)
-		index := expr.Literal{Value: expr.IntOf(expr.Integer, int64(len(b.members)))}
+		index := expr.Literal{Value: datum.IntOf(datum.Integer, int64(len(b.members)))}
 		b.members = append(b.members, m)
 		return expr.Call{Name: memberCall, Args: slices.Concat([]expr.Node{index}, values, correlated)}
 	})

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // found is the result of a subquery: the number of rows for each tuple without NULL. A copy must
@@ -45,21 +45,21 @@ const tupleBytes = 56
 var secretSeed = maphash.MakeSeed()
 
 // keyOf encodes a tuple. All integers become BIGINT.
-func keyOf(tuple []expr.Value) string {
+func keyOf(tuple []datum.Value) string {
 	key := make([]byte, 0, 64)
 	for _, v := range tuple {
 		if v.Kind().IsInteger() {
-			v = expr.IntOf(expr.BigInt, v.Int())
+			v = datum.IntOf(datum.BigInt, v.Int())
 		}
-		key = expr.AppendValue(key, v)
+		key = datum.AppendValue(key, v)
 	}
 	return string(key)
 }
 
 // appendTuple appends the values of a key to tuple.
-func appendTuple(tuple []expr.Value, key string) ([]expr.Value, error) {
+func appendTuple(tuple []datum.Value, key string) ([]datum.Value, error) {
 	for rest := []byte(key); len(rest) > 0; {
-		v, n, err := expr.DecodeValue(rest)
+		v, n, err := datum.DecodeValue(rest)
 		if err != nil {
 			return nil, err
 		}
@@ -135,8 +135,8 @@ func (f *found) keys() iter.Seq[string] {
 }
 
 // sorted returns the tuples in ascending order.
-func (f *found) sorted() ([][]expr.Value, error) {
-	tuples := make([][]expr.Value, 0, f.size)
+func (f *found) sorted() ([][]datum.Value, error) {
+	tuples := make([][]datum.Value, 0, f.size)
 	for key := range f.keys() {
 		tuple, err := appendTuple(nil, key)
 		if err != nil {
@@ -144,6 +144,6 @@ func (f *found) sorted() ([][]expr.Value, error) {
 		}
 		tuples = append(tuples, tuple)
 	}
-	slices.SortFunc(tuples, func(a, b []expr.Value) int { return slices.CompareFunc(a, b, expr.Compare) })
+	slices.SortFunc(tuples, func(a, b []datum.Value) int { return slices.CompareFunc(a, b, datum.Compare) })
 	return tuples, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -113,7 +114,7 @@ func hasLookup(n expr.Node) bool {
 func (l *lookup) Name() string { return fmt.Sprintf("lookup_%p", l) }
 
 // Contains implements expr.ProbeSet.
-func (l *lookup) Contains(tuple []expr.Value) (bool, error) {
+func (l *lookup) Contains(tuple []datum.Value) (bool, error) {
 	key := keyOf(tuple)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -181,7 +182,7 @@ func (l *lookup) awaitLog(v *materializer.View) error {
 }
 
 // hasMore reports whether more than n rows of t match the subquery and have a tuple.
-func (l *lookup) hasMore(v *materializer.View, t *catalog.Table, tuple []expr.Value, n int) (bool, error) {
+func (l *lookup) hasMore(v *materializer.View, t *catalog.Table, tuple []datum.Value, n int) (bool, error) {
 	equal := make(expr.Filter, len(tuple))
 	for i, value := range tuple {
 		var err error

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
@@ -119,7 +120,7 @@ func (q *subquery) failure() error {
 }
 
 // matches reports whether a row fulfils the condition.
-func (q *subquery) matches(row expr.Row) (bool, error) {
+func (q *subquery) matches(row datum.Row) (bool, error) {
 	if ok, err := q.filter.Match(row); err != nil || !ok {
 		return false, err
 	}
@@ -186,8 +187,8 @@ func (q *subquery) neverNull(p *expr.Program) bool {
 // valuesOf returns the values of the columns in a row. ok is false if one is NULL or fails: an error
 // would tell what is in the row. An exceeded budget is an error, and so is any failure in a strict
 // subquery.
-func (q *subquery) valuesOf(row expr.Row) (values []expr.Value, ok bool, err error) {
-	values = make([]expr.Value, len(q.programs))
+func (q *subquery) valuesOf(row datum.Row) (values []datum.Value, ok bool, err error) {
+	values = make([]datum.Value, len(q.programs))
 	for i, p := range q.programs {
 		v, err := p.Eval(row)
 		if problem.Is(err, problem.TooExpensive) {
@@ -212,13 +213,13 @@ func (q *subquery) value() (expr.Node, error) {
 	}
 	tuples, err := q.found.sorted()
 	if len(tuples) == 0 {
-		return q.literal(0, expr.Value{}), err
+		return q.literal(0, datum.Value{}), err
 	}
 	return q.literal(0, tuples[0][0]), nil
 }
 
 // condition says that the values of a row of t were found.
-func (q *subquery) condition(t *catalog.Table, tuples [][]expr.Value) expr.Node {
+func (q *subquery) condition(t *catalog.Table, tuples [][]datum.Value) expr.Node {
 	switch {
 	case len(q.values) == 0:
 		return truth(len(tuples) > 0)
@@ -248,13 +249,13 @@ func (q *subquery) condition(t *catalog.Table, tuples [][]expr.Value) expr.Node 
 
 // among says that the values from number i on are those of one of the rows, which are sorted: a = 1 AND b IN (2, 3)
 // OR a = 2 AND b IN (2).
-func (q *subquery) among(i int, rows [][]expr.Value) expr.Node {
+func (q *subquery) among(i int, rows [][]datum.Value) expr.Node {
 	if i == len(q.values)-1 {
 		return expr.In{X: q.values[i], List: q.list(i, rows)}
 	}
 	var groups []expr.Node
 	for len(rows) > 0 {
-		n := slices.IndexFunc(rows, func(r []expr.Value) bool { return expr.Compare(r[i], rows[0][i]) != 0 })
+		n := slices.IndexFunc(rows, func(r []datum.Value) bool { return datum.Compare(r[i], rows[0][i]) != 0 })
 		if n < 0 {
 			n = len(rows)
 		}
@@ -264,7 +265,7 @@ func (q *subquery) among(i int, rows [][]expr.Value) expr.Node {
 	return some(groups)
 }
 
-func (q *subquery) list(i int, rows [][]expr.Value) []expr.Node {
+func (q *subquery) list(i int, rows [][]datum.Value) []expr.Node {
 	list := make([]expr.Node, len(rows))
 	for n, row := range rows {
 		list[n] = q.literal(i, row[i])
@@ -274,7 +275,7 @@ func (q *subquery) list(i int, rows [][]expr.Value) []expr.Node {
 
 // literal returns a value of column i as a constant. It gets the type of the column if the value
 // that it is compared with has another: constants without one adapt to that.
-func (q *subquery) literal(i int, v expr.Value) expr.Node {
+func (q *subquery) literal(i int, v datum.Value) expr.Node {
 	if q.alike[i] {
 		return expr.Literal{Value: v}
 	}

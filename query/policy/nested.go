@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -22,7 +23,7 @@ func (b *binding) visibleIn(t *catalog.Table) (expr.Node, error) {
 	}
 	var parts []expr.Node
 	if t.Kind == catalog.User {
-		name := expr.Literal{Value: expr.TextOf(b.caller.Name)}
+		name := expr.Literal{Value: datum.TextOf(b.caller.Name)}
 		parts = append(parts, expr.Binary{Op: "=", L: expr.Column{Name: catalog.UserColumn}, R: name})
 	}
 	if authorize.For(b.catalog, b.subject(b.caller)).HasPoliciesFor(t) {

@@ -2,7 +2,9 @@ package policy
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/bind"
@@ -65,11 +67,11 @@ func tableOf(c *catalog.Catalog, namespace string, name parse.TableName) (*catal
 
 // callerValue gives the functions that depend on the caller alone. ok is false for any other.
 func (b *binding) callerValue(n expr.Call) (v expr.Node, ok bool, err error) {
-	switch expr.FunctionKindOf(n.Name) {
-	case expr.Caller:
+	switch builtin.FunctionKindOf(n.Name) {
+	case funckind.Caller:
 		value, ok, err := expr.Session{User: b.caller.Name, Role: b.caller.Role(), Claim: b.caller.Login.Claim}.Call(n)
 		return expr.Literal{Value: value}, ok, err
-	case expr.Clock, expr.Random:
+	case funckind.Clock, funckind.Random:
 		return nil, true, problem.New(problem.Unsupported, "%s() gives another value each time: a policy depends on rows and on the caller alone", n.Name)
 	default:
 		return nil, false, nil

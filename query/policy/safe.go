@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -105,7 +106,7 @@ func converts(t *catalog.Table, x expr.Node, others ...expr.Node) bool {
 
 // operand describes one side of a comparison.
 type operand struct {
-	expr.Type
+	datum.Type
 	constant bool
 	adapts   bool // it is NULL or a string literal, which take the type of the other side
 }
@@ -115,7 +116,7 @@ type operand struct {
 func operandOf(t *catalog.Table, n expr.Node) operand {
 	switch n := n.(type) {
 	case expr.Literal:
-		return operand{Type: expr.TypeOf(n.Value), constant: true, adapts: n.Value.IsNull() || n.Value.Kind() == expr.Text}
+		return operand{Type: datum.TypeOf(n.Value), constant: true, adapts: n.Value.IsNull() || n.Value.Kind() == datum.Text}
 	case expr.Cast:
 		_, constant := n.X.(expr.Literal)
 		return operand{Type: n.Type, constant: constant}
@@ -128,11 +129,11 @@ func operandOf(t *catalog.Table, n expr.Node) operand {
 			return operand{Type: p.Type()}
 		}
 	}
-	return operand{Type: expr.Type{Kind: expr.Bool}}
+	return operand{Type: datum.Type{Kind: datum.Bool}}
 }
 
 // failsBeside reports whether a value of the row may fail to be cast when it is compared with b.
 func (a operand) failsBeside(b operand) bool {
-	same := a.Kind == b.Kind && (a.Kind != expr.Decimal && a.Kind != expr.List || a.Equal(b.Type))
+	same := a.Kind == b.Kind && (a.Kind != datum.Decimal && a.Kind != datum.List || a.Equal(b.Type))
 	return !a.constant && !b.adapts && !same && (!a.Kind.IsInteger() || !b.Kind.IsInteger())
 }

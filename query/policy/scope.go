@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -108,7 +108,7 @@ type claimPaths struct {
 var claimCall = regexp.MustCompile(`(?i)\bjwt"?\s*(?:\(\s*'([^']+)'\s*\)|\(|--|/\*)`)
 
 func (p *claimPaths) addFrom(sql string) {
-	if !strings.Contains(strings.ToLower(sql), expr.ClaimFunction) {
+	if !strings.Contains(strings.ToLower(sql), builtin.ClaimFunction) {
 		return
 	}
 	for _, call := range claimCall.FindAllStringSubmatch(sql, -1) {
@@ -134,7 +134,7 @@ func (e *Engine) claimsOf(c *catalog.Catalog) claimPaths {
 			read.addFrom(p.Check)
 		}
 		for _, column := range t.Schema().Columns {
-			if d := column.Default; d != nil && d.Func == expr.ClaimFunction {
+			if d := column.Default; d != nil && d.Func == builtin.ClaimFunction {
 				read.paths = append(read.paths, d.Claim)
 			}
 		}

@@ -3,7 +3,7 @@ package policy
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/bind"
@@ -37,16 +37,15 @@ func Standalone(c *catalog.Catalog, p *rights.Policy) (_ *rights.Policy, exact b
 
 // qualify returns the text of a condition on t with full table names.
 func qualify(c planned, t *catalog.Table, home string) string {
-	quote := func(name string) string { return expr.SQL(expr.Column{Name: name}) }
 	texts := map[int]string{}
 	for _, name := range c.names {
 		if name.Former {
-			texts[name.Position] = quote(t.Namespace) + "." + quote(t.Name)
+			texts[name.Position] = sqlquote.Ident(t.Namespace) + "." + sqlquote.Ident(t.Name)
 		}
 	}
 	for _, s := range c.sources {
 		if name := s.Written.Table; name.Namespace == "" {
-			texts[name.Position] = quote(home) + "." + quote(name.Name)
+			texts[name.Position] = sqlquote.Ident(home) + "." + sqlquote.Ident(name.Name)
 		}
 	}
 	return c.query.Replace(texts)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/predicate"
@@ -13,14 +14,14 @@ import (
 
 // ValueSet is an expr.ProbeSet that holds the result of a subquery in memory.
 type ValueSet struct {
-	Types []expr.Type // of the values of a tuple
+	Types []datum.Type // of the values of a tuple
 	found found
 }
 
 // canProbe reports whether values of two types are equal exactly if keyOf encodes them equally.
-func canProbe(a, b expr.Type) bool {
+func canProbe(a, b datum.Type) bool {
 	return a.Kind.IsInteger() && b.Kind.IsInteger() ||
-		a.Equal(b) && row.CanBeKey(a.Kind) && !a.IsRich() && a.Kind != expr.Real && a.Kind != expr.Double
+		a.Equal(b) && row.CanBeKey(a.Kind) && !a.IsRich() && a.Kind != datum.Real && a.Kind != datum.Double
 }
 
 // probe is the form of condition for a large result.
@@ -29,11 +30,11 @@ func (q *subquery) probe() expr.Node {
 	for _, p := range q.programs {
 		t := p.Type()
 		if t.Kind.IsInteger() {
-			t = expr.Type{Kind: expr.BigInt}
+			t = datum.Type{Kind: datum.BigInt}
 		}
 		set.Types = append(set.Types, t)
 	}
-	probe, null := expr.Probe{Set: set, Args: q.values}, unknown(expr.Type{Kind: expr.Bool})
+	probe, null := expr.Probe{Set: set, Args: q.values}, unknown(datum.Type{Kind: datum.Bool})
 	if q.exists || !q.strict { // NULL and false have the same effect unless it is strict
 		return probe
 	}
@@ -47,14 +48,14 @@ func (q *subquery) probe() expr.Node {
 func (s *ValueSet) Name() string { return fmt.Sprintf("set_%d_%x", s.found.size, s.found.secret) }
 
 // Contains implements expr.ProbeSet.
-func (s *ValueSet) Contains(tuple []expr.Value) (bool, error) {
+func (s *ValueSet) Contains(tuple []datum.Value) (bool, error) {
 	return s.found.count(keyOf(tuple)) > 0, nil
 }
 
 // Tuples yields the tuples in no particular order. Each is valid until the next one.
-func (s *ValueSet) Tuples() iter.Seq2[[]expr.Value, error] {
-	return func(yield func([]expr.Value, error) bool) {
-		buffer := make([]expr.Value, 0, len(s.Types))
+func (s *ValueSet) Tuples() iter.Seq2[[]datum.Value, error] {
+	return func(yield func([]datum.Value, error) bool) {
+		buffer := make([]datum.Value, 0, len(s.Types))
 		for key := range s.found.keys() {
 			if !yield(appendTuple(buffer, key)) {
 				return

@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -13,12 +14,12 @@ import (
 // encoded keys.
 type Column struct {
 	Place int // index in the schema
-	Type  expr.Type
+	Type  datum.Type
 
 	// Listed reports that the column must equal one of Values. If Values is empty, no row satisfies
 	// the condition.
 	Listed bool
-	Values []expr.Value // of the column's type, ascending and distinct
+	Values []datum.Value // of the column's type, ascending and distinct
 
 	Ranged bool   // Low or High is set
 	Low    []byte // inclusive lower bound
@@ -30,7 +31,7 @@ func (c *Column) IsNull() bool { return len(c.Values) == 1 && c.Values[0].IsNull
 
 // take applies the limit of one condition. It reports whether the condition is true for exactly the
 // rows that have one of Values.
-func (c *Column) take(l *expr.Limit) (whole bool) {
+func (c *Column) take(l *operand.Limit) (whole bool) {
 	switch {
 	case l.None:
 		c.keep(nil)
@@ -43,7 +44,7 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 		c.until(storage.After(key))
 		return false
 	}
-	if low, err := row.EncodeKey(nil, []expr.Value{l.Low}); err == nil {
+	if low, err := row.EncodeKey(nil, []datum.Value{l.Low}); err == nil {
 		if l.Above {
 			low = storage.After(low)
 		}
@@ -53,7 +54,7 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 			c.from(low)
 		}
 	}
-	if high, err := row.EncodeKey(nil, []expr.Value{l.High}); err == nil {
+	if high, err := row.EncodeKey(nil, []datum.Value{l.High}); err == nil {
 		if !l.Below {
 			high = storage.After(high)
 		}
@@ -64,15 +65,15 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 
 // list restricts the column to the values of a limit. A REAL column is not restricted, because
 // several of its values may equal one listed value.
-func (c *Column) list(values []expr.Value) (whole bool) {
+func (c *Column) list(values []datum.Value) (whole bool) {
 	if !c.canList() {
 		return false
 	}
-	own := make([]expr.Value, 0, len(values))
+	own := make([]datum.Value, 0, len(values))
 	for _, v := range values {
-		if v.Kind() != c.Type.Kind || v.Kind() == expr.Decimal {
+		if v.Kind() != c.Type.Kind || v.Kind() == datum.Decimal {
 			var err error
-			if v, err = expr.CastValue(v, c.Type); err != nil {
+			if v, err = datum.CastValue(v, c.Type); err != nil {
 				continue // the column cannot hold this value
 			}
 		}
@@ -82,7 +83,7 @@ func (c *Column) list(values []expr.Value) (whole bool) {
 	return true
 }
 
-func (c *Column) canList() bool { return c.Type.Kind != expr.Real && row.CanBeIndexed(c.Type.Kind) }
+func (c *Column) canList() bool { return c.Type.Kind != datum.Real && row.CanBeIndexed(c.Type.Kind) }
 
 func (c *Column) from(key []byte) {
 	c.Ranged = true
@@ -99,12 +100,12 @@ func (c *Column) until(key []byte) {
 }
 
 // keep intersects the column's possible values with values.
-func (c *Column) keep(values []expr.Value) {
-	slices.SortFunc(values, expr.Compare)
-	values = slices.CompactFunc(values, func(a, b expr.Value) bool { return expr.Compare(a, b) == 0 })
+func (c *Column) keep(values []datum.Value) {
+	slices.SortFunc(values, datum.Compare)
+	values = slices.CompactFunc(values, func(a, b datum.Value) bool { return datum.Compare(a, b) == 0 })
 	if c.Listed {
-		values = slices.DeleteFunc(values, func(v expr.Value) bool {
-			_, found := slices.BinarySearchFunc(c.Values, v, expr.Compare)
+		values = slices.DeleteFunc(values, func(v datum.Value) bool {
+			_, found := slices.BinarySearchFunc(c.Values, v, datum.Compare)
 			return !found
 		})
 	}

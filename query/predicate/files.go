@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"sort"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
@@ -29,7 +29,7 @@ func (r *Rows) Filter() Filter {
 		}
 		b := bounded{Column: c, id: r.schema.Columns[c.Place].ID}
 		for _, v := range c.Values {
-			key, err := row.EncodeKey(nil, []expr.Value{v})
+			key, err := row.EncodeKey(nil, []datum.Value{v})
 			if err != nil {
 				return nil
 			}

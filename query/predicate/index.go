@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -18,7 +19,7 @@ type Extension struct {
 
 // Field describes the values at a place.
 type Field struct {
-	Type    expr.Type
+	Type    datum.Type
 	NotNull bool
 }
 
@@ -109,15 +110,15 @@ func Repeated(t *catalog.Table, where expr.Node) (e Extension) {
 
 // IndexExpression decodes a stored expression of an index. The result is nil if a query evaluates it by
 // other rules, because an earlier release has stored it.
-func IndexExpression(t *catalog.Table, encoded []byte) (expr.Node, expr.Type) {
+func IndexExpression(t *catalog.Table, encoded []byte) (expr.Node, datum.Type) {
 	n, err := expr.Decode(encoded)
 	if err != nil {
-		return nil, expr.Type{}
+		return nil, datum.Type{}
 	}
 	n = expr.Unmarked(n)
 	p, err := expr.Compile(n, t.Fields())
 	if err != nil || p.Misread() != nil || !bytes.Equal(expr.Encode(p.ToStore(n)), encoded) {
-		return nil, expr.Type{}
+		return nil, datum.Type{}
 	}
 	return n, p.Type().Plain()
 }

@@ -3,7 +3,10 @@ package predicate
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -37,9 +40,9 @@ func (r *Rows) User() string { return r.user }
 // restricted to that user's rows.
 func Of(t *catalog.Table, where expr.Node, user string) *Rows {
 	var known expr.Filter
-	conjuncts, fields, budget := expr.Conjuncts(where), t.Schema().Fields(), expr.DefaultBudget()
+	conjuncts, fields, budget := expr.Conjuncts(where), t.Schema().Fields(), meter.DefaultBudget()
 	for _, n := range conjuncts {
-		if p, err := budget.CompileFilter(n, fields); err == nil && p.Misread() == nil {
+		if p, err := expr.CompileFilterWithin(budget, n, fields); err == nil && p.Misread() == nil {
 			known = append(known, p)
 		}
 	}
@@ -53,7 +56,7 @@ func Filtered(t *catalog.Table, where expr.Filter, user string) *Rows {
 	r := &Rows{Table: t, schema: t.Schema()}
 	if t.Kind == catalog.User && user != "" {
 		r.user = user
-		r.column(r.schema.Key[0]).keep([]expr.Value{expr.TextOf(user)})
+		r.column(r.schema.Key[0]).keep([]datum.Value{datum.TextOf(user)})
 	}
 	for _, p := range where {
 		l := p.Limit()
@@ -64,7 +67,7 @@ func Filtered(t *catalog.Table, where expr.Filter, user string) *Rows {
 }
 
 // Narrow applies the limit of a further condition to a column.
-func (r *Rows) Narrow(place int, l *expr.Limit) {
+func (r *Rows) Narrow(place int, l *operand.Limit) {
 	r.column(place).take(l)
 	r.recheck = true
 }
@@ -76,7 +79,7 @@ func (r *Rows) NarrowToNull(place int) {
 	case r.Field(place).NotNull:
 		r.column(place).keep(nil)
 	case !slices.Contains(r.schema.Key, place):
-		r.column(place).keep([]expr.Value{{}})
+		r.column(place).keep([]datum.Value{{}})
 	}
 	r.recheck = true
 }
@@ -85,7 +88,7 @@ func (r *Rows) NarrowToNull(place int) {
 // The rows then serve only to choose a path, and cannot be narrowed further.
 func (r *Rows) AssumeValues(place, n int) {
 	if c := r.column(place); c.canList() && (!c.Listed || len(c.Values) > n) {
-		c.Listed, c.Values = true, []expr.Value{expr.BoolOf(false), expr.BoolOf(true)}[:n]
+		c.Listed, c.Values = true, []datum.Value{datum.BoolOf(false), datum.BoolOf(true)}[:n]
 	}
 }
 
@@ -108,20 +111,20 @@ func (r *Rows) Columns() []Column { return r.columns }
 
 // Keys returns the keys that the rows can have, each with one value per key column. ok is false if
 // the condition does not fix every key column, or if there are more than MaxKeys keys.
-func (r *Rows) Keys() (keys [][]expr.Value, ok bool) { return r.KeysUpTo(MaxKeys) }
+func (r *Rows) Keys() (keys [][]datum.Value, ok bool) { return r.KeysUpTo(MaxKeys) }
 
 // KeysUpTo is like Keys, with another maximum.
-func (r *Rows) KeysUpTo(most int) (keys [][]expr.Value, ok bool) {
+func (r *Rows) KeysUpTo(most int) (keys [][]datum.Value, ok bool) {
 	if r.Table.Kind == catalog.Stream || len(r.schema.Key) == 0 {
 		return nil, false
 	}
-	keys = [][]expr.Value{nil}
+	keys = [][]datum.Value{nil}
 	for _, place := range r.schema.Key {
 		c := r.Column(place)
 		if c == nil || !c.Listed || len(keys)*len(c.Values) > most || r.isFloat(place) {
 			return nil, false
 		}
-		var next [][]expr.Value
+		var next [][]datum.Value
 		for _, k := range keys {
 			for _, v := range c.Values {
 				next = append(next, append(slices.Clip(k), v))
@@ -137,7 +140,7 @@ func (r *Rows) NeedsRecheck() bool { return r.recheck }
 
 // Partitions returns the partitions that can contain the rows.
 func (r *Rows) Partitions() []log.PartitionID {
-	columns := make([][]expr.Value, len(r.schema.Key))
+	columns := make([][]datum.Value, len(r.schema.Key))
 	for i, place := range r.schema.Key {
 		if c := r.Column(place); c != nil && c.Listed {
 			columns[i] = c.Values
@@ -149,7 +152,7 @@ func (r *Rows) Partitions() []log.PartitionID {
 // isFloat reports whether several values of a column may compare equal.
 func (r *Rows) isFloat(place int) bool {
 	k := r.schema.Columns[place].Type.Kind
-	return k == expr.Real || k == expr.Double
+	return k == datum.Real || k == datum.Double
 }
 
 // column returns the entry of a column, creating it if necessary. The next call may invalidate the

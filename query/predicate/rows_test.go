@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -14,11 +14,11 @@ import (
 func notes() *catalog.Table {
 	kinds := []struct {
 		name string
-		kind expr.Kind
-	}{{"room", expr.Text}, {"id", expr.Integer}, {"price", expr.Double}, {"seen", expr.TimestampTZ}}
+		kind datum.Kind
+	}{{"room", datum.Text}, {"id", datum.Integer}, {"price", datum.Double}, {"seen", datum.TimestampTZ}}
 	s := &row.Schema{Version: 1, Key: []int{0, 1}}
 	for i, c := range kinds {
-		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 1), Name: c.name, Type: expr.Type{Kind: c.kind}})
+		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 1), Name: c.name, Type: datum.Type{Kind: c.kind}})
 	}
 	return &catalog.Table{Name: "notes", Kind: catalog.Shared, Partitions: 1, Versions: []*row.Schema{s}}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -45,7 +45,7 @@ func (p Preparer) paramTypes(ctx context.Context, piece parse.Piece, statement p
 		}
 	}
 	for i, t := range types {
-		types[i] = modifiers.ReplaceAllString(strings.Replace(cmp.Or(t, expr.Text.String()), "HUGEINT", decimalParam, 1), "")
+		types[i] = modifiers.ReplaceAllString(strings.Replace(cmp.Or(t, datum.Text.String()), "HUGEINT", decimalParam, 1), "")
 	}
 	return types, nil
 }
@@ -106,34 +106,34 @@ func (p Preparer) typeOf(ctx context.Context, query string) (string, error) {
 
 // asParam converts a value to the type of a parameter. A DECIMAL keeps all its digits, and the
 // statement itself converts values to types that no column can have.
-func asParam(v expr.Value, name string) (expr.Value, error) {
-	t, err := expr.ParseType(name)
+func asParam(v datum.Value, name string) (datum.Value, error) {
+	t, err := datum.ParseType(name)
 	if err != nil || v.IsNull() {
 		return v, nil //nolint:nilerr // see above
 	}
 	if name == decimalParam {
 		whole, fraction, _ := strings.Cut(strings.TrimSpace(v.String()), ".")
 		if digits := len(whole) + len(fraction); digits <= 38 && !strings.ContainsAny(whole+fraction, "eE") {
-			t = expr.Type{Kind: expr.Decimal, Precision: 38, Scale: uint8(len(fraction))}
+			t = datum.Type{Kind: datum.Decimal, Precision: 38, Scale: uint8(len(fraction))}
 		}
 	}
-	return expr.Convert(v, t)
+	return datum.Convert(v, t)
 }
 
 // samples returns a value of each type, with which a statement is planned. DuckDB folds expressions of
 // NULL, which would lose their types.
-func samples(types []string, preferred string) []expr.Value {
-	values := make([]expr.Value, len(types))
+func samples(types []string, preferred string) []datum.Value {
+	values := make([]datum.Value, len(types))
 	for i, name := range types {
 		if element, ok := strings.CutSuffix(name, "[]"); ok {
-			values[i] = expr.ListOf(samples([]string{element}, preferred))
+			values[i] = datum.ListOf(samples([]string{element}, preferred))
 			continue
 		}
-		if _, err := expr.ParseType(name); err != nil {
+		if _, err := datum.ParseType(name); err != nil {
 			continue
 		}
 		for _, text := range []string{preferred, "1", "2000-01-01", "00:00:00", "00000000-0000-0000-0000-000000000000"} {
-			if v, err := asParam(expr.TextOf(text), name); err == nil {
+			if v, err := asParam(datum.TextOf(text), name); err == nil {
 				values[i] = v
 				break
 			}

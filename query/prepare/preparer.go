@@ -7,7 +7,8 @@ import (
 	"weak"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -121,8 +122,8 @@ func (p Preparer) Bind(ctx context.Context, x parse.Execute, out result.Sink) (B
 	if len(x.Arguments) != len(st.Params) {
 		return Bound{}, problem.New(problem.SyntaxError, "prepared statement %q takes %d parameters, not %d", x.Name, len(st.Params), len(x.Arguments))
 	}
-	c, budget := *p.Call, expr.DefaultBudget()
-	c.Params = make([]expr.Value, len(st.Params))
+	c, budget := *p.Call, meter.DefaultBudget()
+	c.Params = make([]datum.Value, len(st.Params))
 	for i, argument := range x.Arguments {
 		v, err := p.ConstantWithin(budget, argument)
 		if err == nil {
@@ -140,7 +141,7 @@ func (p Preparer) Bind(ctx context.Context, x parse.Execute, out result.Sink) (B
 type describedSink struct {
 	result.Sink
 	columns []result.Column
-	casts   map[int]expr.Type
+	casts   map[int]datum.Type
 }
 
 func (d *describedSink) Begin(actual []result.Column) error {
@@ -148,12 +149,12 @@ func (d *describedSink) Begin(actual []result.Column) error {
 		return errResultChanged
 	}
 	columns := slices.Clone(d.columns)
-	d.casts = map[int]expr.Type{}
+	d.casts = map[int]datum.Type{}
 	for i, c := range actual {
 		if c.Type == columns[i].Type {
 			continue
 		}
-		if t, err := expr.ParseType(columns[i].Type); err != nil || t.Kind == expr.Decimal && strings.HasPrefix(c.Type, decimalParam) {
+		if t, err := datum.ParseType(columns[i].Type); err != nil || t.Kind == datum.Decimal && strings.HasPrefix(c.Type, decimalParam) {
 			columns[i].Type = c.Type
 		} else {
 			d.casts[i] = t
@@ -162,12 +163,12 @@ func (d *describedSink) Begin(actual []result.Column) error {
 	return d.Sink.Begin(columns)
 }
 
-func (d *describedSink) Row(values []expr.Value) (err error) {
+func (d *describedSink) Row(values []datum.Value) (err error) {
 	if len(d.casts) > 0 {
 		values = slices.Clone(values)
 	}
 	for i, t := range d.casts {
-		if values[i], err = expr.CastValue(values[i], t); err != nil {
+		if values[i], err = datum.CastValue(values[i], t); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -183,9 +184,9 @@ func (p *Plan) safeConditions(c *call.Call, s scan) []string {
 		return nil
 	}
 	var out []string
-	budget := expr.DefaultBudget()
+	budget := meter.DefaultBudget()
 	for _, n := range expr.Conjuncts(where) {
-		if program, err := budget.CompileFilter(n, s.table.Fields()); err == nil && program.Limit() != nil {
+		if program, err := expr.CompileFilterWithin(budget, n, s.table.Fields()); err == nil && program.Limit() != nil {
 			out = append(out, expr.ForDuckDB(n))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/call"
@@ -69,8 +70,8 @@ func (e *Engine) evaluateChanges(ctx context.Context, c *call.Call, b *changeBou
 	return changes, err
 }
 
-func isPositionText(v expr.Value) bool {
-	if v.Kind() != expr.Text {
+func isPositionText(v datum.Value) bool {
+	if v.Kind() != datum.Text {
 		return false
 	}
 	_, err := log.ParsePosition(v.Str())

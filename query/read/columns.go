@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
@@ -99,7 +100,7 @@ func (s *scan) masked(ctx context.Context, c *call.Call, snap *snapshot, source 
 	}
 	items := make([]string, len(columns))
 	for i, name := range columns {
-		items[i] = duck.Ident(name)
+		items[i] = sqlquote.Ident(name)
 		if slices.Contains(visible, name) && !slices.Contains(s.reads.named, name) && !slices.Contains(s.reads.internal, name) {
 			items[i] = "CASE WHEN false THEN " + items[i] + " END AS " + items[i]
 		}

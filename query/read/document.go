@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -54,7 +54,7 @@ func (p *planner) isBlob(written []string) bool {
 			}
 			if column, ok := columnIn(r, t, written); ok {
 				place, _ := t.Schema().Column(column)
-				return t.Schema().Columns[place].Type.Kind == expr.Blob
+				return t.Schema().Columns[place].Type.Kind == datum.Blob
 			}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -19,16 +19,16 @@ import (
 )
 
 // Explanation is the result of EXPLAIN. Each row has a name and a value.
-type Explanation struct{ rows [][]expr.Value }
+type Explanation struct{ rows [][]datum.Value }
 
 // Add adds a row.
 func (x *Explanation) Add(name, format string, args ...any) {
-	x.rows = append(x.rows, []expr.Value{expr.TextOf(name), expr.TextOf(fmt.Sprintf(format, args...))})
+	x.rows = append(x.rows, []datum.Value{datum.TextOf(name), datum.TextOf(fmt.Sprintf(format, args...))})
 }
 
 // Table returns the rows as a result.
 func (x *Explanation) Table() result.Table {
-	text := expr.Text.String()
+	text := datum.Text.String()
 	return result.Table{Columns: []result.Column{{Name: "explain_key", Type: text}, {Name: "explain_value", Type: text}}, Rows: x.rows}
 }
 
@@ -109,7 +109,7 @@ func (e *Engine) analyzeShort(ctx context.Context, st call.Statement, p *Plan, r
 		return fmt.Sprintf("%d, of %d looked at", r.rows(), r.Read), err
 	}
 	n := 0
-	err = e.Run(ctx, st, p, r.env.Changes, result.Rows(func([]expr.Value) error { n++; return nil }))
+	err = e.Run(ctx, st, p, r.env.Changes, result.Rows(func([]datum.Value) error { n++; return nil }))
 	return strconv.Itoa(n), err
 }
 
@@ -144,7 +144,7 @@ func (e *Engine) explainFiles(x *Explanation, tables []*catalog.Table) error {
 		if t.ID < catalog.FirstUserTable {
 			continue
 		}
-		of, err := row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, int64(t.ID))})
+		of, err := row.EncodeKey(nil, []datum.Value{datum.IntOf(datum.BigInt, int64(t.ID))})
 		if err != nil {
 			return fmt.Errorf("explain: %w", err)
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -81,7 +81,7 @@ func (e *Engine) explainOnce(ctx context.Context, st call.Statement, p *Plan, ch
 	q, text := *p, ""
 	q.edits = append([]edit{{with: word}}, p.edits...)
 	q.sql = word + p.sql
-	last := result.Rows(func(values []expr.Value) error {
+	last := result.Rows(func(values []datum.Value) error {
 		text = values[len(values)-1].Str()
 		return nil
 	})

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -33,7 +34,7 @@ func (p *Plan) withIntegers(st call.Statement, run func(call.Statement) error) e
 		}
 	}
 	for i, v := range st.Params {
-		if v.Kind() == expr.BigInt && mixed[i+1] {
+		if v.Kind() == datum.BigInt && mixed[i+1] {
 			return problem.As(first).
 				WithHint("$%d has several uses and is a BIGINT; write $%d::INT where an INTEGER is needed", i+1, i+1)
 		}
@@ -74,14 +75,14 @@ func (p *Plan) nextTo(a parse.Parameter, operators []string) bool {
 
 // narrowIntegers makes an INTEGER of each BIGINT parameter that fits, is not mixed and is not next to
 // one of the operators. It reports whether there was one.
-func (p *Plan) narrowIntegers(params []expr.Value, operators []string, mixed map[int]bool) (changed bool) {
+func (p *Plan) narrowIntegers(params []datum.Value, operators []string, mixed map[int]bool) (changed bool) {
 	stays := maps.Clone(mixed)
 	for _, a := range parse.Parameters(p.Text) {
 		stays[a.Number] = stays[a.Number] || p.nextTo(a, operators)
 	}
 	for i, v := range params {
-		if v.Kind() == expr.BigInt && !stays[i+1] && v.Int() >= -math.MaxInt32 && v.Int() <= math.MaxInt32 {
-			params[i], changed = expr.IntOf(expr.Integer, v.Int()), true
+		if v.Kind() == datum.BigInt && !stays[i+1] && v.Int() >= -math.MaxInt32 && v.Int() <= math.MaxInt32 {
+			params[i], changed = datum.IntOf(datum.Integer, v.Int()), true
 		}
 	}
 	return changed

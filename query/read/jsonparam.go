@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -25,18 +25,18 @@ func (p *planner) documentParameters() {
 		if others[n] {
 			p.plan.shared = append(p.plan.shared, n)
 		} else {
-			p.convertParameter(n, expr.Type{Kind: expr.JSON})
+			p.convertParameter(n, datum.Type{Kind: datum.JSON})
 		}
 	}
 }
 
 // checkArrays applies expr.CheckSharedArray to the parameters that are JSON only in some places.
-func (p *Plan) checkArrays(params []expr.Value) error {
+func (p *Plan) checkArrays(params []datum.Value) error {
 	for _, n := range p.shared {
 		if n < 1 || n > len(params) {
 			continue
 		}
-		if err := expr.CheckSharedArray(params[n-1]); err != nil {
+		if err := datum.CheckSharedArray(params[n-1]); err != nil {
 			return err
 		}
 	}
@@ -45,8 +45,8 @@ func (p *Plan) checkArrays(params []expr.Value) error {
 
 // withDocuments returns p with a cast of each JSON parameter that is an argument of a JSONB
 // constructor. DuckDB receives such a value as text, and would make a JSON string of it.
-func (p *Plan) withDocuments(params []expr.Value) *Plan {
-	if !slices.ContainsFunc(params, func(v expr.Value) bool { return v.Kind().IsJSON() }) {
+func (p *Plan) withDocuments(params []datum.Value) *Plan {
+	if !slices.ContainsFunc(params, func(v datum.Value) bool { return v.Kind().IsJSON() }) {
 		return p
 	}
 	documents := map[int]bool{} // by the offset of the parameter
@@ -102,9 +102,9 @@ func endsWithFunction(text string) bool {
 
 // comparedTypes returns the types of the columns that parameters are compared with, by where the
 // parameters end. A member of a JSON column counts as the column, as in $1 = j->'a'.
-func (p *planner) comparedTypes() map[int]expr.Type {
+func (p *planner) comparedTypes() map[int]datum.Type {
 	const blank = " \t\r\n"
-	types := map[int]expr.Type{}
+	types := map[int]datum.Type{}
 	for _, read := range p.Reads(p.columnNames) {
 		if read.At < 0 || read.Shadowed {
 			continue

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -39,10 +40,10 @@ func (p *planner) listParameters() {
 		case !ok || strings.HasSuffix(before, "||"):
 		case numbers[x.Start] > 0 && parse.TokenAt(p.Text, x.End).IsSymbol(")"):
 			t := p.typeOfRead(read)
-			if t.Kind == expr.Null {
-				p.convertParameter(numbers[x.Start], expr.Type{Kind: expr.Text})
+			if t.Kind == datum.Null {
+				p.convertParameter(numbers[x.Start], datum.Type{Kind: datum.Text})
 			} else {
-				p.convertParameter(numbers[x.Start], expr.Type{Kind: expr.List, Elem: &t})
+				p.convertParameter(numbers[x.Start], datum.Type{Kind: datum.List, Elem: &t})
 			}
 		case equality && strings.TrimRight(before, "+-*/%^&|<=>~#@") == before:
 			p.convertElements(arrayElements(p.Text, x), numbers, p.typeOfRead(read))
@@ -51,12 +52,12 @@ func (p *planner) listParameters() {
 }
 
 // convertParameter notes the type of a parameter. One that has several types is not converted.
-func (p *planner) convertParameter(n int, t expr.Type) {
+func (p *planner) convertParameter(n int, t datum.Type) {
 	if other, ok := p.plan.lists[n]; ok && !other.Equal(t) {
-		t = expr.Type{Kind: expr.Text}
+		t = datum.Type{Kind: datum.Text}
 	}
 	if p.plan.lists == nil {
-		p.plan.lists = map[int]expr.Type{}
+		p.plan.lists = map[int]datum.Type{}
 	}
 	p.plan.lists[n] = t
 }
@@ -72,8 +73,8 @@ func comparisonAt(text string, from int) (op string, next parse.Token) {
 }
 
 // convertElements converts the strings and parameters of an array to the type t.
-func (p *planner) convertElements(elements []parse.Token, numbers map[int]int, t expr.Type) {
-	if t.Kind == expr.Null || t.Kind == expr.Text || t.Kind.IsJSON() || t.Kind == expr.List {
+func (p *planner) convertElements(elements []parse.Token, numbers map[int]int, t datum.Type) {
+	if t.Kind == datum.Null || t.Kind == datum.Text || t.Kind.IsJSON() || t.Kind == datum.List {
 		return
 	}
 	for _, e := range elements {
@@ -112,12 +113,12 @@ func quantifiedAt(text string, from int) (op string, x parse.Token, ok bool) {
 }
 
 // typeOfRead returns the type of a column of a table or view, or none if package expr lacks it.
-func (p *planner) typeOfRead(read references.Read) expr.Type {
+func (p *planner) typeOfRead(read references.Read) datum.Type {
 	names, _, _ := p.tableName(read.Table)
 	namespace, name := p.inNamespace(names)
 	if v := p.catalog.StoredView(namespace, name); v != nil {
 		if i := slices.Index(v.ColumnNames(), read.Column); i >= 0 {
-			if t, err := expr.ParseType(v.Columns[i].Type); err == nil {
+			if t, err := datum.ParseType(v.Columns[i].Type); err == nil {
 				return t
 			}
 		}
@@ -126,12 +127,12 @@ func (p *planner) typeOfRead(read references.Read) expr.Type {
 			return t.Schema().Columns[place].Type.Plain()
 		}
 	}
-	return expr.Type{}
+	return datum.Type{}
 }
 
 // typedLists returns the parameters with the conversions that listParameters has noted. A value
 // stays as it is if that fails, and DuckDB reports the mismatch.
-func (p *Plan) typedLists(params []expr.Value) []expr.Value {
+func (p *Plan) typedLists(params []datum.Value) []datum.Value {
 	if len(p.lists) > 0 {
 		params = slices.Clone(params)
 	}
@@ -150,26 +151,26 @@ func (p *Plan) typedLists(params []expr.Value) []expr.Value {
 }
 
 // castTexts converts a text or a list of texts to the type t, or to numbers if t would round them.
-func castTexts(v expr.Value, t expr.Type) (expr.Value, error) {
+func castTexts(v datum.Value, t datum.Type) (datum.Value, error) {
 	element := t
-	if t.Kind == expr.List {
+	if t.Kind == datum.List {
 		element = *t.Elem
 	}
 	if number, lossy := expr.NumberOfText(v, element); lossy {
 		return number, nil
 	}
-	return expr.CastInput(v, t)
+	return datum.CastInput(v, t)
 }
 
 // holdsTexts reports whether v is a text, or a list of texts, where t has another type.
-func holdsTexts(v expr.Value, t expr.Type) bool {
-	if t.Kind != expr.List {
-		return t.Kind != expr.Text && v.Kind() == expr.Text
+func holdsTexts(v datum.Value, t datum.Type) bool {
+	if t.Kind != datum.List {
+		return t.Kind != datum.Text && v.Kind() == datum.Text
 	}
-	return t.Elem.Kind != expr.Text && v.Kind() == expr.List && slices.ContainsFunc(v.List(), isText)
+	return t.Elem.Kind != datum.Text && v.Kind() == datum.List && slices.ContainsFunc(v.List(), isText)
 }
 
-func isText(v expr.Value) bool { return v.Kind() == expr.Text }
+func isText(v datum.Value) bool { return v.Kind() == datum.Text }
 
 // withLists calls run. If DuckDB refuses to compare an expression that is not a column with a list of
 // texts, as in abs(n) = ANY($1), it calls run again with the list converted to the type of the
@@ -179,14 +180,14 @@ func (p *Plan) withLists(st call.Statement, run func(call.Statement) error) erro
 	if !problem.HasReason(first, problem.ComparedWithText) {
 		return first
 	}
-	t, err := expr.ParseType(problem.As(first).Subject)
+	t, err := datum.ParseType(problem.As(first).Subject)
 	numbers := p.untypedLists(st.Params)
 	if err != nil || len(numbers) != 1 {
 		return first
 	}
 	c, i := *st.Call, numbers[0]-1
 	c.Params = slices.Clone(c.Params)
-	if c.Params[i], err = castTexts(c.Params[i], expr.Type{Kind: expr.List, Elem: &t}); err != nil {
+	if c.Params[i], err = castTexts(c.Params[i], datum.Type{Kind: datum.List, Elem: &t}); err != nil {
 		return first
 	}
 	st.Call = &c
@@ -198,7 +199,7 @@ func (p *Plan) withLists(st call.Statement, run func(call.Statement) error) erro
 
 // untypedLists returns the numbers of the lists of texts whose only use is as the argument of ANY or
 // ALL, without a column that gives them a type.
-func (p *Plan) untypedLists(params []expr.Value) (numbers []int) {
+func (p *Plan) untypedLists(params []datum.Value) (numbers []int) {
 	uses, quantified := map[int]int{}, map[int]bool{}
 	for _, word := range parse.Keywords(p.Text, "any", "some", "all") {
 		x := parse.TokenAt(p.Text, parse.TokenAt(p.Text, word.End).End)
@@ -210,8 +211,8 @@ func (p *Plan) untypedLists(params []expr.Value) (numbers []int) {
 	}
 	for _, a := range all {
 		n := a.Number
-		if n >= 1 && n <= len(params) && uses[n] == 1 && quantified[a.At] && p.lists[n].Kind != expr.List &&
-			params[n-1].Kind() == expr.List && slices.ContainsFunc(params[n-1].List(), isText) {
+		if n >= 1 && n <= len(params) && uses[n] == 1 && quantified[a.At] && p.lists[n].Kind != datum.List &&
+			params[n-1].Kind() == datum.List && slices.ContainsFunc(params[n-1].List(), isText) {
 			numbers = append(numbers, n)
 		}
 	}
@@ -220,14 +221,14 @@ func (p *Plan) untypedLists(params []expr.Value) (numbers []int) {
 
 // explainLists adds a hint to a type mismatch if a TEXT column is compared with a list parameter
 // whose elements are not texts.
-func (p *Plan) explainLists(err error, params []expr.Value) error {
+func (p *Plan) explainLists(err error, params []datum.Value) error {
 	if !problem.Is(err, problem.TypeMismatch) {
 		return err
 	}
-	isOther := func(v expr.Value) bool { return v.Kind() != expr.Null && !isText(v) }
+	isOther := func(v datum.Value) bool { return v.Kind() != datum.Null && !isText(v) }
 	for i, v := range params {
 		t := p.lists[i+1]
-		if t.Kind == expr.List && t.Elem.Kind == expr.Text && v.Kind() == expr.List &&
+		if t.Kind == datum.List && t.Elem.Kind == datum.Text && v.Kind() == datum.List &&
 			slices.ContainsFunc(v.List(), isOther) {
 			return problem.As(err).WithHint("send the elements of $%d as texts, or cast the column", i+1)
 		}

@@ -3,7 +3,9 @@ package read
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -14,7 +16,7 @@ func (p *Plan) misread(c *call.Call) error {
 	if !slices.ContainsFunc(p.literals, p.isMisread) {
 		return nil
 	}
-	budget := expr.DefaultBudget()
+	budget := meter.DefaultBudget()
 	for _, e := range p.edits {
 		for _, s := range e.scans {
 			if s.barrier != nil {
@@ -26,7 +28,7 @@ func (p *Plan) misread(c *call.Call) error {
 				continue
 			}
 			for _, n := range expr.Conjuncts(where) {
-				if program, err := budget.CompileFilter(n, s.table.Schema().Fields()); err == nil && program.Misread() != nil {
+				if program, err := expr.CompileFilterWithin(budget, n, s.table.Schema().Fields()); err == nil && program.Misread() != nil {
 					return call.Statement{Text: p.Text}.Locate(program.Misread())
 				}
 			}
@@ -38,5 +40,5 @@ func (p *Plan) misread(c *call.Call) error {
 // isMisread reports whether there is such a text at a place of the query.
 func (p *Plan) isMisread(at int) bool {
 	v, ok := parse.LiteralAt(p.Text, at)
-	return ok && v.Kind() == expr.Text && expr.CheckCast(v.String(), expr.Type{Kind: expr.Date}) != nil
+	return ok && v.Kind() == datum.Text && datum.CheckCast(v.String(), datum.Type{Kind: datum.Date}) != nil
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/references"
 )
@@ -72,7 +72,7 @@ func (p *planner) matchCase() {
 			meant = spellings[foldedName(r.name)]
 		}
 		if len(meant) > 0 && !slices.ContainsFunc(meant, func(c string) bool { return references.SameName(c, r.name) }) {
-			p.plan.edits = append(p.plan.edits, edit{at: r.token.Start, end: r.token.End, with: duck.Ident(meant[0])})
+			p.plan.edits = append(p.plan.edits, edit{at: r.token.Start, end: r.token.End, with: sqlquote.Ident(meant[0])})
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -11,10 +12,10 @@ import (
 // withInLists returns p with x = ANY($1) written as x IN (...), and x <> ALL($1) as NOT IN, for each
 // list of numbers or booleans. DuckDB compares these with text only in that form. It returns nil if
 // there is no such list.
-func (p *Plan) withInLists(params []expr.Value) *Plan {
-	lists := map[int][]expr.Value{} // by the offset of the parameter
+func (p *Plan) withInLists(params []datum.Value) *Plan {
+	lists := map[int][]datum.Value{} // by the offset of the parameter
 	for _, a := range parse.Parameters(p.Text) {
-		if a.Number >= 1 && a.Number <= len(params) && params[a.Number-1].Kind() == expr.List {
+		if a.Number >= 1 && a.Number <= len(params) && params[a.Number-1].Kind() == datum.List {
 			lists[a.At] = params[a.Number-1].List()
 		}
 	}

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
@@ -61,7 +63,7 @@ func (p *planner) readPast(r *references.Table, t *catalog.Table, at *moment) (s
 	if at.isChanges() {
 		columns = append(columns, duck.SystemColumns()...)
 	}
-	before := "(SELECT " + duck.IdentList(columns) + " FROM "
+	before := "(SELECT " + sqlquote.Idents(columns) + " FROM "
 	s.at = len(before)
 	return before + name + ")", []scan{s}
 }
@@ -85,14 +87,14 @@ func (e *Engine) evaluatePast(ctx context.Context, c *call.Call, r pastRead) (du
 		changes, err := e.evaluateChanges(ctx, c, r.changes)
 		return duck.Past{Table: r.table, Changes: changes}, err
 	}
-	m, err := e.evaluateMoment(ctx, c, r.value, func(expr.Value) bool { return r.isPosition })
+	m, err := e.evaluateMoment(ctx, c, r.value, func(datum.Value) bool { return r.isPosition })
 	if err != nil {
 		return duck.Past{}, err
 	}
 	return duck.Past{Table: r.table, Moment: *m}, nil
 }
 
-func (e *Engine) evaluateMoment(ctx context.Context, c *call.Call, value expr.Node, isPosition func(expr.Value) bool) (*duck.Moment, error) {
+func (e *Engine) evaluateMoment(ctx context.Context, c *call.Call, value expr.Node, isPosition func(datum.Value) bool) (*duck.Moment, error) {
 	fixed, err := c.Fix(value)
 	if err != nil {
 		return nil, err
@@ -110,8 +112,8 @@ func (e *Engine) evaluateMoment(ctx context.Context, c *call.Call, value expr.No
 	return m, err
 }
 
-func (e *Engine) positionOf(ctx context.Context, v expr.Value) (log.Position, error) {
-	if v.Kind() != expr.Text {
+func (e *Engine) positionOf(ctx context.Context, v datum.Value) (log.Position, error) {
+	if v.Kind() != datum.Text {
 		return log.Position{}, problem.New(problem.TypeMismatch, "a position is a text").WithHint("replies and events carry them, such as '1:4711'")
 	}
 	p, err := log.ParsePosition(v.Str())
@@ -121,15 +123,15 @@ func (e *Engine) positionOf(ctx context.Context, v expr.Value) (log.Position, er
 	return p, e.Log.Reach(ctx, p)
 }
 
-func momentOf(c *call.Call, v expr.Value) (int64, error) {
-	t, err := expr.CastValue(v, expr.Type{Kind: expr.TimestampTZ})
+func momentOf(c *call.Call, v datum.Value) (int64, error) {
+	t, err := datum.CastValue(v, datum.Type{Kind: datum.TimestampTZ})
 	switch {
 	case err != nil:
 		return 0, err
 	case t.IsNull():
 		return 0, problem.New(problem.InvalidValue, "the moment is NULL")
 	case t.Int() > c.Now:
-		return 0, problem.New(problem.InvalidValue, "the moment %s lies in the future", t).WithHint("the server's time is %s", expr.IntOf(expr.TimestampTZ, c.Now))
+		return 0, problem.New(problem.InvalidValue, "the moment %s lies in the future", t).WithHint("the server's time is %s", datum.IntOf(datum.TimestampTZ, c.Now))
 	}
 	return max(t.Int(), 0), nil // no change is older, and DuckDB rejects -infinity
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -82,7 +83,7 @@ func (p *Plan) pivotValues(ctx context.Context, c *call.Call, snap *snapshot, ch
 		return nil, err
 	}
 	var list []string
-	err = p.stream(ctx, call.Statement{Call: c}, snap.Snapshot, result.Rows(func(values []expr.Value) error {
+	err = p.stream(ctx, call.Statement{Call: c}, snap.Snapshot, result.Rows(func(values []datum.Value) error {
 		if len(list) == maxPivotColumns {
 			return problem.New(problem.Unsupported, "a PIVOT that finds its columns by itself makes at most %d", maxPivotColumns).
 				WithHint("pivot on fewer values, or name them: PIVOT t ON state IN ('new', 'paid')")

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -26,7 +26,7 @@ type Plan struct {
 	// that sql has all parameters under their own numbers.
 	params       []int
 	capturesUser bool                  // see CheckCallerWords
-	lists        map[int]expr.Type     // by the number of a parameter, see listParameters
+	lists        map[int]datum.Type    // by the number of a parameter, see listParameters
 	shared       []int                 // parameters that are JSON in some of their places
 	tree         *sqltree.Node         // see From
 	short        *shortText            // for package exec
@@ -37,7 +37,7 @@ type Plan struct {
 	literals     []int                 // where in Text the literals in conditions begin
 	pivots       []pivotValues         // pivots whose columns must be found first
 	clock        bool                  // the query may ask for the time
-	enums        []*expr.Enum          // that casts name
+	enums        []*datum.Enum         // that casts name
 	unknownType  bool                  // a cast names a type that the caller does not see, so the plan is not cached
 }
 
@@ -57,11 +57,11 @@ func (p *Plan) From(tree *sqltree.Node) *Plan {
 }
 
 // given returns the parameters that sql has, in order. all has the parameters of the request.
-func (p *Plan) given(all []expr.Value) []expr.Value {
+func (p *Plan) given(all []datum.Value) []datum.Value {
 	if all = p.typedLists(all); p.params == nil {
 		return all
 	}
-	out := make([]expr.Value, 0, len(p.params))
+	out := make([]datum.Value, 0, len(p.params))
 	for _, n := range p.params {
 		if n <= len(all) {
 			out = append(out, all[n-1])

@@ -6,7 +6,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
@@ -101,7 +101,7 @@ func (p *Prepared) current(tables cache.Tables) bool {
 
 // hasSameEnums reports whether the types in casts are those that the caller would get now.
 func (p *Prepared) hasSameEnums(c *call.Call, catalog *catalog.Catalog) bool {
-	return p.Query == nil || !slices.ContainsFunc(p.Query.enums, func(e *expr.Enum) bool {
+	return p.Query == nil || !slices.ContainsFunc(p.Query.enums, func(e *datum.Enum) bool {
 		return catalog.Version() != p.Query.catalog || authorize.For(catalog, c.Caller).ResolveEnum("", e) != e
 	})
 }

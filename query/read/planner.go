@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
@@ -158,7 +159,7 @@ func (p *planner) replace(ctx context.Context, r *references.Table) error {
 	}
 	if r.Alias == "" {
 		r.Alias = name
-		with += " AS " + duck.Ident(name)
+		with += " AS " + sqlquote.Ident(name)
 	}
 	p.plan.edits = append(p.plan.edits, edit{at: begin, end: end, with: with, scans: scans})
 	return nil
@@ -207,9 +208,9 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 		sql, scans := p.readPast(r, t, at)
 		return sql, scans, nil
 	}
-	view := internal + duck.Ident(duck.ViewName(t.ID))
+	view := internal + sqlquote.Ident(duck.ViewName(t.ID))
 	if p.full {
-		view = internal + duck.Ident(duck.FullViewName(t.ID))
+		view = internal + sqlquote.Ident(duck.FullViewName(t.ID))
 	}
 	return view, []scan{p.scanOf(r, t, view)}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/policy"
@@ -28,7 +29,7 @@ func (s *snapshot) joinProbes(ctx context.Context, source string, condition expr
 		for i, x := range probe.Args {
 			args[i] = expr.ForDuckDB(expr.Attempt(x))
 			// The condition evaluates x again, so that it fails where the probe would.
-			result.Whens = append(result.Whens, expr.When{Cond: expr.Unary{Op: "IS NULL", X: x}, Then: expr.Literal{Value: expr.BoolOf(false)}})
+			result.Whens = append(result.Whens, expr.When{Cond: expr.Unary{Op: "IS NULL", X: x}, Then: expr.Literal{Value: datum.BoolOf(false)}})
 		}
 		source = fmt.Sprintf("(SELECT *, (%s) IN (SELECT * FROM %s) AS %s FROM %s)", strings.Join(args, ", "), table, expr.SQL(found), source)
 		return result
@@ -67,8 +68,8 @@ func joinLists(source string, condition expr.Node, schema *row.Schema) (string, 
 }
 
 // isPlainValueOf reports whether a comparison of t with a value of kind k cannot fail.
-func isPlainValueOf(t expr.Type, k expr.Kind) bool {
-	return k == expr.Null || k.IsInteger() && t.Kind.IsInteger() || k == t.Kind && t.Enum == nil && (k == expr.Text || k == expr.UUID)
+func isPlainValueOf(t datum.Type, k datum.Kind) bool {
+	return k == datum.Null || k.IsInteger() && t.Kind.IsInteger() || k == t.Kind && t.Enum == nil && (k == datum.Text || k == datum.UUID)
 }
 
 // tableOf returns the name of a temporary table with the tuples of a set.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/references"
 )
@@ -44,7 +44,7 @@ func (p *planner) qualifyGrouped() error {
 			return problem.New(problem.Ambiguous, "%q may mean a column or an alias of the select list", c.Name).
 				At(p.Position(c.At)).WithHint("choose another alias")
 		}
-		p.plan.edits = append(p.plan.edits, edit{at: c.At, end: c.At, with: duck.Ident(c.Table) + "."})
+		p.plan.edits = append(p.plan.edits, edit{at: c.At, end: c.At, with: sqlquote.Ident(c.Table) + "."})
 	}
 	return nil
 }

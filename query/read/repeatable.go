@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -27,7 +28,7 @@ func (p *planner) snapshotMoment(t *catalog.Table) *moment {
 	if p.repeatable == nil || !hasPast(t) {
 		return nil
 	}
-	return &moment{isPosition: true, value: expr.Literal{Value: expr.TextOf(p.repeatable.Position.String())}}
+	return &moment{isPosition: true, value: expr.Literal{Value: datum.TextOf(p.repeatable.Position.String())}}
 }
 
 // asOfSnapshot returns the plan with which DuckDB reads the snapshot of a call. A cached plan reads the

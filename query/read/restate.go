@@ -7,10 +7,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/references"
 )
@@ -40,7 +40,7 @@ func (e *Engine) Restate(ctx context.Context, c *catalog.Catalog, v *catalog.Sto
 	if p.narrowed { // a subquery that replaces a table has no schema
 		p.removeColumnSchemas()
 	}
-	p.nameEnums((*expr.Enum).SQL)
+	p.nameEnums((*datum.Enum).SQL)
 	err = p.plan.apply()
 	return parse.WithJSONBOperators(p.plan.sql), p.narrowed, err
 }
@@ -51,17 +51,17 @@ func (p *planner) restateTable(r *references.Table) {
 		return
 	}
 	namespace, name := p.inNamespace(names)
-	with := duck.Ident(namespace) + "." + duck.Ident(name)
+	with := sqlquote.Ident(namespace) + "." + sqlquote.Ident(name)
 	all := p.allColumnNames(namespace, name)
 	if later := p.laterColumns(r, namespace, name, all); len(later) > 0 {
 		p.narrowed = true
 		kept := slices.DeleteFunc(slices.Clone(all), func(c string) bool { return slices.Contains(later, c) })
 		if before := p.tokenBefore(starts[0]); before.Is("table") { // TABLE does not accept a subquery
-			starts[0], with = before.Start, "SELECT "+duck.IdentList(kept)+" FROM "+with
+			starts[0], with = before.Start, "SELECT "+sqlquote.Idents(kept)+" FROM "+with
 		} else if !p.expandStar(r, kept, later) {
-			with = "(SELECT " + duck.IdentList(kept) + " FROM " + with + ")"
+			with = "(SELECT " + sqlquote.Idents(kept) + " FROM " + with + ")"
 			if r.Alias == "" {
-				with += " AS " + duck.Ident(name)
+				with += " AS " + sqlquote.Ident(name)
 			}
 		}
 	}
@@ -79,7 +79,7 @@ func (p *planner) expandStar(r *references.Table, kept, later []string) bool {
 	if len(names) == 0 || !strings.HasSuffix(p.Text[:end], "*") || slices.ContainsFunc(later, func(c string) bool { return rest.needs(r, c) }) {
 		return false
 	}
-	p.plan.edits = append(p.plan.edits, edit{at: starts[0], end: end, with: duck.IdentList(kept)})
+	p.plan.edits = append(p.plan.edits, edit{at: starts[0], end: end, with: sqlquote.Idents(kept)})
 	return true
 }
 
@@ -122,9 +122,9 @@ func (p *planner) renameTable(namespace, from, to string) (found bool) {
 		if n, name := p.inNamespace(names); r.CTE || n != namespace || name != from {
 			continue
 		}
-		with := duck.Ident(namespace) + "." + duck.Ident(to)
+		with := sqlquote.Ident(namespace) + "." + sqlquote.Ident(to)
 		if r.Alias == "" {
-			with += " AS " + duck.Ident(from)
+			with += " AS " + sqlquote.Ident(from)
 		}
 		p.plan.edits, found = append(p.plan.edits, edit{at: starts[0], end: end, with: with}), true
 	}

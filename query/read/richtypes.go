@@ -4,15 +4,15 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // nameEnums replaces the names of enums in casts. DuckDB reports those that do not exist.
-func (p *planner) nameEnums(name func(*expr.Enum) string) {
+func (p *planner) nameEnums(name func(*datum.Enum) string) {
 	for _, use := range parse.TypeUses(p.Text) {
 		e := authorize.For(p.catalog, p.caller).ResolveEnum(p.namespace, use.Name)
 		p.plan.unknownType = p.plan.unknownType || e == nil
@@ -25,7 +25,7 @@ func (p *planner) nameEnums(name func(*expr.Enum) string) {
 
 // richTypes adapts a query that may use JSONB or enums.
 func (p *planner) richTypes() {
-	p.nameEnums(func(e *expr.Enum) string { return duck.Ident(e.DuckName()) })
+	p.nameEnums(func(e *datum.Enum) string { return sqlquote.Ident(e.DuckName()) })
 	names := p.richNames()
 	if len(names.JSONB)+len(names.Enum)+len(names.Interval) == 0 && !strings.Contains(strings.ToLower(p.Text), "jsonb") && !strings.Contains(p.Text, "@/") {
 		return
@@ -65,7 +65,7 @@ func (p *planner) richNames() parse.RichNames {
 		for _, c := range t.Schema().Columns {
 			if add(catalog.ViewColumn{Name: c.Name, Type: c.Type.String()}); c.Type.Enum != nil {
 				n.Enum[strings.ToLower(c.Name)] = true
-			} else if c.Type.Kind == expr.Interval {
+			} else if c.Type.Kind == datum.Interval {
 				n.Interval[strings.ToLower(c.Name)] = true
 			}
 		}

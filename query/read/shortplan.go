@@ -8,7 +8,8 @@ import (
 	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/call"
@@ -82,7 +83,7 @@ type variant struct {
 	err        error
 	signature  string
 	translated bool
-	inlined    []expr.Value // the values of Inlined
+	inlined    []datum.Value // the values of Inlined
 	program    *exec.Program
 	columns    []result.Column // as the binder has found them
 	certain    bool            // DuckDB need not confirm them
@@ -90,7 +91,7 @@ type variant struct {
 }
 
 // variantFor returns the bound query for a call, and the values of its parameters.
-func (p *Plan) variantFor(c *call.Call) (*variant, []expr.Value, error) {
+func (p *Plan) variantFor(c *call.Call) (*variant, []datum.Value, error) {
 	text := p.short
 	text.once.Do(func() { p.findTemplate(c.Built) })
 	t, params := text.template, c.Params
@@ -117,8 +118,8 @@ func (p *Plan) variantFor(c *call.Call) (*variant, []expr.Value, error) {
 	return v, params, v.err
 }
 
-func (v *variant) hasInlined(params []expr.Value) bool {
-	return slices.EqualFunc(v.Inlined, v.inlined, func(i int, value expr.Value) bool { return params[i] == value })
+func (v *variant) hasInlined(params []datum.Value) bool {
+	return slices.EqualFunc(v.Inlined, v.inlined, func(i int, value datum.Value) bool { return params[i] == value })
 }
 
 // findTemplate parses the query unless it has a tree or is the built one, which may be nil.
@@ -170,13 +171,13 @@ func (p *Plan) needsDuckDB() string {
 		return "it reads a system table"
 	case len(p.Text) > maxShortText:
 		return "it is too large"
-	case p.planner.within != nil, len(p.pivots)+p.planner.Questions > 0, p.unknownType, strings.Contains(p.sql, expr.JoinBytes):
+	case p.planner.within != nil, len(p.pivots)+p.planner.Questions > 0, p.unknownType, strings.Contains(p.sql, builtin.JoinBytes):
 		return "it uses syntax beyond PostgreSQL's"
 	}
 	return ""
 }
 
-func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []expr.Value) *variant {
+func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Value) *variant {
 	params = slices.Clone(params)
 	for i, value := range params { // the plan outlives the request
 		params[i] = value.Clone()

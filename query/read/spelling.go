@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/references"
@@ -46,8 +47,8 @@ func (p *Plan) columnsOf(in []duck.Column) []result.Column {
 		if strings.Contains(c.Name, "(") {
 			out[i].Name = duck.WithEnumNames(parse.WithoutRichEdits(out[i].Name))
 		}
-		if strings.Contains(p.sql, expr.JoinBytes) {
-			out[i].Name = strings.ReplaceAll(out[i].Name, expr.JoinBytes, "||")
+		if strings.Contains(p.sql, builtin.JoinBytes) {
+			out[i].Name = strings.ReplaceAll(out[i].Name, builtin.JoinBytes, "||")
 		}
 		if strings.Contains(c.Name, duck.Internal+".") || strings.Contains(c.Name, `"temp".main.`) {
 			out[i].Name = viewName.ReplaceAllStringFunc(out[i].Name, p.written)
@@ -59,7 +60,7 @@ func (p *Plan) columnsOf(in []duck.Column) []result.Column {
 		case i < 0:
 		case n.List && out[i].Type == "INTEGER[]":
 			out[i].Type = "TEXT[]"
-		case out[i].Type == expr.Integer.String():
+		case out[i].Type == datum.Integer.String():
 			out[i].Type = p.planner.typeOfNull(n).String()
 		}
 	}
@@ -68,7 +69,7 @@ func (p *Plan) columnsOf(in []duck.Column) []result.Column {
 
 // typeOfNull returns the type that PostgreSQL gives a NULL without a type: TEXT, or that of the
 // list or blob that || joins with it, or of the number that is added to it.
-func (p *planner) typeOfNull(n references.Null) expr.Type {
+func (p *planner) typeOfNull(n references.Null) datum.Type {
 	for _, r := range p.Tables {
 		for _, t := range p.plan.Tables {
 			if n.Joined == nil || !strings.EqualFold(t.Name, r.Name) {
@@ -76,19 +77,19 @@ func (p *planner) typeOfNull(n references.Null) expr.Type {
 			}
 			if name, ok := columnIn(r, t, n.Joined); ok {
 				place, _ := t.Schema().Column(name)
-				if c := t.Schema().Columns[place]; n.Number || c.Type.Kind == expr.List || c.Type.Kind == expr.Blob {
+				if c := t.Schema().Columns[place]; n.Number || c.Type.Kind == datum.List || c.Type.Kind == datum.Blob {
 					return c.Type
 				}
 			}
 		}
 	}
-	if v, err := expr.ParseNumber(strings.TrimPrefix(n.Digits, "-")); n.Digits != "" && err == nil {
-		return expr.TypeOf(v)
+	if v, err := datum.ParseNumber(strings.TrimPrefix(n.Digits, "-")); n.Digits != "" && err == nil {
+		return datum.TypeOf(v)
 	}
 	if n.Number {
-		return expr.Type{Kind: expr.Integer}
+		return datum.Type{Kind: datum.Integer}
 	}
-	return expr.Type{Kind: expr.Text}
+	return datum.Type{Kind: datum.Text}
 }
 
 // written returns the name of the table for that of its view, with the alias if that is different.
@@ -126,6 +127,6 @@ func (p *planner) tighten() {
 // joinBytes replaces || where its result becomes a BLOB.
 func (p *planner) joinBytes() {
 	for _, at := range p.ByteJoins(p.bytes) {
-		p.plan.edits = append(p.plan.edits, edit{at: at, end: at + len("||"), with: " " + expr.JoinBytes + " "})
+		p.plan.edits = append(p.plan.edits, edit{at: at, end: at + len("||"), with: " " + builtin.JoinBytes + " "})
 	}
 }

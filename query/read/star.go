@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/references"
@@ -34,9 +35,9 @@ func (p *planner) hide() error {
 // server has named a system column there, which must not change what the user's text means.
 func (p *planner) hideInRows() {
 	for _, row := range p.WholeRows(p.columnNames) {
-		table, fields := duck.Ident(row.Table.Alias), make([]string, len(row.Columns))
+		table, fields := sqlquote.Ident(row.Table.Alias), make([]string, len(row.Columns))
 		for i, c := range row.Columns {
-			fields[i] = duck.Ident(c) + " := " + table + "." + duck.Ident(c)
+			fields[i] = sqlquote.Ident(c) + " := " + table + "." + sqlquote.Ident(c)
 		}
 		with := "struct_pack(" + strings.Join(fields, ", ") + ")"
 		if row.Item {
@@ -102,7 +103,7 @@ func (p *planner) hiddenIn(s *references.Star, table string) []string {
 		}
 		for _, c := range p.hiddenOf(r) {
 			if !slices.ContainsFunc(s.Exclude, func(e string) bool { return strings.EqualFold(e, c) }) {
-				out = append(out, duck.Ident(r.Alias)+"."+duck.Ident(c))
+				out = append(out, sqlquote.Ident(r.Alias)+"."+sqlquote.Ident(c))
 			}
 		}
 	}

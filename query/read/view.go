@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/references"
 )
@@ -67,9 +67,9 @@ func queryOf(v *catalog.StoredView) string {
 func subquery(v *catalog.StoredView, star bool) (before, behind string) {
 	columns := make([]string, len(v.Columns))
 	for i, c := range v.Columns {
-		columns[i] = duck.Ident(c.Name)
+		columns[i] = sqlquote.Ident(c.Name)
 		if star {
-			columns[i] = duck.Ident(c.Source) + " AS " + columns[i]
+			columns[i] = sqlquote.Ident(c.Source) + " AS " + columns[i]
 		}
 	}
 	list := strings.Join(columns, ", ")
@@ -84,8 +84,8 @@ func subquery(v *catalog.StoredView, star bool) (before, behind string) {
 func typedNulls(v *catalog.StoredView, nulls []references.Null) string {
 	var casts []string
 	for _, n := range nulls {
-		if i := n.Index(len(v.Columns)); i >= 0 && v.Columns[i].Type != expr.Integer.String() {
-			name := duck.Ident(v.Columns[i].Name)
+		if i := n.Index(len(v.Columns)); i >= 0 && v.Columns[i].Type != datum.Integer.String() {
+			name := sqlquote.Ident(v.Columns[i].Name)
 			casts = append(casts, "CAST("+name+" AS "+v.Columns[i].Type+") AS "+name)
 		}
 	}

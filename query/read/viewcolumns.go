@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/references"
 )
 
@@ -45,7 +45,7 @@ func (p *planner) resolveAsCreated(ctx context.Context, r *references.Table, at 
 	})
 	sql, scans, err := p.resolve(ctx, r, at, namespace, name)
 	for i, c := range later {
-		later[i] = duck.Ident(c)
+		later[i] = sqlquote.Ident(c)
 	}
 	if len(later) > 0 {
 		p.narrowed, clauses = true, " EXCLUDE ("+strings.Join(later, ", ")+")"+clauses

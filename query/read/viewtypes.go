@@ -8,26 +8,26 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/references"
 )
 
 // TypeChange is a column of a table or view that is about to get a type with another meaning.
 type TypeChange struct {
 	Namespace, Name, Column string
-	From, To                expr.Type // without To, no view or policy may use the column
+	From, To                datum.Type // without To, no view or policy may use the column
 }
 
 // ViewTypeChange returns the change between two definitions of a column of v.
 func ViewTypeChange(v *catalog.StoredView, column string, from, to catalog.ViewColumn) TypeChange {
-	typeOf := func(c catalog.ViewColumn) expr.Type {
-		t, err := expr.ParseType(strings.Replace(c.Type, "HUGEINT", "DECIMAL(38,0)", 1))
+	typeOf := func(c catalog.ViewColumn) datum.Type {
+		t, err := datum.ParseType(strings.Replace(c.Type, "HUGEINT", "DECIMAL(38,0)", 1))
 		switch {
 		case err != nil || c.Enum != "":
-			return expr.Type{}
+			return datum.Type{}
 		case strings.TrimRight(c.Type, "[]") == "NUMERIC":
 			return t.AsColumn()
 		}
@@ -38,9 +38,9 @@ func ViewTypeChange(v *catalog.StoredView, column string, from, to catalog.ViewC
 
 // isNumeric reports whether both types are numbers that compare and add up alike.
 func (t TypeChange) isNumeric() bool {
-	digits := func(t expr.Type) (whole, all int) {
+	digits := func(t datum.Type) (whole, all int) {
 		switch {
-		case t.Kind == expr.Decimal:
+		case t.Kind == datum.Decimal:
 			return int(t.Precision - t.Scale), int(t.Precision)
 		case t.Kind.IsInteger():
 			return t.Kind.Digits(), t.Kind.Digits()
@@ -51,14 +51,14 @@ func (t TypeChange) isNumeric() bool {
 	const doubleDigits, numericDigits = 15, 20
 	wholeBefore, before := digits(t.From)
 	wholeAfter, after := digits(t.To)
-	return before > 0 && (t.To.Kind == expr.Double && before <= doubleDigits || after > 0 && wholeAfter <= max(wholeBefore, numericDigits))
+	return before > 0 && (t.To.Kind == datum.Double && before <= doubleDigits || after > 0 && wholeAfter <= max(wholeBefore, numericDigits))
 }
 
 // AffectsCondition reports whether a change may alter the meaning of a condition on the column's table.
 func (e *Engine) AffectsCondition(ctx context.Context, t TypeChange, condition string) bool {
 	column := references.Retyped{Column: t.Column, In: func(*references.Table) bool { return true }, Numeric: t.isNumeric()}
 	affected, err := column.Affects(ctx, e.current.Load().db, "SELECT 1 WHERE "+condition)
-	return affected || err != nil || t.To.Kind == expr.Null
+	return affected || err != nil || t.To.Kind == datum.Null
 }
 
 // FollowTypes returns the views that read the changed columns, directly or indirectly, with the types
@@ -97,7 +97,7 @@ func (f *typeFollower) follow(ctx context.Context, p *planner, use catalog.ViewU
 		return refusal
 	case !slices.Contains(use.Columns, t.Column):
 		return nil
-	case materialized || t.To.Kind == expr.Null || len(p.AsOf)+len(p.Changes) > 0:
+	case materialized || t.To.Kind == datum.Null || len(p.AsOf)+len(p.Changes) > 0:
 		return refusal
 	}
 	in := func(r *references.Table) bool { return p.isNamed(r, t.Namespace, t.Name) }
@@ -162,8 +162,8 @@ func (f *typeFollower) columns(ctx context.Context, p planner, changes []TypeCha
 func (p *planner) assumedTypes(namespace, name string, excluded []string) string {
 	casts := map[string]string{}
 	for _, t := range p.assumed {
-		if t.Namespace == namespace && t.Name == name && t.To.Kind != expr.Null && !slices.Contains(excluded, t.Column) {
-			casts[t.Column] = "CAST(NULL AS " + t.To.Plain().String() + ") AS " + duck.Ident(t.Column)
+		if t.Namespace == namespace && t.Name == name && t.To.Kind != datum.Null && !slices.Contains(excluded, t.Column) {
+			casts[t.Column] = "CAST(NULL AS " + t.To.Plain().String() + ") AS " + sqlquote.Ident(t.Column)
 		}
 	}
 	if len(casts) == 0 {

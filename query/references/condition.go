@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -173,7 +174,7 @@ func (w *walker) castConstant(n map[string]any) (expr.Node, bool) {
 	if n["try_cast"] == true || !slices.Contains([]string{"DATE", "TIME", "TIMESTAMP", "TIMESTAMPTZ", "TIMESTAMP WITH TIME ZONE", "UUID", "BIGINT", "INTEGER"}, name) {
 		return nil, false
 	}
-	t, err := expr.ParseType(name)
+	t, err := datum.ParseType(name)
 	w.placeTyped(n)
 	x, ok := w.constant(member(n, "child"))
 	return expr.Cast{X: x, Type: t}, ok && err == nil

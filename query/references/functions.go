@@ -5,14 +5,15 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/query/duck"
 )
 
 func (w *walker) tableFunction(n map[string]any) {
 	f, _ := n["function"].(map[string]any)
 	name, _ := f["function_name"].(string)
-	if slices.Contains(append(tableFunctions(), expr.JSONBTableFunctions()...), strings.ToLower(name)) {
+	if slices.Contains(append(tableFunctions(), builtin.JSONBTableFunctions()...), strings.ToLower(name)) {
 		return
 	}
 	hint := "the table functions are " + strings.Join(tableFunctions(), ", ")
@@ -38,8 +39,8 @@ func (w *walker) scalarFunction(n map[string]any) {
 	if slices.Contains(tableFunctions(), strings.ToLower(name)) || name == duck.HostFunction {
 		return
 	}
-	if p := expr.CheckSelectFunction(name); p != nil {
+	if p := builtin.CheckSelectFunction(name); p != nil {
 		w.fail(p.At(w.Position(place(n))))
 	}
-	w.Clock = w.Clock || expr.FunctionKindOf(name) == expr.Clock
+	w.Clock = w.Clock || builtin.FunctionKindOf(name) == funckind.Clock
 }

@@ -5,7 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 )
 
 // In HAVING, DuckDB prefers a select-list alias to a column that is not itself a grouping key. In
@@ -60,7 +61,7 @@ func (h *having) part(n map[string]any) bool {
 		return false
 	}
 	function, _ := n["function_name"].(string)
-	return n["type"] != "SELECT_NODE" && expr.FunctionKindOf(function) != expr.Aggregate
+	return n["type"] != "SELECT_NODE" && builtin.FunctionKindOf(function) != funckind.Aggregate
 }
 
 // shadowed returns the name and source of the column that n references, if an alias gives the same

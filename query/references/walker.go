@@ -5,7 +5,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -96,7 +97,7 @@ func (w *walker) object(n map[string]any, in scope) {
 		names := texts(n["column_names"])
 		w.Columns = append(w.Columns, Column{Names: names, At: place(n)})
 		// some functions are called without parentheses
-		w.Clock = w.Clock || len(names) == 1 && expr.FunctionKindOf(names[0]) == expr.Clock
+		w.Clock = w.Clock || len(names) == 1 && builtin.FunctionKindOf(names[0]) == funckind.Clock
 	case class == "STAR":
 		w.star(n, in)
 	}

@@ -2,7 +2,7 @@ package result
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -23,7 +23,7 @@ func (b *Buffer) Begin(columns []Column) error {
 }
 
 // Row implements Sink.
-func (b *Buffer) Row(values []expr.Value) error {
+func (b *Buffer) Row(values []datum.Value) error {
 	for _, v := range values {
 		b.bytes += v.Size()
 	}

@@ -3,7 +3,7 @@
 package result
 
 import (
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/log"
 )
@@ -21,7 +21,7 @@ type Sink interface {
 	// Begin starts the result of a statement, also of one without columns.
 	Begin(columns []Column) error
 	// Row takes one row; values are valid during the call.
-	Row(values []expr.Value) error
+	Row(values []datum.Value) error
 	End(s Summary) error
 }
 
@@ -41,7 +41,7 @@ type Summary struct {
 // Table is a result that is complete in memory. It has no columns if the statement returns no rows.
 type Table struct {
 	Columns []Column
-	Rows    [][]expr.Value
+	Rows    [][]datum.Value
 }
 
 // Send writes the table to a sink. If the table has columns, its number of rows becomes the
@@ -62,11 +62,11 @@ func (t Table) Send(out Sink, s Summary) error {
 }
 
 // Keep returns a copy of the values of a row. The originals are valid only until the next row.
-func Keep(values []expr.Value) ([]expr.Value, error) {
-	out := make([]expr.Value, len(values))
+func Keep(values []datum.Value) ([]datum.Value, error) {
+	out := make([]datum.Value, len(values))
 	for i, v := range values {
 		var err error
-		if out[i], _, err = expr.DecodeValue(expr.AppendValue(nil, v)); err != nil {
+		if out[i], _, err = datum.DecodeValue(datum.AppendValue(nil, v)); err != nil {
 			return nil, err
 		}
 	}
@@ -74,13 +74,13 @@ func Keep(values []expr.Value) ([]expr.Value, error) {
 }
 
 // Rows is a Sink that is called for each row and ignores columns and summaries.
-type Rows func(values []expr.Value) error
+type Rows func(values []datum.Value) error
 
 // Begin implements Sink.
 func (Rows) Begin([]Column) error { return nil }
 
 // Row implements Sink.
-func (f Rows) Row(values []expr.Value) error { return f(values) }
+func (f Rows) Row(values []datum.Value) error { return f(values) }
 
 // End implements Sink.
 func (Rows) End(Summary) error { return nil }

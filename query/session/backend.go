@@ -15,7 +15,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -161,7 +161,7 @@ func (m *Manager) ActivityRows(c *call.Call) []map[string]string {
 		s.backend.mu.Unlock()
 	}
 	for _, r := range m.Activity.Running(&c.Caller) {
-		row, started := rows[r.ProcessID], expr.IntOf(expr.TimestampTZ, r.Started.UnixMicro()).String()
+		row, started := rows[r.ProcessID], datum.IntOf(datum.TimestampTZ, r.Started.UnixMicro()).String()
 		if row == nil {
 			row = activityRow(r.ProcessID, r.Owner.Name, r.Interface, started)
 			rows[r.ProcessID] = row
@@ -186,7 +186,7 @@ func activityRow(pid uint32, user, application, started string) map[string]strin
 
 // row describes a backend that is locked.
 func (b *backend) row(status Status, began int64) map[string]string {
-	row := activityRow(b.pid, b.caller.Name, b.visible.Load().ApplicationName, expr.IntOf(expr.TimestampTZ, b.started).String())
+	row := activityRow(b.pid, b.caller.Name, b.visible.Load().ApplicationName, datum.IntOf(datum.TimestampTZ, b.started).String())
 	row["query"] = strings.ToValidUTF8(string(b.statement), "")
 	row["state"] = [...]string{Idle: "idle", InTransaction: "idle in transaction", Failed: "idle in transaction (aborted)"}[status]
 	if b.active.Load() {
@@ -194,7 +194,7 @@ func (b *backend) row(status Status, began int64) map[string]string {
 	}
 	for column, micros := range map[string]int64{"query_start": b.asked, "xact_start": began, "state_change": max(b.started, b.asked, b.answered.Load())} {
 		if micros != 0 {
-			row[column] = expr.IntOf(expr.TimestampTZ, micros).String()
+			row[column] = datum.IntOf(datum.TimestampTZ, micros).String()
 		}
 	}
 	if b.waits.Load() > 0 {

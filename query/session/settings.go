@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/classify"
@@ -55,15 +55,15 @@ func Set(s *setting.State, x *parse.SetSetting, c *setting.Context) (warnings []
 
 // Show runs SHOW for one setting, or for all if name is empty.
 func Show(s *setting.State, name string, c *setting.Context) (result.Table, error) {
-	text := expr.Text.String()
+	text := datum.Text.String()
 	if name != "" {
 		value, err := s.Show(name, c)
-		return result.Table{Columns: []result.Column{{Name: c.Spelling(name), Type: text}}, Rows: [][]expr.Value{{expr.TextOf(value)}}}, err
+		return result.Table{Columns: []result.Column{{Name: c.Spelling(name), Type: text}}, Rows: [][]datum.Value{{datum.TextOf(value)}}}, err
 	}
 	t := result.Table{Columns: []result.Column{{Name: "name", Type: text}, {Name: "setting", Type: text}}}
 	for _, name := range c.Names() {
 		value, _ := s.Show(name, c) // the name exists
-		t.Rows = append(t.Rows, []expr.Value{expr.TextOf(name), expr.TextOf(value)})
+		t.Rows = append(t.Rows, []datum.Value{datum.TextOf(name), datum.TextOf(value)})
 	}
 	return t, nil
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -14,7 +14,7 @@ import (
 // DropTemporarySchema drops all temporary objects of the caller's session.
 func (m *Manager) DropTemporarySchema(ctx context.Context, c *call.Call, terms write.Terms) error {
 	if name := c.Caller.Login.Temporary; c.Catalog(m.Materializer).HasNamespace(name) {
-		return m.runOwn(ctx, *c, "DROP SCHEMA "+duck.Ident(name)+" CASCADE", terms)
+		return m.runOwn(ctx, *c, "DROP SCHEMA "+sqlquote.Ident(name)+" CASCADE", terms)
 	}
 	return nil
 }

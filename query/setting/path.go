@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -47,7 +48,7 @@ func splitPath(text string) (names []string, _ error) {
 		if m == nil || len(text) > maxPathBytes {
 			return nil, errValue("search_path", text)
 		}
-		if name := strings.ReplaceAll(m[1], `""`, `"`) + parse.LowerASCII(m[2]); name != "" {
+		if name := sqlquote.Unescape(m[1]) + parse.LowerASCII(m[2]); name != "" {
 			names = append(names, name)
 		}
 		rest, more = rest[len(m[0]):], m[3] != ""
@@ -59,5 +60,5 @@ func quoteSchema(name string) string {
 	if plainName.MatchString(name) {
 		return name
 	}
-	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+	return sqlquote.Ident(name)
 }

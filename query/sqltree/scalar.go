@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -75,11 +76,11 @@ func (c *converter) term(n *Node) parse.Term {
 }
 
 // literal returns the value of a number or a string.
-func (n *Node) literal() (v expr.Value, ok bool) {
+func (n *Node) literal() (v datum.Value, ok bool) {
 	if n.Is(Constant) {
 		return parse.LiteralAt(n.Text, 0)
 	}
-	return expr.TextOf(n.Text), n.Is(String)
+	return datum.TextOf(n.Text), n.Is(String)
 }
 
 // signed makes minus signs a part of the number that they precede.
@@ -99,7 +100,7 @@ func (c *converter) constant(n *Node) expr.Node {
 	case ok:
 		return expr.Literal{Value: v}
 	case n.Equal(True), n.Equal(False):
-		return expr.Literal{Value: expr.BoolOf(n.Equal(True))}
+		return expr.Literal{Value: datum.BoolOf(n.Equal(True))}
 	case !n.Equal(Null):
 		c.lacks("this literal")
 	}
@@ -167,10 +168,10 @@ func (c *converter) choice(n *Node) expr.Node {
 func (c *converter) cast(n *Node) expr.Node {
 	x, to := c.scalar(n.Args[0]), c.typeOf(n)
 	if text := n.Args[0].ungrouped(); text.Is(String) {
-		if to.Kind == expr.Interval {
+		if to.Kind == datum.Interval {
 			return c.call("interval", n.Args)
 		}
-		if p := expr.CheckCast(text.Text, to); p != nil {
+		if p := datum.CheckCast(text.Text, to); p != nil {
 			c.err = cmp.Or[error](c.err, p)
 		}
 	}
@@ -178,14 +179,14 @@ func (c *converter) cast(n *Node) expr.Node {
 }
 
 // typeOf returns the type of a cast. An enum has only its name.
-func (c *converter) typeOf(cast *Node) expr.Type {
-	if t, err := expr.ParseType(cast.Text); err == nil {
+func (c *converter) typeOf(cast *Node) datum.Type {
+	if t, err := datum.ParseType(cast.Text); err == nil {
 		return t
 	}
 	if element, ok := strings.CutSuffix(cast.Text, "[]"); ok {
-		return expr.Type{Kind: expr.List, Elem: new(c.typeOf(Cast.With(element)))}
+		return datum.Type{Kind: datum.List, Elem: new(c.typeOf(Cast.With(element)))}
 	}
 	name, err := parse.NameIn(cast.Text)
 	c.err = cmp.Or(c.err, err)
-	return expr.Type{Kind: expr.Text, Enum: &expr.Enum{Namespace: name.Namespace, Name: name.Name}}
+	return datum.Type{Kind: datum.Text, Enum: &datum.Enum{Namespace: name.Namespace, Name: name.Name}}
 }

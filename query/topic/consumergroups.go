@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/call"
@@ -39,13 +40,13 @@ func (e *Engine) ResetOffsets(ctx context.Context, st call.Statement, x parse.Re
 }
 
 func bindReset(st call.Statement, x parse.ResetOffsets) (broker.Reset, error) {
-	r, kind := broker.Reset{To: broker.Target(x.To)}, expr.BigInt
+	r, kind := broker.Reset{To: broker.Target(x.To)}, datum.BigInt
 	if r.To == broker.ToTimestamp {
-		kind = expr.TimestampTZ
+		kind = datum.TimestampTZ
 	}
-	group, groupErr := argument(st, x.Group, expr.Text)
-	topic, topicErr := argument(st, x.Topic, expr.Text)
-	partition, partitionErr := argument(st, x.Partition, expr.Integer)
+	group, groupErr := argument(st, x.Group, datum.Text)
+	topic, topicErr := argument(st, x.Topic, datum.Text)
+	partition, partitionErr := argument(st, x.Partition, datum.Integer)
 	value, valueErr := argument(st, x.Value, kind)
 	if err := cmp.Or(groupErr, topicErr, partitionErr, valueErr); err != nil {
 		return r, err
@@ -61,7 +62,7 @@ func bindReset(st call.Statement, x parse.ResetOffsets) (broker.Reset, error) {
 }
 
 // argument converts a constant or parameter to kind. The result is NULL only if n is nil.
-func argument(st call.Statement, n expr.Node, kind expr.Kind) (v expr.Value, err error) {
+func argument(st call.Statement, n expr.Node, kind datum.Kind) (v datum.Value, err error) {
 	if n == nil {
 		return v, nil
 	}
@@ -71,5 +72,5 @@ func argument(st call.Statement, n expr.Node, kind expr.Kind) (v expr.Value, err
 	if v.IsNull() {
 		return v, problem.New(problem.InvalidValue, "a parameter of this statement cannot be NULL")
 	}
-	return expr.CastInput(v, expr.Type{Kind: kind})
+	return datum.CastInput(v, datum.Type{Kind: kind})
 }

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
@@ -53,19 +53,19 @@ func (d *decodingSink) Begin(columns []result.Column) error {
 func DecodedColumns(columns []result.Column) []result.Column {
 	columns = slices.Clone(columns)
 	for i, c := range columns {
-		if c.Type == expr.Blob.String() {
-			columns[i].Type = expr.Text.String()
+		if c.Type == datum.Blob.String() {
+			columns[i].Type = datum.Text.String()
 		}
 	}
 	return columns
 }
 
 // Row implements Sink.
-func (d *decodingSink) Row(values []expr.Value) error {
+func (d *decodingSink) Row(values []datum.Value) error {
 	values = slices.Clone(values)
 	for i, v := range values {
-		if v.Kind() == expr.Blob {
-			values[i] = expr.TextOf(d.text(v.Str()))
+		if v.Kind() == datum.Blob {
+			values[i] = datum.TextOf(d.text(v.Str()))
 		}
 	}
 	return d.Sink.Row(values)

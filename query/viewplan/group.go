@@ -1,6 +1,7 @@
 package viewplan
 
 import (
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/query/plan"
@@ -35,7 +36,7 @@ func (p *planner) aggregate(r *relation, of *plan.Aggregate) (*relation, dataflo
 	if len(of.Args) > 0 {
 		a.Arg = p.symbolOf(r, of.Args[0])
 	} else if of.Filter != nil {
-		r, a.Arg = p.extend(p.resolve(r, expr.Case{Whens: []expr.When{{Cond: of.Filter.Node, Then: expr.Literal{Value: expr.BoolOf(true)}}}}))
+		r, a.Arg = p.extend(p.resolve(r, expr.Case{Whens: []expr.When{{Cond: of.Filter.Node, Then: expr.Literal{Value: datum.BoolOf(true)}}}}))
 	}
 	switch f := of.Function; {
 	case len(of.Order) > 0:

@@ -3,6 +3,7 @@ package viewplan
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -70,7 +71,7 @@ func (p *planner) constants(r *relation) (all []string) {
 				continue
 			}
 			literal, _ := b.R.(expr.Literal) // a string is converted to the type of the column
-			if literal.Value.Kind() == expr.Text || comparesExactly(p.typeOf(c).Plain(), p.typeOf(b.R).Plain()) {
+			if literal.Value.Kind() == datum.Text || comparesExactly(p.typeOf(c).Plain(), p.typeOf(b.R).Plain()) {
 				all = append(all, c.Name)
 			}
 		}

@@ -3,6 +3,7 @@ package viewplan
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -46,7 +47,7 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 	case dataflow.Source:
 		source := &p.sources[n.Source]
 		for _, symbol := range need {
-			n.Fields = append(n.Fields, expr.Field{Name: symbol, Type: p.typeOf(ref(symbol))})
+			n.Fields = append(n.Fields, datum.Field{Name: symbol, Type: p.typeOf(ref(symbol))})
 			source.Columns = append(source.Columns, r.ids[slices.Index(r.symbols, symbol)])
 		}
 		if r.table.Kind != catalog.Stream && slices.Contains(source.Columns, catalog.SourceTimestamp) {
@@ -66,7 +67,7 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		return p.lowerJoin(r, need)
 	case dataflow.Group:
 		for _, key := range r.Keys {
-			check(expr.CheckGroupKey(p.typeOf(ref(key))))
+			check(datum.CheckGroupKey(p.typeOf(ref(key))))
 		}
 		return p.lowerGroup(r, need)
 	case dataflow.Top:
@@ -91,7 +92,7 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 
 func (p *planner) withOrder(symbols []string, order []dataflow.Order) []string {
 	for _, by := range order {
-		if p.typeOf(ref(by.Column)).Kind == expr.List {
+		if p.typeOf(ref(by.Column)).Kind == datum.List {
 			refuse("it sorts lists")
 		}
 		symbols = union(symbols, by.Column)
@@ -108,10 +109,10 @@ func (p *planner) condition(all []expr.Node) []byte {
 	for _, next := range all[1:] {
 		n = expr.Binary{Op: "AND", L: n, R: next}
 	}
-	return p.encode(p.cast(n, expr.Type{Kind: expr.Bool}))
+	return p.encode(p.cast(n, datum.Type{Kind: datum.Bool}))
 }
 
-func (p *planner) cast(n expr.Node, t expr.Type) expr.Node {
+func (p *planner) cast(n expr.Node, t datum.Type) expr.Node {
 	if p.typeOf(n).Plain().Equal(t.Plain()) {
 		return n
 	}

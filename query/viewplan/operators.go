@@ -3,6 +3,7 @@ package viewplan
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -135,7 +136,7 @@ func (p *planner) expanded(r *relation, list *plan.Scalar, element plan.Column) 
 }
 
 // step evaluates the last argument of generate_series.
-func (p *planner) step(n expr.Node, element expr.Type) (step int64) {
+func (p *planner) step(n expr.Node, element datum.Type) (step int64) {
 	switch {
 	case symbolsIn(n) != nil:
 	case isInstant(element):
@@ -217,12 +218,12 @@ func rowCount(s *plan.Scalar) int64 {
 
 func (p *planner) limited(in *plan.Node, op *plan.Limit) *relation {
 	r, count, offset := p.build(in), rowCount(op.Count), rowCount(op.Offset)
-	n := dataflow.Node{Op: dataflow.Top, Name: p.symbol(expr.Type{Kind: expr.BigInt}), Order: p.order(r, orderOf(in)), Limit: int(count + offset)}
+	n := dataflow.Node{Op: dataflow.Top, Name: p.symbol(datum.Type{Kind: datum.BigInt}), Order: p.order(r, orderOf(in)), Limit: int(count + offset)}
 	if len(n.Order) == 0 || count < 1 {
 		refuse("LIMIT and OFFSET need ORDER BY and a positive LIMIT")
 	}
 	if offset == 0 {
 		return above(r, n)
 	}
-	return p.filter(above(r, n), expr.Binary{Op: ">", L: ref(n.Name), R: expr.Literal{Value: expr.IntOf(expr.BigInt, offset)}})
+	return p.filter(above(r, n), expr.Binary{Op: ">", L: ref(n.Name), R: expr.Literal{Value: datum.IntOf(datum.BigInt, offset)}})
 }

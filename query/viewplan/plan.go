@@ -14,7 +14,10 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/query/bind"
@@ -26,7 +29,7 @@ import (
 type Result struct {
 	Plan       json.RawMessage
 	Sources    []catalog.Source
-	Types      []expr.Type
+	Types      []datum.Type
 	Keys       [][]int // sets of columns that are known to be unique, the preferred one first
 	AppendOnly bool
 	PerUser    bool // the first column is _user of the only reference to a user table
@@ -38,7 +41,7 @@ const maxSources = 32
 type planner struct {
 	*plan.Query
 	columns map[plan.Column]string // their current symbols
-	symbols []expr.Field
+	symbols []datum.Field
 	sources []catalog.Source
 	queue   bool // each new row ID becomes a job
 	exact   bool // see Build
@@ -84,8 +87,8 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int, queue, exact 
 	var symbols []string
 	for _, i := range order {
 		symbol := p.symbolOf(r, p.Outputs[i].Column)
-		if p.typeOf(ref(symbol)).Kind == expr.Null {
-			r, symbol = p.extend(r, expr.Cast{X: ref(symbol), Type: expr.Type{Kind: expr.Integer}})
+		if p.typeOf(ref(symbol)).Kind == datum.Null {
+			r, symbol = p.extend(r, expr.Cast{X: ref(symbol), Type: datum.Type{Kind: datum.Integer}})
 		}
 		symbols, result.Types = append(symbols, symbol), append(result.Types, p.typeOf(ref(symbol)).Plain())
 	}
@@ -108,7 +111,7 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int, queue, exact 
 }
 
 // symbol returns a new symbol.
-func (p *planner) symbol(t expr.Type) string { return p.namedSymbol("expression", t) }
+func (p *planner) symbol(t datum.Type) string { return p.namedSymbol("expression", t) }
 
 // define gives a column a new symbol.
 func (p *planner) define(c plan.Column) string {
@@ -117,11 +120,11 @@ func (p *planner) define(c plan.Column) string {
 }
 
 // namedSymbol returns a new symbol that users can recognize in error messages.
-func (p *planner) namedSymbol(name string, t expr.Type) string {
-	for slices.ContainsFunc(p.symbols, func(f expr.Field) bool { return strings.EqualFold(f.Name, name) }) {
+func (p *planner) namedSymbol(name string, t datum.Type) string {
+	for slices.ContainsFunc(p.symbols, func(f datum.Field) bool { return strings.EqualFold(f.Name, name) }) {
 		name += " #" + strconv.Itoa(len(p.symbols))
 	}
-	p.symbols = append(p.symbols, expr.Field{Name: name, Type: t})
+	p.symbols = append(p.symbols, datum.Field{Name: name, Type: t})
 	return name
 }
 
@@ -135,14 +138,14 @@ func (p *planner) compile(n expr.Node) *expr.Program {
 			if _, constant := cast.X.(expr.Literal); !constant || cast.Try || cast.Type.BaseEnum().Labels != nil {
 				refuse("it converts values to the enum %s", cast.Type.BaseEnum())
 			}
-			_, err := p.compileOnly(n).Eval(expr.Values(nil))
+			_, err := p.compileOnly(n).Eval(datum.Values(nil))
 			check(err)
 		}
 		call, ok := n.(expr.Call)
-		switch kind := expr.FunctionKindOf(call.Name); {
-		case ok && kind == expr.Clock:
+		switch kind := builtin.FunctionKindOf(call.Name); {
+		case ok && kind == funckind.Clock:
 			refuse("the current time can only be used in WHERE or HAVING, in a comparison such as ts > now() - INTERVAL '1 hour'")
-		case ok && kind == expr.Caller:
+		case ok && kind == funckind.Caller:
 			refuse("the result of %s() does not follow from the rows", call.Name)
 		}
 	})
@@ -157,7 +160,7 @@ func (p *planner) compileOnly(n expr.Node) *expr.Program {
 	return program
 }
 
-func (p *planner) typeOf(n expr.Node) expr.Type { return p.compile(n).Type() }
+func (p *planner) typeOf(n expr.Node) datum.Type { return p.compile(n).Type() }
 
 func (p *planner) encode(n expr.Node) []byte {
 	n = p.compile(n).ToStore(n)
@@ -168,7 +171,7 @@ func (p *planner) encode(n expr.Node) []byte {
 }
 
 // commonType returns the type to which two values are converted for a comparison.
-func (p *planner) commonType(a, b expr.Node) expr.Type {
+func (p *planner) commonType(a, b expr.Node) datum.Type {
 	both, err := expr.Compile(expr.Call{Name: "coalesce", Args: []expr.Node{a, b}}, p.symbols)
 	if err != nil {
 		refuse("it mixes %s and %s; cast one of them", p.typeOf(a), p.typeOf(b))

@@ -3,6 +3,7 @@ package viewplan
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -77,7 +78,7 @@ func (p *planner) join(op dataflow.Op, left, right *relation, conditions []expr.
 		}
 	}
 	if op == dataflow.MarkJoin {
-		r.Name = p.symbol(expr.Type{Kind: expr.Bool})
+		r.Name = p.symbol(datum.Type{Kind: datum.Bool})
 		r.symbols = union(left.symbols, r.Name)
 	}
 	return r
@@ -189,15 +190,15 @@ func (p *planner) equalities(r *relation) (key []equality, others []expr.Node) {
 }
 
 // comparesExactly reports whether a comparison converts no two values to the same one.
-func comparesExactly(x, y expr.Type) bool {
-	exact := func(t expr.Type) bool { return isNumber(t) && t.Kind != expr.Real && t.Kind != expr.Double }
-	return x.Equal(y) && x.Kind != expr.List || exact(x) && exact(y)
+func comparesExactly(x, y datum.Type) bool {
+	exact := func(t datum.Type) bool { return isNumber(t) && t.Kind != datum.Real && t.Kind != datum.Double }
+	return x.Equal(y) && x.Kind != datum.List || exact(x) && exact(y)
 }
 
-func isNumber(t expr.Type) bool {
-	return t.Kind.IsInteger() || t.Kind == expr.Real || t.Kind == expr.Double || t.Kind == expr.Decimal && t.Precision <= 19
+func isNumber(t datum.Type) bool {
+	return t.Kind.IsInteger() || t.Kind == datum.Real || t.Kind == datum.Double || t.Kind == datum.Decimal && t.Precision <= 19
 }
 
-func isInstant(t expr.Type) bool {
-	return t.Kind == expr.Date || t.Kind == expr.Timestamp || t.Kind == expr.TimestampTZ
+func isInstant(t datum.Type) bool {
+	return t.Kind == datum.Date || t.Kind == datum.Timestamp || t.Kind == datum.TimestampTZ
 }

@@ -3,13 +3,16 @@ package viewplan
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
 
 func isClock(n expr.Node) bool {
 	c, ok := n.(expr.Call)
-	return ok && expr.FunctionKindOf(c.Name) == expr.Clock
+	return ok && builtin.FunctionKindOf(c.Name) == funckind.Clock
 }
 
 func usesClock(n expr.Node) (found bool) {
@@ -34,7 +37,7 @@ func (p *planner) temporal(r *relation, n expr.Node) *relation {
 	if b.Op == "<=" || b.Op == ">" {
 		bound.Offset++
 	}
-	r, bound.Column = p.extend(r, p.cast(b.R, expr.Type{Kind: expr.TimestampTZ}))
+	r, bound.Column = p.extend(r, p.cast(b.R, datum.Type{Kind: datum.TimestampTZ}))
 	if r.Op != dataflow.Temporal {
 		r = above(r, dataflow.Node{Op: dataflow.Temporal})
 	}
@@ -67,7 +70,7 @@ func fixedShift(n expr.Node) (shift int64) {
 			return expr.Literal{Value: now}
 		}))
 		check(err)
-		if v.Kind() != expr.Timestamp && v.Kind() != expr.TimestampTZ || i > 0 && v.Int()-i*month != shift {
+		if v.Kind() != datum.Timestamp && v.Kind() != datum.TimestampTZ || i > 0 && v.Int()-i*month != shift {
 			refuse("it uses the current date, or an interval of months or years; use now() and days")
 		}
 		shift = v.Int() - i*month

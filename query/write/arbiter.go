@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -35,7 +36,7 @@ func KeyParts(t *catalog.Table, nodes []expr.Node, condition expr.Node) (parts [
 		return parts, nil, nil
 	}
 	program, where, err := storedForm(s, condition)
-	if err == nil && program.Type().Kind != expr.Bool {
+	if err == nil && program.Type().Kind != datum.Bool {
 		err = problem.New(problem.TypeMismatch, "WHERE takes a condition, not %s", program.Type())
 	}
 	return parts, where, err
@@ -195,11 +196,11 @@ func (in *inserter) checkOnce(insert *mutation.Mutation) error {
 	return nil
 }
 
-func (p *proposedKeys) evaluate(t *catalog.Table, encoded []byte, r *row.Row) (_ expr.Value, err error) {
+func (p *proposedKeys) evaluate(t *catalog.Table, encoded []byte, r *row.Row) (_ datum.Value, err error) {
 	program := p.programs[string(encoded)]
 	if program == nil {
 		if program, err = expr.CompileStored(t.PartNode(catalog.KeyPart{Expr: encoded}), t.Fields()); err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 		p.programs[string(encoded)] = program
 	}

@@ -7,7 +7,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -36,11 +38,11 @@ type changer struct {
 	bytes int
 	seen  policy.Bound // which rows the caller sees
 
-	expressions int          // size of those in batch, in bytes
-	search      *expr.Budget // of filter, for all rows
-	versions    []log.Offset // of the found rows in batch
-	searches    int          // that have ended with errVanished
-	looked      int          // number of rows that were searched
+	expressions int           // size of those in batch, in bytes
+	search      *meter.Budget // of filter, for all rows
+	versions    []log.Offset  // of the found rows in batch
+	searches    int           // that have ended with errVanished
+	looked      int           // number of rows that were searched
 }
 
 func (c *changer) run(ctx context.Context) error {
@@ -66,7 +68,7 @@ func (c *changer) run(ctx context.Context) error {
 }
 
 // byKey proposes the mutations of all keys at once, without reading the rows.
-func (c *changer) byKey(ctx context.Context, keys [][]expr.Value, evaluate bool) error {
+func (c *changer) byKey(ctx context.Context, keys [][]datum.Value, evaluate bool) error {
 	for _, key := range keys {
 		m, err := c.table.KeyMutation(mutation.Patch, key)
 		if err != nil {
@@ -98,8 +100,8 @@ func (c *changer) add(address mutation.Mutation, evaluate bool) error {
 
 // searchAllowance returns the budget of a search. It can be cancelled, so the number of rows has no
 // limit.
-func searchAllowance() expr.Allowance {
-	a := expr.AllowanceOf(expr.DefaultSteps)
+func searchAllowance() meter.Allowance {
+	a := meter.AllowanceOf(meter.DefaultSteps)
 	a.MaxSteps = math.MaxInt64
 	return a
 }
@@ -121,7 +123,7 @@ func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 		return duck.ErrCatalogChanged
 	}
 	w := &writing{statement: c.statement, table: c.table, returning: c.returning}
-	c.search, c.batch.found = expr.NewBudget(searchAllowance()), true
+	c.search, c.batch.found = meter.NewBudget(searchAllowance()), true
 	paths, before := read.PathsTo(ctx, c.Catalog(v), left, c.where), c.looked
 	defer func() { recordSearch(c.Usage, paths[0], left, int64(c.looked-before)) }()
 	for row, err := range c.Changes().RowsOnAny(paths, v) {

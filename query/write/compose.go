@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -74,7 +74,7 @@ func (s *statement) newValue(c parse.Clause, column row.Column) (*sqltree.Node, 
 
 // asBytes adds the cast that a value for a column needs within the query: see expr.JoinBytes.
 func (s *statement) asBytes(value *sqltree.Node, column row.Column) *sqltree.Node {
-	if column.Type.Kind == expr.Blob && strings.Contains(s.Text, "||") {
+	if column.Type.Kind == datum.Blob && strings.Contains(s.Text, "||") {
 		return sqltree.Cast.With("BLOB", value)
 	}
 	return value

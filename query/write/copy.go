@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
@@ -25,7 +25,7 @@ const (
 )
 
 // Source returns the next row of COPY FROM and its line, or io.EOF. The row is valid until the next call.
-type Source func() (values []expr.Value, line int64, err error)
+type Source func() (values []datum.Value, line int64, err error)
 
 // CopyError is an error of a COPY that has begun to read its rows, and so cannot be run again.
 type CopyError struct {

@@ -6,10 +6,11 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -100,21 +101,21 @@ func (e *Engine) Describe(ctx context.Context, st call.Statement, of parse.State
 }
 
 // otherFields returns the columns of other tables that RETURNING uses.
-func (o *outline) otherFields(ctx context.Context, s *statement, t *catalog.Table) (fields []expr.Field, err error) {
+func (o *outline) otherFields(ctx context.Context, s *statement, t *catalog.Table) (fields []datum.Field, err error) {
 	finder := searcher{statement: s, search: search{Search: o.search, items: o.returning}, table: t}
 	if err := finder.nameOthers(); err != nil {
 		return nil, err
 	}
 	for _, name := range finder.others {
-		columns, err := s.Reads.Describe(ctx, s.Call, o.selecting(s.Text, strings.Replace(duck.Ident(name), ".", `"."`, 1)))
+		columns, err := s.Reads.Describe(ctx, s.Call, o.selecting(s.Text, strings.Replace(sqlquote.Ident(name), ".", `"."`, 1)))
 		if err != nil {
 			return nil, err
 		}
-		typ, err := expr.ParseType(columns[0].Type)
+		typ, err := datum.ParseType(columns[0].Type)
 		if err != nil {
 			return nil, err
 		}
-		fields = append(fields, expr.Field{Name: name, Type: typ})
+		fields = append(fields, datum.Field{Name: name, Type: typ})
 	}
 	return fields, nil
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -70,7 +71,7 @@ func versionIn(n expr.Node) (int64, bool) {
 	if err != nil || v.IsNull() {
 		return 0, false
 	}
-	v, err = expr.CastValue(v, expr.Type{Kind: expr.BigInt})
+	v, err = datum.CastValue(v, datum.Type{Kind: datum.BigInt})
 	if err != nil || v.Int() < 0 {
 		return 0, false
 	}
@@ -110,7 +111,7 @@ func (e expectation) check(oneKey bool) error {
 
 // expectedBy returns the key of which a search expects a version, or nil. On a queue, it refuses any
 // other use of _offset, which would let the transaction of a worker without a lease commit.
-func (s *statement) expectedBy(t *catalog.Table, st search) (key []expr.Value, _ expectation, _ error) {
+func (s *statement) expectedBy(t *catalog.Table, st search) (key []datum.Value, _ expectation, _ error) {
 	where := st.where
 	if where == nil {
 		where = st.Known
@@ -139,13 +140,13 @@ func checkLeaseFree(t *catalog.Table, text string) error {
 
 // conflict reports that a search has not found the version that it expects. It proposes a mutation
 // that cannot succeed, so that apply describes the conflict, or recognizes a repeated request.
-func (s *searcher) conflict(ctx context.Context, key []expr.Value, e expectation) error {
+func (s *searcher) conflict(ctx context.Context, key []datum.Value, e expectation) error {
 	c := &changer{statement: s.statement, table: s.table, expect: e, returning: s.result, batch: s.statement.batch()}
 	c.mutation = func(m mutation.Mutation) (mutation.Mutation, error) {
-		if m.Where = (expr.Literal{Value: expr.BoolOf(false)}); s.remove {
+		if m.Where = (expr.Literal{Value: datum.BoolOf(false)}); s.remove {
 			m.Op = mutation.Remove
 		}
 		return m, nil
 	}
-	return c.byKey(ctx, [][]expr.Value{key}, true)
+	return c.byKey(ctx, [][]datum.Value{key}, true)
 }

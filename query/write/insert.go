@@ -7,7 +7,9 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
@@ -30,7 +32,7 @@ type inserter struct {
 	places   []int // indexes of the columns that the rows have values for
 	serial   []int // for INSERT OR REPLACE, the indexes of the key columns that have a sequence
 	drafter  *drafting.Drafter
-	values   []expr.Value
+	values   []datum.Value
 	set      []bool
 	batch    *proposal
 	update   *patcher // makes the changes of ON CONFLICT DO UPDATE, else nil
@@ -46,7 +48,7 @@ type inserter struct {
 func newInserter(s *statement, t *catalog.Table, st parse.Insert) (*inserter, error) {
 	in := &inserter{statement: s, Insert: st, table: t, schema: t.Schema(), batch: s.batch()}
 	in.drafter = s.newDrafter(t)
-	in.values, in.set = make([]expr.Value, len(in.schema.Columns)), make([]bool, len(in.schema.Columns))
+	in.values, in.set = make([]datum.Value, len(in.schema.Columns)), make([]bool, len(in.schema.Columns))
 	if t.Topic != nil {
 		if err := in.checkTopic(); err != nil {
 			return nil, err
@@ -228,7 +230,7 @@ func (in *inserter) draft(ctx context.Context) error {
 	if !in.Select.Empty() {
 		return in.draftQuery(ctx)
 	}
-	row, budget := make([]expr.Value, len(in.places)), expr.DefaultBudget()
+	row, budget := make([]datum.Value, len(in.places)), meter.DefaultBudget()
 	for i, nodes := range in.Rows {
 		if in.bytes > maxAtomicBytes {
 			return problem.New(problem.NotAtomic, "the statement is too large to be applied all or nothing; nothing was changed").
@@ -250,7 +252,7 @@ func (in *inserter) draft(ctx context.Context) error {
 				return in.draftQuery(ctx)
 			}
 			if problem.Is(err, problem.InvalidValue) || problem.Is(err, problem.OutOfRange) {
-				err = expr.InColumn(in.schema.Columns[in.places[j]].Name, err)
+				err = datum.InColumn(in.schema.Columns[in.places[j]].Name, err)
 			}
 			if err != nil {
 				return in.inRow(in.Locate(err), i)
@@ -265,7 +267,7 @@ func (in *inserter) draft(ctx context.Context) error {
 }
 
 // add adds the mutations of one row to the batch. It uses the values whose columns are set.
-func (in *inserter) add(row []expr.Value) error {
+func (in *inserter) add(row []datum.Value) error {
 	for i, place := range in.places {
 		if !in.set[place] {
 			continue
@@ -325,7 +327,7 @@ func (in *inserter) draftQuery(ctx context.Context) error {
 	}
 	q := in.compose(query)
 	for i, c := range in.schema.Columns {
-		if c.Type.Kind != expr.Blob {
+		if c.Type.Kind != datum.Blob {
 			continue
 		}
 		if in.ByName {
@@ -366,12 +368,12 @@ func (in *inserter) Begin(columns []result.Column) error {
 }
 
 // Row implements result.Sink.
-func (in *inserter) Row(values []expr.Value) error {
+func (in *inserter) Row(values []datum.Value) error {
 	in.refused = in.take(values)
 	return in.refused
 }
 
-func (in *inserter) take(values []expr.Value) error {
+func (in *inserter) take(values []datum.Value) error {
 	if err := in.add(values); err != nil {
 		return err
 	}

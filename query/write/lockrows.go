@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -44,7 +44,7 @@ type lockedTable struct {
 
 // candidate is a row of the query, with the rows of tables from which it comes.
 type candidate struct {
-	values []expr.Value
+	values []datum.Value
 	rows   []lockedRow
 }
 
@@ -105,7 +105,7 @@ func (l *rowLocker) rowCount(sql string, absent int) (int, error) {
 	if sql == "" {
 		return absent, nil
 	}
-	var v expr.Value
+	var v datum.Value
 	n, err := parse.Expr(sql)
 	if err == nil {
 		v, err = l.Constant(n)
@@ -113,7 +113,7 @@ func (l *rowLocker) rowCount(sql string, absent int) (int, error) {
 	if err != nil || v.IsNull() {
 		return absent, err
 	}
-	if v, err = expr.CastValue(v, expr.Type{Kind: expr.BigInt}); err == nil && v.Int() < 0 {
+	if v, err = datum.CastValue(v, datum.Type{Kind: datum.BigInt}); err == nil && v.Int() < 0 {
 		err = problem.New(problem.OutOfRange, "LIMIT and OFFSET must not be negative")
 	}
 	return int(min(v.Int(), noLimit)), err
@@ -186,7 +186,7 @@ func (l *rowLocker) run(ctx context.Context, q *composed, out result.Sink) error
 }
 
 // rowsOf converts the key columns of a result row. An outer join can leave them NULL.
-func (l *rowLocker) rowsOf(keys []expr.Value) (rows []lockedRow, _ error) {
+func (l *rowLocker) rowsOf(keys []datum.Value) (rows []lockedRow, _ error) {
 	for i := range l.tables {
 		t := &l.tables[i]
 		key := keys[:len(t.table.Schema().Key)]

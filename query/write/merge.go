@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -32,7 +33,7 @@ type merger struct {
 	places  [][]int // indexes of the columns that each action sets
 	first   []int   // index at which the values of each action begin in those of all actions
 	drafter *drafting.Drafter
-	row     []expr.Value
+	row     []datum.Value
 	set     []bool
 	batch   *proposal
 	bytes   int
@@ -60,7 +61,7 @@ func (s *statement) merge(ctx context.Context, st parse.Merge) error {
 		n := len(t.Schema().Columns)
 		m := &merger{
 			statement: s, Merge: st, table: t, schema: t.Schema(), drafter: s.newDrafter(t),
-			row: make([]expr.Value, n), set: make([]bool, n), batch: s.batch(), seen: map[string]bool{},
+			row: make([]datum.Value, n), set: make([]bool, n), batch: s.batch(), seen: map[string]bool{},
 		}
 		return m.run(ctx)
 	})
@@ -223,12 +224,12 @@ func (m *merger) Begin([]result.Column) error { return nil }
 func (m *merger) End(result.Summary) error { return nil }
 
 // Row implements result.Sink.
-func (m *merger) Row(values []expr.Value) error {
+func (m *merger) Row(values []datum.Value) error {
 	m.refused = m.take(values)
 	return m.refused
 }
 
-func (m *merger) take(values []expr.Value) error {
+func (m *merger) take(values []datum.Value) error {
 	due := int(values[0].Int()) - 1
 	if due < 0 || m.Actions[due].Do == parse.MergeNothing {
 		return nil
@@ -258,7 +259,7 @@ func (m *merger) take(values []expr.Value) error {
 
 // draft returns the mutation for one row of the query. values begins with the values of the action
 // due.
-func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (mutation.Mutation, error) {
+func (m *merger) draft(due int, version datum.Value, key, values []datum.Value) (mutation.Mutation, error) {
 	a := m.Actions[due]
 	if a.Do == parse.MergeInsert {
 		return m.insertion(due, values)
@@ -306,11 +307,11 @@ func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (m
 }
 
 // valueFor casts a value that the query has computed to the type of its column, and copies it.
-func (m *merger) valueFor(c row.Column, v expr.Value) (expr.Value, error) {
+func (m *merger) valueFor(c row.Column, v datum.Value) (datum.Value, error) {
 	return (&searcher{statement: m.statement, table: m.table}).computedValue(c, v)
 }
 
-func (m *merger) insertion(due int, values []expr.Value) (mutation.Mutation, error) {
+func (m *merger) insertion(due int, values []datum.Value) (mutation.Mutation, error) {
 	clear(m.set)
 	for i, place := range m.places[due] {
 		if m.Actions[due].Sets[i].Value.Empty() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -22,7 +23,7 @@ type mover struct {
 	drafter *drafting.Drafter
 	schema  *row.Schema
 	given   map[int]expr.Node // values that use no columns; nil for the default
-	row     []expr.Value
+	row     []datum.Value
 	set     []bool
 	left    []mutation.Mutation // remove the rows from their old keys
 
@@ -35,7 +36,7 @@ func newMover(s *statement, t *catalog.Table) *mover {
 	drafter.KeepPadding() // so that an update can remove it
 	return &mover{
 		statement: s, drafter: drafter, schema: t.Schema(),
-		given: map[int]expr.Node{}, row: make([]expr.Value, n), set: make([]bool, n),
+		given: map[int]expr.Node{}, row: make([]datum.Value, n), set: make([]bool, n),
 		targets: map[mutation.Address]mutation.Address{},
 	}
 }
@@ -83,7 +84,7 @@ func (s *searcher) kept() []int {
 
 // moved returns the mutation that writes the changed row. old is the mutation that removes the row
 // from its old key, if the row still has the version that was read.
-func (s *searcher) moved(old mutation.Mutation, key, values []expr.Value) (mutation.Mutation, error) {
+func (s *searcher) moved(old mutation.Mutation, key, values []datum.Value) (mutation.Mutation, error) {
 	m := s.mover
 	for i := range m.set {
 		m.set[i] = true
@@ -171,9 +172,9 @@ func (s *statement) setsKey(t *catalog.Table, st *parse.Update) bool {
 		}
 		v, err := s.Constant(set.Value)
 		if err == nil {
-			v, err = expr.CastValue(v, schema.Columns[place].Type)
+			v, err = datum.CastValue(v, schema.Columns[place].Type)
 		}
-		return err == nil && expr.Compare(v, left.Values[0]) == 0
+		return err == nil && datum.Compare(v, left.Values[0]) == 0
 	})
 	if len(sets) == 0 || slices.ContainsFunc(sets, isKey) {
 		return true

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rejection"
@@ -108,7 +108,7 @@ func (x *Transaction) admit(ctx context.Context, failed error) (valid bool, err 
 
 // decodeChanged decodes a row that a write has changed, with the columns of t. Apply uses the newest
 // schema, so the row may be of a later version. Columns that were dropped since are then NULL.
-func (w *writing) decodeChanged(raw []byte) (expr.Row, error) {
+func (w *writing) decodeChanged(raw []byte) (datum.Row, error) {
 	t := w.table
 	r, err := t.DecodeRow(raw)
 	if err == nil {
@@ -130,7 +130,7 @@ func (w *writing) decodeChanged(raw []byte) (expr.Row, error) {
 		if values[i] = r.Column(place); values[i].IsNull() || now.Schema().Columns[place].Type.Equal(c.Type) {
 			continue
 		}
-		if values[i], err = expr.CastValue(values[i], c.Type); err != nil {
+		if values[i], err = datum.CastValue(values[i], c.Type); err != nil {
 			return nil, problem.New(problem.OutOfRange, "a column of %s was widened during the write, and RETURNING has its former type", t.QualifiedName()).
 				WithHint("this error does not undo the write")
 		}
@@ -139,7 +139,7 @@ func (w *writing) decodeChanged(raw []byte) (expr.Row, error) {
 }
 
 // valueRow is a decoded row.
-type valueRow []expr.Value
+type valueRow []datum.Value
 
 // Column implements expr.Row.
-func (r valueRow) Column(i int) expr.Value { return r[i] }
+func (r valueRow) Column(i int) datum.Value { return r[i] }

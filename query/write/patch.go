@@ -7,7 +7,11 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -31,7 +35,7 @@ type patcher struct {
 	where    expr.Node       // evaluated when the patch is applied; nil for all rows
 	filter   expr.Filter     // where, compiled
 	keys     bool            // columns of the key may be set
-	budget   *expr.Budget    // for compiling values; nil until the first one
+	budget   *meter.Budget   // for compiling values; nil until the first one
 
 	// computed has the columns that are set to DEFAULT and have a sequence, an expression or a local default.
 	computed []int
@@ -79,8 +83,8 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 	if err != nil {
 		return err
 	}
-	if readsDay(program.Type(), t) && len(program.Columns()) > 0 || expr.HasOwnCast(program.Type(), t) ||
-		t.HoldsJSONB() && expr.HasExactCast(program.Type(), t) {
+	if readsDay(program.Type(), t) && len(program.Columns()) > 0 || datum.HasOwnCast(program.Type(), t) ||
+		t.HoldsJSONB() && datum.HasExactCast(program.Type(), t) {
 		// A value without a cast is converted at apply as the first release did it, which accepts
 		// '1/2/24' as a date and rounds 0.575 to 0.57.
 		bound = expr.Cast{X: bound, Type: t.Plain()}
@@ -112,28 +116,28 @@ func (p *patcher) place(set parse.Set) (int, error) {
 
 // readsDay reports whether a cast reads texts, also those in lists and in JSON, as dates or
 // timestamps.
-func readsDay(from, to expr.Type) bool {
+func readsDay(from, to datum.Type) bool {
 	switch {
-	case from.Kind == expr.List && to.Kind == expr.List:
+	case from.Kind == datum.List && to.Kind == datum.List:
 		return readsDay(*from.Elem, *to.Elem)
-	case from.Kind == expr.JSON && to.Kind == expr.List:
+	case from.Kind == datum.JSON && to.Kind == datum.List:
 		return readsDay(from, *to.Elem)
 	}
-	written := from.Kind == expr.Text || from.Kind == expr.JSON
-	return written && (to.Kind == expr.Date || to.Kind == expr.Timestamp || to.Kind == expr.TimestampTZ)
+	written := from.Kind == datum.Text || from.Kind == datum.JSON
+	return written && (to.Kind == datum.Date || to.Kind == datum.Timestamp || to.Kind == datum.TimestampTZ)
 }
 
 // check compiles an assignment, and evaluates it if it is constant, so that errors are found before
 // anything is proposed.
-func (p *patcher) check(place int, n expr.Node, fields []expr.Field, position int) (*expr.Program, error) {
+func (p *patcher) check(place int, n expr.Node, fields []datum.Field, position int) (*expr.Program, error) {
 	fixed, err := p.FixCalls(n)
 	if err != nil {
 		return nil, err
 	}
 	if p.budget == nil {
-		p.budget = expr.DefaultBudget()
+		p.budget = meter.DefaultBudget()
 	}
-	program, err := p.budget.Compile(fixed, fields)
+	program, err := expr.CompileWithin(p.budget, fixed, fields)
 	if err == nil {
 		err = cmp.Or(program.Misread(), p.checkRichTypes(program))
 	}
@@ -141,12 +145,12 @@ func (p *patcher) check(place int, n expr.Node, fields []expr.Field, position in
 		return program, p.Locate(err)
 	}
 	c := p.table.Schema().Columns[place]
-	v, err := program.Eval(expr.Values(nil))
+	v, err := program.Eval(datum.Values(nil))
 	if err == nil {
-		v, err = expr.CastInput(v, c.Type)
+		v, err = datum.CastInput(v, c.Type)
 	}
 	if problem.Is(err, problem.InvalidValue) || problem.Is(err, problem.OutOfRange) {
-		err = expr.InColumn(c.Name, err)
+		err = datum.InColumn(c.Name, err)
 	}
 	// PostgreSQL refuses NULL only if the statement finds a row, which it quotes. Apply does the same.
 	if err == nil && v.IsNull() && c.NotNull && (!p.Translated || p.keys) {
@@ -164,11 +168,11 @@ func (s *statement) checkRichTypes(programs ...*expr.Program) error {
 }
 
 // fieldsOf returns the columns that expressions for a table may use. The caller must not modify them.
-func fieldsOf(t *catalog.Table, excluded bool) []expr.Field {
+func fieldsOf(t *catalog.Table, excluded bool) []datum.Field {
 	fields := slices.Clip(t.Fields())
 	if excluded {
 		for _, c := range t.Fields() {
-			fields = append(fields, expr.Field{Name: excludedPrefix + c.Name, Type: c.Type})
+			fields = append(fields, datum.Field{Name: excludedPrefix + c.Name, Type: c.Type})
 		}
 	}
 	return fields
@@ -179,12 +183,12 @@ func defaultNode(c row.Column) expr.Node {
 	switch {
 	case c.Default == nil:
 		return expr.Literal{}
-	case expr.FunctionKindOf(c.Default.Func) == expr.Caller && c.Type.Kind != expr.Text:
+	case builtin.FunctionKindOf(c.Default.Func) == funckind.Caller && c.Type.Kind != datum.Text:
 		return expr.Cast{X: c.Default.Call(), Type: c.Type}
 	case c.Default.Func != "":
 		return c.DefaultCall()
 	}
-	v, _, err := expr.DecodeValue(c.Default.Literal)
+	v, _, err := datum.DecodeValue(c.Default.Literal)
 	if err != nil {
 		return expr.Literal{}
 	}
@@ -207,7 +211,7 @@ func (s *statement) condition(t *catalog.Table, where expr.Node, excluded bool) 
 
 // patch returns the mutation that applies the SET clause to the row with the key of m. row has the
 // values for excluded.column, and is nil if there are none.
-func (p *patcher) patch(m mutation.Mutation, row []expr.Value) (mutation.Mutation, error) {
+func (p *patcher) patch(m mutation.Mutation, row []datum.Value) (mutation.Mutation, error) {
 	out := mutation.Mutation{
 		Op: mutation.Patch, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
 		Version: mutation.AnyVersion, Miss: mutation.Skip,
@@ -232,7 +236,7 @@ func (p *patcher) patch(m mutation.Mutation, row []expr.Value) (mutation.Mutatio
 	return out, nil
 }
 
-func (p *patcher) replaceExcluded(n expr.Node, row []expr.Value) expr.Node {
+func (p *patcher) replaceExcluded(n expr.Node, row []datum.Value) expr.Node {
 	if row == nil {
 		return n
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -42,7 +42,7 @@ func (s *statement) propose(ctx context.Context, t *catalog.Table, b *proposal, 
 // checkOwner returns an error if the caller may not change the rows of owner. The queries that find
 // rows hide those of other users already. This check is needed too, because a part of their text
 // comes from the caller.
-func (s *statement) checkOwner(t *catalog.Table, owner expr.Value) error {
+func (s *statement) checkOwner(t *catalog.Table, owner datum.Value) error {
 	if t.Kind != catalog.User || s.Caller.AllRows || owner.String() == s.Caller.Name {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -59,24 +60,24 @@ func (fs quotient) lists(s *statement, value parse.Part) *sqltree.Node {
 }
 
 // value returns the value for a column of type t, given what the query has returned for it.
-func (fs quotient) value(v expr.Value, t expr.Type) (expr.Value, error) {
-	if v.Kind() != expr.List {
+func (fs quotient) value(v datum.Value, t datum.Type) (datum.Value, error) {
+	if v.Kind() != datum.List {
 		return v, nil
 	}
 	i, _ := strconv.Atoi(v.List()[0].Str())
 	inexact, single, operands := v.List()[1], v.List()[2].Str() == "FLOAT", v.List()[3:]
 	if !fs[i].Divides() && !operands[0].IsNull() {
-		return expr.Convert(operands[0], t.Plain())
+		return datum.Convert(operands[0], t.Plain())
 	}
-	if fs[i].Divides() && t.Kind == expr.Decimal {
+	if fs[i].Divides() && t.Kind == datum.Decimal {
 		if text, ok := fraction(fs[i], &operands).Text(t.Scale); ok {
 			return text, nil
 		}
 	}
 	if single {
-		return expr.Convert(inexact, expr.Type{Kind: expr.Real})
+		return datum.Convert(inexact, datum.Type{Kind: datum.Real})
 	}
-	return expr.Convert(inexact, expr.Type{Kind: expr.Double})
+	return datum.Convert(inexact, datum.Type{Kind: datum.Double})
 }
 
 // quotients has those columns of a query that are lists in place of values.
@@ -96,27 +97,27 @@ func (qs *quotients) note(index int, q quotient, column row.Column) {
 }
 
 // resolve returns a row of the query with values in place of the lists.
-func (qs *quotients) resolve(row []expr.Value) (_ []expr.Value, err error) {
+func (qs *quotients) resolve(row []datum.Value) (_ []datum.Value, err error) {
 	if len(*qs) > 0 {
 		row = slices.Clone(row)
 	}
 	for _, q := range *qs {
 		if row[q.index], err = q.value(row[q.index], q.column.Type); err != nil {
-			return nil, expr.InColumn(q.column.Name, err)
+			return nil, datum.InColumn(q.column.Name, err)
 		}
 	}
 	return row, nil
 }
 
 // fraction takes the operands of f and computes it.
-func fraction(f *parse.Formula, operands *[]expr.Value) expr.Fraction {
+func fraction(f *parse.Formula, operands *[]datum.Value) datum.Fraction {
 	switch {
 	case f == nil: // before a sign
-		return expr.FractionOf(expr.IntOf(expr.Integer, 0))
+		return datum.FractionOf(datum.IntOf(datum.Integer, 0))
 	case f.Op == 0:
 		v := (*operands)[0]
 		*operands = (*operands)[1:]
-		return expr.FractionOf(v)
+		return datum.FractionOf(v)
 	}
 	return fraction(f.L, operands).Apply(f.Op, fraction(f.R, operands))
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
@@ -65,7 +66,7 @@ func (e *Engine) rehearseAll(ctx context.Context, x *Transaction) error {
 }
 
 func (e *Engine) rehearseOn(ctx context.Context, c *call.Call, p *materializer.Preview, r heldResult) error {
-	s := &statement{Engine: e, Statement: call.Statement{Call: c}, out: result.Rows(func([]expr.Value) error { return nil })}
+	s := &statement{Engine: e, Statement: call.Statement{Call: c}, out: result.Rows(func([]datum.Value) error { return nil })}
 	return (&Transaction{preview: p}).changed(ctx, r, &writing{statement: s, table: r.table, returning: r.returning})
 }
 

@@ -5,7 +5,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -16,13 +18,13 @@ import (
 type returning struct {
 	columns  []result.Column
 	programs []*expr.Program
-	budget   *expr.Budget // for compiling them, and then for each row
-	limit    int          // bytes of one row
-	fields   []expr.Field // columns that the clause may use
+	budget   *meter.Budget // for compiling them, and then for each row
+	limit    int           // bytes of one row
+	fields   []datum.Field // columns that the clause may use
 	items    []parse.SelectItem
 	// others has, for each mutation of the batch, the values of other tables' columns. It is nil if
 	// the clause uses none.
-	others [][]expr.Value
+	others [][]datum.Value
 }
 
 // returning compiles a RETURNING clause. It returns nil if there is none.
@@ -32,11 +34,11 @@ func (s *statement) returning(t *catalog.Table, items []parse.SelectItem) (*retu
 
 // returningWith compiles a RETURNING clause that may also use others, which are columns of other
 // tables.
-func (s *statement) returningWith(t *catalog.Table, items []parse.SelectItem, others []expr.Field) (*returning, error) {
+func (s *statement) returningWith(t *catalog.Table, items []parse.SelectItem, others []datum.Field) (*returning, error) {
 	if len(items) == 0 {
 		return nil, nil //nolint:nilnil // no clause is not an error
 	}
-	r := &returning{fields: append(changeFields(t.Schema()), others...), budget: expr.DefaultBudget(), limit: s.RowLimit(), items: items}
+	r := &returning{fields: append(changeFields(t.Schema()), others...), budget: meter.DefaultBudget(), limit: s.RowLimit(), items: items}
 	for _, item := range items {
 		if !item.Star {
 			if err := r.add(s, item.Expr, item.Alias); err != nil {
@@ -61,7 +63,7 @@ func (r *returning) add(s *statement, n expr.Node, alias string) error {
 	if err != nil {
 		return err
 	}
-	program, err := r.budget.Compile(fixed, r.fields)
+	program, err := expr.CompileWithin(r.budget, fixed, r.fields)
 	if err == nil {
 		err = program.Misread()
 	}
@@ -90,31 +92,31 @@ func (r *returning) checkUncommitted() error {
 
 // changeFields returns the columns that RETURNING may use: those of the table, _partition, _offset
 // and _timestamp. _offset is the new version of the row.
-func changeFields(s *row.Schema) []expr.Field {
+func changeFields(s *row.Schema) []datum.Field {
 	return append(s.Fields(),
-		expr.Field{Name: "_partition", Type: expr.Type{Kind: expr.Integer}},
-		expr.Field{Name: offsetColumn, Type: expr.Type{Kind: expr.BigInt}},
-		expr.Field{Name: "_timestamp", Type: expr.Type{Kind: expr.TimestampTZ}})
+		datum.Field{Name: "_partition", Type: datum.Type{Kind: datum.Integer}},
+		datum.Field{Name: offsetColumn, Type: datum.Type{Kind: datum.BigInt}},
+		datum.Field{Name: "_timestamp", Type: datum.Type{Kind: datum.TimestampTZ}})
 }
 
 // changedRow is a row with the columns that changeFields returns, followed by those of other
 // tables.
 type changedRow struct {
-	expr.Row
+	datum.Row
 	columns int
 	change  row.Change
-	others  []expr.Value
+	others  []datum.Value
 }
 
 // Column implements expr.Row.
-func (r *changedRow) Column(i int) expr.Value {
+func (r *changedRow) Column(i int) datum.Value {
 	switch i - r.columns {
 	case 0:
-		return expr.IntOf(expr.Integer, int64(r.change.Partition.ID))
+		return datum.IntOf(datum.Integer, int64(r.change.Partition.ID))
 	case 1:
-		return expr.IntOf(expr.BigInt, int64(r.change.Offset))
+		return datum.IntOf(datum.BigInt, int64(r.change.Offset))
 	case 2:
-		return expr.IntOf(expr.TimestampTZ, r.change.Timestamp)
+		return datum.IntOf(datum.TimestampTZ, r.change.Timestamp)
 	}
 	if i > r.columns {
 		return r.others[i-r.columns-3]
@@ -134,12 +136,12 @@ func nameOf(n expr.Node) string {
 }
 
 // values evaluates the clause for the row after a change. For a delete it uses the row before it.
-func (r *returning) values(changed changedRow, place int) (_ []expr.Value, err error) {
-	values := make([]expr.Value, len(r.programs))
+func (r *returning) values(changed changedRow, place int) (_ []datum.Value, err error) {
+	values := make([]datum.Value, len(r.programs))
 	if r.others != nil {
 		changed.others = r.others[place]
 	}
-	r.budget.Reset(expr.AllowanceOf(expr.DefaultSteps))
+	r.budget.Reset(meter.AllowanceOf(meter.DefaultSteps))
 	over, room := r.budget.Over(&changed), r.limit
 	for i, p := range r.programs {
 		if values[i], err = p.Eval(over); err != nil {

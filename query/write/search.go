@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -66,7 +67,7 @@ type searcher struct {
 // foundRow is the change of one row, with the values that RETURNING uses from other tables.
 type foundRow struct {
 	mutation.Mutation
-	others []expr.Value
+	others []datum.Value
 }
 
 func (s *statement) search(ctx context.Context, t *catalog.Table, st search) error {
@@ -195,7 +196,7 @@ func (s *searcher) nameOthers() error {
 	fields := changeFields(s.table.Schema())
 	for _, item := range s.items {
 		for _, name := range columnsIn(item.Expr) {
-			mine := slices.ContainsFunc(fields, func(f expr.Field) bool { return strings.EqualFold(f.Name, name) })
+			mine := slices.ContainsFunc(fields, func(f datum.Field) bool { return strings.EqualFold(f.Name, name) })
 			if !mine && !slices.Contains(s.others, name) {
 				s.others = append(s.others, name)
 			}
@@ -222,21 +223,21 @@ func columnsIn(n expr.Node) []string {
 
 // Begin implements result.Sink. The searcher is the sink for the rows of its query.
 func (s *searcher) Begin(columns []result.Column) error {
-	var others []expr.Field
+	var others []datum.Field
 	for i, name := range s.others {
-		t, err := expr.ParseType(columns[len(columns)-len(s.others)+i].Type)
+		t, err := datum.ParseType(columns[len(columns)-len(s.others)+i].Type)
 		if err != nil {
 			s.refused = err
 			return err
 		}
-		others = append(others, expr.Field{Name: name, Type: t})
+		others = append(others, datum.Field{Name: name, Type: t})
 	}
 	s.result, s.refused = s.returningWith(s.table, s.items, others)
 	return s.refused
 }
 
 // Row implements result.Sink.
-func (s *searcher) Row(values []expr.Value) error {
+func (s *searcher) Row(values []datum.Value) error {
 	if values, s.refused = s.quotients.resolve(values); s.refused == nil {
 		s.refused = s.found(values)
 	}
@@ -247,7 +248,7 @@ func (s *searcher) Row(values []expr.Value) error {
 func (s *searcher) End(result.Summary) error { return nil }
 
 // found adds the change of one row that the query has found.
-func (s *searcher) found(values []expr.Value) error {
+func (s *searcher) found(values []datum.Value) error {
 	schema := s.table.Schema()
 	version, values := values[0], values[1:]
 	key := values[:len(schema.Key)]
@@ -300,15 +301,15 @@ func (s *searcher) found(values []expr.Value) error {
 	return s.Interactive().reserve(len(s.rows), s.bytes)
 }
 
-func (s *searcher) computedValue(c row.Column, v expr.Value) (expr.Value, error) {
-	v, err := expr.CastInput(v, c.Type)
+func (s *searcher) computedValue(c row.Column, v datum.Value) (datum.Value, error) {
+	v, err := datum.CastInput(v, c.Type)
 	if err != nil {
-		return v, expr.InColumn(c.Name, err)
+		return v, datum.InColumn(c.Name, err)
 	}
 	if v.IsNull() && c.NotNull && (!s.Translated || s.mover != nil) { // see patcher.check
 		return v, rejection.NullAssigned(s.table, c.Name, nil)
 	}
-	row, err := result.Keep([]expr.Value{v})
+	row, err := result.Keep([]datum.Value{v})
 	if err != nil {
 		return v, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -40,7 +41,7 @@ func (s sequencer) resolve(ctx context.Context, n expr.Node) (_ expr.Node, err e
 	case expr.Literal, expr.Param:
 		return n, nil
 	}
-	var finish func() (expr.Value, error)
+	var finish func() (datum.Value, error)
 	n = expr.Rewrite(n, func(n expr.Node) expr.Node {
 		f, ok := n.(expr.Call)
 		if finish != nil && err == nil {
@@ -49,9 +50,9 @@ func (s sequencer) resolve(ctx context.Context, n expr.Node) (_ expr.Node, err e
 		if !ok || err != nil || !parse.IsSequenceFunction(f.Name) {
 			return n
 		}
-		var v expr.Value
+		var v datum.Value
 		if f.Name == "setval" {
-			finish = func() (expr.Value, error) { return s.evaluate(ctx, f) }
+			finish = func() (datum.Value, error) { return s.evaluate(ctx, f) }
 		} else {
 			v, err = s.evaluate(ctx, f)
 		}
@@ -65,41 +66,41 @@ func (s sequencer) resolve(ctx context.Context, n expr.Node) (_ expr.Node, err e
 }
 
 // sequenceResult returns v with the result type of a sequence function.
-func sequenceResult(function string, v expr.Value) expr.Node {
-	kind := expr.BigInt
+func sequenceResult(function string, v datum.Value) expr.Node {
+	kind := datum.BigInt
 	if function == "pg_get_serial_sequence" {
-		kind = expr.Text
+		kind = datum.Text
 	}
-	return expr.Cast{X: expr.Literal{Value: v}, Type: expr.Type{Kind: kind}}
+	return expr.Cast{X: expr.Literal{Value: v}, Type: datum.Type{Kind: kind}}
 }
 
-func (s sequencer) arguments(f expr.Call) (args []expr.Value, err error) {
-	kinds := []expr.Kind{expr.Text}
+func (s sequencer) arguments(f expr.Call) (args []datum.Value, err error) {
+	kinds := []datum.Kind{datum.Text}
 	switch f.Name {
 	case "lastval":
 		kinds = nil
 	case "pg_get_serial_sequence":
-		kinds = append(kinds, expr.Text)
+		kinds = append(kinds, datum.Text)
 	case "setval":
-		if kinds = append(kinds, expr.BigInt); len(f.Args) > 2 {
-			kinds = append(kinds, expr.Bool)
+		if kinds = append(kinds, datum.BigInt); len(f.Args) > 2 {
+			kinds = append(kinds, datum.Bool)
 		}
 	}
 	if len(f.Args) != len(kinds) {
 		return nil, problem.New(problem.UnknownFunction, "%s does not take %d arguments", f.Name, len(f.Args))
 	}
-	args = make([]expr.Value, len(kinds))
+	args = make([]datum.Value, len(kinds))
 	for i := 0; i < len(kinds) && err == nil; i++ {
 		if args[i], err = s.Constant(f.Args[i]); err == nil {
-			args[i], err = expr.CastInput(args[i], expr.Type{Kind: kinds[i]})
+			args[i], err = datum.CastInput(args[i], datum.Type{Kind: kinds[i]})
 		}
 	}
 	return args, err
 }
 
-func (s sequencer) evaluate(ctx context.Context, f expr.Call) (null expr.Value, err error) {
+func (s sequencer) evaluate(ctx context.Context, f expr.Call) (null datum.Value, err error) {
 	args, err := s.arguments(f)
-	if err != nil || slices.ContainsFunc(args, func(v expr.Value) bool { return v.IsNull() }) {
+	if err != nil || slices.ContainsFunc(args, func(v datum.Value) bool { return v.IsNull() }) {
 		return null, err
 	}
 	var name parse.TableName
@@ -135,16 +136,16 @@ func (s sequencer) find(name parse.TableName, a identity.Access) (*catalog.Seque
 	return authorize.For(s.source.Catalog, s.Caller).SequenceFor(a, s.NamespaceOf(name), name.Name)
 }
 
-func (s sequencer) current(name parse.TableName) (expr.Value, error) {
+func (s sequencer) current(name parse.TableName) (datum.Value, error) {
 	q, err := s.find(name, identity.Select|identity.Insert)
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	v, ok := s.Drawn.Values[q.ID]
 	if !ok {
 		err = problem.New(problem.WrongState, "currval of sequence %s is not yet defined in this session", q.QualifiedName())
 	}
-	return expr.IntOf(expr.BigInt, v), err
+	return datum.IntOf(datum.BigInt, v), err
 }
 
 func (s sequencer) set(ctx context.Context, name parse.TableName, p sequence.Position) error {
@@ -162,7 +163,7 @@ func (s sequencer) set(ctx context.Context, name parse.TableName, p sequence.Pos
 	return err
 }
 
-func (s sequencer) serialSequence(table parse.TableName, column string) (null expr.Value, err error) {
+func (s sequencer) serialSequence(table parse.TableName, column string) (null datum.Value, err error) {
 	t, err := s.Known(s.source.Catalog, table)
 	if err != nil {
 		return null, err
@@ -173,7 +174,7 @@ func (s sequencer) serialSequence(table parse.TableName, column string) (null ex
 	}
 	for _, q := range s.source.Catalog.SequencesOf(t) {
 		if q.Column == t.Schema().Columns[place].ID {
-			return expr.TextOf(parse.QuotedName(q.Namespace, q.Name)), nil
+			return datum.TextOf(parse.QuotedName(q.Namespace, q.Name)), nil
 		}
 	}
 	return null, nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -56,7 +57,7 @@ func (s sequencer) lockNamed(ctx context.Context, n expr.Node) (err error) {
 // constantName returns the name in n if that is a constant, and the caller may use its sequence.
 func (s sequencer) constantName(n expr.Node) (name parse.TableName, ok bool) {
 	v, err := s.Constant(n)
-	if err != nil || v.Kind() != expr.Text {
+	if err != nil || v.Kind() != datum.Text {
 		return name, false
 	}
 	if name, err = parse.NameIn(v.Str()); err == nil {

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strconv"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -100,21 +102,21 @@ func (k *sequenceSink) Begin(columns []result.Column) error {
 func withoutSequences(n expr.Node) expr.Node {
 	return expr.Replace(n, func(n expr.Node) expr.Node {
 		if f, ok := n.(expr.Call); ok && parse.IsSequenceFunction(f.Name) {
-			return sequenceResult(f.Name, expr.IntOf(expr.BigInt, 1))
+			return sequenceResult(f.Name, datum.IntOf(datum.BigInt, 1))
 		}
 		return nil
 	})
 }
 
 // Row implements result.Sink.
-func (k *sequenceSink) Row(values []expr.Value) error {
+func (k *sequenceSink) Row(values []datum.Value) error {
 	values = slices.Clone(values)
 	for at, n := range k.items {
 		if n == nil {
 			continue
 		}
 		n = expr.Rewrite(n, func(n expr.Node) expr.Node {
-			if c, ok := n.(expr.Column); ok && values[at].Kind() == expr.List {
+			if c, ok := n.(expr.Column); ok && values[at].Kind() == datum.List {
 				if i, err := strconv.Atoi(c.Name); err == nil && i < len(values[at].List()) {
 					return expr.Literal{Value: values[at].List()[i]}
 				}
@@ -132,13 +134,13 @@ func (k *sequenceSink) Row(values []expr.Value) error {
 }
 
 // constant evaluates a value of VALUES for a column of type t.
-func (in *inserter) constant(ctx context.Context, budget *expr.Budget, n expr.Node, t expr.Type) (expr.Value, error) {
+func (in *inserter) constant(ctx context.Context, budget *meter.Budget, n expr.Node, t datum.Type) (datum.Value, error) {
 	if v, ok := in.PlainValue(n); ok && v.Kind() == t.Kind {
 		return v, nil
 	}
 	n, err := sequencer{in.statement, &in.drafter.Numbers}.resolve(ctx, n)
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	return in.ConstantWithin(budget, expr.ForColumn(n, t))
 }
@@ -146,7 +148,7 @@ func (in *inserter) constant(ctx context.Context, budget *expr.Budget, n expr.No
 // needsDuckDB reports whether package expr lacks a function in VALUES. Finding that out while the rows
 // are drafted would waste the sequence values of the earlier rows.
 func (in *inserter) needsDuckDB() bool {
-	budget := expr.DefaultBudget()
+	budget := meter.DefaultBudget()
 	return slices.ContainsFunc(in.Rows, func(values []expr.Node) bool {
 		budget.Over(nil)
 		return slices.ContainsFunc(values, func(n expr.Node) bool {

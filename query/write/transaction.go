@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -65,7 +65,7 @@ func (x *Transaction) CatchUp(ctx context.Context) error {
 // is known before COMMIT.
 type heldResult struct {
 	columns []result.Column
-	rows    [][]expr.Value
+	rows    [][]datum.Value
 	summary result.Summary
 
 	write     bool
@@ -87,7 +87,7 @@ func (x *Transaction) Begin(columns []result.Column) error {
 }
 
 // Row implements result.Sink.
-func (x *Transaction) Row(values []expr.Value) error {
+func (x *Transaction) Row(values []datum.Value) error {
 	row, err := result.Keep(values)
 	if err != nil {
 		return err

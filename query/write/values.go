@@ -3,7 +3,9 @@ package write
 import (
 	"context"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -18,11 +20,11 @@ func (in *inserter) draftValues(ctx context.Context, rows [][]parse.Clause) erro
 	}
 	trees := sqltree.TreeOf(in.Select.Tree)
 	var asked []*sqltree.Node
-	var wanted []*expr.Value
+	var wanted []*datum.Value
 	var exact quotients
-	values, budget := make([][]expr.Value, len(rows)), expr.DefaultBudget()
+	values, budget := make([][]datum.Value, len(rows)), meter.DefaultBudget()
 	for i, row := range rows {
-		values[i] = make([]expr.Value, len(row))
+		values[i] = make([]datum.Value, len(row))
 		for j, part := range row {
 			if trees.Is(sqltree.Values) {
 				part.Tree = trees.Args[i].Args[j]
@@ -52,7 +54,7 @@ func (in *inserter) draftValues(ctx context.Context, rows [][]parse.Clause) erro
 
 // computes reports whether package expr computes a value for a column of type t, and stores it in v.
 // All values together have one budget, because they are kept until the query has run.
-func (in *inserter) computes(ctx context.Context, budget *expr.Budget, value parse.Clause, t expr.Type, v *expr.Value) bool {
+func (in *inserter) computes(ctx context.Context, budget *meter.Budget, value parse.Clause, t datum.Type, v *datum.Value) bool {
 	n, ok := in.expression(value)
 	if !ok {
 		return false
@@ -76,12 +78,12 @@ func (in *inserter) expression(value parse.Clause) (_ expr.Node, ok bool) {
 }
 
 // ask evaluates values with a query of one row, and stores them in wanted.
-func (in *inserter) ask(ctx context.Context, values []*sqltree.Node, exact quotients, wanted []*expr.Value) error {
+func (in *inserter) ask(ctx context.Context, values []*sqltree.Node, exact quotients, wanted []*datum.Value) error {
 	if len(wanted) == 0 {
 		return nil
 	}
 	q := in.compose(in.allRows(in.With, sqltree.Query.Of(sqltree.Values.Of(sqltree.Group.Of(values...)))))
-	return in.query(ctx, q, result.Rows(func(row []expr.Value) error {
+	return in.query(ctx, q, result.Rows(func(row []datum.Value) error {
 		row, err := exact.resolve(row)
 		if err == nil {
 			row, err = result.Keep(row)

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -49,7 +49,7 @@ func TestWhoSendsARequest(t *testing.T) {
 	r := newRig(t)
 	token, id, hash := credential.NewToken()
 	r.put(catalog.SystemTokens, &rights.Token{ID: id, Owner: "ann", Scope: identity.Scope{Schemas: []string{"app"}}, Expires: r.Now().Add(time.Hour).UnixMicro()})
-	r.write(catalog.SystemCredentials, expr.TextOf(tokenKind), expr.TextOf(id), expr.TextOf(hash))
+	r.write(catalog.SystemCredentials, datum.TextOf(tokenKind), datum.TextOf(id), datum.TextOf(hash))
 	s := r.service(func(o *Options) { o.Verifier = provider{} })
 	for _, c := range []struct {
 		header, name string
@@ -225,7 +225,7 @@ func TestTokensEndWithTheServices(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.put(catalog.SystemTokens, &rights.Token{ID: "t1", Owner: "ann"})
-	r.write(catalog.SystemRoleMembers, expr.TextOf(rights.Impersonator), expr.TextOf("ann"), expr.TextOf("root"), expr.IntOf(expr.TimestampTZ, 1))
+	r.write(catalog.SystemRoleMembers, datum.TextOf(rights.Impersonator), datum.TextOf("ann"), datum.TextOf("root"), datum.IntOf(datum.TimestampTZ, 1))
 	s := r.service(nil)
 	service, err := s.caller("ann", identity.Login{Token: "t1"})
 	must(t, err)
@@ -390,7 +390,7 @@ func BenchmarkFromRequest(b *testing.B) {
 	must(b, err)
 	api, id, hash := credential.NewToken()
 	r.put(catalog.SystemTokens, &rights.Token{ID: id, Owner: "ann"})
-	r.write(catalog.SystemCredentials, expr.TextOf(tokenKind), expr.TextOf(id), expr.TextOf(hash))
+	r.write(catalog.SystemCredentials, datum.TextOf(tokenKind), datum.TextOf(id), datum.TextOf(hash))
 	for name, header := range map[string]string{
 		"nobody": "", "password": basic("ann", "secret"), "minted": "Bearer " + token, "API token": "Bearer " + api,
 	} {

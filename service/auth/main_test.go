@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -84,7 +84,7 @@ func (r *rig) service(change func(*Options)) *Service {
 }
 
 // put writes a row of a system table.
-func (r *rig) put(table log.TableID, of interface{ Row() ([]expr.Value, error) }) {
+func (r *rig) put(table log.TableID, of interface{ Row() ([]datum.Value, error) }) {
 	r.t.Helper()
 	row, err := of.Row()
 	must(r.t, err)
@@ -93,10 +93,10 @@ func (r *rig) put(table log.TableID, of interface{ Row() ([]expr.Value, error) }
 
 func (r *rig) password(name, password string) {
 	r.t.Helper()
-	r.write(catalog.SystemCredentials, expr.TextOf(passwordKind), expr.TextOf(name), expr.TextOf(credential.HashPassword(password)))
+	r.write(catalog.SystemCredentials, datum.TextOf(passwordKind), datum.TextOf(name), datum.TextOf(credential.HashPassword(password)))
 }
 
-func (r *rig) write(table log.TableID, row ...expr.Value) {
+func (r *rig) write(table log.TableID, row ...datum.Value) {
 	r.t.Helper()
 	m, err := r.options.Materializer.Catalog().TableByID(table).RowMutation(mutation.Upsert, row)
 	must(r.t, err)
@@ -106,9 +106,9 @@ func (r *rig) write(table log.TableID, row ...expr.Value) {
 // remove deletes the row with a key of texts.
 func (r *rig) remove(table log.TableID, key ...string) {
 	r.t.Helper()
-	var values []expr.Value
+	var values []datum.Value
 	for _, k := range key {
-		values = append(values, expr.TextOf(k))
+		values = append(values, datum.TextOf(k))
 	}
 	m, err := r.options.Materializer.Catalog().TableByID(table).KeyMutation(mutation.Remove, values)
 	must(r.t, err)

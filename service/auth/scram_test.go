@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -307,7 +307,7 @@ func TestGivenVerifiers(t *testing.T) {
 	r := newRig(t)
 	s := r.service(nil)
 	given := credential.FormatVerifiers(credential.Stored{Verifiers: credential.VerifiersOf("", "other")}.For(credential.SCRAMSHA512)[:1])
-	r.write(catalog.SystemCredentials, expr.TextOf(passwordKind), expr.TextOf("ann"), expr.TextOf(given))
+	r.write(catalog.SystemCredentials, datum.TextOf(passwordKind), datum.TextOf("ann"), datum.TextOf(given))
 	if _, err := bySCRAM(t, s, credential.SCRAMSHA512, "ann", "other", true); err != nil {
 		t.Error(err)
 	}

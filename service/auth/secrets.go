@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -77,7 +77,7 @@ func (s *secrets) get(kind, name string) (string, error) {
 }
 
 func (s *secrets) read(key secretKey) (string, error) {
-	encoded, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(key.kind), expr.TextOf(key.name)})
+	encoded, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(key.kind), datum.TextOf(key.name)})
 	if err != nil {
 		return "", fmt.Errorf("look for credentials: %w", err)
 	}

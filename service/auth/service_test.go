@@ -6,14 +6,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
 func (r *rig) join(role, member string) {
 	r.t.Helper()
-	r.write(catalog.SystemRoleMembers, expr.TextOf(role), expr.TextOf(member), expr.TextOf("root"), expr.IntOf(expr.TimestampTZ, 1))
+	r.write(catalog.SystemRoleMembers, datum.TextOf(role), datum.TextOf(member), datum.TextOf("root"), datum.IntOf(datum.TimestampTZ, 1))
 }
 
 func TestForwardedRequestsAreNotRoot(t *testing.T) {

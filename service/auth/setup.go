@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -67,7 +67,7 @@ func (s *Service) setRootPassword(ctx context.Context, op mutation.Op, password 
 // write makes a row of system.credentials, and waits until it is readable here.
 func (s *Service) write(ctx context.Context, op mutation.Op, kind, name, secret string) error {
 	t := s.materializer.Catalog().TableByID(catalog.SystemCredentials)
-	m, err := t.RowMutation(op, []expr.Value{expr.TextOf(kind), expr.TextOf(name), expr.TextOf(secret)})
+	m, err := t.RowMutation(op, []datum.Value{datum.TextOf(kind), datum.TextOf(name), datum.TextOf(secret)})
 	if err != nil {
 		return fmt.Errorf("write credentials: %w", err)
 	}

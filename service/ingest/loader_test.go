@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -64,9 +64,9 @@ func quakes(t *testing.T) *catalog.Table {
 		t.Fatal(err)
 	}
 	columns := []row.Column{
-		{ID: 1, Name: "id", Type: expr.Type{Kind: expr.Text}, NotNull: true},
-		{ID: 2, Name: "felt", Type: expr.Type{Kind: expr.Integer}},
-		{ID: 3, Name: "place", Type: expr.Type{Kind: expr.Text}},
+		{ID: 1, Name: "id", Type: datum.Type{Kind: datum.Text}, NotNull: true},
+		{ID: 2, Name: "felt", Type: datum.Type{Kind: datum.Integer}},
+		{ID: 3, Name: "place", Type: datum.Type{Kind: datum.Text}},
 	}
 	table, _, err := ddl.Edit(m.Catalog()).CreateTable(&catalog.Table{
 		Namespace: "default", Name: "quakes", Versions: []*row.Schema{{Version: 1, Columns: columns, Key: []int{0}}},

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"hash/maphash"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -40,7 +40,7 @@ func (h *history) add(a *answer) {
 func digest(r *query.Request) uint64 {
 	var params []byte
 	for _, p := range r.Params {
-		params = expr.AppendValue(params, p)
+		params = datum.AppendValue(params, p)
 	}
 	return maphash.Comparable(seed, [...]any{r.SQL, r.Namespace, r.Describe, string(params)}) | 1
 }
@@ -87,7 +87,7 @@ func (r recorder) Begin(columns []query.Column) error {
 	return r.out.Begin(columns)
 }
 
-func (r recorder) Row(values []expr.Value) error {
+func (r recorder) Row(values []datum.Value) error {
 	for _, v := range values {
 		if !r.grow(itemBytes + v.Size()) {
 			return r.out.Row(values)

@@ -3,7 +3,8 @@ package filterindex
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
 )
 
 // column holds the entries that are indexed by one column.
@@ -78,7 +79,7 @@ func (c *column[F]) remove(e *Entry[F]) {
 
 // cost returns the size of the largest bucket to which an entry with the limit l would be added. l
 // must have values or a prefix.
-func (c *column[F]) cost(l *expr.Limit) int {
+func (c *column[F]) cost(l *operand.Limit) int {
 	most := 0
 	switch {
 	case l.Prefix != "":
@@ -87,7 +88,7 @@ func (c *column[F]) cost(l *expr.Limit) int {
 		}
 	case isText(l.Values[0]):
 		for _, v := range l.Values {
-			most = max(most, c.texts.cost(expr.WithoutScales(v).Str()))
+			most = max(most, c.texts.cost(datum.WithoutScales(v).Str()))
 		}
 	default:
 		for _, v := range l.Values {
@@ -102,14 +103,14 @@ func (c *column[F]) ofLength(n int) (int, bool) {
 	return slices.BinarySearchFunc(c.prefixes, n, func(p prefixes[F], n int) int { return p.length - n })
 }
 
-func (c *column[F]) find(found []F, v expr.Value) []F {
+func (c *column[F]) find(found []F, v datum.Value) []F {
 	if !isText(v) {
 		if len(c.numbers) > 0 {
 			found = c.numbers.appendTo(found, numberOf(v))
 		}
 		return c.spans.find(found, orderOf(v))
 	}
-	s := expr.WithoutScales(v).Str()
+	s := datum.WithoutScales(v).Str()
 	if len(c.texts) > 0 {
 		found = c.texts.appendTo(found, s)
 	}

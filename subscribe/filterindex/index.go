@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
 )
 
 // Index is an index of conditions. It is not safe for concurrent use. The zero value is empty and
@@ -18,12 +19,12 @@ type Index[F any] struct {
 // needs no further indirection. An Entry can be added only once.
 type Entry[F any] struct {
 	Filter  F
-	limit   *expr.Limit // the conjunct by which it is indexed; nil: none
+	limit   *operand.Limit // the conjunct by which it is indexed; nil: none
 	removed bool
 }
 
 // Add adds e. The limits are its simple conjuncts: a matching row must satisfy all of them.
-func (x *Index[F]) Add(e *Entry[F], limits []*expr.Limit) {
+func (x *Index[F]) Add(e *Entry[F], limits []*operand.Limit) {
 	least := 0
 	for _, l := range merged(limits) {
 		if cost := x.cost(l); e.limit == nil || cost < least {
@@ -56,7 +57,7 @@ func (x *Index[F]) Remove(e *Entry[F]) {
 
 // Find appends the filters that row may match to found. Each filter is appended once, in
 // unspecified order.
-func (x *Index[F]) Find(found []F, row expr.Row) []F {
+func (x *Index[F]) Find(found []F, row datum.Row) []F {
 	found = x.rest.appendTo(found)
 	for _, c := range x.columns {
 		if v := row.Column(c.place); !v.IsNull() { // NULL satisfies no simple conjunct
@@ -78,7 +79,7 @@ const (
 
 // cost estimates how many other filters a lookup returns for a row that satisfies l, if a filter is
 // indexed by l.
-func (x *Index[F]) cost(l *expr.Limit) int {
+func (x *Index[F]) cost(l *operand.Limit) int {
 	switch {
 	case len(l.Values) == 0 && l.Prefix == "" && (l.Low.IsNull() || l.High.IsNull()):
 		return costOfHalfRange
@@ -92,25 +93,25 @@ func (x *Index[F]) cost(l *expr.Limit) int {
 }
 
 // merged combines each pair of a lower and an upper bound on the same column into one range.
-func merged(limits []*expr.Limit) []*expr.Limit {
-	out := make([]*expr.Limit, 0, len(limits))
+func merged(limits []*operand.Limit) []*operand.Limit {
+	out := make([]*operand.Limit, 0, len(limits))
 	for _, l := range limits {
-		i := slices.IndexFunc(out, func(o *expr.Limit) bool { return opposite(o, l) })
+		i := slices.IndexFunc(out, func(o *operand.Limit) bool { return opposite(o, l) })
 		if i < 0 {
 			out = append(out, l)
 			continue
 		}
 		if l.Low.IsNull() {
-			out[i] = &expr.Limit{Column: l.Column, Low: out[i].Low, High: l.High}
+			out[i] = &operand.Limit{Column: l.Column, Low: out[i].Low, High: l.High}
 		} else {
-			out[i] = &expr.Limit{Column: l.Column, Low: l.Low, High: out[i].High}
+			out[i] = &operand.Limit{Column: l.Column, Low: l.Low, High: out[i].High}
 		}
 	}
 	return out
 }
 
-func opposite(a, b *expr.Limit) bool {
-	half := func(l *expr.Limit) bool {
+func opposite(a, b *operand.Limit) bool {
+	half := func(l *operand.Limit) bool {
 		return len(l.Values) == 0 && l.Prefix == "" && l.Low.IsNull() != l.High.IsNull()
 	}
 	return a.Column == b.Column && half(a) && half(b) && a.Low.IsNull() != b.Low.IsNull()

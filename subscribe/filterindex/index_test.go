@@ -8,58 +8,60 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // fields returns a column of each indexable kind, and one column that cannot be indexed.
-func fields() []expr.Field {
-	kinds := []expr.Type{
-		{Kind: expr.Bool},
-		{Kind: expr.SmallInt},
-		{Kind: expr.Integer},
-		{Kind: expr.BigInt},
-		{Kind: expr.Real},
-		{Kind: expr.Double},
-		{Kind: expr.Decimal, Precision: 6, Scale: 2},
-		{Kind: expr.Decimal, Precision: 30, Scale: 2},
-		{Kind: expr.Text},
-		{Kind: expr.Date},
-		{Kind: expr.Timestamp},
-		{Kind: expr.UUID},
-		{Kind: expr.Blob},
-		{Kind: expr.List, Elem: &expr.Type{Kind: expr.Integer}},
+func fields() []datum.Field {
+	kinds := []datum.Type{
+		{Kind: datum.Bool},
+		{Kind: datum.SmallInt},
+		{Kind: datum.Integer},
+		{Kind: datum.BigInt},
+		{Kind: datum.Real},
+		{Kind: datum.Double},
+		{Kind: datum.Decimal, Precision: 6, Scale: 2},
+		{Kind: datum.Decimal, Precision: 30, Scale: 2},
+		{Kind: datum.Text},
+		{Kind: datum.Date},
+		{Kind: datum.Timestamp},
+		{Kind: datum.UUID},
+		{Kind: datum.Blob},
+		{Kind: datum.List, Elem: &datum.Type{Kind: datum.Integer}},
 	}
-	var out []expr.Field
+	var out []datum.Field
 	for i, k := range kinds {
-		out = append(out, expr.Field{Name: fmt.Sprintf("c%d", i), Type: k})
+		out = append(out, datum.Field{Name: fmt.Sprintf("c%d", i), Type: k})
 	}
 	return out
 }
 
 // values returns SQL constants of a kind, including its edge cases. They are close together, so
 // that conditions and rows often match.
-func values(k expr.Kind) []string {
+func values(k datum.Kind) []string {
 	switch k {
-	case expr.Bool:
+	case datum.Bool:
 		return []string{"true", "false"}
-	case expr.Real, expr.Double:
+	case datum.Real, datum.Double:
 		return []string{"0.0", "-0.0", "0.1", "1", "2.5", "'nan'", "'inf'", "'-inf'", "-3", "1e300", "16777217"}
-	case expr.Decimal:
+	case datum.Decimal:
 		return []string{"0", "0.01", "-0.01", "1", "1.5", "12.34", "-99.99", "1.005", "'7'"}
-	case expr.Text:
+	case datum.Text:
 		return []string{"''", "'a'", "'ab'", "'abc'", "'b'", "'é'", "'A'", "'a%'", "'zz'", "'" + strings.Repeat("a", 70) + "'", "'" + strings.Repeat("a", 71) + "'"}
-	case expr.Date:
+	case datum.Date:
 		return []string{"'2020-01-01'", "'2020-01-02'", "'1969-12-31'", "'infinity'", "DATE '2021-05-05'"}
-	case expr.Timestamp:
+	case datum.Timestamp:
 		return []string{"'2020-01-01'", "'2020-01-01 00:00:00.000001'", "'1960-01-01'", "DATE '2020-01-01'"}
-	case expr.UUID:
+	case datum.UUID:
 		return []string{"'00000000-0000-0000-0000-000000000000'", "'00000000-0000-0000-0000-000000000001'", "'ffffffff-0000-0000-0000-000000000000'"}
-	case expr.Blob:
+	case datum.Blob:
 		return []string{"'a'", "'\\xFF'", "'\\xFF\\xFF'", "''"}
-	case expr.List:
+	case datum.List:
 		return []string{"ARRAY[1, 2]", "ARRAY[1]"}
 	default:
 		return []string{"0", "1", "-1", "2", "3", "7", "100", "1.5", "2.0", "32768", "3000000000", "'5'"}
@@ -68,10 +70,10 @@ func values(k expr.Kind) []string {
 
 type generator struct {
 	*rand.Rand
-	fields []expr.Field
+	fields []datum.Field
 }
 
-func (g *generator) constant(f expr.Field) string {
+func (g *generator) constant(f datum.Field) string {
 	if g.IntN(12) == 0 {
 		return "NULL"
 	}
@@ -105,8 +107,8 @@ func (g *generator) condition() string {
 	}
 }
 
-func (g *generator) row() expr.Values {
-	row := make(expr.Values, len(g.fields))
+func (g *generator) row() datum.Values {
+	row := make(datum.Values, len(g.fields))
 	for i, f := range g.fields {
 		if g.IntN(10) == 0 {
 			continue
@@ -117,7 +119,7 @@ func (g *generator) row() expr.Values {
 }
 
 // value returns a random constant, cast to t. The cast may round it.
-func (g *generator) value(t expr.Type) expr.Value {
+func (g *generator) value(t datum.Type) datum.Value {
 	for {
 		all := values(t.Kind)
 		n, err := parse.Expr(all[g.IntN(len(all))])
@@ -162,7 +164,7 @@ func (g *generator) filter() *filter {
 	return f
 }
 
-func (f *filter) limits() (out []*expr.Limit) {
+func (f *filter) limits() (out []*operand.Limit) {
 	for _, p := range f.programs {
 		if l := p.Limit(); l != nil {
 			out = append(out, l)
@@ -172,7 +174,7 @@ func (f *filter) limits() (out []*expr.Limit) {
 }
 
 // matches reports whether row satisfies all conjuncts. Simple conjuncts must not return an error.
-func (f *filter) matches(t testing.TB, row expr.Row) bool {
+func (f *filter) matches(t testing.TB, row datum.Row) bool {
 	all := true
 	for _, p := range f.programs {
 		ok, err := p.Match(row)
@@ -246,12 +248,12 @@ func TestFindsAllThatMatch(t *testing.T) {
 func TestSelectiveConjunct(t *testing.T) {
 	t.Parallel()
 	var index Index[int]
-	text := func(s string) []expr.Value { return []expr.Value{expr.TextOf(s)} }
+	text := func(s string) []datum.Value { return []datum.Value{datum.TextOf(s)} }
 	for i := range 1000 {
 		e := &Entry[int]{Filter: i}
-		index.Add(e, []*expr.Limit{{Column: 0, Values: text("everybody's")}, {Column: 1, Values: text(fmt.Sprint("own ", i))}})
+		index.Add(e, []*operand.Limit{{Column: 0, Values: text("everybody's")}, {Column: 1, Values: text(fmt.Sprint("own ", i))}})
 	}
-	found := index.Find(nil, expr.Values{expr.TextOf("everybody's"), expr.TextOf("own 500")})
+	found := index.Find(nil, datum.Values{datum.TextOf("everybody's"), datum.TextOf("own 500")})
 	if !slices.Contains(found, 500) || len(found) > 3 {
 		t.Errorf("found %v", found)
 	}
@@ -259,8 +261,8 @@ func TestSelectiveConjunct(t *testing.T) {
 
 func TestOrderOfNumbers(t *testing.T) {
 	t.Parallel()
-	float := func(f float64) expr.Value { return expr.FloatOf(expr.Double, f) }
-	ascending := [][]expr.Value{
+	float := func(f float64) datum.Value { return datum.FloatOf(datum.Double, f) }
+	ascending := [][]datum.Value{
 		{float(math.Inf(-1))},
 		{float(-math.MaxFloat64)},
 		{float(-1)},
@@ -284,35 +286,37 @@ func TestOrderOfNumbers(t *testing.T) {
 			last = n
 		}
 	}
-	big := expr.DecimalOf(1, 0, 0)
-	small := expr.DecimalOf(math.MaxUint64, 0, 0) // -2^64
-	if orderOf(big) < orderOf(expr.DecimalOf(0, math.MaxInt64, 0)) || orderOf(small) > orderOf(expr.DecimalOf(math.MaxUint64, 1<<63, 0)) {
+	big := datum.DecimalOf(1, 0, 0)
+	small := datum.DecimalOf(math.MaxUint64, 0, 0) // -2^64
+	if orderOf(big) < orderOf(datum.DecimalOf(0, math.MaxInt64, 0)) || orderOf(small) > orderOf(datum.DecimalOf(math.MaxUint64, 1<<63, 0)) {
 		t.Error("decimals beyond 64 bits are out of order")
 	}
 }
 
 // BenchmarkFind looks up the one or two of n conditions that a row satisfies.
 func BenchmarkFind(b *testing.B) {
-	kinds := map[string]func(i int) *expr.Limit{
-		"equality": func(i int) *expr.Limit { return &expr.Limit{Values: []expr.Value{expr.IntOf(expr.BigInt, int64(i))}} },
-		"range": func(i int) *expr.Limit {
-			return &expr.Limit{Low: expr.IntOf(expr.BigInt, int64(i)), High: expr.IntOf(expr.BigInt, int64(i)+1)}
+	kinds := map[string]func(i int) *operand.Limit{
+		"equality": func(i int) *operand.Limit {
+			return &operand.Limit{Values: []datum.Value{datum.IntOf(datum.BigInt, int64(i))}}
 		},
-		"prefix": func(i int) *expr.Limit { return &expr.Limit{Prefix: fmt.Sprintf("device-%07d", i)} },
+		"range": func(i int) *operand.Limit {
+			return &operand.Limit{Low: datum.IntOf(datum.BigInt, int64(i)), High: datum.IntOf(datum.BigInt, int64(i)+1)}
+		},
+		"prefix": func(i int) *operand.Limit { return &operand.Limit{Prefix: fmt.Sprintf("device-%07d", i)} },
 	}
 	for _, kind := range []string{"equality", "range", "prefix"} {
 		for _, n := range []int{100, 10_000, 100_000} {
 			b.Run(fmt.Sprintf("%s/%d", kind, n), func(b *testing.B) {
 				var index Index[int]
 				for i := range n {
-					index.Add(&Entry[int]{Filter: i}, []*expr.Limit{kinds[kind](i)})
+					index.Add(&Entry[int]{Filter: i}, []*operand.Limit{kinds[kind](i)})
 				}
-				rows := make([]expr.Values, 4096)
+				rows := make([]datum.Values, 4096)
 				for i := range rows {
 					at := rand.IntN(n)
-					rows[i] = expr.Values{expr.IntOf(expr.BigInt, int64(at))}
+					rows[i] = datum.Values{datum.IntOf(datum.BigInt, int64(at))}
 					if kind == "prefix" {
-						rows[i] = expr.Values{expr.TextOf(fmt.Sprintf("device-%07d/temperature", at))}
+						rows[i] = datum.Values{datum.TextOf(fmt.Sprintf("device-%07d/temperature", at))}
 					}
 				}
 				var found []int

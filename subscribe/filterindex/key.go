@@ -6,26 +6,27 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
 )
 
 // Supports reports whether the index can look up a limit. It cannot compare intervals by their text.
-func Supports(l *expr.Limit) bool {
-	return l.Low.Kind() != expr.Interval && l.High.Kind() != expr.Interval && (len(l.Values) == 0 || l.Values[0].Kind() != expr.Interval)
+func Supports(l *operand.Limit) bool {
+	return l.Low.Kind() != datum.Interval && l.High.Kind() != datum.Interval && (len(l.Values) == 0 || l.Values[0].Kind() != datum.Interval)
 }
 
-func isText(v expr.Value) bool { return v.Kind().Physical() == expr.PhysicalBytes }
+func isText(v datum.Value) bool { return v.Kind().Physical() == datum.PhysicalBytes }
 
-func textsOf(values []expr.Value) []string {
+func textsOf(values []datum.Value) []string {
 	out := make([]string, len(values))
 	for i, v := range values {
-		out[i] = expr.WithoutScales(v).Str()
+		out[i] = datum.WithoutScales(v).Str()
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
 }
 
-func numbersOf(values []expr.Value) []uint64 {
+func numbersOf(values []datum.Value) []uint64 {
 	out := make([]uint64, len(values))
 	for i, v := range values {
 		out[i] = numberOf(v)
@@ -35,8 +36,8 @@ func numbersOf(values []expr.Value) []uint64 {
 }
 
 // numberOf returns a key for equality lookups. Equal values have the same key.
-func numberOf(v expr.Value) uint64 {
-	if v.Kind() == expr.UUID {
+func numberOf(v datum.Value) uint64 {
+	if v.Kind() == datum.UUID {
 		u := v.UUIDBytes()
 		return binary.BigEndian.Uint64(u[:8]) ^ binary.BigEndian.Uint64(u[8:])
 	}
@@ -45,23 +46,23 @@ func numberOf(v expr.Value) uint64 {
 
 // orderOf returns an order-preserving key for values of one type: a greater value never has a
 // smaller key. Equal values have the same key; -0 equals 0, and all NaNs are equal.
-func orderOf(v expr.Value) uint64 {
+func orderOf(v datum.Value) uint64 {
 	switch v.Kind().Physical() {
-	case expr.PhysicalBool:
+	case datum.PhysicalBool:
 		if v.Bool() {
 			return 1
 		}
 		return 0
-	case expr.PhysicalInt16, expr.PhysicalInt32, expr.PhysicalInt64:
+	case datum.PhysicalInt16, datum.PhysicalInt32, datum.PhysicalInt64:
 		return orderOfInt(v.Int())
-	case expr.PhysicalFloat32, expr.PhysicalFloat64:
+	case datum.PhysicalFloat32, datum.PhysicalFloat64:
 		return orderOfFloat(v.Float())
-	case expr.PhysicalDecimal:
+	case datum.PhysicalDecimal:
 		return orderOfDecimal(v.DecimalParts())
-	case expr.PhysicalUUID:
+	case datum.PhysicalUUID:
 		u := v.UUIDBytes()
 		return binary.BigEndian.Uint64(u[:8])
-	case expr.PhysicalNull, expr.PhysicalBytes, expr.PhysicalList:
+	case datum.PhysicalNull, datum.PhysicalBytes, datum.PhysicalList:
 	}
 	panic("filterindex: no number orders values of type " + v.Kind().String())
 }
@@ -104,7 +105,7 @@ func clipped(s string) string { return s[:min(len(s), clip)] }
 // beyondTexts is greater than every clipped text.
 var beyondTexts = strings.Repeat("\xff", clip+1)
 
-func numberSpan[F any](l *expr.Limit, e *Entry[F]) span[uint64, F] {
+func numberSpan[F any](l *operand.Limit, e *Entry[F]) span[uint64, F] {
 	s := span[uint64, F]{low: 0, high: math.MaxUint64, entry: e}
 	if !l.Low.IsNull() {
 		s.low = orderOf(l.Low)
@@ -115,7 +116,7 @@ func numberSpan[F any](l *expr.Limit, e *Entry[F]) span[uint64, F] {
 	return s
 }
 
-func textSpan[F any](l *expr.Limit, e *Entry[F]) span[string, F] {
+func textSpan[F any](l *operand.Limit, e *Entry[F]) span[string, F] {
 	s := span[string, F]{high: beyondTexts, entry: e}
 	if !l.Low.IsNull() {
 		s.low = clipped(l.Low.Str())

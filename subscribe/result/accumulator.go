@@ -4,16 +4,16 @@ import (
 	"errors"
 
 	"kalamlog.dev/kalam/internal/sql/aggregate"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // accumulator computes one aggregate of one group. It is never passed NULL.
 type accumulator interface {
 	// add adds v (n = 1) or removes it (n = -1). It returns the approximate change in the
 	// accumulator's memory use, in bytes.
-	add(v expr.Value, n int) (grown int)
+	add(v datum.Value, n int) (grown int)
 	// value returns the aggregate, or ErrRebuild.
-	value() (expr.Value, error)
+	value() (datum.Value, error)
 }
 
 // ErrRebuild reports that a result cannot be updated incrementally, because too many of its first
@@ -28,7 +28,7 @@ type tally struct {
 	rows     map[string]int64 // with DISTINCT, the number of rows by encoded value
 }
 
-func (t *tally) add(v expr.Value, n int) (grown int) {
+func (t *tally) add(v datum.Value, n int) (grown int) {
 	grown = -t.state.Sum.Memory()
 	t.function.Add(&t.state, v, int64(n), func(value []byte) int64 {
 		before, entries := t.rows[string(value)], len(t.rows)
@@ -43,7 +43,7 @@ func (t *tally) add(v expr.Value, n int) (grown int) {
 	return grown + t.state.Sum.Memory()
 }
 
-func (t *tally) value() (expr.Value, error) { return t.function.Value(&t.state) }
+func (t *tally) value() (datum.Value, error) { return t.function.Value(&t.state) }
 
 // minMax computes min or max. It holds the least or greatest values, each with its row count.
 // After truncate, the count of the bound may be too low, which only causes an earlier ErrRebuild.
@@ -51,13 +51,13 @@ type minMax struct{ values topK[counted] }
 
 // counted is a value and the number of rows that have it.
 type counted struct {
-	value expr.Value
+	value datum.Value
 	rows  int64
 }
 
 // newMinMax returns an accumulator for max if greatest is set, and for min otherwise. At least
 // spare values can be removed before it fails with ErrRebuild.
-func newMinMax(t expr.Type, greatest bool, spare int) *minMax {
+func newMinMax(t datum.Type, greatest bool, spare int) *minMax {
 	sign, compare := 1, t.Comparer()
 	if greatest {
 		sign = -1
@@ -65,7 +65,7 @@ func newMinMax(t expr.Type, greatest bool, spare int) *minMax {
 	return &minMax{topK[counted]{keep: spare + 1, compare: func(a, b counted) int { return sign * compare(a.value, b.value) }}}
 }
 
-func (e *minMax) add(v expr.Value, n int) (grown int) {
+func (e *minMax) add(v datum.Value, n int) (grown int) {
 	c := counted{value: v, rows: int64(n)}
 	if !e.values.covers(c) {
 		return 0
@@ -91,7 +91,7 @@ func (e *minMax) add(v expr.Value, n int) (grown int) {
 }
 
 // truncate makes a value that was just added the bound, unless the bound precedes it.
-func (e *minMax) truncate(v expr.Value) (grown int) {
+func (e *minMax) truncate(v datum.Value) (grown int) {
 	if at, held := e.values.find(counted{value: v}); held {
 		for _, dropped := range e.values.truncate(at + 1) {
 			grown -= dropped.value.Size()
@@ -100,12 +100,12 @@ func (e *minMax) truncate(v expr.Value) (grown int) {
 	return grown
 }
 
-func (e *minMax) value() (expr.Value, error) {
+func (e *minMax) value() (datum.Value, error) {
 	switch {
 	case !e.values.complete(1):
-		return expr.Value{}, ErrRebuild
+		return datum.Value{}, ErrRebuild
 	case len(e.values.items) == 0:
-		return expr.Value{}, nil
+		return datum.Value{}, nil
 	}
 	return e.values.items[0].value, nil
 }

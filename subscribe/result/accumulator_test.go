@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
@@ -17,7 +17,7 @@ func TestMinMax(t *testing.T) {
 	answers, forgotten := 0, 0
 	for range 300 {
 		spare := rnd.IntN(6)
-		least, greatest := newMinMax(expr.Type{}, false, spare), newMinMax(expr.Type{}, true, spare)
+		least, greatest := newMinMax(datum.Type{}, false, spare), newMinMax(datum.Type{}, true, spare)
 		var all []int64
 		bytes := 0
 		for range 300 {
@@ -29,7 +29,7 @@ func TestMinMax(t *testing.T) {
 			} else {
 				all = append(all, v)
 			}
-			value := expr.IntOf(expr.BigInt, v)
+			value := datum.IntOf(datum.BigInt, v)
 			bytes += least.add(value, n) + greatest.add(value, n)
 			low, lowErr := least.value()
 			high, highErr := greatest.value()
@@ -61,12 +61,12 @@ func TestMinMax(t *testing.T) {
 func TestMinMaxReserve(t *testing.T) {
 	t.Parallel()
 	const spare = 10
-	e := newMinMax(expr.Type{}, false, spare)
+	e := newMinMax(datum.Type{}, false, spare)
 	for i := range 1000 {
-		e.add(expr.IntOf(expr.BigInt, int64(i)), 1)
+		e.add(datum.IntOf(datum.BigInt, int64(i)), 1)
 	}
 	for i := range spare {
-		e.add(expr.IntOf(expr.BigInt, int64(i)), -1)
+		e.add(datum.IntOf(datum.BigInt, int64(i)), -1)
 		if v, err := e.value(); err != nil || v.Int() != int64(i+1) {
 			t.Fatalf("after %d: %v, %v", i, v, err)
 		}

@@ -2,12 +2,13 @@ package result
 
 import (
 	"kalamlog.dev/kalam/internal/sql/aggregate"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // Aggregate is a compiled call of an aggregate function.
 type Aggregate struct {
-	Type expr.Type // result type
+	Type datum.Type // result type
 
 	name     string
 	arg      *expr.Program  // nil: count(*)
@@ -44,14 +45,14 @@ func (a *Aggregate) newAccumulator(spare int) accumulator {
 }
 
 // accumulate adds row to acc (n = 1) or removes it (n = -1).
-func (a *Aggregate) accumulate(acc accumulator, row expr.Row, n int) (grown int, err error) {
+func (a *Aggregate) accumulate(acc accumulator, row datum.Row, n int) (grown int, err error) {
 	if a.filter != nil {
 		if ok, err := a.filter.Match(row); !ok || err != nil {
 			return 0, err
 		}
 	}
 	if a.arg == nil {
-		return acc.add(expr.Value{}, n), nil
+		return acc.add(datum.Value{}, n), nil
 	}
 	v, err := a.arg.Eval(row)
 	if err != nil || v.IsNull() {

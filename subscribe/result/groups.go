@@ -1,6 +1,6 @@
 package result
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import "kalamlog.dev/kalam/internal/sql/datum"
 
 // groups is the operator for a grouped query. It holds the aggregates of each group.
 type groups struct {
@@ -11,15 +11,15 @@ type groups struct {
 	changed []*group // changed since the last update
 	bytes   int      // memory use of all groups
 
-	key    []byte       // scratch buffer
-	values []expr.Value // scratch buffer
+	key    []byte        // scratch buffer
+	values []datum.Value // scratch buffer
 }
 
 // group is the state of one group. It produces a result row if it satisfies HAVING.
 type group struct {
-	id           string      // encoded group keys
-	values       expr.Values // keys, then aggregates
-	rows         int64       // number of rows in the group
+	id           string       // encoded group keys
+	values       datum.Values // keys, then aggregates
+	rows         int64        // number of rows in the group
 	accumulators []accumulator
 	changed      bool // changed since the last update
 }
@@ -39,12 +39,12 @@ func newGroups(p *Plan, output set, reserve int) *groups {
 }
 
 // add adds a row to its group, and remove removes it. Both ignore the row's ID.
-func (g *groups) add(_ string, row expr.Row) error { return g.count(row, 1) }
+func (g *groups) add(_ string, row datum.Row) error { return g.count(row, 1) }
 
-func (g *groups) remove(_ string, row expr.Row) error { return g.count(row, -1) }
+func (g *groups) remove(_ string, row datum.Row) error { return g.count(row, -1) }
 
 // count adds row to its group (n = 1) or removes it (n = -1).
-func (g *groups) count(row expr.Row, n int) error {
+func (g *groups) count(row datum.Row, n int) error {
 	of, err := g.groupOf(row)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (g *groups) count(row expr.Row, n int) error {
 }
 
 // groupOf returns the group of row, and creates it if necessary.
-func (g *groups) groupOf(row expr.Row) (*group, error) {
+func (g *groups) groupOf(row datum.Row) (*group, error) {
 	keys := g.plan.Grouping.Keys
 	g.key, g.values = g.key[:0], g.values[:0]
 	room := MaxRowBytes
@@ -77,11 +77,11 @@ func (g *groups) groupOf(row expr.Row) (*group, error) {
 		if room -= v.Size(); room < 0 {
 			return nil, ErrLargeRow
 		}
-		key := expr.Canonical(v)
+		key := datum.Canonical(v)
 		if !p.Type().HoldsJSONB() { // a group shows the scales of its first row
 			v = key
 		}
-		g.key, g.values = expr.AppendValue(g.key, key), append(g.values, v)
+		g.key, g.values = datum.AppendValue(g.key, key), append(g.values, v)
 	}
 	if known := g.byKey[string(g.key)]; known != nil {
 		return known, nil
@@ -89,9 +89,9 @@ func (g *groups) groupOf(row expr.Row) (*group, error) {
 	return g.newGroup(string(g.key), g.values), nil
 }
 
-func (g *groups) newGroup(id string, keys []expr.Value) *group {
+func (g *groups) newGroup(id string, keys []datum.Value) *group {
 	calls := g.plan.Grouping.Aggregates
-	n := &group{id: id, values: make(expr.Values, len(keys)+len(calls)), accumulators: make([]accumulator, len(calls))}
+	n := &group{id: id, values: make(datum.Values, len(keys)+len(calls)), accumulators: make([]accumulator, len(calls))}
 	g.bytes += groupBytes + 2*len(id) + accumulatorBytes*len(calls)
 	for i, v := range keys {
 		n.values[i] = v.Clone()

@@ -3,6 +3,7 @@ package result
 import (
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -23,7 +24,7 @@ type Plan struct {
 
 	// Encode appends the selected columns as JSON. Its argument is a row of the table or, if there
 	// is a Grouping, the keys and aggregates of a group.
-	Encode func(dst []byte, row expr.Row) ([]byte, error)
+	Encode func(dst []byte, row datum.Row) ([]byte, error)
 }
 
 // Grouping describes how rows are grouped and aggregated.
@@ -41,8 +42,8 @@ type OrderKey struct {
 }
 
 // compare compares two values of the expression.
-func (k *OrderKey) compare(a, b expr.Value) int {
-	order := expr.Compare(a, b)
+func (k *OrderKey) compare(a, b datum.Value) int {
+	order := datum.Compare(a, b)
 	if a.IsNull() != b.IsNull() {
 		if k.NullsFirst {
 			return -order
@@ -56,7 +57,7 @@ func (k *OrderKey) compare(a, b expr.Value) int {
 }
 
 // sortable returns a row with only its id and sort values, which refer to the memory of in.
-func (p *Plan) sortable(id string, in expr.Row) (*row, error) {
+func (p *Plan) sortable(id string, in datum.Row) (*row, error) {
 	r, room := &row{id: id}, MaxRowBytes
 	for i := range p.Order {
 		v, err := p.Order[i].Program.Eval(in)
@@ -72,7 +73,7 @@ func (p *Plan) sortable(id string, in expr.Row) (*row, error) {
 }
 
 // put adds a row to the set, or replaces the row that has the same id.
-func (p *Plan) put(to set, id string, in expr.Row) error {
+func (p *Plan) put(to set, id string, in datum.Row) error {
 	r, err := p.sortable(id, in)
 	if err != nil {
 		return err

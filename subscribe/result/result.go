@@ -1,6 +1,6 @@
 package result
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import "kalamlog.dev/kalam/internal/sql/datum"
 
 // Result is the incrementally maintained result of a query. It is not safe for concurrent use.
 type Result struct {
@@ -25,12 +25,12 @@ func (r *Result) Reset(p *Plan, reserve int) {
 }
 
 // Add adds a matching row of the table. The id must be unique among the rows.
-func (r *Result) Add(id string, row expr.Row) error { return r.operator.add(id, row) }
+func (r *Result) Add(id string, row datum.Row) error { return r.operator.add(id, row) }
 
 // Excludes reports whether Add would discard a row, and all that do not sort before it by the first
 // keys of the order and then by id. It first drops the rows beyond the reserve. The plan must have an
 // Order and no Grouping.
-func (r *Result) Excludes(id string, row expr.Row, keys int) bool {
+func (r *Result) Excludes(id string, row datum.Row, keys int) bool {
 	set := r.set.(*orderedSet)
 	set.trim()
 	top := &set.top
@@ -51,7 +51,7 @@ func (r *Result) Excludes(id string, row expr.Row, keys int) bool {
 
 // AddExtreme adds a value that is not NULL to one aggregate, a min or max without GROUP BY. After a call
 // with last, the caller may omit values that are equal to v or less extreme.
-func (r *Result) AddExtreme(aggregate int, v expr.Value, last bool) {
+func (r *Result) AddExtreme(aggregate int, v datum.Value, last bool) {
 	g := r.operator.(*groups)
 	e := g.byKey[""].accumulators[aggregate].(*minMax)
 	g.bytes += e.add(v, 1)
@@ -61,7 +61,7 @@ func (r *Result) AddExtreme(aggregate int, v expr.Value, last bool) {
 }
 
 // Remove removes a row. The values must be those that were passed to Add.
-func (r *Result) Remove(id string, row expr.Row) error { return r.operator.remove(id, row) }
+func (r *Result) Remove(id string, row datum.Row) error { return r.operator.remove(id, row) }
 
 // Touched reports whether the rows added and removed since the last Update and Changes may have
 // changed the result, even temporarily.
@@ -89,8 +89,8 @@ func (r *Result) Memory() int {
 
 // operator converts the matching rows of the table into rows of a set.
 type operator interface {
-	add(id string, row expr.Row) error
-	remove(id string, row expr.Row) error
+	add(id string, row datum.Row) error
+	remove(id string, row datum.Row) error
 	// touched implements Result.Touched.
 	touched() bool
 	// update applies pending changes to the set. It may fail with ErrRebuild.
@@ -105,9 +105,9 @@ type ungrouped struct {
 	output set
 }
 
-func (u ungrouped) add(id string, row expr.Row) error { return u.plan.put(u.output, id, row) }
+func (u ungrouped) add(id string, row datum.Row) error { return u.plan.put(u.output, id, row) }
 
-func (u ungrouped) remove(id string, _ expr.Row) error {
+func (u ungrouped) remove(id string, _ datum.Row) error {
 	u.output.remove(id)
 	return nil
 }

@@ -1,6 +1,6 @@
 package result
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import "kalamlog.dev/kalam/internal/sql/datum"
 
 // set holds the rows of a result.
 type set interface {
@@ -49,9 +49,9 @@ type Change struct {
 
 // row is a row of a result.
 type row struct {
-	id   string       // unique within the result
-	sort []expr.Value // values of ORDER BY; nil: unordered
-	json []byte       // encoded for subscribers; immutable
+	id   string        // unique within the result
+	sort []datum.Value // values of ORDER BY; nil: unordered
+	json []byte        // encoded for subscribers; immutable
 }
 
 // memory returns the approximate size of the row in bytes.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 )
 
@@ -18,7 +18,7 @@ type answer map[string]string
 const null = "NULL"
 
 // answerOf converts Kalam's rows to an answer. The second column has the grammar symbol's type.
-func answerOf(symbol string, rows [][]expr.Value) answer {
+func answerOf(symbol string, rows [][]datum.Value) answer {
 	a := answer{}
 	for _, row := range rows {
 		switch {
@@ -64,13 +64,13 @@ func (a answer) where(value string) answer {
 }
 
 // postgresText formats a value as PostgreSQL does.
-func postgresText(v expr.Value) string {
+func postgresText(v datum.Value) string {
 	switch v.Kind() {
-	case expr.Bool:
+	case datum.Bool:
 		return v.String()[:1]
-	case expr.Blob:
+	case datum.Blob:
 		return `\x` + hex.EncodeToString([]byte(v.Str()))
-	case expr.List:
+	case datum.List:
 		var elements []string
 		for _, e := range v.List() {
 			elements = append(elements, postgresText(e))

@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
@@ -16,11 +18,11 @@ func TestCastMatrix(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	s := startServer(t)
-	var types []expr.Type
+	var types []datum.Type
 	var samples []string
 	for _, line := range readLines(t, "casts.txt") {
 		name, values, _ := strings.Cut(line, " = ")
-		typ, err := expr.ParseType(name)
+		typ, err := datum.ParseType(name)
 		s.must(err)
 		types, samples = append(types, typ), append(samples, values)
 	}
@@ -31,8 +33,8 @@ func TestCastMatrix(t *testing.T) {
 	}
 }
 
-func (s *server) compareCast(from, to expr.Type, samples string) {
-	cast, fields := expr.Cast{X: expr.Column{Name: "v"}, Type: to, Try: true}, []expr.Field{{Name: "v", Type: from}}
+func (s *server) compareCast(from, to datum.Type, samples string) {
+	cast, fields := expr.Cast{X: expr.Column{Name: "v"}, Type: to, Try: true}, []datum.Field{{Name: "v", Type: from}}
 	p, err := expr.Compile(cast, fields)
 	if problem.Is(err, problem.Unsupported) { // a view with this cast cannot be created
 		return
@@ -40,15 +42,15 @@ func (s *server) compareCast(from, to expr.Type, samples string) {
 	s.must(err)
 	p, err = expr.CompileStored(p.ToStore(cast), fields)
 	s.must(err)
-	out, err := s.run(fmt.Sprintf("SET enable_indexscan = off; SELECT v, TRY_CAST(v AS %s) FROM (SELECT s::%s AS v FROM unnest(string_split($1, ' ¦ ')) t(s))", to, from), expr.TextOf(samples))
+	out, err := s.run(fmt.Sprintf("SET enable_indexscan = off; SELECT v, TRY_CAST(v AS %s) FROM (SELECT s::%s AS v FROM unnest(string_split($1, ' ¦ ')) t(s))", to, from), datum.TextOf(samples))
 	if err != nil {
 		s.t.Errorf("%s to %s: %v", from, to, err)
 	}
 	for _, row := range out.rows {
-		if row[1].Kind() == expr.JSON && !expr.ValidJSON(row[1].Str()) { // such as NaN, which no view can store
+		if row[1].Kind() == datum.JSON && !jsonscan.Valid(row[1].Str()) { // such as NaN, which no view can store
 			continue
 		}
-		got, err := p.Eval(expr.Values(row))
+		got, err := p.Eval(datum.Values(row))
 		if err != nil || got.String() != row[1].String() {
 			s.t.Errorf("%s %s to %s: %s in a view (%v), %s in SELECT", from, row[0], to, got, err, row[1])
 		}
@@ -74,13 +76,13 @@ func TestZoneTable(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	s := startServer(t)
-	table, err := os.ReadFile("../../internal/sql/expr/zones.txt")
+	table, err := os.ReadFile("../../internal/sql/calendar/zones.txt")
 	s.must(err)
 	const differs = `SELECT list(DISTINCT zone) FROM samples WHERE (t::TEXT || ' ' || zone)::TIMESTAMPTZ <> timezone(zone, t)`
 	out, err := s.run(`WITH lines AS (SELECT string_split(unnest(string_split($1, chr(10))), ' ') f),
 		zones AS (SELECT greatest(f[2]::INT, 1970) since, unnest(f[3:]) AS zone FROM lines WHERE f[2]::INT < 9999),
 		samples AS (SELECT zone, make_timestamp(since, 1, 1, 0, 0, 0) + to_days((n * n * 13)::INT) t FROM zones, range(45) r(n)) `+differs,
-		expr.TextOf(string(table)))
+		datum.TextOf(string(table)))
 	s.must(err)
 	if !out.rows[0][0].IsNull() {
 		t.Errorf("the rules of %s differ", out.rows[0][0])

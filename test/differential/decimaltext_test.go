@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 const pricedRows = `INSERT OR REPLACE INTO priced VALUES (1, 3, 18.50, '1.10'), (2, 1, 2.75, 'beta'), (3, 2, 1.10, '1.1')`
@@ -30,7 +30,7 @@ func (c *comparer) fractionTexts(t *testing.T) {
 	c.both(`CREATE TABLE priced (id INT PRIMARY KEY, qty INT, price NUMERIC(10,2), s TEXT)`)
 	c.exec(pricedRows)
 	c.postgres.MustExec(strings.Replace(pricedRows, "OR REPLACE", "", 1))
-	check := func(postgres string, params []expr.Value, statements ...string) {
+	check := func(postgres string, params []datum.Value, statements ...string) {
 		want := postgresAnswer("dec", c.postgres.MustExec(postgres))
 		for _, sql := range statements {
 			if got, err := c.decimalAnswer(sql, params); err != nil || !maps.Equal(got, want) {
@@ -63,7 +63,7 @@ func (c *comparer) fractionTexts(t *testing.T) {
 		check(matching+literal, texts(params...), pathsOf(condition)...)
 	}
 	for _, condition := range []string{"qty = ANY($1)", "abs(qty) <> ALL($1)", "qty > ALL($1)", "price = ANY($1)"} {
-		list := []expr.Value{expr.ListOf(texts("1", "2.749", "1.1"))}
+		list := []datum.Value{datum.ListOf(texts("1", "2.749", "1.1"))}
 		check(matching+strings.Replace(condition, "$1", "ARRAY[1, 2.749, 1.1]", 1), list, pathsOf(condition)...)
 	}
 	const sum, returning = "SELECT id, sum(qty) * $1 AS v FROM priced GROUP BY id", " RETURNING id, price; " + pricedRows
@@ -106,7 +106,7 @@ func pgConstant(condition, param string) string {
 }
 
 // decimalAnswer runs statements, or a live query if sql has the prefix LIVE.
-func (c *comparer) decimalAnswer(sql string, params []expr.Value) (answer, error) {
+func (c *comparer) decimalAnswer(sql string, params []datum.Value) (answer, error) {
 	sql, live := strings.CutPrefix(sql, "LIVE ")
 	if !live {
 		out, err := c.run(sql, params...)

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -14,7 +14,7 @@ import (
 
 // plans checks that each path's statement uses the plan that the path is named after.
 func (c *comparer) plans(t *testing.T) {
-	params := []expr.Value{expr.TextOf("2024-05-01 10:00:01"), expr.IntOf(expr.BigInt, 3)}
+	params := []datum.Value{datum.TextOf("2024-05-01 10:00:01"), datum.IntOf(datum.BigInt, 3)}
 	for sql, want := range map[string]string{
 		"SELECT id, s || 'a' AS v FROM fresh":                                "duckdb",
 		scanIDs + " FROM fresh WHERE i = 1":                                  "duckdb",
@@ -74,8 +74,8 @@ func (c *comparer) exactWrites(t *testing.T) {
 // listParameters compares a column with text lists and empty lists, in scans and key lookups.
 func (c *comparer) listParameters(t *testing.T) {
 	c.exec("CREATE TABLE listed (id INT PRIMARY KEY, u UUID); INSERT INTO listed VALUES (1, '00000000-0000-0000-0000-00000000000a')")
-	ids := expr.ListOf([]expr.Value{expr.TextOf("00000000-0000-0000-0000-00000000000A")})
-	for condition, list := range map[string]expr.Value{"u = ANY($1)": ids, "u <> ALL ($1)": expr.ListOf(nil)} {
+	ids := datum.ListOf([]datum.Value{datum.TextOf("00000000-0000-0000-0000-00000000000A")})
+	for condition, list := range map[string]datum.Value{"u = ANY($1)": ids, "u <> ALL ($1)": datum.ListOf(nil)} {
 		for _, sql := range []string{
 			"SELECT id FROM listed WHERE " + condition,
 			"SELECT id FROM (SELECT id, upper(u::text) AS u FROM listed) s WHERE " + condition,

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -18,7 +19,7 @@ type expression struct {
 	symbol     string // grammar symbol, which determines the type
 	text       string
 	withParams string // text, with parameters in place of some constants
-	params     []expr.Value
+	params     []datum.Value
 	difference string // name of a difference that applies; "" if PostgreSQL agrees
 	nullList   bool   // uses ANY or ALL on a list that may be NULL
 }
@@ -159,7 +160,7 @@ func (e *expression) parameter(constant string) string {
 	}
 	v := literal.Value
 	if v.Kind().IsInteger() {
-		v = expr.IntOf(expr.BigInt, v.Int())
+		v = datum.IntOf(datum.BigInt, v.Int())
 	}
 	e.params = append(e.params, v)
 	return " $" + strconv.Itoa(len(e.params)) + " "

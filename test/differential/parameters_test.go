@@ -6,22 +6,22 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 const boundRows = `INSERT OR REPLACE INTO bound VALUES (1, 5, 7, 19.99, '007', '2024-01-31', '[1,2.5]', '{"done":true}'),
 	(2, 2, 5000000000, 5, '7', '2024-02-01', '[1.0,2.5]', '{"done":false}')`
 
-func integers(values ...int64) (params []expr.Value) {
+func integers(values ...int64) (params []datum.Value) {
 	for _, i := range values {
-		params = append(params, expr.IntOf(expr.BigInt, i))
+		params = append(params, datum.IntOf(datum.BigInt, i))
 	}
 	return params
 }
 
-func texts(values ...string) (params []expr.Value) {
+func texts(values ...string) (params []datum.Value) {
 	for _, s := range values {
-		params = append(params, expr.TextOf(s))
+		params = append(params, datum.TextOf(s))
 	}
 	return params
 }
@@ -30,12 +30,12 @@ func texts(values ...string) (params []expr.Value) {
 // type.
 func (c *comparer) parameters(t *testing.T) {
 	c.exec(`CREATE TABLE bound (id INT PRIMARY KEY, i INT, b BIGINT, x NUMERIC(38,18), s TEXT, d DATE, j JSON, o JSON);` + boundRows)
-	one, _ := expr.ParseNumber("1.0")
-	other, _ := expr.ParseNumber("2.5")
-	array := []expr.Value{expr.ListOf([]expr.Value{one, other}).WithDocument("[1,2.5]")}
+	one, _ := datum.ParseNumber("1.0")
+	other, _ := datum.ParseNumber("2.5")
+	array := []datum.Value{datum.ListOf([]datum.Value{one, other}).WithDocument("[1,2.5]")}
 	for _, test := range []struct {
 		id         string // ID of the only matching row
-		params     []expr.Value
+		params     []datum.Value
 		conditions []string
 	}{
 		{"1", array, []string{
@@ -61,19 +61,19 @@ func (c *comparer) parameters(t *testing.T) {
 			"(i - 3) >> $1 = 0", "(i - 3) >> abs($1) = 0", "xor(i - 3, $1) >> 33 = 0", "try(xor(i, $1) * 100000000) > 3.55e9",
 			"d + (i >> $1) = '2024-01-31'",
 		}},
-		{"1", []expr.Value{expr.ListOf([]expr.Value{expr.TextOf("007")}), expr.IntOf(expr.BigInt, 7)}, []string{
+		{"1", []datum.Value{datum.ListOf([]datum.Value{datum.TextOf("007")}), datum.IntOf(datum.BigInt, 7)}, []string{
 			"$2 = ANY($1) AND i = 5", "i + 2 = ANY($1)", "NOT abs(b) <> ALL($1)", "($1 IS NULL OR b::BIGINT = ANY($1))",
 			"d + $2 > d AND abs(b) = ANY($1)",
 		}},
 		{"1", integers(1), []string{
 			"d + $1::INT = '2024-02-01' AND try($1 * 2000000000 * 2) > 0", "d + $1 = '2024-02-01' AND d - $1 < d",
 		}},
-		{"2", []expr.Value{expr.ListOf([]expr.Value{expr.TextOf("7")})}, []string{"s = ANY($1)", "NOT s <> ALL($1)"}},
-		{"1", []expr.Value{expr.ListOf(integers(7))}, []string{"s::BIGINT = ANY($1) AND i = 5"}},
-		{"1", []expr.Value{expr.ListOf(integers(10, 7))}, []string{
+		{"2", []datum.Value{datum.ListOf([]datum.Value{datum.TextOf("7")})}, []string{"s = ANY($1)", "NOT s <> ALL($1)"}},
+		{"1", []datum.Value{datum.ListOf(integers(7))}, []string{"s::BIGINT = ANY($1) AND i = 5"}},
+		{"1", []datum.Value{datum.ListOf(integers(10, 7))}, []string{
 			"s = ANY($1) AND i = 5", "NOT trim(s) <> ALL($1) AND i = 5", "(s != ALL($1) OR i = 5)", "s=ANY($1) AND i * 2 = ANY($1)",
 		}},
-		{"2", []expr.Value{expr.ListOf([]expr.Value{expr.BoolOf(false)})}, []string{"o->>'done' = ANY($1)"}},
+		{"2", []datum.Value{datum.ListOf([]datum.Value{datum.BoolOf(false)})}, []string{"o->>'done' = ANY($1)"}},
 		{"1", nil, []string{"i & 4", "i - 2", "o->>'done'", "length(s) - 1"}},
 	} {
 		for _, condition := range test.conditions {
@@ -129,7 +129,7 @@ func (c *comparer) ambiguousParameters(t *testing.T) {
 
 // sharedArrays checks that a query rejects an array if DuckDB and a write would convert it to
 // different JSON. An array whose JSON equals that of its list form is accepted.
-func (c *comparer) sharedArrays(t *testing.T, array []expr.Value) {
+func (c *comparer) sharedArrays(t *testing.T, array []datum.Value) {
 	same := array[0].WithDocument("[1.0,2.5]")
 	for _, condition := range []string{
 		"(coalesce(j, o) = $1 OR coalesce(o, j) = $1)", "j = $1 AND len($1) = 2", "j = $1::json AND 2.5 = ANY($1)",
@@ -144,14 +144,14 @@ func (c *comparer) sharedArrays(t *testing.T, array []expr.Value) {
 		if got := answerOf("", out.rows); err != nil || !maps.Equal(got, answer{"1": ""}) {
 			t.Errorf("UPDATE with %s gives %v, %v; want row 1", condition, got, err)
 		}
-		c.matchesOne(t, condition, []expr.Value{same}, "2")
+		c.matchesOne(t, condition, []datum.Value{same}, "2")
 	}
 }
 
 // intervalParameters checks that a parameter cast to INTERVAL works in UPDATE, and that contexts
 // that run no query reject it with an explanation.
 func (c *comparer) intervalParameters(t *testing.T) {
-	day := expr.TextOf("1 day")
+	day := datum.TextOf("1 day")
 	out, err := c.run("UPDATE bound SET d = d + $1::interval WHERE id = 1 RETURNING d; "+boundRows, day)
 	if err != nil || len(out.rows) != 1 || out.rows[0][0].String() != "2024-02-01" {
 		t.Errorf("UPDATE adds an interval: %v, %v", out.rows, err)
@@ -173,7 +173,7 @@ func (c *comparer) intervalParameters(t *testing.T) {
 }
 
 // matchesOne checks that a condition selects the same row of the table bound on all paths.
-func (c *comparer) matchesOne(t *testing.T, condition string, params []expr.Value, id string) {
+func (c *comparer) matchesOne(t *testing.T, condition string, params []datum.Value, id string) {
 	want := answer{id: ""}
 	for _, sql := range []string{
 		scanIDs + " FROM bound WHERE <e>",
@@ -198,7 +198,7 @@ func (c *comparer) matchesOne(t *testing.T, condition string, params []expr.Valu
 }
 
 // stores checks that all writes store the same value in a column of the table bound.
-func (c *comparer) stores(t *testing.T, column, value string, params []expr.Value, want string) {
+func (c *comparer) stores(t *testing.T, column, value string, params []datum.Value, want string) {
 	for _, sql := range []string{
 		"INSERT INTO bound (id, <c>) VALUES (3, <e>)",
 		"INSERT INTO bound (id) VALUES (3); UPDATE bound SET <c> = <e> WHERE id = 3",

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/subscribe"
 )
@@ -219,17 +219,17 @@ func (t *trial) liveValues(text string) {
 		sub.Close()
 	}
 	// Numbers may have a wider type with parameters.
-	typ, unknown := expr.ParseType(t.typ)
+	typ, unknown := datum.ParseType(t.typ)
 	if unknown != nil || t.symbol == "int" || t.symbol == "dec" {
-		typ = expr.Type{Kind: expr.Text}
+		typ = datum.Type{Kind: datum.Text}
 	}
-	var values [][]expr.Value
+	var values [][]datum.Value
 	for _, row := range rows {
-		v, wrong := expr.FromJSON(row["v"], typ)
+		v, wrong := datum.FromJSON(row["v"], typ)
 		if wrong != nil {
-			v = expr.TextOf(string(row["v"]))
+			v = datum.TextOf(string(row["v"]))
 		}
-		values = append(values, []expr.Value{expr.TextOf(string(row["id"])), v})
+		values = append(values, []datum.Value{datum.TextOf(string(row["id"])), v})
 	}
 	t.expect("live query", answerOf(t.symbol, values), err, t.want)
 }

@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -110,7 +110,7 @@ func (s *server) must(err error) {
 // table is a Sink that keeps the rows of all results.
 type table struct {
 	columns []query.Column // from the last result that has columns
-	rows    [][]expr.Value
+	rows    [][]datum.Value
 }
 
 func (r *table) Begin(columns []query.Column) error {
@@ -120,8 +120,8 @@ func (r *table) Begin(columns []query.Column) error {
 	return nil
 }
 
-func (r *table) Row(values []expr.Value) error {
-	row := make([]expr.Value, len(values))
+func (r *table) Row(values []datum.Value) error {
+	row := make([]datum.Value, len(values))
 	for i, v := range values {
 		row[i] = v.Clone()
 	}
@@ -131,7 +131,7 @@ func (r *table) Row(values []expr.Value) error {
 
 func (*table) End(query.Summary) error { return nil }
 
-func (s *server) run(sql string, params ...expr.Value) (*table, error) {
+func (s *server) run(sql string, params ...datum.Value) (*table, error) {
 	out := &table{}
 	return out, s.engine.Run(s.ctx, query.Request{SQL: sql, Params: params}, out)
 }
@@ -160,7 +160,7 @@ func (s *server) flush(name string) {
 type liveRow map[string]json.RawMessage
 
 // subscribe starts a live query and returns its initial rows.
-func (s *server) subscribe(sql string, params ...expr.Value) (*subscribe.Subscription, []liveRow, error) {
+func (s *server) subscribe(sql string, params ...datum.Value) (*subscribe.Subscription, []liveRow, error) {
 	sub, err := s.live.Subscribe(s.ctx, subscribe.Request{SQL: sql, Params: params, Snapshot: true})
 	if err != nil {
 		return nil, nil, err

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/service/errorclass"
@@ -34,10 +34,10 @@ func postgresSession(t *testing.T, pg *pgtest.Server) session {
 		}
 		out := printedRows{count: r.Affected}
 		for _, row := range r.Rows {
-			values := make([]expr.Value, len(row))
+			values := make([]datum.Value, len(row))
 			for i, cell := range row {
 				if cell != nil {
-					values[i] = expr.TextOf(*cell)
+					values[i] = datum.TextOf(*cell)
 				}
 			}
 			_ = out.Row(values)
@@ -77,7 +77,7 @@ type printedRows struct {
 func (p *printedRows) Begin([]query.Column) error { p.rows = nil; return nil }
 func (p *printedRows) End(s query.Summary) error  { p.count = s.RowCount; return nil }
 
-func (p *printedRows) Row(values []expr.Value) error {
+func (p *printedRows) Row(values []datum.Value) error {
 	p.rows = append(p.rows, fmt.Sprint(values))
 	return nil
 }

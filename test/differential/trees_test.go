@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -205,7 +205,7 @@ func clearPositions(v reflect.Value) {
 			clearPositions(v.Index(i))
 		}
 	case reflect.Struct:
-		if v.Type() == reflect.TypeFor[expr.Enum]() {
+		if v.Type() == reflect.TypeFor[datum.Enum]() {
 			v.FieldByName("Position").SetZero()
 		}
 		for _, field := range v.Fields() {

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/link"
 	"kalamlog.dev/kalam/test/fixture"
@@ -34,28 +34,28 @@ type columnValues struct {
 
 // valuesOfTypes are the least and the largest value of each type, and awkward ones. A new type
 // needs a case here.
-func valuesOfTypes() map[expr.Kind]columnValues {
-	return map[expr.Kind]columnValues{
-		expr.Bool:     {column: "BOOLEAN", values: []string{`true`, `false`}},
-		expr.SmallInt: {column: "SMALLINT", values: []string{`-32768`, `32767`}},
-		expr.Integer:  {column: "INTEGER", values: []string{`-2147483648`, `2147483647`}},
-		expr.BigInt:   {column: "BIGINT", values: []string{`-9223372036854775808`, `9223372036854775807`}},
-		expr.Real:     {column: "REAL", values: []string{`0.1`, `-3.4028235e+38`, `"NaN"`, `"Infinity"`}},
-		expr.Double:   {column: "DOUBLE", values: []string{`1.7976931348623157e+308`, `5e-324`, `"-Infinity"`, `0.1`}},
-		expr.Decimal:  {column: "DECIMAL(38,10)", values: []string{`"9999999999999999999999999999.9999999999"`, `"-0.0000000001"`}},
-		expr.Text:     {column: "TEXT", values: []string{`""`, `"é\"'\\\n\t\u0001🙂 </script>"`, `"NULL"`, `" $1 "`}},
-		expr.Blob:     {column: "BLOB", values: []string{`""`, `"AP+AJw=="`}, expression: "from_base64(%s)"},
-		expr.Date:     {column: "DATE", values: []string{`"0001-01-01"`, `"9999-12-31"`}},
-		expr.Time:     {column: "TIME", values: []string{`"00:00:00"`, `"23:59:59.999999"`}},
-		expr.Timestamp: {column: "TIMESTAMP", values: []string{
+func valuesOfTypes() map[datum.Kind]columnValues {
+	return map[datum.Kind]columnValues{
+		datum.Bool:     {column: "BOOLEAN", values: []string{`true`, `false`}},
+		datum.SmallInt: {column: "SMALLINT", values: []string{`-32768`, `32767`}},
+		datum.Integer:  {column: "INTEGER", values: []string{`-2147483648`, `2147483647`}},
+		datum.BigInt:   {column: "BIGINT", values: []string{`-9223372036854775808`, `9223372036854775807`}},
+		datum.Real:     {column: "REAL", values: []string{`0.1`, `-3.4028235e+38`, `"NaN"`, `"Infinity"`}},
+		datum.Double:   {column: "DOUBLE", values: []string{`1.7976931348623157e+308`, `5e-324`, `"-Infinity"`, `0.1`}},
+		datum.Decimal:  {column: "DECIMAL(38,10)", values: []string{`"9999999999999999999999999999.9999999999"`, `"-0.0000000001"`}},
+		datum.Text:     {column: "TEXT", values: []string{`""`, `"é\"'\\\n\t\u0001🙂 </script>"`, `"NULL"`, `" $1 "`}},
+		datum.Blob:     {column: "BLOB", values: []string{`""`, `"AP+AJw=="`}, expression: "from_base64(%s)"},
+		datum.Date:     {column: "DATE", values: []string{`"0001-01-01"`, `"9999-12-31"`}},
+		datum.Time:     {column: "TIME", values: []string{`"00:00:00"`, `"23:59:59.999999"`}},
+		datum.Timestamp: {column: "TIMESTAMP", values: []string{
 			`"0001-01-01T00:00:00"`, `"9999-12-31T23:59:59.999999"`, `"1969-12-31T23:59:59.999999"`,
 		}},
-		expr.TimestampTZ: {column: "TIMESTAMPTZ", values: []string{`"0001-01-01T00:00:00Z"`, `"9999-12-31T23:59:59.999999Z"`}},
-		expr.UUID:        {column: "UUID", values: []string{`"00000000-0000-0000-0000-000000000000"`, `"ffffffff-ffff-ffff-ffff-ffffffffffff"`}},
-		expr.JSON:        {column: "JSON", values: []string{`{"a":[1,9007199254740993,null],"é":"\""}`, `"text"`, `[]`, `-0.5`}},
-		expr.JSONB:       {column: "JSONB", values: []string{`{"a": [1, 9007199254740993, null], "é": "\""}`, `"text"`, `[]`, `-0.5`}},
-		expr.Interval:    {column: "INTERVAL", values: []string{`"00:00:00"`, `"-1 year -2 months 3 days -04:05:06.000007"`, `"2562047788:00:54.775807"`}},
-		expr.List:        {column: "TEXT[]", values: []string{`[]`, `["a,b",null,"","NULL","{\"}"]`}},
+		datum.TimestampTZ: {column: "TIMESTAMPTZ", values: []string{`"0001-01-01T00:00:00Z"`, `"9999-12-31T23:59:59.999999Z"`}},
+		datum.UUID:        {column: "UUID", values: []string{`"00000000-0000-0000-0000-000000000000"`, `"ffffffff-ffff-ffff-ffff-ffffffffffff"`}},
+		datum.JSON:        {column: "JSON", values: []string{`{"a":[1,9007199254740993,null],"é":"\""}`, `"text"`, `[]`, `-0.5`}},
+		datum.JSONB:       {column: "JSONB", values: []string{`{"a": [1, 9007199254740993, null], "é": "\""}`, `"text"`, `[]`, `-0.5`}},
+		datum.Interval:    {column: "INTERVAL", values: []string{`"00:00:00"`, `"-1 year -2 months 3 days -04:05:06.000007"`, `"2562047788:00:54.775807"`}},
+		datum.List:        {column: "TEXT[]", values: []string{`[]`, `["a,b",null,"","NULL","{\"}"]`}},
 	}
 }
 
@@ -131,9 +131,9 @@ func newTypeRig(t *testing.T) *typeRig {
 }
 
 // columnKinds are the kinds of types that columns have.
-func columnKinds() (kinds []expr.Kind) {
-	for k := range expr.Kind(math.MaxUint8) {
-		for _, t := range []expr.Type{{Kind: k}, {Kind: k, Precision: 1}, {Kind: k, Elem: &expr.Type{Kind: expr.Text}}} {
+func columnKinds() (kinds []datum.Kind) {
+	for k := range datum.Kind(math.MaxUint8) {
+		for _, t := range []datum.Type{{Kind: k}, {Kind: k, Precision: 1}, {Kind: k, Elem: &datum.Type{Kind: datum.Text}}} {
 			if t.Valid() {
 				kinds = append(kinds, k)
 			}

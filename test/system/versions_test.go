@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/test/fixture"
@@ -179,7 +179,7 @@ func (c *clusterRig) verifyFails(node int, want ...string) {
 // loseRow deletes a row of the first table from the state of a stopped node.
 func loseRow(t *testing.T, dir string, id int64) {
 	t.Helper()
-	key, err := row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, id)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.IntOf(datum.BigInt, id)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -94,7 +94,7 @@ func (c *Coordinator) removeOffsets(ctx context.Context, group string, filter fu
 		table            *catalog.Table
 		topic, partition int // column positions
 	}{{c.groupsTable(), columnTopic, columnPartition}, {c.pendingTable(), pendingTopic, pendingPartition}} {
-		for row, err := range c.scanSystem(from.table.ID, expr.TextOf(group)) {
+		for row, err := range c.scanSystem(from.table.ID, datum.TextOf(group)) {
 			if err != nil {
 				return 0, err
 			}

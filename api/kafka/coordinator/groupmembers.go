@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -67,8 +67,8 @@ func (c *Coordinator) memberMutations(group string, members map[string]*consumer
 	t := c.membersTable()
 	var mutations []mutation.Mutation
 	for id, m := range members {
-		values := make([]expr.Value, memberColumns)
-		values[memberGroup], values[memberID] = expr.TextOf(group), expr.TextOf(id)
+		values := make([]datum.Value, memberColumns)
+		values[memberGroup], values[memberID] = datum.TextOf(group), datum.TextOf(id)
 		if m == nil {
 			remove, err := t.KeyMutation(mutation.Remove, values[:memberDefinition])
 			if err != nil {
@@ -82,7 +82,7 @@ func (c *Coordinator) memberMutations(group string, members map[string]*consumer
 		if err != nil {
 			return nil, fmt.Errorf("encode member of a group: %w", err)
 		}
-		values[memberDefinition], values[memberUpdated] = expr.JSONOf(string(definition)), expr.IntOf(expr.TimestampTZ, clock.Micros(c.o.Clock))
+		values[memberDefinition], values[memberUpdated] = datum.JSONOf(string(definition)), datum.IntOf(datum.TimestampTZ, clock.Micros(c.o.Clock))
 		put, err := t.RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, fmt.Errorf("store member of a group: %w", err)

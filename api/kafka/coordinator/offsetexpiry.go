@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -101,7 +101,7 @@ func (c *Coordinator) ExpireOffsets(ctx context.Context, after string) (last str
 func (c *Coordinator) commitsAfter(after string) (groups []groupCommits, more bool, err error) {
 	var r storage.Range
 	if after != "" {
-		seen, err := prefixRange([]expr.Value{expr.TextOf(after)})
+		seen, err := prefixRange([]datum.Value{datum.TextOf(after)})
 		if err != nil {
 			return nil, false, err
 		}
@@ -163,7 +163,7 @@ func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]mutat
 
 // emptySince returns the marker that records since when a group has had no members, or nil.
 func (c *Coordinator) emptySince(id string) (*materializer.KeyedRow, error) {
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(id), expr.TextOf("")})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(id), datum.TextOf("")})
 	if err != nil {
 		return nil, fmt.Errorf("encode group id: %w", err)
 	}

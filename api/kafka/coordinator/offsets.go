@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -81,16 +81,16 @@ func (c *Coordinator) groupsTable() *catalog.Table {
 	return c.o.Materializer.Catalog().TableByID(catalog.SystemConsumerGroups)
 }
 
-func offsetRow(group string, o *groupOffset, now int64) []expr.Value {
-	values := make([]expr.Value, groupColumns)
-	values[columnGroup] = expr.TextOf(group)
-	values[columnTopic] = expr.TextOf(o.topic)
-	values[columnPartition] = expr.IntOf(expr.Integer, int64(o.partition))
-	values[columnOffset] = expr.IntOf(expr.BigInt, o.offset)
-	values[columnEpoch] = expr.IntOf(expr.Integer, int64(o.epoch))
-	values[columnMetadata] = expr.TextOf(o.metadata)
+func offsetRow(group string, o *groupOffset, now int64) []datum.Value {
+	values := make([]datum.Value, groupColumns)
+	values[columnGroup] = datum.TextOf(group)
+	values[columnTopic] = datum.TextOf(o.topic)
+	values[columnPartition] = datum.IntOf(datum.Integer, int64(o.partition))
+	values[columnOffset] = datum.IntOf(datum.BigInt, o.offset)
+	values[columnEpoch] = datum.IntOf(datum.Integer, int64(o.epoch))
+	values[columnMetadata] = datum.TextOf(o.metadata)
 	// An offset that is older than its table is ignored, and clocks can differ.
-	values[columnUpdated] = expr.IntOf(expr.TimestampTZ, max(now, o.created))
+	values[columnUpdated] = datum.IntOf(datum.TimestampTZ, max(now, o.created))
 	return values
 }
 
@@ -140,9 +140,9 @@ func (c *Coordinator) GroupsWithOffsets() ([]string, error) {
 // and partition. It omits offsets whose topic does not exist, or whose topic name belonged to
 // another table at the time of the commit.
 func (c *Coordinator) scanOffsets(group string) iter.Seq2[materializer.KeyedRow, error] {
-	var prefix []expr.Value
+	var prefix []datum.Value
 	if group != "" {
-		prefix = append(prefix, expr.TextOf(group))
+		prefix = append(prefix, datum.TextOf(group))
 	}
 	return func(yield func(materializer.KeyedRow, error) bool) {
 		for row, err := range c.scanSystem(catalog.SystemConsumerGroups, prefix...) {

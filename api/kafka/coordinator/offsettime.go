@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/api/kafka/topic"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -45,7 +45,7 @@ func (c *Coordinator) committedAt(row *materializer.KeyedRow) int64 {
 
 // redate corrects a date in the future in the values of a committed offset, and reports whether it
 // has changed them.
-func (c *Coordinator) redate(values []expr.Value) bool {
+func (c *Coordinator) redate(values []datum.Value) bool {
 	updated := values[columnUpdated].Int()
 	if !c.inFuture(updated) {
 		return false
@@ -54,7 +54,7 @@ func (c *Coordinator) redate(values []expr.Value) bool {
 	if t == nil || t.Table.NamedAt() >= updated {
 		return false
 	}
-	values[columnUpdated] = expr.IntOf(expr.TimestampTZ, max(clock.Micros(c.o.Clock), t.Table.NamedAt()))
+	values[columnUpdated] = datum.IntOf(datum.TimestampTZ, max(clock.Micros(c.o.Clock), t.Table.NamedAt()))
 	return true
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -109,12 +109,12 @@ func (c *Coordinator) storePending(ctx context.Context, group string, t *Transac
 	now := clock.Micros(c.o.Clock)
 	for i := range offsets {
 		o := &offsets[i]
-		values := make([]expr.Value, pendingColumns)
-		values[pendingGroup], values[pendingProducer] = expr.TextOf(group), expr.IntOf(expr.BigInt, t.ProducerID)
-		values[pendingTopic], values[pendingPartition] = expr.TextOf(o.topic), expr.IntOf(expr.Integer, int64(o.partition))
-		values[pendingProducerEpoch] = expr.IntOf(expr.Integer, int64(t.Epoch))
-		values[pendingOffset], values[pendingLeaderEpoch] = expr.IntOf(expr.BigInt, o.offset), expr.IntOf(expr.Integer, int64(o.epoch))
-		values[pendingMetadata], values[pendingUpdated] = expr.TextOf(o.metadata), expr.IntOf(expr.TimestampTZ, max(now, o.created))
+		values := make([]datum.Value, pendingColumns)
+		values[pendingGroup], values[pendingProducer] = datum.TextOf(group), datum.IntOf(datum.BigInt, t.ProducerID)
+		values[pendingTopic], values[pendingPartition] = datum.TextOf(o.topic), datum.IntOf(datum.Integer, int64(o.partition))
+		values[pendingProducerEpoch] = datum.IntOf(datum.Integer, int64(t.Epoch))
+		values[pendingOffset], values[pendingLeaderEpoch] = datum.IntOf(datum.BigInt, o.offset), datum.IntOf(datum.Integer, int64(o.epoch))
+		values[pendingMetadata], values[pendingUpdated] = datum.TextOf(o.metadata), datum.IntOf(datum.TimestampTZ, max(now, o.created))
 		m, failed := c.pendingTable().RowMutation(mutation.Upsert, values)
 		mutations, err = append(mutations, m), errors.Join(err, failed)
 	}
@@ -165,7 +165,7 @@ func (c *Coordinator) EndPending(ctx context.Context, group string, t *Transacti
 func (c *Coordinator) endMutations(group string, t *Transaction, commit bool) ([]mutation.Mutation, error) {
 	var mutations []mutation.Mutation
 	commits := map[topicPartition]log.Offset{}
-	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, expr.TextOf(group), expr.IntOf(expr.BigInt, t.ProducerID)) {
+	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, datum.TextOf(group), datum.IntOf(datum.BigInt, t.ProducerID)) {
 		if err != nil {
 			return nil, err
 		}
@@ -198,7 +198,7 @@ const supersededEpoch = -1
 // supersede returns the mutations that prevent a group's pending offsets from overwriting newer
 // commits. A commit supersedes the rows of its partition whose version is below the given one.
 func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Offset) (all []mutation.Mutation, _ error) {
-	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, expr.TextOf(group)) {
+	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, datum.TextOf(group)) {
 		if err != nil {
 			return nil, err
 		}
@@ -206,7 +206,7 @@ func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Off
 			continue
 		}
 		values := row.Row.Values()
-		values[pendingProducerEpoch] = expr.IntOf(expr.Integer, supersededEpoch)
+		values[pendingProducerEpoch] = datum.IntOf(datum.Integer, supersededEpoch)
 		m, err := c.pendingTable().RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, fmt.Errorf("supersede a pending offset: %w", err)
@@ -222,8 +222,8 @@ func pendingAt(row *materializer.KeyedRow) topicPartition {
 }
 
 // committedRow converts a pending offset to a row of system.consumer_groups.
-func committedRow(pending []expr.Value) []expr.Value {
-	values := make([]expr.Value, groupColumns)
+func committedRow(pending []datum.Value) []datum.Value {
+	values := make([]datum.Value, groupColumns)
 	for to, from := range [groupColumns]int{
 		columnGroup: pendingGroup, columnTopic: pendingTopic, columnPartition: pendingPartition, columnOffset: pendingOffset,
 		columnEpoch: pendingLeaderEpoch, columnMetadata: pendingMetadata, columnUpdated: pendingUpdated,
@@ -236,7 +236,7 @@ func committedRow(pending []expr.Value) []expr.Value {
 // pendingPartitions returns the partitions for which a group has pending offsets.
 func (c *Coordinator) pendingPartitions(group string) (map[topicPartition]struct{}, error) {
 	found := make(map[topicPartition]struct{})
-	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, expr.TextOf(group)) {
+	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, datum.TextOf(group)) {
 		if err != nil {
 			return nil, err
 		}

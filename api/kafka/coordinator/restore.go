@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/api/kafka/topic"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -51,7 +51,7 @@ func rewindOffsetsIn(v *materializer.View, offsets *catalog.Table, topics *topic
 		if values[offset].Int() <= int64(end) {
 			continue
 		}
-		values[offset] = expr.IntOf(expr.BigInt, int64(end))
+		values[offset] = datum.IntOf(datum.BigInt, int64(end))
 		m, err := offsets.RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, err

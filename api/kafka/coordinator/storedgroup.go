@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -163,8 +163,8 @@ func (c *Coordinator) saveGroup(ctx context.Context, id string) errcode.Code {
 // groupMutation returns the mutation that stores a group, or removes it if g is nil.
 func (c *Coordinator) groupMutation(id string, g *storedGroup) (mutation.Mutation, error) {
 	t := c.membersTable()
-	values := make([]expr.Value, memberColumns)
-	values[memberGroup], values[memberID] = expr.TextOf(id), expr.TextOf("")
+	values := make([]datum.Value, memberColumns)
+	values[memberGroup], values[memberID] = datum.TextOf(id), datum.TextOf("")
 	if g == nil {
 		m, err := t.KeyMutation(mutation.Remove, values[:memberDefinition])
 		m.Miss = mutation.Skip
@@ -174,7 +174,7 @@ func (c *Coordinator) groupMutation(id string, g *storedGroup) (mutation.Mutatio
 	if err != nil {
 		return mutation.Mutation{}, fmt.Errorf("encode group: %w", err)
 	}
-	values[memberDefinition], values[memberUpdated] = expr.JSONOf(string(definition)), expr.IntOf(expr.TimestampTZ, clock.Micros(c.o.Clock))
+	values[memberDefinition], values[memberUpdated] = datum.JSONOf(string(definition)), datum.IntOf(datum.TimestampTZ, clock.Micros(c.o.Clock))
 	return t.RowMutation(mutation.Upsert, values)
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -57,7 +57,7 @@ func removal(t *catalog.Table, row *materializer.KeyedRow) mutation.Mutation {
 }
 
 // scanSystem yields the rows of a system table whose keys start with prefix, in key order.
-func (c *Coordinator) scanSystem(id log.TableID, prefix ...expr.Value) iter.Seq2[materializer.KeyedRow, error] {
+func (c *Coordinator) scanSystem(id log.TableID, prefix ...datum.Value) iter.Seq2[materializer.KeyedRow, error] {
 	r, err := prefixRange(prefix)
 	if err != nil {
 		return func(yield func(materializer.KeyedRow, error) bool) { yield(materializer.KeyedRow{}, err) }
@@ -87,7 +87,7 @@ func (c *Coordinator) scanRange(id log.TableID, r storage.Range) iter.Seq2[mater
 
 // prefixRange returns the range of the keys that start with the values. Column encodings are
 // prefix-free, so the range of one group never includes keys of another.
-func prefixRange(prefix []expr.Value) (storage.Range, error) {
+func prefixRange(prefix []datum.Value) (storage.Range, error) {
 	if len(prefix) == 0 {
 		return storage.Range{}, nil
 	}

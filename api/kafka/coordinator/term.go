@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -124,7 +125,7 @@ func (c *Coordinator) lastCoordinatorTerm() (term uint64, err error) {
 // scanProperty parses a value of system.cluster. It leaves the targets unchanged if there is no
 // such value.
 func (c *Coordinator) scanProperty(name, format string, targets ...any) error {
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(name)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(name)})
 	if err != nil {
 		return fmt.Errorf("encode key %s: %w", name, err)
 	}
@@ -144,7 +145,7 @@ func (c *Coordinator) scanProperty(name, format string, targets ...any) error {
 // setProperty returns the mutation that stores a value in system.cluster.
 func (c *Coordinator) setProperty(name, value string) (mutation.Mutation, error) {
 	t := c.o.Materializer.Catalog().TableByID(catalog.SystemCluster)
-	return t.RowMutation(mutation.Upsert, []expr.Value{expr.TextOf(name), expr.TextOf(value)})
+	return t.RowMutation(mutation.Upsert, []datum.Value{datum.TextOf(name), datum.TextOf(value)})
 }
 
 // claim records that this node is the coordinator of term, together with other mutations. On
@@ -166,13 +167,13 @@ func (c *Coordinator) fence() ([]mutation.Mutation, error) { return c.fenceOf(c.
 // fenceOf returns the condition that this node is still the coordinator of term.
 func (c *Coordinator) fenceOf(term uint64) ([]mutation.Mutation, error) {
 	t := c.o.Materializer.Catalog().TableByID(catalog.SystemCluster)
-	m, err := t.KeyMutation(mutation.Check, []expr.Value{expr.TextOf(propertyCoordinator)})
+	m, err := t.KeyMutation(mutation.Check, []datum.Value{datum.TextOf(propertyCoordinator)})
 	if err != nil {
 		return nil, err
 	}
 	m.Partition = log.Partition{Table: catalog.SystemCluster}
 	m.Where = expr.Binary{
-		Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: expr.TextOf(coordinatorName(c.o.Node.ID(), term))},
+		Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: datum.TextOf(coordinatorName(c.o.Node.ID(), term))},
 	}
 	return []mutation.Mutation{m}, nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/kafka/topic"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
@@ -82,7 +82,7 @@ func (s *Service) startOfFiles(t *catalog.Table, at log.Partition) (log.Offset, 
 		return 0, nil
 	}
 	starts := s.o.Materializer.Catalog().TableByID(catalog.SystemLogStarts)
-	values := []expr.Value{expr.IntOf(expr.BigInt, int64(at.Table)), expr.IntOf(expr.Integer, int64(at.ID))}
+	values := []datum.Value{datum.IntOf(datum.BigInt, int64(at.Table)), datum.IntOf(datum.Integer, int64(at.ID))}
 	key, err := row.EncodeKey(nil, values)
 	if err != nil {
 		return 0, err

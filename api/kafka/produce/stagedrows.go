@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
@@ -91,7 +92,7 @@ func (w *rowWrite) stage(ctx context.Context) error {
 	for i := range w.batch.Mutations {
 		// The row of a Patch may be in an earlier batch of the transaction, so only the commit checks it.
 		if m := &w.batch.Mutations[i]; m.Op == mutation.Patch {
-			m.Where, m.Miss = expr.Literal{Value: expr.BoolOf(false)}, mutation.Skip
+			m.Where, m.Miss = expr.Literal{Value: datum.BoolOf(false)}, mutation.Skip
 		}
 	}
 	if err := w.try(nil); err != nil {

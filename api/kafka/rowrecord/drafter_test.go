@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -30,7 +31,7 @@ func tableOf(t testing.TB, kind catalog.TableKind, key int, columns ...string) *
 	}
 	for i, c := range columns {
 		name, typ, _ := strings.Cut(c, " ")
-		parsed, err := expr.ParseType(typ)
+		parsed, err := datum.ParseType(typ)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -94,7 +94,7 @@ func (d *Drafter) keyJSON(own []int) ([]byte, error) {
 	if len(own) != 1 || len(d.key) == 0 || d.key[0] == 0 { // 0 begins a payload of the registry
 		return d.text(d.key)
 	}
-	if d.schema.Columns[own[0]].Type.Kind != expr.Text || isJSONKey(d.key) {
+	if d.schema.Columns[own[0]].Type.Kind != datum.Text || isJSONKey(d.key) {
 		return d.text(d.key)
 	}
 	return jsontext.AppendString(nil, d.key), nil

@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
@@ -142,7 +142,7 @@ func TestPayloadValuesInColumns(t *testing.T) {
 		typ, options, _ := strings.Cut(c.column, " ")
 		table := tableOf(t, catalog.Shared, 1, "id BIGINT", "v "+typ)
 		if v := &table.Schema().Columns[1]; options != "" {
-			v.Default = &row.Default{Literal: expr.AppendValue(nil, expr.TextOf("new"))}
+			v.Default = &row.Default{Literal: datum.AppendValue(nil, datum.TextOf("new"))}
 			v.NotNull = strings.HasSuffix(options, "NOT NULL")
 		}
 		d := NewDrafter(t.Context(), table, 0, identity.Root, 0, drafting.NewIDs(1), c.value)

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -22,7 +23,7 @@ type RowShape struct {
 func newRowShape(t *catalog.Table, group log.GroupID) *RowShape {
 	return &RowShape{
 		table: t, schema: t.Schema(), group: group,
-		source: expr.AppendJSONString(nil, t.QualifiedName()), objects: catalog.NewRowObjects(t),
+		source: jsonscan.AppendString(nil, t.QualifiedName()), objects: catalog.NewRowObjects(t),
 	}
 }
 
@@ -41,20 +42,20 @@ func (s *RowShape) AppendKey(dst, key []byte) ([]byte, error) {
 	if len(key) == 0 {
 		return dst, nil
 	}
-	var buffer [2]expr.Value
+	var buffer [2]datum.Value
 	values, err := row.DecodeKeyInto(buffer[:], s.schema, key)
 	if err != nil {
 		return dst, fmt.Errorf("decode key of %s: %w", s.table.QualifiedName(), err)
 	}
 	if len(values) == 1 {
-		return expr.AppendJSON(dst, values[0]), nil
+		return datum.AppendJSON(dst, values[0]), nil
 	}
 	dst = append(dst, '[')
 	for i, v := range values {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = expr.AppendJSON(dst, v)
+		dst = datum.AppendJSON(dst, v)
 	}
 	return append(dst, ']'), nil
 }

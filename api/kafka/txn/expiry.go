@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -77,7 +77,7 @@ func (c *Coordinator) expired(t *Transaction, now int64) bool {
 
 // removeID removes a transactional ID, unless it has been used since t was read.
 func (c *Coordinator) removeID(ctx context.Context, t *Transaction) {
-	m, err := c.table().KeyMutation(mutation.Remove, []expr.Value{expr.TextOf(t.ID)})
+	m, err := c.table().KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(t.ID)})
 	if err == nil {
 		m.Version, m.Miss = t.Version, mutation.Skip
 		_, err = c.write(ctx, m)

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -38,7 +38,7 @@ func (c *Coordinator) table() *catalog.Table {
 // result has the version problem.NoVersion.
 func (c *Coordinator) Read(id string) (*Transaction, error) {
 	table := c.table()
-	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(id)})
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(id)})
 	if err != nil {
 		return nil, err
 	}
@@ -105,12 +105,12 @@ func (t *Transaction) mutation(table *catalog.Table) (mutation.Mutation, error) 
 	if err != nil {
 		return mutation.Mutation{}, err
 	}
-	values := make([]expr.Value, columnCount)
-	values[columnID], values[columnProducer] = expr.TextOf(t.ID), expr.IntOf(expr.BigInt, t.ProducerID)
-	values[columnProducerEpoch], values[columnState] = expr.IntOf(expr.Integer, int64(t.Epoch)), expr.TextOf(string(t.State))
-	values[columnUser], values[columnTimeout] = expr.TextOf(t.User), expr.IntOf(expr.BigInt, t.Timeout)
-	values[columnBegun], values[columnWritten] = expr.IntOf(expr.TimestampTZ, t.Started), expr.JSONOf(string(written))
-	values[columnModified] = expr.IntOf(expr.TimestampTZ, t.updated)
+	values := make([]datum.Value, columnCount)
+	values[columnID], values[columnProducer] = datum.TextOf(t.ID), datum.IntOf(datum.BigInt, t.ProducerID)
+	values[columnProducerEpoch], values[columnState] = datum.IntOf(datum.Integer, int64(t.Epoch)), datum.TextOf(string(t.State))
+	values[columnUser], values[columnTimeout] = datum.TextOf(t.User), datum.IntOf(datum.BigInt, t.Timeout)
+	values[columnBegun], values[columnWritten] = datum.IntOf(datum.TimestampTZ, t.Started), datum.JSONOf(string(written))
+	values[columnModified] = datum.IntOf(datum.TimestampTZ, t.updated)
 	op := mutation.Upsert
 	if t.Version == problem.NoVersion {
 		op = mutation.Insert
@@ -127,7 +127,7 @@ func (t *Transaction) mutation(table *catalog.Table) (mutation.Mutation, error) 
 
 // unchanged returns the condition that the stored transaction is still t.
 func (c *Coordinator) unchanged(t *Transaction) (mutation.Mutation, error) {
-	m, err := c.table().KeyMutation(mutation.Check, []expr.Value{expr.TextOf(t.ID)})
+	m, err := c.table().KeyMutation(mutation.Check, []datum.Value{datum.TextOf(t.ID)})
 	m.Version = t.Version
 	return m, err
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // The binary format has the signature, 32 bits of flags, and an extension with a 32-bit length. Each row
@@ -63,7 +63,7 @@ func (r *Reader) decodeBinary(row []byte) (err error) {
 	for i := range r.values {
 		n := length(row)
 		if n < 0 {
-			r.values[i] = expr.Value{}
+			r.values[i] = datum.Value{}
 		} else if r.values[i], err = r.style.ParseBinary(row[4:4+n], r.columns[i].Type); err != nil {
 			r.Column = r.columns[i].Name
 			return err

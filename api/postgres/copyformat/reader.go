@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
@@ -26,13 +26,13 @@ type Reader struct {
 	columns            []pgvalue.Column
 	style              pgvalue.Style
 	forceNull, notNull []bool
-	values             []expr.Value
+	values             []datum.Value
 	buffer             []byte
 }
 
 // NewReader returns a Reader for rows with the columns.
 func (f *Format) NewReader(in io.Reader, columns []pgvalue.Column, style pgvalue.Style) (r *Reader, err error) {
-	r = &Reader{Format: f, in: in, rows: bufio.NewScanner(in), columns: columns, style: f.styleIn(style), values: make([]expr.Value, len(columns))}
+	r = &Reader{Format: f, in: in, rows: bufio.NewScanner(in), columns: columns, style: f.styleIn(style), values: make([]datum.Value, len(columns))}
 	if r.rows.Buffer(make([]byte, 64<<10), maxRowBytes); f.Binary {
 		r.rows.Split(r.splitBinary)
 	} else {
@@ -46,7 +46,7 @@ func (f *Format) NewReader(in io.Reader, columns []pgvalue.Column, style pgvalue
 
 // Read returns the next row, which is valid until the next call. It returns io.EOF after it has read all
 // of the input.
-func (r *Reader) Read() ([]expr.Value, error) {
+func (r *Reader) Read() ([]datum.Value, error) {
 	if r.Line == 0 {
 		if err := r.readHeader(); err != nil {
 			return nil, err

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // lineSplitter finds the ends of rows in the text and CSV formats.
@@ -90,9 +90,9 @@ func (r *Reader) splitFields(line string) (err error) {
 			}
 			text = string(r.buffer)
 		}
-		r.values[i] = expr.TextOf(text)
+		r.values[i] = datum.TextOf(text)
 		if null := line[:end] == r.null; null && !r.notNull[i] || !null && r.forceNull[i] && text == r.null {
-			r.values[i] = expr.Value{}
+			r.values[i] = datum.Value{}
 		}
 		if more = end < len(line); more {
 			line = line[end+1:]

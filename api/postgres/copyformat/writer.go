@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
@@ -71,7 +71,7 @@ func (w *Writer) appendCount(dst []byte, fields int) []byte {
 }
 
 // AppendRow appends a row.
-func (w *Writer) AppendRow(dst []byte, values []expr.Value) (_ []byte, err error) {
+func (w *Writer) AppendRow(dst []byte, values []datum.Value) (_ []byte, err error) {
 	if w.Binary {
 		dst = w.appendCount(dst, len(values))
 		for i := 0; i < len(values) && err == nil; i++ {

@@ -3,7 +3,7 @@ package connect
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -56,7 +56,7 @@ func ImpliedSchema(columns *row.Schema) *Schema {
 	s := new(Schema)
 	for _, c := range columns.Columns {
 		field := Schema{Field: c.Name, Name: impliedName(c.Type.Kind)}
-		if c.Type.Kind == expr.List {
+		if c.Type.Kind == datum.List {
 			field.Items = &Schema{Name: impliedName(c.Type.Elem.Kind)}
 		}
 		s.Fields = append(s.Fields, field)
@@ -64,7 +64,7 @@ func ImpliedSchema(columns *row.Schema) *Schema {
 	return s
 }
 
-func impliedName(k expr.Kind) string {
+func impliedName(k datum.Kind) string {
 	switch {
 	case k.IsJSON():
 		return JSON

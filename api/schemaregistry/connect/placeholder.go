@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -27,7 +27,7 @@ var placeholderForms = func() []string {
 	var numbers, dates []string // arrays of these types have one element for each byte
 	for _, b := range []byte(Placeholder) {
 		numbers = append(numbers, strconv.Itoa(int(b)))
-		dates = append(dates, string(expr.AppendJSON(nil, expr.IntOf(expr.Date, int64(b)))))
+		dates = append(dates, string(datum.AppendJSON(nil, datum.IntOf(datum.Date, int64(b)))))
 	}
 	array := func(elements ...string) string { return "[" + strings.Join(elements, ",") + "]" }
 	text, binary := strconv.Quote(Placeholder), strconv.Quote(placeholderBase64)

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -42,7 +42,7 @@ func (s *Schema) Row(columns *row.Schema, object []byte) ([]byte, error) {
 		}
 		v, err := s.Member(name).Value(columns.Columns[i].Type, value)
 		if err != nil {
-			return nil, expr.InColumn(name, err)
+			return nil, datum.InColumn(name, err)
 		}
 		return v, nil
 	})

@@ -8,30 +8,30 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // timeType is a logical type that represents a date, time or duration as a number.
 type timeType struct {
-	kind expr.Kind
+	kind datum.Kind
 	// micros is the number of microseconds per unit or, if negative, of units per microsecond. It is
 	// 1 for dates, which count days.
 	micros int64
 }
 
 var timeTypes = map[string]timeType{
-	"org.apache.kafka.connect.data.Date":      {expr.Date, 1},
-	"org.apache.kafka.connect.data.Time":      {expr.Time, 1000},
-	"org.apache.kafka.connect.data.Timestamp": {expr.Timestamp, 1000},
-	"io.debezium.time.Date":                   {expr.Date, 1},
-	"io.debezium.time.Time":                   {expr.Time, 1000},
-	"io.debezium.time.MicroTime":              {expr.Time, 1},
-	"io.debezium.time.NanoTime":               {expr.Time, -1000},
-	"io.debezium.time.Timestamp":              {expr.Timestamp, 1000},
-	"io.debezium.time.MicroTimestamp":         {expr.Timestamp, 1},
-	"io.debezium.time.NanoTimestamp":          {expr.Timestamp, -1000},
-	"io.debezium.time.MicroDuration":          {expr.Interval, 1},
-	"io.debezium.time.NanoDuration":           {expr.Interval, -1000},
+	"org.apache.kafka.connect.data.Date":      {datum.Date, 1},
+	"org.apache.kafka.connect.data.Time":      {datum.Time, 1000},
+	"org.apache.kafka.connect.data.Timestamp": {datum.Timestamp, 1000},
+	"io.debezium.time.Date":                   {datum.Date, 1},
+	"io.debezium.time.Time":                   {datum.Time, 1000},
+	"io.debezium.time.MicroTime":              {datum.Time, 1},
+	"io.debezium.time.NanoTime":               {datum.Time, -1000},
+	"io.debezium.time.Timestamp":              {datum.Timestamp, 1000},
+	"io.debezium.time.MicroTimestamp":         {datum.Timestamp, 1},
+	"io.debezium.time.NanoTimestamp":          {datum.Timestamp, -1000},
+	"io.debezium.time.MicroDuration":          {datum.Interval, 1},
+	"io.debezium.time.NanoDuration":           {datum.Interval, -1000},
 }
 
 // timePrefix begins the names of Debezium's date and time types.
@@ -53,14 +53,14 @@ var infinities = map[string]string{
 }
 
 // IsTemporal reports whether k is a date, time, timestamp or interval.
-func IsTemporal(k expr.Kind) bool {
-	return k == expr.Date || k == expr.Time || k == expr.Timestamp || k == expr.TimestampTZ || k == expr.Interval
+func IsTemporal(k datum.Kind) bool {
+	return k == datum.Date || k == datum.Time || k == datum.Timestamp || k == datum.TimestampTZ || k == datum.Interval
 }
 
 // time converts the date and time types. A numeric column stores the number itself.
-func (s *Schema) time(column expr.Kind, value []byte) ([]byte, error) {
+func (s *Schema) time(column datum.Kind, value []byte) ([]byte, error) {
 	t, isNumber := timeTypes[s.Name]
-	showsText := (column == expr.Text || column.IsJSON()) && t.kind != expr.Interval
+	showsText := (column == datum.Text || column.IsJSON()) && t.kind != datum.Interval
 	switch {
 	case !isNumber && IsTemporal(column) && strings.HasPrefix(s.Name, timePrefix):
 		return isoTime(column, value), nil
@@ -71,7 +71,7 @@ func (s *Schema) time(column expr.Kind, value []byte) ([]byte, error) {
 	if err != nil {
 		return nil, problem.New(problem.InvalidValue, "%s is not a valid %s", jsontext.Shortened(value), s.Name)
 	}
-	if t.kind == expr.Timestamp && column == expr.TimestampTZ {
+	if t.kind == datum.Timestamp && column == datum.TimestampTZ {
 		t.kind = column
 	}
 	v, ok := t.value(n)
@@ -81,12 +81,12 @@ func (s *Schema) time(column expr.Kind, value []byte) ([]byte, error) {
 	if !ok {
 		return nil, problem.New(problem.OutOfRange, "%s is out of range for %s", value, t.kind)
 	}
-	return expr.AppendJSON(nil, v), nil
+	return datum.AppendJSON(nil, v), nil
 }
 
 // isoTime converts a string in Java's ISO 8601 format, which has a sign before a long year and a
 // time zone even after a date.
-func isoTime(column expr.Kind, value []byte) []byte {
+func isoTime(column datum.Kind, value []byte) []byte {
 	if value[0] != '"' {
 		return value
 	}
@@ -94,7 +94,7 @@ func isoTime(column expr.Kind, value []byte) []byte {
 		return []byte(text)
 	}
 	text := bytes.TrimPrefix([]byte(jsontext.Unquote(value)), []byte("+"))
-	if column != expr.TimestampTZ {
+	if column != datum.TimestampTZ {
 		text = bytes.TrimSuffix(text, []byte("Z"))
 	}
 	return jsontext.AppendString(nil, text)
@@ -102,7 +102,7 @@ func isoTime(column expr.Kind, value []byte) []byte {
 
 // value returns what n represents, rounded down to microseconds. ok is false outside the range that
 // PostgreSQL and Kalam share.
-func (t timeType) value(n int64) (v expr.Value, ok bool) {
+func (t timeType) value(n int64) (v datum.Value, ok bool) {
 	switch {
 	case t.micros < 0:
 		rest := n % -t.micros
@@ -117,14 +117,14 @@ func (t timeType) value(n int64) (v expr.Value, ok bool) {
 	}
 	const firstDay, lastDay, microsPerDay = -2440588, 106_000_000, 86400 * 1000000 // 4714 BC to about 292,000 AD
 	switch {
-	case t.kind == expr.Interval:
-		return expr.IntervalOf(0, 0, n), n != math.MinInt64 && n != math.MaxInt64 // Debezium clamps to these
-	case t.kind == expr.Date:
+	case t.kind == datum.Interval:
+		return datum.IntervalOf(0, 0, n), n != math.MinInt64 && n != math.MaxInt64 // Debezium clamps to these
+	case t.kind == datum.Date:
 		ok = n >= firstDay && n <= lastDay
-	case t.kind == expr.Time:
+	case t.kind == datum.Time:
 		ok = n >= 0 && n <= microsPerDay
 	default:
 		ok = n >= firstDay*microsPerDay && n <= lastDay*microsPerDay
 	}
-	return expr.IntOf(t.kind, n), ok
+	return datum.IntOf(t.kind, n), ok
 }

@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
@@ -24,7 +24,7 @@ const (
 
 // Value converts a JSON value for a column of type t. It returns the placeholder, and values of
 // unknown types, unchanged. The error is a *problem.Error.
-func (s *Schema) Value(t expr.Type, value []byte) ([]byte, error) {
+func (s *Schema) Value(t datum.Type, value []byte) ([]byte, error) {
 	if s != nil && s.Name == JSON && t.Kind.IsJSON() && string(value) == `"null"` {
 		return []byte(rowjson.NullDocument), nil
 	}
@@ -32,11 +32,11 @@ func (s *Schema) Value(t expr.Type, value []byte) ([]byte, error) {
 }
 
 // Element is Value for an element of a list, where the JSON document null becomes NULL.
-func (s *Schema) Element(t expr.Type, value []byte) ([]byte, error) {
+func (s *Schema) Element(t datum.Type, value []byte) ([]byte, error) {
 	switch {
 	case s == nil || len(value) == 0 || string(value) == "null" || isPlaceholder(value):
 		return value, nil
-	case s.Items != nil && s.Items.Name != "" && t.Kind == expr.List:
+	case s.Items != nil && s.Items.Name != "" && t.Kind == datum.List:
 		return s.Items.list(*t.Elem, value)
 	case s.Name == JSON && t.Kind.IsJSON() && value[0] == '"':
 		if text := []byte(jsontext.Unquote(value)); json.Valid(text) {
@@ -45,9 +45,9 @@ func (s *Schema) Element(t expr.Type, value []byte) ([]byte, error) {
 		return value, nil
 	case s.Name == decimal && value[0] == '"' || s.Name == VariableDecimal:
 		return s.decimal(value)
-	case s.Name == Bits && t.Kind == expr.Text:
+	case s.Name == Bits && t.Kind == datum.Text:
 		return s.bits(value)
-	case s.Name == Point && t.Kind == expr.Text:
+	case s.Name == Point && t.Kind == datum.Text:
 		var p struct{ X, Y float64 }
 		err := s.decode(value, &p)
 		return fmt.Appendf(nil, `"(%s,%s)"`, strconv.FormatFloat(p.X, 'f', -1, 64), strconv.FormatFloat(p.Y, 'f', -1, 64)), err
@@ -63,7 +63,7 @@ func (s *Schema) decode(value []byte, into any) error {
 }
 
 // list converts an array whose elements have the schema s.
-func (s *Schema) list(t expr.Type, array []byte) ([]byte, error) {
+func (s *Schema) list(t datum.Type, array []byte) ([]byte, error) {
 	var elements []json.RawMessage
 	if json.Unmarshal(array, &elements) != nil {
 		return nil, problem.New(problem.InvalidValue, "%s is not an array", jsontext.Shortened(array))

@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -89,7 +89,7 @@ func (c *avroCompiler) newReader(n *avro.SchemaNode, namespace string) (avroRead
 	case "boolean":
 		return readBoolean, nil
 	case "int", "long":
-		return ofLong(func(i int64) (expr.Value, error) { return expr.IntOf(expr.BigInt, i), nil }), nil
+		return ofLong(func(i int64) (datum.Value, error) { return datum.IntOf(datum.BigInt, i), nil }), nil
 	case "float":
 		return readFloat, nil
 	case "double":
@@ -339,7 +339,7 @@ func readBoolean(dst []byte, in *binaryInput) ([]byte, error) {
 	if err != nil {
 		return dst, err
 	}
-	return expr.AppendJSON(dst, expr.BoolOf(b[0] != 0)), nil
+	return datum.AppendJSON(dst, datum.BoolOf(b[0] != 0)), nil
 }
 
 func readFloat(dst []byte, in *binaryInput) ([]byte, error) {
@@ -347,7 +347,7 @@ func readFloat(dst []byte, in *binaryInput) ([]byte, error) {
 	if err != nil {
 		return dst, err
 	}
-	return expr.AppendJSON(dst, expr.FloatOf(expr.Real, float64(math.Float32frombits(binary.LittleEndian.Uint32(b))))), nil
+	return datum.AppendJSON(dst, datum.FloatOf(datum.Real, float64(math.Float32frombits(binary.LittleEndian.Uint32(b))))), nil
 }
 
 func readDouble(dst []byte, in *binaryInput) ([]byte, error) {
@@ -355,7 +355,7 @@ func readDouble(dst []byte, in *binaryInput) ([]byte, error) {
 	if err != nil {
 		return dst, err
 	}
-	return expr.AppendJSON(dst, expr.FloatOf(expr.Double, math.Float64frombits(binary.LittleEndian.Uint64(b)))), nil
+	return datum.AppendJSON(dst, datum.FloatOf(datum.Double, math.Float64frombits(binary.LittleEndian.Uint64(b)))), nil
 }
 
 func readString(dst []byte, in *binaryInput) ([]byte, error) {
@@ -408,7 +408,7 @@ func enumReader(symbols []string) avroReader {
 }
 
 // ofLong reads an integer that stands for a value.
-func ofLong(value func(int64) (expr.Value, error)) avroReader {
+func ofLong(value func(int64) (datum.Value, error)) avroReader {
 	return func(dst []byte, in *binaryInput) ([]byte, error) {
 		i, err := in.long()
 		if err != nil {
@@ -418,6 +418,6 @@ func ofLong(value func(int64) (expr.Value, error)) avroReader {
 		if err != nil {
 			return dst, err
 		}
-		return expr.AppendJSON(dst, v), nil
+		return datum.AppendJSON(dst, v), nil
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/avro"
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -42,7 +42,7 @@ func (b *avroBinder) bind(n *avro.SchemaNode, at level, to target) avroReader {
 			b.rows[n] = b.row(n, at)
 		}
 		return b.rows[n]
-	case n.Type == "array" && to.kind() == expr.List:
+	case n.Type == "array" && to.kind() == datum.List:
 		return arrayReader(b.bind(n.Items, columnLevel, to.element()))
 	}
 	if s := connectSchemaOf(n, to); s != nil {
@@ -88,7 +88,7 @@ func columnReader(n *avro.SchemaNode, to target) avroReader {
 	switch n.Type {
 	case "bytes", "fixed":
 		write := to.bytes()
-		if to.kind() == expr.Text && (n.LogicalType == "duration" || n.LogicalType == "big-decimal") {
+		if to.kind() == datum.Text && (n.LogicalType == "duration" || n.LogicalType == "big-decimal") {
 			write = to.refuseBytes // they encode numbers
 		}
 		if n.Type == "fixed" {
@@ -96,7 +96,7 @@ func columnReader(n *avro.SchemaNode, to target) avroReader {
 		}
 		return ofBytes(write)
 	case "string":
-		if to.kind() == expr.Text { // even if it is annotated as JSON
+		if to.kind() == datum.Text { // even if it is annotated as JSON
 			return readString
 		}
 		if n.Props[JSONProperty] == JSONType {

@@ -4,7 +4,7 @@ import (
 	"math/big"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // appendDecimal appends a decimal as a string. unscaled is a big-endian integer in two's complement.
@@ -19,7 +19,7 @@ func appendDecimal(dst, unscaled []byte, scale int) []byte {
 	for _, b := range unscaled {
 		hi, lo = hi<<8|lo>>56, lo<<8|uint64(b)
 	}
-	return expr.AppendJSON(dst, expr.DecimalOf(hi, lo, uint8(scale)))
+	return datum.AppendJSON(dst, datum.DecimalOf(hi, lo, uint8(scale)))
 }
 
 // appendBigDecimal is appendDecimal for numbers that no column holds; whoever stores them says so.

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -62,7 +62,7 @@ func (t target) appendDocument(dst, text []byte) ([]byte, error) {
 }
 
 func readJSON(dst, body []byte) ([]byte, error) {
-	if !expr.ValidJSON(string(body)) {
+	if !jsonscan.Valid(string(body)) {
 		return dst, errNotJSON
 	}
 	return append(dst, body...), nil

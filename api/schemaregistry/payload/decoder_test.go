@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
 )
 
 func parse(t testing.TB, as schema.Type, text string) (*schema.Schema, *Decoder) {
@@ -185,7 +185,7 @@ func FuzzDecoders(f *testing.F) {
 	f.Add([]byte{14, 2, 5, 0, 2, 2, 'a', 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		for _, d := range []*Decoder{a, p} {
-			if out, err := d.Append(nil, body); err == nil && !expr.ValidJSON(strings.ToValidUTF8(string(out), "?")) {
+			if out, err := d.Append(nil, body); err == nil && !jsonscan.Valid(strings.ToValidUTF8(string(out), "?")) {
 				t.Errorf("%x is %s", body, out)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // knownMessages are the messages that stand for one value.
@@ -106,15 +106,15 @@ func readTimestamp(dst, message []byte) ([]byte, error) {
 	if seconds != 0 && (micros < 0) != (seconds < 0) {
 		return dst, errInstant
 	}
-	return appendInstant(dst, expr.TimestampTZ, micros)
+	return appendInstant(dst, datum.TimestampTZ, micros)
 }
 
-func appendInstant(dst []byte, k expr.Kind, i int64) ([]byte, error) {
+func appendInstant(dst []byte, k datum.Kind, i int64) ([]byte, error) {
 	v, err := instant(k, i)
 	if err != nil {
 		return dst, err
 	}
-	return expr.AppendJSON(dst, v), nil
+	return datum.AppendJSON(dst, v), nil
 }
 
 func readDate(dst, message []byte) ([]byte, error) {
@@ -131,7 +131,7 @@ func readDate(dst, message []byte) ([]byte, error) {
 	if date.Day() != int(day) { // the month is shorter
 		return dst, errInstant
 	}
-	return appendInstant(dst, expr.Date, date.Unix()/86400)
+	return appendInstant(dst, datum.Date, date.Unix()/86400)
 }
 
 func readTimeOfDay(dst, message []byte) ([]byte, error) {
@@ -144,7 +144,7 @@ func readTimeOfDay(dst, message []byte) ([]byte, error) {
 			return dst, errInstant
 		}
 	}
-	return appendInstant(dst, expr.Time, (n[1]*3600+n[2]*60+n[3])*1_000_000+n[4]/1000)
+	return appendInstant(dst, datum.Time, (n[1]*3600+n[2]*60+n[3])*1_000_000+n[4]/1000)
 }
 
 func readDecimalText(dst, message []byte) ([]byte, error) {

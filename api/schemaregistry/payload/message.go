@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // messageInput finds the fields of messages, which come in any order and any number of times. A
@@ -307,9 +307,9 @@ func (f *messageField) appendNumber(dst []byte, n uint64) []byte {
 	case protoreflect.EnumKind:
 		return f.appendSymbol(dst, protoreflect.EnumNumber(int32(n)))
 	case protoreflect.FloatKind:
-		return expr.AppendJSON(dst, expr.FloatOf(expr.Real, float64(math.Float32frombits(uint32(n)))))
+		return datum.AppendJSON(dst, datum.FloatOf(datum.Real, float64(math.Float32frombits(uint32(n)))))
 	case protoreflect.DoubleKind:
-		return expr.AppendJSON(dst, expr.FloatOf(expr.Double, math.Float64frombits(n)))
+		return datum.AppendJSON(dst, datum.FloatOf(datum.Double, math.Float64frombits(n)))
 	case protoreflect.Int32Kind, protoreflect.Sfixed32Kind:
 		return strconv.AppendInt(dst, int64(int32(n)), 10)
 	case protoreflect.Sint32Kind:

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -58,7 +58,7 @@ func (f *messageField) bind(declared protoreflect.FieldDescriptor, to target) {
 	if f.list {
 		to = to.element()
 	}
-	f.bytes, f.text = to.bytes(), to.kind() == expr.Text
+	f.bytes, f.text = to.bytes(), to.kind() == datum.Text
 	f.json = f.json && !f.text
 	f.to, f.logical = to, logicalTypeOf(declared, to)
 	if f.message == nil {

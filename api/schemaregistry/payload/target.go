@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -14,7 +14,7 @@ import (
 // of some values depends on it. The zero target stands for no column.
 type target struct {
 	column *row.Column
-	typ    *expr.Type
+	typ    *datum.Type
 }
 
 // targetOf returns the target of a row's field.
@@ -43,7 +43,7 @@ func (t target) needsConversion(name string) bool {
 	case connect.VariableDecimal:
 		return t.column != nil && !t.kind().IsJSON()
 	case connect.Bits, connect.Point:
-		return t.kind() == expr.Text
+		return t.kind() == datum.Text
 	}
 	return connect.IsTemporal(t.kind())
 }
@@ -56,21 +56,21 @@ func (t target) convert(s *connect.Schema, dst []byte, start int) ([]byte, error
 	}
 	v, err := convert(*t.typ, dst[start:])
 	if err != nil {
-		return dst, expr.InColumn(t.column.Name, err)
+		return dst, datum.InColumn(t.column.Name, err)
 	}
 	return append(dst[:start], v...), nil
 }
 
-func (t target) kind() expr.Kind {
+func (t target) kind() datum.Kind {
 	if t.typ == nil {
-		return expr.Null
+		return datum.Null
 	}
 	return t.typ.Kind
 }
 
 // element returns the target of an array's items.
 func (t target) element() target {
-	if t.kind() != expr.List {
+	if t.kind() != datum.List {
 		return target{}
 	}
 	return target{t.column, t.typ.Elem}
@@ -83,12 +83,12 @@ type bytesWriter func(dst, b []byte) ([]byte, error)
 // characters for the value.
 func (t target) bytes() bytesWriter {
 	switch t.kind() {
-	case expr.Null, expr.Blob, expr.JSON, expr.JSONB:
+	case datum.Null, datum.Blob, datum.JSON, datum.JSONB:
 		return appendBase64
-	case expr.Text, expr.Interval:
+	case datum.Text, datum.Interval:
 		return t.appendUTF8
-	case expr.Bool, expr.SmallInt, expr.Integer, expr.BigInt, expr.Real, expr.Double, expr.Decimal,
-		expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ, expr.UUID, expr.List:
+	case datum.Bool, datum.SmallInt, datum.Integer, datum.BigInt, datum.Real, datum.Double, datum.Decimal,
+		datum.Date, datum.Time, datum.Timestamp, datum.TimestampTZ, datum.UUID, datum.List:
 	}
 	return t.refuseBytes
 }
@@ -96,12 +96,12 @@ func (t target) bytes() bytesWriter {
 func (t target) appendUTF8(dst, b []byte) ([]byte, error) {
 	if !utf8.Valid(b) {
 		p := problem.New(problem.InvalidValue, "the binary value is not valid UTF-8")
-		return dst, expr.InColumn(t.column.Name, p.WithHint("store binary data in a BLOB column"))
+		return dst, datum.InColumn(t.column.Name, p.WithHint("store binary data in a BLOB column"))
 	}
 	return jsontext.AppendString(dst, b), nil
 }
 
 func (t target) refuseBytes(dst, _ []byte) ([]byte, error) {
 	p := problem.New(problem.InvalidValue, "the binary value cannot be stored as %s", *t.typ)
-	return dst, expr.InColumn(t.column.Name, p)
+	return dst, datum.InColumn(t.column.Name, p)
 }

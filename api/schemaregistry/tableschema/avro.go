@@ -7,7 +7,7 @@ import (
 	"math"
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // avroRecord and avroField keep the order in which Avro's own tools write the members.
@@ -67,59 +67,59 @@ func literalDefault(f *field) json.RawMessage {
 	if f.Default == nil || f.Default.Func != "" {
 		return nil
 	}
-	v, _, err := expr.DecodeValue(f.Default.Literal)
+	v, _, err := datum.DecodeValue(f.Default.Literal)
 	if err != nil {
 		return nil
 	}
 	switch v.Kind() {
-	case expr.Bool, expr.SmallInt, expr.Integer, expr.BigInt, expr.Text, expr.Interval:
-		return expr.AppendJSON(nil, v)
-	case expr.Real, expr.Double:
+	case datum.Bool, datum.SmallInt, datum.Integer, datum.BigInt, datum.Text, datum.Interval:
+		return datum.AppendJSON(nil, v)
+	case datum.Real, datum.Double:
 		if f := v.Float(); !math.IsNaN(f) && !math.IsInf(f, 0) {
-			return expr.AppendJSON(nil, v)
+			return datum.AppendJSON(nil, v)
 		}
-	case expr.Null, expr.Decimal, expr.Blob, expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ, expr.UUID, expr.JSON, expr.JSONB, expr.List:
+	case datum.Null, datum.Decimal, datum.Blob, datum.Date, datum.Time, datum.Timestamp, datum.TimestampTZ, datum.UUID, datum.JSON, datum.JSONB, datum.List:
 	}
 	return nil
 }
 
-func avroTypeOf(t expr.Type) any {
+func avroTypeOf(t datum.Type) any {
 	switch t.Kind {
-	case expr.Bool:
+	case datum.Bool:
 		return "boolean"
-	case expr.SmallInt, expr.Integer:
+	case datum.SmallInt, datum.Integer:
 		return "int"
-	case expr.BigInt:
+	case datum.BigInt:
 		return "long"
-	case expr.Real:
+	case datum.Real:
 		return "float"
-	case expr.Double:
+	case datum.Double:
 		return "double"
-	case expr.Decimal:
+	case datum.Decimal:
 		return avroType{Type: "bytes", LogicalType: "decimal", Precision: t.Precision, Scale: t.Scale}
-	case expr.Blob:
+	case datum.Blob:
 		return "bytes"
-	case expr.Date:
+	case datum.Date:
 		return avroType{Type: "int", LogicalType: "date"}
-	case expr.Time:
+	case datum.Time:
 		return avroType{Type: "long", LogicalType: "time-micros"}
-	case expr.Timestamp:
+	case datum.Timestamp:
 		return avroType{Type: "long", LogicalType: "local-timestamp-micros"}
-	case expr.TimestampTZ:
+	case datum.TimestampTZ:
 		return avroType{Type: "long", LogicalType: "timestamp-micros"}
-	case expr.UUID:
+	case datum.UUID:
 		return avroType{Type: "string", LogicalType: "uuid"}
-	case expr.JSON, expr.JSONB:
+	case datum.JSON, datum.JSONB:
 		return avroType{Type: "string", Connect: payload.JSONType}
-	case expr.List:
+	case datum.List:
 		return avroType{Type: "array", Items: []any{"null", avroTypeOf(*t.Elem)}}
-	case expr.Text, expr.Interval, expr.Null:
+	case datum.Text, datum.Interval, datum.Null:
 	}
 	return "string"
 }
 
 func avroWriter(fields []field) rowWriter {
-	return func(dst []byte, row expr.Row) []byte {
+	return func(dst []byte, row datum.Row) []byte {
 		for i := range fields {
 			f := &fields[i]
 			v := row.Column(f.place)
@@ -133,34 +133,34 @@ func avroWriter(fields []field) rowWriter {
 }
 
 // appendBranch says which branch of a union with null follows.
-func appendBranch(dst []byte, v expr.Value) []byte {
+func appendBranch(dst []byte, v datum.Value) []byte {
 	if v.IsNull() {
 		return append(dst, 0)
 	}
 	return append(dst, 2)
 }
 
-func appendAvro(dst []byte, v expr.Value) []byte {
+func appendAvro(dst []byte, v datum.Value) []byte {
 	switch v.Kind() {
-	case expr.Bool:
+	case datum.Bool:
 		if v.Bool() {
 			return append(dst, 1)
 		}
 		return append(dst, 0)
-	case expr.SmallInt, expr.Integer, expr.BigInt, expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ:
+	case datum.SmallInt, datum.Integer, datum.BigInt, datum.Date, datum.Time, datum.Timestamp, datum.TimestampTZ:
 		return binary.AppendVarint(dst, v.Int())
-	case expr.Real:
+	case datum.Real:
 		return binary.LittleEndian.AppendUint32(dst, math.Float32bits(float32(v.Float())))
-	case expr.Double:
+	case datum.Double:
 		return binary.LittleEndian.AppendUint64(dst, math.Float64bits(v.Float()))
-	case expr.Decimal:
+	case datum.Decimal:
 		b := unscaled(v)
 		return append(binary.AppendVarint(dst, int64(len(b))), b...)
-	case expr.Text, expr.Interval, expr.JSON, expr.JSONB, expr.Blob:
+	case datum.Text, datum.Interval, datum.JSON, datum.JSONB, datum.Blob:
 		return append(binary.AppendVarint(dst, int64(len(v.Str()))), v.Str()...)
-	case expr.UUID:
+	case datum.UUID:
 		return appendUUID(binary.AppendVarint(dst, uuidLetters), v)
-	case expr.List:
+	case datum.List:
 		if items := v.List(); len(items) > 0 {
 			dst = binary.AppendVarint(dst, int64(len(items)))
 			for _, item := range items {
@@ -168,13 +168,13 @@ func appendAvro(dst []byte, v expr.Value) []byte {
 			}
 		}
 		return append(dst, 0)
-	case expr.Null: // has no bytes
+	case datum.Null: // has no bytes
 	}
 	return dst
 }
 
 // unscaled returns a decimal's digits as the shortest big-endian integer in two's complement.
-func unscaled(v expr.Value) []byte {
+func unscaled(v datum.Value) []byte {
 	hi, lo, _ := v.DecimalParts()
 	var all [16]byte
 	binary.BigEndian.PutUint64(all[:8], hi)
@@ -188,7 +188,7 @@ func unscaled(v expr.Value) []byte {
 
 const uuidLetters = 36
 
-func appendUUID(dst []byte, v expr.Value) []byte {
+func appendUUID(dst []byte, v datum.Value) []byte {
 	u := v.UUIDBytes()
 	for i, from := range []int{0, 4, 6, 8, 10} {
 		if i > 0 {

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -13,23 +13,23 @@ import (
 // BenchmarkRow writes and reads one row of ten columns.
 func BenchmarkRow(b *testing.B) {
 	s := &row.Schema{Version: 1}
-	add := func(name string, t expr.Type) {
+	add := func(name string, t datum.Type) {
 		s.Columns = append(s.Columns, row.Column{ID: uint32(len(s.Columns) + 1), Name: name, Type: t, NotNull: len(s.Columns) < 5})
 	}
-	add("id", expr.Type{Kind: expr.BigInt})
-	add("room", expr.Type{Kind: expr.Text})
-	add("body", expr.Type{Kind: expr.Text})
-	add("created", expr.Type{Kind: expr.TimestampTZ})
-	add("price", expr.Type{Kind: expr.Decimal, Precision: 12, Scale: 2})
-	add("count", expr.Type{Kind: expr.Integer})
-	add("seen", expr.Type{Kind: expr.Bool})
-	add("weight", expr.Type{Kind: expr.Double})
-	add("owner", expr.Type{Kind: expr.UUID})
-	add("note", expr.Type{Kind: expr.Text})
+	add("id", datum.Type{Kind: datum.BigInt})
+	add("room", datum.Type{Kind: datum.Text})
+	add("body", datum.Type{Kind: datum.Text})
+	add("created", datum.Type{Kind: datum.TimestampTZ})
+	add("price", datum.Type{Kind: datum.Decimal, Precision: 12, Scale: 2})
+	add("count", datum.Type{Kind: datum.Integer})
+	add("seen", datum.Type{Kind: datum.Bool})
+	add("weight", datum.Type{Kind: datum.Double})
+	add("owner", datum.Type{Kind: datum.UUID})
+	add("note", datum.Type{Kind: datum.Text})
 	table := &catalog.Table{Namespace: "default", Name: "messages", Versions: []*row.Schema{s}}
-	row := expr.Values{
-		expr.IntOf(expr.BigInt, 1234567), expr.TextOf("lobby"), expr.TextOf("hello, how are you today?"), expr.IntOf(expr.TimestampTZ, 1_790_000_000_123_456),
-		expr.DecimalOf(0, 1999, 2), expr.IntOf(expr.Integer, 7), expr.BoolOf(true), expr.FloatOf(expr.Double, 71.25), expr.UUIDOf([16]byte{1, 2, 3}),
+	row := datum.Values{
+		datum.IntOf(datum.BigInt, 1234567), datum.TextOf("lobby"), datum.TextOf("hello, how are you today?"), datum.IntOf(datum.TimestampTZ, 1_790_000_000_123_456),
+		datum.DecimalOf(0, 1999, 2), datum.IntOf(datum.Integer, 7), datum.BoolOf(true), datum.FloatOf(datum.Double, 71.25), datum.UUIDOf([16]byte{1, 2, 3}),
 		{},
 	}
 	for _, as := range schema.Types() {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -19,7 +19,7 @@ type Encoder struct {
 }
 
 // rowWriter appends one row.
-type rowWriter func(dst []byte, row expr.Row) []byte
+type rowWriter func(dst []byte, row datum.Row) []byte
 
 // field is a column as the formats see it.
 type field struct {
@@ -98,6 +98,6 @@ func newEncoder(r record, as schema.Type) *Encoder {
 }
 
 // Append appends a row as it follows the header of a payload.
-func (e *Encoder) Append(dst []byte, row expr.Row) []byte {
+func (e *Encoder) Append(dst []byte, row datum.Row) []byte {
 	return e.rows(append(dst, e.body...), row)
 }

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -22,13 +22,13 @@ var names = []string{"id", "body", "größe", "a b", "a_b", "aB", "1st", "messag
 // random makes types and values of every kind that a column can have.
 type random struct{ *rand.Rand }
 
-func (r random) column() expr.Type {
-	t := expr.Type{Kind: expr.Kind(1 + r.IntN(int(expr.List)))}
+func (r random) column() datum.Type {
+	t := datum.Type{Kind: datum.Kind(1 + r.IntN(int(datum.List)))}
 	switch t.Kind {
-	case expr.Decimal:
+	case datum.Decimal:
 		t.Precision = uint8(1 + r.IntN(38))
 		t.Scale = uint8(r.IntN(int(t.Precision) + 1))
-	case expr.List:
+	case datum.List:
 		t.Elem = new(r.column())
 	default:
 	}
@@ -47,61 +47,61 @@ func (r random) text() string {
 	return []string{"", "x", "a\"b\\", "日本\n", strings.Repeat("long", 50), "\x00", "null", "{}"}[r.IntN(8)]
 }
 
-func (r random) value(t expr.Type) expr.Value {
+func (r random) value(t datum.Type) datum.Value {
 	switch t.Kind {
-	case expr.Bool:
-		return expr.BoolOf(r.IntN(2) == 0)
-	case expr.SmallInt:
-		return expr.IntOf(t.Kind, r.integer(16))
-	case expr.Integer:
-		return expr.IntOf(t.Kind, r.integer(32))
-	case expr.BigInt:
-		return expr.IntOf(t.Kind, r.integer(64))
-	case expr.Real:
-		return expr.FloatOf(t.Kind, float64(float32(r.float())))
-	case expr.Double:
-		return expr.FloatOf(t.Kind, r.float())
-	case expr.Decimal:
+	case datum.Bool:
+		return datum.BoolOf(r.IntN(2) == 0)
+	case datum.SmallInt:
+		return datum.IntOf(t.Kind, r.integer(16))
+	case datum.Integer:
+		return datum.IntOf(t.Kind, r.integer(32))
+	case datum.BigInt:
+		return datum.IntOf(t.Kind, r.integer(64))
+	case datum.Real:
+		return datum.FloatOf(t.Kind, float64(float32(r.float())))
+	case datum.Double:
+		return datum.FloatOf(t.Kind, r.float())
+	case datum.Decimal:
 		digits := make([]byte, 1+r.IntN(int(t.Precision)))
 		for i := range digits {
 			digits[i] = '0' + byte(r.IntN(10))
 		}
 		text := strings.Repeat("0", int(t.Precision)-len(digits)) + string(digits)
 		point := len(text) - int(t.Scale)
-		v, err := expr.CastValue(expr.TextOf([]string{"", "-"}[r.IntN(2)]+text[:point]+"."+text[point:]), t)
+		v, err := datum.CastValue(datum.TextOf([]string{"", "-"}[r.IntN(2)]+text[:point]+"."+text[point:]), t)
 		if err != nil {
 			panic(err)
 		}
 		return v
-	case expr.Text:
-		return expr.TextOf(r.text())
-	case expr.Blob:
-		return expr.BlobOf([]byte(r.text() + "\xff"))
-	case expr.Date:
-		return expr.IntOf(t.Kind, []int64{0, -1, 20000, math.MaxInt32, -math.MaxInt32, -719529, r.Int64N(80000) - 40000}[r.IntN(7)])
-	case expr.Time:
-		return expr.IntOf(t.Kind, []int64{0, 86_400_000_000, r.Int64N(86_400_000_000)}[r.IntN(3)])
-	case expr.Timestamp, expr.TimestampTZ:
-		return expr.IntOf(t.Kind, []int64{0, -1, math.MaxInt64, -math.MaxInt64, r.Int64N(1<<51) - 1<<50}[r.IntN(5)])
-	case expr.UUID:
+	case datum.Text:
+		return datum.TextOf(r.text())
+	case datum.Blob:
+		return datum.BlobOf([]byte(r.text() + "\xff"))
+	case datum.Date:
+		return datum.IntOf(t.Kind, []int64{0, -1, 20000, math.MaxInt32, -math.MaxInt32, -719529, r.Int64N(80000) - 40000}[r.IntN(7)])
+	case datum.Time:
+		return datum.IntOf(t.Kind, []int64{0, 86_400_000_000, r.Int64N(86_400_000_000)}[r.IntN(3)])
+	case datum.Timestamp, datum.TimestampTZ:
+		return datum.IntOf(t.Kind, []int64{0, -1, math.MaxInt64, -math.MaxInt64, r.Int64N(1<<51) - 1<<50}[r.IntN(5)])
+	case datum.UUID:
 		var u [16]byte
 		binary.BigEndian.PutUint64(u[:], r.Uint64())
 		binary.BigEndian.PutUint64(u[8:], r.Uint64())
-		return expr.UUIDOf(u)
-	case expr.Interval:
-		return expr.IntervalOf(r.Int32N(30)-15, r.Int32N(60)-30, r.Int64N(1<<40))
-	case expr.JSONB:
-		return expr.StringOf(t.Kind, []string{`{"a": 1}`, `[1, 2.5]`, `"s"`}[r.IntN(3)])
-	case expr.JSON:
-		return expr.JSONOf([]string{`{"a":1}`, `[1,2.50]`, `"s"`, `12345678901234567890`, `{}`}[r.IntN(5)])
-	case expr.List:
-		items := make([]expr.Value, r.IntN(4))
+		return datum.UUIDOf(u)
+	case datum.Interval:
+		return datum.IntervalOf(r.Int32N(30)-15, r.Int32N(60)-30, r.Int64N(1<<40))
+	case datum.JSONB:
+		return datum.StringOf(t.Kind, []string{`{"a": 1}`, `[1, 2.5]`, `"s"`}[r.IntN(3)])
+	case datum.JSON:
+		return datum.JSONOf([]string{`{"a":1}`, `[1,2.50]`, `"s"`, `12345678901234567890`, `{}`}[r.IntN(5)])
+	case datum.List:
+		items := make([]datum.Value, r.IntN(4))
 		for i := range items {
 			if r.IntN(4) > 0 {
 				items[i] = r.value(*t.Elem)
 			}
 		}
-		return expr.ListOf(items)
+		return datum.ListOf(items)
 	default:
 		panic(t.Kind)
 	}
@@ -133,13 +133,13 @@ func TestEveryTypeThroughEachFormat(t *testing.T) {
 	for range seed.Count(t, 100) {
 		table := r.table()
 		s := table.Schema()
-		rw := make(expr.Values, len(s.Columns))
+		rw := make(datum.Values, len(s.Columns))
 		for i, c := range s.Columns {
 			if c.NotNull || r.IntN(3) > 0 {
 				rw[i] = r.value(c.Type)
 			}
 		}
-		key := make(expr.Values, len(s.Key))
+		key := make(datum.Values, len(s.Key))
 		keyColumns := make([]row.Column, len(s.Key))
 		for i, c := range s.Key {
 			key[i], keyColumns[i] = rw[c], s.Columns[c]
@@ -153,7 +153,7 @@ func TestEveryTypeThroughEachFormat(t *testing.T) {
 	}
 }
 
-func checkRow(t *testing.T, e *Encoder, columns []row.Column, r expr.Values) {
+func checkRow(t *testing.T, e *Encoder, columns []row.Column, r datum.Values) {
 	t.Helper()
 	parsed, err := schema.Parse(e.Type, e.Text, nil)
 	if err != nil {
@@ -183,7 +183,7 @@ func checkRow(t *testing.T, e *Encoder, columns []row.Column, r expr.Values) {
 			}
 			continue
 		}
-		v, err := expr.FromJSON([]byte(value), c.Type)
+		v, err := datum.FromJSON([]byte(value), c.Type)
 		if err != nil {
 			t.Fatalf("%s\n%q: %s: %v", e.Text, c.Name, value, err)
 		}

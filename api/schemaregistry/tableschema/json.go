@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // jsonObject and jsonProperty are the part of JSON Schema that rows need.
@@ -52,25 +52,25 @@ func (p *jsonProperty) orNull() {
 
 // jsonPropertyOf returns the schema of a type's values. Some validators refuse every schema with a
 // "format" that they do not know, so the SQL type is told in words.
-func jsonPropertyOf(t expr.Type) *jsonProperty {
+func jsonPropertyOf(t datum.Type) *jsonProperty {
 	switch t.Kind {
-	case expr.Bool:
+	case datum.Bool:
 		return &jsonProperty{Type: "boolean"}
-	case expr.SmallInt, expr.Integer, expr.BigInt:
+	case datum.SmallInt, datum.Integer, datum.BigInt:
 		return &jsonProperty{Type: "integer"}
-	case expr.Real, expr.Double:
+	case datum.Real, datum.Double:
 		return &jsonProperty{Type: "number"}
-	case expr.Text, expr.Interval:
+	case datum.Text, datum.Interval:
 		return &jsonProperty{Type: "string"}
-	case expr.Blob:
+	case datum.Blob:
 		return &jsonProperty{Type: "string", ContentEncoding: "base64"}
-	case expr.JSON, expr.JSONB:
+	case datum.JSON, datum.JSONB:
 		return &jsonProperty{}
-	case expr.List:
+	case datum.List:
 		items := jsonPropertyOf(*t.Elem)
 		items.orNull()
 		return &jsonProperty{Type: "array", Items: items}
-	case expr.Decimal, expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ, expr.UUID, expr.Null:
+	case datum.Decimal, datum.Date, datum.Time, datum.Timestamp, datum.TimestampTZ, datum.UUID, datum.Null:
 	}
 	return &jsonProperty{Type: "string", Description: t.String()}
 }
@@ -84,12 +84,12 @@ func jsonWriter(fields []field) rowWriter {
 		}
 		prefixes[i] = append(jsontext.AppendString([]byte{before}, []byte(fields[i].Name)), ':')
 	}
-	return func(dst []byte, row expr.Row) []byte {
+	return func(dst []byte, row datum.Row) []byte {
 		if len(fields) == 0 {
 			dst = append(dst, '{')
 		}
 		for i := range fields {
-			dst = expr.AppendJSON(append(dst, prefixes[i]...), row.Column(fields[i].place))
+			dst = datum.AppendJSON(append(dst, prefixes[i]...), row.Column(fields[i].place))
 		}
 		return append(dst, '}')
 	}

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // The types of fields are those that Kafka Connect's converter gives them. Lists may have nulls in
@@ -52,7 +52,7 @@ func protobufText(r record) string {
 // shorter form.
 func metaOf(f *field) string {
 	var params []string
-	if f.Type.Kind.IsJSON() || f.Type.Kind == expr.List {
+	if f.Type.Kind.IsJSON() || f.Type.Kind == datum.List {
 		params = append(params, fmt.Sprintf("(confluent.field_meta).params = {key: %q, value: %q}", payload.JSONProperty, payload.JSONType))
 	}
 	if f.renamed() {
@@ -88,29 +88,29 @@ func numberOf(f *field) protowire.Number {
 }
 
 // protobufTypeOf returns the type of a column's field, and the file that has it if it is a message.
-func protobufTypeOf(k expr.Kind) (name, file string) {
+func protobufTypeOf(k datum.Kind) (name, file string) {
 	switch k {
-	case expr.Bool:
+	case datum.Bool:
 		return "bool", ""
-	case expr.SmallInt, expr.Integer:
+	case datum.SmallInt, datum.Integer:
 		return "int32", ""
-	case expr.BigInt:
+	case datum.BigInt:
 		return "int64", ""
-	case expr.Real:
+	case datum.Real:
 		return "float", ""
-	case expr.Double:
+	case datum.Double:
 		return "double", ""
-	case expr.Blob:
+	case datum.Blob:
 		return "bytes", ""
-	case expr.Decimal:
+	case datum.Decimal:
 		return ".confluent.type.Decimal", "confluent/type/decimal.proto"
-	case expr.Date:
+	case datum.Date:
 		return ".google.type.Date", "google/type/date.proto"
-	case expr.Time:
+	case datum.Time:
 		return ".google.type.TimeOfDay", "google/type/timeofday.proto"
-	case expr.Timestamp, expr.TimestampTZ:
+	case datum.Timestamp, datum.TimestampTZ:
 		return ".google.protobuf.Timestamp", "google/protobuf/timestamp.proto"
-	case expr.Text, expr.Interval, expr.UUID, expr.JSON, expr.JSONB, expr.List, expr.Null:
+	case datum.Text, datum.Interval, datum.UUID, datum.JSON, datum.JSONB, datum.List, datum.Null:
 	}
 	return "string", ""
 }
@@ -120,7 +120,7 @@ func protobufWriter(fields []field) rowWriter {
 	for i := range fields {
 		tags[i] = protowire.AppendTag(nil, numberOf(&fields[i]), wireType(fields[i].Type.Kind))
 	}
-	return func(dst []byte, row expr.Row) []byte {
+	return func(dst []byte, row datum.Row) []byte {
 		for i := range fields {
 			if v := row.Column(fields[i].place); !v.IsNull() {
 				dst = appendProtobuf(append(dst, tags[i]...), v, &fields[i].Type)
@@ -130,34 +130,34 @@ func protobufWriter(fields []field) rowWriter {
 	}
 }
 
-func wireType(k expr.Kind) protowire.Type {
+func wireType(k datum.Kind) protowire.Type {
 	switch k {
-	case expr.Bool, expr.SmallInt, expr.Integer, expr.BigInt:
+	case datum.Bool, datum.SmallInt, datum.Integer, datum.BigInt:
 		return protowire.VarintType
-	case expr.Real:
+	case datum.Real:
 		return protowire.Fixed32Type
-	case expr.Double:
+	case datum.Double:
 		return protowire.Fixed64Type
-	case expr.Text, expr.Interval, expr.JSON, expr.JSONB, expr.Blob, expr.UUID, expr.Decimal, expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ, expr.List, expr.Null:
+	case datum.Text, datum.Interval, datum.JSON, datum.JSONB, datum.Blob, datum.UUID, datum.Decimal, datum.Date, datum.Time, datum.Timestamp, datum.TimestampTZ, datum.List, datum.Null:
 	}
 	return protowire.BytesType
 }
 
-func appendProtobuf(dst []byte, v expr.Value, t *expr.Type) []byte {
+func appendProtobuf(dst []byte, v datum.Value, t *datum.Type) []byte {
 	switch v.Kind() {
-	case expr.Bool:
+	case datum.Bool:
 		return protowire.AppendVarint(dst, protowire.EncodeBool(v.Bool()))
-	case expr.SmallInt, expr.Integer, expr.BigInt:
+	case datum.SmallInt, datum.Integer, datum.BigInt:
 		return protowire.AppendVarint(dst, uint64(v.Int()))
-	case expr.Real:
+	case datum.Real:
 		return protowire.AppendFixed32(dst, math.Float32bits(float32(v.Float())))
-	case expr.Double:
+	case datum.Double:
 		return protowire.AppendFixed64(dst, math.Float64bits(v.Float()))
-	case expr.Text, expr.Interval, expr.JSON, expr.JSONB, expr.Blob:
+	case datum.Text, datum.Interval, datum.JSON, datum.JSONB, datum.Blob:
 		return protowire.AppendString(dst, v.Str())
-	case expr.UUID:
+	case datum.UUID:
 		return appendUUID(append(dst, uuidLetters), v)
-	case expr.Decimal, expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ, expr.List, expr.Null:
+	case datum.Decimal, datum.Date, datum.Time, datum.Timestamp, datum.TimestampTZ, datum.List, datum.Null:
 	}
 	return embed(dst, func(dst []byte) []byte { return appendMessage(dst, v, t) })
 }
@@ -176,27 +176,27 @@ func embed(dst []byte, write func([]byte) []byte) []byte {
 }
 
 // appendMessage appends the fields of a value that is a message, and a list as JSON.
-func appendMessage(dst []byte, v expr.Value, t *expr.Type) []byte {
+func appendMessage(dst []byte, v datum.Value, t *datum.Type) []byte {
 	switch v.Kind() {
-	case expr.Decimal:
+	case datum.Decimal:
 		_, _, scale := v.DecimalParts()
 		dst = protowire.AppendBytes(protowire.AppendTag(dst, 1, protowire.BytesType), unscaled(v))
 		return appendNumbers(dst, 2, int64(t.Precision), int64(scale))
-	case expr.Date:
+	case datum.Date:
 		year, month, day := time.Unix(v.Int()*86400, 0).UTC().Date()
 		return appendNumbers(dst, 1, int64(year), int64(month), int64(day))
-	case expr.Time:
+	case datum.Time:
 		seconds := v.Int() / 1_000_000
 		return appendNumbers(dst, 1, seconds/3600, seconds/60%60, seconds%60, v.Int()%1_000_000*1000)
-	case expr.Timestamp, expr.TimestampTZ:
+	case datum.Timestamp, datum.TimestampTZ:
 		seconds, micros := v.Int()/1_000_000, v.Int()%1_000_000
 		if micros < 0 {
 			seconds, micros = seconds-1, micros+1_000_000
 		}
 		return appendNumbers(dst, 1, seconds, micros*1000)
-	case expr.List, expr.Null, expr.Bool, expr.SmallInt, expr.Integer, expr.BigInt, expr.Real, expr.Double, expr.Text, expr.Interval, expr.JSON, expr.JSONB, expr.Blob, expr.UUID:
+	case datum.List, datum.Null, datum.Bool, datum.SmallInt, datum.Integer, datum.BigInt, datum.Real, datum.Double, datum.Text, datum.Interval, datum.JSON, datum.JSONB, datum.Blob, datum.UUID:
 	}
-	return expr.AppendJSON(dst, v)
+	return datum.AppendJSON(dst, v)
 }
 
 // appendNumbers appends integer fields that have numbers from first on.

@@ -17,7 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // mostDigits is the number of significant digits that a spreadsheet keeps of a number.
@@ -30,7 +30,7 @@ type sheet struct {
 	date, timestamp int // ids of styles
 	rows            int
 	empty           int // texts and BLOBs
-	types           []expr.Type
+	types           []datum.Type
 }
 
 // writeWorkbook converts an Arrow stream to an xlsx workbook.
@@ -123,7 +123,7 @@ func checkText(text string) error {
 }
 
 // cell returns a value in the form that excelize takes.
-func (s *sheet) cell(t *expr.Type, column arrow.Array, row int) any {
+func (s *sheet) cell(t *datum.Type, column arrow.Array, row int) any {
 	if column.IsNull(row) {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (s *sheet) cell(t *expr.Type, column arrow.Array, row int) any {
 	case *array.Date32:
 		return moment(c.Value(row).ToTime(), s.date, text)
 	case *array.Timestamp:
-		if t.Kind == expr.Timestamp {
+		if t.Kind == datum.Timestamp {
 			return moment(c.Value(row).ToTime(arrow.Microsecond), s.timestamp, text)
 		}
 	}
@@ -180,9 +180,9 @@ func moment(t time.Time, style int, text string) any {
 }
 
 // textOf returns a value as it is written in CSV.
-func textOf(t *expr.Type, column arrow.Array, row int) string {
+func textOf(t *datum.Type, column arrow.Array, row int) string {
 	value := tabular.AppendArrowField(nil, t, column, row)
-	if value[0] == '"' && t.Kind != expr.JSON {
+	if value[0] == '"' && t.Kind != datum.JSON {
 		return jsontext.Unquote(value)
 	}
 	return string(value)

@@ -10,14 +10,14 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // column is what the values of one column of a file have in common.
 type column struct {
-	name     string    // in the file
-	declared expr.Type // by a file that has types; Null: none
-	typed    bool      // the file has a schema
+	name     string     // in the file
+	declared datum.Type // by a file that has types; Null: none
+	typed    bool       // the file has a schema
 
 	values int // that are not NULL
 	filled int // of them, those that are not blank cells
@@ -55,7 +55,7 @@ func (c *column) add(v *value) {
 	if c.values++; c.keys != nil && len(text) > 0 {
 		c.keys = append(c.keys, xxhash.Sum64(text))
 	}
-	if c.declared.Kind != expr.Null || len(text) == 0 && v.kind == cellValue {
+	if c.declared.Kind != datum.Null || len(text) == 0 && v.kind == cellValue {
 		return
 	}
 	c.filled++
@@ -160,21 +160,21 @@ func (c *column) mayBeText() bool {
 func (c *column) dated() bool { return c.filled > 0 && c.dates.count == c.filled }
 
 // plainType returns the type of a column that holds neither numbers nor dates.
-func (c *column) plainType() expr.Type {
+func (c *column) plainType() datum.Type {
 	switch {
-	case c.declared.Kind != expr.Null:
+	case c.declared.Kind != datum.Null:
 		return c.declared
 	case c.filled == 0:
 	case c.nested, c.documents == c.filled:
-		return expr.Type{Kind: expr.JSON}
+		return datum.Type{Kind: datum.JSON}
 	case c.booleans == c.filled:
-		return expr.Type{Kind: expr.Bool}
+		return datum.Type{Kind: datum.Bool}
 	case c.uuids == c.filled:
-		return expr.Type{Kind: expr.UUID}
+		return datum.Type{Kind: datum.UUID}
 	case c.times.count == c.filled && c.times.certain && !c.times.fine:
-		return expr.Type{Kind: expr.Time}
+		return datum.Type{Kind: datum.Time}
 	}
-	return expr.Type{Kind: expr.Text}
+	return datum.Type{Kind: datum.Text}
 }
 
 // unique reports whether the name suggests a key and all values are different.

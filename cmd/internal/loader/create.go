@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // generated is the key of rows that have none.
@@ -97,5 +99,5 @@ func name(text string) string {
 	if plain {
 		return text
 	}
-	return quoted(text)
+	return sqlquote.Ident(text)
 }

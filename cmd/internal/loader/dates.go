@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 var dateOrders = [...]tabular.DateOrder{tabular.DayFirst, tabular.MonthFirst, tabular.YearFirst}
@@ -88,7 +88,7 @@ func checkInstant(iso []byte, fallback clock) (time clock, ok bool) {
 			return fallback, false
 		}
 	}
-	if _, err := expr.FromJSONText(string(iso), expr.Type{Kind: expr.TimestampTZ}); err != nil {
+	if _, err := datum.FromJSONText(string(iso), datum.Type{Kind: datum.TimestampTZ}); err != nil {
 		return fallback, false
 	}
 	return time, true
@@ -121,18 +121,18 @@ func (s *dates) order(others []tabular.DateOrder, european bool) tabular.DateOrd
 }
 
 // typeWith returns the type that keeps every value in the given order, and TEXT if there is none.
-func (s *dates) typeWith(order tabular.DateOrder) expr.Type {
+func (s *dates) typeWith(order tabular.DateOrder) datum.Type {
 	switch {
 	case s.valid[slices.Index(dateOrders[:], order)] < s.count, s.fine:
 	case s.zoned == s.count:
-		return expr.Type{Kind: expr.TimestampTZ}
+		return datum.Type{Kind: datum.TimestampTZ}
 	case s.zoned > 0: // the zone of the others is unknown
 	case s.timed > 0:
-		return expr.Type{Kind: expr.Timestamp}
+		return datum.Type{Kind: datum.Timestamp}
 	default:
-		return expr.Type{Kind: expr.Date}
+		return datum.Type{Kind: datum.Date}
 	}
-	return expr.Type{Kind: expr.Text}
+	return datum.Type{Kind: datum.Text}
 }
 
 // times is what the times of day in a column have in common.

@@ -10,14 +10,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // field says where the values of one column of a file go, and how they are read.
 type field struct {
 	column *column
-	name   string    // in the table; "": the column is left out
-	typ    expr.Type // in the table; Null: the values are sent as they are
+	name   string     // in the table; "": the column is left out
+	typ    datum.Type // in the table; Null: the values are sent as they are
 
 	decimal tabular.Decimal   // "": numbers with a point or a comma are ambiguous
 	dates   tabular.DateOrder // "": dates that do not begin with the year are ambiguous
@@ -27,21 +27,23 @@ type field struct {
 	scratch []byte
 }
 
-func isNumeric(k expr.Kind) bool {
-	return slices.Contains([]expr.Kind{expr.SmallInt, expr.Integer, expr.BigInt, expr.Real, expr.Double, expr.Decimal}, k)
+func isNumeric(k datum.Kind) bool {
+	return slices.Contains([]datum.Kind{datum.SmallInt, datum.Integer, datum.BigInt, datum.Real, datum.Double, datum.Decimal}, k)
 }
 
-func isInteger(k expr.Kind) bool { return k == expr.SmallInt || k == expr.Integer || k == expr.BigInt }
+func isInteger(k datum.Kind) bool {
+	return k == datum.SmallInt || k == datum.Integer || k == datum.BigInt
+}
 
-func isInstant(k expr.Kind) bool {
-	return k == expr.Date || k == expr.Timestamp || k == expr.TimestampTZ
+func isInstant(k datum.Kind) bool {
+	return k == datum.Date || k == datum.Timestamp || k == datum.TimestampTZ
 }
 
 // verbatim reports whether the server reads the members of a JSON file rightly as they are.
 func (f *field) verbatim() bool {
 	c := f.column
 	return f.name == c.name && !f.rounds && (c.texts == 0 || !isNumeric(f.typ.Kind)) && (!c.dates.foreign || !isInstant(f.typ.Kind)) &&
-		(!c.nested || f.typ.Kind != expr.Text)
+		(!c.nested || f.typ.Kind != datum.Text)
 }
 
 // appendRow appends a row as the JSON object that the server takes.
@@ -62,7 +64,7 @@ func appendRow(dst []byte, r *row, fields []field) ([]byte, error) {
 		}
 		var err error
 		if dst, err = f.append(append(dst, f.member...), v); err != nil {
-			return nil, expr.InColumn(f.name, err)
+			return nil, datum.InColumn(f.name, err)
 		}
 	}
 	return append(dst, '}'), nil
@@ -75,19 +77,19 @@ func (f *field) append(dst []byte, v *value) ([]byte, error) {
 	switch {
 	case v.kind == nullValue:
 		return append(dst, "null"...), nil
-	case f.column.declared.Kind != expr.Null && f.typ.Kind == f.column.declared.Kind:
+	case f.column.declared.Kind != datum.Null && f.typ.Kind == f.column.declared.Kind:
 		return append(dst, v.json...), nil
-	case v.kind == literalValue && (kind != expr.Text || text[0] != '{' && text[0] != '['):
+	case v.kind == literalValue && (kind != datum.Text || text[0] != '{' && text[0] != '['):
 		return append(dst, text...), f.checkScale(text)
-	case kind == expr.Text || kind == expr.Null:
+	case kind == datum.Text || kind == datum.Null:
 		text = v.text
-	case len(text) == 0 && v.json == nil && kind != expr.Blob:
+	case len(text) == 0 && v.json == nil && kind != datum.Blob:
 		return append(dst, "null"...), nil
 	case isNumeric(kind):
 		return f.appendNumber(dst, text)
 	case isInstant(kind):
 		return f.appendInstant(dst, text)
-	case (kind == expr.JSON || kind == expr.List) && v.json == nil:
+	case (kind == datum.JSON || kind == datum.List) && v.json == nil:
 		if !json.Valid(text) {
 			return nil, invalid("%q is not valid JSON", shortened(string(text)))
 		}
@@ -145,7 +147,7 @@ func (f *field) checkScale(value []byte) (refusal error) {
 		if len(bytes.Trim(n.Whole, "0"))+len(bytes.Trim(n.Fraction, "0")) == 0 {
 			return
 		}
-		if v, err := expr.FromJSON(number, t); err == nil && strings.Trim(v.String(), "-0.") == "" {
+		if v, err := datum.FromJSON(number, t); err == nil && strings.Trim(v.String(), "-0.") == "" {
 			refusal = invalid("%s would be 0 as a %s", number, t).WithHint("the column needs a type with more digits after the point, or TEXT")
 		}
 	})

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
@@ -46,7 +46,7 @@ func (j *job) columnKeys() []string {
 }
 
 func (j *job) spelling(f *field) spelling {
-	if given := j.written.Spelling; f.typ.Kind == expr.Text {
+	if given := j.written.Spelling; f.typ.Kind == datum.Text {
 		return spelling{Decimal: choice(f.column.numeric(), given.Decimal), Dates: choice(f.column.dated(), given.Dates)}
 	}
 	return spelling{Omitted: f.name == "", Decimal: f.decimal, Dates: f.dates}
@@ -65,7 +65,7 @@ func (j *job) checkInterpretation() error {
 	case now.Upsert && !before.Upsert:
 		return invalid("--mode upsert cannot replace the rows of an earlier run, because the file has no key of %s", j.table).
 			WithHint("%s", startOver)
-	case now.SkipsSpaces && !before.SkipsSpaces && slices.ContainsFunc(j.fields, func(f field) bool { return f.typ.Kind == expr.Text }):
+	case now.SkipsSpaces && !before.SkipsSpaces && slices.ContainsFunc(j.fields, func(f field) bool { return f.typ.Kind == datum.Text }):
 		return invalid("an earlier run kept the spaces after the separators of this file").
 			WithHint("continue with --spaces keep; or %s", startOver)
 	case before.SkipsSpaces && !now.SkipsSpaces:
@@ -101,7 +101,7 @@ func (j *job) checkInterpretation() error {
 }
 
 // differs reports whether a value that was written with s means something else with now.
-func (s spelling) differs(now spelling, kind expr.Kind, v *value) bool {
+func (s spelling) differs(now spelling, kind datum.Kind, v *value) bool {
 	text := bytes.TrimSpace(v.text)
 	switch {
 	case v.kind == nullValue || len(text) == 0:
@@ -111,13 +111,13 @@ func (s spelling) differs(now spelling, kind expr.Kind, v *value) bool {
 	case v.kind == literalValue:
 		return false
 	case now.Decimal != "" && now.Decimal != s.Decimal: // without a separator, only unambiguous numbers were written
-		return (s.Decimal != "" || kind == expr.Text) && bytes.ContainsAny(text, ".,")
+		return (s.Decimal != "" || kind == datum.Text) && bytes.ContainsAny(text, ".,")
 	case now.Dates == "" || now.Dates == s.Dates:
 		return false
 	}
 	date, ok := tabular.ScanDate(string(text))
 	if !ok || s.Dates == "" {
-		return ok && kind == expr.Text
+		return ok && kind == datum.Text
 	}
 	first, _ := date.AppendISO(nil, s.Dates)
 	second, _ := date.AppendISO(nil, now.Dates)

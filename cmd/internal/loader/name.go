@@ -84,6 +84,3 @@ func cut(text string, size int) string {
 	}
 	return text[:size]
 }
-
-// quoted writes a name for SQL.
-func quoted(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 const (
@@ -242,17 +242,17 @@ func (s *numbers) codes() bool {
 }
 
 // typeWith returns the narrowest type that keeps every digit, and TEXT if there is none.
-func (s *numbers) typeWith(d tabular.Decimal) expr.Type {
+func (s *numbers) typeWith(d tabular.Decimal) datum.Type {
 	switch r := s.with(d); {
 	case r.count < s.count:
 	case !r.fractions && !r.large && s.specials == 0:
-		return expr.Type{Kind: expr.BigInt}
+		return datum.Type{Kind: datum.BigInt}
 	case !r.inexact && (r.fractions || s.specials > 0):
-		return expr.Type{Kind: expr.Double}
+		return datum.Type{Kind: datum.Double}
 	case !r.exponents && s.specials == 0 && r.whole+r.written <= decimalDigits:
-		return expr.Type{Kind: expr.Decimal, Precision: decimalDigits, Scale: uint8(r.written)}
+		return datum.Type{Kind: datum.Decimal, Precision: decimalDigits, Scale: uint8(r.written)}
 	}
-	return expr.Type{Kind: expr.Text}
+	return datum.Type{Kind: datum.Text}
 }
 
 // proven returns the decimal separator that the values allow alone, and "" if they allow both or
@@ -292,8 +292,8 @@ func (h *numberHabits) add(s *numbers) {
 // is the type of the column in the table, Null if that is still to be chosen. Other columns turn a
 // sign into a thousands separator only if they all agree, and one of them uses it so or the target
 // is an integer.
-func (h *numberHabits) decimal(s *numbers, target expr.Kind) tabular.Decimal {
-	typed := target != expr.Null
+func (h *numberHabits) decimal(s *numbers, target datum.Kind) tabular.Decimal {
+	typed := target != datum.Null
 	pointFile, commaFile := h.point && !h.comma, h.comma && !h.point
 	integer := isInteger(target)
 	switch proven := s.proven(); {

@@ -9,7 +9,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
@@ -51,7 +52,7 @@ func (j *job) nameFields(found *survey) {
 		if layout := j.source.layout; layout != nil && c.name == "" && c.filled == 0 && (layout.header != nil || j.source.sheet != nil) {
 			name = "" // a margin, or a separator at the end of each line
 		} else if name != c.name && (layout == nil || layout.header != nil) {
-			renamed = append(renamed, fmt.Sprintf("%q to %s", shortened(c.name), quoted(name)))
+			renamed = append(renamed, fmt.Sprintf("%q to %s", shortened(c.name), sqlquote.Ident(name)))
 		}
 		j.fields = append(j.fields, field{column: c, name: name})
 	}
@@ -90,7 +91,7 @@ func (j *job) giveTypes() error {
 	for i := range j.fields {
 		if f := &j.fields[i]; j.texts[j.keyOf(f)] && f.column.yieldsToText() && !j.hasGivenType(f) {
 			f.typ = textType
-			j.notes.add("%s: stays TEXT, because another file has texts or codes there; --type changes that", quoted(f.name))
+			j.notes.add("%s: stays TEXT, because another file has texts or codes there; --type changes that", sqlquote.Ident(f.name))
 		}
 	}
 	for _, column := range slices.Sorted(maps.Keys(j.Types)) {
@@ -135,14 +136,14 @@ func (j *job) matchColumns() error {
 				c = j.table.unclaimed(f.name, claimed)
 			}
 			switch {
-			case f.name == "" || f.typ.Kind != expr.Null:
+			case f.name == "" || f.typ.Kind != datum.Null:
 			case c != nil && !claimed[c.name] && (!exact || c.name == f.column.name):
 				f.name, f.typ, claimed[c.name] = c.name, c.typ, true
 			case exact:
 			case f.column.name == rowjson.VersionMember:
 				f.name = f.column.name
 			case j.written.Lenient:
-				unknown, f.name = append(unknown, quoted(f.name)), ""
+				unknown, f.name = append(unknown, sqlquote.Ident(f.name)), ""
 			case j.Rejects == "" || j.source.layout != nil: // otherwise only the rows with this member are set aside
 				return j.unknownColumn(f.name)
 			}
@@ -251,7 +252,7 @@ func (j *job) spell() error {
 		if f.column.mostlyNumeric() {
 			habits.suspect(&f.column.numbers)
 		}
-		if c := f.column; isNumeric(f.typ.Kind) || f.typ.Kind == expr.Null && c.numeric() && !c.numbers.codes() && !c.versioned() {
+		if c := f.column; isNumeric(f.typ.Kind) || f.typ.Kind == datum.Null && c.numeric() && !c.numbers.codes() && !c.versioned() {
 			habits.add(&c.numbers)
 		} else if order := c.dates.proven(); order != "" && (isInstant(f.typ.Kind) || c.dated()) && !slices.Contains(orders, order) {
 			orders = append(orders, order)
@@ -260,7 +261,7 @@ func (j *job) spell() error {
 	remarks := make(remarks)
 	for i := range j.fields {
 		f := &j.fields[i]
-		c, open := f.column, f.typ.Kind == expr.Null && j.table == nil
+		c, open := f.column, f.typ.Kind == datum.Null && j.table == nil
 		var err error
 		switch {
 		case f.name == "":
@@ -273,17 +274,17 @@ func (j *job) spell() error {
 		case open:
 			f.typ = c.plainType()
 			f.remarkOnText(remarks)
-		case f.typ.Kind == expr.Time && c.times.fine:
+		case f.typ.Kind == datum.Time && c.times.fine:
 			remarks.add(f, "", "times are cut to microseconds")
 		case c.elements != nil:
 			f.noteRounding(c.elements, remarks)
-		case tabular.Element(f.typ).Kind == expr.Blob && c.filled > 0 && !c.typed:
+		case tabular.Element(f.typ).Kind == datum.Blob && c.filled > 0 && !c.typed:
 			remarks.add(f, "", "its texts are decoded from Base64, because the column is a %s", f.typ)
-		case f.typ.Kind == expr.JSON && c.null:
+		case f.typ.Kind == datum.JSON && c.null:
 			remarks.add(f, "", nullDocumentNote)
 		}
 		if err != nil && j.Rejects == "" {
-			return expr.InColumn(f.name, err)
+			return datum.InColumn(f.name, err)
 		}
 	}
 	remarks.report(&j.notes)

@@ -7,14 +7,15 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // remarks are the decisions about columns, each with the columns that it applies to.
 type remarks map[string][]string
 
 func (r remarks) add(f *field, example, format string, args ...any) {
-	column := quoted(f.name)
+	column := sqlquote.Ident(f.name)
 	if example != "" {
 		column += " (" + example + ")"
 	}
@@ -28,14 +29,14 @@ func (r remarks) report(notes *notes) {
 	}
 }
 
-var textType = expr.Type{Kind: expr.Text}
+var textType = datum.Type{Kind: datum.Text}
 
 // spellNumbers gives a new numeric column its type, and remarks on what the file does not force.
 // given says that the user has named the decimal separator. The error says that the numbers are
 // ambiguous although the column needs them.
 func (f *field) spellNumbers(given bool, remarks remarks) error {
 	s := &f.column.numbers
-	if f.typ.Kind == expr.Null {
+	if f.typ.Kind == datum.Null {
 		f.typ = textType
 		switch {
 		case s.codes():
@@ -54,7 +55,7 @@ func (f *field) spellNumbers(given bool, remarks remarks) error {
 			remarks.add(f, s.example, "stays TEXT, because the file does not show how to read it as a number; --decimal point or --decimal comma does")
 			return nil
 		}
-		if f.typ = s.typeWith(f.decimal); f.typ.Kind == expr.Text {
+		if f.typ = s.typeWith(f.decimal); f.typ.Kind == datum.Text {
 			remarks.add(f, s.example, "stays TEXT, because no numeric type holds every value exactly; --type changes that")
 			return nil
 		}
@@ -83,8 +84,8 @@ func (f *field) spellNumbers(given bool, remarks remarks) error {
 // noteRounding finds out whether the type of the field, or of its elements, rounds the numbers of r.
 func (f *field) noteRounding(r *reading, remarks remarks) {
 	t := tabular.Element(f.typ)
-	f.rounds = t.Kind == expr.Decimal && r.scale > int(t.Scale) || t.Kind == expr.Double && r.inexact ||
-		t.Kind == expr.Real && (r.notReal || r.scale > realScale)
+	f.rounds = t.Kind == datum.Decimal && r.scale > int(t.Scale) || t.Kind == datum.Double && r.inexact ||
+		t.Kind == datum.Real && (r.notReal || r.scale > realScale)
 	if f.rounds {
 		remarks.add(f, "", "some values have more digits than a %s keeps, and are rounded", t)
 	}
@@ -93,7 +94,7 @@ func (f *field) noteRounding(r *reading, remarks remarks) {
 // spellDates is spellNumbers for dates.
 func (f *field) spellDates(given bool, remarks remarks) error {
 	s := &f.column.dates
-	if f.typ.Kind == expr.Null {
+	if f.typ.Kind == datum.Null {
 		f.typ = textType
 		switch {
 		case s.short && !given:
@@ -103,7 +104,7 @@ func (f *field) spellDates(given bool, remarks remarks) error {
 			remarks.add(f, s.example, "stays TEXT, because the file does not show how to read it as a date; --dates dmy, --dates mdy or --dates ymd does")
 			return nil
 		}
-		if f.typ = s.typeWith(f.dates); f.typ.Kind == expr.Text {
+		if f.typ = s.typeWith(f.dates); f.typ.Kind == datum.Text {
 			remarks.add(f, s.example, "stays TEXT, because the values have nanoseconds, or differ in their order or in having a time zone; --type changes that")
 			return nil
 		}
@@ -118,10 +119,10 @@ func (f *field) spellDates(given bool, remarks remarks) error {
 	if s.fine {
 		remarks.add(f, "", "times are cut to microseconds")
 	}
-	if s.offset && f.typ.Kind != expr.TimestampTZ {
+	if s.offset && f.typ.Kind != datum.TimestampTZ {
 		remarks.add(f, "", "time zones are dropped, because a %s has none", f.typ)
 	}
-	if s.zoned < s.count && f.typ.Kind == expr.TimestampTZ {
+	if s.zoned < s.count && f.typ.Kind == datum.TimestampTZ {
 		remarks.add(f, "", "values without a time zone are read as UTC")
 	}
 	return nil
@@ -130,8 +131,8 @@ func (f *field) spellDates(given bool, remarks remarks) error {
 // remarkOnText says why a new column is TEXT, if it is empty or has mostly numbers or dates.
 func (f *field) remarkOnText(remarks remarks) {
 	switch c := f.column; {
-	case f.typ.Kind != expr.Text:
-	case c.filled == 0 && (c.declared.Kind == expr.Null || c.values == 0):
+	case f.typ.Kind != datum.Text:
+	case c.filled == 0 && (c.declared.Kind == datum.Null || c.values == 0):
 		remarks.add(f, "", "stays TEXT, because the file has no values there; --type changes that")
 	case c.other != "" && c.texts == 0 && 2*max(c.numbers.count, c.dates.count) > c.filled:
 		hint := choice(lookOf([]byte(c.other)) == looksMissing, "; --null VALUE reads it as NULL")

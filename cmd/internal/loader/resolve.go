@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // resolve returns the schema and the table that an option names. namespace is the default schema.
@@ -24,7 +26,7 @@ func (j *job) resolve(ctx context.Context, qualified, namespace string) (_, tabl
 // quotes is exact. Another one is folded to lower case, as in SQL, if it exists only in that form.
 func (j *job) resolveName(ctx context.Context, kind, given, query string, params ...string) (string, error) {
 	if len(given) > 2 && given[0] == '"' && given[len(given)-1] == '"' {
-		return strings.ReplaceAll(given[1:len(given)-1], `""`, `"`), nil
+		return sqlquote.Unquote(given), nil
 	}
 	lower := strings.ToLower(given)
 	found, err := j.sql(ctx, query, params...)
@@ -35,14 +37,14 @@ func (j *job) resolveName(ctx context.Context, kind, given, query string, params
 	other := slices.IndexFunc(names, func(n string) bool { return strings.EqualFold(n, given) })
 	switch exact, folded := slices.Contains(names, given), slices.Contains(names, lower); {
 	case !exact && !folded && other >= 0:
-		fmt.Fprintf(j.Out, "note: the %s %s is not %s; write the name with its capitals for that one\n", kind, quoted(given), quoted(names[other]))
+		fmt.Fprintf(j.Out, "note: the %s %s is not %s; write the name with its capitals for that one\n", kind, sqlquote.Ident(given), sqlquote.Ident(names[other]))
 	case lower == given:
 	case exact && folded:
-		fmt.Fprintf(j.Out, "note: the %s %s is used, not %s; write the name in lower case for that one\n", kind, quoted(given), name(lower))
+		fmt.Fprintf(j.Out, "note: the %s %s is used, not %s; write the name in lower case for that one\n", kind, sqlquote.Ident(given), name(lower))
 	case folded:
 		return lower, nil
 	case !exact:
-		fmt.Fprintf(j.Out, "note: the %s %s keeps its capitals, so SQL and kalam export need the double quotes\n", kind, quoted(given))
+		fmt.Fprintf(j.Out, "note: the %s %s keeps its capitals, so SQL and kalam export need the double quotes\n", kind, sqlquote.Ident(given))
 	}
 	return given, nil
 }

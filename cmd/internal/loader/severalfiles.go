@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Files loads several files. Different paths are different files, even if they have the same rows.
@@ -53,7 +53,7 @@ func (j *job) noteTexts(ctx context.Context) {
 		return
 	}
 	for _, each := range j.fields {
-		if c := each.column; each.typ.Kind == expr.Text && (c.filled > 0 || c.declared.Kind == expr.Text && c.values > 0) {
+		if c := each.column; each.typ.Kind == datum.Text && (c.filled > 0 || c.declared.Kind == datum.Text && c.values > 0) {
 			j.texts[j.keyOf(&each)] = true
 		}
 	}
@@ -130,8 +130,8 @@ func (j *job) hasGivenType(f *field) bool {
 // yieldsToText reports whether a column gets another type than TEXT, and its values would be the same
 // as texts. Those of a BLOB would be Base64.
 func (c *column) yieldsToText() bool {
-	if k := c.declared.Kind; k != expr.Null {
-		return k != expr.Text && k != expr.Blob && k != expr.List && k != expr.JSON
+	if k := c.declared.Kind; k != datum.Null {
+		return k != datum.Text && k != datum.Blob && k != datum.List && k != datum.JSON
 	}
-	return c.filled > 0 && (c.numeric() || c.dated() || c.plainType().Kind != expr.Text)
+	return c.filled > 0 && (c.numeric() || c.dated() || c.plainType().Kind != datum.Text)
 }

@@ -13,7 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // partitionFolder matches a folder of a partitioned data set, such as year=2020.
@@ -48,7 +48,7 @@ type survey struct {
 	fault   error    // of the first row that cannot be loaded
 	ragged  bool     // a row has too few cells
 	notes   notes
-	target  func(column string) expr.Type
+	target  func(column string) datum.Type
 
 	multiline bool // a row spans several lines
 }
@@ -231,7 +231,7 @@ func (s *source) scan(ctx context.Context, before notes) (*survey, error) {
 }
 
 // target returns the type that the table or --type gives a column of the file, or Null.
-func (s *source) target(name string) expr.Type {
+func (s *source) target(name string) datum.Type {
 	valid := validName(name, 0)
 	if c := cmp.Or(s.table.column(name), s.table.column(valid)); c != nil {
 		return c.typ
@@ -242,25 +242,25 @@ func (s *source) target(name string) expr.Type {
 			return typ
 		}
 	}
-	return expr.Type{}
+	return datum.Type{}
 }
 
 // declare takes over what a file with a schema says about a column.
 func (s *source) declare(c *column, declared tabular.Column, notes *notes) {
 	c.typed = true
 	target := s.target(c.name).Kind
-	if s.table == nil && target == expr.Null {
+	if s.table == nil && target == datum.Null {
 		c.declared = declared.Type
 	}
 	if declared.Note != "" {
 		notes.add("column %q: %s", shortened(c.name), declared.Note)
 	}
 	switch {
-	case declared.Type.Kind == expr.Text && target == expr.Blob:
+	case declared.Type.Kind == datum.Text && target == datum.Blob:
 		notes.add("column %q: its texts are decoded from Base64, because it goes to a BLOB", shortened(c.name))
-	case declared.Type.Kind == expr.Text && target == expr.JSON:
+	case declared.Type.Kind == datum.Text && target == datum.JSON:
 		notes.add("column %q: its texts are stored as JSON strings, and not parsed as documents", shortened(c.name))
-	case declared.Type.Kind == expr.TimestampTZ && (target == expr.Timestamp || target == expr.Date):
+	case declared.Type.Kind == datum.TimestampTZ && (target == datum.Timestamp || target == datum.Date):
 		notes.add("column %q: it is stored in UTC, because a %s has no time zone", shortened(c.name), target)
 	}
 }
@@ -268,7 +268,7 @@ func (s *source) declare(c *column, declared tabular.Column, notes *notes) {
 func (s *survey) extend(names []string) {
 	for _, name := range names[len(s.columns):] {
 		c := newColumn(name)
-		if t := s.target(name); t.Kind == expr.List && isNumeric(tabular.Element(t).Kind) {
+		if t := s.target(name); t.Kind == datum.List && isNumeric(tabular.Element(t).Kind) {
 			c.elements = &reading{}
 		}
 		s.columns = append(s.columns, c)
@@ -300,7 +300,7 @@ func (s *survey) key(fields []field) int {
 		rows = max(rows, c.values)
 	}
 	return slices.IndexFunc(fields, func(f field) bool {
-		return f.typ.Kind != expr.JSON && f.typ.Kind != expr.List && f.column.unique() && (s.fault != nil && f.column.values == rows || f.column.values == len(s.hashes))
+		return f.typ.Kind != datum.JSON && f.typ.Kind != datum.List && f.column.unique() && (s.fault != nil && f.column.values == rows || f.column.values == len(s.hashes))
 	})
 }
 
@@ -332,7 +332,7 @@ func (s *source) open() (*reader, error) {
 		texts := make(map[string]bool)
 		for _, c := range typed.Columns() {
 			target := tabular.Element(s.target(c.Name)).Kind
-			texts[c.Name] = cmp.Or(target, c.Type.Kind) == expr.Text
+			texts[c.Name] = cmp.Or(target, c.Type.Kind) == datum.Text
 		}
 		typed.Fit(func(column string) bool { return texts[column] })
 	}

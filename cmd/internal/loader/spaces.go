@@ -6,7 +6,8 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // findSpaces applies the rule of tabular.Spaces to a text whose header need not be the first line.
@@ -35,7 +36,7 @@ func (j *job) mustKeepSpaces(ctx context.Context) bool {
 	if j.table == nil || j.written.Spaces != "" || j.source.csv.Spaces != tabular.SkipSpaces {
 		return false
 	}
-	keys := j.table.names(func(c tableColumn) bool { return (c.key || !j.hasKey()) && c.typ.Kind == expr.Text })
+	keys := j.table.names(func(c tableColumn) bool { return (c.key || !j.hasKey()) && c.typ.Kind == datum.Text })
 	if len(keys) == 0 {
 		return false
 	}
@@ -53,7 +54,7 @@ func appendUnskipped(dst []byte, c tabular.Cell) []byte {
 		dst = append(dst, ' ')
 	}
 	if c.Indent > 0 && c.Quoted {
-		return append(dst, quoted(string(c.Text))...)
+		return append(dst, sqlquote.Ident(string(c.Text))...)
 	}
 	return append(dst, c.Text...)
 }

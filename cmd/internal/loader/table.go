@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // table is a table of the server.
@@ -21,7 +21,7 @@ type table struct {
 
 type tableColumn struct {
 	name      string
-	typ       expr.Type
+	typ       datum.Type
 	key       bool
 	defaulted bool
 }
@@ -52,8 +52,8 @@ func (s *Server) describe(ctx context.Context, namespace, name string) (*table, 
 var typeWidth = regexp.MustCompile(`(?i)^(?:varchar|char|time)[a-z ]*\( *([0-9]+) *\)`)
 
 // declaredType reads a type as CREATE TABLE does, with the n of VARCHAR(n) or TIMESTAMP(n).
-func declaredType(text string) (expr.Type, error) {
-	typ, err := expr.ParseType(expr.WireName(strings.ToUpper(text)))
+func declaredType(text string) (datum.Type, error) {
+	typ, err := datum.ParseType(datum.WireName(strings.ToUpper(text)))
 	if found := typeWidth.FindStringSubmatch(text); found != nil && err == nil {
 		width, _ := strconv.Atoi(found[1]) // WithWidth checks the range
 		return typ.WithWidth(width)

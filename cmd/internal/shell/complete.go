@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 )
 
 // catalog is what the server has, for completion.
@@ -100,7 +100,7 @@ func (c *catalog) candidates(before, after, schema string) (word string, found [
 		found = append(found, inCase(strings.Fields(keywords), word)...)
 	}
 	if word != "" {
-		found = append(found, expr.FunctionNames()...)
+		found = append(found, builtin.FunctionNames()...)
 		found = append(found, c.tables(schema)...)
 	}
 	return word, matching(found, word)

@@ -10,7 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cmd/internal/terminal"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // The lists of \d and its family. $1 is a pattern of schemas, $2 one of names.
@@ -70,7 +71,7 @@ func identifiers(typed string) []string {
 		case t.text == ".":
 			names = append(names, "")
 		case t.kind == quotedName:
-			names[len(names)-1] += strings.ReplaceAll(strings.Trim(t.text, `"`), `""`, `"`)
+			names[len(names)-1] += sqlquote.Unescape(strings.Trim(t.text, `"`))
 		default:
 			names[len(names)-1] += strings.ToLower(t.text)
 		}
@@ -195,7 +196,7 @@ func quoteName(n string) string {
 	if len(tokens) == 1 && tokens[0].kind == word && strings.ToLower(n) == n && !isKeyword(n) {
 		return n
 	}
-	return `"` + strings.ReplaceAll(n, `"`, `""`) + `"`
+	return sqlquote.Ident(n)
 }
 
 // functions lists those whose names match a pattern, or the ones that the manual describes.
@@ -211,7 +212,7 @@ func (s *session) functions(_ context.Context, arg string) error {
 	}
 	glob := strings.ToLower(arg)
 	told := map[string]bool{}
-	for _, g := range expr.FunctionGroups() {
+	for _, g := range builtin.FunctionGroups() {
 		for _, f := range g.Functions {
 			matches := arg == ""
 			for _, name := range f.Names {
@@ -227,7 +228,7 @@ func (s *session) functions(_ context.Context, arg string) error {
 			}
 		}
 	}
-	for _, name := range expr.FunctionNames() {
+	for _, name := range builtin.FunctionNames() {
 		if ok, _ := path.Match(glob, name); ok && !told[name] {
 			add(name+"(...)", "in queries: DuckDB's manual tells", "")
 		}

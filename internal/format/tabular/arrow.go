@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // arrowMagic begins an Arrow file. What follows is a stream, and then an index that is not needed
@@ -24,7 +24,7 @@ type Arrow struct {
 	reader *ipc.Reader
 	in     *messages
 	names  [][]byte // of the columns, as JSON strings
-	types  []expr.Type
+	types  []datum.Type
 	batch  arrow.RecordBatch
 	next   int64 // row of the batch
 	rows   int64
@@ -126,7 +126,7 @@ func (a *Arrow) Next() (row []byte, err error) {
 		a.row = append(append(a.row, name...), ':')
 		start, column := len(a.row), a.batch.Column(i)
 		a.row = AppendArrowField(a.row, &a.types[i], column, int(a.next))
-		a.row = a.finish(a.row, start, i, a.types[i].Kind == expr.JSON && column.IsValid(int(a.next)))
+		a.row = a.finish(a.row, start, i, a.types[i].Kind == datum.JSON && column.IsValid(int(a.next)))
 	}
 	a.next++
 	a.row = append(a.row, '}')

@@ -10,50 +10,50 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // arrowKinds are the kinds of columns for the types of Arrow that need no further look.
-var arrowKinds = map[arrow.Type]expr.Kind{
-	arrow.BOOL: expr.Bool, arrow.INT8: expr.SmallInt, arrow.UINT8: expr.SmallInt, arrow.INT16: expr.SmallInt,
-	arrow.UINT16: expr.Integer, arrow.INT32: expr.Integer, arrow.UINT32: expr.BigInt, arrow.INT64: expr.BigInt,
-	arrow.FLOAT16: expr.Real, arrow.FLOAT32: expr.Real, arrow.FLOAT64: expr.Double,
-	arrow.STRING: expr.Text, arrow.LARGE_STRING: expr.Text, arrow.STRING_VIEW: expr.Text, arrow.NULL: expr.Text,
-	arrow.BINARY: expr.Blob, arrow.LARGE_BINARY: expr.Blob, arrow.BINARY_VIEW: expr.Blob, arrow.FIXED_SIZE_BINARY: expr.Blob,
-	arrow.DATE32: expr.Date, arrow.DATE64: expr.Date, arrow.TIME32: expr.Time, arrow.TIME64: expr.Time,
-	arrow.DURATION: expr.Text, arrow.INTERVAL_MONTHS: expr.Text, arrow.INTERVAL_DAY_TIME: expr.Text, arrow.INTERVAL_MONTH_DAY_NANO: expr.Text,
+var arrowKinds = map[arrow.Type]datum.Kind{
+	arrow.BOOL: datum.Bool, arrow.INT8: datum.SmallInt, arrow.UINT8: datum.SmallInt, arrow.INT16: datum.SmallInt,
+	arrow.UINT16: datum.Integer, arrow.INT32: datum.Integer, arrow.UINT32: datum.BigInt, arrow.INT64: datum.BigInt,
+	arrow.FLOAT16: datum.Real, arrow.FLOAT32: datum.Real, arrow.FLOAT64: datum.Double,
+	arrow.STRING: datum.Text, arrow.LARGE_STRING: datum.Text, arrow.STRING_VIEW: datum.Text, arrow.NULL: datum.Text,
+	arrow.BINARY: datum.Blob, arrow.LARGE_BINARY: datum.Blob, arrow.BINARY_VIEW: datum.Blob, arrow.FIXED_SIZE_BINARY: datum.Blob,
+	arrow.DATE32: datum.Date, arrow.DATE64: datum.Date, arrow.TIME32: datum.Time, arrow.TIME64: datum.Time,
+	arrow.DURATION: datum.Text, arrow.INTERVAL_MONTHS: datum.Text, arrow.INTERVAL_DAY_TIME: datum.Text, arrow.INTERVAL_MONTH_DAY_NANO: datum.Text,
 }
 
-func arrowColumnType(t arrow.DataType) expr.Type {
+func arrowColumnType(t arrow.DataType) datum.Type {
 	switch t := t.(type) {
 	case *arrow.TimestampType:
 		if t.TimeZone != "" {
-			return expr.Type{Kind: expr.TimestampTZ}
+			return datum.Type{Kind: datum.TimestampTZ}
 		}
-		return expr.Type{Kind: expr.Timestamp}
+		return datum.Type{Kind: datum.Timestamp}
 	case arrow.DecimalType:
 		return decimalType(t.GetPrecision(), t.GetScale())
 	case *arrow.Uint64Type:
-		return expr.Type{Kind: expr.Decimal, Precision: 20}
+		return datum.Type{Kind: datum.Decimal, Precision: 20}
 	case *arrow.MapType:
-		return expr.Type{Kind: expr.JSON}
+		return datum.Type{Kind: datum.JSON}
 	case arrow.ListLikeType:
 		elem := arrowColumnType(t.Elem())
-		return expr.Type{Kind: expr.List, Elem: &elem}
+		return datum.Type{Kind: datum.List, Elem: &elem}
 	case *arrow.DictionaryType:
 		return arrowColumnType(t.ValueType)
 	case *arrow.RunEndEncodedType:
 		return arrowColumnType(t.Encoded())
 	case arrow.ExtensionType:
 		if t.ExtensionName() == "arrow.uuid" {
-			return expr.Type{Kind: expr.UUID}
+			return datum.Type{Kind: datum.UUID}
 		}
 		return arrowColumnType(t.StorageType())
 	}
 	if k, ok := arrowKinds[t.ID()]; ok {
-		return expr.Type{Kind: k}
+		return datum.Type{Kind: k}
 	}
-	return expr.Type{Kind: expr.JSON}
+	return datum.Type{Kind: datum.JSON}
 }
 
 // arrowNote returns the Column.Note of a column of type t.
@@ -78,17 +78,17 @@ const ArrowElementKey = "kalam.element"
 
 // ArrowFieldType is the type of a column. Its metadata say more of it than its type if the writer
 // knows extensions.
-func ArrowFieldType(f arrow.Field) expr.Type {
+func ArrowFieldType(f arrow.Field) datum.Type {
 	extension, _ := f.Metadata.GetValue(ipc.ExtensionTypeKeyName)
 	switch extension {
 	case "arrow.json":
-		return expr.Type{Kind: expr.JSON}
+		return datum.Type{Kind: datum.JSON}
 	case "arrow.uuid":
-		return expr.Type{Kind: expr.UUID}
+		return datum.Type{Kind: datum.UUID}
 	}
 	t := arrowColumnType(f.Type)
-	if name, ok := f.Metadata.GetValue(ArrowElementKey); ok && t.Kind == expr.List {
-		if element, err := expr.ParseType(name); err == nil {
+	if name, ok := f.Metadata.GetValue(ArrowElementKey); ok && t.Kind == datum.List {
+		if element, err := datum.ParseType(name); err == nil {
 			t.Elem = &element
 		}
 	}
@@ -97,7 +97,7 @@ func ArrowFieldType(f arrow.Field) expr.Type {
 
 // AppendArrowField appends the i-th value of a column of type t as JSON. It panics if the value is
 // not valid for its type.
-func AppendArrowField(dst []byte, t *expr.Type, a arrow.Array, i int) []byte {
+func AppendArrowField(dst []byte, t *datum.Type, a arrow.Array, i int) []byte {
 	if a.IsNull(i) {
 		return append(dst, "null"...)
 	}
@@ -106,15 +106,15 @@ func AppendArrowField(dst []byte, t *expr.Type, a arrow.Array, i int) []byte {
 	}
 	switch a := a.(type) {
 	case interface{ Value(i int) string }:
-		if t.Kind == expr.JSON {
+		if t.Kind == datum.JSON {
 			return appendDocument(dst, []byte(a.Value(i)))
 		}
 	case *array.FixedSizeBinary:
-		if u := a.Value(i); t.Kind == expr.UUID && len(u) == 16 {
-			return expr.AppendJSON(dst, expr.UUIDOf([16]byte(u)))
+		if u := a.Value(i); t.Kind == datum.UUID && len(u) == 16 {
+			return datum.AppendJSON(dst, datum.UUIDOf([16]byte(u)))
 		}
 	case *array.List:
-		if t.Elem != nil && (t.Elem.Kind == expr.UUID || t.Elem.Kind == expr.JSON) {
+		if t.Elem != nil && (t.Elem.Kind == datum.UUID || t.Elem.Kind == datum.JSON) {
 			return appendArrowList(dst, a, i, func(dst []byte, a arrow.Array, i int) []byte { return AppendArrowField(dst, t.Elem, a, i) })
 		}
 	}
@@ -130,13 +130,13 @@ func appendArrow(dst []byte, a arrow.Array, i int) []byte {
 	case interface{ Value(i int) string }:
 		return appendText(dst, []byte(a.Value(i)))
 	case interface{ Value(i int) []byte }:
-		return expr.AppendJSON(dst, expr.BlobOf(a.Value(i)))
+		return datum.AppendJSON(dst, datum.BlobOf(a.Value(i)))
 	case *array.Int64:
-		return expr.AppendJSON(dst, expr.IntOf(expr.BigInt, a.Value(i)))
+		return datum.AppendJSON(dst, datum.IntOf(datum.BigInt, a.Value(i)))
 	case *array.Float64:
-		return expr.AppendJSON(dst, expr.FloatOf(expr.Double, a.Value(i)))
+		return datum.AppendJSON(dst, datum.FloatOf(datum.Double, a.Value(i)))
 	case *array.Float32:
-		return expr.AppendJSON(dst, expr.FloatOf(expr.Real, float64(a.Value(i))))
+		return datum.AppendJSON(dst, datum.FloatOf(datum.Real, float64(a.Value(i))))
 	case *array.Decimal32:
 		return appendArrowDecimal(dst, big.NewInt(int64(a.Value(i))), a.DataType())
 	case *array.Decimal64:
@@ -179,13 +179,13 @@ func appendArrowTime(dst []byte, a arrow.Array, i int) []byte {
 	}
 	switch a := a.(type) {
 	case *array.Date32:
-		return expr.AppendJSON(dst, expr.IntOf(expr.Date, int64(a.Value(i))))
+		return datum.AppendJSON(dst, datum.IntOf(datum.Date, int64(a.Value(i))))
 	case *array.Timestamp:
 		return appendTime(dst, arrowColumnType(a.DataType()).Kind, int64(a.Value(i)), unit)
 	case *array.Time32:
-		return appendTime(dst, expr.Time, int64(a.Value(i)), unit)
+		return appendTime(dst, datum.Time, int64(a.Value(i)), unit)
 	case *array.Time64:
-		return appendTime(dst, expr.Time, int64(a.Value(i)), unit)
+		return appendTime(dst, datum.Time, int64(a.Value(i)), unit)
 	case *array.Duration:
 		return appendInterval(dst, 0, 0, int64(a.Value(i)), unit)
 	case *array.MonthInterval:
@@ -205,7 +205,7 @@ func isWideDecimal(t arrow.DataType) bool {
 		t = encoded.ValueType
 	}
 	d, ok := t.(arrow.DecimalType)
-	return ok && decimalType(d.GetPrecision(), d.GetScale()).Kind == expr.Text
+	return ok && decimalType(d.GetPrecision(), d.GetScale()).Kind == datum.Text
 }
 
 func appendArrowDecimal(dst []byte, n *big.Int, t arrow.DataType) []byte {

@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // CSV reads comma-separated values, or with another separator. The cells become JSON strings, an
@@ -40,7 +40,7 @@ type CSV struct {
 	text      []byte // of cells whose quotes had to be undone
 	row       []byte
 
-	kindOf   func(name string) expr.Kind // nil once watched is set
+	kindOf   func(name string) datum.Kind // nil once watched is set
 	decimal  Decimal
 	watched  []watchedColumn
 	warnings []string
@@ -60,7 +60,7 @@ type CSVOptions struct {
 
 	// KindOf returns the type that the cells of a column will be read as. If it is set, Next refuses
 	// or warns of numbers such as 25.000 where the point may separate thousands.
-	KindOf  func(name string) expr.Kind
+	KindOf  func(name string) datum.Kind
 	Decimal Decimal // settles such numbers
 
 	// CheckNames examines a header that no row follows, because it may be the only row. Next returns

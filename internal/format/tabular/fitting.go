@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Typed reads a format that has a schema: Parquet or Arrow.
@@ -23,7 +23,7 @@ type Typed interface {
 }
 
 // Element returns the type of the innermost elements of a list, and any other type as it is.
-func Element(t expr.Type) expr.Type {
+func Element(t datum.Type) datum.Type {
 	for t.Elem != nil {
 		t = *t.Elem
 	}
@@ -40,9 +40,9 @@ type fitting struct {
 func (f *fitting) fit(columns []Column, isText func(string) bool) {
 	f.converters = make([]func(dst, value []byte) []byte, len(columns))
 	for i, c := range columns {
-		if c.Type.Kind == expr.Decimal || c.wide && !isText(c.Name) {
+		if c.Type.Kind == datum.Decimal || c.wide && !isText(c.Name) {
 			f.converters[i] = func(dst, value []byte) []byte { return append(dst, bytes.Trim(value, `"`)...) }
-		} else if Element(c.Type).Kind == expr.Blob && isText(c.Name) {
+		} else if Element(c.Type).Kind == datum.Blob && isText(c.Name) {
 			f.converters[i] = appendDecoded
 		}
 	}

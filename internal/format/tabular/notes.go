@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // The notes on how a file is read. The row API returns them as warnings, and the loader prints them.
@@ -19,7 +19,7 @@ const (
 	AccountingNote    = "numbers in parentheses or with a final minus sign are read as negative; a TEXT column keeps them"
 )
 
-var integers = []expr.Kind{expr.SmallInt, expr.Integer, expr.BigInt}
+var integers = []datum.Kind{datum.SmallInt, datum.Integer, datum.BigInt}
 
 // Warnings returns what the sender should know about how the rows so far were read.
 func (c *CSV) Warnings() []string {

@@ -13,13 +13,13 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Column is one that a file declares.
 type Column struct {
 	Name string
-	Type expr.Type
+	Type datum.Type
 	Note string // what a person should know about its conversion; empty: nothing
 
 	wide bool // it has decimals, although its Type is TEXT
@@ -145,7 +145,7 @@ func (p *Parquet) Next() (row []byte, err error) {
 			p.row = append(p.row, ',')
 		}
 		p.row = append(jsontext.AppendString(p.row, []byte(f.name)), ':')
-		start, document := len(p.row), f.leaf.typ.Kind == expr.JSON && f.exists(p.values)
+		start, document := len(p.row), f.leaf.typ.Kind == datum.JSON && f.exists(p.values)
 		p.row = p.finish(f.append(p.row, p.values), start, i, document)
 	}
 	if slices.ContainsFunc(p.values, func(left []parquet.Value) bool { return len(left) > 0 }) {

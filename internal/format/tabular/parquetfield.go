@@ -5,7 +5,7 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // field is a column of a Parquet file or a part of one. What it has of a row is the values of its
@@ -36,7 +36,7 @@ func newField(c *parquet.Column) *field {
 	if c.Leaf() {
 		f.leaves, f.leaf, f.nanos = 1, leafOf(c.Type()), hasNanoseconds(c.Type())
 		_, decimal := logicalType(c.Type()).(*format.DecimalType)
-		f.wide = decimal && f.leaf.typ.Kind == expr.Text
+		f.wide = decimal && f.leaf.typ.Kind == datum.Text
 		return f
 	}
 	for _, child := range c.Columns() {
@@ -93,30 +93,30 @@ func (f *field) note() string {
 		return "it has durations, which are stored as numbers in the unit " + f.unit
 	case f.variant:
 		return "it has a VARIANT, which is stored in its binary encoding"
-	case f.nanos && f.columnType().Kind != expr.JSON:
+	case f.nanos && f.columnType().Kind != datum.JSON:
 		return nanosecondNote
 	}
 	return ""
 }
 
 // columnType is the type of a column that holds the field.
-func (f *field) columnType() expr.Type {
+func (f *field) columnType() datum.Type {
 	t := f.valueType()
 	if f.repeated && f.fields == nil {
-		return expr.Type{Kind: expr.List, Elem: &t}
+		return datum.Type{Kind: datum.List, Elem: &t}
 	}
 	return t
 }
 
 // valueType is the type of one value of the field, whether or not that is repeated.
-func (f *field) valueType() expr.Type {
+func (f *field) valueType() datum.Type {
 	switch {
 	case f.list != nil:
-		return expr.Type{Kind: expr.List, Elem: new(f.list.valueType())}
+		return datum.Type{Kind: datum.List, Elem: new(f.list.valueType())}
 	case len(f.fields) == 0:
 		return f.leaf.typ
 	}
-	return expr.Type{Kind: expr.JSON}
+	return datum.Type{Kind: datum.JSON}
 }
 
 // append writes what the field has next in values, and takes it from there.

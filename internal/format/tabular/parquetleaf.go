@@ -9,12 +9,12 @@ import (
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // leaf is how the values of a Parquet type are read.
 type leaf struct {
-	typ    expr.Type // of the column that holds them
+	typ    datum.Type // of the column that holds them
 	append func(dst []byte, v parquet.Value) []byte
 }
 
@@ -35,35 +35,35 @@ const julianEpoch = 2440588
 func leafOf(t parquet.Type) leaf {
 	switch l := logicalType(t).(type) {
 	case *format.StringType, *format.EnumType:
-		return leaf{expr.Type{Kind: expr.Text}, func(dst []byte, v parquet.Value) []byte { return appendText(dst, v.ByteArray()) }}
+		return leaf{datum.Type{Kind: datum.Text}, func(dst []byte, v parquet.Value) []byte { return appendText(dst, v.ByteArray()) }}
 	case *format.JsonType:
-		return leaf{expr.Type{Kind: expr.JSON}, func(dst []byte, v parquet.Value) []byte { return appendDocument(dst, v.ByteArray()) }}
+		return leaf{datum.Type{Kind: datum.JSON}, func(dst []byte, v parquet.Value) []byte { return appendDocument(dst, v.ByteArray()) }}
 	case *format.UUIDType:
-		return leaf{expr.Type{Kind: expr.UUID}, appendUUID}
+		return leaf{datum.Type{Kind: datum.UUID}, appendUUID}
 	case *format.DateType:
-		return leaf{expr.Type{Kind: expr.Date}, func(dst []byte, v parquet.Value) []byte {
-			return expr.AppendJSON(dst, expr.IntOf(expr.Date, int64(v.Int32())))
+		return leaf{datum.Type{Kind: datum.Date}, func(dst []byte, v parquet.Value) []byte {
+			return datum.AppendJSON(dst, datum.IntOf(datum.Date, int64(v.Int32())))
 		}}
 	case *format.TimeType:
-		return timeLeaf(expr.Time, l.Unit)
+		return timeLeaf(datum.Time, l.Unit)
 	case *format.TimestampType:
 		if l.IsAdjustedToUTC {
-			return timeLeaf(expr.TimestampTZ, l.Unit)
+			return timeLeaf(datum.TimestampTZ, l.Unit)
 		}
-		return timeLeaf(expr.Timestamp, l.Unit)
+		return timeLeaf(datum.Timestamp, l.Unit)
 	case *format.DecimalType:
 		return decimalLeaf(l)
 	case *format.IntType:
 		return integerLeaf(l)
 	case *format.Float16Type:
-		return leaf{expr.Type{Kind: expr.Real}, func(dst []byte, v parquet.Value) []byte {
+		return leaf{datum.Type{Kind: datum.Real}, func(dst []byte, v parquet.Value) []byte {
 			return appendFloat16(dst, binary.LittleEndian.Uint16(v.ByteArray()))
 		}}
 	case *format.NullType:
-		return leaf{expr.Type{Kind: expr.Text}, func(dst []byte, _ parquet.Value) []byte { return append(dst, "null"...) }}
+		return leaf{datum.Type{Kind: datum.Text}, func(dst []byte, _ parquet.Value) []byte { return append(dst, "null"...) }}
 	}
 	if c := t.ConvertedType(); c != nil && *c == deprecated.Interval {
-		return leaf{expr.Type{Kind: expr.Text}, func(dst []byte, v parquet.Value) []byte {
+		return leaf{datum.Type{Kind: datum.Text}, func(dst []byte, v parquet.Value) []byte {
 			part := func(i int) int64 { return int64(binary.LittleEndian.Uint32(v.ByteArray()[4*i:])) }
 			return appendInterval(dst, part(0), part(1), part(2), time.Millisecond)
 		}}
@@ -74,47 +74,49 @@ func leafOf(t parquet.Type) leaf {
 func plainLeaf(k parquet.Kind) leaf {
 	switch k {
 	case parquet.Boolean:
-		return leaf{expr.Type{Kind: expr.Bool}, func(dst []byte, v parquet.Value) []byte { return expr.AppendJSON(dst, expr.BoolOf(v.Boolean())) }}
+		return leaf{datum.Type{Kind: datum.Bool}, func(dst []byte, v parquet.Value) []byte { return datum.AppendJSON(dst, datum.BoolOf(v.Boolean())) }}
 	case parquet.Int32:
 		return integerLeaf(&format.IntType{BitWidth: 32, IsSigned: true})
 	case parquet.Int64:
 		return integerLeaf(&format.IntType{BitWidth: 64, IsSigned: true})
 	case parquet.Int96:
-		return leaf{expr.Type{Kind: expr.Timestamp}, appendInt96}
+		return leaf{datum.Type{Kind: datum.Timestamp}, appendInt96}
 	case parquet.Float:
-		return leaf{expr.Type{Kind: expr.Real}, func(dst []byte, v parquet.Value) []byte {
-			return expr.AppendJSON(dst, expr.FloatOf(expr.Real, float64(v.Float())))
+		return leaf{datum.Type{Kind: datum.Real}, func(dst []byte, v parquet.Value) []byte {
+			return datum.AppendJSON(dst, datum.FloatOf(datum.Real, float64(v.Float())))
 		}}
 	case parquet.Double:
-		return leaf{expr.Type{Kind: expr.Double}, func(dst []byte, v parquet.Value) []byte {
-			return expr.AppendJSON(dst, expr.FloatOf(expr.Double, v.Double()))
+		return leaf{datum.Type{Kind: datum.Double}, func(dst []byte, v parquet.Value) []byte {
+			return datum.AppendJSON(dst, datum.FloatOf(datum.Double, v.Double()))
 		}}
 	case parquet.ByteArray, parquet.FixedLenByteArray:
 	}
-	return leaf{expr.Type{Kind: expr.Blob}, func(dst []byte, v parquet.Value) []byte { return expr.AppendJSON(dst, expr.BlobOf(v.ByteArray())) }}
+	return leaf{datum.Type{Kind: datum.Blob}, func(dst []byte, v parquet.Value) []byte { return datum.AppendJSON(dst, datum.BlobOf(v.ByteArray())) }}
 }
 
 func appendUUID(dst []byte, v parquet.Value) []byte {
-	return expr.AppendJSON(dst, expr.UUIDOf([16]byte(v.ByteArray())))
+	return datum.AppendJSON(dst, datum.UUIDOf([16]byte(v.ByteArray())))
 }
 
 func integerLeaf(t *format.IntType) leaf {
-	kind := expr.BigInt
+	kind := datum.BigInt
 	switch {
 	case !t.IsSigned && t.BitWidth == 64:
-		return leaf{expr.Type{Kind: expr.Decimal, Precision: 20}, func(dst []byte, v parquet.Value) []byte {
+		return leaf{datum.Type{Kind: datum.Decimal, Precision: 20}, func(dst []byte, v parquet.Value) []byte {
 			return new(big.Int).SetUint64(v.Uint64()).Append(dst, 10)
 		}}
 	case !t.IsSigned && t.BitWidth == 32:
-		return leaf{expr.Type{Kind: kind}, func(dst []byte, v parquet.Value) []byte {
-			return expr.AppendJSON(dst, expr.IntOf(kind, int64(v.Uint32())))
+		return leaf{datum.Type{Kind: kind}, func(dst []byte, v parquet.Value) []byte {
+			return datum.AppendJSON(dst, datum.IntOf(kind, int64(v.Uint32())))
 		}}
 	case t.BitWidth < 16 || t.BitWidth == 16 && t.IsSigned:
-		kind = expr.SmallInt
+		kind = datum.SmallInt
 	case t.BitWidth <= 32:
-		kind = expr.Integer
+		kind = datum.Integer
 	}
-	return leaf{expr.Type{Kind: kind}, func(dst []byte, v parquet.Value) []byte { return expr.AppendJSON(dst, expr.IntOf(kind, integerOf(v))) }}
+	return leaf{datum.Type{Kind: kind}, func(dst []byte, v parquet.Value) []byte {
+		return datum.AppendJSON(dst, datum.IntOf(kind, integerOf(v)))
+	}}
 }
 
 // integerOf returns a value of 32 or 64 bits.
@@ -125,9 +127,9 @@ func integerOf(v parquet.Value) int64 {
 	return v.Int64()
 }
 
-func timeLeaf(k expr.Kind, unit format.TimeUnit) leaf {
+func timeLeaf(k datum.Kind, unit format.TimeUnit) leaf {
 	length := unit.Value.Duration()
-	return leaf{expr.Type{Kind: k}, func(dst []byte, v parquet.Value) []byte { return appendTime(dst, k, integerOf(v), length) }}
+	return leaf{datum.Type{Kind: k}, func(dst []byte, v parquet.Value) []byte { return appendTime(dst, k, integerOf(v), length) }}
 }
 
 // appendInt96 appends a timestamp as Impala and Spark write it: the nanoseconds of a day, and its
@@ -137,7 +139,7 @@ func appendInt96(dst []byte, value parquet.Value) []byte {
 	nanos := int64(v[1])<<32 | int64(v[0])
 	below := (nanos%1000 + 1000) % 1000
 	micros := (int64(int32(v[2]))-julianEpoch)*(24*time.Hour).Microseconds() + (nanos-below)/1000
-	return appendMicros(dst, expr.Timestamp, micros, below)
+	return appendMicros(dst, datum.Timestamp, micros, below)
 }
 
 func decimalLeaf(t *format.DecimalType) leaf {

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
 )
 
 // Shape makes rows of events that know nothing of the columns of a table.
@@ -47,7 +47,7 @@ func (s *shaped) Next() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !expr.ValidJSON(string(event)) {
+	if !jsonscan.Valid(string(event)) {
 		s.invalid = event
 		return nil, problem.New(problem.BadJSON, "it is not valid JSON").WithPrefix(RowPrefix(s.Rows()))
 	}

@@ -8,7 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
 )
 
 // Spelling says how the values of a file are written where that is not how Kalam writes them. The
@@ -21,21 +22,21 @@ type Spelling struct {
 }
 
 var (
-	numbers  = []expr.Kind{expr.SmallInt, expr.Integer, expr.BigInt, expr.Real, expr.Double, expr.Decimal}
-	instants = []expr.Kind{expr.Date, expr.Timestamp, expr.TimestampTZ}
+	numbers  = []datum.Kind{datum.SmallInt, datum.Integer, datum.BigInt, datum.Real, datum.Double, datum.Decimal}
+	instants = []datum.Kind{datum.Date, datum.Timestamp, datum.TimestampTZ}
 )
 
 // Value reads the JSON value raw, without anything around it, as type t. The error is a
 // *problem.Error.
-func (s *Spelling) Value(raw []byte, t expr.Type) (expr.Value, error) {
+func (s *Spelling) Value(raw []byte, t datum.Type) (datum.Value, error) {
 	quoted := len(raw) > 1 && raw[0] == '"'
 	switch {
-	case t.Kind == expr.Text:
-		return expr.FromJSON(asString(raw), t)
+	case t.Kind == datum.Text:
+		return datum.FromJSON(asString(raw), t)
 	case !quoted:
 		return s.bare(raw, t)
 	case *s == Spelling{}:
-		return expr.FromJSON(raw, t)
+		return datum.FromJSON(raw, t)
 	}
 	text := raw[1 : len(raw)-1]
 	if bytes.IndexByte(text, '\\') >= 0 {
@@ -46,71 +47,71 @@ func (s *Spelling) Value(raw []byte, t expr.Type) (expr.Value, error) {
 
 // asString makes a string of a number, true or false: events have either where a text is due.
 func asString(raw []byte) []byte {
-	if len(raw) > 0 && (raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9' || raw[0] == 't' || raw[0] == 'f') && expr.ValidJSON(string(raw)) {
+	if len(raw) > 0 && (raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9' || raw[0] == 't' || raw[0] == 'f') && jsonscan.Valid(string(raw)) {
 		return slices.Concat([]byte{'"'}, raw, []byte{'"'})
 	}
 	return raw
 }
 
 // bare reads a value that is no string.
-func (s *Spelling) bare(raw []byte, t expr.Type) (expr.Value, error) {
+func (s *Spelling) bare(raw []byte, t datum.Type) (datum.Value, error) {
 	if s.Epoch != "" && slices.Contains(instants, t.Kind) {
 		if instant, ok := s.Epoch.instant(raw); ok {
-			return expr.FromJSON(instant, t)
+			return datum.FromJSON(instant, t)
 		}
 	}
-	return expr.FromJSON(raw, t)
+	return datum.FromJSON(raw, t)
 }
 
 // text reads a string. raw is the whole value, text what is in it but for the space around.
-func (s *Spelling) text(raw, text []byte, t expr.Type) (expr.Value, error) {
+func (s *Spelling) text(raw, text []byte, t datum.Type) (datum.Value, error) {
 	switch {
-	case s.Cells && len(text) == 0 && t.Kind != expr.Blob:
-		return expr.Value{}, nil
-	case s.Cells && (t.Kind.IsJSON() || t.Kind == expr.List):
-		return expr.FromJSON(text, t)
+	case s.Cells && len(text) == 0 && t.Kind != datum.Blob:
+		return datum.Value{}, nil
+	case s.Cells && (t.Kind.IsJSON() || t.Kind == datum.List):
+		return datum.FromJSON(text, t)
 	case slices.Contains(numbers, t.Kind):
 		return s.number(text, t)
 	case slices.Contains(instants, t.Kind):
 		return s.instant(text, t)
 	case s.Cells:
-		return expr.FromJSON(jsontext.AppendString(nil, text), t)
+		return datum.FromJSON(jsontext.AppendString(nil, text), t)
 	}
-	return expr.FromJSON(raw, t)
+	return datum.FromJSON(raw, t)
 }
 
-func (s *Spelling) number(text []byte, t expr.Type) (expr.Value, error) {
+func (s *Spelling) number(text []byte, t datum.Type) (datum.Value, error) {
 	n, ok := cmp.Or(s.Decimal, Point).Scan(text)
 	if ok && (s.Decimal != "" || n.Group == 0) {
-		v, err := expr.FromJSON(jsontext.AppendString(nil, n.Append(nil)), t)
-		if err == nil && (t.Kind == expr.Real || t.Kind == expr.Double) && math.IsInf(v.Float(), 0) {
-			return expr.Value{}, problem.New(problem.OutOfRange, "%s is out of the range of %s", jsontext.Shortened(text), t)
+		v, err := datum.FromJSON(jsontext.AppendString(nil, n.Append(nil)), t)
+		if err == nil && (t.Kind == datum.Real || t.Kind == datum.Double) && math.IsInf(v.Float(), 0) {
+			return datum.Value{}, problem.New(problem.OutOfRange, "%s is out of the range of %s", jsontext.Shortened(text), t)
 		}
 		return v, err
 	}
 	if s.Decimal != "" && bytes.ContainsAny(text, ".,") {
-		return expr.Value{}, problem.New(problem.InvalidValue, "%q is not a %s that is written with decimal=%s", jsontext.Shortened(text), t, s.Decimal)
+		return datum.Value{}, problem.New(problem.InvalidValue, "%q is not a %s that is written with decimal=%s", jsontext.Shortened(text), t, s.Decimal)
 	}
 	if _, comma := Comma.Scan(text); ok || comma {
-		return expr.Value{}, problem.New(problem.InvalidValue, "%q may be written with a comma before the fraction or between thousands", jsontext.Shortened(text)).
+		return datum.Value{}, problem.New(problem.InvalidValue, "%q may be written with a comma before the fraction or between thousands", jsontext.Shortened(text)).
 			WithHint("say which: decimal=comma or decimal=point")
 	}
-	return expr.FromJSON(jsontext.AppendString(nil, text), t)
+	return datum.FromJSON(jsontext.AppendString(nil, text), t)
 }
 
-func (s *Spelling) instant(text []byte, t expr.Type) (expr.Value, error) {
+func (s *Spelling) instant(text []byte, t datum.Type) (datum.Value, error) {
 	if s.Epoch != "" {
 		if instant, ok := s.Epoch.instant(text); ok {
-			return expr.FromJSON(instant, t)
+			return datum.FromJSON(instant, t)
 		}
 	}
 	date, dated := ScanDate(string(text))
 	if dated && s.Dates != "" {
 		if iso, ok := date.AppendISO(nil, s.Dates); ok {
-			return expr.FromJSON(jsontext.AppendString(nil, iso), t)
+			return datum.FromJSON(jsontext.AppendString(nil, iso), t)
 		}
 	}
-	v, err := expr.FromJSON(jsontext.AppendString(nil, text), t)
+	v, err := datum.FromJSON(jsontext.AppendString(nil, text), t)
 	if p := problem.As(err); p != nil && dated && s.Dates == "" {
 		return v, p.WithHint("say what comes first: dates=dmy, dates=mdy or dates=ymd")
 	}

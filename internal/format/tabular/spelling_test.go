@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
-func typeNamed(t *testing.T, name string) expr.Type {
+func typeNamed(t *testing.T, name string) datum.Type {
 	t.Helper()
-	typ, err := expr.ParseType(name)
+	typ, err := datum.ParseType(name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
 )
 
 // This file writes the values of Parquet and Arrow files as JSON.
@@ -39,7 +40,7 @@ func appendText(dst, text []byte) []byte {
 
 // appendDocument appends the text of a JSON value on one line.
 func appendDocument(dst, text []byte) []byte {
-	if !utf8.Valid(text) || !expr.ValidJSON(string(text)) {
+	if !utf8.Valid(text) || !jsonscan.Valid(string(text)) {
 		panic(badValue("a value of a JSON column is not valid JSON"))
 	}
 	return append(dst, bytes.ReplaceAll(text, []byte("\n"), []byte(" "))...)
@@ -60,11 +61,11 @@ func appendFloat16(dst []byte, bits uint16) []byte {
 	if bits>>15 == 1 {
 		f = -f
 	}
-	return expr.AppendJSON(dst, expr.FloatOf(expr.Real, f))
+	return datum.AppendJSON(dst, datum.FloatOf(datum.Real, f))
 }
 
 // appendTime appends a time or timestamp that is n units after midnight or 1970, with all its digits.
-func appendTime(dst []byte, k expr.Kind, n int64, unit time.Duration) []byte {
+func appendTime(dst []byte, k datum.Kind, n int64, unit time.Duration) []byte {
 	if unit >= time.Microsecond {
 		factor := int64(unit / time.Microsecond)
 		if n > math.MaxInt64/factor || n < math.MinInt64/factor {
@@ -80,27 +81,27 @@ func appendTime(dst []byte, k expr.Kind, n int64, unit time.Duration) []byte {
 }
 
 // appendMicros appends a time or timestamp with 0 to 999 further nanoseconds.
-func appendMicros(dst []byte, k expr.Kind, micros, nanos int64) []byte {
-	if k == expr.Time && (micros < 0 || micros > (24*time.Hour).Microseconds()) {
+func appendMicros(dst []byte, k datum.Kind, micros, nanos int64) []byte {
+	if k == datum.Time && (micros < 0 || micros > (24*time.Hour).Microseconds()) {
 		panic(badValue("a time of day is out of range"))
 	}
 	if nanos == 0 {
-		return expr.AppendJSON(dst, expr.IntOf(k, micros))
+		return datum.AppendJSON(dst, datum.IntOf(k, micros))
 	}
 	fraction := (micros%1e6 + 1e6) % 1e6
-	dst = expr.AppendJSON(dst, expr.IntOf(k, micros-fraction))
+	dst = datum.AppendJSON(dst, datum.IntOf(k, micros-fraction))
 	end := len(bytes.TrimRight(dst, `Z"`))
 	return slices.Insert(dst, end, fmt.Appendf(nil, ".%06d%03d", fraction, nanos)...)
 }
 
 // decimalType returns the type of a column that holds decimals exactly. A negative scale appends
 // zeros to the digits.
-func decimalType(precision, scale int32) expr.Type {
+func decimalType(precision, scale int32) datum.Type {
 	digits := max(precision, scale) - min(scale, 0)
 	if digits > maxPrecision {
-		return expr.Type{Kind: expr.Text}
+		return datum.Type{Kind: datum.Text}
 	}
-	return expr.Type{Kind: expr.Decimal, Precision: uint8(digits), Scale: uint8(max(scale, 0))}
+	return datum.Type{Kind: datum.Decimal, Precision: uint8(digits), Scale: uint8(max(scale, 0))}
 }
 
 // appendDecimal appends n / 10^scale as a JSON string.

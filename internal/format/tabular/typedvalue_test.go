@@ -17,7 +17,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
@@ -146,8 +146,8 @@ func TestRareTypes(t *testing.T) {
 		`1.5`:                               appendFloat16(nil, 0x3E00),
 		`-5.9604645e-08`:                    appendFloat16(nil, 0x8001),
 		`"-Infinity"`:                       appendFloat16(nil, 0xFC00),
-		`"1969-12-31T23:59:59.999999999Z"`:  appendTime(nil, expr.TimestampTZ, -1, time.Nanosecond),
-		`"00:00:00.000000001"`:              appendTime(nil, expr.Time, 1, time.Nanosecond),
+		`"1969-12-31T23:59:59.999999999Z"`:  appendTime(nil, datum.TimestampTZ, -1, time.Nanosecond),
+		`"00:00:00.000000001"`:              appendTime(nil, datum.Time, 1, time.Nanosecond),
 		`"-1200"`:                           appendDecimal(nil, big.NewInt(-12), -2),
 		`"14 months 3 days 10.005 seconds"`: appendInterval(nil, 14, 3, 10005, time.Millisecond),
 		`"-20 seconds"`:                     appendInterval(nil, 0, 0, -20, time.Second),

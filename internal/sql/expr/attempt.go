@@ -1,6 +1,10 @@
 package expr
 
-import "errors"
+import (
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
+)
 
 // attempt is the name of the calls that Attempt makes. No function has this name.
 const attempt = "\x00attempt"
@@ -9,34 +13,12 @@ const attempt = "\x00attempt"
 // is TRY(n). Exceeding the budget remains an error.
 func Attempt(n Node) Node { return Call{Name: attempt, Args: []Node{n}} }
 
-func (c *compiler) bindAttempt(xs []operand) (operand, error) {
-	x, err := c.castTo(xs[0], typeOf(Bool))
+func (c *compiler) bindAttempt(xs []operand.Operand) (operand.Operand, error) {
+	x, err := c.CastTo(xs[0], datum.TypeOfKind(datum.Bool))
 	if err != nil {
 		return x, err
 	}
-	return orNull(x), nil
-}
-
-// orNull returns an operand that is NULL where x fails.
-func orNull(x operand) operand {
-	if x.constant {
-		x.literal = false
-		return x
-	}
-	eval := x.eval
-	return computed(x.typ, func(row Row) (Value, error) {
-		v, err := eval(row)
-		if b, ok := row.(*Budget); ok && b.exceeded {
-			return Value{}, b.err()
-		}
-		if err != nil && errors.As(err, new(ProbeError)) {
-			return Value{}, err
-		}
-		if err != nil {
-			return Value{}, nil //nolint:nilerr // that is what it is for
-		}
-		return v, nil
-	})
+	return builtin.OrNull(x), nil
 }
 
 // lambda is the name of a call that SQL prints as a lambda function of DuckDB. Its arguments are the
@@ -48,12 +30,12 @@ const lambda = "\x00lambda"
 // and 0 for false. ANY is the greatest of these, and ALL the least.
 func withoutJoin(n Node) Node {
 	b, _ := n.(Binary)
-	op, all, ok := quantifier(b.Op)
+	op, all, ok := builtin.Quantifier(b.Op)
 	if !ok {
 		return n
 	}
-	number := func(i int64) Node { return Literal{Value: IntOf(Integer, i)} }
-	yes, no := Literal{Value: BoolOf(true)}, Literal{Value: BoolOf(false)}
+	number := func(i int64) Node { return Literal{Value: datum.IntOf(datum.Integer, i)} }
+	yes, no := Literal{Value: datum.BoolOf(true)}, Literal{Value: datum.BoolOf(false)}
 	element := Column{Name: "list element"}
 	rank := Case{Operand: Binary{Op: op, L: b.L, R: element}, Whens: []When{{yes, number(2)}, {no, number(0)}}, Else: number(1)}
 	ranks := Call{Name: "list_transform", Args: []Node{b.R, Call{Name: lambda, Args: []Node{element, rank}}}}

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -18,7 +19,7 @@ func TestAttemptsRunInDuckDB(t *testing.T) {
 	}
 	defer db.Close()
 	var conditions []string
-	for _, g := range expr.FunctionGroups() {
+	for _, g := range builtin.FunctionGroups() {
 		for _, f := range g.Functions {
 			if !f.Volatile && g.Title != "JSONB" { // plain DuckDB lacks these
 				conditions = append(conditions, "("+f.Example+") IS NOT NULL")

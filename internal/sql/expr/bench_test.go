@@ -1,12 +1,16 @@
 package expr
 
-import "testing"
+import (
+	"testing"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+)
 
 // typicalFilter is status = 'open' AND amount > 100 AND (region IN ('eu', 'us') OR priority >= 3)
 // AND name LIKE 'a%'.
-func typicalFilter() (Node, []Field, Values) {
-	text := func(s string) Node { return Literal{Value: TextOf(s)} }
-	number := func(i int64) Node { return Literal{Value: IntOf(Integer, i)} }
+func typicalFilter() (Node, []datum.Field, datum.Values) {
+	text := func(s string) Node { return Literal{Value: datum.TextOf(s)} }
+	number := func(i int64) Node { return Literal{Value: datum.IntOf(datum.Integer, i)} }
 	n := Binary{
 		Op: "AND",
 		L: Binary{
@@ -24,16 +28,16 @@ func typicalFilter() (Node, []Field, Values) {
 		},
 		R: Binary{Op: "LIKE", L: Column{Name: "name"}, R: text("a%")},
 	}
-	fields := []Field{
-		{"id", typeOf(BigInt)},
-		{"status", typeOf(Text)},
-		{"amount", decimalType(12, 2)},
-		{"region", typeOf(Text)},
-		{"priority", typeOf(Integer)},
-		{"name", typeOf(Text)},
-		{"at", typeOf(TimestampTZ)},
+	fields := []datum.Field{
+		{"id", datum.TypeOfKind(datum.BigInt)},
+		{"status", datum.TypeOfKind(datum.Text)},
+		{"amount", datum.DecimalType(12, 2)},
+		{"region", datum.TypeOfKind(datum.Text)},
+		{"priority", datum.TypeOfKind(datum.Integer)},
+		{"name", datum.TypeOfKind(datum.Text)},
+		{"at", datum.TypeOfKind(datum.TimestampTZ)},
 	}
-	row := Values{IntOf(BigInt, 7), TextOf("open"), DecimalOf(0, 12_345_67, 2), TextOf("us"), IntOf(Integer, 1), TextOf("anna"), IntOf(TimestampTZ, 0)}
+	row := datum.Values{datum.IntOf(datum.BigInt, 7), datum.TextOf("open"), datum.DecimalOf(0, 12_345_67, 2), datum.TextOf("us"), datum.IntOf(datum.Integer, 1), datum.TextOf("anna"), datum.IntOf(datum.TimestampTZ, 0)}
 	return n, fields, row
 }
 
@@ -43,7 +47,7 @@ func BenchmarkMatchTypical(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	var r Row = row
+	var r datum.Row = row
 	b.ReportAllocs()
 	for b.Loop() {
 		if ok, err := p.Match(r); !ok || err != nil {
@@ -53,11 +57,11 @@ func BenchmarkMatchTypical(b *testing.B) {
 }
 
 func BenchmarkMatchEquality(b *testing.B) {
-	p, err := CompileFilter(Binary{Op: "=", L: Column{Name: "id"}, R: Literal{Value: IntOf(Integer, 7)}}, []Field{{"id", typeOf(BigInt)}})
+	p, err := CompileFilter(Binary{Op: "=", L: Column{Name: "id"}, R: Literal{Value: datum.IntOf(datum.Integer, 7)}}, []datum.Field{{"id", datum.TypeOfKind(datum.BigInt)}})
 	if err != nil {
 		b.Fatal(err)
 	}
-	row := Row(Values{IntOf(BigInt, 7)})
+	row := datum.Row(datum.Values{datum.IntOf(datum.BigInt, 7)})
 	b.ReportAllocs()
 	for b.Loop() {
 		if ok, _ := p.Match(row); !ok {
@@ -67,12 +71,12 @@ func BenchmarkMatchEquality(b *testing.B) {
 }
 
 func BenchmarkMatchArithmetic(b *testing.B) {
-	n := Binary{Op: ">", L: Binary{Op: "*", L: Column{Name: "price"}, R: Column{Name: "quantity"}}, R: Literal{Value: IntOf(Integer, 1000)}}
-	p, err := CompileFilter(n, []Field{{"price", decimalType(10, 2)}, {"quantity", typeOf(Integer)}})
+	n := Binary{Op: ">", L: Binary{Op: "*", L: Column{Name: "price"}, R: Column{Name: "quantity"}}, R: Literal{Value: datum.IntOf(datum.Integer, 1000)}}
+	p, err := CompileFilter(n, []datum.Field{{"price", datum.DecimalType(10, 2)}, {"quantity", datum.TypeOfKind(datum.Integer)}})
 	if err != nil {
 		b.Fatal(err)
 	}
-	row := Row(Values{DecimalOf(0, 999_99, 2), IntOf(Integer, 12)})
+	row := datum.Row(datum.Values{datum.DecimalOf(0, 999_99, 2), datum.IntOf(datum.Integer, 12)})
 	b.ReportAllocs()
 	for b.Loop() {
 		if ok, err := p.Match(row); !ok || err != nil {
@@ -92,7 +96,7 @@ func BenchmarkCompileTypical(b *testing.B) {
 }
 
 func BenchmarkCompileEquality(b *testing.B) {
-	n, fields := Binary{Op: "=", L: Column{Name: "id"}, R: Literal{Value: IntOf(Integer, 7)}}, []Field{{"id", typeOf(BigInt)}}
+	n, fields := Binary{Op: "=", L: Column{Name: "id"}, R: Literal{Value: datum.IntOf(datum.Integer, 7)}}, []datum.Field{{"id", datum.TypeOfKind(datum.BigInt)}}
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := CompileFilter(n, fields); err != nil {
@@ -114,19 +118,19 @@ func BenchmarkEncodeDecode(b *testing.B) {
 func BenchmarkFromJSON(b *testing.B) {
 	for _, c := range []struct {
 		name, raw string
-		t         Type
+		t         datum.Type
 	}{
-		{"text", `"hello world"`, typeOf(Text)},
-		{"bigint", `1234567890123`, typeOf(BigInt)},
-		{"decimal", `"12345.67"`, decimalType(12, 2)},
-		{"timestamptz", `"2026-01-01T12:34:56.789Z"`, typeOf(TimestampTZ)},
-		{"json", `{"a":1,"b":[1,2,3]}`, typeOf(JSON)},
+		{"text", `"hello world"`, datum.TypeOfKind(datum.Text)},
+		{"bigint", `1234567890123`, datum.TypeOfKind(datum.BigInt)},
+		{"decimal", `"12345.67"`, datum.DecimalType(12, 2)},
+		{"timestamptz", `"2026-01-01T12:34:56.789Z"`, datum.TypeOfKind(datum.TimestampTZ)},
+		{"json", `{"a":1,"b":[1,2,3]}`, datum.TypeOfKind(datum.JSON)},
 	} {
 		raw := []byte(c.raw)
 		b.Run(c.name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, err := FromJSON(raw, c.t); err != nil {
+				if _, err := datum.FromJSON(raw, c.t); err != nil {
 					b.Fatal(err)
 				}
 			}

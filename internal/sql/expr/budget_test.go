@@ -1,12 +1,13 @@
 package expr
 
 import (
-	"regexp"
 	"runtime"
 	"strings"
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
@@ -22,9 +23,9 @@ func nested(n Node, depth int, wrap func(Node) Node) Node {
 }
 
 func expensiveExpressions() map[string]Node {
-	texts := listType(typeOf(Text))
-	doubles := Cast{X: call("string_split", bin("||", repeated("1,", 30_000), str("1")), str(",")), Type: listType(typeOf(Double))}
-	others := Cast{X: call("string_split", bin("||", repeated("2,", 30_000), str("2")), str(",")), Type: listType(typeOf(Double))}
+	texts := datum.ListType(datum.TypeOfKind(datum.Text))
+	doubles := Cast{X: call("string_split", bin("||", repeated("1,", 30_000), str("1")), str(",")), Type: datum.ListType(datum.TypeOfKind(datum.Double))}
+	others := Cast{X: call("string_split", bin("||", repeated("2,", 30_000), str("2")), str(",")), Type: datum.ListType(datum.TypeOfKind(datum.Double))}
 	many := make([]Node, 2000)
 	for i := range many {
 		many[i] = col("name")
@@ -51,9 +52,9 @@ func expensiveExpressions() map[string]Node {
 		"json":             bin("->", deep, str("$")),
 		"text to list":     Cast{X: bin("||", bin("||", str("["), repeated(",", 2_000_000)), str("]")), Type: texts},
 		"try_cast":         Cast{X: bin("||", bin("||", str("["), repeated(",", 2_000_000)), str("]")), Type: texts, Try: true},
-		"escapes":          nested(repeated("'", 1), 40, func(n Node) Node { return Cast{X: Array{Elems: []Node{n}}, Type: typeOf(Text)} }),
+		"escapes":          nested(repeated("'", 1), 40, func(n Node) Node { return Cast{X: Array{Elems: []Node{n}}, Type: datum.TypeOfKind(datum.Text)} }),
 		"nullif":           nested(col("id"), 60, func(n Node) Node { return call("nullif", n, num(0)) }),
-		"between":          nested(col("open"), 60, func(n Node) Node { return Between{X: n, Low: lit(BoolOf(false)), High: lit(BoolOf(true))} }),
+		"between":          nested(col("open"), 60, func(n Node) Node { return Between{X: n, Low: lit(datum.BoolOf(false)), High: lit(datum.BoolOf(true))} }),
 		"between, in CASE": nested(col("id"), 60, func(n Node) Node { return Case{Whens: []When{{Between{X: n, Low: num(0), High: num(99)}, num(1)}}} }),
 		"case":             nested(col("id"), 60, func(n Node) Node { return Case{Operand: n, Whens: []When{{num(1), num(1)}, {num(2), num(2)}}} }),
 		"folding":          call("string_split", call("repeat", str("x"), num(4_000_000)), str("")),
@@ -98,7 +99,7 @@ func TestBudgetBoundsAllRowsTogether(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		budget, row := DefaultBudget(), Row(ordersRow())
+		budget, row := meter.DefaultBudget(), datum.Row(ordersRow())
 		for i := 0; i < 100_000 && err == nil; i++ {
 			_, err = p.Eval(budget.Over(row))
 		}
@@ -110,7 +111,7 @@ func TestBudgetBoundsAllRowsTogether(t *testing.T) {
 
 func TestLargeValuesBringTheirAllowance(t *testing.T) {
 	row := ordersRow()
-	row[1] = TextOf(strings.Repeat("a word ", 1<<20))
+	row[1] = datum.TextOf(strings.Repeat("a word ", 1<<20))
 	p, err := Compile(call("length", call("replace", call("upper", bin("||", col("name"), col("name"))), str("WORD"), str("x"))), ordersFields())
 	if err != nil {
 		t.Fatal(err)
@@ -125,49 +126,30 @@ func TestLargeValuesBringTheirAllowance(t *testing.T) {
 func TestPricesAreFixed(t *testing.T) {
 	for _, c := range []struct {
 		n            Node
-		compile, run Cost
+		compile, run datum.Cost
 	}{
-		{bin("+", col("id"), num(1)), Cost{768, 96}, Cost{68, 0}},
-		{In{X: col("name"), List: []Node{str("a"), str("b")}}, Cost{1032, 130}, Cost{80, 4}},
-		{call("repeat", col("name"), num(10)), Cost{768, 96}, Cost{124, 44}},
-		{call("lpad", col("name"), num(10), str("x")), Cost{1028, 129}, Cost{104, 17}},
-		{call("replace", col("name"), str("n"), str("mm")), Cost{1036, 131}, Cost{168, 11}},
-		{call("string_split", col("name"), str("n")), Cost{772, 97}, Cost{280, 197}},
-		{call("translate", call("trim", col("name"), str("ab")), str("n"), str("m")), Cost{1552, 196}, Cost{360, 50}},
-		{bin("LIKE", col("name"), str("%n_a")), Cost{784, 100}, Cost{124, 8}},
-		{call("regexp_matches", col("name"), str("n+a")), Cost{5388, 2019}, Cost{296, 7}},
-		{call("regexp_matches", col("name"), str(`^\w{1,50}$`)), Cost{58664, 27754}, Cost{587, 3310}},
-		{call("regexp_replace", col("name"), str("(n)"), str(`\1\1`), str("g")), Cost{4640, 1576}, Cost{879, 568}},
-		{bin("->>", col("data"), str("$.a.b")), Cost{788, 101}, Cost{430, 62}},
-		{call("list_has_any", col("tags"), col("tags")), Cost{768, 96}, Cost{512, 484}},
-		{Cast{X: Cast{X: col("tags"), Type: typeOf(Text)}, Type: listType(typeOf(Text))}, Cost{768, 96}, Cost{1400, 862}},
+		{bin("+", col("id"), num(1)), datum.Cost{Steps: 768, Bytes: 96}, datum.Cost{Steps: 68, Bytes: 0}},
+		{In{X: col("name"), List: []Node{str("a"), str("b")}}, datum.Cost{Steps: 1032, Bytes: 130}, datum.Cost{Steps: 80, Bytes: 4}},
+		{call("repeat", col("name"), num(10)), datum.Cost{Steps: 768, Bytes: 96}, datum.Cost{Steps: 124, Bytes: 44}},
+		{call("lpad", col("name"), num(10), str("x")), datum.Cost{Steps: 1028, Bytes: 129}, datum.Cost{Steps: 104, Bytes: 17}},
+		{call("replace", col("name"), str("n"), str("mm")), datum.Cost{Steps: 1036, Bytes: 131}, datum.Cost{Steps: 168, Bytes: 11}},
+		{call("string_split", col("name"), str("n")), datum.Cost{Steps: 772, Bytes: 97}, datum.Cost{Steps: 280, Bytes: 197}},
+		{call("translate", call("trim", col("name"), str("ab")), str("n"), str("m")), datum.Cost{Steps: 1552, Bytes: 196}, datum.Cost{Steps: 360, Bytes: 50}},
+		{bin("LIKE", col("name"), str("%n_a")), datum.Cost{Steps: 784, Bytes: 100}, datum.Cost{Steps: 124, Bytes: 8}},
+		{call("regexp_matches", col("name"), str("n+a")), datum.Cost{Steps: 5388, Bytes: 2019}, datum.Cost{Steps: 296, Bytes: 7}},
+		{call("regexp_matches", col("name"), str(`^\w{1,50}$`)), datum.Cost{Steps: 58664, Bytes: 27754}, datum.Cost{Steps: 587, Bytes: 3310}},
+		{call("regexp_replace", col("name"), str("(n)"), str(`\1\1`), str("g")), datum.Cost{Steps: 4640, Bytes: 1576}, datum.Cost{Steps: 879, Bytes: 568}},
+		{bin("->>", col("data"), str("$.a.b")), datum.Cost{Steps: 788, Bytes: 101}, datum.Cost{Steps: 430, Bytes: 62}},
+		{call("list_has_any", col("tags"), col("tags")), datum.Cost{Steps: 768, Bytes: 96}, datum.Cost{Steps: 512, Bytes: 484}},
+		{Cast{X: Cast{X: col("tags"), Type: datum.TypeOfKind(datum.Text)}, Type: datum.ListType(datum.TypeOfKind(datum.Text))}, datum.Cost{Steps: 768, Bytes: 96}, datum.Cost{Steps: 1400, Bytes: 862}},
 	} {
 		p, err := CompileStored(c.n, ordersFields())
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := DefaultBudget()
-		if _, err := p.Eval(b.Over(ordersRow())); err != nil || p.Cost() != c.compile || b.spent != c.run {
-			t.Errorf("%s costs %v and %v, want %v and %v (%v)", SQL(c.n), p.Cost(), b.spent, c.compile, c.run, err)
-		}
-	}
-}
-
-func TestTracerFindsTheMatchesOfPackageRegexp(t *testing.T) {
-	for _, source := range []string{`a*b|a`, `a+?`, `^a`, `(?m)^b$`, `\bä?\w*`, `(a|ab)(c|bcd)?`, `x*`, `(?i)B.`, `(?s).$`, `[^a]+`} {
-		p, err := newPattern(DefaultBudget(), source)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, s := range []string{"", "a", "aaab", "abcd", "c\nb\n", " äb ba"} {
-			want := -1
-			if m := regexp.MustCompile(source).FindStringIndex(s); m != nil {
-				want = m[1]
-			}
-			tr := tracer{prog: p.prog, text: s, budget: DefaultBudget(), seen: make([]uint32, len(p.prog.Inst))}
-			if got := tr.search(0); got != want {
-				t.Errorf("%q in %q ends at %d, want %d", source, s, got, want)
-			}
+		b := meter.DefaultBudget()
+		if _, err := p.Eval(b.Over(ordersRow())); err != nil || p.Cost() != c.compile || b.Spent() != c.run {
+			t.Errorf("%s costs %v and %v, want %v and %v (%v)", SQL(c.n), p.Cost(), b.Spent(), c.compile, c.run, err)
 		}
 	}
 }

@@ -2,292 +2,234 @@ package expr
 
 import (
 	"encoding/binary"
-	"errors"
-	"math"
-	"unicode/utf8"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
-// ErrMalformed reports bytes that do not encode a value or node: they are damaged, or of a newer
-// format.
-var ErrMalformed = errors.New("expr: malformed encoding")
+// The first byte of each encoded node.
+const (
+	tagNil byte = iota
+	tagLiteral
+	tagColumn
+	tagParam
+	tagUnary
+	tagBinary
+	tagIn
+	tagBetween
+	tagCase
+	tagCast
+	tagCall
+	tagArray
+)
 
-// nodeVersion is the first byte of an encoded node.
-const nodeVersion = 1
+// Encode returns the binary form of n: a version byte, then the tree in prefix order. Equal trees
+// have equal bytes.
+func Encode(n Node) []byte { return appendNode([]byte{nodeVersion}, n) }
 
-// maxDepth bounds the nesting of nodes and lists, for the decoders and for Compile.
-const maxDepth = 200
-
-// AppendValue appends v's binary form: one byte of kind, then by its physical type
-//
-//	PhysicalBool               1 byte, 0 or 1
-//	PhysicalInt16, 32, 64      zig-zag varint
-//	PhysicalFloat32            4 bytes, little endian IEEE 754
-//	PhysicalFloat64            8 bytes, little endian IEEE 754
-//	PhysicalDecimal            1 byte scale, 16 bytes little endian two's complement
-//	PhysicalUUID               16 bytes
-//	PhysicalBytes              uvarint length, bytes
-//	PhysicalList               uvarint count, values
-//
-// Equal values have equal bytes; every NaN is one value.
-func AppendValue(dst []byte, v Value) []byte {
-	if v.kind >= tinyInt {
-		panic(v.wrong("encoding"))
-	}
-	dst = append(dst, byte(v.kind))
-	switch v.kind.Physical() {
-	case PhysicalNull:
-		return dst
-	case PhysicalBool:
-		return append(dst, byte(v.lo))
-	case PhysicalInt16, PhysicalInt32, PhysicalInt64:
-		return binary.AppendVarint(dst, int64(v.lo))
-	case PhysicalFloat32:
-		return binary.LittleEndian.AppendUint32(dst, math.Float32bits(float32(canonicalNaN(v.float()))))
-	case PhysicalFloat64:
-		return binary.LittleEndian.AppendUint64(dst, math.Float64bits(canonicalNaN(v.float())))
-	case PhysicalDecimal:
-		dst = binary.LittleEndian.AppendUint64(append(dst, v.scale), v.lo)
-		return binary.LittleEndian.AppendUint64(dst, v.hi)
-	case PhysicalUUID:
-		return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, v.hi), v.lo)
-	case PhysicalBytes:
-		return append(binary.AppendUvarint(dst, uint64(len(v.str))), v.str...)
-	case PhysicalList:
-		dst = binary.AppendUvarint(dst, uint64(len(*v.list)))
-		for _, e := range *v.list {
-			dst = AppendValue(dst, e)
-		}
-		return dst
-	default:
-		panic(v.wrong("encoding"))
-	}
+func appendString(dst []byte, s string) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }
 
-func canonicalNaN(f float64) float64 {
-	if f != f {
-		return math.NaN()
+func appendFlag(dst []byte, b bool) []byte {
+	if b {
+		return append(dst, 1)
 	}
-	return f
+	return append(dst, 0)
 }
 
-// DecodeValue reads a value from the beginning of src and returns the number of bytes it took. The
-// error wraps ErrMalformed. No input makes it panic or allocate without bound.
-func DecodeValue(src []byte) (Value, int, error) {
-	d := decoder{src: src}
-	v := d.value(0)
-	if d.err != nil {
-		return Value{}, 0, d.err
-	}
-	return v, d.pos, nil
-}
-
-// decoder reads from src. After the first error, which it keeps, it returns zero values.
-type decoder struct {
-	src []byte
-	pos int
-	err error
-}
-
-func (d *decoder) fail() { d.failWith(ErrMalformed) }
-
-func (d *decoder) failWith(err error) {
-	if d.err == nil {
-		d.err = err
-	}
-	d.pos = len(d.src)
-}
-
-func (d *decoder) byte() byte {
-	if d.pos >= len(d.src) {
-		d.fail()
-		return 0
-	}
-	d.pos++
-	return d.src[d.pos-1]
-}
-
-func (d *decoder) take(n uint64) []byte {
-	if n > uint64(len(d.src)-d.pos) {
-		d.fail()
-		return nil
-	}
-	b := d.src[d.pos : d.pos+int(n)]
-	d.pos += int(n)
-	return b
-}
-
-// fixed takes n bytes. It returns zeros if there are fewer.
-func (d *decoder) fixed(n int) []byte {
-	if b := d.take(uint64(n)); b != nil {
-		return b
-	}
-	return make([]byte, n)
-}
-
-func (d *decoder) uvarint() uint64 {
-	u, n := binary.Uvarint(d.src[d.pos:])
-	if n <= 0 || n > 1 && d.src[d.pos+n-1] == 0 {
-		d.fail()
-		return 0
-	}
-	d.pos += n
-	return u
-}
-
-func (d *decoder) varint() int64 {
-	u := d.uvarint()
-	return int64(u>>1) ^ -int64(u&1)
-}
-
-// count reads the number of items that follow, each of which takes at least one byte.
-func (d *decoder) count() int {
-	n := d.uvarint()
-	if n > uint64(len(d.src)-d.pos) {
-		d.fail()
-		return 0
-	}
-	return int(n)
-}
-
-func (d *decoder) string() string { return string(d.take(d.uvarint())) }
-
-func (d *decoder) text() string {
-	s := d.string()
-	if !utf8.ValidString(s) {
-		d.fail()
-	}
-	return s
-}
-
-func (d *decoder) value(depth int) Value {
-	if depth > maxDepth {
-		d.fail()
-		return Value{}
-	}
-	k := Kind(d.byte())
-	if !k.isKnown() {
-		d.failWith(ErrUnknown)
-		return Value{}
-	}
-	if k >= tinyInt {
-		d.fail()
-		return Value{}
-	}
-	switch k.Physical() {
-	case PhysicalNull:
-		return Value{}
-	case PhysicalBool:
-		b := d.byte()
-		if b > 1 {
-			d.fail()
-		}
-		return BoolOf(b == 1)
-	case PhysicalInt16, PhysicalInt32, PhysicalInt64:
-		return d.integer(k)
-	case PhysicalFloat32:
-		return FloatOf(k, canonicalNaN(float64(math.Float32frombits(binary.LittleEndian.Uint32(d.fixed(4))))))
-	case PhysicalFloat64:
-		return FloatOf(k, canonicalNaN(math.Float64frombits(binary.LittleEndian.Uint64(d.fixed(8)))))
-	case PhysicalDecimal:
-		return d.decimal()
-	case PhysicalUUID:
-		return UUIDOf([16]byte(d.fixed(16)))
-	case PhysicalBytes:
-		return d.bytes(k)
-	case PhysicalList:
-		return d.list(depth)
-	default: // no kind
-		d.fail()
-		return Value{}
-	}
-}
-
-func (d *decoder) bytes(k Kind) Value {
-	s := d.string()
-	if d.err == nil && (k.IsJSON() && !ValidJSON(s) || (k == Text || k == Interval) && !utf8.ValidString(s)) {
-		d.fail()
-	}
-	return StringOf(k, s)
-}
-
-func (d *decoder) integer(k Kind) Value {
-	i := d.varint()
-	low, high := intRange(k)
-	if i < low || i > high {
-		d.fail()
-		return Value{}
-	}
-	return IntOf(k, i)
-}
-
-func (d *decoder) decimal() Value {
-	scale := d.byte()
-	b := d.fixed(16)
-	u := int128{lo: binary.LittleEndian.Uint64(b), hi: int64(binary.LittleEndian.Uint64(b[8:]))}
-	if scale > maxPrecision || !fits(u, maxPrecision) {
-		d.fail()
-	}
-	return decimalOf(u, scale)
-}
-
-func (d *decoder) list(depth int) Value {
-	n := d.count()
-	vs := make([]Value, 0, min(n, 64))
-	elem := Null
-	for range n {
-		v := d.value(depth + 1)
-		if d.err != nil {
-			return Value{}
-		}
-		if v.kind != Null {
-			if elem != Null && elem != v.kind {
-				d.fail()
-				return Value{}
-			}
-			elem = v.kind
-		}
-		vs = append(vs, v)
-	}
-	return ListOf(vs)
-}
-
-func appendType(dst []byte, t Type) []byte {
-	if t.Enum != nil {
-		return appendEnum(append(dst, byte(enumTag)), t.Enum)
-	}
-	dst = append(dst, byte(t.Kind))
-	if t.Kind == Decimal {
-		return append(dst, t.Precision, t.Scale)
-	}
-	if t.Kind == List {
-		return appendType(dst, *t.Elem)
+func appendNodes(dst []byte, ns []Node) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(ns)))
+	for _, n := range ns {
+		dst = appendNode(dst, n)
 	}
 	return dst
 }
 
-func (d *decoder) typ() Type {
-	var t Type
-	for depth := 0; ; depth++ {
-		k := Kind(d.byte())
-		if k == List && depth < maxTypeDepth {
-			continue
-		}
-		if t = typeOf(k); k == enumTag {
-			t = d.enum()
-		}
-		if k == Decimal {
-			t.Precision, t.Scale = d.byte(), d.byte()
-		}
-		if !t.IsKnown() {
-			d.failWith(ErrUnknown)
-		}
-		if !t.Valid() {
-			d.fail()
-			return Type{Kind: Text}
-		}
-		for ; depth > 0; depth-- {
-			t = listType(t)
-		}
-		return t
+func appendNode(dst []byte, n Node) []byte {
+	switch n := n.(type) {
+	case nil:
+		return append(dst, tagNil)
+	case Literal:
+		return datum.AppendValue(append(dst, tagLiteral), n.Value)
+	case Column:
+		return appendString(append(dst, tagColumn), n.Name)
+	case Param:
+		return binary.AppendUvarint(append(dst, tagParam), uint64(n.Number))
+	case Unary:
+		return appendNode(appendString(append(dst, tagUnary), n.Op), n.X)
+	case Binary:
+		return appendNode(appendNode(appendString(append(dst, tagBinary), n.Op), n.L), n.R)
+	case In:
+		return appendNodes(appendNode(appendFlag(append(dst, tagIn), n.Not), n.X), n.List)
+	case Between:
+		dst = appendNode(appendFlag(append(dst, tagBetween), n.Not), n.X)
+		return appendNode(appendNode(dst, n.Low), n.High)
+	case Case:
+		return appendCase(dst, n)
+	case Cast:
+		return appendNode(datum.AppendType(appendFlag(append(dst, tagCast), n.Try), n.Type), n.X)
+	case Call:
+		return appendNodes(appendString(append(dst, tagCall), n.Name), n.Args)
+	case Array:
+		return appendNodes(append(dst, tagArray), n.Elems)
 	}
+	panic("expr: encoding of a foreign node")
 }
+
+func appendCase(dst []byte, n Case) []byte {
+	dst = appendNode(append(dst, tagCase), n.Operand)
+	dst = binary.AppendUvarint(dst, uint64(len(n.Whens)))
+	for _, w := range n.Whens {
+		dst = appendNode(appendNode(dst, w.Cond), w.Then)
+	}
+	return appendNode(dst, n.Else)
+}
+
+// Decode reads a node that Encode wrote. The error wraps ErrMalformed. No input makes it panic or
+// allocate without bound.
+func Decode(src []byte) (Node, error) {
+	d := nodeDecoder{datum.NewDecoder(src)}
+	if d.Byte() != nodeVersion {
+		d.FailWith(datum.ErrUnknown)
+		return nil, d.Err()
+	}
+	n := d.node(0)
+	if !d.AtEnd() {
+		d.Fail()
+	}
+	if d.Err() != nil {
+		return nil, d.Err()
+	}
+	return n, nil
+}
+
+type nodeDecoder struct{ datum.Decoder }
+
+func (d *nodeDecoder) flag() bool {
+	b := d.Byte()
+	if b > 1 {
+		d.Fail()
+	}
+	return b == 1
+}
+
+func (d *nodeDecoder) nodes(depth int) []Node {
+	n := d.Count()
+	ns := make([]Node, 0, min(n, 64))
+	for range n {
+		ns = append(ns, d.node(depth))
+		if d.Err() != nil {
+			return nil
+		}
+	}
+	return ns
+}
+
+// node reads a node. It fails for tagNil.
+func (d *nodeDecoder) node(depth int) Node {
+	n := d.optional(depth)
+	if n == nil {
+		d.Fail()
+	}
+	return n
+}
+
+// optional reads a node, or returns nil for tagNil.
+func (d *nodeDecoder) optional(depth int) Node {
+	if depth > datum.MaxDepth {
+		d.Fail()
+	}
+	depth++
+	switch d.Byte() {
+	case tagNil:
+		return nil
+	case tagLiteral:
+		return Literal{Value: d.Value(depth)}
+	case tagColumn:
+		return Column{Name: d.Text()}
+	case tagParam:
+		return Param{Number: d.number()}
+	case tagUnary:
+		return Unary{Op: d.Text(), X: d.node(depth)}
+	case tagBinary:
+		return Binary{Op: d.Text(), L: d.node(depth), R: d.node(depth)}
+	case tagIn:
+		return In{Not: d.flag(), X: d.node(depth), List: d.nodes(depth)}
+	case tagBetween:
+		return Between{Not: d.flag(), X: d.node(depth), Low: d.node(depth), High: d.node(depth)}
+	case tagCase:
+		return d.caseNode(depth)
+	case tagCast:
+		return Cast{Try: d.flag(), Type: d.Type(), X: d.node(depth)}
+	case tagCall:
+		return Call{Name: d.Text(), Args: d.nodes(depth)}
+	case tagArray:
+		return Array{Elems: d.nodes(depth)}
+	}
+	d.FailWith(datum.ErrUnknown)
+	return nil
+}
+
+func (d *nodeDecoder) number() int {
+	n := d.Uvarint()
+	if n == 0 || n > 1<<16 {
+		d.Fail()
+	}
+	return int(n)
+}
+
+func (d *nodeDecoder) caseNode(depth int) Node {
+	c := Case{Operand: d.optional(depth)}
+	n := d.Count()
+	for range n {
+		w := When{Cond: d.node(depth), Then: d.node(depth)}
+		if d.Err() != nil {
+			return nil
+		}
+		c.Whens = append(c.Whens, w)
+	}
+	c.Else = d.optional(depth)
+	return c
+}
+
+// Size returns about how many bytes Encode makes of a tree, which may be nil, without making them.
+func Size(n Node) int {
+	switch n := n.(type) {
+	case Literal:
+		return 2 + int(datum.CostOf(n.Value).Steps/datum.StepsToPass)
+	case Column:
+		return 2 + len(n.Name)
+	case Unary:
+		return 2 + Size(n.X)
+	case Binary:
+		return 2 + Size(n.L) + Size(n.R)
+	case In:
+		return Size(n.X) + sizeOfAll(n.List)
+	case Between:
+		return 2 + Size(n.X) + Size(n.Low) + Size(n.High)
+	case Case:
+		size := 2 + Size(n.Operand) + Size(n.Else)
+		for _, w := range n.Whens {
+			size += Size(w.Cond) + Size(w.Then)
+		}
+		return size
+	case Cast:
+		return 2 + Size(n.X)
+	case Call:
+		return len(n.Name) + sizeOfAll(n.Args)
+	case Array:
+		return sizeOfAll(n.Elems)
+	}
+	return 0
+}
+
+func sizeOfAll(ns []Node) int {
+	size := 2
+	for _, n := range ns {
+		size += Size(n)
+	}
+	return size
+}
+
+// nodeVersion is the first byte of an encoded node.
+const nodeVersion = 1

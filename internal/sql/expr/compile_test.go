@@ -5,39 +5,41 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 func col(name string) Node          { return Column{Name: name} }
-func lit(v Value) Node              { return Literal{Value: v} }
-func num(i int64) Node              { return lit(IntOf(Integer, i)) }
-func str(s string) Node             { return lit(TextOf(s)) }
+func lit(v datum.Value) Node        { return Literal{Value: v} }
+func num(i int64) Node              { return lit(datum.IntOf(datum.Integer, i)) }
+func str(s string) Node             { return lit(datum.TextOf(s)) }
 func null() Node                    { return Literal{} }
 func bin(op string, l, r Node) Node { return Binary{Op: op, L: l, R: r} }
 func call(name string, args ...Node) Node {
 	return Call{Name: name, Args: args}
 }
 
-func ordersFields() []Field {
-	return []Field{
-		{"id", typeOf(BigInt)},
-		{"name", typeOf(Text)},
-		{"price", decimalType(10, 2)},
-		{"at", typeOf(Timestamp)},
-		{"open", typeOf(Bool)},
-		{"data", typeOf(JSON)},
-		{"tags", listType(typeOf(Text))},
-		{"score", typeOf(Double)},
-		{"day", typeOf(Date)},
-		{"small", typeOf(SmallInt)},
+func ordersFields() []datum.Field {
+	return []datum.Field{
+		{"id", datum.TypeOfKind(datum.BigInt)},
+		{"name", datum.TypeOfKind(datum.Text)},
+		{"price", datum.DecimalType(10, 2)},
+		{"at", datum.TypeOfKind(datum.Timestamp)},
+		{"open", datum.TypeOfKind(datum.Bool)},
+		{"data", datum.TypeOfKind(datum.JSON)},
+		{"tags", datum.ListType(datum.TypeOfKind(datum.Text))},
+		{"score", datum.TypeOfKind(datum.Double)},
+		{"day", datum.TypeOfKind(datum.Date)},
+		{"small", datum.TypeOfKind(datum.SmallInt)},
 	}
 }
 
-func ordersRow() Values {
-	return Values{
-		IntOf(BigInt, 42), TextOf("anna"), DecimalOf(0, 1250, 2), IntOf(Timestamp, 1577836800_000000),
+func ordersRow() datum.Values {
+	return datum.Values{
+		datum.IntOf(datum.BigInt, 42), datum.TextOf("anna"), datum.DecimalOf(0, 1250, 2), datum.IntOf(datum.Timestamp, 1577836800_000000),
 		{},
-		JSONOf(`{"a":{"b":[1,"x"]}}`),
-		ListOf([]Value{TextOf("a"), {}, TextOf("b")}), FloatOf(Double, 0.5), IntOf(Date, 18262), IntOf(SmallInt, 7),
+		datum.JSONOf(`{"a":{"b":[1,"x"]}}`),
+		datum.ListOf([]datum.Value{datum.TextOf("a"), {}, datum.TextOf("b")}), datum.FloatOf(datum.Double, 0.5), datum.IntOf(datum.Date, 18262), datum.IntOf(datum.SmallInt, 7),
 	}
 }
 
@@ -48,7 +50,7 @@ func TestEval(t *testing.T) {
 	}{
 		{bin("=", col("id"), num(42)), "BOOLEAN true"},
 		{bin("=", col("id"), str("42")), "BOOLEAN true"},
-		{bin("<", col("id"), lit(decimalOf(pow10(30), 0))), "BOOLEAN true"},
+		{bin("<", col("id"), lit(datum.ScaledOf(numeric.Pow10(30), 0))), "BOOLEAN true"},
 		{bin("=", col("name"), null()), "BOOLEAN NULL"},
 		{bin("IS NOT DISTINCT FROM", col("open"), null()), "BOOLEAN true"},
 		{bin("=", col("at"), str("2020-01-01")), "BOOLEAN true"},
@@ -61,7 +63,7 @@ func TestEval(t *testing.T) {
 		{bin("*", col("price"), col("price")), "DECIMAL(18,4) 156.2500"},
 		{bin("+", col("small"), num(1)), "SMALLINT 8"},
 		{bin("+", col("small"), num(40000)), "INTEGER 40007"},
-		{bin("-", col("day"), lit(IntOf(Date, 18261))), "BIGINT 1"},
+		{bin("-", col("day"), lit(datum.IntOf(datum.Date, 18261))), "BIGINT 1"},
 		{bin("+", col("day"), num(1)), "DATE 2020-01-02"},
 		{bin("||", col("name"), col("id")), "TEXT anna42"},
 		{bin("LIKE", col("name"), str("a__a")), "BOOLEAN true"},
@@ -73,7 +75,7 @@ func TestEval(t *testing.T) {
 		{call("list_contains", col("tags"), str("b")), "BOOLEAN true"},
 		{call("list_extract", col("tags"), num(-1)), "TEXT b"},
 		{call("len", col("tags")), "BIGINT 3"},
-		{call("coalesce", col("open"), lit(BoolOf(false))), "BOOLEAN false"},
+		{call("coalesce", col("open"), lit(datum.BoolOf(false))), "BOOLEAN false"},
 		{call("nullif", col("id"), num(42)), "BIGINT NULL"},
 		{call("greatest", col("id"), null(), num(100)), "BIGINT 100"},
 		{call("sign", col("price")), "SMALLINT 1"},
@@ -83,13 +85,13 @@ func TestEval(t *testing.T) {
 		{call("epoch_ms", col("at")), "BIGINT 1577836800000"},
 		{call("upper", str("straße")), "TEXT STRAẞE"},
 		{Case{Operand: col("name"), Whens: []When{{str("x"), num(1)}, {str("anna"), num(2)}}}, "INTEGER 2"},
-		{Cast{X: str("x"), Type: typeOf(Integer), Try: true}, "INTEGER NULL"},
-		{Cast{X: col("score"), Type: decimalType(3, 1)}, "DECIMAL(3,1) 0.5"},
+		{Cast{X: str("x"), Type: datum.TypeOfKind(datum.Integer), Try: true}, "INTEGER NULL"},
+		{Cast{X: col("score"), Type: datum.DecimalType(3, 1)}, "DECIMAL(3,1) 0.5"},
 		{In{X: col("id"), List: []Node{num(1), null()}}, "BOOLEAN NULL"},
 		{In{X: col("name"), List: []Node{str("a"), str("b"), str("c"), str("d"), str("e"), str("f"), str("g"), str("h"), str("anna")}, Not: true}, "BOOLEAN false"},
 		{Between{X: col("id"), Low: num(1), High: num(41), Not: true}, "BOOLEAN true"},
-		{Array{Elems: []Node{num(1), lit(DecimalOf(0, 25, 1))}}, "DECIMAL(11,1)[] [1.0, 2.5]"},
-		{lit(decimalOf(pow10(20), 0)), "DECIMAL(38,0) 100000000000000000000"},
+		{Array{Elems: []Node{num(1), lit(datum.DecimalOf(0, 25, 1))}}, "DECIMAL(11,1)[] [1.0, 2.5]"},
+		{lit(datum.ScaledOf(numeric.Pow10(20), 0)), "DECIMAL(38,0) 100000000000000000000"},
 		{null(), "NULL NULL"},
 	} {
 		p, err := Compile(c.n, ordersFields())
@@ -105,8 +107,8 @@ func TestEval(t *testing.T) {
 }
 
 func TestThreeValuedLogic(t *testing.T) {
-	values := map[string]Value{"true": BoolOf(true), "false": BoolOf(false), "NULL": {}}
-	fields := []Field{{"a", typeOf(Bool)}, {"b", typeOf(Bool)}}
+	values := map[string]datum.Value{"true": datum.BoolOf(true), "false": datum.BoolOf(false), "NULL": {}}
+	fields := []datum.Field{{"a", datum.TypeOfKind(datum.Bool)}, {"b", datum.TypeOfKind(datum.Bool)}}
 	for _, c := range []struct{ a, b, and, or string }{
 		{"true", "true", "true", "true"},
 		{"true", "false", "false", "true"},
@@ -127,7 +129,7 @@ func TestThreeValuedLogic(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				row := Values{values[c.a], values[c.b]}
+				row := datum.Values{values[c.a], values[c.b]}
 				if v, err := p.Eval(row); err != nil || v.String() != want {
 					t.Errorf("%s %s %s as %s: got %s, want %s", c.a, op, c.b, SQL(n), v, want)
 				}
@@ -145,11 +147,11 @@ func TestThreeValuedLogic(t *testing.T) {
 
 // spyRow records which columns are read.
 type spyRow struct {
-	Values
+	datum.Values
 	read map[int]bool
 }
 
-func (r spyRow) Column(i int) Value {
+func (r spyRow) Column(i int) datum.Value {
 	r.read[i] = true
 	return r.Values[i]
 }
@@ -162,8 +164,8 @@ func TestColumnsAreReadLazily(t *testing.T) {
 	}{
 		{bin("AND", Unary{Op: "NOT", X: isAnna}, overflows), []int{1}},
 		{bin("OR", isAnna, overflows), []int{1}},
-		{bin("AND", bin("=", col("open"), lit(BoolOf(true))), overflows), []int{4}},
-		{Case{Whens: []When{{isAnna, lit(BoolOf(true))}}, Else: overflows}, []int{1}},
+		{bin("AND", bin("=", col("open"), lit(datum.BoolOf(true))), overflows), []int{4}},
+		{Case{Whens: []When{{isAnna, lit(datum.BoolOf(true))}}, Else: overflows}, []int{1}},
 		{call("coalesce", isAnna, overflows), []int{1}},
 	} {
 		p, err := CompileFilter(c.n, ordersFields())
@@ -185,7 +187,7 @@ func TestColumnsAreReadLazily(t *testing.T) {
 
 func TestCompileRefuses(t *testing.T) {
 	deep := col("open")
-	for range maxDepth + 1 {
+	for range datum.MaxDepth + 1 {
 		deep = Unary{Op: "NOT", X: deep}
 	}
 	for _, c := range []struct {
@@ -204,7 +206,7 @@ func TestCompileRefuses(t *testing.T) {
 		{bin("=", col("day"), col("open")), problem.TypeMismatch, "BOOLEAN"},
 		{bin("+", col("name"), num(1)), problem.TypeMismatch, "no operator +"},
 		{bin("+", col("open"), num(1)), problem.TypeMismatch, "no operator +"},
-		{bin("/", bin("-", col("at"), col("at")), Literal{Value: IntOf(Integer, 2)}), problem.Unsupported, "INTERVAL / INTEGER"},
+		{bin("/", bin("-", col("at"), col("at")), Literal{Value: datum.IntOf(datum.Integer, 2)}), problem.Unsupported, "INTERVAL / INTEGER"},
 		{Unary{Op: "NOT", X: col("name")}, "", ""},
 		{Unary{Op: "-", X: col("name")}, problem.TypeMismatch, "no operator -"},
 		{bin("->", col("data"), col("name")), problem.Unsupported, "constant key or path"},
@@ -212,8 +214,8 @@ func TestCompileRefuses(t *testing.T) {
 		{call("lower", col("id")), problem.TypeMismatch, "no function lower(BIGINT)"},
 		{call("date_part", col("name"), col("day")), problem.Unsupported, "constant"},
 		{call("date_part", str("fortnight"), col("day")), problem.InvalidValue, "fortnight"},
-		{Cast{X: col("day"), Type: typeOf(Integer)}, problem.TypeMismatch, "cannot cast DATE to INTEGER"},
-		{Cast{X: col("day"), Type: Type{Kind: Decimal}}, problem.Unsupported, "cannot cast to"},
+		{Cast{X: col("day"), Type: datum.TypeOfKind(datum.Integer)}, problem.TypeMismatch, "cannot cast DATE to INTEGER"},
+		{Cast{X: col("day"), Type: datum.Type{Kind: datum.Decimal}}, problem.Unsupported, "cannot cast to"},
 		{Param{Number: 1}, problem.BadRequest, "$1"},
 		{In{X: col("id")}, problem.SyntaxError, "at least one"},
 		{deep, problem.Unsupported, "nested"},
@@ -241,8 +243,8 @@ func TestEvalFails(t *testing.T) {
 	}{
 		{bin("+", col("id"), num(9223372036854775807)), problem.OutOfRange, "42 + 9223372036854775807 is out of the range of BIGINT"},
 		{bin("*", col("small"), num(32000)), problem.OutOfRange, "SMALLINT"},
-		{Cast{X: col("name"), Type: typeOf(Integer)}, problem.InvalidValue, `"anna" is not a valid INTEGER`},
-		{Cast{X: col("id"), Type: decimalType(2, 1)}, problem.OutOfRange, "42 is out of the range of DECIMAL(2,1)"},
+		{Cast{X: col("name"), Type: datum.TypeOfKind(datum.Integer)}, problem.InvalidValue, `"anna" is not a valid INTEGER`},
+		{Cast{X: col("id"), Type: datum.DecimalType(2, 1)}, problem.OutOfRange, "42 is out of the range of DECIMAL(2,1)"},
 	} {
 		p, err := Compile(c.n, ordersFields())
 		if err != nil {
@@ -257,7 +259,7 @@ func TestEvalFails(t *testing.T) {
 
 func TestBind(t *testing.T) {
 	n := bin("AND", bin("=", col("id"), Param{Number: 2}), In{X: col("name"), List: []Node{Param{Number: 1}}})
-	bound, err := Bind(n, []Value{TextOf("anna"), IntOf(BigInt, 42)})
+	bound, err := Bind(n, []datum.Value{datum.TextOf("anna"), datum.IntOf(datum.BigInt, 42)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -268,7 +270,7 @@ func TestBind(t *testing.T) {
 	if ok, err := p.Match(ordersRow()); !ok || err != nil {
 		t.Errorf("got %v, %v", ok, err)
 	}
-	if _, err := Bind(n, []Value{TextOf("anna")}); !problem.Is(err, problem.BadRequest) {
+	if _, err := Bind(n, []datum.Value{datum.TextOf("anna")}); !problem.Is(err, problem.BadRequest) {
 		t.Errorf("a missing parameter: got %v", err)
 	}
 	if SQL(n) != `(("id" = $2) AND ("name" IN ($1)))` {
@@ -292,11 +294,63 @@ func TestCompileFilterCasts(t *testing.T) {
 }
 
 func TestColumnNamesIgnoreCase(t *testing.T) {
-	fields := []Field{{"Id", typeOf(Integer)}, {"id", typeOf(Text)}}
+	fields := []datum.Field{{"Id", datum.TypeOfKind(datum.Integer)}, {"id", datum.TypeOfKind(datum.Text)}}
 	for name, want := range map[string]string{"Id": "INTEGER", "id": "TEXT", "ID": "INTEGER"} {
 		p, err := Compile(col(name), fields)
 		if err != nil || p.Type().String() != want {
 			t.Errorf("%s: got %v, %v, want %s", name, p.Type(), err, want)
+		}
+	}
+}
+
+func TestMatchDoesNotAllocate(t *testing.T) {
+	n, fields, values := typicalFilter()
+	p, err := CompileFilter(n, fields)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var row datum.Row = values
+	if allocs := testing.AllocsPerRun(100, func() { _, _ = p.Match(row) }); allocs != 0 {
+		t.Errorf("%v allocations", allocs)
+	}
+}
+
+func TestMadeTextIsLimited(t *testing.T) {
+	long := call("replace", col("name"), str("a"), col("data"))
+	p, err := Compile(long, []datum.Field{{"name", datum.TypeOfKind(datum.Text)}, {"data", datum.TypeOfKind(datum.Text)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	big := datum.TextOf(strings.Repeat("a", 1<<20))
+	if _, err := p.Eval(datum.Values{big, big}); !problem.Is(err, problem.OutOfRange) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// TestMisread compiles expressions that DuckDB reads as being about a day in the year 1.
+func TestMisread(t *testing.T) {
+	t.Parallel()
+	short := str("1/2/24")
+	for _, n := range []Node{
+		bin("=", col("day"), short), bin("<", short, col("day")),
+		Cast{X: short, Type: datum.TypeOfKind(datum.Date)},
+		In{X: col("day"), List: []Node{str("2024-01-31"), short}},
+		Between{X: col("day"), Low: short, High: str("2024-01-31")},
+		call("coalesce", col("day"), short), bin("AND", bin("=", col("id"), num(1)), bin("=", col("day"), short)),
+	} {
+		p, err := Compile(n, ordersFields())
+		if err != nil {
+			t.Errorf("%s: stored expressions have to compile: %v", SQL(n), err)
+		} else if err := p.Misread(); !problem.Is(err, problem.InvalidValue) || !strings.Contains(err.Error(), "four digits") {
+			t.Errorf("%s: %v", SQL(n), err)
+		}
+	}
+	for _, n := range []Node{
+		bin("=", col("day"), str("2024-01-31")), bin("=", col("day"), str("44-03-15 (BC)")), bin("=", col("name"), short),
+		Cast{X: short, Type: datum.TypeOfKind(datum.Date), Try: true},
+	} {
+		if p, err := Compile(n, ordersFields()); err != nil || p.Misread() != nil {
+			t.Errorf("%s: %v", SQL(n), err)
 		}
 	}
 }

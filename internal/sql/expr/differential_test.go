@@ -13,6 +13,8 @@ import (
 	_ "github.com/duckdb/duckdb-go/v2"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
@@ -45,7 +47,7 @@ func newOracle(t *testing.T, g *generator) *oracle {
 			var cells []string
 			for i, v := range row {
 				cell := SQL(Literal{Value: v})
-				if v.Kind() == Text || v.Kind() == List {
+				if v.Kind() == datum.Text || v.Kind() == datum.List {
 					cell = "CAST(" + cell + " AS " + g.fields[i].Type.String() + ")"
 				}
 				cells = append(cells, cell)
@@ -90,8 +92,8 @@ func (o *oracle) filter(where string) ([]string, error) {
 }
 
 // compilePlain compiles with the casts of a plain DuckDB, which the oracle is.
-func compilePlain(n Node, fields []Field, filter bool) (*Program, error) {
-	return (&compiler{fields: fields, plainCasts: true}).compile(n, filter)
+func compilePlain(n Node, fields []datum.Field, filter bool) (*Program, error) {
+	return (&compiler{Builder: operand.Builder{Fields: fields, PlainCasts: true}}).compile(n, filter)
 }
 
 // tally counts the outcomes of a differential run.
@@ -123,18 +125,18 @@ func refusal(err error) bool {
 // faulty reports whether n computes something on a row that DuckDB gets wrong: a NaN that is in no
 // column has the sign that the processor gives it, which its text shows, a float just beyond an
 // integer type wraps around, and any word after a time is taken for a time zone.
-func faulty(n Node, fields []Field, row Values) bool {
+func faulty(n Node, fields []datum.Field, row datum.Values) bool {
 	found := false
 	Rewrite(n, func(n Node) Node {
 		if _, ok := n.(Column); ok || found {
 			return n
 		}
-		if c, ok := n.(Cast); ok && (isInteger(c.Type.Kind) && wraps(c, fields, row) || readsWordAsZone(c, fields, row)) {
+		if c, ok := n.(Cast); ok && (c.Type.Kind.IsInteger() && wraps(c, fields, row) || readsWordAsZone(c, fields, row)) {
 			found = true
 		}
 		if p, err := compilePlain(n, fields, false); err == nil {
 			v, _ := p.Eval(row)
-			found = found || isFloat(v.kind) && v.float() != v.float() || v.kind == Text && v.str == "nan"
+			found = found || v.Kind().IsFloat() && v.RawFloat() != v.RawFloat() || v.Kind() == datum.Text && v.RawString() == "nan"
 		}
 		return n
 	})
@@ -143,26 +145,26 @@ func faulty(n Node, fields []Field, row Values) bool {
 
 // readsWordAsZone reports whether c casts a text to a time in which a word follows the time. DuckDB
 // takes the word for a time zone.
-func readsWordAsZone(c Cast, fields []Field, row Values) bool {
+func readsWordAsZone(c Cast, fields []datum.Field, row datum.Values) bool {
 	p, err := compilePlain(c.X, fields, false)
-	if err != nil || c.Type.Kind != Date && c.Type.Kind != Time && c.Type.Kind != Timestamp {
+	if err != nil || c.Type.Kind != datum.Date && c.Type.Kind != datum.Time && c.Type.Kind != datum.Timestamp {
 		return false
 	}
 	v, err := p.Eval(row)
-	return err == nil && v.kind == Text && wordAfterTime.MatchString(v.str)
+	return err == nil && v.Kind() == datum.Text && wordAfterTime.MatchString(v.RawString())
 }
 
-func wraps(c Cast, fields []Field, row Values) bool {
+func wraps(c Cast, fields []datum.Field, row datum.Values) bool {
 	p, err := compilePlain(c.X, fields, false)
 	if err != nil {
 		return false
 	}
 	v, err := p.Eval(row)
-	_, high := intRange(c.Type.Kind)
-	return err == nil && isFloat(v.kind) && v.float() > float64(high) && v.float() < float64(high)+1
+	_, high := datum.IntRange(c.Type.Kind)
+	return err == nil && v.Kind().IsFloat() && v.RawFloat() > float64(high) && v.RawFloat() < float64(high)+1
 }
 
-func matching(p *Program, rows []Values) ([]string, error) {
+func matching(p *Program, rows []datum.Values) ([]string, error) {
 	var ids []string
 	for _, row := range rows {
 		ok, err := p.Match(row)
@@ -178,7 +180,7 @@ func matching(p *Program, rows []Values) ([]string, error) {
 
 // failsSomewhere reports whether a part of n is refused or fails on a row if it is evaluated alone.
 // DuckDB also evaluates parts that this package skips.
-func failsSomewhere(n Node, fields []Field, rows []Values) bool {
+func failsSomewhere(n Node, fields []datum.Field, rows []datum.Values) bool {
 	failed := false
 	Rewrite(n, func(n Node) Node {
 		if failed {
@@ -289,9 +291,9 @@ func (g *generator) skipsOperands(n Node) bool {
 			return n
 		}
 		p, err := compilePlain(n, g.fields, false)
-		found = err == nil && !slices.ContainsFunc(g.rows, func(row Values) bool {
+		found = err == nil && !slices.ContainsFunc(g.rows, func(row datum.Values) bool {
 			v, err := p.Eval(row)
-			return err != nil || v.kind != Null
+			return err != nil || v.Kind() != datum.Null
 		})
 		return n
 	})
@@ -439,41 +441,41 @@ func compareProjection(t *testing.T, o *oracle, g *generator, n Node, sum *tally
 
 // project evaluates n on all rows and returns DuckDB's name of the type and the text.
 func project(n Node, g *generator) (out []string, err error, compiled bool) {
-	c := compiler{fields: g.fields, plainCasts: true}
+	c := compiler{Builder: operand.Builder{Fields: g.fields, PlainCasts: true}}
 	x, err := c.bind(n)
 	if err != nil {
 		return nil, err, false
 	}
-	run := x.run()
+	run := x.Run()
 	out = make([]string, len(g.rows))
 	for i, row := range g.rows {
 		v, err := run(row)
 		if err != nil {
 			return nil, err, true
 		}
-		if v.kind != Null && v.kind != x.typ.Kind {
-			return nil, errors.New("a " + v.kind.String() + " in place of a " + x.typ.String()), true
+		if v.Kind() != datum.Null && v.Kind() != x.Type.Kind {
+			return nil, errors.New("a " + v.Kind().String() + " in place of a " + x.Type.String()), true
 		}
 		text := "∅"
-		if v.kind != Null {
-			text = string(appendTextAs(nil, v, x.typ))
+		if v.Kind() != datum.Null {
+			text = string(datum.AppendTextAs(nil, v, x.Type))
 		}
-		out[i] = duckName(x.typ) + ":" + text
+		out[i] = duckName(x.Type) + ":" + text
 	}
 	return out, nil, true
 }
 
-func duckName(t Type) string {
+func duckName(t datum.Type) string {
 	switch t.Kind {
-	case Null:
+	case datum.Null:
 		return `"NULL"`
-	case Real:
+	case datum.Real:
 		return "FLOAT"
-	case Text:
+	case datum.Text:
 		return "VARCHAR"
-	case TimestampTZ:
+	case datum.TimestampTZ:
 		return "TIMESTAMP WITH TIME ZONE"
-	case List:
+	case datum.List:
 		return duckName(*t.Elem) + "[]"
 	}
 	return t.String()

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/sql/calendar"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
@@ -47,7 +49,7 @@ func castTexts(g *generator, n int) []string {
 	return out
 }
 
-func (o *oracle) table(name, column, typ string, values []Value) {
+func (o *oracle) table(name, column, typ string, values []datum.Value) {
 	o.exec(fmt.Sprintf("CREATE TABLE %s (i INTEGER, %s %s)", name, column, typ))
 	for start := 0; start < len(values); start += 200 {
 		var tuples []string
@@ -63,15 +65,15 @@ func TestDifferentialTextCasts(t *testing.T) {
 	g := newGenerator(seed.Of(t), 1)
 	o := newOracle(t, g)
 	texts := castTexts(g, seed.Count(t, 4000))
-	values := make([]Value, len(texts))
+	values := make([]datum.Value, len(texts))
 	for i, s := range texts {
-		values[i] = TextOf(s)
+		values[i] = datum.TextOf(s)
 	}
 	o.table("texts", "s", "TEXT", values)
-	for _, to := range []Type{
-		typeOf(Bool), typeOf(SmallInt), typeOf(Integer), typeOf(BigInt), typeOf(Real), typeOf(Double), decimalType(4, 1), decimalType(9, 3), decimalType(18, 0),
-		decimalType(18, 6), decimalType(38, 4), decimalType(5, 5), typeOf(Blob), typeOf(Date), typeOf(Time), typeOf(Timestamp), typeOf(UUID),
-		listType(typeOf(Text)), listType(typeOf(Integer)), listType(listType(typeOf(Text))),
+	for _, to := range []datum.Type{
+		datum.TypeOfKind(datum.Bool), datum.TypeOfKind(datum.SmallInt), datum.TypeOfKind(datum.Integer), datum.TypeOfKind(datum.BigInt), datum.TypeOfKind(datum.Real), datum.TypeOfKind(datum.Double), datum.DecimalType(4, 1), datum.DecimalType(9, 3), datum.DecimalType(18, 0),
+		datum.DecimalType(18, 6), datum.DecimalType(38, 4), datum.DecimalType(5, 5), datum.TypeOfKind(datum.Blob), datum.TypeOfKind(datum.Date), datum.TypeOfKind(datum.Time), datum.TypeOfKind(datum.Timestamp), datum.TypeOfKind(datum.UUID),
+		datum.ListType(datum.TypeOfKind(datum.Text)), datum.ListType(datum.TypeOfKind(datum.Integer)), datum.ListType(datum.ListType(datum.TypeOfKind(datum.Text))),
 	} {
 		t.Run(to.String(), func(t *testing.T) {
 			want, err := o.column("SELECT CAST(TRY_CAST(s AS " + to.String() + ") AS TEXT) FROM texts ORDER BY i")
@@ -81,8 +83,8 @@ func TestDifferentialTextCasts(t *testing.T) {
 			differ := 0
 			for i, v := range values {
 				got := "∅"
-				if r, _ := tryCast(v, typeOf(Text), to, casting{}); r.kind != Null {
-					got = string(appendTextAs(nil, r, to))
+				if r, _ := datum.TryCast(v, datum.TypeOfKind(datum.Text), to, datum.CastOptions{}); r.Kind() != datum.Null {
+					got = string(datum.AppendTextAs(nil, r, to))
 				}
 				if got != want[i] && !wrongInDuckDB(texts[i], want[i], to) {
 					if differ++; differ <= 10 {
@@ -97,13 +99,13 @@ func TestDifferentialTextCasts(t *testing.T) {
 // wrongInDuckDB reports whether DuckDB is at fault in a difference: it shows the sign of a NaN,
 // counts an underscore as a digit of a long float, turns texts with an exponent into decimals with
 // more digits than their type has, and takes any word after a time for a time zone.
-func wrongInDuckDB(text, want string, to Type) bool {
+func wrongInDuckDB(text, want string, to datum.Type) bool {
 	switch {
-	case isFloat(to.Kind):
+	case to.Kind.IsFloat():
 		return strings.Contains(text, "_") && len(text) > 19 || want == "-nan"
-	case to.Kind == Decimal:
+	case to.Kind == datum.Decimal:
 		return len(strings.TrimLeft(strings.ReplaceAll(want, ".", ""), "-0")) > int(to.Precision) && strings.ContainsAny(text, "eE")
-	case to.Kind == Date || to.Kind == Time || to.Kind == Timestamp:
+	case to.Kind == datum.Date || to.Kind == datum.Time || to.Kind == datum.Timestamp:
 		return wordAfterTime.MatchString(text)
 	}
 	return false
@@ -115,14 +117,14 @@ var wordAfterTime = regexp.MustCompile(`:.* [a-zA-Z0-9:/_+-]+\s*$|:[+ -]`)
 func TestDifferentialIntervalText(t *testing.T) {
 	g := newGenerator(seed.Of(t), 1)
 	o := newOracle(t, g)
-	var values []Value
+	var values []datum.Value
 	units := strings.Fields("day days d month mon year y hour h minute min m second s ms us week w quarter decade century millennium ago dow x")
 	for range seed.Count(t, 3000) {
 		var b strings.Builder
 		for range 1 + g.IntN(3) {
 			fmt.Fprint(&b, pick(g, "", " ", "-"), pick(g, "1", "2", "30", "0.5", "1.25", "10:00", "1:2:3.5", "", "3000000000"), pick(g, "", " ", "  "), units[g.IntN(len(units))], pick(g, "", " "))
 		}
-		values = append(values, TextOf(b.String()))
+		values = append(values, datum.TextOf(b.String()))
 	}
 	o.table("intervals", "s", "TEXT", values)
 	want, err := o.column("SELECT datepart('year', v) * 12 + datepart('month', v) || ' ' || datepart('day', v) || ' ' || " +
@@ -133,7 +135,8 @@ func TestDifferentialIntervalText(t *testing.T) {
 	}
 	for i, v := range values {
 		got := "∅"
-		if r, ok := parseInterval(v.Str()); ok {
+		if months, days, us, ok := calendar.ParseInterval(v.Str()); ok {
+			r := datum.IntervalOf(months, days, us)
 			months, days, us := r.IntervalParts()
 			got = fmt.Sprint(months, " ", days, " ", us)
 		}
@@ -149,9 +152,9 @@ func TestDifferentialZonedText(t *testing.T) {
 	g := newGenerator(seed.Of(t), 1)
 	o := newOracle(t, g)
 	texts := castTexts(g, seed.Count(t, 4000))
-	values := make([]Value, len(texts))
+	values := make([]datum.Value, len(texts))
 	for i, s := range texts {
-		values[i] = TextOf(s)
+		values[i] = datum.TextOf(s)
 	}
 	o.table("texts", "s", "TEXT", values)
 	want, err := o.column("SELECT CAST(TRY_CAST(s AS TIMESTAMPTZ) AS TEXT) FROM texts ORDER BY i")
@@ -159,8 +162,8 @@ func TestDifferentialZonedText(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, v := range values {
-		r, _ := tryCast(v, typeOf(Text), typeOf(TimestampTZ), casting{})
-		if r.kind != Null && r.String() != want[i] || r.kind == Null && want[i] != "∅" && !strings.ContainsAny(texts[i][1:], "ZTnixE") && !wordAfterTime.MatchString(texts[i]) {
+		r, _ := datum.TryCast(v, datum.TypeOfKind(datum.Text), datum.TypeOfKind(datum.TimestampTZ), datum.CastOptions{})
+		if r.Kind() != datum.Null && r.String() != want[i] || r.IsNull() && want[i] != "∅" && !strings.ContainsAny(texts[i][1:], "ZTnixE") && !wordAfterTime.MatchString(texts[i]) {
 			t.Errorf("CAST(%q AS TIMESTAMPTZ): got %s, want %s", texts[i], r, want[i])
 		}
 	}
@@ -170,19 +173,19 @@ func TestDifferentialFloatText(t *testing.T) {
 	suite.Long(t)
 	g := newGenerator(seed.Of(t), 1)
 	o := newOracle(t, g)
-	for _, k := range []Kind{Real, Double} {
-		values := make([]Value, seed.Count(t, 4000))
+	for _, k := range []datum.Kind{datum.Real, datum.Double} {
+		values := make([]datum.Value, seed.Count(t, 4000))
 		for i := range values {
 			f := math.Float64frombits(g.Uint64())
-			if k == Real {
+			if k == datum.Real {
 				f = float64(math.Float32frombits(g.Uint32()))
 			}
 			if g.IntN(2) == 0 {
 				f = math.Round(g.NormFloat64()*1e9) / []float64{1, 10, 1000, 1e6}[g.IntN(4)]
 			}
-			values[i] = FloatOf(k, f)
+			values[i] = datum.FloatOf(k, f)
 			if f != f {
-				values[i] = FloatOf(k, 0)
+				values[i] = datum.FloatOf(k, 0)
 			}
 		}
 		o.table("floats"+k.String(), "f", k.String(), values)
@@ -192,7 +195,7 @@ func TestDifferentialFloatText(t *testing.T) {
 		}
 		for i, v := range values {
 			if v.String() != want[i] {
-				t.Errorf("%s %x: got %s, want %s", k, math.Float64bits(v.float()), v, want[i])
+				t.Errorf("%s %x: got %s, want %s", k, math.Float64bits(v.RawFloat()), v, want[i])
 			}
 		}
 	}
@@ -207,10 +210,10 @@ func TestDifferentialCharacters(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fields := []Field{{"c", typeOf(Text)}, {"i", typeOf(Integer)}}
+	fields := []datum.Field{{"c", datum.TypeOfKind(datum.Text)}, {"i", datum.TypeOfKind(datum.Integer)}}
 	call := func(name string) Node { return Call{Name: name, Args: []Node{Column{Name: "c"}}} }
 	p, err := Compile(Call{Name: "concat", Args: []Node{
-		Column{Name: "i"}, Literal{Value: TextOf(":")}, call("lower"), call("upper"), call("trim"), Literal{Value: TextOf(".")},
+		Column{Name: "i"}, Literal{Value: datum.TextOf(":")}, call("lower"), call("upper"), call("trim"), Literal{Value: datum.TextOf(".")},
 	}}, fields)
 	if err != nil {
 		t.Fatal(err)
@@ -220,7 +223,7 @@ func TestDifferentialCharacters(t *testing.T) {
 		if r >= 0xd800 && r < 0xe000 {
 			continue
 		}
-		v, err := p.Eval(Values{TextOf(string(r)), IntOf(Integer, int64(r))})
+		v, err := p.Eval(datum.Values{datum.TextOf(string(r)), datum.IntOf(datum.Integer, int64(r))})
 		if err != nil || v.Str() != rows[i] {
 			t.Errorf("U+%04X: got %s, %v, want %s", r, v, err, rows[i])
 		}

@@ -8,7 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -30,14 +33,14 @@ func TestFunctions(t *testing.T) {
 		t.Fatal(err)
 	}
 	known := map[string]bool{}
-	for _, g := range expr.FunctionGroups() {
+	for _, g := range builtin.FunctionGroups() {
 		for _, f := range g.Functions {
 			for _, name := range f.Names {
 				if known[name] {
 					t.Errorf("two functions are called %s", name)
 				}
 				known[name] = true
-				if expr.FunctionKindOf(name) == expr.Refused {
+				if builtin.FunctionKindOf(name) == funckind.Refused {
 					t.Errorf("%s: functions.txt refuses %s to queries", f.Call, name)
 				}
 			}
@@ -58,7 +61,7 @@ func TestFunctions(t *testing.T) {
 	}
 }
 
-func checkExample(t *testing.T, db *sql.DB, f expr.Function) {
+func checkExample(t *testing.T, db *sql.DB, f builtin.Function) {
 	t.Helper()
 	got, _ := evaluateExample(t, f)
 	var want sql.NullString
@@ -68,7 +71,7 @@ func checkExample(t *testing.T, db *sql.DB, f expr.Function) {
 }
 
 // evaluateExample returns the value of a function's example as text, and its type.
-func evaluateExample(t *testing.T, f expr.Function) (string, expr.Type) {
+func evaluateExample(t *testing.T, f builtin.Function) (string, datum.Type) {
 	t.Helper()
 	n, err := parse.Expr(f.Example)
 	if err != nil {
@@ -78,7 +81,7 @@ func evaluateExample(t *testing.T, f expr.Function) (string, expr.Type) {
 	if err != nil {
 		t.Fatalf("%s: %v", f.Example, err)
 	}
-	text, err := expr.Compile(expr.Cast{X: n, Type: expr.Type{Kind: expr.Text}}, nil)
+	text, err := expr.Compile(expr.Cast{X: n, Type: datum.Type{Kind: datum.Text}}, nil)
 	if err != nil {
 		t.Fatalf("%s: %v", f.Example, err)
 	}
@@ -119,7 +122,7 @@ values of INSERT, UPDATE, DELETE and MERGE, which are then evaluated by a query.
 
 A function returns NULL if any argument is NULL, unless its description says otherwise.
 `)
-	for _, g := range expr.FunctionGroups() {
+	for _, g := range builtin.FunctionGroups() {
 		fmt.Fprintf(&b, "\n## %s\n\n", g.Title)
 		if g.Functions[0].Volatile {
 			b.WriteString(`The results of these functions are not determined by a row, so CHECK constraints cannot use them.
@@ -140,7 +143,7 @@ available in INSERT, UPDATE, DELETE, reads by key and column defaults, unless no
 	return b.String()
 }
 
-func writeFunction(t *testing.T, b *strings.Builder, f expr.Function) {
+func writeFunction(t *testing.T, b *strings.Builder, f builtin.Function) {
 	about := f.About
 	if len(f.Aliases) > 0 {
 		about += "; also `" + strings.Join(f.Aliases, "`, `") + "`"

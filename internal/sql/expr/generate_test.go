@@ -5,13 +5,17 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/calendar"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 // generator makes random rows, values and expressions over a fixed set of columns.
 type generator struct {
 	*rand.Rand
-	fields []Field
-	rows   []Values
+	fields []datum.Field
+	rows   []datum.Values
 	mild   bool // values that few expressions overflow or fail on
 }
 
@@ -20,8 +24,8 @@ func newGenerator(seed uint64, rows int) *generator { return generate(seed, rows
 func generate(seed uint64, rows int, mild bool) *generator {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), fields: testFields(), mild: mild}
 	for i := range rows {
-		row := make(Values, len(g.fields))
-		row[0] = IntOf(Integer, int64(i))
+		row := make(datum.Values, len(g.fields))
+		row[0] = datum.IntOf(datum.Integer, int64(i))
 		for j := 1; j < len(row); j++ {
 			row[j] = g.value(g.fields[j].Type)
 		}
@@ -30,47 +34,47 @@ func generate(seed uint64, rows int, mild bool) *generator {
 	return g
 }
 
-func testFields() []Field {
-	return []Field{
-		{"id", typeOf(Integer)},
-		{"b", typeOf(Bool)},
-		{"b2", typeOf(Bool)},
-		{"i2", typeOf(SmallInt)},
-		{"i4", typeOf(Integer)},
-		{"i8", typeOf(BigInt)},
-		{"j8", typeOf(BigInt)},
-		{"f4", typeOf(Real)},
-		{"f8", typeOf(Double)},
-		{"g8", typeOf(Double)},
-		{"d4", decimalType(4, 2)},
-		{"d9", decimalType(9, 4)},
-		{"d18", decimalType(18, 6)},
-		{"d38", decimalType(38, 10)},
-		{"e2", decimalType(2, 2)},
-		{"e12", decimalType(12, 0)},
-		{"t", typeOf(Text)},
-		{"t2", typeOf(Text)},
-		{"n", typeOf(Text)},
-		{"bl", typeOf(Blob)},
-		{"da", typeOf(Date)},
-		{"da2", typeOf(Date)},
-		{"ti", typeOf(Time)},
-		{"ts", typeOf(Timestamp)},
-		{"ts2", typeOf(Timestamp)},
-		{"tz", typeOf(TimestampTZ)},
-		{"u", typeOf(UUID)},
-		{"j", typeOf(JSON)},
-		{"li", listType(typeOf(Integer))},
-		{"lt", listType(typeOf(Text))},
+func testFields() []datum.Field {
+	return []datum.Field{
+		{"id", datum.TypeOfKind(datum.Integer)},
+		{"b", datum.TypeOfKind(datum.Bool)},
+		{"b2", datum.TypeOfKind(datum.Bool)},
+		{"i2", datum.TypeOfKind(datum.SmallInt)},
+		{"i4", datum.TypeOfKind(datum.Integer)},
+		{"i8", datum.TypeOfKind(datum.BigInt)},
+		{"j8", datum.TypeOfKind(datum.BigInt)},
+		{"f4", datum.TypeOfKind(datum.Real)},
+		{"f8", datum.TypeOfKind(datum.Double)},
+		{"g8", datum.TypeOfKind(datum.Double)},
+		{"d4", datum.DecimalType(4, 2)},
+		{"d9", datum.DecimalType(9, 4)},
+		{"d18", datum.DecimalType(18, 6)},
+		{"d38", datum.DecimalType(38, 10)},
+		{"e2", datum.DecimalType(2, 2)},
+		{"e12", datum.DecimalType(12, 0)},
+		{"t", datum.TypeOfKind(datum.Text)},
+		{"t2", datum.TypeOfKind(datum.Text)},
+		{"n", datum.TypeOfKind(datum.Text)},
+		{"bl", datum.TypeOfKind(datum.Blob)},
+		{"da", datum.TypeOfKind(datum.Date)},
+		{"da2", datum.TypeOfKind(datum.Date)},
+		{"ti", datum.TypeOfKind(datum.Time)},
+		{"ts", datum.TypeOfKind(datum.Timestamp)},
+		{"ts2", datum.TypeOfKind(datum.Timestamp)},
+		{"tz", datum.TypeOfKind(datum.TimestampTZ)},
+		{"u", datum.TypeOfKind(datum.UUID)},
+		{"j", datum.TypeOfKind(datum.JSON)},
+		{"li", datum.ListType(datum.TypeOfKind(datum.Integer))},
+		{"lt", datum.ListType(datum.TypeOfKind(datum.Text))},
 	}
 }
 
 func pick[T any](g *generator, xs ...T) T { return xs[g.IntN(len(xs))] }
 
 // value makes a random value of a type, NULL one time in eight.
-func (g *generator) value(t Type) Value {
+func (g *generator) value(t datum.Type) datum.Value {
 	if g.IntN(8) == 0 {
-		return Value{}
+		return datum.Value{}
 	}
 	if g.mild {
 		if v, ok := g.mildValue(t); ok {
@@ -78,60 +82,60 @@ func (g *generator) value(t Type) Value {
 		}
 	}
 	switch t.Kind {
-	case Bool:
-		return BoolOf(g.IntN(2) == 0)
-	case SmallInt, Integer, BigInt:
-		return IntOf(t.Kind, g.integer(t.Kind))
-	case Real, Double:
-		return FloatOf(t.Kind, g.float(t.Kind))
-	case Decimal:
+	case datum.Bool:
+		return datum.BoolOf(g.IntN(2) == 0)
+	case datum.SmallInt, datum.Integer, datum.BigInt:
+		return datum.IntOf(t.Kind, g.integer(t.Kind))
+	case datum.Real, datum.Double:
+		return datum.FloatOf(t.Kind, g.float(t.Kind))
+	case datum.Decimal:
 		return g.decimal(t)
-	case Text:
-		return TextOf(g.text())
-	case Blob:
-		return BlobOf([]byte(pick(g, "", "a", "ab", "\x00", "\xff\x01", "b'\\", "A")))
-	case Date:
-		return IntOf(Date, g.date())
-	case Time:
-		return IntOf(Time, pick(g, 0, 1, 3_600_000_000, microsPerDay-1, g.Int64N(microsPerDay), g.Int64N(86400)*microsPerSecond))
-	case Timestamp, TimestampTZ:
-		return IntOf(t.Kind, g.timestamp())
-	case UUID:
-		return UUIDOf([16]byte{byte(g.IntN(3)), 15: byte(g.IntN(3) * 127)})
-	case JSON:
-		return JSONOf(g.json())
-	case List:
+	case datum.Text:
+		return datum.TextOf(g.text())
+	case datum.Blob:
+		return datum.BlobOf([]byte(pick(g, "", "a", "ab", "\x00", "\xff\x01", "b'\\", "A")))
+	case datum.Date:
+		return datum.IntOf(datum.Date, g.date())
+	case datum.Time:
+		return datum.IntOf(datum.Time, pick(g, 0, 1, 3_600_000_000, calendar.MicrosPerDay-1, g.Int64N(calendar.MicrosPerDay), g.Int64N(86400)*calendar.MicrosPerSecond))
+	case datum.Timestamp, datum.TimestampTZ:
+		return datum.IntOf(t.Kind, g.timestamp())
+	case datum.UUID:
+		return datum.UUIDOf([16]byte{byte(g.IntN(3)), 15: byte(g.IntN(3) * 127)})
+	case datum.JSON:
+		return datum.JSONOf(g.json())
+	case datum.List:
 		n := g.IntN(4)
-		vs := make([]Value, n)
+		vs := make([]datum.Value, n)
 		for i := range vs {
 			vs[i] = g.value(*t.Elem)
 		}
-		return ListOf(vs)
+		return datum.ListOf(vs)
 	}
 	panic("no values of " + t.String())
 }
 
-func (g *generator) mildValue(t Type) (Value, bool) {
+func (g *generator) mildValue(t datum.Type) (datum.Value, bool) {
 	switch t.Kind {
-	case SmallInt, Integer, BigInt:
-		return IntOf(t.Kind, g.Int64N(40)-10), true
-	case Real, Double:
-		return FloatOf(t.Kind, float64(g.IntN(80)-20)/4), true
-	case Decimal:
-		u := int128Of(g.Int64N(50) - 10)
-		return decimalOf(u, t.Scale), true
-	case Text:
-		return TextOf(pick(g, "", "a", "ab", "b", "é", "1", "2", "42", "2020-01-01", "x y", "A", "abc")), true
-	case Date:
-		return IntOf(Date, 18262+g.Int64N(800)), true
-	case Timestamp, TimestampTZ:
-		return IntOf(t.Kind, (18262+g.Int64N(800))*microsPerDay+g.Int64N(4)*(microsPerDay/4)+g.Int64N(2)*1500), true
+	case datum.SmallInt, datum.Integer, datum.BigInt:
+		return datum.IntOf(t.Kind, g.Int64N(40)-10), true
+	case datum.Real, datum.Double:
+		return datum.FloatOf(t.Kind, float64(g.IntN(80)-20)/4), true
+	case datum.Decimal:
+		u := numeric.Int128Of(g.Int64N(50) - 10)
+		return datum.ScaledOf(u, t.Scale), true
+	case datum.Text:
+		return datum.TextOf(pick(g, "", "a", "ab", "b", "é", "1", "2", "42", "2020-01-01", "x y", "A", "abc")), true
+	case datum.Date:
+		return datum.IntOf(datum.Date, 18262+g.Int64N(800)), true
+	case datum.Timestamp, datum.TimestampTZ:
+		return datum.IntOf(t.Kind, (18262+g.Int64N(800))*calendar.MicrosPerDay+g.Int64N(4)*(calendar.MicrosPerDay/4)+g.Int64N(2)*1500), true
 	}
-	return Value{}, false
+	return datum.Value{}, false
 }
 
-func (g *generator) integer(k Kind) int64 {
-	low, high := intRange(k)
+func (g *generator) integer(k datum.Kind) int64 {
+	low, high := datum.IntRange(k)
 	i := pick(g, 0, 1, -1, 2, 3, 5, 7, 10, 42, 100, -7, g.Int64N(20)-10, g.Int64N(20)-10, g.Int64N(2000)-1000, low, low+1, high, high-1,
 		127, 128, -128, 32767, 32768, math.MaxInt32, math.MinInt32, int64(g.Uint64()))
 	for i < low || i > high {
@@ -140,11 +144,11 @@ func (g *generator) integer(k Kind) int64 {
 	return i
 }
 
-func (g *generator) float(k Kind) float64 {
+func (g *generator) float(k datum.Kind) float64 {
 	f := pick(g, 0, math.Copysign(0, -1), 1, -1, 0.5, 1.5, 2.5, -2.5, 3.7, 0.1, 1e10, 1e15, 1e16, 1e17, 123456.789, 1e-5, 1e-7, math.NaN(),
 		math.Inf(1), math.Inf(-1), 1e300, -1e300, math.MaxFloat64, 9223372036854775807, 2147483647.25, 32767.25, 1234567.8, g.NormFloat64()*1e7, g.NormFloat64(), g.NormFloat64()*1000,
 		float64(g.IntN(20)-10), float64(g.IntN(20)-10))
-	if k == Real {
+	if k == datum.Real {
 		if math.Abs(f) > math.MaxFloat32 && !math.IsInf(f, 0) {
 			f = 3e38
 		}
@@ -153,28 +157,28 @@ func (g *generator) float(k Kind) float64 {
 	return f
 }
 
-func (g *generator) decimal(t Type) Value {
+func (g *generator) decimal(t datum.Type) datum.Value {
 	n := 1 + g.IntN(int(t.Precision))
-	var u int128
+	var u numeric.Int128
 	for range n {
-		u, _ = u.mul(int128{lo: 10})
-		u, _ = u.add(int128{lo: uint64(g.IntN(10))})
+		u, _ = u.Mul(numeric.Int128{Lo: 10})
+		u, _ = u.Add(numeric.Int128{Lo: uint64(g.IntN(10))})
 	}
 	switch g.IntN(6) {
 	case 0:
-		u, _ = pow10(int(t.Precision)).sub(int128{lo: 1})
+		u, _ = numeric.Pow10(int(t.Precision)).Sub(numeric.Int128{Lo: 1})
 	case 1:
-		u = int128Of(g.Int64N(10))
-		if v, ok := u.mul(pow10(int(t.Scale))); ok && fits(v, t.Precision) {
+		u = numeric.Int128Of(g.Int64N(10))
+		if v, ok := u.Mul(numeric.Pow10(int(t.Scale))); ok && numeric.FitsPrecision(v, t.Precision) {
 			u = v
 		}
 	case 2:
-		u = int128{}
+		u = numeric.Int128{}
 	}
 	if g.IntN(3) == 0 {
-		u = u.neg()
+		u = u.Neg()
 	}
-	return decimalOf(u, t.Scale)
+	return datum.ScaledOf(u, t.Scale)
 }
 
 func (g *generator) text() string {
@@ -185,13 +189,13 @@ func (g *generator) text() string {
 
 func (g *generator) date() int64 {
 	return pick(g, 0, 1, -1, 18262, 18321, 19000, 20000, -719528, -719529, 2932896, 2932897, g.Int64N(40000)-10000, g.Int64N(40000)-10000,
-		g.Int64N(100), minDate, maxDate, infinityDate, -infinityDate)
+		g.Int64N(100), calendar.MinDate, calendar.MaxDate, calendar.InfinityDate, -calendar.InfinityDate)
 }
 
 func (g *generator) timestamp() int64 {
 	return pick(g, 0, 1, -1, 1577836800_000000, 1577836800_123456, -62135596800_000000, -62167219200_000001, g.Int64N(1<<51)-(1<<50), g.Int64N(1<<51)-(1<<50),
-		g.Int64N(40000)*microsPerDay, g.Int64N(2_000_000_000)*microsPerSecond, g.Int64N(2_000_000_000)*microsPerSecond+500_000,
-		infinityTimestamp, -infinityTimestamp, 8_000_000_000_000_000_000, -8_000_000_000_000_000_000)
+		g.Int64N(40000)*calendar.MicrosPerDay, g.Int64N(2_000_000_000)*calendar.MicrosPerSecond, g.Int64N(2_000_000_000)*calendar.MicrosPerSecond+500_000,
+		calendar.InfinityTimestamp, -calendar.InfinityTimestamp, 8_000_000_000_000_000_000, -8_000_000_000_000_000_000)
 }
 
 func (g *generator) json() string {
@@ -202,7 +206,7 @@ func (g *generator) json() string {
 }
 
 // anyColumn returns a random column whose type satisfies want.
-func (g *generator) anyColumn(want func(Type) bool) Node {
+func (g *generator) anyColumn(want func(datum.Type) bool) Node {
 	for range 200 {
 		f := g.fields[g.IntN(len(g.fields))]
 		if want(f.Type) {
@@ -212,17 +216,17 @@ func (g *generator) anyColumn(want func(Type) bool) Node {
 	return Literal{}
 }
 
-func ofKinds(kinds ...Kind) func(Type) bool {
-	return func(t Type) bool {
+func ofKinds(kinds ...datum.Kind) func(datum.Type) bool {
+	return func(t datum.Type) bool {
 		return slices.Contains(kinds, t.Kind)
 	}
 }
 
-func isNumber(t Type) bool { return isNumeric(t.Kind) }
+func isNumber(t datum.Type) bool { return t.Kind.IsNumeric() }
 
-func (g *generator) literal(v Value) Node {
-	if v.kind == Text && strings.ContainsRune(v.str, 0) {
-		return Literal{Value: TextOf("")}
+func (g *generator) literal(v datum.Value) Node {
+	if v.Kind() == datum.Text && strings.ContainsRune(v.RawString(), 0) {
+		return Literal{Value: datum.TextOf("")}
 	}
 	return Literal{Value: v}
 }
@@ -231,20 +235,20 @@ func (g *generator) literal(v Value) Node {
 func (g *generator) numberLiteral() Node {
 	switch g.IntN(10) {
 	case 0:
-		return Literal{Value: FloatOf(Double, pick(g, 0.5, 1e10, -2.5, 1e-3, 100))}
+		return Literal{Value: datum.FloatOf(datum.Double, pick(g, 0.5, 1e10, -2.5, 1e-3, 100))}
 	case 1, 2:
-		return Literal{Value: decimalOf(int128Of(pick(g, 5, 15, 25, 105, -995, 0, 1, 123456789, g.Int64N(100000))), uint8(1+g.IntN(4)))}
+		return Literal{Value: datum.ScaledOf(numeric.Int128Of(pick(g, 5, 15, 25, 105, -995, 0, 1, 123456789, g.Int64N(100000))), uint8(1+g.IntN(4)))}
 	case 3:
-		return Literal{Value: IntOf(BigInt, g.integer(BigInt))}
+		return Literal{Value: datum.IntOf(datum.BigInt, g.integer(datum.BigInt))}
 	}
-	return Literal{Value: IntOf(Integer, pick(g, 0, 1, -1, 2, 3, 5, 7, 10, 100, -7, 42, 1000, g.Int64N(20)-10, g.integer(Integer)))}
+	return Literal{Value: datum.IntOf(datum.Integer, pick(g, 0, 1, -1, 2, 3, 5, 7, 10, 100, -7, 42, 1000, g.Int64N(20)-10, g.integer(datum.Integer)))}
 }
 
 // text literal that reads as a value of kind k.
-func (g *generator) textLiteral(k Kind) Node {
-	v := g.value(typeOf(k))
-	if v.kind == Null || g.IntN(20) == 0 {
-		return Literal{Value: TextOf(g.text())}
+func (g *generator) textLiteral(k datum.Kind) Node {
+	v := g.value(datum.TypeOfKind(k))
+	if v.IsNull() || g.IntN(20) == 0 {
+		return Literal{Value: datum.TextOf(g.text())}
 	}
-	return Literal{Value: TextOf(v.String())}
+	return Literal{Value: datum.TextOf(v.String())}
 }

@@ -1,19 +1,10 @@
 package expr
 
 import (
-	"fmt"
 	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/builtin"
 )
-
-// ErrUnknown is the ErrMalformed of an encoding with a version, node or type that this release
-// never writes.
-var ErrUnknown = fmt.Errorf("%w: unknown version, node or type", ErrMalformed)
-
-// IsKnown reports whether this release has the kinds of t and of its elements.
-func (t Type) IsKnown() bool { return t.Kind.isKnown() && (t.Elem == nil || t.Elem.IsKnown()) }
-
-// isKnown is false for the numbers that later column types will get.
-func (k Kind) isKnown() bool { return k == Null || k >= tinyInt || entries[k].name != "" }
 
 // SurelyKnown is a quick check that compiling n finds all its functions and operators. If it
 // returns false, only compiling can tell. n may be nil.
@@ -33,8 +24,7 @@ func SurelyKnown(n Node) bool {
 	case Cast:
 		return SurelyKnown(n.X)
 	case Call:
-		f := functionOf(n.Name)
-		return (f != nil && f.bind != nil || isMarker(n) || n.Name == attempt && len(n.Args) == 1) && allKnown(n.Args)
+		return (builtin.Exists(n.Name) || isMarker(n) || n.Name == attempt && len(n.Args) == 1) && allKnown(n.Args)
 	case Array:
 		return allKnown(n.Elems)
 	}
@@ -54,6 +44,6 @@ func isCommonBinary(op string) bool {
 	case "AND", "OR", "+", "-", "*", "/", "//", "%", "||", "LIKE", "->", "->>", "IS DISTINCT FROM", "IS NOT DISTINCT FROM":
 		return true
 	}
-	_, ok := comparisonOf(op)
+	_, ok := builtin.ComparisonOf(op)
 	return ok
 }

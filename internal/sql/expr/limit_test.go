@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"math"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
+	"kalamlog.dev/kalam/internal/sql/operand"
 )
 
 func TestLimit(t *testing.T) {
@@ -19,7 +23,7 @@ func TestLimit(t *testing.T) {
 		{bin("<", col("id"), one), "0 ..<1"},
 		{bin("<=", col("id"), one), "0 ..1"},
 		// The column is compared as an INTEGER, which holds every SMALLINT.
-		{bin("=", col("small"), lit(IntOf(Integer, 100_000))), "9 [100000]"},
+		{bin("=", col("small"), lit(datum.IntOf(datum.Integer, 100_000))), "9 [100000]"},
 		{bin(">", col("price"), one), "2 >1.00.."},
 		{bin(">=", col("day"), str("2020-01-01")), "8 2020-01-01.."},
 		{In{X: col("name"), List: []Node{str("a"), null(), str("b")}}, "1 [a b]"},
@@ -27,7 +31,7 @@ func TestLimit(t *testing.T) {
 		{bin("LIKE", col("name"), str("ab%c")), `1 "ab"`},
 		{bin("LIKE", col("name"), str("ab")), "1 [ab]"},
 		{call("starts_with", col("name"), str("ab")), `1 "ab"`},
-		{bin("AND", lit(BoolOf(true)), bin("=", col("id"), one)), "0 [1]"},
+		{bin("AND", lit(datum.BoolOf(true)), bin("=", col("id"), one)), "0 [1]"},
 
 		// A column of integers is compared as a number with fractions.
 		{bin("=", col("id"), dec("5.0")), "0 [5]"},
@@ -40,16 +44,16 @@ func TestLimit(t *testing.T) {
 		{bin(">=", col("id"), dec("5.0")), "0 5.."},
 		{bin(">=", col("id"), dec("5.5")), "0 >5.."},
 		{bin(">", col("id"), dec("-0.5")), "0 >-1.."},
-		{bin("= ANY", col("id"), Array{Elems: []Node{one, lit(Value{})}}), "0 [1]"},
+		{bin("= ANY", col("id"), Array{Elems: []Node{one, lit(datum.Value{})}}), "0 [1]"},
 		{bin("= ALL", col("id"), Array{Elems: []Node{one}}), ""},
 		{In{X: col("id"), List: []Node{dec("5.0"), one, dec("5.5")}}, "0 [5 1]"},
 		{Between{X: col("id"), Low: dec("4.5"), High: dec("6.5")}, "0 >4..6"},
-		{bin("=", col("small"), lit(FloatOf(Double, 5))), "9 [5]"},
-		{bin("=", col("id"), lit(FloatOf(Double, 1<<53-1))), "0 [9007199254740991]"},
-		{bin("=", col("id"), lit(FloatOf(Double, 1<<53))), ""}, // 1<<53 + 1 is the same DOUBLE
-		{bin("=", col("id"), lit(FloatOf(Real, 1<<24))), ""},
-		{bin("<", col("id"), lit(FloatOf(Double, math.NaN()))), ""},
-		{bin("=", Cast{X: Cast{X: col("id"), Type: typeOf(Real)}, Type: typeOf(Double)}, lit(FloatOf(Double, 1<<24))), ""},
+		{bin("=", col("small"), lit(datum.FloatOf(datum.Double, 5))), "9 [5]"},
+		{bin("=", col("id"), lit(datum.FloatOf(datum.Double, 1<<53-1))), "0 [9007199254740991]"},
+		{bin("=", col("id"), lit(datum.FloatOf(datum.Double, 1<<53))), ""}, // 1<<53 + 1 is the same DOUBLE
+		{bin("=", col("id"), lit(datum.FloatOf(datum.Real, 1<<24))), ""},
+		{bin("<", col("id"), lit(datum.FloatOf(datum.Double, math.NaN()))), ""},
+		{bin("=", Cast{X: Cast{X: col("id"), Type: datum.TypeOfKind(datum.Real)}, Type: datum.TypeOfKind(datum.Double)}, lit(datum.FloatOf(datum.Double, 1<<24))), ""},
 
 		{bin("<>", col("id"), one), ""},
 		{bin("=", col("id"), null()), "0 none"},
@@ -57,7 +61,7 @@ func TestLimit(t *testing.T) {
 		{Between{X: col("id"), Low: one, High: null()}, "0 none"},
 		{bin("=", col("id"), col("small")), ""},
 		{bin("=", col("name"), one), ""}, // '01' is 1 too
-		{bin("=", Cast{X: col("id"), Type: typeOf(SmallInt)}, one), ""},
+		{bin("=", Cast{X: col("id"), Type: datum.TypeOfKind(datum.SmallInt)}, one), ""},
 		{bin("=", col("tags"), Array{Elems: []Node{str("a")}}), ""},
 		{Unary{Op: "NOT", X: bin("=", col("id"), one)}, ""},
 		{In{X: col("id"), List: []Node{one, two}, Not: true}, ""},
@@ -83,15 +87,15 @@ func TestLimit(t *testing.T) {
 
 // dec returns a number with one digit after the point.
 func dec(text string) Node {
-	v, err := CastValue(TextOf(text), decimalType(maxPrecision, 1))
+	v, err := datum.CastValue(datum.TextOf(text), datum.DecimalType(numeric.MaxPrecision, 1))
 	if err != nil {
 		panic(err)
 	}
 	return lit(v)
 }
 
-func limitText(l *Limit) string {
-	end := func(v Value, open bool, mark string) string {
+func limitText(l *operand.Limit) string {
+	end := func(v datum.Value, open bool, mark string) string {
 		if v.IsNull() {
 			return ""
 		}

@@ -1,17 +1,21 @@
 package expr
 
-import "testing"
+import (
+	"testing"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+)
 
 // TestStoredListsKeepTheirType checks that only an expression of an earlier release takes the type
 // of a list from its first element.
 func TestStoredListsKeepTheirType(t *testing.T) {
-	list := ListOf([]Value{DecimalOf(0, 5, 1), DecimalOf(0, 90071992547409930, 1)})
-	n := Cast{X: Literal{Value: list}, Type: typeOf(JSON)}
+	list := datum.ListOf([]datum.Value{datum.DecimalOf(0, 5, 1), datum.DecimalOf(0, 90071992547409930, 1)})
+	n := Cast{X: Literal{Value: list}, Type: datum.TypeOfKind(datum.JSON)}
 	p, err := Compile(n, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	nested := Cast{X: Literal{Value: ListOf([]Value{ListOf(nil), ListOf([]Value{ListOf(nil)})})}, Type: n.Type}
+	nested := Cast{X: Literal{Value: datum.ListOf([]datum.Value{datum.ListOf(nil), datum.ListOf([]datum.Value{datum.ListOf(nil)})})}, Type: n.Type}
 	for want, stored := range map[string]Node{
 		"[0.5,9007199254740992.0]": n, "[0.5,9007199254740993.0]": p.ToStore(n), "[[],[[]]]": nested,
 	} {
@@ -19,7 +23,7 @@ func TestStoredListsKeepTheirType(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := p.Eval(Values(nil)); err != nil || got.String() != want {
+		if got, err := p.Eval(datum.Values(nil)); err != nil || got.String() != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}
 	}

@@ -1,5 +1,7 @@
 package expr
 
+import "kalamlog.dev/kalam/internal/sql/datum"
+
 // Node is an expression tree as parsed: its names are not resolved, and its types are not checked.
 // query/parse builds it from SQL text, Encode and Decode convert it to and from its stored form,
 // and Compile makes it executable. Nodes are immutable.
@@ -7,7 +9,7 @@ type Node interface{ node() }
 
 // Literal is a constant. The Value of a string literal is a Text. Compile casts it to the type of
 // the other operand, as DuckDB does: in day = '2026-01-01' it is a date if day is one.
-type Literal struct{ Value Value }
+type Literal struct{ Value datum.Value }
 
 // Column refers to a column of the row. Name is in lower case unless it was quoted.
 type Column struct{ Name string }
@@ -59,7 +61,7 @@ type When struct{ Cond, Then Node }
 // Cast is CAST(X AS Type), or TRY_CAST if Try.
 type Cast struct {
 	X    Node
-	Type Type
+	Type datum.Type
 	Try  bool
 }
 

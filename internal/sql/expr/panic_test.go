@@ -4,25 +4,30 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 type panickingRow struct{}
 
-func (panickingRow) Column(int) Value { panic("a bug") }
+func (panickingRow) Column(int) datum.Value { panic("a bug") }
 
 func TestAPanicFailsOnlyItsExpression(t *testing.T) {
-	p, err := Compile(Column{Name: "a"}, []Field{{Name: "a", Type: typeOf(Text)}})
+	p, err := Compile(Column{Name: "a"}, []datum.Field{{Name: "a", Type: datum.TypeOfKind(datum.Text)}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.Eval(DefaultBudget().Over(panickingRow{})); !problem.Is(err, problem.Internal) {
+	if _, err := p.Eval(meter.DefaultBudget().Over(panickingRow{})); !problem.Is(err, problem.Internal) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -31,8 +36,8 @@ func TestAPanicFailsOnlyItsExpression(t *testing.T) {
 type untyped struct {
 	*rand.Rand
 	functions []string
-	types     []Type
-	values    Values
+	types     []datum.Type
+	values    datum.Values
 }
 
 func oneOf[T any](g *untyped, of ...T) T { return of[g.IntN(len(of))] }
@@ -67,51 +72,51 @@ func (g *untyped) node(depth int) Node {
 	return Call{Name: oneOf(g, g.functions...), Args: g.nodes(depth, 1+g.IntN(3))}
 }
 
-func newUntyped(t *testing.T) (*untyped, []Field) {
-	g := &untyped{Rand: seed.Rand(t), functions: functionNames()}
-	list := func(vs ...Value) Value { return ListOf(vs) }
-	one := IntOf(Integer, 1)
-	g.values = Values{
+func newUntyped(t *testing.T) (*untyped, []datum.Field) {
+	g := &untyped{Rand: seed.Rand(t), functions: slices.DeleteFunc(builtin.FunctionNames(), func(name string) bool { return !builtin.Exists(name) })}
+	list := func(vs ...datum.Value) datum.Value { return datum.ListOf(vs) }
+	one := datum.IntOf(datum.Integer, 1)
+	g.values = datum.Values{
 		{},
-		BoolOf(true), one, IntOf(Integer, 0), IntOf(Integer, -2), IntOf(Integer, math.MinInt32), IntOf(BigInt, math.MaxInt64),
-		IntOf(BigInt, math.MinInt64), FloatOf(Double, math.NaN()), FloatOf(Double, -1e308), DecimalOf(0, 1999, 2), DecimalOf(1<<60, 0, 37),
-		TextOf(""), TextOf("ä%"), TextOf("[[], [1]]"), TextOf("$.a[0]"), TextOf("day"), TextOf("(a)|\\1"), BlobOf([]byte{0, 255}),
-		JSONOf("null"), JSONOf(`{"a":[[],[null,1.5]]}`), JSONOf("[[],[[1]]]"), IntOf(Date, math.MaxInt32), IntOf(Date, 0),
-		IntOf(Timestamp, -math.MaxInt64), IntOf(TimestampTZ, 1), IntOf(Time, 86400e6), UUIDOf([16]byte{1}),
-		list(), list(Value{}), list(one, Value{}), list(TextOf("a")), list(list(), list(one)), list(list(Value{}), list(list(one))),
+		datum.BoolOf(true), one, datum.IntOf(datum.Integer, 0), datum.IntOf(datum.Integer, -2), datum.IntOf(datum.Integer, math.MinInt32), datum.IntOf(datum.BigInt, math.MaxInt64),
+		datum.IntOf(datum.BigInt, math.MinInt64), datum.FloatOf(datum.Double, math.NaN()), datum.FloatOf(datum.Double, -1e308), datum.DecimalOf(0, 1999, 2), datum.DecimalOf(1<<60, 0, 37),
+		datum.TextOf(""), datum.TextOf("ä%"), datum.TextOf("[[], [1]]"), datum.TextOf("$.a[0]"), datum.TextOf("day"), datum.TextOf("(a)|\\1"), datum.BlobOf([]byte{0, 255}),
+		datum.JSONOf("null"), datum.JSONOf(`{"a":[[],[null,1.5]]}`), datum.JSONOf("[[],[[1]]]"), datum.IntOf(datum.Date, math.MaxInt32), datum.IntOf(datum.Date, 0),
+		datum.IntOf(datum.Timestamp, -math.MaxInt64), datum.IntOf(datum.TimestampTZ, 1), datum.IntOf(datum.Time, 86400e6), datum.UUIDOf([16]byte{1}),
+		list(), list(datum.Value{}), list(one, datum.Value{}), list(datum.TextOf("a")), list(list(), list(one)), list(list(datum.Value{}), list(list(one))),
 	}
 	for name := range strings.FieldsSeq("BOOLEAN SMALLINT BIGINT REAL DECIMAL(38,37) DECIMAL(4,1) TEXT BLOB JSON DATE TIME TIMESTAMPTZ UUID") {
-		typ, err := ParseType(name)
+		typ, err := datum.ParseType(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.types = append(g.types, typ, listType(typ))
+		g.types = append(g.types, typ, datum.ListType(typ))
 	}
-	var fields []Field
+	var fields []datum.Field
 	for i, v := range g.values {
 		p, err := Compile(Literal{Value: v}, nil) // finds the type that holds all elements of a list
 		if err != nil {
 			t.Fatal(err)
 		}
-		fields = append(fields, Field{Name: "c" + strconv.Itoa(i), Type: p.Type()})
+		fields = append(fields, datum.Field{Name: "c" + strconv.Itoa(i), Type: p.Type()})
 	}
 	return g, fields
 }
 
 // evaluateAndStore evaluates n and assigns the result to a column of each type.
-func (g *untyped) evaluateAndStore(n Node, fields []Field) (err error) {
-	defer catch(&err)
-	p, err := DefaultBudget().Compile(n, fields)
+func (g *untyped) evaluateAndStore(n Node, fields []datum.Field) (err error) {
+	defer operand.Catch(&err)
+	p, err := CompileWithin(meter.DefaultBudget(), n, fields)
 	if err != nil {
 		return err
 	}
-	v, err := p.Eval(DefaultBudget().Over(g.values))
-	if err != nil || CastCost(v, typeOf(Text)).Bytes > 1<<16 {
+	v, err := p.Eval(meter.DefaultBudget().Over(g.values))
+	if err != nil || datum.CastCost(v, datum.TypeOfKind(datum.Text)).Bytes > 1<<16 {
 		return err
 	}
-	AppendJSON(AppendValue([]byte(v.String()), v), v)
+	datum.AppendJSON(datum.AppendValue([]byte(v.String()), v), v)
 	for _, to := range g.types {
-		_, _ = AssignValue(v, to)
+		_, _ = datum.AssignValue(v, to)
 	}
 	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 )
 
 // Place is a part of a statement, or a kind of query, whose expressions this package evaluates row
@@ -41,7 +43,7 @@ func (p Place) String() string {
 // expression at this place cannot use it, and what to do instead. It returns other errors
 // unchanged.
 func (p Place) Explain(err error) error {
-	var l *SelectOnly
+	var l *funckind.SelectOnly
 	if !errors.As(err, &l) {
 		return err
 	}
@@ -49,26 +51,26 @@ func (p Place) Explain(err error) error {
 	q.Code = problem.Unsupported
 	//exhaustive:enforce
 	switch l.Kind {
-	case Clock, Random, Caller:
+	case funckind.Clock, funckind.Random, funckind.Caller:
 		if why, instead := p.changing(l.Kind); why != "" {
-			q.Message, q.Hint = l.call()+" cannot be in "+p.String()+": "+why, instead
+			q.Message, q.Hint = writtenCall(l)+" cannot be in "+p.String()+": "+why, instead
 			return &q
 		}
-	case Aggregate, Window:
+	case funckind.Aggregate, funckind.Window:
 		q.Message, q.Hint = l.What+" cannot be in "+p.String()+": it needs several rows", "use it in a SELECT"
 		if p == InLiveQuery {
 			q.Message, q.Hint = l.What+" works in a SELECT, but not in a live query", "the aggregates of a live query are count, sum, avg, min and max"
 		}
 		return &q
-	case Plain, Refused:
+	case funckind.Plain, funckind.Refused:
 	}
 	q.Message, q.Hint = l.What+" works in a SELECT, but not in "+p.String(), p.instead()
 	return &q
 }
 
-// call returns the function as users write it: with parentheses, or without them as in
+// writtenCall returns the function as users write it: with parentheses, or without them as in
 // current_date.
-func (l *SelectOnly) call() string {
+func writtenCall(l *funckind.SelectOnly) string {
 	if strings.HasPrefix(l.Name, "current_") || strings.HasPrefix(l.Name, "local") {
 		return l.Name
 	}
@@ -77,20 +79,20 @@ func (l *SelectOnly) call() string {
 
 // changing says why the place cannot have a function whose result depends on more than the row, and
 // what to do instead. It returns "" if the place can have such functions.
-func (p Place) changing(kind FunctionKind) (why, instead string) {
+func (p Place) changing(kind funckind.FunctionKind) (why, instead string) {
 	switch {
-	case p == InLiveQuery && kind == Clock:
+	case p == InLiveQuery && kind == funckind.Clock:
 		return "it compares each change with a fixed condition, and time passing changes no row", "give the time as a parameter: $1"
-	case p == InLiveQuery && kind == Random:
+	case p == InLiveQuery && kind == funckind.Random:
 		return "its condition is fixed, and this would give another value for each change", "give the value as a parameter: $1"
-	case p == InCheck && kind == Clock:
+	case p == InCheck && kind == funckind.Clock:
 		return "a row that fulfils it now might not later", "compare columns: one with DEFAULT now() holds the time of the insert"
 	case p == InCheck:
 		return "whether a row is allowed follows from the row alone", "compare columns, or check it before you write"
-	case p == InDefault && kind == Caller:
-		return "a function of the user must be the whole default", "write DEFAULT " + DefaultFunctions()
+	case p == InDefault && kind == funckind.Caller:
+		return "a function of the user must be the whole default", "write DEFAULT " + builtin.DefaultFunctions()
 	case p == InDefault:
-		return "this expression cannot be computed for a new row", "give the value in the INSERT, or write DEFAULT " + DefaultFunctions()
+		return "this expression cannot be computed for a new row", "give the value in the INSERT, or write DEFAULT " + builtin.DefaultFunctions()
 	}
 	return "", ""
 }

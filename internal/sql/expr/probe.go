@@ -1,6 +1,12 @@
 package expr
 
-import "slices"
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
+)
 
 // Probe reports whether the values of Args are in a set that is too large for an In. It is false if
 // a value is NULL. A Probe exists only in memory: Encode does not accept it, and its SQL text
@@ -17,32 +23,27 @@ type ProbeSet interface {
 	// Name differs between sets that have different tuples.
 	Name() string
 	// Contains reports whether the set has a tuple, in which no value is NULL.
-	Contains(tuple []Value) (bool, error)
+	Contains(tuple []datum.Value) (bool, error)
 }
 
-// ProbeError reports that a ProbeSet could not be read. Attempt does not turn it into NULL.
-type ProbeError struct{ error }
-
-func (e ProbeError) Unwrap() error { return e.error }
-
-func (c *compiler) bindProbe(n Probe) (operand, error) {
+func (c *compiler) bindProbe(n Probe) (operand.Operand, error) {
 	xs, err := c.bindAll(n.Args)
 	if err != nil {
-		return operand{}, err
+		return operand.Operand{}, err
 	}
 	for i := range xs {
-		if xs[i], err = c.columnKind(xs[i]); err != nil {
-			return operand{}, err
+		if xs[i], err = c.ColumnKind(xs[i]); err != nil {
+			return operand.Operand{}, err
 		}
 	}
-	return applyN(xs, typeOf(Bool), func(tuple []Value) (Value, error) {
-		if slices.ContainsFunc(tuple, Value.IsNull) {
-			return BoolOf(false), nil
+	return operand.ApplyN(xs, datum.TypeOfKind(datum.Bool), func(tuple []datum.Value) (datum.Value, error) {
+		if slices.ContainsFunc(tuple, datum.Value.IsNull) {
+			return datum.BoolOf(false), nil
 		}
 		found, err := n.Set.Contains(tuple)
 		if err != nil {
-			return Value{}, ProbeError{err}
+			return datum.Value{}, builtin.ProbeError{Err: err}
 		}
-		return BoolOf(found), nil
+		return datum.BoolOf(found), nil
 	}), nil
 }

@@ -1,5 +1,10 @@
 package expr
 
+import (
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/operand"
+)
+
 // The result of / is a DOUBLE, which has about 15 digits. A DECIMAL column can have more, so a
 // quotient that is stored in one is computed exactly and rounded once.
 
@@ -13,8 +18,8 @@ const (
 )
 
 // ForColumn returns the expression that computes the value n for a column of type t.
-func ForColumn(n Node, t Type) Node {
-	if t.Kind == Blob {
+func ForColumn(n Node, t datum.Type) Node {
+	if t.Kind == datum.Blob {
 		if _, joins := joiningBytes(n); joins {
 			return Cast{X: n, Type: t}
 		}
@@ -28,7 +33,7 @@ func ForColumn(n Node, t Type) Node {
 	divided := false
 	each := mapResults(n, func(n Node) Node {
 		cast := Cast{X: n, Type: t.Plain()}
-		if divided = divided || divides(n); divides(n) && t.Kind == Decimal {
+		if divided = divided || divides(n); divides(n) && t.Kind == datum.Decimal {
 			return Call{Name: exactQuotient, Args: []Node{cast}}
 		}
 		return cast
@@ -40,7 +45,7 @@ func ForColumn(n Node, t Type) Node {
 }
 
 // IsExactColumn reports whether a column of type t holds numbers that a DOUBLE cannot.
-func IsExactColumn(t Type) bool { return t.Kind == Decimal || t.Kind == BigInt }
+func IsExactColumn(t datum.Type) bool { return t.Kind == datum.Decimal || t.Kind == datum.BigInt }
 
 // mapResults returns n with fn applied to the results of CASE and the arguments of coalesce, or else
 // to n itself. If one of them were a DOUBLE, the others would be converted to that.
@@ -57,7 +62,7 @@ func mapResults(n Node, fn func(Node) Node) Node {
 		return Case{Operand: x.Operand, Whens: whens, Else: inner(x.Else)}
 	case Call:
 		if x.Name == "coalesce" {
-			return mapChildren(x, inner)
+			return MapChildren(x, inner)
 		}
 	}
 	return fn(n)
@@ -75,25 +80,25 @@ func divides(n Node) bool {
 }
 
 // fractionFn computes an exact number. There is none for NULL, an error or a division by zero.
-type fractionFn func(Row) Fraction
+type fractionFn func(datum.Row) datum.Fraction
 
 // bindQuotient binds the argument of a call that ForColumn has made. The cast itself gives the
 // result wherever there is no exact one.
-func (c *compiler) bindQuotient(n Cast) (operand, error) {
+func (c *compiler) bindQuotient(n Cast) (operand.Operand, error) {
 	x, err := c.bind(n)
-	if err != nil || n.Type.Kind != Decimal {
+	if err != nil || n.Type.Kind != datum.Decimal {
 		return x, err
 	}
 	operands, again := MaxExactOperands, c.again
 	c.again = true
-	exact, inexact := c.fraction(n.X, &operands), x.run()
+	exact, inexact := c.fraction(n.X, &operands), x.Run()
 	c.again = again
 	if exact == nil {
 		return x, nil
 	}
-	return computed(n.Type, func(row Row) (Value, error) {
+	return operand.Computed(n.Type, func(row datum.Row) (datum.Value, error) {
 		if text, ok := exact(row).Text(n.Type.Scale); ok {
-			return castText(text, n.Type)
+			return datum.CastText(text, n.Type)
 		}
 		return inexact(row)
 	}), nil
@@ -107,13 +112,13 @@ func (c *compiler) fraction(n Node, operands *int) fractionFn {
 	}
 	b, binary := n.(Binary)
 	if !binary {
-		b = Binary{Op: "-", L: Literal{Value: IntOf(Integer, 0)}, R: n.(Unary).X} //nolint:forcetypeassert // divides accepts nothing else
+		b = Binary{Op: "-", L: Literal{Value: datum.IntOf(datum.Integer, 0)}, R: n.(Unary).X} //nolint:forcetypeassert // divides accepts nothing else
 	}
 	left, right := c.fraction(b.L, operands), c.fraction(b.R, operands)
 	if left == nil || right == nil {
 		return nil
 	}
-	return func(row Row) Fraction { return left(row).Apply(b.Op[0], right(row)) }
+	return func(row datum.Row) datum.Fraction { return left(row).Apply(b.Op[0], right(row)) }
 }
 
 func (c *compiler) exactOperand(n Node, operands *int) fractionFn {
@@ -121,16 +126,16 @@ func (c *compiler) exactOperand(n Node, operands *int) fractionFn {
 		return nil
 	}
 	x, err := c.bind(n)
-	if err != nil || !isInteger(x.typ.Kind) && x.typ.Kind != Decimal {
+	if err != nil || !x.Type.Kind.IsInteger() && x.Type.Kind != datum.Decimal {
 		return nil
 	}
-	c.fixed.Steps += stepsOfFraction
-	eval := x.run()
-	return func(row Row) Fraction {
+	c.Fixed.Steps += stepsOfFraction
+	eval := x.Run()
+	return func(row datum.Row) datum.Fraction {
 		v, err := eval(row)
 		if err != nil {
-			return Fraction{}
+			return datum.Fraction{}
 		}
-		return FractionOf(v)
+		return datum.FractionOf(v)
 	}
 }

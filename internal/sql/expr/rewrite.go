@@ -6,11 +6,11 @@ func Rewrite(n Node, fn func(Node) Node) Node {
 	if n == nil {
 		return nil
 	}
-	return fn(mapChildren(n, func(child Node) Node { return Rewrite(child, fn) }))
+	return fn(MapChildren(n, func(child Node) Node { return Rewrite(child, fn) }))
 }
 
-// mapChildren returns n with fn applied to each of its children, which may be nil.
-func mapChildren(n Node, fn func(Node) Node) Node {
+// MapChildren returns n with fn applied to each of its children, which may be nil.
+func MapChildren(n Node, fn func(Node) Node) Node {
 	switch x := n.(type) {
 	case Unary:
 		x.X = fn(x.X)
@@ -64,7 +64,7 @@ func Replace(n Node, by func(Node) Node) Node {
 	if r := by(n); r != nil {
 		return r
 	}
-	return mapChildren(n, func(child Node) Node { return Replace(child, by) })
+	return MapChildren(n, func(child Node) Node { return Replace(child, by) })
 }
 
 // Rename returns a copy of n in which references to the column name refer to the column to.

@@ -1,6 +1,9 @@
 package expr
 
-import "slices"
+import (
+	"regexp"
+	"slices"
+)
 
 // Source is the text in PostgreSQL's dialect from which a stored expression was translated. It is
 // translated again when the type of a column changes. It is immutable.
@@ -19,9 +22,9 @@ func (s *Source) Reads(column string) bool { return s != nil && slices.Contains(
 
 // NamesZone reports whether s converts a time to a given zone. Its translation does not show that if
 // the zone is UTC. s may be nil.
-func (s *Source) NamesZone() bool { return s != nil && zoneConversion().MatchString(s.SQL) }
+func (s *Source) NamesZone() bool { return s != nil && zoneConversion.MatchString(s.SQL) }
 
-var zoneConversion = lazyRegexp(`AT TIME ZONE|\btimezone\(`)
+var zoneConversion = regexp.MustCompile(`AT TIME ZONE|\btimezone\(`)
 
 // Renamed returns s with another name for a column. s may be nil.
 func (s *Source) Renamed(column, to string) *Source {

@@ -1,9 +1,11 @@
 package expr
 
 import (
-	"math"
 	"strconv"
-	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // SQL prints n as SQL text. DuckDB and PostgreSQL's grammar both parse it to an expression with the
@@ -15,9 +17,9 @@ func appendSQL(dst []byte, n Node) []byte {
 	case nil:
 		return append(dst, "NULL"...)
 	case Literal:
-		return appendLiteral(dst, n.Value)
+		return datum.AppendLiteral(dst, n.Value)
 	case Column:
-		return appendIdentifier(dst, n.Name)
+		return append(dst, sqlquote.Ident(n.Name)...)
 	case Param:
 		return strconv.AppendInt(append(dst, '$'), int64(n.Number), 10)
 	case Unary:
@@ -29,7 +31,7 @@ func appendSQL(dst []byte, n Node) []byte {
 			dst = append(appendSQL(dst, pattern), " ESCAPE "...)
 			return append(appendSQL(dst, escape), ')')
 		}
-		if _, _, ok := quantifier(n.Op); ok {
+		if _, _, ok := builtin.Quantifier(n.Op); ok {
 			return append(appendSQL(append(dst, '('), n.R), "))"...)
 		}
 		return append(appendSQL(dst, n.R), ')')
@@ -64,7 +66,7 @@ func appendSQL(dst []byte, n Node) []byte {
 		if n.Name == lambda {
 			return appendSQL(append(appendSQL(append(dst, "lambda "...), n.Args[0]), ": "...), n.Args[1])
 		}
-		dst = append(append(dst, callName(n.Name)...), '(')
+		dst = append(append(dst, builtin.CallName(n.Name)...), '(')
 		return append(appendSQLs(dst, n.Args), ')')
 	case Probe:
 		return appendSQL(dst, Call{Name: n.Set.Name(), Args: n.Args})
@@ -117,88 +119,4 @@ func appendCaseSQL(dst []byte, n Case) []byte {
 		dst = appendSQL(append(dst, " ELSE "...), n.Else)
 	}
 	return append(dst, " END"...)
-}
-
-func appendIdentifier(dst []byte, name string) []byte {
-	dst = append(dst, '"')
-	dst = append(dst, strings.ReplaceAll(name, `"`, `""`)...)
-	return append(dst, '"')
-}
-
-func appendQuoted(dst []byte, s string) []byte {
-	dst = append(dst, '\'')
-	dst = append(dst, strings.ReplaceAll(s, "'", "''")...)
-	return append(dst, '\'')
-}
-
-func appendLiteral(dst []byte, v Value) []byte {
-	switch v.kind {
-	case Null, Bool, SmallInt, Integer, BigInt, tinyInt, hugeInt:
-		return appendSigned(dst, appendText(nil, v))
-	case Decimal:
-		return appendDecimalLiteral(dst, v)
-	case Text:
-		return appendQuoted(dst, v.str)
-	case Double:
-		if f := v.float(); f == f && !math.IsInf(f, 0) {
-			return appendSigned(dst, strconv.AppendFloat(nil, f, 'e', -1, 64))
-		}
-	case Real, Blob, Date, Time, Timestamp, TimestampTZ, UUID, JSON, JSONB, Interval: // a cast of their text
-	case List:
-		dst = append(dst, "ARRAY["...)
-		for i, e := range *v.list {
-			if i > 0 {
-				dst = append(dst, ", "...)
-			}
-			dst = appendLiteral(dst, e)
-		}
-		return append(dst, ']')
-	default:
-		panic(v.wrong("literal"))
-	}
-	dst = append(dst, "CAST("...)
-	dst = appendQuoted(dst, castableText(v))
-	dst = append(append(dst, " AS "...), v.kind.String()...)
-	return append(dst, ')')
-}
-
-// castableText returns a text whose cast is v. The usual text of a blob may look like the hex
-// format, as \x00AB does; then each byte is escaped.
-func castableText(v Value) string {
-	text := v.String()
-	if _, ambiguous := parseHexFormat(text); !ambiguous || v.kind != Blob || len(v.str) == 1 {
-		return text
-	}
-	var escaped []byte
-	for _, c := range []byte(v.str) {
-		escaped = append(escaped, '\\', 'x', hexDigits[c>>4], hexDigits[c&15])
-	}
-	return string(escaped)
-}
-
-// appendDecimalLiteral writes a decimal so that DuckDB gives its text the type that Compile gives
-// the literal: 5. is a DECIMAL(1,0).
-func appendDecimalLiteral(dst []byte, v Value) []byte {
-	text := appendText(nil, v)
-	t := TypeOf(v)
-	switch {
-	case t.Scale == 0 && !wholeLiteral(v):
-		text = append(text, '.')
-	case t.Precision == maxPrecision && t.Scale == maxPrecision:
-		text = appendTextAs(nil, v, t)
-	}
-	return appendSigned(dst, text)
-}
-
-// wholeLiteral reports whether a decimal literal is an integer beyond BIGINT.
-func wholeLiteral(v Value) bool {
-	_, small := v.int128().int64()
-	return v.scale == 0 && !small
-}
-
-func appendSigned(dst, text []byte) []byte {
-	if len(text) > 0 && text[0] == '-' {
-		return append(append(append(dst, '('), text...), ')')
-	}
-	return append(dst, text...)
 }

@@ -1,5 +1,11 @@
 package expr
 
+import (
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/operand"
+)
+
 // Replicas apply stored expressions again, so these keep their meaning. Those that were stored
 // before Compile refused dates such as '1/2/24' still read them as days in the year 1, and those
 // from before owncast.go still use DuckDB's casts. A new expression whose result depends on one of
@@ -12,51 +18,40 @@ const (
 	withExactCasts = "\x00exact"    // uses the rules of exactcast.go; it may enclose one of the others
 )
 
-// marks records the rules that an expression depends on.
-type marks struct {
-	dates bool // it casts texts of rows to dates or timestamps
-	casts bool // it has a cast of owncast.go, or sqrt
-	exact bool // it depends on the rules of exactcast.go
-	truth bool // it is a filter that takes a number or a text as a condition
-	rich  int  // see UsesRichTypes
-
-	documents []*[]Value // see withDocuments
-}
-
 // ToStore returns n, of which p was compiled, as it is to be stored: CompileStored makes a program
 // of it that has the results of p.
-func (p *Program) ToStore(n Node) Node { return p.marks.on(n) }
+func (p *Program) ToStore(n Node) Node { return withMarks(p.marks, n) }
 
 // ToStore is Program.ToStore for a condition, of which f was compiled.
 func (f Filter) ToStore(n Node) Node {
-	var all marks
+	var all operand.Marks
 	for _, p := range f {
-		all.dates, all.casts = all.dates || p.marks.dates, all.casts || p.marks.casts
-		all.exact = all.exact || p.marks.exact
-		all.documents = append(all.documents, p.marks.documents...)
+		all.Dates, all.Casts = all.Dates || p.marks.Dates, all.Casts || p.marks.Casts
+		all.Exact = all.Exact || p.marks.Exact
+		all.Documents = append(all.Documents, p.marks.Documents...)
 	}
-	if len(f) == 1 && f[0].marks.truth { // CompileStored casts only the operands of AND and OR
-		n = Cast{X: n, Type: typeOf(Bool)}
+	if len(f) == 1 && f[0].marks.Truth { // CompileStored casts only the operands of AND and OR
+		n = Cast{X: n, Type: datum.TypeOfKind(datum.Bool)}
 	}
-	return all.on(n)
+	return withMarks(all, n)
 }
 
-func (m marks) on(n Node) Node {
-	switch n = withDocuments(n, m.documents); {
-	case n != nil && m.casts:
+func withMarks(m operand.Marks, n Node) Node {
+	switch n = withDocuments(n, m.Documents); {
+	case n != nil && m.Casts:
 		n = Call{Name: withOwnCasts, Args: []Node{n}}
-	case n != nil && m.dates:
+	case n != nil && m.Dates:
 		n = Call{Name: asCompiled, Args: []Node{n}}
 	}
-	if n != nil && m.exact {
+	if n != nil && m.Exact {
 		n = Call{Name: withExactCasts, Args: []Node{n}}
 	}
 	return n
 }
 
 // CompileStored is Compile for stored expressions.
-func CompileStored(n Node, fields []Field) (*Program, error) {
-	return DefaultBudget().CompileStored(n, fields)
+func CompileStored(n Node, fields []datum.Field) (*Program, error) {
+	return CompileStoredWithin(meter.DefaultBudget(), n, fields)
 }
 
 // isMarker reports whether n only says how its one argument is compiled.
@@ -65,25 +60,18 @@ func isMarker(n Call) bool {
 }
 
 // bindMarked binds a call for which isMarker is true.
-func (c *compiler) bindMarked(n Call) (operand, error) {
+func (c *compiler) bindMarked(n Call) (operand.Operand, error) {
 	if cast, ok := n.Args[0].(Cast); ok && n.Name == exactQuotient {
 		return c.bindQuotient(cast)
 	}
 	if n.Name == withExactCasts {
-		defer func(inexact bool) { c.inexact = inexact }(c.inexact)
-		c.inexact = false
+		defer func(inexact bool) { c.Inexact = inexact }(c.Inexact)
+		c.Inexact = false
 		return c.bind(n.Args[0])
 	}
-	defer func(stored, plain bool) { c.stored, c.plainCasts = stored, plain }(c.stored, c.plainCasts)
-	c.stored, c.plainCasts = false, c.plainCasts && n.Name != withOwnCasts
+	defer func(stored, plain bool) { c.Stored, c.PlainCasts = stored, plain }(c.Stored, c.PlainCasts)
+	c.Stored, c.PlainCasts = false, c.PlainCasts && n.Name != withOwnCasts
 	return c.bind(n.Args[0])
-}
-
-// casting returns the options of a cast, and notes whether the expression depends on them.
-func (c *compiler) casting(x operand, to Type) casting {
-	c.marks.casts = c.marks.casts || HasOwnCast(x.typ, to)
-	c.marks.exact = c.marks.exact || needsExactCast(x, to)
-	return casting{own: !c.plainCasts, exact: !c.inexact}
 }
 
 // Unmarked returns a result of ToStore without the calls that ToStore has added.
@@ -92,4 +80,25 @@ func Unmarked(n Node) Node {
 		return Unmarked(call.Args[0])
 	}
 	return n
+}
+
+// WithoutExactCasts returns a result of ToStore as a release without these rules would store it.
+func WithoutExactCasts(n Node) Node {
+	return Rewrite(n, func(n Node) Node {
+		if call, ok := n.(Call); ok && call.Name == withExactCasts && isMarker(call) {
+			return call.Args[0]
+		}
+		if l, ok := n.(Literal); ok {
+			return Literal{Value: datum.WithoutScales(l.Value)}
+		}
+		return n
+	})
+}
+
+// EncodedWithoutExactCasts is WithoutExactCasts for a result of Encode. It returns other bytes unchanged.
+func EncodedWithoutExactCasts(encoded []byte) []byte {
+	if n, err := Decode(encoded); err == nil {
+		return Encode(WithoutExactCasts(n))
+	}
+	return encoded
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // TestStored compiles conditions as replicas do: as they were stored before short years were
@@ -12,19 +13,19 @@ import (
 func TestStored(t *testing.T) {
 	t.Parallel()
 	fields := ordersFields()
-	row := func(name string) Row {
-		values := make([]Value, len(fields))
+	row := func(name string) datum.Row {
+		values := make([]datum.Value, len(fields))
 		for i, f := range fields {
 			switch f.Name {
 			case "day":
-				values[i] = IntOf(Date, 19_753) // 2024-01-31
+				values[i] = datum.IntOf(datum.Date, 19_753) // 2024-01-31
 			case "name":
-				values[i] = TextOf(name)
+				values[i] = datum.TextOf(name)
 			}
 		}
-		return Values(values)
+		return datum.Values(values)
 	}
-	n := bin(">", col("day"), Cast{X: col("name"), Type: typeOf(Date)})
+	n := bin(">", col("day"), Cast{X: col("name"), Type: datum.TypeOfKind(datum.Date)})
 	p, err := Compile(n, fields)
 	if err != nil {
 		t.Fatal(err)

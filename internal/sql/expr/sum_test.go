@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/sql/aggregate"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
@@ -20,24 +23,24 @@ func TestDifferentialSums(t *testing.T) {
 		g := generate(drawn, 300, mild)
 		o := newOracle(t, g)
 		for i, f := range g.fields {
-			if !isNumeric(f.Type.Kind) && f.Type.Kind != Bool {
-				if _, err := SumType(f.Type); err == nil {
+			if !f.Type.Kind.IsNumeric() && f.Type.Kind != datum.Bool {
+				if _, err := aggregate.SumType(f.Type); err == nil {
 					t.Errorf("sum of %s is accepted", f.Type)
 				}
 				continue
 			}
-			for _, rows := range [][]Values{g.rows, g.rows[:7], g.rows[40:41], nil} {
+			for _, rows := range [][]datum.Values{g.rows, g.rows[:7], g.rows[40:41], nil} {
 				compareSums(t, o, g, i, rows)
 			}
 		}
 	}
 }
 
-func compareSums(t *testing.T, o *oracle, g *generator, column int, rows []Values) {
+func compareSums(t *testing.T, o *oracle, g *generator, column int, rows []datum.Values) {
 	t.Helper()
 	f := g.fields[column]
-	var s Sum
-	add := func(rows []Values, n int) {
+	var s aggregate.RunningSum
+	add := func(rows []datum.Values, n int) {
 		for _, row := range rows {
 			if v := row[column]; !v.IsNull() {
 				s.Add(v, n)
@@ -47,7 +50,7 @@ func compareSums(t *testing.T, o *oracle, g *generator, column int, rows []Value
 	add(g.rows[100:200], 1)
 	add(rows, 1)
 	add(g.rows[100:200], -1)
-	typ, err := SumType(f.Type)
+	typ, err := aggregate.SumType(f.Type)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,26 +66,26 @@ func compareSums(t *testing.T, o *oracle, g *generator, column int, rows []Value
 		if err == nil || wantErr == nil {
 			t.Errorf("sum of %d %s: %v, DuckDB: %v", len(rows), f.Type, err, wantErr)
 		}
-	case isFloat(f.Type.Kind):
+	case f.Type.Kind.IsFloat():
 		// DuckDB rounds each addition.
 		compareFloats(t, fmt.Sprintf("sum of %d %s", len(rows), f.Type), total, o, "sum("+f.Name+")"+from)
 	case got != want[0]:
 		t.Errorf("sum of %d %s: got %s, want %s", len(rows), f.Type, got, want[0])
 	}
-	if f.Type.Kind != Bool {
+	if f.Type.Kind != datum.Bool {
 		compareFloats(t, fmt.Sprintf("average of %d %s", len(rows), f.Type), s.Average(f.Type), o, "avg("+f.Name+")"+from)
 	}
 }
 
-func textOr(v Value, t Type) string {
+func textOr(v datum.Value, t datum.Type) string {
 	if v.IsNull() {
 		return "∅"
 	}
-	return string(appendTextAs(nil, v, t))
+	return string(datum.AppendTextAs(nil, v, t))
 }
 
 // compareFloats allows for the last digits, of sums whose parts are no greater than 1e300.
-func compareFloats(t *testing.T, what string, got Value, o *oracle, query string) {
+func compareFloats(t *testing.T, what string, got datum.Value, o *oracle, query string) {
 	t.Helper()
 	want, err := o.column("SELECT CAST(" + strings.Replace(query, " FROM", " AS TEXT) FROM", 1))
 	if err != nil && strings.Contains(err.Error(), "Overflow in HUGEINT addition") {
@@ -92,16 +95,16 @@ func compareFloats(t *testing.T, what string, got Value, o *oracle, query string
 		t.Fatal(err)
 	}
 	if got.IsNull() || want[0] == "∅" {
-		if textOr(got, typeOf(Double)) != want[0] {
+		if textOr(got, datum.TypeOfKind(datum.Double)) != want[0] {
 			t.Errorf("%s: got %s, want %s", what, got, want[0])
 		}
 		return
 	}
-	w, err := cast(TextOf(want[0]), typeOf(Text), typeOf(Double))
+	w, err := datum.CastTyped(datum.TextOf(want[0]), datum.TypeOfKind(datum.Text), datum.TypeOfKind(datum.Double))
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, b := got.float(), w.float()
+	a, b := got.RawFloat(), w.RawFloat()
 	if a != b && !(math.IsNaN(a) && math.IsNaN(b)) && !(math.Abs(a-b) <= 1e-12*math.Max(math.Abs(a), math.Abs(b))) {
 		t.Errorf("%s: got %v, want %v", what, a, b)
 	}
@@ -111,10 +114,10 @@ func compareFloats(t *testing.T, what string, got Value, o *oracle, query string
 // exactly what it would be without them.
 func TestSumsDoNotDrift(t *testing.T) {
 	g := newGenerator(seed.Of(t), 1)
-	var kept, s Sum
-	var gone []Value
+	var kept, s aggregate.RunningSum
+	var gone []datum.Value
 	for range 2000 {
-		v := FloatOf(Double, g.NormFloat64()*math.Pow(10, float64(g.IntN(600)-300)))
+		v := datum.FloatOf(datum.Double, g.NormFloat64()*math.Pow(10, float64(g.IntN(600)-300)))
 		s.Add(v, 1)
 		if g.IntN(10) == 0 {
 			kept.Add(v, 1)
@@ -126,17 +129,17 @@ func TestSumsDoNotDrift(t *testing.T) {
 	for _, v := range gone {
 		s.Add(v, -1)
 	}
-	got, _ := s.Total(typeOf(Double))
-	want, _ := kept.Total(typeOf(Double))
+	got, _ := s.Total(datum.TypeOfKind(datum.Double))
+	want, _ := kept.Total(datum.TypeOfKind(datum.Double))
 	if got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
 func TestSumOfManyDigits(t *testing.T) {
-	most := decimalOf(int128{hi: 5421010862427522170, lo: 687399551400673279}, 0) // 10^38 - 1
-	of := decimalType(maxPrecision, 0)
-	var s Sum
+	most := datum.ScaledOf(numeric.Int128{Hi: 5421010862427522170, Lo: 687399551400673279}, 0) // 10^38 - 1
+	of := datum.DecimalType(numeric.MaxPrecision, 0)
+	var s aggregate.RunningSum
 	for range 5 {
 		s.Add(most, 1)
 	}

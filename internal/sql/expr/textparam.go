@@ -4,6 +4,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 // Replies contain decimals as text, so clients send them back as text. Text takes the type of the
@@ -13,21 +17,21 @@ import (
 
 // fractionDigits returns the number of digits after the decimal point, without and with trailing
 // zeros. ok is false unless v is the text of a number, or a list of such texts and NULLs.
-func fractionDigits(v Value) (needed, written int, ok bool) {
-	if v.kind == List {
-		for _, e := range *v.list {
+func fractionDigits(v datum.Value) (needed, written int, ok bool) {
+	if v.Kind() == datum.List {
+		for _, e := range *v.RawList() {
 			n, w, isNumber := fractionDigits(e)
-			if e.kind == List || !isNumber && !e.IsNull() {
+			if e.Kind() == datum.List || !isNumber && !e.IsNull() {
 				return 0, 0, false
 			}
 			needed, written, ok = max(needed, n), max(written, w), ok || isNumber
 		}
 		return needed, written, ok
 	}
-	if v.kind != Text || len(v.str) > 1024 {
+	if v.Kind() != datum.Text || len(v.RawString()) > 1024 {
 		return 0, 0, false
 	}
-	text, exponent := strings.TrimLeft(strings.TrimSpace(v.str), "+-"), int64(0)
+	text, exponent := strings.TrimLeft(strings.TrimSpace(v.RawString()), "+-"), int64(0)
 	if e := strings.IndexAny(text, "eE"); e >= 0 {
 		var err error
 		if exponent, err = strconv.ParseInt(text[e+1:], 10, 16); err != nil {
@@ -47,13 +51,13 @@ func fractionDigits(v Value) (needed, written int, ok bool) {
 }
 
 // IsNumberText reports whether v is the text of a number, or a list of such texts.
-func IsNumberText(v Value) bool {
+func IsNumberText(v datum.Value) bool {
 	_, _, ok := fractionDigits(v)
 	return ok
 }
 
 // IsFractionText is like IsNumberText, but requires a number that is not whole, such as "-1.25".
-func IsFractionText(v Value) bool {
+func IsFractionText(v datum.Value) bool {
 	needed, _, _ := fractionDigits(v)
 	return needed > 0
 }
@@ -65,48 +69,48 @@ const keptScale = 18
 // NumberOfText returns the number that the text v stands for next to an operand of type t, and
 // whether t cannot hold its fraction. For a list of texts, it returns a list of numbers. The result
 // is NULL unless IsNumberText(v) holds and t is an integer type or a DECIMAL.
-func NumberOfText(v Value, t Type) (number Value, lossy bool) {
+func NumberOfText(v datum.Value, t datum.Type) (number datum.Value, lossy bool) {
 	needed, written, ok := fractionDigits(v)
-	if !ok || !isInteger(t.Kind) && t.Kind != Decimal {
-		return Value{}, false
+	if !ok || !t.Kind.IsInteger() && t.Kind != datum.Decimal {
+		return datum.Value{}, false
 	}
-	as := func(to Type) Value { // NULL if v does not fit
-		if v.kind == List {
-			to = listType(to)
+	as := func(to datum.Type) datum.Value { // NULL if v does not fit
+		if v.Kind() == datum.List {
+			to = datum.ListType(to)
 		}
-		converted, err := CastValue(v, to)
+		converted, err := datum.CastValue(v, to)
 		if err != nil {
-			return Value{}
+			return datum.Value{}
 		}
 		return converted
 	}
 	scale := max(needed, min(written, keptScale))
-	var candidates []Type
-	if t.Kind == Decimal {
+	var candidates []datum.Type
+	if t.Kind == datum.Decimal {
 		if same := as(t); needed <= int(t.Scale) && !same.IsNull() {
 			return same, false
 		}
 		scale = min(scale, max(keptScale, int(t.Scale)))
 	} else if needed == 0 {
-		candidates = []Type{typeOf(Integer), typeOf(BigInt)}
+		candidates = []datum.Type{datum.TypeOfKind(datum.Integer), datum.TypeOfKind(datum.BigInt)}
 	}
-	if scale < maxPrecision {
-		candidates = append(candidates, decimalType(maxPrecision, uint8(scale)))
+	if scale < numeric.MaxPrecision {
+		candidates = append(candidates, datum.DecimalType(numeric.MaxPrecision, uint8(scale)))
 	}
-	for _, to := range append(candidates, typeOf(Double)) {
+	for _, to := range append(candidates, datum.TypeOfKind(datum.Double)) {
 		if number = as(to); !number.IsNull() {
 			return number, needed > 0
 		}
 	}
-	return Value{}, false
+	return datum.Value{}, false
 }
 
 // textUse is one use of a parameter for which IsNumberText holds. It occurs only in the trees that
 // ExactTexts compiles, and records the implicit cast that the compiler gives it.
 type textUse struct {
 	param  Param
-	text   Value
-	number Value // see NumberOfText
+	text   datum.Value
+	number datum.Value // see NumberOfText
 	lossy  bool
 }
 
@@ -114,8 +118,8 @@ func (*textUse) node() {}
 
 // castTo records an implicit cast. It returns a text for which the cast succeeds if a number can
 // replace the use, so that the compiler reaches the remaining uses.
-func (u *textUse) castTo(t Type) Value {
-	if u.text.kind == List && t.Kind == List {
+func (u *textUse) castTo(t datum.Type) datum.Value {
+	if u.text.Kind() == datum.List && t.Kind == datum.List {
 		u.number, u.lossy = NumberOfText(u.text, *t.Elem)
 		return u.text
 	}
@@ -123,12 +127,12 @@ func (u *textUse) castTo(t Type) Value {
 	if u.number.IsNull() {
 		return u.text
 	}
-	return TextOf("0")
+	return datum.TextOf("0")
 }
 
 // ExactTexts returns n with numbers in place of text parameters if n would otherwise round one of
 // them. bind is as for Widen.
-func ExactTexts(n Node, params []Value, fields []Field, bind func(Node) (Node, error)) Node {
+func ExactTexts(n Node, params []datum.Value, fields []datum.Field, bind func(Node) (Node, error)) Node {
 	if n == nil || !slices.ContainsFunc(params, IsFractionText) {
 		return n
 	}
@@ -157,29 +161,29 @@ func ExactTexts(n Node, params []Value, fields []Field, bind func(Node) (Node, e
 }
 
 // markTextUse turns a parameter into a textUse. A list becomes one only in ANY and ALL.
-func markTextUse(n Node, params []Value) Node {
-	mark := func(n Node, k Kind) Node {
+func markTextUse(n Node, params []datum.Value) Node {
+	mark := func(n Node, k datum.Kind) Node {
 		if p, ok := n.(Param); ok && p.Number >= 1 && p.Number <= len(params) {
-			if v := params[p.Number-1]; v.kind == k && IsNumberText(v) {
+			if v := params[p.Number-1]; v.Kind() == k && IsNumberText(v) {
 				return &textUse{param: p, text: v}
 			}
 		}
 		return n
 	}
 	if b, ok := n.(Binary); ok {
-		if _, _, quantified := quantifier(b.Op); quantified {
-			b.R = mark(b.R, List)
+		if _, _, quantified := builtin.Quantifier(b.Op); quantified {
+			b.R = mark(b.R, datum.List)
 		}
 		return b
 	}
-	return mark(n, Text)
+	return mark(n, datum.Text)
 }
 
 // compareElements turns x = ANY(ARRAY[a, b]) into x IN (a, b), which casts each element by itself.
 func compareElements(n Node) Node {
 	b, _ := n.(Binary)
 	array, _ := b.R.(Array)
-	if _, _, quantified := quantifier(b.Op); quantified && len(array.Elems) > 0 {
+	if _, _, quantified := builtin.Quantifier(b.Op); quantified && len(array.Elems) > 0 {
 		return In{X: b.L, List: array.Elems}
 	}
 	return n

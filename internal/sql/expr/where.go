@@ -1,12 +1,11 @@
 package expr
 
-// Constant evaluates an expression that refers to no column.
-func Constant(n Node) (Value, error) {
-	if l, ok := n.(Literal); ok {
-		return l.Value, nil
-	}
-	return DefaultBudget().Constant(n)
-}
+import (
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/internal/sql/meter"
+)
 
 // Conjuncts returns the conditions that n joins with AND. There are none if n is nil.
 func Conjuncts(n Node) []Node { return appendConjuncts(nil, n) }
@@ -27,12 +26,12 @@ type Filter []*Program
 
 // CompileWhere compiles each condition of a WHERE clause as CompileFilter does. If where is nil,
 // the Filter is empty.
-func CompileWhere(where Node, fields []Field) (Filter, error) {
+func CompileWhere(where Node, fields []datum.Field) (Filter, error) {
 	conjuncts := Conjuncts(where)
-	f, budget := make(Filter, len(conjuncts)), DefaultBudget()
+	f, budget := make(Filter, len(conjuncts)), meter.DefaultBudget()
 	for i, n := range conjuncts {
 		var err error
-		if f[i], err = budget.CompileFilter(n, fields); err != nil {
+		if f[i], err = CompileFilterWithin(budget, n, fields); err != nil {
 			return nil, err
 		}
 	}
@@ -51,11 +50,29 @@ func (f Filter) Misread() error {
 
 // Match reports whether a row satisfies all conditions. It stops at the first one that the row does
 // not satisfy.
-func (f Filter) Match(row Row) (bool, error) {
+func (f Filter) Match(row datum.Row) (bool, error) {
 	for _, p := range f {
 		if ok, err := p.Match(row); !ok || err != nil {
 			return false, err
 		}
 	}
 	return true, nil
+}
+
+// Session evaluates the calls of volatile functions in one statement.
+type Session builtin.Environment
+
+// Call returns the result of a volatile function. ok is false if there is none of that name.
+func (s Session) Call(n Call) (v datum.Value, ok bool, err error) {
+	return builtin.Environment(s).Call(n.Name, len(n.Args), func() (datum.Value, error) { return Constant(n.Args[0]) })
+}
+
+// Calls reports whether an expression calls a function of a kind.
+func Calls(n Node, kind funckind.FunctionKind) (found bool) {
+	Rewrite(n, func(n Node) Node {
+		f, ok := n.(Call)
+		found = found || ok && builtin.FunctionKindOf(f.Name) == kind
+		return n
+	})
+	return found
 }

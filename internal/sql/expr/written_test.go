@@ -7,6 +7,7 @@ import (
 
 	_ "github.com/duckdb/duckdb-go/v2"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -64,7 +65,7 @@ func TestWrittenExpressions(t *testing.T) {
 			t.Errorf("%s: %v", c[0], err)
 			continue
 		}
-		program, err := expr.Compile(expr.Cast{X: n, Type: expr.Type{Kind: expr.Text}}, row.fields)
+		program, err := expr.Compile(expr.Cast{X: n, Type: datum.Type{Kind: datum.Text}}, row.fields)
 		if err != nil {
 			t.Errorf("%s: %v", c[0], err)
 			continue
@@ -84,33 +85,33 @@ func TestWrittenExpressions(t *testing.T) {
 }
 
 type writtenRow struct {
-	fields []expr.Field
-	values expr.Values
+	fields []datum.Field
+	values datum.Values
 }
 
 func rowOf(t *testing.T) (r writtenRow) {
 	t.Helper()
 	for _, c := range []struct {
 		name string
-		kind expr.Kind
+		kind datum.Kind
 		text string
 	}{
-		{"id", expr.Integer, "1"},
-		{"state", expr.Text, "new"},
-		{"data", expr.JSON, `{"vip": "yes", "n": {"m": 2}}`},
-		{"price", expr.Double, "0.1"},
-		{"gone", expr.JSON, ""},
-		{"ts", expr.Timestamp, "2024-01-01 10:00:00.789456"},
-		{"tz", expr.TimestampTZ, "2024-01-01 10:00:00.5+00"},
+		{"id", datum.Integer, "1"},
+		{"state", datum.Text, "new"},
+		{"data", datum.JSON, `{"vip": "yes", "n": {"m": 2}}`},
+		{"price", datum.Double, "0.1"},
+		{"gone", datum.JSON, ""},
+		{"ts", datum.Timestamp, "2024-01-01 10:00:00.789456"},
+		{"tz", datum.TimestampTZ, "2024-01-01 10:00:00.5+00"},
 	} {
-		v := expr.Value{}
+		v := datum.Value{}
 		if c.text != "" {
 			var err error
-			if v, err = expr.CastValue(expr.TextOf(c.text), expr.Type{Kind: c.kind}); err != nil {
+			if v, err = datum.CastValue(datum.TextOf(c.text), datum.Type{Kind: c.kind}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		r.fields = append(r.fields, expr.Field{Name: c.name, Type: expr.Type{Kind: c.kind}})
+		r.fields = append(r.fields, datum.Field{Name: c.name, Type: datum.Type{Kind: c.kind}})
 		r.values = append(r.values, v)
 	}
 	return r

@@ -5,22 +5,24 @@ import (
 	"math"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
-func arithmeticFunctions() []expr.Extension {
-	return []expr.Extension{
+func arithmeticFunctions() []builtin.Extension {
+	return []builtin.Extension{
 		define("pg_integer_div(BIGINT, BIGINT) BIGINT", integerDiv),
 		define("pg_integer_mod(BIGINT, BIGINT) BIGINT", integerMod),
 		define("pg_shift(BIGINT, BIGINT, TEXT, TEXT) BIGINT", shiftBits),
 		define("pg_float_div(DOUBLE, DOUBLE) DOUBLE", floatDiv),
-		define("pg_float_domain(DOUBLE, TEXT) DOUBLE", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+		define("pg_float_domain(DOUBLE, TEXT) DOUBLE", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return v[0], checkDomain(v[1].Str(), v[0].Float())
 		}),
 		queryOnly(define("pg_positive(BIGINT, TEXT) BIGINT", windowArgument)),
 		queryOnly(define("pg_float_base(DOUBLE, DOUBLE) DOUBLE", checkedBase)),
-		define("pg_float_round(DOUBLE) DOUBLE", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
-			return expr.FloatOf(expr.Double, math.RoundToEven(v[0].Float())), nil
+		define("pg_float_round(DOUBLE) DOUBLE", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+			return datum.FloatOf(datum.Double, math.RoundToEven(v[0].Float())), nil
 		}),
 	}
 }
@@ -29,26 +31,26 @@ func valueOverflows(typeName string) error {
 	return problem.New(problem.OutOfRange, "%s out of range", typeName).WithState("22003")
 }
 
-func integerDiv(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func integerDiv(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	switch a, b := v[0].Int(), v[1].Int(); {
 	case b == 0:
-		return expr.Value{}, zeroDivisor()
+		return datum.Value{}, zeroDivisor()
 	case b == -1 && a == math.MinInt64:
-		return expr.Value{}, valueOverflows("bigint")
+		return datum.Value{}, valueOverflows("bigint")
 	default:
-		return expr.IntOf(expr.BigInt, a/b), nil
+		return datum.IntOf(datum.BigInt, a/b), nil
 	}
 }
 
-func integerMod(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func integerMod(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	if v[1].Int() == 0 {
-		return expr.Value{}, zeroDivisor()
+		return datum.Value{}, zeroDivisor()
 	}
-	return expr.IntOf(expr.BigInt, v[0].Int()%v[1].Int()), nil
+	return datum.IntOf(datum.BigInt, v[0].Int()%v[1].Int()), nil
 }
 
 // shiftBits takes the operands, the operator and the type. The result and the count wrap around.
-func shiftBits(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func shiftBits(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	n, count, unused := v[0].Int(), v[1].Int()&63, 0
 	switch v[3].Str() {
 	case "SMALLINT":
@@ -57,20 +59,20 @@ func shiftBits(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
 		count, unused = count&31, 32
 	}
 	if v[2].Str() == ">>" {
-		return expr.IntOf(expr.BigInt, n>>count), nil
+		return datum.IntOf(datum.BigInt, n>>count), nil
 	}
-	return expr.IntOf(expr.BigInt, n<<count<<unused>>unused), nil
+	return datum.IntOf(datum.BigInt, n<<count<<unused>>unused), nil
 }
 
-func floatDiv(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func floatDiv(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	a, b := v[0].Float(), v[1].Float()
 	if b == 0 && !math.IsNaN(a) {
-		return expr.Value{}, zeroDivisor()
+		return datum.Value{}, zeroDivisor()
 	}
-	return expr.FloatOf(expr.Double, a/b), nil
+	return datum.FloatOf(datum.Double, a/b), nil
 }
 
-func windowArgument(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func windowArgument(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	state := "22016"
 	if v[0].Int() > 0 {
 		return v[0], nil
@@ -110,7 +112,7 @@ func checkDomain(function string, x float64) error {
 }
 
 // checkedBase returns the base of a power that is defined.
-func checkedBase(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func checkedBase(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	base, exponent := v[0].Float(), v[1].Float()
 	if math.IsNaN(base) || math.IsNaN(exponent) {
 		return v[0], nil

@@ -7,42 +7,44 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
 // A function that returns elements of its arguments returns them as texts, which its caller casts.
-func arrayFunctions() []expr.Extension {
-	return []expr.Extension{
-		define("pg_array_length(LIST, INTEGER) INTEGER", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func arrayFunctions() []builtin.Extension {
+	return []builtin.Extension{
+		define("pg_array_length(LIST, INTEGER) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			if all, n := dimensions(v[0]), int(v[1].Int()); n >= 1 && n <= len(all) {
 				return intResult(all[n-1])
 			}
-			return expr.Value{}, nil
+			return datum.Value{}, nil
 		}),
-		define("pg_array_ndims(LIST) INTEGER", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) { return intResult(len(dimensions(v[0]))) }),
-		define("pg_array_dims(LIST, INTEGER) TEXT", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+		define("pg_array_ndims(LIST) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) { return intResult(len(dimensions(v[0]))) }),
+		define("pg_array_dims(LIST, INTEGER) TEXT", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			var out []byte
 			for _, n := range dimensions(v[0]) {
 				out = fmt.Appendf(out, "[%d:%d]", v[1].Int(), v[1].Int()+int64(n)-1)
 			}
-			return expr.TextOf(string(out)), nil
+			return datum.TextOf(string(out)), nil
 		}),
-		define("pg_cardinality(LIST) INTEGER", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) { return intResult(len(flattened(v[0]))) }),
+		define("pg_cardinality(LIST) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) { return intResult(len(flattened(v[0]))) }),
 		define("pg_array_contains(LIST, LIST) BOOLEAN", arraySearch(true)),
 		define("pg_array_overlap(LIST, LIST) BOOLEAN", arraySearch(false)),
-		calledOnNull(define("pg_array_cat(LIST, LIST) JSON", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+		calledOnNull(define("pg_array_cat(LIST, LIST) JSON", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			if v[0].IsNull() && v[1].IsNull() {
-				return expr.Value{}, nil
+				return datum.Value{}, nil
 			}
 			return elementTexts(append(flattened(v[0]), flattened(v[1])...)), nil
 		})),
 		ofArray("pg_array_replace(LIST, ANY, ANY?) JSON", arrayReplace),
 		ofArray("pg_array_positions(LIST, ANY, INTEGER) JSON", arrayPositions),
-		ofArray("pg_array_position(LIST, ANY, INTEGER, INTEGER?) INTEGER", func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+		ofArray("pg_array_position(LIST, ANY, INTEGER, INTEGER?) INTEGER", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return firstElement(arrayPositions(b, v))
 		}),
 		ofArray("pg_array_to_string(LIST, TEXT, TEXT?) TEXT", arrayToString),
-		define("pg_series_step(BIGINT) BIGINT", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+		define("pg_series_step(BIGINT) BIGINT", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return v[0], choose(v[0].Int() == 0, errZeroStep, nil)
 		}),
 		define("pg_numeric_series(DECIMAL, DECIMAL, DECIMAL) JSON", numericSeries),
@@ -52,17 +54,17 @@ func arrayFunctions() []expr.Extension {
 var errZeroStep = invalid("22023", "step size cannot equal zero")
 
 // ofArray defines a function that is NULL if its first argument is, and accepts NULL for the others.
-func ofArray(declaration string, eval expr.Evaluator) expr.Extension {
-	return calledOnNull(define(declaration, func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func ofArray(declaration string, eval builtin.Evaluator) builtin.Extension {
+	return calledOnNull(define(declaration, func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 		if v[0].IsNull() {
-			return expr.Value{}, nil
+			return datum.Value{}, nil
 		}
 		return eval(b, v)
 	}))
 }
 
-func dimensions(v expr.Value) (lengths []int) {
-	for ; v.Kind() == expr.List; v = v.List()[0] {
+func dimensions(v datum.Value) (lengths []int) {
+	for ; v.Kind() == datum.List; v = v.List()[0] {
 		if len(v.List()) == 0 {
 			return nil
 		}
@@ -72,12 +74,12 @@ func dimensions(v expr.Value) (lengths []int) {
 }
 
 // flattened returns a new slice with the elements of all dimensions of an array, which may be NULL.
-func flattened(array expr.Value) (elements []expr.Value) {
+func flattened(array datum.Value) (elements []datum.Value) {
 	if array.IsNull() {
 		return nil
 	}
 	for _, e := range array.List() {
-		if e.Kind() == expr.List {
+		if e.Kind() == datum.List {
 			elements = append(elements, flattened(e)...)
 		} else {
 			elements = append(elements, e)
@@ -86,51 +88,51 @@ func flattened(array expr.Value) (elements []expr.Value) {
 	return elements
 }
 
-func elementTexts(elements []expr.Value) expr.Value {
+func elementTexts(elements []datum.Value) datum.Value {
 	for i, e := range elements {
-		if e.Kind() == expr.Blob {
-			elements[i] = expr.TextOf(`\x` + hex.EncodeToString([]byte(e.Str())))
+		if e.Kind() == datum.Blob {
+			elements[i] = datum.TextOf(`\x` + hex.EncodeToString([]byte(e.Str())))
 		} else if !e.IsNull() {
-			elements[i] = expr.TextOf(e.String())
+			elements[i] = datum.TextOf(e.String())
 		}
 	}
-	return expr.ListOf(elements)
+	return datum.ListOf(elements)
 }
 
 // arraySearch reports whether the first array has all elements of the second, or any.
-func arraySearch(all bool) expr.Evaluator {
-	key := func(v expr.Value) string { return expr.Canonical(v).String() }
-	return func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func arraySearch(all bool) builtin.Evaluator {
+	key := func(v datum.Value) string { return datum.Canonical(v).String() }
+	return func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 		elements, wanted, present := flattened(v[0]), flattened(v[1]), map[string]bool{}
 		if err := reserve(b, elementBytes*(len(elements)+len(wanted))); err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
-		for _, e := range slices.DeleteFunc(elements, expr.Value.IsNull) {
+		for _, e := range slices.DeleteFunc(elements, datum.Value.IsNull) {
 			present[key(e)] = true
 		}
-		decisive := func(e expr.Value) bool { return (!e.IsNull() && present[key(e)]) != all }
-		return expr.BoolOf(slices.ContainsFunc(wanted, decisive) != all), nil
+		decisive := func(e datum.Value) bool { return (!e.IsNull() && present[key(e)]) != all }
+		return datum.BoolOf(slices.ContainsFunc(wanted, decisive) != all), nil
 	}
 }
 
-func notDistinct(x, y expr.Value) bool {
-	if x.Kind() == expr.JSONB && y.Kind() == expr.JSONB { // comparing would parse both
-		return expr.WithoutScales(x).Str() == expr.WithoutScales(y).Str()
+func notDistinct(x, y datum.Value) bool {
+	if x.Kind() == datum.JSONB && y.Kind() == datum.JSONB { // comparing would parse both
+		return datum.WithoutScales(x).Str() == datum.WithoutScales(y).Str()
 	}
 	if x.Kind().IsInteger() && y.Kind().IsInteger() {
 		return x.Int() == y.Int()
 	}
-	return x.Kind() == y.Kind() && x.Kind() != expr.List && (x.IsNull() || expr.Compare(x, y) == 0)
+	return x.Kind() == y.Kind() && x.Kind() != datum.List && (x.IsNull() || datum.Compare(x, y) == 0)
 }
 
 // arrayReplace removes the elements if it has no replacement.
-func arrayReplace(b *expr.Budget, v []expr.Value) (expr.Value, error) {
-	var out []expr.Value
+func arrayReplace(b *meter.Budget, v []datum.Value) (datum.Value, error) {
+	var out []datum.Value
 	for _, e := range v[0].List() {
 		if !notDistinct(e, v[1]) {
 			out = append(out, e)
 		} else if err := reserve(b, v[len(v)-1].Size()); err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		} else {
 			out = append(out, v[2:]...)
 		}
@@ -139,40 +141,40 @@ func arrayReplace(b *expr.Budget, v []expr.Value) (expr.Value, error) {
 }
 
 // arrayPositions takes an array, a value, the array's lower bound, and optionally where to begin.
-func arrayPositions(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func arrayPositions(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	from := v[len(v)-1]
 	if len(v[0].List()) > 0 && (from.IsNull() || v[2].IsNull()) {
-		return expr.Value{}, invalid("22004", "initial position must not be null")
+		return datum.Value{}, invalid("22004", "initial position must not be null")
 	}
-	var out []expr.Value
+	var out []datum.Value
 	for i, e := range v[0].List() {
 		if at := v[2].Int() + int64(i); at >= from.Int() && notDistinct(e, v[1]) {
-			out = append(out, expr.IntOf(expr.Integer, at))
+			out = append(out, datum.IntOf(datum.Integer, at))
 		}
 	}
-	return expr.ListOf(out), nil
+	return datum.ListOf(out), nil
 }
 
 // arrayToString takes an array of texts, integers or Booleans.
-func arrayToString(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func arrayToString(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	var parts []string
 	for _, e := range flattened(v[0]) {
 		if e.IsNull() && len(v) == 3 {
 			e = v[2]
 		}
-		if e.Kind() == expr.Bool {
+		if e.Kind() == datum.Bool {
 			parts = append(parts, choose(e.Bool(), "t", "f"))
 		} else if !e.IsNull() {
 			parts = append(parts, e.String())
 		}
 	}
 	if err := reserve(b, len(parts)*(len(textOrEmpty(v[1]))+len(optionalText(v, 2, "")))); err != nil || v[1].IsNull() {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
-	return expr.TextOf(strings.Join(parts, v[1].Str())), nil
+	return datum.TextOf(strings.Join(parts, v[1].Str())), nil
 }
 
-func numericSeries(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func numericSeries(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	var numbers [3]big.Rat
 	digits := 0
 	for i := range numbers {
@@ -182,14 +184,14 @@ func numericSeries(b *expr.Budget, v []expr.Value) (expr.Value, error) {
 	}
 	at, stop, step := &numbers[0], &numbers[1], &numbers[2]
 	if step.Sign() == 0 {
-		return expr.Value{}, errZeroStep
+		return datum.Value{}, errZeroStep
 	}
-	var out []expr.Value
+	var out []datum.Value
 	for ; at.Cmp(stop) != step.Sign(); at.Add(at, step) {
 		if err := reserve(b, 4*elementBytes); err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
-		out = append(out, expr.TextOf(at.FloatString(digits)))
+		out = append(out, datum.TextOf(at.FloatString(digits)))
 	}
-	return expr.ListOf(out), nil
+	return datum.ListOf(out), nil
 }

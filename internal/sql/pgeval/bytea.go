@@ -11,22 +11,24 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
-func byteaFunctions() []expr.Extension {
-	return []expr.Extension{
+func byteaFunctions() []builtin.Extension {
+	return []builtin.Extension{
 		define("pg_bytea_substr(BLOB, INTEGER, INTEGER?) BLOB", substring),
 		define("pg_bytea_overlay(BLOB, BLOB, INTEGER, INTEGER?) BLOB", overlay),
-		define("pg_bytea_length(BLOB) INTEGER", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) { return intResult(len(v[0].Str())) }),
-		define("pg_bytea_position(BLOB, BLOB) INTEGER", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+		define("pg_bytea_length(BLOB) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) { return intResult(len(v[0].Str())) }),
+		define("pg_bytea_position(BLOB, BLOB) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return intResult(strings.Index(v[0].Str(), v[1].Str()) + 1)
 		}),
 		define("pg_encode(BLOB, TEXT) TEXT", encodeBytes),
 		define("pg_decode(TEXT, TEXT) BLOB", decodeBytes),
-		define("pg_convert_to(TEXT, TEXT) BLOB", recode(expr.Blob)),
-		define("pg_convert_from(BLOB, TEXT) TEXT", recode(expr.Text)),
+		define("pg_convert_to(TEXT, TEXT) BLOB", recode(datum.Blob)),
+		define("pg_convert_from(BLOB, TEXT) TEXT", recode(datum.Text)),
 		define("pg_md5(BLOB) BLOB", digest(func(s []byte) []byte { return new(md5.Sum(s))[:] })),
 		define("pg_sha224(BLOB) BLOB", digest(func(s []byte) []byte { return new(sha256.Sum224(s))[:] })),
 		define("pg_sha256(BLOB) BLOB", digest(func(s []byte) []byte { return new(sha256.Sum256(s))[:] })),
@@ -35,27 +37,27 @@ func byteaFunctions() []expr.Extension {
 	}
 }
 
-func digest(sum func([]byte) []byte) expr.Evaluator {
-	return func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
-		return expr.BlobOf(sum([]byte(v[0].Str()))), nil
+func digest(sum func([]byte) []byte) builtin.Evaluator {
+	return func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+		return datum.BlobOf(sum([]byte(v[0].Str()))), nil
 	}
 }
 
-func recode(to expr.Kind) expr.Evaluator {
-	return func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func recode(to datum.Kind) builtin.Evaluator {
+	return func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 		encoding, _, err := pgvalue.FindEncoding(v[1].Str())
 		if err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
-		if to == expr.Text {
+		if to == datum.Text {
 			return pgvalue.Style{Encoding: encoding}.ParseEncoded([]byte(v[0].Str()), pgvalue.Builtin(pgvalue.Text))
 		}
 		out, err := encoding.Encode([]byte(v[0].Str()), 0)
-		return expr.BlobOf(out), err
+		return datum.BlobOf(out), err
 	}
 }
 
-func encodeBytes(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func encodeBytes(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	var out []byte
 	switch src := []byte(v[0].Str()); strings.ToLower(v[1].Str()) {
 	case "hex":
@@ -76,12 +78,12 @@ func encodeBytes(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
 			}
 		}
 	default:
-		return expr.Value{}, invalid("22023", "unrecognized encoding: %.40q", v[1].Str())
+		return datum.Value{}, invalid("22023", "unrecognized encoding: %.40q", v[1].Str())
 	}
-	return expr.TextOf(string(out)), nil
+	return datum.TextOf(string(out)), nil
 }
 
-func decodeBytes(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func decodeBytes(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	s, bytea := v[0].Str(), pgvalue.Builtin(pgvalue.Bytea)
 	switch strings.ToLower(v[1].Str()) {
 	case "hex":
@@ -89,14 +91,14 @@ func decodeBytes(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
 	case "base64":
 		out, err := base64.StdEncoding.DecodeString(strings.ReplaceAll(strings.ReplaceAll(s, " ", ""), "\t", ""))
 		if err != nil {
-			return expr.Value{}, invalid("22023", "invalid base64 sequence")
+			return datum.Value{}, invalid("22023", "invalid base64 sequence")
 		}
-		return expr.BlobOf(out), nil
+		return datum.BlobOf(out), nil
 	case "escape":
 		if strings.HasPrefix(s, `\x`) {
-			return expr.Value{}, invalid("22P02", "invalid input syntax for type bytea")
+			return datum.Value{}, invalid("22P02", "invalid input syntax for type bytea")
 		}
 		return pgvalue.ParseText(s, bytea, time.UTC)
 	}
-	return expr.Value{}, invalid("22023", "unrecognized encoding: %.40q", v[1].Str())
+	return datum.Value{}, invalid("22023", "unrecognized encoding: %.40q", v[1].Str())
 }

@@ -8,20 +8,22 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
 // stepsOfParsing is the cost of each byte that pgvalue reads.
 const stepsOfParsing = 100
 
-func castFunctions() []expr.Extension {
-	return []expr.Extension{
+func castFunctions() []builtin.Extension {
+	return []builtin.Extension{
 		define("pg_input(TEXT, BIGINT, TEXT?) TEXT", styled(2, 0, castInput)),
 		define("pg_output(ANY, BIGINT, BOOLEAN, TEXT?) TEXT", styled(3, 0, castOutput)),
 		needsZone(define("pg_input_in_zone(TEXT, BIGINT, TEXT, TEXT?) TEXT", styled(2, 1, castInput))),
 		needsZone(define("pg_output_in_zone(ANY, BIGINT, BOOLEAN, TEXT, TEXT?) TEXT", styled(3, 1, castOutput))),
-		define("pg_array_input(TEXT) JSON", func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+		define("pg_array_input(TEXT) JSON", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return parseCharged(b, v[0].Str(), pgvalue.Builtin(pgvalue.Text).Array(), pgvalue.Style{})
 		}),
 		queryOnly(define("pg_record_output(LIST) TEXT", recordOutput)),
@@ -36,8 +38,8 @@ func castFunctions() []expr.Extension {
 
 // styled passes f the type whose OID is the second argument, and a style. The fixed arguments are
 // followed by 0 or 1 time zones, and optionally by a DateStyle or IntervalStyle.
-func styled(fixed, zones int, f func(*expr.Budget, []expr.Value, pgvalue.Type, pgvalue.Style) (expr.Value, error)) expr.Evaluator {
-	return func(b *expr.Budget, v []expr.Value) (_ expr.Value, err error) {
+func styled(fixed, zones int, f func(*meter.Budget, []datum.Value, pgvalue.Type, pgvalue.Style) (datum.Value, error)) builtin.Evaluator {
+	return func(b *meter.Budget, v []datum.Value) (_ datum.Value, err error) {
 		t, st := pgvalue.Builtin(uint32(v[1].Int())), pgvalue.Style{Notation: pgvalue.NotationOf(optionalText(v, fixed+zones, ""))}
 		if t.OID == 0 {
 			err = invalid("42704", "type with OID %d does not exist", v[1].Int())
@@ -45,47 +47,47 @@ func styled(fixed, zones int, f func(*expr.Budget, []expr.Value, pgvalue.Type, p
 			st.Zone, err = pgvalue.Zone(v[fixed].Str())
 		}
 		if err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 		return f(b, v, t, st)
 	}
 }
 
-func parseCharged(b *expr.Budget, text string, t pgvalue.Type, st pgvalue.Style) (expr.Value, error) {
-	if err := b.Spend(expr.Cost{Steps: stepsOfParsing * int64(len(text))}); err != nil {
-		return expr.Value{}, err
+func parseCharged(b *meter.Budget, text string, t pgvalue.Type, st pgvalue.Style) (datum.Value, error) {
+	if err := b.Spend(datum.Cost{Steps: stepsOfParsing * int64(len(text))}); err != nil {
+		return datum.Value{}, err
 	}
 	return st.ParseText(text, t)
 }
 
 // castInput converts PostgreSQL's text format of a type to Kalam's.
-func castInput(b *expr.Budget, v []expr.Value, t pgvalue.Type, st pgvalue.Style) (expr.Value, error) {
+func castInput(b *meter.Budget, v []datum.Value, t pgvalue.Type, st pgvalue.Style) (datum.Value, error) {
 	r, err := parseCharged(b, v[0].Str(), t, st)
-	if r.Kind() == expr.Blob {
-		return expr.TextOf(`\x` + hex.EncodeToString([]byte(r.Str()))), err
+	if r.Kind() == datum.Blob {
+		return datum.TextOf(`\x` + hex.EncodeToString([]byte(r.Str()))), err
 	}
-	return expr.TextOf(r.String()), err
+	return datum.TextOf(r.String()), err
 }
 
 // castOutput takes a value, its type, and whether decimals lose their trailing zeros.
-func castOutput(b *expr.Budget, v []expr.Value, t pgvalue.Type, st pgvalue.Style) (expr.Value, error) {
-	if err := b.Spend(expr.CastCost(v[0], expr.Type{Kind: expr.Text})); err != nil {
-		return expr.Value{}, err
+func castOutput(b *meter.Budget, v []datum.Value, t pgvalue.Type, st pgvalue.Style) (datum.Value, error) {
+	if err := b.Spend(datum.CastCost(v[0], datum.Type{Kind: datum.Text})); err != nil {
+		return datum.Value{}, err
 	}
-	for inner := v[0]; inner.Kind() == expr.List && len(inner.List()) > 0; {
-		if inner = inner.List()[0]; inner.Kind() == expr.List {
+	for inner := v[0]; inner.Kind() == datum.List && len(inner.List()) > 0; {
+		if inner = inner.List()[0]; inner.Kind() == datum.List {
 			t = t.Array()
 		}
 	}
 	if !v[2].Bool() {
 		t.Held = t.Held.Plain()
 	}
-	return expr.TextOf(string(st.AppendText(nil, v[0], &t))), nil
+	return datum.TextOf(string(st.AppendText(nil, v[0], &t))), nil
 }
 
 var fieldEscapes = strings.NewReplacer(`"`, `""`, `\`, `\\`)
 
-func recordOutput(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func recordOutput(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	fields := make([]string, len(v[0].List()))
 	for i, field := range v[0].List() {
 		if field.IsNull() {
@@ -95,11 +97,11 @@ func recordOutput(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
 			fields[i] = `"` + fieldEscapes.Replace(fields[i]) + `"`
 		}
 	}
-	return expr.TextOf("(" + strings.Join(fields, ",") + ")"), nil
+	return datum.TextOf("(" + strings.Join(fields, ",") + ")"), nil
 }
 
 // joinPairs is string_agg for a list in which separators and values alternate.
-func joinPairs(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func joinPairs(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	var parts []string
 	for pair := range slices.Chunk(v[0].List(), 2) {
 		if len(pair) < 2 || pair[1].IsNull() {
@@ -111,47 +113,47 @@ func joinPairs(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
 		parts = append(parts, pair[1].String())
 	}
 	if parts == nil {
-		return expr.Value{}, nil
+		return datum.Value{}, nil
 	}
-	return expr.TextOf(strings.Join(parts, "")), nil
+	return datum.TextOf(strings.Join(parts, "")), nil
 }
 
 // floatDigits returns the digits that a cast to numeric keeps. The second argument marks a real.
-func floatDigits(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func floatDigits(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	digits := 15
 	if v[1].Bool() {
 		digits = 6
 	}
 	r, ok := new(big.Rat).SetString(strconv.FormatFloat(v[0].Float(), 'g', digits, 64))
 	if !ok {
-		return expr.Value{}, unsupported("the numeric value %s", v[0])
+		return datum.Value{}, unsupported("the numeric value %s", v[0])
 	}
 	scale, _ := r.FloatPrec()
-	return expr.TextOf(r.FloatString(scale)), nil
+	return datum.TextOf(r.FloatString(scale)), nil
 }
 
 // jsonbScalar returns the text of a document that is a number or a boolean, as required.
-func jsonbScalar(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func jsonbScalar(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	first := "-0123456789"
 	if v[1].Str() == "boolean" {
 		first = "tf"
 	}
 	if strings.IndexAny(v[0].Str(), first) != 0 {
-		return expr.Value{}, invalid("22023", "cannot cast a jsonb value that is not a %s", v[1])
+		return datum.Value{}, invalid("22023", "cannot cast a jsonb value that is not a %s", v[1])
 	}
 	return v[0], nil
 }
 
 // roundSeconds rounds ties away from the year 2000, from which PostgreSQL counts.
-func roundSeconds(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func roundSeconds(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	const year2000 = 946_684_800_000_000
 	micros, unit := v[0].Int(), int64(math.Pow10(6-int(min(max(v[1].Int(), 0), 6))))
 	if max(micros, -micros) > math.MaxInt64-unit { // infinite
 		return v[0], nil
 	}
 	rest := (micros%unit + unit) % unit
-	if 2*rest > unit || 2*rest == unit && (micros >= year2000 || v[0].Kind() == expr.Time) {
+	if 2*rest > unit || 2*rest == unit && (micros >= year2000 || v[0].Kind() == datum.Time) {
 		micros += unit
 	}
-	return expr.IntOf(v[0].Kind(), micros-rest), nil
+	return datum.IntOf(v[0].Kind(), micros-rest), nil
 }

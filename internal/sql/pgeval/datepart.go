@@ -8,15 +8,17 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
-func datePartFunctions() []expr.Extension {
+func datePartFunctions() []builtin.Extension {
 	return slices.Concat(
 		zoned("pg_extract(TEXT, ANY) DECIMAL(38,6)", extract),
 		zoned("pg_date_part(TEXT, ANY) DOUBLE", datePart),
 		zoned("pg_date_trunc(TIMESTAMPTZ, TEXT) TIMESTAMPTZ", keepingInfinity(truncateTime)),
-		[]expr.Extension{define("pg_interval_trunc(INTERVAL, TEXT) INTERVAL", truncateInterval)},
+		[]builtin.Extension{define("pg_interval_trunc(INTERVAL, TEXT) INTERVAL", truncateInterval)},
 	)
 }
 
@@ -53,29 +55,29 @@ func wrongUnit(name string) error {
 // fieldValue is the sum of a whole number and millionths.
 type fieldValue struct{ whole, millionths int64 }
 
-func extract(_ *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error) {
+func extract(_ *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error) {
 	f, err := fieldOf(v[0].Str(), v[1], zone)
 	if err == nil && isInfinite(v[1]) {
-		return expr.Value{}, choose(isMonotonic(v[0].Str()), unsupported("an infinite numeric"), nil)
+		return datum.Value{}, choose(isMonotonic(v[0].Str()), unsupported("an infinite numeric"), nil)
 	}
 	if max(f.whole, -f.whole) > lastTimestampDay*secondsPerDay {
 		exact := big.NewRat(f.millionths, microsPerSecond)
-		return expr.TextOf(exact.Add(exact, big.NewRat(f.whole, 1)).FloatString(6)), err
+		return datum.TextOf(exact.Add(exact, big.NewRat(f.whole, 1)).FloatString(6)), err
 	}
 	n := f.whole*microsPerSecond + f.millionths
-	return expr.DecimalOf(uint64(n>>63), uint64(n), 6), err
+	return datum.DecimalOf(uint64(n>>63), uint64(n), 6), err
 }
 
-func datePart(_ *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error) {
+func datePart(_ *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error) {
 	f, err := fieldOf(v[0].Str(), v[1], zone)
 	x := float64(float64(f.whole)*microsPerSecond) + float64(f.millionths)
 	switch {
 	case isInfinite(v[1]):
-		return choose(isMonotonic(v[0].Str()), expr.FloatOf(expr.Double, math.Inf(int(v[1].Int()))), expr.Value{}), err
-	case f.millionths != 0 && v[1].Kind() != expr.Interval && Unit(v[0].Str()) == "epoch":
-		return expr.FloatOf(expr.Double, x/microsPerSecond), err
+		return choose(isMonotonic(v[0].Str()), datum.FloatOf(datum.Double, math.Inf(int(v[1].Int()))), datum.Value{}), err
+	case f.millionths != 0 && v[1].Kind() != datum.Interval && Unit(v[0].Str()) == "epoch":
+		return datum.FloatOf(datum.Double, x/microsPerSecond), err
 	}
-	return expr.FloatOf(expr.Double, float64(f.whole)+float64(f.millionths)/microsPerSecond), err
+	return datum.FloatOf(datum.Double, float64(f.whole)+float64(f.millionths)/microsPerSecond), err
 }
 
 func isMonotonic(name string) bool {
@@ -83,7 +85,7 @@ func isMonotonic(name string) bool {
 	return unitMonths[unit] >= 12 || unit == "isoyear" || unit == "epoch" || unit == "julian"
 }
 
-func fieldOf(name string, v expr.Value, zone *time.Location) (fieldValue, error) {
+func fieldOf(name string, v datum.Value, zone *time.Location) (fieldValue, error) {
 	var f fieldValue
 	var t time.Time
 	unit, k, ok := Unit(name), v.Kind(), true
@@ -91,21 +93,21 @@ func fieldOf(name string, v expr.Value, zone *time.Location) (fieldValue, error)
 		t = timeOf(v, zone)
 	}
 	switch {
-	case k == expr.Interval || k == expr.Time:
+	case k == datum.Interval || k == datum.Time:
 		f, ok = spanField(unit, spanOf(v))
-		ok = ok && (k == expr.Interval || unit == "epoch" || unitMicros[unit] != 0)
+		ok = ok && (k == datum.Interval || unit == "epoch" || unitMicros[unit] != 0)
 	case !hasDate(k):
 		ok = false
 	case unit == "epoch":
 		f = fieldValue{t.Unix(), int64(t.Nanosecond() / 1000)}
-	case unitMicros[unit] != 0 && k != expr.Date:
+	case unitMicros[unit] != 0 && k != datum.Date:
 		f, ok = spanField(unit, span{micros: clockOf(t)})
-	case strings.HasPrefix(unit, "timezone") && k == expr.TimestampTZ:
+	case strings.HasPrefix(unit, "timezone") && k == datum.TimestampTZ:
 		_, east := t.Zone()
 		f.whole = int64(map[string]int{"timezone": east, "timezone_hour": east / 3600, "timezone_minute": east / 60 % 60}[unit])
 	default:
 		f.whole, ok = calendarField(unit, t)
-		ok = ok && (unit != "julian" || k == expr.Date)
+		ok = ok && (unit != "julian" || k == datum.Date)
 	}
 	if !ok {
 		return f, wrongUnit(name)
@@ -165,24 +167,24 @@ func calendarField(unit string, t time.Time) (_ int64, ok bool) {
 	return dayOf(t) - firstDay, unit == "julian"
 }
 
-func truncateTime(_ *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error) {
+func truncateTime(_ *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error) {
 	t, unit := timeOf(v[0], zone), Unit(v[1].Str())
 	year, month, day := t.Date()
 	switch months := unitMonths[unit]; {
 	case unitMicros[unit] != 0:
-		return timeValue(expr.TimestampTZ, addMicros(t, -clockOf(t)%unitMicros[unit]))
+		return timeValue(datum.TimestampTZ, addMicros(t, -clockOf(t)%unitMicros[unit]))
 	case months != 0:
 		origin := choose(months > unitMonths["decade"], 1, 0)
 		year, month, day = origin, time.Month(floorDivide(int64(12*(year-origin)+int(month)-1), months)*months+1), 1
 	case unit == "week":
 		day -= int(t.Weekday()+6) % 7
 	case unit != "day":
-		return expr.Value{}, wrongUnit(v[1].Str())
+		return datum.Value{}, wrongUnit(v[1].Str())
 	}
-	return timeValue(expr.TimestampTZ, fromWallClock(midnight(year, month, day), zone))
+	return timeValue(datum.TimestampTZ, fromWallClock(midnight(year, month, day), zone))
 }
 
-func truncateInterval(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func truncateInterval(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	s := spanOf(v[0])
 	switch unit := Unit(v[1].Str()); {
 	case unitMicros[unit] != 0:
@@ -192,7 +194,7 @@ func truncateInterval(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
 	case unit == "day":
 		s.micros = 0
 	default:
-		return expr.Value{}, wrongUnit(v[1].Str())
+		return datum.Value{}, wrongUnit(v[1].Str())
 	}
 	return s.value()
 }

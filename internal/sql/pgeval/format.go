@@ -7,11 +7,14 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
-func formatFunctions() []expr.Extension {
-	return []expr.Extension{
+func formatFunctions() []builtin.Extension {
+	return []builtin.Extension{
 		define("pg_quote_ident(TEXT) TEXT", mapText(quoteIdent)),
 		define("pg_quote_literal(TEXT) TEXT", mapText(quoteLiteral)),
 		calledOnNull(define("pg_format(TEXT, TEXT...) TEXT", formatText)),
@@ -21,7 +24,7 @@ func formatFunctions() []expr.Extension {
 const decimalDigits = "0123456789"
 
 func quoteLiteral(s string) string {
-	if s = Literal(s); strings.Contains(s, `\`) {
+	if s = sqlquote.String(s); strings.Contains(s, `\`) {
 		return "E" + strings.ReplaceAll(s, `\`, `\\`)
 	}
 	return s
@@ -31,16 +34,16 @@ func quoteLiteral(s string) string {
 // width, the position of an indirect width, and the type.
 var formatSpecifier = regexp.MustCompile(`^(?:(\d{1,9})\$)?(-*)(\d{1,9}|\*(?:(\d{1,9})\$)?)?([sIL])`)
 
-func formatText(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func formatText(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	if v[0].IsNull() {
-		return expr.Value{}, nil
+		return datum.Value{}, nil
 	}
 	var out strings.Builder
 	args := formatArguments{values: v}
 	for rest := v[0].Str(); ; {
 		literal, after, found := strings.Cut(rest, "%")
 		if out.WriteString(literal); !found {
-			return expr.TextOf(out.String()), nil
+			return datum.TextOf(out.String()), nil
 		}
 		if rest, found = strings.CutPrefix(after, "%"); found {
 			out.WriteByte('%')
@@ -48,11 +51,11 @@ func formatText(b *expr.Budget, v []expr.Value) (expr.Value, error) {
 		}
 		m := formatSpecifier.FindStringSubmatch(rest)
 		if m == nil {
-			return expr.Value{}, invalid("22023", "invalid format() type specifier")
+			return datum.Value{}, invalid("22023", "invalid format() type specifier")
 		}
 		field, err := args.field(b, m)
 		if err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 		out.WriteString(field)
 		rest = rest[len(m[0]):]
@@ -60,17 +63,17 @@ func formatText(b *expr.Budget, v []expr.Value) (expr.Value, error) {
 }
 
 type formatArguments struct {
-	values []expr.Value
+	values []datum.Value
 	last   int
 }
 
 // take returns the argument at a position, or the next one if position is empty.
-func (a *formatArguments) take(position string) (expr.Value, error) {
+func (a *formatArguments) take(position string) (datum.Value, error) {
 	if a.last++; position != "" {
 		a.last, _ = strconv.Atoi(position) // formatSpecifier limits the digits
 	}
 	if a.last < 1 || a.last >= len(a.values) {
-		return expr.Value{}, invalid("22023", "format() has no argument %d", a.last)
+		return datum.Value{}, invalid("22023", "format() has no argument %d", a.last)
 	}
 	return a.values[a.last], nil
 }
@@ -90,7 +93,7 @@ func (a *formatArguments) width(written, position string) (int, error) {
 }
 
 // field formats an argument for a match of formatSpecifier.
-func (a *formatArguments) field(b *expr.Budget, m []string) (string, error) {
+func (a *formatArguments) field(b *meter.Budget, m []string) (string, error) {
 	width, widthErr := a.width(m[3], m[4])
 	v, err := a.take(m[1])
 	s, size := textOrEmpty(v), max(width, -width)

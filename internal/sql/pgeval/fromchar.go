@@ -8,7 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
 // pictureReader reads a text by a date format.
@@ -19,26 +20,26 @@ type pictureReader struct {
 	fields   map[string]int64
 }
 
-func toDate(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func toDate(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	wall, _, err := readPicture(b, v[0].Str(), v[1].Str())
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
-	return timeValue(expr.Date, wall)
+	return timeValue(datum.Date, wall)
 }
 
-func toTimestamp(b *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error) {
+func toTimestamp(b *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error) {
 	wall, f, err := readPicture(b, v[0].Str(), v[1].Str())
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	if f["sign"] != 0 || f["TZM"] != 0 {
 		zone = time.FixedZone("", int(cmp.Or(f["sign"], 1)*(3600*f["TZH"]+60*f["TZM"])))
 	}
-	return timeValue(expr.TimestampTZ, fromWallClock(wall, zone))
+	return timeValue(datum.TimestampTZ, fromWallClock(wall, zone))
 }
 
-func readPicture(b *expr.Budget, text, picture string) (wall time.Time, fields map[string]int64, err error) {
+func readPicture(b *meter.Budget, text, picture string) (wall time.Time, fields map[string]int64, err error) {
 	items, err := parsePicture(b, picture)
 	r := pictureReader{rest: text, fields: map[string]int64{}}
 	for i := 0; i < len(items) && r.rest != "" && err == nil; i++ {

@@ -4,12 +4,13 @@ import (
 	"encoding/binary"
 	"math/bits"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
 // hashText is hashtext, with which applications derive the keys of advisory locks. It is Bob Jenkins's
 // lookup3 with PostgreSQL's seed, as on a little-endian machine.
-func hashText(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func hashText(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	const blockSize = 12
 	text := []byte(v[0].Str())
 	seed := 0x9e3779b9 + 3923095 + uint32(len(text))
@@ -34,5 +35,5 @@ func hashText(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
 		x, y := (i+2)%3, (i+1)%3
 		h[x] = (h[x] ^ h[y]) - bits.RotateLeft32(h[y], by)
 	}
-	return expr.IntOf(expr.Integer, int64(int32(h[2]))), nil
+	return datum.IntOf(datum.Integer, int64(int32(h[2]))), nil
 }

@@ -8,39 +8,41 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
 // These functions keep the spelling of JSON values. Those that return lists return the values as texts.
-func jsonFunctions() []expr.Extension {
-	return []expr.Extension{
+func jsonFunctions() []builtin.Extension {
+	return []builtin.Extension{
 		define("pg_json_get(JSON, ANY) JSON", jsonGet(jsonValue)),
 		define("pg_json_get_text(JSON, ANY) TEXT", jsonGet(jsonUnquoted)),
 		define("pg_json_typeof(JSON) TEXT", mapText(func(s string) string { return jsonType(parseJSON(s)) })),
-		define("pg_json_array_length(JSON) INTEGER", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+		define("pg_json_array_length(JSON) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			array := parseJSON(v[0].Str())
-			return expr.IntOf(expr.Integer, array.Get("#").Int()), expectJSON(array, "array")
+			return datum.IntOf(datum.Integer, array.Get("#").Int()), expectJSON(array, "array")
 		}),
-		define("pg_json_keys(JSON, TEXT) JSON", jsonMembers(func(key, _ gjson.Result) expr.Value { return expr.TextOf(key.Str) })),
-		define("pg_json_values(JSON, TEXT) JSON", jsonMembers(func(_, value gjson.Result) expr.Value { return expr.TextOf(value.Raw) })),
-		define("pg_json_texts(JSON, TEXT) JSON", jsonMembers(func(_, value gjson.Result) expr.Value { return jsonUnquoted(value) })),
-		define("pg_json_strip_nulls(JSON) JSON", func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+		define("pg_json_keys(JSON, TEXT) JSON", jsonMembers(func(key, _ gjson.Result) datum.Value { return datum.TextOf(key.Str) })),
+		define("pg_json_values(JSON, TEXT) JSON", jsonMembers(func(_, value gjson.Result) datum.Value { return datum.TextOf(value.Raw) })),
+		define("pg_json_texts(JSON, TEXT) JSON", jsonMembers(func(_, value gjson.Result) datum.Value { return jsonUnquoted(value) })),
+		define("pg_json_strip_nulls(JSON) JSON", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			out, err := appendWithoutNulls(b, nil, parseJSON(v[0].Str()))
-			return expr.JSONOf(string(out)), err
+			return datum.JSONOf(string(out)), err
 		}),
 		define("pg_json_path_query(JSON, TEXT) JSON", jsonPathQuery),
-		define("pg_json_path_first(JSON, TEXT) JSONB", func(b *expr.Budget, v []expr.Value) (expr.Value, error) { return firstElement(jsonPathQuery(b, v)) }),
+		define("pg_json_path_first(JSON, TEXT) JSONB", func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return firstElement(jsonPathQuery(b, v)) }),
 	}
 }
 
 func parseJSON(s string) gjson.Result { return gjson.Parse(strings.TrimSpace(s)) }
 
-func jsonValue(r gjson.Result) expr.Value {
-	return choose(r.Exists(), expr.JSONOf(r.Raw), expr.Value{})
+func jsonValue(r gjson.Result) datum.Value {
+	return choose(r.Exists(), datum.JSONOf(r.Raw), datum.Value{})
 }
 
-func jsonUnquoted(r gjson.Result) expr.Value {
-	return choose(r.Type == gjson.Null, expr.Value{}, expr.TextOf(choose(r.Type == gjson.String, r.Str, r.Raw)))
+func jsonUnquoted(r gjson.Result) datum.Value {
+	return choose(r.Type == gjson.Null, datum.Value{}, datum.TextOf(choose(r.Type == gjson.String, r.Str, r.Raw)))
 }
 
 func jsonType(r gjson.Result) string {
@@ -62,8 +64,8 @@ func expectJSON(r gjson.Result, want string) error {
 }
 
 // scanJSON charges b for one pass over r.
-func scanJSON(b *expr.Budget, r gjson.Result) error {
-	return b.Spend(expr.Cost{Steps: 32 + 8*int64(len(r.Raw))})
+func scanJSON(b *meter.Budget, r gjson.Result) error {
+	return b.Spend(datum.Cost{Steps: 32 + 8*int64(len(r.Raw))})
 }
 
 // jsonMember returns the last member of an object with a name.
@@ -90,12 +92,12 @@ func jsonElement(array gjson.Result, i int64) gjson.Result {
 }
 
 // jsonGet takes a key, an index or a path.
-func jsonGet(result func(gjson.Result) expr.Value) expr.Evaluator {
-	return func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func jsonGet(result func(gjson.Result) datum.Value) builtin.Evaluator {
+	return func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 		r := parseJSON(v[0].Str())
 		if v[1].Kind().IsInteger() {
 			return result(jsonElement(r, v[1].Int())), nil
-		} else if v[1].Kind() != expr.List {
+		} else if v[1].Kind() != datum.List {
 			return result(jsonMember(r, v[1].String())), nil
 		}
 		r, err := jsonAtPath(b, r, v[1].List())
@@ -104,7 +106,7 @@ func jsonGet(result func(gjson.Result) expr.Value) expr.Evaluator {
 }
 
 // jsonAtPath returns the last value at a path, which may lead through any of several equal keys.
-func jsonAtPath(b *expr.Budget, r gjson.Result, path []expr.Value) (found gjson.Result, err error) {
+func jsonAtPath(b *meter.Budget, r gjson.Result, path []datum.Value) (found gjson.Result, err error) {
 	if len(path) == 0 {
 		return r, nil
 	}
@@ -126,21 +128,21 @@ func jsonAtPath(b *expr.Budget, r gjson.Result, path []expr.Value) (found gjson.
 }
 
 // jsonMembers takes a value and the type that it must have.
-func jsonMembers(result func(key, value gjson.Result) expr.Value) expr.Evaluator {
-	return func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func jsonMembers(result func(key, value gjson.Result) datum.Value) builtin.Evaluator {
+	return func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 		r := parseJSON(v[0].Str())
 		if err := cmp.Or(expectJSON(r, v[1].Str()), reserve(b, elementBytes*strings.Count(r.Raw, ","))); err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
-		var out []expr.Value
+		var out []datum.Value
 		for key, value := range r.ForEach {
 			out = append(out, result(key, value))
 		}
-		return expr.ListOf(out), nil
+		return datum.ListOf(out), nil
 	}
 }
 
-func appendWithoutNulls(b *expr.Budget, out []byte, r gjson.Result) (_ []byte, err error) {
+func appendWithoutNulls(b *meter.Budget, out []byte, r gjson.Result) (_ []byte, err error) {
 	if r.Type == gjson.String {
 		return appendJSONString(out, r.Str), nil
 	} else if err = scanJSON(b, r); err != nil || r.Type != gjson.JSON {
@@ -168,33 +170,33 @@ var (
 )
 
 // jsonPathQuery evaluates a path of accessors in lax mode.
-func jsonPathQuery(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func jsonPathQuery(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	root := jsonPathRoot.FindString(v[1].Str())
 	if root == "" {
-		return expr.Value{}, errJSONPath
+		return datum.Value{}, errJSONPath
 	}
-	items := []expr.Value{expr.TextOf(v[0].Str())}
+	items := []datum.Value{datum.TextOf(v[0].Str())}
 	for rest := v[1].Str()[len(root):]; rest != ""; {
 		m := jsonPathStep.FindStringSubmatch(rest)
 		if m == nil {
-			return expr.Value{}, errJSONPath
+			return datum.Value{}, errJSONPath
 		}
-		var next []expr.Value
+		var next []datum.Value
 		for _, item := range items {
 			r := parseJSON(item.Str())
 			if err := cmp.Or(scanJSON(b, r), reserve(b, len(m[0])+elementBytes*strings.Count(r.Raw, ","))); err != nil {
-				return expr.Value{}, err
+				return datum.Value{}, err
 			}
 			next = appendAccessed(next, r, m[1], m[2])
 		}
 		items, rest = next, rest[len(m[0]):]
 	}
-	return expr.ListOf(items), nil
+	return datum.ListOf(items), nil
 }
 
 // appendAccessed applies either a key or an index. Both treat a value that is not an array as an
 // array of that value.
-func appendAccessed(out []expr.Value, r gjson.Result, key, index string) []expr.Value {
+func appendAccessed(out []datum.Value, r gjson.Result, key, index string) []datum.Value {
 	elements, name := []gjson.Result{r}, key
 	if r.IsArray() {
 		elements = r.Array()
@@ -204,11 +206,11 @@ func appendAccessed(out []expr.Value, r gjson.Result, key, index string) []expr.
 	}
 	for i, e := range elements {
 		if index == "*" || index == strconv.Itoa(i) || index == "last" && i == len(elements)-1 {
-			out = append(out, expr.TextOf(e.Raw))
+			out = append(out, datum.TextOf(e.Raw))
 		} else if key != "" && e.IsObject() {
 			for member, value := range e.ForEach {
 				if key == "*" || member.Str == name {
-					out = append(out, expr.TextOf(value.Raw))
+					out = append(out, datum.TextOf(value.Raw))
 				}
 			}
 		}

@@ -5,17 +5,19 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
-func likeFunctions() []expr.Extension {
-	rewriting := func(rewrite func(pattern, escape string) (string, error)) expr.Evaluator {
-		return func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
+func likeFunctions() []builtin.Extension {
+	rewriting := func(rewrite func(pattern, escape string) (string, error)) builtin.Evaluator {
+		return func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			s, err := rewrite(v[0].Str(), optionalText(v, 1, `\`))
-			return expr.TextOf(s), err
+			return datum.TextOf(s), err
 		}
 	}
-	return []expr.Extension{
+	return []builtin.Extension{
 		define("pg_like_escape(TEXT, TEXT) TEXT", rewriting(LikeEscape)),
 		define("pg_similar_to_escape(TEXT, TEXT?) TEXT", rewriting(SimilarToEscape)),
 	}

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
@@ -24,14 +26,14 @@ const (
 // numericFunction returns a number and the scale that PostgreSQL needs for its significant digits.
 type numericFunction func(x []*big.Rat) (_ *big.Rat, scale int, _ error)
 
-func numericFunctions() []expr.Extension {
-	return []expr.Extension{
-		define("pg_numeric_fit(ANY, BIGINT, TEXT) TEXT", func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func numericFunctions() []builtin.Extension {
+	return []builtin.Extension{
+		define("pg_numeric_fit(ANY, BIGINT, TEXT) TEXT", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			text, err := fitDigits(b, v[0], int(min(max(v[1].Int(), -maxNumericScale-1), maxNumericScale)), v[2].Str())
-			return expr.TextOf(text), err
+			return datum.TextOf(text), err
 		}),
-		define("pg_numeric_compare(DECIMAL, DECIMAL) INTEGER", func(_ *expr.Budget, v []expr.Value) (expr.Value, error) {
-			return expr.IntOf(expr.Integer, int64(expr.Compare(v[0], v[1]))), nil
+		define("pg_numeric_compare(DECIMAL, DECIMAL) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+			return datum.IntOf(datum.Integer, int64(datum.Compare(v[0], v[1]))), nil
 		}),
 		defineNumeric("mul", 2, stepsOfNumeric, func(x []*big.Rat) (*big.Rat, int, error) { return x[0].Mul(x[0], x[1]), maxNumericScale, nil }),
 		defineNumeric("div", 2, stepsOfNumeric, numericDiv),
@@ -49,35 +51,35 @@ func numericFunctions() []expr.Extension {
 }
 
 // defineNumeric declares a function of n numbers, which the least and the greatest scale follow.
-func defineNumeric(name string, n int, steps int64, f numericFunction) expr.Extension {
+func defineNumeric(name string, n int, steps int64, f numericFunction) builtin.Extension {
 	declaration := "pg_numeric_" + name + "(" + strings.Repeat("ANY, ", n) + "BIGINT, BIGINT) TEXT"
-	return define(declaration, func(b *expr.Budget, v []expr.Value) (_ expr.Value, err error) {
-		if err := b.Spend(expr.Cost{Steps: steps}); err != nil {
-			return expr.Value{}, err
+	return define(declaration, func(b *meter.Budget, v []datum.Value) (_ datum.Value, err error) {
+		if err := b.Spend(datum.Cost{Steps: steps}); err != nil {
+			return datum.Value{}, err
 		}
 		x, least := make([]*big.Rat, n), int(v[n].Int())
 		for i := range x {
 			if x[i], err = rationalOf(v[i]); err != nil {
-				return expr.Value{}, err
+				return datum.Value{}, err
 			}
 			digits, _ := x[i].FloatPrec()
 			least = max(least, digits)
 		}
 		r, scale, err := f(x)
 		if r == nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 		most := min(int(v[n+1].Int()), maxNumericScale)
 		text := r.FloatString(min(max(scale, least), most))
 		if whole, _, _ := strings.Cut(strings.TrimLeft(text, "-0"), "."); len(whole)+most > maxNumericScale {
-			return expr.Value{}, problem.New(problem.OutOfRange, "a numeric result has more than %d digits before the decimal point", maxNumericScale-most)
+			return datum.Value{}, problem.New(problem.OutOfRange, "a numeric result has more than %d digits before the decimal point", maxNumericScale-most)
 		}
-		return expr.TextOf(text), nil
+		return datum.TextOf(text), nil
 	})
 }
 
-func rationalOf(v expr.Value) (_ *big.Rat, err error) {
-	if v.Kind() != expr.Decimal && v.Kind() != expr.Double && !v.Kind().IsInteger() {
+func rationalOf(v datum.Value) (_ *big.Rat, err error) {
+	if v.Kind() != datum.Decimal && v.Kind() != datum.Double && !v.Kind().IsInteger() {
 		if v, err = pgvalue.ParseText(v.String(), pgvalue.Builtin(pgvalue.Numeric), time.UTC); err != nil {
 			return nil, err
 		}
@@ -89,11 +91,11 @@ func rationalOf(v expr.Value) (_ *big.Rat, err error) {
 	return r, nil
 }
 
-func fitDigits(b *expr.Budget, v expr.Value, scale int, mode string) (_ string, err error) {
+func fitDigits(b *meter.Budget, v datum.Value, scale int, mode string) (_ string, err error) {
 	if v.IsNull() {
 		return "NULL", nil
 	}
-	if v.Kind() == expr.List {
+	if v.Kind() == datum.List {
 		items := make([]string, len(v.List()))
 		for i, item := range v.List() {
 			if items[i], err = fitDigits(b, item, scale, mode); err != nil {
@@ -103,7 +105,7 @@ func fitDigits(b *expr.Budget, v expr.Value, scale int, mode string) (_ string, 
 		return "[" + strings.Join(items, ",") + "]", nil
 	}
 	x, err := rationalOf(v)
-	if err := cmp.Or(err, b.Spend(expr.Cost{Steps: stepsOfNumeric})); err != nil {
+	if err := cmp.Or(err, b.Spend(datum.Cost{Steps: stepsOfNumeric})); err != nil {
 		return "", err
 	}
 	unit := powerOfTen(-scale)

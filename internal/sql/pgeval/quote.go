@@ -3,13 +3,9 @@ package pgeval
 import (
 	"slices"
 	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
-
-// Literal returns text as a string constant of either dialect.
-func Literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
-
-// Quote returns name as a quoted identifier.
-func Quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // quoteIdent returns a name, in quotes if PostgreSQL requires them.
 func quoteIdent(name string) string {
@@ -17,5 +13,5 @@ func quoteIdent(name string) string {
 	if !keyword && name != "" && name[0] > '9' && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz_"+decimalDigits) == "" {
 		return name
 	}
-	return Quote(name)
+	return sqlquote.Ident(name)
 }

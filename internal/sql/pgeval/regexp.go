@@ -7,12 +7,14 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
 // The first three arguments of these functions are the text, the pattern and the flags.
-func regexpFunctions() []expr.Extension {
-	return []expr.Extension{
+func regexpFunctions() []builtin.Extension {
+	return []builtin.Extension{
 		withRegexp("pg_regexp_like(TEXT, TEXT, TEXT) BOOLEAN", false, (*matcher).like),
 		withRegexp("pg_regexp_substring(TEXT, TEXT, TEXT) TEXT", false, (*matcher).substring),
 		withRegexp("pg_regexp_match(TEXT, TEXT, TEXT) JSON", false, (*matcher).match),
@@ -25,8 +27,8 @@ func regexpFunctions() []expr.Extension {
 	}
 }
 
-func withRegexp(declaration string, mayBeGlobal bool, eval func(*matcher, *expr.Budget, []expr.Value) (expr.Value, error)) expr.Extension {
-	compile := func(b *expr.Budget, v []expr.Value) expr.Evaluator {
+func withRegexp(declaration string, mayBeGlobal bool, eval func(*matcher, *meter.Budget, []datum.Value) (datum.Value, error)) builtin.Extension {
+	compile := func(b *meter.Budget, v []datum.Value) builtin.Evaluator {
 		if v[1].IsNull() || v[2].IsNull() {
 			return nil
 		}
@@ -34,14 +36,14 @@ func withRegexp(declaration string, mayBeGlobal bool, eval func(*matcher, *expr.
 		if err == nil && m.global && !mayBeGlobal {
 			err = invalid("22023", `this function does not support the "global" option`)
 		}
-		return func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+		return func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			if err != nil {
-				return expr.Value{}, err
+				return datum.Value{}, err
 			}
 			return eval(m, b, v)
 		}
 	}
-	f := define(declaration, func(b *expr.Budget, v []expr.Value) (expr.Value, error) { return compile(b, v)(b, v) })
+	f := define(declaration, func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return compile(b, v)(b, v) })
 	f.Prepare = compile
 	return f
 }
@@ -49,25 +51,25 @@ func withRegexp(declaration string, mayBeGlobal bool, eval func(*matcher, *expr.
 // matcher finds the matches that PostgreSQL finds, or fails.
 type matcher struct {
 	regexpSource
-	re expr.Regexp
+	re meter.Regexp
 	// mirrored tries alternatives in the opposite order. If it captures other groups than re, the
 	// result depends on POSIX's rules, which RE2 lacks.
-	mirrored expr.Regexp
+	mirrored meter.Regexp
 	// adjacent matches after the first character. It finds the empty matches that package regexp skips.
-	adjacent expr.Regexp
+	adjacent meter.Regexp
 }
 
-func newMatcher(b *expr.Budget, pattern, flags string) (*matcher, error) {
+func newMatcher(b *meter.Budget, pattern, flags string) (*matcher, error) {
 	if err := reserve(b, 256*len(pattern)); err != nil {
 		return nil, err
 	}
 	m := new(matcher)
 	source, err := m.translate(pattern, flags)
-	compile := func(source string) (re expr.Regexp) {
+	compile := func(source string) (re meter.Regexp) {
 		if err != nil {
 			return re
 		}
-		if re, err = expr.CompileRegexp(b, source, !m.lazyFirst); err != nil && !b.Exceeded() {
+		if re, err = meter.CompileRegexp(b, source, !m.lazyFirst); err != nil && !b.Exceeded() {
 			err = invalid("2201B", "invalid regular expression: %.100v", err)
 		}
 		return re
@@ -83,7 +85,7 @@ func newMatcher(b *expr.Budget, pattern, flags string) (*matcher, error) {
 }
 
 // admit charges b for searching s.
-func (m *matcher) admit(b *expr.Budget, s string, all bool) error {
+func (m *matcher) admit(b *meter.Budget, s string, all bool) error {
 	if m.boundaries && strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf && isAlphanumeric(r) }) {
 		return unsupported("matching word boundaries in a text with non-ASCII letters")
 	}
@@ -92,7 +94,7 @@ func (m *matcher) admit(b *expr.Budget, s string, all bool) error {
 
 // find returns the offsets of the first match or of all, with those of their groups. These are
 // reliable only if groups is true.
-func (m *matcher) find(b *expr.Budget, s string, all, groups bool) ([][]int, error) {
+func (m *matcher) find(b *meter.Budget, s string, all, groups bool) ([][]int, error) {
 	if m.lazyFirst && m.greedy+m.alternations > 0 {
 		return nil, unsupported("a non-greedy regular expression with greedy parts")
 	}
@@ -141,73 +143,73 @@ func (m *matcher) ambiguous(s string, found [][]int) bool {
 	})
 }
 
-func captured(s string, at []int, group int) expr.Value {
+func captured(s string, at []int, group int) datum.Value {
 	if 2*group >= len(at) || at[2*group] < 0 {
-		return expr.Value{}
+		return datum.Value{}
 	}
-	return expr.TextOf(s[at[2*group]:at[2*group+1]])
+	return datum.TextOf(s[at[2*group]:at[2*group+1]])
 }
 
-func (m *matcher) like(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func (m *matcher) like(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	err := m.admit(b, v[0].Str(), false)
-	return expr.BoolOf(err == nil && m.re.MatchString(v[0].Str())), err
+	return datum.BoolOf(err == nil && m.re.MatchString(v[0].Str())), err
 }
 
-func (m *matcher) matches(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func (m *matcher) matches(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	found, err := m.find(b, v[0].Str(), m.global, true)
-	rows := make([]expr.Value, len(found))
+	rows := make([]datum.Value, len(found))
 	for i, at := range found {
-		var groups []expr.Value
+		var groups []datum.Value
 		for group := min(m.groups, 1); group <= m.groups; group++ {
 			groups = append(groups, captured(v[0].Str(), at, group))
 		}
-		rows[i] = expr.ListOf(groups)
+		rows[i] = datum.ListOf(groups)
 	}
-	return expr.ListOf(rows), err
+	return datum.ListOf(rows), err
 }
 
-func firstElement(list expr.Value, err error) (expr.Value, error) {
+func firstElement(list datum.Value, err error) (datum.Value, error) {
 	if err != nil || list.IsNull() || len(list.List()) == 0 {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	return list.List()[0], nil
 }
 
-func (m *matcher) match(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func (m *matcher) match(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	return firstElement(m.matches(b, v))
 }
 
-func (m *matcher) substring(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func (m *matcher) substring(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	return firstElement(m.match(b, v))
 }
 
-func (m *matcher) substr(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func (m *matcher) substr(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	found, err := m.find(b, v[0].Str(), false, false)
 	if found == nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	return captured(v[0].Str(), found[0], 0), nil
 }
 
-func (m *matcher) count(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func (m *matcher) count(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	found, err := m.find(b, v[0].Str(), true, false)
-	return expr.IntOf(expr.Integer, int64(len(found))), err
+	return datum.IntOf(datum.Integer, int64(len(found))), err
 }
 
-func (m *matcher) split(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func (m *matcher) split(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	s := v[0].Str()
 	found, err := m.find(b, s, true, false)
-	var parts []expr.Value
+	var parts []datum.Value
 	end := 0
 	for _, at := range found {
 		if at[0] < len(s) && at[1] > end {
-			parts, end = append(parts, expr.TextOf(s[end:at[0]])), at[1]
+			parts, end = append(parts, datum.TextOf(s[end:at[0]])), at[1]
 		}
 	}
-	return expr.ListOf(append(parts, expr.TextOf(s[end:]))), err
+	return datum.ListOf(append(parts, datum.TextOf(s[end:]))), err
 }
 
-func (m *matcher) replace(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func (m *matcher) replace(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	s, with := v[0].Str(), v[3].Str()
 	references := strings.Count(with, `\`)
 	found, err := m.find(b, s, m.global, references > strings.Count(with, `\&`))
@@ -215,11 +217,11 @@ func (m *matcher) replace(b *expr.Budget, v []expr.Value) (expr.Value, error) {
 	end := 0
 	for _, at := range found {
 		if err := reserve(b, len(with)+references*(at[1]-at[0])); err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 		out, end = appendReplacement(append(out, s[end:at[0]]...), with, s, at), at[1]
 	}
-	return expr.TextOf(string(out) + s[end:]), err
+	return datum.TextOf(string(out) + s[end:]), err
 }
 
 func appendReplacement(out []byte, with, s string, at []int) []byte {
@@ -239,10 +241,10 @@ func appendReplacement(out []byte, with, s string, at []int) []byte {
 
 // similarSubstring returns the part of a text between the separators of a SIMILAR TO pattern. The part
 // before it is as short as possible.
-func similarSubstring(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func similarSubstring(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	pattern, err := SimilarToEscape(v[1].Str(), v[2].Str())
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	head, tail, found := strings.Cut(pattern, "){1,1}?(")
 	if !found {
@@ -251,18 +253,18 @@ func similarSubstring(b *expr.Budget, v []expr.Value) (expr.Value, error) {
 	before, headErr := newMatcher(b, head+")$", "")
 	after, err := newMatcher(b, "^("+strings.Replace(tail, "){1,1}(?:", ")(?:", 1), "")
 	if err = cmp.Or(headErr, err); err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	s := v[0].Str()
 	for at := range s + " " {
-		part := expr.Value{}
-		fits, err := before.like(b, []expr.Value{expr.TextOf(s[:at])})
+		part := datum.Value{}
+		fits, err := before.like(b, []datum.Value{datum.TextOf(s[:at])})
 		if fits.Bool() {
-			part, err = after.substring(b, []expr.Value{expr.TextOf(s[at:])})
+			part, err = after.substring(b, []datum.Value{datum.TextOf(s[at:])})
 		}
 		if err != nil || !part.IsNull() {
 			return part, err
 		}
 	}
-	return expr.Value{}, nil
+	return datum.Value{}, nil
 }

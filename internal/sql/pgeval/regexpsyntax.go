@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -330,6 +331,6 @@ func PortableRegexp(pattern, flags string) (string, bool) {
 	if err != nil || p.boundaries || strings.Contains(strings.ToLower(out), `\p`) {
 		return "", false
 	}
-	_, err = expr.Constant(expr.Call{Name: "regexp_matches", Args: []expr.Node{expr.Literal{Value: expr.TextOf("")}, expr.Literal{Value: expr.TextOf(out)}}})
+	_, err = expr.Constant(expr.Call{Name: "regexp_matches", Args: []expr.Node{expr.Literal{Value: datum.TextOf("")}, expr.Literal{Value: datum.TextOf(out)}}})
 	return out, err == nil
 }

@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 func init() {
-	expr.Register(slices.Concat(
+	builtin.Register(slices.Concat(
 		arithmeticFunctions(), numericFunctions(), castFunctions(),
 		textFunctions(), byteaFunctions(), byteaBitFunctions(), addressFunctions(), rangeFunctions(), formatFunctions(), likeFunctions(), regexpFunctions(),
 		timeFunctions(), intervalFunctions(), datePartFunctions(), pictureFunctions(),
@@ -20,10 +21,10 @@ func init() {
 // define returns a function that is NULL if an argument is. The declaration has Kalam's types, as in
 // "pg_lpad(TEXT, INTEGER, TEXT?) TEXT". A parameter may also be ANY or LIST. One with ? is optional,
 // and one with ... occurs any number of times.
-func define(declaration string, eval expr.Evaluator) expr.Extension {
+func define(declaration string, eval builtin.Evaluator) builtin.Extension {
 	name, rest, _ := strings.Cut(declaration, "(")
 	parameters, result, _ := strings.Cut(rest, ") ")
-	f := expr.Extension{Name: name, Result: declaredType(result), Variadic: strings.HasSuffix(parameters, "..."), Eval: eval}
+	f := builtin.Extension{Name: name, Result: declaredType(result), Variadic: strings.HasSuffix(parameters, "..."), Eval: eval}
 	for parameter := range strings.SplitSeq(parameters, ", ") {
 		bare := strings.TrimRight(parameter, "?.")
 		if f.Parameters = append(f.Parameters, declaredType(bare).Kind); bare != parameter {
@@ -33,23 +34,23 @@ func define(declaration string, eval expr.Evaluator) expr.Extension {
 	return f
 }
 
-func declaredType(name string) expr.Type {
-	if k, ok := map[string]expr.Kind{"ANY": expr.Null, "LIST": expr.List, "DECIMAL": expr.Decimal}[name]; ok {
-		return expr.Type{Kind: k}
+func declaredType(name string) datum.Type {
+	if k, ok := map[string]datum.Kind{"ANY": datum.Null, "LIST": datum.List, "DECIMAL": datum.Decimal}[name]; ok {
+		return datum.Type{Kind: k}
 	}
-	t, err := expr.ParseType(name)
+	t, err := datum.ParseType(name)
 	if err != nil {
 		panic(err)
 	}
 	return t
 }
 
-func calledOnNull(f expr.Extension) expr.Extension {
+func calledOnNull(f builtin.Extension) builtin.Extension {
 	f.CalledOnNull = true
 	return f
 }
 
-func queryOnly(f expr.Extension) expr.Extension {
+func queryOnly(f builtin.Extension) builtin.Extension {
 	f.QueryOnly = true
 	return f
 }

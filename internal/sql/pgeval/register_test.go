@@ -7,12 +7,15 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
-func call(name string, args ...expr.Value) expr.Node {
+func call(name string, args ...datum.Value) expr.Node {
 	n := expr.Call{Name: name}
 	for _, v := range args {
 		n.Args = append(n.Args, expr.Literal{Value: v})
@@ -20,26 +23,26 @@ func call(name string, args ...expr.Value) expr.Node {
 	return n
 }
 
-func sampleValues() map[expr.Kind][]expr.Value {
-	one, a := expr.IntOf(expr.Integer, 1), expr.TextOf("a")
-	all := []expr.Value{
+func sampleValues() map[datum.Kind][]datum.Value {
+	one, a := datum.IntOf(datum.Integer, 1), datum.TextOf("a")
+	all := []datum.Value{
 		{},
-		expr.BoolOf(true), expr.BlobOf([]byte{0xff}), expr.DecimalOf(0, 15, 1), expr.IntOf(expr.Time, 1),
-		expr.ListOf(nil), expr.ListOf([]expr.Value{one, {}}), expr.ListOf([]expr.Value{expr.ListOf([]expr.Value{a})}),
-		expr.JSONOf(`{"a": [1, null]}`), expr.JSONOf("1"), expr.FloatOf(expr.Double, math.NaN()),
+		datum.BoolOf(true), datum.BlobOf([]byte{0xff}), datum.DecimalOf(0, 15, 1), datum.IntOf(datum.Time, 1),
+		datum.ListOf(nil), datum.ListOf([]datum.Value{one, {}}), datum.ListOf([]datum.Value{datum.ListOf([]datum.Value{a})}),
+		datum.JSONOf(`{"a": [1, null]}`), datum.JSONOf("1"), datum.FloatOf(datum.Double, math.NaN()),
 	}
 	for s := range strings.SplitSeq(`,a,ä,g,(,[\,%*s%L,year,UTC,YYYYth"TZ,FM9.0th,$.a[*],{"a":[9]},array`, ",") {
-		all = append(all, expr.TextOf(s))
+		all = append(all, datum.TextOf(s))
 	}
 	for _, n := range []int64{0, 1, -1, math.MaxInt32, -math.MaxInt32} {
-		all = append(all, expr.IntOf(expr.Integer, n), expr.IntOf(expr.BigInt, n<<32), expr.IntOf(expr.Date, n),
-			expr.IntOf(expr.TimestampTZ, n<<31), expr.FloatOf(expr.Double, float64(n)), expr.IntervalOf(int32(n), int32(n), n<<32))
+		all = append(all, datum.IntOf(datum.Integer, n), datum.IntOf(datum.BigInt, n<<32), datum.IntOf(datum.Date, n),
+			datum.IntOf(datum.TimestampTZ, n<<31), datum.FloatOf(datum.Double, float64(n)), datum.IntervalOf(int32(n), int32(n), n<<32))
 	}
-	byKind := map[expr.Kind][]expr.Value{}
+	byKind := map[datum.Kind][]datum.Value{}
 	for _, v := range all {
 		byKind[v.Kind()] = append(byKind[v.Kind()], v)
 	}
-	byKind[expr.Null] = all
+	byKind[datum.Null] = all
 	return byKind
 }
 
@@ -47,17 +50,17 @@ func sampleValues() map[expr.Kind][]expr.Value {
 func TestNoArgumentCausesAPanic(t *testing.T) {
 	suite.Long(t)
 	rng, samples := seed.Rand(t), sampleValues()
-	for _, f := range expr.Extensions() {
+	for _, f := range builtin.Extensions() {
 		for range seed.Count(t, 200) {
-			args := make(expr.Values, len(f.Parameters)+rng.IntN(f.Optional+1)*choose(f.Variadic, 1, -1))
+			args := make(datum.Values, len(f.Parameters)+rng.IntN(f.Optional+1)*choose(f.Variadic, 1, -1))
 			for i := range args {
 				from := samples[f.Parameters[min(i, len(f.Parameters)-1)]]
 				if from == nil || rng.IntN(10) == 0 {
-					from = samples[expr.Null]
+					from = samples[datum.Null]
 				}
-				args[i] = choose(rng.IntN(10) == 0, expr.Value{}, from[rng.IntN(len(from))])
+				args[i] = choose(rng.IntN(10) == 0, datum.Value{}, from[rng.IntN(len(from))])
 			}
-			_, err := f.Caller(make([]expr.Value, len(args)))(args)
+			_, err := f.Caller(make([]datum.Value, len(args)))(args)
 			if problem.Is(err, problem.Internal) {
 				t.Errorf("%s%v: %.80v", f.Name, args, problem.As(err).Err)
 				break
@@ -70,9 +73,9 @@ func TestNoArgumentCausesAPanic(t *testing.T) {
 
 func TestExpensiveCallsAreRefused(t *testing.T) {
 	suite.Long(t)
-	text := expr.TextOf
-	long, huge := text(strings.Repeat("a", 100_000)), expr.IntOf(expr.Integer, math.MaxInt32)
-	list := expr.ListOf(slices.Repeat([]expr.Value{text("a")}, 10_000))
+	text := datum.TextOf
+	long, huge := text(strings.Repeat("a", 100_000)), datum.IntOf(datum.Integer, math.MaxInt32)
+	list := datum.ListOf(slices.Repeat([]datum.Value{text("a")}, 10_000))
 	for i, n := range []expr.Node{
 		call("pg_lpad", long, huge),
 		call("pg_format", text("%999999999s"), long),
@@ -95,14 +98,14 @@ func TestStoredCall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := expr.CompileStored(stored, []expr.Field{{Name: "s", Type: expr.Type{Kind: expr.Text}}})
+	p, err := expr.CompileStored(stored, []datum.Field{{Name: "s", Type: datum.Type{Kind: datum.Text}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v, err := p.Eval(expr.Values{expr.TextOf("ab")}); err != nil || v.Str() != "ba" || !p.UsesRichTypes() {
+	if v, err := p.Eval(datum.Values{datum.TextOf("ab")}); err != nil || v.Str() != "ba" || !p.UsesRichTypes() {
 		t.Errorf("got %v, %v; needs the feature: %t", v, err, p.UsesRichTypes())
 	}
-	_, err = expr.Compile(call("pg_to_local", expr.IntOf(expr.TimestampTZ, 0), expr.TextOf("Asia/Tokyo")), nil)
+	_, err = expr.Compile(call("pg_to_local", datum.IntOf(datum.TimestampTZ, 0), datum.TextOf("Asia/Tokyo")), nil)
 	if !problem.Is(err, problem.UnknownFunction) {
 		t.Errorf("a named time zone outside of a query: %v", err)
 	}
@@ -111,7 +114,7 @@ func TestStoredCall(t *testing.T) {
 // Live queries have small budgets.
 func TestCommonPatternsAreCheapToCompile(t *testing.T) {
 	for _, pattern := range []string{`^[a-z]+$`, `\s`, `^[\w.-]+@\w+\.[a-z]{2,}$`} {
-		if _, err := newMatcher(expr.NewBudget(expr.AllowanceOf(1<<21)), pattern, "i"); err != nil {
+		if _, err := newMatcher(meter.NewBudget(meter.AllowanceOf(1<<21)), pattern, "i"); err != nil {
 			t.Errorf("%s: %v", pattern, err)
 		}
 	}

@@ -9,14 +9,16 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
-func pictureFunctions() []expr.Extension {
+func pictureFunctions() []builtin.Extension {
 	return slices.Concat(
 		zoned("pg_time_to_char(ANY, TEXT) TEXT", timeToChar),
 		zoned("pg_to_timestamp(TEXT, TEXT) TIMESTAMPTZ", toTimestamp),
-		[]expr.Extension{
+		[]builtin.Extension{
 			define("pg_to_date(TEXT, TEXT) DATE", toDate),
 			define("pg_number_to_char(ANY, TEXT) TEXT", numberToChar),
 		},
@@ -58,7 +60,7 @@ func cutCharacter(s *string) string {
 	return cutAny(s, (*s)[:size])
 }
 
-func parsePicture(b *expr.Budget, s string) ([]pictureItem, error) {
+func parsePicture(b *meter.Budget, s string) ([]pictureItem, error) {
 	if err := reserve(b, elementBytes*len(s)); err != nil {
 		return nil, err
 	}
@@ -104,25 +106,25 @@ func (p pictureItem) isFraction() bool {
 
 // pictured is a timestamp, or an interval, which has no time.
 type pictured struct {
-	kind expr.Kind
+	kind datum.Kind
 	time time.Time
 	span
 }
 
-func timeToChar(b *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error) {
+func timeToChar(b *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error) {
 	items, err := parsePicture(b, v[1].Str())
 	if err != nil || v[1].Str() == "" || isInfinite(v[0]) {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	p := pictured{kind: v[0].Kind()}
 	switch {
-	case p.kind == expr.Interval:
+	case p.kind == datum.Interval:
 		p.span = spanOf(v[0])
 	case hasDate(p.kind):
 		p.time = timeOf(v[0], zone)
 		p.micros = clockOf(p.time)
 	default:
-		return expr.Value{}, unsupported("formatting %s as a time", p.kind)
+		return datum.Value{}, unsupported("formatting %s as a time", p.kind)
 	}
 	var out strings.Builder
 	for _, item := range items {
@@ -133,15 +135,15 @@ func timeToChar(b *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value
 			s, ok = p.word(item)
 		}
 		if out.WriteString(s); !ok {
-			return expr.Value{}, unsupported("the format %s for this value", item.written)
+			return datum.Value{}, unsupported("the format %s for this value", item.written)
 		}
 	}
-	return expr.TextOf(out.String()), nil
+	return datum.TextOf(out.String()), nil
 }
 
 func (p *pictured) digits(item pictureItem) (string, bool) {
 	n, ok := p.clockNumber(item)
-	if !ok && p.kind == expr.Interval {
+	if !ok && p.kind == datum.Interval {
 		n, ok = map[string]int64{"DD": p.days, "MM": p.months % 12, "YYYY": p.months / 12}[item.key]
 	} else if !ok {
 		n, ok = p.dateNumber(item.key), true
@@ -241,7 +243,7 @@ func (p *pictured) word(item pictureItem) (s string, ok bool) {
 	case "RM":
 		s, width = romanMonths[t.Month()-1], 4
 	case "TZ":
-		s = choose(p.kind == expr.TimestampTZ, t.Format("MST"), "")
+		s = choose(p.kind == datum.TimestampTZ, t.Format("MST"), "")
 	case "TZH":
 		s = t.Format("-07")
 	case "OF":
@@ -251,7 +253,7 @@ func (p *pictured) word(item pictureItem) (s string, ok bool) {
 	case "Y,YYY":
 		year := p.dateNumber("YYYY")
 		s = fmt.Sprintf("%d,%03d", year/1000, year%1000)
-		return s + ordinalSuffix(s, item.ordinal), p.kind != expr.Interval
+		return s + ordinalSuffix(s, item.ordinal), p.kind != datum.Interval
 	}
-	return fmt.Sprintf("%-*s", choose(item.compact, 0, width), inCaseOf(item.written, s)), p.kind != expr.Interval
+	return fmt.Sprintf("%-*s", choose(item.compact, 0, width), inCaseOf(item.written, s)), p.kind != datum.Interval
 }

@@ -8,7 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 )
 
 // numberPicture matches the supported formats of numbers. Its groups are FM, a literal, a sign, the
@@ -16,17 +17,17 @@ import (
 var numberPicture = regexp.MustCompile(
 	`^(FM|fm)?([^\w.,"\\]*)(S?)([09][09,G]*)(?:([.D])([09]+))?(S|MI|TH|th)?([^\w.,"\\]*)$`)
 
-func numberToChar(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+func numberToChar(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	if err := reserve(b, 1024+elementBytes*len(v[1].Str())); err != nil || v[1].Str() == "" {
 		return v[1], err
 	}
 	m := numberPicture.FindStringSubmatch(v[1].Str())
 	if m == nil || m[3] != "" && m[7] != "" || len(m[0]) > 200 {
-		return expr.Value{}, unsupported("the number format %.60q", v[1].Str())
+		return datum.Value{}, unsupported("the number format %.60q", v[1].Str())
 	}
 	digits, err := roundedDigits(v[0], len(m[6]))
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	digits, negative := strings.CutPrefix(digits, "-")
 	compact := m[1] != ""
@@ -39,18 +40,18 @@ func numberToChar(b *expr.Budget, v []expr.Value) (expr.Value, error) {
 		after = ordinalSuffix(body, m[7])
 	}
 	whole, _, _ := strings.Cut(body, ".")
-	return expr.TextOf(m[2] + strings.Repeat(blank, len(m[4])-len(whole)) + before + body + after + m[8]), nil
+	return datum.TextOf(m[2] + strings.Repeat(blank, len(m[4])-len(whole)) + before + body + after + m[8]), nil
 }
 
 // roundedDigits returns a number with scale digits after the point, or those that a float has.
-func roundedDigits(v expr.Value, scale int) (string, error) {
-	if k := v.Kind(); k == expr.Real || k == expr.Double {
+func roundedDigits(v datum.Value, scale int) (string, error) {
+	if k := v.Kind(); k == datum.Real || k == datum.Double {
 		if math.IsNaN(v.Float()) || math.IsInf(v.Float(), 0) {
 			return "", unsupported("formatting %s", v)
 		}
-		room := choose(k == expr.Real, 6, 15) - len(strconv.FormatFloat(math.Abs(v.Float()), 'f', 0, 64))
+		room := choose(k == datum.Real, 6, 15) - len(strconv.FormatFloat(math.Abs(v.Float()), 'f', 0, 64))
 		return strconv.FormatFloat(v.Float(), 'f', max(min(scale, room), 0), 64), nil
-	} else if k != expr.Decimal && !k.IsInteger() {
+	} else if k != datum.Decimal && !k.IsInteger() {
 		return "", unsupported("formatting %s as a number", k)
 	}
 	exact, _ := new(big.Rat).SetString(v.String())

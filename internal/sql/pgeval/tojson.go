@@ -10,19 +10,23 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
-func toJSONFunctions() []expr.Extension {
+func toJSONFunctions() []builtin.Extension {
 	return slices.Concat(
 		zoned("pg_to_json(ANY, TEXT, TEXT?) JSON", toJSON),
-		[]expr.Extension{
-			calledOnNull(define("pg_json_build_array(ANY...) JSON", func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
-				return toJSON(b, time.UTC, []expr.Value{expr.ListOf(v), expr.TextOf(""), expr.TextOf(", ")})
+		[]builtin.Extension{
+			calledOnNull(define("pg_json_build_array(ANY...) JSON", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
+				return toJSON(b, time.UTC, []datum.Value{datum.ListOf(v), datum.TextOf(""), datum.TextOf(", ")})
 			})),
-			calledOnNull(define("pg_json_build_object(ANY...) JSON", func(b *expr.Budget, v []expr.Value) (expr.Value, error) { return buildObject(b, v, "") })),
-			define("pg_json_object_agg(LIST) JSON", func(b *expr.Budget, v []expr.Value) (expr.Value, error) { return buildObject(b, flattened(v[0]), " ") }),
+			calledOnNull(define("pg_json_build_object(ANY...) JSON", func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return buildObject(b, v, "") })),
+			define("pg_json_object_agg(LIST) JSON", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
+				return buildObject(b, flattened(v[0]), " ")
+			}),
 		},
 	)
 }
@@ -51,13 +55,13 @@ func Shape(t pgvalue.Type, n pgvalue.Notation) (string, error) {
 			out = append(appendJSONString(append(out, ','), f.Name), ":"+field...)
 		}
 		return "{" + string(out[1:]) + "}", nil
-	case k == expr.Decimal && t.Held.Width != 0:
+	case k == datum.Decimal && t.Held.Width != 0:
 		return shapeTrimmed, nil
-	case k == expr.Interval && n.Affecting(t, false) != "":
+	case k == datum.Interval && n.Affecting(t, false) != "":
 		return shapeInterval + n.IntervalStyle() + `"`, nil
 	case t.OID == pgvalue.OID || t.OID == pgvalue.XID:
 		return shapeString, nil
-	case k == expr.BigInt && t.OID != pgvalue.Int8, t.IsKeyed():
+	case k == datum.BigInt && t.OID != pgvalue.Int8, t.IsKeyed():
 		return "", unsupported("converting %s to JSON without a cast to text", t)
 	}
 	return strconv.Itoa(int(t.Held.Kind)), nil
@@ -65,20 +69,20 @@ func Shape(t pgvalue.Type, n pgvalue.Notation) (string, error) {
 
 // jsonWriter writes values as PostgreSQL's to_json does.
 type jsonWriter struct {
-	budget *expr.Budget
+	budget *meter.Budget
 	zone   *time.Location
 	out    []byte
 	err    error
 }
 
 // toJSON takes a value, its Shape, and optionally the separator of its outermost elements.
-func toJSON(b *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error) {
+func toJSON(b *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error) {
 	w := jsonWriter{budget: b, zone: zone}
 	w.value(v[0], gjson.Parse(v[1].Str()), optionalText(v, 2, ","))
 	return w.result()
 }
 
-func (w *jsonWriter) result() (expr.Value, error) { return expr.TextOf(string(w.out)), w.err }
+func (w *jsonWriter) result() (datum.Value, error) { return datum.TextOf(string(w.out)), w.err }
 
 func (w *jsonWriter) write(s string) {
 	if w.err = cmp.Or(w.err, reserve(w.budget, len(s))); w.err == nil {
@@ -86,12 +90,12 @@ func (w *jsonWriter) write(s string) {
 	}
 }
 
-func (w *jsonWriter) value(v expr.Value, shape gjson.Result, separator string) {
+func (w *jsonWriter) value(v datum.Value, shape gjson.Result, separator string) {
 	switch {
 	case w.err != nil:
 	case v.IsNull():
 		w.write("null")
-	case v.Kind() == expr.List:
+	case v.Kind() == datum.List:
 		w.write("[")
 		element := shape.Get("0")
 		for i, e := range v.List() {
@@ -127,29 +131,29 @@ func (w *jsonWriter) record(r, shape gjson.Result, separator string) {
 }
 
 // field returns the value of a field of a struct.
-func (w *jsonWriter) field(r, shape gjson.Result) expr.Value {
+func (w *jsonWriter) field(r, shape gjson.Result) datum.Value {
 	text := jsonUnquoted(r)
-	switch k := expr.Kind(shape.Int()); {
+	switch k := datum.Kind(shape.Int()); {
 	case text.IsNull() || w.err != nil:
-		return expr.Value{}
+		return datum.Value{}
 	case shape.IsArray():
 		w.err = cmp.Or(scanJSON(w.budget, r), scanJSON(w.budget, shape))
-		var list []expr.Value
+		var list []datum.Value
 		element := shape.Get("0")
 		for _, e := range r.ForEach {
 			list = append(list, w.field(e, element))
 		}
-		return expr.ListOf(list)
-	case k == expr.JSON || k == expr.Bool:
-		return expr.JSONOf(r.Raw)
+		return datum.ListOf(list)
+	case k == datum.JSON || k == datum.Bool:
+		return datum.JSONOf(r.Raw)
 	case strings.HasPrefix(shape.Raw, shapeInterval):
-		text, w.err = expr.Convert(text, expr.Type{Kind: expr.Interval})
-	case k == expr.JSONB:
-		text, w.err = expr.Convert(expr.TextOf(r.Raw), expr.Type{Kind: k})
-	case k.IsInteger() || k == expr.Decimal || shape.Raw == shapeTrimmed:
-		return expr.JSONOf(withLeadingZero(text.Str()))
-	case slices.Contains([]expr.Kind{expr.Real, expr.Double, expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ, expr.Interval}, k):
-		text, w.err = expr.Convert(text, expr.Type{Kind: k})
+		text, w.err = datum.Convert(text, datum.Type{Kind: datum.Interval})
+	case k == datum.JSONB:
+		text, w.err = datum.Convert(datum.TextOf(r.Raw), datum.Type{Kind: k})
+	case k.IsInteger() || k == datum.Decimal || shape.Raw == shapeTrimmed:
+		return datum.JSONOf(withLeadingZero(text.Str()))
+	case slices.Contains([]datum.Kind{datum.Real, datum.Double, datum.Date, datum.Time, datum.Timestamp, datum.TimestampTZ, datum.Interval}, k):
+		text, w.err = datum.Convert(text, datum.Type{Kind: k})
 	}
 	return text
 }
@@ -161,23 +165,23 @@ func withLeadingZero(number string) string {
 	return number
 }
 
-func (w *jsonWriter) scalar(v expr.Value, shape string) {
+func (w *jsonWriter) scalar(v datum.Value, shape string) {
 	k, s := v.Kind(), textOrEmpty(v)
-	if k != expr.Text && !k.IsJSON() {
+	if k != datum.Text && !k.IsJSON() {
 		st := pgvalue.Style{Zone: w.zone}
 		if name, ok := strings.CutPrefix(shape, shapeInterval); ok {
 			st.Notation = pgvalue.NotationOf(strings.TrimSuffix(name, `"`))
 		}
-		s = string(st.AppendText(nil, v, new(pgvalue.Of(expr.TypeOf(v)))))
+		s = string(st.AppendText(nil, v, new(pgvalue.Of(datum.TypeOf(v)))))
 	}
 	switch {
 	case shape == shapeTrimmed && strings.Contains(s, "."):
 		w.write(strings.TrimSuffix(strings.TrimRight(s, "0"), "."))
-	case k == expr.Bool:
+	case k == datum.Bool:
 		w.write(strconv.FormatBool(v.Bool()))
-	case k.IsJSON(), k == expr.Decimal, k.IsInteger() && shape != shapeString, (k == expr.Real || k == expr.Double) && !strings.ContainsAny(s, "NI"):
+	case k.IsJSON(), k == datum.Decimal, k.IsInteger() && shape != shapeString, (k == datum.Real || k == datum.Double) && !strings.ContainsAny(s, "NI"):
 		w.write(s)
-	case k == expr.Timestamp || k == expr.TimestampTZ:
+	case k == datum.Timestamp || k == datum.TimestampTZ:
 		s, bc := strings.CutSuffix(strings.Replace(s, " ", "T", 1), " BC")
 		wholeHours := strings.LastIndexAny(s, "+-") == len(s)-3
 		w.write(`"` + s + choose(wholeHours, ":00", "") + choose(bc, ` BC"`, `"`))
@@ -200,9 +204,9 @@ func appendJSONString(out []byte, s string) []byte {
 	return append(out, '"')
 }
 
-func buildObject(b *expr.Budget, v []expr.Value, margin string) (expr.Value, error) {
+func buildObject(b *meter.Budget, v []datum.Value, margin string) (datum.Value, error) {
 	if len(v)%2 != 0 {
-		return expr.Value{}, invalid("22023", "argument list must have even number of elements")
+		return datum.Value{}, invalid("22023", "argument list must have even number of elements")
 	}
 	w := jsonWriter{budget: b, zone: time.UTC, out: []byte("{" + margin)}
 	for i := 0; i < len(v) && w.err == nil; i += 2 {
@@ -211,7 +215,7 @@ func buildObject(b *expr.Budget, v []expr.Value, margin string) (expr.Value, err
 		w.value(v[i], gjson.Result{}, ",")
 		key := gjson.ParseBytes(w.out[start:])
 		if w.err == nil && (key.Type == gjson.Null || key.Type == gjson.JSON) {
-			return expr.Value{}, invalid("22023", "an object key must be a scalar that is not null")
+			return datum.Value{}, invalid("22023", "an object key must be a scalar that is not null")
 		}
 		w.out = append(appendJSONString(w.out[:start], textOrEmpty(jsonUnquoted(key))), " : "...)
 		w.value(v[i+1], gjson.Result{}, ",")

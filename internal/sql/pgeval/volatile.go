@@ -3,7 +3,9 @@ package pgeval
 import (
 	"github.com/google/uuid"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/system/clock"
 )
 
@@ -11,18 +13,18 @@ import (
 // cryptographically secure generator.
 const RandomUUID = "pg_gen_random_uuid"
 
-func volatileFunctions() []expr.Extension {
-	return []expr.Extension{
-		queryOnly(volatile(RandomUUID, expr.UUID, func() expr.Value { return expr.UUIDOf(uuid.New()) })),
-		queryOnly(volatile("pg_clock_timestamp", expr.TimestampTZ, func() expr.Value {
-			return expr.IntOf(expr.TimestampTZ, clock.Micros(clock.System{}))
+func volatileFunctions() []builtin.Extension {
+	return []builtin.Extension{
+		queryOnly(volatile(RandomUUID, datum.UUID, func() datum.Value { return datum.UUIDOf(uuid.New()) })),
+		queryOnly(volatile("pg_clock_timestamp", datum.TimestampTZ, func() datum.Value {
+			return datum.IntOf(datum.TimestampTZ, clock.Micros(clock.System{}))
 		})),
 		// DuckDB evaluates a correlated subquery with this call for each outer row.
-		volatile("pg_per_row", expr.Bool, func() expr.Value { return expr.BoolOf(true) }),
+		volatile("pg_per_row", datum.Bool, func() datum.Value { return datum.BoolOf(true) }),
 	}
 }
 
-func volatile(name string, result expr.Kind, f func() expr.Value) expr.Extension {
-	eval := func(*expr.Budget, []expr.Value) (expr.Value, error) { return f(), nil }
-	return expr.Extension{Name: name, Result: expr.Type{Kind: result}, Volatile: true, Eval: eval}
+func volatile(name string, result datum.Kind, f func() datum.Value) builtin.Extension {
+	eval := func(*meter.Budget, []datum.Value) (datum.Value, error) { return f(), nil }
+	return builtin.Extension{Name: name, Result: datum.Type{Kind: result}, Volatile: true, Eval: eval}
 }

@@ -6,7 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/calendar"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
@@ -29,54 +32,56 @@ var (
 	errFieldRange     = invalid("22008", "date/time field value out of range")
 )
 
-type zonedEvaluator func(b *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error)
+type zonedEvaluator func(b *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error)
 
 // zoned defines a function for UTC, and one with the suffix _in_zone whose first argument is a time
 // zone. Only queries can call the second, because the nodes' time zone rules may differ.
-func zoned(declaration string, eval zonedEvaluator) []expr.Extension {
-	return []expr.Extension{
-		define(declaration, func(b *expr.Budget, v []expr.Value) (expr.Value, error) { return eval(b, time.UTC, v) }),
+func zoned(declaration string, eval zonedEvaluator) []builtin.Extension {
+	return []builtin.Extension{
+		define(declaration, func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return eval(b, time.UTC, v) }),
 		withZone(strings.Replace(declaration, "(", "_in_zone(TEXT, ", 1), 0, eval),
 	}
 }
 
 // withZone defines a function whose argument at the index i names a time zone. eval gets the others.
-func withZone(declaration string, i int, eval zonedEvaluator) expr.Extension {
-	prepare := func(_ *expr.Budget, constants []expr.Value) expr.Evaluator {
+func withZone(declaration string, i int, eval zonedEvaluator) builtin.Extension {
+	prepare := func(_ *meter.Budget, constants []datum.Value) builtin.Evaluator {
 		if constants[i].IsNull() {
 			return nil
 		}
 		zone, err := pgvalue.Zone(constants[i].Str())
-		return func(b *expr.Budget, v []expr.Value) (expr.Value, error) {
+		return func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			if err != nil {
-				return expr.Value{}, err
+				return datum.Value{}, err
 			}
 			return eval(b, zone, slices.Delete(v, i, i+1))
 		}
 	}
-	f := needsZone(define(declaration, func(b *expr.Budget, v []expr.Value) (expr.Value, error) { return prepare(b, v)(b, v) }))
+	f := needsZone(define(declaration, func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return prepare(b, v)(b, v) }))
 	f.Prepare = prepare
 	return f
 }
 
 // needsZone marks a function that depends on this node's time zone database.
-func needsZone(f expr.Extension) expr.Extension {
+func needsZone(f builtin.Extension) builtin.Extension {
 	f.Construct = "a time zone other than UTC"
 	return queryOnly(f)
 }
 
-func hasDate(k expr.Kind) bool { return k == expr.Date || k == expr.Timestamp || k == expr.TimestampTZ }
+func hasDate(k datum.Kind) bool {
+	return k == datum.Date || k == datum.Timestamp || k == datum.TimestampTZ
+}
 
-func isInfinite(v expr.Value) bool {
-	return hasDate(v.Kind()) && max(v.Int(), -v.Int()) == choose[int64](v.Kind() == expr.Date, math.MaxInt32, math.MaxInt64)
+func isInfinite(v datum.Value) bool {
+	return hasDate(v.Kind()) && max(v.Int(), -v.Int()) == choose[int64](v.Kind() == datum.Date, math.MaxInt32, math.MaxInt64)
 }
 
 // timeOf returns a finite date or timestamp. The zone applies only to a TIMESTAMPTZ.
-func timeOf(v expr.Value, zone *time.Location) time.Time {
-	if v.Kind() == expr.Date {
+func timeOf(v datum.Value, zone *time.Location) time.Time {
+	if v.Kind() == datum.Date {
 		return time.Unix(v.Int()*secondsPerDay, 0).UTC()
 	}
-	return time.UnixMicro(v.Int()).In(choose(v.Kind() == expr.TimestampTZ, zone, time.UTC))
+	return time.UnixMicro(v.Int()).In(choose(v.Kind() == datum.TimestampTZ, zone, time.UTC))
 }
 
 // wallClock returns the time in UTC that has the fields of t.
@@ -87,7 +92,7 @@ func wallClock(t time.Time) time.Time {
 
 // fromWallClock is the inverse of wallClock.
 func fromWallClock(wall time.Time, zone *time.Location) time.Time {
-	return wall.Add(-time.Duration(expr.LocalOffset(wall.Unix(), zone)) * time.Second).In(zone)
+	return wall.Add(-time.Duration(calendar.LocalOffset(wall.Unix(), zone)) * time.Second).In(zone)
 }
 
 func midnight(year int, month time.Month, day int) time.Time {
@@ -110,17 +115,17 @@ func addMicros(t time.Time, us int64) time.Time {
 }
 
 // timeValue returns t as a date or timestamp.
-func timeValue(k expr.Kind, t time.Time) (expr.Value, error) {
+func timeValue(k datum.Kind, t time.Time) (datum.Value, error) {
 	day := dayOf(t.UTC())
-	if day < firstDay || day > choose[int64](k == expr.Date, lastDay, lastTimestampDay) {
-		return expr.Value{}, errTimestampRange
+	if day < firstDay || day > choose[int64](k == datum.Date, lastDay, lastTimestampDay) {
+		return datum.Value{}, errTimestampRange
 	}
-	return expr.IntOf(k, choose(k == expr.Date, day, t.UnixMicro())), nil
+	return datum.IntOf(k, choose(k == datum.Date, day, t.UnixMicro())), nil
 }
 
 // keepingInfinity makes a function return its first argument if that is infinite.
 func keepingInfinity(eval zonedEvaluator) zonedEvaluator {
-	return func(b *expr.Budget, zone *time.Location, v []expr.Value) (expr.Value, error) {
+	return func(b *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error) {
 		if isInfinite(v[0]) {
 			return v[0], nil
 		}

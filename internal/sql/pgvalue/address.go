@@ -5,18 +5,19 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 // AddressKey returns the key of an inet or cidr: the length of the address, the network, the length of
 // the mask, and the address.
-func AddressKey(p netip.Prefix) expr.Value {
+func AddressKey(p netip.Prefix) datum.Value {
 	address := p.Addr().AsSlice()
-	return expr.BlobOf(slices.Concat([]byte{byte(len(address))}, p.Masked().Addr().AsSlice(), []byte{byte(p.Bits())}, address))
+	return datum.BlobOf(slices.Concat([]byte{byte(len(address))}, p.Masked().Addr().AsSlice(), []byte{byte(p.Bits())}, address))
 }
 
 // AddressOf is the inverse of AddressKey. The result is not valid for other values.
-func AddressOf(key expr.Value) netip.Prefix {
+func AddressOf(key datum.Value) netip.Prefix {
 	s := key.Str()
 	if s = s[len(s)/2:]; s == "" {
 		return netip.Prefix{}
@@ -32,12 +33,12 @@ func AppendAddress(dst []byte, p netip.Prefix, withMask bool) []byte {
 		dst, address = append(dst, "::"...), netip.AddrFrom4([4]byte(b[12:]))
 	}
 	if dst = address.AppendTo(dst); withMask || !p.IsSingleIP() {
-		dst = expr.AppendInt(append(dst, '/'), int64(p.Bits()))
+		dst = numeric.AppendInt(append(dst, '/'), int64(p.Bits()))
 	}
 	return dst
 }
 
-func parseAddress(text string, oid uint32) (expr.Value, error) {
+func parseAddress(text string, oid uint32) (datum.Value, error) {
 	host, mask, hasMask := strings.Cut(text, "/")
 	address, given := parseHost(host)
 	bits := address.BitLen()
@@ -46,11 +47,11 @@ func parseAddress(text string, oid uint32) (expr.Value, error) {
 	}
 	switch p := netip.PrefixFrom(address, bits); {
 	case !p.IsValid() || address.Zone() != "" || hasMask && mask == "" || oid == Inet && bits/8 > given:
-		return expr.Value{}, syntaxError(byOID[oid].Name, text)
+		return datum.Value{}, syntaxError(byOID[oid].Name, text)
 	case !hasMask && bits/8 > given:
-		return expr.Value{}, unsupported("the abbreviated network %s needs a mask", quoted(text))
+		return datum.Value{}, unsupported("the abbreviated network %s needs a mask", quoted(text))
 	case oid == CIDR && p != p.Masked():
-		return expr.Value{}, invalid("22P02", "invalid cidr value: %s has bits set to the right of its mask", quoted(text))
+		return datum.Value{}, invalid("22P02", "invalid cidr value: %s has bits set to the right of its mask", quoted(text))
 	default:
 		return AddressKey(p), nil
 	}
@@ -86,14 +87,14 @@ func appendBinaryAddress(dst []byte, p netip.Prefix, oid uint32) []byte {
 	return append(append(dst, familyOf(p.Addr()), byte(p.Bits()), isNetwork, byte(len(address))), address...)
 }
 
-func parseBinaryAddress(src []byte, oid uint32) (expr.Value, error) {
+func parseBinaryAddress(src []byte, oid uint32) (datum.Value, error) {
 	if len(src) < addressHeader || len(src) != addressHeader+int(src[3]) {
-		return expr.Value{}, errBinary
+		return datum.Value{}, errBinary
 	}
 	address, _ := netip.AddrFromSlice(src[addressHeader:])
 	p := netip.PrefixFrom(address, int(src[1]))
 	if !p.IsValid() || src[0] != familyOf(address) || oid == CIDR && p != p.Masked() {
-		return expr.Value{}, errBinary
+		return datum.Value{}, errBinary
 	}
 	return AddressKey(p), nil
 }

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 const (
@@ -56,9 +56,9 @@ func Dimensions(src []byte, binary bool) int {
 }
 
 // Fitting returns the array type t with the dimensions of v, if v has its type of elements.
-func (t Type) Fitting(v expr.Value) Type {
+func (t Type) Fitting(v datum.Value) Type {
 	n := 0
-	for ; v.Kind() == expr.List && len(v.List()) > 0; n++ {
+	for ; v.Kind() == datum.List && len(v.List()) > 0; n++ {
 		v = v.List()[0]
 	}
 	if element, _ := base(t); v.IsNull() || v.Kind() == element.Held.Kind {
@@ -68,39 +68,39 @@ func (t Type) Fitting(v expr.Value) Type {
 }
 
 // nest arranges the elements of an array in lists. Kalam's types have a fixed number of dimensions.
-func nest(values []expr.Value, lengths []int, dimensions int) (expr.Value, error) {
+func nest(values []datum.Value, lengths []int, dimensions int) (datum.Value, error) {
 	if len(values) == 0 {
-		return expr.ListOf(nil), nil
+		return datum.ListOf(nil), nil
 	}
 	if len(lengths) != dimensions {
-		return expr.Value{}, unsupported("the array has %d dimensions, but its type declares %d", len(lengths), dimensions)
+		return datum.Value{}, unsupported("the array has %d dimensions, but its type declares %d", len(lengths), dimensions)
 	}
 	for _, n := range slices.Backward(lengths) {
-		var lists []expr.Value
+		var lists []datum.Value
 		for list := range slices.Chunk(values, n) {
-			lists = append(lists, expr.ListOf(list))
+			lists = append(lists, datum.ListOf(list))
 		}
 		values = lists
 	}
 	return values[0], nil
 }
 
-func (st Style) parseArray(text string, t Type) (_ expr.Value, err error) {
+func (st Style) parseArray(text string, t Type) (_ datum.Value, err error) {
 	s := arrayScanner{rest: trim(text)}
 	if isVector(&t) {
 		for word := range strings.FieldsSeq(text) {
-			if s.values = append(s.values, expr.TextOf(word)); len(s.values) > maxElements {
-				return expr.Value{}, errArraySize
+			if s.values = append(s.values, datum.TextOf(word)); len(s.values) > maxElements {
+				return datum.Value{}, errArraySize
 			}
 		}
 		s.dimensions, s.lengths[0] = 1, len(s.values)
 	} else if err = s.scan(); err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	element, dimensions := base(t)
 	for i, v := range s.values {
 		if s.values[i], err = st.Convert(v, element); err != nil {
-			return expr.Value{}, err
+			return datum.Value{}, err
 		}
 	}
 	return nest(s.values, s.lengths[:s.dimensions], dimensions)
@@ -109,7 +109,7 @@ func (st Style) parseArray(text string, t Type) (_ expr.Value, err error) {
 // arrayScanner splits the text of an array into the texts of its elements.
 type arrayScanner struct {
 	rest       string
-	values     []expr.Value
+	values     []datum.Value
 	lengths    [maxDimensions]int
 	dimensions int
 }
@@ -181,9 +181,9 @@ func (s *arrayScanner) element() bool {
 			length = len(text)
 		}
 	}
-	v := expr.TextOf(string(text[:length]))
+	v := datum.TextOf(string(text[:length]))
 	if !literal && strings.EqualFold(v.Str(), "null") {
-		v = expr.Value{}
+		v = datum.Value{}
 	}
 	if s.values = append(s.values, v); inQuotes {
 		return s.take('"')
@@ -191,7 +191,7 @@ func (s *arrayScanner) element() bool {
 	return length > 0
 }
 
-func (st Style) appendArray(dst []byte, values []expr.Value, t *Type) []byte {
+func (st Style) appendArray(dst []byte, values []datum.Value, t *Type) []byte {
 	var element Type
 	if t.IsArray() {
 		element = t.Element()
@@ -206,7 +206,7 @@ func (st Style) appendArray(dst []byte, values []expr.Value, t *Type) []byte {
 			dst = append(dst, separator...)
 		}
 		start := len(dst)
-		if dst = st.AppendText(dst, v, &element); !v.IsNull() && (v.Kind() != expr.List || isVector(&element)) {
+		if dst = st.AppendText(dst, v, &element); !v.IsNull() && (v.Kind() != datum.List || isVector(&element)) {
 			dst = quoteElement(dst, start)
 		}
 	}
@@ -240,14 +240,14 @@ func lowerBound(t *Type) int {
 	return 1
 }
 
-func (st Style) appendBinaryArray(dst []byte, v expr.Value, t *Type) (_ []byte, err error) {
+func (st Style) appendBinaryArray(dst []byte, v datum.Value, t *Type) (_ []byte, err error) {
 	element, dimensions := base(*t)
 	values := v.List()
 	bounds := []int{len(values), lowerBound(t)}
 	for ; dimensions > 1 && len(values) > 0; dimensions-- {
-		var inner []expr.Value
+		var inner []datum.Value
 		for _, list := range values {
-			if list.Kind() != expr.List || len(list.List()) != len(values[0].List()) {
+			if list.Kind() != datum.List || len(list.List()) != len(values[0].List()) {
 				return dst, invalid("2202E", "multidimensional arrays must have sub-arrays with matching dimensions")
 			}
 			inner = append(inner, list.List()...)
@@ -257,7 +257,7 @@ func (st Style) appendBinaryArray(dst []byte, v expr.Value, t *Type) (_ []byte, 
 	if len(values) == 0 && !isVector(t) {
 		bounds = nil
 	}
-	hasNulls := min(1, slices.IndexFunc(values, expr.Value.IsNull)+1)
+	hasNulls := min(1, slices.IndexFunc(values, datum.Value.IsNull)+1)
 	dst = appendWords(appendWords(dst, len(bounds)/2, hasNulls, int(element.OID)), bounds...)
 	for i := 0; i < len(values) && err == nil; i++ {
 		dst, err = st.AppendField(dst, values[i], &element)
@@ -265,37 +265,37 @@ func (st Style) appendBinaryArray(dst []byte, v expr.Value, t *Type) (_ []byte, 
 	return dst, err
 }
 
-func (st Style) parseBinaryArray(src []byte, t Type) (expr.Value, error) {
+func (st Style) parseBinaryArray(src []byte, t Type) (datum.Value, error) {
 	if len(src) < arrayHeader || network.Uint32(src) > maxDimensions || len(src) < arrayHeader+8*int(src[3]) {
-		return expr.Value{}, errBinary
+		return datum.Value{}, errBinary
 	}
 	element, dimensions := base(t)
 	if oid := network.Uint32(src[8:]); oid != element.OID && element.Held.Enum == nil {
-		return expr.Value{}, invalid("42804", "binary data has array element type %d instead of expected %d", oid, element.OID)
+		return datum.Value{}, invalid("42804", "binary data has array element type %d instead of expected %d", oid, element.OID)
 	}
 	lengths := make([]int, src[3])
 	count, src := min(1, len(lengths)), src[arrayHeader:]
 	for i := range lengths {
 		lengths[i] = int(network.Uint32(src))
 		if count *= lengths[i]; count > maxElements {
-			return expr.Value{}, errArraySize
+			return datum.Value{}, errArraySize
 		}
 		if count > 0 && int(signed(src[4:8])) != lowerBound(&t) {
-			return expr.Value{}, errLowerBound
+			return datum.Value{}, errLowerBound
 		}
 		src = src[8:]
 	}
 	values, err := st.parseFields(src, count, element)
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	return nest(values, lengths, dimensions)
 }
 
-func (st Style) parseFields(src []byte, count int, t Type) (_ []expr.Value, err error) {
-	values := make([]expr.Value, 0, min(count, len(src)/4))
+func (st Style) parseFields(src []byte, count int, t Type) (_ []datum.Value, err error) {
+	values := make([]datum.Value, 0, min(count, len(src)/4))
 	for len(values) < count && len(src) >= 4 {
-		var v expr.Value
+		var v datum.Value
 		n := int(signed(src[:4]))
 		if src = src[4:]; n < -1 || n > len(src) {
 			return nil, errBinary

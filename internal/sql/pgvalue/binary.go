@@ -5,7 +5,7 @@ import (
 	"math"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 const jsonbVersion = 1
@@ -25,65 +25,65 @@ func signed(src []byte) int64 {
 }
 
 // ParseBinary is ParseText for the binary format. The result does not refer to src.
-func (st Style) ParseBinary(src []byte, t Type) (expr.Value, error) {
+func (st Style) ParseBinary(src []byte, t Type) (datum.Value, error) {
 	switch k, n := t.Held.Kind, len(src); {
 	case isOID(&t) && n == 4:
-		return expr.IntOf(k, int64(network.Uint32(src))), nil
+		return datum.IntOf(k, int64(network.Uint32(src))), nil
 	case k.IsInteger() && n == size(&t):
-		return expr.IntOf(k, signed(src)), nil
+		return datum.IntOf(k, signed(src)), nil
 	case t.OID == Char && n == 1:
 		return charOf(src[0]), nil
-	case k == expr.Text || k == expr.JSON:
+	case k == datum.Text || k == datum.JSON:
 		return st.ParseEncoded(src, t)
-	case k == expr.JSONB && n > 0 && src[0] == jsonbVersion:
+	case k == datum.JSONB && n > 0 && src[0] == jsonbVersion:
 		return st.ParseEncoded(src[1:], t)
-	case k == expr.Bool && n == 1:
-		return expr.BoolOf(src[0] != 0), nil
-	case k == expr.Real && n == 4:
-		return expr.FloatOf(k, float64(math.Float32frombits(network.Uint32(src)))), nil
-	case k == expr.Double && n == 8:
-		return expr.FloatOf(k, math.Float64frombits(network.Uint64(src))), nil
-	case k == expr.Decimal:
+	case k == datum.Bool && n == 1:
+		return datum.BoolOf(src[0] != 0), nil
+	case k == datum.Real && n == 4:
+		return datum.FloatOf(k, float64(math.Float32frombits(network.Uint32(src)))), nil
+	case k == datum.Double && n == 8:
+		return datum.FloatOf(k, math.Float64frombits(network.Uint64(src))), nil
+	case k == datum.Decimal:
 		return parseBinaryNumeric(src)
 	case isKeyed(t.OID):
 		return st.parseBinaryKeyed(src, t.OID)
-	case k == expr.Blob:
-		return expr.BlobOf(src), nil
-	case k == expr.UUID && n == 16:
-		return expr.UUIDOf([16]byte(src)), nil
-	case k == expr.Interval && n == 16:
-		return expr.IntervalOf(int32(signed(src[12:])), int32(signed(src[8:12])), signed(src[:8])), nil
-	case k == expr.Date && n == 4, (k == expr.Time || k == expr.Timestamp || k == expr.TimestampTZ) && n == 8:
+	case k == datum.Blob:
+		return datum.BlobOf(src), nil
+	case k == datum.UUID && n == 16:
+		return datum.UUIDOf([16]byte(src)), nil
+	case k == datum.Interval && n == 16:
+		return datum.IntervalOf(int32(signed(src[12:])), int32(signed(src[8:12])), signed(src[:8])), nil
+	case k == datum.Date && n == 4, (k == datum.Time || k == datum.Timestamp || k == datum.TimestampTZ) && n == 8:
 		return parseBinaryTime(signed(src), k)
-	case k == expr.List:
+	case k == datum.List:
 		return st.parseBinaryArray(src, t)
 	}
-	return expr.Value{}, errBinary
+	return datum.Value{}, errBinary
 }
 
 // ParseEncoded is ParseText for a text in the encoding of st. The result does not refer to src.
-func (st Style) ParseEncoded(src []byte, t Type) (expr.Value, error) {
+func (st Style) ParseEncoded(src []byte, t Type) (datum.Value, error) {
 	text, err := st.Encoding.Decode(src)
 	if err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	return st.ParseText(string(text), t)
 }
 
-func parseBinaryTime(n int64, k expr.Kind) (expr.Value, error) {
+func parseBinaryTime(n int64, k datum.Kind) (datum.Value, error) {
 	r := rangeOf(k)
 	switch {
-	case k != expr.Time && (n == r.infinity || n == -r.infinity-1):
-		return expr.IntOf(k, max(n, -r.infinity)), nil
+	case k != datum.Time && (n == r.infinity || n == -r.infinity-1):
+		return datum.IntOf(k, max(n, -r.infinity)), nil
 	case n < r.first-r.epoch || n > r.last-r.epoch:
-		return expr.Value{}, errTimeRange
+		return datum.Value{}, errTimeRange
 	}
-	return expr.IntOf(k, n+r.epoch), nil
+	return datum.IntOf(k, n+r.epoch), nil
 }
 
 // AppendBinary appends a value that is not NULL in binary format. A value of another kind than that of
 // t is converted, since the client cannot detect the difference.
-func (st Style) AppendBinary(dst []byte, v expr.Value, t *Type) (_ []byte, err error) {
+func (st Style) AppendBinary(dst []byte, v datum.Value, t *Type) (_ []byte, err error) {
 	if isKeyed(t.OID) {
 		return st.appendBinaryKeyed(dst, string(st.AppendText(nil, v, t)), t)
 	}
@@ -96,45 +96,45 @@ func (st Style) AppendBinary(dst []byte, v expr.Value, t *Type) (_ []byte, err e
 		}
 	}
 	switch v.Kind() {
-	case expr.SmallInt, expr.Integer, expr.BigInt:
+	case datum.SmallInt, datum.Integer, datum.BigInt:
 		return appendSigned(dst, v.Int(), size(t)), nil
-	case expr.Blob:
+	case datum.Blob:
 		return append(dst, v.Str()...), nil
-	case expr.Text, expr.JSON:
+	case datum.Text, datum.JSON:
 		return st.appendBinaryString(dst, v.Str(), t)
-	case expr.JSONB:
+	case datum.JSONB:
 		return st.appendBinaryString(append(dst, jsonbVersion), v.Str(), t)
-	case expr.Bool:
+	case datum.Bool:
 		if v.Bool() {
 			return append(dst, 1), nil
 		}
 		return append(dst, 0), nil
-	case expr.Real:
+	case datum.Real:
 		return network.AppendUint32(dst, math.Float32bits(float32(v.Float()))), nil
-	case expr.Double:
+	case datum.Double:
 		if math.IsNaN(v.Float()) {
 			return network.AppendUint64(dst, 0x7FF8<<48), nil // Go's NaN has another payload
 		}
 		return network.AppendUint64(dst, math.Float64bits(v.Float())), nil
-	case expr.Decimal:
+	case datum.Decimal:
 		return appendBinaryNumeric(dst, v, t.Held.Width == 1), nil
-	case expr.UUID:
+	case datum.UUID:
 		u := v.UUIDBytes()
 		return append(dst, u[:]...), nil
-	case expr.Interval:
+	case datum.Interval:
 		months, days, us := v.IntervalParts()
 		return appendWords(appendSigned(dst, us, 8), int(days), int(months)), nil
-	case expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ:
+	case datum.Date, datum.Time, datum.Timestamp, datum.TimestampTZ:
 		return appendBinaryTime(dst, v)
-	case expr.List:
+	case datum.List:
 		return st.appendBinaryArray(dst, v, t)
-	case expr.Null:
+	case datum.Null:
 	}
 	return dst, errBinary
 }
 
 // AppendField appends the length of a value, which is -1 for NULL, and its binary format.
-func (st Style) AppendField(dst []byte, v expr.Value, t *Type) (_ []byte, err error) {
+func (st Style) AppendField(dst []byte, v datum.Value, t *Type) (_ []byte, err error) {
 	start := len(dst)
 	if dst = appendWords(dst, -1); !v.IsNull() {
 		dst, err = st.AppendBinary(dst, v, t)
@@ -157,7 +157,7 @@ func appendWords(dst []byte, words ...int) []byte {
 	return dst
 }
 
-func appendBinaryTime(dst []byte, v expr.Value) ([]byte, error) {
+func appendBinaryTime(dst []byte, v datum.Value) ([]byte, error) {
 	n, r := v.Int(), rangeOf(v.Kind())
 	switch {
 	case n == r.infinity:
@@ -202,7 +202,7 @@ func (st Style) appendBinaryRecord(dst []byte, text string, fields []Column) (_ 
 }
 
 // splitRecord returns the fields of a record as texts.
-func splitRecord(text string) (values []expr.Value) {
+func splitRecord(text string) (values []datum.Value) {
 	var field []byte
 	for i, start, inQuotes := 1, 1, false; i < len(text); i++ {
 		switch c := text[i]; {
@@ -214,9 +214,9 @@ func splitRecord(text string) (values []expr.Value) {
 		case inQuotes || c != ',' && c != ')':
 			field = append(field, c)
 		case i == start:
-			values, start = append(values, expr.Value{}), i+1
+			values, start = append(values, datum.Value{}), i+1
 		default:
-			values, field, start = append(values, expr.TextOf(string(field))), field[:0], i+1
+			values, field, start = append(values, datum.TextOf(string(field))), field[:0], i+1
 		}
 	}
 	return values

@@ -10,7 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/calendar"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 const (
@@ -38,18 +39,18 @@ type timeRange struct {
 	size        int
 }
 
-func rangeOf(k expr.Kind) timeRange {
+func rangeOf(k datum.Kind) timeRange {
 	const first, epoch = -2_440_588, 10_957 // 4714-11-24 BC and 2000-01-01
 	switch {
-	case k == expr.Date:
+	case k == datum.Date:
 		return timeRange{first, 2_145_042_905, epoch, math.MaxInt32, 4}
-	case k == expr.Time:
+	case k == datum.Time:
 		return timeRange{0, day, 0, math.MaxInt64, 8}
 	}
 	return timeRange{first * day, math.MaxInt64 - 1, epoch * day, math.MaxInt64, 8}
 }
 
-func (st Style) appendDateTime(dst []byte, v expr.Value) []byte {
+func (st Style) appendDateTime(dst []byte, v datum.Value) []byte {
 	k, n := v.Kind(), v.Int()
 	switch rangeOf(k).infinity {
 	case n:
@@ -59,10 +60,10 @@ func (st Style) appendDateTime(dst []byte, v expr.Value) []byte {
 	}
 	t, offset := time.UnixMicro(n), int64(0)
 	switch {
-	case k == expr.Date:
+	case k == datum.Date:
 		t = time.Unix(n*secondsPerDay, 0)
-	case k == expr.TimestampTZ:
-		offset = expr.OffsetAt(t.Unix(), st.Zone)
+	case k == datum.TimestampTZ:
+		offset = calendar.OffsetAt(t.Unix(), st.Zone)
 	}
 	t = t.Add(time.Duration(offset) * time.Second).UTC()
 	clock := uint64(n%day+offset*second+8*day) % day
@@ -72,10 +73,10 @@ func (st Style) appendDateTime(dst []byte, v expr.Value) []byte {
 	y, m, d := t.Date()
 	dst = append(appendPadded(dst, uint64(max(y, 1-y)), 4), '-')
 	dst = appendPadded(append(appendPadded(dst, uint64(m), 2), '-'), uint64(d), 2)
-	if k != expr.Date {
+	if k != datum.Date {
 		dst = appendClock(append(dst, ' '), clock)
 	}
-	if k == expr.TimestampTZ {
+	if k == datum.TimestampTZ {
 		dst = appendOffset(dst, offset)
 	}
 	if y <= 0 {
@@ -129,17 +130,17 @@ func parseClock(text string) (int64, error) {
 	return us, nil
 }
 
-func (st Style) parseDateTime(text string, t *Type) (v expr.Value, err error) {
+func (st Style) parseDateTime(text string, t *Type) (v datum.Value, err error) {
 	f, s := timeFields{kind: t.Held.Kind}, trim(text)
 	if !f.readISO(s) {
 		f = timeFields{kind: f.kind, order: st.order}
 		switch word := strings.ToLower(s); {
-		case f.kind != expr.Time && word == "infinity":
-			return expr.IntOf(f.kind, rangeOf(f.kind).infinity), nil
-		case f.kind != expr.Time && word == "-infinity":
-			return expr.IntOf(f.kind, -rangeOf(f.kind).infinity), nil
-		case f.kind != expr.Time && word == "epoch", f.kind == expr.Time && word == "allballs":
-			return expr.IntOf(f.kind, 0), nil
+		case f.kind != datum.Time && word == "infinity":
+			return datum.IntOf(f.kind, rangeOf(f.kind).infinity), nil
+		case f.kind != datum.Time && word == "-infinity":
+			return datum.IntOf(f.kind, -rangeOf(f.kind).infinity), nil
+		case f.kind != datum.Time && word == "epoch", f.kind == datum.Time && word == "allballs":
+			return datum.IntOf(f.kind, 0), nil
 		}
 		err = f.read(s)
 	}
@@ -157,7 +158,7 @@ func (st Style) parseDateTime(text string, t *Type) (v expr.Value, err error) {
 
 // timeFields collects the parts of a date or time, which may come in any order.
 type timeFields struct {
-	kind                 expr.Kind
+	kind                 datum.Kind
 	order                uint8     // of an ambiguous date
 	date                 [3]string // the numbers of the date in the order of the input
 	count                int       // of date
@@ -249,7 +250,7 @@ func (f *timeFields) readDate(parts ...string) error {
 func (f *timeFields) readNumber(s string) error {
 	whole, fraction := cutDigits(s)
 	switch n := len(whole); {
-	case (f.hasDate() || f.kind == expr.Time) && (n == 4 || n == 6):
+	case (f.hasDate() || f.kind == datum.Time) && (n == 4 || n == 6):
 		return setOnce(&f.clock, s[:2]+":"+s[2:4]+":"+s[4:])
 	case fraction != "":
 		return errFormat
@@ -323,7 +324,7 @@ func (f *timeFields) days() (int64, error) {
 func (f *timeFields) timeOfDay() (int64, error) {
 	us, err := parseClock(f.clock)
 	switch {
-	case f.clock == "" && f.kind == expr.Time:
+	case f.clock == "" && f.kind == datum.Time:
 		return 0, errFormat
 	case us > day || f.meridiem != "" && us >= 13*hour:
 		return 0, errField
@@ -350,32 +351,32 @@ func (f *timeFields) offsetAt(local int64, zone *time.Location) (offset int64, e
 			return 0, errFormat
 		}
 	}
-	return expr.LocalOffset(local, zone), err
+	return calendar.LocalOffset(local, zone), err
 }
 
-func (f *timeFields) value(zone *time.Location) (expr.Value, error) {
+func (f *timeFields) value(zone *time.Location) (datum.Value, error) {
 	days, dateErr := f.days()
-	if f.kind == expr.Time && f.count == 0 && f.month == 0 {
+	if f.kind == datum.Time && f.count == 0 && f.month == 0 {
 		dateErr = nil
 	}
 	n, clockErr := f.timeOfDay()
 	offset, zoneErr := f.offsetAt(days*secondsPerDay+n/second, zone)
 	if err := cmp.Or(clockErr, dateErr, zoneErr); err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	switch {
-	case f.kind == expr.Time:
-	case f.kind == expr.Date:
+	case f.kind == datum.Time:
+	case f.kind == datum.Date:
 		n = days
 	case max(days, -days) > math.MaxInt64/day:
-		return expr.Value{}, errField
-	case f.kind == expr.TimestampTZ:
+		return datum.Value{}, errField
+	case f.kind == datum.TimestampTZ:
 		n += days*day - offset*second
 	default:
 		n += days * day
 	}
-	if r := rangeOf(f.kind); n < r.first || n > r.last || days < rangeOf(expr.Date).first-1 {
-		return expr.Value{}, errField
+	if r := rangeOf(f.kind); n < r.first || n > r.last || days < rangeOf(datum.Date).first-1 {
+		return datum.Value{}, errField
 	}
-	return expr.IntOf(f.kind, n), nil
+	return datum.IntOf(f.kind, n), nil
 }

@@ -9,10 +9,11 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
-func appendInterval(dst []byte, v expr.Value) []byte {
+func appendInterval(dst []byte, v datum.Value) []byte {
 	months, days, us := v.IntervalParts()
 	start, afterNegative := len(dst), false
 	for i, n := range [...]int64{int64(months / 12), int64(months % 12), int64(days), us} {
@@ -30,7 +31,7 @@ func appendInterval(dst []byte, v expr.Value) []byte {
 		if afterNegative = n < 0; i == 3 {
 			return appendClock(dst, uint64(max(n, -n)))
 		}
-		if dst = append(expr.AppendInt(dst, max(n, -n)), [...]string{" year", " mon", " day"}[i]...); n != 1 {
+		if dst = append(numeric.AppendInt(dst, max(n, -n)), [...]string{" year", " mon", " day"}[i]...); n != 1 {
 			dst = append(dst, 's')
 		}
 	}
@@ -69,7 +70,7 @@ var (
 	isoUnits = strings.Fields("y mon w d h m s y mon d h m s")
 )
 
-func (n Notation) parseInterval(text string) (expr.Value, error) {
+func (n Notation) parseInterval(text string) (datum.Value, error) {
 	var p intervalParser
 	if len(text) > maxTimeText {
 		p.err = errFormat
@@ -84,11 +85,11 @@ func (n Notation) parseInterval(text string) (expr.Value, error) {
 	}
 	switch {
 	case errors.Is(p.err, errFormat) || p.seen == nil:
-		return expr.Value{}, invalid("22007", "invalid input syntax for type interval: %s", quoted(text))
+		return datum.Value{}, invalid("22007", "invalid input syntax for type interval: %s", quoted(text))
 	case p.err != nil || p.months != int64(int32(p.months)) || p.days != int64(int32(p.days)):
-		return expr.Value{}, outOfRange("22015", "interval field value out of range: %s", quoted(text))
+		return datum.Value{}, outOfRange("22015", "interval field value out of range: %s", quoted(text))
 	}
-	return expr.IntervalOf(int32(p.months), int32(p.days), p.us), nil
+	return datum.IntervalOf(int32(p.months), int32(p.days), p.us), nil
 }
 
 type intervalParser struct {

@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 // intervalFields has the years, months, days, hours, minutes and microseconds of an interval.
@@ -14,7 +15,7 @@ type intervalFields [6]int64
 
 const firstTimeField, secondsField = 3, 5
 
-func (n Notation) appendInterval(dst []byte, v expr.Value) []byte {
+func (n Notation) appendInterval(dst []byte, v datum.Value) []byte {
 	months, days, us := v.IntervalParts()
 	f := intervalFields{int64(months / 12), int64(months % 12), int64(days), us / hour, us / minute % 60, us % minute}
 	switch n.intervals {
@@ -31,12 +32,12 @@ func (n Notation) appendInterval(dst []byte, v expr.Value) []byte {
 func (f *intervalFields) appendField(dst []byte, i int) []byte {
 	n := f[i]
 	if i != secondsField {
-		return expr.AppendInt(dst, n)
+		return numeric.AppendInt(dst, n)
 	}
 	if n < 0 {
 		dst, n = append(dst, '-'), -n
 	}
-	if dst = expr.AppendInt(dst, n/second); n%second == 0 {
+	if dst = numeric.AppendInt(dst, n/second); n%second == 0 {
 		return dst
 	}
 	return bytes.TrimRight(appendPadded(append(dst, '.'), uint64(n%second), 6), "0")

@@ -1,6 +1,6 @@
 package pgvalue
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import "kalamlog.dev/kalam/internal/sql/datum"
 
 // IsKeyed reports whether t is a network address, a range, or an array of them. A query holds such a
 // value as a key: a Blob with the equality and the order of the type. It returns the value as text.
@@ -14,21 +14,21 @@ func isKeyed(oid uint32) bool { return isAddress(oid) || subtypeOf(oid) != 0 }
 
 func isAddress(oid uint32) bool { return oid == Inet || oid == CIDR }
 
-func (st Style) parseKeyed(text string, oid uint32) (expr.Value, error) {
+func (st Style) parseKeyed(text string, oid uint32) (datum.Value, error) {
 	if isAddress(oid) {
 		return parseAddress(text, oid)
 	}
 	return st.parseRange(text, Builtin(oid).Subtype())
 }
 
-func (st Style) appendKeyed(dst []byte, key expr.Value, oid uint32) []byte {
+func (st Style) appendKeyed(dst []byte, key datum.Value, oid uint32) []byte {
 	if isAddress(oid) {
 		return AppendAddress(dst, AddressOf(key), oid == CIDR)
 	}
 	return st.appendRange(dst, RangeOf(key), Builtin(oid).Subtype())
 }
 
-func (st Style) parseBinaryKeyed(src []byte, oid uint32) (expr.Value, error) {
+func (st Style) parseBinaryKeyed(src []byte, oid uint32) (datum.Value, error) {
 	if isAddress(oid) {
 		return parseBinaryAddress(src, oid)
 	}

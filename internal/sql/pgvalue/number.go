@@ -10,14 +10,15 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 // maxDigits is the precision of the widest decimal.
 const maxDigits = 38
 
 // isOID reports whether t is an unsigned number of 32 bits, such as oid or regclass.
-func isOID(t *Type) bool { return t.Held.Kind == expr.BigInt && t.OID != Int8 }
+func isOID(t *Type) bool { return t.Held.Kind == datum.BigInt && t.OID != Int8 }
 
 // size returns the number of bytes of an integer or float in binary format.
 func size(t *Type) int {
@@ -30,23 +31,23 @@ func size(t *Type) int {
 	return 4
 }
 
-func parseInteger(text string, t *Type) (expr.Value, error) {
+func parseInteger(text string, t *Type) (datum.Value, error) {
 	n, err := strconv.ParseInt(trim(text), 10, 64)
 	if err != nil && !errors.Is(err, strconv.ErrRange) {
-		return expr.Value{}, syntaxError(t.String(), text)
+		return datum.Value{}, syntaxError(t.String(), text)
 	}
 	if isOID(t) && n >= math.MinInt32 && n <= math.MaxUint32 {
-		return expr.IntOf(expr.BigInt, int64(uint32(n))), nil
+		return datum.IntOf(datum.BigInt, int64(uint32(n))), nil
 	}
 	if unused := 64 - 8*size(t); err != nil || n<<unused>>unused != n {
-		return expr.Value{}, outOfRange("22003", "value %s is out of range for type %s", quoted(text), t.String())
+		return datum.Value{}, outOfRange("22003", "value %s is out of range for type %s", quoted(text), t.String())
 	}
-	return expr.IntOf(t.Held.Kind, n), nil
+	return datum.IntOf(t.Held.Kind, n), nil
 }
 
-func parseFloat(text string, t *Type) (expr.Value, error) {
+func parseFloat(text string, t *Type) (datum.Value, error) {
 	if f, err := strconv.ParseFloat(text, 8*size(t)); err == nil && f != 0 && strings.IndexByte(text, '_') < 0 {
-		return expr.FloatOf(t.Held.Kind, f), nil
+		return datum.FloatOf(t.Held.Kind, f), nil
 	}
 	s := strings.ToLower(trim(text))
 	if s == "-nan" || s == "+nan" {
@@ -54,12 +55,12 @@ func parseFloat(text string, t *Type) (expr.Value, error) {
 	}
 	f, err := strconv.ParseFloat(s, 8*size(t))
 	if errors.Is(err, strconv.ErrSyntax) || strings.Contains(s, "_") {
-		return expr.Value{}, syntaxError(t.String(), text)
+		return datum.Value{}, syntaxError(t.String(), text)
 	}
 	if mantissa, _, _ := strings.Cut(s, "e"); err != nil || f == 0 && strings.ContainsAny(mantissa, digits[1:]) {
-		return expr.Value{}, outOfRange("22003", "%s is out of range for type %s", quoted(text), t.String())
+		return datum.Value{}, outOfRange("22003", "%s is out of range for type %s", quoted(text), t.String())
 	}
-	return expr.FloatOf(t.Held.Kind, f), nil
+	return datum.FloatOf(t.Held.Kind, f), nil
 }
 
 func appendFloat(dst []byte, f float64, width int) []byte {
@@ -76,7 +77,7 @@ func appendFloat(dst []byte, f float64, width int) []byte {
 	case width == 32 && abs == 0x1p-12: // strconv rounds this tie up instead of to an even digit
 		return strconv.AppendFloat(dst, f, 'f', 11, width)
 	case f == 0 || abs >= low && abs < high:
-		return expr.AppendPlainFloat(dst, f, width)
+		return numeric.AppendPlainFloat(dst, f, width)
 	case abs >= exact:
 		for !isNearest(strconv.FormatFloat(abs, 'e', precision, width), abs, width) {
 			precision++
@@ -112,7 +113,7 @@ func cutDigits(s string) (number, rest string) {
 	return s[:i], s[i:]
 }
 
-func parseNumeric(text string) (expr.Value, error) {
+func parseNumeric(text string) (datum.Value, error) {
 	s, negative := cutSign(trim(text))
 	whole, rest := cutDigits(s)
 	fraction, rest := cutDigits(strings.TrimPrefix(rest, "."))
@@ -126,15 +127,15 @@ func parseNumeric(text string) (expr.Value, error) {
 	case rest == "" && len(whole)+len(fraction) > 0:
 		return decimalOf(whole+fraction, scale, negative)
 	case slices.Contains([]string{"nan", "inf", "infinity"}, strings.ToLower(s)):
-		return expr.Value{}, errNotFinite
+		return datum.Value{}, errNotFinite
 	}
-	return expr.Value{}, syntaxError("numeric", text)
+	return datum.Value{}, syntaxError("numeric", text)
 }
 
 var errNotFinite = unsupported("a numeric cannot be NaN or infinite")
 
 // decimalOf returns number / 10^scale. It drops trailing zeros only if they do not fit.
-func decimalOf(number string, scale int, negative bool) (expr.Value, error) {
+func decimalOf(number string, scale int, negative bool) (datum.Value, error) {
 	if number = strings.TrimLeft(number, "0"); number == "" {
 		scale = max(0, min(scale, maxDigits))
 	}
@@ -143,7 +144,7 @@ func decimalOf(number string, scale int, negative bool) (expr.Value, error) {
 	}
 	count := len(number) + max(0, -scale)
 	if max(count, scale) > maxDigits {
-		return expr.Value{}, outOfRange("22003", "value overflows numeric format, which has at most %d digits", maxDigits)
+		return datum.Value{}, outOfRange("22003", "value overflows numeric format, which has at most %d digits", maxDigits)
 	}
 	var hi, lo uint64
 	for i := range count {
@@ -158,7 +159,7 @@ func decimalOf(number string, scale int, negative bool) (expr.Value, error) {
 	if negative {
 		hi, lo = negate(hi, lo)
 	}
-	return expr.DecimalOf(hi, lo, uint8(max(0, scale))), nil
+	return datum.DecimalOf(hi, lo, uint8(max(0, scale))), nil
 }
 
 func negate(hi, lo uint64) (uint64, uint64) {
@@ -166,7 +167,7 @@ func negate(hi, lo uint64) (uint64, uint64) {
 	return -hi - borrow, lo
 }
 
-func appendNumeric(dst []byte, v expr.Value, trimZeros bool) []byte {
+func appendNumeric(dst []byte, v datum.Value, trimZeros bool) []byte {
 	hi, lo, scale := v.DecimalParts()
 	if int64(hi) < 0 {
 		dst = append(dst, '-')
@@ -208,7 +209,7 @@ const (
 	numericSpecial  = 0xC000
 )
 
-func appendBinaryNumeric(dst []byte, v expr.Value, trimZeros bool) []byte {
+func appendBinaryNumeric(dst []byte, v datum.Value, trimZeros bool) []byte {
 	var buffer [maxDigits + 4]byte
 	var all [maxDigits/4 + 3]uint16
 	text, sign := appendNumeric(buffer[:0], v, trimZeros), 0
@@ -236,20 +237,20 @@ func appendBinaryNumeric(dst []byte, v expr.Value, trimZeros bool) []byte {
 	return dst
 }
 
-func parseBinaryNumeric(src []byte) (expr.Value, error) {
+func parseBinaryNumeric(src []byte) (datum.Value, error) {
 	if len(src) < numericHeader || len(src) != numericHeader+2*int(network.Uint16(src)) {
-		return expr.Value{}, errBinary
+		return datum.Value{}, errBinary
 	}
 	weight, sign, scale := int(signed(src[2:4])), network.Uint16(src[4:]), int(network.Uint16(src[6:]))
 	if sign >= numericSpecial {
-		return expr.Value{}, errNotFinite
+		return datum.Value{}, errNotFinite
 	} else if sign&^numericNegative != 0 {
-		return expr.Value{}, errBinary
+		return datum.Value{}, errBinary
 	}
 	number := make([]byte, 0, 2*maxDigits)
 	for group := range slices.Chunk(src[numericHeader:], 2) {
 		if network.Uint16(group) > 9999 {
-			return expr.Value{}, errBinary
+			return datum.Value{}, errBinary
 		}
 		number = appendPadded(number, uint64(network.Uint16(group)), 4)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
@@ -140,19 +140,19 @@ func TestValuesThatKalamCannotHold(t *testing.T) {
 }
 
 func TestConvert(t *testing.T) {
-	mood, _ := expr.NewEnum("default", "mood", []string{"sad"})
+	mood, _ := datum.NewEnum("default", "mood", []string{"sad"})
 	for _, c := range []struct {
-		v    expr.Value
+		v    datum.Value
 		t    Type
 		want string
 	}{
-		{expr.DecimalOf(0, 15, 1), Builtin(Int4), "22P02"},
-		{expr.DecimalOf(0, 1000, 2), Builtin(Numeric), "10"},
-		{expr.BoolOf(true), Builtin(Text), "true"},
-		{expr.ListOf([]expr.Value{expr.TextOf("1/2/2024"), {}}), Named("_date"), "{2024-01-02,NULL}"},
-		{expr.JSONOf(`{"a":1}`), Builtin(JSONB), `{"a": 1}`},
-		{expr.TextOf("{sad}"), Of(expr.Type{Kind: expr.Text, Enum: mood}).Array(), "{sad}"},
-		{expr.TextOf("Sad"), Of(expr.Type{Kind: expr.Text, Enum: mood}), "22P02"},
+		{datum.DecimalOf(0, 15, 1), Builtin(Int4), "22P02"},
+		{datum.DecimalOf(0, 1000, 2), Builtin(Numeric), "10"},
+		{datum.BoolOf(true), Builtin(Text), "true"},
+		{datum.ListOf([]datum.Value{datum.TextOf("1/2/2024"), {}}), Named("_date"), "{2024-01-02,NULL}"},
+		{datum.JSONOf(`{"a":1}`), Builtin(JSONB), `{"a": 1}`},
+		{datum.TextOf("{sad}"), Of(datum.Type{Kind: datum.Text, Enum: mood}).Array(), "{sad}"},
+		{datum.TextOf("Sad"), Of(datum.Type{Kind: datum.Text, Enum: mood}), "22P02"},
 	} {
 		if v, err := plain.Convert(c.v, c.t); state(err) != c.want && string(AppendText(nil, v, &c.t, nil)) != c.want {
 			t.Errorf("%v as %v: got %v, %v; want %s", c.v, c.t, v, err, c.want)
@@ -163,7 +163,7 @@ func TestConvert(t *testing.T) {
 func TestBinaryRecord(t *testing.T) {
 	typ := Builtin(Record)
 	typ.Fields = []Column{{Type: Builtin(Int2)}, {Type: Builtin(Text)}, {Type: Builtin(Text)}}
-	got, err := plain.AppendBinary(nil, expr.TextOf(`(7,,""",")`), &typ)
+	got, err := plain.AppendBinary(nil, datum.TextOf(`(7,,""",")`), &typ)
 	if want := "00000003" + "00000015000000020007" + "00000019ffffffff" + "0000001900000002222c"; hex.EncodeToString(got) != want {
 		t.Errorf("got %x, %v; want %s", got, err, want)
 	}
@@ -203,8 +203,8 @@ func FuzzInput(f *testing.F) {
 		for _, typ := range types {
 			a, _ := ParseText(text, typ, nil)
 			b, _ := plain.ParseBinary(raw, typ)
-			for _, v := range []expr.Value{a, b} {
-				if v.IsNull() || v.Kind() == expr.JSONB {
+			for _, v := range []datum.Value{a, b} {
+				if v.IsNull() || v.Kind() == datum.JSONB {
 					continue
 				}
 				raw, _ := plain.AppendBinary(nil, v, &typ)

@@ -6,7 +6,7 @@ import (
 	"math/big"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 func subtypeOf(oid uint32) uint32 {
@@ -55,16 +55,16 @@ var (
 )
 
 // BoundAt returns the bound that includes v.
-func BoundAt(v expr.Value, subtype Type) Bound {
+func BoundAt(v datum.Value, subtype Type) Bound {
 	if k := v.Kind(); subtype.OID != Numeric {
 		var n int64
-		if k.IsInteger() || k == expr.Date || k == expr.Timestamp || k == expr.TimestampTZ {
+		if k.IsInteger() || k == datum.Date || k == datum.Timestamp || k == datum.TimestampTZ {
 			n = v.Int()
 		}
 		return Bound(append(network.AppendUint64([]byte{at}, uint64(n)^1<<63), at))
 	}
 	n := new(big.Int)
-	if v.Kind() == expr.Decimal || v.Kind().IsInteger() {
+	if v.Kind() == datum.Decimal || v.Kind().IsInteger() {
 		r, _ := new(big.Rat).SetString(v.String())
 		n = r.Mul(r, numericBoundScale).Num()
 	}
@@ -72,7 +72,7 @@ func BoundAt(v expr.Value, subtype Type) Bound {
 }
 
 // newBound returns the lower bound if outward is -1, and the upper one if it is 1.
-func newBound(v expr.Value, subtype Type, inclusive bool, outward int) Bound {
+func newBound(v datum.Value, subtype Type, inclusive bool, outward int) Bound {
 	switch b := BoundAt(v, subtype); {
 	case v.IsNull():
 		return Bound(append([]byte{byte(at + outward)}, make([]byte, len(b)-1)...))
@@ -93,11 +93,11 @@ func (b Bound) Missing() bool { return b != "" && b[0] != at }
 func (b Bound) Inclusive() bool { return b != "" && b[len(b)-1] == at }
 
 // Value returns NULL if the range is empty or the bound is missing.
-func (b Bound) Value(subtype Type) expr.Value {
+func (b Bound) Value(subtype Type) datum.Value {
 	switch {
 	case b.Missing():
 	case (subtype.Held.Kind.IsInteger() || subtype.Definition().Category == 'D') && len(b) == 8+2:
-		return expr.IntOf(subtype.Held.Kind, int64(network.Uint64([]byte(b[1:]))^1<<63))
+		return datum.IntOf(subtype.Held.Kind, int64(network.Uint64([]byte(b[1:]))^1<<63))
 	case len(b) == numericBoundBytes+2:
 		n := new(big.Int).SetBytes([]byte(b[1 : len(b)-1]))
 		r := new(big.Rat).SetFrac(n.Sub(n, numericBoundOffset), numericBoundScale.Num())
@@ -105,14 +105,14 @@ func (b Bound) Value(subtype Type) expr.Value {
 		v, _ := parseNumeric(r.FloatString(scale)) // it was a numeric
 		return v
 	}
-	return expr.Value{}
+	return datum.Value{}
 }
 
 // Range is a range of any type. The zero value is the empty range.
 type Range struct{ Lower, Upper Bound }
 
 // RangeOf is the inverse of Key.
-func RangeOf(key expr.Value) Range {
+func RangeOf(key datum.Value) Range {
 	s := Bound(key.Str())
 	return Range{s[:len(s)/2], s[len(s)/2:]}
 }
@@ -121,17 +121,17 @@ func RangeOf(key expr.Value) Range {
 func (r Range) Empty() bool { return r.Lower == "" || r.Lower > r.Upper }
 
 // Key returns the two bounds, or no bytes if r is empty.
-func (r Range) Key() expr.Value {
+func (r Range) Key() datum.Value {
 	if r.Empty() {
 		r = Range{}
 	}
-	return expr.StringOf(expr.Blob, string(r.Lower+r.Upper))
+	return datum.StringOf(datum.Blob, string(r.Lower+r.Upper))
 }
 
 // NewRange returns the key of a range. NULL is a missing bound.
-func NewRange(subtype Type, lower, upper expr.Value, withLower, withUpper bool) (expr.Value, error) {
+func NewRange(subtype Type, lower, upper datum.Value, withLower, withUpper bool) (datum.Value, error) {
 	if newBound(lower, subtype, true, -1) > newBound(upper, subtype, true, 1) {
-		return expr.Value{}, invalid("22000", "range lower bound must be less than or equal to range upper bound")
+		return datum.Value{}, invalid("22000", "range lower bound must be less than or equal to range upper bound")
 	}
 	r := Range{newBound(lower, subtype, withLower, -1), newBound(upper, subtype, withUpper, 1)}
 	var lowerErr, upperErr error
@@ -142,7 +142,7 @@ func NewRange(subtype Type, lower, upper expr.Value, withLower, withUpper bool) 
 		r.Upper, upperErr = r.Upper.canonical(subtype)
 	}
 	if err := cmp.Or(lowerErr, upperErr); err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	return r.Key(), nil
 }
@@ -150,17 +150,17 @@ func NewRange(subtype Type, lower, upper expr.Value, withLower, withUpper bool) 
 // canonical expresses an exclusive lower or inclusive upper bound of a discrete type by the next value.
 func (b Bound) canonical(subtype Type) (Bound, error) {
 	k := subtype.Held.Kind
-	if b.Missing() || !k.IsInteger() && k != expr.Date {
+	if b.Missing() || !k.IsInteger() && k != datum.Date {
 		return b, nil
 	}
 	switch n := b.Value(subtype).Int(); {
-	case k == expr.Date && max(n, -n) == rangeOf(k).infinity:
+	case k == datum.Date && max(n, -n) == rangeOf(k).infinity:
 		return b, nil
-	case k == expr.Date && n == rangeOf(k).last:
+	case k == datum.Date && n == rangeOf(k).last:
 		return b, errTimeRange
-	case n == math.MaxInt64 || k == expr.Integer && n == math.MaxInt32:
+	case n == math.MaxInt64 || k == datum.Integer && n == math.MaxInt32:
 		return b, outOfRange("22003", "%s out of range", subtype)
 	default:
-		return BoundAt(expr.IntOf(k, n+1), subtype).Shifted(int(b[len(b)-1]) - after), nil
+		return BoundAt(datum.IntOf(k, n+1), subtype).Shifted(int(b[len(b)-1]) - after), nil
 	}
 }

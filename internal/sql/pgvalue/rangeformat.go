@@ -5,24 +5,24 @@ import (
 	"regexp"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 var rangeText = regexp.MustCompile(strings.ReplaceAll(`(?s)^[\[(]B,B[\])]$`, "B", `(?:[^"\\,)\]]|\\.|"(?:[^"\\]|\\.)*")*`))
 
-func (st Style) parseRange(text string, subtype Type) (expr.Value, error) {
+func (st Style) parseRange(text string, subtype Type) (datum.Value, error) {
 	s := trim(text)
 	if strings.EqualFold(s, "empty") {
 		return Range{}.Key(), nil
 	}
 	if len(s) > 2*maxTimeText || !rangeText.MatchString(s) {
-		return expr.Value{}, invalid("22P02", "malformed range literal: %s", quoted(text))
+		return datum.Value{}, invalid("22P02", "malformed range literal: %s", quoted(text))
 	}
 	bounds := splitRecord(s[:len(s)-1] + ")")
 	lower, lowerErr := st.Convert(bounds[0], subtype)
 	upper, upperErr := st.Convert(bounds[1], subtype)
 	if err := cmp.Or(lowerErr, upperErr); err != nil {
-		return expr.Value{}, err
+		return datum.Value{}, err
 	}
 	return NewRange(subtype, lower, upper, s[0] == '[', s[len(s)-1] == ']')
 }
@@ -75,9 +75,9 @@ func (st Style) appendBinaryRange(dst []byte, r Range, subtype Type) (_ []byte, 
 	return dst, err
 }
 
-func (st Style) parseBinaryRange(src []byte, subtype Type) (expr.Value, error) {
+func (st Style) parseBinaryRange(src []byte, subtype Type) (datum.Value, error) {
 	if len(src) == 0 {
-		return expr.Value{}, errBinary
+		return datum.Value{}, errBinary
 	}
 	flags := src[0]
 	var present []int
@@ -90,7 +90,7 @@ func (st Style) parseBinaryRange(src []byte, subtype Type) (expr.Value, error) {
 	if err != nil || flags&flagEmpty != 0 {
 		return Range{}.Key(), err
 	}
-	var bounds [2]expr.Value
+	var bounds [2]datum.Value
 	for i, v := range values {
 		if bounds[present[i]] = v; v.IsNull() {
 			return v, errBinary

@@ -6,7 +6,7 @@ import (
 	"time"
 	"unicode"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Style has the settings on which the formats of values depend. The zero value has the defaults.
@@ -123,16 +123,16 @@ func NotationOf(setting string) (n Notation) {
 var dateLayouts = [...][2]string{datesSQL: {"01/02/", "02/01/"}, datesPostgres: {"01-02-", "02-01-"}, datesGerman: {"02.01.", "02.01."}}
 
 // appendTraditional appends a local time in a format other than ISO.
-func (st Style) appendTraditional(dst []byte, v expr.Value, local time.Time, clock uint64) []byte {
+func (st Style) appendTraditional(dst []byte, v datum.Value, local time.Time, clock uint64) []byte {
 	y, dayFirst := local.Year(), st.order%orderYMD
 	year := uint64(max(y, 1-y))
-	if st.dates == datesPostgres && v.Kind() != expr.Date {
+	if st.dates == datesPostgres && v.Kind() != datum.Date {
 		dst = appendClock(local.AppendFormat(dst, [...]string{"Mon Jan 02 ", "Mon 02 Jan "}[dayFirst]), clock)
 		dst = appendPadded(append(dst, ' '), year, 4)
-	} else if dst = appendPadded(local.AppendFormat(dst, dateLayouts[st.dates][dayFirst]), year, 4); v.Kind() != expr.Date {
+	} else if dst = appendPadded(local.AppendFormat(dst, dateLayouts[st.dates][dayFirst]), year, 4); v.Kind() != datum.Date {
 		dst = appendClock(append(dst, ' '), clock)
 	}
-	if v.Kind() == expr.TimestampTZ {
+	if v.Kind() == datum.TimestampTZ {
 		dst = append(append(dst, ' '), abbreviationAt(v.Int(), st.Zone)...)
 	}
 	if y <= 0 {

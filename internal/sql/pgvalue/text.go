@@ -9,7 +9,9 @@ import (
 	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/jsonscan"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 const (
@@ -20,61 +22,61 @@ const (
 )
 
 // ParseText is Style.ParseText with the default notation.
-func ParseText(text string, t Type, zone *time.Location) (expr.Value, error) {
+func ParseText(text string, t Type, zone *time.Location) (datum.Value, error) {
 	return Style{Zone: zone}.ParseText(text, t)
 }
 
 // AppendText is Style.AppendText with the default notation.
-func AppendText(dst []byte, v expr.Value, t *Type, zone *time.Location) []byte {
+func AppendText(dst []byte, v datum.Value, t *Type, zone *time.Location) []byte {
 	return Style{Zone: zone}.AppendText(dst, v, t)
 }
 
 // ParseText reads a value in text format. A numeric keeps all its digits, and modifiers are ignored.
 // The result may refer to text.
-func (st Style) ParseText(text string, t Type) (expr.Value, error) {
+func (st Style) ParseText(text string, t Type) (datum.Value, error) {
 	switch k := t.Held.Kind; {
 	case k.IsInteger():
 		return parseInteger(text, &t)
-	case k == expr.Real || k == expr.Double:
+	case k == datum.Real || k == datum.Double:
 		return parseFloat(text, &t)
-	case k == expr.Decimal:
+	case k == datum.Decimal:
 		return parseNumeric(text)
-	case k == expr.Bool:
+	case k == datum.Bool:
 		return parseBool(text)
-	case k == expr.Date || k == expr.Time || k == expr.Timestamp || k == expr.TimestampTZ:
+	case k == datum.Date || k == datum.Time || k == datum.Timestamp || k == datum.TimestampTZ:
 		return st.parseDateTime(text, &t)
-	case k == expr.Interval:
+	case k == datum.Interval:
 		return st.parseInterval(text)
-	case k == expr.UUID:
+	case k == datum.UUID:
 		return parseUUID(text)
-	case k == expr.Blob && isKeyed(t.OID):
+	case k == datum.Blob && isKeyed(t.OID):
 		return st.parseKeyed(text, t.OID)
-	case k == expr.Blob:
+	case k == datum.Blob:
 		return parseBytea(text)
-	case k == expr.List:
+	case k == datum.List:
 		return st.parseArray(text, t)
 	}
 	if !utf8.ValidString(text) || strings.IndexByte(text, 0) >= 0 {
-		return expr.Value{}, invalid("22021", `invalid byte sequence for encoding "UTF8"`)
+		return datum.Value{}, invalid("22021", `invalid byte sequence for encoding "UTF8"`)
 	}
 	return parseString(text, &t)
 }
 
-func parseString(text string, t *Type) (expr.Value, error) {
+func parseString(text string, t *Type) (datum.Value, error) {
 	switch {
-	case t.Held.Kind.IsJSON() && !expr.ValidJSON(text):
-		return expr.Value{}, invalid("22P02", "invalid input syntax for type json")
-	case t.Held.Kind == expr.JSON:
-		return expr.JSONOf(text), nil
-	case t.Held.Kind == expr.JSONB:
+	case t.Held.Kind.IsJSON() && !jsonscan.Valid(text):
+		return datum.Value{}, invalid("22P02", "invalid input syntax for type json")
+	case t.Held.Kind == datum.JSON:
+		return datum.JSONOf(text), nil
+	case t.Held.Kind == datum.JSONB:
 		if strings.Contains(strings.ReplaceAll(text, `\\`, ""), `\u0000`) {
-			return expr.Value{}, invalid("22P05", "unsupported Unicode escape sequence")
+			return datum.Value{}, invalid("22P05", "unsupported Unicode escape sequence")
 		}
-		return expr.Convert(expr.TextOf(text), t.Held)
+		return datum.Convert(datum.TextOf(text), t.Held)
 	case t.Held.Enum != nil && t.Held.Enum.Labels != nil && !slices.Contains(t.Held.Enum.Labels, text):
-		return expr.Value{}, invalid("22P02", "invalid input value for enum %s: %s", t.Held.Enum.Name, quoted(text))
+		return datum.Value{}, invalid("22P02", "invalid input value for enum %s: %s", t.Held.Enum.Name, quoted(text))
 	case t.OID == Record:
-		return expr.Value{}, unsupported("input of anonymous composite types is not implemented")
+		return datum.Value{}, unsupported("input of anonymous composite types is not implemented")
 	case t.OID == Name && len(text) > maxNameBytes:
 		text = strings.ToValidUTF8(text[:maxNameBytes], "")
 	case t.OID == Char && len(text) > 1:
@@ -83,15 +85,15 @@ func parseString(text string, t *Type) (expr.Value, error) {
 		}
 		return charOf(text[0]), nil
 	}
-	return expr.TextOf(text), nil
+	return datum.TextOf(text), nil
 }
 
 // charOf returns a "char" as the text that PostgreSQL prints for it.
-func charOf(c byte) expr.Value {
+func charOf(c byte) datum.Value {
 	if c >= utf8.RuneSelf {
-		return expr.TextOf(`\` + strconv.FormatInt(int64(c), 8))
+		return datum.TextOf(`\` + strconv.FormatInt(int64(c), 8))
 	}
-	return expr.TextOf(strings.Trim(string(rune(c)), "\x00"))
+	return datum.TextOf(strings.Trim(string(rune(c)), "\x00"))
 }
 
 // octalEscape reads a backslash and three octal digits at the start of s.
@@ -103,17 +105,17 @@ func octalEscape(s string) (byte, bool) {
 	return byte(c), err == nil
 }
 
-func parseBool(text string) (expr.Value, error) {
+func parseBool(text string) (datum.Value, error) {
 	switch strings.ToLower(trim(text)) {
 	case "t", "tr", "tru", "true", "y", "ye", "yes", "on", "1":
-		return expr.BoolOf(true), nil
+		return datum.BoolOf(true), nil
 	case "f", "fa", "fal", "fals", "false", "n", "no", "of", "off", "0":
-		return expr.BoolOf(false), nil
+		return datum.BoolOf(false), nil
 	}
-	return expr.Value{}, syntaxError("boolean", text)
+	return datum.Value{}, syntaxError("boolean", text)
 }
 
-func parseUUID(text string) (expr.Value, error) {
+func parseUUID(text string) (datum.Value, error) {
 	s := text
 	if len(s) > 2 && s[0] == '{' && s[len(s)-1] == '}' {
 		s = s[1 : len(s)-1]
@@ -124,22 +126,22 @@ func parseUUID(text string) (expr.Value, error) {
 			break
 		}
 		if i == len(u)-2 && len(s) == 4 {
-			return expr.UUIDOf(u), nil
+			return datum.UUIDOf(u), nil
 		}
 		s = strings.TrimPrefix(s[4:], "-")
 	}
-	return expr.Value{}, syntaxError("uuid", text)
+	return datum.Value{}, syntaxError("uuid", text)
 }
 
-func parseBytea(text string) (_ expr.Value, err error) {
+func parseBytea(text string) (_ datum.Value, err error) {
 	var b []byte
 	if s, ok := strings.CutPrefix(text, `\x`); ok {
 		for pairs := range strings.FieldsSeq(s) {
 			if b, err = hex.AppendDecode(b, []byte(pairs)); err != nil {
-				return expr.Value{}, invalid("22023", "invalid hexadecimal data: %s", quoted(text))
+				return datum.Value{}, invalid("22023", "invalid hexadecimal data: %s", quoted(text))
 			}
 		}
-		return expr.BlobOf(b), nil
+		return datum.BlobOf(b), nil
 	}
 	for s := text; s != ""; {
 		switch c, ok := octalEscape(s); {
@@ -150,50 +152,50 @@ func parseBytea(text string) (_ expr.Value, err error) {
 		case strings.HasPrefix(s, `\\`):
 			b, s = append(b, '\\'), s[2:]
 		default:
-			return expr.Value{}, syntaxError("bytea", text)
+			return datum.Value{}, syntaxError("bytea", text)
 		}
 	}
-	return expr.BlobOf(b), nil
+	return datum.BlobOf(b), nil
 }
 
 // AppendText appends a value that is not NULL in text format.
-func (st Style) AppendText(dst []byte, v expr.Value, t *Type) []byte {
+func (st Style) AppendText(dst []byte, v datum.Value, t *Type) []byte {
 	switch v.Kind() {
-	case expr.Text, expr.JSON, expr.JSONB:
+	case datum.Text, datum.JSON, datum.JSONB:
 		return append(dst, v.Str()...)
-	case expr.SmallInt, expr.Integer, expr.BigInt:
-		return expr.AppendInt(dst, v.Int())
-	case expr.Bool:
+	case datum.SmallInt, datum.Integer, datum.BigInt:
+		return numeric.AppendInt(dst, v.Int())
+	case datum.Bool:
 		if v.Bool() {
 			return append(dst, 't')
 		}
 		return append(dst, 'f')
-	case expr.Real:
+	case datum.Real:
 		return appendFloat(dst, v.Float(), 32)
-	case expr.Double:
+	case datum.Double:
 		return appendFloat(dst, v.Float(), 64)
-	case expr.Decimal:
+	case datum.Decimal:
 		return appendNumeric(dst, v, t.Held.Width == 1)
-	case expr.Blob:
+	case datum.Blob:
 		if isKeyed(t.OID) {
 			return st.appendKeyed(dst, v, t.OID)
 		}
 		return appendHex(append(dst, `\x`...), v.Str())
-	case expr.Date, expr.Timestamp, expr.TimestampTZ:
+	case datum.Date, datum.Timestamp, datum.TimestampTZ:
 		return st.appendDateTime(dst, v)
-	case expr.Time:
+	case datum.Time:
 		return appendClock(dst, uint64(v.Int()))
-	case expr.Interval:
+	case datum.Interval:
 		return st.appendInterval(dst, v)
-	case expr.UUID:
+	case datum.UUID:
 		u := v.UUIDBytes()
 		for _, group := range [...][]byte{u[:4], u[4:6], u[6:8], u[8:10]} {
 			dst = append(appendHex(dst, group), '-')
 		}
 		return appendHex(dst, u[10:])
-	case expr.List:
+	case datum.List:
 		return st.appendArray(dst, v.List(), t)
-	case expr.Null:
+	case datum.Null:
 	}
 	return append(dst, v.String()...)
 }
@@ -207,24 +209,24 @@ func appendHex[S string | []byte](dst []byte, s S) []byte {
 
 // Convert converts a parameter that came as JSON. It returns one that already has the type unchanged.
 // A string is read as the text format of the type.
-func (st Style) Convert(v expr.Value, t Type) (_ expr.Value, err error) {
+func (st Style) Convert(v datum.Value, t Type) (_ datum.Value, err error) {
 	switch k := v.Kind(); {
-	case k == expr.Text:
+	case k == datum.Text:
 		return st.ParseText(v.Str(), t)
-	case k == expr.List && t.IsArray():
+	case k == datum.List && t.IsArray():
 		values, element := slices.Clone(v.List()), t.Element()
 		for i := range values {
 			if values[i], err = st.Convert(values[i], element); err != nil {
-				return expr.Value{}, err
+				return datum.Value{}, err
 			}
 		}
-		return expr.ListOf(values), nil
-	case k == expr.Null || k == t.Held.Kind:
+		return datum.ListOf(values), nil
+	case k == datum.Null || k == t.Held.Kind:
 		return v, nil
 	case t.Held.Kind.IsJSON() || k.IsJSON() && t.IsArray():
 		v, _ = v.Document()
-		return expr.Convert(v, t.Held)
-	case k == expr.Bool:
+		return datum.Convert(v, t.Held)
+	case k == datum.Bool:
 		return st.ParseText(v.String(), t)
 	}
 	return st.ParseText(string(st.AppendText(nil, v, &Type{})), t)

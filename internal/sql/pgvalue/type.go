@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Type is a PostgreSQL type together with the type in which Kalam holds its values.
@@ -14,7 +14,7 @@ type Type struct {
 	OID uint32
 	// Held also has the type modifier. A Decimal of Width 1 has no declared scale, and its values are
 	// shown without trailing zeros.
-	Held expr.Type
+	Held datum.Type
 	// Fields are those of a record, or of the elements of an array of records. A query holds a record
 	// as a struct with the fields f1, f2 and so on, and returns it as text.
 	Fields []Column
@@ -35,9 +35,9 @@ func Builtin(oid uint32) Type {
 	if d == nil {
 		return Type{}
 	}
-	t := Type{OID: d.OID, Held: expr.Type{Kind: d.kind}}
-	if d.kind == expr.Decimal {
-		t.Held = expr.Type{Kind: expr.Decimal, Precision: 38, Scale: 10, Width: 1}
+	t := Type{OID: d.OID, Held: datum.Type{Kind: d.kind}}
+	if d.kind == datum.Decimal {
+		t.Held = datum.Type{Kind: datum.Decimal, Precision: 38, Scale: 10, Width: 1}
 	} else if d.Element != 0 {
 		t.Held.Elem = new(Builtin(d.Element).Held)
 	}
@@ -51,15 +51,15 @@ func Builtin(oid uint32) Type {
 func Named(name string) Type { return Builtin(byName[name]) }
 
 // Of returns the type of a column that has the type t in Kalam.
-func Of(t expr.Type) Type {
+func Of(t datum.Type) Type {
 	switch {
-	case t.Kind == expr.List && t.Elem == nil:
+	case t.Kind == datum.List && t.Elem == nil:
 		return Builtin(Text).Array()
-	case t.Kind == expr.List:
+	case t.Kind == datum.List:
 		return Of(*t.Elem).Array()
 	case t.Enum != nil:
 		return Type{OID: firstEnum + crc32.ChecksumIEEE([]byte(t.Enum.Namespace+"\x00"+t.Enum.Name))%firstEnum&^1, Held: t}
-	case t.Kind == expr.Text && t.Width > 0:
+	case t.Kind == datum.Text && t.Width > 0:
 		return Type{OID: Varchar, Held: t}
 	}
 	if i := slices.IndexFunc(Definitions, func(d Definition) bool { return d.kind == t.Kind }); i >= 0 {
@@ -74,9 +74,9 @@ func OfName(name string) Type {
 	case "TINYINT", "UTINYINT", "USMALLINT", "UINTEGER":
 		return Builtin(Int8)
 	case "HUGEINT", "UBIGINT":
-		return Of(expr.Type{Kind: expr.Decimal, Precision: 38})
+		return Of(datum.Type{Kind: datum.Decimal, Precision: 38})
 	}
-	t, _ := expr.ParseType(name) // the zero Type is shown as text
+	t, _ := datum.ParseType(name) // the zero Type is shown as text
 	return Of(t)
 }
 
@@ -84,11 +84,11 @@ func OfName(name string) Type {
 const firstEnum = 1 << 30
 
 // IsArray reports whether t has elements, as int2vector and oidvector also do.
-func (t Type) IsArray() bool { return t.Held.Kind == expr.List }
+func (t Type) IsArray() bool { return t.Held.Kind == datum.List }
 
 // Array returns the type of an array of t. An array of arrays has one more dimension, and the same OID.
 func (t Type) Array() Type {
-	a := Type{OID: t.OID | 1, Held: expr.Type{Kind: expr.List, Elem: &t.Held}, Fields: t.Fields}
+	a := Type{OID: t.OID | 1, Held: datum.Type{Kind: datum.List, Elem: &t.Held}, Fields: t.Fields}
 	if d := byOID[t.OID]; d != nil {
 		a.OID = d.Array
 	}
@@ -132,11 +132,11 @@ func (t Type) Modifier() int32 {
 	switch h := t.Held; {
 	case t.IsArray():
 		return t.Element().Modifier()
-	case h.Kind == expr.Decimal && h.Width == 0:
+	case h.Kind == datum.Decimal && h.Width == 0:
 		return int32(h.Precision)<<16 | int32(h.Scale) + header
-	case h.Kind == expr.Decimal || h.Width == 0:
+	case h.Kind == datum.Decimal || h.Width == 0:
 		return -1
-	case h.Kind == expr.Text:
+	case h.Kind == datum.Text:
 		return int32(h.Width) + header
 	}
 	return int32(t.Held.Width) - 1

@@ -20,7 +20,7 @@ var readsErrorText = map[string]string{
 	"materializer/validate.unknownField":     "encoding/json",
 	"cmd/internal/reach.explain":             "net/http",
 	"cmd/internal/reach.reason":              "crypto/x509",
-	"internal/sql/expr.compileRegexp":        "regexp",
+	"internal/sql/builtin.compileRegexp":     "regexp",
 	"internal/format/tabular.isEncrypted":    "parquet-go",
 	"log.Is":                                 "dragonboat",
 	"log/raftstore.diskError":                "dragonboat",

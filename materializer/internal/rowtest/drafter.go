@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
@@ -14,15 +14,15 @@ import (
 // DraftTable returns a table of the given kind that has a default of each sort.
 func DraftTable(t *testing.T, kind catalog.TableKind) *catalog.Table {
 	t.Helper()
-	literal := func(v expr.Value) *row.Default { return &row.Default{Literal: expr.AppendValue(nil, v)} }
+	literal := func(v datum.Value) *row.Default { return &row.Default{Literal: datum.AppendValue(nil, v)} }
 	s := &row.Schema{Version: 1, Key: []int{0}, Columns: []row.Column{
-		{ID: 1, Name: "id", Type: expr.Type{Kind: expr.BigInt}, Default: &row.Default{Func: "snowflake_id"}},
-		{ID: 2, Name: "name", Type: expr.Type{Kind: expr.Text}, NotNull: true},
-		{ID: 3, Name: "n", Type: expr.Type{Kind: expr.SmallInt}, Default: literal(expr.IntOf(expr.SmallInt, 7))},
-		{ID: 4, Name: "at", Type: expr.Type{Kind: expr.Date}, Default: &row.Default{Func: "now"}},
-		{ID: 5, Name: "by", Type: expr.Type{Kind: expr.Text}, Default: &row.Default{Func: "current_user_id"}},
-		{ID: 6, Name: "u", Type: expr.Type{Kind: expr.Text}, Default: &row.Default{Func: "uuid_v7"}},
-		{ID: 7, Name: "l", Type: expr.Type{Kind: expr.Text}, Default: &row.Default{Func: "ulid"}},
+		{ID: 1, Name: "id", Type: datum.Type{Kind: datum.BigInt}, Default: &row.Default{Func: "snowflake_id"}},
+		{ID: 2, Name: "name", Type: datum.Type{Kind: datum.Text}, NotNull: true},
+		{ID: 3, Name: "n", Type: datum.Type{Kind: datum.SmallInt}, Default: literal(datum.IntOf(datum.SmallInt, 7))},
+		{ID: 4, Name: "at", Type: datum.Type{Kind: datum.Date}, Default: &row.Default{Func: "now"}},
+		{ID: 5, Name: "by", Type: datum.Type{Kind: datum.Text}, Default: &row.Default{Func: "current_user_id"}},
+		{ID: 6, Name: "u", Type: datum.Type{Kind: datum.Text}, Default: &row.Default{Func: "uuid_v7"}},
+		{ID: 7, Name: "l", Type: datum.Type{Kind: datum.Text}, Default: &row.Default{Func: "ulid"}},
 	}}
 	switch kind {
 	case catalog.User:
@@ -40,9 +40,9 @@ func DraftTable(t *testing.T, kind catalog.TableKind) *catalog.Table {
 }
 
 // Given converts values by column name to the arguments of a Drafter.
-func Given(table *catalog.Table, by map[string]expr.Value) (values []expr.Value, set []bool) {
+func Given(table *catalog.Table, by map[string]datum.Value) (values []datum.Value, set []bool) {
 	s := table.Schema()
-	values, set = make([]expr.Value, len(s.Columns)), make([]bool, len(s.Columns))
+	values, set = make([]datum.Value, len(s.Columns)), make([]bool, len(s.Columns))
 	for i, c := range s.Columns {
 		values[i], set[i] = by[c.Name], false
 		if _, ok := by[c.Name]; ok {

@@ -6,19 +6,19 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // ScalarTypes are those that may stand in a key.
-func ScalarTypes() []expr.Type {
-	var types []expr.Type
-	for k := range expr.Kind(math.MaxUint8) {
-		switch t := (expr.Type{Kind: k}); {
-		case k == expr.Decimal:
-			types = append(types, expr.Type{Kind: k, Precision: 10, Scale: 2}, expr.Type{Kind: k, Precision: 38, Scale: 5})
+func ScalarTypes() []datum.Type {
+	var types []datum.Type
+	for k := range datum.Kind(math.MaxUint8) {
+		switch t := (datum.Type{Kind: k}); {
+		case k == datum.Decimal:
+			types = append(types, datum.Type{Kind: k, Precision: 10, Scale: 2}, datum.Type{Kind: k, Precision: 38, Scale: 5})
 		case t.Valid() && row.CanBeKey(k):
 			types = append(types, t)
 		}
@@ -26,9 +26,9 @@ func ScalarTypes() []expr.Type {
 	return types
 }
 
-func allTypes() []expr.Type {
-	integers := expr.Type{Kind: expr.Integer}
-	return append(ScalarTypes(), expr.Type{Kind: expr.JSON}, expr.Type{Kind: expr.List, Elem: &integers}, expr.Type{Kind: expr.List, Elem: &expr.Type{Kind: expr.Text}})
+func allTypes() []datum.Type {
+	integers := datum.Type{Kind: datum.Integer}
+	return append(ScalarTypes(), datum.Type{Kind: datum.JSON}, datum.Type{Kind: datum.List, Elem: &integers}, datum.Type{Kind: datum.List, Elem: &datum.Type{Kind: datum.Text}})
 }
 
 func drawText(t *rapid.T, label string) string {
@@ -40,64 +40,64 @@ func drawFloat(t *rapid.T) float64 {
 }
 
 // DrawValue draws a value of a type, not NULL.
-func DrawValue(t *rapid.T, typ expr.Type) expr.Value {
+func DrawValue(t *rapid.T, typ datum.Type) datum.Value {
 	switch typ.Kind.Physical() {
-	case expr.PhysicalBool:
-		return expr.BoolOf(rapid.Bool().Draw(t, "bool"))
-	case expr.PhysicalInt16:
-		return expr.IntOf(typ.Kind, int64(rapid.Int16().Draw(t, "smallint")))
-	case expr.PhysicalInt32:
-		return expr.IntOf(typ.Kind, int64(rapid.Int32().Draw(t, "integer")))
-	case expr.PhysicalInt64:
-		return expr.IntOf(typ.Kind, rapid.Int64().Draw(t, "bigint"))
-	case expr.PhysicalFloat32, expr.PhysicalFloat64:
-		return expr.FloatOf(typ.Kind, drawFloat(t))
-	case expr.PhysicalDecimal:
+	case datum.PhysicalBool:
+		return datum.BoolOf(rapid.Bool().Draw(t, "bool"))
+	case datum.PhysicalInt16:
+		return datum.IntOf(typ.Kind, int64(rapid.Int16().Draw(t, "smallint")))
+	case datum.PhysicalInt32:
+		return datum.IntOf(typ.Kind, int64(rapid.Int32().Draw(t, "integer")))
+	case datum.PhysicalInt64:
+		return datum.IntOf(typ.Kind, rapid.Int64().Draw(t, "bigint"))
+	case datum.PhysicalFloat32, datum.PhysicalFloat64:
+		return datum.FloatOf(typ.Kind, drawFloat(t))
+	case datum.PhysicalDecimal:
 		lo := rapid.Int64Range(-9_999_999_999, 9_999_999_999).Draw(t, "decimal")
 		hi := uint64(lo >> 63)
 		if typ.Precision > 18 {
 			hi = uint64(rapid.Int64Range(-1000, 1000).Draw(t, "decimal high"))
 		}
-		return expr.DecimalOf(hi, uint64(lo), typ.Scale)
-	case expr.PhysicalUUID:
-		return expr.UUIDOf([16]byte(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "uuid")))
-	case expr.PhysicalBytes:
+		return datum.DecimalOf(hi, uint64(lo), typ.Scale)
+	case datum.PhysicalUUID:
+		return datum.UUIDOf([16]byte(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "uuid")))
+	case datum.PhysicalBytes:
 		return drawString(t, typ.Kind)
-	case expr.PhysicalList:
-		var vs []expr.Value
+	case datum.PhysicalList:
+		var vs []datum.Value
 		for range rapid.IntRange(0, 3).Draw(t, "elements") {
 			vs = append(vs, drawNullable(t, *typ.Elem))
 		}
-		return expr.ListOf(vs)
-	case expr.PhysicalNull:
+		return datum.ListOf(vs)
+	case datum.PhysicalNull:
 	}
 	panic("no such type")
 }
 
-func drawString(t *rapid.T, k expr.Kind) expr.Value {
-	if k == expr.Blob {
-		return expr.BlobOf(rapid.SliceOfN(rapid.Byte(), 0, 8).Draw(t, "blob"))
+func drawString(t *rapid.T, k datum.Kind) datum.Value {
+	if k == datum.Blob {
+		return datum.BlobOf(rapid.SliceOfN(rapid.Byte(), 0, 8).Draw(t, "blob"))
 	}
 	if k.IsJSON() {
-		return expr.StringOf(k, rapid.SampledFrom([]string{"null", `{"a": [1, 2]}`, "17", `"x"`}).Draw(t, "json"))
+		return datum.StringOf(k, rapid.SampledFrom([]string{"null", `{"a": [1, 2]}`, "17", `"x"`}).Draw(t, "json"))
 	}
-	return expr.StringOf(k, drawText(t, "text"))
+	return datum.StringOf(k, drawText(t, "text"))
 }
 
-func drawNullable(t *rapid.T, typ expr.Type) expr.Value {
+func drawNullable(t *rapid.T, typ datum.Type) datum.Value {
 	if rapid.IntRange(0, 4).Draw(t, "null") == 0 {
-		return expr.Value{}
+		return datum.Value{}
 	}
 	return DrawValue(t, typ)
 }
 
 // SameValue compares values of one type; equal lists and NaNs are the same, NULL is only NULL.
-func SameValue(a, b expr.Value) bool {
-	return string(expr.AppendValue(nil, a)) == string(expr.AppendValue(nil, b))
+func SameValue(a, b datum.Value) bool {
+	return string(datum.AppendValue(nil, a)) == string(datum.AppendValue(nil, b))
 }
 
 // WantValues fails the test unless got and want have the same values.
-func WantValues(t interface{ Fatalf(string, ...any) }, got, want []expr.Value) {
+func WantValues(t interface{ Fatalf(string, ...any) }, got, want []datum.Value) {
 	if len(got) != len(want) {
 		t.Fatalf("%d values, want %d", len(got), len(want))
 	}
@@ -111,7 +111,7 @@ func WantValues(t interface{ Fatalf(string, ...any) }, got, want []expr.Value) {
 // EveryType is a table with a column of each type; the first is the key.
 func EveryType(t testing.TB) *catalog.Table {
 	t.Helper()
-	s := &row.Schema{Version: 1, Key: []int{0}, Columns: []row.Column{{ID: 1, Name: "id", Type: expr.Type{Kind: expr.BigInt}, NotNull: true}}}
+	s := &row.Schema{Version: 1, Key: []int{0}, Columns: []row.Column{{ID: 1, Name: "id", Type: datum.Type{Kind: datum.BigInt}, NotNull: true}}}
 	for i, typ := range allTypes() {
 		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 2), Name: "c" + string(rune('a'+i)), Type: typ})
 	}
@@ -124,8 +124,8 @@ func EveryType(t testing.TB) *catalog.Table {
 }
 
 // DrawRow draws the values of a row of s.
-func DrawRow(t *rapid.T, s *row.Schema) []expr.Value {
-	values := make([]expr.Value, len(s.Columns))
+func DrawRow(t *rapid.T, s *row.Schema) []datum.Value {
+	values := make([]datum.Value, len(s.Columns))
 	for i, c := range s.Columns {
 		if c.NotNull {
 			values[i] = DrawValue(t, c.Type)
@@ -137,7 +137,7 @@ func DrawRow(t *rapid.T, s *row.Schema) []expr.Value {
 }
 
 // KeySchema returns a schema whose key has one column for each of the types.
-func KeySchema(types ...expr.Type) *row.Schema {
+func KeySchema(types ...datum.Type) *row.Schema {
 	s := &row.Schema{Version: 1}
 	for i, typ := range types {
 		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 1), Name: string(rune('a' + i)), Type: typ, NotNull: true})
@@ -147,7 +147,7 @@ func KeySchema(types ...expr.Type) *row.Schema {
 }
 
 // MustKey returns the encoding of key.
-func MustKey(t interface{ Fatalf(string, ...any) }, key []expr.Value) []byte {
+func MustKey(t interface{ Fatalf(string, ...any) }, key []datum.Value) []byte {
 	raw, err := row.EncodeKey(nil, key)
 	if err != nil {
 		t.Fatalf("encode key: %v", err)

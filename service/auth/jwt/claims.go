@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
@@ -125,7 +126,7 @@ func claimOf(claims, path string) (any, error) {
 	if path == "" {
 		return nil, nil
 	}
-	v, err := expr.Constant(expr.Call{Name: "json_extract", Args: []expr.Node{expr.Literal{Value: expr.JSONOf(claims)}, expr.Literal{Value: expr.TextOf(path)}}})
+	v, err := expr.Constant(expr.Call{Name: "json_extract", Args: []expr.Node{expr.Literal{Value: datum.JSONOf(claims)}, expr.Literal{Value: datum.TextOf(path)}}})
 	if err != nil {
 		return nil, err
 	}

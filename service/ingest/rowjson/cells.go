@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/format/tabular"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Cells decodes a record of an untyped file in place, without converting it to JSON. The next call
@@ -53,15 +53,15 @@ func (d *decoder) headerOf(names [][]byte) []int {
 
 // readCell sets v to the value that Spelling would return for a cell. It returns false if the cell
 // needs the slow path. A text value shares the cell's memory.
-func readCell(v *expr.Value, c *tabular.Cell, t *expr.Type) bool {
+func readCell(v *datum.Value, c *tabular.Cell, t *datum.Type) bool {
 	text := c.Text
-	if len(text) == 0 && (t.Kind != expr.Text && t.Kind != expr.Blob || !c.Quoted) {
-		*v = expr.Value{}
+	if len(text) == 0 && (t.Kind != datum.Text && t.Kind != datum.Blob || !c.Quoted) {
+		*v = datum.Value{}
 		return true
 	}
 	s := unsafe.String(unsafe.SliceData(text), len(text))
-	if t.Kind == expr.Text {
-		*v = expr.TextOf(s)
+	if t.Kind == datum.Text {
+		*v = datum.TextOf(s)
 		return utf8.Valid(text)
 	}
 	if len(text) == 0 {
@@ -70,18 +70,18 @@ func readCell(v *expr.Value, c *tabular.Cell, t *expr.Type) bool {
 	if number(v, text, 0, t.Kind) == len(text) {
 		return true
 	}
-	if t.Kind.IsJSON() || t.Kind == expr.List || !trimmed(text) {
+	if t.Kind.IsJSON() || t.Kind == datum.List || !trimmed(text) {
 		return false
 	}
 	var err error
-	*v, err = expr.FromJSONText(s, *t)
+	*v, err = datum.FromJSONText(s, *t)
 	return err == nil && !infinite(v)
 }
 
 // infinite reports whether v is infinite, which may be the result of a finite number that is out of
 // range.
-func infinite(v *expr.Value) bool {
-	return (v.Kind() == expr.Real || v.Kind() == expr.Double) && math.IsInf(v.Float(), 0)
+func infinite(v *datum.Value) bool {
+	return (v.Kind() == datum.Real || v.Kind() == datum.Double) && math.IsInf(v.Float(), 0)
 }
 
 // trimmed reports whether text is guaranteed to have no leading or trailing white space.

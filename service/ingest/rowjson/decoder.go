@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -28,7 +28,7 @@ type decoder struct {
 	cells    bool             // strings are cells of an untyped file
 	header   []int            // the column of each cell; nil before the first record
 	lenient  bool             // unknown members are ignored
-	values   []expr.Value     // the last row's values; text may share the row's memory
+	values   []datum.Value    // the last row's values; text may share the row's memory
 	set      []bool           // which columns the last row has; other values are stale
 	version  []byte           // the text of the last row's _version, nil if it has none
 	read     []byte           // the last row, if it was scanned but not yet passed to decode
@@ -41,7 +41,7 @@ func newDecoder(t *catalog.Table, hidden bool) *decoder {
 	columns := t.Schema().Columns
 	d := &decoder{
 		table: t, columns: columns, hidden: hidden, guess: make([]int, 0, len(columns)),
-		values: make([]expr.Value, len(columns)), set: make([]bool, len(columns)),
+		values: make([]datum.Value, len(columns)), set: make([]bool, len(columns)),
 	}
 	for i := range columns {
 		if hidden || !columns[i].Hidden {
@@ -102,10 +102,10 @@ const NullDocument = "NullDocument"
 func (d *decoder) enter(place int, value []byte) error {
 	v, err := d.spelling.Value(value, d.columns[place].Type)
 	if string(value) == NullDocument && d.columns[place].Type.Kind.IsJSON() {
-		v, err = expr.CastValue(expr.TextOf("null"), d.columns[place].Type)
+		v, err = datum.CastValue(datum.TextOf("null"), d.columns[place].Type)
 	}
 	if err != nil {
-		return expr.InColumn(d.columns[place].Name, err)
+		return datum.InColumn(d.columns[place].Name, err)
 	}
 	d.values[place], d.set[place] = v, true
 	d.watch(place, bytes.Trim(value, `"`))

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -55,7 +55,7 @@ func tableOf(t testing.TB, name string, fields []field) *catalog.Table {
 	t.Helper()
 	columns := []row.Column{}
 	for i, c := range fields {
-		typ, err := expr.ParseType(c.kind)
+		typ, err := datum.ParseType(c.kind)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/log"
@@ -207,7 +208,7 @@ func (d *Drafter) mutation(cond Precondition) (mutation.Mutation, error) {
 	return d.put(cond, values, set)
 }
 
-func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (mutation.Mutation, error) {
+func (d *Drafter) put(cond Precondition, values []datum.Value, set []bool) (mutation.Mutation, error) {
 	op := mutation.Upsert
 	if d.Mode == Insert || cond.Absent {
 		op = mutation.Insert
@@ -227,7 +228,7 @@ func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (mutat
 
 // replacement converts the upsert of a row to a patch of all its columns, which requires the row to
 // exist.
-func (d *Drafter) replacement(m mutation.Mutation, row []expr.Value) mutation.Mutation {
+func (d *Drafter) replacement(m mutation.Mutation, row []datum.Value) mutation.Mutation {
 	schema := d.Table.Schema()
 	key := make(map[int]bool, len(schema.Key))
 	for _, i := range schema.Key {

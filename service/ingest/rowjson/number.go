@@ -3,7 +3,7 @@ package rowjson
 import (
 	"math"
 
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // exactDigits is the number of decimal digits that a float64 always represents exactly.
@@ -16,8 +16,8 @@ var powers = [exactDigits + 1]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8,
 // number is the fast path for the number at text[at]: an integer, or a DOUBLE with few digits and
 // an optional decimal point. It stores the number in v and returns the index after the digits,
 // where the caller must check that the number ends. It returns 0 for other forms and other kinds.
-func number(v *expr.Value, text []byte, at int, kind expr.Kind) (end int) {
-	if kind != expr.BigInt && kind != expr.Integer && kind != expr.Double || at == len(text) {
+func number(v *datum.Value, text []byte, at int, kind datum.Kind) (end int) {
+	if kind != datum.BigInt && kind != datum.Integer && kind != datum.Double || at == len(text) {
 		return 0
 	}
 	negative := text[at] == '-'
@@ -29,23 +29,23 @@ func number(v *expr.Value, text []byte, at int, kind expr.Kind) (end int) {
 	if count == 0 || count > 1 && text[at] == '0' {
 		return 0
 	}
-	if kind == expr.Double {
+	if kind == datum.Double {
 		return double(v, text, end, count, n, negative)
 	}
 	const most = 19 // digits that a uint64 always holds
-	if count > most || n > math.MaxInt64 || kind == expr.Integer && n > math.MaxInt32 {
+	if count > most || n > math.MaxInt64 || kind == datum.Integer && n > math.MaxInt32 {
 		return 0
 	}
 	i := int64(n)
 	if negative {
 		i = -i
 	}
-	*v = expr.IntOf(kind, i)
+	*v = datum.IntOf(kind, i)
 	return end
 }
 
 // double continues number for a DOUBLE. The count digits before at have the value n.
-func double(v *expr.Value, text []byte, at, count int, n uint64, negative bool) (end int) {
+func double(v *datum.Value, text []byte, at, count int, n uint64, negative bool) (end int) {
 	end, fraction := at, 0
 	if end < len(text) && text[end] == '.' {
 		n, end = digits(text, at+1, n)
@@ -60,7 +60,7 @@ func double(v *expr.Value, text []byte, at, count int, n uint64, negative bool) 
 	if negative {
 		f = -f
 	}
-	*v = expr.FloatOf(expr.Double, f)
+	*v = datum.FloatOf(datum.Double, f)
 	return end
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Kinds of members other than columns, which are identified by their non-negative index.
@@ -134,21 +134,21 @@ func (d *decoder) plainValue(text []byte, at, column int) (end int) {
 }
 
 // plainText decodes a string without escapes whose first character is text[at].
-func (d *decoder) plainText(v *expr.Value, text []byte, at int, t *expr.Type) (next int) {
-	if t.Kind != expr.Text {
+func (d *decoder) plainText(v *datum.Value, text []byte, at int, t *datum.Type) (next int) {
+	if t.Kind != datum.Text {
 		return d.typedText(v, text, at, t)
 	}
 	end, ascii := jsontext.TextEnd(text, at)
 	if end == len(text) || text[end] != '"' || !ascii && !utf8.Valid(text[at:end]) {
 		return 0
 	}
-	*v = expr.TextOf(unsafe.String(unsafe.SliceData(text[at:]), end-at))
+	*v = datum.TextOf(unsafe.String(unsafe.SliceData(text[at:]), end-at))
 	return end + 1
 }
 
 // typedText is plainText for types other than TEXT. In untyped files, all values are strings.
-func (d *decoder) typedText(v *expr.Value, text []byte, at int, t *expr.Type) (next int) {
-	if t.Kind.IsJSON() || t.Kind == expr.List || d.foreign {
+func (d *decoder) typedText(v *datum.Value, text []byte, at int, t *datum.Type) (next int) {
+	if t.Kind.IsJSON() || t.Kind == datum.List || d.foreign {
 		return 0
 	}
 	if end := number(v, text, at, t.Kind); end > 0 && end < len(text) && text[end] == '"' {
@@ -162,20 +162,20 @@ func (d *decoder) typedText(v *expr.Value, text []byte, at int, t *expr.Type) (n
 		return 0 // NULL, or a value with surrounding white space
 	}
 	var err error
-	if *v, err = expr.FromJSONText(unsafe.String(unsafe.SliceData(text[at:]), end-at), *t); err != nil || d.cells && infinite(v) {
+	if *v, err = datum.FromJSONText(unsafe.String(unsafe.SliceData(text[at:]), end-at), *t); err != nil || d.cells && infinite(v) {
 		return 0
 	}
 	return end + 1
 }
 
 // word reads true, false and null.
-func word(v *expr.Value, text []byte, at int, kind expr.Kind) (end int) {
-	*v = expr.Value{}
+func word(v *datum.Value, text []byte, at int, kind datum.Kind) (end int) {
+	*v = datum.Value{}
 	switch {
-	case kind == expr.Bool && bytes.HasPrefix(text[at:], []byte("true")):
-		*v, end = expr.BoolOf(true), at+len("true")
-	case kind == expr.Bool && bytes.HasPrefix(text[at:], []byte("false")):
-		*v, end = expr.BoolOf(false), at+len("false")
+	case kind == datum.Bool && bytes.HasPrefix(text[at:], []byte("true")):
+		*v, end = datum.BoolOf(true), at+len("true")
+	case kind == datum.Bool && bytes.HasPrefix(text[at:], []byte("false")):
+		*v, end = datum.BoolOf(false), at+len("false")
 	case bytes.HasPrefix(text[at:], []byte("null")):
 		end = at + len("null")
 	}

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -109,7 +109,7 @@ func TestCellsAreReadAsJSONIs(t *testing.T) {
 					t.Fatalf("%s takes the cell %q, as JSON it is refused: %v", c.Name, cell, err)
 				}
 				checkSame(t, row, direct, other)
-			} else if value := strings.Trim(cell, `"`); err == nil && value == strings.TrimSpace(value) && !c.Type.Kind.IsJSON() && c.Type.Kind != expr.List {
+			} else if value := strings.Trim(cell, `"`); err == nil && value == strings.TrimSpace(value) && !c.Type.Kind.IsJSON() && c.Type.Kind != datum.List {
 				t.Errorf("%s does not take the cell %q", c.Name, cell)
 			}
 		}
@@ -146,7 +146,7 @@ func checkSame(t *testing.T, text []byte, scanner, other *decoder) {
 	}
 	for i, given := range other.set {
 		have, want := scanner.values[i], other.values[i]
-		if scanner.set[i] != given || given && string(expr.AppendValue(nil, have)) != string(expr.AppendValue(nil, want)) {
+		if scanner.set[i] != given || given && string(datum.AppendValue(nil, have)) != string(datum.AppendValue(nil, want)) {
 			t.Fatalf("%q: column %d is %v, %s and has to be %v, %s", text, i, scanner.set[i], have, given, want)
 		}
 	}

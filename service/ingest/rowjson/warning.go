@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/format/jsontext"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // watcher finds the first value of each column that loses digits or its time zone when it is
@@ -40,7 +40,7 @@ func (d *Drafter) Warnings() (texts []string) {
 // mayAlter is a cheap test that avoids calling watch for the most common types.
 func (d *decoder) mayAlter(column int) bool {
 	k := d.columns[column].Type.Kind
-	return k != expr.Text && k != expr.BigInt && k != expr.Integer
+	return k != datum.Text && k != datum.BigInt && k != datum.Integer
 }
 
 // watch compares the value of a column with the text that it was read from.
@@ -51,9 +51,9 @@ func (d *decoder) watch(column int, text []byte) {
 	}
 	var change string
 	switch k := v.Kind(); {
-	case k == expr.Decimal && decimalRounds(v, text), (k == expr.Real || k == expr.Double) && floatRounds(v, text):
+	case k == datum.Decimal && decimalRounds(v, text), (k == datum.Real || k == datum.Double) && floatRounds(v, text):
 		change = "is rounded to"
-	case (k == expr.Timestamp || k == expr.Time || k == expr.Date) && hasOffset(text):
+	case (k == datum.Timestamp || k == datum.Time || k == datum.Date) && hasOffset(text):
 		change = "loses its time zone and is stored as"
 	default:
 		return
@@ -63,7 +63,7 @@ func (d *decoder) watch(column int, text []byte) {
 		c.Name, jsontext.Shortened(bytes.TrimSpace(text)), change, v.String(), c.Type)})
 }
 
-func decimalRounds(v *expr.Value, text []byte) bool {
+func decimalRounds(v *datum.Value, text []byte) bool {
 	_, _, scale := v.DecimalParts()
 	at := len(text)
 	for at > 0 && text[at-1]-'0' <= 9 {
@@ -73,17 +73,17 @@ func decimalRounds(v *expr.Value, text []byte) bool {
 		return false
 	}
 	var given, stored [48]byte
-	return !bytes.Equal(significand(given[:0], text), significand(stored[:0], expr.AppendJSON(stored[:0], *v)))
+	return !bytes.Equal(significand(given[:0], text), significand(stored[:0], datum.AppendJSON(stored[:0], *v)))
 }
 
 // floatRounds reports whether v loses digits of text. It accepts a float that was printed with more
 // digits than it needs, such as 0.10000000000000001. To save time, it assumes this of any DOUBLE
 // with a decimal point and up to 17 digits.
-func floatRounds(v *expr.Value, text []byte) bool {
+func floatRounds(v *datum.Value, text []byte) bool {
 	var given, stored [48]byte
 	f, digits := v.Float(), significand(given[:0], text)
 	bits, safe, smallest := 32, 6, 1e-37
-	if v.Kind() == expr.Double {
+	if v.Kind() == datum.Double {
 		if bits, safe, smallest = 64, exactDigits, 1e-307; bytes.IndexByte(text, '.') >= 0 {
 			safe = 17
 		}

@@ -1,0 +1,152 @@
+package builtin
+
+import (
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/calendar"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/internal/sql/numeric"
+)
+
+// volatile describes a function whose result differs between statements or between calls. The node
+// that proposes a write calls it and puts the result into the log, so that all replicas apply
+// the same value.
+type volatile struct {
+	kind  funckind.FunctionKind
+	value func(Environment) (datum.Value, error)
+	claim bool // it is jwt, which has an argument; value is nil
+
+	column string       // the catalog's name for the function as the DEFAULT of a column
+	fills  []datum.Kind // kinds of columns with this DEFAULT; nil if column names another function
+}
+
+// ClaimFunction is the name of the function that returns a claim of the user's token.
+const ClaimFunction = "jwt"
+
+// Environment holds what the results of volatile functions depend on.
+type Environment struct {
+	Now   int64 // microseconds since 1970-01-01 UTC
+	User  string
+	Role  string
+	Claim func(path string) (string, bool) // of the user's token
+	IDs   interface {
+		UUIDv7() (datum.Value, error)
+		ULID() datum.Value
+		Snowflake(now int64) int64
+	}
+}
+
+// Call returns the result of a volatile function. ok is false if there is none of that name.
+// first evaluates the first of the arguments.
+func (s Environment) Call(name string, arguments int, first func() (datum.Value, error)) (v datum.Value, ok bool, err error) {
+	f := functionOf(name)
+	switch {
+	case f == nil || f.volatile == nil:
+		return datum.Value{}, false, nil
+	case f.volatile.claim:
+		v, err = s.claim(arguments, first)
+	case arguments > 0:
+		err = problem.New(problem.TypeMismatch, "%s takes no arguments", f.call)
+	default:
+		v, err = f.volatile.value(s)
+	}
+	return v, true, err
+}
+
+// claim evaluates jwt(path).
+func (s Environment) claim(arguments int, first func() (datum.Value, error)) (datum.Value, error) {
+	wrong := problem.New(problem.TypeMismatch, "jwt takes the path of a claim as a constant text").WithHint("write jwt('sub') or jwt('app.tenant')")
+	if arguments != 1 {
+		return datum.Value{}, wrong
+	}
+	path, err := first()
+	if err != nil || !path.IsNull() && path.Kind() != datum.Text {
+		return datum.Value{}, wrong.Because(err)
+	}
+	if path.IsNull() || s.Claim == nil {
+		return datum.Value{}, nil
+	}
+	text, ok := s.Claim(path.Str())
+	if !ok {
+		return datum.Value{}, nil
+	}
+	return datum.TextOf(text), nil
+}
+
+func volatileFunctions() []function {
+	now := func(s Environment) (datum.Value, error) { return datum.IntOf(datum.TimestampTZ, s.Now), nil }
+	return []function{
+		{
+			call: "now()", aliases: "current_timestamp get_current_timestamp transaction_timestamp", about: "the time of the statement", gives: "TIMESTAMPTZ",
+			volatile: &volatile{kind: funckind.Clock, value: now, column: "now", fills: []datum.Kind{datum.Timestamp, datum.TimestampTZ, datum.Date, datum.Time}},
+		},
+		{
+			call: "localtimestamp", aliases: "current_localtimestamp", about: "the time of the statement in UTC, without a time zone", gives: "TIMESTAMP",
+			volatile: &volatile{kind: funckind.Clock, value: func(s Environment) (datum.Value, error) { return datum.IntOf(datum.Timestamp, s.Now), nil }, column: "now"},
+		},
+		{
+			call: "current_date", aliases: "today", about: "the current date in UTC", gives: "DATE",
+			volatile: &volatile{kind: funckind.Clock, value: func(s Environment) (datum.Value, error) {
+				return datum.IntOf(datum.Date, numeric.FloorDiv(s.Now, calendar.MicrosPerDay)), nil
+			}, column: "now"},
+		},
+		{
+			call: "uuid_v7()", aliases: "uuidv7 gen_random_uuid uuid", about: "a random, time-ordered ID, although the last two aliases are not time-ordered in a query", gives: "UUID",
+			volatile: &volatile{kind: funckind.Random, value: func(s Environment) (datum.Value, error) { return s.IDs.UUIDv7() }, column: "uuid_v7", fills: []datum.Kind{datum.UUID, datum.Text}},
+		},
+		{
+			call: "ulid()", about: "a random, time-ordered ID of 26 letters and digits; not available in a SELECT", gives: "TEXT",
+			volatile: &volatile{kind: funckind.Random, value: func(s Environment) (datum.Value, error) { return s.IDs.ULID(), nil }, column: "ulid", fills: []datum.Kind{datum.Text}},
+		},
+		{
+			call: "snowflake_id()", about: "a time-ordered ID with 41 bits for milliseconds, 10 for the node and 12 for a counter; not available in a SELECT", gives: "BIGINT",
+			volatile: &volatile{kind: funckind.Random, value: func(s Environment) (datum.Value, error) {
+				return datum.IntOf(datum.BigInt, s.IDs.Snowflake(s.Now)), nil
+			}, column: "snowflake_id", fills: []datum.Kind{datum.BigInt}},
+		},
+		{
+			call: "current_user_id()", aliases: "current_user", about: "the name of the user", gives: "TEXT",
+			volatile: &volatile{kind: funckind.Caller, value: func(s Environment) (datum.Value, error) { return datum.TextOf(s.User), nil }, column: "current_user_id", fills: []datum.Kind{datum.Text, datum.UUID, datum.SmallInt, datum.Integer, datum.BigInt}},
+		},
+		{
+			call: "current_role()", about: "the user's role if the token is from an external issuer, otherwise the name of the user", gives: "TEXT",
+			volatile: &volatile{kind: funckind.Caller, value: func(s Environment) (datum.Value, error) { return datum.TextOf(s.Role), nil }, column: "current_role", fills: []datum.Kind{datum.Text}},
+		},
+		{
+			call: "jwt(path)", about: "a claim of the user's token, such as `jwt('app.tenant')`, or NULL if there is no such claim", gives: "TEXT",
+			volatile: &volatile{kind: funckind.Caller, claim: true, column: ClaimFunction, fills: []datum.Kind{datum.Text, datum.UUID, datum.SmallInt, datum.Integer, datum.BigInt, datum.Bool}},
+		},
+	}
+}
+
+// DefaultFunction returns the name under which the catalog stores the DEFAULT name(). It returns ""
+// if the function cannot be a DEFAULT.
+func DefaultFunction(name string) string {
+	if f := functionOf(name); f != nil && f.volatile != nil {
+		return f.volatile.column
+	}
+	return ""
+}
+
+// DefaultKinds returns the kinds of columns that can have a function as their DEFAULT. function is
+// its name in the catalog. The result is empty if there is no such function.
+func DefaultKinds(function string) []datum.Kind {
+	if f := functionOf(function); f != nil && f.volatile != nil && f.name() == function {
+		return f.volatile.fills
+	}
+	return nil
+}
+
+// DefaultFunctions returns a list of the calls that can be a DEFAULT, for an error message.
+func DefaultFunctions() string {
+	var calls []string
+	for _, f := range volatileFunctions() {
+		if f.volatile.fills != nil {
+			calls = append(calls, f.call)
+		}
+	}
+	last := len(calls) - 1
+	return strings.Join(calls[:last], ", ") + " or " + calls[last]
+}

@@ -1,0 +1,41 @@
+// Package sqlquote quotes and unquotes SQL identifiers and strings. The rules are the same in both of
+// Kalam's dialects and in DuckDB: a quote is doubled, and a backslash has no special meaning.
+package sqlquote
+
+import "strings"
+
+// Ident returns name as a quoted identifier.
+func Ident(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+
+// Idents returns a comma-separated list of quoted identifiers.
+func Idents(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = Ident(name)
+	}
+	return strings.Join(quoted, ", ")
+}
+
+// Qualified returns the quoted name of an object. An empty schema is omitted.
+func Qualified(schema, name string) string {
+	if schema == "" {
+		return Ident(name)
+	}
+	return Ident(schema) + "." + Ident(name)
+}
+
+// String returns text as a string literal.
+func String(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
+
+// Unquote reverses Ident and String. It returns text unchanged unless it is enclosed in quotes.
+func Unquote(text string) string {
+	last := len(text) - 1
+	if last < 1 || text[0] != text[last] || text[0] != '"' && text[0] != '\'' {
+		return text
+	}
+	quote := text[:1]
+	return strings.ReplaceAll(text[1:last], quote+quote, quote)
+}
+
+// Unescape is Unquote for an identifier without its enclosing quotes.
+func Unescape(text string) string { return strings.ReplaceAll(text, `""`, `"`) }
