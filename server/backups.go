@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"kalamlog.dev/kalam/api/http/admin"
 	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/log"
 )
@@ -22,4 +23,11 @@ func (s *Server) openBackups(context.Context) error {
 	})
 	s.stores.add(s.backups.Close)
 	return nil
+}
+
+// httpBackups implements admin.Backups.
+type httpBackups struct{ *backup.Server }
+
+func (b httpBackups) Part(ctx context.Context, id, name string) (admin.BackupPart, error) {
+	return b.Server.Part(ctx, id, name)
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	httpapi "kalamlog.dev/kalam/api/http"
+	"kalamlog.dev/kalam/api/http/fileprogram"
 	"kalamlog.dev/kalam/cluster/compare"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -36,7 +37,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Gatherer:     s.metrics,
 		Cluster:      s.cluster,
 		Comparer:     clusterVerifier{comparer, s.cluster, s.store, &s.repairs},
-		Backups:      s.backups,
+		Backups:      httpBackups{s.backups},
 		Schemas:      s.schemas,
 		Iceberg:      s.newIcebergCatalog(),
 		NotReady:     &s.notReady,
@@ -46,7 +47,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		CheckPublic:  func() error { return s.config.CheckPublic("") },
 		PostgresPort: s.postgresPort(),
 		Proxies:      proxies,
-		Files:        httpapi.FileProgram{Command: s.fileCommand, Dir: filepath.Join(s.config.Server.Data, "tmp")},
+		Files:        fileprogram.Program{Command: s.fileCommand, Dir: filepath.Join(s.config.Server.Data, "tmp")},
 		Limits: httpapi.RequestLimits{
 			Body:          int64(s.config.Limits.Body),
 			RowsBody:      int64(s.config.Limits.RowsBody),

@@ -337,7 +337,7 @@ func TestStreamForAnOldClient(t *testing.T) {
 	c.until("ready")
 	c.expectRow(s, 1)
 	closed := make(chan error, 1)
-	go func() { closed <- s.server.registry.Close() }()
+	go func() { closed <- s.options.Registry.Close() }()
 	for {
 		if _, more := c.next(); !more {
 			break

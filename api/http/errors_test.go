@@ -17,6 +17,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/api/http/request"
+	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/service/errorclass"
 )
@@ -82,7 +84,7 @@ func TestProblemOfAnyError(t *testing.T) {
 		{echo.ErrUnsupportedMediaType, problem.BadRequest},
 		{echo.ErrInternalServerError, problem.Internal},
 	} {
-		p := problemOf(c.err)
+		p := response.Problem(c.err)
 		if p.Code != c.code {
 			t.Errorf("%v is %s, want %s", c.err, p.Code, c.code)
 		}
@@ -103,8 +105,8 @@ func TestCauseIsLogged(t *testing.T) {
 		{problem.New(problem.Internal, "the query failed").Because(cause), `error="internal: the query failed" cause="a vector is broken"`},
 	} {
 		var out strings.Builder
-		s := &Server{logger: slog.New(slog.NewTextHandler(&out, nil))}
-		w, status := s.describe(httptest.NewRequest(http.MethodGet, "/v1/sql", nil), c.err)
+		ctx := &request.Context{Context: t.Context(), Logger: slog.New(slog.NewTextHandler(&out, nil))}
+		w, status := response.Describe(httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/sql", nil), c.err)
 		if !strings.HasSuffix(out.String(), c.want+"\n") {
 			t.Errorf("%v is logged as %s", c.err, out.String())
 		}
@@ -127,7 +129,7 @@ func TestErrorsOfTransactions(t *testing.T) {
 			t.Errorf("%s: %s, want %s", sql, a.body, state)
 		}
 	}
-	if w := wireError(&problem.Error{Code: problem.ForeignKey, Object: problem.Object{Constraint: "c"}}); w.SQLState != "23503" || w.Constraint != "c" {
+	if w := response.WireError(&problem.Error{Code: problem.ForeignKey, Object: problem.Object{Constraint: "c"}}); w.SQLState != "23503" || w.Constraint != "c" {
 		t.Errorf("got %+v", w)
 	}
 }

@@ -1,6 +1,7 @@
 package http
 
 import (
+	"cmp"
 	"context"
 	_ "embed" // for openapi.json
 	"errors"
@@ -10,10 +11,15 @@ import (
 	"time"
 
 	"github.com/labstack/echo/v4"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/service/slots"
 )
 
 // readyTimeout limits how long /ready waits for a leader.
@@ -29,36 +35,66 @@ func (s *Server) health(c echo.Context) error {
 		return err
 	}
 	if s.draining.Load() {
-		s.reply(c, http.StatusServiceUnavailable, wire.Health{Status: "draining"})
-		return nil
+		return response.JSON(c, http.StatusServiceUnavailable, wire.Health{Status: "draining"})
 	}
-	s.reply(c, http.StatusOK, wire.Health{Status: "ok"})
-	return nil
+	return response.JSON(c, http.StatusOK, wire.Health{Status: "ok"})
 }
 
 // ready returns 200 if this node can serve a read of all acknowledged writes: the log has a leader
 // and this node has caught up with it.
 func (s *Server) ready(c echo.Context) error {
 	if s.draining.Load() {
-		return problem.New(problem.ShuttingDown, "the server is shutting down")
+		return slots.ErrShuttingDown()
 	}
-	if reason := s.notReady.String(); reason != "" {
+	if reason := s.options.NotReady.String(); reason != "" {
 		return errNotReady("the node is not ready: " + reason)
 	}
-	if i := slices.IndexFunc(s.log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 }); i >= 0 {
+	if i := slices.IndexFunc(s.options.Log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 }); i >= 0 {
 		return errNotReady("the node is not ready: there is no leader of Raft group " + strconv.Itoa(i+1) + "; a majority of the nodes must be up and reachable")
 	}
 	ctx, cancel := context.WithTimeout(c.Request().Context(), readyTimeout)
 	defer cancel()
-	if _, err := s.log.Barrier(ctx); errors.Is(err, context.DeadlineExceeded) {
+	if _, err := s.options.Log.Barrier(ctx); errors.Is(err, context.DeadlineExceeded) {
 		return errNotReady("the node is not ready: it cannot reach a majority of the nodes, or is behind them")
 	} else if err != nil {
 		return err
 	}
-	s.reply(c, http.StatusOK, wire.Health{Status: "ok"})
-	return nil
+	return response.JSON(c, http.StatusOK, wire.Health{Status: "ok"})
 }
 
 func (s *Server) openAPI(c echo.Context) error {
 	return c.Blob(http.StatusOK, echo.MIMEApplicationJSON, openAPIDocument)
+}
+
+// StartingHandler serves requests until the Server exists: /health with 200, /metrics with the
+// public metrics, and everything else with 503 and the reasons. Callers cannot be authenticated
+// yet, because users and rights are part of the state that is being opened.
+func StartingHandler(reasons *readiness.Reasons, public prometheus.Gatherer) http.Handler {
+	e := unavailable("starting", func() string { return cmp.Or(reasons.String(), "opening the data directory") })
+	e.GET("/metrics", echo.WrapHandler(promhttp.HandlerFor(public, promhttp.HandlerOpts{})))
+	return e
+}
+
+// LeavingHandler replaces the Server on a node that some Raft groups have removed. Callers cannot
+// be authenticated there, because the node's users and privileges may be stale.
+func LeavingHandler(reasons *readiness.Reasons) http.Handler {
+	return unavailable("leaving", reasons.String)
+}
+
+// unavailable returns a router that answers /health with 200, and everything else with 503.
+func unavailable(status string, reason func() string) *echo.Echo {
+	e := echo.New()
+	e.Match([]string{http.MethodGet, http.MethodHead}, "/health", func(c echo.Context) error {
+		return c.JSON(http.StatusOK, wire.Health{Status: status, Reason: reason()})
+	})
+	e.HTTPErrorHandler = func(_ error, c echo.Context) {
+		p := errNotReady("the node is " + status + ": " + reason())
+		c.Response().Header().Set(echo.HeaderRetryAfter, "1")
+		_ = sendError(c, http.StatusServiceUnavailable, new(response.WireError(p))) // fails if the client has disconnected
+	}
+	return e
+}
+
+func errNotReady(reason string) *problem.Error {
+	return problem.New(problem.NotReady, "%s", reason).WithHint("retry later, or use another node")
 }

@@ -1,7 +1,6 @@
 package http
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -15,42 +14,13 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/api/http/account"
+	"kalamlog.dev/kalam/api/http/request"
+	"kalamlog.dev/kalam/api/http/rowapi"
+	"kalamlog.dev/kalam/api/http/sqlapi"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/security/identity"
 )
-
-// requestContext is the context of a request. Middleware adds values to it in place, which avoids
-// copying the request for each value.
-type requestContext struct {
-	context.Context //nolint:containedctx // this type is a context
-	id              string
-}
-
-type requestIDKey struct{}
-
-// Value implements context.Context.
-func (c *requestContext) Value(key any) any {
-	if _, ok := key.(requestIDKey); ok {
-		return c.id
-	}
-	return c.Context.Value(key)
-}
-
-// requestID returns the ID that observe assigned to the request of ctx.
-func requestID(ctx context.Context) string {
-	id, _ := ctx.Value(requestIDKey{}).(string)
-	return id
-}
-
-// setCaller stores the caller in the context of r and returns r. If r has not passed through
-// observe, it returns a copy.
-func setCaller(r *http.Request, caller identity.Caller) *http.Request {
-	if ctx, ok := r.Context().(*requestContext); ok {
-		ctx.Context = identity.NewContext(ctx.Context, caller)
-		return r
-	}
-	return r.WithContext(identity.NewContext(r.Context(), caller))
-}
 
 // bootID returns a random prefix that distinguishes this process's request IDs from those of other
 // processes.
@@ -64,10 +34,10 @@ func bootID() string {
 // updates the metrics and logs the request at debug level.
 func (s *Server) observe(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) (err error) {
-		start := s.clock.Now()
+		start := s.options.Clock.Now()
 		r := c.Request()
 		id := s.takeRequestID(r)
-		r = r.WithContext(&requestContext{Context: s.proxies.Resolve(r.Context(), r), id: id})
+		r = r.WithContext(&request.Context{Context: s.options.Proxies.Resolve(r.Context(), r), ID: id, Logger: s.options.Logger})
 		c.SetRequest(r)
 		header := c.Response().Header()
 		header[echo.HeaderXRequestID] = []string{id}
@@ -75,14 +45,14 @@ func (s *Server) observe(next echo.HandlerFunc) echo.HandlerFunc {
 		if needsHSTS(r) {
 			header.Set(echo.HeaderStrictTransportSecurity, "max-age=31536000") // one year
 		}
-		if s.log.Isolated() != nil { // a load balancer can then choose another node
+		if s.options.Log.Isolated() != nil { // a load balancer can then choose another node
 			header.Set(echo.HeaderConnection, "close")
 		}
-		s.metrics.inFlight.Inc()
+		s.metrics.InFlight.Inc()
 		defer func() {
-			s.metrics.inFlight.Dec()
-			took := s.clock.Now().Sub(start)
-			s.metrics.observe(r.Method, c.Path(), c.Response().Status, took)
+			s.metrics.InFlight.Dec()
+			took := s.options.Clock.Now().Sub(start)
+			s.metrics.Observe(r.Method, c.Path(), c.Response().Status, took)
 			s.logAccess(c, id, took)
 		}()
 		defer s.recover(c)
@@ -118,23 +88,20 @@ func needsHSTS(r *http.Request) bool {
 func (s *Server) withCaller(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		r := c.Request()
-		if caller, ok := identity.FromContext(r.Context()); ok {
-			if err := s.quotas.Request(&caller); err != nil {
+		caller, known := identity.FromContext(r.Context())
+		if !known {
+			if account.IsSessionPath(r.URL.Path) { // an expired access token must not prevent a refresh
+				r.Header.Del(echo.HeaderAuthorization)
+			}
+			var err error
+			if caller, err = s.options.Auth.FromRequest(r); err != nil {
 				return err
 			}
-			return next(c)
-		}
-		if isSessionPath(r.URL.Path) { // an expired access token must not prevent a refresh
-			r.Header.Del(echo.HeaderAuthorization)
-		}
-		caller, err := s.auth.FromRequest(r)
-		if err != nil {
-			return err
+			c.SetRequest(request.SetCaller(r, caller))
 		}
 		if err := s.quotas.Request(&caller); err != nil {
 			return err
 		}
-		c.SetRequest(setCaller(r, caller))
 		return next(c)
 	}
 }
@@ -142,20 +109,11 @@ func (s *Server) withCaller(next echo.HandlerFunc) echo.HandlerFunc {
 // takeRequestID returns the client's request ID if it is short and printable, and generates one
 // otherwise.
 func (s *Server) takeRequestID(r *http.Request) string {
-	if id := r.Header.Get(echo.HeaderXRequestID); id != "" && len(id) <= 64 && printable(id) {
+	if id := r.Header.Get(echo.HeaderXRequestID); id != "" && len(id) <= 64 && request.IsPrintable(id) {
 		return id
 	}
 	var text [32]byte
 	return string(strconv.AppendUint(append(append(text[:0], s.boot...), '-'), s.requests.Add(1), 10))
-}
-
-func printable(s string) bool {
-	for i := range len(s) {
-		if s[i] <= ' ' || s[i] > '~' {
-			return false
-		}
-	}
-	return true
 }
 
 // recover responds to a request whose handler panicked. http.ErrAbortHandler, which aborts the
@@ -173,10 +131,31 @@ func (s *Server) recover(c echo.Context) {
 
 func (s *Server) logAccess(c echo.Context, id string, took time.Duration) {
 	r := c.Request()
-	if !s.logger.Enabled(r.Context(), slog.LevelDebug) {
+	if !s.options.Logger.Enabled(r.Context(), slog.LevelDebug) {
 		return
 	}
-	s.logger.LogAttrs(r.Context(), slog.LevelDebug, "request", slog.String("request_id", id), slog.String("method", r.Method),
+	s.options.Logger.LogAttrs(r.Context(), slog.LevelDebug, "request", slog.String("request_id", id), slog.String("method", r.Method),
 		slog.String("path", r.URL.Path), slog.Int("status", c.Response().Status), slog.Int64("bytes", c.Response().Size),
 		slog.Duration("took", took), slog.String("remote", remote.Address(r)))
+}
+
+// inSlot runs a request in a slot, which it holds while its body arrives and its response is read.
+func (s *Server) inSlot(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		units := 1
+		if c.Path() != rowapi.WriteRoute {
+			units = s.slots.StatementUnits(c.Request().Context())
+		}
+		r, _ := c.Request().Context().(*request.Context) // set by observe
+		ctx, slot, err := s.slots.Hold(r.Context, units)
+		if err != nil {
+			return err
+		}
+		r.Context = ctx
+		defer func() {
+			failure, _ := c.Get(sqlapi.FailureKey).(error)
+			slot.End(failure)
+		}()
+		return next(c)
+	}
 }

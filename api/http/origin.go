@@ -2,16 +2,14 @@ package http
 
 import (
 	"fmt"
-	"net"
 	"net/http"
-	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 
+	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/net/remote"
@@ -73,7 +71,7 @@ func (g *originGuard) check(r *http.Request) error {
 		return problem.New(problem.Forbidden, "the request comes from a web page of another site").
 			WithHint("name the site in server.cors_origins to let its pages in").Because(err)
 	}
-	if !loopbackHost(r.Host) && g.loopbackOnly() {
+	if !request.IsLoopback(r.Host) && g.loopbackOnly() {
 		return problem.New(problem.Forbidden, "this server answers to localhost alone, not to %q", jsontext.Shortened([]byte(r.Host))).
 			WithHint("use http://127.0.0.1 or http://localhost; from another machine, an SSH tunnel leads here")
 	}
@@ -92,23 +90,15 @@ func withOriginalHost(r *http.Request) *http.Request {
 	return r
 }
 
-// checkOpening checks a GET that opens a WebSocket or a live query as if it were a POST. Any page
-// may send a GET, but these can lead to changes.
-func (g *originGuard) checkOpening(r *http.Request) error {
-	as := r.WithContext(r.Context())
-	as.Method = http.MethodPost
-	return g.check(as)
-}
-
-func loopbackHost(hostport string) bool {
-	host := hostport
-	if h, _, err := net.SplitHostPort(hostport); err == nil {
-		host = h
+// opening checks a GET that opens a WebSocket or a live query as if it were a POST. Any page may
+// send a GET, but these can lead to changes.
+func (g *originGuard) opening(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		as := *c.Request()
+		as.Method = http.MethodPost
+		if err := g.check(&as); err != nil {
+			return err
+		}
+		return next(c)
 	}
-	host = strings.TrimSuffix(strings.ToLower(strings.Trim(host, "[]")), ".")
-	if host == "localhost" || strings.HasSuffix(host, ".localhost") {
-		return true
-	}
-	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.Unmap().IsLoopback()
 }

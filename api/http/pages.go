@@ -5,10 +5,10 @@ import (
 	"io/fs"
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/link/js"
@@ -60,7 +60,7 @@ func (s *Server) withPages(public string, check func() error) echo.MiddlewareFun
 // browser keeps the URL's fragment, which holds the setup token.
 func (s *Server) home(c echo.Context) error {
 	to := console.Path
-	if s.auth.SetupToken() != "" {
+	if s.options.Auth.SetupToken() != "" {
 		to = console.SetupPath
 	}
 	static.Redirect(c.Response(), c.Request(), strings.TrimPrefix(to, "/"))
@@ -69,23 +69,10 @@ func (s *Server) home(c echo.Context) error {
 
 func (s *Server) serveSite(c echo.Context, prefix string, site static.Site) error {
 	c.SetPath(prefix + "*") // the metrics label
-	w := deadlineWriter{c.Response(), s.limits.ClientTimeout}
+	w := response.WithTimeout(c, s.options.Limits.ClientTimeout)
 	err := site.Serve(w, c.Request(), strings.TrimPrefix(c.Request().URL.Path, prefix))
 	if errors.Is(err, fs.ErrNotExist) {
 		return echo.ErrNotFound
 	}
 	return err
-}
-
-// deadlineWriter disconnects a client that stops reading.
-type deadlineWriter struct {
-	http.ResponseWriter
-	timeout time.Duration
-}
-
-func (w deadlineWriter) Write(p []byte) (int, error) {
-	control := http.NewResponseController(w.ResponseWriter)
-	_ = control.SetWriteDeadline(time.Now().Add(w.timeout)) //nolint:forbidigo // sockets use the system clock
-	defer func() { _ = control.SetWriteDeadline(time.Time{}) }()
-	return w.ResponseWriter.Write(p)
 }

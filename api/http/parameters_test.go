@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -56,9 +57,6 @@ func TestMisspelledMembersAreRefused(t *testing.T) {
 			t.Errorf("%s: %+v", c.path, e)
 		}
 	}
-	if _, err := parseSocketRequest([]byte(`{"type":"sql","id":"1","boddy":{}}`)); !problem.Is(err, problem.BadJSON) || problem.As(err).Hint != "did you mean body?" {
-		t.Errorf("a message: %+v", err)
-	}
 }
 
 func TestLastEventIDAsParameter(t *testing.T) {
@@ -66,7 +64,7 @@ func TestLastEventIDAsParameter(t *testing.T) {
 	s := newItems(t, RequestLimits{})
 	at := s.write(itemsPath, `{"id":1,"name":"a"}`).Position
 	s.write(itemsPath, `{"id":2,"name":"b"}`)
-	if got := eventsOf(s.poll("sql", "SELECT id FROM app.items", "poll", "60", "from", "1:1", lastEventParameter, at)); got != "subscribed ready insert" {
+	if got := eventsOf(s.poll("sql", "SELECT id FROM app.items", "poll", "60", "from", "1:1", request.LastEventParameter, at)); got != "subscribed ready insert" {
 		t.Errorf("behind the first row: %s", got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
@@ -54,7 +55,7 @@ func decodeExactly(t *testing.T, text []byte) (v any) {
 
 func isList(t *testing.T, param json.RawMessage) bool {
 	t.Helper()
-	values, err := sqlParams([]json.RawMessage{param})
+	values, err := request.SQLParams([]json.RawMessage{param})
 	must(t, err)
 	return values[0].Kind() == datum.List
 }

@@ -106,22 +106,6 @@ func TestStreamDoesNotOutliveEarlierRevocation(t *testing.T) {
 	}
 }
 
-// Requests may arrive on a WebSocket after its caller becomes invalid and before it is closed.
-func TestLateSocketRequestsAreUnauthorized(t *testing.T) {
-	t.Parallel()
-	root := newItems(t, RequestLimits{})
-	caller := root.server.registry.Callers().Watch(identity.Caller{Name: "ann", Login: identity.Login{Foreign: true, Expires: 1}})
-	defer caller.Close()
-	k := &socket{server: root.server, caller: caller}
-	denied := identity.Require(identity.WithSource(t.Context(), caller), identity.Subscribe)
-	if got := string(k.refusal("1", denied)); !strings.Contains(got, `"status":401`) {
-		t.Errorf("a request gets %s", got)
-	}
-	if got := string(k.queryRefusal("1", denied)); !strings.Contains(got, `"event":"error"`) || !strings.Contains(got, "expired") {
-		t.Errorf("a live query gets %s", got)
-	}
-}
-
 // TestCredentialsAreRenewed opens streams with a token that expires soon unless it is renewed.
 func TestCredentialsAreRenewed(t *testing.T) {
 	suite.Long(t)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -18,11 +19,11 @@ import (
 func TestResultLimit(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
-	for _, most := range []int64{1000, 2 * bufferBytes} {
+	for _, most := range []int64{1000, 2 * response.BufferBytes} {
 		s := newStack(t, RequestLimits{Result: most})
 		const many = `{"sql":"SELECT range FROM range(1000000)"}`
 		a := s.do(http.MethodPost, "/v1/sql", strings.NewReader(many))
-		if most < bufferBytes {
+		if most < response.BufferBytes {
 			if e := s.checkError(a, "small limit", problem.BodyTooLarge); !strings.Contains(e.Hint, mediaNDJSON) {
 				t.Errorf("hint: %s", e.Hint)
 			}

@@ -8,7 +8,13 @@ import (
 	"strings"
 
 	"github.com/labstack/echo/v4"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"kalamlog.dev/kalam/api/http/account"
+	"kalamlog.dev/kalam/api/http/admin"
+	"kalamlog.dev/kalam/api/http/request"
+	"kalamlog.dev/kalam/api/http/response"
+	"kalamlog.dev/kalam/api/http/rowapi"
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
@@ -27,26 +33,19 @@ type route struct {
 	parameters []string
 }
 
-// rowsPrefix is the path prefix of short, frequent requests. Their responses are never streamed.
-const rowsPrefix = "/v1/tables/"
-
-// The routes for row writes and key reads. Metrics use the same labels for these requests on a
-// WebSocket.
-const (
-	rowsRoute = rowsPrefix + ":namespace/:table/rows"
-	rowRoute  = rowsRoute + "/*"
-)
-
 // routes lists every route of the server. A new route must also be described in openapi.json, which
 // a test enforces.
 func (s *Server) routes() []route {
-	return slices.Concat(s.ownRoutes(), s.schemaRoutes(), s.icebergRoutes())
+	return slices.Concat(s.ownRoutes(), s.adminRoutes(), s.schemaRoutes(), s.icebergRoutes())
 }
 
 func (s *Server) ownRoutes() []route {
-	live := append(membersOf(reflect.TypeFor[wire.SubscribeRequest]()), auth.TicketParameter)
+	o := &s.options
+	accounts := &account.Handler{Auth: o.Auth, Audit: o.Audit, Materializer: o.Materializer, Reader: s.reader, PostgresPort: o.PostgresPort}
+	scrape := promhttp.HandlerFor(o.Gatherer, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 8})
+	liveParameters := append(request.MembersOf(reflect.TypeFor[wire.SubscribeRequest]()), auth.TicketParameter)
 	running := &runningRequests{scope: func(c *identity.Caller, key, sql string) string {
-		return s.engine.Policies().KeyScope(c, key, sql)
+		return s.options.Engine.Policies().KeyScope(c, key, sql)
 	}}
 	return []route{
 		{http.MethodGet, "/", identity.Public, s.home, nil},
@@ -55,39 +54,54 @@ func (s *Server) ownRoutes() []route {
 		{http.MethodHead, "/health", identity.Public, s.health, nil}, // used by load balancers
 		{http.MethodGet, "/ready", identity.Public, s.ready, nil},
 		{http.MethodHead, "/ready", identity.Public, s.ready, nil},
-		{http.MethodGet, "/metrics", identity.Monitor, s.showMetrics(), nil},
+		{http.MethodGet, "/metrics", identity.Monitor, echo.WrapHandler(scrape), nil},
 
-		{http.MethodPost, "/v1/sql", identity.Connect, running.track(s.inSlot(s.sql)), nil},
+		{http.MethodPost, "/v1/sql", identity.Connect, running.track(s.inSlot(s.sql.Run)), nil},
 		{http.MethodGet, "/v1/sql/running", identity.Connect, running.answer, []string{"key"}},
-		{http.MethodDelete, "/v1/sessions/:id", identity.Connect, s.closeSession, nil},
-		{http.MethodPost, "/v1/writes", identity.Connect, running.track(s.postWrites), nil},
-		{http.MethodPost, rowsRoute, identity.Write, s.inSlot(s.postRows), rowParameters},
-		{http.MethodPost, "/v1/files/read", identity.Create, s.previewFile, previewParameters},
-		{http.MethodGet, rowRoute, identity.Select, s.getRowWithColumns, []string{"at_least", "base64", "columns"}},
-		{http.MethodGet, "/v1/subscribe", identity.Subscribe, s.subscribe, live},
-		{http.MethodPost, "/v1/subscribe", identity.Subscribe, s.subscribe, nil},
-		{http.MethodPost, "/v1/subscriptions/:name/ack", identity.Subscribe, s.acknowledge, nil},
-		{http.MethodPost, "/v1/subscriptions/:id/renew", identity.Subscribe, s.renewStream, nil},
-		{http.MethodGet, "/v1/ws", identity.Connect, s.webSocket, []string{auth.TicketParameter}},
+		{http.MethodDelete, "/v1/sessions/:id", identity.Connect, s.sql.CloseSession, nil},
+		{http.MethodPost, "/v1/writes", identity.Connect, running.track(s.sockets.PostWrites), nil},
+		{http.MethodPost, rowapi.WriteRoute, identity.Write, s.inSlot(s.rows.Post), rowapi.WriteParameters},
+		{http.MethodPost, "/v1/files/read", identity.Create, s.rows.PreviewFile, rowapi.PreviewParameters},
+		{http.MethodGet, rowapi.ReadRoute, identity.Select, s.rows.Get, []string{"at_least", "base64", "columns"}},
+		{http.MethodGet, "/v1/subscribe", identity.Subscribe, s.guard.opening(s.live.Subscribe), liveParameters},
+		{http.MethodPost, "/v1/subscribe", identity.Subscribe, s.guard.opening(s.live.Subscribe), nil},
+		{http.MethodPost, "/v1/subscriptions/:name/ack", identity.Subscribe, s.live.Acknowledge, nil},
+		{http.MethodPost, "/v1/subscriptions/:id/renew", identity.Subscribe, s.live.Renew, nil},
+		{http.MethodGet, "/v1/ws", identity.Connect, s.guard.opening(s.sockets.Serve), []string{auth.TicketParameter}},
 
-		{http.MethodGet, "/v1/auth/me", identity.Connect, s.me, nil},
-		{http.MethodPost, "/v1/auth/token", identity.Impersonate, s.mintToken, nil},
-		{http.MethodPost, "/v1/auth/ticket", identity.Connect, s.makeTicket, nil},
-		{http.MethodPost, setupPath, identity.Public, s.setUp, nil},
-		{http.MethodPost, signUpPath, identity.Public, s.signUp, nil},
-		{http.MethodPost, signInPath, identity.Public, s.signIn, nil},
-		{http.MethodPost, refreshPath, identity.Public, s.refreshSession, nil},
-		{http.MethodPost, signOutPath, identity.Public, s.signOut, nil},
-		{http.MethodPost, passwordPath, identity.Public, s.changePassword, nil},
-
-		{http.MethodPost, "/v1/cluster/verify", identity.Admin, s.withLatestRights(identity.Admin, s.compareReplicas), nil},
-		{http.MethodGet, "/v1/cluster", identity.Monitor | identity.Admin, s.clusterStatus, nil},
-		{http.MethodPost, "/v1/cluster/:change", identity.Admin, s.withLatestRights(identity.Admin, s.changeCluster), nil},
-		{http.MethodPost, "/v1/backup", identity.Admin, s.beginBackup, []string{"stale"}},
-		{http.MethodGet, "/v1/backup/:id", identity.Admin, s.describeBackup, nil},
-		{http.MethodDelete, "/v1/backup/:id", identity.Admin, s.endBackup, nil},
-		{http.MethodGet, "/v1/backup/:id/*", identity.Admin, s.backupPart, nil},
+		{http.MethodGet, "/v1/auth/me", identity.Connect, accounts.Me, nil},
+		{http.MethodPost, "/v1/auth/token", identity.Impersonate, accounts.MintToken, nil},
+		{http.MethodPost, "/v1/auth/ticket", identity.Connect, accounts.MakeTicket, nil},
+		{http.MethodPost, "/v1/auth/setup", identity.Public, accounts.SetUp, nil},
+		{http.MethodPost, "/v1/auth/signup", identity.Public, accounts.SignUp, nil},
+		{http.MethodPost, "/v1/auth/signin", identity.Public, accounts.SignIn, nil},
+		{http.MethodPost, "/v1/auth/refresh", identity.Public, accounts.Refresh, nil},
+		{http.MethodPost, "/v1/auth/signout", identity.Public, accounts.SignOut, nil},
+		{http.MethodPost, "/v1/auth/password", identity.Public, accounts.ChangePassword, nil},
 	}
+}
+
+func (s *Server) adminRoutes() []route {
+	const noCluster, noBackups = "this server is no member of a cluster", "this server makes no backups"
+	o := &s.options
+	a := &admin.Handler{Cluster: o.Cluster, Comparer: o.Comparer, Backups: o.Backups, Audit: o.Audit, Reader: s.reader}
+	return []route{
+		{http.MethodPost, "/v1/cluster/verify", identity.Admin, s.reader.WithLatestRights(identity.Admin, optional(o.Comparer, noCluster, a.CompareReplicas)), nil},
+		{http.MethodGet, "/v1/cluster", identity.Monitor | identity.Admin, optional(o.Cluster, noCluster, a.ClusterStatus), nil},
+		{http.MethodPost, "/v1/cluster/:change", identity.Admin, s.reader.WithLatestRights(identity.Admin, optional(o.Cluster, noCluster, a.ChangeCluster)), nil},
+		{http.MethodPost, "/v1/backup", identity.Admin, optional(o.Backups, noBackups, a.BeginBackup), []string{"stale"}},
+		{http.MethodGet, "/v1/backup/:id", identity.Admin, optional(o.Backups, noBackups, a.DescribeBackup), nil},
+		{http.MethodDelete, "/v1/backup/:id", identity.Admin, optional(o.Backups, noBackups, a.EndBackup), nil},
+		{http.MethodGet, "/v1/backup/:id/*", identity.Admin, optional(o.Backups, noBackups, a.SendBackupPart), nil},
+	}
+}
+
+// optional returns handler, or one that responds with the message missing if component is nil.
+func optional(component any, missing string, handler echo.HandlerFunc) echo.HandlerFunc {
+	if component != nil {
+		return handler
+	}
+	return func(echo.Context) error { return problem.New(problem.NotFound, "%s", missing) }
 }
 
 // schemaRoutes lists the routes of the schema registry, which uses Confluent's paths and responses.
@@ -97,7 +111,7 @@ func (s *Server) schemaRoutes() []route {
 	const read, write, own = identity.Connect, identity.Produce | identity.Insert | identity.Create, identity.Own
 	part, deleted := []string{"offset", "limit"}, []string{"deleted", "offset", "limit"}
 	check := []string{"normalize", "verbose"}
-	r := s.schemas
+	r := s.options.Schemas
 	routes := []route{
 		{http.MethodGet, at + "/", read, r.Root, nil},
 		{http.MethodGet, at + "/contexts", read, r.Contexts, nil},
@@ -136,7 +150,7 @@ func (s *Server) schemaRoutes() []route {
 	}
 	for i, entry := range routes {
 		if entry.access != read {
-			routes[i].handler = s.withLatestRights(entry.access, entry.handler)
+			routes[i].handler = s.reader.WithLatestRights(entry.access, entry.handler)
 		}
 	}
 	return routes
@@ -145,8 +159,8 @@ func (s *Server) schemaRoutes() []route {
 // icebergRoutes lists the routes of the Iceberg REST catalog and of its files.
 func (s *Server) icebergRoutes() []route {
 	const namespace, file = iceberg.Prefix + "/namespaces/:namespace", iceberg.FilesPrefix + "/:id/*"
-	r := s.iceberg
-	send := func(c echo.Context) error { return r.File(c, deadlineWriter{c.Response(), s.limits.ClientTimeout}) }
+	r := s.options.Iceberg
+	send := func(c echo.Context) error { return r.File(c, response.WithTimeout(c, s.options.Limits.ClientTimeout)) }
 	routes := []route{
 		{http.MethodGet, iceberg.Prefix + "/config", identity.Connect, r.Config, nil},
 		{http.MethodGet, iceberg.Prefix + "/namespaces", identity.Connect, r.Namespaces, []string{"parent"}},
@@ -159,40 +173,30 @@ func (s *Server) icebergRoutes() []route {
 		{http.MethodHead, file, identity.Select, send, nil},
 	}
 	for i, entry := range routes {
-		if routes[i].handler = s.withLatestRights(entry.access, entry.handler); r == nil {
+		routes[i].handler = s.reader.WithLatestRights(entry.access, entry.handler)
+		if r == nil {
 			routes[i].handler = echo.NotFoundHandler
 		}
 	}
 	return routes
 }
 
-// router returns the handler for all routes. It checks each route's access before the route's
-// handler runs.
-func (s *Server) router() *echo.Echo {
-	e := echo.New()
+// addRoutes registers all routes. Each route's access is checked before its handler runs.
+func (s *Server) addRoutes() {
+	e := s.echo
 	e.HideBanner, e.HidePort = true, true
 	e.HTTPErrorHandler = s.errorHandler
 	e.Pre(s.observe)
 	for _, r := range s.routes() {
 		handler := r.handler
 		if strings.HasPrefix(r.path, "/v1/") {
-			handler = withKnownParameters(r.parameters, handler)
+			handler = request.WithKnownParameters(r.parameters, handler)
 		}
-		if handler = requires(r.access, handler); r.path == rowsRoute {
-			handler = s.withAlreadyAppliedCheck(handler)
+		handler = request.Requires(r.access, handler)
+		if r.path == rowapi.WriteRoute {
+			handler = s.rows.WithAlreadyAppliedCheck(handler)
 		}
 		e.Add(r.method, r.path, unescaped(handler))
-	}
-	return e
-}
-
-// requires rejects requests whose caller lacks the access.
-func requires(a identity.Access, next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) error {
-		if err := identity.Require(c.Request().Context(), a); err != nil {
-			return err
-		}
-		return next(c)
 	}
 }
 

@@ -13,6 +13,9 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/api/http/account"
+	"kalamlog.dev/kalam/api/http/request"
+	"kalamlog.dev/kalam/api/http/ws"
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
@@ -66,7 +69,7 @@ func TestOpenAPIDescribesEveryRoute(t *testing.T) {
 	for _, body := range []reflect.Type{
 		reflect.TypeFor[wire.SQLRequest](), reflect.TypeFor[wire.SubscribeRequest](), reflect.TypeFor[wire.SocketRequest](), reflect.TypeFor[wire.Ack](),
 	} {
-		got, want := slices.Sorted(maps.Keys(doc.Components.Schemas[body.Name()].Properties)), slices.Sorted(slices.Values(membersOf(body)))
+		got, want := slices.Sorted(maps.Keys(doc.Components.Schemas[body.Name()].Properties)), slices.Sorted(slices.Values(request.MembersOf(body)))
 		if body == reflect.TypeFor[wire.SubscribeRequest]() {
 			want = slices.Sorted(slices.Values(append(want, "queries"))) // see liveRequest
 		}
@@ -89,7 +92,7 @@ func TestEveryRouteAsksForItsAccess(t *testing.T) {
 		for _, caller := range []identity.Caller{{}, {Name: "nobody"}, {Name: "other", Access: ^r.access}} {
 			a := s.as(caller, r.method, strings.NewReplacer(":namespace", "app", ":table", "items", ":change", "add", ":id", "x", ":name", "x", "*", "1").Replace(r.path))
 			if r.access&identity.Public != 0 {
-				if a.status >= http.StatusBadRequest && r.path != setupPath && !isSessionPath(r.path) {
+				if a.status >= http.StatusBadRequest && r.path != "/v1/auth/setup" && !account.IsSessionPath(r.path) {
 					t.Errorf("%s is public and says %d, %s", name, a.status, a.body)
 				}
 				continue
@@ -132,8 +135,8 @@ func TestSocketRequestsAskForTheirAccess(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
 	s.sql("CREATE USER ann")
-	for kind, k := range socketKinds {
-		others := identity.Connect &^ k.access
+	for kind, k := range ws.Kinds {
+		others := identity.Connect &^ k.Access
 		// Any connected caller may send a new token, or statements, which are authorized
 		// separately.
 		if kind == "sql" || kind == "auth" || kind == "close" {
@@ -141,7 +144,7 @@ func TestSocketRequestsAskForTheirAccess(t *testing.T) {
 		}
 		c := s.serveAs(t, identity.Caller{Name: "ann", Access: others}).dial(t)
 		c.send(`{"type":%q,"id":"1","table":"items","namespace":"app","key":"1","name":"x","credit":1,"body":{}}`, kind)
-		if k.access&identity.Public != 0 {
+		if k.Access&identity.Public != 0 {
 			if m := c.next("1", ""); m.Status != http.StatusOK {
 				t.Errorf("%s is public and says %d, %s", kind, m.Status, m.Body)
 			}

@@ -1,9 +1,8 @@
 package http
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,13 +12,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/klauspost/compress/gzip"
 	"github.com/labstack/echo/v4"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/api/http/admin"
+	"kalamlog.dev/kalam/api/http/fileprogram"
+	"kalamlog.dev/kalam/api/http/hijack"
+	"kalamlog.dev/kalam/api/http/live"
+	"kalamlog.dev/kalam/api/http/metrics"
+	"kalamlog.dev/kalam/api/http/request"
+	"kalamlog.dev/kalam/api/http/rowapi"
+	"kalamlog.dev/kalam/api/http/sqlapi"
+	"kalamlog.dev/kalam/api/http/ws"
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
-	"kalamlog.dev/kalam/internal/concurrent/share"
 	"kalamlog.dev/kalam/internal/net/fastlane"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/readiness"
@@ -33,6 +39,7 @@ import (
 	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/service/sessions"
+	"kalamlog.dev/kalam/service/slots"
 	"kalamlog.dev/kalam/subscribe"
 )
 
@@ -50,9 +57,9 @@ type Options struct {
 	Logger       *slog.Logger               // default: no logging
 	Registerer   prometheus.Registerer      // registers kalam_http_*; may be nil
 	Gatherer     prometheus.Gatherer        // serves /metrics; may be nil
-	Comparer     Comparer                   // serves /v1/cluster/verify; may be nil
-	Cluster      Cluster                    // serves /v1/cluster; may be nil
-	Backups      Backups                    // serves /v1/backup; may be nil
+	Comparer     admin.Comparer             // serves /v1/cluster/verify; may be nil
+	Cluster      admin.Cluster              // serves /v1/cluster; may be nil
+	Backups      admin.Backups              // serves /v1/backup; may be nil
 	Schemas      *schemaregistry.Registry   // required: the schemas of payloads
 	Iceberg      *iceberg.Catalog           // serves /iceberg; may be nil
 	NotReady     *readiness.Reasons         // /ready fails while it has a reason; may be nil
@@ -70,7 +77,7 @@ type Options struct {
 	// Proxies lists the proxies that are trusted to report the client of a request.
 	Proxies remote.Proxies
 	Limits  RequestLimits
-	Files   FileProgram // reads Parquet and Arrow bodies; they are rejected if it has no command
+	Files   fileprogram.Program // reads Parquet and Arrow bodies; they are rejected if it has no command
 }
 
 // RequestLimits limits the server resources that requests may use. A zero field selects the
@@ -100,24 +107,15 @@ type RequestLimits struct {
 }
 
 func (o *Options) setDefaults() {
-	setDefault(&o.Clock, clock.Clock(clock.System{}))
-	setDefault(&o.Limits.Body, 64<<20)
-	setDefault(&o.Limits.Row, 4<<20)
-	setDefault(&o.Limits.InFlight, 512)
-	setDefault(&o.Limits.SlotWait, 10*time.Second)
-	setDefault(&o.Limits.ClientTimeout, time.Minute)
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Clock = cmp.Or(o.Clock, clock.Clock(clock.System{}))
+	o.Limits.Body = cmp.Or(o.Limits.Body, 64<<20)
+	o.Limits.Row = cmp.Or(o.Limits.Row, 4<<20)
+	o.Limits.InFlight = cmp.Or(o.Limits.InFlight, 512)
+	o.Limits.SlotWait = cmp.Or(o.Limits.SlotWait, 10*time.Second)
+	o.Limits.ClientTimeout = cmp.Or(o.Limits.ClientTimeout, time.Minute)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Gatherer == nil {
 		o.Gatherer = prometheus.NewRegistry()
-	}
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
 	}
 }
 
@@ -137,48 +135,26 @@ func (o *Options) validate() error {
 
 // Server serves HTTP requests. It is safe for concurrent use.
 type Server struct {
-	postgresPort int
+	options Options
+	guard   *originGuard
+	quotas  *quota.Quotas
+	slots   *slots.Pool
+	reader  *request.Reader
+	metrics *metrics.Set
 
-	engine       *query.Engine
-	registry     *subscribe.Registry
-	log          *log.Log
-	materializer *materializer.Materializer
-	writer       *materializer.Writer
-	ids          *drafting.IDs
-	auth         *auth.Service
-	schemas      *schemaregistry.Registry
-	iceberg      *iceberg.Catalog
-	audit        *audit.Log
-	quotas       *quota.Quotas
-	clock        clock.Clock
-	logger       *slog.Logger
-	gatherer     prometheus.Gatherer
-	cluster      Cluster
-	comparer     Comparer
-	backups      Backups
-	limits       RequestLimits
-	guard        *originGuard
-	proxies      remote.Proxies
+	rows    *rowapi.Handler
+	sql     *sqlapi.Handler
+	live    *live.Handler
+	sockets *ws.Handler
 
-	echo        *echo.Echo
-	http        *fastlane.Front
-	metrics     *metrics
-	boot        string        // prefix of this process's request IDs
-	requests    atomic.Uint64 // sequence number of request IDs
-	slots       chan struct{} // one for each statement or write in progress
-	shares      *share.Gate   // each user's share of the slots
-	files       FileProgram
-	fileSlots   fileSlots
-	buffers     sync.Pool    // *[]byte, initial buffers for bodies and responses
-	compressors sync.Pool    // *gzip.Writer
-	sessions    sync.Map     // *query.ClientSession by net.Conn
-	httpConns   atomic.Int64 // number of connections that are not hijacked
-	hijacked    hijackedConns
-	sqlSessions *sessions.Registry
-	lockWaits   lockWaits
-	workers     *workers // run WebSocket requests
-	draining    atomic.Bool
-	notReady    *readiness.Reasons
+	echo      *echo.Echo
+	http      *fastlane.Front
+	boot      string        // prefix of this process's request IDs
+	requests  atomic.Uint64 // sequence number of request IDs
+	sessions  sync.Map      // *query.ClientSession by net.Conn
+	httpConns atomic.Int64  // number of connections that are not hijacked
+	hijacked  hijack.Conns
+	draining  atomic.Bool
 }
 
 // New returns a Server, which starts serving when Serve is called. The caller must close the
@@ -192,26 +168,16 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{
-		engine: o.Engine, registry: o.Registry, log: o.Log, materializer: o.Materializer, writer: o.Writer, ids: o.IDs,
-		auth: o.Auth, schemas: o.Schemas, audit: o.Audit, clock: o.Clock, logger: o.Logger, gatherer: o.Gatherer, cluster: o.Cluster, comparer: o.Comparer, backups: o.Backups, limits: o.Limits,
-		guard: guard, proxies: o.Proxies, notReady: o.NotReady, iceberg: o.Iceberg,
-		boot: bootID(), slots: make(chan struct{}, o.Limits.InFlight), workers: newWorkers(), postgresPort: o.PostgresPort,
-		files: o.Files, shares: share.NewGate(o.Limits.InFlight / userShare),
-		sqlSessions: sessions.New(o.Engine, o.Registry.Callers(), o.Limits.Sessions),
-	}
+	s := &Server{options: o, guard: guard, boot: bootID(), echo: echo.New()}
 	s.quotas = quota.New(quota.Options{
 		Clock: o.Clock, Rights: func() *rights.Rights { return o.Materializer.Catalog().Rights() },
 		User: o.Limits.User, Address: o.Limits.Address, Total: o.Limits.Total,
 	})
-	s.metrics = newMetrics(o.Registerer, s.connections)
-	s.buffers.New = func() any { b := make([]byte, 0, bufferBytes); return &b }
-	s.compressors.New = func() any {
-		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
-		return w
-	}
-	o.Log.OnIsolated(s.hijacked.dismissSockets)
-	s.echo = s.router()
+	s.metrics = metrics.New(o.Registerer, s.connections)
+	s.slots = slots.New(o.Limits.InFlight, o.Limits.SlotWait, s.quotas, o.Registry.Callers())
+	o.Log.OnIsolated(s.hijacked.Dismiss)
+	s.createHandlers()
+	s.addRoutes()
 	if len(o.CORSOrigins) > 0 {
 		s.echo.Pre(crossOriginHeaders(o.CORSOrigins))
 	}
@@ -225,8 +191,30 @@ func New(o Options) (*Server, error) {
 		IdleTimeout:       2 * time.Minute,
 		ErrorLog:          slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 	}
-	s.http = fastlane.New(server, "GET "+rowsPrefix, "POST "+rowsPrefix)
+	s.http = fastlane.New(server, "GET "+rowapi.Prefix, "POST "+rowapi.Prefix)
 	return s, nil
+}
+
+func (s *Server) createHandlers() {
+	o, timeout := &s.options, s.options.Limits.ClientTimeout
+	s.reader = &request.Reader{Log: o.Log, Auth: o.Auth, Quotas: s.quotas, Clock: o.Clock, ClientTimeout: timeout}
+	s.rows = &rowapi.Handler{
+		Engine: o.Engine, Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, IDs: o.IDs, Quotas: s.quotas, Slots: s.slots,
+		Files: &fileprogram.Runner{Program: o.Files, MaxRow: o.Limits.Row}, Reader: s.reader, Metrics: s.metrics,
+		Clock: o.Clock, ClientTimeout: timeout, MaxBody: o.Limits.RowsBody, MaxRow: o.Limits.Row,
+	}
+	s.sql = &sqlapi.Handler{
+		Engine: o.Engine, Sessions: sessions.New(o.Engine, o.Registry.Callers(), o.Limits.Sessions), Auth: o.Auth, Quotas: s.quotas,
+		Reader: s.reader, Clock: o.Clock, ClientTimeout: timeout, MaxBody: o.Limits.Body, MaxResult: o.Limits.Result,
+	}
+	s.live = &live.Handler{
+		Registry: o.Registry, Log: o.Log, Quotas: s.quotas, Reader: s.reader, Conns: &s.hijacked, Metrics: s.metrics,
+		Clock: o.Clock, Logger: o.Logger, ClientTimeout: timeout, MaxBody: o.Limits.Body,
+	}
+	s.sockets = ws.New(ws.Options{
+		Router: s.echo, Rows: s.rows, Live: s.live, Engine: o.Engine, Sessions: s.sql.Sessions, Log: o.Log, Auth: o.Auth,
+		Reader: s.reader, Conns: &s.hijacked, Metrics: s.metrics, ClientTimeout: timeout, MaxAnswer: o.Limits.Body,
+	})
 }
 
 // ServeHTTP serves one request. It is used by tests and by servers that embed this one.
@@ -252,55 +240,30 @@ func (s *Server) Drain() { s.draining.Store(true) }
 // the caller must do concurrently.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.Drain()
-	defer s.workers.close()
-	defer s.sqlSessions.Close(ctx)
-	s.lockWaits.stop()
-	s.hijacked.shutdown()
+	defer s.sockets.Close()
+	defer s.sql.Sessions.Close(ctx)
+	s.slots.Stop()
+	s.hijacked.Shutdown()
 	if err := s.http.Shutdown(ctx); err != nil {
-		return errors.Join(fmt.Errorf("shut down http: %w", err), s.http.Close(), s.hijacked.wait(ctx))
+		return errors.Join(fmt.Errorf("shut down http: %w", err), s.http.Close(), s.hijacked.Wait(ctx))
 	}
-	return s.hijacked.wait(ctx)
+	return s.hijacked.Wait(ctx)
 }
 
 // Close aborts every connection.
 func (s *Server) Close() error {
 	s.Drain()
-	s.hijacked.abort()
-	s.lockWaits.stop()
+	s.hijacked.Abort()
+	s.slots.Stop()
 	err := s.http.Close()
-	s.sqlSessions.Close(context.Background())
-	s.workers.close()
+	s.sql.Sessions.Close(context.Background())
+	s.sockets.Close()
 	return err
 }
 
-// reply writes v as the JSON response body.
-func (s *Server) reply(c echo.Context, status int, v any) {
-	s.replyJSON(c, status, append(encode(v), '\n'))
-}
-
-// encode returns a wire type as JSON without HTML escaping. Encoding a wire type cannot fail.
-func encode(v any) []byte {
-	var body bytes.Buffer
-	enc := json.NewEncoder(&body)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		panic(fmt.Errorf("encode %T: %w", v, err))
-	}
-	return bytes.TrimSuffix(body.Bytes(), []byte{'\n'})
-}
-
-var jsonType = []string{echo.MIMEApplicationJSON}
-
-// replyJSON writes an encoded JSON body. A write error means that the client has disconnected, and
-// is only logged.
-func (s *Server) replyJSON(c echo.Context, status int, body []byte) {
-	h := c.Response().Header()
-	h[echo.HeaderContentType] = jsonType
-	if status == http.StatusServiceUnavailable {
-		h.Set(echo.HeaderRetryAfter, "1")
-	}
-	c.Response().WriteHeader(status)
-	if _, err := c.Response().Write(body); err != nil {
-		s.logger.Debug("write reply", "error", err)
-	}
+// Admit acquires a slot for a statement of another protocol. The statement must run in the returned
+// context, and pass its error to done.
+func (s *Server) Admit(ctx context.Context) (_ context.Context, done func(error), err error) {
+	ctx, slot, err := s.slots.Hold(ctx, s.slots.StatementUnits(ctx))
+	return ctx, slot.End, err
 }

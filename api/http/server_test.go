@@ -17,6 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
@@ -89,13 +90,14 @@ func TestFaultsAreHiddenAndPanicsAnswered(t *testing.T) {
 func TestRequestsWaitForASlotAndAreRefused(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{InFlight: 1, SlotWait: 300 * time.Millisecond})
-	s.server.slots <- struct{}{}
+	_, done, err := s.server.Admit(identity.NewContext(t.Context(), identity.Caller{Admin: true}))
+	must(t, err)
 	a := s.try(`SELECT 1`)
 	s.checkError(a, "no slot", problem.Overloaded)
 	if a.header.Get("Retry-After") == "" {
 		t.Errorf("header %v", a.header)
 	}
-	<-s.server.slots
+	done(nil)
 	s.sql(`SELECT 1`)
 }
 

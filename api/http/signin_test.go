@@ -20,11 +20,11 @@ func TestWaitingForAPositionChecksTheCallerAgain(t *testing.T) {
 	ann, err := s.options.Auth.Renew(identity.Caller{Name: "ann"})
 	must(t, err)
 	ctx := identity.NewContext(t.Context(), ann)
-	before, err := s.server.position(ctx, latest)
+	before, err := s.server.reader.Position(ctx, "latest")
 	must(t, err)
 	s.sql("DROP USER ann")
-	for _, token := range []string{latest, before.String()} {
-		if _, err := s.server.position(ctx, token); !problem.Is(err, problem.Unauthorized) {
+	for _, token := range []string{"latest", before.String()} {
+		if _, err := s.server.reader.Position(ctx, token); !problem.Is(err, problem.Unauthorized) {
 			t.Errorf("at_least=%s: %v", token, err)
 		}
 	}

@@ -28,11 +28,11 @@ func TestSlowClientsHoldOnlyTheirShareOfTheSlots(t *testing.T) {
 			for range 10 {
 				slow.raw(c.request)
 			}
-			for t.Context().Err() == nil && len(s.server.slots) < 2 {
+			for t.Context().Err() == nil && s.heldSlots() < 2 {
 				s.do(http.MethodGet, "/health", nil)
 			}
 			s.checkError(slow.try(`SELECT 1`), "one more", problem.RateLimited)
-			if held := len(s.server.slots); held != 2 {
+			if held := s.heldSlots(); held != 2 {
 				t.Errorf("the slow client holds %d of 8 slots", held)
 			}
 			s.serveAs(t, identity.Caller{Name: "bob", Access: identity.Connect}).sql(`SELECT 1`)
@@ -50,4 +50,9 @@ func TestRefusedStatementsKeepTheirShareForAMoment(t *testing.T) {
 	if took := time.Since(began); took < exceededPause { // a busy machine only makes it longer
 		t.Errorf("the next statement has ended after %s", took)
 	}
+}
+
+func (s *stack) heldSlots() int {
+	held, _ := s.server.slots.Load()
+	return held
 }

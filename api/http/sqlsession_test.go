@@ -40,11 +40,7 @@ func wantCounter(t *testing.T, s *stack, want string) {
 
 func awaitLockWaits(s *stack, want int) {
 	for n := 0; n < want; s.do(http.MethodGet, "/health", nil) {
-		s.server.lockWaits.mu.Lock()
-		for _, waits := range s.server.lockWaits.byUser {
-			n = len(waits)
-		}
-		s.server.lockWaits.mu.Unlock()
+		_, n = s.server.slots.Load()
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/feature"
@@ -28,6 +29,20 @@ import (
 	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/subscribe"
 )
+
+// Values of the protocol, as clients see them.
+const (
+	mediaNDJSON      = "application/x-ndjson"
+	mediaArrow       = "application/vnd.apache.arrow.stream"
+	mediaParquet     = "application/vnd.apache.parquet"
+	maxLiveBody      = 2 << 20
+	maxSocketMessage = 16 << 20
+	maxTrailingBytes = 4 << 10
+	maxWrites        = 256
+	exceededPause    = 200 * time.Millisecond
+)
+
+func encode(v any) []byte { return response.Encode(v) }
 
 // stack is a complete in-process server, without mocks.
 type stack struct {
@@ -101,7 +116,7 @@ func serveStack(t testing.TB, o Options) *stack {
 		http.DefaultClient.CloseIdleConnections()
 		listener.Close()
 		must(t, server.Close())
-		must(t, server.hijacked.wait(context.Background()))
+		must(t, server.hijacked.Wait(context.Background()))
 	})
 	return &stack{t: t, options: o, server: server, url: listener.URL}
 }

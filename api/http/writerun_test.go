@@ -2,16 +2,13 @@ package http
 
 import (
 	"context"
-	"encoding/json"
 	"net"
 	"net/http"
-	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/net/cork"
 	"kalamlog.dev/kalam/internal/security/identity"
 )
@@ -103,37 +100,6 @@ func TestSocketWriteBeforeHalfAMessage(t *testing.T) {
 	must(t, err)
 	if m := c.next("a", ""); m.Status != http.StatusOK {
 		t.Errorf("%d, %s", m.Status, m.Body)
-	}
-}
-
-// TestPlainRequests checks that the fast path decodes typical requests like encoding/json, and
-// falls back to it for all others.
-func TestPlainRequests(t *testing.T) {
-	t.Parallel()
-	for text, plain := range map[string]bool{
-		`{"type":"rows","id":"1","namespace":"a","table":"t","mode":"upsert","idempotency_key":"k","body":[{"a":"\u00e4","b":[1]}]}`: true,
-		` {"type":"row","id":"1","table":"t","key":"1"}`:  false,
-		`{ "type" : "row", "id" : "ä", "key" : "a%2Fb" }`: true,
-		`{"type":"row","id":"1","id":"2"}`:                true,
-		`{"type":"row","id":"1","at_least":"1:2"}`:        false,
-		`{"type":"row","id":"a\n","key":"1"}`:             false,
-		`{"Type":"row","id":"1"}`:                         false,
-		`{"type":"row","id":7}`:                           false,
-		`{"type":"row","id":null}`:                        false,
-		`{"type":"row","id":""}`:                          false,
-		`{"type":"sql","id":"1","body":{"sql":""}}`:       false,
-		`{"type":"rows","id":"1","body":[{"a":01}]}`:      false,
-		`{"type":"rows","id":"1","body":[]}{}`:            false,
-		"{\"type\":\"row\",\"id\":\"\xff\"}":              false,
-		``:                                                false,
-	} {
-		var got, want wire.SocketRequest
-		if parseSimpleRequest([]byte(text), &got) != plain {
-			t.Errorf("%s is not plain: %t", text, plain)
-		}
-		if err := json.Unmarshal([]byte(text), &want); plain && (err != nil || !reflect.DeepEqual(got, want)) {
-			t.Errorf("%s: %+v, not %+v, %v", text, got, want, err)
-		}
 	}
 }
 

@@ -350,7 +350,7 @@ func TestSocketAtShutdown(t *testing.T) {
 	c.next("a", "ready")
 	c.next("stuck", "subscribed")
 	closed := make(chan error, 1)
-	go func() { closed <- errors.Join(s.server.registry.Close(), s.server.Shutdown(t.Context())) }()
+	go func() { closed <- errors.Join(s.options.Registry.Close(), s.server.Shutdown(t.Context())) }()
 	why, status := c.ended()
 	if why == nil || why.Code != string(problem.ShuttingDown) || status != websocket.StatusGoingAway {
 		t.Errorf("the connection ended with %+v, status %d", why, status)

@@ -205,6 +205,9 @@ type Backup struct {
 	Stale bool `json:"stale,omitempty"`
 }
 
+// BackupSumTrailer is the HTTP trailer with the hexadecimal SHA-256 of a part of a backup.
+const BackupSumTrailer = "Kalam-Sha256"
+
 // BackupPart is a file of a backup.
 type BackupPart struct {
 	// its path, below the backup's directory and below /v1/backup/{id}/

@@ -24,9 +24,6 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
-// TrailerSum is the HTTP trailer with the SHA-256 of a part, hexadecimal.
-const TrailerSum = "Kalam-Sha256"
-
 // Client fetches backups.
 type Client struct {
 	URL      string       // of the server, without a slash at the end
@@ -255,7 +252,7 @@ func (c *Client) fetch(ctx context.Context, dir, id string, p wire.BackupPart) (
 	if err != nil {
 		return p, fmt.Errorf("fetch %s: %w", p.Name, c.causeOf(ctx, id, p.Name, err))
 	}
-	if reply.Trailer.Get(TrailerSum) != sum {
+	if reply.Trailer.Get(wire.BackupSumTrailer) != sum {
 		return p, fmt.Errorf("fetch %s: %d bytes came that do not have the checksum of the server's", p.Name, n)
 	}
 	if p.Sha256 != "" && (p.Sha256 != sum || p.Bytes != n) {

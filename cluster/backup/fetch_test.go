@@ -84,13 +84,13 @@ func (f *fake) send(w http.ResponseWriter, name string) {
 	if f.spoil != nil {
 		body, trailer = f.spoil(name, body)
 	}
-	w.Header().Set("Trailer", TrailerSum)
+	w.Header().Set("Trailer", wire.BackupSumTrailer)
 	_, _ = io.WriteString(w, body)
 	if trailer == "" {
 		f.kept = !f.loses
 		panic(http.ErrAbortHandler)
 	}
-	w.Header().Set(TrailerSum, trailer)
+	w.Header().Set(wire.BackupSumTrailer, trailer)
 	f.fetched = append(f.fetched, name)
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	httpapi "kalamlog.dev/kalam/api/http"
+	"kalamlog.dev/kalam/api/http/fileprogram"
 	"kalamlog.dev/kalam/cmd/internal/loader"
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
@@ -39,7 +39,7 @@ func readFileCommand() *cobra.Command {
 					return fmt.Errorf("limit the process: %w", err)
 				}
 			}
-			if args[0] == httpapi.DetectFormat {
+			if args[0] == fileprogram.DetectFormat {
 				return previewFile(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
 			if err := readFile(cmd.InOrStdin(), cmd.OutOrStdout(), tabular.Format(args[0])); err != nil {
@@ -58,13 +58,13 @@ func readFileCommand() *cobra.Command {
 // previewFile reads a file as kalam load does. The server accepts an error of one short line.
 func previewFile(ctx context.Context, in io.Reader, out, stderr io.Writer) error {
 	w := bufio.NewWriterSize(out, 64<<10)
-	query, err := url.ParseQuery(os.Getenv(httpapi.ParametersVariable))
+	query, err := url.ParseQuery(os.Getenv(fileprogram.ParametersVariable))
 	if err == nil {
 		err = loader.Preview(ctx, in, w, query)
 	}
 	if err := errors.Join(err, w.Flush()); err != nil {
 		message := strings.NewReplacer("\nhint: ", "; ", "\n", " ").Replace(err.Error())
-		fmt.Fprint(stderr, strings.ToValidUTF8(message[:min(len(message), httpapi.MaxProgramError)], ""))
+		fmt.Fprint(stderr, strings.ToValidUTF8(message[:min(len(message), fileprogram.MaxError)], ""))
 		return errSilent
 	}
 	return nil
@@ -76,7 +76,7 @@ func readFile(in io.Reader, out io.Writer, f tabular.Format) error {
 		return err
 	}
 	defer done()
-	texts := strings.Split(os.Getenv(httpapi.TextColumnsVariable), "\n")
+	texts := strings.Split(os.Getenv(fileprogram.TextColumnsVariable), "\n")
 	rows.Fit(func(column string) bool {
 		return slices.ContainsFunc(texts, func(name string) bool { return strings.EqualFold(name, column) })
 	})

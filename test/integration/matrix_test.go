@@ -496,7 +496,7 @@ func messages() map[string]need {
 }
 
 func (m *matrix) testMessages() {
-	kinds := inSource(m.t, "api/http", `(?m)^\t"(\w+)": +\{identity\.`)
+	kinds := inSource(m.t, "api/http/ws", `(?m)^\t"(\w+)": +\{identity\.`)
 	if len(kinds) < 9 {
 		m.t.Fatalf("these are not all: %q", kinds)
 	}

@@ -119,9 +119,6 @@ func mayImport(pkg, target string) bool {
 	if from == "service" && target == "api/wire" { // the public types, which import nothing
 		return true
 	}
-	if pkg == "api/http" && target == "cluster/backup" {
-		return true
-	}
 	if pkg == "api/http" && target == "link/js" { // only the files of the JavaScript client
 		return true
 	}

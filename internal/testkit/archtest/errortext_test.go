@@ -16,7 +16,7 @@ var readsErrorText = map[string]string{
 	"query/duckerror": "DuckDB",
 
 	// Libraries and servers whose errors have no types.
-	"api/http.unknownMember":                 "encoding/json",
+	"api/http/request.unknownMember":         "encoding/json",
 	"materializer/validate.unknownField":     "encoding/json",
 	"cmd/internal/reach.explain":             "net/http",
 	"cmd/internal/reach.reason":              "crypto/x509",
@@ -37,9 +37,9 @@ var readsErrorText = map[string]string{
 	"cmd/internal/shell.send":         "a server of any release",
 
 	// These only shorten what is logged or printed.
-	"api/http.describe":         "any error",
-	"query/maintain.step":       "any error",
-	"cmd/internal/events.cause": "any error",
+	"api/http/response.Describe": "any error",
+	"query/maintain.step":        "any error",
+	"cmd/internal/events.cause":  "any error",
 }
 
 func TestErrorsAreNotRecognizedByText(t *testing.T) {

@@ -1,0 +1,132 @@
+// Package writeorder keeps the writes of a WebSocket in their order while they run concurrently.
+package writeorder
+
+import (
+	"context"
+	"sync"
+
+	"kalamlog.dev/kalam/log"
+)
+
+// Order preserves the arrival order of a connection's writes for each table. A write may start
+// as soon as the previous write to its table is queued in the log, so that many writes share a
+// commit. It is not safe for concurrent use.
+type Order struct {
+	pipeline log.Pipeline
+	// last has a channel for each table, which is closed when the table's next write may start.
+	last   map[string]<-chan struct{}
+	writes *sync.WaitGroup // the writes since the barrier; nil if there are none
+	// barrier is closed when the last write to unknown tables has finished. It is nil if there was
+	// no such write.
+	barrier <-chan struct{}
+}
+
+// Ticket is the place of a write in a Order.
+type Ticket struct {
+	before   []<-chan struct{} // the write starts when these are closed
+	writes   *sync.WaitGroup   // and these writes have finished; may be nil
+	pipeline *log.Pipeline     // the pipeline to propose in; may be nil
+	next     func()            // lets the next write to the same table start
+	Done     func()            // marks the write as finished; calls next
+	MayRetry bool              // it may be retried, so the next write waits for Done
+}
+
+// maxOrdered is the number of tracked tables at which those without a write in progress are pruned.
+const maxOrdered = 100
+
+// Unordered returns a ticket for a request that changes nothing or needs no ordering.
+func Unordered() Ticket { return Ticket{next: func() {}, Done: func() {}} }
+
+// ForTable returns the ticket for the next write to a table.
+func (o *Order) ForTable(table string) Ticket {
+	if len(o.last) >= maxOrdered {
+		o.prune()
+	}
+	if o.last == nil {
+		o.last = make(map[string]<-chan struct{})
+	}
+	if o.writes == nil {
+		o.writes = new(sync.WaitGroup)
+	}
+	t := Ticket{pipeline: &o.pipeline}
+	if before := o.last[table]; before != nil {
+		t.before = append(t.before, before)
+	} else if o.barrier != nil {
+		t.before = append(t.before, o.barrier)
+	}
+	follow := make(chan struct{})
+	o.last[table] = follow
+	t.next = sync.OnceFunc(func() { close(follow) })
+	writes := o.writes
+	writes.Add(1)
+	t.Done = func() { t.next(); writes.Done() }
+	return t
+}
+
+// ForAllTables returns a ticket for a write that may affect any table. It waits for all earlier
+// writes and blocks all later ones.
+func (o *Order) ForAllTables() Ticket {
+	t := Ticket{writes: o.writes, next: func() {}}
+	if o.barrier != nil {
+		t.before = append(t.before, o.barrier)
+	}
+	done := make(chan struct{})
+	o.last, o.writes, o.barrier = nil, nil, done
+	t.Done = func() { close(done) }
+	return t
+}
+
+// prune removes the tables whose next write may start. Tables whose last write still waits for the
+// barrier remain.
+func (o *Order) prune() {
+	for table, last := range o.last {
+		select {
+		case <-last:
+			delete(o.last, table)
+		default:
+		}
+	}
+}
+
+// Wait returns when the write may start.
+func (t *Ticket) Wait(ctx context.Context) error {
+	for _, before := range t.before {
+		select {
+		case <-before:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	if t.writes != nil {
+		t.writes.Wait() // these writes end when ctx is done
+	}
+	return nil
+}
+
+// orderTicketKey is the context key of a request's ticket. A WebSocket request reaches the rows
+// route through an http.Handler, which takes no other argument.
+type orderTicketKey struct{}
+
+// NewContext returns a context that carries t.
+func (t *Ticket) NewContext(ctx context.Context) context.Context {
+	return context.WithValue(ctx, orderTicketKey{}, t)
+}
+
+// FromContext returns the ticket of a request, or nil if it did not arrive on a WebSocket.
+func FromContext(ctx context.Context) *Ticket {
+	t, _ := ctx.Value(orderTicketKey{}).(*Ticket)
+	return t
+}
+
+// ProposeOptions implements ingest.Order. The next write to the table may start when the last batch
+// is queued. t may be nil.
+func (t *Ticket) ProposeOptions(last bool) log.ProposeOptions {
+	switch {
+	case t == nil:
+		return log.ProposeOptions{}
+	case last && !t.MayRetry:
+		return log.ProposeOptions{Pipeline: t.pipeline, Queued: t.next}
+	default:
+		return log.ProposeOptions{Pipeline: t.pipeline}
+	}
+}

@@ -1,0 +1,59 @@
+package ws
+
+import (
+	"bufio"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/api/http/request"
+	"kalamlog.dev/kalam/internal/net/cork"
+)
+
+// socketConn is the network connection of a WebSocket. Under load it sends many messages in one
+// system call. It applies a read timeout only within a message.
+type socketConn struct {
+	cork.Conn
+	timeout   time.Duration
+	inMessage atomic.Bool
+	closing   atomic.Bool // the deadline is that of the closing handshake
+}
+
+// Write implements io.Writer. It sets the deadline, because the library also writes pings and pongs.
+func (c *socketConn) Write(p []byte) (int, error) {
+	if !c.closing.Load() {
+		_ = c.SetWriteDeadline(request.Deadline(c.timeout))
+	}
+	return c.Conn.Write(p)
+}
+
+// Read implements io.Reader.
+func (c *socketConn) Read(p []byte) (int, error) {
+	if !c.inMessage.Load() {
+		return c.Conn.Read(p)
+	}
+	_ = c.SetReadDeadline(request.Deadline(c.timeout))
+	n, err := c.Conn.Read(p)
+	if err == nil {
+		_ = c.SetReadDeadline(time.Time{})
+	}
+	return n, err
+}
+
+// hijackable wraps the hijacked connection and gives the socket access to it.
+type hijackable struct {
+	*echo.Response
+	socket *socket
+}
+
+func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, buffers, err := h.Response.Hijack()
+	if err != nil {
+		return nil, nil, err
+	}
+	g := &socketConn{Conn: cork.Conn{Conn: conn}, timeout: h.socket.handler.ClientTimeout}
+	h.socket.tcp, h.socket.in = g, buffers.Reader // the reader reads from g from now on
+	return g, bufio.NewReadWriter(buffers.Reader, bufio.NewWriter(g)), nil
+}

@@ -1,0 +1,164 @@
+package ws
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/labstack/echo/v4"
+	"github.com/tidwall/gjson"
+
+	"kalamlog.dev/kalam/api/http/response"
+	"kalamlog.dev/kalam/api/http/rowapi"
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// Limits of POST /v1/writes.
+const (
+	maxWrites     = 256
+	maxWritesBody = 1 << 20 // bytes of the request and of each response
+)
+
+const writesShape = `{"writes": [{"type": "rows", "table": "t", "body": [...]}, {"type": "sql", "body": {"sql": "..."}}]}`
+
+// PostWrites serves POST /v1/writes. It passes each write to its own route, which checks rights and
+// limits, after the previous write is applied. The writes do not share a commit, because the
+// changes of one commit reach subscribers by partition.
+//
+// It stops at the first failure. Rejections are not stored under idempotency keys, so a retry could
+// otherwise apply a rejected write after those that followed it.
+func (s *Handler) PostWrites(c echo.Context) error {
+	var body wire.WritesRequest
+	if err := s.Reader.JSON(c, s.Reader.BodyLimit(c.Request().Context(), maxWritesBody), &body, writesShape); err != nil {
+		return err
+	}
+	if err := checkWrites(body.Writes); err != nil {
+		return err
+	}
+	reply := []byte(`{"answers":[`)
+	for i := range body.Writes {
+		answer := s.answerWrite(c.Request().Context(), c.Request(), &body.Writes[i])
+		if i > 0 {
+			reply = append(reply, ',')
+		}
+		reply = append(reply, answer...)
+		if gjson.GetBytes(answer, "body.error").Exists() || len(reply) > maxWritesBody {
+			break
+		}
+	}
+	return response.Encoded(c, http.StatusOK, append(reply, "]}\n"...))
+}
+
+func checkWrites(writes []wire.SocketRequest) error {
+	if len(writes) > maxWrites {
+		return problem.New(problem.BodyTooLarge, "a request has at most %d writes, not %d", maxWrites, len(writes)).WithHint("send several requests")
+	}
+	for i := range writes {
+		if kind := writes[i].Type; kind != "rows" && kind != "sql" {
+			return problem.New(problem.BadRequest, "the type of write %d is neither rows nor sql", i+1).WithHint("send %s", writesShape)
+		}
+	}
+	return nil
+}
+
+// answerWrite executes one write of the request r and returns its wire.SocketAnswer.
+func (s *Handler) answerWrite(ctx context.Context, r *http.Request, m *wire.SocketRequest) []byte {
+	path := "/v1/sql"
+	if m.Type == "rows" {
+		path = rowapi.WritePath(m)
+	}
+	reply := &socketReply{ctx: ctx, id: m.ID, largeSlot: make(chan struct{}, 1), limit: min(s.MaxAnswer, maxWritesBody)}
+	answer, err := s.relay(ctx, r, m, path, reply)
+	if err != nil {
+		return response.Refusal(r, m.ID, err)
+	}
+	return answer
+}
+
+// relay passes m, which arrived in the request outer, to the route for path. It returns the
+// wire.SocketAnswer that reply has collected.
+func (s *Handler) relay(ctx context.Context, outer *http.Request, m *wire.SocketRequest, path string, reply *socketReply) ([]byte, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(m.Body))
+	if err != nil {
+		return nil, err
+	}
+	r.Host, r.RemoteAddr = outer.Host, outer.RemoteAddr
+	if m.IdempotencyKey != "" {
+		r.Header.Set("Idempotency-Key", m.IdempotencyKey)
+	}
+	if err := reply.collect(s.Router, r); err != nil {
+		return nil, err
+	}
+	return append(appendSession(bytes.TrimSuffix(reply.buf, []byte("\n")), reply.header), '}'), nil
+}
+
+// socketReply collects an HTTP response as a wire.SocketAnswer without its closing brace. A
+// response that outgrows a buffer waits for largeSlot, so a connection holds at most one large
+// response.
+type socketReply struct {
+	largeSlot chan struct{}   // held while the response is large
+	limit     int64           // maximum size in bytes
+	ctx       context.Context // the connection's context
+	id        string
+	header    http.Header
+	buf       []byte
+	large     bool
+	failed    error // why the response is incomplete
+}
+
+// collect passes r to h. An error means that the response is incomplete.
+func (w *socketReply) collect(h http.Handler, r *http.Request) error {
+	defer func() {
+		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // net/http compares it too
+			panic(v)
+		} else if v != nil && w.failed == nil {
+			w.failed = errors.New("the reply was broken off")
+		}
+	}()
+	h.ServeHTTP(w, r)
+	return w.failed
+}
+
+// Header implements http.ResponseWriter.
+func (w *socketReply) Header() http.Header {
+	if w.header == nil {
+		w.header = make(http.Header)
+	}
+	return w.header
+}
+
+// WriteHeader implements http.ResponseWriter.
+func (w *socketReply) WriteHeader(status int) { w.buf = response.AppendAnswer(w.buf, w.id, status) }
+
+// Write implements http.ResponseWriter.
+func (w *socketReply) Write(p []byte) (int, error) {
+	if w.failed != nil {
+		return 0, w.failed
+	}
+	if !w.large && len(w.buf)+len(p) > response.BufferBytes {
+		select {
+		case w.largeSlot <- struct{}{}:
+			w.large = true
+		case <-w.ctx.Done():
+			w.failed = w.ctx.Err()
+			return 0, w.failed
+		}
+	}
+	if int64(len(w.buf)+len(p)) > w.limit {
+		w.failed = problem.New(problem.BodyTooLarge, "the answer is larger than %d bytes", w.limit).
+			WithHint("ask for fewer rows, or by POST /v1/sql, which streams them; statements that change something may have been done")
+		w.buf = nil
+		return 0, w.failed
+	}
+	w.buf = append(w.buf, p...)
+	return len(p), nil
+}
+
+// free releases largeSlot if the response holds it.
+func (w *socketReply) free() {
+	if w.large {
+		<-w.largeSlot
+	}
+}
