@@ -3,7 +3,9 @@ package link
 import (
 	"encoding/json"
 	"errors"
+	"net/http"
 	"reflect"
+	"strings"
 	"testing"
 )
 
@@ -59,6 +61,19 @@ func TestEventTable(t *testing.T) {
 	read(Range{}, all...)
 	read(Range{From: new(int64(2)), Limit: 1}, all[1])
 	read(Range{From: new(int64(2)), Backward: true}, all[1], all[0])
+}
+
+// A server that returns no versions still receives the expected one, and the client does not guess.
+func TestAppendWithoutAReturnedVersion(t *testing.T) {
+	t.Parallel()
+	var sent []struct{ Version int64 }
+	c := newClient(t, "http://older", HTTPClient(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+		return answer(http.StatusOK, strings.NewReader(`{"row_count":1,"position":"1:9"}`)), decodeBody(r, &sent)
+	})}))
+	v, err := c.EventTable("e").Append(within(t), "s", 4, struct{}{})
+	if err == nil || !strings.Contains(err.Error(), "the rows are stored") || len(sent) != 1 || sent[0].Version != 5 {
+		t.Errorf("sent %v, got %d, %v", sent, v, err)
+	}
 }
 
 func TestBinaryEventStream(t *testing.T) {

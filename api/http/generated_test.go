@@ -32,6 +32,29 @@ func TestWriteReturnsGeneratedIDs(t *testing.T) {
 	}
 }
 
+func TestSocketWriteReturnsEventVersions(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql(`CREATE TABLE e (s TEXT, v BIGINT, note TEXT DEFAULT '', PRIMARY KEY (s, v)) WITH (type = 'events')`)
+	c := s.dial(t)
+	// A short write joins a run, and a long one goes through the route.
+	for stream, note := range map[string]string{"short": "", "long": strings.Repeat("x", 100<<10)} {
+		for _, step := range []struct{ key, version, want string }{
+			{"a", `,"v":1`, `"generated":[{"v":1},{"v":2}]`},
+			{"b", `,"v":2`, `"current_version":2`},
+			{"c", ``, `"generated":[{"v":3},{"v":4}]`},
+			{"a", `,"v":1`, `"generated":[{"v":1},{"v":2}]`},
+			{"c", ``, `"generated":[{"v":3},{"v":4}]`},
+		} {
+			c.send(`{"type":"rows","id":"1","table":"e","atomic":true,"idempotency_key":%q,"body":[{"s":%q%s},{"s":%q,"note":%q}]}`,
+				stream+step.key, stream, step.version, stream, note)
+			if got := c.next("1", "").Body; !strings.Contains(string(got), step.want) {
+				t.Errorf("%s write %s: got %s, want %s", stream, step.key, got, step.want)
+			}
+		}
+	}
+}
+
 func TestGeneratedIDsNeedSelect(t *testing.T) {
 	t.Parallel()
 	root := newStack(t, RequestLimits{})
