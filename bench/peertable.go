@@ -64,16 +64,13 @@ func printPeers(out io.Writer, reports []peerReport) {
 // line returns a line of the table: Kalam's figure in a work on a variant beside those of others.
 func (g *peerGoal) line(what string, kalam *peerReport, reports []peerReport) string {
 	var others []string
-	best, floor, before := 0.0, 0.0, 0.0 // best: of the peer, which may have several ways
+	best, before := 0.0, 0.0 // best: of the peer, which may have several ways
 	for _, r := range reports {
 		if r.Work != kalam.Work || r.Variant != kalam.Variant || r.System == kalam.System {
 			continue
 		}
 		others = append(others, r.System+" "+figure(r.Value))
-		switch r.System {
-		case "floor":
-			floor = r.Value
-		case earlierSystem:
+		if r.System == earlierSystem {
 			before = r.Value
 		}
 		if strings.HasPrefix(r.System, g.peer) && (best == 0 || g.rate == (r.Value > best)) {
@@ -97,9 +94,6 @@ func (g *peerGoal) line(what string, kalam *peerReport, reports []peerReport) st
 				goal += ", **missed**"
 			}
 		}
-	}
-	if floor > 0 {
-		ratio += fmt.Sprintf(", %.2f of the floor", kalam.Value/floor)
 	}
 	return fmt.Sprintf("| %s | %s | %s | %s | %s | %s |", what, kalam.Variant, figure(kalam.Value), strings.Join(others, ", "), ratio, goal)
 }

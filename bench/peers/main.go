@@ -20,10 +20,6 @@ import (
 )
 
 func main() {
-	if len(os.Args) == 4 && os.Args[1] == floorCommand {
-		fmt.Fprintln(os.Stderr, "floor:", serveFloor(os.Args[2], os.Args[3]))
-		os.Exit(1)
-	}
 	r := run{out: json.NewEncoder(os.Stdout), log: os.Stderr}
 	url := flag.String("kalam", "", "`URL` of a Kalam server that flushes only on request")
 	before := flag.String("before", "", "`URL` of a second such server that runs another build; empty: none")
@@ -109,11 +105,6 @@ func (r *run) start(ctx context.Context, url, before, bin, tools string) error {
 		return err
 	}
 	r.systems = append(r.systems, b)
-	f, err := startFloor(ctx, r.dir)
-	if err != nil {
-		return err
-	}
-	r.systems = append(r.systems, f)
 	for _, s := range r.systems {
 		if err := r.out.Encode(report{System: s.name(), Syncs: s.syncs()}); err != nil {
 			return err
