@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -185,7 +184,7 @@ func (s *Service) growTopic(ctx context.Context, q *kmsg.CreatePartitionsRequest
 	}
 	err := s.o.Definitions.AlterTopic(ctx, t.Name, dryRun, func(c *catalog.TopicChange) error {
 		if int(q.Count) <= c.Partitions || q.Count > catalog.MaxTopicPartitions {
-			return errcode.New(errcode.InvalidPartitions, fmt.Sprintf("the topic has %d partitions, and can get up to %d", c.Partitions, catalog.MaxTopicPartitions))
+			return errcode.Errorf(errcode.InvalidPartitions, "the topic has %d partitions, and can get up to %d", c.Partitions, catalog.MaxTopicPartitions)
 		}
 		c.Partitions = int(q.Count)
 		return nil

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // Limits are what a Group allows.
@@ -129,7 +131,7 @@ func (g *Group) release(m *Member, all Partitions) {
 }
 
 // Heartbeat takes a member in, moves it towards its assignment, or lets it go. The error is an
-// *Error.
+// *errcode.Error.
 func (g *Group) Heartbeat(h *Heartbeat, now time.Time) (Answer, error) {
 	if err := h.check(); err != nil {
 		return Answer{}, err
@@ -178,13 +180,13 @@ func (g *Group) find(h *Heartbeat) (*Member, error) {
 	m := g.members[h.Member]
 	switch {
 	case m != nil && m.Instance != h.Instance && h.Instance != "":
-		return nil, refuse(codeUnknownMember, "instance %q is not in the group", h.Instance)
+		return nil, errcode.Errorf(errcode.UnknownMemberID, "instance %q is not in the group", h.Instance)
 	case m != nil:
 		return m, m.checkEpoch(h)
 	case h.Epoch != joining:
-		return nil, refuse(codeUnknownMember, "member %q is not in the group", h.Member)
+		return nil, errcode.Errorf(errcode.UnknownMemberID, "member %q is not in the group", h.Member)
 	case len(g.members) >= g.limits.Members:
-		return nil, refuse(codeGroupFull, "the group has %d members, which is the most that it may have", g.limits.Members)
+		return nil, errcode.Errorf(errcode.GroupMaxSizeReached, "the group has %d members, which is the most that it may have", g.limits.Members)
 	}
 	return &Member{ID: h.Member, Instance: h.Instance, Assigned: make(Partitions)}, nil
 }
@@ -205,9 +207,9 @@ func (g *Group) findStatic(m *Member, h *Heartbeat) (*Member, error) {
 	case m.ID == h.Member:
 		return m, m.checkEpoch(h)
 	case h.Epoch != joining:
-		return nil, refuse(codeFencedInstance, "another member has the instance id %q", h.Instance)
+		return nil, errcode.Errorf(errcode.FencedInstanceID, "another member has the instance id %q", h.Instance)
 	case m.Epoch != leftForNow && !h.Classic:
-		return nil, refuse(codeUnreleasedInstance, "a member that has not left has the instance id %q", h.Instance)
+		return nil, errcode.Errorf(errcode.UnreleasedInstanceID, "a member that has not left has the instance id %q", h.Instance)
 	}
 	g.note(m)
 	delete(g.members, m.ID)
@@ -224,7 +226,7 @@ func (m *Member) checkEpoch(h *Heartbeat) error {
 	if h.Epoch == joining || h.Epoch == m.Epoch || missed {
 		return nil
 	}
-	return refuse(codeFencedEpoch, "the member is in epoch %d, not %d: it has to give up its partitions and join again", m.Epoch, h.Epoch)
+	return errcode.Errorf(errcode.FencedMemberEpoch, "the member is in epoch %d, not %d: it has to give up its partitions and join again", m.Epoch, h.Epoch)
 }
 
 // leave removes a member, or notes that a static one has gone for now.
@@ -232,11 +234,11 @@ func (g *Group) leave(h *Heartbeat, now time.Time) (Answer, error) {
 	m := g.members[h.Member]
 	if h.Instance != "" {
 		if m = g.instance(h.Instance); m != nil && m.ID != h.Member {
-			return Answer{}, refuse(codeFencedInstance, "another member has the instance id %q", h.Instance)
+			return Answer{}, errcode.Errorf(errcode.FencedInstanceID, "another member has the instance id %q", h.Instance)
 		}
 	}
 	if m == nil {
-		return Answer{}, refuse(codeUnknownMember, "member %q is not in the group", h.Member)
+		return Answer{}, errcode.Errorf(errcode.UnknownMemberID, "member %q is not in the group", h.Member)
 	}
 	if h.Epoch == leaving {
 		g.remove(m)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 var limits = Limits{Members: 100, Session: 45 * time.Second}
@@ -164,7 +166,7 @@ func TestStaticMember(t *testing.T) {
 	before, epoch := two.String(), h.g.epoch
 	early := join("early", "a")
 	early.instance = "i"
-	h.refused(h.heartbeat(early), codeUnreleasedInstance)
+	h.refused(h.heartbeat(early), errcode.UnreleasedInstanceID)
 	if _, err := h.g.Heartbeat(&Heartbeat{Member: "two", Instance: "i", Epoch: leavingForNow}, h.now); err != nil {
 		t.Fatal(err)
 	}
@@ -175,13 +177,13 @@ func TestStaticMember(t *testing.T) {
 	if again.String() != before || h.g.epoch != epoch {
 		t.Errorf("after its restart: %v, before %s; epoch %d, before %d", again, before, h.g.epoch, epoch)
 	}
-	h.refused(h.heartbeat(two), codeFencedInstance)
+	h.refused(h.heartbeat(two), errcode.FencedInstanceID)
 }
 
 func (h *hall) refused(q *Heartbeat, code int16) {
 	h.t.Helper()
 	_, err := h.g.Heartbeat(q, h.now)
-	if e, ok := errors.AsType[*Error](err); !ok || e.Code != code {
+	if e, ok := errors.AsType[*errcode.Error](err); !ok || e.Code != code {
 		h.t.Errorf("%+v: %v, want code %d", q, err, code)
 	}
 }
@@ -198,15 +200,15 @@ func TestRefusals(t *testing.T) {
 		edit func(*Heartbeat)
 		code int16
 	}{
-		{"no id", func(q *Heartbeat) { q.Member = "" }, codeInvalidRequest},
-		{"an epoch below all", func(q *Heartbeat) { q.Epoch = -3 }, codeInvalidRequest},
-		{"leaves for now without instance", func(q *Heartbeat) { q.Epoch = -2 }, codeInvalidRequest},
-		{"joins without a time to rebalance in", func(q *Heartbeat) { q.Epoch = 0 }, codeInvalidRequest},
-		{"an unknown assignor", func(q *Heartbeat) { q.Assignor = "fair" }, codeUnsupportedAssign},
-		{"unknown", func(q *Heartbeat) { q.Member = "two" }, codeUnknownMember},
-		{"unknown and leaves", func(q *Heartbeat) { q.Member, q.Epoch = "two", -1 }, codeUnknownMember},
-		{"an epoch to come", func(q *Heartbeat) { q.Epoch++ }, codeFencedEpoch},
-		{"an epoch gone by", func(q *Heartbeat) { q.Epoch -= 2 }, codeFencedEpoch},
+		{"no id", func(q *Heartbeat) { q.Member = "" }, errcode.InvalidRequest},
+		{"an epoch below all", func(q *Heartbeat) { q.Epoch = -3 }, errcode.InvalidRequest},
+		{"leaves for now without instance", func(q *Heartbeat) { q.Epoch = -2 }, errcode.InvalidRequest},
+		{"joins without a time to rebalance in", func(q *Heartbeat) { q.Epoch = 0 }, errcode.InvalidRequest},
+		{"an unknown assignor", func(q *Heartbeat) { q.Assignor = "fair" }, errcode.UnsupportedAssignor},
+		{"unknown", func(q *Heartbeat) { q.Member = "two" }, errcode.UnknownMemberID},
+		{"unknown and leaves", func(q *Heartbeat) { q.Member, q.Epoch = "two", -1 }, errcode.UnknownMemberID},
+		{"an epoch to come", func(q *Heartbeat) { q.Epoch++ }, errcode.FencedMemberEpoch},
+		{"an epoch gone by", func(q *Heartbeat) { q.Epoch -= 2 }, errcode.FencedMemberEpoch},
 	} {
 		q := h.heartbeat(one)
 		c.edit(q)

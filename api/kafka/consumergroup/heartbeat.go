@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // The epochs with which members come and go.
@@ -51,19 +53,19 @@ func (h *Heartbeat) full() bool {
 func (h *Heartbeat) check() error {
 	switch {
 	case h.Member == "":
-		return refuse(codeInvalidRequest, "a member chooses its id itself, and says it in each heartbeat")
+		return errcode.New(errcode.InvalidRequest, "a member chooses its id itself, and says it in each heartbeat")
 	case h.Epoch < leavingForNow:
-		return refuse(codeInvalidRequest, "%d is no epoch of a member", h.Epoch)
+		return errcode.Errorf(errcode.InvalidRequest, "%d is no epoch of a member", h.Epoch)
 	case h.Epoch == leavingForNow && h.Instance == "":
-		return refuse(codeInvalidRequest, "only members with an instance id leave and keep their partitions")
+		return errcode.New(errcode.InvalidRequest, "only members with an instance id leave and keep their partitions")
 	case h.Epoch == joining && h.RebalanceTimeout <= 0:
-		return refuse(codeInvalidRequest, "a member that joins says how long it may take to rebalance")
+		return errcode.New(errcode.InvalidRequest, "a member that joins says how long it may take to rebalance")
 	case h.Epoch == joining && !h.Classic && (h.Owned == nil || len(h.Owned) > 0):
-		return refuse(codeInvalidRequest, "a member that joins has no partitions yet, and has to say so")
+		return errcode.New(errcode.InvalidRequest, "a member that joins has no partitions yet, and has to say so")
 	case h.Epoch == joining && h.Topics == nil && (h.Regex == nil || *h.Regex == ""):
-		return refuse(codeInvalidRequest, "a member that joins names topics, or gives a regular expression")
+		return errcode.New(errcode.InvalidRequest, "a member that joins names topics, or gives a regular expression")
 	case h.Assignor != "" && !slices.Contains(Assignors(), h.Assignor):
-		return refuse(codeUnsupportedAssign, "there is no assignor %q, only %s", h.Assignor, strings.Join(Assignors(), " and "))
+		return errcode.Errorf(errcode.UnsupportedAssignor, "there is no assignor %q, only %s", h.Assignor, strings.Join(Assignors(), " and "))
 	}
 	return nil
 }

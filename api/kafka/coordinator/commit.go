@@ -66,7 +66,7 @@ func (c *Coordinator) beginCommit(ctx context.Context, by *committer, requested 
 		*o.code = code
 	}
 	end, code = c.groups.beginCommit(by, partitions)
-	if code == errcode.IllegalGeneration && !c.groups.hasMembers(by.group) && c.hasOffsets(by.group) {
+	if code == errcode.IllegalGeneration && !c.groups.hasMembers(by.group) && c.tables.hasOffsets(by.group) {
 		code = errcode.UnknownMemberID // the group exists but is empty
 	}
 	if code != errcode.None {

@@ -125,9 +125,6 @@ func (c *Coordinator) heartbeatOf(ctx context.Context, client *Client, q *kmsg.C
 
 // heartbeatError converts the error of a heartbeat to the code and message of a response.
 func heartbeatError(err error) (errcode.Code, *string) {
-	if r, ok := errors.AsType[*consumergroup.Error](err); ok {
-		return r.Code, &r.Message
-	}
 	if r, ok := errors.AsType[*errcode.Error](err); ok {
 		return r.Fields()
 	}

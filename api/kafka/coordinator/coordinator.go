@@ -51,6 +51,7 @@ type Client struct {
 // except for Step.
 type Coordinator struct {
 	o          Options
+	tables     systemTables
 	groups     *groupSet
 	term       coordinatorTerm
 	epochFloor epochFloor
@@ -67,6 +68,7 @@ type Coordinator struct {
 func New(o Options) *Coordinator {
 	c := &Coordinator{
 		o: o, groups: newGroupSet(o.Logger), stored: newGroupStore(),
+		tables: systemTables{o.Materializer, o.Topics, o.Log, o.Clock},
 		expiry: offsetExpiry{ended: o.Clock.Now()},
 	}
 	c.offsets.c, c.groups.onEmpty = c, c.removeStoredGroup

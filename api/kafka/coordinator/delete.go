@@ -93,8 +93,8 @@ func (c *Coordinator) removeOffsets(ctx context.Context, group string, filter fu
 	for _, from := range []struct {
 		table            *catalog.Table
 		topic, partition int // column positions
-	}{{c.groupsTable(), columnTopic, columnPartition}, {c.pendingTable(), pendingTopic, pendingPartition}} {
-		for row, err := range c.scanSystem(from.table.ID, datum.TextOf(group)) {
+	}{{c.tables.groupsTable(), columnTopic, columnPartition}, {c.tables.pendingTable(), pendingTopic, pendingPartition}} {
+		for row, err := range c.tables.scanSystem(from.table.ID, datum.TextOf(group)) {
 			if err != nil {
 				return 0, err
 			}

@@ -28,7 +28,7 @@ func (d *droppedOffsets) step(ctx context.Context, c *Coordinator) {
 		}
 		d.version, d.began = version, now
 	}
-	groups, more, err := c.commitsAfter(d.after)
+	groups, more, err := c.tables.commitsAfter(d.after)
 	if err == nil {
 		err = c.removeDropped(ctx, groups)
 	}
@@ -42,7 +42,7 @@ func (d *droppedOffsets) step(ctx context.Context, c *Coordinator) {
 
 // removeDropped removes the offsets that groups have in dropped topics.
 func (c *Coordinator) removeDropped(ctx context.Context, groups []groupCommits) error {
-	if len(groups) == 0 || len(c.droppedRemovals(groups)) == 0 {
+	if len(groups) == 0 || len(c.tables.droppedRemovals(groups)) == 0 {
 		return nil
 	}
 	code := c.Coordinate(ctx)
@@ -52,7 +52,7 @@ func (c *Coordinator) removeDropped(ctx context.Context, groups []groupCommits) 
 	if code != errcode.None {
 		return fmt.Errorf("coordinate groups: code %d", code)
 	}
-	if removals := c.droppedRemovals(groups); len(removals) > 0 {
+	if removals := c.tables.droppedRemovals(groups); len(removals) > 0 {
 		return c.writeFenced(ctx, c.currentTerm(), removals)
 	}
 	return nil
@@ -60,15 +60,15 @@ func (c *Coordinator) removeDropped(ctx context.Context, groups []groupCommits) 
 
 // droppedRemovals returns the mutations for removeDropped. Offsets under a table's former name are
 // kept, because the table may get that name back.
-func (c *Coordinator) droppedRemovals(groups []groupCommits) (all []mutation.Mutation) {
-	topics := c.o.Topics.Current()
+func (s *systemTables) droppedRemovals(groups []groupCommits) (all []mutation.Mutation) {
+	topics := s.topics.Current()
 	former := topics.FormerNames()
 	for _, g := range groups {
 		for i := range g.rows {
 			row := &g.rows[i]
 			name := row.Row.Column(columnTopic).Str()
-			if !c.isOffsetOf(topics.ByName(name), row) && !former(name) {
-				all = append(all, removal(c.groupsTable(), row))
+			if !s.isOffsetOf(topics.ByName(name), row) && !former(name) {
+				all = append(all, removal(s.groupsTable(), row))
 			}
 		}
 	}

@@ -44,7 +44,7 @@ func (c *Coordinator) raiseEpochFloor(ctx context.Context, term uint64, epoch in
 	if next == f.value.Load() {
 		return nil
 	}
-	m, err := c.setProperty(propertyEpochFloor, strconv.Itoa(int(next)))
+	m, err := c.tables.setProperty(propertyEpochFloor, strconv.Itoa(int(next)))
 	if err == nil {
 		err = c.writeFenced(ctx, term, []mutation.Mutation{m})
 	}
@@ -60,7 +60,7 @@ func (c *Coordinator) loadEpochFloor() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var stored int32
-	err := c.scanProperty(propertyEpochFloor, "%d", &stored)
+	err := c.tables.scanProperty(propertyEpochFloor, "%d", &stored)
 	if err == nil {
 		f.value.Store(stored)
 	}

@@ -27,8 +27,8 @@ const (
 	memberColumns
 )
 
-func (c *Coordinator) membersTable() *catalog.Table {
-	return c.o.Materializer.Catalog().TableByID(catalog.SystemGroupMembers)
+func (s *systemTables) membersTable() *catalog.Table {
+	return s.state.Catalog().TableByID(catalog.SystemGroupMembers)
 }
 
 // saveMembers stores the changed members of a group, and removes the group if it has no members.
@@ -42,7 +42,7 @@ func (c *Coordinator) saveMembers(ctx context.Context, g *consumerGroup) errcode
 	var err error
 	g.do(func(state *consumergroup.Group) {
 		if changed = state.Changed(); len(changed) > 0 {
-			mutations, err = c.memberMutations(g.id, changed)
+			mutations, err = c.tables.memberMutations(g.id, changed)
 			epoch, _ = state.Epoch()
 		}
 	})
@@ -63,8 +63,8 @@ func (c *Coordinator) saveMembers(ctx context.Context, g *consumerGroup) errcode
 }
 
 // memberMutations returns the mutations that store the members, or remove those that are nil.
-func (c *Coordinator) memberMutations(group string, members map[string]*consumergroup.Member) ([]mutation.Mutation, error) {
-	t := c.membersTable()
+func (s *systemTables) memberMutations(group string, members map[string]*consumergroup.Member) ([]mutation.Mutation, error) {
+	t := s.membersTable()
 	var mutations []mutation.Mutation
 	for id, m := range members {
 		values := make([]datum.Value, memberColumns)
@@ -82,7 +82,7 @@ func (c *Coordinator) memberMutations(group string, members map[string]*consumer
 		if err != nil {
 			return nil, fmt.Errorf("encode member of a group: %w", err)
 		}
-		values[memberDefinition], values[memberUpdated] = datum.JSONOf(string(definition)), datum.IntOf(datum.TimestampTZ, clock.Micros(c.o.Clock))
+		values[memberDefinition], values[memberUpdated] = datum.JSONOf(string(definition)), datum.IntOf(datum.TimestampTZ, clock.Micros(s.clock))
 		put, err := t.RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, fmt.Errorf("store member of a group: %w", err)
@@ -93,10 +93,10 @@ func (c *Coordinator) memberMutations(group string, members map[string]*consumer
 }
 
 // memberRemovals returns the mutations that remove all members of all groups.
-func (c *Coordinator) memberRemovals() ([]mutation.Mutation, error) {
-	t := c.membersTable()
+func (s *systemTables) memberRemovals() ([]mutation.Mutation, error) {
+	t := s.membersTable()
 	var mutations []mutation.Mutation
-	for row, err := range c.scanSystem(catalog.SystemGroupMembers) {
+	for row, err := range s.scanSystem(catalog.SystemGroupMembers) {
 		if err != nil {
 			return nil, err
 		}
@@ -110,10 +110,10 @@ func (c *Coordinator) memberRemovals() ([]mutation.Mutation, error) {
 }
 
 // restoreMembers returns the groups of both protocols that the previous coordinator stored.
-func (c *Coordinator) restoreMembers() (classic map[string]*storedGroup, consumer map[string]*consumerGroup, err error) {
+func (s *systemTables) restoreMembers() (classic map[string]*storedGroup, consumer map[string]*consumerGroup, err error) {
 	classic, consumer = make(map[string]*storedGroup), make(map[string]*consumerGroup)
 	members := make(map[string][]*consumergroup.Member)
-	for row, err := range c.scanSystem(catalog.SystemGroupMembers) {
+	for row, err := range s.scanSystem(catalog.SystemGroupMembers) {
 		if err != nil {
 			return nil, nil, err
 		}
@@ -133,7 +133,7 @@ func (c *Coordinator) restoreMembers() (classic map[string]*storedGroup, consume
 	}
 	for id, all := range members {
 		delete(classic, id) // an upgrade was in progress
-		consumer[id] = &consumerGroup{id: id, state: consumergroup.Restore(consumerLimits(), all, c.o.Clock.Now())}
+		consumer[id] = &consumerGroup{id: id, state: consumergroup.Restore(consumerLimits(), all, s.clock.Now())}
 	}
 	return classic, consumer, nil
 }

@@ -68,7 +68,7 @@ type groupCommits struct {
 // ExpireOffsets performs one step of a pass: it expires the offsets of unused groups whose IDs sort
 // after the given one. It returns the last group that it checked, or "" if there are no more.
 func (c *Coordinator) ExpireOffsets(ctx context.Context, after string) (last string, err error) {
-	groups, more, err := c.commitsAfter(after)
+	groups, more, err := c.tables.commitsAfter(after)
 	if err != nil || len(groups) == 0 {
 		return "", err
 	}
@@ -78,7 +78,7 @@ func (c *Coordinator) ExpireOffsets(ctx context.Context, after string) (last str
 	term := c.currentTerm()
 	var changes []mutation.Mutation
 	for i := range groups {
-		ofGroup, err := c.redateOffsets(groups[i].rows)
+		ofGroup, err := c.tables.redateOffsets(groups[i].rows)
 		if err == nil && len(ofGroup) == 0 {
 			ofGroup, err = c.expireGroup(ctx, &groups[i])
 		}
@@ -98,7 +98,7 @@ func (c *Coordinator) ExpireOffsets(ctx context.Context, after string) (last str
 
 // commitsAfter reads the offsets of the next groups whose IDs sort after the given one, and reports
 // whether there are more.
-func (c *Coordinator) commitsAfter(after string) (groups []groupCommits, more bool, err error) {
+func (s *systemTables) commitsAfter(after string) (groups []groupCommits, more bool, err error) {
 	var r storage.Range
 	if after != "" {
 		seen, err := prefixRange([]datum.Value{datum.TextOf(after)})
@@ -108,7 +108,7 @@ func (c *Coordinator) commitsAfter(after string) (groups []groupCommits, more bo
 		r.Start = seen.End
 	}
 	read := 0
-	for row, err := range c.scanRange(catalog.SystemConsumerGroups, r) {
+	for row, err := range s.scanRange(catalog.SystemConsumerGroups, r) {
 		if err != nil {
 			return nil, false, err
 		}
@@ -120,7 +120,7 @@ func (c *Coordinator) commitsAfter(after string) (groups []groupCommits, more bo
 			groups = append(groups, groupCommits{id: id, newest: math.MinInt64})
 		}
 		g := &groups[len(groups)-1]
-		g.rows, g.newest = append(g.rows, row), max(g.newest, c.committedAt(&row))
+		g.rows, g.newest = append(g.rows, row), max(g.newest, s.committedAt(&row))
 		read++
 	}
 	return groups, false, nil
@@ -132,42 +132,42 @@ func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]mutat
 	if code := c.expireMembers(ctx, g.id); code != errcode.None {
 		return nil, fmt.Errorf("look for members of a group: code %d", code)
 	}
-	unused, err := c.emptySince(g.id)
+	unused, err := c.tables.emptySince(g.id)
 	if err != nil {
 		return nil, err
 	}
 	oldest := clock.Micros(c.o.Clock) - OffsetsRetention.Microseconds()
 	switch hasMembers := c.groups.hasMembers(g.id); {
 	case hasMembers && unused != nil:
-		return []mutation.Mutation{removal(c.membersTable(), unused)}, nil
+		return []mutation.Mutation{removal(c.tables.membersTable(), unused)}, nil
 	case hasMembers:
 		return nil, nil
 	case unused == nil:
-		m, err := c.groupMutation(g.id, new(storedGroup))
+		m, err := c.tables.groupMutation(g.id, new(storedGroup))
 		m.Op, m.Miss = mutation.Insert, mutation.Skip
 		c.stored.set(g.id, true) // so that the first member removes the marker
 		return []mutation.Mutation{m}, err
 	case g.newest > oldest || c.o.Log.Corrected(unused.Row.Column(memberUpdated).Int()) > oldest:
 		return nil, nil
 	}
-	if pending, err := c.pendingPartitions(g.id); err != nil || len(pending) > 0 {
+	if pending, err := c.tables.pendingPartitions(g.id); err != nil || len(pending) > 0 {
 		return nil, err
 	}
 	c.o.Logger.Info("kafka: the offsets of a group that nobody uses are forgotten", "group", g.id, "offsets", len(g.rows))
-	all := []mutation.Mutation{removal(c.membersTable(), unused)}
+	all := []mutation.Mutation{removal(c.tables.membersTable(), unused)}
 	for i := range g.rows {
-		all = append(all, removal(c.groupsTable(), &g.rows[i]))
+		all = append(all, removal(c.tables.groupsTable(), &g.rows[i]))
 	}
 	return all, nil
 }
 
 // emptySince returns the marker that records since when a group has had no members, or nil.
-func (c *Coordinator) emptySince(id string) (*materializer.KeyedRow, error) {
+func (s *systemTables) emptySince(id string) (*materializer.KeyedRow, error) {
 	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(id), datum.TextOf("")})
 	if err != nil {
 		return nil, fmt.Errorf("encode group id: %w", err)
 	}
-	row, _, err := c.o.Materializer.Row(c.membersTable(), 0, key)
+	row, _, err := s.state.Row(s.membersTable(), 0, key)
 	if problem.Is(err, problem.KeyNotFound) {
 		return nil, nil //nolint:nilnil // a missing marker is not an error
 	}

@@ -62,7 +62,7 @@ func (c *Coordinator) currentOffsets(ctx context.Context, group string, stable b
 	var pending map[topicPartition]struct{}
 	var err error
 	if stable {
-		pending, err = c.pendingPartitions(group)
+		pending, err = c.tables.pendingPartitions(group)
 	}
 	stored, failed := c.groupOffsets(group)
 	if err = errors.Join(err, failed); err != nil {

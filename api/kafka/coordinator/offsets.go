@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -38,14 +39,9 @@ type groupOffset struct {
 type storedOffsets map[topicPartition]committed
 
 func (o storedOffsets) sorted() []topicPartition {
-	keys := make([]topicPartition, 0, len(o))
-	for k := range o {
-		keys = append(keys, k)
-	}
-	slices.SortFunc(keys, func(a, b topicPartition) int {
+	return slices.SortedFunc(maps.Keys(o), func(a, b topicPartition) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 	})
-	return keys
 }
 
 // response returns the offset of a partition. If there is none, the offset is -1, which is not an
@@ -77,8 +73,8 @@ const (
 	groupColumns
 )
 
-func (c *Coordinator) groupsTable() *catalog.Table {
-	return c.o.Materializer.Catalog().TableByID(catalog.SystemConsumerGroups)
+func (s *systemTables) groupsTable() *catalog.Table {
+	return s.state.Catalog().TableByID(catalog.SystemConsumerGroups)
 }
 
 func offsetRow(group string, o *groupOffset, now int64) []datum.Value {
@@ -98,7 +94,7 @@ func offsetRow(group string, o *groupOffset, now int64) []datum.Value {
 func (c *Coordinator) groupOffsets(group string) (storedOffsets, error) {
 	now := c.o.Node.LeaderEpoch()
 	offsets := make(storedOffsets)
-	for stored, err := range c.scanOffsets(group) {
+	for stored, err := range c.tables.scanOffsets(group) {
 		if err != nil {
 			return nil, err
 		}
@@ -115,8 +111,8 @@ func (c *Coordinator) groupOffsets(group string) (storedOffsets, error) {
 }
 
 // hasOffsets reports whether a group has committed an offset.
-func (c *Coordinator) hasOffsets(group string) bool {
-	for _, err := range c.scanOffsets(group) {
+func (s *systemTables) hasOffsets(group string) bool {
+	for _, err := range s.scanOffsets(group) {
 		return err == nil
 	}
 	return false
@@ -125,7 +121,7 @@ func (c *Coordinator) hasOffsets(group string) bool {
 // GroupsWithOffsets returns the sorted IDs of the groups that have committed offsets.
 func (c *Coordinator) GroupsWithOffsets() ([]string, error) {
 	var ids []string
-	for row, err := range c.scanOffsets("") {
+	for row, err := range c.tables.scanOffsets("") {
 		if err != nil {
 			return nil, err
 		}
@@ -139,14 +135,14 @@ func (c *Coordinator) GroupsWithOffsets() ([]string, error) {
 // scanOffsets yields the offset rows of a group, or of all groups for "", ordered by group, topic
 // and partition. It omits offsets whose topic does not exist, or whose topic name belonged to
 // another table at the time of the commit.
-func (c *Coordinator) scanOffsets(group string) iter.Seq2[materializer.KeyedRow, error] {
+func (s *systemTables) scanOffsets(group string) iter.Seq2[materializer.KeyedRow, error] {
 	var prefix []datum.Value
 	if group != "" {
 		prefix = append(prefix, datum.TextOf(group))
 	}
 	return func(yield func(materializer.KeyedRow, error) bool) {
-		for row, err := range c.scanSystem(catalog.SystemConsumerGroups, prefix...) {
-			if (err != nil || c.isCurrentOffset(&row)) && !yield(row, err) {
+		for row, err := range s.scanSystem(catalog.SystemConsumerGroups, prefix...) {
+			if (err != nil || s.isCurrentOffset(&row)) && !yield(row, err) {
 				return
 			}
 		}

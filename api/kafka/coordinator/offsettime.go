@@ -15,15 +15,15 @@ import (
 // future would also pass for a topic that is created later. The coordinator therefore redates such
 // offsets. Only the offsets of a topic that was itself created in the future keep that date.
 
-func (c *Coordinator) inFuture(stored int64) bool { return c.o.Log.Corrected(stored) != stored }
+func (s *systemTables) inFuture(stored int64) bool { return s.log.Corrected(stored) != stored }
 
 // isOffsetOf reports whether a row of system.consumer_groups belongs to t, which may be nil.
-func (c *Coordinator) isOffsetOf(t *topic.Topic, row *materializer.KeyedRow) bool {
+func (s *systemTables) isOffsetOf(t *topic.Topic, row *materializer.KeyedRow) bool {
 	if t == nil {
 		return false
 	}
 	updated := row.Row.Column(columnUpdated).Int()
-	if updated > row.Timestamp && c.inFuture(updated) { // the date is when its topic got its name
+	if updated > row.Timestamp && s.inFuture(updated) { // the date is when its topic got its name
 		return t.Table.NamedAt() == updated
 	}
 	return t.Table.HadNameAt(updated)
@@ -31,46 +31,46 @@ func (c *Coordinator) isOffsetOf(t *topic.Topic, row *materializer.KeyedRow) boo
 
 // isCurrentOffset reports whether a row of system.consumer_groups belongs to the topic that has its
 // name now.
-func (c *Coordinator) isCurrentOffset(row *materializer.KeyedRow) bool {
-	return c.isOffsetOf(c.o.Topics.Current().ByName(row.Row.Column(columnTopic).Str()), row)
+func (s *systemTables) isCurrentOffset(row *materializer.KeyedRow) bool {
+	return s.isOffsetOf(s.topics.Current().ByName(row.Row.Column(columnTopic).Str()), row)
 }
 
 // committedAt returns the time from which the retention of a committed offset counts.
-func (c *Coordinator) committedAt(row *materializer.KeyedRow) int64 {
-	if updated := row.Row.Column(columnUpdated).Int(); !c.inFuture(updated) {
+func (s *systemTables) committedAt(row *materializer.KeyedRow) int64 {
+	if updated := row.Row.Column(columnUpdated).Int(); !s.inFuture(updated) {
 		return updated
 	}
-	return c.o.Log.Corrected(row.Timestamp)
+	return s.log.Corrected(row.Timestamp)
 }
 
 // redate corrects a date in the future in the values of a committed offset, and reports whether it
 // has changed them.
-func (c *Coordinator) redate(values []datum.Value) bool {
+func (s *systemTables) redate(values []datum.Value) bool {
 	updated := values[columnUpdated].Int()
-	if !c.inFuture(updated) {
+	if !s.inFuture(updated) {
 		return false
 	}
-	t := c.o.Topics.Current().ByName(values[columnTopic].Str())
+	t := s.topics.Current().ByName(values[columnTopic].Str())
 	if t == nil || t.Table.NamedAt() >= updated {
 		return false
 	}
-	values[columnUpdated] = datum.IntOf(datum.TimestampTZ, max(clock.Micros(c.o.Clock), t.Table.NamedAt()))
+	values[columnUpdated] = datum.IntOf(datum.TimestampTZ, max(clock.Micros(s.clock), t.Table.NamedAt()))
 	return true
 }
 
 // redateOffsets returns the mutations that redate offsets in the future, and that remove those of
 // dropped topics. They skip rows that have changed meanwhile.
-func (c *Coordinator) redateOffsets(rows []materializer.KeyedRow) (all []mutation.Mutation, _ error) {
+func (s *systemTables) redateOffsets(rows []materializer.KeyedRow) (all []mutation.Mutation, _ error) {
 	for i := range rows {
 		row := &rows[i]
-		if !c.inFuture(row.Row.Column(columnUpdated).Int()) {
+		if !s.inFuture(row.Row.Column(columnUpdated).Int()) {
 			continue
 		}
 		values := row.Row.Values()
-		if !c.isCurrentOffset(row) {
-			all = append(all, removal(c.groupsTable(), row))
-		} else if c.redate(values) || c.inFuture(row.Timestamp) {
-			m, err := c.groupsTable().RowMutation(mutation.Upsert, values)
+		if !s.isCurrentOffset(row) {
+			all = append(all, removal(s.groupsTable(), row))
+		} else if s.redate(values) || s.inFuture(row.Timestamp) {
+			m, err := s.groupsTable().RowMutation(mutation.Upsert, values)
 			if err != nil {
 				return nil, fmt.Errorf("redate a committed offset: %w", err)
 			}

@@ -84,7 +84,7 @@ func (w *offsetWriter) store(batch []*offsetWrite) error {
 // storeIf writes a batch of commits atomically if the conditions hold.
 func (w *offsetWriter) storeIf(ctx context.Context, conditions []mutation.Mutation, batch []*offsetWrite) error {
 	mutations := conditions
-	table, now := w.c.groupsTable(), clock.Micros(w.c.o.Clock)
+	table, now := w.c.tables.groupsTable(), clock.Micros(w.c.o.Clock)
 	places := make(map[string]int) // the index of the mutation for each key
 	for _, commit := range batch {
 		for i := range commit.offsets {
@@ -126,7 +126,7 @@ func (w *offsetWriter) superseded(batch []*offsetWrite) (all []mutation.Mutation
 		}
 	}
 	for group, commits := range groups {
-		ofGroup, err := w.c.supersede(group, commits)
+		ofGroup, err := w.c.tables.supersede(group, commits)
 		if err != nil {
 			return nil, err
 		}

@@ -115,7 +115,7 @@ func (c *Coordinator) storePending(ctx context.Context, group string, t *Transac
 		values[pendingProducerEpoch] = datum.IntOf(datum.Integer, int64(t.Epoch))
 		values[pendingOffset], values[pendingLeaderEpoch] = datum.IntOf(datum.BigInt, o.offset), datum.IntOf(datum.Integer, int64(o.epoch))
 		values[pendingMetadata], values[pendingUpdated] = datum.TextOf(o.metadata), datum.IntOf(datum.TimestampTZ, max(now, o.created))
-		m, failed := c.pendingTable().RowMutation(mutation.Upsert, values)
+		m, failed := c.tables.pendingTable().RowMutation(mutation.Upsert, values)
 		mutations, err = append(mutations, m), errors.Join(err, failed)
 	}
 	if err == nil {
@@ -146,7 +146,7 @@ func (c *Coordinator) EndPending(ctx context.Context, group string, t *Transacti
 		if err != nil {
 			return c.writeCode(group, err)
 		}
-		ends, err := c.endMutations(group, t, commit)
+		ends, err := c.tables.endMutations(group, t, commit)
 		if err == nil && len(ends) == 0 {
 			return errcode.None
 		}
@@ -162,15 +162,15 @@ func (c *Coordinator) EndPending(ctx context.Context, group string, t *Transacti
 
 // endMutations returns the mutations for EndPending. They are rejected if the pending offsets have
 // changed in the meantime.
-func (c *Coordinator) endMutations(group string, t *Transaction, commit bool) ([]mutation.Mutation, error) {
+func (s *systemTables) endMutations(group string, t *Transaction, commit bool) ([]mutation.Mutation, error) {
 	var mutations []mutation.Mutation
 	commits := map[topicPartition]log.Offset{}
-	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, datum.TextOf(group), datum.IntOf(datum.BigInt, t.ProducerID)) {
+	for row, err := range s.scanSystem(catalog.SystemPendingOffsets, datum.TextOf(group), datum.IntOf(datum.BigInt, t.ProducerID)) {
 		if err != nil {
 			return nil, err
 		}
 		values := row.Row.Values()
-		remove, err := c.pendingTable().KeyMutation(mutation.Remove, values[:pendingKeyColumns])
+		remove, err := s.pendingTable().KeyMutation(mutation.Remove, values[:pendingKeyColumns])
 		if err != nil {
 			return nil, fmt.Errorf("end pending offsets: %w", err)
 		}
@@ -180,14 +180,14 @@ func (c *Coordinator) endMutations(group string, t *Transaction, commit bool) ([
 			continue
 		}
 		offset := committedRow(values)
-		c.redate(offset)
-		put, err := c.groupsTable().RowMutation(mutation.Upsert, offset)
+		s.redate(offset)
+		put, err := s.groupsTable().RowMutation(mutation.Upsert, offset)
 		if err != nil {
 			return nil, fmt.Errorf("commit pending offsets: %w", err)
 		}
 		mutations, commits[pendingAt(&row)] = append(mutations, put), row.Version
 	}
-	older, err := c.supersede(group, commits)
+	older, err := s.supersede(group, commits)
 	return append(mutations, older...), err
 }
 
@@ -197,8 +197,8 @@ const supersededEpoch = -1
 
 // supersede returns the mutations that prevent a group's pending offsets from overwriting newer
 // commits. A commit supersedes the rows of its partition whose version is below the given one.
-func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Offset) (all []mutation.Mutation, _ error) {
-	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, datum.TextOf(group)) {
+func (s *systemTables) supersede(group string, commits map[topicPartition]log.Offset) (all []mutation.Mutation, _ error) {
+	for row, err := range s.scanSystem(catalog.SystemPendingOffsets, datum.TextOf(group)) {
 		if err != nil {
 			return nil, err
 		}
@@ -207,7 +207,7 @@ func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Off
 		}
 		values := row.Row.Values()
 		values[pendingProducerEpoch] = datum.IntOf(datum.Integer, supersededEpoch)
-		m, err := c.pendingTable().RowMutation(mutation.Upsert, values)
+		m, err := s.pendingTable().RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, fmt.Errorf("supersede a pending offset: %w", err)
 		}
@@ -234,9 +234,9 @@ func committedRow(pending []datum.Value) []datum.Value {
 }
 
 // pendingPartitions returns the partitions for which a group has pending offsets.
-func (c *Coordinator) pendingPartitions(group string) (map[topicPartition]struct{}, error) {
+func (s *systemTables) pendingPartitions(group string) (map[topicPartition]struct{}, error) {
 	found := make(map[topicPartition]struct{})
-	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, datum.TextOf(group)) {
+	for row, err := range s.scanSystem(catalog.SystemPendingOffsets, datum.TextOf(group)) {
 		if err != nil {
 			return nil, err
 		}
@@ -245,6 +245,6 @@ func (c *Coordinator) pendingPartitions(group string) (map[topicPartition]struct
 	return found, nil
 }
 
-func (c *Coordinator) pendingTable() *catalog.Table {
-	return c.o.Materializer.Catalog().TableByID(catalog.SystemPendingOffsets)
+func (s *systemTables) pendingTable() *catalog.Table {
+	return s.state.Catalog().TableByID(catalog.SystemPendingOffsets)
 }

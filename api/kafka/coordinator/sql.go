@@ -17,19 +17,19 @@ import (
 // ConsumesOnly, it omits a group if a member of another user subscribes to a topic that may rejects.
 // If may is nil, it omits none.
 func (c *Coordinator) StoredGroups(user string, may func(topic string) bool) (all []broker.Group, _ error) {
-	members, hidden, err := c.storedMembers(user, may)
+	members, hidden, err := c.tables.storedMembers(user, may)
 	if err != nil {
 		return nil, err
 	}
 	ids, offsets := slices.Collect(maps.Keys(members)), map[string][]broker.Offset{}
-	for stored, err := range c.scanOffsets("") {
+	for stored, err := range c.tables.scanOffsets("") {
 		if err != nil {
 			return nil, err
 		}
 		id := stored.Row.Column(columnGroup).Str()
 		ids, offsets[id] = append(ids, id), append(offsets[id], broker.Offset{
 			Topic: stored.Row.Column(columnTopic).Str(), Partition: int32(stored.Row.Column(columnPartition).Int()),
-			Offset: stored.Row.Column(columnOffset).Int(), Updated: c.committedAt(&stored),
+			Offset: stored.Row.Column(columnOffset).Int(), Updated: c.tables.committedAt(&stored),
 		})
 	}
 	slices.Sort(ids)
@@ -42,8 +42,8 @@ func (c *Coordinator) StoredGroups(user string, may func(topic string) bool) (al
 }
 
 // storedMembers counts the members of each group, and finds the groups that StoredGroups omits.
-func (c *Coordinator) storedMembers(user string, may func(topic string) bool) (counts map[string]int, hidden map[string]bool, _ error) {
-	classic, consumer, err := c.restoreMembers()
+func (s *systemTables) storedMembers(user string, may func(topic string) bool) (counts map[string]int, hidden map[string]bool, _ error) {
+	classic, consumer, err := s.restoreMembers()
 	counts, hidden = map[string]int{}, map[string]bool{}
 	for id, stored := range classic {
 		g := &classicGroup{protocolType: stored.ProtocolType}
@@ -91,7 +91,7 @@ func (c *Coordinator) requireEmpty(ctx context.Context, group, format string) er
 		}
 		return nil
 	}
-	counts, _, err := c.storedMembers("", nil)
+	counts, _, err := c.tables.storedMembers("", nil)
 	if counts[group] > 0 {
 		return active
 	}

@@ -147,7 +147,7 @@ func (c *Coordinator) saveGroup(ctx context.Context, id string) errcode.Code {
 	if exists && now == nil || !exists && !c.stored.has(id) {
 		return errcode.None
 	}
-	m, err := c.groupMutation(id, now)
+	m, err := c.tables.groupMutation(id, now)
 	if err == nil {
 		err = c.writeFenced(ctx, term, []mutation.Mutation{m})
 	}
@@ -161,8 +161,8 @@ func (c *Coordinator) saveGroup(ctx context.Context, id string) errcode.Code {
 }
 
 // groupMutation returns the mutation that stores a group, or removes it if g is nil.
-func (c *Coordinator) groupMutation(id string, g *storedGroup) (mutation.Mutation, error) {
-	t := c.membersTable()
+func (s *systemTables) groupMutation(id string, g *storedGroup) (mutation.Mutation, error) {
+	t := s.membersTable()
 	values := make([]datum.Value, memberColumns)
 	values[memberGroup], values[memberID] = datum.TextOf(id), datum.TextOf("")
 	if g == nil {
@@ -174,7 +174,7 @@ func (c *Coordinator) groupMutation(id string, g *storedGroup) (mutation.Mutatio
 	if err != nil {
 		return mutation.Mutation{}, fmt.Errorf("encode group: %w", err)
 	}
-	values[memberDefinition], values[memberUpdated] = datum.JSONOf(string(definition)), datum.IntOf(datum.TimestampTZ, clock.Micros(c.o.Clock))
+	values[memberDefinition], values[memberUpdated] = datum.JSONOf(string(definition)), datum.IntOf(datum.TimestampTZ, clock.Micros(s.clock))
 	return t.RowMutation(mutation.Upsert, values)
 }
 

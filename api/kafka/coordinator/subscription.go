@@ -16,7 +16,7 @@ import (
 // in which it has offsets, and those to which members of users other than user subscribe. It
 // returns false if the offsets cannot be read.
 func (c *Coordinator) ConsumesOnly(id, user string, may func(topic string) bool) bool {
-	for row, err := range c.scanOffsets(id) {
+	for row, err := range c.tables.scanOffsets(id) {
 		if err != nil || !may(row.Row.Column(columnTopic).Str()) {
 			return false
 		}

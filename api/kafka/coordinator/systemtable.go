@@ -7,8 +7,10 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -16,6 +18,15 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
+
+// systemTables reads the stored offsets and members, and builds the mutations that change them. It
+// does not use the live groups or the coordinator's term, and writes nothing.
+type systemTables struct {
+	state  Materializer
+	topics *topic.Directory
+	log    Log
+	clock  clock.Clock
+}
 
 // write writes mutations to system tables on behalf of the caller in ctx.
 func (c *Coordinator) write(ctx context.Context, mutations []mutation.Mutation, o log.ProposeOptions) error {
@@ -57,18 +68,18 @@ func removal(t *catalog.Table, row *materializer.KeyedRow) mutation.Mutation {
 }
 
 // scanSystem yields the rows of a system table whose keys start with prefix, in key order.
-func (c *Coordinator) scanSystem(id log.TableID, prefix ...datum.Value) iter.Seq2[materializer.KeyedRow, error] {
+func (s *systemTables) scanSystem(id log.TableID, prefix ...datum.Value) iter.Seq2[materializer.KeyedRow, error] {
 	r, err := prefixRange(prefix)
 	if err != nil {
 		return func(yield func(materializer.KeyedRow, error) bool) { yield(materializer.KeyedRow{}, err) }
 	}
-	return c.scanRange(id, r)
+	return s.scanRange(id, r)
 }
 
 // scanRange yields the rows of a system table in a key range, in key order.
-func (c *Coordinator) scanRange(id log.TableID, r storage.Range) iter.Seq2[materializer.KeyedRow, error] {
+func (s *systemTables) scanRange(id log.TableID, r storage.Range) iter.Seq2[materializer.KeyedRow, error] {
 	return func(yield func(materializer.KeyedRow, error) bool) {
-		view, err := c.o.Materializer.View()
+		view, err := s.state.View()
 		if err != nil {
 			yield(materializer.KeyedRow{}, fmt.Errorf("open view of committed offsets: %w", err))
 			return

@@ -59,14 +59,14 @@ func (c *Coordinator) Coordinate(ctx context.Context) errcode.Code {
 // takeOver starts to coordinate in term, with the members that the previous coordinator stored.
 // After a restore, the members refer to offsets that no longer exist, so they must rejoin.
 func (c *Coordinator) takeOver(ctx context.Context, term uint64) error {
-	before, err := c.lastCoordinatorTerm()
+	before, err := c.tables.lastCoordinatorTerm()
 	if err != nil {
 		return err
 	}
 	sameEra := before > 0 && node.Era(before) == node.Era(term)
 	var removals []mutation.Mutation
 	if !sameEra {
-		if removals, err = c.memberRemovals(); err != nil {
+		if removals, err = c.tables.memberRemovals(); err != nil {
 			return err
 		}
 	}
@@ -76,7 +76,7 @@ func (c *Coordinator) takeOver(ctx context.Context, term uint64) error {
 	if err := c.loadEpochFloor(); err != nil {
 		return err
 	}
-	classic, consumer, err := c.restoreMembers()
+	classic, consumer, err := c.tables.restoreMembers()
 	if err != nil {
 		return err
 	}
@@ -116,20 +116,20 @@ func coordinatorName(node int32, term uint64) string {
 
 // lastCoordinatorTerm returns the term of the last coordinator that is known on this node, or 0 if
 // there has been none.
-func (c *Coordinator) lastCoordinatorTerm() (term uint64, err error) {
+func (s *systemTables) lastCoordinatorTerm() (term uint64, err error) {
 	var node int32
-	err = c.scanProperty(propertyCoordinator, coordinatorFormat, &node, &term)
+	err = s.scanProperty(propertyCoordinator, coordinatorFormat, &node, &term)
 	return term, err
 }
 
 // scanProperty parses a value of system.cluster. It leaves the targets unchanged if there is no
 // such value.
-func (c *Coordinator) scanProperty(name, format string, targets ...any) error {
+func (s *systemTables) scanProperty(name, format string, targets ...any) error {
 	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(name)})
 	if err != nil {
 		return fmt.Errorf("encode key %s: %w", name, err)
 	}
-	row, _, err := c.o.Materializer.Row(c.o.Materializer.Catalog().TableByID(catalog.SystemCluster), 0, key)
+	row, _, err := s.state.Row(s.state.Catalog().TableByID(catalog.SystemCluster), 0, key)
 	if problem.Is(err, problem.KeyNotFound) {
 		return nil
 	}
@@ -143,15 +143,15 @@ func (c *Coordinator) scanProperty(name, format string, targets ...any) error {
 }
 
 // setProperty returns the mutation that stores a value in system.cluster.
-func (c *Coordinator) setProperty(name, value string) (mutation.Mutation, error) {
-	t := c.o.Materializer.Catalog().TableByID(catalog.SystemCluster)
+func (s *systemTables) setProperty(name, value string) (mutation.Mutation, error) {
+	t := s.state.Catalog().TableByID(catalog.SystemCluster)
 	return t.RowMutation(mutation.Upsert, []datum.Value{datum.TextOf(name), datum.TextOf(value)})
 }
 
 // claim records that this node is the coordinator of term, together with other mutations. On
 // return, all earlier writes are readable on this node.
 func (c *Coordinator) claim(ctx context.Context, term uint64, others []mutation.Mutation) error {
-	m, err := c.setProperty(propertyCoordinator, coordinatorName(c.o.Node.ID(), term))
+	m, err := c.tables.setProperty(propertyCoordinator, coordinatorName(c.o.Node.ID(), term))
 	if err != nil {
 		return err
 	}

@@ -73,6 +73,9 @@ const (
 	UnacceptableCredential       Code = 93
 	UnknownTopicID               Code = 100
 	TransactionalIDNotFound      Code = 105
+	FencedMemberEpoch            Code = 110
+	UnreleasedInstanceID         Code = 111
+	UnsupportedAssignor          Code = 112
 	StaleMemberEpoch             Code = 113
 	TransactionAbortable         Code = 120
 	InvalidRegex                 Code = 128

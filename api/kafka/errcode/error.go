@@ -1,5 +1,7 @@
 package errcode
 
+import "fmt"
+
 // Error rejects a request with a code and an optional message for the client's log.
 type Error struct {
 	Code    Code
@@ -8,6 +10,11 @@ type Error struct {
 
 // New returns an *Error. The message may be empty.
 func New(code Code, message string) error { return &Error{code, message} }
+
+// Errorf is New with a formatted message.
+func Errorf(code Code, format string, args ...any) error {
+	return New(code, fmt.Sprintf(format, args...))
+}
 
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }

@@ -69,7 +69,7 @@ type Service struct {
 	o           Options
 	ctx         context.Context
 	wg          sync.WaitGroup // reads ahead
-	sessions    *fetchSessions
+	sessions    *sessionCache
 	shared      sharedBatches
 	shares      fetchShares
 	ahead, sent atomic.Int64                  // bytes; see Stats

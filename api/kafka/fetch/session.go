@@ -40,7 +40,7 @@ type fetchSession struct {
 	id   int32
 	user sessionUser
 
-	// These are guarded by fetchSessions.mu.
+	// These are guarded by sessionCache.mu.
 	epoch   int32 // of the next request
 	charged int   // bytes
 	used    time.Time
@@ -67,9 +67,9 @@ func (s *fetchSession) refresh(view fetchView, now time.Time) {
 	}
 }
 
-// fetchSessions are the sessions of a node. Any of them may be dropped at any time: its client then
+// sessionCache are the sessions of a node. Any of them may be dropped at any time: its client then
 // sends a full request. Safe for concurrent use.
-type fetchSessions struct {
+type sessionCache struct {
 	clock clock.Clock
 	limit int // bytes
 
@@ -79,8 +79,8 @@ type fetchSessions struct {
 	bytes  int
 }
 
-func newFetchSessions(c clock.Clock, limit int) *fetchSessions {
-	return &fetchSessions{clock: c, limit: limit, byID: map[int32]*fetchSession{}, byUser: map[sessionUser]int{}}
+func newFetchSessions(c clock.Clock, limit int) *sessionCache {
+	return &sessionCache{clock: c, limit: limit, byID: map[int32]*fetchSession{}, byUser: map[sessionUser]int{}}
 }
 
 // isFull reports whether a request lists all its partitions.
@@ -90,7 +90,7 @@ func isFull(q *kmsg.FetchRequest) bool {
 
 // acquire returns the session of a request with the request applied, or an error code. The caller
 // must release the session.
-func (c *fetchSessions) acquire(caller identity.Caller, q *kmsg.FetchRequest) (*fetchSession, errcode.Code) {
+func (c *sessionCache) acquire(caller identity.Caller, q *kmsg.FetchRequest) (*fetchSession, errcode.Code) {
 	user := sessionUser{caller.Name, caller.Login.Foreign}
 	if isFull(q) {
 		s := &fetchSession{fetchSet: newFetchSet(), user: user, epoch: 1, busy: true}
@@ -118,7 +118,7 @@ func (c *fetchSessions) acquire(caller identity.Caller, q *kmsg.FetchRequest) (*
 
 // replace closes the session that a full request names, and keeps s if the client wants a new one
 // and there is room.
-func (c *fetchSessions) replace(q *kmsg.FetchRequest, s *fetchSession) {
+func (c *sessionCache) replace(q *kmsg.FetchRequest, s *fetchSession) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if old := c.byID[q.SessionID]; old != nil && old.user == s.user {
@@ -144,7 +144,7 @@ func (c *fetchSessions) replace(q *kmsg.FetchRequest, s *fetchSession) {
 }
 
 // resume finds the session of an incremental request. The sessions of other users do not exist.
-func (c *fetchSessions) resume(user sessionUser, q *kmsg.FetchRequest) (*fetchSession, errcode.Code) {
+func (c *sessionCache) resume(user sessionUser, q *kmsg.FetchRequest) (*fetchSession, errcode.Code) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.byID[q.SessionID]
@@ -159,7 +159,7 @@ func (c *fetchSessions) resume(user sessionUser, q *kmsg.FetchRequest) (*fetchSe
 }
 
 // resize charges a session anew. If it is empty or too large, resize drops it and returns false.
-func (c *fetchSessions) resize(s *fetchSession) bool {
+func (c *sessionCache) resize(s *fetchSession) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byID[s.id] != s {
@@ -175,7 +175,7 @@ func (c *fetchSessions) resize(s *fetchSession) bool {
 
 // makeRoomLocked reports whether s is worth keeping and fits. To make it fit, it evicts sessions of
 // users who have more than the user of s would have, so that no user can keep the others out.
-func (c *fetchSessions) makeRoomLocked(s *fetchSession) bool {
+func (c *sessionCache) makeRoomLocked(s *fetchSession) bool {
 	if len(s.slots) == 0 {
 		return false
 	}
@@ -196,7 +196,7 @@ func (c *fetchSessions) makeRoomLocked(s *fetchSession) bool {
 	return true
 }
 
-func (c *fetchSessions) chargeLocked(s *fetchSession, bytes int) {
+func (c *sessionCache) chargeLocked(s *fetchSession, bytes int) {
 	c.bytes += bytes - s.charged
 	if c.byUser[s.user] += bytes - s.charged; c.byUser[s.user] == 0 {
 		delete(c.byUser, s.user)
@@ -204,7 +204,7 @@ func (c *fetchSessions) chargeLocked(s *fetchSession, bytes int) {
 	s.charged = bytes
 }
 
-func (c *fetchSessions) removeLocked(s *fetchSession) {
+func (c *sessionCache) removeLocked(s *fetchSession) {
 	delete(c.byID, s.id)
 	c.chargeLocked(s, 0)
 	if !s.busy { // otherwise release closes it
@@ -213,7 +213,7 @@ func (c *fetchSessions) removeLocked(s *fetchSession) {
 }
 
 // release ends a request's use of a session.
-func (c *fetchSessions) release(s *fetchSession) {
+func (c *sessionCache) release(s *fetchSession) {
 	if s.id == 0 {
 		s.close()
 		return
@@ -227,7 +227,7 @@ func (c *fetchSessions) release(s *fetchSession) {
 }
 
 // close drops all sessions.
-func (c *fetchSessions) close() {
+func (c *sessionCache) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.byID {

@@ -142,7 +142,7 @@ func (s *topicSetting) parse(value string) (string, error) {
 		}
 		want = "a list of " + strings.Join(s.choices, ", ")
 	}
-	return "", errcode.New(errcode.InvalidConfig, fmt.Sprintf("invalid value %q for configuration %s: expected %s", value, s.name, want))
+	return "", errcode.Errorf(errcode.InvalidConfig, "invalid value %q for configuration %s: expected %s", value, s.name, want)
 }
 
 func (s *topicSetting) allows(choice string) bool {
