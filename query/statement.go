@@ -101,16 +101,14 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	switch x := statement.(type) {
 	case parse.CreateSchema:
 		sum, err = e.definitions.CreateSchema(ctx, st, once, x)
-	case parse.DropSchema:
-		sum, err = e.definitions.DropSchema(ctx, st, once, x)
+	case parse.DropTable, parse.DropView, parse.DropType, parse.DropSchema:
+		sum, err = e.definitions.Drop(ctx, st, once, x)
 	case parse.CreateTable:
 		sum, err = e.definitions.CreateTable(ctx, st, once, x)
 	case parse.CreateTableAs:
 		sum, err = e.definitions.CreateTableAs(ctx, st, once, x)
 	case parse.AlterTable:
 		sum, err = e.definitions.AlterTable(ctx, st, once, x)
-	case parse.DropTable:
-		sum, err = e.definitions.DropTable(ctx, st, once, x)
 	case parse.DropSeveral:
 		sum, err = e.definitions.DropSeveral(ctx, st, once, x)
 	case parse.CreateIndex:
@@ -121,8 +119,6 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.CreateType(ctx, st, once, x)
 	case parse.AlterType:
 		sum, err = e.definitions.AlterType(ctx, st, once, x)
-	case parse.DropType:
-		sum, err = e.definitions.DropType(ctx, st, once, x)
 	case parse.CreateView:
 		sum, err = e.definitions.CreateView(ctx, st, once, x)
 	case parse.CreateDerived:
@@ -137,8 +133,6 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.Comment(ctx, st, once, x)
 	case parse.Rebuild:
 		sum, err = e.definitions.Rebuild(ctx, st, once, x)
-	case parse.DropView:
-		sum, err = e.definitions.DropView(ctx, st, once, x)
 	case parse.CreatePolicy:
 		sum, err = e.definitions.CreatePolicy(ctx, st, once, x)
 	case parse.AlterPolicy:

@@ -25,12 +25,11 @@ func (e *Engine) DefaultPrivileges(ctx context.Context, of call.Statement, once 
 	if err := s.Writer.Require(ctx, feature.Safeguards, "ALTER DEFAULT PRIVILEGES"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		objects, err := s.futureObjects(c, st)
+	return s.edit(ctx, func(d *ddl.Editor) error {
+		objects, err := s.futureObjects(d.Catalog, st)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		d := ddl.Edit(c)
 		for _, on := range objects {
 			for _, role := range distinct(s.roles(st.Action.Roles)) {
 				if st.Action.Revoke {
@@ -40,7 +39,7 @@ func (e *Engine) DefaultPrivileges(ctx context.Context, of call.Statement, once 
 				}
 			}
 		}
-		return d.Result()
+		return nil
 	})
 }
 

@@ -54,9 +54,7 @@ func (d *derivation) setDerivedOption(o parse.Option) (err error) {
 		n, err = countUpTo(o, 10*matview.DefaultBudget)
 		g.Budget = int64(n)
 	case "ordered_by":
-		for name := range strings.SplitSeq(o.Value, ",") {
-			d.orderedBy = append(d.orderedBy, strings.TrimSpace(name))
-		}
+		d.orderedBy = append(d.orderedBy, nameList(o)...)
 	case "decode":
 		record := catalog.NewTopicTable("", catalog.Topic{}).Schema()
 		for name := range strings.SplitSeq(o.Value, ",") {
@@ -67,9 +65,7 @@ func (d *derivation) setDerivedOption(o parse.Option) (err error) {
 			g.Decoded = append(g.Decoded, int64(record.Columns[i].ID))
 		}
 	case "force":
-		if d.force, err = strconv.ParseBool(strings.ToLower(o.Value)); err != nil {
-			return invalidOption(o, "true or false")
-		}
+		d.force, err = boolean(o)
 	default:
 		return d.setOption(d.table, o)
 	}

@@ -22,54 +22,53 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// DropTable runs DROP TABLE. It refuses to drop a table that views or live queries read, except
-// with CASCADE, which drops them too.
-func (e *Engine) DropTable(ctx context.Context, of call.Statement, once write.Once, st parse.DropTable) (result.Summary, error) {
-	if st.Noun == "topic" {
-		if err := checkTopicSchema(st.Table); err != nil {
+// Drop runs DROP TABLE, VIEW, TYPE or SCHEMA for one object.
+func (e *Engine) Drop(ctx context.Context, of call.Statement, once write.Once, st parse.Statement) (result.Summary, error) {
+	if x, ok := st.(parse.DropTable); ok && x.Noun == "topic" {
+		if err := checkTopicSchema(x.Table); err != nil {
 			return result.Summary{}, err
 		}
 	}
 	s := &statement{e, of, once}
-	return s.drop(ctx, s.dropTable(st))
+	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return s.dropOne(c, st, false) })
 }
 
-func (s *statement) dropTable(st parse.DropTable) change {
-	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)
-		isView := c.StoredView(s.NamespaceOf(st.Table), st.Table.Name) != nil
-		if st.IfExists && isUnknownTable(err) && (!isView || !s.Translated) {
-			return nil, nil
-		}
-		if isView {
-			return nil, s.withState(problem.New(problem.Unsupported, "%s is a view", st.Table).WithHint("use DROP VIEW"), wrongObjectType)
-		}
-		if err == nil {
-			err = authorize.For(c, s.Caller).RequireOwner(t.Object())
-		}
-		if err != nil {
-			return nil, call.At(err, st.Table.Position)
-		}
-		if t.Noun() != cmp.Or(st.Noun, "table") && (st.Noun != "topic" || t.Topic == nil) {
-			return nil, s.withState(errWrongDrop(t), wrongObjectType)
-		}
-		if err := policy.CheckTable(c, t); err != nil {
-			return nil, err
-		}
-		d := ddl.Edit(c).DropTable(t, st.Cascade)
-		if err := d.Err(); err != nil {
-			return nil, err
-		}
-		ids, err := s.liveQueriesOf(t)
-		if err != nil {
-			return nil, err
-		}
-		if len(ids) > 0 && !st.Cascade {
-			return nil, problem.New(problem.DependentObjects, "%s is read by live queries: %s", t.QualifiedName(), some(ids)).
-				WithHint("end them with KILL LIVE QUERY, or use DROP %s ... CASCADE", strings.ToUpper(t.Noun()))
-		}
-		return d.Add(removeLiveQueries(c, ids)).Result()
+// dropTable refuses to drop a table that views or live queries read, except with CASCADE, which
+// drops them too.
+func (s *statement) dropTable(c *catalog.Catalog, st parse.DropTable) ([]mutation.Mutation, error) {
+	t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)
+	isView := c.StoredView(s.NamespaceOf(st.Table), st.Table.Name) != nil
+	if st.IfExists && isUnknownTable(err) && (!isView || !s.Translated) {
+		return nil, nil
 	}
+	if isView {
+		return nil, s.withState(problem.New(problem.Unsupported, "%s is a view", st.Table).WithHint("use DROP VIEW"), wrongObjectType)
+	}
+	if err == nil {
+		err = authorize.For(c, s.Caller).RequireOwner(t.Object())
+	}
+	if err != nil {
+		return nil, call.At(err, st.Table.Position)
+	}
+	if t.Noun() != cmp.Or(st.Noun, "table") && (st.Noun != "topic" || t.Topic == nil) {
+		return nil, s.withState(errWrongDrop(t), wrongObjectType)
+	}
+	if err := policy.CheckTable(c, t); err != nil {
+		return nil, err
+	}
+	d := ddl.Edit(c).DropTable(t, st.Cascade)
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	ids, err := s.liveQueriesOf(t)
+	if err != nil {
+		return nil, err
+	}
+	if len(ids) > 0 && !st.Cascade {
+		return nil, problem.New(problem.DependentObjects, "%s is read by live queries: %s", t.QualifiedName(), some(ids)).
+			WithHint("end them with KILL LIVE QUERY, or use DROP %s ... CASCADE", strings.ToUpper(t.Noun()))
+	}
+	return d.Add(removeLiveQueries(c, ids)).Result()
 }
 
 func errWrongDrop(t *catalog.Table) error {

@@ -2,6 +2,7 @@ package define
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -20,7 +21,7 @@ func (e *Engine) DropSeveral(ctx context.Context, of call.Statement, once write.
 	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		var tables []*catalog.Table
 		for _, one := range st.Drops {
-			if _, err := s.dropOne(one, false)(c); err != nil && !problem.Is(err, problem.DependentObjects) {
+			if _, err := s.dropOne(c, one, false); err != nil && !problem.Is(err, problem.DependentObjects) {
 				return nil, err
 			}
 			if x, ok := one.(parse.DropTable); ok {
@@ -48,7 +49,7 @@ func keysAmong(c *catalog.Catalog, tables []*catalog.Table) (keys []catalog.Tabl
 // dropIndependent drops the objects on which nothing depends, at least one, and returns the others.
 func (s *statement) dropIndependent(d *ddl.Editor, drops []parse.Statement) (rest []parse.Statement, _ error) {
 	for _, one := range drops {
-		all, err := s.dropOne(one, true)(d.Catalog)
+		all, err := s.dropOne(d.Catalog, one, true)
 		if problem.Is(err, problem.DependentObjects) && len(rest) < len(drops)-1 {
 			rest = append(rest, one)
 		} else if err := d.Add(all, err).Apply(); err != nil {
@@ -58,24 +59,24 @@ func (s *statement) dropIndependent(d *ddl.Editor, drops []parse.Statement) (res
 	return rest, nil
 }
 
-// dropOne returns the change for an element of parse.DropSeveral. lenient implies IF EXISTS.
-func (s *statement) dropOne(one parse.Statement, lenient bool) (f change) {
+// dropOne returns the mutations that drop one object. lenient implies IF EXISTS.
+func (s *statement) dropOne(c *catalog.Catalog, one parse.Statement, lenient bool) ([]mutation.Mutation, error) {
 	switch x := one.(type) {
 	case parse.DropTable:
 		x.IfExists = x.IfExists || lenient
-		f = s.dropTable(x)
+		return s.dropTable(c, x)
 	case parse.DropView:
 		x.IfExists = x.IfExists || lenient
-		f = s.dropView(x)
+		return s.dropView(c, x)
 	case parse.DropIndex:
 		x.IfExists = x.IfExists || lenient
-		f = s.dropIndex(x)
+		return s.dropIndex(c, x)
 	case parse.DropSchema:
 		x.IfExists = x.IfExists || lenient
-		f = s.dropSchema(x)
+		return s.dropSchema(c, x)
 	case parse.DropType:
 		x.IfExists = x.IfExists || lenient
-		f = s.dropType(x)
+		return s.dropType(c, x)
 	}
-	return f
+	return nil, fmt.Errorf("define: %T is not a DROP statement", one)
 }

@@ -76,26 +76,18 @@ func withLabel(enum *datum.Enum, st parse.AlterType) (*datum.Enum, error) {
 	return enum.WithLabel(st.Label, i)
 }
 
-// DropType runs DROP TYPE.
-func (e *Engine) DropType(ctx context.Context, of call.Statement, once write.Once, st parse.DropType) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.drop(ctx, s.dropType(st))
-}
-
-func (s *statement) dropType(st parse.DropType) change {
-	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		enum, err := s.enumToChange(c, st.Type)
-		if st.IfExists && problem.Is(err, problem.UnknownType) {
-			return nil, nil
-		}
-		if err == nil {
-			err = s.checkEnumUnused(c, enum, "")
-		}
-		if err != nil {
-			return nil, err
-		}
-		return ddl.Edit(c).DropEnum(enum).Result()
+func (s *statement) dropType(c *catalog.Catalog, st parse.DropType) ([]mutation.Mutation, error) {
+	enum, err := s.enumToChange(c, st.Type)
+	if st.IfExists && problem.Is(err, problem.UnknownType) {
+		return nil, nil
 	}
+	if err == nil {
+		err = s.checkEnumUnused(c, enum, "")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return ddl.Edit(c).DropEnum(enum).Result()
 }
 
 func (s *statement) enumToChange(c *catalog.Catalog, name *datum.Enum) (*datum.Enum, error) {

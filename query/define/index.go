@@ -7,7 +7,6 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -27,7 +26,7 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 		return result.Summary{}, err
 	}
 	exists, name := false, st.Name
-	position, err := s.propose(ctx, s.once, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownTable(c, st.Table)
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)
@@ -41,12 +40,11 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 		}
 		ms, err := s.createIndex(c, t, name, st.Key)
 		return ms, s.Locate(err)
-	}))
+	})
 	if err == nil && !exists && s.transaction() == nil {
 		err = s.builder.wait(ctx, s.NamespaceOf(st.Table), name)
-		position = s.Log.Position()
+		sum.Position = s.Log.Position()
 	}
-	sum := result.Summary{Position: position}
 	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Table), name); ix != nil && !exists && ix.IsUnused() {
 		sum.Warnings = []string{fmt.Sprintf("index %q is recorded but not used: only the leading columns and expressions of a btree or hash index speed up queries", name)}
 	}
@@ -101,24 +99,22 @@ func (e *Engine) DropIndex(ctx context.Context, of call.Statement, once write.On
 	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Index), st.Index.Name); ix != nil && st.Concurrently {
 		ctx = s.admitWriters(ctx)
 	}
-	return s.alter(ctx, s.dropIndex(st))
+	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return s.dropIndex(c, st) })
 }
 
-func (s *statement) dropIndex(st parse.DropIndex) change {
-	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		namespace := s.NamespaceOf(st.Index)
-		t, ix := c.Index(namespace, st.Index.Name)
-		switch {
-		case ix != nil && !ix.Primary && authorize.For(c, s.Caller).Sees(t):
-			if err := authorize.For(c, s.Caller).RequireOwner(t.Object()); err != nil {
-				return nil, err
-			}
-			return ddl.Edit(c).DropIndex(t, ix, s.Now).Result()
-		case t.KeyNamed(st.Index.Name) != nil && authorize.For(c, s.Caller).Sees(t):
-			return s.dropUniqueIndex(c, t, st)
-		case st.IfExists:
-			return nil, nil
+func (s *statement) dropIndex(c *catalog.Catalog, st parse.DropIndex) ([]mutation.Mutation, error) {
+	namespace := s.NamespaceOf(st.Index)
+	t, ix := c.Index(namespace, st.Index.Name)
+	switch {
+	case ix != nil && !ix.Primary && authorize.For(c, s.Caller).Sees(t):
+		if err := authorize.For(c, s.Caller).RequireOwner(t.Object()); err != nil {
+			return nil, err
 		}
-		return nil, s.withState(problem.New(problem.UnknownTable, "index %q does not exist in schema %q", st.Index.Name, namespace).WithHint("SHOW INDEXES FROM table lists them"), undefinedObject)
+		return ddl.Edit(c).DropIndex(t, ix, s.Now).Result()
+	case t.KeyNamed(st.Index.Name) != nil && authorize.For(c, s.Caller).Sees(t):
+		return s.dropUniqueIndex(c, t, st)
+	case st.IfExists:
+		return nil, nil
 	}
+	return nil, s.withState(problem.New(problem.UnknownTable, "index %q does not exist in schema %q", st.Index.Name, namespace).WithHint("SHOW INDEXES FROM table lists them"), undefinedObject)
 }

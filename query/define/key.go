@@ -245,8 +245,7 @@ func (a *alteration) dropReferrers(c *catalog.Catalog, cascade bool) error {
 	if cascade {
 		return nil
 	}
-	err := ddl.Edit(c).DropForeignKeys(lost, false).Err()
-	return err
+	return ddl.Edit(c).DropForeignKeys(lost, false).Err()
 }
 
 // dropUniqueIndex returns the mutations of DROP INDEX for a key of t.

@@ -23,9 +23,7 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 			return invalidOption(o, "a number of at least 1")
 		}
 	case "partition_by":
-		for part := range strings.SplitSeq(o.Value, ",") {
-			def.Options.PartitionBy = append(def.Options.PartitionBy, strings.TrimSpace(part))
-		}
+		def.Options.PartitionBy = append(def.Options.PartitionBy, nameList(o)...)
 	case "sharding":
 		if def.Options.Sharding = o.Value; o.Value != "" && e.CheckSharding != nil {
 			return e.CheckSharding(o.Value)
@@ -41,9 +39,7 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 	case "history":
 		def.Options.History, err = history(o)
 	case "private_history":
-		if def.Options.PrivateHistory, err = strconv.ParseBool(strings.ToLower(o.Value)); err != nil {
-			return invalidOption(o, "true or false")
-		}
+		def.Options.PrivateHistory, err = boolean(o)
 	case "storage":
 		def.Options.Storage, err = e.storageName(o)
 	case "retention_bytes":
@@ -55,9 +51,7 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 		}
 		def.Options.FlushRows = limit.Count(rows)
 	case "dead_letters":
-		if def.Options.DeadLetters, err = strconv.ParseBool(strings.ToLower(o.Value)); err != nil {
-			return invalidOption(o, "true or false")
-		}
+		def.Options.DeadLetters, err = boolean(o)
 	default:
 		if parse.IsStorageParameter(o.Name) {
 			break
@@ -127,27 +121,30 @@ func Duration(o parse.Option) (limit.Duration, error) {
 		fields = []string{number, strings.TrimPrefix(fields[0], number)}
 	}
 	n, err := strconv.ParseInt(fields[0], 10, 64)
-	unit := unitOf(strings.TrimSuffix(strings.ToLower(fields[len(fields)-1]), "s"))
+	unit := durationUnits[strings.TrimSuffix(strings.ToLower(fields[len(fields)-1]), "s")]
 	if err != nil || len(fields) != 2 || unit == 0 || n < 0 || n > int64(1<<62)/int64(unit) {
 		return 0, invalidOption(o, "a duration").WithHint("write '36h', '7 days' or a number of seconds")
 	}
 	return limit.Duration(time.Duration(n) * unit), nil
 }
 
-func unitOf(name string) time.Duration {
-	switch name {
-	case "millisecond":
-		return time.Millisecond
-	case "", "second", "sec":
-		return time.Second
-	case "minute", "min":
-		return time.Minute
-	case "hour", "h":
-		return time.Hour
-	case "day", "d":
-		return 24 * time.Hour
-	case "week", "w":
-		return 7 * 24 * time.Hour
+var durationUnits = map[string]time.Duration{
+	"millisecond": time.Millisecond, "": time.Second, "second": time.Second, "sec": time.Second,
+	"minute": time.Minute, "min": time.Minute, "hour": time.Hour, "h": time.Hour,
+	"day": 24 * time.Hour, "d": 24 * time.Hour, "week": 7 * 24 * time.Hour, "w": 7 * 24 * time.Hour,
+}
+
+func boolean(o parse.Option) (bool, error) {
+	b, err := strconv.ParseBool(strings.ToLower(o.Value))
+	if err != nil {
+		return false, invalidOption(o, "true or false")
 	}
-	return 0
+	return b, nil
+}
+
+func nameList(o parse.Option) (names []string) {
+	for name := range strings.SplitSeq(o.Value, ",") {
+		names = append(names, strings.TrimSpace(name))
+	}
+	return names
 }

@@ -59,12 +59,7 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 				return nil, problem.New(problem.DuplicatePolicy, "policy %q for table %q already exists", st.Rename, t.Name)
 			}
 			p.Name = st.Rename
-			gone, err := dropPolicyRow(c, old)
-			if err != nil {
-				return nil, err
-			}
-			ms, err := s.putPolicy(c, mutation.Insert, &p, parse.Part{}, parse.Part{})
-			return append(ms, gone), err
+			return ddl.Edit(c).Add(s.putPolicy(c, mutation.Insert, &p, parse.Part{}, parse.Part{})).Add(dropPolicyRow(c, old)).Result()
 		}
 		if st.HasTo {
 			p.To = s.roles(st.To)
@@ -94,11 +89,7 @@ func (e *Engine) DropPolicy(ctx context.Context, of call.Statement, once write.O
 			return nil, err
 		}
 		ms, _, err := s.secure(c, t)
-		if err != nil {
-			return nil, err
-		}
-		m, err := dropPolicyRow(c, p)
-		return append(ms, m), err
+		return ddl.Edit(c).Add(ms, err).Add(dropPolicyRow(c, p)).Result()
 	})
 }
 
@@ -194,7 +185,8 @@ func (s *statement) putPolicy(c *catalog.Catalog, op mutation.Op, p *rights.Poli
 	return []mutation.Mutation{m}, err
 }
 
-func dropPolicyRow(c *catalog.Catalog, p *rights.Policy) (mutation.Mutation, error) {
-	return c.TableByID(catalog.SystemPolicies).
+func dropPolicyRow(c *catalog.Catalog, p *rights.Policy) ([]mutation.Mutation, error) {
+	m, err := c.TableByID(catalog.SystemPolicies).
 		KeyMutation(mutation.Remove, []datum.Value{datum.IntOf(datum.BigInt, int64(p.Table)), datum.TextOf(p.Name)})
+	return []mutation.Mutation{m}, err
 }

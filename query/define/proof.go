@@ -78,8 +78,7 @@ func (p *proofs) settle(t *catalog.Table, a *ddl.Alteration, names []string) err
 	for _, g := range all {
 		checked := slices.ContainsFunc(p.wanted, func(w guarded) bool { return bytes.Equal(w.unaltered, g.unaltered) })
 		if !checked || t.ID != p.table || p.transaction() == nil && !p.enforces(t, g) {
-			return problem.New(problem.VersionConflict, "%s was altered while its rows were checked", t.QualifiedName()).
-				WithHint("repeat the statement")
+			return errAltered(t)
 		}
 	}
 	return nil

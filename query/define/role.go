@@ -1,6 +1,7 @@
 package define
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -166,14 +167,9 @@ func onlyPassword(o parse.RoleOptions) bool {
 
 // setRole applies the options of a statement, but for the password, to a role.
 func (s *statement) setRole(r *rights.Role, o parse.RoleOptions) error {
-	for _, f := range []struct {
-		from *bool
-		to   *bool
-	}{{o.CanLogin, &r.CanLogin}, {o.Superuser, &r.Superuser}, {o.AllRows, &r.AllRows}} {
-		if f.from != nil {
-			*f.to = *f.from
-		}
-	}
+	r.CanLogin = *cmp.Or(o.CanLogin, &r.CanLogin)
+	r.Superuser = *cmp.Or(o.Superuser, &r.Superuser)
+	r.AllRows = *cmp.Or(o.AllRows, &r.AllRows)
 	if o.ValidUntil != nil {
 		r.ValidUntil = 0
 		if *o.ValidUntil != "" {

@@ -43,30 +43,22 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 	})
 }
 
-// DropSchema runs DROP SCHEMA.
-func (e *Engine) DropSchema(ctx context.Context, of call.Statement, once write.Once, st parse.DropSchema) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.drop(ctx, s.dropSchema(st))
-}
-
-func (s *statement) dropSchema(st parse.DropSchema) change {
-	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		if st.IfExists && !c.HasNamespace(st.Name) {
-			return nil, nil
-		}
-		if err := authorize.For(c, s.Caller).RequireOwner(rights.Object{Schema: st.Name}); err != nil {
-			return nil, err
-		}
-		if err := checkPoliciesOn(c, st.Name); err != nil {
-			return nil, err
-		}
-		for _, enum := range c.EnumsIn(st.Name) {
-			if err := s.checkEnumUnused(c, enum, st.Name); err != nil {
-				return nil, err
-			}
-		}
-		return ddl.Edit(c).DropNamespace(st.Name, st.Cascade).Result()
+func (s *statement) dropSchema(c *catalog.Catalog, st parse.DropSchema) ([]mutation.Mutation, error) {
+	if st.IfExists && !c.HasNamespace(st.Name) {
+		return nil, nil
 	}
+	if err := authorize.For(c, s.Caller).RequireOwner(rights.Object{Schema: st.Name}); err != nil {
+		return nil, err
+	}
+	if err := checkPoliciesOn(c, st.Name); err != nil {
+		return nil, err
+	}
+	for _, enum := range c.EnumsIn(st.Name) {
+		if err := s.checkEnumUnused(c, enum, st.Name); err != nil {
+			return nil, err
+		}
+	}
+	return ddl.Edit(c).DropNamespace(st.Name, st.Cascade).Result()
 }
 
 // checkPoliciesOn returns an error if policies in other schemas read tables of one that is dropped.

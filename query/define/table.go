@@ -8,7 +8,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -86,9 +85,6 @@ func (s *statement) definition(ctx context.Context, st parse.CreateTable) (*cata
 		}
 	}
 	if def.Kind == catalog.Events {
-		if identity.IsTemporary(def.Namespace) { // it has only one writer
-			def.Partitions = cmp.Or(def.Partitions, 1)
-		}
 		def.Partitions = cmp.Or(def.Partitions, 1) // one partition orders all events
 		keepEvents(def)
 		if err := s.Writer.Require(ctx, feature.DerivedTables, "an event table"); err != nil {

@@ -151,10 +151,7 @@ func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
 	if table == nil || q == nil {
 		return
 	}
-	var types []datum.Type
-	for _, item := range q.Items {
-		types = append(types, typesOf(item, table.Schema())...)
-	}
+	types := declaredTypes(q.Items, table.Schema())
 	if len(types) != len(columns) {
 		return
 	}
@@ -163,26 +160,6 @@ func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
 			columns[i].Type = t
 		}
 	}
-}
-
-// typesOf returns the declared types of the columns that an item of a select list stands for; that
-// of an expression is the zero Type.
-func typesOf(item parse.SelectItem, schema *row.Schema) []datum.Type {
-	if !item.Star {
-		if c, ok := item.Expr.(expr.Column); ok {
-			if place, ok := schema.Column(c.Name); ok {
-				return []datum.Type{schema.Columns[place].Type}
-			}
-		}
-		return make([]datum.Type, 1)
-	}
-	var types []datum.Type
-	for _, c := range schema.Columns {
-		if !c.Hidden {
-			types = append(types, c.Type)
-		}
-	}
-	return types
 }
 
 // columnType returns the type in which a table stores a column of a query.
@@ -208,4 +185,25 @@ func storedType(name string) (datum.Type, error) {
 		return datum.Type{Kind: datum.Decimal, Precision: 20}, nil
 	}
 	return datum.ParseType(name)
+}
+
+// declaredTypes returns a type for each result column of a select list: the declared type for a
+// column of schema, and the zero Type for any other expression.
+func declaredTypes(items []parse.SelectItem, schema *row.Schema) (types []datum.Type) {
+	for _, item := range items {
+		column, isColumn := item.Expr.(expr.Column)
+		switch place, exists := schema.Column(column.Name); {
+		case item.Star:
+			for _, c := range schema.Columns {
+				if !c.Hidden {
+					types = append(types, c.Type)
+				}
+			}
+		case isColumn && exists:
+			types = append(types, schema.Columns[place].Type)
+		default:
+			types = append(types, datum.Type{})
+		}
+	}
+	return types
 }

@@ -2,7 +2,6 @@ package define
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -94,9 +93,7 @@ func (s *statement) setToken(t *rights.Token, options []parse.Option) (err error
 	for _, o := range options {
 		switch o.Name {
 		case "schemas":
-			for name := range strings.SplitSeq(o.Value, ",") {
-				t.Scope.Schemas = append(t.Scope.Schemas, strings.TrimSpace(name))
-			}
+			t.Scope.Schemas = append(t.Scope.Schemas, nameList(o)...)
 		case "privileges":
 			const most = identity.OnSchemas | identity.Monitor | identity.Impersonate
 			if t.Scope.Access, err = identity.ParseAccess(o.Value); err == nil && t.Scope.Access&^most != 0 {

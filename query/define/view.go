@@ -118,10 +118,7 @@ func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st p
 // keepDeclared gives those columns of a query that are plain columns of its table the types that
 // they are declared with there: VARCHAR(5), not TEXT.
 func keepDeclared(shown []catalog.ViewColumn, items []parse.SelectItem, s *row.Schema) {
-	var types []datum.Type
-	for _, item := range items {
-		types = append(types, typesOf(item, s)...)
-	}
+	types := declaredTypes(items, s)
 	for i := range shown {
 		if len(types) == len(shown) && types[i].Kind != datum.Null {
 			shown[i].Type = types[i].Declared()
@@ -145,30 +142,22 @@ func viewColumns(shown []catalog.ViewColumn, names []string) ([]catalog.ViewColu
 	return shown, nil
 }
 
-// DropView runs DROP VIEW.
-func (e *Engine) DropView(ctx context.Context, of call.Statement, once write.Once, st parse.DropView) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.drop(ctx, s.dropView(st))
-}
-
-func (s *statement) dropView(st parse.DropView) change {
-	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		namespace := s.NamespaceOf(st.View)
-		if v := c.StoredView(namespace, st.View.Name); v != nil {
-			if err := authorize.For(c, s.Caller).RequireOwner(v.Object()); err != nil {
-				return nil, err
-			}
-			return ddl.Edit(c).DropView(v, st.Cascade).Result()
+func (s *statement) dropView(c *catalog.Catalog, st parse.DropView) ([]mutation.Mutation, error) {
+	namespace := s.NamespaceOf(st.View)
+	if v := c.StoredView(namespace, st.View.Name); v != nil {
+		if err := authorize.For(c, s.Caller).RequireOwner(v.Object()); err != nil {
+			return nil, err
 		}
-		t, err := c.Table(namespace, st.View.Name)
-		switch {
-		case err == nil:
-			return nil, s.withState(errWrongDrop(t), wrongObjectType)
-		case st.IfExists:
-			return nil, nil
-		case problem.Is(err, problem.UnknownTable):
-			return nil, problem.New(problem.UnknownTable, "view %s.%s does not exist", namespace, st.View.Name).WithHint("%s", problem.As(err).Hint)
-		}
-		return nil, err
+		return ddl.Edit(c).DropView(v, st.Cascade).Result()
 	}
+	t, err := c.Table(namespace, st.View.Name)
+	switch {
+	case err == nil:
+		return nil, s.withState(errWrongDrop(t), wrongObjectType)
+	case st.IfExists:
+		return nil, nil
+	case problem.Is(err, problem.UnknownTable):
+		return nil, problem.New(problem.UnknownTable, "view %s.%s does not exist", namespace, st.View.Name).WithHint("%s", problem.As(err).Hint)
+	}
+	return nil, err
 }

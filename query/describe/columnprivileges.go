@@ -8,23 +8,8 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 )
-
-// grantedColumn returns the column that a grant names with its table. The column is nil if there is
-// none.
-func grantedColumn(c *catalog.Catalog, g *rights.Grant) (*catalog.Table, *row.Column) {
-	t := c.TableByID(g.Table)
-	if t == nil {
-		return nil, nil
-	}
-	columns := t.Schema().Columns
-	if i := slices.IndexFunc(columns, func(column row.Column) bool { return column.ID == g.Column }); i >= 0 {
-		return t, &columns[i]
-	}
-	return t, nil
-}
 
 // columnPrivileges returns the rows of information_schema.column_privileges: one for each privilege
 // that a role was granted on a column, directly or on its table or schema.
@@ -42,11 +27,7 @@ func columnPrivileges(c *catalog.Catalog) (rows [][]datum.Value) {
 						continue
 					}
 					listed[g.Role] |= a
-					grantable := "NO"
-					if g.Access&identity.Own != 0 {
-						grantable = "YES"
-					}
-					rows = append(rows, textsOf(g.By, g.Role, duck.Catalog, t.Namespace, t.Name, column.Name, a.String(), grantable))
+					rows = append(rows, textsOf(g.By, g.Role, duck.Catalog, t.Namespace, t.Name, column.Name, a.String(), yesNo(g.Access&identity.Own != 0)))
 				}
 			}
 		}

@@ -19,16 +19,9 @@ func checksText(t *catalog.Table, column string) datum.Value {
 		if c.NotNull != "" && !c.Unproven || c.Guard != nil || !slices.Contains(c.Columns(t.Schema()), column) {
 			continue
 		}
-		text := c.Name + ": " + Condition(c)
-		if c.Unproven {
-			text += " NOT VALID"
-		}
-		all = append(all, text)
+		all = append(all, c.Name+": "+Condition(c)+either(c.Unproven, " NOT VALID", ""))
 	}
-	if len(all) == 0 {
-		return datum.Value{}
-	}
-	return datum.TextOf(strings.Join(all, "; "))
+	return nonEmpty(strings.Join(all, "; "))
 }
 
 // defaultText prints a column's default as SQL, NULL if it has none.

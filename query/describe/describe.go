@@ -98,10 +98,7 @@ func indexState(ix *catalog.Index) string {
 	if ix.IsUnused() {
 		return "unused"
 	}
-	if ix.Usable() {
-		return "ready"
-	}
-	return "building"
+	return either(ix.Usable(), "ready", "building")
 }
 
 // indexedColumns lists the columns of an index that users know of.
@@ -143,11 +140,7 @@ func (e *Engine) Describe(st call.Statement, name parse.TableName) (result.Table
 		if c.Hidden {
 			continue
 		}
-		null, key := "YES", keyText(t, i)
-		if t.IsNotNull(i) {
-			null = "NO"
-		}
-		out.Rows = append(out.Rows, append(textsOf(c.Name, c.Type.Declared(), null), key, currentDefault(catalog, c), checksText(t, c.Name)))
+		out.Rows = append(out.Rows, append(textsOf(c.Name, c.Type.Declared(), yesNo(!t.IsNotNull(i))), keyText(t, i), currentDefault(catalog, c), checksText(t, c.Name)))
 	}
 	return out, nil
 }

@@ -17,10 +17,7 @@ func schemata(c *catalog.Catalog) (rows [][]datum.Value) {
 
 func schemaTables(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
-		kind := "BASE TABLE"
-		if t.IsMaterialized() {
-			kind = "MATERIALIZED VIEW"
-		}
+		kind := either(t.IsMaterialized(), "MATERIALIZED VIEW", "BASE TABLE")
 		rows = append(rows, textsOf(duck.Catalog, t.Namespace, t.Name, kind))
 	}
 	for _, v := range c.StoredViews() {
@@ -44,10 +41,7 @@ func schemaColumns(c *catalog.Catalog) (rows [][]datum.Value) {
 				continue
 			}
 			place++
-			null := "YES"
-			if t.IsNotNull(i) {
-				null = "NO"
-			}
+			null := yesNo(!t.IsNotNull(i))
 			rows = append(rows, append([]datum.Value{
 				datum.TextOf(duck.Catalog), datum.TextOf(t.Namespace), datum.TextOf(t.Name), datum.TextOf(col.Name), integer(place),
 				standardDefault(c, col), datum.TextOf(null), datum.TextOf(col.Type.Declared()),

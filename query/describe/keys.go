@@ -54,13 +54,6 @@ func constraintRow(t *catalog.Table, name string, more ...string) []datum.Value 
 	return append(textsOf(duck.Catalog, t.Namespace, name, duck.Catalog, t.Namespace, t.Name), textsOf(more...)...)
 }
 
-func either(condition bool, yes, no string) string {
-	if condition {
-		return yes
-	}
-	return no
-}
-
 func systemConstraints(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		for _, k := range t.DeclaredKeys() {
@@ -76,7 +69,7 @@ func systemConstraints(c *catalog.Catalog) (rows [][]datum.Value) {
 
 func tableConstraints(c *catalog.Catalog) (rows [][]datum.Value) {
 	for t, k := range keyConstraints(c) {
-		rows = append(rows, constraintRow(t, k.Name, dump.KeyKind(k), either(k.Deferrable, "YES", "NO"), either(k.Deferred, "YES", "NO")))
+		rows = append(rows, constraintRow(t, k.Name, dump.KeyKind(k), yesNo(k.Deferrable), yesNo(k.Deferred)))
 	}
 	for _, t := range c.Tables() {
 		for _, k := range declaredChecks(t) {

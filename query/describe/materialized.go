@@ -64,16 +64,13 @@ func (s *System) statusRows(_ *materializer.View, r *materializer.ViewReport) ([
 	} else if r.Generation.Refresh > 0 {
 		kind = "refresh"
 	}
-	var position, message datum.Value
+	var position datum.Value
 	if !r.Position.IsZero() {
 		position = datum.TextOf(r.Position.String())
 	}
-	if r.Message != "" {
-		message = datum.TextOf(r.Message)
-	}
 	return [][]datum.Value{append(textsOf(r.Table.Namespace, r.Table.Name, kind, r.Condition),
 		position, datum.FloatOf(datum.Double, r.Lag(clock.Micros(s.Clock))), bigint(r.Pending),
-		bigint(r.Scanned), bigint(r.Rows), bigint(r.State), bigint(r.Errors), message, datum.TextOf(r.Generation.Query))}, nil
+		bigint(r.Scanned), bigint(r.Rows), bigint(r.State), bigint(r.Errors), nonEmpty(r.Message), datum.TextOf(r.Generation.Query))}, nil
 }
 
 func errorRows(v *materializer.View, r *materializer.ViewReport) (rows [][]datum.Value, _ error) {

@@ -1,10 +1,10 @@
 package describe
 
 import (
+	"cmp"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -19,25 +19,10 @@ func (e *Engine) showPolicies(st call.Statement, name parse.TableName) (result.T
 	}
 	out := result.Table{Columns: textColumns("name", "kind", "command", "roles", "using", "check")}
 	for _, p := range catalog.Rights().Policies(t.ID) {
-		kind, command, roles := "permissive", p.For.String(), strings.Join(p.To, ", ")
-		if p.Restrictive {
-			kind = "restrictive"
-		}
-		if p.For == identity.Select|identity.Write {
-			command = "ALL"
-		}
-		if roles == "" {
-			roles = "public"
-		}
-		row := textsOf(p.Name, kind, command, roles)
-		for _, condition := range []string{p.Using, p.Check} {
-			if condition == "" {
-				row = append(row, datum.Value{})
-			} else {
-				row = append(row, datum.TextOf(condition))
-			}
-		}
-		out.Rows = append(out.Rows, row)
+		kind := either(p.Restrictive, "restrictive", "permissive")
+		command := either(p.For == identity.Select|identity.Write, "ALL", p.For.String())
+		roles := cmp.Or(strings.Join(p.To, ", "), "public")
+		out.Rows = append(out.Rows, append(textsOf(p.Name, kind, command, roles), nonEmpty(p.Using), nonEmpty(p.Check)))
 	}
 	return out, nil
 }

@@ -83,11 +83,11 @@ func (e *Engine) showGrants(st call.Statement, role string) (result.Table, error
 		for _, g := range c.Rights().Grants(role) {
 			kind, name := c.Describe(g.On())
 			if g.Column != 0 {
-				_, column := grantedColumn(c, g)
-				if column == nil {
+				t := c.TableByID(g.Table)
+				if t == nil || t.Schema().ColumnByID(g.Column) < 0 {
 					continue
 				}
-				kind, name = "column", name+"."+column.Name
+				kind, name = "column", name+"."+t.Schema().Columns[t.Schema().ColumnByID(g.Column)].Name
 			}
 			out.Rows = append(out.Rows, textsOf(role, kind, name, authorize.Privileges(c, g), g.By))
 		}

@@ -92,11 +92,7 @@ func columnChanges(from, to row.Column) (changes []string) {
 		changes = append(changes, "ALTER TYPE "+b.SQL()+" ADD VALUE")
 	}
 	if from.NotNull != to.NotNull {
-		word := " DROP"
-		if to.NotNull {
-			word = " SET"
-		}
-		changes = append(changes, "ALTER "+name+word+" NOT NULL")
+		changes = append(changes, "ALTER "+name+either(to.NotNull, " SET", " DROP")+" NOT NULL")
 	}
 	if was, is := defaultText(from), defaultText(to); was.IsNull() != is.IsNull() || !is.IsNull() && was.Str() != is.Str() {
 		if is.IsNull() {

@@ -25,15 +25,12 @@ func sequenceTables() []*duck.Computed {
 
 func sequences(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, q := range c.Sequences() {
-		texts, cycles := []string{duck.Catalog, q.Namespace, q.Name, q.Type.String()}, "NO"
+		texts := []string{duck.Catalog, q.Namespace, q.Name, q.Type.String()}
 		for _, n := range []int64{q.Start, q.Counter.Min, q.Counter.Max, q.Counter.Increment} {
 			texts = append(texts, strconv.FormatInt(n, 10))
 		}
-		if q.Counter.Cycle {
-			cycles = "YES"
-		}
 		if !q.Identity { // as in PostgreSQL
-			rows = append(rows, textsOf(append(texts, cycles)...))
+			rows = append(rows, textsOf(append(texts, yesNo(q.Counter.Cycle))...))
 		}
 	}
 	return rows

@@ -41,14 +41,8 @@ func (s *System) storages(*catalog.Catalog) (rows [][]datum.Value) {
 	if s.Storages == nil {
 		return nil
 	}
-	size := func(n int64) datum.Value {
-		if n < 0 {
-			return datum.Value{}
-		}
-		return datum.IntOf(datum.BigInt, n)
-	}
 	for _, one := range s.Storages() {
-		rows = append(rows, append(textsOf(one.Name, one.Kind, one.Place), size(one.Bytes), size(one.Free), nonEmpty(one.Endpoint), nonEmpty(one.Error)))
+		rows = append(rows, append(textsOf(one.Name, one.Kind, one.Place), nonNegative(one.Bytes), nonNegative(one.Free), nonEmpty(one.Endpoint), nonEmpty(one.Error)))
 	}
 	return rows
 }
@@ -58,14 +52,8 @@ func (s *System) subscriptions(*catalog.Catalog) (rows [][]datum.Value) {
 		return nil
 	}
 	for _, one := range s.Subscriptions() {
-		row := append(textsOf(one.ID, one.Table, one.Owner), datum.BoolOf(one.Named), datum.BoolOf(one.Connected), datum.Value{}, datum.Value{})
-		if one.Position != "" {
-			row[5] = datum.TextOf(one.Position)
-		}
-		if one.Behind >= 0 {
-			row[6] = datum.IntOf(datum.BigInt, one.Behind)
-		}
-		rows = append(rows, row)
+		rows = append(rows, append(textsOf(one.ID, one.Table, one.Owner),
+			datum.BoolOf(one.Named), datum.BoolOf(one.Connected), nonEmpty(one.Position), nonNegative(one.Behind)))
 	}
 	return rows
 }

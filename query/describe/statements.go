@@ -44,13 +44,3 @@ func (s *System) statementStatistics(caller identity.Caller) (rows [][]datum.Val
 	}
 	return rows
 }
-
-func double(f float64) datum.Value { return datum.FloatOf(datum.Double, f) }
-
-// nonEmpty returns NULL for an empty text.
-func nonEmpty(s string) datum.Value {
-	if s == "" {
-		return datum.Value{}
-	}
-	return datum.TextOf(s)
-}

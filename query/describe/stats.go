@@ -69,11 +69,9 @@ func (e *Engine) showStats(ctx context.Context, st call.Statement, name parse.Ta
 }
 
 func (p *partitionStats) values() []datum.Value {
-	var out []datum.Value
-	for _, n := range []int64{p.rows, int64(p.start), int64(p.end), int64(p.flushed), p.logBytes, p.files, p.fileSize} {
-		out = append(out, datum.IntOf(datum.BigInt, n))
+	return []datum.Value{
+		bigint(p.rows), bigint(int64(p.start)), bigint(int64(p.end)), bigint(int64(p.flushed)), bigint(p.logBytes), bigint(p.files), bigint(p.fileSize),
 	}
-	return out
 }
 
 // Size returns the bytes of a table's data files and of its log on this node.

@@ -43,3 +43,30 @@ func fields(pairs ...any) []datum.Field {
 func integer(i int) datum.Value { return datum.IntOf(datum.Integer, int64(i)) }
 
 func bigint(i int64) datum.Value { return datum.IntOf(datum.BigInt, i) }
+
+func double(f float64) datum.Value { return datum.FloatOf(datum.Double, f) }
+
+// nonEmpty returns s, or NULL if it is empty.
+func nonEmpty(s string) datum.Value {
+	if s == "" {
+		return datum.Value{}
+	}
+	return datum.TextOf(s)
+}
+
+// nonNegative returns n, or NULL if it is negative.
+func nonNegative(n int64) datum.Value {
+	if n < 0 {
+		return datum.Value{}
+	}
+	return bigint(n)
+}
+
+func either(condition bool, yes, no string) string {
+	if condition {
+		return yes
+	}
+	return no
+}
+
+func yesNo(b bool) string { return either(b, "YES", "NO") }

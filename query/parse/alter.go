@@ -1,6 +1,8 @@
 package parse
 
 import (
+	"slices"
+
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -75,7 +77,7 @@ type Check struct {
 }
 
 func (t *translator) alterTable(s *pg.AlterTableStmt) (Statement, error) {
-	if changesOwner(s) {
+	if slices.ContainsFunc(s.Cmds, changesOwner) {
 		return t.alterOwner(s)
 	}
 	if s.Objtype != pg.ObjectType_OBJECT_TABLE && s.Objtype != pg.ObjectType_OBJECT_MATVIEW {

@@ -41,7 +41,6 @@ func (n *native) dropToken() Statement {
 }
 
 func (n *native) rotateTokenKey() Statement {
-	n.expect("key")
-	n.expect("rotate")
+	n.expect("key", "rotate")
 	return n.finish(RotateTokenKey{Revoke: n.accept("revoke")})
 }

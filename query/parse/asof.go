@@ -56,7 +56,7 @@ func (ts *tokens) asOf(text string, a, b, c Token) (m AsOf, ok bool, err error) 
 				at = len(text)
 			}
 			return m, false, problem.New(problem.SyntaxError, "AS OF %s takes a text, a parameter, or an expression in parentheses", strings.ToUpper(c.Text)).
-				At(charPosition(text, at))
+				At(CharPosition(text, at))
 		}
 		m.Value = text[value.Start:m.End]
 	case a.Is("at") && b.IsSymbol("("):
@@ -75,9 +75,7 @@ func (ts *tokens) asOf(text string, a, b, c Token) (m AsOf, ok bool, err error) 
 // IsAlias reports whether text can be the alias of a table: a name, AS and a name, or nothing.
 func IsAlias(text string) bool {
 	rest := scan(text)
+	rest.accept("as")
 	t := rest.next()
-	if t.Is("as") {
-		t = rest.next()
-	}
 	return t.Kind == TokenEnd || t.Name() != "" && len(rest) == 0
 }

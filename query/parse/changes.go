@@ -52,7 +52,7 @@ func (ts tokens) beginsCTEBody() bool {
 
 func changesCall(text string, word Token, arguments []tokens) (c Changes, name Part, err error) {
 	invalid := problem.New(problem.SyntaxError, "CHANGES takes the name of a table and the named arguments since and until").
-		WithHint("write CHANGES(orders, since => '2026-03-01 12:00:00+00')").At(charPosition(text, word.Start))
+		WithHint("write CHANGES(orders, since => '2026-03-01 12:00:00+00')").At(CharPosition(text, word.Start))
 	name = arguments[0].part()
 	if names, _, end := QualifiedName(text, name.Start); len(names) == 0 || end != name.End || slices.Contains(names, "*") {
 		return c, name, invalid

@@ -38,7 +38,7 @@ func constantWords(text string, statement tokens) (words []word, err error) {
 			var wrong error
 			if values, wrong = decodeStrings(escaped[i : i+1]); wrong != nil {
 				if err == nil {
-					err = invalidEscape(wrong).At(charPosition(text, constant[0].Start))
+					err = invalidEscape(wrong).At(CharPosition(text, constant[0].Start))
 				}
 				continue
 			}

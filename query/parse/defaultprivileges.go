@@ -23,13 +23,9 @@ func (t *translator) defaultPrivileges(s *pg.AlterDefaultPrivilegesStmt) (Statem
 		items := o.GetArg().GetList().GetItems()
 		if o.GetDefname() == "schemas" {
 			d.Schemas = append(d.Schemas, names(items)...)
-			continue
+		} else {
+			d.Creators = append(d.Creators, roles(items)...)
 		}
-		roles, err := t.roles(items)
-		if err != nil {
-			return nil, err
-		}
-		d.Creators = append(d.Creators, roles...)
 	}
 	switch s.Action.Objtype {
 	case pg.ObjectType_OBJECT_TABLE, pg.ObjectType_OBJECT_SEQUENCE:

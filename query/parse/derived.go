@@ -48,15 +48,12 @@ func (n *native) derived(word string) Statement {
 		n.expect("replace")
 	}
 	if c.Queue = word != "refresh" && n.accept("queue"); !c.Queue {
-		n.expect("materialized")
-		n.expect("view")
+		n.expect("materialized", "view")
 		noun = "materialized view"
 	}
 	switch word {
 	case "drop":
-		d := DropTable{Noun: noun, IfExists: n.ifExists(), Table: n.tableName()}
-		d.Cascade = !n.accept("restrict") && n.accept("cascade")
-		return n.finish(d)
+		return n.finish(DropTable{Noun: noun, IfExists: n.ifExists(), Table: n.tableName(), Cascade: n.cascade()})
 	case "alter":
 		return n.finish(Rebuild{View: n.tableName(), Cancel: n.accept("cancel")})
 	case "refresh":

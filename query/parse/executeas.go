@@ -12,8 +12,7 @@ func (ExecuteAs) statement() {}
 
 // executeAs reads AS USER 'user' (statements).
 func (n *native) executeAs() Statement {
-	n.expect("as")
-	n.expect("user")
+	n.expect("as", "user")
 	x := ExecuteAs{User: n.literal()}
 	x.Statements = n.inBrackets()
 	if n.err == nil && x.User == "" {

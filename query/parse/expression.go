@@ -166,20 +166,20 @@ func (t *translator) boolean(b *pg.BoolExpr) (expr.Node, error) {
 	case pg.BoolExprType_NOT_EXPR:
 		return expr.Unary{Op: "NOT", X: args[0]}, nil
 	case pg.BoolExprType_OR_EXPR:
-		return fold("OR", args), nil
+		return Balanced("OR", args), nil
 	default:
-		return fold("AND", args), nil
+		return Balanced("AND", args), nil
 	}
 }
 
-// fold joins args with op as a balanced tree, so that a long list of ANDs or ORs does not become a
+// Balanced joins args with op as a balanced tree, so that a long list of ANDs or ORs does not become a
 // deep tree.
-func fold(op string, args []expr.Node) expr.Node {
+func Balanced(op string, args []expr.Node) expr.Node {
 	if len(args) == 1 {
 		return args[0]
 	}
 	half := len(args) / 2
-	return expr.Binary{Op: op, L: fold(op, args[:half]), R: fold(op, args[half:])}
+	return expr.Binary{Op: op, L: Balanced(op, args[:half]), R: Balanced(op, args[half:])}
 }
 
 func (t *translator) nullTest(n *pg.NullTest) (expr.Node, error) {
@@ -195,20 +195,13 @@ func (t *translator) booleanTest(b *pg.BooleanTest) (expr.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch b.Booltesttype {
-	case pg.BoolTestType_IS_TRUE:
-		return expr.Unary{Op: "IS TRUE", X: x}, nil
-	case pg.BoolTestType_IS_NOT_TRUE:
-		return expr.Unary{Op: "IS NOT TRUE", X: x}, nil
-	case pg.BoolTestType_IS_FALSE:
-		return expr.Unary{Op: "IS FALSE", X: x}, nil
-	case pg.BoolTestType_IS_NOT_FALSE:
-		return expr.Unary{Op: "IS NOT FALSE", X: x}, nil
-	case pg.BoolTestType_IS_UNKNOWN:
-		return expr.Unary{Op: "IS NULL", X: x}, nil
-	default:
-		return expr.Unary{Op: "IS NOT NULL", X: x}, nil
-	}
+	return expr.Unary{Op: booleanTests[b.Booltesttype], X: x}, nil
+}
+
+var booleanTests = map[pg.BoolTestType]string{
+	pg.BoolTestType_IS_TRUE: "IS TRUE", pg.BoolTestType_IS_NOT_TRUE: "IS NOT TRUE",
+	pg.BoolTestType_IS_FALSE: "IS FALSE", pg.BoolTestType_IS_NOT_FALSE: "IS NOT FALSE",
+	pg.BoolTestType_IS_UNKNOWN: "IS NULL", pg.BoolTestType_IS_NOT_UNKNOWN: "IS NOT NULL",
 }
 
 // element translates list[index].

@@ -94,7 +94,7 @@ func Locate(text, name string) int { return locate(text, Tokens(text), name) }
 func locate(text string, all iter.Seq[Token], name string) int {
 	for t := range all {
 		if (t.Kind == TokenWord || t.Kind == TokenQuoted) && t.Name() == name {
-			return charPosition(text, t.Start)
+			return CharPosition(text, t.Start)
 		}
 	}
 	return 0
@@ -108,7 +108,7 @@ func LocateText(text, value string) int {
 			continue
 		}
 		if v, ok := LiteralAt(text, t.Start); ok && v.Str() == value {
-			return charPosition(text, t.Start)
+			return CharPosition(text, t.Start)
 		}
 	}
 	return 0

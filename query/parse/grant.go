@@ -47,11 +47,7 @@ func (t *translator) grant(s *pg.GrantStmt) (Statement, error) {
 	if s.GrantOption {
 		return nil, problem.New(problem.Unsupported, "there is no GRANT OPTION: owners and administrators grant").At(1)
 	}
-	g := Grant{Revoke: !s.IsGrant, InAll: s.Targtype == pg.GrantTargetType_ACL_TARGET_ALL_IN_SCHEMA}
-	var err error
-	if g.Roles, err = t.roles(s.Grantees); err != nil {
-		return nil, err
-	}
+	g := Grant{Revoke: !s.IsGrant, InAll: s.Targtype == pg.GrantTargetType_ACL_TARGET_ALL_IN_SCHEMA, Roles: roles(s.Grantees)}
 	if s.Objtype == pg.ObjectType_OBJECT_SEQUENCE {
 		return t.grantOnSequences(g, s)
 	}
@@ -74,6 +70,7 @@ func (t *translator) grant(s *pg.GrantStmt) (Statement, error) {
 		most = identity.OnSchemas
 		g.Usage = slices.ContainsFunc(s.Privileges, func(n *pg.Node) bool { return n.GetAccessPriv().GetPrivName() == "usage" })
 	}
+	var err error
 	g.Access, err = t.privileges(s.Privileges, most&^identity.Own)
 	if s.IsGrant && len(s.Privileges) == 0 {
 		g.Access &^= identity.History // it is granted only by name
@@ -138,41 +135,34 @@ func (t *translator) privileges(list []*pg.Node, most identity.Access) (identity
 }
 
 func (t *translator) grantRole(s *pg.GrantRoleStmt) (Statement, error) {
-	g := GrantRole{Revoke: !s.IsGrant}
+	g := GrantRole{Revoke: !s.IsGrant, Members: roles(s.GranteeRoles)}
 	if len(s.Opt) > 0 {
 		return nil, problem.New(problem.Unsupported, "GRANT of a role takes no options: administrators grant roles").At(1)
 	}
 	for _, n := range s.GrantedRoles {
 		g.Roles = append(g.Roles, n.GetAccessPriv().GetPrivName())
 	}
-	var err error
-	g.Members, err = t.roles(s.GranteeRoles)
-	return g, err
+	return g, nil
 }
 
 // CurrentUser stands for the caller where a role is named. It is no name that a role can have.
 const CurrentUser = "\x00current_user"
 
 // roles translates a list of the names of roles.
-func (t *translator) roles(list []*pg.Node) ([]string, error) {
-	var all []string
+func roles(list []*pg.Node) (all []string) {
 	for _, n := range list {
-		name, err := t.roleOf(n.GetRoleSpec())
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, name)
+		all = append(all, roleOf(n.GetRoleSpec()))
 	}
-	return all, nil
+	return all
 }
 
-func (t *translator) roleOf(r *pg.RoleSpec) (string, error) {
+func roleOf(r *pg.RoleSpec) string {
 	switch r.GetRoletype() {
 	case pg.RoleSpecType_ROLESPEC_CSTRING:
-		return r.Rolename, nil
+		return r.Rolename
 	case pg.RoleSpecType_ROLESPEC_PUBLIC:
-		return "public", nil
+		return "public"
 	default:
-		return CurrentUser, nil
+		return CurrentUser
 	}
 }

@@ -64,7 +64,7 @@ func checkIntervalCasts(text string, ts tokens) error {
 			last = ts[i+3]
 		}
 		if operand.Kind != TokenString || !fitsField(operand.Text, last) {
-			return problem.New(problem.Unsupported, "a cast to INTERVAL cannot have fields").At(charPosition(text, ts[i+1].Start)).
+			return problem.New(problem.Unsupported, "a cast to INTERVAL cannot have fields").At(CharPosition(text, ts[i+1].Start)).
 				WithHint("write INTERVAL '3 days', or n * INTERVAL '1 day'")
 		}
 	}

@@ -48,16 +48,13 @@ func (n *native) createTopic() Statement {
 }
 
 func (n *native) dropTopic() Statement {
-	d := DropTable{Noun: "topic", IfExists: n.ifExists(), Table: n.topicName()}
-	d.Cascade = !n.accept("restrict") && n.accept("cascade")
-	return n.finish(d)
+	return n.finish(DropTable{Noun: "topic", IfExists: n.ifExists(), Table: n.topicName(), Cascade: n.cascade()})
 }
 
 func (n *native) resetOffsets() Statement {
 	n.expect("group")
 	r := ResetOffsets{Group: n.constantOrParam()}
-	n.expect("reset")
-	n.expect("topic")
+	n.expect("reset", "topic")
 	if r.Topic = n.constantOrParam(); n.accept("partition") {
 		r.Partition = n.constantOrParam()
 	}

@@ -120,10 +120,7 @@ func (t *translator) indexElements(elements []*pg.Node, condition *pg.Node) (par
 // constraintModes reads what follows SET CONSTRAINTS.
 func (n *native) constraintModes(x Transaction) Statement {
 	if !n.accept("all") {
-		for x.Constraints = []TableName{n.tableName()}; n.err == nil && n.tok.IsSymbol(","); {
-			n.advance()
-			x.Constraints = append(x.Constraints, n.tableName())
-		}
+		x.Constraints = commaSeparated(n, n.tableName)
 	}
 	x.Deferred = n.tok.Is("deferred")
 	n.expectOne("deferred", "immediate")

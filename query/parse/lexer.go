@@ -4,6 +4,8 @@ import (
 	"iter"
 	"strings"
 	"unicode/utf8"
+
+	"kalamlog.dev/kalam/internal/format/ascii"
 )
 
 // Tokens iterates over the tokens of an SQL text by PostgreSQL's and DuckDB's lexical rules. It
@@ -54,7 +56,7 @@ func (l *lexer) skipSpace() bool {
 	for l.pos < len(l.src) {
 		rest := l.src[l.pos:]
 		switch {
-		case isSpace(rest[0]):
+		case ascii.IsSpace(rest[0]):
 			l.pos++
 		case strings.HasPrefix(rest, "--"):
 			l.skipLine()
@@ -114,7 +116,7 @@ func (l *lexer) scan() TokenKind {
 	case isWordStart(c):
 		l.run(isWordPart)
 		return TokenWord
-	case isDigit(c) || c == '.' && isDigit(l.at(1)):
+	case ascii.IsDigit(c) || c == '.' && ascii.IsDigit(l.at(1)):
 		l.number()
 		return TokenNumber
 	case c == '/' && l.at(1) == '/':
@@ -153,7 +155,7 @@ func continues(gap string) bool {
 	for l := (lexer{src: gap}); l.pos < len(gap); l.pos++ {
 		if strings.HasPrefix(gap[l.pos:], "--") {
 			l.skipLine()
-		} else if !isSpace(gap[l.pos]) {
+		} else if !ascii.IsSpace(gap[l.pos]) {
 			return false
 		}
 	}
@@ -164,8 +166,8 @@ func continues(gap string) bool {
 func (l *lexer) dollar() TokenKind {
 	start := l.pos
 	l.pos++
-	if isDigit(l.at(0)) {
-		l.run(isDigit)
+	if ascii.IsDigit(l.at(0)) {
+		l.run(ascii.IsDigit)
 		return TokenParam
 	}
 	l.run(func(c byte) bool { return isWordPart(c) && c != '$' })
@@ -197,7 +199,7 @@ func (l *lexer) number() {
 		l.digits()
 	}
 	if c := l.at(0); c == 'e' || c == 'E' {
-		if d := l.at(1); isDigit(d) || (d == '-' || d == '+') && isDigit(l.at(2)) {
+		if d := l.at(1); ascii.IsDigit(d) || (d == '-' || d == '+') && ascii.IsDigit(l.at(2)) {
 			l.pos += 2
 			l.digits()
 		}
@@ -206,7 +208,7 @@ func (l *lexer) number() {
 
 // digits scans digits, between which there may be underscores.
 func (l *lexer) digits() {
-	for l.run(isDigit); l.at(0) == '_' && isDigit(l.at(1)); l.run(isDigit) {
+	for l.run(ascii.IsDigit); l.at(0) == '_' && ascii.IsDigit(l.at(1)); l.run(ascii.IsDigit) {
 		l.pos++
 	}
 }
@@ -225,13 +227,7 @@ func (l *lexer) at(n int) byte {
 	return l.src[l.pos+n]
 }
 
-func isSpace(c byte) bool {
-	return c == ' ' || c == '\t' || c == '\n' || c == '\r' || c == '\f' || c == '\v'
-}
-
-func isDigit(c byte) bool { return c >= '0' && c <= '9' }
-
-func isHexDigit(c byte) bool { return isDigit(c) || c|0x20 >= 'a' && c|0x20 <= 'f' }
+func isHexDigit(c byte) bool { return ascii.IsDigit(c) || c|0x20 >= 'a' && c|0x20 <= 'f' }
 
 // isRadix reports whether c names a base after a zero, as in 0x1f, 0o17 and 0b11.
 func isRadix(c byte) bool { return c|0x20 == 'x' || c|0x20 == 'o' || c|0x20 == 'b' }
@@ -240,4 +236,4 @@ func isWordStart(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == '_' || c >= utf8.RuneSelf
 }
 
-func isWordPart(c byte) bool { return isWordStart(c) || isDigit(c) || c == '$' }
+func isWordPart(c byte) bool { return isWordStart(c) || ascii.IsDigit(c) || c == '$' }

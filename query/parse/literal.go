@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"kalamlog.dev/kalam/internal/format/ascii"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
@@ -8,7 +9,7 @@ import (
 // LiteralAt returns the value of the number, with its sign, or of the plain string '...' that
 // begins at a byte offset of text. ok is false if something else begins there.
 func LiteralAt(text string, at int) (v datum.Value, ok bool) {
-	if at < 0 || at >= len(text) || isSpace(text[at]) {
+	if at < 0 || at >= len(text) || ascii.IsSpace(text[at]) {
 		return v, false
 	}
 	var err error
@@ -43,5 +44,5 @@ func ValuePosition(text string, row, place int) int {
 	if place < 0 || place >= len(values) {
 		return 0
 	}
-	return charPosition(text, values[place].part().Start)
+	return CharPosition(text, values[place].part().Start)
 }

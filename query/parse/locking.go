@@ -103,7 +103,7 @@ func ParseLocking(p Piece) (Locking, error) {
 // checkLockable refuses a query whose rows are not those of tables, or that cannot run by itself.
 func (p Piece) checkLockable(query, before tokens) error {
 	refuse := func(t Token, what string) error {
-		return problem.New(problem.Unsupported, "a locking clause is not allowed with %s", what).At(charPosition(p.text, t.Start))
+		return problem.New(problem.Unsupported, "a locking clause is not allowed with %s", what).At(CharPosition(p.text, t.Start))
 	}
 	outer, depth := before.cteNames(), 0
 	for i, t := range query {
@@ -130,13 +130,10 @@ func (ts tokens) cteNames() (names []string) {
 		}
 		rest := ts[i+1:]
 		if rest.peek().IsSymbol("(") {
-			rest.next()
-			rest.closing()
+			rest.group()
 		}
 		isDefinition := rest.next().Is("as")
-		for rest.peek().Is("not") || rest.peek().Is("materialized") {
-			rest.next()
-		}
+		rest.skip("not", "materialized")
 		if isDefinition && rest.next().IsSymbol("(") && rest.closing().Kind != TokenEnd {
 			names = append(names, ts[i].Name())
 		}
@@ -160,10 +157,8 @@ func (p Piece) fromItems(from tokens, ctes []string) (items []LockedTable) {
 }
 
 func (p Piece) fromItem(item tokens) (t LockedTable, ok bool) {
-	if item.peek().Is("lateral") {
-		item.next()
-	}
-	t.Table.Position = charPosition(p.text, item.peek().Start)
+	item.accept("lateral")
+	t.Table.Position = CharPosition(p.text, item.peek().Start)
 	for t.Table.Name = item.next().Name(); item.peek().IsSymbol("."); {
 		item.next()
 		t.Table.Namespace, t.Table.Name = t.Table.Name, item.next().Name()
@@ -171,9 +166,7 @@ func (p Piece) fromItem(item tokens) (t LockedTable, ok bool) {
 	if t.Alias = t.Table.Name; t.Alias != "" && item.peek().IsSymbol("(") {
 		return t, false
 	}
-	if item.peek().Is("as") {
-		item.next()
-	}
+	item.accept("as")
 	if len(item) > 0 {
 		t.Alias = item[len(item)-1].Name()
 	}
@@ -222,13 +215,11 @@ func (n *native) lockingClause(items []LockedTable) {
 	strength := n.lockStrength()
 	var of []string
 	for more := n.accept("of"); more && n.err == nil; {
-		at, name := charPosition(n.text, n.tok.Start), n.identifier()
+		at, name := n.position(), n.identifier()
 		if !slices.ContainsFunc(items, func(t LockedTable) bool { return t.Alias == name }) {
 			n.fail(problem.New(problem.UnknownTable, "the locking clause names %q, which is not a table in FROM", name).At(at))
 		}
-		if of, more = append(of, name), n.tok.IsSymbol(","); more {
-			n.advance()
-		}
+		of, more = append(of, name), n.acceptSymbol(",")
 	}
 	noWait := n.accept("nowait")
 	skip := !noWait && n.accept("skip")
@@ -245,9 +236,7 @@ func (n *native) lockingClause(items []LockedTable) {
 func (n *native) lockStrength() int {
 	for i, words := range [][]string{{"key", "share"}, {"share"}, {"no", "key", "update"}, {"update"}} {
 		if n.accept(words[0]) {
-			for _, word := range words[1:] {
-				n.expect(word)
-			}
+			n.expect(words[1:]...)
 			return i + 1
 		}
 	}

@@ -41,7 +41,7 @@ func (t *translator) wholeName(name string, i int) (string, error) {
 	}
 	if !strings.HasPrefix(whole, name) || i > 0 && t.tokens[i-1].IsSymbol("&") {
 		return "", problem.New(problem.Unsupported, "a long table name cannot have Unicode escapes").
-			At(charPosition(t.text, written.Start)).WithHint("write the name in plain double quotes")
+			At(CharPosition(t.text, written.Start)).WithHint("write the name in plain double quotes")
 	}
 	return whole, nil
 }

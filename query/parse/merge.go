@@ -70,7 +70,7 @@ func (n *native) merge() Statement {
 		m.Actions = append(m.Actions, n.mergeAction())
 	}
 	if n.err == nil && n.tok.Is("returning") {
-		n.fail(problem.New(problem.Unsupported, "MERGE has no RETURNING").At(charPosition(n.text, n.tok.Start)))
+		n.fail(problem.New(problem.Unsupported, "MERGE has no RETURNING").At(n.position()))
 	}
 	if len(m.Actions) == 0 {
 		return nil
@@ -101,11 +101,11 @@ func (n *native) until(words ...string) tokens {
 }
 
 func (n *native) mergeAction() MergeAction {
-	a := MergeAction{Position: charPosition(n.text, n.tok.Start)}
+	a := MergeAction{Position: n.position()}
 	a.Matched = !n.accept("not")
 	n.expect("matched")
 	if !a.Matched && n.accept("by") && !n.accept("target") {
-		n.fail(problem.New(problem.Unsupported, "MERGE knows no WHEN NOT MATCHED BY SOURCE").At(charPosition(n.text, n.tok.Start)).
+		n.fail(problem.New(problem.Unsupported, "MERGE knows no WHEN NOT MATCHED BY SOURCE").At(n.position()).
 			WithHint("use DELETE or UPDATE with WHERE NOT EXISTS (...)"))
 	}
 	if n.accept("and") {
@@ -134,7 +134,7 @@ func (n *native) mergeSets(clause tokens) []MergeSet {
 	var sets []MergeSet
 	for _, item := range clause.list() {
 		column, value := item.peek(), item.assigned()
-		set := MergeSet{Column: column.Name(), Position: charPosition(n.text, column.Start), Value: valueOrDefault(value)}
+		set := MergeSet{Column: column.Name(), Position: CharPosition(n.text, column.Start), Value: valueOrDefault(value)}
 		if set.Column == "" || len(value) == 0 {
 			n.fail(problem.New(problem.SyntaxError, "expected column = value").At(set.Position))
 			return nil
@@ -157,14 +157,7 @@ func valueOrDefault(value tokens) Clause {
 func (n *native) mergeInsert(a *MergeAction) {
 	var names []MergeSet
 	if n.tok.IsSymbol("(") {
-		for {
-			n.advance() // past the parenthesis or the comma
-			names = append(names, MergeSet{Position: charPosition(n.text, n.tok.Start), Column: n.identifier()})
-			if n.err != nil || !n.tok.IsSymbol(",") {
-				break
-			}
-		}
-		n.closing()
+		n.list(func() { names = append(names, MergeSet{Position: n.position(), Column: n.identifier()}) })
 	}
 	a.Unnamed = names == nil
 	if a.Unnamed && n.accept("default") {
@@ -182,7 +175,7 @@ func (n *native) mergeInsert(a *MergeAction) {
 		return
 	}
 	for i, v := range values {
-		set := MergeSet{Position: charPosition(n.text, v.part().Start), Value: valueOrDefault(v)}
+		set := MergeSet{Position: CharPosition(n.text, v.part().Start), Value: valueOrDefault(v)}
 		if !a.Unnamed {
 			set.Column, set.Position = names[i].Column, names[i].Position
 		}

@@ -172,8 +172,7 @@ func (n *native) kill() Statement {
 	if n.accept("query") {
 		return n.finish(KillQuery{ID: n.literal()})
 	}
-	n.expect("live")
-	n.expect("query")
+	n.expect("live", "query")
 	return n.finish(KillLiveQuery{ID: n.literal()})
 }
 
@@ -199,7 +198,7 @@ func (n *native) explain() Statement {
 		inner, err = parseStatement(&rest)
 	}
 	if err != nil {
-		n.fail(shift(err, -(charPosition(n.text, at) - 1)))
+		n.fail(shift(err, -(CharPosition(n.text, at) - 1)))
 		return nil
 	}
 	e.Of, n.changes = inner, moved(rest.changes, at)
@@ -236,14 +235,14 @@ func (n *native) fail(err error) {
 
 func (n *native) unexpected() {
 	if n.tok.Kind == TokenEnd {
-		n.fail(errUnexpectedEnd.At(charPosition(n.text, len(n.text))))
+		n.fail(errUnexpectedEnd.At(CharPosition(n.text, len(n.text))))
 		return
 	}
 	if n.secret != nil && n.secret(n.tok) {
-		n.fail(problem.New(problem.SyntaxError, "syntax error").At(charPosition(n.text, n.tok.Start)).WithHint("%s", n.secretHint()))
+		n.fail(problem.New(problem.SyntaxError, "syntax error").At(n.position()).WithHint("%s", n.secretHint()))
 		return
 	}
-	n.fail(unexpectedToken(n.tok.Text).At(charPosition(n.text, n.tok.Start)))
+	n.fail(unexpectedToken(n.tok.Text).At(n.position()))
 }
 
 func (n *native) accept(word string) bool {
@@ -254,11 +253,32 @@ func (n *native) accept(word string) bool {
 	return true
 }
 
-func (n *native) expect(word string) {
-	if n.err == nil && !n.accept(word) {
+// expect takes the given words in order.
+func (n *native) expect(words ...string) {
+	for _, word := range words {
+		n.expectOne(word)
+	}
+}
+
+func (n *native) acceptSymbol(s string) bool {
+	if !n.tok.IsSymbol(s) {
+		return false
+	}
+	n.advance()
+	return true
+}
+
+func (n *native) expectSymbol(s string) {
+	if !n.acceptSymbol(s) {
 		n.unexpected()
 	}
 }
+
+// position returns the character position of the next token.
+func (n *native) position() int { return CharPosition(n.text, n.tok.Start) }
+
+// cascade takes an optional RESTRICT or CASCADE, and reports whether it is CASCADE.
+func (n *native) cascade() bool { return !n.accept("restrict") && n.accept("cascade") }
 
 func (n *native) expectOne(words ...string) {
 	if n.err == nil && !slices.ContainsFunc(words, n.accept) {
@@ -280,8 +300,7 @@ func (n *native) ifNotExists() bool {
 	if !n.accept("if") {
 		return false
 	}
-	n.expect("not")
-	n.expect("exists")
+	n.expect("not", "exists")
 	return true
 }
 
@@ -296,10 +315,9 @@ func (n *native) identifier() string {
 }
 
 func (n *native) tableName() TableName {
-	name := TableName{Position: charPosition(n.text, n.tok.Start)}
+	name := TableName{Position: n.position()}
 	name.Name = n.identifier()
-	if n.tok.IsSymbol(".") {
-		n.advance()
+	if n.acceptSymbol(".") {
 		name.Namespace, name.Name = name.Name, n.identifier()
 	}
 	return name
@@ -322,45 +340,35 @@ func (n *native) literal() string {
 // nameList reads (a, b).
 func (n *native) nameList() []string {
 	var names []string
-	for {
-		n.advance() // the parenthesis or a comma
-		names = append(names, n.identifier())
-		if n.err != nil || !n.tok.IsSymbol(",") {
-			break
-		}
-	}
-	n.closing()
+	n.list(func() { names = append(names, n.identifier()) })
 	return names
-}
-
-// closing takes a closing parenthesis.
-func (n *native) closing() {
-	if n.err == nil && !n.tok.IsSymbol(")") {
-		n.unexpected()
-	}
-	n.advance()
 }
 
 // options reads (name = value, ...).
 func (n *native) options() []Option {
 	var out []Option
-	if n.err == nil && !n.tok.IsSymbol("(") {
-		n.unexpected()
-		return nil
-	}
-	for {
-		n.advance() // the parenthesis or a comma
-		o := Option{Name: n.identifier()}
-		if n.err == nil && !n.tok.IsSymbol("=") {
-			n.unexpected()
-		}
-		n.advance()
-		o.Value = n.literal()
-		out = append(out, o)
-		if n.err != nil || !n.tok.IsSymbol(",") {
-			break
-		}
-	}
-	n.closing()
+	n.list(func() {
+		name := n.identifier()
+		n.expectSymbol("=")
+		out = append(out, Option{Name: name, Value: n.literal()})
+	})
 	return out
+}
+
+// list takes a list in parentheses, and calls item to take each of its items.
+func (n *native) list(item func()) {
+	n.expectSymbol("(")
+	for more := true; more && n.err == nil; more = n.acceptSymbol(",") {
+		item()
+	}
+	n.expectSymbol(")")
+}
+
+// commaSeparated takes one or more items without parentheses.
+func commaSeparated[T any](n *native, item func() T) []T {
+	all := []T{item()}
+	for n.err == nil && n.acceptSymbol(",") {
+		all = append(all, item())
+	}
+	return all
 }

@@ -50,12 +50,7 @@ func (p Piece) WithNormalForm() Piece {
 
 // HasLiterals reports whether there are texts or numbers in the statement.
 func (p Piece) HasLiterals() bool {
-	for _, t := range p.tokens {
-		if t.Kind == TokenString || t.Kind == TokenNumber {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.tokens, func(t Token) bool { return t.Kind == TokenString || t.Kind == TokenNumber })
 }
 
 type normalizer struct {

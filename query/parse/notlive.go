@@ -44,7 +44,7 @@ func (p Piece) checkLiveAggregates() error {
 		}
 		if name := t.Name(); builtin.FunctionKindOf(name) == funckind.Aggregate && !slices.Contains(aggregateNames(), name) {
 			lack := &funckind.SelectOnly{What: "function " + name, Name: name, Kind: funckind.Aggregate}
-			refused := problem.New(problem.Unsupported, "%s", lack.Error()).At(charPosition(p.text, t.Start))
+			refused := problem.New(problem.Unsupported, "%s", lack.Error()).At(CharPosition(p.text, t.Start))
 			return expr.InLiveQuery.Explain(refused.Because(lack))
 		}
 	}

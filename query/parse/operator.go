@@ -121,10 +121,8 @@ func (t *translator) prefix(e *pg.A_Expr) (expr.Node, error) {
 		return nil, err
 	}
 	switch symbol {
-	case "+":
-		return expr.Unary{Op: "+", X: x}, nil
-	case "~":
-		return expr.Unary{Op: "~", X: x}, nil
+	case "+", "~":
+		return expr.Unary{Op: symbol, X: x}, nil
 	case "-":
 		if l, ok := x.(expr.Literal); ok {
 			if v, ok := negate(l.Value); ok {

@@ -25,30 +25,21 @@ func (t *translator) alterOwner(s *pg.AlterTableStmt) (Statement, error) {
 		return nil, problem.New(problem.Unsupported, "OWNER TO stands alone in an ALTER TABLE").At(1)
 	}
 	name, err := t.tableName(s.Relation)
-	if err != nil {
-		return nil, err
-	}
-	owner, err := t.roleOf(s.Cmds[0].GetAlterTableCmd().GetNewowner())
+	owner := roleOf(s.Cmds[0].GetAlterTableCmd().GetNewowner())
 	return SetOwner{Table: name, IfExists: s.MissingOk, Owner: owner}, err
 }
 
-// changesOwner reports whether an action of s is OWNER TO.
-func changesOwner(s *pg.AlterTableStmt) bool {
-	for _, n := range s.Cmds {
-		if n.GetAlterTableCmd().GetSubtype() == pg.AlterTableType_AT_ChangeOwner {
-			return true
-		}
-	}
-	return false
-}
-
 func (t *translator) alterSchemaOwner(s *pg.AlterOwnerStmt) (Statement, error) {
-	owner, err := t.roleOf(s.Newowner)
+	owner := roleOf(s.Newowner)
 	if s.ObjectType == pg.ObjectType_OBJECT_TYPE {
-		return SetOwner{Type: t.enumName(s.Object.GetList().GetItems()), Owner: owner}, err
+		return SetOwner{Type: t.enumName(s.Object.GetList().GetItems()), Owner: owner}, nil
 	}
 	if s.ObjectType != pg.ObjectType_OBJECT_SCHEMA {
 		return nil, problem.New(problem.Unsupported, "tables, views and schemas have owners, nothing else").At(1)
 	}
-	return SetOwner{Schema: s.Object.GetString_().GetSval(), Owner: owner}, err
+	return SetOwner{Schema: s.Object.GetString_().GetSval(), Owner: owner}, nil
+}
+
+func changesOwner(cmd *pg.Node) bool {
+	return cmd.GetAlterTableCmd().GetSubtype() == pg.AlterTableType_AT_ChangeOwner
 }

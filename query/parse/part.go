@@ -8,7 +8,7 @@ type Part struct{ Start, End int }
 func (p Part) Of(text string) string { return text[p.Start:p.End] }
 
 // At returns the 1-based character position of p in text.
-func (p Part) At(text string) int { return charPosition(text, p.Start) }
+func (p Part) At(text string) int { return CharPosition(text, p.Start) }
 
 // Empty reports whether p is empty.
 func (p Part) Empty() bool { return p.End <= p.Start }

@@ -78,7 +78,7 @@ func (p *Piece) respell(stored bool) error {
 			break
 		}
 		if len(p.passes) >= maxPasses {
-			return problem.New(problem.Unsupported, "row comparisons are too deeply nested").At(charPosition(p.text, words[0].at))
+			return problem.New(problem.Unsupported, "row comparisons are too deeply nested").At(CharPosition(p.text, words[0].at))
 		}
 		if numbered := numberedWords(p.tokens); len(numbered) > 0 {
 			words = numbered
@@ -176,5 +176,5 @@ func (p Piece) WithOriginalPosition(err error) error {
 	for _, pass := range slices.Backward(p.passes) {
 		at = pass.source(at)
 	}
-	return q.At(charPosition(p.passes[0].before, at))
+	return q.At(CharPosition(p.passes[0].before, at))
 }

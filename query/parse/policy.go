@@ -52,9 +52,7 @@ func (n *native) policy(word string) Statement {
 	}
 	d := DropPolicy{IfExists: n.ifExists()}
 	d.Name, d.Table = n.policyName()
-	if !n.accept("cascade") {
-		n.accept("restrict")
-	}
+	n.cascade()
 	return n.finish(d)
 }
 
@@ -95,7 +93,7 @@ func (n *native) policyCommand() identity.Access {
 
 // policyRoles reads role, ... Nothing is left of a list with PUBLIC: it stands for everybody.
 func (n *native) policyRoles() []string {
-	roles := n.roleNames()
+	roles := commaSeparated(n, n.roleName)
 	if slices.Contains(roles, "public") {
 		return nil
 	}
@@ -133,7 +131,7 @@ func (n *native) inBrackets() Part {
 		}
 	}
 	if n.err == nil && p.Empty() {
-		n.fail(problem.New(problem.SyntaxError, "there is nothing between the parentheses").At(charPosition(n.text, p.Start)))
+		n.fail(problem.New(problem.SyntaxError, "there is nothing between the parentheses").At(CharPosition(n.text, p.Start)))
 	}
 	return p
 }

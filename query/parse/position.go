@@ -7,11 +7,8 @@ import (
 )
 
 // CharPosition converts a 0-based byte offset in text into a 1-based character position.
-func CharPosition(text string, offset int) int { return charPosition(text, offset) }
-
-func charPosition(s string, offset int) int {
-	offset = min(max(offset, 0), len(s))
-	return utf8.RuneCountInString(s[:offset]) + 1
+func CharPosition(text string, offset int) int {
+	return utf8.RuneCountInString(text[:min(max(offset, 0), len(text))]) + 1
 }
 
 // counted remembers how many characters of a text lie before a byte. The next count starts from

@@ -90,7 +90,7 @@ func pgProblem(p Piece, err error) error {
 	}
 	position := p.sourcePosition(e.Cursorpos)
 	if position <= 0 || strings.Contains(e.Message, "end of input") {
-		position = charPosition(p.text, len(p.text))
+		position = CharPosition(p.text, len(p.text))
 	}
 	return GrammarError(p.asWritten(e)).At(position)
 }
@@ -157,7 +157,7 @@ func (p Piece) sourcePosition(position int) int {
 	text, _ := p.pgText()
 	chars := []rune(text)
 	before := string(chars[:min(max(position-1, 0), len(chars))])
-	return charPosition(p.text, p.source(len(before)))
+	return CharPosition(p.text, p.source(len(before)))
 }
 
 // beforeOperand reports whether an operand can follow the token. If so, a [ after it begins a list;

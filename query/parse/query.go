@@ -79,15 +79,9 @@ func respelled(query tokens, items []SelectItem) bool {
 			return true
 		}
 	}
-	if len(aliases) == 0 {
-		return false
-	}
-	for _, t := range query {
-		if t.Kind == TokenWord && t.Text != t.Name() && aliases[t.Name()] {
-			return true
-		}
-	}
-	return false
+	return len(aliases) > 0 && slices.ContainsFunc(query, func(t Token) bool {
+		return t.Kind == TokenWord && t.Text != t.Name() && aliases[t.Name()]
+	})
 }
 
 // OrderItem is one expression of an ORDER BY. NULLs come last unless NullsFirst is set, whatever

@@ -60,9 +60,6 @@ func ColumnPath(c expr.Column) []string { return strings.Split(c.Name, "\x00") }
 // ColumnAt is the inverse of ColumnPath.
 func ColumnAt(path ...string) expr.Column { return expr.Column{Name: strings.Join(path, "\x00")} }
 
-// Balanced joins conditions with AND or OR in the shape that the parser gives them.
-func Balanced(op string, conditions []expr.Node) expr.Node { return fold(op, conditions) }
-
 func (t *translator) relationalColumn(c *pg.ColumnRef) (expr.Node, error) {
 	path := names(c.Fields)
 	if slices.Contains(path, "") {

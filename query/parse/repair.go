@@ -12,8 +12,7 @@ func (n *native) repair() Statement {
 	n.expect("table")
 	s := RepairTable{Table: n.tableName(), AcceptLoss: n.accept("accept")}
 	if s.AcceptLoss {
-		n.expect("data")
-		n.expect("loss")
+		n.expect("data", "loss")
 	}
 	return n.finish(s)
 }

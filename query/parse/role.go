@@ -61,9 +61,7 @@ func (n *native) role(word string, user bool) Statement {
 	case "alter":
 		return n.finish(AlterRole{Name: n.roleName(), Options: n.roleOptions()})
 	default:
-		d := DropRole{IfExists: n.ifExists()}
-		d.Names = n.roleNames()
-		return n.finish(d)
+		return n.finish(DropRole{IfExists: n.ifExists(), Names: commaSeparated(n, n.roleName)})
 	}
 }
 
@@ -91,20 +89,10 @@ func (n *native) secretHint() string {
 
 // roleName reads the name of a role. As in PostgreSQL, current_user is the caller.
 func (n *native) roleName() string {
-	if n.tok.Is("current_user") || n.tok.Is("current_role") || n.tok.Is("session_user") {
-		n.advance()
+	if n.accept("current_user") || n.accept("current_role") || n.accept("session_user") {
 		return CurrentUser
 	}
 	return n.identifier()
-}
-
-func (n *native) roleNames() []string {
-	names := []string{n.roleName()}
-	for n.err == nil && n.tok.IsSymbol(",") {
-		n.advance()
-		names = append(names, n.roleName())
-	}
-	return names
 }
 
 // roleOptions reads options up to the end of the statement.
@@ -141,15 +129,9 @@ func (n *native) flag(o *RoleOptions) bool {
 		word string
 		into **bool
 	}{{"login", &o.CanLogin}, {"superuser", &o.Superuser}, {"bypassrls", &o.AllRows}} {
-		for _, on := range []bool{true, false} {
-			word := f.word
-			if !on {
-				word = "no" + word
-			}
-			if n.accept(word) {
-				*f.into = &on
-				return true
-			}
+		if on := n.accept(f.word); on || n.accept("no"+f.word) {
+			*f.into = &on
+			return true
 		}
 	}
 	return n.accept("inherit")
@@ -173,20 +155,18 @@ func (n *native) roleOption(o *RoleOptions) {
 		o.Limits = append(o.Limits, Option{Name: "connections", Value: n.connectionLimit()})
 	case n.accept("in"):
 		n.expectOne("role", "group")
-		o.In = append(o.In, n.roleNames()...)
-	case n.tok.IsSymbol("("):
-		o.Limits = append(o.Limits, n.options()...)
-	case n.accept("set") && n.tok.IsSymbol("("):
+		o.In = append(o.In, commaSeparated(n, n.roleName)...)
+	case n.tok.IsSymbol("("), n.accept("set") && n.tok.IsSymbol("("):
 		o.Limits = append(o.Limits, n.options()...)
 	case n.accept("reset") && n.tok.IsSymbol("("):
 		for _, name := range n.nameList() {
 			o.Limits = append(o.Limits, Option{Name: name})
 		}
 	case n.tok.Is("rename"):
-		n.fail(problem.New(problem.Unsupported, "a role cannot be renamed").At(charPosition(n.text, n.tok.Start)).
+		n.fail(problem.New(problem.Unsupported, "a role cannot be renamed").At(n.position()).
 			WithHint("create a role with the new name, and grant it the old one"))
 	case slices.ContainsFunc([]string{"createdb", "createrole", "replication", "noinherit", "sysid", "admin"}, n.tok.Is):
-		n.fail(problem.New(problem.Unsupported, "roles have no option like this").At(charPosition(n.text, n.tok.Start)).
+		n.fail(problem.New(problem.Unsupported, "roles have no option like this").At(n.position()).
 			WithHint("there are PASSWORD, LOGIN, SUPERUSER, BYPASSRLS, VALID UNTIL, CONNECTION LIMIT, IN ROLE and WITH (requests = 100, connections = 10, live_queries = 10)"))
 	default:
 		n.unexpected()

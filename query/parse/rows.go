@@ -55,7 +55,7 @@ func rowWords(text string, statement tokens) ([]word, error) {
 				continue
 			}
 			if size += len(with); size > maxRowText {
-				return nil, problem.New(problem.Unsupported, "the row comparisons of the statement are too long").At(charPosition(text, t.Start))
+				return nil, problem.New(problem.Unsupported, "the row comparisons of the statement are too long").At(CharPosition(text, t.Start))
 			}
 			i = len(statement) - len(rest) - 1
 			whole := statement[start : i+1].part()
@@ -113,12 +113,7 @@ func (ts tokens) endInASOFJoin() bool {
 
 // callsRandom reports whether ts has a function that returns another value each time.
 func (ts tokens) callsRandom() bool {
-	for i, t := range ts {
-		if ts[i+1:].peek().IsSymbol("(") && slices.ContainsFunc([]string{"random", "uuid", "gen_random_uuid", "uuidv4", "uuidv7", "uuid_v7", "pg_gen_random_uuid"}, t.Is) {
-			return true
-		}
-	}
-	return false
+	return ts.callOf([]string{"random", "uuid", "gen_random_uuid", "uuidv4", "uuidv7", "uuid_v7", "pg_gen_random_uuid"}) >= 0
 }
 
 // row takes a row constructor. It returns nil if ts begins with something else.

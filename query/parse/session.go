@@ -42,9 +42,8 @@ func (Execute) statement()     {}
 func (Deallocate) statement()  {}
 
 // UsesSession reports whether a statement has one of the types of this file.
-func (p Piece) UsesSession() bool { return p.tokens.usesSession() }
-
-func (ts tokens) usesSession() bool {
+func (p Piece) UsesSession() bool {
+	ts := p.tokens
 	switch first := ts.peek(); {
 	case first.Is("set"):
 		return ts.controlWord() == ""
@@ -103,15 +102,13 @@ func (n *native) settingName() string {
 		n.expect("zone")
 		return "timezone"
 	case n.accept("transaction"):
-		n.expect("isolation")
-		n.expect("level")
+		n.expect("isolation", "level")
 		return "transaction_isolation"
 	case n.accept("schema"):
 		return "search_path"
 	}
 	name := n.nonEmptyName()
-	if n.tok.IsSymbol(".") {
-		n.advance()
+	if n.acceptSymbol(".") {
 		name += "." + n.identifier()
 	}
 	return strings.ToLower(name)
@@ -123,24 +120,19 @@ func (n *native) set() SetSetting {
 		return n.characteristics()
 	}
 	bare := n.tok.Is("time") || n.tok.Is("schema")
-	if x.Name = n.settingName(); n.tok.IsSymbol("=") {
-		n.advance()
-	} else if !bare {
+	x.Name = n.settingName()
+	if !n.acceptSymbol("=") && !bare {
 		n.expect("to")
 	}
 	if n.accept("default") {
 		return x
 	}
-	for x.Values = []string{n.settingValue()}; n.tok.IsSymbol(","); {
-		n.advance()
-		x.Values = append(x.Values, n.settingValue())
-	}
+	x.Values = commaSeparated(n, n.settingValue)
 	return x
 }
 
 func (n *native) settingValue() string {
-	if n.tok.IsSymbol("-") {
-		n.advance()
+	if n.acceptSymbol("-") {
 		return "-" + n.literal()
 	}
 	return n.literal()
@@ -148,8 +140,7 @@ func (n *native) settingValue() string {
 
 // characteristics reads what follows SET SESSION CHARACTERISTICS.
 func (n *native) characteristics() SetSetting {
-	n.expect("as")
-	n.expect("transaction")
+	n.expect("as", "transaction")
 	var modes Transaction
 	n.transactionModes(&modes)
 	level := SetSetting{Name: "default_transaction_isolation", Values: []string{modes.Isolation}}
@@ -189,7 +180,7 @@ func (n *native) optionalList() (items []Part) {
 		items, n.at = append(items, item.part()), n.at+len(item)-1
 		n.advance()
 	}
-	n.closing()
+	n.expectSymbol(")")
 	return items
 }
 

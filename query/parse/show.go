@@ -30,19 +30,13 @@ func (n *native) show() Statement {
 	case n.accept("tables"):
 		s.What = "tables"
 	case n.accept("indexes"), n.accept("indices"), n.accept("index"), n.accept("keys"):
-		if n.expectOne("from", "in", "on"); n.err != nil {
-			return nil
-		}
+		n.expectOne("from", "in", "on")
 		return n.finish(Show{What: "indexes", Table: n.tableName()})
 	case n.accept("policies"):
-		if n.expectOne("from", "in", "on"); n.err != nil {
-			return nil
-		}
+		n.expectOne("from", "in", "on")
 		return n.finish(Show{What: "policies", Table: n.tableName()})
 	case n.accept("columns"):
-		if !n.accept("in") {
-			n.expect("from")
-		}
+		n.expectOne("in", "from")
 		return n.finish(Describe{Table: n.tableName()})
 	case n.accept("stats"):
 		n.expect("for")

@@ -79,7 +79,7 @@ func scanStatement(text string) (statement tokens, end int, err error) {
 			continue
 		}
 		begin := statement[0].Start
-		return nil, 0, wrong.At(charPosition(text[begin:], t.Start-begin))
+		return nil, 0, wrong.At(CharPosition(text[begin:], t.Start-begin))
 	}
 	return statement, len(text), nil
 }
@@ -115,7 +115,7 @@ func near(s string) string {
 // in UTF-8, so they would read such text differently from each other.
 func checkText(sql string) error {
 	if i := strings.IndexByte(sql, 0); i >= 0 {
-		return problem.New(problem.SyntaxError, "the text contains a NUL character").At(charPosition(sql, i))
+		return problem.New(problem.SyntaxError, "the text contains a NUL character").At(CharPosition(sql, i))
 	}
 	if !utf8.ValidString(sql) {
 		return problem.New(problem.SyntaxError, "the text is not valid UTF-8")

@@ -58,28 +58,17 @@ func (n *native) storage(word string) Statement {
 
 // storageOptions reads (name = 'value', ...), or (name, ...). A value may be a parameter.
 func (n *native) storageOptions(values bool) (all []StorageOption) {
-	for n.symbol("("); n.err == nil; n.advance() {
+	n.list(func() {
 		o := StorageOption{Name: n.identifier(), Value: Secret{value: datum.TextOf("")}}
 		if values {
-			n.symbol("=")
+			n.expectSymbol("=")
 			if value := n.password(); value != nil {
 				o.Value = *value
 			}
 		}
-		if all = append(all, o); !n.tok.IsSymbol(",") {
-			break
-		}
-	}
-	n.closing()
+		all = append(all, o)
+	})
 	return all
-}
-
-// symbol takes the given symbol.
-func (n *native) symbol(s string) {
-	if n.err == nil && !n.tok.IsSymbol(s) {
-		n.unexpected()
-	}
-	n.advance()
 }
 
 // isStorageKey reports whether t names an option of a storage whose value is secret.

@@ -17,7 +17,7 @@ func ExplainSyntax(text string, p *problem.Error) *problem.Error {
 	m := mistakeAt(text, p.Position)
 	if m.at == len(m.tokens)-1 && unfinished(text) {
 		m.at++
-		p = errUnexpectedEnd.At(charPosition(text, len(text)))
+		p = errUnexpectedEnd.At(CharPosition(text, len(text)))
 	}
 	return p.WithHint("%s", m.hint())
 }

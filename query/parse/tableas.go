@@ -26,27 +26,17 @@ func (n *native) tableAs() Statement {
 
 // namesAndKey reads (a, b, PRIMARY KEY (a)).
 func (n *native) namesAndKey(c *CreateTableAs) {
-	for {
-		n.advance() // the parenthesis or a comma
-		if n.tok.Is("primary") && n.tokens[n.at+1:].peek().Is("key") {
-			n.advance()
-			n.advance()
-			if c.Table.Key != nil {
-				n.fail(problem.New(problem.InvalidDefinition, "table %q has more than one primary key", c.Table.Table.Name).At(charPosition(n.text, n.tok.Start)))
-			}
-			if n.err == nil && !n.tok.IsSymbol("(") {
-				n.unexpected()
-				return
-			}
-			c.Table.Key = n.nameList()
-		} else {
+	n.list(func() {
+		if !n.tok.Is("primary") || !n.tokens[n.at+1:].peek().Is("key") {
 			c.Names = append(c.Names, n.identifier())
+			return
 		}
-		if n.err != nil || !n.tok.IsSymbol(",") {
-			break
+		n.expect("primary", "key")
+		if c.Table.Key != nil {
+			n.fail(problem.New(problem.InvalidDefinition, "table %q has more than one primary key", c.Table.Table.Name).At(n.position()))
 		}
-	}
-	n.closing()
+		c.Table.Key = n.nameList()
+	})
 }
 
 // queryWithData returns the rest of the text: a query and, optionally, WITH [NO] DATA. empty is true

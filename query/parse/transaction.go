@@ -104,9 +104,7 @@ func (n *native) transactionModes(x *Transaction) {
 			x.Deferrable = new(!n.accept("not"))
 			n.expect("deferrable")
 		}
-		if n.tok.IsSymbol(",") {
-			n.advance()
-		}
+		n.acceptSymbol(",")
 	}
 }
 

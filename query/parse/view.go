@@ -11,7 +11,7 @@ func (n *native) createView() Statement {
 	}
 	if n.err == nil && !n.tok.Is("view") {
 		n.fail(problem.New(problem.Unsupported, "temporary and recursive views are not supported").
-			At(charPosition(n.text, n.tok.Start)).WithHint("a plain view is worked out each time it is read"))
+			At(n.position()).WithHint("a plain view is worked out each time it is read"))
 		return nil
 	}
 	n.expect("view")
@@ -22,7 +22,7 @@ func (n *native) createView() Statement {
 	}
 	if n.err == nil && n.tok.Is("with") {
 		n.fail(problem.New(problem.Unsupported, "options of a view, such as security_invoker and security_barrier, are not supported").
-			At(charPosition(n.text, n.tok.Start)).
+			At(n.position()).
 			WithHint("leave out WITH (...): a view reads with the grants of its owner, and applies the row policies of both its owner and its reader"))
 		return nil
 	}

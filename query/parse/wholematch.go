@@ -1,14 +1,11 @@
 package parse
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // WholeMatches returns a condition with SIMILAR TO in place of ~ and NOT SIMILAR TO in place of !~.
 // These match the whole text, as ~ and !~ did in the policies of earlier releases.
 func WholeMatches(condition string) string {
-	all := tokens(slices.Collect(Tokens(condition)))
+	all := scan(condition)
 	var out strings.Builder
 	from := 0
 	for i := 1; i < len(all); i++ {

@@ -35,7 +35,7 @@ func (p *planner) documents() error {
 func (p *planner) isBlob(written []string) bool {
 	name, named := written[len(written)-1], 0
 	for t := range parse.Tokens(p.Text) {
-		if (t.Kind == parse.TokenWord || t.Kind == parse.TokenQuoted) && strings.EqualFold(t.Name(), name) {
+		if isName(t, name) {
 			named++
 		}
 	}

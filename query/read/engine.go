@@ -102,7 +102,7 @@ func (e *Engine) reader() (*reader, error) {
 	}
 	e.Logger.Error("DuckDB has failed and was replaced")
 	e.current.Store(next)
-	e.Plans.drop()
+	e.Plans.plans.Purge()
 	e.replaced.Go(func() {
 		if err := r.close(); err != nil {
 			e.Logger.Error("close the failed DuckDB", "error", err)

@@ -52,7 +52,7 @@ func (e *Engine) retire(ctx context.Context, r *reader, closed chan<- error) err
 		return err
 	}
 	e.current.Store(next)
-	e.Plans.drop()
+	e.Plans.plans.Purge()
 	e.replaced.Go(func() {
 		clock.Sleep(ctx, time.Second) // for queries that have chosen r and have no connection yet
 		closed <- r.close()

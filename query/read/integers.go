@@ -66,7 +66,6 @@ func (p *Plan) mixedParameters() map[int]bool {
 
 // nextTo reports whether one of the operators directly precedes or follows a parameter.
 func (p *Plan) nextTo(a parse.Parameter, operators []string) bool {
-	const blank = " \t\r\n"
 	before, after := strings.TrimRight(p.Text[:a.At], blank), strings.TrimLeft(p.Text[a.End:], blank)
 	return slices.ContainsFunc(operators, func(op string) bool {
 		return strings.HasSuffix(before, op) || strings.HasPrefix(after, op)

@@ -75,7 +75,6 @@ func (p *Plan) withDocuments(params []datum.Value) *Plan {
 
 // castsToJSON reports whether a parameter, which may be in parentheses, is cast to JSON.
 func castsToJSON(text string, a parse.Parameter) bool {
-	const blank = " \t\r\n"
 	before, t := strings.TrimRight(text[:a.At], blank), parse.TokenAt(text, a.End)
 	for t.IsSymbol(")") && strings.HasSuffix(before, "(") {
 		before, t = strings.TrimRight(before[:len(before)-1], blank), parse.TokenAt(text, t.End)
@@ -103,7 +102,6 @@ func endsWithFunction(text string) bool {
 // comparedTypes returns the types of the columns that parameters are compared with, by where the
 // parameters end. A member of a JSON column counts as the column, as in $1 = j->'a'.
 func (p *planner) comparedTypes() map[int]datum.Type {
-	const blank = " \t\r\n"
 	types := map[int]datum.Type{}
 	for _, read := range p.Reads(p.columnNames) {
 		if read.At < 0 || read.Shadowed {
@@ -178,3 +176,6 @@ func endsOperand(text string, end int) bool {
 	t := parse.TokenAt(text, end)
 	return t.Kind != parse.TokenSymbol || t.IsSymbol(")") || t.IsSymbol(",") || t.IsSymbol(";")
 }
+
+// blank is the white space between tokens.
+const blank = " \t\r\n"

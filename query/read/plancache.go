@@ -112,10 +112,8 @@ func (c *PlanCache) Len() int { return c.plans.Len() }
 // Clear removes all plans at a user's request, and counts them as cleared.
 func (c *PlanCache) Clear() {
 	c.Counts.Cleared.Add(int64(c.plans.Len()))
-	c.drop()
+	c.plans.Purge()
 }
-
-func (c *PlanCache) drop() { c.plans.Purge() }
 
 // Knows reports whether the plan cache has a plan for a statement. The call does not count as a hit
 // or a miss.

@@ -63,12 +63,7 @@ func (p *planner) numberParameters() {
 
 // namesHidden reports whether the query uses a system column or the hidden column of user tables.
 func (p *planner) namesHidden() bool {
-	for _, c := range p.Columns {
-		if last := c.Names[len(c.Names)-1]; isHidden(last) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.Columns, func(c references.Column) bool { return isHidden(c.Names[len(c.Names)-1]) })
 }
 
 func isHidden(column string) bool {

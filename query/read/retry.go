@@ -82,8 +82,7 @@ func isShortage(err error) bool {
 
 // outOfMemory returns DuckDB's error if it has run out of memory, otherwise nil.
 func outOfMemory(err error) *duck.Error {
-	var e *duck.Error
-	if errors.As(err, &e) && e.Type == "Out of Memory" {
+	if e, ok := errors.AsType[*duck.Error](err); ok && e.Type == "Out of Memory" {
 		return e
 	}
 	return nil

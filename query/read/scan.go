@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -89,14 +90,8 @@ func both(a, b expr.Node) expr.Node {
 // false if the name is not that of a column of t.
 func columnIn(r *references.Table, t *catalog.Table, written []string) (string, bool) {
 	last := len(written) - 1
-	if last > 0 {
-		known := r.Alias
-		if known == "" {
-			known = r.Name
-		}
-		if !strings.EqualFold(written[last-1], known) {
-			return "", false
-		}
+	if last > 0 && !strings.EqualFold(written[last-1], cmp.Or(r.Alias, r.Name)) {
+		return "", false
 	}
 	for _, c := range t.Schema().Columns {
 		if !c.Hidden && strings.EqualFold(c.Name, written[last]) {
