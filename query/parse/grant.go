@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // Grant is GRANT Access ON what TO Roles, or REVOKE Access ON what FROM Roles if Revoke is set. It
@@ -165,4 +166,78 @@ func roleOf(r *pg.RoleSpec) string {
 	default:
 		return CurrentUser
 	}
+}
+
+// DefaultPrivileges is ALTER DEFAULT PRIVILEGES FOR ROLE Creators IN SCHEMA Schemas, followed by a
+// GRANT or REVOKE that names no objects.
+type DefaultPrivileges struct {
+	Creators []string // empty: the caller
+	Schemas  []string // empty: all
+	Action   Grant
+}
+
+func (DefaultPrivileges) statement() {}
+
+func (t *translator) defaultPrivileges(s *pg.AlterDefaultPrivilegesStmt) (Statement, error) {
+	var d DefaultPrivileges
+	for _, n := range s.Options {
+		o := n.GetDefElem()
+		items := o.GetArg().GetList().GetItems()
+		if o.GetDefname() == "schemas" {
+			d.Schemas = append(d.Schemas, names(items)...)
+		} else {
+			d.Creators = append(d.Creators, roles(items)...)
+		}
+	}
+	switch s.Action.Objtype {
+	case pg.ObjectType_OBJECT_TABLE, pg.ObjectType_OBJECT_SEQUENCE:
+	case pg.ObjectType_OBJECT_FUNCTION: // none can be created, so there is nothing to store
+		return d, nil
+	default:
+		return nil, problem.New(problem.Unsupported, "default privileges apply only to tables and sequences").At(1).
+			WithHint("USAGE of schemas and types needs no grant")
+	}
+	action, err := t.grant(s.Action)
+	d.Action, _ = action.(Grant)
+	if err == nil && len(d.Action.Columns) > 0 {
+		err = problem.New(problem.InvalidDefinition, "default privileges cannot be set for columns").At(d.Action.Columns[0].Position)
+	}
+	return d, err
+}
+
+// SetOwner is ALTER TABLE, VIEW or SCHEMA ... OWNER TO Owner. It has either a Schema or a Table,
+// which may be a view.
+type SetOwner struct {
+	Schema   string
+	Table    TableName
+	IfExists bool
+	Owner    string
+	Type     *datum.Enum // set instead of Schema and Table by ALTER TYPE
+}
+
+func (SetOwner) statement() {}
+
+// alterOwner translates ALTER TABLE and ALTER VIEW with the only action OWNER TO.
+func (t *translator) alterOwner(s *pg.AlterTableStmt) (Statement, error) {
+	if len(s.Cmds) != 1 {
+		return nil, problem.New(problem.Unsupported, "OWNER TO stands alone in an ALTER TABLE").At(1)
+	}
+	name, err := t.tableName(s.Relation)
+	owner := roleOf(s.Cmds[0].GetAlterTableCmd().GetNewowner())
+	return SetOwner{Table: name, IfExists: s.MissingOk, Owner: owner}, err
+}
+
+func (t *translator) alterSchemaOwner(s *pg.AlterOwnerStmt) (Statement, error) {
+	owner := roleOf(s.Newowner)
+	if s.ObjectType == pg.ObjectType_OBJECT_TYPE {
+		return SetOwner{Type: t.enumName(s.Object.GetList().GetItems()), Owner: owner}, nil
+	}
+	if s.ObjectType != pg.ObjectType_OBJECT_SCHEMA {
+		return nil, problem.New(problem.Unsupported, "tables, views and schemas have owners, nothing else").At(1)
+	}
+	return SetOwner{Schema: s.Object.GetString_().GetSval(), Owner: owner}, nil
+}
+
+func changesOwner(cmd *pg.Node) bool {
+	return cmd.GetAlterTableCmd().GetSubtype() == pg.AlterTableType_AT_ChangeOwner
 }

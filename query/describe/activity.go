@@ -1,10 +1,12 @@
 package describe
 
 import (
+	"context"
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 )
 
@@ -41,6 +43,32 @@ func (s *System) statementStatistics(caller identity.Caller) (rows [][]datum.Val
 			datum.TextOf(t.Owner.Name), bigint(t.QueryID), datum.TextOf(t.Query), bigint(t.Calls), bigint(t.Errors), double(t.Time), double(t.Mean()), double(t.Max),
 			bigint(t.Rows), read, nonEmpty(t.Usage.Path), nonEmpty(t.Usage.Reason), nonEmpty(t.Usage.MissingIndex),
 		})
+	}
+	return rows
+}
+
+func (s *System) lockTables() []*duck.Computed {
+	text, number := datum.Text, datum.BigInt
+	return []*duck.Computed{{Namespace: "system", Name: "lock_waits", Live: true, Rows: s.lockWaits, Columns: fields(
+		"namespace", text, "table", text, "object", text, "mode", text, "since", datum.TimestampTZ,
+		"waiter", number, "waiter_user", text, "waiter_node", number, "blocker", number, "blocker_user", text, "blocker_node", number)}}
+}
+
+func (s *System) lockWaits(c *catalog.Catalog) (rows [][]datum.Value) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	waits, err := s.Materializer.Locks().Waits(ctx)
+	if err != nil {
+		s.Logger.Warn("cannot list the lock waits", "error", err)
+	}
+	for _, w := range waits {
+		row := make([]datum.Value, 2, 11)
+		if t := c.TableByID(w.Claim.Partition.Table); t != nil {
+			copy(row, textsOf(t.Namespace, t.Name))
+		}
+		rows = append(rows, append(row, datum.TextOf(w.Claim.Object()), datum.TextOf(w.Claim.Mode.String()), datum.IntOf(datum.TimestampTZ, w.Since.UnixMicro()),
+			datum.IntOf(datum.BigInt, w.Waiter.ID), datum.TextOf(w.Waiter.User), datum.IntOf(datum.BigInt, int64(w.Waiter.Node)),
+			datum.IntOf(datum.BigInt, w.Blocker.ID), datum.TextOf(w.Blocker.User), datum.IntOf(datum.BigInt, int64(w.Blocker.Node))))
 	}
 	return rows
 }
