@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"unsafe"
@@ -112,13 +113,8 @@ func (a *appender) flush() error {
 
 // close makes the rows part of the connection's transaction and frees the appender.
 func (a *appender) close() error {
-	err := a.flush()
-	ending := a.end()
-	capi.DestroyDataChunk(&a.chunk)
-	if err != nil {
-		return err
-	}
-	return ending
+	defer capi.DestroyDataChunk(&a.chunk)
+	return cmp.Or(a.flush(), a.end())
 }
 
 // writer puts values into the vectors of one column.
@@ -215,7 +211,7 @@ func (w *writer) list(elem datum.Type) {
 // beyond its size until the list's own row is complete.
 func (w *writer) grow(n int) {
 	capi.ListVectorReserve(w.vec, capi.IdxT(n))
-	used, elem := w.elem.used, w.elem
+	elem := w.elem
 	nulls := elem.validity != nil
 	elem.vec = capi.ListVectorGetChild(w.vec)
 	elem.data = capi.VectorGetData(elem.vec)
@@ -224,5 +220,4 @@ func (w *writer) grow(n int) {
 		capi.VectorEnsureValidityWritable(elem.vec)
 		elem.validity = capi.VectorGetValidity(elem.vec)
 	}
-	elem.used = used
 }

@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -216,8 +217,5 @@ func newList(vs []datum.Value, elem datum.Type) (list capi.Value, err error) {
 
 func uuidWords(v datum.Value) (hi, lo uint64) {
 	u := v.UUIDBytes()
-	for i := range 8 {
-		hi, lo = hi<<8|uint64(u[i]), lo<<8|uint64(u[8+i])
-	}
-	return hi, lo
+	return binary.BigEndian.Uint64(u[:8]), binary.BigEndian.Uint64(u[8:])
 }

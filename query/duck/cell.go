@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,13 +62,8 @@ func newCells(parent *DB, o Options) *cells {
 // take returns a cell with the quota and a connection to it. It blocks until enough memory is free.
 // The caller must give the cell back with put.
 func (c *cells) take(ctx context.Context, q Quota) (*cell, error) {
-	if q.Memory == 0 {
-		q.Memory = size.Bytes(c.parent.memory / 4)
-	}
-	q.Memory = min(q.Memory, size.Bytes(c.parent.memory))
-	if q.Threads == 0 {
-		q.Threads = c.options.Threads
-	}
+	q.Memory = min(cmp.Or(q.Memory, size.Bytes(c.parent.memory/4)), size.Bytes(c.parent.memory))
+	q.Threads = cmp.Or(q.Threads, c.options.Threads)
 	if err := c.memory.Acquire(ctx, int64(q.Memory)); err != nil {
 		return nil, err
 	}

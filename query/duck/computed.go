@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -117,8 +118,5 @@ func (t *Computed) put(ctx context.Context, conn *Conn, catalog, schema string, 
 			break
 		}
 	}
-	if closing := app.close(); err == nil {
-		err = closing
-	}
-	return err
+	return cmp.Or(err, app.close())
 }

@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,9 +61,7 @@ func (o *Options) ensureDefaults() {
 	if o.Threads <= 0 {
 		o.Threads = runtime.GOMAXPROCS(0)
 	}
-	if o.MemoryLimit == "" {
-		o.MemoryLimit = "1GB"
-	}
+	o.MemoryLimit = cmp.Or(o.MemoryLimit, "1GB")
 	if o.TailRows <= 0 {
 		o.TailRows = 8 << 10
 	}

@@ -1,8 +1,6 @@
 package duck
 
-import (
-	"kalamlog.dev/kalam/log"
-)
+import "kalamlog.dev/kalam/log"
 
 // A block holds one bit for each of blockSize consecutive offsets. live.c reads it.
 const (
@@ -54,8 +52,7 @@ func (b *block) clone() *block {
 	if b == nil {
 		return new(block)
 	}
-	c := *b
-	return &c
+	return new(*b)
 }
 
 // block returns the block with the given number, nil if it is empty.

@@ -39,8 +39,7 @@ func parseError(text string) *Error {
 	if json.Unmarshal([]byte(raw), &body) != nil {
 		kind, rest, ok := strings.Cut(text, " Error: ")
 		if !ok {
-			e.Type, e.Message = "Unknown", text
-			return e
+			kind, rest = "Unknown", text
 		}
 		e.Type, e.Message = kind, rest
 		return e

@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -252,10 +253,7 @@ func (p *past) copyLog(ctx context.Context) error {
 			break
 		}
 	}
-	if closing := app.close(); err == nil {
-		err = closing
-	}
-	return err
+	return cmp.Or(err, app.close())
 }
 
 // untilTime returns the SQL clause that selects the changes up to a time. Changes before a reset of

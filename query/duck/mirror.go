@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -267,10 +268,7 @@ func (s *step) appendTail(ctx context.Context, fresh bool) (offsets, int, error)
 			break
 		}
 	}
-	if closing := w.app.close(); err == nil {
-		err = closing
-	}
-	return w.replaced, w.rows, err
+	return w.replaced, w.rows, cmp.Or(err, w.app.close())
 }
 
 // supersede removes the rows that newer changes have replaced: it deletes them from the tail, or

@@ -199,11 +199,8 @@ func (m *Mirrors) Forget(ctx context.Context, selects func(log.TableID) bool) (<
 			return nil, err
 		}
 	}
-	d, ended := m.db.dead, make(chan struct{})
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.retired = append(d.retired, retired{forget: func() { close(ended) }, after: d.opened})
-	d.sweep()
+	ended := make(chan struct{})
+	m.db.dead.later(func() { close(ended) })
 	return ended, nil
 }
 

@@ -67,8 +67,7 @@ func (r *Rows) startOnce(sql string) (started bool, err error) {
 // unplaced removes the position from an error if it is that of the call in onceText, because it
 // says nothing about the query's own text.
 func unplaced(err error) error {
-	var e *Error
-	if errors.As(err, &e) && e.Position == strings.Index(onceText, "query") {
+	if e, ok := errors.AsType[*Error](err); ok && e.Position == strings.Index(onceText, "query") {
 		e.Position = -1
 	}
 	return err

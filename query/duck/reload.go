@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -61,10 +62,7 @@ func (s *step) copyRows() error {
 			}
 		}
 	}
-	if closing := w.app.close(); err == nil {
-		err = closing
-	}
-	return err
+	return cmp.Or(err, w.app.close())
 }
 
 // addCurrent appends a current row. Its _op is NULL, because the state does not tell whether the

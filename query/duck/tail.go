@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -229,10 +230,7 @@ func fillOffsets(c *Conn, name string, set offsets) error {
 		values[0], values[1] = datum.IntOf(datum.Integer, int64(p)), datum.IntOf(datum.BigInt, int64(at))
 		return app.append(values)
 	})
-	if closing := app.close(); err == nil {
-		err = closing
-	}
-	return err
+	return cmp.Or(err, app.close())
 }
 
 // removeRows deletes the rows at a set of offsets from a tail table.

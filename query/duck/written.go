@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -90,8 +91,5 @@ func fillChanges(c *Conn, name string, t *catalog.Table, changes iter.Seq[row.Ch
 			break
 		}
 	}
-	if closing := app.close(); err == nil {
-		err = closing
-	}
-	return err
+	return cmp.Or(err, app.close())
 }

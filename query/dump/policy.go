@@ -49,21 +49,10 @@ func (s *Script) policies(t *catalog.Table) {
 	}
 }
 
-func policyClauses(p *rights.Policy) (sql string) {
-	if p.Restrictive {
-		sql += " AS RESTRICTIVE"
-	}
-	if p.For != identity.Select|identity.Write {
-		sql += " FOR " + p.For.String()
-	}
-	if len(p.To) > 0 {
-		sql += " TO " + sqlquote.Idents(p.To)
-	}
-	if p.Using != "" {
-		sql += "\n  USING (" + p.Using + ")"
-	}
-	if p.Check != "" {
-		sql += "\n  WITH CHECK (" + p.Check + ")"
-	}
-	return sql
+func policyClauses(p *rights.Policy) string {
+	return when(p.Restrictive, " AS RESTRICTIVE") +
+		when(p.For != identity.Select|identity.Write, " FOR "+p.For.String()) +
+		when(len(p.To) > 0, " TO "+sqlquote.Idents(p.To)) +
+		when(p.Using != "", "\n  USING ("+p.Using+")") +
+		when(p.Check != "", "\n  WITH CHECK ("+p.Check+")")
 }

@@ -50,19 +50,11 @@ func createRole(r *rights.Role, groups []string) string {
 	if r.CanLogin {
 		sql = "CREATE USER "
 	}
-	sql += sqlquote.Ident(r.Name)
-	if r.Superuser {
-		sql += " SUPERUSER"
-	}
-	if r.AllRows {
-		sql += " BYPASSRLS"
-	}
+	sql += sqlquote.Ident(r.Name) + when(r.Superuser, " SUPERUSER") + when(r.AllRows, " BYPASSRLS")
 	if r.ValidUntil != 0 {
 		sql += " VALID UNTIL " + sqlquote.String(datum.IntOf(datum.TimestampTZ, r.ValidUntil).String())
 	}
-	if len(groups) > 0 {
-		sql += " IN ROLE " + sqlquote.Idents(groups)
-	}
+	sql += when(len(groups) > 0, " IN ROLE "+sqlquote.Idents(groups))
 	with := new(options)
 	with.number("requests", int64(r.Limits.Requests))
 	with.number("connections", int64(r.Limits.Connections))
@@ -93,10 +85,7 @@ func (s *Script) privileges() {
 		s.grants(rights.Object{Schema: schema}, name, name)
 	}
 	for _, g := range s.Catalog.Rights().Defaults(func(*rights.Grant) bool { return true }) {
-		scope := sqlquote.Ident(g.Creator())
-		if g.Schema != "" {
-			scope += " IN SCHEMA " + sqlquote.Ident(g.Schema)
-		}
+		scope := sqlquote.Ident(g.Creator()) + when(g.Schema != "", " IN SCHEMA "+sqlquote.Ident(g.Schema))
 		s.addf("ALTER DEFAULT PRIVILEGES FOR ROLE %s GRANT %s ON %s TO %s", scope, authorize.Privileges(s.Catalog, g), g.FutureKind(), sqlquote.Ident(g.Role))
 	}
 }

@@ -7,6 +7,8 @@ package dump
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -103,22 +105,12 @@ func (s *Script) Table(ctx context.Context, t *catalog.Table) error {
 	return nil
 }
 
-func (s *Script) schemas() (names []string) {
-	for _, name := range s.Catalog.Namespaces() {
-		if name != catalog.SystemNamespace {
-			names = append(names, name)
-		}
-	}
-	return names
+func (s *Script) schemas() []string {
+	return slices.DeleteFunc(slices.Clone(s.Catalog.Namespaces()), func(name string) bool { return name == catalog.SystemNamespace })
 }
 
-func (s *Script) tables() (all []*catalog.Table) {
-	for _, t := range s.Catalog.Tables() {
-		if !IsInternal(t) {
-			all = append(all, t)
-		}
-	}
-	return all
+func (s *Script) tables() []*catalog.Table {
+	return slices.DeleteFunc(slices.Clone(s.Catalog.Tables()), IsInternal)
 }
 
 // IsInternal reports whether the server creates t for itself, so that it has no statement.
@@ -131,3 +123,32 @@ func qualified(namespace, name string) string {
 }
 
 func nameOf(t *catalog.Table) string { return qualified(t.Namespace, t.Name) }
+
+func (s *Script) enums() {
+	for _, e := range s.Catalog.Enums() {
+		labels := make([]string, len(e.Labels))
+		for i, label := range e.Labels {
+			labels[i] = sqlquote.String(label)
+		}
+		s.addf("CREATE TYPE %s AS ENUM (%s)", e.SQL(), strings.Join(labels, ", "))
+	}
+}
+
+// storages adds the storages without their keys. IF NOT EXISTS lets an administrator create them
+// beforehand, with keys or in another bucket.
+func (s *Script) storages() {
+	for _, def := range s.Catalog.Storages() {
+		if def.Dropped != 0 {
+			continue
+		}
+		with := new(options)
+		with.text("url", def.String())
+		with.text("endpoint", def.Endpoint)
+		with.text("region", def.Region)
+		with.text("url_style", def.URLStyle)
+		s.addf("CREATE STORAGE IF NOT EXISTS %s%s", sqlquote.Ident(def.Name), with)
+		if def.AccessKey != "" {
+			s.warnf("the keys of storage %q are omitted; set them with ALTER STORAGE", def.Name)
+		}
+	}
+}

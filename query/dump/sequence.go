@@ -15,11 +15,7 @@ func sequenceName(q *catalog.Sequence) string { return qualified(q.Namespace, q.
 
 func sequenceOptions(q *catalog.Sequence) string {
 	c := q.Counter
-	text := fmt.Sprintf("START WITH %d INCREMENT BY %d MINVALUE %d MAXVALUE %d", q.Start, c.Increment, c.Min, c.Max)
-	if c.Cycle {
-		text += " CYCLE"
-	}
-	return text
+	return fmt.Sprintf("START WITH %d INCREMENT BY %d MINVALUE %d MAXVALUE %d", q.Start, c.Increment, c.Min, c.Max) + when(c.Cycle, " CYCLE")
 }
 
 // NextValue returns the default of a column with a sequence.

@@ -72,10 +72,7 @@ func (s *Script) createTable(t *catalog.Table) {
 		if c.Hidden {
 			continue
 		}
-		line := sqlquote.Ident(c.Name) + " " + c.Type.Declared()
-		if t.IsNotNull(i) {
-			line += " NOT NULL"
-		}
+		line := sqlquote.Ident(c.Name) + " " + c.Type.Declared() + when(t.IsNotNull(i), " NOT NULL")
 		lines = append(lines, line+s.columnSource(t, c))
 	}
 	if key := visibleNames(t, t.Schema().Key); key != nil {
@@ -157,7 +154,7 @@ func (s *Script) check(t *catalog.Table, c catalog.Constraint) string {
 func conditionSQL(n expr.Node) string {
 	return expr.SQL(expr.Rewrite(n, func(n expr.Node) expr.Node {
 		if b, ok := n.(expr.Binary); ok && (b.Op == "AND" || b.Op == "OR") {
-			return balanced(b.Op, operands(b.Op, n))
+			return parse.Balanced(b.Op, operands(b.Op, n))
 		}
 		return n
 	}))
@@ -168,13 +165,6 @@ func operands(op string, n expr.Node) []expr.Node {
 		return append(operands(op, b.L), operands(op, b.R)...)
 	}
 	return []expr.Node{n}
-}
-
-func balanced(op string, all []expr.Node) expr.Node {
-	if len(all) == 1 {
-		return all[0]
-	}
-	return expr.Binary{Op: op, L: balanced(op, all[:len(all)/2]), R: balanced(op, all[len(all)/2:])}
 }
 
 func (s *Script) indexes(t *catalog.Table) {

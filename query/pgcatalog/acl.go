@@ -169,7 +169,7 @@ func aclExplode(_ *snapshot, a arguments) (any, error) {
 			return nil, problem.New(problem.InvalidValue, "invalid aclitem %q", item)
 		}
 		for _, letter := range m[2] {
-			all = append(all, []any{roleOID(aclRole(m[3])), roleOID(aclRole(m[1])), privileges[letter].name, false})
+			all = append(all, []any{RoleOID(aclRole(m[3])), RoleOID(aclRole(m[1])), privileges[letter].name, false})
 		}
 	}
 	return all, nil
@@ -232,7 +232,7 @@ func pgDefaultACL(s *snapshot, r *rows) {
 		if on.Schema != "" { // such an entry adds to the general one, so it omits the owner
 			items, schema = items[1:], s.schemaOID(on.Schema)
 		}
-		r.add("oid", hashedOID("default privileges", creator, on.Schema, sequences), "defaclrole", roleOID(creator),
+		r.add("oid", hashedOID("default privileges", creator, on.Schema, sequences), "defaclrole", RoleOID(creator),
 			"defaclnamespace", schema, "defaclobjtype", either(sequences, "S", "r"), "defaclacl", items)
 	}
 }

@@ -14,7 +14,7 @@ func pgClass(s *snapshot, r *rows) {
 	triggered := s.withForeignKeys()
 	for _, c := range s.classes {
 		heap := c.kind == "r" || c.kind == "m"
-		r.add("oid", c.oid, "relname", c.name, "relnamespace", s.schemaOID(c.namespace), "relowner", roleOID(c.owner), "relkind", c.kind,
+		r.add("oid", c.oid, "relname", c.name, "relnamespace", s.schemaOID(c.namespace), "relowner", RoleOID(c.owner), "relkind", c.kind,
 			"relam", either(heap, heapOID, c.index.methodOID()), "relfilenode", when(c.kind != "v", c.oid), "reltuples", -1,
 			"relhasindex", c.indexed, "relpersistence", either(c.namespace == s.Temporary, "t", "p"), "relchecks", c.checks,
 			"relhasrules", c.query != nil, "relhastriggers", triggered[c.oid], "relispopulated", true, "relreplident", either(heap, "d", "n"),

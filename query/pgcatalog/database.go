@@ -39,7 +39,7 @@ func (s *snapshot) schemaOwner(namespace string) string {
 
 func pgNamespace(s *snapshot, r *rows) {
 	for _, n := range s.namespaces {
-		r.add("oid", s.schemaOID(n), "nspname", s.Schema(n), "nspowner", roleOID(s.schemaOwner(n)), "nspacl", s.schemaACL(n))
+		r.add("oid", s.schemaOID(n), "nspname", s.Schema(n), "nspowner", RoleOID(s.schemaOwner(n)), "nspacl", s.schemaACL(n))
 	}
 }
 

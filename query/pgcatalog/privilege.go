@@ -73,7 +73,7 @@ func (s *snapshot) roleArgument(a arguments) (string, error) {
 		return either(a.oid(0) == 0, rights.Everybody, s.knownRoles()[a.oid(0)]), nil
 	}
 	name := a.text(0)
-	known := s.knownRoles()[roleOID(name)] == name || s.showsRole(name) && s.Catalog.Rights().Exists(name)
+	known := s.knownRoles()[RoleOID(name)] == name || s.showsRole(name) && s.Catalog.Rights().Exists(name)
 	return name, when(!known, undefined("role", name))
 }
 

@@ -61,7 +61,7 @@ var regNamespace = registered{
 var regRole = registered{
 	func(s *snapshot, text string) (uint32, error) {
 		first, name, err := splitName(text)
-		return roleOID(name), cmp.Or(err, when(s.knownRoles()[roleOID(name)] != dotted(first, name), undefined("role", name)))
+		return RoleOID(name), cmp.Or(err, when(s.knownRoles()[RoleOID(name)] != dotted(first, name), undefined("role", name)))
 	},
 	func(s *snapshot, oid uint32) string {
 		name := s.knownRoles()[oid]

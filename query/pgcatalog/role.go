@@ -17,7 +17,8 @@ const databaseOwner = "pg_database_owner"
 
 var roleOIDs = map[string]uint32{rights.Everybody: 0, rights.Root: rootOID, databaseOwner: 6171}
 
-func roleOID(name string) uint32 {
+// RoleOID returns the OID of a user or role.
+func RoleOID(name string) uint32 {
 	if oid, ok := roleOIDs[name]; ok {
 		return oid
 	}
@@ -51,9 +52,9 @@ func (s *snapshot) knownRoles() map[uint32]string {
 	}
 	s.roles = map[uint32]string{}
 	for _, name := range names {
-		s.roles[roleOID(name)] = name
+		s.roles[RoleOID(name)] = name
 	}
-	delete(s.roles, roleOID(rights.Everybody))
+	delete(s.roles, RoleOID(rights.Everybody))
 	return s.roles
 }
 
@@ -69,7 +70,7 @@ const maskedPassword = "********"
 
 func pgRoles(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
-		r.add("oid", roleOID(o.Name), "rolname", o.Name, "rolsuper", o.Superuser, "rolinherit", true, "rolcreaterole", o.Superuser,
+		r.add("oid", RoleOID(o.Name), "rolname", o.Name, "rolsuper", o.Superuser, "rolinherit", true, "rolcreaterole", o.Superuser,
 			"rolcreatedb", false, "rolcanlogin", o.CanLogin, "rolreplication", false, "rolconnlimit", cmp.Or(min(o.Limits.Connections, math.MaxInt32), -1), "rolbypassrls", o.AllRows,
 			"rolpassword", when(r.key == "pg_roles", maskedPassword), "rolvaliduntil", when[any](o.ValidUntil != 0, o.ValidUntil))
 	}
@@ -78,20 +79,20 @@ func pgRoles(s *snapshot, r *rows) {
 func pgUser(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
 		if o.CanLogin {
-			r.add("usename", o.Name, "usesysid", roleOID(o.Name), "usecreatedb", false, "usesuper", o.Superuser, "userepl", false,
+			r.add("usename", o.Name, "usesysid", RoleOID(o.Name), "usecreatedb", false, "usesuper", o.Superuser, "userepl", false,
 				"usebypassrls", o.AllRows, "passwd", maskedPassword, "valuntil", when[any](o.ValidUntil != 0, o.ValidUntil))
 		}
 	}
 }
 
 func (s *snapshot) members(role string) []uint32 {
-	return each(slices.DeleteFunc(slices.Clone(s.Catalog.Rights().Members(role)), func(m string) bool { return !s.showsRole(m) }), roleOID)
+	return each(slices.DeleteFunc(slices.Clone(s.Catalog.Rights().Members(role)), func(m string) bool { return !s.showsRole(m) }), RoleOID)
 }
 
 func pgGroup(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
 		if !o.CanLogin && s.showsRole(o.Name) {
-			r.add("groname", o.Name, "grosysid", roleOID(o.Name), "grolist", datum.ListOf(nil))
+			r.add("groname", o.Name, "grosysid", RoleOID(o.Name), "grolist", datum.ListOf(nil))
 			r.set("grolist", s.members(o.Name))
 		}
 	}
@@ -100,7 +101,7 @@ func pgGroup(s *snapshot, r *rows) {
 func pgAuthMembers(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
 		for _, member := range s.members(o.Name) {
-			r.add("roleid", roleOID(o.Name), "member", member, "grantor", rootOID)
+			r.add("roleid", RoleOID(o.Name), "member", member, "grantor", rootOID)
 		}
 	}
 }
@@ -128,7 +129,7 @@ func pgPolicy(s *snapshot, r *rows) {
 				return s.nodeTree(func(pretty bool) string { return s.policyCondition(c, p, check, pretty) })
 			}
 			r.add("oid", hashedOID("policy", c.oid, p.Name), "polname", p.Name, "polrelid", c.oid, "polpermissive", !p.Restrictive,
-				"polcmd", either(p.For == identity.Select|identity.Write, "*", letters(p.For, "arwd")), "polroles", each(policyRoles(p), roleOID),
+				"polcmd", either(p.For == identity.Select|identity.Write, "*", letters(p.For, "arwd")), "polroles", each(policyRoles(p), RoleOID),
 				"polqual", when(p.Using != "", tree(false)), "polwithcheck", when(p.Check != "", tree(true)))
 		}
 	}

@@ -14,9 +14,6 @@ const (
 	statementsVersion = "1.10"
 )
 
-// RoleOID returns the OID of a user or role.
-func RoleOID(name string) uint32 { return roleOID(name) }
-
 func pgAvailableExtensions(_ *snapshot, r *rows) {
 	r.add("name", StatementsExtension, "default_version", statementsVersion, "installed_version", statementsVersion)
 }
@@ -29,7 +26,7 @@ func pgStatStatements(s *snapshot, r *rows) {
 	schema := either(s.Namespace(public) == catalog.DefaultNamespace, public, Identifier(catalog.DefaultNamespace))
 	respell := strings.NewReplacer(" ON "+catalog.DefaultNamespace+".", " ON "+schema+".")
 	for _, t := range s.Activity.Totals(&s.Caller) {
-		r.add("userid", roleOID(t.Owner.Name), "dbid", databaseOID, "toplevel", true, "queryid", t.QueryID, "query", t.Query, "calls", t.Calls,
+		r.add("userid", RoleOID(t.Owner.Name), "dbid", databaseOID, "toplevel", true, "queryid", t.QueryID, "query", t.Query, "calls", t.Calls,
 			"total_exec_time", t.Time, "min_exec_time", t.Min, "max_exec_time", t.Max, "mean_exec_time", t.Mean(), "stddev_exec_time", t.Deviation(),
 			"rows", t.Rows, "errors", t.Errors, "rows_read", when[any](t.Usage.Path != "", t.Usage.Rows), "access_path", t.Usage.Path,
 			"scan_reason", t.Usage.Reason, "missing_index", respell.Replace(t.Usage.MissingIndex))

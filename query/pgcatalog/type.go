@@ -45,7 +45,7 @@ func pgType(s *snapshot, r *rows) {
 	preferred := []uint32{pgvalue.Bool, pgvalue.Text, pgvalue.OID, pgvalue.Float8, pgvalue.TimestampTZ, pgvalue.Interval, pgvalue.Inet}
 	for _, t := range s.types() {
 		d, namespace := t.Definition(), typeNamespace(t)
-		r.add("oid", d.OID, "typname", d.Name, "typnamespace", s.schemaOID(namespace), "typowner", roleOID(s.ownerOf(rights.Object{Schema: namespace})),
+		r.add("oid", d.OID, "typname", d.Name, "typnamespace", s.schemaOID(namespace), "typowner", RoleOID(s.ownerOf(rights.Object{Schema: namespace})),
 			"typlen", d.Length, "typbyval", byValue(d), "typtype", cmp.Or(typeKinds[d.Category], "b"),
 			"typcategory", string(d.Category), "typispreferred", slices.Contains(preferred, d.OID), "typisdefined", true, "typdelim", ",",
 			"typelem", d.Element, "typarray", d.Array, "typalign", alignment(d), "typstorage", storage(d), "typtypmod", -1, "typcollation", collation(d),

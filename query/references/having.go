@@ -160,22 +160,6 @@ func aliased(items []map[string]any, name string) map[string]any {
 	return nil
 }
 
-// visit calls f for each object of a tree. It descends into an object only if f returns true.
-func visit(node any, f func(map[string]any) bool) {
-	switch n := node.(type) {
-	case []any:
-		for _, child := range n {
-			visit(child, f)
-		}
-	case map[string]any:
-		if f(n) {
-			for _, child := range n {
-				visit(child, f)
-			}
-		}
-	}
-}
-
 // sameExpression compares two trees, ignoring locations, aliases and column qualifiers. It also
 // ignores the values of constants, because one plan serves all texts that differ only in constants.
 func sameExpression(a, b any) bool {

@@ -19,7 +19,7 @@ func (s *Shape) ByteJoins(stored parse.ResultColumns) []int {
 	}
 	defer func() { s.root = nil }()
 	f := &byteFlow{common: map[string]map[string]any{}, named: map[string][]func(){}, found: map[int]bool{}, seen: map[flowStep]bool{}}
-	f.collect(s.root)
+	visit(s.root, f.collect)
 	if len(f.casts)+len(stored.Indexes)+len(stored.Names) == 0 {
 		return nil
 	}
@@ -53,16 +53,7 @@ type flowStep struct {
 }
 
 // collect records the casts and the definitions of names.
-func (f *byteFlow) collect(node any) {
-	if list, ok := node.([]any); ok {
-		for _, child := range list {
-			f.collect(child)
-		}
-	}
-	n, ok := node.(map[string]any)
-	if !ok {
-		return
-	}
+func (f *byteFlow) collect(n map[string]any) bool {
 	if name, _ := member(n, "type_expr")["type_name"].(string); hasName([]string{"blob", "bytea", "binary", "varbinary"}, name) {
 		f.casts = append(f.casts, member(n, "child"))
 	}
@@ -80,9 +71,7 @@ func (f *byteFlow) collect(node any) {
 			f.define(name, func() { f.column(query, i) })
 		}
 	}
-	for _, child := range n {
-		f.collect(child)
-	}
+	return true
 }
 
 func (f *byteFlow) define(name string, follow func()) {
@@ -117,10 +106,7 @@ func (f *byteFlow) value(n map[string]any) {
 	case n["type"] == "OPERATOR_COALESCE":
 		operands = objects(n["children"])
 	case n["class"] == "CASE":
-		for _, check := range objects(n["case_checks"]) {
-			operands = append(operands, member(check, "then_expr"))
-		}
-		operands = append(operands, member(n, "else_expr"))
+		operands = caseResults(n)
 	case n["subquery_type"] == "SCALAR":
 		f.source(n, 0)
 	}

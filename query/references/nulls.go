@@ -1,6 +1,7 @@
 package references
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
@@ -54,12 +55,11 @@ func nullsIn(items []map[string]any, in nullScope) []Null {
 	if len(items) == 1 && isWhole(items[0]) {
 		return in.source.nulls
 	}
-	spread := func(n map[string]any) bool { return spreads(n) }
-	first := slices.IndexFunc(items, spread)
+	first := slices.IndexFunc(items, spreads)
 	var out []Null
 	for i, n := range items {
 		if first >= 0 && i > first {
-			if slices.ContainsFunc(items[i:], spread) {
+			if slices.ContainsFunc(items[i:], spreads) {
 				continue // the number of columns is unknown on both sides
 			}
 			i -= len(items)
@@ -79,21 +79,12 @@ func isWhole(n map[string]any) bool {
 }
 
 // spreads reports whether a select-list item may expand to several columns, as * and unnest do.
-func spreads(node any) bool {
-	switch n := node.(type) {
-	case []any:
-		return slices.ContainsFunc(n, spreads)
-	case map[string]any:
-		if n["class"] == "STAR" || n["function_name"] == "unnest" {
-			return true
-		}
-		for _, child := range n {
-			if spreads(child) {
-				return true
-			}
-		}
-	}
-	return false
+func spreads(item map[string]any) (found bool) {
+	visit(item, func(n map[string]any) bool {
+		found = found || n["class"] == "STAR" || n["function_name"] == "unnest"
+		return !found
+	})
+	return found
 }
 
 // alwaysNull reports whether an expression is an untyped NULL.
@@ -204,7 +195,7 @@ type nullTable struct {
 // nullTableOf returns a query as a table. columns is the column list after the table's name.
 func nullTableOf(query map[string]any, columns []string, in nullScope) nullTable {
 	items := objects(query["select_list"])
-	known := len(columns) == 0 && !slices.ContainsFunc(items, func(n map[string]any) bool { return spreads(n) })
+	known := len(columns) == 0 && !slices.ContainsFunc(items, spreads)
 	t := nullTable{nulls: nullsOf(query, in)}
 	for _, n := range t.nulls {
 		name := ""
@@ -228,12 +219,9 @@ func (s nullScope) withTables(ctes map[string]any) nullScope {
 	for _, entry := range entries {
 		name, _ := entry["key"].(string)
 		value := member(entry, "value")
-		tables := map[string]nullTable{strings.ToLower(name): nullTableOf(member(value, "query_node"), texts(value["aliases"]), s)}
-		for n, t := range s.tables {
-			if _, hidden := tables[n]; !hidden {
-				tables[n] = t
-			}
-		}
+		tables := map[string]nullTable{}
+		maps.Copy(tables, s.tables)
+		tables[strings.ToLower(name)] = nullTableOf(member(value, "query_node"), texts(value["aliases"]), s)
 		s.tables = tables
 	}
 	return s

@@ -219,10 +219,7 @@ func (o *origins) isScalar(in *level, n map[string]any) bool {
 		}
 		return o.cached(key, sources, names[len(names)-1]).scalar
 	case "CASE":
-		for _, c := range objects(n["case_checks"]) {
-			inputs = append(inputs, member(c, "then_expr"))
-		}
-		inputs = append(inputs, member(n, "else_expr"))
+		inputs = caseResults(n)
 	case "SUBQUERY":
 		return n["subquery_type"] != "SCALAR" || !slices.ContainsFunc(branchesOf(member(member(n, "subquery"), "node")), func(query map[string]any) bool {
 			inner, _ := query[levelMember].(*level)

@@ -53,17 +53,10 @@ func relocate(node any, pivots []parse.Pivot) {
 	if len(pivots) == 0 {
 		return
 	}
-	switch n := node.(type) {
-	case []any:
-		for _, child := range n {
-			relocate(child, pivots)
-		}
-	case map[string]any:
-		for _, child := range n {
-			relocate(child, pivots)
-		}
+	visit(node, func(n map[string]any) bool {
 		if at := place(n); at >= 0 {
 			n["query_location"] = float64(unnamed(at, pivots))
 		}
-	}
+		return true
+	})
 }

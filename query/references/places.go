@@ -61,21 +61,11 @@ func (w *walker) placeTyped(cast map[string]any) {
 // firstPlace returns the lowest location in a subtree, or -1 if there is none.
 func firstPlace(node any) int {
 	first := -1
-	see := func(at int) {
-		if at >= 0 && (first < 0 || at < first) {
+	visit(node, func(n map[string]any) bool {
+		if at := place(n); at >= 0 && (first < 0 || at < first) {
 			first = at
 		}
-	}
-	switch n := node.(type) {
-	case []any:
-		for _, child := range n {
-			see(firstPlace(child))
-		}
-	case map[string]any:
-		see(place(n))
-		for _, child := range n {
-			see(firstPlace(child))
-		}
-	}
+		return true
+	})
 	return first
 }

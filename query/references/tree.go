@@ -52,3 +52,28 @@ func objects(v any) []map[string]any {
 	}
 	return out
 }
+
+// visit calls f for the objects in node, each before its members. It skips the members of an object
+// for which f returns false.
+func visit(node any, f func(map[string]any) bool) {
+	switch n := node.(type) {
+	case []any:
+		for _, child := range n {
+			visit(child, f)
+		}
+	case map[string]any:
+		if f(n) {
+			for _, child := range n {
+				visit(child, f)
+			}
+		}
+	}
+}
+
+// caseResults returns the THEN and ELSE expressions of a CASE.
+func caseResults(n map[string]any) (results []map[string]any) {
+	for _, check := range objects(n["case_checks"]) {
+		results = append(results, member(check, "then_expr"))
+	}
+	return append(results, member(n, "else_expr"))
+}

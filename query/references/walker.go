@@ -1,6 +1,7 @@
 package references
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,9 +25,7 @@ type scope struct {
 
 func (s scope) with(name string) scope {
 	names := map[string]bool{strings.ToLower(name): true}
-	for n := range s.names {
-		names[n] = true
-	}
+	maps.Copy(names, s.names)
 	s.names = names
 	return s
 }
@@ -111,10 +110,10 @@ func readingNodes() []string {
 }
 
 // children visits an object's members in a fixed order.
-func (w *walker) children(n map[string]any, in scope) {
+func (w *walker) children(n map[string]any, in scope, except ...string) {
 	keys := make([]string, 0, len(n))
 	for k := range n {
-		if k != "cte_map" {
+		if k != "cte_map" && !slices.Contains(except, k) {
 			keys = append(keys, k)
 		}
 	}
@@ -130,13 +129,7 @@ func (w *walker) selectNode(n map[string]any, in scope) {
 	in.direct = &direct
 	w.walk(n["from_table"], in)
 	w.filter(n, direct)
-	rest := make(map[string]any, len(n))
-	for k, v := range n {
-		if k != "from_table" && k != "select_list" {
-			rest[k] = v
-		}
-	}
-	w.children(rest, in)
+	w.children(n, in, "from_table", "select_list")
 	in.listed, in.from = true, n["from_table"]
 	w.walk(n["select_list"], in)
 }
@@ -144,18 +137,16 @@ func (w *walker) selectNode(n map[string]any, in scope) {
 // commonTables visits the WITH clause of a node. Each entry can reference the preceding entries,
 // and itself if it is recursive.
 func (w *walker) commonTables(ctes map[string]any, in scope) scope {
-	entries, _ := ctes["map"].([]any)
+	entries := objects(ctes["map"])
 	if len(in.names)+len(entries) > maxCommonTables {
 		w.fail(problem.New(problem.Unsupported, "a query may have at most %d common table expressions", maxCommonTables))
 		return in
 	}
-	for _, e := range entries {
-		entry, _ := e.(map[string]any)
+	for _, entry := range entries {
 		name, _ := entry["key"].(string)
-		value, _ := entry["value"].(map[string]any)
-		query, _ := value["query_node"].(map[string]any)
+		value := member(entry, "value")
 		inner := scope{names: in.names, listed: in.listed}
-		if query["type"] == "RECURSIVE_CTE_NODE" {
+		if member(value, "query_node")["type"] == "RECURSIVE_CTE_NODE" {
 			inner = inner.with(name)
 		}
 		w.walk(value, inner)
