@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
@@ -323,28 +322,6 @@ func DefaultName(table string, columns []string, suffix string) string {
 		table += "_" + middle
 	}
 	return strings.ToValidUTF8(table, "") + "_" + suffix
-}
-
-// CheckKeyable returns an error unless t can take part in both unique constraints and foreign keys.
-func (t *Table) CheckKeyable() error {
-	if t.Kind == Events {
-		return problem.New(problem.Unsupported, "the event table %s cannot take part in a foreign key", t.QualifiedName()).
-			WithHint("only tables of the types shared and user can")
-	}
-	if t.Kind != Shared && t.Kind != User || t.Derived != nil || t.Topic != nil || t.Namespace == SystemNamespace {
-		return problem.New(problem.Unsupported, "%s cannot take part in a unique constraint or a foreign key", t.QualifiedName()).
-			WithHint("tables of the types shared and user can, and event tables can have unique constraints")
-	}
-	return nil
-}
-
-// CheckKeyKind returns an error if t cannot have a unique constraint, or else a foreign key. A unique
-// constraint of an event table requires feature.Safeguards.
-func (t *Table) CheckKeyKind(unique bool) error {
-	if unique && t.Kind == Events {
-		return nil
-	}
-	return t.CheckKeyable()
 }
 
 // OtherReferrers is Referrers without the table's own keys.

@@ -23,27 +23,31 @@ import (
 // would be inconsistent. The materializer then rejects the batch, so no writer can store a
 // definition that cannot be loaded at the next start.
 func Apply(c *catalog.Catalog, change *row.Change) (_ *catalog.Catalog, changed log.TableID, err error) {
+	key, err := row.DecodeKey(c.TableByID(change.Partition.Table).Schema(), change.Key)
+	if err != nil {
+		return nil, 0, err
+	}
 	b := catalog.NewBuilder(c)
 	if !c.IsPrivate() {
-		b.CountChange(catalog.IsCatalogTable(change.Partition.Table) && isTemporaryRow(c, change.Partition.Table, change.Key))
+		b.CountChange(isTemporaryRow(c, change.Partition.Table, change.Key))
 	}
 	switch change.Partition.Table {
 	case catalog.SystemNamespaces:
-		err = applyNamespace(b, change.Key, change.New)
+		err = applyNamespace(b, key, change.New)
 	case catalog.SystemTables:
-		changed, err = applyTable(b, change)
+		changed, err = applyTable(b, key, change)
 	case catalog.SystemSchemaHistory:
-		err = applyHistory(b, change.Key)
+		b.AssignID(log.TableID(key[0].Int()))
 	case catalog.SystemViews:
-		err = applyView(b, change.Key, change.New)
+		err = applyView(b, key, change.New)
 	case catalog.SystemRoles, catalog.SystemRoleMembers, catalog.SystemGrants, catalog.SystemPolicies, catalog.SystemTokens, catalog.SystemACLs:
-		err = changeRights(b, change.Partition.Table, change.Key, change.New)
+		err = changeRights(b, change.Partition.Table, key, change.New)
 	case catalog.SystemTypes:
-		err = applyEnum(b, change)
+		err = applyEnum(b, key, change.New)
 	case catalog.SystemSequences:
-		err = applySequence(b, change)
+		err = applySequence(b, key, change.New)
 	case catalog.SystemCredentials:
-		err = applyCredential(b, change.Key, change.New)
+		err = applyCredential(b, key, change.New)
 	case catalog.SystemDefinitions:
 		changed, err = applyCopy(b, change.New)
 	}
@@ -54,13 +58,9 @@ func Apply(c *catalog.Catalog, change *row.Change) (_ *catalog.Catalog, changed 
 }
 
 // applyNamespace adds the namespace with the given key, or drops it if raw is nil.
-func applyNamespace(b catalog.Builder, key, raw []byte) error {
+func applyNamespace(b catalog.Builder, key []datum.Value, raw []byte) error {
 	c := b.Catalog()
-	values, err := row.DecodeKey(c.TableByID(catalog.SystemNamespaces).Schema(), key)
-	if err != nil {
-		return err
-	}
-	name := values[0].Str()
+	name := key[0].Str()
 	if raw != nil {
 		if c.HasNamespace(name) {
 			return problem.New(problem.DuplicateNamespace, "schema %q already exists", name)
@@ -91,13 +91,9 @@ func contentOf(c *catalog.Catalog, namespace string) string {
 }
 
 // applyTable adds, replaces or drops the table in a change of system.tables, and returns its ID.
-func applyTable(b catalog.Builder, change *row.Change) (log.TableID, error) {
+func applyTable(b catalog.Builder, key []datum.Value, change *row.Change) (log.TableID, error) {
 	c := b.Catalog()
-	values, err := row.DecodeKey(c.TableByID(catalog.SystemTables).Schema(), change.Key)
-	if err != nil {
-		return 0, err
-	}
-	namespace, name := values[0].Str(), values[1].Str()
+	namespace, name := key[0].Str(), key[1].Str()
 	old := c.TableNamed(namespace, name)
 	if change.New == nil {
 		dropped := log.TableID(0) // remains 0 if the table has been renamed
@@ -152,22 +148,7 @@ func checkTable(c *catalog.Catalog, old, t *catalog.Table) error {
 		}
 		return nil
 	}
-	if err := validate.ViewColumns(c, t.QualifiedName(), t.Schema().ColumnNames()); err != nil {
-		return err
-	}
-	return cmp.Or(validate.Replacement(old, t), validate.SourceTypes(c, old, t))
-}
-
-// applyHistory records that a table ID has been used.
-func applyHistory(b catalog.Builder, key []byte) error {
-	values, err := row.DecodeKey(b.Catalog().TableByID(catalog.SystemSchemaHistory).Schema(), key)
-	if err != nil {
-		return err
-	}
-	if values[0].Kind() == datum.BigInt {
-		b.AssignID(log.TableID(values[0].Int()))
-	}
-	return nil
+	return cmp.Or(validate.ViewColumns(c, t.QualifiedName(), t.Schema().ColumnNames()), validate.Replacement(old, t), validate.SourceTypes(c, old, t))
 }
 
 // EncodeDefinition returns a row of system.tables.
@@ -184,17 +165,9 @@ func EncodeDefinition(t *catalog.Table) ([]datum.Value, error) {
 
 // decodeDefinition decodes a row from EncodeDefinition. system is the table system.tables.
 func decodeDefinition(system *catalog.Table, raw []byte) (*catalog.Table, error) {
-	r, err := system.DecodeRow(raw)
+	t, r, err := decodeJSON[catalog.Table](system, raw)
 	if err != nil {
 		return nil, err
-	}
-	v := r.Column(5)
-	if v.Kind() != datum.JSON {
-		return nil, fmt.Errorf("row of system.tables without definition: %w", row.ErrDamaged)
-	}
-	t := new(catalog.Table)
-	if err := json.Unmarshal([]byte(v.Str()), t); err != nil {
-		return nil, fmt.Errorf("definition in system.tables: %w", err)
 	}
 	if t.Namespace != r.Column(0).Str() || t.Name != r.Column(1).Str() || int64(t.ID) != r.Column(2).Int() {
 		return nil, fmt.Errorf("definition in system.tables belongs to another row: %w", row.ErrDamaged)
@@ -202,22 +175,32 @@ func decodeDefinition(system *catalog.Table, raw []byte) (*catalog.Table, error)
 	return t, nil
 }
 
-// applyView stores the view defined in raw, or drops the view with the given key if raw is nil.
-func applyView(b catalog.Builder, key, raw []byte) error {
-	c := b.Catalog()
-	values, err := row.DecodeKey(c.TableByID(catalog.SystemViews).Schema(), key)
+// decodeJSON decodes the column "definition" in a row of a system table.
+func decodeJSON[T any](system *catalog.Table, raw []byte) (*T, row.Row, error) {
+	r, err := system.DecodeRow(raw)
 	if err != nil {
-		return err
+		return nil, r, err
 	}
-	name := values[0].Str() + "." + values[1].Str()
+	place, _ := system.Schema().Column("definition")
+	v, definition := r.Column(place), new(T)
+	if v.Kind() != datum.JSON {
+		return nil, r, fmt.Errorf("row of %s without definition: %w", system.QualifiedName(), row.ErrDamaged)
+	}
+	if err := json.Unmarshal([]byte(v.Str()), definition); err != nil {
+		return nil, r, fmt.Errorf("definition in %s: %w", system.QualifiedName(), err)
+	}
+	return definition, r, nil
+}
+
+// applyView stores the view defined in raw, or drops the view with the given key if raw is nil.
+func applyView(b catalog.Builder, key []datum.Value, raw []byte) error {
+	c := b.Catalog()
+	name := key[0].Str() + "." + key[1].Str()
 	if raw == nil {
-		b.RemoveView(values[0].Str(), values[1].Str())
-		if err := checkNoGrants(c, rights.Object{Schema: values[0].Str(), View: values[1].Str()}); err != nil {
-			return err
-		}
-		return validate.Unused(c, name)
+		b.RemoveView(key[0].Str(), key[1].Str())
+		return cmp.Or(checkNoGrants(c, rights.Object{Schema: key[0].Str(), View: key[1].Str()}), validate.Unused(c, name))
 	}
-	v, err := decodeView(c.TableByID(catalog.SystemViews), raw)
+	v, _, err := decodeJSON[catalog.StoredView](c.TableByID(catalog.SystemViews), raw)
 	if err != nil || v.QualifiedName() != name {
 		return problem.New(problem.InvalidDefinition, "a definition that does not decode").Because(err)
 	}
@@ -226,21 +209,4 @@ func applyView(b catalog.Builder, key, raw []byte) error {
 	}
 	b.PutView(v)
 	return nil
-}
-
-// decodeView reads a row of system.views.
-func decodeView(system *catalog.Table, raw []byte) (*catalog.StoredView, error) {
-	r, err := system.DecodeRow(raw)
-	if err != nil {
-		return nil, err
-	}
-	definition := r.Column(3)
-	if definition.Kind() != datum.JSON {
-		return nil, fmt.Errorf("row of system.views without definition: %w", row.ErrDamaged)
-	}
-	v := new(catalog.StoredView)
-	if err := json.Unmarshal([]byte(definition.Str()), v); err != nil {
-		return nil, fmt.Errorf("definition in system.views: %w", err)
-	}
-	return v, nil
 }

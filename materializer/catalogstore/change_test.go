@@ -33,7 +33,7 @@ func FuzzDecodeDefinitions(f *testing.F) {
 			if system.ID == catalog.SystemTables {
 				_, _ = decodeDefinition(system, raw)
 			} else {
-				_, _ = decodeView(system, raw)
+				_, _, _ = decodeJSON[catalog.StoredView](system, raw)
 			}
 		}
 	})

@@ -8,17 +8,16 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // applyEnum applies a change of system.types. It follows the changes of the tables in its batch.
-func applyEnum(b catalog.Builder, change *row.Change) error {
+func applyEnum(b catalog.Builder, key []datum.Value, raw []byte) error {
 	c := b.Catalog()
-	if change.New == nil {
-		return removeEnum(b, change.Key)
+	if raw == nil {
+		return removeEnum(b, &datum.Enum{Namespace: key[0].Str(), Name: key[1].Str()})
 	}
-	e, err := decodeEnum(c, change.New)
+	e, err := decodeEnum(c, raw)
 	if err != nil {
 		return err
 	}
@@ -32,15 +31,8 @@ func applyEnum(b catalog.Builder, change *row.Change) error {
 	return cmp.Or(err, c.CheckNamespace(e.Namespace), validate.Name("type", e.Name))
 }
 
-// removeEnum takes the key of the row, because the changes of a ddl.Editor have no old row.
-func removeEnum(b catalog.Builder, key []byte) error {
-	c := b.Catalog()
-	name, err := row.DecodeKey(c.TableByID(catalog.SystemTypes).Schema(), key)
-	if err != nil {
-		return err
-	}
-	e := &datum.Enum{Namespace: name[0].Str(), Name: name[1].Str()}
-	if len(c.TablesWith(e)) > 0 {
+func removeEnum(b catalog.Builder, e *datum.Enum) error {
+	if len(b.Catalog().TablesWith(e)) > 0 {
 		return problem.New(problem.DependentObjects, "a table uses type %s", e).WithHint("drop its columns of this type first")
 	}
 	b.RemoveEnum(e)

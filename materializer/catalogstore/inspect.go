@@ -42,7 +42,7 @@ func SequenceChangedBy(c *catalog.Catalog, m *mutation.Mutation) (*catalog.Seque
 	}
 	q := c.Sequence(name[0].Str(), name[1].Str())
 	if q != nil && m.Op == mutation.Upsert {
-		if next, err := decodeSequence(c, m.Row); err == nil && next.Counter.ID != q.Counter.ID {
+		if next, _, err := decodeJSON[catalog.Sequence](c.TableByID(catalog.SystemSequences), m.Row); err == nil && next.Counter.ID != q.Counter.ID {
 			return q, c.TablesUsing(q)
 		}
 	}
@@ -68,7 +68,7 @@ func ViewsDefinedBy(c *catalog.Catalog, mutations []mutation.Mutation) (all []*c
 		if m.Partition.Table != catalog.SystemViews || m.Row == nil {
 			continue
 		}
-		if v, err := decodeView(c.TableByID(catalog.SystemViews), m.Row); err == nil {
+		if v, _, err := decodeJSON[catalog.StoredView](c.TableByID(catalog.SystemViews), m.Row); err == nil {
 			all = append(all, v)
 		}
 	}

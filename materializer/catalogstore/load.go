@@ -34,8 +34,12 @@ func (l Loader) Catalog() *catalog.Catalog { return l.builder.Catalog() }
 
 // Add adds a stored row of a system table. It skips the checks that were made when the row was
 // applied.
-func (l Loader) Add(table log.TableID, key []byte, r row.Stored) error {
+func (l Loader) Add(table log.TableID, encodedKey []byte, r row.Stored) error {
 	b, c := l.builder, l.Catalog()
+	key, err := row.DecodeKey(c.TableByID(table).Schema(), encodedKey)
+	if err != nil {
+		return err
+	}
 	switch table {
 	case catalog.SystemNamespaces:
 		return applyNamespace(b, key, r.Raw)
@@ -49,17 +53,18 @@ func (l Loader) Add(table log.TableID, key []byte, r row.Stored) error {
 		}
 		return err
 	case catalog.SystemSequences:
-		q, err := decodeSequence(c, r.Raw)
+		q, _, err := decodeJSON[catalog.Sequence](c.TableByID(catalog.SystemSequences), r.Raw)
 		if err == nil {
 			b.PutSequence(q)
 		}
 		return err
 	case catalog.SystemSchemaHistory:
-		return applyHistory(b, key)
+		b.AssignID(log.TableID(key[0].Int()))
+		return nil
 	case catalog.SystemCredentials:
 		return applyCredential(b, key, r.Raw)
 	case catalog.SystemViews:
-		v, err := decodeView(c.TableByID(catalog.SystemViews), r.Raw)
+		v, _, err := decodeJSON[catalog.StoredView](c.TableByID(catalog.SystemViews), r.Raw)
 		if err == nil {
 			b.PutView(v)
 		}

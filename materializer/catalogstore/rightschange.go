@@ -18,24 +18,20 @@ import (
 
 // changeRights applies a new change of the rights. It rejects dangling references, so that a
 // grant or token cannot take effect for a table or user that is created later.
-func changeRights(b catalog.Builder, table log.TableID, key, raw []byte) error {
+func changeRights(b catalog.Builder, table log.TableID, key []datum.Value, raw []byte) error {
 	c := b.Catalog()
 	next, err := changedRights(c, table, key, raw)
 	if err != nil {
 		return err
 	}
 	b.SetRights(next)
-	id, err := row.DecodeKey(c.TableByID(table).Schema(), key)
-	if err != nil {
-		return err
-	}
 	if raw == nil {
 		if table == catalog.SystemRoles {
-			return checkRoleUnused(c, id[0].Str())
+			return checkRoleUnused(c, key[0].Str())
 		}
 		return nil
 	}
-	return checkRights(c, table, id)
+	return checkRights(c, table, key)
 }
 
 // checkRights verifies that the objects that the row with the given key refers to exist.
@@ -103,12 +99,8 @@ func checkNoGrants(c *catalog.Catalog, o rights.Object) error {
 
 // changedRights returns the rights of c with a row of one of catalog.RightsTables, or without the
 // entry for key if raw is nil.
-func changedRights(c *catalog.Catalog, table log.TableID, key, raw []byte) (*rights.Rights, error) {
+func changedRights(c *catalog.Catalog, table log.TableID, key []datum.Value, raw []byte) (*rights.Rights, error) {
 	t := c.TableByID(table)
-	id, err := row.DecodeKey(t.Schema(), key)
-	if err != nil {
-		return nil, err
-	}
 	var values []datum.Value
 	if raw != nil {
 		decoded, err := t.DecodeRow(slices.Clone(raw)) // the strings of a row share its memory
@@ -122,34 +114,30 @@ func changedRights(c *catalog.Catalog, table log.TableID, key, raw []byte) (*rig
 	return c.Rights().Change(func(n *rights.Rights) error {
 		switch table {
 		case catalog.SystemRoles:
-			return n.PutRole(id[0].Str(), values)
+			return n.PutRole(key[0].Str(), values)
 		case catalog.SystemRoleMembers:
-			n.PutMember(id[0].Str(), id[1].Str(), raw != nil)
+			n.PutMember(key[0].Str(), key[1].Str(), raw != nil)
 			return nil
 		case catalog.SystemGrants:
-			return n.PutGrant(id[0].Str(), rights.ObjectOf(id[1].Str(), log.TableID(id[2].Int()), id[3].Str()), values)
+			return n.PutGrant(key[0].Str(), rights.ObjectOf(key[1].Str(), log.TableID(key[2].Int()), key[3].Str()), values)
 		case catalog.SystemPolicies:
-			return n.PutPolicy(log.TableID(id[0].Int()), id[1].Str(), values)
+			return n.PutPolicy(log.TableID(key[0].Int()), key[1].Str(), values)
 		case catalog.SystemACLs:
-			n.PutACL(id, values)
+			n.PutACL(key, values)
 			return nil
 		default:
-			return n.PutToken(id[0].Str(), values)
+			return n.PutToken(key[0].Str(), values)
 		}
 	})
 }
 
 // applyCredential records storages, lockouts, whether root has a password, and when signed tokens were
 // revoked. The catalog holds no other information about the secrets in system.credentials.
-func applyCredential(b catalog.Builder, key, raw []byte) error {
+func applyCredential(b catalog.Builder, key []datum.Value, raw []byte) error {
 	c := b.Catalog()
 	t := c.TableByID(catalog.SystemCredentials)
-	id, err := row.DecodeKey(t.Schema(), key)
-	if err != nil {
-		return err
-	}
 	var change func(*rights.Rights)
-	switch kind, name := credential.Kind(id[0].Str()), id[1].Str(); {
+	switch kind, name := credential.Kind(key[0].Str()), key[1].Str(); {
 	case kind == catalog.StorageKind:
 		return applyStorage(b, name, raw)
 	case kind == credential.Password && name == rights.Root:
@@ -191,7 +179,11 @@ func credentialTime(t *catalog.Table, raw []byte) (int64, error) {
 
 // UndoRights returns c as it was before a change to a role, a membership, a grant or a policy.
 func UndoRights(c *catalog.Catalog, change row.Change) (*catalog.Catalog, error) {
-	r, err := changedRights(c, change.Partition.Table, change.Key, change.Old)
+	key, err := row.DecodeKey(c.TableByID(change.Partition.Table).Schema(), change.Key)
+	if err != nil {
+		return nil, err
+	}
+	r, err := changedRights(c, change.Partition.Table, key, change.Old)
 	return c.WithRights(r), err
 }
 

@@ -2,26 +2,21 @@ package catalogstore
 
 import (
 	"cmp"
-	"encoding/json"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // applySequence stores the sequence in a change of system.sequences, or drops it.
-func applySequence(b catalog.Builder, change *row.Change) error {
+func applySequence(b catalog.Builder, key []datum.Value, raw []byte) error {
 	c := b.Catalog()
-	key, err := row.DecodeKey(c.TableByID(catalog.SystemSequences).Schema(), change.Key)
-	if err != nil {
-		return err
-	}
 	named := c.Sequence(key[0].Str(), key[1].Str())
-	if change.New == nil {
+	if raw == nil {
 		return removeSequence(b, named)
 	}
-	q, err := decodeSequence(c, change.New)
+	q, _, err := decodeJSON[catalog.Sequence](c.TableByID(catalog.SystemSequences), raw)
 	if err != nil || q.Namespace != key[0].Str() || q.Name != key[1].Str() || q.Counter.Increment == 0 {
 		return problem.New(problem.InvalidDefinition, "a definition that does not decode").Because(err)
 	}
@@ -52,15 +47,6 @@ func removeSequence(b catalog.Builder, q *catalog.Sequence) error {
 		}
 	}
 	return checkNoGrants(c, q.Object())
-}
-
-func decodeSequence(c *catalog.Catalog, raw []byte) (*catalog.Sequence, error) {
-	r, err := c.TableByID(catalog.SystemSequences).DecodeRow(raw)
-	if err != nil {
-		return nil, err
-	}
-	q := new(catalog.Sequence)
-	return q, json.Unmarshal([]byte(r.Column(2).Str()), q)
 }
 
 // checkSequencesOf verifies that the sequences of t's defaults exist, and that none has t's name.

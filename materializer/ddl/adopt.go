@@ -98,9 +98,7 @@ func (a *Adoption) reserve(id log.TableID) error {
 
 func (a *Adoption) create(t catalog.Table) error {
 	if !a.edit.Catalog.HasNamespace(t.Namespace) {
-		if err := a.edit.CreateNamespace(t.Namespace, a.now).Apply(); err != nil {
-			return err
-		}
+		a.edit.CreateNamespace(t.Namespace, a.now)
 	}
 	a.resolveNames(&t)
 	a.report("%s is recovered without its owner, grants and policies", t.QualifiedName())

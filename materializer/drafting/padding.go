@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 )
 
 // A char(n) column from before feature.Safeguards holds its values as they were written, and its keys
@@ -23,7 +24,7 @@ func mayBePadded(c row.Column) bool { return c.IsChar() && !c.Trimmed }
 
 // paddedKeys returns the keys of t that have such a column, with the primary key last.
 func paddedKeys(t *catalog.Table) []*catalog.Key {
-	if !slices.ContainsFunc(t.Schema().Columns, mayBePadded) || t.CheckKeyable() != nil {
+	if !slices.ContainsFunc(t.Schema().Columns, mayBePadded) || validate.Keyable(t) != nil {
 		return nil
 	}
 	keys := slices.DeleteFunc(t.DeclaredKeys(), func(k *catalog.Key) bool {

@@ -120,7 +120,7 @@ func checkKeys(t *catalog.Table) error {
 		if k.ID == 0 || k.ID > t.LastIndex || slices.ContainsFunc(t.Keys[:i], func(o *catalog.Key) bool { return o.ID == k.ID || o.Name == k.Name }) {
 			return invalid("constraint %q of %s appears twice", k.Name, t.QualifiedName())
 		}
-		if err := cmp.Or(t.CheckKeyKind(k.IsUnique()), Identifier("constraint", k.Name), checkParts(t, k)); err != nil {
+		if err := cmp.Or(KeyKind(t, k.IsUnique()), Identifier("constraint", k.Name), checkParts(t, k)); err != nil {
 			return err
 		}
 	}
@@ -181,4 +181,26 @@ func References(c *catalog.Catalog, id log.TableID) *problem.Error {
 func StillReferenced(by catalog.TableKey) *problem.Error {
 	return problem.New(problem.DependentObjects, "foreign key %q of %s depends on what would be dropped", by.Key.Label(), by.Table.QualifiedName()).
 		WithHint("drop the foreign key first, or use CASCADE")
+}
+
+// Keyable returns an error unless t can take part in both unique constraints and foreign keys.
+func Keyable(t *catalog.Table) error {
+	if t.Kind == catalog.Events {
+		return problem.New(problem.Unsupported, "the event table %s cannot take part in a foreign key", t.QualifiedName()).
+			WithHint("only tables of the types shared and user can")
+	}
+	if t.Kind != catalog.Shared && t.Kind != catalog.User || t.Derived != nil || t.Topic != nil || t.Namespace == catalog.SystemNamespace {
+		return problem.New(problem.Unsupported, "%s cannot take part in a unique constraint or a foreign key", t.QualifiedName()).
+			WithHint("tables of the types shared and user can, and event tables can have unique constraints")
+	}
+	return nil
+}
+
+// KeyKind returns an error if t cannot have a unique constraint, or else a foreign key. A unique
+// constraint of an event table requires feature.Safeguards.
+func KeyKind(t *catalog.Table, unique bool) error {
+	if unique && t.Kind == catalog.Events {
+		return nil
+	}
+	return Keyable(t)
 }

@@ -142,10 +142,8 @@ func NoSequence(c *catalog.Catalog, namespace, name string) error {
 
 // Membership verifies that member may become a member of role.
 func Membership(c *catalog.Catalog, role, member string) error {
-	for _, name := range []string{role, member} {
-		if err := c.CheckRole(name); err != nil {
-			return err
-		}
+	if err := cmp.Or(c.CheckRole(role), c.CheckRole(member)); err != nil {
+		return err
 	}
 	switch {
 	case role == rights.Root || role == rights.Everybody || role == rights.Authenticated:

@@ -59,7 +59,7 @@ func (s *statement) referencedTable(c *catalog.Catalog, t *catalog.Table, name p
 	}
 	parent, err := s.Known(c, name)
 	if err == nil {
-		err = cmp.Or(parent.CheckKeyable(), authorize.For(c, s.Caller).RequireOwner(parent.Object()))
+		err = cmp.Or(validate.Keyable(parent), authorize.For(c, s.Caller).RequireOwner(parent.Object()))
 	}
 	if err == nil && identity.IsTemporary(parent.Namespace) != identity.IsTemporary(t.Namespace) {
 		err = problem.New(problem.InvalidDefinition, "a foreign key cannot connect a temporary and a permanent table")

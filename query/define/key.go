@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
@@ -69,7 +70,7 @@ func (a *alteration) addKeys(ctx context.Context, c *catalog.Catalog, action par
 // checkKey returns an error if the table cannot get a unique constraint, or else a foreign key.
 func (a *alteration) checkKey(ctx context.Context, unique bool) error {
 	t := a.Table()
-	if err := cmp.Or(a.requireKeys(ctx), t.CheckKeyKind(unique)); err != nil || t.Kind != catalog.Events {
+	if err := cmp.Or(a.requireKeys(ctx), validate.KeyKind(t, unique)); err != nil || t.Kind != catalog.Events {
 		return err
 	}
 	return a.Writer.Require(ctx, feature.Safeguards, "a unique constraint of an event table")

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -53,7 +54,7 @@ func (s *statement) renameTable(ctx context.Context, d *ddl.Editor, t *catalog.T
 	if err := policy.CheckRename(d.Catalog, t); err != nil {
 		return err
 	}
-	if s.Translated && t.HasStoredPrimaryKey() && t.CheckKeyable() == nil && s.Writer.Has(feature.Transactions) {
+	if s.Translated && t.HasStoredPrimaryKey() && validate.Keyable(t) == nil && s.Writer.Has(feature.Transactions) {
 		a := ddl.Alter(t)
 		a.NamePrimaryKey(t.PrimaryKeyName())
 		t = a.Table()

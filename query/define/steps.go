@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -36,7 +37,7 @@ type stepper struct {
 // needsSteps reports whether the caller may run st, and one change of the catalog is not enough.
 func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 	t, err := s.ownTable(c, st.Table)
-	return err == nil && t.CheckKeyable() == nil && slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool {
+	return err == nil && validate.Keyable(t) == nil && slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool {
 		if a.Kind == parse.DropColumn && a.Cascade {
 			if views, _ := ddl.Edit(c).DropColumnReaders(t, t.Schema().Spelling(a.Name)).Result(); len(views) > 0 {
 				return true
