@@ -58,11 +58,11 @@ func (s *step) copyRows() error {
 				err = w.addCurrent(r, datum.IntOf(datum.Integer, int64(p)))
 			}
 			if err != nil {
-				break
+				return cmp.Or(err, w.app.close())
 			}
 		}
 	}
-	return cmp.Or(err, w.app.close())
+	return w.app.close()
 }
 
 // addCurrent appends a current row. Its _op is NULL, because the state does not tell whether the
