@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,12 +112,8 @@ type Cluster struct {
 // Open registers the node and starts to answer the others. A replica that does not vote first waits
 // until it has all data files; it is then made a voter, unless it is a read replica.
 func Open(ctx context.Context, o Options) (*Cluster, error) {
-	if o.Clock == nil {
-		o.Clock = clock.System{}
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	c := &Cluster{o: o, removed: make(chan struct{})}
 	c.files = newFiles(c, o.Store)
 	if err := c.identify(ctx); err != nil {

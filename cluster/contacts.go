@@ -90,15 +90,13 @@ func answerStarting(w http.ResponseWriter, _ *http.Request) {
 // route answers calls for the State of this node. A POST carries that of the caller.
 func (c *Contacts) route(mux *http.ServeMux, self func() State) {
 	mux.HandleFunc("GET "+pathState, func(w http.ResponseWriter, _ *http.Request) { answer(w, self(), nil) })
-	mux.HandleFunc("POST "+pathState, func(w http.ResponseWriter, r *http.Request) {
-		question(w, r, func(_ context.Context, other State) (State, error) {
-			st := self()
-			c.hear(st, other)
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			st.Reached = c.reached
-			return st, nil
-		})
+	handleCall(mux, pathState, func(_ context.Context, other State) (State, error) {
+		st := self()
+		c.hear(st, other)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		st.Reached = c.reached
+		return st, nil
 	})
 }
 

@@ -165,9 +165,9 @@ func (s FindOptions) search(ctx context.Context) (log.Identity, error) {
 	try := s.tryAlone
 	if s.Net != nil {
 		s.Contacts.announce(State{Node: s.Node, Target: log.TargetOf(s.Node), First: s.first(), Groups: s.Groups})
-		listened, stop := closedAfter(s.listenTime())
+		listened, stop := context.WithTimeout(context.WithoutCancel(ctx), s.listenTime())
 		defer stop()
-		try = func() (log.Identity, string, error) { return s.try(ctx, listened) }
+		try = func() (log.Identity, string, error) { return s.try(ctx, listened.Done()) }
 	}
 	for tries := 0; ; tries++ {
 		id, why, err := try()

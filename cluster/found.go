@@ -121,12 +121,6 @@ func (s FindOptions) try(ctx context.Context, listened <-chan struct{}) (id log.
 
 const listening = "listening for members of an existing cluster"
 
-// closedAfter returns a channel that is closed after d, unless stop is called before.
-func closedAfter(d time.Duration) (closed <-chan struct{}, stop func() bool) {
-	c := make(chan struct{})
-	return c, time.AfterFunc(d, func() { close(c) }).Stop
-}
-
 func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:

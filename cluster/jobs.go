@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -128,21 +129,16 @@ func (j *Jobs) onLeader(ctx context.Context, here func() error, path string, q j
 		}
 		err := errNotLeader()
 		if leader.Replica != 0 {
-			err = c.caller.callLong(ctx, c.targetOf(leader), path, q, answer)
+			err = c.caller.callLong(ctx, c.targetOfNode(leader.Node()), path, q, answer)
 		}
 		if err == nil || !problem.Is(err, problem.Overloaded) && problem.As(err) != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, leaderPoll) {
 			return problem.New(problem.Overloaded, "the node that runs jobs does not answer").WithHint("see \"kalam cluster status\" and try again").Because(err)
-		case <-time.After(leaderPoll):
 		}
 	}
 }
-
-// targetOf returns where the leader is reached.
-func (c *Cluster) targetOf(leader log.Leader) string { return c.targetOfNode(leader.Node()) }
 
 func (c *Cluster) targetOfNode(id log.NodeID) string {
 	if n, ok, err := c.node(id); err == nil && ok {

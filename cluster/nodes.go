@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -47,7 +48,7 @@ func (n Node) values() []datum.Value {
 	if n.ReadReplica {
 		n.State += readReplicaSuffix
 	}
-	text := func(s string) datum.Value { return datum.TextOf(s) }
+	text := datum.TextOf
 	return []datum.Value{
 		datum.IntOf(datum.BigInt, int64(n.ID)), datum.IntOf(datum.BigInt, int64(n.Replica)), text(n.State), text(n.Target), text(n.Raft),
 		text(n.HTTP), text(n.Kafka), text(n.Version), datum.IntOf(datum.TimestampTZ, n.Started),
@@ -128,10 +129,8 @@ func (c *Cluster) writeWith(ctx context.Context, o log.ProposeOptions, m ...muta
 		if err == nil || ctx.Err() != nil || !problem.Is(err, problem.Timeout) && !problem.Is(err, problem.Overloaded) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, 100*time.Millisecond) {
 			return err
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
@@ -186,12 +185,7 @@ const registerPause = 2 * time.Second
 
 // registerLater registers until it succeeds or ctx ends.
 func (c *Cluster) registerLater(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(registerPause):
-		}
+	for clock.Sleep(ctx, registerPause) {
 		if c.register(ctx) == nil {
 			return
 		}
@@ -217,10 +211,7 @@ func (c *Cluster) follow(ctx context.Context) {
 
 // note enters nodes into the book; known are the targets entered before.
 func (c *Cluster) note(nodes []Node, known map[string]bool) {
-	gone := map[string]bool{}
-	for target := range known {
-		gone[target] = true
-	}
+	gone := maps.Clone(known)
 	for _, n := range nodes {
 		delete(gone, n.Target)
 		if n.Raft != "" {

@@ -67,16 +67,6 @@ func (c *Contacts) WhileMember(ctx context.Context, step func(context.Context) e
 	return err
 }
 
-// leaving reports whether some Raft groups have removed this node.
-func (c *Cluster) leaving() bool {
-	select {
-	case <-c.o.Log.Leaving():
-		return true
-	default:
-		return false
-	}
-}
-
 // noteMembers updates c.members, which is nil while all nodes serve clients. Without a majority, it
 // keeps the previous list.
 func (c *Cluster) noteMembers(ctx context.Context, nodes []Node) {

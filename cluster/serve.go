@@ -15,20 +15,20 @@ import (
 func (c *Cluster) handler() http.Handler {
 	mux := http.NewServeMux()
 	c.o.Contacts.route(mux, c.state)
-	mux.HandleFunc("POST "+pathPlace, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.place) })
-	mux.HandleFunc("POST "+pathTake, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.taken) })
-	mux.HandleFunc("POST "+pathAdd, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.admit) })
-	mux.HandleFunc("POST "+pathFeatures, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveFeatures) })
-	mux.HandleFunc("POST "+pathFlush, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveFlush) })
-	mux.HandleFunc("POST "+pathErase, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveErase) })
-	mux.HandleFunc("POST "+pathLocks, func(w http.ResponseWriter, r *http.Request) { question(w, r, lockPeers{c}.serve) })
-	mux.HandleFunc("POST "+pathSequences, func(w http.ResponseWriter, r *http.Request) { question(w, r, sequencePeers{c}.serve) })
-	mux.HandleFunc("POST "+pathKill, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveKill) })
-	mux.HandleFunc("POST "+pathSpread, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.take) })
-	mux.HandleFunc("POST "+pathRemove, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveRemove) })
-	mux.HandleFunc("POST "+pathLead, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveLead) })
-	mux.HandleFunc("POST "+pathMissing, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.serveMissing) })
-	mux.HandleFunc("POST "+pathCheck, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveCheck) })
+	handleCall(mux, pathPlace, c.place)
+	handleCall(mux, pathTake, c.taken)
+	handleCall(mux, pathAdd, c.admit)
+	handleCall(mux, pathFeatures, c.serveFeatures)
+	handleCall(mux, pathFlush, c.serveFlush)
+	handleCall(mux, pathErase, c.serveErase)
+	handleCall(mux, pathLocks, lockPeers{c}.serve)
+	handleCall(mux, pathSequences, sequencePeers{c}.serve)
+	handleCall(mux, pathKill, c.serveKill)
+	handleCall(mux, pathSpread, c.files.take)
+	handleCall(mux, pathRemove, c.serveRemove)
+	handleCall(mux, pathLead, c.serveLead)
+	handleCall(mux, pathMissing, c.files.serveMissing)
+	handleCall(mux, pathCheck, c.serveCheck)
 	mux.HandleFunc("GET "+pathFiles+"{path...}", c.files.serve)
 	return peersOnly(c.ownClusterOnly(mux))
 }
@@ -62,15 +62,17 @@ func peersOnly(next http.Handler) http.Handler {
 	})
 }
 
-// question decodes the body, asks f and answers.
-func question[Q, A any](w http.ResponseWriter, r *http.Request, f func(context.Context, Q) (A, error)) {
-	var q Q
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxMessage)).Decode(&q); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
-	}
-	a, err := f(r.Context(), q)
-	answer(w, a, err)
+// handleCall serves POST requests to path with f. Requests and replies are JSON.
+func handleCall[Q, A any](mux *http.ServeMux, path string, f func(context.Context, Q) (A, error)) {
+	mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
+		var q Q
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxMessage)).Decode(&q); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		a, err := f(r.Context(), q)
+		answer(w, a, err)
+	})
 }
 
 // answer sends v, or a problem as such, or 503 and an error of ours as text.
@@ -92,7 +94,7 @@ func answer(w http.ResponseWriter, v any, err error) {
 func (c *Cluster) state() State {
 	return State{
 		Node: c.o.Identity.Node, Replica: c.o.Identity.Replica, Cluster: c.ID(), Ready: true,
-		Target: c.o.Identity.Target, Rack: c.o.Rack, Leaving: c.leaving(), BackingUp: c.o.BackingUp != nil && c.o.BackingUp(),
+		Target: c.o.Identity.Target, Rack: c.o.Rack, Leaving: isClosed(c.o.Log.Leaving()), BackingUp: c.o.BackingUp != nil && c.o.BackingUp(),
 		Position: c.o.Log.Position().String(), Version: c.o.Version,
 		DiskFull: c.o.Log.DiskFull(), Waiting: c.o.NotReady.String(), MaxFeatureVersion: uint32(c.o.Features.Range().Max),
 	}

@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/service/auth"
 )
 
@@ -98,12 +99,7 @@ func (s *Server) setLater(ctx context.Context, password string) {
 	ctx, cancel := context.WithCancel(ctx)
 	var setting sync.WaitGroup
 	setting.Go(func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(pause):
-			}
+		for clock.Sleep(ctx, pause) {
 			if s.auth.SetRootPassword(ctx, password) == nil {
 				return
 			}

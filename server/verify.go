@@ -62,8 +62,7 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 	history := flusher.NewHistory(view, core.log, store)
 	v.Position = view.Position()
 	v.Rows, v.Differences, err = materializer.Verify(ctx, view, history, progress)
-	var missing *fs.PathError
-	if errors.As(err, &missing) && errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(missing.Path, ".parquet") {
+	if missing, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(missing.Path, ".parquet") {
 		err = fmt.Errorf("%w; %s", err, missingFileHint)
 	}
 	return v, err

@@ -63,10 +63,7 @@ func (r *Registry) DecodeVisible(ctx context.Context, value []byte) ([]byte, err
 }
 
 func (r *Registry) newDecoder(ctx context.Context, id int32, columns *row.Schema) (*decoder, error) {
-	p, err := r.view()
-	if err == nil && p.entries[id] == nil { // it may have been registered through another node
-		p, err = r.catchUp(ctx)
-	}
+	p, err := r.viewWith(ctx, func(p *registryView) bool { return p.entries[id] != nil })
 	if err != nil {
 		return nil, err
 	}

@@ -94,24 +94,13 @@ func (e *edit) deleteVersion(s subject, v *version, permanent bool, with []*vers
 
 // forget takes out a version. A schema that no version has any more goes with it, and leaves its id.
 func (e *edit) forget(gone *version) {
-	var rest []*version
-	for _, v := range e.subjects[gone.subject] {
-		if v != gone {
-			rest = append(rest, v)
-		}
-	}
-	e.subjects[gone.subject] = rest
+	e.subjects[gone.subject] = slices.DeleteFunc(slices.Clone(e.subjects[gone.subject]), func(v *version) bool { return v == gone })
 	if len(e.versionsOf(gone.schema, true)) > 0 {
 		return
 	}
 	empty := entry{id: gone.schema, kind: e.entries[gone.schema].kind, created: e.entries[gone.schema].created}
 	delete(e.entries, gone.schema)
-	row, err := empty.row()
-	if err != nil {
-		e.err = err
-		return
-	}
-	e.write(catalog.SystemSchemas, mutation.Upsert, row)
+	e.rewrite(&empty)
 }
 
 // versionsOf returns the versions that have a schema, ordered by subject and number.

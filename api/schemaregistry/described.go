@@ -1,9 +1,9 @@
 package schemaregistry
 
 import (
-	"encoding/hex"
 	"encoding/json"
 
+	"github.com/google/uuid"
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
@@ -62,8 +62,7 @@ func takesMore(c echo.Context) bool {
 func (e *entry) guid() string {
 	u := []byte(e.digest[:16])
 	u[6], u[8] = u[6]&0x0f|0x80, u[8]&0x3f|0x80
-	text := hex.EncodeToString(u)
-	return text[:8] + "-" + text[8:12] + "-" + text[12:16] + "-" + text[16:20] + "-" + text[20:]
+	return uuid.UUID(u).String()
 }
 
 // describeVersion returns what a client is told of a version, under the name that it has asked for.

@@ -63,16 +63,20 @@ func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 // storePinned stores the references that pinStored has resolved, so that they never change again.
 func (e *edit) storePinned() {
 	for _, known := range e.entries {
-		if !known.floating {
-			continue
+		if known.floating {
+			e.rewrite(known)
 		}
-		row, err := known.row()
-		if err != nil {
-			e.err = err
-			return
-		}
-		e.write(catalog.SystemSchemas, mutation.Upsert, row)
 	}
+}
+
+// rewrite replaces the stored row of an entry.
+func (e *edit) rewrite(changed *entry) {
+	row, err := changed.row()
+	if err != nil {
+		e.err = err
+		return
+	}
+	e.write(catalog.SystemSchemas, mutation.Upsert, row)
 }
 
 // requireUnchanged adds a mutation that fails if another change was made since the view was read.

@@ -1,10 +1,10 @@
 package schemaregistry
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -94,10 +94,7 @@ func (r *Registry) seen(c echo.Context) (subject, *registryView, error) {
 	if err := r.makeVersions(c.Request().Context(), s); err != nil {
 		return s, nil, err
 	}
-	p, err := r.view()
-	if err == nil && len(p.subjects[s.name]) == 0 {
-		p, err = r.catchUp(c.Request().Context())
-	}
+	p, err := r.viewWith(c.Request().Context(), func(p *registryView) bool { return len(p.subjects[s.name]) > 0 })
 	if err != nil {
 		return s, nil, err
 	}
@@ -163,12 +160,6 @@ func (r *Registry) subjects(c echo.Context, p *registryView) []string {
 		}
 	}
 	prefix := strings.TrimPrefix(c.QueryParam("subjectPrefix"), ":*:")
-	var all []string
-	for name := range names {
-		if strings.HasPrefix(name, prefix) {
-			all = append(all, name)
-		}
-	}
-	slices.SortFunc(all, cmp.Compare[string])
-	return all
+	maps.DeleteFunc(names, func(name string, _ bool) bool { return !strings.HasPrefix(name, prefix) })
+	return slices.Sorted(maps.Keys(names))
 }

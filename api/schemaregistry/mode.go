@@ -1,6 +1,9 @@
 package schemaregistry
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Mode says what clients may do with a subject, or with all that have no mode of their own.
 type Mode string
@@ -23,12 +26,7 @@ func (p *registryView) modeOf(subject string) Mode {
 	if general == ReadOnlyOverride {
 		return general
 	}
-	for _, m := range []Mode{p.settings[subject].mode, general} {
-		if m != "" {
-			return m
-		}
-	}
-	return ReadWrite
+	return cmp.Or(p.settings[subject].mode, general, ReadWrite)
 }
 
 // mayWrite returns the refusal to change a subject that is read-only.

@@ -58,10 +58,7 @@ func (r *Registry) part(ctx context.Context, s subject) (recordPart, error) {
 	if err := r.makeVersions(ctx, s); err != nil {
 		return recordPart{}, err
 	}
-	p, err := r.view()
-	if err == nil && p.made(s.name, s.table.ID, s.table.Schema().Version) == nil {
-		p, err = r.catchUp(ctx)
-	}
+	p, err := r.viewWith(ctx, func(p *registryView) bool { return p.made(s.name, s.table.ID, s.table.Schema().Version) != nil })
 	if err != nil {
 		return recordPart{}, err
 	}

@@ -107,12 +107,7 @@ func (p *registryView) checkFollows(s subject, next *schema.Schema) error {
 
 // levelOf returns the compatibility that applies to a subject.
 func (p *registryView) levelOf(subject string) schema.Compatibility {
-	for _, c := range []schema.Compatibility{p.settings[subject].compatibility, p.settings[""].compatibility} {
-		if c != "" {
-			return c
-		}
-	}
-	return schema.Backward
+	return cmp.Or(p.settings[subject].compatibility, p.settings[""].compatibility, schema.Backward)
 }
 
 // normalizes reports whether the schemas of a subject are normalized by default.

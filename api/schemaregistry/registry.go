@@ -1,6 +1,7 @@
 package schemaregistry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,9 +47,7 @@ func New(o Options) (*Registry, error) {
 	if o.Materializer == nil || o.Writer == nil || o.Log == nil {
 		return nil, errors.New("schemaregistry: Options.Materializer, Writer and Log are required")
 	}
-	if o.Clock == nil {
-		o.Clock = clock.System{}
-	}
+	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	decoders, err := lru.New[decoderKey, *decoder](cached)
 	if err != nil {
 		return nil, fmt.Errorf("make cache: %w", err)
@@ -75,4 +74,13 @@ func (r *Registry) catchUp(ctx context.Context) (*registryView, error) {
 		return nil, fmt.Errorf("catch up with the schema registry: %w", err)
 	}
 	return r.view()
+}
+
+// viewWith returns the current view. If that lacks what has looks for, which may have been
+// registered through another node, it catches up first.
+func (r *Registry) viewWith(ctx context.Context, has func(*registryView) bool) (*registryView, error) {
+	if p, err := r.view(); err != nil || has(p) {
+		return p, err
+	}
+	return r.catchUp(ctx)
 }

@@ -67,10 +67,7 @@ func (r *Registry) byID(c echo.Context) (*registryView, *entry, error) {
 }
 
 func (r *Registry) entry(c echo.Context, find func(*registryView) *entry) (*registryView, *entry, error) {
-	p, err := r.view()
-	if err == nil && find(p) == nil {
-		p, err = r.catchUp(c.Request().Context())
-	}
+	p, err := r.viewWith(c.Request().Context(), func(p *registryView) bool { return find(p) != nil })
 	if err != nil {
 		return nil, nil, err
 	}
@@ -109,6 +106,11 @@ func (r *Registry) TextByID(c echo.Context) error {
 	if err != nil {
 		return err
 	}
+	return p.replyText(c, e)
+}
+
+// replyText responds with the text of a schema alone.
+func (p *registryView) replyText(c echo.Context, e *entry) error {
 	d, err := p.describe(c, e)
 	if err != nil {
 		return err

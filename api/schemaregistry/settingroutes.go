@@ -177,8 +177,5 @@ func (r *Registry) DeleteMode(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	if before.mode == "" {
-		before.mode = ReadWrite
-	}
-	return reply(c, http.StatusOK, modeBody{before.mode})
+	return reply(c, http.StatusOK, modeBody{cmp.Or(before.mode, ReadWrite)})
 }

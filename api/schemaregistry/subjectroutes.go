@@ -38,25 +38,25 @@ func (r *Registry) Versions(c echo.Context) error {
 }
 
 // version finds the version that the path names.
-func (r *Registry) version(c echo.Context) (subject, *registryView, *version, error) {
+func (r *Registry) version(c echo.Context) (*registryView, *version, error) {
 	number, err := numberOf(c)
 	if err != nil {
-		return subject{}, nil, nil, err
+		return nil, nil, err
 	}
 	if p, v := r.referenced(c, number); v != nil {
-		return r.named(c), p, v, nil
+		return p, v, nil
 	}
 	s, p, err := r.seen(c)
 	if err != nil {
-		return s, nil, nil, err
+		return nil, nil, err
 	}
 	if number != latest && p.version(s.name, number) == nil { // it may have been registered through another node
 		if p, err = r.catchUp(c.Request().Context()); err != nil {
-			return s, nil, nil, err
+			return nil, nil, err
 		}
 	}
 	v, err := r.access(c).restricted(p, s).wanted(s, number, flag(c, "deleted"))
-	return s, p, v, err
+	return p, v, err
 }
 
 // referenced returns the version in the path if the caller lacks the rights on it but may read a
@@ -75,7 +75,7 @@ func (r *Registry) referenced(c echo.Context, number int32) (*registryView, *ver
 
 // Version shows a version of a subject.
 func (r *Registry) Version(c echo.Context) error {
-	_, p, v, err := r.version(c)
+	p, v, err := r.version(c)
 	if err != nil {
 		return err
 	}
@@ -88,20 +88,16 @@ func (r *Registry) Version(c echo.Context) error {
 
 // VersionText shows the schema of a version alone.
 func (r *Registry) VersionText(c echo.Context) error {
-	_, p, v, err := r.version(c)
+	p, v, err := r.version(c)
 	if err != nil {
 		return err
 	}
-	d, err := p.describe(c, p.entries[v.schema])
-	if err != nil {
-		return err
-	}
-	return c.Blob(http.StatusOK, contentTypeFor(c), []byte(d.Schema))
+	return p.replyText(c, p.entries[v.schema])
 }
 
 // ReferencedBy lists the ids of the schemas that refer to a version.
 func (r *Registry) ReferencedBy(c echo.Context) error {
-	_, p, v, err := r.version(c)
+	p, v, err := r.version(c)
 	if err != nil {
 		return err
 	}

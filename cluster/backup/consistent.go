@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 
 // consistentView opens a view in which no Raft group depends on an entry that another one lacks. If
 // there is none and allowStale is set, it accepts unmet fences and reports the view as stale.
-func consistentView(ctx context.Context, state State, allowStale bool) (_ *materializer.View, stale bool, _ error) {
+func consistentView(ctx context.Context, state manifest.Viewer, allowStale bool) (_ *materializer.View, stale bool, _ error) {
 	for attempt := 1; ; attempt++ {
 		v, err := state.View()
 		if err != nil {

@@ -11,8 +11,11 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -152,29 +155,13 @@ func validPart(name string) bool {
 // writeFile durably makes path, or replaces it.
 func writeFile(path string, data []byte) error {
 	tmp := path + unfinished
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
+	if _, _, err := writeSynced(tmp, bytes.NewReader(data)); err != nil {
 		return err
 	}
 	if err := os.Rename(tmp, path); err != nil {
 		return err
 	}
-	return syncFolder(filepath.Dir(path))
-}
-
-func syncFolder(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.SyncDir(vfs.Default, filepath.Dir(path))
 }
 
 // makeFolder makes a folder below root and the names on the way to it durable.
@@ -188,5 +175,5 @@ func makeFolder(root, path string) error {
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncFolder(filepath.Dir(path))
+	return durable.SyncDir(vfs.Default, filepath.Dir(path))
 }

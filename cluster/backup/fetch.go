@@ -248,7 +248,7 @@ func (c *Client) fetch(ctx context.Context, dir, id string, p wire.BackupPart) (
 	if err := makeFolder(dir, filepath.Dir(path)); err != nil {
 		return p, fmt.Errorf("make folder: %w", err)
 	}
-	n, sum, err := receive(path+unfinished, &progressReader{r: reply.Body, ctx: ctx, progress: c.Progress})
+	n, sum, err := writeSynced(path+unfinished, &progressReader{r: reply.Body, ctx: ctx, progress: c.Progress})
 	if err != nil {
 		return p, fmt.Errorf("fetch %s: %w", p.Name, c.causeOf(ctx, id, p.Name, err))
 	}
@@ -261,7 +261,7 @@ func (c *Client) fetch(ctx context.Context, dir, id string, p wire.BackupPart) (
 	if err := os.Rename(path+unfinished, path); err != nil {
 		return p, err
 	}
-	return wire.BackupPart{Name: p.Name, Bytes: n, Sha256: sum}, syncFolder(filepath.Dir(path))
+	return wire.BackupPart{Name: p.Name, Bytes: n, Sha256: sum}, durable.SyncDir(vfs.Default, filepath.Dir(path))
 }
 
 // causeOf asks the server why a part broke off: a reply that has begun has no place for it.
@@ -276,8 +276,8 @@ func (c *Client) causeOf(ctx context.Context, id, part string, broken error) err
 	return broken
 }
 
-// receive writes r to a new file, durably.
-func receive(path string, r io.Reader) (int64, string, error) {
+// writeSynced writes r to a new file, durably.
+func writeSynced(path string, r io.Reader) (int64, string, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return 0, "", err

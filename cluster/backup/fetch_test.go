@@ -255,7 +255,7 @@ func TestFetchKeepsWithinItsDirectory(t *testing.T) {
 }
 
 func TestFullDiskIsSaid(t *testing.T) {
-	_, _, err := receive("/dev/full", strings.NewReader(strings.Repeat("x", 1<<20)))
+	_, _, err := writeSynced("/dev/full", strings.NewReader(strings.Repeat("x", 1<<20)))
 	if err == nil {
 		t.Fatal("a full disk took everything")
 	}

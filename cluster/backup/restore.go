@@ -58,9 +58,7 @@ type Restored struct {
 // only one of a new cluster. A restore that was cut off is started again by the same call; until it
 // is done nothing else opens the directory.
 func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
-	if t.Logger == nil {
-		t.Logger = slog.New(slog.DiscardHandler)
-	}
+	t.Logger = cmp.Or(t.Logger, slog.New(slog.DiscardHandler))
 	s, err := openSource(ctx, dir, t.Progress)
 	if err != nil {
 		return Restored{}, err

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,15 +14,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
-
-// State is what a backup needs of the state: *materializer.Materializer.
-type State interface {
-	View() (*materializer.View, error)
-}
 
 // Store provides the data files: *filestore.Store.
 type Store interface {
@@ -31,9 +26,9 @@ type Store interface {
 
 // Options configures a Server.
 type Options struct {
-	Log    *log.Log // required
-	State  State    // required
-	Store  Store    // required: data files
+	Log    *log.Log        // required
+	State  manifest.Viewer // required
+	Store  Store           // required: data files
 	Ensure func(ctx context.Context, files []manifest.File) error
 	// Repair restores or replaces a missing or damaged data file. It may be nil.
 	Repair  func(context.Context, manifest.File) error
@@ -63,15 +58,9 @@ const maxOpen = 4
 
 // NewServer returns a Server. Close it before the log.
 func NewServer(o Options) *Server {
-	if o.Clock == nil {
-		o.Clock = clock.System{}
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	if o.Idle == 0 {
-		o.Idle = 15 * time.Minute
-	}
+	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Idle = cmp.Or(o.Idle, 15*time.Minute)
 	b := &Server{o: o, open: map[string]*session{}, lost: map[string]bool{}}
 	b.life, b.stop = context.WithCancel(context.Background())
 	b.owned.Go(b.expire)

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"kalamlog.dev/kalam/cmd/internal/shell"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // The commands of this file run one statement each, which their help names.
@@ -26,7 +25,7 @@ func userCommand() *cobra.Command {
 	cmd.AddCommand(
 		withPassword("add NAME", "Add a user: CREATE USER", "CREATE USER %s PASSWORD $1"),
 		withPassword("password NAME", "Change a user's password: ALTER USER", "ALTER USER %s PASSWORD $1"),
-		account("drop NAME", "Remove a user, who must own nothing: DROP USER", func(args []string) string { return "DROP USER " + quoted(args[0]) }),
+		account("drop NAME", "Remove a user, who must own nothing: DROP USER", func(args []string) string { return "DROP USER " + sqlquote.Ident(args[0]) }),
 		account("list", "List the users: system.roles", func([]string) string {
 			return "SELECT name, superuser, valid_until, created FROM system.roles WHERE can_login ORDER BY name"
 		}),
@@ -58,7 +57,7 @@ func tokenCommand() *cobra.Command {
 	})
 	rotate.Flags().BoolVar(&revoke, "revoke", false, "end the tokens that were signed before; default: they are valid until they expire")
 	cmd.AddCommand(create, rotate,
-		account("revoke ID", "Revoke a token: DROP TOKEN", func(args []string) string { return "DROP TOKEN " + literal(args[0]) }),
+		account("revoke ID", "Revoke a token: DROP TOKEN", func(args []string) string { return "DROP TOKEN " + sqlquote.String(args[0]) }),
 		account("list", "List the tokens, without their secrets: system.tokens", func([]string) string {
 			return "SELECT id, owner, comment, scope, created, expires FROM system.tokens ORDER BY created"
 		}),
@@ -72,20 +71,20 @@ type tokenOptions struct{ owner, schemas, privileges, limits, expires string }
 func (o *tokenOptions) statement(args []string) string {
 	s := "CREATE TOKEN"
 	if len(args) > 0 {
-		s += " " + literal(args[0])
+		s += " " + sqlquote.String(args[0])
 	}
 	if o.owner != "" {
-		s += " FOR " + quoted(o.owner)
+		s += " FOR " + sqlquote.Ident(o.owner)
 	}
 	var with []string
 	for _, option := range []struct{ name, value string }{{"schemas", o.schemas}, {"privileges", o.privileges}, {"expires", o.expires}} {
 		if option.value != "" {
-			with = append(with, option.name+" = "+literal(option.value))
+			with = append(with, option.name+" = "+sqlquote.String(option.value))
 		}
 	}
 	for limit := range strings.SplitSeq(o.limits, ",") {
 		if name, value, _ := strings.Cut(limit, "="); strings.TrimSpace(name) != "" {
-			with = append(with, quoted(strings.TrimSpace(name))+" = "+literal(strings.Trim(value, " '")))
+			with = append(with, sqlquote.Ident(strings.TrimSpace(name))+" = "+sqlquote.String(strings.Trim(value, " '")))
 		}
 	}
 	if len(with) > 0 {
@@ -111,7 +110,7 @@ func withPassword(use, short, statement string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return runStatement(cmd, fmt.Sprintf(statement, quoted(args[0])), password)
+		return runStatement(cmd, fmt.Sprintf(statement, sqlquote.Ident(args[0])), password)
 	}
 	addServerFlags(cmd)
 	return cmd
@@ -136,7 +135,7 @@ func runStatement(cmd *cobra.Command, sql string, params ...string) error {
 // newPassword asks for a new password twice if the standard input is a terminal, and else reads its
 // first line.
 func newPassword(cmd *cobra.Command, name string) (string, error) {
-	if in, ok := cmd.InOrStdin().(*os.File); !ok || !term.IsTerminal(int(in.Fd())) {
+	if !isTerminal(cmd.InOrStdin()) {
 		raw, err := io.ReadAll(cmd.InOrStdin())
 		if err != nil {
 			return "", fmt.Errorf("read the password: %w", err)
@@ -157,8 +156,3 @@ func newPassword(cmd *cobra.Command, name string) (string, error) {
 	}
 	return password, err
 }
-
-// quoted returns a name as an identifier of SQL, and literal a text as a string.
-func quoted(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-
-func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

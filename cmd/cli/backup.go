@@ -55,10 +55,7 @@ func runBackup(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	client := &backup.Client{URL: server.URL, HTTP: server.HTTP, Out: cmd.ErrOrStderr(), Progress: progress(cmd)}
-	if client.Stale, err = cmd.Flags().GetBool("stale"); err != nil {
-		return err
-	}
+	client := &backup.Client{URL: server.URL, HTTP: server.HTTP, Out: cmd.ErrOrStderr(), Progress: progress(cmd), Stale: boolFlag(cmd, "stale")}
 	b, err := client.Fetch(ctx, args[0])
 	if err != nil {
 		return err

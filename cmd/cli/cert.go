@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -81,10 +82,7 @@ func certIssue(use, short string, node bool) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		name := cmd.Flag("name").Value.String()
-		if name == "" {
-			name = hosts[0]
-		}
+		name := cmp.Or(cmd.Flag("name").Value.String(), hosts[0])
 		expires, err := certFolder(cmd).Issue(name, hosts, node, valid)
 		return told(cmd, name, expires, err)
 	}

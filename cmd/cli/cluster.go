@@ -146,9 +146,7 @@ func askCluster(cmd *cobra.Command, method, path string, body []byte) error {
 	if err != nil {
 		return unanswered(fmt.Errorf("read reply: %w", err))
 	}
-	if plain, err := cmd.Flags().GetBool("json"); err != nil {
-		return err
-	} else if plain {
+	if boolFlag(cmd, "json") {
 		fmt.Fprintf(cmd.OutOrStdout(), "%s\n", bytes.TrimSpace(raw))
 		if reply.StatusCode != http.StatusOK {
 			return errSilent

@@ -46,11 +46,8 @@ and reports.`,
 		Args: cobra.NoArgs,
 		RunE: runRecover,
 	}
-	addConfigFlags(cmd)
+	addQuietConfigFlags(cmd)
 	cmd.Flags().Bool(acceptLossFlag, false, "give up the writes and data files that only the other nodes have")
-	if err := cmd.Flags().Set("log-level", "warn"); err != nil {
-		panic(err) // the flag is ours
-	}
 	return cmd
 }
 
@@ -61,10 +58,7 @@ func runRecover(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	accept, err := cmd.Flags().GetBool(acceptLossFlag)
-	if err != nil {
-		return err
-	}
+	accept := boolFlag(cmd, acceptLossFlag)
 	defer announceCheck(cmd, "this node is checking its data")()
 	done, err := server.Recover(ctx, c, c.Log.Logger(cmd.ErrOrStderr()), accept, func(warnings []string) { printWarnings(cmd, warnings) })
 	if err != nil {

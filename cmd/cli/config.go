@@ -59,3 +59,11 @@ func addConfigFlags(cmd *cobra.Command) {
 	cmd.Flags().String("data", d.Server.Data, "the data directory; it is made if it does not exist")
 	cmd.Flags().String("log-level", d.Log.Level, "least severe messages to log: debug, info, warn or error")
 }
+
+// addQuietConfigFlags is addConfigFlags for a command that by default logs only warnings and errors.
+func addQuietConfigFlags(cmd *cobra.Command) {
+	addConfigFlags(cmd)
+	if err := cmd.Flags().Set("log-level", "warn"); err != nil {
+		panic(err) // the flag has just been added
+	}
+}

@@ -29,9 +29,7 @@ func healthCommand() *cobra.Command {
 
 func checkHealth(cmd *cobra.Command, _ []string) error {
 	path := "/health"
-	if ready, err := cmd.Flags().GetBool("ready"); err != nil {
-		return err
-	} else if ready {
+	if boolFlag(cmd, "ready") {
 		path = "/ready"
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), healthTimeout)

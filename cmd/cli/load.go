@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"kalamlog.dev/kalam/cmd/internal/loader"
 	"kalamlog.dev/kalam/internal/format/tabular"
@@ -164,7 +163,7 @@ func defaultJournals() string {
 
 // terminalOf returns w if it is a terminal, and nil otherwise.
 func terminalOf(w io.Writer) io.Writer {
-	if f, ok := w.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+	if isTerminal(w) {
 		return w
 	}
 	return nil

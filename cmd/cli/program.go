@@ -72,3 +72,6 @@ func versionCommand() *cobra.Command {
 		},
 	}
 }
+
+// boolFlag returns the value of a Boolean flag that cmd has declared.
+func boolFlag(cmd *cobra.Command, name string) bool { return cmd.Flag(name).Value.String() == "true" }

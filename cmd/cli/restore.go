@@ -23,12 +23,9 @@ original's tokens, and uploads tables to the same storages. Use --copy for stagi
 		Args: cobra.ExactArgs(1),
 		RunE: runRestore,
 	}
-	addConfigFlags(cmd)
+	addQuietConfigFlags(cmd)
 	cmd.Flags().Bool("copy", false, "revoke the original's tokens and sessions, and keep all tables on the local disk instead of in its storages")
 	cmd.Flags().Int("node-id", config.Default().Cluster.NodeID, "the number of the node, as cluster.node_id in its configuration")
-	if err := cmd.Flags().Set("log-level", "warn"); err != nil {
-		panic(err) // the flag is ours
-	}
 	return cmd
 }
 
@@ -39,10 +36,7 @@ func runRestore(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	asCopy, err := cmd.Flags().GetBool("copy")
-	if err != nil {
-		return err
-	}
+	asCopy := boolFlag(cmd, "copy")
 	done, err := server.Restore(ctx, args[0], c, asCopy, c.Log.Logger(cmd.ErrOrStderr()), progress(cmd))
 	if err != nil {
 		return err

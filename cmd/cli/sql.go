@@ -169,11 +169,7 @@ func shellServer(cmd *cobra.Command, address string) (*shell.Server, error) {
 			}
 		}
 	}
-	server, err := connect(cmd)
-	if err != nil {
-		return nil, err
-	}
-	return &shell.Server{URL: server.URL, HTTP: server.HTTP, Token: server.Token}, nil
+	return connect(cmd)
 }
 
 // showLive shows a live query of the shell.

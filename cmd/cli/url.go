@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"kalamlog.dev/kalam/cmd/internal/reach"
+	"kalamlog.dev/kalam/cmd/internal/shell"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/net/certificate"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -29,10 +31,7 @@ func addServerFlags(cmd *cobra.Command) {
 // addURLFlag gives a command that signs nobody in the address of its server, and whom to believe
 // that it is the server.
 func addURLFlag(cmd *cobra.Command) {
-	address := os.Getenv(config.EnvURL)
-	if address == "" {
-		address = "http://" + config.Default().Server.HTTP
-	}
+	address := cmp.Or(os.Getenv(config.EnvURL), "http://"+config.Default().Server.HTTP)
 	hidden, _ := withoutUser(address)
 	cmd.Flags().String("url", address, "address of the server, perhaps with a user: http://ann:secret@host:port (or "+config.EnvURL+")")
 	cmd.Flags().Lookup("url").DefValue = hidden
@@ -45,17 +44,8 @@ func serverURL(cmd *cobra.Command) (string, *url.Userinfo) {
 	return withoutUser(strings.TrimRight(cmd.Flag("url").Value.String(), "/"))
 }
 
-// remote is the server that a client command talks to.
-type remote struct {
-	URL  string // without a user, and without a slash at the end
-	HTTP *http.Client
-
-	// Token returns a token that others renew; nil if there is none.
-	Token func(context.Context) (string, error)
-}
-
 // connect returns the server of a command's flags. It may ask for a password.
-func connect(cmd *cobra.Command) (*remote, error) {
+func connect(cmd *cobra.Command) (*shell.Server, error) {
 	address, user := serverURL(cmd)
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" {
@@ -66,10 +56,10 @@ func connect(cmd *cobra.Command) (*remote, error) {
 		return nil, err
 	}
 	client, err := httpClient(cmd)
-	server := &remote{URL: address, HTTP: client}
 	if err != nil {
-		return server, err
+		return nil, err
 	}
+	server := &shell.Server{URL: address, HTTP: client}
 	sign := signing{by: client, host: u.Host, authorization: func(context.Context) (string, error) { return authorization, nil }}
 	if file := os.Getenv(config.EnvTokenFile); authorization == "" && file != "" {
 		server.Token = func(context.Context) (string, error) { return readToken(file) }
@@ -118,18 +108,14 @@ func authorizationOf(cmd *cobra.Command, inURL *url.Userinfo) (string, error) {
 	if p, ok := inURL.Password(); ok {
 		password = p
 	}
-	if given := cmd.Flag("user").Value.String(); given != "" {
-		name = given
-	}
+	name = cmp.Or(cmd.Flag("user").Value.String(), name)
 	if token := os.Getenv(config.EnvToken); name == "" && token != "" {
 		return "Bearer " + token, nil
 	}
 	if name == "" && password == "" {
 		return "", nil
 	}
-	if name == "" {
-		name = rights.Root
-	}
+	name = cmp.Or(name, rights.Root)
 	if password == "" {
 		var err error
 		if password, err = askPassword(cmd, name); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/cmd/internal/shell"
 	"kalamlog.dev/kalam/server"
 )
 
@@ -35,13 +36,10 @@ or is damaged, or a member could not be compared.`,
 		Args: cobra.NoArgs,
 		RunE: runVerify,
 	}
-	addConfigFlags(cmd)
+	addQuietConfigFlags(cmd)
 	addServerFlags(cmd)
 	cmd.Flag("url").Usage, cmd.Flag("url").DefValue = "compare the replicas of the cluster of this node: http://host:port", ""
 	cmd.MarkFlagsMutuallyExclusive("url", "data")
-	if err := cmd.Flags().Set("log-level", "warn"); err != nil {
-		panic(err) // the flag is ours
-	}
 	return cmd
 }
 
@@ -94,13 +92,13 @@ func compareReplicas(cmd *cobra.Command) error {
 		return errors.New("the server runs an earlier release that cannot compare replicas: upgrade all nodes first")
 	}
 	if reply.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s", strings.TrimSuffix(answer.Error.Message+": "+answer.Error.Hint, ": "))
+		return errors.New(strings.TrimSuffix(answer.Error.Message+": "+answer.Error.Hint, ": "))
 	}
 	return printComparison(cmd.OutOrStdout(), answer.Comparison)
 }
 
 // isUnversioned reports whether node is known to run a release without feature versions.
-func isUnversioned(ctx context.Context, node *remote) bool {
+func isUnversioned(ctx context.Context, node *shell.Server) bool {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, node.URL+"/v1/cluster", http.NoBody)
 	if err != nil {
 		return false

@@ -61,7 +61,7 @@ func (l *snapshotList) last() *manifest.Snapshot {
 }
 
 func (p *Publisher) listSnapshots(t *catalog.Table) (*snapshotList, error) {
-	return inView(p, func(v *materializer.View) (*snapshotList, error) {
+	return manifest.InView(p.options.State, func(v *materializer.View) (*snapshotList, error) {
 		group := v.Catalog().GroupOf(log.Partition{Table: t.ID})
 		end, err := v.End(log.Partition{Table: catalog.SystemLakeSnapshots, ID: log.PartitionID(group - 1)})
 		if l, ok := p.snapshots.get(t.ID); err != nil || ok && l.end == end && l.schema == t.Schema().Version {
@@ -158,7 +158,7 @@ func (p *Publisher) renderLocked(ctx context.Context, l layout, t *catalog.Table
 	if r, ok := p.rendered.get(key); ok {
 		return r, nil
 	}
-	removed, err := inView(p, func(v *materializer.View) (manifest.Offsets, error) { return manifest.ReadRemoved(v, t.ID) })
+	removed, err := manifest.InView(p.options.State, func(v *materializer.View) (manifest.Offsets, error) { return manifest.ReadRemoved(v, t.ID) })
 	if err != nil {
 		return nil, err
 	}

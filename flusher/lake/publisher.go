@@ -3,7 +3,6 @@ package lake
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -124,7 +123,7 @@ func (p *Publisher) takeTurn(ctx context.Context, t log.TableID) (release func()
 
 // update publishes or extends the current snapshot, and returns all readable ones.
 func (p *Publisher) update(ctx context.Context, t *catalog.Table) ([]*manifest.Snapshot, error) {
-	number, err := inView(p, func(v *materializer.View) (int64, error) { return manifest.Version(v, t.ID) })
+	number, err := manifest.InView(p.options.State, func(v *materializer.View) (int64, error) { return manifest.Version(v, t.ID) })
 	if err != nil || number == 0 {
 		return nil, err
 	}
@@ -166,7 +165,7 @@ func (p *Publisher) extend(ctx context.Context, s *manifest.Snapshot) error {
 // publish stores a snapshot of the current manifest. previous may be nil.
 func (p *Publisher) publish(ctx context.Context, t *catalog.Table, previous *manifest.Snapshot) (*manifest.Snapshot, error) {
 	var at log.Position
-	m, err := inView(p, func(v *materializer.View) (*manifest.Manifest, error) {
+	m, err := manifest.InView(p.options.State, func(v *materializer.View) (*manifest.Manifest, error) {
 		m, err := manifest.Read(v, t)
 		if err == nil {
 			at, err = p.positionOf(v, t, m.Flushed)
@@ -222,18 +221,9 @@ func newSnapshot(t *catalog.Table, m *manifest.Manifest, at log.Position, previo
 }
 
 func (p *Publisher) write(ctx context.Context, build func(*materializer.View) (*mutation.Batch, error)) error {
-	b, err := inView(p, build)
+	b, err := manifest.InView(p.options.State, build)
 	if err == nil {
 		_, err = p.options.Writer.Write(ctx, b)
 	}
 	return err
-}
-
-func inView[T any](p *Publisher, read func(*materializer.View) (T, error)) (result T, err error) {
-	v, err := p.options.State.View()
-	if err != nil {
-		return result, fmt.Errorf("open view: %w", err)
-	}
-	defer v.Close()
-	return read(v)
 }

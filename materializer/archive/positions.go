@@ -2,10 +2,10 @@ package archive
 
 import (
 	"context"
-	"fmt"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
@@ -15,21 +15,15 @@ import (
 
 // EndsAt returns the offsets at which the partitions of t ended at a position.
 func (a *Archive) EndsAt(t *catalog.Table, at log.Position) ([]log.Offset, error) {
-	v, err := a.options.State.View()
-	if err != nil {
-		return nil, fmt.Errorf("open view: %w", err)
-	}
-	defer v.Close()
-	return manifest.EndsAt(v, a.options.Log, t, at)
+	return manifest.InView(a.options.State, func(v *materializer.View) ([]log.Offset, error) {
+		return manifest.EndsAt(v, a.options.Log, t, at)
+	})
 }
 
 func (a *Archive) spanOf(p log.Partition, at log.Offset) (manifest.Span, error) {
-	v, err := a.options.State.View()
-	if err != nil {
-		return nil, fmt.Errorf("open view: %w", err)
-	}
-	defer v.Close()
-	return manifest.SpanOf(v, p, at)
+	return manifest.InView(a.options.State, func(v *materializer.View) (manifest.Span, error) {
+		return manifest.SpanOf(v, p, at)
+	})
 }
 
 // indexOf returns the Raft index of a change.

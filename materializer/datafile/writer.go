@@ -1,6 +1,7 @@
 package datafile
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"unsafe"
@@ -16,15 +17,9 @@ type WriterOptions struct {
 }
 
 func (o *WriterOptions) setDefaults() {
-	if o.RowGroupRows == 0 {
-		o.RowGroupRows = 122_880
-	}
-	if o.RowGroupBytes == 0 {
-		o.RowGroupBytes = 32 << 20
-	}
-	if o.PageBytes == 0 {
-		o.PageBytes = 128 << 10
-	}
+	o.RowGroupRows = cmp.Or(o.RowGroupRows, 122_880)
+	o.RowGroupBytes = cmp.Or(o.RowGroupBytes, 32<<20)
+	o.PageBytes = cmp.Or(o.PageBytes, 128<<10)
 }
 
 // dictionaryBytes is the size at which a column's dictionary is full. The rest of the row group is

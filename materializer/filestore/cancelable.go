@@ -79,7 +79,7 @@ func (s cancelable) Open(path string) (objstore.Reader, error) {
 	if !s.IsRemote(path) {
 		return s.openLocal(path)
 	}
-	sum, err := inView(s.Store, func(v *materializer.View) ([]byte, error) { return manifest.Checksum(v, path) })
+	sum, err := manifest.InView(s.o.State, func(v *materializer.View) ([]byte, error) { return manifest.Checksum(v, path) })
 	if err != nil {
 		return nil, err
 	}

@@ -82,7 +82,7 @@ func (s *Store) verify(ctx context.Context, def *catalog.Storage) ([]string, err
 		if !isLoss(damage) {
 			return damage
 		}
-		listed, err := inView(s, func(v *materializer.View) ([]byte, error) { return manifest.Checksum(v, files[i].Path) })
+		listed, err := manifest.InView(s.o.State, func(v *materializer.View) ([]byte, error) { return manifest.Checksum(v, files[i].Path) })
 		if listed != nil { // it may have been compacted meanwhile
 			s.o.Lost(files[i].Path)
 			problems[i] = fmt.Sprintf("storage %s: %s/%s: %v", def.Name, def, keyOf(files[i].Path), damage)
@@ -93,5 +93,5 @@ func (s *Store) verify(ctx context.Context, def *catalog.Storage) ([]string, err
 }
 
 func (s *Store) filesIn(def *catalog.Storage) ([]manifest.File, error) {
-	return inView(s, func(v *materializer.View) ([]manifest.File, error) { return manifest.FilesIn(v, def) })
+	return manifest.InView(s.o.State, func(v *materializer.View) ([]manifest.File, error) { return manifest.FilesIn(v, def) })
 }

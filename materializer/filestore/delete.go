@@ -103,7 +103,7 @@ func (s *Store) findGarbage(ctx context.Context, r *remote) (empty bool, err err
 	if err != nil {
 		return false, err
 	}
-	refs, err := inView(s, readReferences)
+	refs, err := manifest.InView(s.o.State, readReferences)
 	if err != nil {
 		return false, err
 	}
@@ -126,7 +126,7 @@ func (s *Store) delete(ctx context.Context, r *remote, entries []bucket.Entry) e
 		s.metrics.requests.WithLabelValues(r.def.Name, "delete", "deferred").Inc()
 		return errHeld
 	}
-	refs, err := inView(s, readReferences)
+	refs, err := manifest.InView(s.o.State, readReferences)
 	if err == nil {
 		err = s.o.Deletion.Prepare(ctx)
 	}
@@ -147,7 +147,7 @@ func (s *Store) delete(ctx context.Context, r *remote, entries []bucket.Entry) e
 
 // forget removes the definition of a dropped storage, unless one of its files is needed.
 func (s *Store) forget(ctx context.Context, def *catalog.Storage) error {
-	refs, err := inView(s, readReferences)
+	refs, err := manifest.InView(s.o.State, readReferences)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (s *Store) forget(ctx context.Context, def *catalog.Storage) error {
 
 // cleanCache evicts the selected files that will never be needed. It fails if one is in use.
 func (s *Store) cleanCache(selected func(path string) bool) error {
-	refs, err := inView(s, readReferences)
+	refs, err := manifest.InView(s.o.State, readReferences)
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (s *Store) Erase(ctx context.Context, selected func(log.TableID) bool) erro
 		id, _ := manifest.ParsePath(path)
 		return selected(id)
 	}
-	refs, err := inView(s, readReferences)
+	refs, err := manifest.InView(s.o.State, readReferences)
 	if err != nil {
 		return err
 	}

@@ -199,12 +199,3 @@ func (s *Store) remoteOf(path string) (*remote, error) {
 	}
 	return s.remote(def)
 }
-
-func inView[T any](s *Store, read func(*materializer.View) (T, error)) (result T, err error) {
-	v, err := s.o.State.View()
-	if err != nil {
-		return result, fmt.Errorf("open view: %w", err)
-	}
-	defer v.Close()
-	return read(v)
-}

@@ -211,3 +211,18 @@ func Versions(v *materializer.View) (map[log.TableID]int64, error) {
 	})
 	return numbers, err
 }
+
+// Viewer opens views of the state. *materializer.Materializer implements it.
+type Viewer interface {
+	View() (*materializer.View, error)
+}
+
+// InView returns what read finds in a new view of state. The result must not refer to the view.
+func InView[T any](state Viewer, read func(*materializer.View) (T, error)) (result T, err error) {
+	v, err := state.View()
+	if err != nil {
+		return result, fmt.Errorf("open view: %w", err)
+	}
+	defer v.Close()
+	return read(v)
+}

@@ -77,9 +77,7 @@ func serviceOf(c *identity.Caller) identity.Service {
 }
 
 func (s *Service) checkGrant(service *identity.Caller, g *Grant) error {
-	if g.Age == 0 {
-		g.Age = DefaultTokenAge
-	}
+	g.Age = cmp.Or(g.Age, DefaultTokenAge)
 	var claims map[string]any
 	switch {
 	case g.User == "" || len(g.User) > longestName || strings.ContainsFunc(g.User, unicode.IsControl):

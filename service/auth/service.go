@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"net/http"
@@ -63,9 +64,7 @@ func New(o Options) (*Service, error) {
 	if o.Log == nil || o.Materializer == nil || o.Writer == nil {
 		return nil, errors.New("auth: Options.Log, Options.Materializer and Options.Writer are required")
 	}
-	if o.Clock == nil {
-		o.Clock = clock.System{}
-	}
+	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	return &Service{
 		log: o.Log, materializer: o.Materializer, writer: o.Writer, clock: o.Clock, audit: o.Audit, verifier: o.Verifier, open: o.Open,
 		insecure: o.Insecure, secrets: newSecrets(o.Log, o.Materializer), passwords: newPasswords(o.Clock), setup: rand.Text(),

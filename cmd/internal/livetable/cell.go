@@ -47,12 +47,3 @@ func cut(s string, limit int) string {
 func simple(s string) bool {
 	return strings.IndexFunc(s, func(r rune) bool { return r > unicode.MaxLatin1 && r != '…' }) < 0
 }
-
-func numeric(columnType string) bool {
-	base, _, _ := strings.Cut(columnType, "(")
-	switch base {
-	case "SMALLINT", "INTEGER", "BIGINT", "REAL", "DOUBLE", "DECIMAL", "HUGEINT":
-		return !strings.HasSuffix(columnType, "[]")
-	}
-	return false
-}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"kalamlog.dev/kalam/cmd/internal/terminal"
 )
 
 const (
@@ -88,7 +90,7 @@ func (s *screen) line(texts []string, widths []int, m mark, colour string) strin
 	for i, w := range widths {
 		shown := cut(texts[i], w)
 		space := strings.Repeat(" ", w-width(shown))
-		if numeric(s.table.columns[i].Type) {
+		if terminal.RightAligned(s.table.columns[i].Type) {
 			shown = space + shown
 		} else {
 			shown += space

@@ -38,7 +38,7 @@ func (l look) table(out io.Writer, r *wire.Result) *drawing {
 	_ = w.row(cells) // the next row tells the error
 	w.border("├", "┼", "┤")
 	for _, c := range r.Columns {
-		w.right = append(w.right, numericType(c.Type))
+		w.right = append(w.right, terminal.RightAligned(c.Type))
 	}
 	return w
 }
@@ -231,15 +231,6 @@ func (w *lines) rows(r *wire.Result) error {
 }
 
 func (w *lines) end() error { return w.out.Flush() }
-
-func numericType(name string) bool {
-	base, _, _ := strings.Cut(name, "(")
-	switch base {
-	case "SMALLINT", "INTEGER", "BIGINT", "REAL", "DOUBLE", "DECIMAL", "HUGEINT":
-		return !strings.HasSuffix(name, "[]")
-	}
-	return false
-}
 
 func isNull(v json.RawMessage) bool { return string(v) == "null" }
 

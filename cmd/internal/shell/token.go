@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -29,12 +30,7 @@ type token struct {
 
 // is reports whether the token is one of some words, which are in upper case.
 func (t token) is(words ...string) bool {
-	for _, w := range words {
-		if t.kind == word && strings.EqualFold(t.text, w) {
-			return true
-		}
-	}
-	return false
+	return t.kind == word && slices.ContainsFunc(words, func(w string) bool { return strings.EqualFold(t.text, w) })
 }
 
 // scan splits a text into tokens, which together are all of the text.

@@ -1,5 +1,5 @@
 // Package terminal sanitizes untrusted text, so that a terminal displays it instead of interpreting
-// its control sequences.
+// its control sequences. It also decides how tables align their columns.
 package terminal
 
 import (
@@ -67,4 +67,13 @@ func (c *Writer) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+// RightAligned reports whether a table aligns values of the SQL type to the right, as it does numbers.
+func RightAligned(columnType string) bool {
+	switch base, _, _ := strings.Cut(columnType, "("); base {
+	case "SMALLINT", "INTEGER", "BIGINT", "REAL", "DOUBLE", "DECIMAL", "HUGEINT":
+		return !strings.HasSuffix(columnType, "[]")
+	}
+	return false
 }

@@ -131,9 +131,7 @@ func (p *Parquet) Next() (row []byte, err error) {
 		}
 	}
 	p.rows++
-	for i := range p.values {
-		p.values[i] = nil
-	}
+	clear(p.values)
 	p.pending[0].Range(func(leaf int, values []parquet.Value) bool {
 		p.values[leaf] = values
 		return true

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -58,9 +59,7 @@ func Open(o Options) (*Net, error) {
 	if o.Listener == nil || o.Self == "" || o.Book == nil {
 		return nil, errors.New("peer: Options.Listener, Self and Book are required")
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Features == nil {
 		o.Features = feature.NewState(feature.Options{})
 	}

@@ -21,8 +21,8 @@ func Open(o Options) (storage.Backend, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
-	if err := makeDir(o.Dir); err != nil {
-		return nil, err
+	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
+		return nil, fmt.Errorf("make state directory: %w", err)
 	}
 	b, err := openBase(o.Dir, o.freelist)
 	if err != nil {
@@ -39,13 +39,6 @@ func Open(o Options) (storage.Backend, error) {
 		return nil, fmt.Errorf("open state store %s: %w", o.Dir, err)
 	}
 	return backend, nil
-}
-
-func makeDir(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make state directory: %w", err)
-	}
-	return nil
 }
 
 // syncDir makes the names of the files in dir durable. bbolt syncs its file but not the directory.

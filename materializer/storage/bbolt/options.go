@@ -1,6 +1,7 @@
 package bbolt
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 
@@ -30,8 +31,6 @@ func (o *Options) setDefaults() error {
 	if o.Dir == "" {
 		return errors.New("bbolt: Options.Dir is empty")
 	}
-	if o.freelist == "" {
-		o.freelist = bolt.FreelistMapType
-	}
+	o.freelist = cmp.Or(o.freelist, bolt.FreelistMapType)
 	return nil
 }

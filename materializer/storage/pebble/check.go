@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	pebbledb "github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage"
@@ -73,12 +74,7 @@ func (b *Backend) liveTables() ([]objstorage.ObjectMetadata, error) {
 
 func (b *Backend) isLive(t objstorage.ObjectMetadata) bool {
 	tables, err := b.liveTables()
-	for _, o := range tables {
-		if o.DiskFileNum == t.DiskFileNum {
-			return true
-		}
-	}
-	return err != nil
+	return err != nil || slices.ContainsFunc(tables, func(o objstorage.ObjectMetadata) bool { return o.DiskFileNum == t.DiskFileNum })
 }
 
 // checkTable compares the checksums of all blocks of a file. It does not use the cache, which may

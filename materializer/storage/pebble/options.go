@@ -1,6 +1,7 @@
 package pebble
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -41,21 +42,13 @@ func (o *Options) setDefaults() error {
 	if o.CacheBytes < 0 || o.MemtableBytes < 0 || o.MinFreeBytes < 0 {
 		return errors.New("pebble: Options.CacheBytes, MemtableBytes and MinFreeBytes must not be negative")
 	}
-	if o.FS == nil {
-		o.FS = vfs.Default
-	}
+	o.FS = cmp.Or(o.FS, vfs.Default)
 	if o.BeforeDurable == nil {
 		o.BeforeDurable = func() error { return nil }
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	if o.CacheBytes == 0 {
-		o.CacheBytes = 16 << 20
-	}
-	if o.MemtableBytes == 0 {
-		o.MemtableBytes = 16 << 20
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.CacheBytes = cmp.Or(o.CacheBytes, 16<<20)
+	o.MemtableBytes = cmp.Or(o.MemtableBytes, 16<<20)
 	return nil
 }
 

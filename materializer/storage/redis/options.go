@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"regexp"
@@ -46,14 +47,8 @@ func (o *Options) setDefaults() error {
 	if !prefixPattern.MatchString(o.Prefix) {
 		return errors.New("redis: Options.Prefix must be 1 to 64 bytes of [a-zA-Z0-9/_.-]")
 	}
-	if o.Timeout == 0 {
-		o.Timeout = 30 * time.Second
-	}
-	if o.StartTimeout == 0 {
-		o.StartTimeout = time.Minute
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
+	o.StartTimeout = cmp.Or(o.StartTimeout, time.Minute)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }

@@ -43,7 +43,10 @@ func WriteFile(fs vfs.FS, dir, name string, content []byte) error {
 	if err := fs.Rename(temp, fs.PathJoin(dir, name)); err != nil {
 		return err
 	}
-	return syncDir(fs, dir)
+	if err := durable.SyncDir(fs, dir); err != nil {
+		return fmt.Errorf("sync directory: %w", err)
+	}
+	return nil
 }
 
 func writeSynced(fs vfs.FS, path string, content []byte) error {
@@ -54,17 +57,7 @@ func writeSynced(fs vfs.FS, path string, content []byte) error {
 	if _, err := f.Write(content); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	if err := f.Sync(); err != nil {
-		return errors.Join(err, f.Close())
-	}
-	return f.Close()
-}
-
-func syncDir(fs vfs.FS, dir string) error {
-	if err := durable.SyncDir(fs, dir); err != nil {
-		return fmt.Errorf("sync directory: %w", err)
-	}
-	return nil
+	return errors.Join(f.Sync(), f.Close())
 }
 
 // Read returns the number that Write has stored in dir, 0 if there is no file.

@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,24 +42,14 @@ func (o *Options) setDefaults() error {
 	if o.BufferBytes < 0 || o.BufferKeys < 0 || o.UndoBytes < 0 {
 		return errors.New("writeback: Options.BufferBytes, BufferKeys and UndoBytes must not be negative")
 	}
-	if o.FS == nil {
-		o.FS = vfs.Default
-	}
+	o.FS = cmp.Or(o.FS, vfs.Default)
 	if o.BeforeDurable == nil {
 		o.BeforeDurable = func() error { return nil }
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	if o.BufferBytes == 0 {
-		o.BufferBytes = 16 << 20
-	}
-	if o.BufferKeys == 0 {
-		o.BufferKeys = 16 << 10
-	}
-	if o.UndoBytes == 0 {
-		o.UndoBytes = 128 << 20
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.BufferBytes = cmp.Or(o.BufferBytes, 16<<20)
+	o.BufferKeys = cmp.Or(o.BufferKeys, 16<<10)
+	o.UndoBytes = cmp.Or(o.UndoBytes, 128<<20)
 	return nil
 }
 

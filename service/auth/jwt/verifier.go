@@ -1,6 +1,7 @@
 package jwt
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -84,12 +85,8 @@ func (v *Verifier) Key(id string) identity.Key { return publishedKey{id, v.withd
 // It does not wait for keys that have to be fetched. The error joins all settings that are wrong.
 // The caller must call Close.
 func New(issuers map[string]config.Issuer, o Options) (*Verifier, error) {
-	if o.Clock == nil {
-		o.Clock = clock.System{}
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.IsRole == nil {
 		o.IsRole = func(string, bool) bool { return true }
 	}
