@@ -2,9 +2,13 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -140,4 +144,139 @@ func describeFiles(t Tables, files []file) string {
 		noun = "data file"
 	}
 	return fmt.Sprintf("%d %s (%s)", len(files), noun, strings.Join(slices.Compact(tables), ", "))
+}
+
+// progressEvery is how often a check of the stored data logs how far it is.
+const progressEvery = 10 * time.Second
+
+// CheckStored reads the state store, and with check the segments of every table. It returns the
+// first damage.
+func CheckStored(ctx context.Context, t Tables, check func(context.Context, log.Partition) error, logger *slog.Logger) error {
+	if err := t.CheckStore(ctx); err != nil {
+		return err
+	}
+	tables, progress := t.Catalog().AllTables(), time.NewTicker(progressEvery)
+	defer progress.Stop()
+	for i, table := range tables {
+		for _, p := range table.LogPartitions() {
+			select {
+			case <-progress.C:
+				logger.Info("checking the segments", "table", table.QualifiedName(), "tables_done", i, "tables", len(tables))
+			default:
+			}
+			if err := check(ctx, p); err != nil {
+				return fmt.Errorf("check %s: %w", table.QualifiedName(), err)
+			}
+		}
+	}
+	return nil
+}
+
+// checkRequest is the question of serveCheck.
+type checkRequest struct {
+	DataFiles bool `json:"data_files,omitempty"` // check them too
+}
+
+// serveCheck returns why this node's replica is not known to be complete and intact, or "".
+func (c *Cluster) serveCheck(ctx context.Context, q checkRequest) (string, error) {
+	within, cancel := context.WithTimeout(ctx, 2*callTimeout)
+	defer cancel()
+	if _, err := c.o.Log.Barrier(within); err != nil {
+		return "it has not caught up: " + err.Error(), nil
+	}
+	err := c.o.Log.CheckRaftLog(ctx)
+	if err == nil {
+		err = CheckStored(ctx, c.o.State, c.o.Log.Check, c.o.Logger)
+	}
+	if q.DataFiles && ctx.Err() == nil {
+		err = errors.Join(err, c.files.checkAll(ctx))
+	}
+	if err == nil || ctx.Err() != nil {
+		return "", context.Cause(ctx)
+	}
+	c.o.Logger.Error("the check of this node's data has failed", "error", err)
+	return strings.ReplaceAll(err.Error(), "\n", "; "), nil
+}
+
+// checkReplicas refuses to remove node unless one of the other voters has an intact replica. Parts
+// of several do not count, because a replica is sent whole.
+func (c *Cluster) checkReplicas(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
+	var faults []string
+	for _, m := range members.List {
+		if !m.Voter || m.Replica.Node() == node || !states[m.Replica.Node()].Ready {
+			continue
+		}
+		fault, err := c.faultOf(ctx, m, checkRequest{})
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil:
+			fault = withoutCall(err).Error()
+		case fault == "":
+			return nil
+		}
+		faults = append(faults, fmt.Sprintf("node %d: %s", m.Replica.Node(), fault))
+	}
+	return problem.New(problem.BadRequest, "node %d may have the only intact replica (%s)", node, strings.Join(faults, "; ")).
+		WithHint("keep node %d running, and replace or remove the damaged nodes first; if it is lost, --accept-data-loss gives up what is damaged", node)
+}
+
+// CheckData has nodes check their Raft logs, state, segments and data files, all at the same time.
+// It returns a line for each node that is damaged or could not be checked.
+func (c *Cluster) CheckData(ctx context.Context, nodes []uint64) ([]string, error) {
+	members, err := c.o.Log.Members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	faults := make([]string, len(nodes))
+	var checks sync.WaitGroup
+	for i, node := range nodes {
+		m, ok := members.Of(log.NodeID(node))
+		if !ok {
+			continue // removed meanwhile
+		}
+		checks.Go(func() {
+			if fault, err := c.faultOf(ctx, m, checkRequest{DataFiles: true}); err != nil {
+				faults[i] = fmt.Sprintf("the files of node %d were not checked: %v", node, withoutCall(err))
+			} else if fault != "" {
+				faults[i] = fmt.Sprintf("node %d: %s", node, fault)
+			}
+		})
+	}
+	checks.Wait()
+	return slices.DeleteFunc(faults, func(fault string) bool { return fault == "" }), context.Cause(ctx)
+}
+
+// faultOf returns the answer of a member to serveCheck.
+func (c *Cluster) faultOf(ctx context.Context, m log.Member, q checkRequest) (fault string, err error) {
+	if m.Replica == c.o.Identity.Replica {
+		return c.serveCheck(ctx, q)
+	}
+	err = c.caller.callLong(ctx, m.Target, pathCheck, q, &fault)
+	return fault, err
+}
+
+// isEmpty reports whether a member is known to have no data: it has never run, or it answers from
+// an empty data directory.
+func (c *Cluster) isEmpty(ctx context.Context, m log.Member) bool {
+	row, known, err := c.node(m.Replica.Node())
+	if err == nil && known && row.Replica == m.Replica && row.State == invited && !m.Voter {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	var st State
+	return c.ask(ctx, Node{Target: m.Target}, &st) == nil && st.Node == m.Replica.Node() && st.Replica == 0
+}
+
+// checkCopies refuses to remove m if it may have the only intact copy of anything.
+func (c *Cluster) checkCopies(ctx context.Context, members log.Members, m log.Member, states map[log.NodeID]State) error {
+	node := m.Replica.Node()
+	if _, hasData := states[node]; !hasData && c.isEmpty(ctx, m) {
+		return nil
+	}
+	if err := c.checkReplicas(ctx, members, node, states); err != nil {
+		return err
+	}
+	return c.checkFiles(ctx, members, node, states)
 }

@@ -19,6 +19,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -316,4 +317,18 @@ func (f *Files) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	defer o.Close()
 	http.ServeContent(w, r, "", time.Time{}, io.NewSectionReader(o, 0, o.Size()))
+}
+
+// localFiles omits the files in storages, which all nodes share.
+func localFiles(c *catalog.Catalog, files []manifest.File) []manifest.File {
+	return slices.DeleteFunc(slices.Clone(files), func(f manifest.File) bool { return manifest.StorageOf(c, f.Path) != nil })
+}
+
+// BackupElsewhere reports whether another node that answers is making a backup.
+func (c *Cluster) BackupElsewhere(ctx context.Context) bool {
+	nodes, err := c.Nodes()
+	return err != nil || slices.ContainsFunc(nodes, func(n Node) bool {
+		var st State
+		return n.ID != c.o.Identity.Node && c.ask(ctx, n, &st) == nil && st.BackingUp
+	})
 }

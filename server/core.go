@@ -5,18 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/cluster"
+	"kalamlog.dev/kalam/cluster/timekeeper"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -157,5 +162,79 @@ func (c *core) close() error {
 	if err := c.log.Close(); err != nil {
 		return fmt.Errorf("close log: %w", err)
 	}
+	return nil
+}
+
+// storedBytes returns the function for log.Options.StoredBytes. Its result is an estimate, in which
+// unreadable files count as 0.
+func storedBytes(data string) func(log.GroupID) int64 {
+	return func(group log.GroupID) int64 {
+		return folderBytes(filepath.Join(log.GroupDir(vfs.Default, data, group), stateFolder))
+	}
+}
+
+// compacted returns the function for log.Options.Compacted.
+func compacted(m *materializer.Materializer) func(log.Partition) bool {
+	return func(p log.Partition) bool {
+		t := m.Catalog().TableByID(p.Table)
+		return t != nil && t.Topic != nil && t.Topic.Compacts() && p.ID >= log.FirstBatches
+	}
+}
+
+// dataFiles implements log.DataFiles for the Parquet files.
+type dataFiles struct {
+	objstore.Store
+
+	state *materializer.Materializer
+}
+
+func newDataFiles(data string, m *materializer.Materializer) dataFiles {
+	return dataFiles{Store: objstore.NewDir(vfs.Default, data), state: m}
+}
+
+// Named implements log.DataFiles.
+func (d dataFiles) Named(group log.GroupID) (map[string]int64, error) {
+	v, err := d.state.View()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	tables, err := manifest.Tables(v)
+	if err != nil {
+		return nil, err
+	}
+	named := map[string]int64{}
+	for _, t := range tables {
+		if v.Catalog().GroupOf(log.Partition{Table: t}) != group {
+			continue
+		}
+		files, err := manifest.Files(v, t)
+		if err != nil {
+			return nil, err
+		}
+		for i := range files {
+			if manifest.StorageOf(v.Catalog(), files[i].Path) == nil {
+				named[files[i].Path] = files[i].Bytes
+			}
+		}
+	}
+	return named, nil
+}
+
+// openClock replaces the server's clock with one that the timekeeper checks. The checks start once
+// the log is open.
+func (s *Server) openClock(context.Context) error {
+	s.timekeeper = timekeeper.New(timekeeper.Options{
+		System:     s.clock,
+		Dir:        s.config.Server.Data,
+		Node:       log.NodeID(s.config.Cluster.NodeID),
+		Net:        s.peers.net,
+		MaxJump:    s.config.Server.MaxClockJump,
+		Confirmed:  s.config.Server.ConfirmDate,
+		NotReady:   &s.notReady,
+		Logger:     s.logger.With("part", "clock"),
+		Registerer: s.metrics,
+	})
+	s.clock, s.peers.checkClock = s.timekeeper.Clock(), s.timekeeper.Start
 	return nil
 }

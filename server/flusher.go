@@ -2,9 +2,14 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 func (s *Server) openFlusher(context.Context) (err error) {
@@ -45,4 +50,70 @@ func (s *Server) openFlusher(context.Context) (err error) {
 	s.engine.SetJobs(s.jobs)
 	fileRepairs{s}.start()
 	return nil
+}
+
+// purgeHost implements flusher.PurgeHost. A new kind of file that can hold rows must be erased in
+// EraseHere.
+type purgeHost struct {
+	*log.Log
+	*materializer.Materializer
+	server *Server
+
+	// The state stores and the Raft logs are erased up to these positions, so concurrent purges share
+	// that work. Calls of EraseHere do not overlap.
+	store, raft log.Position
+}
+
+func (h *purgeHost) EraseEverywhere(ctx context.Context, e flusher.Erasure) error {
+	return h.server.cluster.EraseEverywhere(ctx, e)
+}
+
+func (h *purgeHost) EraseHere(ctx context.Context, e flusher.Erasure, dataFiles func() error) error {
+	at, err := log.ParsePosition(e.Position)
+	if err != nil {
+		return err
+	}
+	if _, err := h.Barrier(ctx); err != nil {
+		return err
+	}
+	if err := errors.Join(h.CheckErasable(), h.eraseSegments(ctx, e)); err != nil {
+		return err
+	}
+	affected := func(id log.TableID) bool { return e.Before[id] != nil || h.Catalog().TableByID(id) == nil }
+	if err := h.server.engine.Erase(ctx, affected); err != nil {
+		return err
+	}
+	if err := errors.Join(dataFiles(), h.server.store.Erase(ctx, affected)); err != nil {
+		return err
+	}
+	if err := h.eraseOnce(&h.store, at, func() error { return h.EraseStore(ctx) }); err != nil {
+		return err
+	}
+	return h.eraseOnce(&h.raft, at, func() error { return h.EraseRaftLog(ctx, mutation.EncodeBatch(&mutation.Batch{})) })
+}
+
+// eraseOnce calls erase, unless an earlier call has covered a position.
+func (h *purgeHost) eraseOnce(erased *log.Position, at log.Position, erase func() error) (err error) {
+	if now := h.Position(); !erased.Covers(at) {
+		if err = erase(); err == nil {
+			*erased = now
+		}
+	}
+	return err
+}
+
+func (h *purgeHost) eraseSegments(ctx context.Context, e flusher.Erasure) error {
+	before := map[log.Partition]log.Offset{}
+	for id, offsets := range e.Before {
+		for p, offset := range offsets {
+			if h.Catalog().TableByID(id) != nil {
+				before[log.Partition{Table: id, ID: p}] = offset
+			}
+		}
+	}
+	err := h.EraseSegments(ctx, before)
+	if errors.Is(err, log.ErrSegmentInUse) {
+		return problem.New(problem.VersionConflict, "an old segment has newer changes or an open Kafka transaction")
+	}
+	return err
 }

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -305,4 +307,46 @@ func (s *Server) stopServing() {
 	}
 	others.Wait()
 	s.doors.Wait()
+}
+
+// Options configures a server. All fields except HTTP and Kafka are required.
+type Options struct {
+	Config     config.Config // valid, as config.Load returns it
+	Strategies *shard.Registry
+	Clock      clock.Clock
+	Logger     *slog.Logger
+	Version    string // program version, reported in metrics, in backups and to other nodes
+
+	// HTTP and Kafka are listeners to use instead of the addresses in Config. The server closes
+	// them, even if Start fails.
+	HTTP, Kafka net.Listener
+
+	// FileCommand is the command that reads Parquet and Arrow files for the server. See FileProgram
+	// in package api/http.
+	FileCommand []string
+}
+
+// withAbsoluteData returns c with the data directory as an absolute path. The query engine requires
+// an absolute path, and messages display it.
+func withAbsoluteData(c config.Config) (config.Config, error) {
+	abs, err := filepath.Abs(c.Server.Data)
+	if err != nil {
+		return c, fmt.Errorf("find data directory: %w", err)
+	}
+	c.Server.Data = abs
+	return c, nil
+}
+
+// closers is a list of cleanup functions. Its close method calls them in reverse order.
+type closers []func() error
+
+func (c *closers) add(f func() error) { *c = append(*c, f) }
+
+func (c *closers) close() error {
+	var errs []error
+	for _, f := range slices.Backward(*c) {
+		errs = append(errs, f())
+	}
+	*c = nil
+	return errors.Join(errs...)
 }

@@ -8,8 +8,12 @@ package iceberg
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -21,7 +25,9 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/service/auth"
 )
 
@@ -173,4 +179,81 @@ func (s *Catalog) load(ctx context.Context, t *catalog.Table) (*lake.Metadata, e
 		t = s.State.Catalog().TableByID(t.ID)
 	}
 	return nil, problem.New(problem.UnknownTable, "the table was dropped")
+}
+
+// flushForFirstLoad flushes a table that has no snapshot, so that a new or rebuilt table is published
+// with all of its rows. If that fails or takes too long, an earlier flush will do.
+func (s *Catalog) flushForFirstLoad(ctx context.Context, t *catalog.Table) error {
+	if published, err := s.Publisher.HasSnapshot(t); published || err != nil {
+		return err
+	}
+	ends := map[log.PartitionID]log.Offset{}
+	for id := range log.PartitionID(t.Partitions) {
+		ends[id] = s.Log.End(log.Partition{Table: t.ID, ID: id})
+	}
+	for pause := firstPause; ; pause *= 2 {
+		some, all, err := s.flushedUpTo(t, ends)
+		if all || err != nil {
+			return err
+		}
+		job, err := s.Flush(ctx, t) // the active job, if any, which may have started too early
+		if err == nil && (pause > lastPause || !clock.Sleep(ctx, pause)) {
+			err = problem.New(problem.NotReady, "%s is being flushed for the first time", t.QualifiedName()).
+				WithHint("try again when %s has completed", job)
+		}
+		if err == nil {
+			continue
+		}
+		if some {
+			return context.Cause(ctx)
+		}
+		return err
+	}
+}
+
+// flushedUpTo reports whether any changes of t are flushed, and whether all before ends are.
+func (s *Catalog) flushedUpTo(t *catalog.Table, ends map[log.PartitionID]log.Offset) (some, all bool, err error) {
+	v, err := s.State.View()
+	if err != nil {
+		return false, false, fmt.Errorf("open view: %w", err)
+	}
+	defer v.Close()
+	if v.Catalog().TableByID(t.ID) == nil {
+		return false, false, problem.New(problem.UnknownTable, "the table was dropped")
+	}
+	flushed, err := manifest.Ends(v, t)
+	all = true
+	for id, end := range ends {
+		some, all = some || flushed[id] > 0, all && flushed[id] >= end
+	}
+	return some, all, err
+}
+
+// File serves GET and HEAD /{id}/{name}, which are S3's GetObject and HeadObject. It writes to w.
+func (s *Catalog) File(c echo.Context, w http.ResponseWriter) error {
+	ctx, a, name := c.Request().Context(), s.accessOf(c), c.Param("*")
+	id, err := strconv.ParseUint(c.Param("id"), 10, 32)
+	if err != nil {
+		return echo.ErrNotFound
+	}
+	t := a.catalog.TableByID(log.TableID(id))
+	if t == nil || a.checkTable(t) != nil { // the error must not reveal the name of the table
+		return problem.New(problem.Forbidden, "permission denied for the files of table %d", id).Because(authorize.ErrDenied)
+	}
+	file, err := s.Publisher.Open(ctx, t, name)
+	if problem.Is(err, problem.NotFound) && s.Log.NewCatchUp().Wait(ctx) == nil { // another node may just have published it
+		if later := s.State.Catalog().TableByID(t.ID); later != nil {
+			file, err = s.Publisher.Open(ctx, later, name)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	h := w.Header()
+	h.Set(echo.HeaderContentType, echo.MIMEOctetStream)
+	h.Set(echo.HeaderCacheControl, "no-store")
+	h.Set("ETag", fmt.Sprintf(`"%.16x-1"`, sha256.Sum256([]byte(name)))) // with a suffix, clients do not take it for an MD5
+	http.ServeContent(w, c.Request(), "", time.UnixMicro(t.Created), io.NewSectionReader(file, 0, file.Size()))
+	return nil
 }

@@ -1,8 +1,14 @@
 package schemaregistry
 
 import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/api/schemaregistry/connect"
+	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/api/schemaregistry/tableschema"
 	"kalamlog.dev/kalam/log"
@@ -127,4 +133,96 @@ func (p *registryView) made(subject string, of log.TableID, columns uint32) (new
 		}
 	}
 	return newest
+}
+
+// misfit says why rows in a producer's schema could not be written into the table, "" if they can.
+// Whether the values are right is known when they come.
+func (s *subject) misfit(in *schema.Schema) string {
+	if s.keys {
+		return "" // the row has the key too
+	}
+	fault := "its payloads are no objects"
+	lists, open := payload.Names(in)
+	for _, names := range lists {
+		if fault = s.misfitOf(names, open); fault == "" {
+			return ""
+		}
+	}
+	return fault
+}
+
+func (s *subject) misfitOf(names []string, open bool) string {
+	table := s.table.Schema()
+	if connect.IsEnvelope(table, names) {
+		return "" // an envelope, whose rows are checked when they arrive
+	}
+	columns := table.Columns
+	for _, name := range names {
+		found := false
+		for i := range columns {
+			found = found || !columns[i].Hidden && strings.EqualFold(columns[i].Name, name)
+		}
+		if !found {
+			return "it has no column " + strconv.Quote(name)
+		}
+	}
+	for i := range columns {
+		c := &columns[i]
+		// The record's key can supply the primary key.
+		needed := !open && c.NotNull && c.Default == nil && c.Generated == nil && !c.Hidden && !slices.Contains(table.Key, i)
+		if needed && !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(c.Name, name) }) {
+			return "the column " + strconv.Quote(c.Name) + " needs a value"
+		}
+	}
+	return ""
+}
+
+// makeVersions registers those versions of a table's columns that its subjects lack. Nobody needs
+// them before they are asked for, so this is done then, by the node that is asked: a table costs
+// nothing that no client of the registry uses.
+func (r *Registry) makeVersions(ctx context.Context, subjects ...subject) error {
+	for _, s := range subjects {
+		if s.table == nil {
+			continue
+		}
+		if made, ok := r.made.Load(s.name); ok && made == s.table {
+			continue
+		}
+		if err := r.change(ctx, func(e *edit) error { return e.missingVersions(s) }); err != nil {
+			return fmt.Errorf("register the schemas of %s: %w", s.table.QualifiedName(), err)
+		}
+		r.made.Store(s.name, s.table)
+	}
+	return nil
+}
+
+func (e *edit) missingVersions(s subject) error {
+	newest := e.made(s.name, s.table.ID, s.table.Schema().Version)
+	var last *entry
+	if newest != nil {
+		last = e.entries[newest.schema]
+	}
+	for _, columns := range s.table.Versions {
+		if newest != nil && columns.Version <= newest.columns {
+			continue
+		}
+		encoder := s.encoder(columns)
+		if encoder == nil {
+			return noSubject(s.name)
+		}
+		c, err := e.parse(s.name, &definition{Schema: encoder.Text, SchemaType: string(encoder.Type)})
+		if err != nil {
+			return err
+		}
+		kept, err := e.keep(c.entry)
+		if err != nil {
+			return err
+		}
+		if last != nil && kept.key == last.key {
+			continue // the change of the table does not show here
+		}
+		e.addVersion(s, &version{subject: s.name, number: e.nextVersion(s.name), schema: kept.id, table: s.table.ID, columns: columns.Version})
+		last = kept
+	}
+	return nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -279,4 +280,100 @@ func (s *stoppable) Write(p []byte) (int, error) {
 	default:
 	}
 	return s.w.Write(p)
+}
+
+const (
+	// viewAttempts and viewPause bound the wait for a position at which the Raft groups agree.
+	viewAttempts = 1000
+	viewPause    = 5 * time.Millisecond
+	// copyAttempts of those also wait for the copies of definitions, which interrupted DDL may
+	// never write. A restore corrects that.
+	copyAttempts = 100
+)
+
+// consistentView opens a view in which no Raft group depends on an entry that another one lacks. If
+// there is none and allowStale is set, it accepts unmet fences and reports the view as stale.
+func consistentView(ctx context.Context, state manifest.Viewer, allowStale bool) (_ *materializer.View, stale bool, _ error) {
+	for attempt := 1; ; attempt++ {
+		v, err := state.View()
+		if err != nil {
+			return nil, false, fmt.Errorf("open view: %w", err)
+		}
+		unmet, err := v.UnmetFences()
+		last, catalogLags := attempt == viewAttempts, len(v.NewerCopies()) > 0
+		copied := attempt > copyAttempts || len(v.LaggingTables())+len(v.PendingDrops()) == 0
+		if err == nil && !catalogLags && copied && (len(unmet) == 0 || last && allowStale) {
+			return v, len(unmet) > 0, nil
+		}
+		switch err = errors.Join(err, v.Close()); {
+		case err != nil:
+			return nil, false, err
+		case last && catalogLags:
+			return nil, false, problem.New(problem.Overloaded, "this node cannot take a consistent backup, because its catalog is behind its tables").
+				WithHint("ask another node; if this is the only survivor, stop it, copy its data directory, and run kalam cluster recover")
+		case last:
+			return nil, false, problem.New(problem.Overloaded, "this node cannot take a consistent backup, because it lags in Raft group %d", unmet[0].Needs.Group).
+				WithHint("retry, or ask another node")
+		case !clock.Sleep(ctx, viewPause):
+			return nil, false, context.Cause(ctx)
+		}
+	}
+}
+
+// neededFiles returns the data files of a table. A dropped table needs none, although its manifest
+// remains until the leader removes it.
+func neededFiles(v *materializer.View, t log.TableID) ([]manifest.File, error) {
+	if v.Catalog().WasDropped(t) {
+		return nil, nil
+	}
+	return manifest.Files(v, t)
+}
+
+// addFiles adds the data files of all tables.
+func (s *session) addFiles() error {
+	tables, err := manifest.Tables(s.view)
+	if err != nil {
+		return err
+	}
+	for _, t := range tables {
+		files, err := neededFiles(s.view, t)
+		if err != nil {
+			return err
+		}
+		for _, f := range files {
+			s.files[f.Path] = f
+			s.about.Parts = append(s.about.Parts, wire.BackupPart{Name: f.Path, Bytes: f.Bytes, Sha256: hex.EncodeToString(f.Checksum)})
+		}
+	}
+	return nil
+}
+
+// repairAndAbandon handles a missing or damaged data file. If the file is repaired or no table needs it
+// any longer, the backup ends with NotFound, so that the client begins one with the current files.
+func (p *Part) repairAndAbandon(ctx context.Context) error {
+	needed, err := p.isNeeded()
+	if err != nil || needed && p.server.o.Repair == nil {
+		return err
+	}
+	if needed {
+		if err := p.server.o.Repair(ctx, p.session.files[p.Name]); err != nil {
+			return err
+		}
+	}
+	if err := p.server.End(p.session.about.ID); err != nil {
+		return err
+	}
+	return problem.New(problem.NotFound, "the backup was abandoned: data file %s was missing or damaged, and has since been dropped or replaced", p.Name).
+		WithHint("begin another backup")
+}
+
+func (p *Part) isNeeded() (bool, error) {
+	v, err := p.server.o.State.View()
+	if err != nil {
+		return false, err
+	}
+	defer v.Close()
+	table, _ := manifest.ParsePath(p.Name)
+	files, err := neededFiles(v, table)
+	return slices.ContainsFunc(files, func(f manifest.File) bool { return f.Path == p.Name }), err
 }

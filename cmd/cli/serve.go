@@ -10,11 +10,13 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"kalamlog.dev/kalam"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/service/console"
 )
 
@@ -124,4 +126,34 @@ func reachable(a net.Addr, encrypted bool) string {
 		host = fmt.Sprintf("localhost:%d", tcp.Port)
 	}
 	return scheme + host
+}
+
+// clockOf returns the machine's clock, or for fault tests one that is off by the duration that
+// offset says.
+func clockOf(offset string) (now func() time.Time, err error) {
+	if offset == "" {
+		return time.Now, nil
+	}
+	by, err := time.ParseDuration(offset)
+	if err != nil {
+		return nil, fmt.Errorf("environment: %s: %w", config.EnvClockOffset, err)
+	}
+	return clock.Skewed{By: by}.Now, nil
+}
+
+// notify tells the service manager at a socket, the value of NOTIFY_SOCKET, how the server does: see
+// sd_notify(3). Without a socket it does nothing.
+func notify(socket, state string) error {
+	if socket == "" {
+		return nil
+	}
+	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
+	if err != nil {
+		return fmt.Errorf("tell the service manager: %w", err)
+	}
+	defer func() { _ = conn.Close() }() // what was sent is there
+	if _, err := conn.Write([]byte(state)); err != nil {
+		return fmt.Errorf("tell the service manager: %w", err)
+	}
+	return nil
 }

@@ -4,7 +4,9 @@ import (
 	"math/bits"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/klauspost/compress/s2"
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress/snappy"
 	"github.com/parquet-go/parquet-go/encoding"
 )
 
@@ -69,4 +71,13 @@ func hasSmallDeltas(values []parquet.Value) bool {
 		plain, last = plain+width, n
 	}
 	return 0 < needed && 2*needed <= plain
+}
+
+// quickSnappy compresses to the same format as parquet-go's codec. That codec searches longer, to
+// save a few percent of the size, and so took a fifth of the time of writing a file.
+type quickSnappy struct{ snappy.Codec }
+
+// Encode implements compress.Codec.
+func (quickSnappy) Encode(dst, src []byte) ([]byte, error) {
+	return s2.EncodeSnappy(dst, src), nil
 }

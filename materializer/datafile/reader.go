@@ -247,3 +247,79 @@ func decimalOfBytes(b []byte, scale uint8) datum.Value {
 	}
 	return datum.DecimalOf(hi, lo, scale)
 }
+
+// Address identifies a change of a table.
+type Address struct {
+	Partition log.PartitionID
+	Offset    log.Offset
+}
+
+// Offsets yields the address of each row in file order. It reads no other columns.
+func (r *Reader) Offsets() iter.Seq2[Address, error] {
+	return func(yield func(Address, error) bool) {
+		for _, group := range r.file.RowGroups() {
+			partitions, err := r.integers(group, partitionPlace)
+			offsets, failed := r.integers(group, offsetPlace)
+			if err = errors.Join(err, failed); err != nil {
+				yield(Address{}, err)
+				return
+			}
+			for i, offset := range offsets {
+				if !yield(Address{Partition: log.PartitionID(partitions[i]), Offset: log.Offset(offset)}, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// integers reads a system column of a row group whose values are neither negative nor NULL.
+func (r *Reader) integers(group parquet.RowGroup, place int) ([]int64, error) {
+	all := make([]int64, group.NumRows())
+	return all, r.eachValue(group, place, func(i int, v parquet.Value) { all[i] = v.Int64() })
+}
+
+// Superseded calls each for the changes that the rows of the file replace, and for its deletes. It
+// reads only system columns.
+func (r *Reader) Superseded(each func(Address)) error {
+	deleted := string(r.layout.ops[row.Deleted].ByteArray())
+	for _, group := range r.file.RowGroups() {
+		partitions, err := r.integers(group, partitionPlace)
+		offsets, failed := r.integers(group, offsetPlace)
+		if err = errors.Join(err, failed); err != nil {
+			return err
+		}
+		err = r.eachValue(group, previousPlace, func(i int, v parquet.Value) {
+			if !v.IsNull() {
+				each(Address{Partition: log.PartitionID(partitions[i]), Offset: log.Offset(v.Int64())})
+			}
+		})
+		failed = r.eachValue(group, opPlace, func(i int, v parquet.Value) {
+			if string(v.ByteArray()) == deleted {
+				each(Address{Partition: log.PartitionID(partitions[i]), Offset: log.Offset(offsets[i])})
+			}
+		})
+		if err = errors.Join(err, failed); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachValue calls each with the value of a system column in every row of a row group.
+func (r *Reader) eachValue(group parquet.RowGroup, place int, each func(int, parquet.Value)) error {
+	in := parquet.NewColumnChunkValueReader(group.ColumnChunks()[r.layout.system(place)])
+	defer in.Close()
+	buf := make([]parquet.Value, readRows)
+	for read, rows := 0, int(group.NumRows()); read < rows; {
+		n, err := in.ReadValues(buf[:min(len(buf), rows-read)])
+		if err != nil && (n == 0 || !errors.Is(err, io.EOF)) {
+			return r.failed(fmt.Errorf("read Parquet system column: %w", err))
+		}
+		for i, v := range buf[:n] {
+			each(read+i, v)
+		}
+		read += n
+	}
+	return nil
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
@@ -226,3 +227,10 @@ func InView[T any](state Viewer, read func(*materializer.View) (T, error)) (resu
 	defer v.Close()
 	return read(v)
 }
+
+// A data file that no manifest names any more is kept for a while, because a query that began with
+// an older manifest may still read it.
+const (
+	Grace         = 10 * time.Minute
+	FullDiskGrace = 10 * time.Second
+)

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -230,4 +231,88 @@ func (o *dirObject) Abort() error {
 	}
 	o.done = true
 	return errors.Join(o.file.Close(), o.dir.Delete(o.name+leftover))
+}
+
+// Stamp identifies a state of a file. A file whose stamp has changed must be verified again.
+type Stamp struct{ Size, Modified int64 }
+
+// StampOf converts the result of Stat. It returns the zero Stamp for an error.
+func StampOf(info fs.FileInfo, err error) Stamp {
+	if err != nil {
+		return Stamp{}
+	}
+	return Stamp{Size: info.Size(), Modified: info.ModTime().UnixNano()}
+}
+
+// Stamp returns the stamp of an object, which is zero if the object is inaccessible.
+func (d *Dir) Stamp(name string) Stamp { return StampOf(d.fs.Stat(d.place(name))) }
+
+// Distrust reports that a Reader may have returned damaged data. If it reads a cached copy, the next
+// Open verifies the copy, and replaces it if necessary.
+func Distrust(r io.ReaderAt) {
+	if cached, ok := r.(interface{ Distrust() }); ok {
+		cached.Distrust()
+	}
+}
+
+// holds defers deletions while a backup needs all objects.
+type holds struct {
+	mu      sync.Mutex
+	count   int
+	pending map[string]struct{} // objects whose deletion is deferred
+}
+
+// Hold defers all deletions until release is called, which then performs them. If the process exits
+// first, the next startup finds the files that no manifest references, as after any crash. It is
+// safe to call release more than once.
+func (d *Dir) Hold() (release func() error) {
+	d.holds.mu.Lock()
+	defer d.holds.mu.Unlock()
+	d.holds.count++
+	return sync.OnceValue(d.release)
+}
+
+// Held reports whether a hold is active.
+func (d *Dir) Held() bool {
+	d.holds.mu.Lock()
+	defer d.holds.mu.Unlock()
+	return d.holds.count > 0
+}
+
+func (d *Dir) release() error {
+	d.holds.mu.Lock()
+	defer d.holds.mu.Unlock()
+	d.holds.count--
+	if d.holds.count > 0 {
+		return nil
+	}
+	var errs []error
+	for name := range d.holds.pending {
+		errs = append(errs, d.remove(name))
+	}
+	d.holds.pending = nil
+	return errors.Join(errs...)
+}
+
+// putOff defers the deletion of name if a hold is active, and reports whether it did. The deletion
+// of uncommitted objects is never deferred.
+func (d *Dir) putOff(name string) bool {
+	d.holds.mu.Lock()
+	defer d.holds.mu.Unlock()
+	if d.holds.count == 0 || strings.HasSuffix(name, leftover) {
+		return false
+	}
+	if d.holds.pending == nil {
+		d.holds.pending = map[string]struct{}{}
+	}
+	d.holds.pending[name] = struct{}{}
+	return true
+}
+
+// cancelDeletion drops the deferred deletion of name, which would otherwise remove a new object at
+// that path. It waits for deletions that are in progress.
+func (d *Dir) cancelDeletion(name string) {
+	d.holds.mu.Lock()
+	defer d.holds.mu.Unlock()
+	delete(d.holds.pending, name)
 }

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"net/http"
@@ -194,3 +195,27 @@ func (s *Service) caller(name string, login identity.Login) (identity.Caller, er
 }
 
 func (s *Service) rights() *rights.Rights { return s.materializer.Catalog().Rights() }
+
+// noteRefusal tells the audit log of credentials that were wrong. name is empty for a token.
+func (s *Service) noteRefusal(name, address string, err error) {
+	if p := problem.As(err); p != nil && (p.Code == problem.Unauthorized || p.Code == problem.RateLimited) {
+		s.audit.Count(audit.Entry{User: name, Address: address, Action: audit.SignIn, Outcome: audit.Refused, Detail: p.Message})
+	}
+}
+
+// Foreign is what a token of an identity provider says of its bearer.
+type Foreign struct {
+	Name    string       // of the user; current_user_id() returns it
+	Role    string       // the user's roles of this server, as identity.JoinRoles writes them
+	Claims  string       // of the token, as a JSON object
+	Expires int64        // when the token does, in microseconds; 0: never
+	Key     identity.Key // that signed the token; nil if it cannot be withdrawn
+}
+
+// Verifier checks the tokens of identity providers. The error for a token that is not good is a
+// *problem.Error Unauthorized; it never quotes the token.
+type Verifier interface {
+	Verify(ctx context.Context, token string) (Foreign, error)
+	// Key returns the key that has an identity.Key.ID.
+	Key(id string) identity.Key
+}

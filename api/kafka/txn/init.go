@@ -2,6 +2,8 @@ package txn
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,6 +11,11 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // initFencedSince is the version of InitProducerId that introduced PRODUCER_FENCED.
@@ -63,4 +70,42 @@ func (c *Coordinator) initProducer(ctx context.Context, t *Transaction, q *kmsg.
 	t.User, t.Timeout, t.State, t.Started = caller.Name, timeout.Milliseconds(), Empty, 0
 	t.History = History{Number: t.History.Number, Previous: sender}
 	return c.Store(ctx, t)
+}
+
+// RetireProducers returns the mutations that fence all transactional producers of a restored node.
+// Their undecided transactions are aborted at startup, and their successors get new producer IDs.
+// Otherwise a producer could commit a transaction whose records were lost, or share an epoch with
+// its successor.
+func RetireProducers(v *materializer.View) (all []mutation.Mutation, _ error) {
+	table := v.Catalog().TableByID(catalog.SystemTransactions)
+	for row, err := range v.Scan(table, 0, storage.Range{}) {
+		if err != nil {
+			return nil, err
+		}
+		t, err := decode(row)
+		if err != nil {
+			return nil, err
+		}
+		t.Retired = t.ProducerID
+		m, err := t.mutation(table)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+// fencedByRestore reports whether a producer of t started before the last restore. If its
+// transactional ID is newer than the backup, only the age of the producer ID shows this.
+func (c *Coordinator) fencedByRestore(t *Transaction, producer int64) (bool, error) {
+	if producer < 0 || t.Version != problem.NoVersion {
+		return t.isRetired(producer), nil
+	}
+	v, err := c.o.Materializer.View()
+	if err != nil {
+		return false, fmt.Errorf("open view of restores: %w", err)
+	}
+	at, err := v.RestoredAt()
+	return drafting.SnowflakeTime(producer) < at, errors.Join(err, v.Close())
 }

@@ -1,6 +1,8 @@
 package payload
 
 import (
+	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"kalamlog.dev/kalam/api/schemaregistry/connect"
@@ -67,3 +69,36 @@ func readJSON(dst, body []byte) ([]byte, error) {
 	}
 	return append(dst, body...), nil
 }
+
+// headerBytes is the length of what precedes a payload in Confluent's wire format: a zero byte and
+// the id of the schema, big-endian.
+const headerBytes = 5
+
+// Split returns the id of the schema that a payload is written with, and the rest. ok is false if it
+// does not begin as Confluent's wire format does.
+func Split(payload []byte) (id int32, body []byte, ok bool) {
+	if len(payload) < headerBytes || payload[0] != 0 {
+		return 0, nil, false
+	}
+	id = int32(binary.BigEndian.Uint32(payload[1:]))
+	return id, payload[headerBytes:], id >= 0
+}
+
+// AppendHeader begins a payload that is written with a schema.
+func AppendHeader(dst []byte, id int32) []byte {
+	return binary.BigEndian.AppendUint32(append(dst, 0), uint32(id))
+}
+
+// A payload of a few bytes can stand for a value without end, if its schema allows it.
+const (
+	maxDepth = 100
+	maxJSON  = 16 << 20 // bytes of JSON from one payload
+)
+
+var (
+	errShort   = errors.New("it ends too early")
+	errLonger  = errors.New("it goes on after its end")
+	errDeep    = errors.New("it nests too deep")
+	errLarge   = errors.New("it is too large")
+	errNotJSON = errors.New("it is no JSON")
+)

@@ -9,7 +9,10 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"unicode/utf8"
+	_ "unsafe" // for go:linkname
 
+	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/reeflective/readline"
 	"github.com/reeflective/readline/inputrc"
 
@@ -208,4 +211,80 @@ func (s *session) prompt(lacks lack) string {
 		name = terminal.Clean(s.schema())
 	}
 	return fmt.Sprintf("%s%c%s> ", name, lacks, s.sql.mark())
+}
+
+// editorInput is what the line editor reads. Its library documents that the variable may be
+// replaced, but keeps it in an internal package.
+//
+//go:linkname editorInput github.com/reeflective/readline/internal/core.Stdin
+var editorInput io.ReadCloser
+
+// acceptUnicode makes the editor insert all characters as they are typed. By default it takes
+// U+0080 to U+00FF for keys pressed with Meta, drops combining marks, and loses a character whose
+// bytes arrive in two reads.
+func acceptUnicode(rl *readline.Shell) {
+	editorInput = wholeCharacters{os.Stdin}
+	_ = rl.Config.Set("convert-meta", false) // it never fails
+	insertASCII := rl.Keymap.Commands()["self-insert"]
+	rl.Keymap.Register(map[string]func(){"self-insert": func() {
+		keys := rl.Keys.Caller()
+		if len(keys) == 0 || keys[len(keys)-1] < utf8.RuneSelf {
+			insertASCII()
+			return
+		}
+		rl.History.SkipSave()
+		rl.Cursor().InsertAt(keys...)
+	}})
+}
+
+// wholeCharacters is a terminal whose reads do not end within a UTF-8 sequence.
+type wholeCharacters struct{ *os.File }
+
+// Read implements io.Reader.
+func (w wholeCharacters) Read(p []byte) (int, error) {
+	n, err := w.File.Read(p[:max(len(p)-utf8.UTFMax, min(len(p), 1))])
+	for err == nil && n < len(p) && endsWithinCharacter(p[:n]) {
+		var more int
+		more, err = w.File.Read(p[n : n+1])
+		n += more
+	}
+	return n, err
+}
+
+func endsWithinCharacter(b []byte) bool {
+	for i := len(b) - 1; i >= max(0, len(b)-utf8.UTFMax); i-- {
+		if utf8.RuneStart(b[i]) {
+			return !utf8.FullRune(b[i:])
+		}
+	}
+	return false
+}
+
+// margin keeps a free row below the entry that is being edited. The line editor needs that row to
+// redraw the entry, and cannot tell that it is at the bottom of the screen without asking the
+// terminal for the cursor position.
+type margin struct {
+	session   *session
+	cursorRow int // within the entry, from 0, as of the last redraw
+}
+
+// reserve scrolls the screen if the entry would reach its last row. It returns no hint.
+func (m *margin) reserve(entry []rune, cursor int) []rune {
+	columns, height := m.session.size()
+	const spare = 2 // the free row, and one for wide characters that wrap early
+	rows := min(max(m.lastRow(entry, columns)-m.cursorRow, 0)+spare, height-1)
+	m.cursorRow = m.lastRow(entry[:min(cursor, len(entry))], columns)
+	// ESC D moves the cursor down and scrolls at the bottom of the screen. CSI A moves it back up.
+	fmt.Fprintf(m.session.Out, "%s\x1b[%dA", strings.Repeat("\x1bD", rows), rows)
+	return nil
+}
+
+// lastRow returns the row, from 0, in which an entry ends on a screen with so many columns.
+func (m *margin) lastRow(entry []rune, columns int) int {
+	const tab = "     " // as the editor shows it
+	rows := 0
+	for line := range strings.SplitSeq(strings.ReplaceAll(string(entry), "\t", tab), "\n") {
+		rows += 1 + text.StringWidthWithoutEscSequences(m.session.prompt(nothing)+line)/columns
+	}
+	return rows - 1
 }

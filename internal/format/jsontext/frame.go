@@ -1,6 +1,11 @@
 package jsontext
 
-import "kalamlog.dev/kalam/internal/problem"
+import (
+	"encoding/binary"
+	"math/bits"
+
+	"kalamlog.dev/kalam/internal/problem"
+)
 
 // maxDepth bounds how deep arrays and objects nest in a row.
 const maxDepth = 512
@@ -67,4 +72,99 @@ func (f *Framer) stringByte(c byte) error {
 		return problem.New(problem.BadJSON, "a string is not closed before its line ends, or holds a raw control character")
 	}
 	return nil
+}
+
+// isSpace reports whether c is white space in JSON.
+func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\t' || c == '\r' }
+
+// SkipSpace returns the index of the first byte at or after at that is not white space.
+func SkipSpace(raw []byte, at int) int {
+	for at < len(raw) && isSpace(raw[at]) {
+		at++
+	}
+	return at
+}
+
+// EndsMember reports whether raw[at] may follow the value of an object's member. It returns false
+// at the end of raw, where the value may be incomplete.
+func EndsMember(raw []byte, at int) bool {
+	return at < len(raw) && (raw[at] == ',' || raw[at] == '}' || isSpace(raw[at]))
+}
+
+// isDelimiter reports whether c ends a number, true, false or null.
+func isDelimiter(c byte) bool {
+	switch c {
+	case ',', '}', ']', '"', '{', '[', ':':
+		return true
+	}
+	return isSpace(c)
+}
+
+// ScalarEnd returns the length of the number, true, false or null, or of the rest of one, at the
+// start of text. ended is false if the value may continue after text. Unlike ValueEnd, it also
+// stops at control characters. It does not validate the value.
+func ScalarEnd(text []byte) (n int, ended bool) {
+	for i, c := range text {
+		if c < ' ' || isDelimiter(c) {
+			return i, true
+		}
+	}
+	return 0, false
+}
+
+// StringFramer finds the end of one JSON string that arrives in pieces. Unlike Framer, it accepts
+// raw control characters. The zero value is ready for use.
+type StringFramer struct {
+	started bool
+	escaped bool
+}
+
+// Scan examines the next piece. The first piece begins with the opening quote. If the string ends
+// in this piece, Scan returns the index after the closing quote and true.
+func (f *StringFramer) Scan(piece []byte) (n int, ended bool) {
+	for i, c := range piece {
+		switch {
+		case f.escaped:
+			f.escaped = false
+		case c == '\\':
+			f.escaped = true
+		case c == '"' && f.started:
+			return i + 1, true
+		}
+		f.started = true
+	}
+	return 0, false
+}
+
+// A word of eight bytes with the same value in each is that value times ones.
+const (
+	ones  = 0x0101010101010101
+	highs = 0x80 * ones // the highest bit of each byte
+)
+
+// TextEnd returns the place of the first byte from at on that does not stand for itself in a JSON
+// string, which is a quote, a backslash or a control character, or len(raw). ascii is false if
+// there are other bytes than ASCII before that. It looks at eight bytes at a time.
+func TextEnd(raw []byte, at int) (end int, ascii bool) {
+	var seen uint64
+	for ; at+8 <= len(raw); at += 8 {
+		word := binary.LittleEndian.Uint64(raw[at:])
+		// Where one of these is zero, subtracting 1 borrows, which sets the highest bit.
+		quote, escape := word^'"'*ones, word^'\\'*ones
+		stop := ((quote-ones)&^quote | (escape-ones)&^escape | (word-' '*ones)&^word) & highs
+		if stop != 0 {
+			n := bits.TrailingZeros64(stop) / 8
+			seen |= word & (1<<(8*n) - 1)
+			return at + n, seen&highs == 0
+		}
+		seen |= word
+	}
+	for ; at < len(raw); at++ {
+		c := raw[at]
+		if c == '"' || c == '\\' || c < ' ' {
+			break
+		}
+		seen |= uint64(c)
+	}
+	return at, seen&highs == 0
 }

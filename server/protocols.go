@@ -1,0 +1,177 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+
+	httpapi "kalamlog.dev/kalam/api/http"
+	"kalamlog.dev/kalam/api/http/fileprogram"
+	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/postgres"
+	"kalamlog.dev/kalam/api/schemaregistry"
+	"kalamlog.dev/kalam/cluster/compare"
+	"kalamlog.dev/kalam/internal/net/remote"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query"
+)
+
+func (s *Server) openHTTP(context.Context) (err error) {
+	proxies, err := remote.ParseProxies(s.config.Server.TrustedProxies)
+	if err != nil {
+		return fmt.Errorf("server.trusted_proxies: %w", err)
+	}
+	proxies.Headers = remote.Headers(s.config.Server.ProxyHeaders)
+	comparer := compare.New(compare.Options{
+		Node: s.peers.identity.Node, Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Net: s.peers.net,
+	})
+	s.stores.add(comparer.Close)
+	s.http, err = httpapi.New(httpapi.Options{
+		Auth:         s.auth,
+		Audit:        s.audit,
+		Clock:        s.clock,
+		Engine:       s.engine,
+		Registry:     s.registry,
+		Log:          s.core.log,
+		Materializer: s.core.materializer,
+		Writer:       s.core.writer,
+		IDs:          s.ids,
+		Logger:       s.logger.With("part", "http"),
+		Registerer:   s.metrics,
+		Gatherer:     s.metrics,
+		Cluster:      s.cluster,
+		Comparer:     clusterVerifier{comparer, s.cluster, s.store, &s.repairs},
+		Backups:      httpBackups{s.backups},
+		Schemas:      s.schemas,
+		Iceberg:      s.newIcebergCatalog(),
+		NotReady:     &s.notReady,
+		LoopbackOnly: !s.config.Server.Insecure,
+		CORSOrigins:  s.config.Server.CORSOrigins,
+		Public:       s.config.Server.Public,
+		CheckPublic:  func() error { return s.config.CheckPublic("") },
+		PostgresPort: s.postgresPort(),
+		Proxies:      proxies,
+		Files:        fileprogram.Program{Command: s.fileCommand, Dir: filepath.Join(s.config.Server.Data, "tmp")},
+		Limits: httpapi.RequestLimits{
+			Body:          int64(s.config.Limits.Body),
+			RowsBody:      int64(s.config.Limits.RowsBody),
+			Result:        int64(s.config.Limits.Result),
+			Row:           int(s.config.Limits.Row),
+			InFlight:      s.config.Limits.InFlight,
+			ClientTimeout: s.config.Limits.ClientTimeout,
+			Connections:   s.httpConnections(),
+			User: rights.Limits{
+				Requests: s.config.Limits.UserRequests, Connections: s.config.Limits.UserConnections, LiveQueries: s.config.Limits.UserLiveQueries,
+			},
+			Address: rights.Limits{
+				Requests: s.config.Limits.AddressRequests, Connections: s.config.Limits.AddressConnections,
+				LiveQueries: s.config.Limits.AddressLiveQueries,
+			},
+			Total: rights.Limits{Requests: s.config.Limits.TotalRequests, Connections: s.config.Limits.TotalConnections},
+		},
+	})
+	return err
+}
+
+func (s *Server) openKafka(context.Context) error {
+	if s.listeners.kafka == nil {
+		return nil
+	}
+	origin, err := s.cluster.Origin()
+	if err != nil {
+		return err
+	}
+	address := "" // empty: advertise the address that each client connected to
+	if s.config.Server.Advertise != "" {
+		address = advertised(s.listeners.kafka, s.config)
+	}
+	s.kafka, err = kafka.New(kafka.Options{
+		Clock:        s.clock,
+		Log:          s.core.log,
+		Materializer: s.core.materializer,
+		Archive:      s.archive,
+		Writer:       s.core.writer,
+		Schemas:      s.schemas,
+		Definitions:  s.engine,
+		Rows:         s.engine,
+		IDs:          s.ids,
+		Logger:       s.logger.With("part", "kafka"),
+		Registerer:   s.metrics,
+		NodeID:       int32(s.config.Cluster.NodeID),
+		ClusterID:    s.cluster.ID(),
+		Origin:       origin,
+		Cluster:      s.cluster,
+		Auth:         s.auth,
+		Callers:      s.registry.Callers(),
+		SQL: func(ctx context.Context, sql string) error {
+			return s.engine.Run(ctx, query.Request{SQL: sql, Renew: s.auth.Renew}, unseen{})
+		},
+		Throttle: s.http.Quotas().Wait,
+		Connect:  s.http.Quotas().Connect,
+
+		AdvertisedAddress: address,
+		NoAutoCreation:    !s.config.Kafka.AutoCreateTopics,
+		DefaultPartitions: s.config.Kafka.DefaultPartitions,
+		Retention:         s.config.Retention,
+		FetchMemory:       int(s.config.Limits.Share(32, 1<<30)),
+
+		MaxTransactionTimeout: s.config.Kafka.MaxTransactionTimeout,
+	})
+	return err
+}
+
+// unseen is a result sink that discards the results of statements.
+type unseen struct{}
+
+func (unseen) Begin([]query.Column) error { return nil }
+func (unseen) Row([]datum.Value) error    { return nil }
+func (unseen) End(query.Summary) error    { return nil }
+
+func (s *Server) openPostgres(context.Context) (err error) {
+	if s.listeners.postgres == nil {
+		return nil
+	}
+	o := postgres.Options{
+		Engine:         s.engine,
+		Live:           s.registry,
+		Auth:           s.auth,
+		Quotas:         s.http.Quotas(),
+		Admit:          s.http.Admit,
+		Logger:         s.logger.With("part", "postgres"),
+		Registerer:     s.metrics,
+		MaxConnections: s.allowedOf(s.listeners.limits().postgres),
+		MaxMessage:     int(s.config.Limits.Body),
+		ClientTimeout:  s.config.Limits.ClientTimeout,
+		SpoolDir:       filepath.Join(s.config.Server.Data, "tmp", "cursors"),
+		MaxSpooled:     int64(s.config.Limits.QuerySpill),
+	}
+	if s.certified.clients != nil {
+		o.TLS = s.certified.clients.Server("postgresql")
+	}
+	s.postgres, err = postgres.New(o)
+	return err
+}
+
+// PostgresAddr returns the address of the PostgreSQL listener, or nil if there is none.
+func (s *Server) PostgresAddr() net.Addr {
+	if s.listeners.postgres == nil {
+		return nil
+	}
+	return s.listeners.postgres.Addr()
+}
+
+func (s *Server) postgresPort() int {
+	if a, ok := s.PostgresAddr().(*net.TCPAddr); ok {
+		return a.Port
+	}
+	return 0
+}
+
+func (s *Server) openSchemas(context.Context) (err error) {
+	s.schemas, err = schemaregistry.New(schemaregistry.Options{
+		Clock: s.clock, Log: s.core.log, Materializer: s.core.materializer, Writer: s.core.writer,
+	})
+	return err
+}
