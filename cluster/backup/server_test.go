@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -276,7 +277,7 @@ func TestBackupWaitsForFences(t *testing.T) {
 
 // catchingUp calls write after it has opened a view.
 type catchingUp struct {
-	State
+	State manifest.Viewer
 	write func()
 }
 

@@ -264,3 +264,13 @@ func batchesOf(ms []mutation.Mutation, limit int) (batches []*mutation.Batch) {
 	}
 	return batches
 }
+
+// renumber returns the mutations that give the manifest of t its next number, which tells readers
+// that it has changed. flushed is as in Commit, and may be nil.
+func renumber(v *materializer.View, t *catalog.Table, flushed map[log.PartitionID]log.Offset) ([]mutation.Mutation, error) {
+	last, err := Version(v, t.ID)
+	if err != nil {
+		return nil, err
+	}
+	return (&Commit{Table: t, Flush: last + 1, Flushed: flushed}).flushed(v)
+}

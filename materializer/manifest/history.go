@@ -69,13 +69,12 @@ func Remove(v *materializer.View, t *catalog.Table, offsets Offsets, limit int) 
 	if err != nil || len(ms) == 0 {
 		return nil, err
 	}
-	number, err := Version(v, t.ID)
+	numbered, err := renumber(v, t, nil)
 	if err != nil {
 		return nil, err
 	}
-	renumber, err := (&Commit{Table: t, Flush: number + 1}).flushed(v)
 	batches := batchesOf(ms, limit)
 	last := batches[len(batches)-1]
-	last.Mutations = append(last.Mutations, renumber...)
-	return batches, err
+	last.Mutations = append(last.Mutations, numbered...)
+	return batches, nil
 }

@@ -17,60 +17,50 @@ import (
 // is refused (VersionConflict) if somebody else has moved one of them since v. now is in
 // microseconds.
 func MoveStarts(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]log.Start, now int64) (*mutation.Batch, error) {
-	var ms []mutation.Mutation
-	for _, p := range slices.Sorted(maps.Keys(starts)) {
-		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *logstart.Record) {
-			s.Start = starts[p]
-			if !catalog.KeepsLog(t.ID) {
-				s.Expired = s.Offset
-			}
-		})
-		if err != nil {
-			return nil, err
+	return withStarts(nil, v, t, starts, now, func(s *logstart.Record, to log.Start) {
+		s.Start = to
+		if !catalog.KeepsLog(t.ID) {
+			s.Expired = s.Offset
 		}
-		ms = append(ms, m)
-	}
-	return newBatch(ms), nil
+	})
 }
 
 // Discard returns a batch that deletes what lies before the given starts from the log of a stream,
 // although it is not flushed. The changes count as flushed and expired. Older data files keep their
 // rows. The batch makes flushes fail that were planned before it.
 func Discard(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]log.Start, now int64) (*mutation.Batch, error) {
-	last, err := Version(v, t.ID)
-	if err != nil {
-		return nil, err
-	}
-	c := &Commit{Table: t, Flush: last + 1, Flushed: map[log.PartitionID]log.Offset{}}
+	flushed := map[log.PartitionID]log.Offset{}
 	for p, s := range starts {
-		c.Flushed[p] = s.Offset
+		flushed[p] = s.Offset
 	}
-	ms, err := c.flushed(v)
+	ms, err := renumber(v, t, flushed)
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range slices.Sorted(maps.Keys(starts)) {
-		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *logstart.Record) { s.Start, s.Expired = starts[p], starts[p].Offset })
+	return withStarts(ms, v, t, starts, now, func(s *logstart.Record, to log.Start) { s.Start, s.Expired = to, to.Offset })
+}
+
+// withStarts returns a batch of ms and a change to system.log_starts for each partition in to.
+func withStarts[T any](ms []mutation.Mutation, v *materializer.View, t *catalog.Table, to map[log.PartitionID]T, now int64,
+	change func(*logstart.Record, T),
+) (*mutation.Batch, error) {
+	for _, p := range slices.Sorted(maps.Keys(to)) {
+		row, err := current(v, catalog.SystemLogStarts, bigint(int64(t.ID)), integer(int64(p)))
+		if err != nil {
+			return nil, err
+		}
+		var s logstart.Record
+		if row != nil {
+			_, s = logstart.Decode(row.Row)
+		}
+		change(&s, to[p])
+		m, err := put(v, catalog.SystemLogStarts, row, logstart.Row(log.Partition{Table: t.ID, ID: p}, s, now)...)
 		if err != nil {
 			return nil, err
 		}
 		ms = append(ms, m)
 	}
 	return newBatch(ms), nil
-}
-
-// putStart changes a row of system.log_starts.
-func putStart(v *materializer.View, p log.Partition, now int64, change func(*logstart.Record)) (mutation.Mutation, error) {
-	row, err := current(v, catalog.SystemLogStarts, bigint(int64(p.Table)), integer(int64(p.ID)))
-	if err != nil {
-		return mutation.Mutation{}, err
-	}
-	var s logstart.Record
-	if row != nil {
-		_, s = logstart.Decode(row.Row)
-	}
-	change(&s)
-	return put(v, catalog.SystemLogStarts, row, logstart.Row(p, s, now)...)
 }
 
 // maxRedated limits the size of a batch of Redate.
@@ -142,12 +132,7 @@ func expired(files []File, starts map[log.PartitionID]log.Offset, created int64)
 }
 
 func expiry(v *materializer.View, t *catalog.Table, gone []File, now int64) (*mutation.Batch, error) {
-	last, err := Version(v, t.ID)
-	if err != nil {
-		return nil, err
-	}
-	// A new number tells readers that the files they know are not those of now.
-	ms, err := (&Commit{Table: t, Flush: last + 1}).flushed(v)
+	ms, err := renumber(v, t, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -162,12 +147,5 @@ func expiry(v *materializer.View, t *catalog.Table, gone []File, now int64) (*mu
 			ends[p] = max(ends[p], r.Last+1)
 		}
 	}
-	for _, p := range slices.Sorted(maps.Keys(ends)) {
-		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *logstart.Record) { s.Expired = max(s.Expired, ends[p]) })
-		if err != nil {
-			return nil, err
-		}
-		ms = append(ms, m)
-	}
-	return newBatch(ms), nil
+	return withStarts(ms, v, t, ends, now, func(s *logstart.Record, end log.Offset) { s.Expired = max(s.Expired, end) })
 }

@@ -195,3 +195,35 @@ type Batch interface {
 	Commit() error // the batch cannot be used again
 	Discard()      // may be called after Commit, and then does nothing
 }
+
+// SingleWrites is a backend's NewBatch method. A backend embeds it to implement each of its single
+// writes as a batch.
+type SingleWrites func() Batch
+
+// Put implements Backend.
+func (newBatch SingleWrites) Put(p PartitionName, key, value []byte) error {
+	b := newBatch()
+	b.Put(p, key, value)
+	return b.Commit()
+}
+
+// Delete implements Backend.
+func (newBatch SingleWrites) Delete(p PartitionName, key []byte) error {
+	b := newBatch()
+	b.Delete(p, key)
+	return b.Commit()
+}
+
+// CreatePartition implements Backend.
+func (newBatch SingleWrites) CreatePartition(p PartitionName) error {
+	b := newBatch()
+	b.CreatePartition(p)
+	return b.Commit()
+}
+
+// DropPartition implements Backend.
+func (newBatch SingleWrites) DropPartition(p PartitionName) error {
+	b := newBatch()
+	b.DropPartition(p)
+	return b.Commit()
+}

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -119,10 +120,7 @@ func (p *passwords) try(ctx context.Context, m mark, hash, name, password, netwo
 		return err
 	}
 	defer func() { <-p.slots }()
-	against := hash
-	if hash == "" {
-		against = p.useless
-	}
+	against := cmp.Or(hash, p.useless)
 	if !credential.CheckPassword(against, password) || hash == "" {
 		return problem.New(problem.Unauthorized, "the user or the password is wrong")
 	}

@@ -36,7 +36,7 @@ type exchange struct {
 func (s *Service) SCRAM(m credential.Mechanism, address string) (
 	step func(ctx context.Context, message string) (answer string, caller *identity.Caller, err error),
 ) {
-	return (&exchange{service: s, mechanism: m, address: address}).step
+	return s.SCRAMFor("", m, address)
 }
 
 // SCRAMFor is SCRAM for a protocol that names the user outside the exchange.

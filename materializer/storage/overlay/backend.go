@@ -14,6 +14,8 @@ import (
 
 // Backend implements storage.Backend, except that nothing is durable.
 type Backend struct {
+	storage.SingleWrites
+
 	base    storage.Backend
 	writing sync.Mutex
 	current atomic.Pointer[view]
@@ -33,6 +35,7 @@ func New(base storage.Backend) (*Backend, error) {
 		v.partitions[name] = &partition{inBase: true}
 	}
 	b := &Backend{base: base}
+	b.SingleWrites = b.NewBatch
 	b.current.Store(v)
 	return b, nil
 }
@@ -52,32 +55,6 @@ func (b *Backend) Snapshot() (storage.Snapshot, error) { return b.current.Load()
 
 // NewBatch implements storage.Backend.
 func (b *Backend) NewBatch() storage.Batch { return &batch{backend: b} }
-
-// Put implements storage.Backend.
-func (b *Backend) Put(p storage.PartitionName, key, value []byte) error {
-	return b.write(func(w storage.Batch) { w.Put(p, key, value) })
-}
-
-// Delete implements storage.Backend.
-func (b *Backend) Delete(p storage.PartitionName, key []byte) error {
-	return b.write(func(w storage.Batch) { w.Delete(p, key) })
-}
-
-// CreatePartition implements storage.Backend.
-func (b *Backend) CreatePartition(p storage.PartitionName) error {
-	return b.write(func(w storage.Batch) { w.CreatePartition(p) })
-}
-
-// DropPartition implements storage.Backend.
-func (b *Backend) DropPartition(p storage.PartitionName) error {
-	return b.write(func(w storage.Batch) { w.DropPartition(p) })
-}
-
-func (b *Backend) write(f func(storage.Batch)) error {
-	w := b.NewBatch()
-	f(w)
-	return w.Commit()
-}
 
 // PartitionExists implements storage.Backend.
 func (b *Backend) PartitionExists(p storage.PartitionName) (bool, error) {

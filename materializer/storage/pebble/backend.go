@@ -20,6 +20,8 @@ import (
 
 // Backend implements storage.Backend over one Pebble store.
 type Backend struct {
+	storage.SingleWrites
+
 	fs            vfs.FS
 	dir           string
 	beforeDurable func() error
@@ -73,6 +75,7 @@ func Open(o Options) (*Backend, error) {
 		fs: o.FS, dir: o.Dir, logger: o.Logger,
 		closing: make(chan struct{}), failed: make(chan struct{}), readers: newReaders(),
 	}
+	b.SingleWrites = b.NewBatch
 	b.beforeDurable = func() error { return b.runHook(o.BeforeDurable) }
 	if share := min(o.CacheBytes/4, maxReadCache); share >= readcache.MinBytes {
 		b.cache, o.CacheBytes = readcache.New(share), o.CacheBytes-share
@@ -179,34 +182,6 @@ func (b *Backend) loadPartitions() error {
 		return fmt.Errorf("list partitions: %w", err)
 	}
 	return nil
-}
-
-// Put implements storage.Backend.
-func (b *Backend) Put(p storage.PartitionName, key, value []byte) error {
-	batch := b.NewBatch()
-	batch.Put(p, key, value)
-	return batch.Commit()
-}
-
-// Delete implements storage.Backend.
-func (b *Backend) Delete(p storage.PartitionName, key []byte) error {
-	batch := b.NewBatch()
-	batch.Delete(p, key)
-	return batch.Commit()
-}
-
-// CreatePartition implements storage.Backend.
-func (b *Backend) CreatePartition(p storage.PartitionName) error {
-	batch := b.NewBatch()
-	batch.CreatePartition(p)
-	return batch.Commit()
-}
-
-// DropPartition implements storage.Backend.
-func (b *Backend) DropPartition(p storage.PartitionName) error {
-	batch := b.NewBatch()
-	batch.DropPartition(p)
-	return batch.Commit()
 }
 
 // PartitionExists implements storage.Backend.

@@ -55,6 +55,8 @@ func (o *Options) setDefaults() error {
 
 // Backend implements storage.Backend over a Base.
 type Backend struct {
+	storage.SingleWrites
+
 	options Options
 	base    Base
 	views   *views
@@ -106,6 +108,7 @@ func Open(o Options) (*Backend, error) {
 		options: o, base: o.Base, views: newViews(), failed: make(chan struct{}),
 		partitions: partitionSet{}, active: newLayer(), stage: &stage{}, fresh: map[uint64]Space{}, nextSpace: 1,
 	}
+	b.SingleWrites = b.NewBatch
 	if err := errors.Join(b.load(), b.checkSyncCount()); err != nil {
 		return nil, errors.Join(err, o.Base.Close())
 	}
@@ -160,34 +163,6 @@ func (b *Backend) isNew(s Space) bool {
 	defer b.mu.RUnlock()
 	_, fresh := b.fresh[s.ID]
 	return fresh
-}
-
-// Put implements storage.Backend.
-func (b *Backend) Put(p storage.PartitionName, key, value []byte) error {
-	batch := b.NewBatch()
-	batch.Put(p, key, value)
-	return batch.Commit()
-}
-
-// Delete implements storage.Backend.
-func (b *Backend) Delete(p storage.PartitionName, key []byte) error {
-	batch := b.NewBatch()
-	batch.Delete(p, key)
-	return batch.Commit()
-}
-
-// CreatePartition implements storage.Backend.
-func (b *Backend) CreatePartition(p storage.PartitionName) error {
-	batch := b.NewBatch()
-	batch.CreatePartition(p)
-	return batch.Commit()
-}
-
-// DropPartition implements storage.Backend.
-func (b *Backend) DropPartition(p storage.PartitionName) error {
-	batch := b.NewBatch()
-	batch.DropPartition(p)
-	return batch.Commit()
 }
 
 // PartitionExists implements storage.Backend.
