@@ -9,7 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/flusher/purge"
+	"kalamlog.dev/kalam/flusher/repair"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -27,7 +28,7 @@ type Flusher interface {
 	Compact(ctx context.Context, t *catalog.Table) (string, error)
 	CompactForReader(ctx context.Context, t *catalog.Table) (string, error)
 	Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.PurgeReport, error)
-	Erase(ctx context.Context, e flusher.Erasure) error
+	Erase(ctx context.Context, e purge.Erasure) error
 	Kill(ctx context.Context, id string, restricted bool) error
 }
 
@@ -198,14 +199,14 @@ func (j *Jobs) Repair(ctx context.Context, t *catalog.Table, acceptLoss bool) (i
 }
 
 // Recover copies a file into the data directory from the data directory or the cache of another node.
-func (f *Files) Recover(ctx context.Context, lost manifest.File) flusher.FileState {
+func (f *Files) Recover(ctx context.Context, lost manifest.File) repair.FileState {
 	switch err := f.Replace(ctx, lost); {
 	case err == nil:
-		return flusher.FileIntact
+		return repair.FileIntact
 	case f.cluster.o.Net == nil, errors.Is(err, errLost):
-		return flusher.FileLost
+		return repair.FileLost
 	}
-	return flusher.FileUnreachable
+	return repair.FileUnreachable
 }
 
 func (f *Files) reportLost(files ...file) {
@@ -232,8 +233,8 @@ func (j *Jobs) Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.Pur
 	return j.local.Purge(ctx, q)
 }
 
-// EraseEverywhere implements flusher.PurgeHost. It includes the members that do not vote.
-func (c *Cluster) EraseEverywhere(ctx context.Context, e flusher.Erasure) error {
+// EraseEverywhere implements purge.Cluster. It includes the members that do not vote.
+func (c *Cluster) EraseEverywhere(ctx context.Context, e purge.Erasure) error {
 	members, err := c.o.Log.Members(ctx)
 	if err != nil {
 		return err
@@ -264,7 +265,7 @@ func (c *Cluster) EraseEverywhere(ctx context.Context, e flusher.Erasure) error 
 }
 
 // eraseOn returns nil or a *problem.Error.
-func (c *Cluster) eraseOn(ctx context.Context, m log.Member, e flusher.Erasure) error {
+func (c *Cluster) eraseOn(ctx context.Context, m log.Member, e purge.Erasure) error {
 	if c.o.Net == nil || m.Replica == c.o.Identity.Replica {
 		_, err := c.serveErase(ctx, e)
 		return err
@@ -278,7 +279,7 @@ func (c *Cluster) eraseOn(ctx context.Context, m log.Member, e flusher.Erasure) 
 }
 
 // serveErase returns the replica that has completed the erasure.
-func (c *Cluster) serveErase(ctx context.Context, e flusher.Erasure) (log.ReplicaID, error) {
+func (c *Cluster) serveErase(ctx context.Context, e purge.Erasure) (log.ReplicaID, error) {
 	err := errors.New("it is starting")
 	if j := c.jobs.Load(); j != nil {
 		err = j.local.Erase(ctx, e)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -22,12 +24,12 @@ import (
 
 // gatedLog is a Log whose reads wait until the gate opens.
 type gatedLog struct {
-	Log
+	host.Log
 	entered chan struct{} // gets one value for each read that waits
 	gate    chan struct{}
 }
 
-func newGate(l Log) *gatedLog {
+func newGate(l host.Log) *gatedLog {
 	return &gatedLog{Log: l, entered: make(chan struct{}, 100), gate: make(chan struct{})}
 }
 
@@ -62,19 +64,19 @@ func TestSecondStartAnswersWithTheActiveJob(t *testing.T) {
 		if err != nil || waiting == first {
 			t.Fatalf("start of another table answers with %q, %v", waiting, err)
 		}
-		for id, want := range map[string]JobState{first: Running, waiting: Created} {
-			if s, err := f.Status(ctx, id); err != nil || s.State != want {
+		for id, want := range map[string]job.State{first: job.Running, waiting: job.Created} {
+			if s, err := f.jobs.Status(ctx, id); err != nil || s.State != want {
 				t.Errorf("status of %s is %+v, %v, want %s", id, s, err, want)
 			}
 		}
 		for _, s := range r.jobs() {
-			if want := map[string]JobState{first: Running, waiting: Created}[s.ID]; s.State != want {
+			if want := map[string]job.State{first: job.Running, waiting: job.Created}[s.ID]; s.State != want {
 				t.Errorf("system.jobs has %+v, want %s", s, want)
 			}
 		}
 		close(gate.gate)
 		for _, id := range []string{first, waiting} {
-			if s, err := f.Wait(ctx, id); err != nil || s.State != Completed || s.Rows != 1 {
+			if s, err := f.Wait(ctx, id); err != nil || s.State != job.Completed || s.Rows != 1 {
 				t.Errorf("job ended as %+v, %v", s, err)
 			}
 		}
@@ -97,15 +99,13 @@ func TestScheduledFlushHurriesWhenAskedFor(t *testing.T) {
 	r.mustWrite(person(r, table, "ada", 1))
 	r.withFlusher(func(f *Flusher) {
 		ctx := shortContext(t)
-		if _, err := f.start(ctx, startJob{kind: kindFlush, table: table, aside: true}); err != nil { // as the scheduler does
+		if _, err := f.jobs.Start(ctx, job.Request{Kind: job.Flush, Table: table, Background: true}); err != nil { // as the scheduler does
 			t.Fatal(err)
 		}
 		<-gate.entered
 		unhurried := func() bool {
-			j, err := ask(ctx, f, func(reply chan<- *job) message {
-				return startJob{kind: kindFlush, table: table, aside: true, reply: reply}
-			})
-			return err == nil && j.aside.Load()
+			j, err := f.jobs.Submit(ctx, job.Request{Kind: job.Flush, Table: table, Background: true})
+			return err == nil && j.Background()
 		}
 		if !unhurried() {
 			t.Error("the scheduler's flush does not leave the processors to others")
@@ -115,7 +115,7 @@ func TestScheduledFlushHurriesWhenAskedFor(t *testing.T) {
 			t.Errorf("it still does when somebody waits for it, %v", err)
 		}
 		close(gate.gate)
-		if s, err := f.Wait(ctx, id); err != nil || s.State != Completed {
+		if s, err := f.Wait(ctx, id); err != nil || s.State != job.Completed {
 			t.Errorf("it ended as %+v, %v", s, err)
 		}
 	})
@@ -139,21 +139,18 @@ func TestKill(t *testing.T) {
 		<-gate.entered
 		killed := make(chan error, 1)
 		go func() { killed <- f.Kill(ctx, id, true) }()
-		j, err := ask(ctx, f, func(reply chan<- *job) message { return findJob{id: id, reply: reply} })
+		j, err := f.jobs.Find(ctx, id)
 		if err != nil || j == nil {
 			t.Fatal(j, err)
 		}
 		// The read that the job waits in cannot be interrupted; let it go on once the kill has
 		// reached the job.
-		eventually(t, "the kill to reach the job", func() bool {
-			_, err := f.Status(ctx, id)
-			return err == nil && j.context.Err() != nil
-		})
+		<-j.Canceled()
 		close(gate.gate)
 		if err := <-killed; err != nil {
 			t.Fatal(err)
 		}
-		if s := r.jobs()[0]; s.State != Cancelled || s.Finished == 0 || !strings.Contains(s.Error, "KILL") {
+		if s := r.jobs()[0]; s.State != job.Cancelled || s.Finished == 0 || !strings.Contains(s.Error, "KILL") {
 			t.Errorf("system.jobs has %+v", s)
 		}
 		if err := f.Kill(ctx, id, true); !problem.Is(err, problem.UnknownJob) {
@@ -190,11 +187,11 @@ func TestKillOfAWaitingJob(t *testing.T) {
 		if err := f.Kill(ctx, waiting, true); err != nil {
 			t.Fatal(err)
 		}
-		if s, err := f.Status(ctx, waiting); err != nil || s.State != Cancelled || s.Started != 0 {
+		if s, err := f.jobs.Status(ctx, waiting); err != nil || s.State != job.Cancelled || s.Started != 0 {
 			t.Errorf("status is %+v, %v", s, err)
 		}
 		close(gate.gate)
-		if s, err := f.Wait(ctx, first); err != nil || s.State != Completed {
+		if s, err := f.Wait(ctx, first); err != nil || s.State != job.Completed {
 			t.Errorf("the running job ended as %+v, %v", s, err)
 		}
 	})
@@ -212,13 +209,13 @@ func TestCloseCancelsJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-gate.entered
-	running, err := ask(t.Context(), f, func(reply chan<- *job) message { return findJob{id: id, reply: reply} })
+	running, err := f.jobs.Find(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
 	closed := make(chan error, 1)
 	go func() { closed <- f.Close() }()
-	<-running.context.Done()
+	<-running.Canceled()
 	close(gate.gate)
 	if err := <-closed; err != nil {
 		t.Fatal(err)
@@ -226,7 +223,7 @@ func TestCloseCancelsJobs(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if s := r.jobs()[0]; s.ID != id || s.State != Cancelled {
+	if s := r.jobs()[0]; s.ID != id || s.State != job.Cancelled {
 		t.Errorf("system.jobs has %+v", s)
 	}
 	if _, err := f.Flush(t.Context(), table); !problem.Is(err, problem.ShuttingDown) {
@@ -243,14 +240,14 @@ func TestInterruptedJobIsRedone(t *testing.T) {
 	table := r.createTable(people(1))
 	r.mustWrite(person(r, table, "ada", 1))
 	jobs := r.m.Catalog().TableByID(catalog.SystemJobs)
-	for _, s := range []Status{
-		{ID: "flush-1", Kind: kindFlush, Namespace: "default", Table: "people", State: Running, Created: 1, Started: 2, Node: 1},
-		{ID: "flush-2", Kind: kindFlush, Namespace: "default", Table: "gone", State: Created, Created: 1, Node: 1},
-		{ID: "flush-3", Kind: kindFlush, Namespace: "default", Table: "people", State: Completed, Created: 1, Node: 1},
-		{ID: "flush-4", Kind: kindFlush, Namespace: "default", Table: "people", State: Running, Created: 1, Node: 2},
-		{ID: "load-5", Kind: "load", Namespace: "default", Table: "people", State: Running, Created: 1, Node: 1},
+	for _, s := range []job.Status{
+		{ID: "flush-1", Kind: job.Flush, Namespace: "default", Table: "people", State: job.Running, Created: 1, Started: 2, Node: 1},
+		{ID: "flush-2", Kind: job.Flush, Namespace: "default", Table: "gone", State: job.Created, Created: 1, Node: 1},
+		{ID: "flush-3", Kind: job.Flush, Namespace: "default", Table: "people", State: job.Completed, Created: 1, Node: 1},
+		{ID: "flush-4", Kind: job.Flush, Namespace: "default", Table: "people", State: job.Running, Created: 1, Node: 2},
+		{ID: "load-5", Kind: "load", Namespace: "default", Table: "people", State: job.Running, Created: 1, Node: 1},
 	} {
-		m, err := s.mutation(jobs)
+		m, err := s.Mutation(jobs)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -281,7 +278,7 @@ func TestInterruptedJobIsRedone(t *testing.T) {
 		if got := strings.Join(lines, "\n"); got != strings.Join(want, "\n") {
 			t.Errorf("system.jobs has\n%s", got)
 		}
-		if s, err := f.Wait(shortContext(t), redone); err != nil || s.State != Completed || s.Rows != 1 {
+		if s, err := f.Wait(shortContext(t), redone); err != nil || s.State != job.Completed || s.Rows != 1 {
 			t.Errorf("the job was redone as %+v, %v", s, err)
 		}
 		r.check(table)
@@ -294,17 +291,17 @@ func TestEndedJobsAreForgottenButStored(t *testing.T) {
 	table := r.createTable(people(1))
 	r.withFlusher(func(f *Flusher) {
 		first := r.flush(f, table)
-		for range endedJobs + 5 {
+		for range 128 + 5 { // more than the actor remembers
 			r.flush(f, table)
 		}
-		j, err := ask(t.Context(), f, func(reply chan<- *job) message { return findJob{id: first.ID, reply: reply} })
+		j, err := f.jobs.Find(t.Context(), first.ID)
 		if err != nil || j != nil {
 			t.Errorf("the actor still knows %v, %v", j, err)
 		}
 		if s, err := f.Wait(t.Context(), first.ID); err != nil || s != first {
 			t.Errorf("status is %+v, %v, want %+v", s, err, first)
 		}
-		if _, err := f.Status(t.Context(), "flush-x"); !problem.Is(err, problem.UnknownJob) {
+		if _, err := f.jobs.Status(t.Context(), "flush-x"); !problem.Is(err, problem.UnknownJob) {
 			t.Errorf("status of an unknown job: %v", err)
 		}
 	})
@@ -315,11 +312,11 @@ func TestOldJobsArePruned(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), func(o *Options) { o.KeepJobs = 3 })
 	jobs := r.m.Catalog().TableByID(catalog.SystemJobs)
 	for i := range 8 {
-		s := Status{ID: fmt.Sprint("flush-", i), Kind: kindFlush, Namespace: "default", Table: "gone", State: Completed, Node: 1}
+		s := job.Status{ID: fmt.Sprint("flush-", i), Kind: job.Flush, Namespace: "default", Table: "gone", State: job.Completed, Node: 1}
 		if i == 2 {
 			s.Kind = "load"
 		}
-		m, err := s.mutation(jobs)
+		m, err := s.Mutation(jobs)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -409,41 +406,20 @@ func TestFlushDoesNotJoinAKilledJob(t *testing.T) {
 	r.mustWrite(person(r, table, "ada", 1))
 	r.withFlusher(func(f *Flusher) {
 		ctx := shortContext(t)
-		first, err := f.submit(ctx, startJob{kind: kindFlush, table: table})
+		first, err := f.jobs.Submit(ctx, job.Request{Kind: job.Flush, Table: table})
 		if err != nil {
 			t.Fatal(err)
 		}
 		<-gate.entered
-		first.cancel(errKilled)
+		killed := r.jobs()[0].ID
+		var killing sync.WaitGroup
+		defer killing.Wait()
+		killing.Go(func() { _ = f.Kill(ctx, killed, false) })
+		<-first.Canceled()
 		id, err := f.Flush(ctx, table)
 		close(gate.gate)
-		if s, failed := f.Wait(ctx, id); s.State != Completed || s.Rows != 1 {
+		if s, failed := f.Wait(ctx, id); s.State != job.Completed || s.Rows != 1 {
 			t.Errorf("the second flush ended as %+v: %v, %v", s, err, failed)
 		}
 	})
-}
-
-func TestKilledPurgeCancelsOnlyAnUnsharedJob(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		purges           []bool // for each request
-		killed, canceled bool
-	}{
-		{[]bool{true}, true, true},
-		{[]bool{true}, false, false},
-		{[]bool{true, true}, true, false},
-		{[]bool{true, false}, true, false},
-		{[]bool{false, true}, true, false},
-	} {
-		canceled := false
-		j := &job{context: t.Context(), cancel: func(error) { canceled = true }}
-		a := &actor{active: map[task]*job{{kind: kindFlush}: j}}
-		for _, purge := range c.purges {
-			startJob{kind: kindFlush, table: &catalog.Table{}, purge: purge, reply: make(chan *job, 1)}.handle(a)
-		}
-		leaveJob{j, c.killed}.handle(a)
-		if canceled != c.canceled {
-			t.Errorf("%+v: canceled is %t", c, canceled)
-		}
-	}
 }

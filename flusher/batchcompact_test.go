@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/flusher/job"
+	"kalamlog.dev/kalam/flusher/retention"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -97,15 +99,15 @@ func TestCompactTopic(t *testing.T) {
 	}
 	pass := func(ahead time.Duration) {
 		t.Helper()
-		if s, err := flushAndWait(t, n.flusher, topic); err != nil || s.State != Completed {
+		if s, err := flushAndWait(t, n.flusher, topic); err != nil || s.State != job.Completed {
 			t.Fatalf("%+v, %v", s, err)
 		}
 		if err := n.log.Checkpoint(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		n.flusher.options.Clock = clock.Skewed{By: ahead}
-		r := newRetention(n.flusher)
-		if err := errors.Join(r.table(t.Context(), topic), newTopicCompactor(n.flusher).compactAll(t.Context())); err != nil {
+		n.flusher.node.Clock = clock.Skewed{By: ahead}
+		r := n.flusher.newRetention()
+		if err := errors.Join(r.Enforce(t.Context(), topic), retention.NewTopicCompactor(n.flusher.newRetention()).CompactDue(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -137,7 +139,7 @@ func TestCompactTopic(t *testing.T) {
 type compactedTopic struct {
 	*node
 	table     *catalog.Table
-	compactor *topicCompactor
+	compactor *retention.TopicCompactor
 	ahead     time.Duration
 }
 
@@ -154,7 +156,7 @@ func newCompactedTopic(t *testing.T, config map[string]string, o func(*log.Optio
 		t.Fatal(err)
 	}
 	n.write(ms...)
-	return &compactedTopic{node: n, table: table, compactor: newTopicCompactor(n.flusher)}
+	return &compactedTopic{node: n, table: table, compactor: retention.NewTopicCompactor(n.flusher.newRetention())}
 }
 
 // after appends records, compacts with the clock further ahead, and returns what consumers read.
@@ -168,8 +170,8 @@ func (c *compactedTopic) after(d time.Duration, records ...string) string {
 		c.t.Fatal(err)
 	}
 	c.ahead += d
-	c.flusher.options.Clock = clock.Skewed{By: c.ahead}
-	if err := errors.Join(c.log.Checkpoint(ctx), newRetention(c.flusher).table(ctx, c.table), c.compactor.compactAll(ctx)); err != nil {
+	c.flusher.node.Clock = clock.Skewed{By: c.ahead}
+	if err := errors.Join(c.log.Checkpoint(ctx), c.flusher.newRetention().Enforce(ctx, c.table), c.compactor.CompactDue(ctx)); err != nil {
 		c.t.Fatal(err)
 	}
 	return strings.Join(c.consume(c.table.BatchPartition(0), 0), ", ")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
@@ -44,13 +45,13 @@ func TestBatchesLeaveTheLog(t *testing.T) {
 	}
 	n.write(ms...)
 	batches, rows := topic.BatchPartition(0), log.Partition{Table: topic.ID}
-	retention := newRetention(n.flusher)
+	enforcer := n.flusher.newRetention()
 	pass := func(wantRows, wantBatches log.Offset) {
 		t.Helper()
-		if s, err := flushAndWait(t, n.flusher, topic); err != nil || s.State != Completed {
+		if s, err := flushAndWait(t, n.flusher, topic); err != nil || s.State != job.Completed {
 			t.Fatalf("%+v, %v", s, err)
 		}
-		if err := retention.table(t.Context(), topic); err != nil {
+		if err := enforcer.Enforce(t.Context(), topic); err != nil {
 			t.Fatal(err)
 		}
 		if r, b := n.log.Start(rows), n.log.Start(batches); r != wantRows || b != wantBatches {
@@ -88,7 +89,7 @@ func TestBatchesLeaveTheLog(t *testing.T) {
 	topic = n.m.Catalog().TableByID(topic.ID)
 	n.write(kafkarecord.PublishDelete(topic, 0, 247))
 	pass(5, 246)
-	forget, err := n.m.Forget(topic, 0, forgetAtOnce)
+	forget, err := n.m.Forget(topic, 0, 10_000)
 	if err != nil || len(forget) != 0 {
 		t.Errorf("%d mutations forget the rest, %v", len(forget), err)
 	}

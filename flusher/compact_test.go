@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -22,17 +23,17 @@ func (r *rig) withHistory() *catalog.Table {
 	return r.createTable(def)
 }
 
-func (r *rig) compact(f *Flusher, t *catalog.Table) (Status, error) {
+func (r *rig) compact(f *Flusher, t *catalog.Table) (job.Status, error) {
 	id, err := f.Compact(shortContext(r.t), t)
 	if err != nil {
-		return Status{}, err
+		return job.Status{}, err
 	}
 	return f.Wait(shortContext(r.t), id)
 }
 
 func (r *rig) mustCompact(f *Flusher, t *catalog.Table) {
 	r.t.Helper()
-	if s, err := r.compact(f, t); err != nil || s.State != Completed {
+	if s, err := r.compact(f, t); err != nil || s.State != job.Completed {
 		r.t.Fatalf("compaction ended as %+v, %v", s, err)
 	}
 }
@@ -136,7 +137,7 @@ func TestMissingFileFailsOnlyCompaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.mustWrite(person(r.rig, table, "ada", 2))
-	if s, err := r.compact(r.f, table); err != nil || s.State != Failed || len(r.manifest(table).Files) != 2 {
+	if s, err := r.compact(r.f, table); err != nil || s.State != job.Failed || len(r.manifest(table).Files) != 2 {
 		t.Errorf("job %+v, %v, files %+v", s, err, r.manifest(table).Files)
 	}
 }
@@ -147,7 +148,7 @@ func TestThrottledCompaction(t *testing.T) {
 	r := newRetentionRig(t, func(o *Options) { o.Bandwidth, o.FileRows, o.FileGrace = 1, 1<<20, -1 })
 	table, rng := r.createTable(people(1)), rand.New(rand.NewPCG(7, 8))
 	for range 2 {
-		r.scribble(rng, table, throttleRows)
+		r.scribble(rng, table, 1024) // a compaction pauses after this many rows
 		r.flush(r.f, table)
 	}
 	id, err := r.f.Compact(t.Context(), table)
@@ -166,7 +167,7 @@ func TestThrottledCompaction(t *testing.T) {
 	if err := r.f.Kill(t.Context(), id, true); err != nil {
 		t.Fatal(err)
 	}
-	if s, err := r.f.Wait(t.Context(), id); err != nil || s.State != Cancelled {
+	if s, err := r.f.Wait(t.Context(), id); err != nil || s.State != job.Cancelled {
 		t.Errorf("job %+v, %v", s, err)
 	}
 	r.stored(table)

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -18,16 +20,16 @@ import (
 // TestJobIsRepeatedAfterAConflict lets another node commit while a job replicates its files.
 func TestJobIsRepeatedAfterAConflict(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{kindFlush, kindCompact} {
+	for _, kind := range []string{job.Flush, job.Compact} {
 		for name, c := range map[string]struct {
 			conflicts int
 			deposed   bool
 			failure   error // of the replication
-			want      JobState
+			want      job.State
 		}{
-			"leader":        {conflicts: 5, want: Completed},
-			"files removed": {conflicts: 1, failure: fs.ErrNotExist, want: Completed},
-			"former leader": {conflicts: 1, deposed: true, want: Failed},
+			"leader":        {conflicts: 5, want: job.Completed},
+			"files removed": {conflicts: 1, failure: fs.ErrNotExist, want: job.Completed},
+			"former leader": {conflicts: 1, deposed: true, want: job.Failed},
 		} {
 			t.Run(kind+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -43,7 +45,7 @@ func TestJobIsRepeatedAfterAConflict(t *testing.T) {
 					r.scribble(rng, table, 30)
 					r.flush(r.f, table)
 				}
-				if kind == kindFlush {
+				if kind == job.Flush {
 					r.scribble(rng, table, 30)
 				}
 				replicate = func() error {
@@ -54,12 +56,12 @@ func TestJobIsRepeatedAfterAConflict(t *testing.T) {
 					deposed.Store(c.deposed)
 					return cmp.Or(takeNumber(t.Context(), r.f, table), c.failure)
 				}
-				id, err := r.f.start(t.Context(), startJob{kind: kind, full: kind == kindCompact, table: table})
+				id, err := r.f.jobs.Start(t.Context(), job.Request{Kind: kind, Full: kind == job.Compact, Table: table})
 				if err != nil {
 					t.Fatal(err)
 				}
 				s, err := r.f.Wait(shortContext(t), id)
-				if err != nil || s.State != c.want || c.conflicts > 0 || s.State == Failed && !strings.Contains(s.Error, "change of leader") {
+				if err != nil || s.State != c.want || c.conflicts > 0 || s.State == job.Failed && !strings.Contains(s.Error, "change of leader") {
 					t.Fatalf("the job ended as %+v, %v, with %d conflicts left", s, err, c.conflicts)
 				}
 				r.stored(table)
@@ -91,11 +93,11 @@ func TestFormerLeaderLeavesItsJobToTheLeader(t *testing.T) {
 	deposed.Store(false)
 	newScheduler(r.f).tick(t.Context())
 	r.allJobsEnd(r.f)
-	s.State = Running
-	if err := r.f.record(t.Context(), &s); err != nil { // a delayed progress report
+	s.State = job.Running
+	if err := job.Record(t.Context(), r.f.node, &s); err != nil { // a delayed progress report
 		t.Fatal(err)
 	}
-	if s, err = r.f.storedStatus(s.ID); err != nil || s.State != Failed || !strings.Contains(s.Error, "redone as job") {
+	if s, err = job.Load(r.f.node, s.ID); err != nil || s.State != job.Failed || !strings.Contains(s.Error, "redone as job") {
 		t.Errorf("the interrupted job is %+v, %v", s, err)
 	}
 	if rows, _ := r.stored(table); rows == 0 {
@@ -110,12 +112,12 @@ func TestInterruptedJobFollowsItsTableUnlessKilled(t *testing.T) {
 	r.flush(r.f, table) // waits for the recovery
 	r.scribble(rand.New(rand.NewPCG(1, 2)), table, 30)
 	for _, killed := range []bool{true, false} {
-		s := Status{ID: newJobID(kindFlush, r.clock), Kind: kindFlush, Table: "former name", State: Running, Location: manifest.TableFolder(table)}
-		err := r.f.record(t.Context(), &s)
+		s := job.Status{ID: job.NewID(job.Flush, r.clock), Kind: job.Flush, Table: "former name", State: job.Running, Location: manifest.TableFolder(table)}
+		err := job.Record(t.Context(), r.f.node, &s)
 		if err == nil && killed {
 			err = r.f.Kill(t.Context(), s.ID, true)
 		}
-		if err := cmp.Or(err, r.f.redoJobs(t.Context())); err != nil {
+		if err := cmp.Or(err, r.f.jobs.Redo(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		r.allJobsEnd(r.f)
@@ -127,7 +129,7 @@ func TestInterruptedJobFollowsItsTableUnlessKilled(t *testing.T) {
 
 // takeNumber makes an empty commit.
 func takeNumber(ctx context.Context, f *Flusher, table *catalog.Table) error {
-	batches, err := viewTable(f, table.ID, func(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
+	batches, err := host.ReadTable(f.node, table.ID, func(v *materializer.View, t *catalog.Table) ([]*mutation.Batch, error) {
 		number, err := manifest.Version(v, t.ID)
 		if err != nil {
 			return nil, err
@@ -135,7 +137,7 @@ func takeNumber(ctx context.Context, f *Flusher, table *catalog.Table) error {
 		return (&manifest.Commit{Table: t, Flush: number + 1}).Batches(v, manifest.DefaultBatchBytes)
 	})
 	if err == nil {
-		_, err = f.options.Writer.Write(ctx, batches[0])
+		_, err = f.node.Writer.Write(ctx, batches[0])
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -97,10 +98,10 @@ func TestFaultAtEveryStep(t *testing.T) {
 			if err != nil {
 				t.Fatalf("step %d: %v", n, err)
 			}
-			if !hit && s.State != Completed {
+			if !hit && s.State != job.Completed {
 				t.Fatalf("step %d: %+v", n, s)
 			}
-			if s.State == Failed && s.Error == "" {
+			if s.State == job.Failed && s.Error == "" {
 				t.Errorf("step %d: a failed job without an error", n)
 			}
 			r.flush(f, table)
@@ -138,7 +139,7 @@ func TestLateCommitIsFenced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err := flushAndWait(t, f, table); err != nil || s.State != Failed {
+	if s, err := flushAndWait(t, f, table); err != nil || s.State != job.Failed {
 		t.Fatalf("job without an answer ended as %+v, %v", s, err)
 	}
 	if err := f.Close(); err != nil {
@@ -223,15 +224,15 @@ func (r *rig) allJobsEnd(f *Flusher) {
 	}
 }
 
-func (r *rig) jobs() []Status {
+func (r *rig) jobs() []job.Status {
 	r.t.Helper()
 	v := r.view()
-	var all []Status
+	var all []job.Status
 	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemJobs), 0, storage.Range{}) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		all = append(all, decodeStatus(row.Row))
+		all = append(all, job.Decode(row.Row))
 	}
 	return all
 }

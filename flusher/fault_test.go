@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kalamlog.dev/kalam/flusher/host"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -58,7 +59,7 @@ func (f *fault) String() string { return "fault" }
 // faultyWriter is a Writer whose writes are two steps each: one before the batch is applied, one
 // after, whose failure leaves the writer without an answer.
 type faultyWriter struct {
-	Writer
+	host.Writer
 	fault *fault
 }
 
@@ -76,7 +77,7 @@ func (w faultyWriter) Write(ctx context.Context, b *mutation.Batch) (materialize
 // holdingWriter keeps back batches that name data files and never answers for them, as a lost
 // leader does.
 type holdingWriter struct {
-	Writer
+	host.Writer
 	held *[]*mutation.Batch
 	once bool // only those of the first job
 }

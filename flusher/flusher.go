@@ -1,3 +1,8 @@
+// Package flusher moves changes from the log into sharded Parquet files. Each flush is a job that
+// writes the changes since the last flush to new files, and then commits the files to the table's
+// manifest with one batch through the log. Each flushed change is therefore in exactly one
+// committed file, even after a crash at any point. The package also assembles and schedules the
+// packages that maintain the files; see DESIGN.md.
 package flusher
 
 import (
@@ -5,41 +10,45 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"kalamlog.dev/kalam/flusher/commit"
+	"kalamlog.dev/kalam/flusher/compact"
+	"kalamlog.dev/kalam/flusher/fileset"
+	"kalamlog.dev/kalam/flusher/garbage"
+	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/flusher/job"
+	"kalamlog.dev/kalam/flusher/purge"
+	"kalamlog.dev/kalam/flusher/repair"
+	"kalamlog.dev/kalam/flusher/retention"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // Flusher runs the jobs that write data files. It is safe for concurrent use.
 type Flusher struct {
 	options Options
 	metrics *metrics
-	actor   *actor
-	slots   *slots // a running flush holds one
+	node    *host.Node
 
-	compacting *slots // a running compaction holds one
-	locks      tableLocks
-	requested  tableLocks // serializes CompactForReader
+	jobs      *job.Actor
+	garbage   *garbage.Collector
+	commits   *commit.Writer
+	compactor *compact.Compactor
+	purger    *purge.Purger
 
-	purgesChanged chan struct{} // wakes runPurges
-	erasures      erasures
+	locks      job.TableLocks
+	flushing   job.Slots // a running flush holds one
+	compacting job.Slots // a running compaction or repair holds one
 
-	// closed once the first recovery has succeeded; this node's jobs run from then on
-	recovered chan struct{}
-
-	life     context.Context // ends with Close; kept because the actor outlives the call of New
-	stop     context.CancelFunc
-	ended    chan struct{} // closed by the actor
-	owned    sync.WaitGroup
-	obsolete obsoleteFiles
-	lateEnds lateEnds
-	redoing  sync.Mutex // prevents a job from being both killed and repeated
-
-	// a flush has run out of space, or retention has yet to free more: see relief.go
-	starved atomic.Bool
+	recovered chan struct{} // closed after the first recovery; this node's jobs run from then on
+	starved   atomic.Bool   // a job has run out of space, or retention has yet to free more
+	stop      context.CancelFunc
+	owned     sync.WaitGroup
 }
 
 // New starts a Flusher. Once this node leads, it first cleans up in the background after an earlier
@@ -50,27 +59,55 @@ func New(o Options) (*Flusher, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	o.Writer = reserveWriter{o.Writer}
 	m, err := newMetrics(o.Registerer)
 	if err != nil {
 		return nil, err
 	}
-	f := &Flusher{
-		options: o, metrics: m, slots: &slots{size: o.Jobs}, recovered: make(chan struct{}), ended: make(chan struct{}),
-		compacting: &slots{size: 1},
+	life, stop := context.WithCancel(context.Background())
+	f := &Flusher{options: o, metrics: m, flushing: job.Slots{Size: o.Jobs}, compacting: job.Slots{Size: 1}, recovered: make(chan struct{}), stop: stop}
+	f.assemble(life)
+	f.owned.Go(f.jobs.Loop)
+	f.owned.Go(func() { f.lead(life) })
+	if o.CheckInterval > 0 {
+		topics := retention.NewTopicCompactor(f.newRetention())
+		f.owned.Go(func() { topics.Run(life, min(o.CheckInterval, o.RetentionInterval)) })
 	}
-	f.actor = &actor{flusher: f, mailbox: make(chan message, o.Mailbox), jobs: map[string]*job{}, active: map[task]*job{}}
-	f.life, f.stop = context.WithCancel(context.Background())
-	f.owned.Go(func() { f.actor.loop(f.life) })
-	f.owned.Go(func() { f.lead(f.life) })
-	f.owned.Go(func() { newTopicCompactor(f).run(f.life) })
 	if o.Purges != nil {
-		f.purgesChanged = make(chan struct{}, 1)
-		f.erasures = erasures{queue: make(chan *erasureRun, o.Mailbox), runs: map[string]*erasureRun{}}
-		f.owned.Go(func() { f.runPurges(f.life) })
-		f.owned.Go(func() { f.runErasures(f.life) })
+		f.owned.Go(func() { f.purger.Run(life, f.recovered) })
 	}
 	return f, nil
+}
+
+// assemble creates the parts, each after those that it uses.
+func (f *Flusher) assemble(life context.Context) {
+	o := &f.options
+	f.node = &host.Node{
+		ID: o.Node, Log: o.Log, State: o.State, Writer: reserveWriter{o.Writer}, Store: o.Store, Clock: o.Clock, Logger: o.Logger,
+		Leads: o.Leads, Held: o.Held, Room: o.Room, Spare: o.Spare, Ensure: o.Ensure,
+	}
+	f.jobs = job.NewActor(life, f.node, job.Options{
+		Mailbox: o.Mailbox, Work: f.work, Ended: f.jobEnded,
+		KillPurge: func(ctx context.Context, id string) error { return f.purger.Kill(ctx, id) },
+	})
+	f.garbage = garbage.New(f.node, o.FileGrace)
+	f.commits = &commit.Writer{
+		Node: f.node, Cluster: o.Cluster, Replicate: o.Replicate, Replaced: f.garbage.MarkObsolete,
+		Files: fileset.Options{Strategies: o.Strategies, DefaultStrategy: o.DefaultStrategy, FileRows: o.FileRows, Memory: o.Memory},
+	}
+	f.compactor = compact.New(f.node, compact.Options{
+		Jobs: f.jobs, Locks: &f.locks, Commits: f.commits, Compacted: f.metrics.compacted,
+		FileRows: o.FileRows, CompactAfter: o.CompactAfter, Bandwidth: o.Bandwidth,
+	})
+	f.purger = purge.New(f.node, purge.Options{
+		Cluster: o.Purges, Jobs: f.jobs, Locks: &f.locks, Garbage: f.garbage, Compactor: f.compactor, Retention: f.newRetention(),
+		Ended: f.jobEnded, Queue: o.Mailbox,
+	})
+}
+
+func (f *Flusher) newRetention() *retention.Enforcer {
+	return retention.New(f.node, retention.Options{
+		Jobs: f.jobs, Locks: &f.locks, Garbage: f.garbage, Retention: f.options.Retention, RetentionInterval: f.options.RetentionInterval,
+	})
 }
 
 // Close cancels all jobs and returns when they have ended. It is idempotent. Close it before the
@@ -84,132 +121,131 @@ func (f *Flusher) Close() error {
 // Flush starts a flush of t, or answers with the one that is active. It returns the job's id once
 // the job is in system.jobs.
 func (f *Flusher) Flush(ctx context.Context, t *catalog.Table) (string, error) {
-	return f.start(ctx, startJob{kind: kindFlush, table: t})
+	return f.jobs.Start(ctx, job.Request{Kind: job.Flush, Table: t})
 }
 
 // Compact is like Flush for a full compaction of t.
 func (f *Flusher) Compact(ctx context.Context, t *catalog.Table) (string, error) {
-	return f.start(ctx, startJob{kind: kindCompact, full: true, table: t})
+	return f.jobs.Start(ctx, job.Request{Kind: job.Compact, Full: true, Table: t})
 }
 
-// start starts a job, and returns its id once it is in system.jobs.
-func (f *Flusher) start(ctx context.Context, m startJob) (string, error) {
-	j, err := f.submit(ctx, m)
-	if err != nil {
-		return "", err
-	}
-	select {
-	case <-j.recorded:
-		return j.id, nil
-	case <-ctx.Done():
-		return "", ended(ctx)
-	}
+// CompactForReader calls compact.Compactor.StartForReader.
+func (f *Flusher) CompactForReader(ctx context.Context, t *catalog.Table) (string, error) {
+	return f.compactor.StartForReader(ctx, t)
 }
 
-// submit returns a new job, or the active one that does the same work.
-func (f *Flusher) submit(ctx context.Context, m startJob) (*job, error) {
-	if t := m.table; t.ID < catalog.FirstUserTable {
-		return nil, problem.New(problem.Unsupported, "%s is a system table: it is not flushed", t.QualifiedName())
-	}
-	if err := f.options.Room(); err != nil {
-		return nil, err
-	}
-	return ask(ctx, f, func(reply chan<- *job) message {
-		m.reply = reply
-		return m
-	})
+// Purge calls purge.Purger.Start.
+func (f *Flusher) Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.PurgeReport, error) {
+	return f.purger.Start(ctx, q)
 }
 
-// Kill cancels a job and returns when it has ended: cancelled, or completed if it was just about to
-// be. The error is a *problem.Error UnknownJob if no such job is active. A restricted caller, which is
-// any but an administrator, gets Forbidden for a job for which a purge is waiting.
+// Erase calls purge.Purger.Erase.
+func (f *Flusher) Erase(ctx context.Context, e purge.Erasure) error { return f.purger.Erase(ctx, e) }
+
+// Kill cancels a job; see job.Actor.Kill.
 func (f *Flusher) Kill(ctx context.Context, id string, restricted bool) error {
-	c, err := ask(ctx, f, func(reply chan<- cancellation) message { return cancelJob{id, restricted, reply} })
-	switch {
-	case err != nil:
-		return err
-	case c.refusal != nil:
-		return c.refusal
-	case c.job == nil:
-		return f.killStored(ctx, id)
-	}
-	return f.await(ctx, c.job)
-}
-
-// killStored cancels a job that the actor does not run: a purge, or one that has yet to be repeated.
-func (f *Flusher) killStored(ctx context.Context, id string) error {
-	f.redoing.Lock()
-	defer f.redoing.Unlock()
-	s, err := f.storedStatus(id)
-	switch {
-	case err != nil:
-		return err
-	case s.State == Failed:
-		return problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("it has failed: %s", s.Error)
-	case s.State.Ended(), s.Kind != kindFlush && s.Kind != kindCompact && s.Kind != kindRepair:
-		return f.killPurge(ctx, id)
-	}
-	s.State, s.Error, s.Finished = Cancelled, errKilled.Error(), clock.Micros(f.options.Clock)
-	return f.record(ctx, &s)
+	return f.jobs.Kill(ctx, id, restricted)
 }
 
 // Wait returns the final status of a job once it has ended.
-func (f *Flusher) Wait(ctx context.Context, id string) (Status, error) {
-	j, err := ask(ctx, f, func(reply chan<- *job) message { return findJob{id: id, reply: reply} })
-	if err != nil {
-		return Status{}, err
+func (f *Flusher) Wait(ctx context.Context, id string) (job.Status, error) {
+	return f.jobs.Wait(ctx, id)
+}
+
+// Repair calls StartRepair and AwaitRepair.
+func (f *Flusher) Repair(ctx context.Context, t *catalog.Table, acceptLoss bool) (id, lost string, err error) {
+	if id, err = f.StartRepair(ctx, t, acceptLoss); err == nil {
+		lost, err = f.AwaitRepair(ctx, id)
 	}
-	if j != nil {
-		if err := f.await(ctx, j); err != nil {
-			return Status{}, err
+	return id, lost, err
+}
+
+// StartRepair starts a job that replaces the missing and damaged data files of t. Without acceptLoss,
+// the job fails if some of their changes exist nowhere else.
+func (f *Flusher) StartRepair(ctx context.Context, t *catalog.Table, acceptLoss bool) (string, error) {
+	return f.jobs.Start(ctx, job.Request{Kind: job.Repair, Full: acceptLoss, Table: t})
+}
+
+// AwaitRepair waits for a repair that runs on any node, and describes what it has given up.
+func (f *Flusher) AwaitRepair(ctx context.Context, id string) (lost string, _ error) {
+	const poll = 20 * time.Millisecond
+	for {
+		switch s, err := f.Wait(ctx, id); {
+		case err != nil, s.State == job.Completed:
+			return s.Error, err
+		case s.State.Ended():
+			return "", problem.New(problem.Internal, "%s.%s was not repaired: %s", s.Namespace, s.Table, s.Error).
+				WithHint("see job %s in system.jobs", id)
+		case !clock.Sleep(ctx, poll):
+			return "", job.WaitError(ctx)
 		}
 	}
-	return f.Status(ctx, id)
 }
 
-func (f *Flusher) await(ctx context.Context, j *job) error {
+// work waits for the job's turn, and then does it.
+func (f *Flusher) work(ctx context.Context, r *job.Run) error {
 	select {
-	case <-j.done:
-		return nil
+	case <-f.recovered:
 	case <-ctx.Done():
-		return ended(ctx)
+		return context.Cause(ctx)
+	}
+	switch r.Kind {
+	case job.Compact:
+		return r.InSlot(ctx, &f.compacting, f.compact)
+	case job.Repair:
+		return r.InSlot(ctx, &f.compacting, f.repair)
+	}
+	return f.locks.With(ctx, r.Table, func() error { return r.InSlot(ctx, &f.flushing, f.flush) })
+}
+
+func (f *Flusher) jobEnded(s job.State, err error) {
+	if s == job.Failed && problem.Is(err, problem.DiskFull) {
+		f.starved.Store(true)
+	}
+	f.metrics.jobs.WithLabelValues(string(s)).Inc()
+}
+
+func (f *Flusher) repair(ctx context.Context, r *job.Run) error {
+	return repair.Run(ctx, f.node, r, repair.Options{Locks: &f.locks, Commits: f.commits, RestoreFile: f.options.RestoreFile})
+}
+
+func (f *Flusher) compact(ctx context.Context, r *job.Run) error {
+	if r.Full {
+		if err := f.flushLog(ctx, r); err != nil {
+			return job.CauseOf(ctx, err)
+		}
+	}
+	return f.compactor.Run(ctx, r)
+}
+
+// flushLog flushes all current changes of the table, and applies its retention.
+func (f *Flusher) flushLog(ctx context.Context, r *job.Run) error {
+	for flushes := 0; ; flushes++ {
+		p, err := f.plan(r)
+		if err != nil {
+			return err
+		}
+		if p.total == 0 || flushes == 2 { // the first flush may have been running already
+			return f.newRetention().TrimLog(ctx, p.table)
+		}
+		id, err := f.Flush(ctx, p.table)
+		if err != nil {
+			return err
+		}
+		if s, err := f.Wait(ctx, id); err != nil {
+			return err
+		} else if s.State != job.Completed {
+			return fmt.Errorf("job %s: %s", id, s.Error)
+		}
 	}
 }
 
-// Status returns how a job stands, whether it is active or ended. The error is a *problem.Error
-// UnknownJob.
-func (f *Flusher) Status(ctx context.Context, id string) (Status, error) {
-	s, err := ask(ctx, f, func(reply chan<- *Status) message { return readStatus{id: id, reply: reply} })
-	if err != nil {
-		return Status{}, err
-	}
-	if s != nil {
-		return *s, nil
-	}
-	return f.storedStatus(id)
-}
+// reserveWriter lets batches use the reserve of a full disk. Those of a Flusher are small, and
+// either free space or record a job.
+type reserveWriter struct{ host.Writer }
 
-// storedStatus reads system.jobs.
-func (f *Flusher) storedStatus(id string) (s Status, err error) {
-	v, err := f.options.State.View()
-	if err != nil {
-		return Status{}, fmt.Errorf("open view: %w", err)
-	}
-	defer closeView(v, &err)
-	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(id)})
-	if err != nil {
-		return Status{}, fmt.Errorf("encode job id: %w", err)
-	}
-	row, err := v.Row(v.Catalog().TableByID(catalog.SystemJobs), 0, key)
-	if problem.Is(err, problem.KeyNotFound) {
-		return Status{}, unknownJob(id)
-	}
-	if err != nil {
-		return Status{}, fmt.Errorf("read job %s: %w", id, err)
-	}
-	return decodeStatus(row.Row), nil
-}
-
-func unknownJob(id string) error {
-	return problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("SELECT * FROM system.jobs lists the jobs that you may see")
+// Write implements Writer.
+func (w reserveWriter) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
+	b.Propose.FreesSpace = true
+	return w.Writer.Write(ctx, b)
 }

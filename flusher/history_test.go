@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/history"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -39,7 +40,7 @@ func TestVerifyOverHistory(t *testing.T) {
 	for _, trimmed := range []log.Offset{0, 30, min(ends[0], ends[1])} {
 		r.trim(trimmed)
 		v := r.view()
-		rows, diffs, err := materializer.Verify(t.Context(), v, NewHistory(v, r.ledger, r.store()), io.Discard)
+		rows, diffs, err := materializer.Verify(t.Context(), v, history.New(v, r.ledger, r.store()), io.Discard)
 		if err != nil {
 			t.Fatalf("log from %d: %v", trimmed, err)
 		}
@@ -72,11 +73,10 @@ func TestHistoryFindsChangesInTwoFilesOrNone(t *testing.T) {
 	r, table := flushedRig(t)
 	v := r.view()
 	m := r.manifest(table)
-	h := NewHistory(v, r.ledger, r.store())
+	h := history.New(v, r.ledger, r.store())
 	read := func(m *manifest.Manifest) error {
 		for p := range table.Partitions {
-			hr := &historyReader{history: h, ctx: t.Context(), table: table, partition: log.Partition{Table: table.ID, ID: log.PartitionID(p)}, manifest: m}
-			if err := hr.read(m.Flushed[log.PartitionID(p)], func(row.Change) bool { return true }); err != nil {
+			if err := h.Walk(t.Context(), table, m, log.PartitionID(p), m.Flushed[log.PartitionID(p)], func(row.Change) bool { return true }); err != nil {
 				return err
 			}
 		}
@@ -99,7 +99,7 @@ func TestHistoryFindsChangesInTwoFilesOrNone(t *testing.T) {
 
 func (r *rig) readAll(t *catalog.Table) error {
 	v := r.view()
-	h := NewHistory(v, r.ledger, r.store())
+	h := history.New(v, r.ledger, r.store())
 	for p := range t.Partitions {
 		end, err := v.End(log.Partition{Table: t.ID, ID: log.PartitionID(p)})
 		if err != nil {

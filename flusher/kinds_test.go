@@ -10,6 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/fileset"
+	"kalamlog.dev/kalam/flusher/history"
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
@@ -145,7 +148,7 @@ func TestStrategies(t *testing.T) {
 			if got := s.Error + shards(m); !strings.Contains(got, want) {
 				t.Errorf("%q gave %q, want %q", sharding, got, want)
 			}
-			if (s.State == Completed) != (m.Flush == 1) {
+			if (s.State == job.Completed) != (m.Flush == 1) {
 				t.Errorf("%q: job ended as %+v, flush is %d", sharding, s, m.Flush)
 			}
 		})
@@ -201,7 +204,7 @@ func TestRowsOfOldSchemaVersionsAreWrittenInTheNewest(t *testing.T) {
 	// The state holds bob's row in version 1, its file in version 2: only the files are left to
 	// tell.
 	r.trim(1 << 40)
-	rows, diffs, err := materializer.Verify(t.Context(), r.view(), NewHistory(r.view(), r.ledger, r.store()), nil)
+	rows, diffs, err := materializer.Verify(t.Context(), r.view(), history.New(r.view(), r.ledger, r.store()), nil)
 	if err != nil || len(diffs) > 0 || rows == 0 {
 		t.Errorf("verify without the log: %d rows, %+v, %v", rows, diffs, err)
 	}
@@ -224,13 +227,12 @@ func (r *rig) alter(t *catalog.Table, s *row.Schema) *catalog.Table {
 // operation.
 func (r *rig) text(t *catalog.Table, m *manifest.Manifest) string {
 	r.t.Helper()
-	h := NewHistory(r.view(), r.ledger, r.store())
 	var lines []string
-	for row, err := range h.rows(t, m.Runs(), 0) {
+	for row, err := range fileset.NewReader(r.store(), nil).Rows(t, m.Runs(), 0) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		words := []string{fmt.Sprint(row.schema.Version, ":")}
+		words := []string{fmt.Sprint(row.Schema.Version, ":")}
 		for _, v := range row.Values {
 			words = append(words, v.String())
 		}
@@ -257,10 +259,10 @@ func TestDroppedTableIsForgotten(t *testing.T) {
 		if _, err := f.Flush(t.Context(), table); err != nil {
 			t.Fatal(err)
 		}
-		if s, err := flushAndWait(t, f, table); err != nil || s.State != Failed || !strings.Contains(s.Error, string(problem.UnknownTable)) {
+		if s, err := flushAndWait(t, f, table); err != nil || s.State != job.Failed || !strings.Contains(s.Error, string(problem.UnknownTable)) {
 			t.Errorf("flush of a dropped table ended as %+v, %v", s, err)
 		}
-		if err := f.forgetDropped(t.Context()); err != nil {
+		if err := f.garbage.ForgetDropped(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if m := r.manifest(table); m.Flush != 0 || len(m.Files) != 0 || len(m.Superseded) != 0 {

@@ -127,7 +127,7 @@ func (l *ledger) Read(p log.Partition, from log.Offset, maxBytes int) ([]log.Rec
 	return rs[from:end:end], nil
 }
 
-// Start implements HistoryLog.
+// Start implements host.LogReader.
 func (l *ledger) Start(p log.Partition) log.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()

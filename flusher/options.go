@@ -1,6 +1,7 @@
 package flusher
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -8,70 +9,21 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/flusher/purge"
+	"kalamlog.dev/kalam/flusher/repair"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/kafkastate"
-	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/manifest"
-	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// Log is what a Flusher reads.
-type Log interface {
-	End(p log.Partition) log.Offset
-	// Seal ends the segment of p that is appended to, if it has an offset below before.
-	Seal(p log.Partition, before log.Offset) error
-	// Rewrite replaces the batches of p in the sealed segments that end at or before an offset.
-	Rewrite(p log.Partition, before log.Offset, rewrite func(log.Offset, []byte) ([]byte, error)) (freed int64, err error)
-	// OffsetBehind returns the first kept offset of p that an entry behind index has made.
-	OffsetBehind(p log.Partition, index log.Index) (log.Offset, error)
-	HistoryLog
-	// OffsetAtTime returns the first kept change of p with a timestamp of at least micros, the end
-	// if there is none.
-	OffsetAtTime(p log.Partition, micros int64) (log.Offset, int64, error)
-	// Segments lists the segments of p that hold kept changes, in order.
-	Segments(p log.Partition) ([]log.SegmentInfo, error)
-	// Time returns the latest timestamp of the log.
-	Time() int64
-	// Corrected returns the time that counts for a stored one after a reset of the log's time.
-	Corrected(stored int64) int64
-	// PrepareRemoval makes the state durable before files are removed that it no longer names.
-	PrepareRemoval(ctx context.Context) error
-}
-
-// State gives views of the tables.
-type State interface {
-	Catalog() *catalog.Catalog
-	Locks() *lock.Manager
-	// Needed returns the first batch that rows refer to which are kept.
-	Needed(p log.Partition, from log.Offset) (log.Offset, error)
-	// RowsStart returns where a partition begins in the log.
-	RowsStart(p log.Partition) (log.Start, error)
-	// Aborted calls f for the aborted transactions of a topic's partition, from an offset on.
-	Aborted(p log.Partition, from log.Offset, f func(kafkastate.EndedTransaction)) error
-	// Deleted returns the offset before which the records of a topic's partition were deleted.
-	Deleted(p log.Partition) (log.Offset, error)
-	// Forget returns the mutations that take from a topic's state what nobody needs.
-	Forget(t *catalog.Table, since int64, most int) ([]mutation.Mutation, error)
-	View() (*materializer.View, error)
-}
-
-// Writer applies batches. An error that is no refusal of the batch leaves open whether it was
-// applied.
-type Writer interface {
-	Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error)
-}
-
 // Options configures a Flusher. Zero means default.
 type Options struct {
-	Log        Log                   // required
-	State      State                 // required
-	Writer     Writer                // required
+	Log        host.Log              // required
+	State      host.State            // required
+	Writer     host.Writer           // required
 	Store      objstore.Store        // required: the data files
 	Strategies *shard.Registry       // required
 	Clock      clock.Clock           // default the system's
@@ -96,9 +48,9 @@ type Options struct {
 	Ensure func(ctx context.Context, files []manifest.File) error
 	// RestoreFile verifies a data file, and replaces it with an intact copy if necessary. Default: all
 	// files are intact.
-	RestoreFile func(context.Context, manifest.File) (FileState, error)
+	RestoreFile func(context.Context, manifest.File) (repair.FileState, error)
 	// Purges enables Purge and Erase.
-	Purges PurgeHost
+	Purges purge.Cluster
 
 	// DefaultStrategy is the sharding strategy of tables that name none. Default shard.Default.
 	DefaultStrategy string
@@ -143,12 +95,8 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
-	if o.Clock == nil {
-		o.Clock = clock.System{}
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Leads == nil {
 		o.Leads = func() bool { return true }
 	}
@@ -156,7 +104,7 @@ func (o *Options) setDefaults() {
 		o.Ensure = func(context.Context, []manifest.File) error { return nil }
 	}
 	if o.RestoreFile == nil {
-		o.RestoreFile = func(context.Context, manifest.File) (FileState, error) { return FileIntact, nil }
+		o.RestoreFile = func(context.Context, manifest.File) (repair.FileState, error) { return repair.FileIntact, nil }
 	}
 	if o.Replicate == nil {
 		o.Replicate = func(context.Context, []manifest.File) error { return nil }
@@ -170,31 +118,24 @@ func (o *Options) setDefaults() {
 	if o.Spare == nil {
 		o.Spare = func() int64 { return 0 }
 	}
-	setDefault(&o.DefaultStrategy, shard.Default)
-	setDefault(&o.FileRows, 250_000)
-	setDefault(&o.CompactAfter, 8)
-	setDefault(&o.Bandwidth, 64<<20)
-	setDefault(&o.Node, 1)
-	setDefault(&o.Jobs, 1)
-	setDefault(&o.KeepJobs, 1000)
-	setDefault(&o.Mailbox, 64)
-	setDefault(&o.Memory, 64<<20)
-	setDefault(&o.Rows, 1_000_000)
-	setDefault(&o.Bytes, 256<<20)
-	setDefault(&o.Interval, limit.Duration(5*time.Minute))
-	setDefault(&o.CheckInterval, 5*time.Second)
+	o.DefaultStrategy = cmp.Or(o.DefaultStrategy, shard.Default)
+	o.FileRows = cmp.Or(o.FileRows, 250_000)
+	o.CompactAfter = cmp.Or(o.CompactAfter, 8)
+	o.Bandwidth = cmp.Or(o.Bandwidth, 64<<20)
+	o.Node = cmp.Or(o.Node, 1)
+	o.Jobs = cmp.Or(o.Jobs, 1)
+	o.KeepJobs = cmp.Or(o.KeepJobs, 1000)
+	o.Mailbox = cmp.Or(o.Mailbox, 64)
+	o.Memory = cmp.Or(o.Memory, 64<<20)
+	o.Rows = cmp.Or(o.Rows, 1_000_000)
+	o.Bytes = cmp.Or(o.Bytes, 256<<20)
+	o.Interval = cmp.Or(o.Interval, limit.Duration(5*time.Minute))
+	o.CheckInterval = cmp.Or(o.CheckInterval, 5*time.Second)
 	o.Retention = o.Retention.Or(limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited})
-	setDefault(&o.RetentionInterval, time.Minute)
-	setDefault(&o.FileGrace, manifest.Grace)
-	setDefault(&o.AuditAge, limit.Duration(90*24*time.Hour))
-	setDefault(&o.AuditRows, 100_000)
-}
-
-func setDefault[T comparable](p *T, value T) {
-	var zero T
-	if *p == zero {
-		*p = value
-	}
+	o.RetentionInterval = cmp.Or(o.RetentionInterval, time.Minute)
+	o.FileGrace = cmp.Or(o.FileGrace, manifest.Grace)
+	o.AuditAge = cmp.Or(o.AuditAge, limit.Duration(90*24*time.Hour))
+	o.AuditRows = cmp.Or(o.AuditRows, 100_000)
 }
 
 func (o *Options) validate() error {

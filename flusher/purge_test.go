@@ -12,6 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kalamlog.dev/kalam/flusher/fileset"
+	"kalamlog.dev/kalam/flusher/history"
+	"kalamlog.dev/kalam/flusher/job"
+	"kalamlog.dev/kalam/flusher/purge"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/s3test"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -22,7 +26,6 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
-	"kalamlog.dev/kalam/materializer/row"
 )
 
 // soloHost is a node whose only files are data files.
@@ -35,7 +38,7 @@ type soloHost struct {
 
 func (h *soloHost) Lost(log.Position) error { return h.lost }
 
-func (h *soloHost) EraseHere(ctx context.Context, _ Erasure, dataFiles func() error) error {
+func (h *soloHost) EraseHere(ctx context.Context, _ purge.Erasure, dataFiles func() error) error {
 	err := dataFiles()
 	if s, ok := h.store.(listedStore); ok && err == nil {
 		return s.Store.(*filestore.Store).Erase(ctx, anyTable)
@@ -47,7 +50,7 @@ func (*soloHost) Barrier(context.Context) (log.Position, error) {
 	return log.PositionOf(log.Part{Group: 1, Index: 1}), nil
 }
 
-func (h *soloHost) EraseEverywhere(ctx context.Context, e Erasure) error {
+func (h *soloHost) EraseEverywhere(ctx context.Context, e purge.Erasure) error {
 	if f := h.flusher.Load(); f != nil {
 		return f.Erase(ctx, e)
 	}
@@ -55,7 +58,7 @@ func (h *soloHost) EraseEverywhere(ctx context.Context, e Erasure) error {
 }
 
 // startPurge records a purge of the rows that have ever had n = 13, on a node that does not lead.
-func startPurge(r *rig) (table *catalog.Table, job string) {
+func startPurge(r *rig) (table *catalog.Table, id string) {
 	def := people(1)
 	if r.remote != nil {
 		def.Name, def.Options.Storage = "purged", "lake"
@@ -72,20 +75,20 @@ func startPurge(r *rig) (table *catalog.Table, job string) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		job = report.Job
+		id = report.Job
 	})
 	r.mustWrite(person(r, table, "ada", 5), person(r, table, "ada", 6))
-	return table, job
+	return table, id
 }
 
 // runPurge leads until the job has ended or the fault has occurred.
-func runPurge(r *rig, job string, broken *fault, lost error) (s Status) {
+func runPurge(r *rig, id string, broken *fault, lost error) (s job.Status) {
 	host := &soloHost{Materializer: r.m, lost: lost, store: r.remote}
 	r.change = func(o *Options) { o.Purges, o.Writer = host, faultyWriter{o.Writer, broken} }
 	r.withFlusher(func(f *Flusher) {
 		host.flusher.Store(f)
 		eventually(r.t, "the purge ends", func() bool {
-			s, _ = f.storedStatus(job)
+			s, _ = job.Load(f.node, id)
 			broken.mu.Lock()
 			defer broken.mu.Unlock()
 			return s.State.Ended() || broken.hit
@@ -102,11 +105,11 @@ func TestPurgeCrashAtEveryStep(t *testing.T) {
 		mem, broken := vfs.NewCrashableMem(), &fault{left: n, crash: true}
 		r := newRig(t, mem, nil)
 		syncRoot(t, mem)
-		table, job := startPurge(r)
+		table, id := startPurge(r)
 		r.fs = errorfs.Wrap(mem, broken)
-		runPurge(r, job, broken, nil)
+		runPurge(r, id, broken, nil)
 		r.fs = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: n % 3 * 50, RNG: rand.New(rand.NewPCG(uint64(n), 0))})
-		if s := runPurge(r, job, &fault{left: -1}, nil); s.State != Completed || s.Rows != 2 {
+		if s := runPurge(r, id, &fault{left: -1}, nil); s.State != job.Completed || s.Rows != 2 {
 			t.Fatalf("step %d: %+v", n, s)
 		}
 		if checkPurged(r, table); t.Failed() || !broken.hit {
@@ -122,7 +125,7 @@ func crashRemotePurgeAt(t *testing.T, server *s3test.Server, n int) bool {
 	r := newRemoteRig(t, server, errorfs.Wrap(mem, broken), nil)
 	syncRoot(t, mem)
 	r.restart(false)
-	table, job := startPurge(r.rig)
+	table, id := startPurge(r.rig)
 	broken.mu.Lock()
 	broken.left = n
 	broken.mu.Unlock()
@@ -134,13 +137,13 @@ func crashRemotePurgeAt(t *testing.T, server *s3test.Server, n int) bool {
 		}
 		return s3test.None
 	})
-	runPurge(r.rig, job, broken, nil)
+	runPurge(r.rig, id, broken, nil)
 	r.files.Close()
 	hit := broken.heal()
 
 	r.fs = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: n % 3 * 50, RNG: rand.New(rand.NewPCG(uint64(n), 0))})
 	r.restart(false) // only the purge deletes objects
-	if s := runPurge(r.rig, job, &fault{left: -1}, nil); s.State != Completed || s.Rows != 2 {
+	if s := runPurge(r.rig, id, &fault{left: -1}, nil); s.State != job.Completed || s.Rows != 2 {
 		t.Fatalf("%+v", s)
 	}
 	checkPurged(r.rig, table)
@@ -151,24 +154,23 @@ func checkPurged(r *rig, table *catalog.Table) {
 	r.withFlusher(func(f *Flusher) {
 		<-f.recovered // removes the files that a power loss has brought back
 		r.allJobsEnd(f)
-		scan, err := viewTable(f, table.ID, func(v *materializer.View, t *catalog.Table) (*changeScan, error) {
-			return f.newChangeScan(r.t.Context(), v, t)
-		})
+		files, err := history.Read(r.view(), table)
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		scan.Removed = nil // shows all that the files hold
 		var kept []log.Offset
-		err = scan.each(r.t.Context(), 0, 0, func(c *row.Change) error {
+		for c, err := range fileset.NewReader(r.store(), nil).Rows(table, files.Runs(), 0) { // includes removed changes
+			if err != nil {
+				r.t.Fatal(err)
+			}
 			kept = append(kept, c.Offset)
-			return nil
-		})
-		if fmt.Sprint(kept, scan.logStarts, err) != "[2 5 6] [10] <nil>" {
-			r.t.Errorf("the files have the offsets %v, the log starts at %v: %v", kept, scan.logStarts, err)
+		}
+		if end := r.End(log.Partition{Table: table.ID}); fmt.Sprint(kept, files.LogStarts, end) != "[2 5 6] [10] 10" {
+			r.t.Errorf("the files have the offsets %v, the log starts at %v and ends at %d", kept, files.LogStarts, end)
 		}
 		stored, err := r.store().List("")
-		if err != nil || !slices.EqualFunc(stored, scan.Files, func(path string, f manifest.File) bool { return path == f.Path }) {
-			r.t.Errorf("the store has %v, the manifest %v: %v", stored, scan.Files, err)
+		if err != nil || !slices.EqualFunc(stored, files.Files, func(path string, f manifest.File) bool { return path == f.Path }) {
+			r.t.Errorf("the store has %v, the manifest %v: %v", stored, files.Files, err)
 		}
 	})
 }
@@ -176,8 +178,8 @@ func checkPurged(r *rig, table *catalog.Table) {
 func TestPurgeFailsIfItsOffsetsWereLost(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, vfs.NewMem(), nil)
-	table, job := startPurge(r)
-	if s := runPurge(r, job, &fault{left: -1}, errInjected); s.State != Failed || r.End(log.Partition{Table: table.ID}) != 9 {
+	table, id := startPurge(r)
+	if s := runPurge(r, id, &fault{left: -1}, errInjected); s.State != job.Failed || r.End(log.Partition{Table: table.ID}) != 9 {
 		t.Errorf("the job is %+v, or has deleted a row", s)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/host"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -78,7 +79,7 @@ func TestRecoveryKeepsTablesAheadOfTheCatalog(t *testing.T) {
 
 // hookedWriter calls before ahead of each write.
 type hookedWriter struct {
-	Writer
+	host.Writer
 	before func()
 }
 

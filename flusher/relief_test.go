@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -18,7 +20,7 @@ import (
 // fillingDisk is full from the second time that it is asked. While it is exhausted, it also refuses
 // batches that free space.
 type fillingDisk struct {
-	Writer
+	host.Writer
 	asked     atomic.Int64
 	exhausted atomic.Bool
 	exhausts  bool // when it becomes full
@@ -51,7 +53,7 @@ func TestJobThatRunsOutOfSpaceIsRecordedAsFailed(t *testing.T) {
 		r.scribble(rand.New(rand.NewPCG(1, 2)), table, 10)
 		r.withFlusher(func(f *Flusher) {
 			s, err := flushAndWait(t, f, table)
-			if err != nil || s.State != Failed {
+			if err != nil || s.State != job.Failed {
 				t.Fatalf("the job ended as %+v, %v", s, err)
 			}
 			if disk.exhausted.Swap(false) {
@@ -59,8 +61,8 @@ func TestJobThatRunsOutOfSpaceIsRecordedAsFailed(t *testing.T) {
 			}
 			v := r.view()
 			for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemJobs), 0, storage.Range{}) {
-				if err != nil || decodeStatus(row.Row).State != Failed {
-					t.Errorf("system.jobs has %+v, %v", decodeStatus(row.Row), err)
+				if err != nil || job.Decode(row.Row).State != job.Failed {
+					t.Errorf("system.jobs has %+v, %v", job.Decode(row.Row), err)
 				}
 			}
 		})

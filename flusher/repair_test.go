@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/flusher/history"
+	"kalamlog.dev/kalam/flusher/repair"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -17,12 +19,12 @@ import (
 )
 
 // newRepairRig gives missing files a state. Its look removes all flushed changes from the log.
-func newRepairRig(t *testing.T, missing FileState) *retentionRig {
+func newRepairRig(t *testing.T, missing repair.FileState) *retentionRig {
 	r := newRetentionRig(t, func(o *Options) {
 		o.FileGrace, o.Retention.Age = -1, limit.Duration(time.Hour)
-		o.RestoreFile = func(_ context.Context, f manifest.File) (FileState, error) {
+		o.RestoreFile = func(_ context.Context, f manifest.File) (repair.FileState, error) {
 			if file, err := o.Store.Open(f.Path); err == nil {
-				return FileIntact, file.Close()
+				return repair.FileIntact, file.Close()
 			}
 			return missing, nil
 		}
@@ -42,7 +44,7 @@ func (r *rig) lose(files ...manifest.File) {
 
 func TestRepairFromTheLog(t *testing.T) {
 	t.Parallel()
-	r := newRepairRig(t, FileUnreachable)
+	r := newRepairRig(t, repair.FileUnreachable)
 	table, rng := r.createTable(people(2)), rand.New(rand.NewPCG(1, 2))
 	for range 3 {
 		r.scribble(rng, table, 60)
@@ -57,7 +59,7 @@ func TestRepairFromTheLog(t *testing.T) {
 
 func TestRepairOfInsertsFromTheState(t *testing.T) {
 	t.Parallel()
-	r := newRepairRig(t, FileLost)
+	r := newRepairRig(t, repair.FileLost)
 	table := r.createTable(people(2))
 	r.scribble(rand.New(rand.NewPCG(1, 2)), table, 60)
 	r.flush(r.f, table)
@@ -76,7 +78,7 @@ func TestRepairOfInsertsFromTheState(t *testing.T) {
 
 func TestRepairWaitsForUnreachableNodes(t *testing.T) {
 	t.Parallel()
-	r := newRepairRig(t, FileUnreachable)
+	r := newRepairRig(t, repair.FileUnreachable)
 	table := r.createTable(people(1))
 	r.scribble(rand.New(rand.NewPCG(1, 2)), table, 60)
 	r.flush(r.f, table)
@@ -90,7 +92,7 @@ func TestRepairWaitsForUnreachableNodes(t *testing.T) {
 func TestRepairWithLoss(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(suite.Size(4, 40)) {
-		r := newRepairRig(t, FileLost)
+		r := newRepairRig(t, repair.FileLost)
 		table, rng := r.createTable(people(2)), rand.New(rand.NewPCG(seed, 2))
 		for range 2 { // the second loss meets a history with gaps
 			for i := range 4 {
@@ -120,12 +122,12 @@ func TestRepairWithLoss(t *testing.T) {
 
 // checkHistoryStarts checks that timestamps ascend, and that the history is complete from its start.
 func (r *rig) checkHistoryStarts(t *catalog.Table) {
-	files, err := readTableFiles(r.view(), t)
+	files, err := history.Read(r.view(), t)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	h := NewHistory(r.view(), r.ledger, r.store())
-	for p, start := range files.history {
+	h := history.New(r.view(), r.ledger, r.store())
+	for p, start := range files.HistoryStarts {
 		end, latest := r.End(log.Partition{Table: t.ID, ID: p}), int64(0)
 		for c, err := range h.Changes(r.t.Context(), t, p, end) {
 			orphan := c.HasPrevious && files.Removed.Contains(p, c.Previous)
@@ -134,7 +136,7 @@ func (r *rig) checkHistoryStarts(t *catalog.Table) {
 			}
 			latest = c.Timestamp
 		}
-		if start.Offset > files.logStarts[p] || files.Removed.CountIn(p, manifest.Range{First: start.Offset, Last: end}) > 0 {
+		if start.Offset > files.LogStarts[p] || files.Removed.CountIn(p, manifest.Range{First: start.Offset, Last: end}) > 0 {
 			r.t.Fatalf("the history of partition %d is not complete from %+v", p, start)
 		}
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/history"
+	"kalamlog.dev/kalam/flusher/retention"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
@@ -20,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
@@ -30,7 +33,7 @@ type retentionRig struct {
 	*rig
 	clock *clock.Manual
 	f     *Flusher
-	r     *retention
+	r     *retention.Enforcer
 }
 
 func newRetentionRig(t *testing.T, change func(*Options)) *retentionRig {
@@ -49,14 +52,14 @@ func newRetentionRig(t *testing.T, change func(*Options)) *retentionRig {
 			t.Error(err)
 		}
 	})
-	return &retentionRig{rig: r, clock: now, f: f, r: newRetention(f)}
+	return &retentionRig{rig: r, clock: now, f: f, r: f.newRetention()}
 }
 
 // look runs retention as if its turn had come.
 func (r *retentionRig) look() {
 	r.t.Helper()
-	clear(r.r.next)
-	if err := r.r.run(r.t.Context()); err != nil {
+	r.r.Reschedule()
+	if err := r.r.Run(r.t.Context()); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -70,7 +73,7 @@ func (r *retentionRig) starts(t *catalog.Table) (starts []log.Offset) {
 
 func (r *retentionRig) verify() {
 	r.t.Helper()
-	rows, diffs, err := materializer.Verify(r.t.Context(), r.view(), NewHistory(r.view(), r.ledger, r.store()), io.Discard)
+	rows, diffs, err := materializer.Verify(r.t.Context(), r.view(), history.New(r.view(), r.ledger, r.store()), io.Discard)
 	if err != nil || len(diffs) > 0 || rows == 0 {
 		r.t.Fatalf("verify: %d rows, %+v, %v", rows, diffs, err)
 	}
@@ -109,33 +112,6 @@ func TestRetentionByAge(t *testing.T) {
 	written := r.mu.index
 	if r.look(); r.mu.index != written {
 		t.Error("retention writes although nothing is to be done")
-	}
-}
-
-func TestRetentionOptions(t *testing.T) {
-	t.Parallel()
-	const hour = limit.Duration(time.Hour)
-	ofServer := limit.Retention{Age: hour, Bytes: 5000}
-	unlimited := limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}
-	for _, c := range []struct {
-		name    string
-		options catalog.TableOptions
-		kind    catalog.TableKind
-		want    limit.Retention
-	}{
-		{"the server's", catalog.TableOptions{}, catalog.Shared, ofServer},
-		{"the table's", catalog.TableOptions{Retention: limit.Retention{Age: 60e9, Bytes: 7}}, catalog.Shared, limit.Retention{Age: 60e9, Bytes: 7}},
-		{"unlimited", catalog.TableOptions{Retention: unlimited}, catalog.Shared, unlimited},
-		{"a TTL", catalog.TableOptions{TTL: 1e9}, catalog.Stream, limit.Retention{Age: 1e9, Bytes: 5000}},
-		{"a long TTL", catalog.TableOptions{TTL: 2 * hour}, catalog.Stream, ofServer},
-		{"a TTL, else unlimited", catalog.TableOptions{TTL: 2 * hour, Retention: unlimited}, catalog.Stream, limit.Retention{Age: 2 * hour, Bytes: limit.Unlimited}},
-		{"a TTL of no stream", catalog.TableOptions{TTL: 1e9}, catalog.Shared, ofServer},
-	} {
-		r := retention{flusher: &Flusher{options: Options{Retention: ofServer, Held: func(int64) bool { return false }}}}
-		table := &catalog.Table{ID: catalog.FirstUserTable, Kind: c.kind, Options: c.options}
-		if got := r.limits(table); got != c.want {
-			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
-		}
 	}
 }
 
@@ -313,7 +289,7 @@ func TestExpiryFencesFlushes(t *testing.T) {
 	r.mustWrite(m)
 	r.flush(r.f, table)
 	r.mustWrite(m)
-	stale, err := r.f.fenceBatch(table.ID) // built as a commit is
+	stale, err := manifest.Fence(r.view(), table) // built as a commit is
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -336,7 +312,7 @@ func TestDroppedTableForgetsItsStarts(t *testing.T) {
 		t.Fatalf("the log starts at %v", r.starts(table))
 	}
 	r.drop(table)
-	if err := r.f.forgetDropped(t.Context()); err != nil {
+	if err := r.f.garbage.ForgetDropped(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if s, err := r.view().Start(log.Partition{Table: table.ID}); err != nil || s.Offset != 0 {

@@ -11,6 +11,8 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/history"
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
@@ -83,23 +85,23 @@ func (r *rig) withFlusher(do func(f *Flusher)) {
 }
 
 // flush flushes t and expects it to complete.
-func (r *rig) flush(f *Flusher, t *catalog.Table) Status {
+func (r *rig) flush(f *Flusher, t *catalog.Table) job.Status {
 	r.t.Helper()
 	s, err := flushAndWait(r.t, f, t)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	if s.State != Completed {
+	if s.State != job.Completed {
 		r.t.Fatalf("job ended as %+v", s)
 	}
 	return s
 }
 
-func flushAndWait(t testing.TB, f *Flusher, table *catalog.Table) (Status, error) {
+func flushAndWait(t testing.TB, f *Flusher, table *catalog.Table) (job.Status, error) {
 	ctx := shortContext(t)
 	id, err := f.Flush(ctx, table)
 	if err != nil {
-		return Status{}, err
+		return job.Status{}, err
 	}
 	return f.Wait(ctx, id)
 }
@@ -198,7 +200,7 @@ func (r *rig) check(t *catalog.Table) *manifest.Manifest {
 	r.t.Helper()
 	v := r.view()
 	m := r.manifest(t)
-	h := NewHistory(v, r.ledger, r.store())
+	h := history.New(v, r.ledger, r.store())
 	for p := range t.Partitions {
 		part := log.PartitionID(p)
 		end, err := v.End(log.Partition{Table: t.ID, ID: part})

@@ -7,12 +7,17 @@ import (
 	"fmt"
 	"time"
 
+	"kalamlog.dev/kalam/flusher/compact"
+	"kalamlog.dev/kalam/flusher/history"
+	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/flusher/job"
+	"kalamlog.dev/kalam/flusher/retention"
+	"kalamlog.dev/kalam/internal/concurrent/leader"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 // scheduler starts flushes: a table is due with Options.Rows unflushed changes, with Options.Bytes
@@ -20,6 +25,7 @@ import (
 // tables and old jobs, and runs retention.
 type scheduler struct {
 	flusher *Flusher
+	node    *host.Node
 	started int                       // jobs since the old ones were removed
 	pruned  time.Time                 // when they were, with the old entries of the audit log
 	waiting map[log.TableID]time.Time // since when a table has unflushed changes, as far as seen
@@ -30,9 +36,9 @@ type scheduler struct {
 	// they end there nothing of the table needs to be read
 	idle map[log.TableID]log.Offset
 
-	retention   *retention
-	snapshots   snapshotExpiry
-	compactions map[log.TableID]compactionCheck
+	retention   *retention.Enforcer
+	pruner      *retention.Pruner
+	compactions compact.Schedule
 }
 
 // The scheduler looks for old jobs after pruneEvery new ones, and for them and old entries of the
@@ -43,67 +49,120 @@ const (
 )
 
 func newScheduler(f *Flusher) *scheduler {
-	return &scheduler{flusher: f, waiting: map[log.TableID]time.Time{}, retention: newRetention(f)}
+	pruner := &retention.Pruner{Node: f.node, KeepJobs: f.options.KeepJobs, AuditAge: f.options.AuditAge, AuditRows: f.options.AuditRows}
+	return &scheduler{flusher: f, node: f.node, retention: f.newRetention(), pruner: pruner}
+}
+
+// lead runs while the Flusher is open. When this node becomes the leader, it first cleans up after
+// other leaders. It retries the cleanup until it succeeds, because orphaned files could otherwise
+// accumulate after a single error. It then allows jobs to run and starts those that are due.
+func (f *Flusher) lead(life context.Context) {
+	s := newScheduler(f)
+	leader.Loop{
+		Leads:   f.node.Leads,
+		Recover: s.recoverOnce,
+		Step: func(ctx context.Context) bool {
+			s.tick(ctx)
+			return true
+		},
+		Interval:      f.options.CheckInterval, // negative: no scheduler
+		RetryInterval: host.LeadInterval,
+	}.Run(life)
+}
+
+// recoverOnce calls recover and reports whether it has succeeded.
+func (s *scheduler) recoverOnce(life context.Context) bool {
+	err := s.recover(life)
+	if err == nil && !s.hasRecovered() {
+		close(s.flusher.recovered)
+	} else if err != nil && life.Err() == nil {
+		s.node.Logger.Error("recovery of the flusher failed, trying again", "error", err)
+	}
+	return err == nil
+}
+
+// recover cleans up after an earlier run of this node and after other leaders.
+func (s *scheduler) recover(ctx context.Context) error {
+	if err := s.flusher.garbage.ForgetDropped(ctx); err != nil {
+		return fmt.Errorf("forget dropped tables: %w", err)
+	}
+	// Once jobs of this node have run, a file that no manifest names may be one that is being
+	// written.
+	if !s.hasRecovered() {
+		if err := s.flusher.garbage.RemoveOrphans(ctx); err != nil {
+			return fmt.Errorf("remove orphaned data files: %w", err)
+		}
+	}
+	if err := s.flusher.jobs.Redo(ctx); err != nil {
+		return fmt.Errorf("redo interrupted jobs: %w", err)
+	}
+	return s.pruner.Prune(ctx)
+}
+
+func (s *scheduler) hasRecovered() bool {
+	select {
+	case <-s.flusher.recovered:
+		return true
+	default:
+		return false
+	}
 }
 
 // tick starts what is due.
 func (s *scheduler) tick(life context.Context) {
-	if err := errors.Join(s.snapshots.run(life, s.flusher), s.check(life), s.flusher.redoJobs(life)); err != nil && life.Err() == nil {
-		s.flusher.options.Logger.Error("check for tables to flush failed", "error", err)
+	if err := errors.Join(s.pruner.ExpireSnapshots(life), s.check(life), s.flusher.jobs.Redo(life)); err != nil && life.Err() == nil {
+		s.node.Logger.Error("check for tables to flush failed", "error", err)
 	}
 }
 
 // check starts the flushes that are due. While the disk is full, they could only fail: then it
 // only frees space.
 func (s *scheduler) check(ctx context.Context) error {
-	due, version, err := s.due()
+	var version uint64
+	due, err := host.Read(s.node, func(v *materializer.View) ([]*catalog.Table, error) {
+		version = v.Catalog().Version()
+		return s.due(v)
+	})
 	if err != nil {
 		return err
 	}
 	// A flush can commit after its table was dropped.
-	commits := s.end(s.flusher.options.State.Catalog().TableByID(catalog.SystemFlushed))
+	commits := s.end(s.node.State.Catalog().TableByID(catalog.SystemFlushed))
 	if version != s.catalog || commits != s.commits {
-		if err := s.flusher.forgetDropped(ctx); err != nil {
+		if err := s.flusher.garbage.ForgetDropped(ctx); err != nil {
 			return fmt.Errorf("forget dropped tables: %w", err)
 		}
 		s.catalog, s.commits = version, commits
 	}
-	s.flusher.recordLateEnds(ctx)
-	if full := s.flusher.full(); full || s.flusher.starved.Load() {
-		more, err := s.retention.relieve(ctx)
-		if s.flusher.starved.Store(more); err != nil || full || more {
+	s.flusher.jobs.RecordLateEnds(ctx)
+	if full := s.node.Full(); full || s.flusher.starved.Load() {
+		more, err := s.retention.Relieve(ctx)
+		s.flusher.starved.Store(more)
+		if err != nil || full || more {
 			return err
 		}
 	}
 	for _, t := range due {
-		if _, err := s.flusher.start(ctx, startJob{kind: kindFlush, table: t, aside: true}); err != nil {
+		if _, err := s.flusher.jobs.Start(ctx, job.Request{Kind: job.Flush, Table: t, Background: true}); err != nil {
 			return fmt.Errorf("flush %s: %w", t.QualifiedName(), err)
 		}
 		delete(s.waiting, t.ID)
 		s.started++
 	}
-	if err := errors.Join(s.retention.run(ctx), s.startCompactions(ctx)); err != nil {
+	if err := errors.Join(s.retention.Run(ctx), s.startCompactions(ctx)); err != nil {
 		return err
 	}
-	now := s.flusher.options.Clock.Now()
+	now := s.node.Clock.Now()
 	pause := min(time.Duration(s.flusher.options.AuditAge/10), longestKept)
 	if s.started < pruneEvery && !clock.Elapsed(s.pruned, now, pause) {
 		return nil
 	}
 	s.started, s.pruned = 0, now
-	return s.flusher.prune(ctx)
+	return s.pruner.Prune(ctx)
 }
 
-// full reports whether there is no space to flush.
-func (f *Flusher) full() bool { return f.options.Room() != nil }
-
-// due lists the tables to flush and tells the catalog's version.
-func (s *scheduler) due() (due []*catalog.Table, cat uint64, err error) {
-	v, err := s.flusher.options.State.View()
-	if err != nil {
-		return nil, 0, fmt.Errorf("open view: %w", err)
-	}
-	defer closeView(v, &err)
+// due lists the tables to flush.
+func (s *scheduler) due(v *materializer.View) (due []*catalog.Table, err error) {
 	seen, before := map[log.TableID]time.Time{}, s.idle
 	s.idle = map[log.TableID]log.Offset{}
 	for _, t := range v.Catalog().AllTables() {
@@ -116,92 +175,61 @@ func (s *scheduler) due() (due []*catalog.Table, cat uint64, err error) {
 		}
 		yes, err := s.isDue(v, t, seen)
 		if err != nil {
-			return nil, 0, err
+			return nil, err
 		}
 		if yes {
 			due = append(due, t)
 		}
 	}
 	s.waiting = seen
-	return due, v.Catalog().Version(), nil
+	return due, nil
 }
 
 // end adds up where the partitions of t end in the log.
 func (s *scheduler) end(t *catalog.Table) (sum log.Offset) {
 	for i := range t.Partitions {
-		sum += s.flusher.options.Log.End(log.Partition{Table: t.ID, ID: log.PartitionID(i)})
+		sum += s.node.Log.End(log.Partition{Table: t.ID, ID: log.PartitionID(i)})
 	}
 	return sum
 }
 
 func (s *scheduler) isDue(v *materializer.View, t *catalog.Table, seen map[log.TableID]time.Time) (bool, error) {
-	u, err := s.unflushed(v, t)
-	if err == nil && u.rows == 0 {
-		s.idle[t.ID] = u.end
+	b, err := readBacklog(v, t, nil)
+	if err == nil && b.total == 0 {
+		s.idle[t.ID] = b.end
 	}
-	if err != nil || u.rows == 0 {
+	if err != nil || b.total == 0 {
 		return false, err
 	}
 	o := &s.flusher.options
-	now := o.Clock.Now()
+	now := s.node.Clock.Now()
 	since, ok := s.waiting[t.ID]
 	if !ok {
 		since = now
 	}
 	seen[t.ID] = since
 	switch {
-	case u.rows >= int64(cmp.Or(t.Options.FlushRows, o.Rows)),
-		clock.Elapsed(since, now, min(time.Duration(o.Interval), compactionDelay(t))),
-		clock.Elapsed(since, now, time.Duration(historyOf(t))): // only flushed rows can leave the history
+	case b.total >= int64(cmp.Or(t.Options.FlushRows, o.Rows)),
+		clock.Elapsed(since, now, min(time.Duration(o.Interval), retention.CompactionDelay(t))),
+		clock.Elapsed(since, now, time.Duration(history.Age(t))): // only flushed rows can leave the history
 		return true, nil
 	case o.Bytes == limit.Unlimited: // the log need not be read
 		return false, nil
 	}
-	size, err := u.bytes(o.Log)
+	size, err := b.bytes(s.node.Log)
 	return size >= int64(o.Bytes), err
 }
 
-// unflushed is what of a table is only in the log.
-type unflushed struct {
-	rows  int64
-	end   log.Offset    // of all partitions together
-	first log.Partition // one with unflushed changes
-	from  log.Offset
-}
-
-func (s *scheduler) unflushed(v *materializer.View, t *catalog.Table) (unflushed, error) {
-	var u unflushed
-	ends, err := manifest.Ends(v, t)
-	if err != nil {
-		return u, err
-	}
-	for i := range t.Partitions {
-		p := log.Partition{Table: t.ID, ID: log.PartitionID(i)}
-		end, err := v.End(p)
-		if err != nil {
-			return u, fmt.Errorf("read end of partition %d of %s: %w", i, t.QualifiedName(), err)
+// startCompactions starts the compactions that are due.
+func (s *scheduler) startCompactions(ctx context.Context) error {
+	due, err := host.Read(s.node, func(v *materializer.View) ([]*catalog.Table, error) {
+		return s.flusher.compactor.Due(ctx, v, &s.compactions)
+	})
+	for _, t := range due {
+		if _, err := s.flusher.jobs.Start(ctx, job.Request{Kind: job.Compact, Table: t, Background: true}); err != nil {
+			return fmt.Errorf("compact %s: %w", t.QualifiedName(), err)
 		}
-		u.end += end
-		if from := ends[p.ID]; end > from {
-			u.rows += int64(end - from)
-			u.first, u.from = p, from
-		}
+		s.started++
 	}
-	return u, nil
-}
-
-// sampleBytes is how much of the log bytes looks at.
-const sampleBytes = 64 << 10
-
-// bytes estimates the size from the first changes of one partition.
-func (u unflushed) bytes(l Log) (int64, error) {
-	records, err := l.Read(u.first, u.from, sampleBytes)
-	if err != nil {
-		return 0, fmt.Errorf("read log: %w", err)
-	}
-	sum := int64(0)
-	for _, r := range records {
-		sum += int64(len(r.Data))
-	}
-	return sum * u.rows / max(int64(len(records)), 1), nil
+	return err
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -28,7 +30,7 @@ func TestDue(t *testing.T) {
 		s := newScheduler(f)
 		due := func() int {
 			t.Helper()
-			tables, _, err := s.due()
+			tables, err := host.Read(f.node, s.due)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -83,7 +85,7 @@ func TestChecksPassOverIdleTables(t *testing.T) {
 	r.withFlusher(func(f *Flusher) {
 		s := newScheduler(f)
 		check := func() {
-			if due, _, err := s.due(); err != nil || len(due) > 0 {
+			if due, err := host.Read(f.node, s.due); err != nil || len(due) > 0 {
 				t.Errorf("%d tables are due, %v", len(due), err)
 			}
 		}
@@ -103,7 +105,7 @@ func TestTableOptionSetsTheRows(t *testing.T) {
 	table := r.createTable(def)
 	r.withFlusher(func(f *Flusher) {
 		for n, want := range []int{0, 0, 1} {
-			if due, _, err := newScheduler(f).due(); err != nil || len(due) != want {
+			if due, err := host.Read(f.node, newScheduler(f).due); err != nil || len(due) != want {
 				t.Errorf("with %d changes %d tables are due, %v", n, len(due), err)
 			}
 			r.mustWrite(person(r, table, "ada", int64(n)))
@@ -133,7 +135,7 @@ func flushNumber(t *testing.T, r *rig, table *catalog.Table) int64 {
 	t.Helper()
 	jobs := r.jobs()
 	for _, s := range jobs {
-		if s.State == Completed {
+		if s.State == job.Completed {
 			return r.manifest(table).Flush
 		}
 	}

@@ -77,7 +77,7 @@ func (c *snapshotCrash) run(do func()) {
 
 // collect removes the expired snapshots and their files.
 func (c *snapshotCrash) collect(ctx context.Context) error {
-	err := errors.Join(new(snapshotExpiry).run(ctx, c.f), c.f.removeObsolete())
+	err := errors.Join(newScheduler(c.f).pruner.ExpireSnapshots(ctx), c.f.garbage.RemoveObsolete())
 	if err != nil || c.bucket == nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/flusher/lake"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -131,7 +132,7 @@ func (r *lakeRig) snapshots() []*manifest.Snapshot {
 func (r *lakeRig) expire(after time.Duration, left int) {
 	r.t.Helper()
 	r.clock.Move(after)
-	if err := new(snapshotExpiry).run(r.t.Context(), r.f); err != nil || len(r.snapshots()) != left {
+	if err := newScheduler(r.f).pruner.ExpireSnapshots(r.t.Context()); err != nil || len(r.snapshots()) != left {
 		r.t.Fatalf("%d snapshots are left, want %d: %v", len(r.snapshots()), left, err)
 	}
 }
@@ -165,10 +166,8 @@ func TestPartialFlushIsNotPublished(t *testing.T) {
 	r := newLakeRig(t, nil)
 	r.load()
 	r.scribble(r.rng, r.people, 40)
-	j, err := ask(t.Context(), r.f, func(reply chan<- *job) message {
-		return startJob{kind: kindFlush, table: r.people, slice: bounds{0: r.End(log.Partition{Table: r.people.ID})}, reply: reply}
-	})
-	if err != nil || r.f.await(t.Context(), j) != nil || len(r.load()) != 1 {
+	j, err := r.f.jobs.Submit(t.Context(), job.Request{Kind: job.Flush, Table: r.people, Slice: job.Slice{0: r.End(log.Partition{Table: r.people.ID})}})
+	if err != nil || j.Await(t.Context()) != nil || len(r.load()) != 1 {
 		t.Fatalf("%d snapshots, %v", len(r.snapshots()), err)
 	}
 	r.expire(2*snapshotAge, 0)
@@ -233,17 +232,17 @@ func TestSnapshotsExpire(t *testing.T) {
 func TestReaderWaitsAfterFailedCompaction(t *testing.T) {
 	t.Parallel()
 	r := newLakeRig(t, nil)
-	failed := Status{
-		ID: newJobID(kindCompact, r.clock), Kind: kindCompact, Namespace: r.people.Namespace, Table: r.people.Name,
-		State: Failed, Finished: r.clock.Now().UnixMicro(),
+	failed := job.Status{
+		ID: job.NewID(job.Compact, r.clock), Kind: job.Compact, Namespace: r.people.Namespace, Table: r.people.Name,
+		State: job.Failed, Finished: r.clock.Now().UnixMicro(),
 	}
-	if err := r.f.record(t.Context(), &failed); err != nil {
+	if err := job.Record(t.Context(), r.f.node, &failed); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.f.CompactForReader(t.Context(), r.people); !problem.Is(err, problem.NotReady) {
 		t.Errorf("after a failure: %v", err)
 	}
-	r.clock.Move(compactionRetry)
+	r.clock.Move(10 * time.Minute) // until a failed compaction is retried
 	if id, err := r.f.CompactForReader(t.Context(), r.people); id != "" || err != nil {
 		t.Errorf("for files that need no rewrite: job %q, %v", id, err)
 	}

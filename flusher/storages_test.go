@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/s3test"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -141,7 +142,7 @@ func TestStorage(t *testing.T) {
 		more = false
 		t.Run(fmt.Sprint("crash of purge at ", n), func(t *testing.T) { more = crashRemotePurgeAt(t, server, n) })
 	}
-	for _, kind := range []string{kindFlush, kindCompact} {
+	for _, kind := range []string{job.Flush, job.Compact} {
 		for n, more := 0, true; more && !t.Failed(); n += *stride {
 			more = false
 			t.Run(fmt.Sprint("crash of ", kind, " at ", n), func(t *testing.T) { more = crashRemoteAt(t, server, kind, n) })
@@ -159,7 +160,7 @@ func TestStorage(t *testing.T) {
 func crashRemoteAt(t *testing.T, server *s3test.Server, kind string, n int) bool {
 	mem, broken, rng := vfs.NewCrashableMem(), &fault{left: -1, crash: true}, rand.New(rand.NewPCG(1, 2))
 	r := newRemoteRig(t, server, errorfs.Wrap(mem, broken), func(o *Options) {
-		if o.Writer = (faultyWriter{o.Writer, broken}); kind == kindCompact {
+		if o.Writer = (faultyWriter{o.Writer, broken}); kind == job.Compact {
 			smallFiles(o)
 		}
 	})
@@ -176,7 +177,7 @@ func crashRemoteAt(t *testing.T, server *s3test.Server, kind string, n int) bool
 	r.withFlusher(func(f *Flusher) {
 		r.scribble(rng, r.people, 30)
 		r.flush(f, r.people)
-		if r.scribble(rng, r.people, 30); kind == kindFlush {
+		if r.scribble(rng, r.people, 30); kind == job.Flush {
 			broken.left = n
 			_, _ = flushAndWait(t, f, r.people)
 			return
@@ -204,7 +205,7 @@ func outageAt(t *testing.T, server *s3test.Server, kind string, fault s3test.Fau
 	r.withFlusher(func(f *Flusher) {
 		r.scribble(rng, r.people, 30)
 		r.flush(f, r.people)
-		if r.scribble(rng, r.people, 30); kind == kindCompact {
+		if r.scribble(rng, r.people, 30); kind == job.Compact {
 			r.flush(f, r.people)
 		}
 		if err := mem.RemoveAll("cache/data"); err != nil {
@@ -220,7 +221,7 @@ func outageAt(t *testing.T, server *s3test.Server, kind string, fault s3test.Fau
 			}
 			return fault
 		})
-		if kind == kindFlush {
+		if kind == job.Flush {
 			_, _ = flushAndWait(t, f, r.people)
 		} else {
 			_, _ = r.compact(f, r.people)
@@ -317,7 +318,7 @@ func testPins(r *rig, table *catalog.Table, settle func()) {
 		r.mustWrite(b.Mutations...)
 	}
 	want := func(f *Flusher, n int) {
-		removal := f.removeObsolete()
+		removal := f.garbage.RemoveObsolete()
 		settle()
 		if paths, err := r.store().List(""); len(paths) != n {
 			r.t.Fatalf("the store has %v (%v, %v), want %d files", paths, removal, err, n)

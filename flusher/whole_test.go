@@ -13,6 +13,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/history"
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
@@ -101,7 +103,7 @@ func TestWholeWay(t *testing.T) {
 	}
 	defer writers.Wait()
 	for range 3 {
-		if s, err := flushAndWait(t, n.flusher, created); err != nil || s.State != Completed {
+		if s, err := flushAndWait(t, n.flusher, created); err != nil || s.State != job.Completed {
 			t.Fatalf("%+v, %v", s, err)
 		}
 	}
@@ -111,7 +113,7 @@ func TestWholeWay(t *testing.T) {
 	n = openNode(t, dir)
 	defer n.close()
 	table := n.m.Catalog().TableByID(created.ID)
-	if s, err := flushAndWait(t, n.flusher, table); err != nil || s.State != Completed {
+	if s, err := flushAndWait(t, n.flusher, table); err != nil || s.State != job.Completed {
 		t.Fatalf("%+v, %v", s, err)
 	}
 	v, err := n.m.View()
@@ -119,7 +121,7 @@ func TestWholeWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer v.Close()
-	if _, diffs, err := materializer.Verify(t.Context(), v, NewHistory(v, n.log, n.flusher.options.Store), nil); err != nil || len(diffs) > 0 {
+	if _, diffs, err := materializer.Verify(t.Context(), v, history.New(v, n.log, n.flusher.options.Store), nil); err != nil || len(diffs) > 0 {
 		t.Errorf("verify: %v, %v", diffs, err)
 	}
 	want, got := n.currentRows(v, table), duckDBRows(t, dir)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/flusher/history"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -163,7 +163,7 @@ func (s *stack) verifyAll() string {
 	defer v.Close()
 	files := objstore.NewDir(vfs.Default, s.dir)
 	var progress strings.Builder
-	_, diffs, err := materializer.Verify(context.Background(), v, flusher.NewHistory(v, s.log, files), &progress)
+	_, diffs, err := materializer.Verify(context.Background(), v, history.New(v, s.log, files), &progress)
 	if s.must(err); len(diffs) > 0 {
 		s.Fatalf("verify: %+v", diffs)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/flusher/purge"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -52,7 +53,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 	return nil
 }
 
-// purgeHost implements flusher.PurgeHost. A new kind of file that can hold rows must be erased in
+// purgeHost implements purge.Cluster. A new kind of file that can hold rows must be erased in
 // EraseHere.
 type purgeHost struct {
 	*log.Log
@@ -64,11 +65,11 @@ type purgeHost struct {
 	store, raft log.Position
 }
 
-func (h *purgeHost) EraseEverywhere(ctx context.Context, e flusher.Erasure) error {
+func (h *purgeHost) EraseEverywhere(ctx context.Context, e purge.Erasure) error {
 	return h.server.cluster.EraseEverywhere(ctx, e)
 }
 
-func (h *purgeHost) EraseHere(ctx context.Context, e flusher.Erasure, dataFiles func() error) error {
+func (h *purgeHost) EraseHere(ctx context.Context, e purge.Erasure, dataFiles func() error) error {
 	at, err := log.ParsePosition(e.Position)
 	if err != nil {
 		return err
@@ -102,7 +103,7 @@ func (h *purgeHost) eraseOnce(erased *log.Position, at log.Position, erase func(
 	return err
 }
 
-func (h *purgeHost) eraseSegments(ctx context.Context, e flusher.Erasure) error {
+func (h *purgeHost) eraseSegments(ctx context.Context, e purge.Erasure) error {
 	before := map[log.Partition]log.Offset{}
 	for id, offsets := range e.Before {
 		for p, offset := range offsets {

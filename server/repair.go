@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/autorepair"
+	"kalamlog.dev/kalam/flusher/repair"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -58,17 +58,17 @@ func (s fileRepairs) repairWithOwnCopies(ctx context.Context, t *catalog.Table) 
 }
 
 // restore implements flusher.Options.RestoreFile.
-func (s fileRepairs) restore(ctx context.Context, f manifest.File) (flusher.FileState, error) {
+func (s fileRepairs) restore(ctx context.Context, f manifest.File) (repair.FileState, error) {
 	if intact, err := s.store.Restore(ctx, &f); intact || err != nil {
-		return flusher.FileIntact, err
+		return repair.FileIntact, err
 	}
-	if state := s.cluster.Files().Recover(ctx, f); state != flusher.FileIntact {
+	if state := s.cluster.Files().Recover(ctx, f); state != repair.FileIntact {
 		return state, context.Cause(ctx)
 	}
 	if intact, err := s.store.Restore(ctx, &f); !intact {
-		return flusher.FileUnreachable, err
+		return repair.FileUnreachable, err
 	}
-	return flusher.FileIntact, nil
+	return repair.FileIntact, nil
 }
 
 // repairNow waits for the repair of the table of a file, and then restores this node's own copy.
@@ -79,7 +79,7 @@ func (s fileRepairs) repairNow(ctx context.Context, f manifest.File) (err error)
 	if s.tableOf(f.Path) == nil {
 		return nil
 	}
-	if state, failed := s.restore(ctx, f); state == flusher.FileIntact {
+	if state, failed := s.restore(ctx, f); state == repair.FileIntact {
 		return failed
 	}
 	return err

@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/cluster/compare"
-	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/autorepair"
+	"kalamlog.dev/kalam/flusher/history"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -59,9 +59,9 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 		return v, err
 	}
 	defer func() { err = errors.Join(err, store.Close(), os.RemoveAll(scratchCache(c))) }()
-	history := flusher.NewHistory(view, core.log, store)
+	changes := history.New(view, core.log, store)
 	v.Position = view.Position()
-	v.Rows, v.Differences, err = materializer.Verify(ctx, view, history, progress)
+	v.Rows, v.Differences, err = materializer.Verify(ctx, view, changes, progress)
 	if missing, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(missing.Path, ".parquet") {
 		err = fmt.Errorf("%w; %s", err, missingFileHint)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -74,10 +75,10 @@ func (r *replayRig) change(batches, width int) {
 	}
 }
 
-func (r *replayRig) run(job func(context.Context, *catalog.Table) (string, error)) {
-	id, err := job(testContext(r.t), r.table)
+func (r *replayRig) run(start func(context.Context, *catalog.Table) (string, error)) {
+	id, err := start(testContext(r.t), r.table)
 	r.must(err)
-	if status, err := r.flusher.Wait(testContext(r.t), id); err != nil || status.State != flusher.Completed {
+	if status, err := r.flusher.Wait(testContext(r.t), id); err != nil || status.State != job.Completed {
 		r.t.Fatal(status, err)
 	}
 }

@@ -30,11 +30,11 @@ var readsErrorText = map[string]string{
 	"query/parse.asWritten":                  "pg_query",
 
 	// Texts for which earlier releases store or send no other field.
-	"flusher.checkEarlierCompactions": "system.jobs",
-	"materializer/matview.Cause":      "the stored status of a view",
-	"link.forgetIfLost":               "a server of any release",
-	"link.areLate":                    "a server of any release",
-	"cmd/internal/shell.send":         "a server of any release",
+	"flusher/compact.checkEarlierCompactions": "system.jobs",
+	"materializer/matview.Cause":              "the stored status of a view",
+	"link.forgetIfLost":                       "a server of any release",
+	"link.areLate":                            "a server of any release",
+	"cmd/internal/shell.send":                 "a server of any release",
 
 	// These only shorten what is logged or printed.
 	"api/http/response.Describe": "any error",

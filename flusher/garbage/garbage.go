@@ -1,0 +1,221 @@
+// Package garbage deletes the data files that no manifest names: replaced and expired files, the
+// orphans of interrupted jobs, and the files of dropped tables.
+package garbage
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// Collector deletes data files. It is safe for concurrent use.
+type Collector struct {
+	node  *host.Node
+	grace time.Duration
+
+	// No manifest names the obsolete files, but a query that began earlier may still read them. The
+	// next start removes those that are left when the process ends.
+	mu       sync.Mutex
+	obsolete []obsoleteFile // oldest first
+}
+
+// New returns a Collector that keeps obsolete files for grace, unless that is negative.
+func New(n *host.Node, grace time.Duration) *Collector { return &Collector{node: n, grace: grace} }
+
+type obsoleteFile struct {
+	path  string
+	since time.Time
+}
+
+// MarkObsolete schedules the removal of files after the grace period.
+func (g *Collector) MarkObsolete(files []manifest.File) {
+	since := g.node.Clock.Now()
+	g.mu.Lock()
+	for i := range files {
+		g.obsolete = append(g.obsolete, obsoleteFile{path: files[i].Path, since: since})
+	}
+	g.mu.Unlock()
+	if g.grace < 0 {
+		if err := g.RemoveObsolete(); err != nil {
+			g.node.Logger.Warn("data files without use not removed", "error", err)
+		}
+	}
+}
+
+// RemoveObsolete removes the obsolete files that no query and no snapshot needs.
+func (g *Collector) RemoveObsolete() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now, grace := g.node.Clock.Now(), g.grace
+	if g.node.Full() {
+		grace = min(grace, manifest.FullDiskGrace)
+	}
+	if len(g.obsolete) == 0 || !clock.Elapsed(g.obsolete[0].since, now, grace) {
+		return nil
+	}
+	pinned, err := host.Read(g.node, manifest.Pinned)
+	g.obsolete = slices.DeleteFunc(g.obsolete, func(o obsoleteFile) bool {
+		if _, ok := pinned[o.path]; ok || err != nil || !clock.Elapsed(o.since, now, grace) {
+			return false
+		}
+		err = g.node.Store.Delete(o.path)
+		return err == nil
+	})
+	if err != nil {
+		return fmt.Errorf("remove obsolete data file: %w", err)
+	}
+	return nil
+}
+
+// deferPinned marks the files that snapshots need as obsolete, and returns the others.
+func (g *Collector) deferPinned(paths []string) (others []string, err error) {
+	pinned, err := host.Read(g.node, manifest.Pinned)
+	for _, path := range paths {
+		if _, ok := pinned[path]; ok {
+			g.MarkObsolete([]manifest.File{{Path: path}})
+		} else {
+			others = append(others, path)
+		}
+	}
+	return others, err
+}
+
+// RemoveOrphans deletes the data files that no manifest names. A commit that an earlier run has
+// sent might still be on its way and name them: the tables they belong to are fenced first, so such
+// a commit is refused.
+func (g *Collector) RemoveOrphans(ctx context.Context) error {
+	paths, err := g.node.Store.List(manifest.DataFolder)
+	if err != nil {
+		return err
+	}
+	orphans, err := host.Read(g.node, func(v *materializer.View) ([]string, error) { return orphansAmong(v, paths) })
+	if err != nil || len(orphans) == 0 {
+		return err
+	}
+	fenced := map[log.TableID]bool{}
+	for _, o := range orphans {
+		if id, _ := manifest.ParsePath(o); !fenced[id] {
+			fenced[id] = true
+			if err := g.fence(ctx, id); err != nil {
+				return err
+			}
+		}
+	}
+	orphans, err = host.Read(g.node, func(v *materializer.View) ([]string, error) { return orphansAmong(v, orphans) })
+	if err != nil {
+		return err
+	}
+	if orphans, err = g.deferPinned(orphans); err != nil {
+		return err
+	}
+	if err := g.Remove(ctx, orphans); err != nil {
+		return err
+	}
+	for _, o := range orphans {
+		g.node.Logger.Info("orphaned data file removed", "path", o)
+	}
+	return nil
+}
+
+// Remove deletes data files that the state no longer names, once that state is durable.
+func (g *Collector) Remove(ctx context.Context, paths []string) error {
+	if len(paths) == 0 {
+		return nil
+	}
+	if err := g.node.Log.PrepareRemoval(ctx); err != nil {
+		return err
+	}
+	for _, p := range paths {
+		if err := g.node.Store.Delete(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// orphansAmong returns the data files that no manifest names. It omits those of tables whose creation
+// this node has not applied yet, because these cannot be fenced.
+func orphansAmong(v *materializer.View, paths []string) (orphans []string, err error) {
+	named, err := manifest.AllPaths(v)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range paths {
+		id, _ := manifest.ParsePath(p)
+		created := v.Catalog().TableByID(id) != nil || v.Catalog().WasDropped(id)
+		if _, ok := named[p]; !ok && created && manifest.IsDataFile(p) {
+			orphans = append(orphans, p)
+		}
+	}
+	return orphans, nil
+}
+
+// fence makes commits fail that were built before it.
+func (g *Collector) fence(ctx context.Context, id log.TableID) error {
+	b, err := host.Read(g.node, func(v *materializer.View) (b *mutation.Batch, err error) {
+		if t := v.Catalog().TableByID(id); t != nil && id >= catalog.FirstUserTable {
+			b, err = manifest.Fence(v, t)
+		}
+		return b, err
+	})
+	if err != nil || b == nil {
+		return err
+	}
+	if _, err := g.node.Writer.Write(ctx, b); err != nil {
+		return fmt.Errorf("fence manifest of table %d: %w", id, err)
+	}
+	return nil
+}
+
+// ForgetDropped removes the manifests of tables that are gone, then their files.
+func (g *Collector) ForgetDropped(ctx context.Context) error {
+	var paths []string
+	batches, err := host.Read(g.node, func(v *materializer.View) (batches []*mutation.Batch, err error) {
+		batches, paths, err = dropped(v)
+		return batches, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, b := range batches {
+		if _, err := g.node.Writer.Write(ctx, b); err != nil {
+			return err
+		}
+	}
+	return g.Remove(ctx, paths)
+}
+
+func dropped(v *materializer.View) (batches []*mutation.Batch, paths []string, err error) {
+	tables, err := manifest.Tables(v)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, id := range tables {
+		if !v.Catalog().WasDropped(id) {
+			continue
+		}
+		files, err := manifest.Files(v, id)
+		if err != nil {
+			return nil, nil, err
+		}
+		for i := range files {
+			paths = append(paths, files[i].Path)
+		}
+		bs, err := manifest.Forget(v, id, manifest.DefaultBatchBytes)
+		if err != nil {
+			return nil, nil, err
+		}
+		batches = append(batches, bs...)
+	}
+	return batches, paths, nil
+}

@@ -1,0 +1,367 @@
+package purge
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/flusher/history"
+	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/flusher/job"
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// cleanState removes the selected rows and the dropped columns from the current rows, and completes the
+// selection.
+func (p *purge) cleanState(ctx context.Context) error {
+	t := p.lookUp(p.table)
+	if t == nil || t.Kind == catalog.Stream {
+		return nil
+	}
+	if err := p.deleteRows(ctx, t); err != nil {
+		return err
+	}
+	_, err := host.ReadTable(p.node, t.ID, func(v *materializer.View, t *catalog.Table) (struct{}, error) {
+		return struct{}{}, p.reencodeRows(ctx, v, t)
+	})
+	if err != nil {
+		return err
+	}
+	return p.traceViews(ctx)
+}
+
+// deleteRows deletes the selected rows that still exist, and adds their newer changes to the selection.
+func (p *purge) deleteRows(ctx context.Context, t *catalog.Table) error {
+	// Each deletion expects a version, because an unrelated row may have taken the key. Rows that have
+	// changed meanwhile are locked for the next round.
+	ctx, locks := lock.NewRetries(ctx, func() {})
+	defer locks.Release(ctx)
+	for {
+		w := &purgeWriter{purge: p, locks: locks}
+		scan, err := host.ReadTable(p.node, p.table, func(v *materializer.View, t *catalog.Table) (*changeScan, error) {
+			scan, err := p.newChangeScan(ctx, v, t)
+			for part := log.PartitionID(0); err == nil && int(part) < t.Partitions; part++ {
+				err = w.deleteCurrent(ctx, v, scan, part)
+			}
+			return scan, err
+		})
+		switch {
+		case err != nil:
+			return err
+		case w.total > 0:
+		case t.Kind == catalog.Events:
+			return w.forgetStreams(ctx, scan)
+		default:
+			return nil
+		}
+	}
+}
+
+// purgeWriter writes mutations in batches of a limited size.
+type purgeWriter struct {
+	*purge
+	locks        *lock.Retries
+	pending      []mutation.Mutation
+	bytes, total int
+}
+
+func (w *purgeWriter) add(ctx context.Context, m mutation.Mutation, size int) error {
+	const maxRows, maxBytes = 1000, 1 << 20
+	w.pending, w.bytes, w.total = append(w.pending, m), w.bytes+size, w.total+1
+	if len(w.pending) < maxRows && w.bytes < maxBytes {
+		return nil
+	}
+	return w.send(ctx)
+}
+
+func (w *purgeWriter) send(ctx context.Context) error {
+	b := &mutation.Batch{Caller: identity.Root.Name, Mutations: w.pending}
+	w.pending, w.bytes = nil, 0
+	if len(b.Mutations) == 0 {
+		return nil
+	}
+	receipt, err := w.node.Writer.Write(ctx, b)
+	var changed []lock.Claim
+	for i, m := range b.Mutations {
+		if err == nil && m.Op == mutation.Remove && !receipt.Applied[i].Done {
+			changed = append(changed, lock.Claim{Address: m.Address(), Mode: lock.Update})
+		}
+	}
+	if changed == nil {
+		return err
+	}
+	return w.locks.Lock(ctx, w.node.State.Locks(), b.Caller, func() []lock.Claim { return changed })
+}
+
+// deleteCurrent extends the selection of a partition to v, and deletes the selected rows in v.
+func (w *purgeWriter) deleteCurrent(ctx context.Context, v *materializer.View, scan *changeScan, p log.PartitionID) error {
+	t, selected := scan.Definition, w.Changes[p]
+	if selected.IsEmpty() || w.PastOnly {
+		return nil
+	}
+	err := scan.each(ctx, p, w.Ends[p], func(c *row.Change) error {
+		addSuccessor(selected, c)
+		return nil
+	})
+	w.Ends[p] = scan.ends[p]
+	if err != nil {
+		return err
+	}
+	for r, err := range v.Scan(t, p, storage.Range{}) {
+		if err == nil && selected.Contains(uint64(r.Version)) {
+			m := mutation.Mutation{
+				Op: mutation.Remove, Partition: log.Partition{Table: t.ID, ID: p}, Schema: t.Schema().Version,
+				Key: bytes.Clone(r.Key), Version: int64(r.Version), Miss: mutation.Skip,
+			}
+			err = w.add(ctx, m, len(r.Raw))
+		}
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	return w.send(ctx)
+}
+
+// forgetStreams deletes the version counters of the event streams that the purge has left empty.
+func (w *purgeWriter) forgetStreams(ctx context.Context, scan *changeScan) error {
+	for p, selected := range w.Changes {
+		if selected.IsEmpty() {
+			continue
+		}
+		err := scan.each(ctx, p, log.Offset(selected.Minimum()), func(c *row.Change) error {
+			if c.Op != row.Deleted || !selected.Contains(uint64(c.Offset)) {
+				return nil
+			}
+			m := eventstream.Forget(log.Partition{Table: w.table, ID: p}, bytes.Clone(c.Key))
+			m.Schema = scan.Definition.Schema().Version
+			return w.add(ctx, m, len(c.Key))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return w.send(ctx)
+}
+
+// removeChanges takes the selected changes out of the log and the history.
+func (p *purge) removeChanges(ctx context.Context) error {
+	t := p.lookUp(p.table)
+	if t == nil {
+		return nil
+	}
+	if !p.KeepHistory {
+		if err := p.cutAndNote(ctx, t); err != nil {
+			return err
+		}
+	}
+	if staging := p.options.Cluster.Catalog().StagingOf(t); staging != nil {
+		if err := p.cutAndNote(ctx, staging); err != nil {
+			return err
+		}
+	}
+	offsets := manifest.Offsets(p.Changes)
+	p.Changes, p.Ends = nil, nil
+	return p.removeOffsets(ctx, t, offsets)
+}
+
+// removeOffsets removes changes that have left the log from the history of t.
+func (p *purge) removeOffsets(ctx context.Context, t *catalog.Table, offsets manifest.Offsets) error {
+	if offsets.Count() == 0 {
+		return nil
+	}
+	return p.options.Locks.With(ctx, t.ID, func() error { return history.Remove(ctx, p.writePlanned, t.ID, offsets) })
+}
+
+// writePlanned writes the batches that plan builds from a new view. It skips empty ones.
+func (p *purge) writePlanned(ctx context.Context, id log.TableID, plan host.Plan) error {
+	batches, err := host.ReadTable(p.node, id, plan)
+	for _, b := range batches {
+		if err == nil && b != nil && len(b.Mutations) > 0 {
+			_, err = p.node.Writer.Write(ctx, b)
+		}
+	}
+	return err
+}
+
+// cutAndNote calls cut, and notes that the segments before the present ends have to be erased. It
+// expires the snapshots that precede the deletions.
+func (p *purge) cutAndNote(ctx context.Context, t *catalog.Table) error {
+	if _, err := p.options.Cluster.Barrier(ctx); err != nil {
+		return err
+	}
+	if p.Before == nil {
+		p.Before = map[log.TableID]map[log.PartitionID]log.Offset{}
+	}
+	p.Before[t.ID] = p.endsOf(t)
+	if err := p.cut(ctx, t); err != nil {
+		return err
+	}
+	return p.unpin(ctx, t.ID)
+}
+
+func (p *purge) endsOf(t *catalog.Table) map[log.PartitionID]log.Offset {
+	ends := map[log.PartitionID]log.Offset{}
+	for _, part := range t.LogPartitions() {
+		if end := p.node.Log.End(part); end > 0 {
+			ends[part.ID] = end
+		}
+	}
+	return ends
+}
+
+// cut flushes t and moves the start of its log to the present end. The topic in which Kafka
+// transactions stage rows is cut only up to the first open transaction.
+func (p *purge) cut(ctx context.Context, t *catalog.Table) error {
+	ends := p.endsOf(t)
+	if t.Topic != nil {
+		return p.options.Retention.TrimBatches(ctx, t)
+	}
+	if err := p.flushTo(ctx, t, ends); err != nil {
+		return err
+	}
+	if err := p.awaitReaders(ctx, t); err != nil {
+		return err
+	}
+	for id, end := range ends {
+		if err := p.keepPositions(ctx, log.Partition{Table: t.ID, ID: id}, end); err != nil {
+			return err
+		}
+	}
+	return p.writePlanned(ctx, t.ID, p.options.Retention.PlanCut(ends))
+}
+
+func (p *purge) flushTo(ctx context.Context, t *catalog.Table, ends map[log.PartitionID]log.Offset) error {
+	for {
+		flushed, err := host.ReadTable(p.node, t.ID, manifest.Ends)
+		if err != nil || !slices.ContainsFunc(t.LogPartitions(), func(part log.Partition) bool { return flushed[part.ID] < ends[part.ID] }) {
+			return err
+		}
+		if err := p.runJob(ctx, t, job.Flush); err != nil {
+			return err
+		}
+	}
+}
+
+// rewriteFiles replaces the data files that contain removed changes, or the values of a dropped or
+// converted column.
+func (p *purge) rewriteFiles(ctx context.Context) error {
+	for id := range p.Before {
+		// The first compaction may have begun before the removal. The second cannot have.
+		for i := 0; i < 2 && p.lookUp(id) != nil; i++ {
+			files, err := host.ReadTable(p.node, id, history.Read)
+			if err == nil && holdErased(files) {
+				err = p.runJob(ctx, files.Definition, job.Compact)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if err := p.unpin(ctx, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func holdErased(t *history.Table) bool {
+	outdated := outdatedSchemas(t.Definition)
+	return slices.ContainsFunc(t.Runs(), func(r manifest.Run) bool { return r.Kept < r.Rows || outdated[r.Files[0].Schema] })
+}
+
+// unpin expires the Iceberg snapshots of a table, which keep its old files and need its history.
+func (p *purge) unpin(ctx context.Context, id log.TableID) error {
+	return p.writePlanned(ctx, catalog.SystemLakeSnapshots, func(v *materializer.View, _ *catalog.Table) ([]*mutation.Batch, error) {
+		b, err := manifest.Unpin(v, id)
+		return []*mutation.Batch{b}, err
+	})
+}
+
+// outdatedSchemas returns the schema versions of t that have a column which was dropped or converted.
+func outdatedSchemas(t *catalog.Table) map[uint32]bool {
+	versions := map[uint32]bool{}
+	for _, s := range t.Versions {
+		if slices.ContainsFunc(s.Columns, func(c row.Column) bool { return t.Schema().ColumnByID(c.ID) < 0 }) {
+			versions[s.Version] = true
+		}
+	}
+	return versions
+}
+
+// reencodeRows removes the values of dropped columns from the current rows. It must precede the cut of
+// the log, because a change copies the stored row to the log.
+func (p *purge) reencodeRows(ctx context.Context, v *materializer.View, t *catalog.Table) error {
+	outdated := outdatedSchemas(t)
+	if len(outdated) == 0 || v.FeatureVersion() < feature.Safeguards {
+		return nil
+	}
+	w := &purgeWriter{purge: p}
+	for part := range log.PartitionID(t.Partitions) {
+		for r, err := range v.Scan(t, part, storage.Range{}) {
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				return err
+			}
+			version, err := row.SchemaVersion(r.Raw)
+			if err == nil && outdated[version] {
+				err = w.add(ctx, mutation.Mutation{
+					Op: mutation.Reencode, Partition: log.Partition{Table: t.ID, ID: part}, Schema: t.Schema().Version,
+					Key: bytes.Clone(r.Key), Version: mutation.AnyVersion,
+				}, len(r.Raw))
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return w.send(ctx)
+}
+
+// spanEntries limits a row of system.log_positions to about 32 KiB.
+const spanEntries = 16 << 10
+
+// keepPositions stores the Raft indexes of the changes before end that the log of a partition has, so
+// that the positions of subscribers remain valid without the log.
+func (p *purge) keepPositions(ctx context.Context, part log.Partition, end log.Offset) error {
+	span, err := host.ReadTable(p.node, part.Table, func(v *materializer.View, _ *catalog.Table) (manifest.Span, error) {
+		last, err := manifest.LastSpan(v, part)
+		if err != nil || v.FeatureVersion() < feature.Safeguards {
+			return nil, err
+		}
+		start, err := v.Start(part)
+		if last != nil && last.End().Offset > start.Offset {
+			return manifest.Span{last.End()}, err
+		}
+		return manifest.Span{start.Start}, err
+	})
+	if err != nil || span == nil {
+		return err
+	}
+	store := func() error {
+		return p.writePlanned(ctx, part.Table, func(v *materializer.View, _ *catalog.Table) ([]*mutation.Batch, error) {
+			b, err := manifest.AddSpan(v, part, span)
+			return []*mutation.Batch{b}, err
+		})
+	}
+	err = p.eachInLog(ctx, part, span.End().Offset, end, func(c *row.Change) (err error) {
+		if len(span) > spanEntries {
+			err = store()
+			span = manifest.Span{span.End()}
+		}
+		span = span.Append(c.Index)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return store()
+}
