@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // statusTimeout bounds how long a node that does not answer delays the status.
@@ -183,7 +184,7 @@ func (c *Cluster) checkNewcomer(ctx context.Context, q wire.ClusterChange) error
 // invite records n under a new replica, which the caller then adds. Its address comes first, or
 // nobody could reach it; a row whose replica is no member does no harm.
 func (c *Cluster) invite(ctx context.Context, members log.Members, n Node) (log.ReplicaID, error) {
-	n.Replica, n.State, n.Target = members.NextReplica(n.ID), invited, log.TargetOf(n.ID)
+	n.Replica, n.State, n.Target = members.NextReplica(n.ID), invited, datadir.TargetOf(n.ID)
 	return n.Replica, c.put(ctx, n, useReserve)
 }
 

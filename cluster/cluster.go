@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -212,7 +213,7 @@ func (c *Cluster) identify(ctx context.Context) error {
 	if c.o.Net != nil {
 		c.o.Contacts.announce(stateOf(c.o.Identity)) // it is not founding any more
 	}
-	return log.WriteIdentity(c.o.Dir, c.o.Identity)
+	return datadir.WriteIdentity(c.o.Dir, c.o.Identity)
 }
 
 // name proposes an id. Of several nodes that do the first wins.

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // Contacts exchanges a State with the other nodes every second, from the moment that the listener
@@ -158,7 +159,7 @@ func (c *Contacts) started() {
 func (c *Contacts) targets() []string {
 	self, all := c.self.Load(), c.book.All()
 	delete(all, self.Target)
-	delete(all, log.TargetOf(self.Node))
+	delete(all, datadir.TargetOf(self.Node))
 	return slices.Sorted(maps.Keys(all))
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/readiness"
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // contactsOf starts a node that announces self, and returns its address.
@@ -16,7 +16,7 @@ func contactsOf(t *testing.T, self State) (*Contacts, string) {
 	n, address := openNet(t, book, self.Node)
 	c := NewContacts(n, book, address, slog.New(slog.DiscardHandler))
 	t.Cleanup(c.Close)
-	self.Target = log.TargetOf(self.Node)
+	self.Target = datadir.TargetOf(self.Node)
 	c.announce(self)
 	return c, address
 }

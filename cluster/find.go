@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // FindOptions configures Find.
@@ -48,7 +49,7 @@ func Find(ctx context.Context, s FindOptions) (log.Identity, error) {
 	if s.Contacts != nil {
 		s.Contacts.waiting.Store(s.NotReady)
 	}
-	id, err := log.ReadIdentity(s.Dir)
+	id, err := datadir.ReadIdentity(s.Dir)
 	switch {
 	case err == nil:
 		if err := s.confirm(ctx, id); err != nil {
@@ -61,7 +62,7 @@ func Find(ctx context.Context, s FindOptions) (log.Identity, error) {
 	if id, err = s.search(ctx); err != nil {
 		return log.Identity{}, err
 	}
-	if err := log.WriteIdentity(s.Dir, id); err != nil {
+	if err := datadir.WriteIdentity(s.Dir, id); err != nil {
 		return log.Identity{}, err
 	}
 	if s.Net != nil {
@@ -164,7 +165,7 @@ func (s FindOptions) confirmFounder(id log.Identity, place *Place) error {
 func (s FindOptions) search(ctx context.Context) (log.Identity, error) {
 	try := s.tryAlone
 	if s.Net != nil {
-		s.Contacts.announce(State{Node: s.Node, Target: log.TargetOf(s.Node), First: s.first(), Groups: s.Groups})
+		s.Contacts.announce(State{Node: s.Node, Target: datadir.TargetOf(s.Node), First: s.first(), Groups: s.Groups})
 		listened, stop := context.WithTimeout(context.WithoutCancel(ctx), s.listenTime())
 		defer stop()
 		try = func() (log.Identity, string, error) { return s.try(ctx, listened.Done()) }
@@ -220,7 +221,7 @@ func (s FindOptions) join(ctx context.Context) (id log.Identity, why string, err
 	for target, address := range place.Addresses {
 		s.Book.Set(target, address)
 	}
-	id = log.JoiningIdentity(place.Replica, place.Cluster)
+	id = datadir.JoiningIdentity(place.Replica, place.Cluster)
 	id.Voter, id.Groups = place.Voter, place.Groups
 	return id, "", nil
 }

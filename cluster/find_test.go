@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // member is a node that answers as it is told.
@@ -52,8 +53,8 @@ func openNet(t *testing.T, book *peer.Book, node log.NodeID) (*peer.Net, string)
 		t.Fatal(err)
 	}
 	address := l.Addr().String()
-	book.Set(log.TargetOf(node), address)
-	n, err := peer.Open(peer.Options{Listener: l, Self: log.TargetOf(node), Book: book})
+	book.Set(datadir.TargetOf(node), address)
+	n, err := peer.Open(peer.Options{Listener: l, Self: datadir.TargetOf(node), Book: book})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +162,7 @@ func TestPlaceOfAnEmptyDirectory(t *testing.T) {
 				if err == nil || !strings.Contains(err.Error(), c.says) {
 					t.Fatalf("have %+v, %v, want %q", id, err, c.says)
 				}
-				if _, err := log.ReadIdentity(s.Dir); err == nil {
+				if _, err := datadir.ReadIdentity(s.Dir); err == nil {
 					t.Error("and yet the directory has an identity")
 				}
 				return
@@ -172,7 +173,7 @@ func TestPlaceOfAnEmptyDirectory(t *testing.T) {
 			if c.member.taken.Load() != c.takes {
 				t.Errorf("the members were told: %v", !c.takes)
 			}
-			if kept, err := log.ReadIdentity(s.Dir); err != nil || kept.Replica != id.Replica {
+			if kept, err := datadir.ReadIdentity(s.Dir); err != nil || kept.Replica != id.Replica {
 				t.Errorf("the directory belongs to %+v, %v", kept, err)
 			}
 		})
@@ -225,7 +226,7 @@ func TestRemovalCancelsStartup(t *testing.T) {
 
 func TestPlaceOfADirectoryWithData(t *testing.T) {
 	t.Parallel()
-	mine := log.FirstIdentity(3, 1, 2, 3)
+	mine := datadir.FirstIdentity(3, 1, 2, 3)
 	mine.Cluster, mine.Former = "c", "former"
 	for _, c := range []struct {
 		name  string
@@ -247,7 +248,7 @@ func TestPlaceOfADirectoryWithData(t *testing.T) {
 				m = &member{state: State{Node: 1, Replica: 1}, place: *c.place}
 			}
 			s := optionsOf(t, m)
-			if err := log.WriteIdentity(s.Dir, mine); err != nil {
+			if err := datadir.WriteIdentity(s.Dir, mine); err != nil {
 				t.Fatal(err)
 			}
 			id, err := find(t, s, false)
@@ -274,7 +275,7 @@ func TestEmptyNodesListenBeforeTheyFound(t *testing.T) {
 func TestFounderThatAnotherClusterHasAdded(t *testing.T) {
 	t.Parallel()
 	s := optionsOf(t, &member{place: Place{Known: true, Replica: 3, Cluster: "c"}})
-	if err := log.WriteIdentity(s.Dir, log.FirstIdentity(3, 1, 2, 3)); err != nil {
+	if err := datadir.WriteIdentity(s.Dir, datadir.FirstIdentity(3, 1, 2, 3)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := find(t, s, false); err == nil || !strings.Contains(err.Error(), "began to found a new cluster") {

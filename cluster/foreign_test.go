@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 func TestStartingPeersOfAnotherCluster(t *testing.T) {
@@ -21,11 +22,11 @@ func TestStartingPeersOfAnotherCluster(t *testing.T) {
 		for i, cluster := range c.peers {
 			node := log.NodeID(i + 1)
 			_, address := contactsOf(t, State{Node: node, Replica: 1, Cluster: cluster})
-			s.Book.Set(log.TargetOf(node), address)
+			s.Book.Set(datadir.TargetOf(node), address)
 		}
-		id := log.FirstIdentity(3, 3)
+		id := datadir.FirstIdentity(3, 3)
 		id.Cluster, id.Former = "own", "former"
-		if err := log.WriteIdentity(s.Dir, id); err != nil {
+		if err := datadir.WriteIdentity(s.Dir, id); err != nil {
 			t.Fatal(err)
 		}
 		_, err := find(t, s, false)

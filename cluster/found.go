@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // initFile is a request to found a cluster. It is in the data directory so that it cannot outlive
@@ -33,14 +34,14 @@ func (s FindOptions) listenTime() time.Duration {
 // Init asks the node that uses the empty data directory dir to found a cluster. The node may be
 // running or be started later. It discards the request if it finds an existing cluster.
 func Init(dir string) error {
-	id, err := log.ReadIdentity(dir)
+	id, err := datadir.ReadIdentity(dir)
 	if err == nil {
 		return fmt.Errorf("%s has the data of node %d already: a cluster is founded only once", dir, id.Node)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := log.MakeDataDir(dir); err != nil {
+	if err := datadir.Make(dir); err != nil {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(dir, initFile), nil, 0o600); err != nil {
@@ -148,7 +149,7 @@ func (s FindOptions) checkFounders(states []State, first []log.NodeID) error {
 
 // found is the identity of a member of a new cluster.
 func (s FindOptions) found(nodes ...log.NodeID) log.Identity {
-	id := log.FirstIdentity(s.Node, nodes...)
+	id := datadir.FirstIdentity(s.Node, nodes...)
 	if s.Groups > 1 {
 		id.Groups = s.Groups
 	}
@@ -166,7 +167,7 @@ func (s FindOptions) states(ctx context.Context) (states []State, silent string)
 		}
 		wg.Go(func() {
 			var st State
-			err := s.Contacts.caller.call(ctx, log.TargetOf(node), pathState, nil, &st)
+			err := s.Contacts.caller.call(ctx, datadir.TargetOf(node), pathState, nil, &st)
 			if err == nil && st.Replica == 0 && st.Node != node {
 				err = fmt.Errorf("node %d answers at the address of node %d", st.Node, node)
 			}

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
@@ -149,7 +150,7 @@ func (c *Cluster) targetOfNode(id log.NodeID) string {
 	if n, ok, err := c.node(id); err == nil && ok {
 		return n.Target
 	}
-	return log.TargetOf(id)
+	return datadir.TargetOf(id)
 }
 
 func errNotLeader() error {

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // handler answers the other nodes. A new call begins here.
@@ -141,7 +141,7 @@ func (c *Cluster) taken(ctx context.Context, asker State) (Place, error) {
 		return Place{}, err
 	}
 	if !ok {
-		target := log.TargetOf(asker.Node)
+		target := datadir.TargetOf(asker.Node)
 		row = Node{ID: asker.Node, Target: target, Raft: c.o.Book.All()[target]}
 	}
 	row.Replica, row.State = asker.Replica, running

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // promoteEvery is how often a replica that is not a voter yet tries to become one.
@@ -41,7 +42,7 @@ func (c *Cluster) becomeVoter(ctx context.Context) {
 		if err == nil {
 			id := c.o.Identity
 			id.Voter = true
-			if err = log.WriteIdentity(c.o.Dir, id); err == nil {
+			if err = datadir.WriteIdentity(c.o.Dir, id); err == nil {
 				c.o.Logger.Info("this node has caught up and votes from now on")
 				return
 			}

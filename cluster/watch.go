@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // watchEvery is how often a node asks the others how they are.
@@ -94,7 +95,7 @@ func (c *Cluster) states(ctx context.Context, nodes []Node) map[log.NodeID]State
 	nodes = slices.Clone(nodes)
 	for _, l := range c.o.Log.Leaders() { // it may have been added while this node was cut off
 		if l.Replica != 0 && !slices.ContainsFunc(nodes, func(n Node) bool { return n.ID == l.Node() }) {
-			nodes = append(nodes, Node{ID: l.Node(), Replica: l.Replica, Target: log.TargetOf(l.Node())})
+			nodes = append(nodes, Node{ID: l.Node(), Replica: l.Replica, Target: datadir.TargetOf(l.Node())})
 		}
 	}
 	states := c.o.Contacts.poll(ctx, c.state(), nodes)

@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"io"
+
+	"kalamlog.dev/kalam/log/internal/segment"
 )
 
 // Run is a range of a partition's changes that is saved as one piece.
@@ -18,11 +20,11 @@ type Run struct {
 // meanwhile.
 func (l *Log) Hold() (release func()) {
 	for _, g := range l.groups {
-		g.replica.drops.hold()
+		g.replica.Cleaner.Hold()
 	}
 	return func() {
 		for _, g := range l.groups {
-			g.replica.drops.release()
+			g.replica.Cleaner.Release()
 		}
 	}
 }
@@ -51,8 +53,8 @@ func (l *Log) Runs(p Partition, from, to Offset) ([]Run, error) {
 // that holds r.From, and ends at r.To, which is the end of an entry. The same run always gives the
 // same bytes. SaveRun must be called between Hold and release.
 func (l *Log) SaveRun(w io.Writer, r Run, stop <-chan struct{}) error {
-	out := bufio.NewWriterSize(w, scanChunk)
-	if err := l.groupOf(r.Partition).store.savePartition(out, partitionRange{id: r.Partition, start: r.From, end: r.To}, stop); err != nil {
+	out := bufio.NewWriterSize(w, segment.ScanChunk)
+	if err := l.groups.of(r.Partition).store.Save(out, segment.Range{Partition: r.Partition, Start: r.From, End: r.To}, stop); err != nil {
 		return err
 	}
 	return out.Flush()
@@ -61,5 +63,5 @@ func (l *Log) SaveRun(w io.Writer, r Run, stop <-chan struct{}) error {
 // SnapshotStream returns the stream that a restore reads: runs, each as SaveRun wrote it, those of
 // a partition in order, then the Fold's stream.
 func SnapshotStream(runs, fold io.Reader) io.Reader {
-	return io.MultiReader(bytes.NewReader([]byte{snapshotVersion}), runs, bytes.NewReader([]byte{0}), fold)
+	return io.MultiReader(bytes.NewReader([]byte{segment.SnapshotVersion}), runs, bytes.NewReader([]byte{0}), fold)
 }

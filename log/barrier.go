@@ -24,41 +24,26 @@ func (l *Log) Position() Position {
 }
 
 // Covers reports whether Position covers p, a position of this log.
-func (l *Log) Covers(p Position) bool { return len(l.behind(p)) == 0 }
+func (l *Log) Covers(p Position) bool { return len(l.groups.behind(p)) == 0 }
 
 // part is how far the group is applied here.
-func (g *group) part() Part { return Part{Group: g.id, Index: Index(g.store.applied.Load())} }
+func (g *group) part() Part { return Part{Group: g.id, Index: g.store.Applied()} }
 
-func (g *group) positionAt(i Index) Position { return PositionOf(Part{Group: g.id, Index: i}) }
+func (g *group) positionAt(i Index) Position {
+	return PositionOf(Part{Group: g.id, Index: i})
+}
 
 // Wait returns when Position covers p. Its error is ctx's, or tells that the log has ended.
 func (l *Log) Wait(ctx context.Context, p Position) error {
-	if err := l.known(p); err != nil {
+	if err := l.groups.known(p); err != nil {
 		return err
 	}
-	for _, part := range p.parts {
-		if err := l.groups[part.Group-1].wait(ctx, uint64(part.Index)); err != nil {
+	for part := range p.All() {
+		if err := l.groups[part.Group-1].store.Wait(ctx, part.Index); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// known returns an error if p names a group that does not exist here.
-func (l *Log) known(p Position) error {
-	if n := len(p.parts); n > 0 && p.parts[n-1].Group > GroupID(len(l.groups)) {
-		return problem.New(problem.PositionInvalid, "the position %s names group %d, which does not exist here", p, p.parts[n-1].Group)
-	}
-	return nil
-}
-
-func (g *group) wait(ctx context.Context, want uint64) error {
-	s := g.store
-	err := s.moved.wait(ctx, func() bool { return s.applied.Load() >= want || s.over() != nil })
-	if err == nil && s.applied.Load() < want {
-		return s.over()
-	}
-	return err
 }
 
 // reachTimeout bounds how long Reach asks where the log ends.
@@ -68,10 +53,10 @@ const reachTimeout = 10 * time.Second
 // ends. Its error is a *problem.Error: PositionInvalid if p lies beyond the end or is from another
 // log, Trimmed if p is Lost, Timeout if a group does not answer.
 func (l *Log) Reach(ctx context.Context, p Position) error {
-	if err := errors.Join(l.known(p), l.Lost(p)); err != nil {
+	if err := errors.Join(l.groups.known(p), l.Lost(p)); err != nil {
 		return err
 	}
-	behind := l.behind(p)
+	behind := l.groups.behind(p)
 	if len(behind) == 0 {
 		return nil
 	}
@@ -84,22 +69,11 @@ func (l *Log) Reach(ctx context.Context, p Position) error {
 			WithHint("ask another node").Because(err)
 	case err != nil:
 		return err
-	case len(l.behind(p)) > 0:
+	case len(l.groups.behind(p)) > 0:
 		return problem.New(problem.PositionInvalid, "the position %s lies in the future: the newest is %s", p, all).
 			WithHint("positions belong to the server that gave them; is it from another one, or from before its data were lost?")
 	}
 	return nil
-}
-
-// behind returns the groups of which this node has not applied everything that p covers.
-func (l *Log) behind(p Position) []*group {
-	var behind []*group
-	for _, part := range p.parts {
-		if g := l.groups[part.Group-1]; g.part().Index < part.Index {
-			behind = append(behind, g)
-		}
-	}
-	return behind
 }
 
 // Barrier returns a position that covers everything acknowledged, on any node, before the call. It
@@ -118,7 +92,7 @@ func (g *group) latest(ctx context.Context) (Position, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stalled := time.AfterFunc(reachTimeout, func() {
-		for g.replica.applies(reachTimeout) {
+		for g.replica.Applies(reachTimeout) {
 			if !clock.Sleep(ctx, time.Second) {
 				return
 			}
@@ -200,10 +174,8 @@ func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(
 		case !dragonboat.IsTempError(err) && !errors.Is(err, dragonboat.ErrTimeoutTooSmall):
 			return v, err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, g.log.options.RTT) {
 			return v, context.Cause(ctx)
-		case <-time.After(g.log.options.RTT):
 		}
 	}
 }
@@ -211,10 +183,10 @@ func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(
 // stopped returns a problem.ShuttingDown if a Raft request that returned err cannot succeed on this
 // node any more, and nil otherwise. Raft closes a removed replica before it reports the removal.
 func (g *group) stopped(err error) error {
-	if g.removed.Load() || isReplicaClosed(err) && g.store.over() == nil {
+	if g.removed.Load() || isReplicaClosed(err) && g.store.Err() == nil {
 		return problem.New(problem.ShuttingDown, "this node is being removed from its cluster").WithHint("use another node")
 	}
-	return g.store.over()
+	return g.store.Err()
 }
 
 func isReplicaClosed(err error) bool {
@@ -248,9 +220,9 @@ func (g *group) awaitLoss(ctx context.Context, elected <-chan struct{}) {
 			return
 		case <-tick.C:
 		}
-		committed = cmp.Or(committed, g.diskAdmission.committed.Load())
+		committed = cmp.Or(committed, g.diskAdmission.Committed.Load())
 		// Raft's own entries are never applied here, so an idle node may stay below committed.
-		if g.store.applied.Load() >= committed || !g.replica.applies(g.answerTime()/2) {
+		if g.store.Applied() >= Index(committed) || !g.replica.Applies(g.answerTime()/2) {
 			return
 		}
 	}

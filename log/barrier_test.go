@@ -10,6 +10,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // laggingFold takes delay to begin each step.
@@ -67,7 +68,7 @@ func TestLatestFailsWithoutAMajority(t *testing.T) {
 
 func TestRequestsToAClosedReplica(t *testing.T) {
 	t.Parallel()
-	l := openNodes(t, newNetwork(t, 1).options(t.TempDir(), FirstIdentity(1, 1)))[0]
+	l := openNodes(t, newNetwork(t, 1).options(t.TempDir(), datadir.FirstIdentity(1, 1)))[0]
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	got := make(map[string]error)

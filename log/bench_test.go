@@ -15,6 +15,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/statemachine"
 
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/raftstore"
 )
 
@@ -25,7 +26,7 @@ func BenchmarkPropose(b *testing.B) {
 		for _, writers := range []int{1, 64} {
 			b.Run(fmt.Sprintf("log/size=%d/writers=%d", size, writers), func(b *testing.B) {
 				l := openTestLog(b, testOptions(b.TempDir()))
-				batch := batchOf(write{Partition{7, 0}, strings.Repeat("x", size)})
+				batch := batchOf(write{Partition{Table: 7, ID: 0}, strings.Repeat("x", size)})
 				b.SetBytes(int64(size))
 				runWriters(b, writers, func(ctx context.Context) error {
 					_, err := l.Propose(ctx, batch)
@@ -103,10 +104,10 @@ func openBareRaft(b *testing.B) func([]byte) error {
 	leader.init()
 	elected := leader.another()
 	o := raftOptions{
-		dir: dir, identity: FirstIdentity(1, 1), tick: 10 * time.Millisecond, inMemory: 256 << 20,
+		dir: dir, identity: datadir.FirstIdentity(1, 1), tick: 10 * time.Millisecond, inMemory: 256 << 20,
 		events: electionEvents{leader: &leader},
 	}
-	o.store = raftstore.New(raftstore.Options{Dir: dir, Replica: o.identity.raftReplica()})
+	o.store = raftstore.New(raftstore.Options{Dir: dir, Replica: o.identity.RaftReplica()})
 	o.create = func(uint64, uint64) statemachine.IOnDiskStateMachine { return nothing{} }
 	host, err := startRaft(o)
 	if err != nil {
@@ -149,7 +150,7 @@ func BenchmarkTail(b *testing.B) {
 	var after []time.Duration
 	b.ResetTimer()
 	for i := range b.N {
-		if _, err := l.Propose(b.Context(), batchOf(write{Partition{7, PartitionID(i % 4)}, "change"})); err != nil {
+		if _, err := l.Propose(b.Context(), batchOf(write{Partition{Table: 7, ID: PartitionID(i % 4)}, "change"})); err != nil {
 			b.Fatal(err)
 		}
 		acked := time.Now()
@@ -165,7 +166,7 @@ func BenchmarkTail(b *testing.B) {
 // BenchmarkRead measures a cold scan of a partition, by Read and by a Scan.
 func BenchmarkRead(b *testing.B) {
 	l := openTestLog(b, testOptions(b.TempDir()))
-	p := Partition{7, 0}
+	p := Partition{Table: 7, ID: 0}
 	writes := make([]write, 1000)
 	for i := range writes {
 		writes[i] = write{p, strings.Repeat("x", 200)}

@@ -1,12 +1,17 @@
 package log
 
 import (
+	"cmp"
 	"encoding/binary"
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log/internal/entry"
+	"kalamlog.dev/kalam/log/internal/spool"
 )
 
 // bundle is the proposals that share an entry.
@@ -15,8 +20,8 @@ type bundle struct {
 	batches   [][]byte
 	pipelines []*Pipeline // held
 	entry     []byte
-	spooled   spooled // the places of its batches
-	command   []byte  // what Raft gets: the entry, or its stub
+	spooled   spool.Spooled // the places of its batches
+	command   []byte        // what Raft gets: the entry, or its stub
 	timestamp int64
 	size      int // of the batches
 	encoded   chan struct{}
@@ -86,7 +91,7 @@ func (p *proposer) take(b *bundle) bool {
 	p.mu.taken++
 	b.timestamp, b.number = clock.Micros(p.clock), p.mu.taken // apply keeps timestamps in order
 	if p.spooler != nil {
-		b.spooled = p.spooler.place(b.batches)
+		b.spooled = p.spooler.Place(b.batches)
 	}
 	return true
 }
@@ -124,8 +129,63 @@ func (p *proposer) holdLocked(pipeline *Pipeline, b *bundle) bool {
 }
 
 func (p *proposer) encode(b *bundle) {
-	b.entry = slices.Grow(b.entry[:0], b.size+entryHead+binary.MaxVarintLen64*len(b.batches))
-	b.entry = appendEntry(b.entry, b.timestamp, b.batches)
+	b.entry = slices.Grow(b.entry[:0], b.size+entry.MaxHeaderSize+binary.MaxVarintLen64*len(b.batches))
+	b.entry = entry.Append(b.entry, b.timestamp, b.batches)
 	clear(b.batches)
 	close(b.encoded)
+}
+
+// ProposeOptions says how a batch is proposed. The zero value asks for nothing special.
+type ProposeOptions struct {
+	// FreesSpace says that the batch gives disk space back, as dropping a table does: a nearly full
+	// disk takes it out of the first half of its reserve.
+	FreesSpace bool
+
+	// Pipeline keeps the batch behind those that were queued in the same Pipeline before; nil: the
+	// batch needs no order.
+	Pipeline *Pipeline
+	// Queued is called when the batch is queued: the next one of the Pipeline may be proposed then.
+	// It must not block. Default none.
+	Queued func()
+	// Idempotent reports whether the i-th batch of the call takes effect only once, however often
+	// it is proposed. It matters only in a Pipeline. Default: no batch is idempotent.
+	Idempotent func(i int) bool
+}
+
+// Pipeline keeps batches in order whose writer does not wait for each answer: those proposed to one
+// group with one Pipeline are applied in the order in which they were queued. They share entries
+// with all others, but no two entries with batches of a Pipeline are in flight at once. An
+// idempotent batch whose outcome is unknown is proposed again before any later one, until its
+// context ends. The zero value is ready for use. Safe for concurrent use.
+type Pipeline struct {
+	_ byte // so that each has an address of its own
+}
+
+// repeatPause is how long a Pipeline pauses before its batches are proposed again.
+const repeatPause = 20 * time.Millisecond
+
+// fail answers the proposals of a bundle that has failed with err, except for those that are
+// proposed again. These return to the front of the queue while b still holds their pipelines.
+func (p *proposer) fail(b *bundle, err error) {
+	unknown := problem.Is(err, problem.Timeout)
+	passes := p.failure.Err() == nil && (unknown || problem.Is(err, problem.Overloaded))
+	var again []*proposal
+	p.mu.Lock()
+	for _, w := range b.proposals {
+		if unknown && w.unknown == nil {
+			w.unknown = err
+		}
+		if !w.repeatable || w.unknown == nil || !passes || p.mu.closed {
+			w.answer <- Answer{Err: cmp.Or(w.unknown, err)}
+			continue
+		}
+		w.encoded = nil
+		p.mu.bytes += len(w.batch)
+		again = append(again, w)
+	}
+	p.mu.waiting = append(again, p.mu.waiting...)
+	p.mu.Unlock()
+	if len(again) > 0 {
+		<-time.After(repeatPause)
+	}
 }

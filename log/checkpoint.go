@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/lni/dragonboat/v4"
+
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // checkpointTimeout bounds the wait for dragonboat's part of a checkpoint.
@@ -17,10 +19,10 @@ const checkpointTimeout = time.Minute
 // need. It may run beside writes, which it hardly delays. ctx bounds the wait for a checkpoint
 // already under way; one that has begun is finished.
 func (l *Log) Checkpoint(ctx context.Context) error {
-	if err := l.groups[0].store.over(); err != nil {
+	if err := l.groups[0].store.Err(); err != nil {
 		return err
 	}
-	return l.each(func(g *group) error { return g.checkpoint(ctx) })
+	return l.groups.each(func(g *group) error { return g.checkpoint(ctx) })
 }
 
 // PrepareRemoval makes everything applied durable, so that the caller can remove files that only
@@ -29,24 +31,15 @@ func (l *Log) Checkpoint(ctx context.Context) error {
 // It skips the checkpoint if the disk might lack the space for it, because the removal may be what
 // frees that space. A restart is safe either way: it applies the later entries again.
 func (l *Log) PrepareRemoval(ctx context.Context) error {
-	if err := l.groups[0].store.over(); err != nil || l.space.lacksCheckpointRoom() {
+	if err := l.groups[0].store.Err(); err != nil || l.space.LacksCheckpointRoom() {
 		return err
 	}
-	return l.each(func(g *group) error {
-		if !g.store.replacing.isOpen() { // the replica that is being installed is durable
+	return l.groups.each(func(g *group) error {
+		if !g.store.Readable() { // the replica that is being installed is durable
 			return nil
 		}
 		return g.exclusively(ctx, g.makeDurable)
 	})
-}
-
-// each goes over the groups, all of them whatever one fails with.
-func (l *Log) each(f func(*group) error) error {
-	var errs []error
-	for _, g := range l.groups {
-		errs = append(errs, f(g))
-	}
-	return errors.Join(errs...)
 }
 
 func (g *group) checkpoint(ctx context.Context) error {
@@ -72,13 +65,13 @@ func (g *group) exclusively(ctx context.Context, f func() error) error {
 // makeDurable makes everything applied durable: a restart applies only what comes later. The Raft
 // log stays as it is.
 func (g *group) makeDurable() error {
-	if err := g.replica.sync(); err != nil {
+	if err := g.replica.Sync(); err != nil {
 		return err
 	}
-	if err := g.store.saveIndexes(); err != nil {
+	if err := g.store.SaveIndexes(); err != nil {
 		g.log.options.Logger.Warn("segment indexes are not saved and will be made anew", "error", err)
 	}
-	g.log.metrics.checkpoints.Inc()
+	g.log.metrics.Checkpoints.Inc()
 	return nil
 }
 
@@ -91,11 +84,11 @@ func (g *group) compactRaftLog() error {
 // requestSnapshot asks dragonboat to take a snapshot and then compact the Raft log up to compactTo.
 func (g *group) requestSnapshot(compactTo Index) error {
 	if g.removed.Load() {
-		g.replica.logged.clear()
+		g.replica.Logged.Clear()
 		return nil
 	}
-	g.replica.snapshotting.Store(true)
-	defer g.replica.snapshotting.Store(false)
+	g.snapshotting.Store(true)
+	defer g.snapshotting.Store(false)
 	// dragonboat takes no further request while one it was not waited for is under way.
 	ctx, cancel := context.WithTimeout(context.Background(), checkpointTimeout)
 	defer cancel()
@@ -103,10 +96,10 @@ func (g *group) requestSnapshot(compactTo Index) error {
 	if err != nil && !errors.Is(err, dragonboat.ErrRejected) { // rejected: there is nothing new
 		return fmt.Errorf("snapshot of group %d: %w", g.id, err)
 	}
-	if err := g.log.failure.err(); err != nil {
+	if err := g.log.failure.Err(); err != nil {
 		return fmt.Errorf("snapshot of group %d: %w", g.id, err)
 	}
-	g.replica.logged.clear()
+	g.replica.Logged.Clear()
 	return nil
 }
 
@@ -128,8 +121,8 @@ func (g *group) keepEntries() uint64 {
 
 // averageEntry returns the size of the entries since the last snapshot, in bytes.
 func (g *group) averageEntry() uint64 {
-	logged := &g.replica.logged
-	return uint64(logged.bytes.Load())/max(logged.entries.Load(), 1) + 1
+	logged := &g.replica.Logged
+	return uint64(logged.Bytes.Load())/max(logged.Entries.Load(), 1) + 1
 }
 
 func (g *group) hasPeers() bool { return g.log.options.Network != nil }
@@ -144,8 +137,8 @@ const (
 
 // raftLogIsLong reports whether the Raft log is long enough for a snapshot.
 func (g *group) raftLogIsLong() bool {
-	logged := &g.replica.logged
-	return !g.hasPeers() || logged.entries.Load() >= snapshotEntries || logged.bytes.Load() >= snapshotBytes
+	logged := &g.replica.Logged
+	return !g.hasPeers() || logged.Entries.Load() >= snapshotEntries || logged.Bytes.Load() >= snapshotBytes
 }
 
 // maintenance is the background work of a Log: it makes checkpoints, watches the free disk space,
@@ -174,7 +167,9 @@ func (m *maintenance) stop() {
 
 func (m *maintenance) run(ctx context.Context) {
 	for _, g := range m.log.groups {
-		g.findLeftovers()
+		if err := g.replica.Cleaner.QueueLeftovers(); err != nil {
+			m.log.options.Logger.Warn("segments that a deletion may have left stay until the next start", "error", err)
+		}
 	}
 	tick := time.NewTicker(maintenanceTick)
 	defer tick.Stop()
@@ -184,7 +179,7 @@ func (m *maintenance) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.log.failure.done:
+		case <-m.log.failure.Done():
 			return
 		case <-tick.C:
 		}
@@ -194,7 +189,7 @@ func (m *maintenance) run(ctx context.Context) {
 			m.handOverIfUnable(ctx, g)
 			m.yieldIfFull(ctx, g)
 			m.compactIfRequested(ctx, g)
-			g.incoming.sweep(g.progress.durable())
+			g.incoming.Sweep(g.replica.Durable())
 			waited[i] = m.checkpointIfDue(ctx, g, waited[i]+maintenanceTick)
 		}
 	}
@@ -203,11 +198,11 @@ func (m *maintenance) run(ctx context.Context) {
 // removeFiles removes files of all groups within one shared budget. On a full disk, it uses the
 // whole tick, because there are no writers to delay.
 func (m *maintenance) removeFiles() {
-	lasts := removalTime
-	if m.log.space.full() {
+	lasts := fileio.RemovalTime
+	if m.log.space.Full() {
 		lasts = maintenanceTick
 	}
-	budget := newRemovalBudget(m.log.options.Clock, lasts)
+	budget := fileio.NewRemovalBudget(m.log.options.Clock, lasts)
 	for _, g := range m.log.groups {
 		g.removeFiles(budget)
 	}
@@ -217,12 +212,12 @@ func (m *maintenance) removeFiles() {
 // waited that no checkpoint covers.
 func (m *maintenance) checkpointIfDue(ctx context.Context, g *group, waited time.Duration) time.Duration {
 	switch {
-	case g.replica.backlog.entries.Load() == 0:
+	case g.replica.Backlog.Entries.Load() == 0:
 		return 0
-	case !g.due(waited), !g.store.replacing.isOpen():
+	case !g.due(waited), !g.store.Readable():
 		return waited
-	case m.log.space.lacksCheckpointRoom():
-		m.log.metrics.postponed.Inc()
+	case m.log.space.LacksCheckpointRoom():
+		m.log.metrics.Postponed.Inc()
 		return waited
 	}
 	what := func() error { return g.exclusively(ctx, g.makeDurable) }
@@ -236,7 +231,15 @@ func (m *maintenance) checkpointIfDue(ctx context.Context, g *group, waited time
 }
 
 func (g *group) due(waited time.Duration) bool {
-	o, backlog := &g.log.options, &g.replica.backlog
-	return backlog.entries.Load() >= o.CheckpointEntries || backlog.changes.Load() >= o.CheckpointChanges ||
-		backlog.bytes.Load() >= o.CheckpointBytes || waited >= o.CheckpointInterval
+	o, backlog := &g.log.options, &g.replica.Backlog
+	return backlog.Entries.Load() >= o.CheckpointEntries || backlog.Changes.Load() >= o.CheckpointChanges ||
+		backlog.Bytes.Load() >= o.CheckpointBytes || waited >= o.CheckpointInterval
+}
+
+// removeFiles continues the removal of old segments, dropped tables and spools.
+func (g *group) removeFiles(budget *fileio.RemovalBudget) {
+	checkpoint := g.replica.Durable()
+	if err := errors.Join(g.replica.Cleaner.RemovePrefixes(checkpoint, budget), g.replica.Cleaner.RemoveDropped(checkpoint, budget), g.replica.Spooler.Remove(budget)); err != nil {
+		g.log.options.Logger.Warn("old segments are not deleted yet, will be tried again", "error", err)
+	}
 }

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/lni/dragonboat/v4"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // network is the listeners of nodes 1 to n, each with a Net of its own.
@@ -38,8 +40,8 @@ func (w *network) join(t *testing.T, node NodeID) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.book.Set(TargetOf(node), l.Addr().String())
-	one, err := peer.Open(peer.Options{Listener: l, Self: TargetOf(node), Book: w.book})
+	w.book.Set(datadir.TargetOf(node), l.Addr().String())
+	one, err := peer.Open(peer.Options{Listener: l, Self: datadir.TargetOf(node), Book: w.book})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +103,9 @@ func TestNodeThatWasAwayCatchesUpBySnapshot(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	options := func(node int) Options { return w.options(dirs[node-1], FirstIdentity(NodeID(node), 1, 2, 3)) }
+	options := func(node int) Options {
+		return w.options(dirs[node-1], datadir.FirstIdentity(NodeID(node), 1, 2, 3))
+	}
 	logs := openNodes(t, options(1), options(2), options(3))
 	writeTo(t, logs[0], 50)
 	closeNodes(t, logs[2])
@@ -122,7 +126,7 @@ func TestNodeThatWasAwayCatchesUpBySnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	logs[2] = openNodes(t, options(3))[0]
-	if logs[2].groups[0].replica.restored.Load() == 0 {
+	if installed(logs[2]) == 0 {
 		t.Error("the node caught up without a snapshot")
 	}
 	for _, l := range logs {
@@ -151,7 +155,7 @@ func TestNodeThatWasAwayCatchesUpBySnapshot(t *testing.T) {
 func writeTo(t *testing.T, l *Log, n int) {
 	t.Helper()
 	for i := range n {
-		batch := batchOf(write{Partition{1, PartitionID(i % 3)}, fmt.Sprintf("%d %s", i, strings.Repeat("x", i%200))}, write{Partition{2, 0}, "y"})
+		batch := batchOf(write{Partition{Table: 1, ID: PartitionID(i % 3)}, fmt.Sprintf("%d %s", i, strings.Repeat("x", i%200))}, write{Partition{Table: 2, ID: 0}, "y"})
 		if err := proposeSurely(t, l, batch); err != nil {
 			t.Fatal(err)
 		}
@@ -176,7 +180,7 @@ func proposeSurely(t *testing.T, l *Log, batch []byte) error {
 func snapshotAndForget(t *testing.T, l *Log) {
 	t.Helper()
 	for err := dragonboat.ErrRejected; errors.Is(err, dragonboat.ErrRejected); {
-		if err := proposeSurely(t, l, batchOf(write{Partition{2, 0}, "z"})); err != nil {
+		if err := proposeSurely(t, l, batchOf(write{Partition{Table: 2, ID: 0}, "z"})); err != nil {
 			t.Fatal(err)
 		}
 		_, err = l.host.SyncRequestSnapshot(testContext(t), uint64(firstGroup), dragonboat.SnapshotOption{
@@ -190,7 +194,7 @@ func snapshotAndForget(t *testing.T, l *Log) {
 
 func compareNodes(t *testing.T, logs []*Log) {
 	t.Helper()
-	for _, p := range []Partition{{1, 0}, {1, 1}, {1, 2}, {2, 0}} {
+	for _, p := range []Partition{{Table: 1, ID: 0}, {Table: 1, ID: 1}, {Table: 1, ID: 2}, {Table: 2, ID: 0}} {
 		want := readAll(t, logs[0], p)
 		for _, l := range logs[1:] {
 			if got := readAll(t, l, p); !slices.Equal(got, want) {
@@ -218,7 +222,9 @@ func TestRestartOfAllCopiesNoReplica(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	options := func(node int) Options { return w.options(dirs[node-1], FirstIdentity(NodeID(node), 1, 2, 3)) }
+	options := func(node int) Options {
+		return w.options(dirs[node-1], datadir.FirstIdentity(NodeID(node), 1, 2, 3))
+	}
 	logs := openNodes(t, options(1), options(2), options(3))
 	for range 3 {
 		writeTo(t, logs[0], 100)
@@ -242,11 +248,19 @@ func TestRestartOfAllCopiesNoReplica(t *testing.T) {
 		logs = openNodes(t, options(1), options(2), options(3))
 		catchUp(t, logs...)
 		for i, l := range logs {
-			if n := l.groups[0].replica.restored.Load(); n > 0 {
+			if n := installed(l); n > 0 {
 				t.Errorf("node %d received %d whole replicas", i+1, n)
 			}
 		}
 		compareNodes(t, logs)
 	}
 	closeNodes(t, logs...)
+}
+
+// installed returns how many snapshots l has installed since it was opened.
+func installed(l *Log) int {
+	r := prometheus.NewRegistry()
+	r.MustRegister(l.metrics.Received)
+	families, _ := r.Gather()
+	return int(families[0].GetMetric()[0].GetCounter().GetValue())
 }

@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/log/internal/entry"
 )
 
 // atOperation calls do before the k-th operation on a file system, counted from 0; do's error is
@@ -135,10 +136,10 @@ func runFailing(s *script, fs vfs.FS) error {
 	if err == nil || r.failed == nil {
 		return err
 	}
-	if _, err := r.replica.apply([]committed{{1 << 40, appendEntry(nil, 0, nil)}}); err == nil {
+	if _, err := r.replica.Apply([]entry.Committed{{Index: 1 << 40, Data: entry.Append(nil, 0, nil)}}); err == nil {
 		return fmt.Errorf("an update was applied after %w", r.failed)
 	}
-	if err := r.replica.beforeDurable(); err == nil {
+	if err := r.fold.beforeDurable(); err == nil {
 		return fmt.Errorf("the state could become durable after %w", r.failed)
 	}
 	var m *mismatch

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"bytes"
 	"errors"
 	"math/rand/v2"
 	"os"
@@ -25,21 +24,11 @@ func finished(t *testing.T, s *script) (*vfs.MemFS, []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(s.run(r), r.replica.sync(), r.store.saveIndexes()); err != nil {
+	if err := errors.Join(s.run(r), r.replica.Sync(), r.store.SaveIndexes()); err != nil {
 		t.Fatal(err)
 	}
 	r.close()
-	var files []string
-	for _, p := range r.store.loadedPartitions() {
-		names, err := base.List(p.dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range names {
-			files = append(files, base.PathJoin(p.dir, name))
-		}
-	}
-	return base, files
+	return base, filesOf(t, r)
 }
 
 // edit replaces path's bytes in a copy of base.
@@ -115,7 +104,7 @@ func TestShortenedAndMissingSegmentsAreFound(t *testing.T) {
 	s := makeScript(rng, 40)
 	base, files := finished(t, s)
 	for _, path := range files {
-		isLog := filepath.Ext(path) == segmentSuffix
+		isLog := filepath.Ext(path) == ".log"
 		for range 5 {
 			image := edit(t, base, path, func(b []byte) []byte { return b[:rng.IntN(len(b)+1)] })
 			before, _ := base.Stat(path)
@@ -148,11 +137,11 @@ func TestStaleIndexIsMadeAnew(t *testing.T) {
 	foreign, _ := finished(t, other)
 	for _, path := range files {
 		data, err := fileio.ReadFile(foreign, path)
-		if filepath.Ext(path) != indexSuffix || err != nil {
+		if filepath.Ext(path) != ".index" || err != nil {
 			continue
 		}
 		image := edit(t, base, path, func([]byte) []byte { return data })
-		checkDamage(t, s, image, strings.TrimSuffix(path, indexSuffix)+segmentSuffix, "an index of another segment in place")
+		checkDamage(t, s, image, strings.TrimSuffix(path, ".index")+".log", "an index of another segment in place")
 	}
 }
 
@@ -214,59 +203,10 @@ func TestOpenRefusesRaftLogThatIsGone(t *testing.T) {
 	}
 }
 
-func TestOpenRefusesDamagedProgress(t *testing.T) {
-	t.Parallel()
-	mem := vfs.NewMem()
-	fl, err := openProgress(mem, "floor")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 5 {
-		if err := errors.Join(fl.setApplied(Index(10*i+1)), fl.setCheckpoint(Index(10*i))); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want := fl.state
-	if err := fl.close(); err != nil {
-		t.Fatal(err)
-	}
-	data, err := fileio.ReadFile(mem, "floor")
-	if err != nil {
-		t.Fatal(err)
-	}
-	reopen := func(data []byte) (*progressFile, error) {
-		// A vfs.File may change what it is given to write, and does so in race builds.
-		if err := fileio.ReplaceFile(mem, "floor", bytes.Clone(data)); err != nil {
-			t.Fatal(err)
-		}
-		return openProgress(mem, "floor")
-	}
-	fl, err = reopen(data)
-	if err != nil || fl.state != want {
-		t.Fatalf("floor %v, want %v: %v", fl.state, want, err)
-	}
-	fl.close()
-	for slot := range 2 {
-		data[slot*progressSlotSize+17] ^= 4
-		fl, err := reopen(data)
-		switch slot {
-		case 0:
-			if err != nil || fl.state.checkpoint+10 < want.checkpoint {
-				t.Fatalf("one slot damaged: %v", err)
-			}
-			fl.close()
-		case 1:
-			if damage := (*CorruptionError)(nil); !errors.As(err, &damage) {
-				t.Errorf("both slots damaged: %v", err)
-			}
-		}
-	}
-}
-
 func proposeN(t testing.TB, l *Log, n int) {
 	t.Helper()
 	for i := range n {
-		if _, err := l.Propose(testContext(t), batchOf(write{Partition{1, PartitionID(i % 2)}, "some change"})); err != nil {
+		if _, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: PartitionID(i % 2)}, "some change"})); err != nil {
 			t.Fatal(err)
 		}
 	}

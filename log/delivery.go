@@ -10,20 +10,24 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log/internal/entry"
+	"kalamlog.dev/kalam/log/internal/spool"
+	"kalamlog.dev/kalam/log/internal/types"
 )
 
 // deliver proposes b and returns a receipt for each of its batches.
 func (p *proposer) deliver(b *bundle) ([]Receipt, error) {
-	p.metrics.entries.Inc()
-	p.metrics.batches.Observe(float64(len(b.proposals)))
-	p.metrics.proposed.Add(float64(len(b.entry)))
+	p.metrics.Entries.Inc()
+	p.metrics.Batches.Observe(float64(len(b.proposals)))
+	p.metrics.Proposed.Add(float64(len(b.entry)))
 	start := p.clock.Now()
 	result, err := p.spoolAndCommit(b)
 	if err != nil {
 		return nil, err
 	}
-	p.metrics.commit.Observe(p.clock.Now().Sub(start).Seconds())
-	if err := p.failure.err(); err != nil {
+	p.metrics.Commit.Observe(p.clock.Now().Sub(start).Seconds())
+	if err := p.failure.Err(); err != nil {
 		return nil, errUnknown(err)
 	}
 	if cap(b.entry) > 2*p.limits.entry {
@@ -33,7 +37,7 @@ func (p *proposer) deliver(b *bundle) ([]Receipt, error) {
 }
 
 func receiptsOf(group GroupID, result statemachine.Result, count int) ([]Receipt, error) {
-	results, err := splitResults(result.Data, count)
+	results, err := entry.SplitResults(result.Data, count)
 	if err != nil {
 		return nil, errUnknown(err)
 	}
@@ -48,19 +52,19 @@ func receiptsOf(group GroupID, result statemachine.Result, count int) ([]Receipt
 // spoolAndCommit commits the entry of b, or its stub if it has places.
 func (p *proposer) spoolAndCommit(b *bundle) (statemachine.Result, error) {
 	e := b.spooled
-	defer func() { b.command, b.spooled = nil, spooled{} }()
-	if len(e.places) == 0 {
+	defer func() { b.command, b.spooled = nil, spool.Spooled{} }()
+	if len(e.Places) == 0 {
 		b.command = b.entry
 		return p.commit(b)
 	}
-	e.entry = b.entry
-	b.command = p.spooler.write(e)
+	e.Entry = b.entry
+	b.command = p.spooler.Write(e)
 	result, err := p.commit(b)
 	unknown := problem.Is(err, problem.Timeout)
 	if err != nil && !unknown {
-		p.spooler.withdraw(e)
+		p.spooler.Withdraw(e)
 	}
-	if unknown || e.mixed {
+	if unknown || e.Mixed {
 		b.entry = nil // the next one must not be written over it
 	}
 	return result, err
@@ -80,8 +84,8 @@ func (p *proposer) commit(b *bundle) (statemachine.Result, error) {
 		}
 		select {
 		case <-time.After(10 * time.Millisecond):
-		case <-p.failure.done:
-			return result, errFailed(p.failure.err())
+		case <-p.failure.Done():
+			return result, errFailed(p.failure.Err())
 		case <-late:
 			return result, problem.New(problem.Overloaded, "the group did not take the write").NothingWritten().
 				WithHint("retry; if it goes on, see whether a majority of the nodes is up").Because(err)
@@ -110,7 +114,7 @@ func (p *proposer) commitOnce(b *bundle, first bool) (_ statemachine.Result, aga
 	}
 	switch {
 	case isReplicaClosed(err):
-		return statemachine.Result{}, false, errClosing()
+		return statemachine.Result{}, false, types.ErrClosing()
 	case err != nil:
 		return statemachine.Result{}, dragonboat.IsTempError(err), err
 	}
@@ -172,8 +176,8 @@ func (p *proposer) awaitEntry(
 		select {
 		case r := <-rs.ResultC():
 			return r, nil
-		case <-p.failure.done:
-			return dragonboat.RequestResult{}, errUnknown(p.failure.err())
+		case <-p.failure.Done():
+			return dragonboat.RequestResult{}, errUnknown(p.failure.Err())
 		case <-elected:
 			elected, why = nil, errDeposed
 			settle()
@@ -201,10 +205,5 @@ func (p *proposer) awaitTakeover(ctx context.Context) {
 		<-ctx.Done() // nothing can be told: the entry's own timeout decides
 		return
 	}
-	grace := time.NewTimer(p.limits.takeover)
-	defer grace.Stop()
-	select {
-	case <-grace.C:
-	case <-ctx.Done():
-	}
+	clock.Sleep(ctx, p.limits.takeover)
 }

@@ -4,44 +4,40 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/internal/system/durable"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/internal/segment"
 	"kalamlog.dev/kalam/log/raftstore"
 )
-
-// ErrSegmentInUse reports that a segment cannot be erased until the start of its partition has moved
-// to the current end.
-var ErrSegmentInUse = errors.New("a segment holds both removed and current changes")
-
-var errNotDeleted = errors.New("old segments are not deleted yet; a backup or a replica transfer can delay that")
 
 // EraseSegments returns nil once no segment holds a change of a dropped table, or one before the
 // given offsets, also after a power loss. It does not wait for a backup, a replica transfer or a long
 // deletion: after an error, the caller tries again later.
 func (l *Log) EraseSegments(ctx context.Context, before map[Partition]Offset) error {
-	var prefixes []prefix
+	var erasures []func() error
 	for p, offset := range before {
-		part, err := l.partition(p)
+		part, err := l.groups.partition(p)
 		if err == nil {
-			err = l.groupOf(p).sealActive(part, offset)
+			err = part.SealBefore(offset)
 		}
 		if err != nil {
 			return err
 		}
-		prefixes = append(prefixes, prefix{part: part, start: *part.start.Load()})
+		cleaner, start := l.groups.of(p).replica.Cleaner, part.Start()
+		erasures = append(erasures, func() error {
+			return cleaner.ErasePrefix(part, start, offset, fileio.NewRemovalBudget(l.options.Clock, fileio.RemovalTime))
+		})
 	}
 	// After the barrier, a checkpoint covers the starts.
 	if _, err := l.Barrier(ctx); err != nil || l.Room() != nil {
 		return errors.Join(err, l.Room())
 	}
-	err := l.each(func(g *group) error { return g.eraseDropped(ctx) })
-	for i := 0; i < len(prefixes) && err == nil; i++ {
-		id := prefixes[i].part.id
-		err = l.groupOf(id).erasePrefix(prefixes[i], before[id])
+	err := l.groups.each(func(g *group) error { return g.eraseDropped(ctx) })
+	for i := 0; i < len(erasures) && err == nil; i++ {
+		err = erasures[i]()
 	}
 	return err
 }
@@ -54,43 +50,15 @@ func (g *group) eraseDropped(ctx context.Context) error {
 	if err := g.exclusively(ctx, g.makeDurable); err != nil {
 		return err
 	}
-	drops := g.replica.drops
-	if err := drops.run(g.progress.durable(), newRemovalBudget(g.log.options.Clock, removalTime)); err != nil {
-		return err
-	}
-	drops.mu.Lock()
-	pending := len(drops.pending)
-	drops.mu.Unlock()
-	if pending > 0 {
-		return errNotDeleted
-	}
-	return durable.SyncDir(g.store.fs, g.store.dir)
-}
-
-func (g *group) erasePrefix(d prefix, before Offset) error {
-	done, err := g.replica.prefixes.deletePrefix(d, newRemovalBudget(g.log.options.Clock, removalTime))
-	if err != nil || !done {
-		return errors.Join(errNotDeleted, err)
-	}
-	bases, err := d.part.listSegments()
-	if err != nil {
-		return err
-	}
-	if len(bases) > 0 && slices.Min(bases) < before {
-		return ErrSegmentInUse
-	}
-	if err := durable.SyncDir(g.store.fs, d.part.dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return g.replica.Cleaner.EraseDropped(fileio.NewRemovalBudget(g.log.options.Clock, fileio.RemovalTime))
 }
 
 // checkNoTransfer returns an error while a directory of a replica transfer exists.
 func (g *group) checkNoTransfer() error {
-	files := g.store.fs
+	files := g.log.options.FS
 	names, err := files.List(g.dir)
 	for _, name := range names {
-		if info, err := files.Stat(files.PathJoin(g.dir, name)); err == nil && info.IsDir() && IsTransferName(name) {
+		if info, err := files.Stat(files.PathJoin(g.dir, name)); err == nil && info.IsDir() && datadir.IsTransferName(name) {
 			return fmt.Errorf("the directory %s of Raft group %d may hold old segments", name, g.id)
 		}
 	}
@@ -101,14 +69,14 @@ func (g *group) checkNoTransfer() error {
 // only up to a later snapshot, so filler, a batch without effect, is proposed a few times. A node that
 // is down meanwhile will need a replica transfer.
 func (l *Log) EraseRaftLog(ctx context.Context, filler []byte) error {
-	if err := errors.Join(l.groups[0].store.over(), l.Room()); err != nil {
+	if err := errors.Join(l.groups[0].store.Err(), l.Room()); err != nil {
 		return err
 	}
 	old, err := l.raftStore.Rotate()
 	if err != nil {
 		return err
 	}
-	if err := l.each(func(g *group) error { return g.compactPast(ctx, old, filler) }); err != nil {
+	if err := l.groups.each(func(g *group) error { return g.compactPast(ctx, old, filler) }); err != nil {
 		return err
 	}
 	return old.Erase()
@@ -117,8 +85,8 @@ func (l *Log) EraseRaftLog(ctx context.Context, filler []byte) error {
 // compactPast compacts the Raft log until it needs neither the old files nor the current spools.
 func (g *group) compactPast(ctx context.Context, old *raftstore.Rotation, filler []byte) error {
 	const firstPause, lastPause = 5 * time.Millisecond, 4 * followerTimeout
-	spools := g.replica.spooler
-	newer := spools.rotate()
+	spools := g.replica.Spooler
+	newer := spools.Rotate()
 	for pause := firstPause; pause < lastPause; pause *= 2 {
 		if _, err := g.log.ProposeTo(ctx, g.id, filler, ProposeOptions{FreesSpace: true}); err != nil {
 			return err
@@ -131,29 +99,43 @@ func (g *group) compactPast(ctx context.Context, old *raftstore.Rotation, filler
 			return err
 		}
 		clock.Sleep(ctx, pause) // dragonboat compacts in the background
-		if gone, err := spools.erase(newer, g.log.options.Clock); err != nil || gone && old.Passed(uint64(g.id)) {
+		if gone, err := spools.Erase(newer, g.log.options.Clock); err != nil || gone && old.Passed(uint64(g.id)) {
 			return err
 		}
 	}
 	return fmt.Errorf("the old Raft log of group %d is still needed, probably by a node that lags", g.id)
 }
 
-// rotate ends the filling of all spools, and returns the number of the next one.
-func (s *spooler) rotate() spoolNumber {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	clear(s.filling)
-	return s.next
+// Drop removes the segments of a dropped table. The entry of the table's group that drops it must
+// be applied or about to be: no change may follow. Readers of the table end with Trimmed at once;
+// the files go with a later checkpoint, those of a large table bit by bit after it.
+func (l *Log) Drop(t TableID) error {
+	r := l.groups.of(Partition{Table: t}).replica
+	return r.Cleaner.Drop(t, r.Applying())
 }
 
-// erase removes unneeded spools, and reports whether all before a number are durably gone.
-func (s *spooler) erase(before spoolNumber, c clock.Clock) (bool, error) {
-	if err := s.remove(newRemovalBudget(c, removalTime)); err != nil {
-		return false, err
+// Seal ends the segment of p that is appended to, if it has an offset below before, so that Rewrite
+// can replace it. Other nodes have their own files.
+func (l *Log) Seal(p Partition, before Offset) error {
+	part, err := l.groups.partition(p)
+	if err != nil {
+		return err
 	}
-	numbers, err := listNumbers(s.fs, s.dir, 63)
-	if err != nil || len(numbers) > 0 && spoolNumber(slices.Min(numbers)) < before {
-		return false, err
-	}
-	return true, durable.SyncDir(s.fs, s.dir)
+	return part.SealBefore(before)
 }
+
+// Rewrite replaces the batches of p, one of the partitions from FirstBatches on, by what rewrite
+// makes of them, and returns how many bytes that has freed here. Offsets stay as they are. It looks
+// at the sealed segments that end at or before an offset, oldest first, and may stop with
+// ErrPostponed. Other nodes have their own files.
+func (l *Log) Rewrite(p Partition, before Offset, rewrite segment.BatchRewriter) (freed int64, err error) {
+	part, err := l.groups.partition(p)
+	if err != nil {
+		return 0, err
+	}
+	return l.groups.of(p).replica.Cleaner.Rewrite(part, before, l.options.SegmentBytes/mergeDivisor, rewrite)
+}
+
+// mergeDivisor says which neighbors Rewrite merges: those that fill at most this fraction of a
+// segment together. Without merging, a partition that is sealed often would collect files forever.
+const mergeDivisor = 16

@@ -39,7 +39,7 @@ func TestOpenInChild(t *testing.T) {
 		fmt.Fprintf(os.Stdout, "refused: %v\n", err)
 		os.Exit(3)
 	}
-	if _, err := l.Propose(ctx, batchOf(write{Partition{1, 0}, "after"})); err != nil {
+	if _, err := l.Propose(ctx, batchOf(write{Partition{Table: 1, ID: 0}, "after"})); err != nil {
 		fmt.Fprintf(os.Stdout, "refused: %v\n", err)
 		os.Exit(3)
 	}
@@ -54,7 +54,7 @@ func TestOpenInChild(t *testing.T) {
 func digest(t testing.TB, l *Log) string {
 	var s strings.Builder
 	for n := range flipPartitions {
-		all := readAll(t, l, Partition{1, PartitionID(n)})
+		all := readAll(t, l, Partition{Table: 1, ID: PartitionID(n)})
 		fmt.Fprintf(&s, "%d records %08x; ", len(all), crc32.ChecksumIEEE([]byte(strings.Join(all, "\n"))))
 	}
 	return s.String()
@@ -103,7 +103,7 @@ func crashImage(t testing.TB, n int) string {
 	}
 	l = openTestLog(t, testOptions(live))
 	for i := range n {
-		p := Partition{1, PartitionID(i % flipPartitions)}
+		p := Partition{Table: 1, ID: PartitionID(i % flipPartitions)}
 		if _, err := l.Propose(testContext(t), batchOf(write{p, fmt.Sprintf("change %d %s", i, strings.Repeat("x", i%300))})); err != nil {
 			t.Fatal(err)
 		}

@@ -58,7 +58,7 @@ func decodeBatch(b []byte) ([]write, error) {
 		if len(b) < 10 {
 			return nil, errors.New("test batch is cut off")
 		}
-		p := Partition{TableID(binary.LittleEndian.Uint32(b)), PartitionID(binary.LittleEndian.Uint16(b[4:]))}
+		p := Partition{Table: TableID(binary.LittleEndian.Uint32(b)), ID: PartitionID(binary.LittleEndian.Uint16(b[4:]))}
 		n := int(binary.LittleEndian.Uint32(b[6:]))
 		if len(b) < 10+n {
 			return nil, errors.New("test batch is cut off")
@@ -255,7 +255,7 @@ func (s *mapStep) Apply(meta EntryMeta, payload []byte, out Appender) ([]byte, e
 		offset := appendWrite(out, w, data)
 		result = binary.LittleEndian.AppendUint64(result, uint64(offset))
 		k := keyOf(w.p)
-		s.sums[k] = s.sums[k]*31 + uint64(checksum(0, []byte(w.data))) + uint64(offset)
+		s.sums[k] = s.sums[k]*31 + uint64(fileio.Checksum(0, []byte(w.data))) + uint64(offset)
 	}
 	return result, nil
 }

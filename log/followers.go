@@ -110,10 +110,10 @@ func (f *followers) minIndex() Index {
 // entries remain. Entries that a follower lacks also remain, unless they would occupy more than a
 // quarter of the free disk space.
 func (g *group) compactTo(keep uint64) Index {
-	applied := g.store.applied.Load()
+	applied := uint64(g.store.Applied())
 	to := Index(applied - min(keep, applied))
 	least := min(g.followers.minIndex(), to)
-	free := g.log.space.free.Load()
+	free := g.log.space.Free()
 	if free >= 0 && int64((applied-uint64(least))*g.averageEntry()) > free/4 {
 		least = to
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // While a replica is sent, the others go on writing. What they write stays in their Raft logs until
@@ -16,7 +17,7 @@ func TestWritesDuringAReplicaAreSentFromTheLog(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	sending, send := make(chan struct{}, 10), make(chan struct{})
 	options := func(node int) Options {
-		o := w.options(dirs[node-1], FirstIdentity(NodeID(node), 1, 2, 3))
+		o := w.options(dirs[node-1], datadir.FirstIdentity(NodeID(node), 1, 2, 3))
 		o.Fold.(*mapFold).onSave = func() { sending <- struct{}{}; <-send }
 		return o
 	}
@@ -52,7 +53,7 @@ func TestWritesDuringAReplicaAreSentFromTheLog(t *testing.T) {
 		}
 	}
 	catchUp(t, logs...)
-	if n := logs[2].groups[0].replica.restored.Load(); n != 1 {
+	if n := installed(logs[2]); n != 1 {
 		t.Errorf("the node was sent %d replicas, want 1", n)
 	}
 	compareNodes(t, logs)
@@ -68,7 +69,7 @@ func TestWritesGoOnWhileAReplicaIsInstalled(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	installing, install := make(chan struct{}, 10), make(chan struct{})
 	options := func(node int) Options {
-		o := w.options(dirs[node-1], FirstIdentity(NodeID(node), 1, 2, 3))
+		o := w.options(dirs[node-1], datadir.FirstIdentity(NodeID(node), 1, 2, 3))
 		o.MaxBatchBytes, o.MaxEntryBytes = 16<<10, 16<<10
 		o.Fold.(*mapFold).onRestore = func() error { installing <- struct{}{}; <-install; return nil }
 		return o
@@ -85,7 +86,7 @@ func TestWritesGoOnWhileAReplicaIsInstalled(t *testing.T) {
 	opened := make(chan *Log)
 	go func() { opened <- openNodes(t, options(3))[0] }()
 	<-installing
-	large := batchOf(write{Partition{1, 0}, strings.Repeat("x", 15<<10)})
+	large := batchOf(write{Partition{Table: 1, ID: 0}, strings.Repeat("x", 15<<10)})
 	for begin, n := time.Now(), 0; n < 200 || time.Since(begin) < 3*time.Second; n++ {
 		if err := proposeSurely(t, logs[0], large); err != nil {
 			t.Fatalf("write %d: %v", n, err)
@@ -102,7 +103,7 @@ func TestWritesGoOnWhileAReplicaIsInstalled(t *testing.T) {
 	close(install)
 	logs[2] = <-opened
 	catchUp(t, logs...)
-	if n := logs[2].groups[0].replica.restored.Load(); n != 1 {
+	if n := installed(logs[2]); n != 1 {
 		t.Errorf("the node was sent %d replicas, want 1", n)
 	}
 	compareNodes(t, logs)
@@ -115,7 +116,9 @@ func TestRestartAfterAReplica(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	options := func(node int) Options { return w.options(dirs[node-1], FirstIdentity(NodeID(node), 1, 2, 3)) }
+	options := func(node int) Options {
+		return w.options(dirs[node-1], datadir.FirstIdentity(NodeID(node), 1, 2, 3))
+	}
 	logs := openNodes(t, options(1), options(2), options(3))
 	closeNodes(t, logs[2])
 	writeTo(t, logs[0], 50)
@@ -124,7 +127,7 @@ func TestRestartAfterAReplica(t *testing.T) {
 	}
 	logs[2] = openNodes(t, options(3))[0]
 	catchUp(t, logs...)
-	if n := logs[2].groups[0].replica.restored.Load(); n != 1 {
+	if n := installed(logs[2]); n != 1 {
 		t.Fatalf("the node was sent %d replicas, want 1", n)
 	}
 	for range 3 {

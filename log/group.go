@@ -3,22 +3,23 @@ package log
 import (
 	"errors"
 	"fmt"
-	"strconv"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/errors/oserror"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/internal/system/durable"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/layout"
+	"kalamlog.dev/kalam/log/internal/metrics"
+	"kalamlog.dev/kalam/log/internal/replica"
+	"kalamlog.dev/kalam/log/internal/segment"
+	"kalamlog.dev/kalam/log/internal/space"
+	"kalamlog.dev/kalam/log/internal/spool"
+	"kalamlog.dev/kalam/log/internal/transfer"
 )
-
-// firstGroup is the group that every cluster has.
-const firstGroup GroupID = 1
-
-// MaxGroups is the most groups that a cluster can have.
-const MaxGroups = 64
 
 // firstUserTable is the lowest id of a table that is not the server's own.
 const firstUserTable TableID = 1000
@@ -33,47 +34,22 @@ func GroupOf(p Partition, groups int) GroupID {
 	return firstGroup + GroupID(uint64(p.Table)%uint64(groups))
 }
 
-// GroupDir returns the folder below a data directory that a group keeps its files in. The first has
-// those of a node that knows no other.
-func GroupDir(fs vfs.FS, dir string, id GroupID) string {
-	if id == firstGroup {
-		return dir
-	}
-	return fs.PathJoin(dir, groupsDir, strconv.FormatUint(uint64(id), 10))
-}
-
-// makeGroupDir creates the folder of a group. It syncs the names even if the folder exists, because
-// an earlier run may have ended before it did.
-func makeGroupDir(fs vfs.FS, dir string, id GroupID) error {
-	if id == firstGroup {
-		return nil
-	}
-	own := GroupDir(fs, dir, id)
-	if err := fs.MkdirAll(own, 0o755); err != nil {
-		return err
-	}
-	return errors.Join(durable.SyncDir(fs, fs.PathDir(own)), durable.SyncDir(fs, dir))
-}
-
 // group is a node's share of one Raft group: the replica, and what writes to it.
 type group struct {
 	id       GroupID
 	log      *Log // has what the groups of a node share
 	dir      string
-	fold     Fold
-	progress *progressFile
-	store    *store
-	replica  *replica
-	sender   *proposer
+	store    *segment.Store // of replica
+	replica  *replica.Replica
+	proposer *proposer
 	leader   leadership
 	removed  atomic.Bool // the group has removed this replica
 
 	followers      followers          // progress of the followers while this node is the leader
 	installLimiter installLimiter     // limits incoming entries while a replica is installed
-	diskAdmission  diskAdmission      // limits incoming entries while the disk is full
-	views          views              // waiting to be sent to followers
-	sending        sync.Map           // a *sync.Mutex for each ReplicaID, held during a transfer to it
-	incoming       *incoming          // receives replicas
+	diskAdmission  space.Admission    // limits incoming entries while the disk is full
+	outgoing       *transfer.Sender   // sends replicas
+	incoming       *transfer.Receiver // receives replicas
 	timeoutNow     timeoutNowRepeater // repeats the leader's request to take over
 	forwarded      forwardedProposals // delayed while this node resigns
 	silentTicks    atomic.Int64       // maintenance ticks since the last message from a leader
@@ -82,6 +58,7 @@ type group struct {
 	rolledBack atomic.Bool // the Raft log lacks acknowledged entries
 
 	checkpointing chan struct{} // holds a token while a checkpoint is made
+	snapshotting  atomic.Bool   // a snapshot request is in progress
 
 	sendError   atomic.Pointer[error] // why a replica was not sent, until the recipient is known
 	failedSends chan failedSend       // failures that require a leadership transfer
@@ -97,64 +74,132 @@ func (l *Log) Groups() int { return len(l.groups) }
 // GroupOf returns the group that p lives in.
 func (l *Log) GroupOf(p Partition) GroupID { return GroupOf(p, len(l.groups)) }
 
-func (l *Log) groupOf(p Partition) *group { return l.groups[l.GroupOf(p)-1] }
-
-func (l *Log) partition(p Partition) (*partition, error) { return l.groupOf(p).store.partition(p) }
-
 // openGroup opens what does not need Raft.
 func (l *Log) openGroup(id GroupID, fold Fold) error {
 	o := &l.options
-	g := &group{id: id, log: l, dir: GroupDir(o.FS, o.Dir, id), fold: fold, checkpointing: make(chan struct{}, 1), failedSends: make(chan failedSend, 1), sinceHandOver: handOverPause}
+	g := &group{id: id, log: l, dir: datadir.GroupDir(o.FS, o.Dir, id), checkpointing: make(chan struct{}, 1), failedSends: make(chan failedSend, 1), sinceHandOver: handOverPause}
 	g.leader.init()
-	g.followers.clock, g.diskAdmission.space = o.Clock, l.space
+	g.followers.clock, g.diskAdmission.Space = o.Clock, l.space
 	g.installLimiter.limit = o.inMemory() / 2
 	if !o.Identity.Voter {
 		g.saved.limit = o.inMemory() / 2
 	}
-	l.groups = append(l.groups, g)
-	if _, err := o.FS.Stat(g.dir); oserror.IsNotExist(err) && id != firstGroup && l.groups[0].progress.last() > 0 {
+	if _, err := o.FS.Stat(g.dir); oserror.IsNotExist(err) && id != firstGroup && l.groups[0].replica.MinIndex() > 0 {
 		o.Logger.Warn("the directory of a Raft group is missing; it is rebuilt if the Raft log is complete", "path", g.dir)
 	}
-	if err := makeGroupDir(o.FS, o.Dir, id); err != nil {
+	if err := datadir.MakeGroupDir(o.FS, o.Dir, id); err != nil {
 		return fmt.Errorf("make folder of group %d: %w", id, err)
 	}
-	err := g.openSegmentsDir()
+	r, err := replica.Open(replica.Options{
+		Group: id, FS: o.FS, Dir: g.dir, RaftDir: filepath.Join(o.Dir, layout.RaftDir), Fold: fold, Offline: o.Offline,
+		SegmentBytes: o.SegmentBytes, Files: o.fileLimits(), Spools: spool.LimitsOf(o.SegmentBytes),
+		Failure: l.failure, Metrics: l.metrics, Clock: o.Clock, Wrote: l.space.Wrote,
+	})
 	if err != nil {
 		return err
 	}
-	if g.progress, err = openProgress(o.FS, o.FS.PathJoin(g.dir, progressFileName)); err != nil {
-		return err
+	t := &transfer.Options{
+		Group: id, Replica: r, Leader: g.leader.now, Space: l.space, Status: l.transfers,
+		Identity: o.Identity, FS: o.FS, Dir: o.Dir, Logger: o.Logger, Network: o.Network,
+		SegmentBytes: o.SegmentBytes, StoredBytes: o.StoredBytes, DataFiles: o.DataFiles, Compacted: o.Compacted,
+		Installing: g.installLimiter.installing.Load, OnRelease: g.followers.sent, OnUnreadable: g.cannotSend,
+		OnNoRoom: func(err error) {
+			if !l.opened.Load() { // Open would otherwise wait forever
+				l.failure.Fail(err)
+			}
+		},
 	}
-	g.incoming = newIncoming(g)
-	if o.Offline {
-		if err := g.store.checkInstalled(); err != nil {
-			return err
-		}
-	}
-	g.replica, err = openReplica(id, g.store, fold, g.progress, l.failure, l.metrics, o.Clock)
-	if err == nil {
-		g.replica.wrote = l.space.wrote
-	}
-	return err
+	g.replica, g.store, g.incoming, g.outgoing = r, r.Store, transfer.NewReceiver(t), &transfer.Sender{Options: t}
+	l.groups = append(l.groups, g)
+	return nil
 }
 
 // close closes the files, after Raft.
 func (g *group) close() error {
+	g.incoming.Close()
+	g.outgoing.Close()
+	return g.replica.Close()
+}
+
+// groups is a node's Raft groups, ordered by GroupID.
+type groups []*group
+
+func (gs groups) of(p Partition) *group { return gs[GroupOf(p, len(gs))-1] }
+
+// ofTable returns the group that has all partitions of a table.
+func (gs groups) ofTable(id TableID, partitions int) (*group, error) {
+	g := gs.of(Partition{Table: id})
+	for n := range partitions {
+		if gs.of(Partition{Table: id, ID: PartitionID(n)}) != g {
+			return nil, problem.New(problem.Unsupported, "the changes of this system table are spread over the %d Raft groups and have no common order", len(gs)).
+				WithHint("read the table with SELECT")
+		}
+	}
+	return g, nil
+}
+
+func (gs groups) partition(p Partition) (*segment.Partition, error) {
+	return gs.of(p).store.Partition(p)
+}
+
+// each goes over the groups, all of them whatever one fails with.
+func (gs groups) each(f func(*group) error) error {
 	var errs []error
-	if g.incoming != nil {
-		g.incoming.close()
-	}
-	for _, v := range g.views.waiting {
-		g.releaseView(v)
-	}
-	if g.replica != nil {
-		errs = append(errs, g.fold.Close())
-	}
-	if g.store != nil {
-		g.store.files.close()
-	}
-	if g.progress != nil {
-		errs = append(errs, g.progress.close())
+	for _, g := range gs {
+		errs = append(errs, f(g))
 	}
 	return errors.Join(errs...)
+}
+
+// known returns an error if p names a group that does not exist here.
+func (gs groups) known(p Position) error {
+	if last := p.LastGroup(); last > GroupID(len(gs)) {
+		return problem.New(problem.PositionInvalid, "the position %s names group %d, which does not exist here", p, last)
+	}
+	return nil
+}
+
+// behind returns the groups of which this node has not applied everything that p covers.
+func (gs groups) behind(p Position) []*group {
+	var behind []*group
+	for part := range p.All() {
+		if g := gs[part.Group-1]; g.part().Index < part.Index {
+			behind = append(behind, g)
+		}
+	}
+	return behind
+}
+
+// end wakes all readers that wait. They and all that wait later get why as their error.
+func (gs groups) end(why error) {
+	for _, g := range gs {
+		g.store.Stop(why)
+	}
+}
+
+// closeProposers closes them at the same time: each waits for what is in flight.
+func (gs groups) closeProposers() {
+	var closing sync.WaitGroup
+	for _, g := range gs {
+		if g.proposer != nil {
+			closing.Go(g.proposer.close)
+		}
+	}
+	closing.Wait()
+}
+
+// registerGauges registers the metrics that are read from the groups.
+func (gs groups) registerGauges(m *metrics.Metrics) (err error) {
+	for _, g := range gs {
+		err = errors.Join(err,
+			m.WatchFlag(g.id, "has_leader", "1 while this node is in contact with a leader of the Raft group.", g.hasLeader),
+			m.WatchFlag(g.id, "is_leader", "1 while this node leads the Raft group.", g.leads))
+	}
+	const help = "Bytes of the segments that hold kept changes, of partitions used since the start."
+	return errors.Join(err, m.Watch("segments_kept_bytes", help, nil, func() (sum float64) {
+		for _, g := range gs {
+			sum += g.store.KeptBytes()
+		}
+		return sum
+	}))
 }

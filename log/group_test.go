@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/system/durable"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // withGroups gives o the Folds of so many groups.
@@ -34,10 +34,10 @@ func writeTables(t *testing.T, l *Log, text string) Position {
 	t.Helper()
 	var all Position
 	for _, table := range userTables {
-		batch := batchOf(write{Partition{table, 0}, text}, write{Partition{table, 1}, fmt.Sprint(text, table)})
+		batch := batchOf(write{Partition{Table: table, ID: 0}, text}, write{Partition{Table: table, ID: 1}, fmt.Sprint(text, table)})
 		r, err := l.ProposeTo(testContext(t), l.GroupOf(Partition{Table: table}), batch, ProposeOptions{})
 		for problem.Is(err, problem.Timeout) { // another leader was elected: the outcome is unknown
-			if r.Position, err = l.Barrier(testContext(t)); err == nil && !slices.Contains(readAll(t, l, Partition{table, 0}), text) {
+			if r.Position, err = l.Barrier(testContext(t)); err == nil && !slices.Contains(readAll(t, l, Partition{Table: table, ID: 0}), text) {
 				r, err = l.ProposeTo(testContext(t), l.GroupOf(Partition{Table: table}), batch, ProposeOptions{})
 			}
 		}
@@ -52,7 +52,7 @@ func writeTables(t *testing.T, l *Log, text string) Position {
 func checkTables(t *testing.T, l *Log, want ...string) {
 	t.Helper()
 	for _, table := range userTables {
-		if got := readAll(t, l, Partition{table, 0}); !slices.Equal(got, want) {
+		if got := readAll(t, l, Partition{Table: table, ID: 0}); !slices.Equal(got, want) {
 			t.Errorf("table %d has %v, want %v", table, got, want)
 		}
 		tail, err := l.Tail(table, 2, Position{})
@@ -112,21 +112,6 @@ func TestSeveralGroups(t *testing.T) {
 	}
 }
 
-func TestFoldersOfGroupsSurviveALossOfPower(t *testing.T) {
-	t.Parallel()
-	disk := vfs.NewCrashableMem()
-	if err := durable.MkdirAll(disk, "/data", 0o700); err != nil {
-		t.Fatal(err)
-	}
-	// The state makes the folder first, and an earlier release did not sync its name.
-	if err := errors.Join(disk.MkdirAll("/data/groups/2/state", 0o700), makeGroupDir(disk, "/data", 2)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := disk.CrashClone(vfs.CrashCloneCfg{}).Stat("/data/groups/2"); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestMissingFolderOfAGroupIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -135,7 +120,7 @@ func TestMissingFolderOfAGroupIsRefused(t *testing.T) {
 	if err := errors.Join(l.Checkpoint(testContext(t)), l.Close()); err != nil {
 		t.Fatal(err)
 	}
-	folder := GroupDir(vfs.Default, dir, 3)
+	folder := datadir.GroupDir(vfs.Default, dir, 3)
 	if err := errors.Join(os.RemoveAll(folder), os.Remove(filepath.Join(dir, "state3.json"))); err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +134,7 @@ func TestMissingFolderOfAGroupIsRefused(t *testing.T) {
 func TestNumberOfGroupsIsFixed(t *testing.T) {
 	t.Parallel()
 	o := withGroups(testOptions(t.TempDir()), 3)
-	o.Identity = FirstIdentity(1, 1)
+	o.Identity = datadir.FirstIdentity(1, 1)
 	o.Identity.Groups = 2
 	if _, err := Open(testContext(t), o); err == nil {
 		t.Error("a log of two groups was opened with three")
@@ -163,7 +148,7 @@ func TestMembersOfSeveralGroups(t *testing.T) {
 	w := newNetwork(t, 3)
 	var options []Options
 	for i := range 2 {
-		options = append(options, withGroups(w.options(t.TempDir(), FirstIdentity(NodeID(i+1), 1, 2)), 2))
+		options = append(options, withGroups(w.options(t.TempDir(), datadir.FirstIdentity(NodeID(i+1), 1, 2)), 2))
 	}
 	logs := openNodes(t, options...)
 	writeTables(t, logs[0], "a")
@@ -181,7 +166,7 @@ func TestMembersOfSeveralGroups(t *testing.T) {
 	if err := logs[0].AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
-	joining := JoiningIdentity(r, "")
+	joining := datadir.JoiningIdentity(r, "")
 	logs = append(logs, openNodes(t, withGroups(w.options(t.TempDir(), joining), 2))...)
 	if err := logs[2].Promote(testContext(t), membersOf(t, logs[2]), r); err != nil {
 		t.Fatal(err)

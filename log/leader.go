@@ -5,15 +5,6 @@ import (
 	"sync/atomic"
 )
 
-// Leader is the leader of a group, as far as this node knows.
-type Leader struct {
-	Replica ReplicaID // 0: nobody, as while one is being elected
-	Term    uint64
-}
-
-// Node returns the leading node, 0 if there is none.
-func (l Leader) Node() NodeID { return l.Replica.Node() }
-
 // leadership follows the leader of a group.
 type leadership struct {
 	current atomic.Pointer[Leader]

@@ -20,6 +20,13 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/system/descriptors"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/metrics"
+	"kalamlog.dev/kalam/log/internal/replica"
+	"kalamlog.dev/kalam/log/internal/segment"
+	"kalamlog.dev/kalam/log/internal/space"
+	"kalamlog.dev/kalam/log/internal/transfer"
 	"kalamlog.dev/kalam/log/raftstore"
 )
 
@@ -87,7 +94,7 @@ func (o *Options) setDefaults() {
 	setDefault[clock.Clock](&o.Clock, clock.System{})
 	setDefault(&o.Logger, slog.Default())
 	if o.Identity.Node == 0 {
-		o.Identity = FirstIdentity(1, 1)
+		o.Identity = datadir.FirstIdentity(1, 1)
 		if len(o.Others) > 0 {
 			o.Identity.Groups = len(o.Others) + 1
 		}
@@ -123,7 +130,9 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
-func (o *Options) validate() error {
+// prepare sets the defaults and validates the result.
+func (o *Options) prepare() error {
+	o.setDefaults()
 	var errs []error
 	check := func(ok bool, message string) {
 		if !ok {
@@ -138,7 +147,7 @@ func (o *Options) validate() error {
 	check(o.OpenFiles > 0 && o.Senders > 0, "Options.OpenFiles and Senders must be positive")
 	check(o.RTT >= time.Millisecond, "Options.RTT must be at least a millisecond")
 	check(o.Offline || o.Network != nil || len(o.Identity.Members) == 1, "the replica has peers: Options.Network is required")
-	return errors.Join(append(errs, o.Identity.check())...)
+	return errors.Join(append(errs, o.Identity.Check())...)
 }
 
 // Network makes the transport between the hosts of a cluster: *peer.Net.
@@ -153,19 +162,18 @@ type Network interface {
 type Log struct {
 	options     Options
 	lock        io.Closer
-	groups      []*group // by GroupID, from the first
+	groups      groups
 	host        *dragonboat.NodeHost
 	raftStore   *raftstore.Store // has the logs of host
-	failure     *failure
-	metrics     *metrics
+	failure     *replica.Failure
+	metrics     *metrics.Metrics
 	maintenance *maintenance
-	space       *space
-	transfers   *transfers
+	space       *space.Space
+	transfers   *transfer.Status
 	lease       lease
 	onIsolated  isolationHooks
 	opened      atomic.Bool // Open has returned
-	reporting   sync.Mutex  // held while opened is set, or what Open waits for is reported
-	unwatch     func()      // stops watchReadiness; nil if it does not run
+	unwatch     func()      // stops the monitor; nil if it does not run
 
 	closing sync.Once
 	closed  error
@@ -192,15 +200,15 @@ func (l *Log) Propose(ctx context.Context, batch []byte) (Receipt, error) {
 // A *problem.Error Timeout means that the outcome is unknown. BodyTooLarge, DiskFull, Overloaded,
 // Cancelled and ShuttingDown mean that nothing was written.
 func (l *Log) ProposeTo(ctx context.Context, id GroupID, batch []byte, o ProposeOptions) (Receipt, error) {
-	l.metrics.proposals.Inc()
+	l.metrics.Proposals.Inc()
 	if err := l.admit(len(batch), o); err != nil {
-		l.metrics.refused.Inc()
+		l.metrics.Refused.Inc()
 		return Receipt{}, err
 	}
-	defer l.space.done(len(batch))
-	r, err := l.groups[id-1].sender.propose(ctx, batch, o)
+	defer l.space.Done(len(batch))
+	r, err := l.groups[id-1].proposer.propose(ctx, batch, o)
 	if err != nil {
-		l.metrics.refused.Inc()
+		l.metrics.Refused.Inc()
 	}
 	return r, err
 }
@@ -208,102 +216,54 @@ func (l *Log) ProposeTo(ctx context.Context, id GroupID, batch []byte, o Propose
 // ProposeAll does what ProposeTo does with each of the batches, in their order, but waits for all of
 // them at once. One that is refused does not keep the others from being applied.
 func (l *Log) ProposeAll(ctx context.Context, id GroupID, batches [][]byte, o ProposeOptions) []Answer {
-	l.metrics.proposals.Add(float64(len(batches)))
+	l.metrics.Proposals.Add(float64(len(batches)))
 	size := 0
 	for _, batch := range batches {
 		size += len(batch)
 	}
 	if err := l.admit(size, o); err != nil {
-		l.metrics.refused.Add(float64(len(batches)))
+		l.metrics.Refused.Add(float64(len(batches)))
 		return slices.Repeat([]Answer{{Err: err}}, len(batches))
 	}
-	defer l.space.done(size)
-	answers := l.groups[id-1].sender.proposeAll(ctx, batches, o)
+	defer l.space.Done(size)
+	answers := l.groups[id-1].proposer.proposeAll(ctx, batches, o)
 	for _, a := range answers {
 		if a.Err != nil {
-			l.metrics.refused.Inc()
+			l.metrics.Refused.Inc()
 		}
 	}
 	return answers
 }
 
-// admit refuses writes that this node cannot take. Whoever may go on calls space.done afterwards.
+// admit refuses writes that this node cannot take. Whoever may go on calls Space.Done afterwards.
 func (l *Log) admit(size int, o ProposeOptions) error {
 	if l.options.Offline {
 		return problem.New(problem.Unsupported, "the log is open for reading alone")
 	}
-	return l.space.admit(size, o.FreesSpace)
+	return l.space.Admit(size, o.FreesSpace)
 }
 
 // DiskFull reports whether this node refuses writes because its disk is nearly full. The other nodes
 // go on, unless they need this one for a majority: see Options.PeersFull.
-func (l *Log) DiskFull() bool { return l.space.full() }
+func (l *Log) DiskFull() bool { return l.space.Full() }
 
 // Room returns a *problem.Error DiskFull if this disk, or those of too many peers, are too full for
 // writes that can wait, such as data files, else nil.
-func (l *Log) Room() error { return l.space.refuse(l.space.free.Load() - l.space.written.Load()) }
+func (l *Log) Room() error { return l.space.Check() }
 
 // Spare returns how many bytes may be written in order to free more, even on a full disk. That
 // leaves room for batches with ProposeOptions.FreesSpace.
-func (l *Log) Spare() int64 { return l.space.spare() }
+func (l *Log) Spare() int64 { return l.space.Spare() }
 
 // Failed returns a channel that is closed when storage has failed in a way after which nothing more
 // is acknowledged. The process should end then; Err says why.
-func (l *Log) Failed() <-chan struct{} { return l.failure.done }
+func (l *Log) Failed() <-chan struct{} { return l.failure.Done() }
 
 // Err returns why Failed is closed, or nil.
-func (l *Log) Err() error { return l.failure.err() }
+func (l *Log) Err() error { return l.failure.Err() }
 
-// Start returns the first offset of p that is kept: the end if none is. It is the same on every
-// node that has applied the same.
-func (l *Log) Start(p Partition) Offset {
-	part, err := l.partition(p)
-	if err != nil {
-		l.failure.fail(err)
-		return 0
-	}
-	return part.start.Load().Offset
-}
-
-// End returns the offset behind the last readable change of p: 0 for a partition never written.
-func (l *Log) End(p Partition) Offset {
-	part, err := l.partition(p)
-	if err != nil {
-		l.failure.fail(err)
-		return 0
-	}
-	return Offset(part.end.Load())
-}
-
-// Written returns how many changes were written since the start. They are readable.
-func (l *Log) Written() (n uint64) {
-	for _, g := range l.groups {
-		n += g.store.written.Load()
-	}
-	return n
-}
-
-// WrittenTo returns how many changes were written to a user's table since the start.
-func (l *Log) WrittenTo(t TableID) uint64 {
-	return l.groupOf(Partition{Table: t}).store.table(t).written.Load()
-}
-
-// OffsetAtTime returns the first kept change of p with a timestamp of at least micros, and that
-// timestamp; End and 0 if there is none.
-func (l *Log) OffsetAtTime(p Partition, micros int64) (Offset, int64, error) {
-	part, err := l.partition(p)
-	if err != nil {
-		return 0, 0, err
-	}
-	end := Offset(part.end.Load())
-	resets := l.resetsOf(p)
-	return part.first(end, func(i Index, at int64) bool { return resets.corrected(i, at) < micros })
-}
-
-// Drop removes the segments of a dropped table. The entry of the table's group that drops it must
-// be applied or about to be: no change may follow. Readers of the table end with Trimmed at once;
-// the files go with a later checkpoint, those of a large table bit by bit after it.
-func (l *Log) Drop(t TableID) error {
-	r := l.groupOf(Partition{Table: t}).replica
-	return r.drops.add(t, Index(r.applying.Load()))
+// fileLimits divides the descriptors that segments may take among the groups.
+func (o *Options) fileLimits() segment.FileLimits {
+	most := max(descriptors.OfProcess().Segments()/(len(o.Others)+1), 4)
+	return segment.FileLimits{Idle: min(o.OpenFiles, most/2), Max: most}
 }

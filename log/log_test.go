@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // testPatience is how long tests wait for what must come: a busy machine may stand still for long.
@@ -77,7 +78,7 @@ func TestConcurrentProposersAreAllPresentOnce(t *testing.T) {
 	for g := range 32 {
 		wg.Go(func() {
 			for i := range 40 {
-				p := Partition{7, PartitionID(i % 3)}
+				p := Partition{Table: 7, ID: PartitionID(i % 3)}
 				name := fmt.Sprintf("%d-%d", g, i)
 				r, err := l.Propose(testContext(t), batchOf(write{p, name}))
 				if err != nil {
@@ -100,7 +101,7 @@ func TestConcurrentProposersAreAllPresentOnce(t *testing.T) {
 		t.Helper()
 		total := 0
 		for n := range 3 {
-			p := Partition{7, PartitionID(n)}
+			p := Partition{Table: 7, ID: PartitionID(n)}
 			for i, data := range readAll(t, l, p) {
 				if name, _ := acked.Load([2]any{p, Offset(i)}); name != data {
 					t.Errorf("%v offset %d holds %q, acknowledged as %v", p, i, data, name)
@@ -118,12 +119,12 @@ func TestConcurrentProposersAreAllPresentOnce(t *testing.T) {
 	}
 	l = openTestLog(t, testOptions(dir))
 	check(l)
-	r, err := l.Propose(testContext(t), batchOf(write{Partition{7, 0}, "later"}))
+	r, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 7, ID: 0}, "later"}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if offs := offsetsOf(r.Result); offs[0] != l.End(Partition{7, 0})-1 {
-		t.Errorf("offset %d after restart, end %d", offs[0], l.End(Partition{7, 0}))
+	if offs := offsetsOf(r.Result); offs[0] != l.End(Partition{Table: 7, ID: 0})-1 {
+		t.Errorf("offset %d after restart, end %d", offs[0], l.End(Partition{Table: 7, ID: 0}))
 	}
 }
 
@@ -135,7 +136,7 @@ func TestLogGoesOnAfterKills(t *testing.T) {
 		l := openTestLog(t, testOptions(dir))
 		for i := range 30 {
 			data := fmt.Sprintf("round %d change %d", round, i)
-			if _, err := l.Propose(testContext(t), batchOf(write{Partition{1, 0}, data})); err != nil {
+			if _, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, data})); err != nil {
 				t.Fatal(err)
 			}
 			want = append(want, data)
@@ -150,7 +151,7 @@ func TestLogGoesOnAfterKills(t *testing.T) {
 		copyTree(t, l.options.Dir, dir)
 	}
 	l := openTestLog(t, testOptions(dir))
-	if got := readAll(t, l, Partition{1, 0}); !slices.Equal(got, want) {
+	if got := readAll(t, l, Partition{Table: 1, ID: 0}); !slices.Equal(got, want) {
 		t.Errorf("%d changes, want %d", len(got), len(want))
 	}
 }
@@ -188,7 +189,7 @@ func TestLogMovesToAnotherHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	l = openTestLog(t, testOptions(dir))
-	if got := len(readAll(t, l, Partition{1, 0})); got != 3 {
+	if got := len(readAll(t, l, Partition{Table: 1, ID: 0})); got != 3 {
 		t.Errorf("%d changes, want 3", got)
 	}
 	proposeN(t, l, 1)
@@ -202,13 +203,13 @@ func TestProposeRefusals(t *testing.T) {
 	if _, err := l.Propose(testContext(t), make([]byte, 1001)); !problem.Is(err, problem.BodyTooLarge) {
 		t.Errorf("large batch: %v", err)
 	}
-	r, err := l.Propose(testContext(t), batchOf(write{Partition{1, 0}, "refuse this"}))
-	if err != nil || string(r.Result) != "no" || l.End(Partition{1, 0}) != 0 {
+	r, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, "refuse this"}))
+	if err != nil || string(r.Result) != "no" || l.End(Partition{Table: 1, ID: 0}) != 0 {
 		t.Errorf("refused batch: %q, %v", r.Result, err)
 	}
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := l.Propose(gone, batchOf(write{Partition{1, 0}, "x"})); !problem.Is(err, problem.Cancelled) {
+	if _, err := l.Propose(gone, batchOf(write{Partition{Table: 1, ID: 0}, "x"})); !problem.Is(err, problem.Cancelled) {
 		t.Errorf("cancelled before: %v", err)
 	}
 	if err := l.Wait(t.Context(), PositionOf(Part{Group: 9, Index: 1})); !problem.Is(err, problem.PositionInvalid) {
@@ -217,10 +218,10 @@ func TestProposeRefusals(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Propose(testContext(t), batchOf(write{Partition{1, 0}, "x"})); !problem.Is(err, problem.ShuttingDown) {
+	if _, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, "x"})); !problem.Is(err, problem.ShuttingDown) {
 		t.Errorf("closed: %v", err)
 	}
-	if err := l.WaitEnd(testContext(t), Partition{1, 0}, 5); !problem.Is(err, problem.ShuttingDown) {
+	if err := l.WaitEnd(testContext(t), Partition{Table: 1, ID: 0}, 5); !problem.Is(err, problem.ShuttingDown) {
 		t.Errorf("wait on a closed log: %v", err)
 	}
 }
@@ -229,7 +230,7 @@ func TestBarrierCoversWhatWasAcknowledged(t *testing.T) {
 	t.Parallel()
 	l := openTestLog(t, testOptions(t.TempDir()))
 	for range 20 {
-		r, err := l.Propose(testContext(t), batchOf(write{Partition{1, 0}, "x"}))
+		r, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, "x"}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -250,7 +251,7 @@ func TestTimestampsNeverGoBack(t *testing.T) {
 		ticks.micros.Store(int64(1_000_000 + 1000*(i%7)))
 		proposeN(t, l, 1)
 	}
-	all, err := l.Read(Partition{1, 0}, 0, 1<<20)
+	all, err := l.Read(Partition{Table: 1, ID: 0}, 0, 1<<20)
 	if err != nil || !slices.IsSortedFunc(all, func(a, b Record) int { return cmp.Compare(a.Timestamp, b.Timestamp) }) {
 		t.Errorf("timestamps go back: %v", err)
 	}
@@ -267,7 +268,7 @@ func TestFailedSyncStopsTheLog(t *testing.T) {
 	broken := atomic.Bool{}
 	o := testOptions(t.TempDir())
 	o.FS = errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if broken.Load() && op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, segmentSuffix) {
+		if broken.Load() && op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".log") {
 			return errInjected
 		}
 		return nil
@@ -275,7 +276,7 @@ func TestFailedSyncStopsTheLog(t *testing.T) {
 	l := openTestLog(t, o)
 	proposeN(t, l, 3)
 	waiting := make(chan error, 1)
-	go func() { waiting <- l.WaitEnd(testContext(t), Partition{1, 0}, 100) }()
+	go func() { waiting <- l.WaitEnd(testContext(t), Partition{Table: 1, ID: 0}, 100) }()
 	broken.Store(true)
 	if err := l.Checkpoint(testContext(t)); !errors.Is(err, errInjected) {
 		t.Fatalf("checkpoint: %v", err)
@@ -285,7 +286,7 @@ func TestFailedSyncStopsTheLog(t *testing.T) {
 	if !errors.Is(l.Err(), errInjected) {
 		t.Errorf("failed with %v", l.Err())
 	}
-	if _, err := l.Propose(testContext(t), batchOf(write{Partition{1, 0}, "x"})); !problem.Is(err, problem.ShuttingDown) {
+	if _, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, "x"})); !problem.Is(err, problem.ShuttingDown) {
 		t.Errorf("propose after the failure: %v", err)
 	}
 	if err := <-waiting; !problem.Is(err, problem.ShuttingDown) {
@@ -296,7 +297,7 @@ func TestFailedSyncStopsTheLog(t *testing.T) {
 	}
 	o = testOptions(o.Dir)
 	l = openTestLog(t, o)
-	if got := len(readAll(t, l, Partition{1, 0})); got != 2 {
+	if got := len(readAll(t, l, Partition{Table: 1, ID: 0})); got != 2 {
 		t.Errorf("%d changes after the restart, want 2", got)
 	}
 }
@@ -306,7 +307,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	o := testOptions(t.TempDir())
 	o.MinFreeBytes = 1 << 60
 	l := openTestLog(t, o)
-	if _, err := l.Propose(testContext(t), batchOf(write{Partition{1, 0}, "x"})); !problem.Is(err, problem.DiskFull) {
+	if _, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, "x"})); !problem.Is(err, problem.DiskFull) {
 		t.Errorf("propose on a full disk: %v", err)
 	}
 	if !l.DiskFull() {
@@ -321,11 +322,7 @@ func TestKeeperCheckpointsByItself(t *testing.T) {
 	l := openTestLog(t, o)
 	proposeN(t, l, 3)
 	want := l.Position().Part(firstGroup).Index
-	waitFor(t, func() bool {
-		l.groups[0].progress.mu.Lock()
-		defer l.groups[0].progress.mu.Unlock()
-		return l.groups[0].progress.state.checkpoint >= want
-	})
+	waitFor(t, func() bool { return l.groups[0].replica.Durable() >= want })
 }
 
 func TestOpenValidatesOptions(t *testing.T) {
@@ -335,9 +332,9 @@ func TestOpenValidatesOptions(t *testing.T) {
 		"no fold":       {Dir: t.TempDir()},
 		"negative size": {Dir: t.TempDir(), Fold: newMapFold(nil, ""), SegmentBytes: -1},
 		"not among them": {Dir: t.TempDir(), Fold: newMapFold(nil, ""), Identity: Identity{
-			Node: 1, Replica: 1, Target: TargetOf(1), Members: map[ReplicaID]string{2: TargetOf(2)},
+			Node: 1, Replica: 1, Target: datadir.TargetOf(1), Members: map[ReplicaID]string{2: datadir.TargetOf(2)},
 		}},
-		"peers without a network": {Dir: t.TempDir(), Fold: newMapFold(nil, ""), Identity: FirstIdentity(1, 1, 2)},
+		"peers without a network": {Dir: t.TempDir(), Fold: newMapFold(nil, ""), Identity: datadir.FirstIdentity(1, 1, 2)},
 	} {
 		if l, err := Open(testContext(t), o); err == nil {
 			l.Close()

@@ -3,10 +3,12 @@ package log
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // A leader whose replica is damaged goes on, and another one sends the copy that a new node needs.
@@ -15,9 +17,9 @@ func TestDamagedLeaderHasAnotherSendTheReplica(t *testing.T) {
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	counted := prometheus.NewRegistry()
-	first := w.options(dirs[0], FirstIdentity(1, 1, 2))
+	first := w.options(dirs[0], datadir.FirstIdentity(1, 1, 2))
 	first.Registerer = counted
-	logs := openNodes(t, first, w.options(dirs[1], FirstIdentity(2, 1, 2)))
+	logs := openNodes(t, first, w.options(dirs[1], datadir.FirstIdentity(2, 1, 2)))
 	writeTo(t, logs[0], 400)
 	catchUp(t, logs...)
 	if err := logs[0].TransferLeader(testContext(t), firstGroup, 1); err != nil {
@@ -26,7 +28,7 @@ func TestDamagedLeaderHasAnotherSendTheReplica(t *testing.T) {
 	for _, l := range logs {
 		snapshotAndForget(t, l)
 	}
-	flipBitOf(t, filepath.Join(dirs[0], "segments", "1", "0", segmentName(0)), 200)
+	flipBitOf(t, segmentPath(dirs[0], Partition{Table: 1, ID: 0}, 0), 200)
 	m, err := logs[0].Members(testContext(t))
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +37,7 @@ func TestDamagedLeaderHasAnotherSendTheReplica(t *testing.T) {
 	if err := logs[0].AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
-	logs = append(logs, openNodes(t, w.options(dirs[2], JoiningIdentity(r, "")))...)
+	logs = append(logs, openNodes(t, w.options(dirs[2], datadir.JoiningIdentity(r, "")))...)
 	if valueOf(t, counted, "kalam_log_replicas_unsent_total") == 0 {
 		t.Error("the copy did not fail at first, or is not counted")
 	}
@@ -69,7 +71,7 @@ func flipBitOf(t *testing.T, path string, at int64) {
 func TestFailureToTakeUpASnapshot(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, 2)
-	l := openNodes(t, w.options(t.TempDir(), FirstIdentity(1, 1)))[0]
+	l := openNodes(t, w.options(t.TempDir(), datadir.FirstIdentity(1, 1)))[0]
 	writeTo(t, l, 20)
 	snapshotAndForget(t, l)
 	m, err := l.Members(testContext(t))
@@ -80,7 +82,7 @@ func TestFailureToTakeUpASnapshot(t *testing.T) {
 	if err := l.AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
-	o := w.options(t.TempDir(), JoiningIdentity(r, ""))
+	o := w.options(t.TempDir(), datadir.JoiningIdentity(r, ""))
 	o.Fold.(*mapFold).onRestore = func() error { return errInjected }
 	if _, err := Open(testContext(t), o); !errors.Is(err, errInjected) {
 		t.Errorf("open: %v", err)
@@ -97,10 +99,10 @@ func (unsyncedFold) Sync() error { return errInjected }
 func TestFailedSyncBeforeASnapshotIsNoted(t *testing.T) {
 	t.Parallel()
 	o := testOptions(t.TempDir())
+	o.Fold, o.CheckpointInterval = unsyncedFold{o.Fold}, time.Hour
 	l := openNodes(t, o)[0]
 	writeTo(t, l, 5)
 	g := l.groups[0]
-	g.replica.fold = unsyncedFold{g.replica.fold}
 	if err := g.compactRaftLog(); !errors.Is(err, errInjected) {
 		t.Errorf("note a snapshot: %v", err)
 	}
@@ -109,7 +111,7 @@ func TestFailedSyncBeforeASnapshotIsNoted(t *testing.T) {
 	}
 	closeNodes(t, l)
 	l = openNodes(t, testOptions(o.Dir))[0]
-	if got := len(readAll(t, l, Partition{2, 0})); got != 5 {
+	if got := len(readAll(t, l, Partition{Table: 2, ID: 0})); got != 5 {
 		t.Errorf("%d changes are left of 5", got)
 	}
 	closeNodes(t, l)

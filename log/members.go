@@ -11,6 +11,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // Member is a replica of the cluster's groups.
@@ -72,7 +73,7 @@ func (m Members) NextReplica(node NodeID) ReplicaID {
 	next := ReplicaID(node)
 	for _, used := range m.used() {
 		if used.Node() == node && used >= next {
-			next = used.next()
+			next = used.Next()
 		}
 	}
 	return next
@@ -96,9 +97,7 @@ func (l *Log) Members(ctx context.Context) (Members, error) {
 	var m Members
 	members := make(map[ReplicaID]*Member)
 	for _, g := range l.groups {
-		s, err := readAgain(ctx, g, func(ctx context.Context) (*dragonboat.Membership, error) {
-			return l.host.SyncGetShardMembership(ctx, uint64(g.id))
-		})
+		s, err := readAgain(ctx, g, g.readMembers)
 		if err != nil {
 			return Members{}, fmt.Errorf("read members of group %d: %w", g.id, membersError(err))
 		}
@@ -115,6 +114,10 @@ func (l *Log) Members(ctx context.Context) (Members, error) {
 	}
 	slices.SortFunc(m.List, func(a, b Member) int { return cmp.Compare(a.Replica, b.Replica) })
 	return m, nil
+}
+
+func (g *group) readMembers(ctx context.Context) (*dragonboat.Membership, error) {
+	return g.log.host.SyncGetShardMembership(ctx, uint64(g.id))
 }
 
 // add takes in what dragonboat says of g.
@@ -175,7 +178,7 @@ func changeGroup(ctx context.Context, m membership, needs func(membership) bool,
 	_, err := askAgain(ctx, m.group, func(ctx context.Context) (struct{}, error) {
 		err := f(ctx, m)
 		if repeated && errors.Is(err, dragonboat.ErrRejected) {
-			now, unread := m.group.log.host.SyncGetShardMembership(ctx, uint64(m.group.id))
+			now, unread := m.group.readMembers(ctx)
 			if unread != nil {
 				return struct{}{}, unread
 			}
@@ -195,7 +198,7 @@ func changeGroup(ctx context.Context, m membership, needs func(membership) bool,
 func (l *Log) AddMember(ctx context.Context, of Members, r ReplicaID) error {
 	absent := func(m membership) bool { _, in := m.voters[r]; return !in }
 	return change(ctx, of, absent, func(ctx context.Context, m membership) error {
-		return l.host.SyncRequestAddNonVoting(ctx, uint64(m.group.id), uint64(r), TargetOf(r.Node()), m.version)
+		return l.host.SyncRequestAddNonVoting(ctx, uint64(m.group.id), uint64(r), datadir.TargetOf(r.Node()), m.version)
 	})
 }
 
@@ -203,7 +206,7 @@ func (l *Log) AddMember(ctx context.Context, of Members, r ReplicaID) error {
 func (l *Log) Promote(ctx context.Context, of Members, r ReplicaID) error {
 	learner := func(m membership) bool { return !m.voters[r] }
 	return change(ctx, of, learner, func(ctx context.Context, m membership) error {
-		return l.host.SyncRequestAddReplica(ctx, uint64(m.group.id), uint64(r), TargetOf(r.Node()), m.version)
+		return l.host.SyncRequestAddReplica(ctx, uint64(m.group.id), uint64(r), datadir.TargetOf(r.Node()), m.version)
 	})
 }
 
@@ -225,15 +228,77 @@ func (l *Log) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error
 		} else if err != nil && !dragonboat.IsTempError(err) {
 			return fmt.Errorf("transfer leadership: %w", err)
 		}
-		retry := time.NewTimer(retransferTicks * l.options.RTT)
 		select {
 		case <-elected:
-		case <-retry.C:
+		case <-time.After(retransferTicks * l.options.RTT):
 		case <-ctx.Done():
-			retry.Stop()
 			return problem.New(problem.Timeout, "node %d does not lead yet", r.Node()).
 				WithHint("check that it and the current leader are running, and repeat the command").Because(context.Cause(ctx))
 		}
-		retry.Stop()
 	}
 }
+
+// ErrRemoved reports that all groups have removed this replica. The replica cannot rejoin; the node
+// must be added again.
+var ErrRemoved = errors.New("log: this node was removed from its cluster")
+
+// RemoveMember permanently removes a replica. The last voter cannot be removed.
+func (l *Log) RemoveMember(ctx context.Context, of Members, r ReplicaID) error {
+	for _, m := range of.groups {
+		if len(m.votersExcept(r)) == 0 {
+			return problem.New(problem.Unsupported, "node %d is the last one that votes: without it the cluster would be gone", r.Node())
+		}
+	}
+	// The first group is last, because recovery from the removed node requires a catalog that is at
+	// least as new as the other groups.
+	of.groups = slices.Concat(of.groups[1:], of.groups[:1])
+	present := func(m membership) bool { _, in := m.voters[r]; return in }
+	return change(ctx, of, present, func(ctx context.Context, m membership) error {
+		// If the leader of two voters removed itself, the other might never learn of the commit,
+		// and could not be elected.
+		if rest := m.votersExcept(r); len(rest) == 1 && m.group.leader.now().Replica != rest[0] {
+			if err := l.TransferLeader(ctx, m.group.id, rest[0]); err != nil {
+				return err
+			}
+		}
+		return l.host.SyncRequestDeleteReplica(ctx, uint64(m.group.id), uint64(r), m.version)
+	})
+}
+
+func (m membership) votersExcept(r ReplicaID) (rest []ReplicaID) {
+	for other, votes := range m.voters {
+		if votes && other != r {
+			rest = append(rest, other)
+		}
+	}
+	return rest
+}
+
+// markRemoved records that g has removed this replica. The log runs until all groups have done so,
+// because a group of two voters needs this replica to commit its removal.
+func (g *group) markRemoved() {
+	l := g.log
+	g.removed.Store(true)
+	g.leader.set(Leader{})
+	if slices.ContainsFunc(l.groups, func(g *group) bool { return !g.removed.Load() }) {
+		l.MarkLeaving()
+	} else {
+		l.failure.Fail(ErrRemoved)
+	}
+}
+
+// MarkLeaving records that some groups have removed this replica. Raft does not always notify a
+// removed replica, so the caller may learn of it first.
+func (l *Log) MarkLeaving() {
+	if l.isLeaving.Swap(true) {
+		return
+	}
+	const reason = `this node is being removed, and serves no clients; keep it running, and repeat "kalam cluster remove" on another node if it was interrupted`
+	l.options.NotReady.Set("removal", reason)
+	l.options.Logger.Warn(reason)
+	close(l.leaving)
+}
+
+// Leaving returns a channel that is closed when some groups have removed this replica. The log must
+// stay open, but clients must not read it: stale rows could grant access to current ones.
+func (l *Log) Leaving() <-chan struct{} { return l.leaving }

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // membersOf returns what l says of the members.
@@ -26,7 +27,7 @@ func openThree(t *testing.T, w *network) []*Log {
 	t.Helper()
 	var options []Options
 	for i := range 3 {
-		options = append(options, w.options(t.TempDir(), FirstIdentity(NodeID(i+1), 1, 2, 3)))
+		options = append(options, w.options(t.TempDir(), datadir.FirstIdentity(NodeID(i+1), 1, 2, 3)))
 	}
 	return openNodes(t, options...)
 }
@@ -67,7 +68,7 @@ func TestClusterGrowsFromOne(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	logs := openNodes(t, w.options(dirs[0], FirstIdentity(1, 1)))
+	logs := openNodes(t, w.options(dirs[0], datadir.FirstIdentity(1, 1)))
 	writeTo(t, logs[0], 200)
 	snapshotAndForget(t, logs[0])
 	for i := range 2 {
@@ -77,9 +78,9 @@ func TestClusterGrowsFromOne(t *testing.T) {
 			t.Fatal(err)
 		}
 		writeTo(t, logs[0], 10) // the new one does not count yet
-		id := JoiningIdentity(r, "")
+		id := datadir.JoiningIdentity(r, "")
 		l := openNodes(t, w.options(dirs[i+1], id))[0]
-		if l.groups[0].replica.restored.Load() == 0 {
+		if installed(l) == 0 {
 			t.Errorf("node %d got no snapshot", i+2)
 		}
 		if err := l.Promote(testContext(t), membersOf(t, l), r); err != nil {
@@ -98,7 +99,7 @@ func TestClusterGrowsFromOne(t *testing.T) {
 	catchUp(t, logs...)
 	compareNodes(t, logs)
 	closeNodes(t, logs...)
-	id2, id3 := JoiningIdentity(2, ""), JoiningIdentity(3, "")
+	id2, id3 := datadir.JoiningIdentity(2, ""), datadir.JoiningIdentity(3, "")
 	id2.Voter, id3.Voter = true, true
 	// two of three are a majority
 	logs = openNodes(t, w.options(dirs[1], id2), w.options(dirs[2], id3))
@@ -117,7 +118,7 @@ func TestReplacedNode(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	var options []Options
 	for i, dir := range dirs {
-		options = append(options, w.options(dir, FirstIdentity(NodeID(i+1), 1, 2, 3)))
+		options = append(options, w.options(dir, datadir.FirstIdentity(NodeID(i+1), 1, 2, 3)))
 	}
 	logs := openNodes(t, options...)
 	writeTo(t, logs[0], 100)
@@ -150,13 +151,13 @@ func TestReplacedNode(t *testing.T) {
 				return
 			default:
 			}
-			if err := proposeSurely(t, logs[0], batchOf(write{Partition{1, 0}, fmt.Sprint("beside ", i)})); err != nil {
+			if err := proposeSurely(t, logs[0], batchOf(write{Partition{Table: 1, ID: 0}, fmt.Sprint("beside ", i)})); err != nil {
 				t.Errorf("write beside the replacement: %v", err)
 				return
 			}
 		}
 	})
-	logs[2] = openNodes(t, w.options(t.TempDir(), JoiningIdentity(r, "")))[0]
+	logs[2] = openNodes(t, w.options(t.TempDir(), datadir.JoiningIdentity(r, "")))[0]
 	if err := logs[2].Promote(testContext(t), membersOf(t, logs[2]), r); err != nil {
 		t.Fatal(err)
 	}
@@ -221,7 +222,7 @@ func TestRemovedWhileRunning(t *testing.T) {
 	case <-testContext(t).Done():
 		t.Fatal("it does not know that it was removed")
 	}
-	if _, err := logs[gone].Propose(testContext(t), batchOf(write{Partition{1, 0}, "x"})); err == nil {
+	if _, err := logs[gone].Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, "x"})); err == nil {
 		t.Error("a removed node acknowledged a write")
 	}
 	writeTo(t, stays, 5)
@@ -254,7 +255,7 @@ func TestFailover(t *testing.T) {
 		wg.Go(func() {
 			for i := 0; ; i++ {
 				data := fmt.Sprintf("%d-%d", c, i)
-				_, err := follower.Propose(ctx, batchOf(write{Partition{1, 0}, data}))
+				_, err := follower.Propose(ctx, batchOf(write{Partition{Table: 1, ID: 0}, data}))
 				mu.Lock()
 				switch {
 				case err == nil:
@@ -287,7 +288,7 @@ func TestFailover(t *testing.T) {
 	rest := []*Log{follower, logs[(leader+2)%3]}
 	catchUp(t, rest...)
 	have := map[string]int{}
-	for _, data := range readAll(t, rest[1], Partition{1, 0}) {
+	for _, data := range readAll(t, rest[1], Partition{Table: 1, ID: 0}) {
 		have[data]++
 	}
 	for data := range acked {

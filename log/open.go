@@ -6,21 +6,23 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/durable"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/layout"
+	"kalamlog.dev/kalam/log/internal/metrics"
+	"kalamlog.dev/kalam/log/internal/replica"
+	"kalamlog.dev/kalam/log/internal/space"
+	"kalamlog.dev/kalam/log/internal/transfer"
 	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // Open opens the log in o.Dir or makes it. It returns when the group has a leader and every entry
 // committed before is applied again. It refuses with a *CorruptionError what lost or changed bytes.
 func Open(ctx context.Context, o Options) (*Log, error) {
-	o.setDefaults()
-	if err := o.validate(); err != nil {
+	if err := o.prepare(); err != nil {
 		return nil, err
 	}
 	l := &Log{options: o}
@@ -31,77 +33,71 @@ func Open(ctx context.Context, o Options) (*Log, error) {
 }
 
 func (l *Log) open(ctx context.Context) error {
-	if err := refuseRestoring(l.options.Dir); err != nil {
+	if err := datadir.RefuseRestoring(l.options.Dir); err != nil {
 		return err
 	}
 	if err := l.openStorage(); err != nil {
 		return err
 	}
 	if l.options.Offline {
-		return l.checkComplete()
+		return l.groups.each(checkComplete)
 	}
 	if err := l.startRaft(); err != nil {
 		return err
 	}
 	for _, g := range l.groups {
-		if err := g.replica.removeReplaced(); err != nil {
+		if err := g.replica.RemoveReplaced(); err != nil {
 			return err
 		}
 	}
 	for _, g := range l.groups {
-		g.sender = g.newProposer()
-		g.sender.start(l.host.GetNoOPSession(uint64(g.id)))
+		g.proposer = g.newProposer()
+		g.proposer.start(l.host.GetNoOPSession(uint64(g.id)))
 	}
-	defer l.endStart()
-	l.reportStart()
+	m := &monitor{log: l}
+	defer m.endStart()
+	m.reportStart()
 	if l.options.Network != nil {
-		l.unwatch = l.watchReadiness()
+		l.unwatch = m.start()
 	}
 	for _, g := range l.groups {
 		if err := g.awaitLeader(ctx); err != nil {
 			return err
 		}
 	}
-	l.reportStart()
+	m.reportStart()
 	if _, err := l.Barrier(ctx); err != nil {
-		return cmp.Or(l.failure.err(), err)
+		return cmp.Or(l.failure.Err(), err)
 	}
-	if err := errors.Join(l.failure.err(), l.checkComplete()); err != nil {
+	if err := errors.Join(l.failure.Err(), l.groups.each(checkComplete)); err != nil {
 		return err
 	}
 	for id, size := range l.raftStore.FinishStartup() {
-		logged := &l.groups[id-1].replica.logged
-		logged.clear()
-		logged.add(size.Entries, 0, size.Bytes)
+		logged := &l.groups[id-1].replica.Logged
+		logged.Clear()
+		logged.Add(size.Entries, 0, size.Bytes)
 	}
 	for _, g := range l.groups {
-		g.replica.spooler.replayed(Index(g.store.applied.Load()))
+		g.replica.Spooler.Replayed(g.store.Applied())
 	}
 	l.maintenance = startMaintenance(l)
 	return nil
 }
 
-// checkComplete returns an error while the state of a group lacks what a snapshot has yet to bring.
-func (l *Log) checkComplete() error {
-	var errs []error
-	for _, g := range l.groups {
-		errs = append(errs, g.replica.checkComplete())
-	}
-	return errors.Join(errs...)
-}
+func checkComplete(g *group) error { return g.replica.CheckComplete() }
 
 func (g *group) newProposer() *proposer {
 	l := g.log
 	o := &l.options
 	p := &proposer{
-		host: l.host, group: g.id, clock: o.Clock, metrics: l.metrics, failure: l.failure, leader: &g.leader, barrier: g.barrier, applies: g.replica.applies,
+		host: l.host, group: g.id, clock: o.Clock, metrics: l.metrics, failure: l.failure, leader: &g.leader, barrier: g.barrier, applies: g.replica.Applies,
 		limits: proposerLimits{
 			entry: o.MaxEntryBytes, batch: o.MaxBatchBytes, queue: o.QueueBytes, timeout: o.ProposeTimeout, senders: o.Senders,
 			takeover: takeoverTicks * o.RTT,
 		},
 	}
 	if !g.hasPeers() {
-		p.spooler = g.replica.spooler
+		p.spooler = g.replica.Spooler
 	}
 	return p
 }
@@ -120,8 +116,8 @@ func (g *group) awaitLeader(ctx context.Context) error {
 			if !g.log.isLeaving.Load() {
 				g.log.options.Logger.Warn("waiting for a leader: a majority of the cluster's nodes must be up and reachable", "group", g.id)
 			}
-		case <-g.log.failure.done:
-			return g.log.failure.err()
+		case <-g.log.failure.Done():
+			return g.log.failure.Err()
 		case <-ctx.Done():
 			return fmt.Errorf("wait for a leader: %w", context.Cause(ctx))
 		}
@@ -135,42 +131,33 @@ func (l *Log) openStorage() (err error) {
 	if err := durable.MkdirAll(o.FS, o.Dir, 0o755); err != nil {
 		return fmt.Errorf("make data directory: %w", err)
 	}
-	if l.lock, err = lockDir(o.FS, o.Dir); err != nil {
+	if l.lock, err = datadir.Lock(o.FS, o.Dir); err != nil {
 		return err
 	}
 	if !o.Offline { // an offline log applies nothing, so it writes nothing in a new format
-		if err := markVersioned(o.Dir); err != nil {
+		if err := datadir.MarkVersioned(o.Dir); err != nil {
 			return err
 		}
-		raftstore.ReleaseSpace(filepath.Join(o.Dir, raftDir))
+		raftstore.ReleaseSpace(filepath.Join(o.Dir, layout.RaftDir))
 	}
-	if l.metrics, err = newMetrics(o.Registerer); err != nil {
+	if l.metrics, err = metrics.New(o.Registerer); err != nil {
 		return fmt.Errorf("register metrics: %w", err)
 	}
-	l.space = newSpace(o, l.metrics)
-	if err := l.space.checkStart(); err != nil {
+	l.space = space.New(o.FS, o.Dir, o.MinFreeBytes, o.PeersFull, o.Logger, l.metrics)
+	if err := l.space.CheckStart(); err != nil {
 		return err
 	}
-	l.transfers = &transfers{options: o, metrics: l.metrics, groups: make(map[GroupID]*transferState)}
-	l.failure, l.leaving = newFailure(l.fail), make(chan struct{})
+	l.transfers = &transfer.Status{Groups: len(o.Others) + 1, Clock: o.Clock, Logger: o.Logger, NotReady: o.NotReady, Metrics: l.metrics}
+	l.failure, l.leaving = replica.NewFailure(l.fail), make(chan struct{})
 	for i, fold := range append([]Fold{o.Fold}, o.Others...) {
 		if err := l.openGroup(firstGroup+GroupID(i), fold); err != nil {
 			return err
 		}
 	}
-	if err := l.metrics.watch(l.groups); err != nil {
+	if err := l.groups.registerGauges(l.metrics); err != nil {
 		return fmt.Errorf("register metrics: %w", err)
 	}
 	return nil
-}
-
-// lockDir keeps a second process out of dir.
-func lockDir(fs vfs.FS, dir string) (interface{ Close() error }, error) {
-	lock, err := fs.Lock(fs.PathJoin(dir, lockFile))
-	if err != nil {
-		return nil, fmt.Errorf("another process uses the data directory %s: stop it first: %w", dir, err)
-	}
-	return lock, nil
 }
 
 // fail is told the first failure of storage.
@@ -179,16 +166,7 @@ func (l *Log) fail(err error) {
 	if !returnedByOpen && !errors.Is(err, ErrRemoved) {
 		l.options.Logger.Error("storage failed: nothing more is acknowledged, restart the process", "error", err)
 	}
-	l.end(errFailed(err))
-}
-
-// end wakes all readers that wait. They and all that wait later get why as their error.
-func (l *Log) end(why error) {
-	for _, g := range l.groups {
-		if g.store != nil {
-			g.store.end(why)
-		}
-	}
+	l.groups.end(errFailed(err))
 }
 
 // Close makes a checkpoint and closes the log and its Folds. Calls that wait return an error. It is
@@ -207,17 +185,17 @@ func (l *Log) shut() error {
 	if l.maintenance != nil {
 		l.maintenance.stop()
 	}
-	l.closeProposers()
-	l.end(problem.New(problem.ShuttingDown, "the server is shutting down"))
-	if l.maintenance != nil && l.failure.err() == nil {
-		errs = append(errs, l.each((*group).closingCheckpoint))
+	l.groups.closeProposers()
+	l.groups.end(problem.New(problem.ShuttingDown, "the server is shutting down"))
+	if l.maintenance != nil && l.failure.Err() == nil {
+		errs = append(errs, l.groups.each((*group).closingCheckpoint))
 	}
 	if l.host != nil {
 		errs = append(errs, closeHost(l.host))
 	}
 	for _, g := range l.groups {
-		if g.sender != nil {
-			g.sender.done.Wait()
+		if g.proposer != nil {
+			g.proposer.done.Wait()
 		}
 		errs = append(errs, g.close())
 	}
@@ -234,15 +212,4 @@ func (g *group) closingCheckpoint() error {
 		return g.exclusively(context.Background(), g.makeDurable)
 	}
 	return g.checkpoint(context.Background())
-}
-
-// closeProposers closes them at the same time: each waits for what is in flight.
-func (l *Log) closeProposers() {
-	var closing sync.WaitGroup
-	for _, g := range l.groups {
-		if g.sender != nil {
-			closing.Go(g.sender.close)
-		}
-	}
-	closing.Wait()
 }

@@ -45,17 +45,17 @@ type reference struct {
 // batchParts are the partitions of table 1 for batches; its others refer to them.
 const batchParts = 2
 
-func packedAt(b BatchAt) Partition { return Partition{1, b.Partition} }
+func packedAt(b BatchAt) Partition { return Partition{Table: 1, ID: b.Partition} }
 
 // packedWrite returns, for about half of the writes, one that appends a batch or refers to one, or
 // deletes batches that are not referred to any more.
 func (s *script) packedWrite(rng *rand.Rand, index Index, cutOneIn int) (write, bool) {
-	p := Partition{1, FirstBatches + PartitionID(rng.IntN(batchParts))}
+	p := Partition{Table: 1, ID: FirstBatches + PartitionID(rng.IntN(batchParts))}
 	switch draw := rng.IntN(8); {
 	case draw < 2:
 		return s.pack(rng, p, index), true
 	case draw < 4 && len(s.packed.batches) > 0:
-		return s.refer(s.packed.batches[rng.IntN(len(s.packed.batches))], Partition{1, PartitionID(rng.IntN(batchParts))}, index)
+		return s.refer(s.packed.batches[rng.IntN(len(s.packed.batches))], Partition{Table: 1, ID: PartitionID(rng.IntN(batchParts))}, index)
 	case draw == 4 && cutOneIn > 0:
 		if most := s.unreferred(p, index); most > 0 {
 			return s.cut(p, Offset(1+rng.IntN(int(most))), index), true
@@ -138,22 +138,21 @@ func unpadded(record []byte) string { return strings.ReplaceAll(string(record), 
 
 // rewriteBatches takes the padding out of the batches, where the log allows it.
 func (r *rig) rewriteBatches() error {
-	g := &group{store: r.store, replica: r.replica, progress: r.progress}
 	for n := range batchParts {
-		p, err := r.store.partition(Partition{1, FirstBatches + PartitionID(n)})
+		p, err := r.store.Partition(Partition{Table: 1, ID: FirstBatches + PartitionID(n)})
 		if err == nil {
-			err = p.load()
+			err = p.Load()
 		}
 		if err != nil {
 			return err
 		}
-		end := Offset(p.end.Load())
+		end := p.End()
 		if end%2 == 1 { // about half of the passes include the last segment
-			if err := g.sealActive(p, end); err != nil {
+			if err := p.SealBefore(end); err != nil {
 				return err
 			}
 		}
-		freed, err := g.rewrite(p, end, 1000, func(_ Offset, batch []byte) ([]byte, error) { return []byte(unpadded(batch)), nil })
+		freed, err := r.replica.Cleaner.Rewrite(p, end, 1000, func(_ Offset, batch []byte) ([]byte, error) { return []byte(unpadded(batch)), nil })
 		if r.freed += freed; err != nil && !errors.Is(err, ErrPostponed) {
 			return err
 		}

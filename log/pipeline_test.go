@@ -14,6 +14,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log/internal/metrics"
+	"kalamlog.dev/kalam/log/internal/replica"
 )
 
 // TestPipelineKeepsOrder makes many proposals at once, each as soon as the one before is queued,
@@ -22,7 +24,7 @@ func TestPipelineKeepsOrder(t *testing.T) {
 	t.Parallel()
 	l := openTestLog(t, testOptions(t.TempDir()))
 	const proposals, others = 2000, 8
-	ordered, noise := Partition{1, 0}, Partition{2, 0}
+	ordered, noise := Partition{Table: 1, ID: 0}, Partition{Table: 2, ID: 0}
 	var pipeline Pipeline
 	var inOrder, beside sync.WaitGroup
 	stop := make(chan struct{})
@@ -72,7 +74,7 @@ func TestProposeAll(t *testing.T) {
 	o := testOptions(t.TempDir())
 	o.MaxBatchBytes = 100
 	l := openTestLog(t, o)
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	var batches [][]byte
 	for _, text := range []string{"a", "b", strings.Repeat("c", 100), "d"} {
 		batches = append(batches, batchOf(write{p, text}))
@@ -113,7 +115,7 @@ func (h losingHost) Propose(_ *client.Session, entry []byte, _ time.Duration) (*
 // proposed again before later ones, and its outcome remains unknown if its writer gives up.
 func TestPipelineKeepsOrderAtALeaderChange(t *testing.T) {
 	t.Parallel()
-	m, err := newMetrics(nil)
+	m, err := metrics.New(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +124,7 @@ func TestPipelineKeepsOrderAtALeaderChange(t *testing.T) {
 	leader.set(Leader{Replica: 1, Term: 1})
 	host := make(losingHost, 8)
 	p := &proposer{
-		host: host, clock: clock.System{}, metrics: m, failure: newFailure(func(error) {}), leader: &leader,
+		host: host, clock: clock.System{}, metrics: m, failure: replica.NewFailure(func(error) {}), leader: &leader,
 		barrier: func(context.Context) (Position, error) { return Position{}, nil },
 		limits:  proposerLimits{entry: 1 << 20, batch: 1 << 20, queue: 1 << 20, timeout: time.Hour, takeover: time.Millisecond, senders: 2},
 	}

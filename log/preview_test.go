@@ -6,19 +6,21 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/log/internal/entry"
+	"kalamlog.dev/kalam/log/internal/replica"
 )
 
 func TestPreviewDescribesEntriesAsApplyDoes(t *testing.T) {
 	batches := [][]byte{batchOf(write{p: Partition{Table: 1}, data: "a"})}
 	const now = 1_000_000
-	reset := appendEntry(nil, now, nil)
-	reset[0] = resetVersion
-	entries := []committed{
-		{1, appendEntry(nil, now+(365*24*time.Hour).Microseconds(), batches)},
-		{2, reset},
-		{3, appendEntry(nil, now+1, batches)},
+	reset := entry.Reset(now)
+	entries := []entry.Committed{
+		{Index: 1, Data: entry.Append(nil, now+(365*24*time.Hour).Microseconds(), batches)},
+		{Index: 2, Data: reset},
+		{Index: 3, Data: entry.Append(nil, now+1, batches)},
 	}
-	describe := func(run func(*replica) error) (all []EntryMeta) {
+	describe := func(run func(*replica.Replica) error) (all []EntryMeta) {
 		r, err := openRig(vfs.NewMem())
 		if err != nil {
 			t.Fatal(err)
@@ -30,11 +32,11 @@ func TestPreviewDescribesEntriesAsApplyDoes(t *testing.T) {
 		}
 		return all
 	}
-	applied := describe(func(r *replica) error {
-		_, err := r.apply(entries)
+	applied := describe(func(r *replica.Replica) error {
+		_, err := r.Apply(entries)
 		return err
 	})
-	previewed := describe(func(r *replica) error { return (&group{replica: r}).preview(entries) })
+	previewed := describe(func(r *replica.Replica) error { return r.Preview(entries) })
 	if len(applied) != 2 || applied[1].Resets.Last() != now {
 		t.Fatalf("apply: %+v, want two batches, the second after a reset", applied)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +13,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log/internal/metrics"
+	"kalamlog.dev/kalam/log/internal/replica"
+	"kalamlog.dev/kalam/log/internal/spool"
+	"kalamlog.dev/kalam/log/internal/types"
 )
 
 // proposer bundles the batches of concurrent writers into Raft entries. A few senders each have one
@@ -20,12 +25,12 @@ type proposer struct {
 	host    raftHost
 	group   GroupID
 	clock   clock.Clock
-	metrics *metrics
-	failure *failure
+	metrics *metrics.Metrics
+	failure *replica.Failure
 	leader  *leadership
 	barrier func(context.Context) (Position, error) // Log.Barrier
-	applies func(lately time.Duration) bool         // replica.applies
-	spooler *spooler                                // nil: entries are proposed whole
+	applies func(lately time.Duration) bool         // Replica.Applies
+	spooler *spool.Spooler                          // nil: entries are proposed whole
 	limits  proposerLimits
 	session *client.Session
 	done    sync.WaitGroup // senders
@@ -107,23 +112,17 @@ func (p *proposer) close() {
 	p.work.Broadcast()
 	p.mu.Unlock()
 	for _, w := range waiting {
-		w.answer <- Answer{Err: cmp.Or(w.unknown, errClosing())}
+		w.answer <- Answer{Err: cmp.Or(w.unknown, types.ErrClosing())}
 	}
 	idle := make(chan struct{})
 	go func() {
 		p.done.Wait()
 		close(idle)
 	}()
-	grace := time.NewTimer(closeGrace)
-	defer grace.Stop()
 	select {
 	case <-idle:
-	case <-grace.C:
+	case <-time.After(closeGrace):
 	}
-}
-
-func errClosing() error {
-	return problem.New(problem.ShuttingDown, "the server is shutting down").NothingWritten().WithHint("retry elsewhere or later")
 }
 
 // propose is Log.Propose.
@@ -196,13 +195,13 @@ func (p *proposer) enqueue(ctx context.Context, size int, all ...*proposal) erro
 		if err := ctx.Err(); err != nil {
 			return errNotSent(ctx)
 		}
-		if err := p.failure.err(); err != nil {
+		if err := p.failure.Err(); err != nil {
 			return errFailed(err)
 		}
 		p.mu.Lock()
 		if p.mu.closed {
 			p.mu.Unlock()
-			return errClosing()
+			return types.ErrClosing()
 		}
 		if p.mu.bytes == 0 || p.mu.bytes+size <= p.limits.queue {
 			p.mu.waiting = append(p.mu.waiting, all...)
@@ -237,13 +236,10 @@ func (p *proposer) abandon(ctx context.Context, w *proposal) (Receipt, error) {
 	encoded, unknown := w.encoded, w.unknown
 	w.repeatable = false
 	if encoded == nil {
-		for i, other := range p.mu.waiting {
-			if other == w {
-				p.mu.waiting = append(p.mu.waiting[:i], p.mu.waiting[i+1:]...)
-				p.mu.bytes -= len(w.batch)
-				p.wakeRoomLocked()
-				break
-			}
+		if i := slices.Index(p.mu.waiting, w); i >= 0 {
+			p.mu.waiting = slices.Delete(p.mu.waiting, i, i+1)
+			p.mu.bytes -= len(w.batch)
+			p.wakeRoomLocked()
 		}
 	}
 	p.mu.Unlock()

@@ -16,6 +16,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/log/internal/metrics"
+	"kalamlog.dev/kalam/log/internal/replica"
 )
 
 // gatedLog returns a log whose Fold holds up every commit until gate is closed.
@@ -41,7 +43,7 @@ func gatedLog(t *testing.T, change func(*Options)) (l *Log, fold *mapFold, gate 
 func TestCancelledProposals(t *testing.T) {
 	t.Parallel()
 	l, _, gate := gatedLog(t, func(*Options) {})
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	inFlight, cancelInFlight := context.WithCancel(testContext(t))
 	queued, cancelQueued := context.WithCancel(testContext(t))
 	answers := make(chan error, 2)
@@ -52,7 +54,7 @@ func TestCancelledProposals(t *testing.T) {
 		answers <- err
 	}
 	go propose(inFlight, "in flight")
-	waitFor(t, func() bool { return l.groups[0].replica.applying.Load() > 0 && waitingBatches(l) == 0 })
+	waitFor(t, func() bool { return l.groups[0].replica.Applying() > 0 && waitingBatches(l) == 0 })
 	go propose(queued, "queued")
 	waitFor(t, func() bool { return waitingBatches(l) == 1 })
 	cancelQueued()
@@ -77,7 +79,7 @@ func TestCancelledProposals(t *testing.T) {
 func TestCancelledEntryOccupiesItsSender(t *testing.T) {
 	t.Parallel()
 	l, _, gate := gatedLog(t, func(*Options) {})
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	giveUp := func(data string, when func() bool) error {
 		ctx, cancel := context.WithCancel(testContext(t))
 		answer := make(chan error)
@@ -89,7 +91,7 @@ func TestCancelledEntryOccupiesItsSender(t *testing.T) {
 		cancel()
 		return <-answer
 	}
-	applying := func() bool { return l.groups[0].replica.applying.Load() > 0 }
+	applying := func() bool { return l.groups[0].replica.Applying() > 0 }
 	if err := giveUp("by a sender", applying); !problem.Is(err, problem.Timeout) {
 		t.Errorf("cancelled with a sender: %v", err)
 	}
@@ -106,15 +108,15 @@ func TestCancelledEntryOccupiesItsSender(t *testing.T) {
 }
 
 func waitingBatches(l *Log) int {
-	l.groups[0].sender.mu.Lock()
-	defer l.groups[0].sender.mu.Unlock()
-	return len(l.groups[0].sender.mu.waiting)
+	l.groups[0].proposer.mu.Lock()
+	defer l.groups[0].proposer.mu.Unlock()
+	return len(l.groups[0].proposer.mu.waiting)
 }
 
 func TestQueueIsBounded(t *testing.T) {
 	t.Parallel()
 	l, _, gate := gatedLog(t, func(o *Options) { o.QueueBytes = 1000 })
-	batch := batchOf(write{Partition{1, 0}, strings.Repeat("x", 390)})
+	batch := batchOf(write{Partition{Table: 1, ID: 0}, strings.Repeat("x", 390)})
 	var wg sync.WaitGroup
 	for range 10 {
 		wg.Go(func() {
@@ -123,7 +125,7 @@ func TestQueueIsBounded(t *testing.T) {
 			}
 		})
 	}
-	waitFor(t, func() bool { return waitingBatches(l) == 2 && l.groups[0].replica.applying.Load() > 0 })
+	waitFor(t, func() bool { return waitingBatches(l) == 2 && l.groups[0].replica.Applying() > 0 })
 	ctx, cancel := context.WithCancel(testContext(t))
 	refused := make(chan error)
 	go func() { _, err := l.Propose(ctx, batch); refused <- err }()
@@ -133,7 +135,7 @@ func TestQueueIsBounded(t *testing.T) {
 	}
 	close(gate)
 	wg.Wait()
-	if end := l.End(Partition{1, 0}); end != 10 {
+	if end := l.End(Partition{Table: 1, ID: 0}); end != 10 {
 		t.Errorf("%d changes, want 10", end)
 	}
 }
@@ -141,7 +143,7 @@ func TestQueueIsBounded(t *testing.T) {
 func TestWaitingBatchesShareAnEntry(t *testing.T) {
 	t.Parallel()
 	l, _, gate := gatedLog(t, func(*Options) {})
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	var wg sync.WaitGroup
 	propose := func() {
 		if _, err := l.Propose(testContext(t), batchOf(write{p, "x"})); err != nil {
@@ -149,7 +151,7 @@ func TestWaitingBatchesShareAnEntry(t *testing.T) {
 		}
 	}
 	wg.Go(propose)
-	waitFor(t, func() bool { return l.groups[0].replica.applying.Load() > 0 })
+	waitFor(t, func() bool { return l.groups[0].replica.Applying() > 0 })
 	for range 50 {
 		wg.Go(propose)
 	}
@@ -172,21 +174,21 @@ func TestFailedCommitStopsTheLog(t *testing.T) {
 	fold.mu.Lock()
 	fold.onCommit = func(Checkpoint) error { return errInjected }
 	fold.mu.Unlock()
-	if _, err := l.Propose(testContext(t), batchOf(write{Partition{1, 0}, "committed"})); !problem.Is(err, problem.Timeout) {
+	if _, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, "committed"})); !problem.Is(err, problem.Timeout) {
 		t.Errorf("write that the Fold failed on: %v", err)
 	}
 	<-l.Failed()
 	if !errors.Is(l.Err(), errInjected) {
 		t.Error(l.Err())
 	}
-	if got := len(readAll(t, l, Partition{1, 0})); got != 1 {
+	if got := len(readAll(t, l, Partition{Table: 1, ID: 0})); got != 1 {
 		t.Errorf("%d changes readable after the failure, want 1", got)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	l = openTestLog(t, testOptions(o.Dir))
-	if got := readAll(t, l, Partition{1, 0}); len(got) != 2 || got[1] != "committed" {
+	if got := readAll(t, l, Partition{Table: 1, ID: 0}); len(got) != 2 || got[1] != "committed" {
 		t.Errorf("changes after the restart: %q", got)
 	}
 }
@@ -203,7 +205,7 @@ func (h deafHost) Propose(*client.Session, []byte, time.Duration) (*dragonboat.R
 // what that one took over is applied.
 func TestEntryOnItsWayToAFormerLeader(t *testing.T) {
 	t.Parallel()
-	m, err := newMetrics(nil)
+	m, err := metrics.New(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +214,7 @@ func TestEntryOnItsWayToAFormerLeader(t *testing.T) {
 	leader.set(Leader{Replica: 1, Term: 1})
 	host, asked, applied := deafHost{make(chan struct{}, 1)}, make(chan struct{}), make(chan struct{})
 	p := &proposer{
-		host: host, clock: clock.System{}, metrics: m, failure: newFailure(func(error) {}), leader: &leader,
+		host: host, clock: clock.System{}, metrics: m, failure: replica.NewFailure(func(error) {}), leader: &leader,
 		barrier: func(ctx context.Context) (Position, error) {
 			close(asked)
 			select {
@@ -254,14 +256,14 @@ func TestLargeChanges(t *testing.T) {
 		var writes []write
 		for j := range 1 + rng.IntN(4) {
 			data := strings.Repeat(fmt.Sprintf("%d.%d ", i, j), rng.IntN([]int{3, 10_000, 700_000}[rng.IntN(3)])/4)
-			writes = append(writes, write{Partition{1, 0}, data})
+			writes = append(writes, write{Partition{Table: 1, ID: 0}, data})
 			want = append(want, data)
 		}
 		if _, err := l.Propose(testContext(t), batchOf(writes...)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := readAll(t, l, Partition{1, 0}); !slices.Equal(got, want) {
+	if got := readAll(t, l, Partition{Table: 1, ID: 0}); !slices.Equal(got, want) {
 		t.Error("large changes differ")
 	}
 	tail, err := l.Tail(1, 1, Position{})
@@ -274,7 +276,7 @@ func TestLargeChanges(t *testing.T) {
 		}
 	}
 	for i := range want {
-		records, err := l.Read(Partition{1, 0}, Offset(i), 1)
+		records, err := l.Read(Partition{Table: 1, ID: 0}, Offset(i), 1)
 		if err != nil || len(records) != 1 || string(records[0].Data) != want[i] {
 			t.Fatalf("change %d: %d records, %v", i, len(records), err)
 		}

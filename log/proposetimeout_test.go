@@ -10,6 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log/internal/metrics"
+	"kalamlog.dev/kalam/log/internal/replica"
 )
 
 // Entries that wait behind one which takes longer to apply than they have time are answered all the
@@ -19,15 +21,15 @@ func TestSlowEntryIsAnswered(t *testing.T) {
 	l, _, gate := gatedLog(t, func(o *Options) { o.Senders = 2 })
 	var wg sync.WaitGroup
 	propose := func() {
-		if _, err := l.Propose(testContext(t), batchOf(write{Partition{1, 0}, "x"})); err != nil {
+		if _, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, "x"})); err != nil {
 			t.Error(err)
 		}
 	}
 	wg.Go(propose)
-	waitFor(t, func() bool { return l.groups[0].replica.busy.Load() })
+	waitFor(t, func() bool { return l.groups[0].replica.Busy() })
 	// Only now, as the disk may take any time to commit the first entry.
 	const short = 20 * time.Millisecond
-	sender := l.groups[0].sender
+	sender := l.groups[0].proposer
 	sender.mu.Lock()
 	sender.limits.timeout = short
 	sender.mu.Unlock()
@@ -42,14 +44,14 @@ func TestSlowEntryIsAnswered(t *testing.T) {
 // A group that takes an entry and does nothing more has no majority: the outcome is unknown soon.
 func TestEntryThatNobodyCommits(t *testing.T) {
 	t.Parallel()
-	m, err := newMetrics(nil)
+	m, err := metrics.New(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var leader leadership
 	leader.init()
 	p := &proposer{
-		host: deafHost{make(chan struct{}, 1)}, clock: clock.System{}, metrics: m, failure: newFailure(func(error) {}), leader: &leader,
+		host: deafHost{make(chan struct{}, 1)}, clock: clock.System{}, metrics: m, failure: replica.NewFailure(func(error) {}), leader: &leader,
 		applies: func(time.Duration) bool { return false },
 		limits:  proposerLimits{entry: 1 << 20, batch: 1 << 20, queue: 1 << 20, timeout: time.Millisecond, senders: 1},
 	}

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -9,8 +10,11 @@ import (
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
+	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/statemachine"
 
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/layout"
 	"kalamlog.dev/kalam/log/raftstore"
 )
 
@@ -60,7 +64,7 @@ func startRaft(o raftOptions) (host *dragonboat.NodeHost, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open raft log in %s: %w", o.dir, err)
 	}
-	members := o.identity.raftReplica().InitialMembers
+	members := o.identity.RaftReplica().InitialMembers
 	for id := firstGroup; id <= GroupID(o.identity.GroupCount()); id++ {
 		if err := startReplica(host, members, o, id); err != nil {
 			return host, fmt.Errorf("start raft group %d in %s: %w", id, o.dir, err)
@@ -118,7 +122,7 @@ func hostConfig(o raftOptions) config.NodeHostConfig {
 	}
 	c.Expert.TransportFactory = soloTransport{}
 	if o.network != nil {
-		c.Expert.TransportFactory = filteringTransport{TransportFactory: o.network.Transport(validTarget), groups: o.groups}
+		c.Expert.TransportFactory = filteringTransport{TransportFactory: o.network.Transport(datadir.ValidTarget), groups: o.groups}
 	}
 	return c
 }
@@ -152,19 +156,19 @@ func (o *Options) inMemory() int64 {
 // startRaft starts the groups on l's replicas.
 func (l *Log) startRaft() (err error) {
 	o := &l.options
-	dir := filepath.Join(o.Dir, raftDir)
+	dir := filepath.Join(o.Dir, layout.RaftDir)
 	if err := raftstore.Prepare(dir, o.Identity.Target, o.Logger); err != nil {
 		return err
 	}
 	opened, groups := make([]Index, len(l.groups)), make([]raftstore.Group, len(l.groups))
 	for i, g := range l.groups {
-		opened[i], groups[i] = g.replica.checkpoint.Index, g.raftGroup()
+		opened[i], groups[i] = g.replica.Checkpoint().Index, g.raftGroup()
 	}
 	if o.Network != nil {
-		l.routeReplicas()
+		l.groups.routeReplicas(o.Network)
 	}
 	l.raftStore = raftstore.New(raftstore.Options{
-		Dir: dir, Replica: o.Identity.raftReplica(), Peers: o.Network != nil, Groups: groups, Space: l.space,
+		Dir: dir, Replica: o.Identity.RaftReplica(), Peers: o.Network != nil, Groups: groups, Space: l.space,
 	})
 	l.host, err = startRaft(raftOptions{
 		dir:      dir,
@@ -179,32 +183,83 @@ func (l *Log) startRaft() (err error) {
 			return &machine{replica: g.replica, group: g, opened: opened[id-1]}
 		},
 		events: groupEvents{log: l},
-		failed: l.failure.done,
+		failed: l.failure.Done(),
 	})
-	return errors.Join(l.failure.err(), err)
+	return errors.Join(l.failure.Err(), err)
 }
 
 // raftGroup describes g to the Raft store. It must be called before Raft starts.
 func (g *group) raftGroup() raftstore.Group {
-	spooler := g.replica.spooler
+	spooler := g.replica.Spooler
 	return raftstore.Group{
 		Dir:       g.dir,
-		MinIndex:  uint64(max(g.progress.last(), g.replica.checkpoint.Index)),
-		Applied:   func() uint64 { return uint64(g.replica.checkpoint.Index) },
+		MinIndex:  uint64(max(g.replica.MinIndex(), g.replica.Checkpoint().Index)),
+		Applied:   func() uint64 { return uint64(g.replica.Checkpoint().Index) },
 		Opened:    func(last uint64) { g.saved.open(Index(last)) },
 		Saved:     g.saved.add,
-		Compacted: func(index uint64) { spooler.compactedTo(Index(index)) },
-		Expand:    spooler.expandCommand,
+		Compacted: func(index uint64) { spooler.CompactedTo(Index(index)) },
+		Expand:    spooler.ExpandCommand,
 	}
 }
 
-// raftReplica describes id to the Raft store.
-func (id Identity) raftReplica() raftstore.Replica {
-	members := make(map[uint64]string, len(id.Members))
-	for r, target := range id.Members {
-		members[uint64(r)] = target
-	}
-	return raftstore.Replica{
-		ID: uint64(id.Replica), Node: uint64(id.Node), Target: id.Target, Voter: id.Voter, InitialMembers: members,
+// CheckRaftLog verifies the checksums of the records in the Raft logs. It may run concurrently with
+// writes, so it cannot verify the last record of a file.
+func (l *Log) CheckRaftLog(ctx context.Context) error {
+	return raftstore.Check(ctx, filepath.Join(l.options.Dir, layout.RaftDir))
+}
+
+// raftEvents hears what dragonboat tells of the groups. Its methods are called one at a time and do
+// not block.
+type raftEvents interface {
+	raftio.IRaftEventListener
+	raftio.ISystemEventListener
+}
+
+// groupEvents is the raftEvents of a Log.
+type groupEvents struct {
+	noEvents
+	log *Log
+}
+
+// LeaderUpdated implements raftio.IRaftEventListener.
+func (e groupEvents) LeaderUpdated(info raftio.LeaderInfo) {
+	now := Leader{Replica: ReplicaID(info.LeaderID), Term: info.Term}
+	if g := e.log.groups[info.ShardID-1]; !g.removed.Load() && g.leader.set(now) {
+		g.silentTicks.Store(0)
+		e.log.options.Logger.Info("a leader is elected", "group", info.ShardID, "node", now.Node(), "term", now.Term)
 	}
 }
+
+// NodeUnloaded implements raftio.ISystemEventListener. dragonboat unloads a replica that its group
+// has removed, or when it is closed itself.
+func (e groupEvents) NodeUnloaded(info raftio.NodeInfo) {
+	if e.log.groups[0].store.Err() == nil {
+		e.log.groups[info.ShardID-1].markRemoved()
+	}
+}
+
+// SendSnapshotAborted implements raftio.ISystemEventListener.
+func (e groupEvents) SendSnapshotAborted(info raftio.SnapshotInfo) {
+	e.log.groups[info.ShardID-1].aborted(ReplicaID(info.ReplicaID))
+}
+
+// noEvents ignores every event.
+type noEvents struct{}
+
+func (noEvents) NodeHostShuttingDown()                       {}
+func (noEvents) LeaderUpdated(raftio.LeaderInfo)             {}
+func (noEvents) NodeUnloaded(raftio.NodeInfo)                {}
+func (noEvents) NodeDeleted(raftio.NodeInfo)                 {}
+func (noEvents) NodeReady(raftio.NodeInfo)                   {}
+func (noEvents) MembershipChanged(raftio.NodeInfo)           {}
+func (noEvents) ConnectionEstablished(raftio.ConnectionInfo) {}
+func (noEvents) ConnectionFailed(raftio.ConnectionInfo)      {}
+func (noEvents) SendSnapshotStarted(raftio.SnapshotInfo)     {}
+func (noEvents) SendSnapshotCompleted(raftio.SnapshotInfo)   {}
+func (noEvents) SendSnapshotAborted(raftio.SnapshotInfo)     {}
+func (noEvents) SnapshotReceived(raftio.SnapshotInfo)        {}
+func (noEvents) SnapshotRecovered(raftio.SnapshotInfo)       {}
+func (noEvents) SnapshotCreated(raftio.SnapshotInfo)         {}
+func (noEvents) SnapshotCompacted(raftio.SnapshotInfo)       {}
+func (noEvents) LogCompacted(raftio.EntryInfo)               {}
+func (noEvents) LogDBCompacted(raftio.EntryInfo)             {}

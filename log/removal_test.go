@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // A node that only the first group has removed still votes in the second, also after a restart.
@@ -14,7 +16,9 @@ func TestInterruptedRemoval(t *testing.T) {
 		t.Run(fmt.Sprint("restart=", restart), func(t *testing.T) {
 			t.Parallel()
 			w, dir := newNetwork(t, 2), t.TempDir()
-			options := func(dir string, node NodeID) Options { return withGroups(w.options(dir, FirstIdentity(node, 1, 2)), 2) }
+			options := func(dir string, node NodeID) Options {
+				return withGroups(w.options(dir, datadir.FirstIdentity(node, 1, 2)), 2)
+			}
 			logs := openNodes(t, options(t.TempDir(), 1), options(dir, 2))
 			removeFromFirstGroup(t, logs[0], logs[1])
 			if restart {
@@ -52,7 +56,7 @@ func TestLeavingNodeYieldsLeadership(t *testing.T) {
 // A removal that fails in another group leaves the node in the first, which has the catalog.
 func TestFirstGroupRemovesLast(t *testing.T) {
 	t.Parallel()
-	l := openNodes(t, withGroups(newNetwork(t, 2).options(t.TempDir(), FirstIdentity(1, 1)), 2))[0]
+	l := openNodes(t, withGroups(newNetwork(t, 2).options(t.TempDir(), datadir.FirstIdentity(1, 1)), 2))[0]
 	if err := l.AddMember(testContext(t), membersOf(t, l), 2); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // withLargeSegments returns a log without maintenance, in which p has many full segments. Removing
@@ -20,7 +21,7 @@ func withLargeSegments(t *testing.T, dir string, p Partition, removal time.Durat
 	t.Helper()
 	o, now := smallSegments(dir), clock.NewManual(time.Unix(1_700_000_000, 0))
 	o.Clock, o.FS = now, errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpRemove && strings.HasSuffix(op.Path, segmentSuffix) {
+		if op.Kind == errorfs.OpRemove && strings.HasSuffix(op.Path, ".log") {
 			now.Move(removal)
 		}
 		return nil
@@ -29,7 +30,7 @@ func withLargeSegments(t *testing.T, dir string, p Partition, removal time.Durat
 	l.maintenance.stop()
 	fill(t, l, p, 400)
 	for _, name := range segmentFiles(t, l, p) {
-		if err := os.Truncate(name, minRemovalBytes); err != nil {
+		if err := os.Truncate(name, fileio.MinRemovalBytes); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -38,7 +39,7 @@ func withLargeSegments(t *testing.T, dir string, p Partition, removal time.Durat
 
 func TestSegmentRemovalRespectsTimeBudget(t *testing.T) {
 	t.Parallel()
-	p := Partition{5, 0}
+	p := Partition{Table: 5, ID: 0}
 	for name, remove := range map[string]func(*testing.T, *Log){
 		"old ones": func(t *testing.T, l *Log) { t.Helper(); deleteBefore(t, l, p, 399) },
 		"of a dropped table": func(t *testing.T, l *Log) {
@@ -48,7 +49,7 @@ func TestSegmentRemovalRespectsTimeBudget(t *testing.T) {
 			}
 		},
 	} {
-		for removal, want := range map[time.Duration]int{removalTime / 4: 4, time.Minute: 1} {
+		for removal, want := range map[time.Duration]int{fileio.RemovalTime / 4: 4, time.Minute: 1} {
 			t.Run(name+", "+removal.String(), func(t *testing.T) {
 				t.Parallel()
 				l := withLargeSegments(t, t.TempDir(), p, removal)
@@ -68,7 +69,7 @@ func TestSegmentRemovalRespectsTimeBudget(t *testing.T) {
 
 func TestRemovalOfATableGoesOnAfterARestart(t *testing.T) {
 	t.Parallel()
-	p, dir := Partition{5, 0}, t.TempDir()
+	p, dir := Partition{Table: 5, ID: 0}, t.TempDir()
 	l := withLargeSegments(t, dir, p, time.Minute)
 	before := len(segmentFiles(t, l, p))
 	if err := l.Drop(p.Table); err != nil {
@@ -92,7 +93,7 @@ func TestRemovalOfATableGoesOnAfterARestart(t *testing.T) {
 
 func TestCheckpointsSaveNoIndexOfATableThatIsBeingRemoved(t *testing.T) {
 	t.Parallel()
-	small, large := Partition{5, 0}, Partition{5, 1}
+	small, large := Partition{Table: 5, ID: 0}, Partition{Table: 5, ID: 1}
 	l := withLargeSegments(t, t.TempDir(), large, time.Minute)
 	fill(t, l, small, 1)
 	if err := errors.Join(l.Drop(large.Table), l.Checkpoint(testContext(t))); err != nil {
@@ -101,7 +102,7 @@ func TestCheckpointsSaveNoIndexOfATableThatIsBeingRemoved(t *testing.T) {
 	if len(segmentFiles(t, l, small)) > 0 || len(segmentFiles(t, l, large)) == 0 {
 		t.Fatal("the first budget does not end within the second partition")
 	}
-	if err := l.groups[0].store.saveIndexes(); err != nil {
+	if err := l.groups[0].store.SaveIndexes(); err != nil {
 		t.Error(err)
 	}
 }

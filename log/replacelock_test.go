@@ -7,14 +7,19 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/internal/replica"
+	"kalamlog.dev/kalam/log/internal/segment"
 )
 
 // A reader that comes while the state is being replaced is refused. It changes no file, and what
@@ -47,7 +52,7 @@ func TestReadersDuringARestore(t *testing.T) {
 		}
 		return nil
 	}
-	if err := r.replica.restoreSnapshot(bytes.NewReader(snapshot), nil); err != nil {
+	if err := r.replica.Restore(bytes.NewReader(snapshot), nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.verify(r); err != nil {
@@ -57,21 +62,23 @@ func TestReadersDuringARestore(t *testing.T) {
 
 // useDuringRestore does with a partition what readers, retention and checkpoints do.
 func useDuringRestore(t *testing.T, r *rig, id Partition) {
-	p, err := r.store.partition(id)
+	p, err := r.store.Partition(id)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.read(0, 1, 300); !problem.Is(err, problem.Overloaded) {
+	if _, err := p.Read(p.Start().Offset, 300); !problem.Is(err, problem.Overloaded) {
 		t.Errorf("read %v: %v", id, err)
 	}
-	if _, _, err := p.first(1, func(Index, int64) bool { return false }); !problem.Is(err, problem.Overloaded) {
+	if _, err := p.OffsetBehind(0); !problem.Is(err, problem.Overloaded) {
 		t.Errorf("search %v: %v", id, err)
 	}
-	if err := r.store.savePartition(bufio.NewWriter(io.Discard), partitionRange{id: id, end: 1}, nil); !problem.Is(err, problem.Overloaded) {
+	if err := r.store.Save(bufio.NewWriter(io.Discard), segment.Range{Partition: id, End: 1}, nil); !problem.Is(err, problem.Overloaded) {
 		t.Errorf("save %v: %v", id, err)
 	}
-	r.replica.prefixes.add([]prefix{{part: p, start: Start{Offset: 1, Index: 1}, index: 1}})
-	if err := errors.Join(r.replica.prefixes.run(1, newRemovalBudget(r.replica.clock, time.Hour)), r.store.saveIndexes(), r.store.sync()); err != nil {
+	if r.replica.Cleaner.ErasePrefix(p, Start{Offset: 1, Index: 1}, 0, fileio.NewRemovalBudget(clock.System{}, time.Hour)) == nil {
+		t.Errorf("a prefix of %v was deleted", id)
+	}
+	if err := errors.Join(r.findLeftovers(), r.store.SaveIndexes(), r.store.Sync()); err != nil {
 		t.Errorf("retention and checkpoint: %v", err)
 	}
 }
@@ -87,7 +94,7 @@ func behind(t *testing.T, s *script, n int) vfs.FS {
 	defer r.close()
 	some := *s
 	some.updates = s.updates[:n]
-	if err := errors.Join(some.run(r), r.replica.sync()); err != nil {
+	if err := errors.Join(some.run(r), r.replica.Sync()); err != nil {
 		t.Fatal(err)
 	}
 	return base
@@ -97,11 +104,11 @@ func boundsOf(t *testing.T, r *rig, s *script) map[Partition][2]Offset {
 	t.Helper()
 	bounds := make(map[Partition][2]Offset)
 	for id := range s.model {
-		p, err := r.store.partition(id)
+		p, err := r.store.Partition(id)
 		if err != nil {
 			t.Fatal(err)
 		}
-		bounds[id] = [2]Offset{p.start.Load().Offset, Offset(p.end.Load())}
+		bounds[id] = [2]Offset{p.Start().Offset, p.End()}
 	}
 	return bounds
 }
@@ -109,13 +116,13 @@ func boundsOf(t *testing.T, r *rig, s *script) map[Partition][2]Offset {
 // filesOf lists the segments and indexes there are.
 func filesOf(t *testing.T, r *rig) []string {
 	t.Helper()
-	ids, err := r.store.listPartitions()
+	ids, err := r.store.Partitions()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var files []string
 	for _, id := range ids {
-		dir := r.fs.PathJoin(r.store.tableDir(id.Table), strconv.Itoa(int(id.ID)))
+		dir := r.fs.PathDir(segmentPath(rigDir, id, 0))
 		names, err := r.fs.List(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -131,16 +138,16 @@ func filesOf(t *testing.T, r *rig) []string {
 // A tail that runs waits while a snapshot is installed and goes on behind what it had; one that
 // begins then is refused.
 func TestTailsDuringARestore(t *testing.T) {
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	leader, l := openTestLog(t, testOptions(t.TempDir())), openTestLog(t, testOptions(t.TempDir()))
 	proposeN(t, leader, 40)
 	proposeN(t, l, 10)
 	var snapshot bytes.Buffer
-	view, err := leader.groups[0].replica.prepareSnapshot()
+	view, err := leader.groups[0].replica.NewView()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := leader.groups[0].replica.saveSnapshot(view, &snapshot, nil); err != nil {
+	if err := saveSnapshot(leader.groups[0].replica, view, &snapshot, nil); err != nil {
 		t.Fatal(err)
 	}
 	var tails [2]*Tail
@@ -169,7 +176,7 @@ func TestTailsDuringARestore(t *testing.T) {
 	}
 	rest := make(chan []Record)
 	go func() { rest <- collect(t, tails[0], has-had, 1) }()
-	if err := l.groups[0].replica.restoreSnapshot(&snapshot, nil); err != nil {
+	if err := l.groups[0].replica.Restore(&snapshot, nil); err != nil {
 		t.Fatal(err)
 	}
 	for i, r := range <-rest {
@@ -186,14 +193,14 @@ func TestOfflineWhileASnapshotIsInstalled(t *testing.T) {
 	dir := t.TempDir()
 	l := openNodes(t, testOptions(dir))[0]
 	proposeN(t, l, 3)
-	if err := l.groups[0].store.beginInstall(); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "segments.taking"), []byte("kalam taking 1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	closeNodes(t, l)
 	for range 2 {
 		o := testOptions(dir)
 		o.Offline = true
-		if _, err := Open(testContext(t), o); !errors.Is(err, errIncomplete) {
+		if _, err := Open(testContext(t), o); !errors.Is(err, replica.ErrIncomplete) {
 			t.Errorf("open without Raft: %v", err)
 		}
 	}

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 func TestResignSkipsAStoppedFollower(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, 3)
-	options := func(node NodeID) Options { return w.options(t.TempDir(), FirstIdentity(node, 1, 2, 3)) }
+	options := func(node NodeID) Options { return w.options(t.TempDir(), datadir.FirstIdentity(node, 1, 2, 3)) }
 	logs := openNodes(t, options(1), options(2), options(3))
 	ctx := testContext(t)
 	if err := logs[0].TransferLeader(ctx, firstGroup, 1); err != nil {

@@ -5,86 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"math"
 	"path/filepath"
 	"slices"
 
-	"github.com/cockroachdb/errors/oserror"
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"kalamlog.dev/kalam/internal/system/durable"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/entry"
 	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/internal/layout"
 	"kalamlog.dev/kalam/log/raftstore"
 )
-
-// restoreText is the content of RestoreFile.
-const restoreText = "kalam restore 1\n"
-
-// PrepareRestore makes dir ready for a restore. dir may be missing, empty or left over from an
-// interrupted restore, whose files are removed. Any other directory is refused. Until FinishRestore
-// only BeginRestore opens dir.
-func PrepareRestore(dir string) error {
-	if err := MakeDataDir(dir); err != nil {
-		return err
-	}
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return fmt.Errorf("read data directory: %w", err)
-	}
-	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
-		return e.Name() == LostAndFound || e.Name() == RestoreFile+TempSuffix // the mark was being written
-	})
-	restoring, err := isRestoring(dir)
-	if err != nil {
-		return err
-	}
-	if len(entries) > 0 && !restoring {
-		return fmt.Errorf("%s is not empty: a backup is restored into an empty directory", dir)
-	}
-	if err := fileio.ReplaceFile(vfs.Default, filepath.Join(dir, RestoreFile), []byte(restoreText)); err != nil {
-		return fmt.Errorf("mark the restore: %w", err)
-	}
-	for _, e := range entries {
-		if e.Name() == RestoreFile {
-			continue
-		}
-		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
-			return fmt.Errorf("remove what a restore has left: %w", err)
-		}
-	}
-	return nil
-}
-
-// FinishRestore makes dir the data directory of id.
-func FinishRestore(dir string, id Identity) error {
-	if err := writeIdentity(dir, id); err != nil {
-		return err
-	}
-	if err := os.Remove(filepath.Join(dir, RestoreFile)); err != nil {
-		return fmt.Errorf("take off the mark of the restore: %w", err)
-	}
-	if err := durable.SyncDir(vfs.Default, dir); err != nil {
-		return fmt.Errorf("take off the mark of the restore: %w", err)
-	}
-	return nil
-}
-
-func isRestoring(dir string) (bool, error) {
-	_, err := os.Stat(filepath.Join(dir, RestoreFile))
-	if err != nil && !oserror.IsNotExist(err) {
-		return false, fmt.Errorf("look for a restore: %w", err)
-	}
-	return err == nil, nil
-}
-
-// refuseRestoring refuses a directory whose restore was cut off.
-func refuseRestoring(dir string) error {
-	restoring, err := isRestoring(dir)
-	if restoring {
-		return fmt.Errorf("the restore of a backup into %s is running or was cut off: wait for it, or run it again", dir)
-	}
-	return err
-}
 
 // Restoring is a log that is being made from a backup, without Raft. Not safe for concurrent use.
 type Restoring struct {
@@ -104,12 +35,11 @@ type restored struct {
 // BeginRestore opens the log of a directory that PrepareRestore has made ready. Options.Identity is
 // that of a new cluster of one.
 func BeginRestore(o Options) (*Restoring, error) {
-	o.setDefaults()
 	o.Offline = true
-	if err := o.validate(); err != nil {
+	if err := o.prepare(); err != nil {
 		return nil, err
 	}
-	restoring, err := isRestoring(o.Dir)
+	restoring, err := datadir.IsRestoring(o.Dir)
 	if err != nil || !restoring {
 		return nil, errors.Join(fmt.Errorf("%s is not prepared for a restore", o.Dir), err)
 	}
@@ -125,10 +55,10 @@ func BeginRestore(o Options) (*Restoring, error) {
 // Check for each partition that the state knows.
 func (r *Restoring) Load(id GroupID, stream io.Reader) (Gap, error) {
 	replica := r.log.groups[id-1].replica
-	if err := replica.restoreSnapshot(stream, nil); err != nil {
+	if err := replica.Restore(stream, nil); err != nil {
 		return Gap{}, err
 	}
-	parts, err := replica.store.listPartitions()
+	parts, err := replica.Store.Partitions()
 	if err != nil {
 		return Gap{}, err
 	}
@@ -141,7 +71,7 @@ func (r *Restoring) Load(id GroupID, stream io.Reader) (Gap, error) {
 		}
 	}
 	g := &r.groups[id-1]
-	last := replica.checkpoint.Index
+	last := replica.Checkpoint().Index
 	if g.next, err = afterRestore(last); err != nil {
 		return Gap{}, err
 	}
@@ -151,17 +81,14 @@ func (r *Restoring) Load(id GroupID, stream io.Reader) (Gap, error) {
 
 // Check makes sure that the log has all of a partition that the state says it has.
 func (r *Restoring) Check(id Partition) error {
-	p, err := r.log.partition(id)
+	p, err := r.log.groups.partition(id)
 	if err != nil {
 		return err
 	}
-	if p.end.Load() > 0 || r.inPlace {
-		return p.load()
+	if p.End() > 0 || r.inPlace {
+		return p.Load()
 	}
-	if bases, err := p.listSegments(); err != nil || len(bases) > 0 {
-		return errors.Join(&CorruptionError{Path: p.dir, Err: errors.New("the state knows nothing of these changes")}, err)
-	}
-	return nil
+	return p.CheckEmpty()
 }
 
 // Propose is ProposeTo the first group.
@@ -177,11 +104,11 @@ func (r *Restoring) ProposeTo(_ context.Context, id GroupID, batch []byte, _ Pro
 		return Receipt{}, errors.New("propose to a log that has nothing yet")
 	}
 	now := r.log.options.Clock.Now().UnixMicro()
-	results, err := replica.apply([]committed{{index: g.next, data: appendEntry(nil, now, [][]byte{batch})}})
+	results, err := replica.Apply([]entry.Committed{{Index: g.next, Data: entry.Append(nil, now, [][]byte{batch})}})
 	if err != nil {
 		return Receipt{}, err
 	}
-	result, err := splitResults(results[0], 1)
+	result, err := entry.SplitResults(results[0], 1)
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -201,15 +128,15 @@ func (r *Restoring) ProposeAll(ctx context.Context, id GroupID, batches [][]byte
 
 // EraseSegments deletes the segments of a partition whose start has been moved to its end.
 func (r *Restoring) EraseSegments(id Partition) error {
-	p, err := r.log.partition(id)
+	p, err := r.log.groups.partition(id)
 	if err != nil {
 		return err
 	}
-	g, start := r.log.groupOf(id), *p.start.Load()
-	if err := errors.Join(g.sealActive(p, start.Offset), g.replica.sync()); err != nil {
+	g, start := r.log.groups.of(id), p.Start()
+	if err := errors.Join(p.SealBefore(start.Offset), g.replica.Sync()); err != nil {
 		return err
 	}
-	return g.erasePrefix(prefix{part: p, start: start}, start.Offset)
+	return g.replica.Cleaner.ErasePrefix(p, start, start.Offset, fileio.NewRemovalBudget(r.log.options.Clock, fileio.RemovalTime))
 }
 
 // Finish makes everything durable and the Raft logs that go with it, whose terms follow term, and
@@ -221,21 +148,21 @@ func (r *Restoring) Finish(term uint64) error {
 		if err := r.finish(l.groups[i], r.groups[i].gap); err != nil {
 			return errors.Join(fmt.Errorf("finish group %d: %w", l.groups[i].id, err), r.Close())
 		}
-		ends[i] = uint64(l.groups[i].replica.checkpoint.Index)
+		ends[i] = uint64(l.groups[i].replica.Checkpoint().Index)
 	}
 	o := &l.options
-	err := raftstore.Seed(filepath.Join(o.Dir, raftDir), o.Identity.raftReplica(), ends, term+1, o.Logger)
+	err := raftstore.Seed(filepath.Join(o.Dir, layout.RaftDir), o.Identity.RaftReplica(), ends, term+1, o.Logger)
 	return errors.Join(err, r.Close())
 }
 
 func (r *Restoring) finish(g *group, gap Gap) error {
-	if g.replica.checkpoint.Index < gap.To || gap.To == 0 {
+	if g.replica.Checkpoint().Index < gap.To || gap.To == 0 {
 		return errors.New("nothing was proposed behind the backup")
 	}
-	if err := errors.Join(g.replica.loadGaps(), g.replica.sync(), g.store.saveIndexes()); err != nil {
+	if err := errors.Join(g.replica.LoadGaps(), g.replica.Sync(), g.store.SaveIndexes()); err != nil {
 		return err
 	}
-	if gaps := *g.replica.gaps.Load(); len(gaps) == 0 || gaps[len(gaps)-1] != gap {
+	if gaps := g.replica.Gaps(); len(gaps) == 0 || gaps[len(gaps)-1] != gap {
 		return errors.New("the gap that the restore makes is not in the state")
 	}
 	return nil
@@ -243,3 +170,41 @@ func (r *Restoring) finish(g *group, gap Gap) error {
 
 // Close closes what is open. It is idempotent.
 func (r *Restoring) Close() error { return r.log.Close() }
+
+// restoreGap is how far a restored log jumps ahead, so that no index is given out that the log
+// before may have given out too: at 10,000 entries a second it would have taken three years to get
+// there.
+const restoreGap Index = 1 << 40
+
+// afterRestore returns where a log goes on that was restored at last.
+func afterRestore(last Index) (Index, error) {
+	if last > math.MaxInt64-restoreGap {
+		return 0, fmt.Errorf("the log was restored too often: no index is left after %d", last)
+	}
+	return last + restoreGap, nil
+}
+
+// Lost returns a *problem.Error Trimmed if p lies in a gap, else nil. A client with such a position
+// has seen changes that the restored backup does not have.
+func (l *Log) Lost(p Position) error {
+	for part := range p.All() {
+		if part.Group > GroupID(len(l.groups)) {
+			break
+		}
+		g := l.groups[part.Group-1]
+		for _, gap := range g.replica.Gaps() {
+			if gap.After < part.Index && part.Index < gap.To {
+				return problem.New(problem.Trimmed, "the position %s is from before this log was restored from a backup, which ends at %s", p,
+					g.positionAt(gap.After)).WithHint("what came after the backup is lost: read again from the present state")
+			}
+		}
+	}
+	return nil
+}
+
+// RestoredSince reports whether the log of table t was restored or recovered at or after p.
+func (l *Log) RestoredSince(t TableID, p Position) bool {
+	group := l.GroupOf(Partition{Table: t})
+	gaps := l.groups[group-1].replica.Gaps()
+	return slices.ContainsFunc(gaps, func(gap Gap) bool { return p.Part(group).Index <= gap.After })
+}

@@ -15,6 +15,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/layout"
+	"kalamlog.dev/kalam/log/internal/replica"
 )
 
 // backupOf returns the runs and the Fold's stream of what l has now, and the index.
@@ -32,7 +35,7 @@ func backupOf(t *testing.T, l *Log) (runs, fold []byte, at Index) {
 	}
 	at = m.state.Checkpoint.Index
 	var out bytes.Buffer
-	ids, err := l.groups[0].store.listPartitions()
+	ids, err := l.groups[0].store.Partitions()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,11 +72,11 @@ func noteGap(m *mapFold, g Gap) {
 // restoreTo makes dir of a backup and returns the gap that its log then has.
 func restoreTo(t *testing.T, dir string, runs, fold io.Reader, node NodeID) Gap {
 	t.Helper()
-	if err := PrepareRestore(dir); err != nil {
+	if err := datadir.PrepareRestore(dir); err != nil {
 		t.Fatal(err)
 	}
 	o := testOptions(dir)
-	o.Identity = FirstIdentity(node, node)
+	o.Identity = datadir.FirstIdentity(node, node)
 	o.SegmentBytes = 8 << 10
 	r, err := BeginRestore(o)
 	if err != nil {
@@ -85,20 +88,20 @@ func restoreTo(t *testing.T, dir string, runs, fold io.Reader, node NodeID) Gap 
 	}
 	m, _ := o.Fold.(*mapFold)
 	noteGap(m, gap)
-	receipt, err := r.Propose(testContext(t), batchOf(write{Partition{9, 0}, "restored"}))
+	receipt, err := r.Propose(testContext(t), batchOf(write{Partition{Table: 9, ID: 0}, "restored"}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := receipt.Position.Part(firstGroup).Index; got != gap.To {
 		t.Errorf("the first entry has index %d, want %d", got, gap.To)
 	}
-	if _, err := ReadIdentity(dir); err == nil || !strings.Contains(err.Error(), "cut off") {
+	if _, err := datadir.ReadIdentity(dir); err == nil || !strings.Contains(err.Error(), "cut off") {
 		t.Errorf("half a restore is taken for a node: %v", err)
 	}
 	if err := r.Finish(7); err != nil {
 		t.Fatal(err)
 	}
-	if err := FinishRestore(dir, o.Identity); err != nil {
+	if err := datadir.FinishRestore(dir, o.Identity); err != nil {
 		t.Fatal(err)
 	}
 	return gap
@@ -129,7 +132,7 @@ func TestRestoredLogLivesOn(t *testing.T) {
 	source := openTestLog(t, o)
 	writeTo(t, source, 400)
 	runs, fold, at := backupOf(t, source)
-	want := allOf(t, source, Partition{1, 0})
+	want := allOf(t, source, Partition{Table: 1, ID: 0})
 	writeTo(t, source, 100) // after the backup: lost
 	late := source.Position()
 
@@ -139,8 +142,8 @@ func TestRestoredLogLivesOn(t *testing.T) {
 		t.Fatalf("gap %+v, the backup is at %d, the log came to %s", gap, at, late)
 	}
 	w := newNetwork(t, 3)
-	l := openNodes(t, w.options(dir, FirstIdentity(1, 1)))[0]
-	if got := allOf(t, l, Partition{1, 0}); !slices.Equal(got, want) {
+	l := openNodes(t, w.options(dir, datadir.FirstIdentity(1, 1)))[0]
+	if got := allOf(t, l, Partition{Table: 1, ID: 0}); !slices.Equal(got, want) {
 		t.Fatalf("restored %d changes, want %d", len(got), len(want))
 	}
 	if term := l.Leader().Term; term <= 8 {
@@ -161,9 +164,9 @@ func TestRestoredLogLivesOn(t *testing.T) {
 	}
 	writeTo(t, l, 20)
 	closeNodes(t, l)
-	l = openNodes(t, w.options(dir, FirstIdentity(1, 1)))[0]
+	l = openNodes(t, w.options(dir, datadir.FirstIdentity(1, 1)))[0]
 	logs := []*Log{l}
-	ids := []Identity{FirstIdentity(1, 1)}
+	ids := []Identity{datadir.FirstIdentity(1, 1)}
 	dirs := []string{dir}
 	for i := range 2 {
 		m := membersOf(t, l)
@@ -172,14 +175,14 @@ func TestRestoredLogLivesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		dirs = append(dirs, t.TempDir())
-		joined := openNodes(t, w.options(dirs[i+1], JoiningIdentity(r, "")))[0]
-		if joined.groups[0].replica.restored.Load() == 0 {
+		joined := openNodes(t, w.options(dirs[i+1], datadir.JoiningIdentity(r, "")))[0]
+		if installed(joined) == 0 {
 			t.Errorf("node %d got no snapshot", i+2)
 		}
 		if err := joined.Promote(testContext(t), membersOf(t, joined), r); err != nil {
 			t.Fatal(err)
 		}
-		id := JoiningIdentity(r, "")
+		id := datadir.JoiningIdentity(r, "")
 		id.Voter = true
 		ids, logs = append(ids, id), append(logs, joined)
 		writeTo(t, joined, 20)
@@ -214,13 +217,13 @@ func TestRestoredLogAfterKill(t *testing.T) {
 	for range 3 {
 		l := openTestLog(t, testOptions(image))
 		writeTo(t, l, 30)
-		want := allOf(t, l, Partition{1, 0})
+		want := allOf(t, l, Partition{Table: 1, ID: 0})
 		next := copyOf(t, image) // as a kill leaves it
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
 		l = openTestLog(t, testOptions(next))
-		if got := allOf(t, l, Partition{1, 0}); !slices.Equal(got, want) {
+		if got := allOf(t, l, Partition{Table: 1, ID: 0}); !slices.Equal(got, want) {
 			t.Fatalf("%d changes after the kill, want %d", len(got), len(want))
 		}
 		if err := l.Close(); err != nil {
@@ -250,7 +253,7 @@ func TestRestoreRefuses(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(used, "letter.txt"), []byte("dear"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := PrepareRestore(used); err == nil {
+	if err := datadir.PrepareRestore(used); err == nil {
 		t.Error("a directory with something else in it was taken")
 	}
 	for name, stream := range map[string][]byte{
@@ -259,7 +262,7 @@ func TestRestoreRefuses(t *testing.T) {
 		"no runs":               nil,
 	} {
 		dir := t.TempDir()
-		if err := PrepareRestore(dir); err != nil {
+		if err := datadir.PrepareRestore(dir); err != nil {
 			t.Fatal(err)
 		}
 		r, err := BeginRestore(testOptions(dir))
@@ -268,7 +271,7 @@ func TestRestoreRefuses(t *testing.T) {
 		}
 		_, err = r.Load(firstGroup, SnapshotStream(bytes.NewReader(stream), bytes.NewReader(fold)))
 		if name == "no runs" && err == nil {
-			err = r.Check(Partition{1, 0})
+			err = r.Check(Partition{Table: 1, ID: 0})
 		}
 		if err == nil {
 			t.Errorf("%s was restored", name)
@@ -306,11 +309,11 @@ func TestInterruptedInstallationIsRepeated(t *testing.T) {
 	if err := behind.run(r); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.replica.sync(); err != nil {
+	if err := r.replica.Sync(); err != nil {
 		t.Fatal(err)
 	}
 	r.fold.onRestore = func() error { return errors.New("cut off") }
-	if err := r.replica.restoreSnapshot(bytes.NewReader(snapshot), nil); err == nil {
+	if err := r.replica.Restore(bytes.NewReader(snapshot), nil); err == nil {
 		t.Fatal("the restore was not cut off")
 	}
 	r.close()
@@ -318,10 +321,10 @@ func TestInterruptedInstallationIsRepeated(t *testing.T) {
 		if r, err = openRig(fs); err != nil {
 			t.Fatalf("the node does not start: %v", err)
 		}
-		if r.replica.checkpoint.Index != 0 {
+		if r.replica.Checkpoint().Index != 0 {
 			t.Fatal("the state was not emptied")
 		}
-		if r.replica.checkComplete() == nil {
+		if r.replica.CheckComplete() == nil {
 			t.Error("an empty state counts as whole")
 		}
 		r.close()
@@ -329,17 +332,17 @@ func TestInterruptedInstallationIsRepeated(t *testing.T) {
 	if r, err = openRig(fs); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.replica.apply(s.updates[0]); err == nil {
+	if _, err := r.replica.Apply(s.updates[0]); err == nil {
 		t.Error("an entry was applied to a state that is not whole")
 	}
 	r.close()
 	if r, err = openRig(fs); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.replica.restoreSnapshot(bytes.NewReader(snapshot), nil); err != nil {
+	if err := r.replica.Restore(bytes.NewReader(snapshot), nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.replica.checkComplete(); err != nil {
+	if err := r.replica.CheckComplete(); err != nil {
 		t.Error(err)
 	}
 	if err := s.verify(r); err != nil {
@@ -362,14 +365,16 @@ func TestFollowerKilledWhileItInstallsASnapshot(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	options := func(node int) Options { return w.options(dirs[node-1], FirstIdentity(NodeID(node), 1, 2, 3)) }
+	options := func(node int) Options {
+		return w.options(dirs[node-1], datadir.FirstIdentity(NodeID(node), 1, 2, 3))
+	}
 	logs := openNodes(t, options(1), options(2), options(3))
 	writeTo(t, logs[0], 50)
 	catchUp(t, logs...)
 	if err := logs[2].Checkpoint(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if logs[2].groups[0].progress.durable() == 0 {
+	if logs[2].groups[0].replica.Durable() == 0 {
 		t.Fatal("the follower has no checkpoint that it could fall behind")
 	}
 	closeNodes(t, logs[2])
@@ -400,25 +405,25 @@ func TestFollowerKilledWhileItInstallsASnapshot(t *testing.T) {
 	if killed == "" {
 		t.Fatal("no snapshot was installed")
 	}
-	if _, err := os.Stat(filepath.Join(killed, "segments"+installSuffix)); err != nil {
+	if _, err := os.Stat(filepath.Join(killed, "segments"+layout.InstallSuffix)); err != nil {
 		t.Fatalf("the mark is not there: %v", err)
 	}
-	offline := w.options(killed, FirstIdentity(3, 1, 2, 3))
+	offline := w.options(killed, datadir.FirstIdentity(3, 1, 2, 3))
 	offline.Network, offline.Offline = nil, true
-	if l, err := Open(testContext(t), offline); !errors.Is(err, errIncomplete) {
+	if l, err := Open(testContext(t), offline); !errors.Is(err, replica.ErrIncomplete) {
 		if l != nil {
 			closeNodes(t, l)
 		}
 		t.Errorf("half a state is opened for reading: %v", err)
 	}
 	writeTo(t, logs[0], 20)
-	logs[2] = openNodes(t, w.options(killed, FirstIdentity(3, 1, 2, 3)))[0]
-	if logs[2].groups[0].replica.restored.Load() == 0 {
+	logs[2] = openNodes(t, w.options(killed, datadir.FirstIdentity(3, 1, 2, 3)))[0]
+	if installed(logs[2]) == 0 {
 		t.Error("the snapshot was not installed again")
 	}
 	catchUp(t, logs...)
 	compareNodes(t, logs)
-	if _, err := os.Stat(filepath.Join(killed, "segments"+installSuffix)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(killed, "segments"+layout.InstallSuffix)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the mark is still there: %v", err)
 	}
 	// the two that are left are a majority only together
@@ -431,15 +436,4 @@ func TestFollowerKilledWhileItInstallsASnapshot(t *testing.T) {
 	catchUp(t, logs[1], logs[2])
 	compareNodes(t, logs[1:])
 	closeNodes(t, logs[1:]...)
-}
-
-func TestRestoreInterruptedBeforeItsMarkIsRepeated(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, RestoreFile+".new"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := PrepareRestore(dir); err != nil {
-		t.Error(err)
-	}
 }

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // deleteBefore deletes the changes of p before offset, as whoever decides on retention does. A
@@ -41,7 +42,7 @@ func deleteBefore(t testing.TB, l *Log, p Partition, offset Offset) {
 
 func segmentFiles(t testing.TB, l *Log, p Partition) []string {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(l.options.Dir, "segments", fmt.Sprint(p.Table), fmt.Sprint(p.ID), "*"+segmentSuffix))
+	names, err := filepath.Glob(filepath.Join(l.options.Dir, "segments", fmt.Sprint(p.Table), fmt.Sprint(p.ID), "*.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +81,7 @@ func fill(t testing.TB, l *Log, p Partition, n int) {
 
 func TestDeletedPrefixIsGoneForReadersAtOnceAndFromDiskLater(t *testing.T) {
 	t.Parallel()
-	p := Partition{5, 0}
+	p := Partition{Table: 5, ID: 0}
 	dir := t.TempDir()
 	l := openTestLog(t, smallSegments(dir))
 	fill(t, l, p, 400)
@@ -129,19 +130,23 @@ func TestDeletedPrefixIsGoneForReadersAtOnceAndFromDiskLater(t *testing.T) {
 // An entry that a concurrent checkpoint misses gets the next one, even if nothing else is written.
 func TestDeletionDuringACheckpoint(t *testing.T) {
 	t.Parallel()
-	p, l := Partition{5, 0}, openTestLog(t, smallSegments(t.TempDir()))
+	p, l := Partition{Table: 5, ID: 0}, openTestLog(t, smallSegments(t.TempDir()))
 	fill(t, l, p, 3)
 	r, deleted := l.groups[0].replica, make(chan struct{})
-	r.prefixes.mu.Lock() // stops the entry just before it counts as applied
+	// A watcher that blocks stops the entry just before it counts as applied.
+	publishing, resume := make(chan struct{}), make(chan struct{})
+	if _, err := l.AfterEnd(p, 3, func() { close(publishing); <-resume }); err != nil {
+		t.Fatal(err)
+	}
 	go func() {
 		defer close(deleted)
 		deleteBefore(t, l, p, 3)
 	}()
-	eventually(t, "the start has moved", func() bool { return l.Start(p) == 3 })
-	if err := r.sync(); err != nil {
+	<-publishing
+	if err := r.Sync(); err != nil {
 		t.Error(err)
 	}
-	r.prefixes.mu.Unlock()
+	close(resume)
 	<-deleted
 	eventually(t, "the segment is deleted", func() bool { return len(segmentFiles(t, l, p)) == 0 })
 }
@@ -149,7 +154,7 @@ func TestDeletionDuringACheckpoint(t *testing.T) {
 // The open segment must not keep what is before the start for ever, however little is written.
 func TestSegmentWithTheStartInItIsNotAppendedTo(t *testing.T) {
 	t.Parallel()
-	p := Partition{5, 0}
+	p := Partition{Table: 5, ID: 0}
 	dir := t.TempDir()
 	l := openTestLog(t, smallSegments(dir))
 	for round := range 4 {
@@ -168,7 +173,7 @@ func TestSegmentWithTheStartInItIsNotAppendedTo(t *testing.T) {
 func TestTailKnowsWhatItHasMissed(t *testing.T) {
 	t.Parallel()
 	l := openTestLog(t, smallSegments(t.TempDir()))
-	a, b := Partition{5, 0}, Partition{5, 1}
+	a, b := Partition{Table: 5, ID: 0}, Partition{Table: 5, ID: 1}
 	var positions []Position
 	for range 10 {
 		r, err := l.Propose(testContext(t), batchOf(write{a, "a0"}, write{a, "a1"}, write{b, "b"}))
@@ -217,7 +222,7 @@ func TestTailKnowsWhatItHasMissed(t *testing.T) {
 // A tail that is overtaken must learn of it, whether its files still exist or not.
 func TestRunningTailIsToldThatItWasOvertaken(t *testing.T) {
 	t.Parallel()
-	p := Partition{5, 0}
+	p := Partition{Table: 5, ID: 0}
 	l := openTestLog(t, smallSegments(t.TempDir()))
 	fill(t, l, p, 300)
 	tails := make([]*Tail, 3)
@@ -255,7 +260,7 @@ func TestReadersBesideDeletion(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	rng := seed.Rand(t)
-	p := Partition{5, 0}
+	p := Partition{Table: 5, ID: 0}
 	o := smallSegments(t.TempDir())
 	o.OpenFiles = 4
 	l := openTestLog(t, o)
@@ -301,7 +306,11 @@ func readBeside(ctx context.Context, t *testing.T, l *Log, p Partition, way stri
 			}
 			more = func() ([]Record, error) { return scan.Next(ctx) }
 		case "tail":
-			tail, err := l.Tail(p.Table, 1, l.Position())
+			from := l.Position()
+			tail, err := l.Tail(p.Table, 1, from)
+			if err == nil {
+				next, err = l.OffsetBehind(p, from.Part(firstGroup).Index)
+			}
 			if problem.Is(err, problem.Trimmed) { // retention has passed the position meanwhile
 				trimmed++
 				continue
@@ -310,7 +319,6 @@ func readBeside(ctx context.Context, t *testing.T, l *Log, p Partition, way stri
 				t.Error(err)
 				return trimmed, read
 			}
-			next = tail.cursors[0].reader.want
 			more = func() ([]Record, error) { return tail.Next(ctx, 2000) }
 		}
 		for {
@@ -346,7 +354,7 @@ func readBeside(ctx context.Context, t *testing.T, l *Log, p Partition, way stri
 // nobody uses too.
 func TestDeletionGoesOnAfterARestart(t *testing.T) {
 	t.Parallel()
-	p := Partition{5, 0}
+	p := Partition{Table: 5, ID: 0}
 	dir := t.TempDir()
 	l := openTestLog(t, smallSegments(dir))
 	fill(t, l, p, 200)
@@ -387,7 +395,7 @@ func TestMissingSegmentIsFoundAfterADeletion(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(s.run(r), r.replica.sync(), r.findLeftovers(), r.checkDeleted()); err != nil {
+		if err := errors.Join(s.run(r), r.replica.Sync(), r.findLeftovers(), r.checkDeleted()); err != nil {
 			t.Fatal(err)
 		}
 		files := map[string]bool{} // whether the file holds kept changes
@@ -397,7 +405,7 @@ func TestMissingSegmentIsFoundAfterADeletion(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, info := range infos {
-				files[base.PathJoin(rigDir, "segments", fmt.Sprint(id.Table), fmt.Sprint(id.ID), segmentName(info.Base))] = true
+				files[segmentPath(rigDir, id, info.Base)] = true
 			}
 		}
 		r.close()
@@ -419,14 +427,14 @@ func TestMissingSegmentIsFoundAfterADeletion(t *testing.T) {
 }
 
 func partInfos(r *rig, id Partition) ([]SegmentInfo, error) {
-	p, err := r.store.partition(id)
+	p, err := r.store.Partition(id)
 	if err == nil {
-		err = p.load()
+		err = p.Load()
 	}
 	if err != nil {
 		return nil, err
 	}
-	return p.describe(), nil
+	return p.Segments()
 }
 
 // A node that gets a snapshot after deletions starts where the others do.
@@ -435,12 +443,12 @@ func TestSnapshotAfterDeletion(t *testing.T) {
 	w := newNetwork(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	options := func(node int) Options {
-		o := w.options(dirs[node-1], FirstIdentity(NodeID(node), 1, 2, 3))
+		o := w.options(dirs[node-1], datadir.FirstIdentity(NodeID(node), 1, 2, 3))
 		o.SegmentBytes, o.CheckpointInterval = 4<<10, 50*time.Millisecond
 		return o
 	}
 	logs := openNodes(t, options(1), options(2), options(3))
-	p, all := Partition{1, 0}, Partition{2, 0}
+	p, all := Partition{Table: 1, ID: 0}, Partition{Table: 2, ID: 0}
 	writeTo(t, logs[0], 50)
 	closeNodes(t, logs[2])
 	if _, err := logs[0].Barrier(testContext(t)); err != nil {
@@ -463,7 +471,7 @@ func TestSnapshotAfterDeletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	logs[2] = openNodes(t, options(3))[0]
-	if logs[2].groups[0].replica.restored.Load() == 0 {
+	if installed(logs[2]) == 0 {
 		t.Error("the node caught up without a snapshot")
 	}
 	for _, l := range logs {
@@ -490,7 +498,7 @@ func TestSnapshotAfterDeletion(t *testing.T) {
 
 func compareFromStart(t *testing.T, logs []*Log) {
 	t.Helper()
-	for _, p := range []Partition{{1, 0}, {1, 1}, {1, 2}, {2, 0}} {
+	for _, p := range []Partition{{Table: 1, ID: 0}, {Table: 1, ID: 1}, {Table: 1, ID: 2}, {Table: 2, ID: 0}} {
 		start := logs[0].Start(p)
 		want, err := logs[0].Read(p, start, 1<<30)
 		if err != nil {
@@ -540,17 +548,17 @@ func TestIdleLogCostsNothing(t *testing.T) {
 	suite.Long(t)
 	dir := t.TempDir()
 	l := openTestLog(t, smallSegments(dir))
-	fill(t, l, Partition{5, 0}, 50)
-	if end := l.End(Partition{6, 0}) + l.Start(Partition{6, 0}); end != 0 {
+	fill(t, l, Partition{Table: 5, ID: 0}, 50)
+	if end := l.End(Partition{Table: 6, ID: 0}) + l.Start(Partition{Table: 6, ID: 0}); end != 0 {
 		t.Errorf("a partition never written ends at %d", end)
 	}
-	if records, err := l.Read(Partition{6, 0}, 0, 100); err != nil || len(records) != 0 {
+	if records, err := l.Read(Partition{Table: 6, ID: 0}, 0, 100); err != nil || len(records) != 0 {
 		t.Errorf("a partition never written: %v, %v", records, err)
 	}
-	if infos, err := l.Segments(Partition{6, 0}); err != nil || len(infos) != 0 {
+	if infos, err := l.Segments(Partition{Table: 6, ID: 0}); err != nil || len(infos) != 0 {
 		t.Errorf("a partition never written: %v, %v", infos, err)
 	}
-	eventually(t, "the last checkpoint", func() bool { return l.groups[0].progress.durable() == Index(l.groups[0].store.applied.Load()) })
+	eventually(t, "the last checkpoint", func() bool { return l.groups[0].replica.Durable() == l.groups[0].store.Applied() })
 	if err := l.Checkpoint(testContext(t)); err != nil { // waits for the one under way
 		t.Fatal(err)
 	}
@@ -580,15 +588,15 @@ func TestRaftLogStaysSmall(t *testing.T) {
 	data := strings.Repeat("x", 512<<10)
 	most := int64(0)
 	// A slow disk holds the writer up: the log may have so many entries that no checkpoint covers.
-	uncovered := func() Index { return Index(l.groups[0].store.applied.Load()) - l.groups[0].progress.durable() }
+	uncovered := func() Index { return l.groups[0].store.Applied() - l.groups[0].replica.Durable() }
 	for range written / len(data) {
-		if _, err := l.Propose(testContext(t), batchOf(write{Partition{5, 0}, data})); err != nil {
+		if _, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 5, ID: 0}, data})); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "a checkpoint", func() bool { return uncovered() < 100 })
 		most = max(most, sizeOf(t, filepath.Join(dir, "raft")))
 	}
-	eventually(t, "the last checkpoint", func() bool { return l.groups[0].progress.durable() == Index(l.groups[0].store.applied.Load()) })
+	eventually(t, "the last checkpoint", func() bool { return l.groups[0].replica.Durable() == l.groups[0].store.Applied() })
 	eventually(t, "the Raft log is small", func() bool { return sizeOf(t, filepath.Join(dir, "raft")) < 150<<20 })
 	t.Logf("%d MiB written, the Raft log took up to %d MiB, %d MiB at the end", written>>20, most>>20, sizeOf(t, filepath.Join(dir, "raft"))>>20)
 	if most > 260<<20 {

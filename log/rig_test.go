@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,57 +15,64 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/system/durable"
+	"kalamlog.dev/kalam/log/internal/entry"
+	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/internal/metrics"
+	"kalamlog.dev/kalam/log/internal/replica"
+	"kalamlog.dev/kalam/log/internal/segment"
+	"kalamlog.dev/kalam/log/internal/spool"
 )
 
 // rig is a replica without Raft. The entries stand for the Raft log, which never loses one.
 type rig struct {
-	fs       vfs.FS
-	fold     *mapFold
-	progress *progressFile
-	store    *store
-	replica  *replica
-	failed   error
-	freed    int64 // by rewriting batches
+	fs      vfs.FS
+	fold    *mapFold
+	store   *segment.Store
+	replica *replica.Replica
+	failed  error
+	freed   int64 // by rewriting batches
 }
 
-const rigDir = "data"
+const (
+	rigDir          = "data"
+	rigSegmentBytes = 700
+)
 
 func openRig(fs vfs.FS) (*rig, error) {
 	r := &rig{fs: fs}
-	m, err := newMetrics(nil)
+	m, err := metrics.New(nil)
 	if err != nil {
 		return nil, err
 	}
-	segments := fs.PathJoin(rigDir, "segments")
-	if err := undoExchange(fs, segments); err != nil {
-		return nil, err
-	}
-	if err := makeSegmentsDir(fs, segments); err != nil {
+	if err := fs.MkdirAll(rigDir, 0o755); err != nil {
 		return nil, err
 	}
 	if err := durable.SyncDir(fs, ""); err != nil {
 		return nil, err
 	}
-	if r.progress, err = openProgress(fs, fs.PathJoin(rigDir, "floor")); err != nil {
+	r.fold = newMapFold(fs, fs.PathJoin(rigDir, "state.json"))
+	r.replica, err = replica.Open(replica.Options{
+		Group: firstGroup, FS: fs, Dir: rigDir, Fold: r.fold, SegmentBytes: rigSegmentBytes,
+		Files: segment.FileLimits{Idle: 3, Max: 100}, Spools: spool.Limits{Large: 50, Earn: 100, Full: rigSegmentBytes},
+		Failure: replica.NewFailure(func(err error) { r.failed = err }), Metrics: m, Clock: clock.System{}, Wrote: func(int64) {},
+	})
+	if err != nil {
 		return nil, err
 	}
-	r.fold = newMapFold(fs, fs.PathJoin(rigDir, "state.json"))
-	r.store = newStore(fs, segments, 700, fileLimits{kept: 3, most: 100}, r.fold)
-	r.replica, err = openReplica(firstGroup, r.store, r.fold, r.progress, newFailure(func(err error) { r.failed = err }), m, clock.System{})
-	if err != nil {
-		return nil, errors.Join(err, r.progress.close())
-	}
-	return r, r.replica.removeReplaced()
+	r.store = r.replica.Store
+	return r, r.replica.RemoveReplaced()
 }
 
-func (r *rig) close() {
-	r.store.files.close()
-	r.progress.close()
+func (r *rig) close() { r.replica.Close() }
+
+// segmentPath returns the file of the segment of p that begins at base, below a data directory.
+func segmentPath(dir string, p Partition, base Offset) string {
+	return fmt.Sprintf("%s/segments/%d/%d/%020d.log", dir, p.Table, p.ID, base)
 }
 
 // script is a history: updates of entries, with what is done between them.
 type script struct {
-	updates [][]committed
+	updates [][]entry.Committed
 	model   map[Partition][]string
 	indexOf map[Partition][]Index // of each change
 	starts  map[Partition][]cut   // in order
@@ -101,10 +109,10 @@ func makeCutScript(rng *rand.Rand, n int) *script { return randomScript(rng, n, 
 // randomScript makes about one of cutOneIn writes a deletion, none with 0.
 func randomScript(rng *rand.Rand, n, cutOneIn int) *script {
 	s := &script{model: map[Partition][]string{}, indexOf: map[Partition][]Index{}, starts: map[Partition][]cut{}}
-	parts := []Partition{{1, 0}, {1, 1}, {2, 0}}
+	parts := []Partition{{Table: 1, ID: 0}, {Table: 1, ID: 1}, {Table: 2, ID: 0}}
 	index := Index(0)
 	for range n {
-		var update []committed
+		var update []entry.Committed
 		for range 1 + rng.IntN(3) {
 			index += Index(1 + rng.IntN(3)) // Raft has entries of its own in between
 			var batches [][]byte
@@ -127,7 +135,7 @@ func randomScript(rng *rand.Rand, n, cutOneIn int) *script {
 				}
 				batches = append(batches, batchOf(writes...))
 			}
-			update = append(update, committed{index, appendEntry(nil, int64(rng.IntN(1000)), batches)})
+			update = append(update, entry.Committed{Index: index, Data: entry.Append(nil, int64(rng.IntN(1000)), batches)})
 		}
 		s.updates = append(s.updates, update)
 		s.after = append(s.after, "....sfr"[rng.IntN(7)])
@@ -146,7 +154,7 @@ func (s *script) cut(p Partition, offset Offset, by Index) write {
 func (s *script) run(r *rig) error {
 	var saved savedEntries
 	for i, update := range s.updates {
-		update = lacking(update, r.replica.checkpoint.Index)
+		update = lacking(update, r.replica.Checkpoint().Index)
 		if len(update) == 0 {
 			continue
 		}
@@ -156,7 +164,7 @@ func (s *script) run(r *rig) error {
 				return err
 			}
 		}
-		if _, err := r.replica.apply(update); err != nil {
+		if _, err := r.replica.Apply(update); err != nil {
 			return err
 		}
 		if err := s.between(r, s.after[i]); err != nil {
@@ -166,8 +174,8 @@ func (s *script) run(r *rig) error {
 	return nil
 }
 
-func lacking(update []committed, have Index) []committed {
-	for len(update) > 0 && update[0].index <= have {
+func lacking(update []entry.Committed, have Index) []entry.Committed {
+	for len(update) > 0 && update[0].Index <= have {
 		update = update[1:]
 	}
 	return update
@@ -176,8 +184,8 @@ func lacking(update []committed, have Index) []committed {
 func (s *script) between(r *rig, what byte) error {
 	switch what {
 	case 's':
-		r.store.saveIndexes() // may fail: it is derived
-		if err := r.replica.sync(); err != nil {
+		r.store.SaveIndexes() // may fail: it is derived
+		if err := r.replica.Sync(); err != nil {
 			return err
 		}
 		return errors.Join(r.deletePrefixes(), r.rewriteBatches(), r.removeSpools())
@@ -191,9 +199,9 @@ func (s *script) between(r *rig, what byte) error {
 
 // verify compares what r has published with the model.
 func (s *script) verify(r *rig) error {
-	applied := Index(r.store.applied.Load())
+	applied := r.store.Applied()
 	for id, want := range s.model {
-		p, err := r.store.partition(id)
+		p, err := r.store.Partition(id)
 		if err != nil {
 			return err
 		}
@@ -201,21 +209,21 @@ func (s *script) verify(r *rig) error {
 		for n < len(want) && s.indexOf[id][n] <= applied {
 			n++
 		}
-		if end := p.end.Load(); end != uint64(n) {
+		if end := p.End(); end != Offset(n) {
 			return &mismatch{fmt.Sprintf("%v ends at %d, want %d at index %d", id, end, n, applied)}
 		}
 		start := s.cutAt(id, applied)
-		if got := *p.start.Load(); got != start {
+		if got := p.Start(); got != start {
 			return &mismatch{fmt.Sprintf("%v starts at %+v, want %+v at index %d", id, got, start, applied)}
 		}
 		if start.Offset > 0 {
-			if _, err := p.read(start.Offset-1, Offset(n), 300); !problem.Is(err, problem.Trimmed) {
+			if _, err := p.Scan(start.Offset-1, Offset(n)).Next(context.Background()); !problem.Is(err, problem.Trimmed) {
 				return &mismatch{fmt.Sprintf("%v before its start %d: %v", id, start.Offset, err)}
 			}
 		}
-		scan := p.scan(start.Offset, Offset(n))
+		scan := p.Scan(start.Offset, Offset(n))
 		for _, next := range []func(at int) ([]Record, error){
-			func(at int) ([]Record, error) { return p.read(Offset(at), Offset(n), 300) },
+			func(at int) ([]Record, error) { return p.Read(Offset(at), 300) },
 			func(int) ([]Record, error) { return scan.Next(context.Background()) },
 		} {
 			if err := s.compare(id, int(start.Offset), n, next); err != nil {
@@ -265,7 +273,7 @@ func (s *script) finish(fs vfs.FS) error {
 		return fmt.Errorf("delete what is left: %w", err)
 	}
 	if err := s.verify(r); err != nil {
-		return fmt.Errorf("after reopening at %d: %w", r.replica.checkpoint.Index, err)
+		return fmt.Errorf("after reopening at %d: %w", r.replica.Checkpoint().Index, err)
 	}
 	if err := s.run(r); err != nil {
 		return fmt.Errorf("apply the rest: %w", err)
@@ -273,7 +281,7 @@ func (s *script) finish(fs vfs.FS) error {
 	if err := s.verify(r); err != nil {
 		return fmt.Errorf("after applying the rest: %w", err)
 	}
-	if err := r.replica.sync(); err != nil {
+	if err := r.replica.Sync(); err != nil {
 		return fmt.Errorf("sync: %w", err)
 	}
 	return r.checkDeleted()
@@ -281,16 +289,14 @@ func (s *script) finish(fs vfs.FS) error {
 
 // deletePrefixes does what the maintenance does after a checkpoint.
 func (r *rig) deletePrefixes() error {
-	return r.replica.prefixes.run(r.progress.durable(), newRemovalBudget(r.replica.clock, time.Hour))
+	return r.replica.Cleaner.RemovePrefixes(r.replica.Durable(), fileio.NewRemovalBudget(clock.System{}, time.Hour))
 }
 
 // findLeftovers does what the maintenance does after a start.
 func (r *rig) findLeftovers() error {
-	cut, err := r.replica.cutPartitions()
-	if err != nil {
+	if err := r.replica.Cleaner.QueueLeftovers(); err != nil {
 		return err
 	}
-	r.replica.prefixes.add(cut)
 	return r.deletePrefixes()
 }
 
@@ -299,23 +305,29 @@ func (r *rig) checkDeleted() error {
 	if err := r.deletePrefixes(); err != nil {
 		return err
 	}
-	ids, err := r.store.listPartitions()
+	ids, err := r.store.Partitions()
 	if err != nil {
 		return err
 	}
 	for _, id := range ids {
-		p, err := r.store.partition(id)
+		p, err := r.store.Partition(id)
 		if err != nil {
 			return err
 		}
-		bases, err := p.listSegments()
+		names, err := r.fs.List(r.fs.PathDir(segmentPath(rigDir, id, 0)))
 		if err != nil {
 			return err
+		}
+		var bases []Offset
+		for _, name := range names {
+			if base, err := strconv.ParseUint(strings.TrimSuffix(name, ".log"), 10, 64); err == nil {
+				bases = append(bases, Offset(base))
+			}
 		}
 		slices.Sort(bases)
-		start := p.start.Load().Offset
+		start := p.Start().Offset
 		for i, base := range bases {
-			if end := append(bases, Offset(p.end.Load()))[i+1]; end <= start {
+			if end := append(bases, p.End())[i+1]; end <= start {
 				return &mismatch{fmt.Sprintf("%v starts at %d and has a segment from %d to %d", id, start, base, end)}
 			}
 		}

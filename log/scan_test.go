@@ -23,7 +23,7 @@ func TestScan(t *testing.T) {
 	o.SegmentBytes = 300 << 10
 	l := openTestLog(t, o)
 	writeRandomly(t, l, rand.New(rand.NewPCG(rng.Uint64(), 2)), 1, partitions, n)
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	large := strings.Repeat("large", 20<<10)
 	if _, err := l.Propose(testContext(t), batchOf(write{p, large}, write{p, large}, write{p, large}, write{p, "last"})); err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestScan(t *testing.T) {
 func TestScanWaits(t *testing.T) {
 	t.Parallel()
 	l := openTestLog(t, testOptions(t.TempDir()))
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	scan, err := l.Scan(p, 0, 3)
 	if err != nil {
 		t.Fatal(err)
@@ -95,7 +95,7 @@ func TestScanSkipsNoDamage(t *testing.T) {
 	t.Parallel()
 	o := testOptions(t.TempDir())
 	l := openTestLog(t, o)
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	for _, v := range []string{"first", "second", "third"} {
 		if _, err := l.Propose(testContext(t), batchOf(write{p, v})); err != nil {
 			t.Fatal(err)

@@ -13,19 +13,20 @@ import (
 
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/log/internal/replica"
 )
 
 // saveSnapshot writes v as the stream that earlier releases sent through Raft.
-func (r *replica) saveSnapshot(v *snapshotView, w io.Writer, stop <-chan struct{}) error {
-	defer r.releaseSnapshot(v)
+func saveSnapshot(r *replica.Replica, v *replica.View, w io.Writer, stop <-chan struct{}) error {
+	defer r.ReleaseView(v)
 	var runs, fold bytes.Buffer
 	out := bufio.NewWriter(&runs)
-	for _, pr := range v.ranges {
-		if err := r.store.savePartition(out, pr, stop); err != nil {
+	for _, pr := range v.Ranges {
+		if err := r.Store.Save(out, pr, stop); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(out.Flush(), r.fold.Save(v.fold, &fold, stop)); err != nil {
+	if err := errors.Join(out.Flush(), r.SaveState(v, &fold, stop)); err != nil {
 		return err
 	}
 	_, err := io.Copy(w, SnapshotStream(&runs, &fold))
@@ -43,12 +44,12 @@ func snapshotOf(t *testing.T, s *script) []byte {
 	if err := s.run(r); err != nil {
 		t.Fatal(err)
 	}
-	view, err := r.replica.prepareSnapshot()
+	view, err := r.replica.NewView()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var b bytes.Buffer
-	if err := r.replica.saveSnapshot(view, &b, nil); err != nil {
+	if err := saveSnapshot(r.replica, view, &b, nil); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()
@@ -60,7 +61,7 @@ func TestPowerLossAtEveryOperationOfARestore(t *testing.T) {
 	suite.Exhaustive(t)
 	t.Parallel()
 	rng := seed.Rand(t)
-	restoreEverywhere(t, makeScript(rng, 16), rng, func(err error) bool { return errors.Is(err, errIncomplete) })
+	restoreEverywhere(t, makeScript(rng, 16), rng, func(err error) bool { return errors.Is(err, replica.ErrIncomplete) })
 }
 
 // A snapshot lacks what the leader has deleted, so an old state that finds the new segments may
@@ -71,7 +72,7 @@ func TestPowerLossAtEveryOperationOfARestoreAfterDeletions(t *testing.T) {
 	rng := seed.Rand(t)
 	restoreEverywhere(t, makeCutScript(rng, 16), rng, func(err error) bool {
 		_, damage := errors.AsType[*CorruptionError](err)
-		return damage || errors.Is(err, errIncomplete)
+		return damage || errors.Is(err, replica.ErrIncomplete)
 	})
 }
 
@@ -87,7 +88,7 @@ func restoreEverywhere(t *testing.T, s *script, rng *rand.Rand, tolerated func(e
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(behind.run(r), r.replica.sync()); err != nil {
+		if err := errors.Join(behind.run(r), r.replica.Sync()); err != nil {
 			t.Fatal(err)
 		}
 		r.close()
@@ -117,7 +118,7 @@ func restoreAt(t *testing.T, base *vfs.MemFS, snapshot []byte, k int, rng *rand.
 		t.Fatal(err)
 	}
 	defer r.close()
-	if err := r.replica.restoreSnapshot(bytes.NewReader(snapshot), nil); err != nil {
+	if err := r.replica.Restore(bytes.NewReader(snapshot), nil); err != nil {
 		t.Fatal(err)
 	}
 	return images, int(count.Load())
@@ -132,7 +133,7 @@ func again(t *testing.T, s *script, image *vfs.MemFS, snapshot []byte) {
 		t.Fatal(err)
 	}
 	defer r.close()
-	if err := r.replica.restoreSnapshot(bytes.NewReader(snapshot), nil); err != nil {
+	if err := r.replica.Restore(bytes.NewReader(snapshot), nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.verify(r); err != nil {
@@ -155,7 +156,7 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := r.replica.restoreSnapshot(bytes.NewReader(damaged), nil); err == nil {
+		if err := r.replica.Restore(bytes.NewReader(damaged), nil); err == nil {
 			t.Errorf("bit %d of %d flipped and not noticed", bit, 8*segments)
 		} else if r.failed == nil {
 			t.Errorf("bit %d: the replica goes on after %v", bit, err)
@@ -175,16 +176,16 @@ func TestSnapshotStops(t *testing.T) {
 	if err := s.run(r); err != nil {
 		t.Fatal(err)
 	}
-	view, err := r.replica.prepareSnapshot()
+	view, err := r.replica.NewView()
 	if err != nil {
 		t.Fatal(err)
 	}
 	stop := make(chan struct{})
 	close(stop)
-	if err := r.replica.saveSnapshot(view, &bytes.Buffer{}, stop); !errors.Is(err, ErrSnapshotStopped) {
+	if err := saveSnapshot(r.replica, view, &bytes.Buffer{}, stop); !errors.Is(err, ErrSnapshotStopped) {
 		t.Errorf("stopped save: %v", err)
 	}
-	if err := r.replica.restoreSnapshot(bytes.NewReader([]byte{snapshotVersion, 0}), stop); !errors.Is(err, ErrSnapshotStopped) {
+	if err := r.replica.Restore(SnapshotStream(&bytes.Buffer{}, &bytes.Buffer{}), stop); !errors.Is(err, ErrSnapshotStopped) {
 		t.Errorf("stopped restore: %v", err)
 	}
 	if err := s.verify(r); err != nil {

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -17,9 +18,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/internal/spool"
 )
 
-var largeBatches = Partition{1, FirstBatches}
+var largeBatches = Partition{Table: 1, ID: FirstBatches}
 
 // spoolOptions have a partition earn a spool with its second large batch, and fill one with 18.
 func spoolOptions(dir string) Options {
@@ -101,7 +105,7 @@ func TestLargeBatchesAreWrittenOnce(t *testing.T) {
 			t.Errorf("spool %s is no segment", spool.Name())
 		}
 	}
-	if slices.ContainsFunc(l.groups[0].replica.spooler.all, func(sp *spool) bool { return sp.missed.Load() }) {
+	if slices.ContainsFunc(readSpools(t, vfs.Default, dir), hasMissedPlace) {
 		t.Error("a frame has missed its place")
 	}
 }
@@ -157,7 +161,7 @@ func TestStubsNeverLeaveTheirNode(t *testing.T) {
 	t.Parallel()
 	dir, want := spooledImage(t)
 	w := newNetwork(t, 2)
-	first := w.options(dir, FirstIdentity(1, 1))
+	first := w.options(dir, datadir.FirstIdentity(1, 1))
 	first.SegmentBytes, first.CheckpointInterval = 7<<19, time.Hour
 	logs := openNodes(t, first)
 	m := membersOf(t, logs[0])
@@ -165,13 +169,13 @@ func TestStubsNeverLeaveTheirNode(t *testing.T) {
 	if err := logs[0].AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
-	logs = append(logs, openNodes(t, w.options(t.TempDir(), JoiningIdentity(r, "")))...)
+	logs = append(logs, openNodes(t, w.options(t.TempDir(), datadir.JoiningIdentity(r, "")))...)
 	want = append(want, writeLarge(t, logs[0], "new", 5)...)
 	catchUp(t, logs...)
 	for _, l := range logs {
 		wantBatches(t, l, want)
 	}
-	if logs[1].groups[0].replica.restored.Load() > 0 {
+	if installed(logs[1]) > 0 {
 		t.Error("the new node got a snapshot, not the entries")
 	}
 	closeNodes(t, logs...)
@@ -269,3 +273,23 @@ func TestBufferOfAnUnansweredSpooledEntryIsNotReused(t *testing.T) {
 		t.Errorf("%v, and %d bytes are kept for the next entry", err, len(b.entry))
 	}
 }
+
+// readSpools returns the contents of the spools below a data directory.
+func readSpools(t *testing.T, disk vfs.FS, dir string) (all [][]byte) {
+	t.Helper()
+	names, err := disk.List(disk.PathJoin(dir, "spools"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		data, err := fileio.ReadFile(disk, disk.PathJoin(dir, "spools", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, data)
+	}
+	return all
+}
+
+// hasMissedPlace reports whether a spool has a place whose frame header was never written.
+func hasMissedPlace(data []byte) bool { return bytes.Contains(data, make([]byte, spool.HeaderRoom)) }

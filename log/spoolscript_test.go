@@ -12,9 +12,12 @@ import (
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/log/internal/entry"
 	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/internal/spool"
 )
 
 // withSpools has the batches of s written ahead, and adds some that are refused.
@@ -22,10 +25,10 @@ func (s *script) withSpools(rng *rand.Rand) *script {
 	s.spools = true
 	for _, update := range s.updates {
 		for i := range update {
-			var e entry
-			if decodeEntry(update[i].data, &e) == nil && rng.IntN(8) == 0 {
-				refused := batchOf(write{Partition{1, FirstBatches + PartitionID(rng.IntN(batchParts))}, "refuse" + strings.Repeat("!", rng.IntN(100))})
-				update[i].data = appendEntry(nil, e.timestamp, slices.Insert(e.batches, rng.IntN(len(e.batches)+1), refused))
+			var e entry.Entry
+			if entry.Decode(update[i].Data, &e) == nil && rng.IntN(8) == 0 {
+				refused := batchOf(write{Partition{Table: 1, ID: FirstBatches + PartitionID(rng.IntN(batchParts))}, "refuse" + strings.Repeat("!", rng.IntN(100))})
+				update[i].Data = entry.Append(nil, e.Timestamp, slices.Insert(e.Batches, rng.IntN(len(e.Batches)+1), refused))
 			}
 		}
 	}
@@ -37,38 +40,37 @@ func (s *script) withSpools(rng *rand.Rand) *script {
 type savedEntries map[Index][]byte
 
 // commit returns what Raft has of an update. The next one is proposed before this one is applied.
-func (s *savedEntries) commit(r *rig, update []committed, later [][]committed) (saved []committed, err error) {
+func (s *savedEntries) commit(r *rig, update []entry.Committed, later [][]entry.Committed) (saved []entry.Committed, err error) {
 	if *s == nil {
 		*s = savedEntries{}
-		r.replica.spooler.limits.large, r.replica.spooler.limits.earn = 50, 100
 	}
 	for _, e := range slices.Concat(update, slices.Concat(later[:min(1, len(later))]...)) {
-		if (*s)[e.index] == nil {
-			if (*s)[e.index], err = r.propose(e); err != nil {
+		if (*s)[e.Index] == nil {
+			if (*s)[e.Index], err = r.propose(e); err != nil {
 				return nil, err
 			}
 		}
-		saved = append(saved, committed{e.index, (*s)[e.index]})
+		saved = append(saved, entry.Committed{Index: e.Index, Data: (*s)[e.Index]})
 	}
 	return saved[:len(update)], nil
 }
 
 // propose returns the stub that an earlier run has saved of c, or does what the proposer does.
-func (r *rig) propose(c committed) ([]byte, error) {
-	path := r.fs.PathJoin(rigDir, "stub"+strconv.Itoa(int(c.index)))
+func (r *rig) propose(c entry.Committed) ([]byte, error) {
+	path := r.fs.PathJoin(rigDir, "stub"+strconv.Itoa(int(c.Index)))
 	data, err := fileio.ReadFile(r.fs, path)
 	if !oserror.IsNotExist(err) {
 		return data, err
 	}
-	var decoded entry
-	if err := decodeEntry(c.data, &decoded); err != nil {
+	var decoded entry.Entry
+	if err := entry.Decode(c.Data, &decoded); err != nil {
 		return nil, err
 	}
-	e := r.replica.spooler.place(decoded.batches)
-	if e.entry = c.data; len(e.places) == 0 {
-		return c.data, nil
+	e := r.replica.Spooler.Place(decoded.Batches)
+	if e.Entry = c.Data; len(e.Places) == 0 {
+		return c.Data, nil
 	}
-	if data = r.replica.spooler.write(e); r.failed != nil {
+	if data = r.replica.Spooler.Write(e); r.failed != nil {
 		return nil, r.failed
 	}
 	return data, fileio.ReplaceFile(r.fs, path, slices.Clone(data)) // a vfs.File may modify what it writes
@@ -76,8 +78,8 @@ func (r *rig) propose(c committed) ([]byte, error) {
 
 // removeSpools does what the maintenance does when Raft's log is compacted as far as it can be.
 func (r *rig) removeSpools() error {
-	r.replica.spooler.compactedTo(r.progress.durable())
-	return r.replica.spooler.remove(newRemovalBudget(r.replica.clock, time.Hour))
+	r.replica.Spooler.CompactedTo(r.replica.Durable())
+	return r.replica.Spooler.Remove(fileio.NewRemovalBudget(clock.System{}, time.Hour))
 }
 
 // The crash tests rest on it that their scripts fill spools, guess wrongly and remove spools.
@@ -99,15 +101,15 @@ func TestScriptsUseSpools(t *testing.T) {
 	if err := s.verify(r); err != nil {
 		t.Fatal(err)
 	}
-	all := r.replica.spooler.all
-	filled := slices.ContainsFunc(all, func(sp *spool) bool { return !sp.missed.Load() && sp.size >= r.store.segmentBytes })
-	if missed := slices.ContainsFunc(all, func(sp *spool) bool { return sp.missed.Load() }); !filled || !missed {
+	all := readSpools(t, r.fs, rigDir)
+	filled := slices.ContainsFunc(all, func(data []byte) bool { return !hasMissedPlace(data) && len(data) >= rigSegmentBytes })
+	if missed := slices.ContainsFunc(all, hasMissedPlace); !filled || !missed {
 		t.Errorf("of %d spools some are filled: %v, some missed: %v", len(all), filled, missed)
 	}
 	if err := s.between(r, 's'); err != nil {
 		t.Fatal(err)
 	}
-	if left, err := r.fs.List(r.replica.spooler.dir); len(left) > 0 || err != nil {
+	if left, err := r.fs.List(rigDir + "/spools"); len(left) > 0 || err != nil {
 		t.Errorf("spools %v are left: %v", left, err)
 	}
 	if err := s.verify(r); err != nil {
@@ -134,9 +136,9 @@ func TestFailureOfEveryOperationWithSpools(t *testing.T) {
 func TestSegmentOfASpoolStaysRemoved(t *testing.T) {
 	t.Parallel()
 	fs, large := vfs.NewCrashableMem(), strings.Repeat("x", 100)
-	var entries []committed
+	var entries []entry.Committed
 	for i, batch := range []string{"small", large, "later"} {
-		entries = append(entries, committed{Index(i + 1), appendEntry(nil, 0, [][]byte{batchOf(write{largeBatches, batch})})})
+		entries = append(entries, entry.Committed{Index: Index(i + 1), Data: entry.Append(nil, 0, [][]byte{batchOf(write{largeBatches, batch})})})
 	}
 	run := func(fs vfs.FS, life func(r *rig) error) {
 		r, err := openRig(fs)
@@ -148,21 +150,21 @@ func TestSegmentOfASpoolStaysRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	apply := func(r *rig, update ...committed) error {
+	apply := func(r *rig, update ...entry.Committed) error {
 		saved, err := new(savedEntries).commit(r, update, nil)
 		if err == nil {
-			_, err = r.replica.apply(saved)
+			_, err = r.replica.Apply(saved)
 		}
 		return err
 	}
 	run(fs, func(r *rig) error {
-		return errors.Join(apply(r, entries[0]), r.replica.sync(), apply(r, entries[1]), r.store.sync())
+		return errors.Join(apply(r, entries[0]), r.replica.Sync(), apply(r, entries[1]), r.store.Sync())
 	})
-	run(fs, func(r *rig) error { return errors.Join(apply(r, entries[1:]...), r.replica.sync()) })
+	run(fs, func(r *rig) error { return errors.Join(apply(r, entries[1:]...), r.replica.Sync()) })
 	run(fs.CrashClone(vfs.CrashCloneCfg{}), func(r *rig) error {
-		p, err := r.store.partition(largeBatches)
+		p, err := r.store.Partition(largeBatches)
 		if err == nil {
-			_, err = p.read(2, 3, 1000)
+			_, err = p.Read(2, 1000)
 		}
 		return err
 	})
@@ -176,30 +178,29 @@ func TestSpoolStaysWhileItIsNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.close()
-	s := r.replica.spooler
-	s.limits.large, s.limits.earn = 1, 1
-	propose := func() (spooled, []byte) {
-		payloads := [][]byte{batchOf(write{largeBatches, "a batch"})}
-		e := s.place(payloads)
-		e.entry = appendEntry(nil, 0, payloads)
-		return e, s.write(e)
+	s := r.replica.Spooler
+	propose := func() (spool.Spooled, []byte) {
+		payloads := [][]byte{batchOf(write{largeBatches, strings.Repeat("x", 100)})}
+		e := s.Place(payloads)
+		e.Entry = entry.Append(nil, 0, payloads)
+		return e, s.Write(e)
 	}
 	left := func(when string, compacted Index, want int) {
-		s.compactedTo(compacted)
-		err := s.remove(newRemovalBudget(r.replica.clock, time.Hour))
-		if names, _ := r.fs.List(s.dir); len(names) != want || err != nil {
+		s.CompactedTo(compacted)
+		err := s.Remove(fileio.NewRemovalBudget(clock.System{}, time.Hour))
+		if names, _ := r.fs.List(rigDir + "/spools"); len(names) != want || err != nil {
 			t.Errorf("%s: spools %v, %v", when, names, err)
 		}
 	}
 	_, stub := propose()
 	left("before it is applied", 4, 1)
-	if _, err := r.replica.apply([]committed{{7, stub}}); err != nil {
+	if _, err := r.replica.Apply([]entry.Committed{{Index: 7, Data: stub}}); err != nil {
 		t.Fatal(err)
 	}
 	left("while Raft's log has it", 6, 1)
 	left("after that", 7, 0)
 	dropped, _ := propose()
 	left("before Raft drops another", 7, 1)
-	s.withdraw(dropped)
+	s.Withdraw(dropped)
 	left("after that", 7, 0)
 }

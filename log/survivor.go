@@ -1,6 +1,7 @@
 package log
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,23 +10,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/system/durable"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/entry"
+	"kalamlog.dev/kalam/log/internal/layout"
+	"kalamlog.dev/kalam/log/internal/replica"
 	"kalamlog.dev/kalam/log/raftstore"
 )
-
-// Recovery marks the Identity of a node that is being made the only member of a new cluster. Such a
-// node must not start: it may have applied entries that its former cluster never committed.
-type Recovery struct {
-	Replayed bool   `json:"replayed,omitempty"` // the state has all that the Raft log had
-	Term     uint64 `json:"term,omitempty"`     // the highest of the former cluster, if Replayed
-}
-
-// Recovered returns the identity that the node has as the only member of a new cluster. The replica
-// keeps its number, which is part of its keys in Redis.
-func (id Identity) Recovered(cluster string) Identity {
-	id.Former, id.Cluster, id.Recovery = id.Cluster, cluster, nil
-	id.Members, id.Voter = map[ReplicaID]string{id.Replica: id.Target}, true
-	return id
-}
 
 // Replayed is the log of a Survivor that has applied all that it had.
 type Replayed struct {
@@ -41,9 +31,8 @@ type Survivor struct{ log *Log }
 // OpenSurvivor locks and opens a data directory at its last checkpoint. Until Replay the node can
 // still return to its cluster.
 func OpenSurvivor(o Options) (*Survivor, error) {
-	o.setDefaults()
 	o.Offline = true
-	if err := o.validate(); err != nil {
+	if err := o.prepare(); err != nil {
 		return nil, err
 	}
 	l := &Log{options: o}
@@ -62,7 +51,7 @@ func (s *Survivor) Close() error { return s.log.Close() }
 // An interrupted recovery is repeated from OpenSurvivor.
 func (s *Survivor) Replay() (r Replayed, err error) {
 	o := &s.log.options
-	dir := filepath.Join(o.Dir, raftDir)
+	dir := filepath.Join(o.Dir, layout.RaftDir)
 	if !s.replayed() {
 		if err := s.replay(dir); err != nil {
 			return r, fmt.Errorf("apply the raft log in %s: %w", dir, err)
@@ -73,11 +62,11 @@ func (s *Survivor) Replay() (r Replayed, err error) {
 	}
 	r = Replayed{Restoring: &Restoring{log: s.log, inPlace: true}, Term: o.Identity.Recovery.Term}
 	for _, g := range s.log.groups {
-		gap := Gap{After: g.replica.checkpoint.Index}
+		gap := Gap{After: g.replica.Checkpoint().Index}
 		if gap.To, err = afterRestore(gap.After); err != nil {
 			return r, err
 		}
-		gap.To = max(gap.To, g.progress.last()) // an interrupted recovery may have written more entries
+		gap.To = max(gap.To, g.replica.MinIndex()) // an interrupted recovery may have written more entries
 		r.groups, r.Gaps = append(r.groups, restored{gap: gap, next: gap.To}), append(r.Gaps, gap)
 	}
 	return r, nil
@@ -88,42 +77,42 @@ func (s *Survivor) replayed() bool {
 	return r != nil && r.Replayed
 }
 
-func (s *Survivor) mark(r Recovery) error {
+func (s *Survivor) mark(r datadir.Recovery) error {
 	o := &s.log.options
 	o.Identity.Recovery = &r
-	return WriteIdentity(o.Dir, o.Identity)
+	return datadir.WriteIdentity(o.Dir, o.Identity)
 }
 
 func (s *Survivor) replay(dir string) error {
-	term, err := s.readTails(dir, func() error { return s.mark(Recovery{}) }, func(g *group, entries []committed) error {
-		_, err := g.replica.apply(entries)
+	term, err := s.readTails(dir, func() error { return s.mark(datadir.Recovery{}) }, func(r *replica.Replica, entries []entry.Committed) error {
+		_, err := r.Apply(entries)
 		return err
 	})
 	if err == nil {
-		err = s.log.each(func(g *group) error { return g.replica.sync() })
+		err = s.log.groups.each(func(g *group) error { return g.replica.Sync() })
 	}
 	if err != nil {
 		return err
 	}
-	return s.mark(Recovery{Replayed: true, Term: term})
+	return s.mark(datadir.Recovery{Replayed: true, Term: term})
 }
 
 // readTails calls begin once the Raft logs are known to be complete, and then apply with the entries
 // that each group's state lacks. It returns the highest term.
-func (s *Survivor) readTails(dir string, begin func() error, apply func(*group, []committed) error) (term uint64, err error) {
+func (s *Survivor) readTails(dir string, begin func() error, apply func(*replica.Replica, []entry.Committed) error) (term uint64, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("it cannot be read: %s", raftstore.PanicText(r))
 		}
 	}()
-	logs, err := raftstore.OpenReader(dir, s.log.options.Identity.raftReplica(), s.log.options.Logger)
+	logs, err := raftstore.OpenReader(dir, s.log.options.Identity.RaftReplica(), s.log.options.Logger)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, logs.Close()) }()
 	tails := make([]raftstore.Tail, len(s.log.groups))
 	for i, g := range s.log.groups {
-		tails[i], err = logs.Tail(uint64(g.id), uint64(g.replica.checkpoint.Index), uint64(g.progress.last()))
+		tails[i], err = logs.Tail(uint64(g.id), uint64(g.replica.Checkpoint().Index), uint64(g.replica.MinIndex()))
 		if err != nil {
 			return 0, fmt.Errorf("group %d: %w", g.id, err)
 		}
@@ -133,7 +122,7 @@ func (s *Survivor) readTails(dir string, begin func() error, apply func(*group, 
 		return 0, err
 	}
 	for i, g := range s.log.groups {
-		err := logs.ReadCommands(tails[i], func(c []raftstore.Command) error { return apply(g, committedOf(c)) })
+		err := logs.ReadCommands(tails[i], func(c []entry.Committed) error { return apply(g.replica, c) })
 		if err != nil {
 			return 0, fmt.Errorf("group %d: %w", g.id, err)
 		}
@@ -141,10 +130,29 @@ func (s *Survivor) readTails(dir string, begin func() error, apply func(*group, 
 	return term, nil
 }
 
-func committedOf(commands []raftstore.Command) []committed {
-	entries := make([]committed, len(commands))
-	for i, c := range commands {
-		entries[i] = committed{index: Index(c.Index), data: c.Data}
+// Preview applies to the Folds what Replay would apply, and writes nothing to the segments. The
+// Folds must not store their changes. Afterwards the Survivor can only be closed.
+func (s *Survivor) Preview() error {
+	if s.replayed() {
+		return nil
 	}
-	return entries
+	dir := filepath.Join(s.log.options.Dir, layout.RaftDir)
+	_, err := s.readTails(dir, func() error { return nil }, (*replica.Replica).Preview)
+	if err != nil {
+		return fmt.Errorf("read the raft log in %s: %w", dir, err)
+	}
+	return nil
+}
+
+// Check returns an error if changes of a partition that the last checkpoint has are missing or
+// damaged. It must be called before Preview.
+func (s *Survivor) Check(ctx context.Context, id Partition) error {
+	p, err := s.log.groups.partition(id)
+	if err != nil || p.End() == 0 {
+		return err
+	}
+	if err := p.Load(); err != nil {
+		return err
+	}
+	return s.log.Check(ctx, id)
 }

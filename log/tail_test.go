@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -81,8 +83,8 @@ func writeRandomly(t *testing.T, l *Log, rng *rand.Rand, table TableID, partitio
 	for range n {
 		var writes []write
 		for range 3 {
-			p := Partition{table, PartitionID(rng.IntN(partitions))}
-			writes = append(writes, write{p, strings.Repeat("d", rng.IntN(300))}, write{Partition{table + 1, 0}, "other table"})
+			p := Partition{Table: table, ID: PartitionID(rng.IntN(partitions))}
+			writes = append(writes, write{p, strings.Repeat("d", rng.IntN(300))}, write{Partition{Table: table + 1, ID: 0}, "other table"})
 		}
 		if _, err := l.Propose(testContext(t), batchOf(writes...)); err != nil {
 			t.Error(err)
@@ -125,7 +127,7 @@ func TestTailReturnsWholeEntries(t *testing.T) {
 	l := openTestLog(t, testOptions(t.TempDir()))
 	for i := range 20 {
 		if _, err := l.Propose(testContext(t), batchOf(
-			write{Partition{1, 0}, fmt.Sprint("a", i)}, write{Partition{1, 1}, fmt.Sprint("b", i)}, write{Partition{1, 0}, fmt.Sprint("c", i)})); err != nil {
+			write{Partition{Table: 1, ID: 0}, fmt.Sprint("a", i)}, write{Partition{Table: 1, ID: 1}, fmt.Sprint("b", i)}, write{Partition{Table: 1, ID: 0}, fmt.Sprint("c", i)})); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -185,21 +187,19 @@ func TestTailRefusesTheFuture(t *testing.T) {
 func TestReadersAreWokenByTheWrite(t *testing.T) {
 	t.Parallel()
 	l := openTestLog(t, testOptions(t.TempDir()))
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	tail, err := l.Tail(1, 1, Position{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 20 {
+		ctx := &watchedContext{Context: testContext(t)}
 		woken := make(chan error, 3)
-		go func() { _, err := tail.Next(testContext(t), 1000); woken <- err }()
-		go func() { woken <- l.WaitEnd(testContext(t), p, l.End(p)) }()
+		go func() { _, err := tail.Next(ctx, 1000); woken <- err }()
+		go func() { woken <- l.WaitEnd(ctx, p, l.End(p)) }()
 		want := PositionOf(Part{Group: firstGroup, Index: l.Position().Part(firstGroup).Index + 1})
-		go func() { woken <- l.Wait(testContext(t), want) }()
-		waitFor(t, func() bool {
-			part, err := l.groups[0].store.partition(p)
-			return err == nil && part.grown.waiting.Load() == 1 && part.table.grown.waiting.Load() == 1 && l.groups[0].store.moved.waiting.Load() == 1
-		})
+		go func() { woken <- l.Wait(ctx, want) }()
+		waitFor(t, func() bool { return ctx.waits.Load() >= 3 })
 		proposeN(t, l, 1)
 		for range 3 {
 			if err := <-woken; err != nil {
@@ -207,6 +207,17 @@ func TestReadersAreWokenByTheWrite(t *testing.T) {
 			}
 		}
 	}
+}
+
+// watchedContext counts how often a goroutine has begun to block on it.
+type watchedContext struct {
+	context.Context
+	waits atomic.Int32
+}
+
+func (c *watchedContext) Done() <-chan struct{} {
+	c.waits.Add(1)
+	return c.Context.Done()
 }
 
 // waitFor polls until condition holds.
@@ -226,7 +237,7 @@ func TestDropEndsReadersAndRemovesFilesAfterTheCheckpoint(t *testing.T) {
 	}
 	ended := make(chan error, 2)
 	go func() { _, err := tail.Next(testContext(t), 1000); ended <- err }()
-	go func() { ended <- l.WaitEnd(testContext(t), Partition{1, 0}, 100) }()
+	go func() { ended <- l.WaitEnd(testContext(t), Partition{Table: 1, ID: 0}, 100) }()
 	if err := l.Drop(1); err != nil {
 		t.Fatal(err)
 	}
@@ -235,16 +246,16 @@ func TestDropEndsReadersAndRemovesFilesAfterTheCheckpoint(t *testing.T) {
 			t.Errorf("reader of a dropped table: %v", err)
 		}
 	}
-	if _, err := l.Read(Partition{1, 0}, 0, 100); !problem.Is(err, problem.Trimmed) {
+	if _, err := l.Read(Partition{Table: 1, ID: 0}, 0, 100); !problem.Is(err, problem.Trimmed) {
 		t.Errorf("read of a dropped table: %v", err)
 	}
-	if names, _ := l.options.FS.List(l.groups[0].store.tableDir(1)); len(names) != 2 {
+	if names, _ := l.options.FS.List(filepath.Join(dir, "segments", "1")); len(names) != 2 {
 		t.Errorf("files went before the checkpoint: %v", names)
 	}
 	if err := l.Checkpoint(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if names, _ := l.options.FS.List(l.groups[0].store.dir); len(names) != 0 {
+	if names, _ := l.options.FS.List(l.groups[0].store.Dir()); len(names) != 0 {
 		t.Errorf("left of a dropped table: %v", names)
 	}
 }
@@ -254,7 +265,7 @@ func TestReadAndOffsetAtTime(t *testing.T) {
 	o := testOptions(t.TempDir())
 	o.SegmentBytes = 2 << 10
 	l := openTestLog(t, o)
-	p := Partition{1, 0}
+	p := Partition{Table: 1, ID: 0}
 	for range 60 {
 		if _, err := l.Propose(testContext(t), batchOf(write{p, strings.Repeat("x", 200)}, write{p, "y"})); err != nil {
 			t.Fatal(err)
@@ -283,7 +294,7 @@ func TestReadAndOffsetAtTime(t *testing.T) {
 	if _, err := l.Read(p, 121, 10); !problem.Is(err, problem.OutOfRange) {
 		t.Errorf("read beyond the end: %v", err)
 	}
-	if l.Start(p) != 0 || l.End(p) != 120 || l.End(Partition{9, 9}) != 0 {
+	if l.Start(p) != 0 || l.End(p) != 120 || l.End(Partition{Table: 9, ID: 9}) != 0 {
 		t.Errorf("start %d end %d", l.Start(p), l.End(p))
 	}
 }
@@ -293,9 +304,10 @@ func TestTailAtTheEndReadsNoFrame(t *testing.T) {
 	l := openTestLog(t, testOptions(t.TempDir()))
 	start := l.Position()
 	proposeN(t, l, 1)
-	p, err := l.partition(Partition{Table: 1})
+	p := Partition{Table: 1}
+	infos, err := l.Segments(p)
 	if err == nil {
-		err = os.WriteFile(p.last().path, make([]byte, p.last().bytes.Load()), 0o600)
+		err = os.WriteFile(segmentPath(l.options.Dir, p, 0), make([]byte, infos[0].Bytes), 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)

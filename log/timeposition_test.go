@@ -37,9 +37,9 @@ func TestPositionsOfMoments(t *testing.T) {
 	o := testOptions(t.TempDir())
 	o.SegmentBytes = 2 << 10
 	l := openTestLog(t, o)
-	a, b := Partition{1, 0}, Partition{1, 1}
+	a, b := Partition{Table: 1, ID: 0}, Partition{Table: 1, ID: 1}
 	for i := range 60 {
-		writes := []write{{a, strings.Repeat("x", 200)}, {Partition{2, 0}, "another table's"}}
+		writes := []write{{a, strings.Repeat("x", 200)}, {Partition{Table: 2, ID: 0}, "another table's"}}
 		if i%7 == 0 {
 			writes = append(writes, write{b, "y"}, write{b, "z"})
 		}

@@ -2,10 +2,9 @@ package log
 
 import (
 	"context"
-	"errors"
+	"encoding/binary"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,12 +12,16 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/internal/transfer"
 )
 
 // tappedNetwork passes the bytes of data requests to tap, whose error breaks the request.
@@ -29,9 +32,9 @@ type tappedNetwork struct {
 
 func (n tappedNetwork) Route(path string, h http.Handler) {
 	n.Network.Route(path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if body := r.Body; path == pathData {
+		if body := r.Body; path == transfer.PathData {
 			r = r.WithContext(r.Context())
-			r.Body = io.NopCloser(readerFunc(func(p []byte) (int, error) {
+			r.Body = io.NopCloser(tapReader(func(p []byte) (int, error) {
 				count, err := body.Read(p[:min(len(p), 4<<10)])
 				if broken := n.tap(p[:count]); broken != nil {
 					return 0, broken
@@ -42,6 +45,10 @@ func (n tappedNetwork) Route(path string, h http.Handler) {
 		h.ServeHTTP(w, r)
 	}))
 }
+
+type tapReader func([]byte) (int, error)
+
+func (f tapReader) Read(p []byte) (int, error) { return f(p) }
 
 // laggard is a cluster whose third node is stopped and needs a replica.
 type laggard struct {
@@ -60,7 +67,7 @@ const (
 	replicaBytes = 60 * changeBytes
 )
 
-var bulk = Partition{1, 0}
+var bulk = Partition{Table: 1, ID: 0}
 
 // newLaggard writes the changes, of which the third node gets the first few. Before the Raft logs
 // are compacted, the others delete the first changes.
@@ -86,7 +93,7 @@ func newLaggard(t *testing.T, received int, deleted Offset) *laggard {
 }
 
 func (c *laggard) options(node NodeID) Options {
-	o := c.network.options(c.dirs[node-1], FirstIdentity(node, 1, 2, 3))
+	o := c.network.options(c.dirs[node-1], datadir.FirstIdentity(node, 1, 2, 3))
 	o.SegmentBytes = 64 << 10
 	o.Compacted = func(Partition) bool { return c.compacted.Load() }
 	return o
@@ -116,7 +123,7 @@ func (c *laggard) finish(o Options, most int64) {
 	c.Helper()
 	logs := append(c.logs[:2:2], openNodes(c.T, o)...)
 	catchUp(c.T, logs...)
-	if logs[2].groups[0].replica.restored.Load() == 0 {
+	if installed(logs[2]) == 0 {
 		c.Error("the node caught up without a replica")
 	}
 	for _, l := range logs[1:] {
@@ -178,7 +185,7 @@ type offerCounter struct {
 
 func (n offerCounter) Route(path string, h http.Handler) {
 	n.Network.Route(path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if path == pathOffer {
+		if path == transfer.PathOffer {
 			n.offers.Add(1)
 		}
 		h.ServeHTTP(w, r)
@@ -196,16 +203,16 @@ func TestSecondTransferWaitsForTheFirst(t *testing.T) {
 			g = c.logs[1].groups[0]
 		}
 		leader, before := g.leader.now(), offers.Load()
-		v, err := g.replica.prepareSnapshot()
+		v, err := g.replica.NewView()
 		if err != nil {
 			t.Error(err)
 			return nil
 		}
-		g.followers.sending(v.index)
-		g.views.add(v)
-		ctx, cancel := context.WithTimeout(t.Context(), resumeAfter)
+		g.followers.sending(v.Index)
+		g.outgoing.Add(v, io.Discard)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		second.Go(func() { _ = g.sendReplica(ctx, to.Target, to.Replica, v.index) })
+		second.Go(func() { _ = g.outgoing.Send(ctx, to.Target, to.Replica, v.Index) })
 		if <-ctx.Done(); offers.Load() > before && g.leader.now() == leader {
 			t.Error("a second offer interrupted the transfer")
 		}
@@ -270,10 +277,10 @@ func TestCompactedPartitionKeepsOnlyWhatMatches(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	size, _ := frameSize(data)
-	f, err := decodeFrame(data[:size], partitionSeed(bulk))
+	size := 8 + binary.LittleEndian.Uint32(data) // see FORMAT.md
 	data[size-1] ^= 1
-	if err := errors.Join(err, sealFrame(data[:size], partitionSeed(bulk), f), os.WriteFile(path, data, 0o600)); err != nil {
+	binary.LittleEndian.PutUint32(data[4:], fileio.Checksum(fileio.Checksum(0, []byte{1, 0, 0, 0, 0, 0}), data[8:size]))
+	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c.finish(c.third(untapped), replicaBytes/2)
@@ -325,49 +332,4 @@ func TestStaleSegmentsMakeRoomForTheReplica(t *testing.T) {
 	}
 	closeNodes(t, l)
 	c.finish(c.thirdOnDisk(replicaBytes*2/3), replicaBytes*2/3)
-}
-
-// cutUp returns the pieces of a stream that is written in parts of some size.
-func cutUp(t *testing.T, stream []byte, size int) (pieces []piece, data map[piece][]byte) {
-	data = map[piece][]byte{}
-	c, err := newChunker(64<<10, func(int) bool { return true }, func(compressed []byte) error {
-		pieces, data[pieceOf(compressed)] = append(pieces, pieceOf(compressed)), compressed
-		return nil
-	})
-	for ; err == nil && len(stream) > 0; stream = stream[min(size, len(stream)):] {
-		_, err = c.Write(stream[:min(size, len(stream))])
-	}
-	if err = errors.Join(err, c.cut()); err != nil {
-		t.Fatal(err)
-	}
-	return pieces, data
-}
-
-// Of the state of another leader, only the pieces that differ or have not come are sent, also after
-// a restart.
-func TestStateResumesByPieces(t *testing.T) {
-	t.Parallel()
-	state := make([]byte, 200<<10)
-	rand.NewChaCha8([32]byte{}).Read(state)
-	live := newStore(vfs.NewMem(), "data/segments", 1<<20, fileLimits{kept: 1, most: 4}, noBounds{})
-	live.fs.MkdirAll(live.dir, 0o755)
-	first, data := cutUp(t, state, 1000)
-	s := newStaging(live)
-	if _, err := s.prepare(t.Context(), &offer{Index: 1, Pieces: first}); err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range first[:len(first)/2] {
-		if err := s.receivePiece(strings.NewReader(string(data[p])), p); err != nil {
-			t.Fatal(err)
-		}
-	}
-	last := first[len(first)-1]
-	if err := s.receivePiece(strings.NewReader(strings.Repeat("x", int(last.Bytes))), last); !errors.Is(err, errPiece) {
-		t.Errorf("a piece with other bytes: %v", err)
-	}
-	second, _ := cutUp(t, append([]byte("a row more"), state...), 7777)
-	want, err := newStaging(live).prepare(t.Context(), &offer{Index: 2, Pieces: second})
-	if half := len(first) - len(first)/2; err != nil || len(want.Pieces) < half || len(want.Pieces) > half+3 {
-		t.Errorf("%d of %d pieces are wanted, %v", len(want.Pieces), len(second), err)
-	}
 }

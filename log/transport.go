@@ -3,10 +3,16 @@ package log
 import (
 	"context"
 	"errors"
+	"net/http"
+	"strconv"
 
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/log/internal/transfer"
 )
 
 // filteringTransport wraps a transport so that the groups can observe and drop incoming messages
@@ -72,7 +78,7 @@ func (t soloTransport) Create(config.NodeHostConfig, raftio.MessageHandler, raft
 }
 
 // Validate implements config.TransportFactory.
-func (soloTransport) Validate(target string) bool { return validTarget(target) }
+func (soloTransport) Validate(target string) bool { return datadir.ValidTarget(target) }
 
 // Name implements raftio.ITransport.
 func (soloTransport) Name() string { return "solo" }
@@ -91,4 +97,70 @@ func (soloTransport) GetConnection(context.Context, string) (raftio.IConnection,
 // GetSnapshotConnection implements raftio.ITransport.
 func (soloTransport) GetSnapshotConnection(context.Context, string) (raftio.ISnapshotConnection, error) {
 	return nil, errNoPeers
+}
+
+// replicaTransport is a transport whose snapshot connections are replicaLinks.
+type replicaTransport struct {
+	raftio.ITransport
+	groups []*group
+}
+
+// GetSnapshotConnection implements raftio.ITransport.
+func (t replicaTransport) GetSnapshotConnection(ctx context.Context, target string) (raftio.ISnapshotConnection, error) {
+	return &replicaLink{open: func(first raftpb.Chunk) (raftio.ISnapshotConnection, error) {
+		g := t.groups[first.ShardID-1]
+		if err := g.outgoing.Send(ctx, target, ReplicaID(first.ReplicaID), Index(first.OnDiskIndex)); err != nil {
+			return nil, err
+		}
+		return t.ITransport.GetSnapshotConnection(ctx, target)
+	}}, nil
+}
+
+// replicaLink holds Raft's snapshot back until the follower has the files that it refers to. A
+// follower that has accepted a snapshot can therefore install it without any other node.
+type replicaLink struct {
+	open func(first raftpb.Chunk) (raftio.ISnapshotConnection, error)
+	conn raftio.ISnapshotConnection // nil before the first chunk
+}
+
+// SendChunk implements raftio.ISnapshotConnection.
+func (l *replicaLink) SendChunk(c raftpb.Chunk) error {
+	if l.conn == nil {
+		conn, err := l.open(c)
+		if err != nil {
+			return err
+		}
+		l.conn = conn
+	}
+	return l.conn.SendChunk(c)
+}
+
+// Close implements raftio.ISnapshotConnection.
+func (l *replicaLink) Close() {
+	if l.conn != nil {
+		l.conn.Close()
+	}
+}
+
+// routeReplicas serves the requests of replica transfers.
+func (gs groups) routeReplicas(n Network) {
+	gs.route(n, transfer.PathRequest, (*group).serveRequest)
+	gs.route(n, transfer.PathOffer, func(g *group, w http.ResponseWriter, r *http.Request) { g.incoming.ServeOffer(w, r) })
+	gs.route(n, transfer.PathData, func(g *group, w http.ResponseWriter, r *http.Request) { g.incoming.ServeData(w, r) })
+}
+
+// route passes the requests of other nodes to the group that they name.
+func (gs groups) route(n Network, path string, serve func(*group, http.ResponseWriter, *http.Request)) {
+	n.Route(path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if identity.Require(r.Context(), identity.Peer) != nil || r.Header.Get("Origin") != "" {
+			http.Error(w, "only nodes may call this", http.StatusForbidden)
+			return
+		}
+		id, err := strconv.Atoi(r.URL.Query().Get("group"))
+		if err != nil || id < 1 || id > len(gs) {
+			http.Error(w, "this node has no such Raft group", http.StatusNotFound)
+			return
+		}
+		serve(gs[id-1], w, r)
+	}))
 }

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -148,15 +149,15 @@ func openPair(t *testing.T) (first, second *stack, fold *pausedFold) {
 		s, node := &stack{TB: t, dir: t.TempDir(), small: true}, log.NodeID(i+1)
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		s.must(err)
-		book.Set(log.TargetOf(node), listener.Addr().String())
-		network, err := peer.Open(peer.Options{Listener: listener, Self: log.TargetOf(node), Book: book})
+		book.Set(datadir.TargetOf(node), listener.Addr().String())
+		network, err := peer.Open(peer.Options{Listener: listener, Self: datadir.TargetOf(node), Book: book})
 		s.must(err)
 		t.Cleanup(func() { network.Close() })
 		s.state, err = materializer.New(materializer.Options{Backend: s.opener("state")})
 		s.must(err)
 		stacks[i], fold = s, &pausedFold{Materializer: s.state}
 		o := log.Options{
-			Dir: s.dir, Fold: fold, Logger: slog.New(slog.DiscardHandler), Identity: log.FirstIdentity(node, 1, 2), Network: network,
+			Dir: s.dir, Fold: fold, Logger: slog.New(slog.DiscardHandler), Identity: datadir.FirstIdentity(node, 1, 2), Network: network,
 		}
 		wg.Go(func() { s.log, errs[i] = log.Open(ctx, o) })
 	}

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -169,7 +170,7 @@ func (c *core) close() error {
 // unreadable files count as 0.
 func storedBytes(data string) func(log.GroupID) int64 {
 	return func(group log.GroupID) int64 {
-		return folderBytes(filepath.Join(log.GroupDir(vfs.Default, data, group), stateFolder))
+		return folderBytes(filepath.Join(datadir.GroupDir(vfs.Default, data, group), stateFolder))
 	}
 }
 

@@ -17,13 +17,13 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // openFeatures rejects a data directory whose feature version this node does not support. It must
 // be called before anything in the directory is modified.
 func openFeatures(c config.Config) (*feature.State, error) {
-	return log.OpenFeatures(c.Server.Data, feature.Version(c.Cluster.MaxFeatureVersion))
+	return datadir.OpenFeatures(c.Server.Data, feature.Version(c.Cluster.MaxFeatureVersion))
 }
 
 // registerFeatureMetrics registers the metrics that reveal an incomplete upgrade.
@@ -114,7 +114,7 @@ func (p *peers) whileProbing(ctx context.Context, step func(context.Context) err
 // nothing without a majority, and starting Raft would permanently prevent the older release from
 // opening the directory.
 func (p *peers) awaitUpgradedPeer(ctx context.Context, c config.Config, logger *slog.Logger) error {
-	unversioned, err := log.IsUnversioned(c.Server.Data)
+	unversioned, err := datadir.IsUnversioned(c.Server.Data)
 	if err != nil || !unversioned || p.net == nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (p *peers) awaitUpgradedPeer(ctx context.Context, c config.Config, logger *
 	}
 	found := p.probe(ctx)
 	if !found.compatible && !found.refused {
-		if alone, err := log.IsSoleVoter(c.Server.Data, p.identity, logger); err != nil || alone {
+		if alone, err := datadir.IsSoleVoter(c.Server.Data, p.identity, logger); err != nil || alone {
 			return err
 		}
 	}

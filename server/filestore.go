@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -93,7 +94,7 @@ func storagesOf(c config.Config, groups int) []query.Storage {
 	state := query.Storage{Name: "state", Kind: c.Storage.Backend, Place: data, Free: free}
 	written := query.Storage{Name: "log", Kind: "segments", Place: data, Free: free}
 	for id := range groups {
-		dir := log.GroupDir(vfs.Default, data, log.GroupID(id+1))
+		dir := datadir.GroupDir(vfs.Default, data, log.GroupID(id+1))
 		state.Bytes += folderBytes(filepath.Join(dir, stateFolder))
 		written.Bytes += folderBytes(filepath.Join(dir, "segments")) + folderBytes(filepath.Join(dir, "raft"))
 	}

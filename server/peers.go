@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // peers holds the node's identity and its connections to the other nodes. It is opened before the
@@ -43,7 +44,7 @@ func (s *Server) openPeers(ctx context.Context) (err error) {
 	if err := backup.CheckNewNode(s.config.Server.Data); err != nil {
 		return err
 	}
-	if err := log.MakeDataDir(s.config.Server.Data); err != nil {
+	if err := datadir.Make(s.config.Server.Data); err != nil {
 		return err
 	}
 	if info, err := os.Stat(s.config.Server.Data); err == nil && info.Mode()&0o001 != 0 {
@@ -77,7 +78,7 @@ func openPeers(ctx context.Context, c config.Config, l net.Listener, certificate
 	}
 	if l != nil {
 		for id, address := range find.Peers {
-			p.book.Set(log.TargetOf(id), address)
+			p.book.Set(datadir.TargetOf(id), address)
 		}
 		self, err := ownTarget(c.Server.Data, node)
 		if err != nil {
@@ -105,9 +106,9 @@ func openPeers(ctx context.Context, c config.Config, l net.Listener, certificate
 // ownTarget returns this node's name in Raft. It uses the name stored in the data directory if
 // there is one, because the first release gave every node the same name.
 func ownTarget(dir string, node log.NodeID) (string, error) {
-	id, err := log.ReadIdentity(dir)
+	id, err := datadir.ReadIdentity(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return log.TargetOf(node), nil
+		return datadir.TargetOf(node), nil
 	}
 	return id.Target, err
 }

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/net/certificate"
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -159,7 +160,7 @@ func openSurvivor(c config.Config, logger *slog.Logger, inMemory bool) (s *survi
 // to another node. Default settings are accepted, so that the directory alone is sufficient.
 func survivorIdentity(c config.Config) (log.Identity, error) {
 	dir, defaults := c.Server.Data, config.Default().Cluster
-	id, err := log.ReadIdentity(dir)
+	id, err := datadir.ReadIdentity(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return id, fmt.Errorf("%s is not a data directory of Kalam", dir)
@@ -212,7 +213,7 @@ func (s *survivor) checkAlone(ctx context.Context) error {
 func (s *survivor) runningPeers(ctx context.Context) (nodes []log.NodeID, err error) {
 	o := peer.Options{Self: s.id.Target, Book: peer.NewBook(), Features: s.features, Logger: s.logger}
 	for node, address := range s.config.Cluster.Members() {
-		o.Book.Set(log.TargetOf(log.NodeID(node)), address)
+		o.Book.Set(datadir.TargetOf(log.NodeID(node)), address)
 	}
 	if err := cluster.LoadAddresses(s.state, o.Book); err != nil {
 		return nil, err

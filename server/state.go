@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/descriptors"
 	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/bbolt"
@@ -54,7 +55,7 @@ func stateOptions(settings config.Config, replica log.ReplicaID, groups int, log
 // openState returns a function that opens the configured backend for one Raft group of a replica.
 // Redis keys contain the replica ID, so a replaced node leaves its old keys in Redis.
 func openState(settings config.Config, replica log.ReplicaID, group log.GroupID, groups int, logger *slog.Logger) materializer.Opener {
-	dir, logger := filepath.Join(log.GroupDir(vfs.Default, settings.Server.Data, group), stateFolder), logger.With("part", "state")
+	dir, logger := filepath.Join(datadir.GroupDir(vfs.Default, settings.Server.Data, group), stateFolder), logger.With("part", "state")
 	prefix := fmt.Sprintf("%s/%d", settings.Storage.RedisPrefix, replica)
 	if group > 1 {
 		prefix += fmt.Sprintf("/%d", group)

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/filestore"
 )
@@ -78,14 +79,14 @@ func openOffline(ctx context.Context, c config.Config, logger *slog.Logger, prog
 	}
 	// Without this check, openCore would create the data directory if it does not exist, and Verify
 	// would find no differences.
-	id, err := log.ReadIdentity(c.Server.Data)
+	id, err := datadir.ReadIdentity(c.Server.Data)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s is not a data directory of Kalam", c.Server.Data)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read whose data these are: %w", err)
 	}
-	unversioned, err := log.IsUnversioned(c.Server.Data)
+	unversioned, err := datadir.IsUnversioned(c.Server.Data)
 	if err != nil {
 		return nil, err
 	}

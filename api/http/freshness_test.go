@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -48,8 +49,8 @@ func newPair(t *testing.T) (first, second *stack, fold *pausedFold) {
 		node := log.NodeID(i + 1)
 		listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
 		must(t, err)
-		book.Set(log.TargetOf(node), listener.Addr().String())
-		network, err := peer.Open(peer.Options{Listener: listener, Self: log.TargetOf(node), Book: book})
+		book.Set(datadir.TargetOf(node), listener.Addr().String())
+		network, err := peer.Open(peer.Options{Listener: listener, Self: datadir.TargetOf(node), Book: book})
 		must(t, err)
 		t.Cleanup(func() { network.Close() })
 		states[i], err = materializer.New(materializer.Options{Backend: func(before func() error) (storage.Backend, error) {
@@ -58,7 +59,7 @@ func newPair(t *testing.T) (first, second *stack, fold *pausedFold) {
 		must(t, err)
 		fold = &pausedFold{Materializer: states[i]}
 		o := log.Options{
-			Dir: dir, Fold: fold, Logger: slog.New(slog.DiscardHandler), Identity: log.FirstIdentity(node, 1, 2), Network: network,
+			Dir: dir, Fold: fold, Logger: slog.New(slog.DiscardHandler), Identity: datadir.FirstIdentity(node, 1, 2), Network: network,
 		}
 		wg.Go(func() { logs[i], errs[i] = log.Open(ctx, o) })
 	}

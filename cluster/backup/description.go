@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // A backup directory has descriptionFile once it is finished, and journalFile until then.
@@ -136,7 +137,7 @@ func checkDescription(b wire.Backup) error {
 		}
 		seen[p.Name] = true
 	}
-	if b.Groups < 0 || b.Groups > log.MaxGroups {
+	if b.Groups < 0 || b.Groups > datadir.MaxGroups {
 		return fmt.Errorf("%d Raft groups", b.Groups)
 	}
 	for i := range max(b.Groups, 1) {

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -134,7 +135,7 @@ func (c *Client) prepare(dir string) (*journal, error) {
 		return nil, fmt.Errorf("read backup directory: %w", err)
 	}
 	for _, e := range entries {
-		if e.Name() != log.LostAndFound && e.Name() != journalFile && e.Name() != journalFile+unfinished {
+		if e.Name() != datadir.LostAndFound && e.Name() != journalFile && e.Name() != journalFile+unfinished {
 			return nil, fmt.Errorf("%s is not empty, and what is in it is no backup", dir)
 		}
 	}
@@ -188,7 +189,7 @@ func reusable(had *journal, about wire.Backup) map[string]wire.BackupPart {
 // clean removes the files that are no whole parts.
 func clean(dir string, whole map[string]wire.BackupPart) error {
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if path == filepath.Join(dir, log.LostAndFound) {
+		if path == filepath.Join(dir, datadir.LostAndFound) {
 			return fs.SkipDir
 		}
 		if err != nil || d.IsDir() {

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
@@ -26,23 +26,23 @@ const (
 )
 
 // isRestored reports whether a restore creates an entry with this name in a data directory before
-// it writes log.IdentityFile, which is its last file.
+// it writes datadir.IdentityFile, which is its last file.
 func isRestored(name string) bool {
-	if name == log.IdentityFile+log.TempSuffix {
+	if name == datadir.IdentityFile+datadir.TempSuffix {
 		return true
 	}
-	name = strings.TrimSuffix(strings.TrimSuffix(name, log.TempSuffix), unfinished)
-	return log.IsRestoredName(name) || name == manifest.DataFolder || name == clockFile || name == stateFolder
+	name = strings.TrimSuffix(strings.TrimSuffix(name, datadir.TempSuffix), unfinished)
+	return datadir.IsRestoredName(name) || name == manifest.DataFolder || name == clockFile || name == stateFolder
 }
 
 // checkRestoreTarget refuses a directory with an interrupted restore if it has anything that the
 // restore did not make, because log.PrepareRestore would remove that too. parts are those of the
 // backup: any other data file may be the only copy.
 func checkRestoreTarget(dir string, parts []wire.BackupPart) error {
-	if _, err := os.Stat(filepath.Join(dir, log.RestoreFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, datadir.RestoreFile)); err != nil {
 		return nil //nolint:nilerr // log.PrepareRestore requires an empty directory then
 	}
-	if _, err := os.Stat(filepath.Join(dir, log.IdentityFile)); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, datadir.IdentityFile)); err == nil {
 		return fmt.Errorf("%s has both an interrupted restore and the data of a node: restore the "+
 			"backup, or copy the original data directory, into an empty directory", dir)
 	}
@@ -78,7 +78,7 @@ func refuseForeign(dir, command string, own func(name string, e fs.DirEntry) boo
 		switch {
 		case err != nil:
 			return fmt.Errorf("read %s: %w", dir, err)
-		case name == log.LostAndFound && e.IsDir():
+		case name == datadir.LostAndFound && e.IsDir():
 			return fs.SkipDir
 		case name == "." || own(name, e):
 			return nil
@@ -114,10 +114,10 @@ func checkLinkedOutsideNode(dir string) error {
 func checkOutsideNode(dir string) error {
 	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
 		name := filepath.Base(at)
-		if !isRestored(name) && name != tempFolder && !log.IsTransferName(name) {
+		if !isRestored(name) && name != tempFolder && !datadir.IsTransferName(name) {
 			continue
 		}
-		if _, err := log.ReadIdentity(filepath.Dir(at)); err == nil {
+		if _, err := datadir.ReadIdentity(filepath.Dir(at)); err == nil {
 			return fmt.Errorf("%s belongs to a node, which deletes other files there: "+
 				"choose a directory outside %s", at, filepath.Dir(at))
 		}
@@ -129,7 +129,7 @@ func checkOutsideNode(dir string) error {
 // node. The new node would not know these files, and would delete or overwrite them. A directory
 // that already belongs to a node is accepted.
 func CheckNewNode(dir string) error {
-	if _, err := log.ReadIdentity(dir); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := datadir.ReadIdentity(dir); !errors.Is(err, fs.ErrNotExist) {
 		return nil // opening the node reports any other error
 	}
 	for _, name := range []string{descriptionFile, journalFile} {
@@ -143,7 +143,7 @@ func CheckNewNode(dir string) error {
 		return fmt.Errorf("read data directory: %w", err)
 	}
 	for _, e := range entries {
-		if !isRestored(e.Name()) && !log.MayHoldSegments(e.Name()) {
+		if !isRestored(e.Name()) && !datadir.MayHoldSegments(e.Name()) {
 			continue
 		}
 		folder := filepath.Join(dir, e.Name())

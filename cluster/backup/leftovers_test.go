@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 const dataPart = "data/default.t-1000/1-019b6f3a-7c00-7abc-8def-0123456789ab/z.parquet"
@@ -35,7 +35,7 @@ func TestRepeatedRestoreKeepsForeignFiles(t *testing.T) {
 		strings.Replace(dataPart, "/1-", "/2-", 1), "segments.old/1/0/0.log",
 	} {
 		dir := t.TempDir()
-		if err := log.PrepareRestore(dir); err != nil {
+		if err := datadir.PrepareRestore(dir); err != nil {
 			t.Fatal(err)
 		}
 		touch(t, dir, "floor.new", dataPart+".tmp", "lost+found/#1")
@@ -71,7 +71,7 @@ func TestResumedBackupKeepsForeignFiles(t *testing.T) {
 func TestBackupInTheFoldersOfANode(t *testing.T) {
 	t.Parallel()
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
-	if err := log.WriteIdentity(dir, log.FirstIdentity(1, 1)); err != nil {
+	if err := datadir.WriteIdentity(dir, datadir.FirstIdentity(1, 1)); err != nil {
 		t.Fatal(err)
 	}
 	touch(t, dir, "data/file")
@@ -103,7 +103,7 @@ func TestOverlappingRestoreIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer first.Close()
-	if err := log.PrepareRestore(dir); err != nil {
+	if err := datadir.PrepareRestore(dir); err != nil {
 		t.Fatal(err)
 	}
 	touch(t, dir, dataPart)

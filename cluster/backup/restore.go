@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -76,7 +77,7 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 	if err := checkNotInNode(t.Dir); err != nil {
 		return Restored{}, err
 	}
-	if err := log.MakeDataDir(t.Dir); err != nil {
+	if err := datadir.Make(t.Dir); err != nil {
 		return Restored{}, err
 	}
 	lock, err := lockTarget(t.Dir)
@@ -87,14 +88,14 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 	if err := checkRestoreTarget(t.Dir, b.Parts); err != nil {
 		return Restored{}, err
 	}
-	if err := log.PrepareRestore(t.Dir); err != nil {
+	if err := datadir.PrepareRestore(t.Dir); err != nil {
 		return Restored{}, err
 	}
-	r := &restore{from: dir, source: s, target: t, backup: b, identity: log.FirstIdentity(t.Node, t.Node)}
+	r := &restore{from: dir, source: s, target: t, backup: b, identity: datadir.FirstIdentity(t.Node, t.Node)}
 	r.identity.Cluster, r.identity.Groups = uuid.NewString(), b.Groups
 	done, err := r.run(ctx)
 	if errors.As(err, new(*DamagedError)) { // empties the directory for another backup
-		err = errors.Join(err, log.PrepareRestore(t.Dir))
+		err = errors.Join(err, datadir.PrepareRestore(t.Dir))
 	}
 	return done, err
 }
@@ -114,7 +115,7 @@ func (r *restore) run(ctx context.Context) (Restored, error) {
 	if err := timekeeper.Record(t.Dir, time.UnixMicro(b.Created)); err != nil {
 		return Restored{}, fmt.Errorf("record the time of the backup: %w", err)
 	}
-	if err := log.FinishRestore(t.Dir, r.identity); err != nil {
+	if err := datadir.FinishRestore(t.Dir, r.identity); err != nil {
 		return Restored{}, err
 	}
 	t.Progress.end()
@@ -346,5 +347,5 @@ func Recover(ctx context.Context, dir string, id log.Identity, l log.Replayed, s
 	if err := l.Finish(node.TermAfterRestore(l.Term)); err != nil {
 		return done, err
 	}
-	return done, log.WriteIdentity(dir, r.identity)
+	return done, datadir.WriteIdentity(dir, r.identity)
 }

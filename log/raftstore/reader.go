@@ -11,6 +11,9 @@ import (
 	"github.com/lni/dragonboat/v4/plugin/tan"
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kalamlog.dev/kalam/log/internal/entry"
+	"kalamlog.dev/kalam/log/internal/types"
 )
 
 // Reader reads the Raft logs of a stopped node without starting Raft. Corruption may cause
@@ -82,15 +85,9 @@ func (r *Reader) Tail(group, applied, minIndex uint64) (Tail, error) {
 	return t, nil
 }
 
-// Command is the proposed data of one Raft entry.
-type Command struct {
-	Index uint64
-	Data  []byte
-}
-
 // ReadCommands passes the commands of t to apply, in order and in batches. It skips the entries
 // that dragonboat would not pass to the state machine, and stops at the first error.
-func (r *Reader) ReadCommands(t Tail, apply func([]Command) error) error {
+func (r *Reader) ReadCommands(t Tail, apply func([]entry.Committed) error) error {
 	for next := t.first; next < t.end; {
 		entries, _, err := r.db.IterateEntries(nil, 0, t.group, r.replica, next, min(t.end, next+maxReadEntries), maxReadBytes)
 		if err != nil {
@@ -112,12 +109,12 @@ func (r *Reader) ReadCommands(t Tail, apply func([]Command) error) error {
 }
 
 // commandsOf returns the entries that dragonboat would pass to the state machine.
-func commandsOf(entries []raftpb.Entry) (batch []Command, err error) {
+func commandsOf(entries []raftpb.Entry) (batch []entry.Committed, err error) {
 	for _, e := range entries {
 		switch {
 		case e.Type == raftpb.ConfigChangeEntry || len(e.Cmd) == 0:
 		case e.Type == raftpb.EncodedEntry && e.Cmd[0] == plainCommand:
-			batch = append(batch, Command{Index: e.Index, Data: e.Cmd[1:]})
+			batch = append(batch, entry.Committed{Index: types.Index(e.Index), Data: e.Cmd[1:]})
 		default:
 			return nil, fmt.Errorf("entry %d has an unknown encoding", e.Index)
 		}

@@ -13,13 +13,13 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/net/peer"
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
 func wantUnversioned(t *testing.T, dir string) {
 	t.Helper()
-	if unversioned, err := log.IsUnversioned(dir); err != nil || !unversioned {
+	if unversioned, err := datadir.IsUnversioned(dir); err != nil || !unversioned {
 		t.Errorf("the earlier release cannot use the directory any more: %v", err)
 	}
 }
@@ -81,7 +81,7 @@ func TestUpgradeBesideAReleaseWithoutVersions(t *testing.T) {
 	wantUnversioned(t, c.Server.Data)
 
 	old.Close()
-	upgraded, err := peer.Open(peer.Options{Listener: listen(), Self: log.TargetOf(2), Book: peer.NewBook()})
+	upgraded, err := peer.Open(peer.Options{Listener: listen(), Self: datadir.TargetOf(2), Book: peer.NewBook()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/process"
 )
@@ -432,7 +432,7 @@ func (c *clusterRig) comeAndGo(at int) {
 		t.Fatal(err)
 	}
 	c.servers[4] = s
-	if id, err := log.ReadIdentity(c.data(4)); err != nil || !id.Voter {
+	if id, err := datadir.ReadIdentity(c.data(4)); err != nil || !id.Voter {
 		c.t.Errorf("node 4 is ready but does not vote: %v", err)
 	}
 	c.insert(4, 1000, 1001)

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -160,10 +160,10 @@ func TestRepeatedRecoveryPassesTheFloor(t *testing.T) {
 	c := newLaggingSurvivor(t, func(*clusterRig) {})
 	c.start(1)
 	must(t, c.servers[1].Stop(c.ctx))
-	id, err := log.ReadIdentity(c.data(1))
+	id, err := datadir.ReadIdentity(c.data(1))
 	must(t, err)
-	id.Recovery = &log.Recovery{Replayed: true, Term: 10}
-	must(t, log.WriteIdentity(c.data(1), id))
+	id.Recovery = &datadir.Recovery{Replayed: true, Term: 10}
+	must(t, datadir.WriteIdentity(c.data(1), id))
 	path := filepath.Join(c.data(1), "floor")
 	floor, err := os.ReadFile(path)
 	must(t, err)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -55,12 +55,12 @@ func TestRecoverWithADamagedFile(t *testing.T) {
 	c.refused(1, "KALAM_CLUSTER_GROUPS=2 kalam cluster recover", "have 3 Raft groups")
 	c.refused(1, "kalam cluster recover", "1 data file (app.m) of which it has no intact copy")
 
-	id, err := log.ReadIdentity(c.data(1))
+	id, err := datadir.ReadIdentity(c.data(1))
 	must(t, err)
 	c.leaveUnsyncedSegment()
-	for _, reached := range []log.Recovery{{}, {Replayed: true, Term: 100}} {
+	for _, reached := range []datadir.Recovery{{}, {Replayed: true, Term: 100}} {
 		id.Recovery = &reached
-		must(t, log.WriteIdentity(c.data(1), id))
+		must(t, datadir.WriteIdentity(c.data(1), id))
 		c.refusesToStart(1, "was interrupted")
 		c.refused(1, "kalam cluster recover", "to finish it")
 		if out, err := c.shell(1, "kalam cluster recover --accept-data-loss"); err != nil || !strings.Contains(out, "1 data file (app.m)") {

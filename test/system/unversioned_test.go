@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -59,9 +59,9 @@ func TestUpgradeOfAClusterThatWasShrunkToOneNode(t *testing.T) {
 	second := newMember(t, 2, t.TempDir(), first)
 	second.join(first)
 	first.halt()
-	if id, err := log.ReadIdentity(first.options.Data); err != nil {
+	if id, err := datadir.ReadIdentity(first.options.Data); err != nil {
 		t.Fatal(err)
-	} else if sole, err := log.IsSoleVoter(first.options.Data, id, slog.New(slog.DiscardHandler)); err != nil || sole {
+	} else if sole, err := datadir.IsSoleVoter(first.options.Data, id, slog.New(slog.DiscardHandler)); err != nil || sole {
 		t.Errorf("one of two nodes is the sole voter: %t, %v", sole, err)
 	}
 	first.start()

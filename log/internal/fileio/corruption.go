@@ -15,3 +15,6 @@ func (e *CorruptionError) Error() string {
 }
 
 func (e *CorruptionError) Unwrap() error { return e.Err }
+
+// LostFileAdvice ends the messages about files that a data directory has lost.
+const LostFileAdvice = `if this node has peers, replace it with "kalam cluster replace", else restore a backup`

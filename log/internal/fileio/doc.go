@@ -1,4 +1,3 @@
-// Package fileio contains the file operations that the log and its Raft store share: atomic
-// replacement, syncing and preallocation. It also defines the error that both return for corrupt
-// files.
+// Package fileio contains the file operations that the parts of the log share: atomic replacement,
+// syncing, preallocation, checksums and throttled removal. It also defines the error for corrupt files.
 package fileio

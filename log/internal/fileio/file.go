@@ -1,8 +1,13 @@
 package fileio
 
 import (
+	"cmp"
+	"fmt"
 	"io"
+	"slices"
+	"strconv"
 
+	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/system/durable"
@@ -33,14 +38,30 @@ func ReplaceFile(fs vfs.FS, path string, data []byte) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
+	if err := cmp.Or(err, f.Close()); err != nil {
 		return err
 	}
 	if err := fs.Rename(tmp, path); err != nil {
 		return err
 	}
 	return durable.SyncDir(fs, fs.PathDir(path))
+}
+
+// ListNumbers returns the names in dir that are numbers, ascending.
+func ListNumbers(fs vfs.FS, dir string, bits int) ([]uint64, error) {
+	names, err := fs.List(dir)
+	if oserror.IsNotExist(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", dir, err)
+	}
+	var numbers []uint64
+	for _, name := range names {
+		if n, err := strconv.ParseUint(name, 10, bits); err == nil {
+			numbers = append(numbers, n)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers, nil
 }

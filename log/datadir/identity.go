@@ -1,0 +1,219 @@
+package datadir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/internal/layout"
+	"kalamlog.dev/kalam/log/internal/types"
+	"kalamlog.dev/kalam/log/raftstore"
+)
+
+// TargetOf is the name by which Raft addresses a node.
+func TargetOf(n types.NodeID) string { return "node-" + strconv.FormatUint(uint64(n), 10) }
+
+// soloTarget is the name that the first release gave a node without peers.
+const soloTarget = "solo"
+
+// ValidTarget reports whether Raft may be given target.
+func ValidTarget(target string) bool {
+	digits, ok := strings.CutPrefix(target, "node-")
+	n, err := strconv.ParseUint(digits, 10, 64)
+	return target == soloTarget || ok && err == nil && n >= 1 && n <= types.MaxNodeID
+}
+
+// Identity says which replica's data a directory holds. It is written before the first entry and
+// outlives all of them: without it a directory that was emptied could not be told from one that was
+// never used.
+type Identity struct {
+	Node    types.NodeID    `json:"node"`
+	Replica types.ReplicaID `json:"replica"`
+	Target  string          `json:"target"`            // of the node
+	Cluster string          `json:"cluster,omitempty"` // id of the cluster, once known
+
+	// targets of the first members; none for a replica that joined later
+	Members map[types.ReplicaID]string `json:"members,omitempty"`
+
+	// false until a replica that joined has caught up
+	Voter bool `json:"voter"`
+
+	// Raft groups of the cluster, which never change; 0: 1
+	Groups int `json:"groups,omitempty"`
+
+	Former   string    `json:"former,omitempty"`   // id of the cluster that this one was recovered from
+	Recovery *Recovery `json:"recovery,omitempty"` // set while that recovery is unfinished
+}
+
+// FirstIdentity is that of a node of a new cluster of nodes, which includes itself.
+func FirstIdentity(node types.NodeID, nodes ...types.NodeID) Identity {
+	id := Identity{Node: node, Replica: types.ReplicaID(node), Target: TargetOf(node), Voter: true, Members: make(map[types.ReplicaID]string)}
+	for _, n := range nodes {
+		id.Members[types.ReplicaID(n)] = TargetOf(n)
+	}
+	return id
+}
+
+// JoiningIdentity is that of a replica that was added to a cluster.
+func JoiningIdentity(replica types.ReplicaID, cluster string) Identity {
+	return Identity{Node: replica.Node(), Replica: replica, Target: TargetOf(replica.Node()), Cluster: cluster}
+}
+
+// GroupCount returns how many Raft groups the cluster has.
+func (id Identity) GroupCount() int { return max(id.Groups, 1) }
+
+// Check returns an error if id is inconsistent.
+func (id Identity) Check() error {
+	switch {
+	case id.Groups < 0 || id.Groups > MaxGroups:
+		return fmt.Errorf("log: a cluster has 1 to %d Raft groups, not %d", MaxGroups, id.Groups)
+	case id.Node < 1 || id.Node > types.MaxNodeID:
+		return fmt.Errorf("log: the node id %d is not between 1 and %d", id.Node, types.MaxNodeID)
+	case id.Replica.Node() != id.Node:
+		return fmt.Errorf("log: replica %d is none of node %d", id.Replica, id.Node)
+	case !ValidTarget(id.Target):
+		return fmt.Errorf("log: %q is no target", id.Target)
+	case len(id.Members) > 0 && id.Members[id.Replica] != id.Target:
+		return errors.New("log: the first members must include this node")
+	}
+	return nil
+}
+
+const (
+	identityHeading = "kalam node 2 " // then the CRC-32C of what follows the line, in hexadecimal
+
+	// Releases without feature versions write this heading, and refuse a directory with any other.
+	unversionedHeading = "kalam node 1 "
+)
+
+// ReadIdentity returns whose data dir holds. The error is fs.ErrNotExist if it holds none.
+func ReadIdentity(dir string) (Identity, error) {
+	if err := RefuseRestoring(dir); err != nil {
+		return Identity{}, err
+	}
+	path := filepath.Join(dir, IdentityFile)
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return firstRelease(dir)
+	}
+	if err != nil {
+		return Identity{}, fmt.Errorf("read identity: %w", err)
+	}
+	id, err := decodeIdentity(data)
+	if err != nil {
+		return Identity{}, &fileio.CorruptionError{Path: path, Err: err}
+	}
+	return id, nil
+}
+
+// firstRelease returns the identity of a directory that the first release made: a node 1 without
+// peers. It refuses a directory of a later release that has lost its identity file.
+func firstRelease(dir string) (Identity, error) {
+	if _, err := os.Stat(filepath.Join(dir, layout.ProgressFile)); err != nil {
+		return Identity{}, err
+	}
+	if target := raftstore.LastAddress(filepath.Join(dir, layout.RaftDir)); target != "" && target != soloTarget {
+		return Identity{}, fmt.Errorf("the file %s is missing: %s", filepath.Join(dir, IdentityFile), fileio.LostFileAdvice)
+	}
+	return Identity{Node: 1, Replica: 1, Target: soloTarget, Voter: true, Members: map[types.ReplicaID]string{1: soloTarget}}, nil
+}
+
+// WriteIdentity makes id durable in dir. From then on releases without feature versions refuse dir.
+func WriteIdentity(dir string, id Identity) error {
+	if err := RefuseRestoring(dir); err != nil {
+		return err
+	}
+	return writeIdentity(dir, id)
+}
+
+func writeIdentity(dir string, id Identity) error {
+	if err := id.Check(); err != nil {
+		return err
+	}
+	data, err := encodeIdentity(id)
+	if err != nil {
+		return err
+	}
+	if err := fileio.ReplaceFile(vfs.Default, filepath.Join(dir, IdentityFile), data); err != nil {
+		return fmt.Errorf("write identity: %w", err)
+	}
+	return nil
+}
+
+func encodeIdentity(id Identity) ([]byte, error) {
+	body, err := json.Marshal(id)
+	if err != nil {
+		return nil, fmt.Errorf("encode identity: %w", err)
+	}
+	body = append(body, '\n')
+	return fmt.Appendf(nil, "%s%08x\n%s", identityHeading, fileio.Checksum(0, body), body), nil
+}
+
+func decodeIdentity(data []byte) (Identity, error) {
+	heading, body, ok := strings.Cut(string(data), "\n")
+	sum, known := strings.CutPrefix(heading, identityHeading)
+	if !known {
+		sum, known = strings.CutPrefix(heading, unversionedHeading)
+	}
+	if !ok || !known {
+		return Identity{}, errors.New("identity of an unknown format")
+	}
+	if sum != fmt.Sprintf("%08x", fileio.Checksum(0, []byte(body))) {
+		return Identity{}, errors.New("wrong checksum")
+	}
+	var id Identity
+	if err := json.Unmarshal([]byte(body), &id); err != nil {
+		return Identity{}, err
+	}
+	return id, id.Check()
+}
+
+// Recovery marks the Identity of a node that is being made the only member of a new cluster. Such a
+// node must not start: it may have applied entries that its former cluster never committed.
+type Recovery struct {
+	Replayed bool   `json:"replayed,omitempty"` // the state has all that the Raft log had
+	Term     uint64 `json:"term,omitempty"`     // the highest of the former cluster, if Replayed
+}
+
+// Recovered returns the identity that the node has as the only member of a new cluster. The replica
+// keeps its number, which is part of its keys in Redis.
+func (id Identity) Recovered(cluster string) Identity {
+	id.Former, id.Cluster, id.Recovery = id.Cluster, cluster, nil
+	id.Members, id.Voter = map[types.ReplicaID]string{id.Replica: id.Target}, true
+	return id
+}
+
+// RaftReplica describes id to the Raft store.
+func (id Identity) RaftReplica() raftstore.Replica {
+	members := make(map[uint64]string, len(id.Members))
+	for r, target := range id.Members {
+		members[uint64(r)] = target
+	}
+	return raftstore.Replica{
+		ID: uint64(id.Replica), Node: uint64(id.Node), Target: id.Target, Voter: id.Voter, InitialMembers: members,
+	}
+}
+
+// MaxGroups is the most groups that a cluster can have.
+const MaxGroups = 64
+
+// IsSoleVoter reports whether the stopped node in dir is the only voter of all its Raft groups. It
+// reads the Raft log, so it also sees membership changes after the last checkpoint. It applies no
+// entries, and a release without feature versions can still open dir afterward.
+func IsSoleVoter(dir string, id Identity, logger *slog.Logger) (sole bool, err error) {
+	lock, err := Lock(vfs.Default, dir)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	return raftstore.IsSoleVoter(filepath.Join(dir, layout.RaftDir), id.RaftReplica(), id.GroupCount(), logger)
+}
