@@ -1,11 +1,16 @@
 package materializer
 
 import (
+	"bytes"
 	"slices"
+	"sort"
+	"sync/atomic"
 
+	"kalamlog.dev/kalam/internal/concurrent/parallel"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // prefetchFrom is the number of mutations from which on a batch's rows are looked up together: in
@@ -74,4 +79,105 @@ func (p *prefetch) value(place int) (value []byte, known bool) {
 		return nil, false
 	}
 	return p.values[place], p.known[place]
+}
+
+// keyPrefetch is a reader that looks up the keys of a batch's constraint checks together. It must be
+// reset before the store changes.
+type keyPrefetch struct {
+	storage.Reader
+	keys lookups
+}
+
+func (p *keyPrefetch) reset() { p.keys = nil }
+
+func (p *keyPrefetch) want(name storage.PartitionName, key []byte) {
+	if p.keys == nil {
+		p.keys = lookups{}
+	}
+	p.keys[name] = append(p.keys[name], lookup{key: key})
+}
+
+// sorted returns the distinct keys in order.
+func (p *keyPrefetch) sorted() lookups {
+	for name, all := range p.keys {
+		slices.SortFunc(all, compareLookups)
+		p.keys[name] = slices.CompactFunc(all, func(a, b lookup) bool { return bytes.Equal(a.key, b.key) })
+	}
+	return p.keys
+}
+
+// Value implements storage.Reader.
+func (p *keyPrefetch) Value(name storage.PartitionName, key []byte) ([]byte, error) {
+	all := p.keys[name]
+	switch i, found := sort.Find(len(all), func(i int) int { return bytes.Compare(key, all[i].key) }); {
+	case !found || !all[i].known:
+		return p.Reader.Value(name, key)
+	case all[i].value == nil:
+		return nil, storage.ErrNotFound
+	default:
+		return all[i].value, nil
+	}
+}
+
+// storeReader returns the reader of the committed state.
+func (s *step) storeReader() *keyPrefetch {
+	s.store.Reader = s.m.backend
+	return &s.store
+}
+
+// maxPrefetched bounds the bytes of the values that a batch looks up in advance.
+const maxPrefetched = 32 << 20
+
+// lookupRun is the number of keys that one task finds with one iterator.
+const lookupRun = 128
+
+// lookup is a key that a batch will need. If it is not known, because of an error or the memory limit,
+// the batch reads it again. The result of the batch therefore does not depend on the order of the tasks.
+type lookup struct {
+	key, value []byte // value is nil for a missing key
+	known      bool
+	place      int // of its mutation, for a row
+}
+
+func compareLookups(a, b lookup) int { return bytes.Compare(a.key, b.key) }
+
+// lookups holds keys by their partition.
+type lookups map[storage.PartitionName][]lookup
+
+// lookUp reads the values of keys that are sorted.
+func lookUp(r storage.Reader, sets ...lookups) {
+	var names []storage.PartitionName
+	var runs [][]lookup
+	keys := 0
+	for _, set := range sets {
+		for name, all := range set {
+			for run := range slices.Chunk(all, lookupRun) {
+				names, runs, keys = append(names, name), append(runs, run), keys+len(run)
+			}
+		}
+	}
+	var size atomic.Int64
+	read := func(i int) { readRun(r, names[i], runs[i], &size) }
+	if keys > lookupRun {
+		parallel.For(len(runs), read)
+		return
+	}
+	for i := range runs {
+		read(i)
+	}
+}
+
+func readRun(r storage.Reader, name storage.PartitionName, run []lookup, size *atomic.Int64) {
+	keys := make([][]byte, len(run))
+	for i := range run {
+		keys[i] = run[i].key
+	}
+	err := storage.Values(r, name, keys, func(i int, value []byte) {
+		if value == nil || size.Add(int64(len(value))) <= maxPrefetched {
+			run[i].value, run[i].known = bytes.Clone(value), true
+		}
+	})
+	for i := 0; err != nil && i < len(run); i++ {
+		run[i].known = false
+	}
 }

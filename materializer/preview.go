@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -291,4 +292,113 @@ func (m *Materializer) VersionAt(at mutation.Address) (int64, error) {
 		return problem.NoVersion, nil
 	}
 	return int64(row.Version), err
+}
+
+// ErrDefinitionsChanged reports that the definitions of a transaction no longer fit the catalog.
+var ErrDefinitionsChanged = problem.New(problem.Serialization, "a definition or privilege that the transaction depends on was changed concurrently; nothing was committed").
+	WithHint("run the transaction again")
+
+// privateCatalog holds the definitions that the mutations of a Preview have changed.
+type privateCatalog struct {
+	catalog *catalog.Catalog // nil if there are no changes
+	changes []row.Change
+	err     error
+}
+
+// Catalog returns the newest catalog with the definitions of p. If they conflict, it returns its
+// previous result, and CheckCatalog fails.
+func (p *Preview) Catalog() *catalog.Catalog {
+	committed, d := p.state.Catalog(), &p.private
+	if d.catalog == nil {
+		return committed
+	}
+	if d.err == nil && d.catalog.Committed() != committed {
+		d.err = d.rebase(committed)
+	}
+	return d.catalog
+}
+
+// CheckCatalog returns ErrDefinitionsChanged if the definitions of p conflict with committed ones.
+func (p *Preview) CheckCatalog() error {
+	p.Catalog()
+	return p.private.err
+}
+
+func (d *privateCatalog) rebase(committed *catalog.Catalog) (err error) {
+	c := committed.Private()
+	for i := range d.changes {
+		if c, _, err = catalogstore.Apply(c, &d.changes[i]); err != nil {
+			return ErrDefinitionsChanged
+		}
+	}
+	d.catalog = c
+	return nil
+}
+
+// catalogFor returns the catalog with which the evaluation of b begins. It is not that of the Raft
+// group, which may not have the definition of a new table yet.
+func (p *Preview) catalogFor(b *mutation.Batch) *catalog.Catalog {
+	c := p.Catalog()
+	if !c.IsPrivate() && slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return m.Op == mutation.Redefine }) {
+		return c.Private()
+	}
+	return c
+}
+
+// record keeps the definitions that s has drafted.
+func (d *privateCatalog) record(s *step) {
+	if len(s.replaced) == 0 {
+		return
+	}
+	d.catalog, s.replaced = s.candidate, nil
+	for i := range s.drafts {
+		if t := s.catalog.TableByID(s.drafts[i].part.ID.Table); t != nil && changesCatalog(t) {
+			d.changes = append(d.changes, s.drafts[i].change)
+		}
+	}
+}
+
+// maxIdlePreviewWrites is the number of mutations for which a Preview keeps its buffers between calls.
+const maxIdlePreviewWrites = 64
+
+// trim frees the buffers of a large evaluation. The arena remains, because it has the rows.
+func (p *Preview) trim() {
+	s := p.step
+	if s == nil {
+		return
+	}
+	s.reader = mutation.BatchReader{}
+	if cap(s.drafts) > maxIdlePreviewWrites {
+		s.drafts, s.applied, s.prefetch = nil, nil, prefetch{}
+		s.overlay.writes, s.overlay.newest = nil, nil
+	}
+	clear(s.drafts)
+	s.claims = nil
+}
+
+// Release frees the changes. Only Catalog may be called afterwards.
+func (p *Preview) Release() { *p = Preview{state: p.state, private: p.private} }
+
+// Memory estimates the bytes that p occupies.
+func (p *Preview) Memory() int {
+	const (
+		perMutation   = 40
+		perChange     = 170
+		perRow        = 100
+		perOutcome    = 90
+		perCheck      = 350
+		perDefinition = 4 << 10
+		keyCopies     = 4 // including those of the transaction
+	)
+	s := p.step
+	if s == nil {
+		return 0
+	}
+	n := len(p.Applied)*perMutation + len(p.changes)*perChange + len(p.last)*perRow + len(p.outcomes)*perOutcome +
+		s.constraints.Deferred()*perCheck + len(p.private.changes)*perDefinition +
+		p.volume + p.keyBytes*keyCopies + int(s.applier.programs.bytes)
+	for _, o := range s.ordered {
+		n += o.Memory()
+	}
+	return n
 }

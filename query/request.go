@@ -1,6 +1,7 @@
 package query
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -96,4 +97,10 @@ func ReadsOnly(sql string) bool {
 		return true
 	}
 	return !slices.ContainsFunc(pieces, func(p parse.Piece) bool { return !classify.ReadsOnly(p) })
+}
+
+// Select runs a query as the caller in ctx and calls row for each row. The values are valid during
+// the call. An error of row ends the query.
+func (e *Engine) Select(ctx context.Context, sql string, row func([]datum.Value) error) error {
+	return e.Run(ctx, Request{SQL: sql}, result.Rows(row))
 }

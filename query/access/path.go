@@ -1,12 +1,15 @@
 package access
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/predicate"
 )
@@ -148,4 +151,104 @@ func compareBools(a, b bool) int {
 		return 1
 	}
 	return -1
+}
+
+// Contains returns a test that holds for the rows that satisfy the condition of p, and only for rows
+// that p leads to. It returns nil for a list of keys, and for a constraint that is not plain.
+func (p *Path) Contains() func(*Row) bool {
+	switch {
+	case p.Keys != nil:
+		return nil
+	case p.Index == nil:
+		return func(r *Row) bool { return p.isInRanges(r, r.Key) }
+	}
+	var required []int // a constraint has no entries with NULL
+	if k := p.Table.KeyByID(p.Index.ID); k != nil && !k.IsPlain() {
+		return nil
+	} else if k != nil {
+		required = p.Table.IndexedColumns(p.Index)
+	}
+	index := p.Table.PlanIndex(p.Index)
+	return func(r *Row) bool {
+		entry, _, _ := index.EntryKey(&r.Row, r.Key) // nil after an error
+		return entry != nil && p.isInRanges(r, entry) && !slices.ContainsFunc(required, func(place int) bool { return r.Row.Column(place).IsNull() })
+	}
+}
+
+func (p *Path) isInRanges(r *Row, entry []byte) bool {
+	return !p.isForeign(&r.IndexedRow) && slices.Contains(p.Partitions, r.Partition) &&
+		slices.ContainsFunc(p.Ranges, func(in storage.Range) bool {
+			return bytes.Compare(entry, in.Start) >= 0 && (in.End == nil || bytes.Compare(entry, in.End) < 0)
+		})
+}
+
+// Covers reports whether the entries of the path's index have the exact values of some columns.
+func (p *Path) Covers(places []int) bool {
+	t := p.Table
+	if p.Index == nil || p.User != "" || t.Derived != nil {
+		return false
+	}
+	held := slices.Concat(t.IndexedColumns(p.Index), t.Schema().Key)
+	return !slices.ContainsFunc(places, func(place int) bool { return !slices.Contains(held, place) }) &&
+		!slices.ContainsFunc(held, func(place int) bool {
+			k := t.Schema().Columns[place].Type.Kind
+			return !row.CanBeKey(k) || k == datum.Real || k == datum.Double // a key has no -0
+		})
+}
+
+// DecodeEntry sets the columns of the index and of the key in values, which has an element for each
+// column of the table.
+func (p *Path) DecodeEntry(r *Row, values []datum.Value) error {
+	s := p.Table.Schema()
+	rest := r.Entry
+	var ok bool
+	for _, id := range p.Index.Columns {
+		place := s.ColumnByID(id)
+		if values[place], rest, ok = catalog.CutIndexed(s.Columns[place].Type, rest); !ok {
+			return row.ErrDamaged
+		}
+	}
+	rest = r.Key
+	for _, place := range s.Key {
+		if values[place], rest, ok = row.CutKeyColumn(s.Columns[place].Type, rest); !ok {
+			return row.ErrDamaged
+		}
+	}
+	return nil
+}
+
+// Count returns the number of seeks and entries on some paths, without reading their rows. It stops at
+// a number above most. It also returns such a number after an error, which reading the rows reports.
+func Count(v *materializer.View, paths []*Path, most int) (n int) {
+	var heads []head
+	for _, p := range paths {
+		n += len(p.Keys) + len(p.Ranges)*len(p.Partitions)
+	}
+	for _, p := range paths {
+		for i := 0; i < len(p.Ranges) && n <= most; i++ {
+			heads = p.appendHeads(heads[:0], p.Ranges[i])
+			for j := range heads {
+				n += heads[j].count(p, v, most-n)
+			}
+		}
+	}
+	return n
+}
+
+func (h *head) count(p *Path, v *materializer.View, most int) (n int) {
+	for ; n <= most; n++ {
+		h.ready = false
+		if h.advance(p, v) != nil {
+			return most + 1
+		}
+		if !h.ready {
+			break
+		}
+	}
+	return n
+}
+
+// AreLimited reports whether all paths are Limited.
+func AreLimited(paths []*Path) bool {
+	return !slices.ContainsFunc(paths, func(p *Path) bool { return !p.Limited() })
 }

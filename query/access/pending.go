@@ -4,11 +4,14 @@ import (
 	"errors"
 	"iter"
 	"maps"
+	"slices"
+	"unsafe"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
@@ -192,3 +195,150 @@ func (p *Pending) Stale() (at mutation.Address, stale bool) {
 
 // Preview settles the changes and returns what they do.
 func (p *Pending) Preview() (*materializer.Preview, error) { return p.preview, p.Settle() }
+
+// Admit sets materializer.Preview.Admit for all evaluations.
+func (p *Pending) Admit(f func([]lock.Claim) error) { p.preview.Admit = f }
+
+// Evaluate adds and settles mutations, or changes nothing if it fails. All earlier mutations must be
+// settled.
+func (p *Pending) Evaluate(mutations []mutation.Mutation) error {
+	from, added := len(p.Batch.Mutations), *p.Batch
+	added.Mutations = mutations
+	if err := p.preview.Add(&added); err != nil {
+		return err
+	}
+	p.Add(mutations)
+	p.settleFrom(from)
+	return nil
+}
+
+// Expect records checks of committed rows, which the commit must pass before its first mutation.
+func (p *Pending) Expect(checks ...mutation.Mutation) { p.expected = append(p.expected, checks...) }
+
+// Expected returns the checks of Expect.
+func (p *Pending) Expected() []mutation.Mutation { return slices.Clip(p.expected) }
+
+// Mark is a state of a Pending. The zero value is the empty one.
+type Mark struct{ mutations, expected int }
+
+// Mark returns the current state.
+func (p *Pending) Mark() Mark { return Mark{len(p.Batch.Mutations), len(p.expected)} }
+
+// Truncate returns to an earlier state. If that removes mutations, it evaluates the others again, and
+// fails if another client has changed one of their rows.
+func (p *Pending) Truncate(m Mark) (err error) {
+	expected := p.expected
+	if m.expected < len(expected) {
+		expected = slices.Clone(expected[:m.expected])
+	}
+	if m.mutations < len(p.Batch.Mutations) {
+		kept, admit := p.Batch.Mutations[:m.mutations], p.preview.Admit
+		p.Batch.Mutations = nil
+		*p = *NewPending(p.Batch, p.state, p.now)
+		err = p.Evaluate(kept)
+		p.Admit(admit)
+	}
+	p.expected = expected
+	return err
+}
+
+// count records that a table has one more change, and returns its changed rows.
+func (p *Pending) count(id log.TableID) *written {
+	if p.tables[id] == nil {
+		p.tables[id] = &written{rows: map[mutation.Address]*writtenRow{}}
+	}
+	p.tables[id].mutations++
+	return p.tables[id]
+}
+
+// expectCascades makes Has true for the tables that a statement may change through foreign keys.
+func (p *Pending) expectCascades(statement []mutation.Mutation) {
+	i := slices.IndexFunc(statement, func(m mutation.Mutation) bool { return m.Op.IsRowOp() && m.Op != mutation.Insert })
+	if i >= 0 {
+		for _, id := range p.Catalog().CascadesTo(statement[i].Partition.Table) {
+			p.count(id)
+		}
+	}
+}
+
+// settleCascades records the changes that follow the mutation with an index. That mutation is
+// refused if it finds other rows when it is applied.
+func (p *Pending) settleCascades(i int) {
+	if p.Batch.Mutations[i].Op.IsKeyOp() {
+		p.preview.PinOutcome(p.Batch.Mutations, i)
+	}
+	for _, c := range p.preview.Cascades(i) {
+		at := mutation.Address{Partition: c.Partition, Key: string(c.Key)}
+		if c.HasPrevious && !p.Changed(at) {
+			p.pins[at] = int64(c.Previous)
+		}
+		p.count(c.Partition.Table).add(at, &c)
+	}
+}
+
+// AdoptKeys evaluates the mutations again if one of their tables has got a key concurrently, so that
+// later statements find their entries in it. If that fails, p is unchanged.
+func (p *Pending) AdoptKeys() error {
+	now := p.state.Catalog()
+	if now == p.keysOf || !p.lacksKeys(now) {
+		p.keysOf = now
+		return nil
+	}
+	batch := *p.Batch
+	batch.Mutations = nil
+	again := NewPending(&batch, p.state, p.now)
+	if err := again.Evaluate(p.Batch.Mutations); err != nil {
+		return err
+	}
+	again.Admit(p.preview.Admit)
+	again.expected = p.expected
+	*p = *again
+	return nil
+}
+
+func (p *Pending) lacksKeys(now *catalog.Catalog) bool {
+	for id := range p.tables {
+		isNew := func(k *catalog.Key) bool { return p.keysOf.TableByID(id).KeyByID(k.ID) == nil }
+		if t := now.TableByID(id); t != nil && slices.ContainsFunc(t.Keys, isNew) {
+			return true
+		}
+	}
+	return false
+}
+
+// Memory estimates the bytes that the changes occupy, without the encoded size of their mutations.
+// TestTransactionMemoryEstimate compares the estimates with the heap.
+func (p *Pending) Memory() int {
+	const (
+		perMutation = int(unsafe.Sizeof(mutation.Mutation{}))
+		perPin      = 60
+		perRow      = 110
+		perSorted   = 170
+	)
+	n := p.preview.Memory() + (cap(p.Batch.Mutations)+cap(p.expected))*perMutation + len(p.pins)*perPin + p.operands
+	for _, w := range p.tables {
+		n += len(w.all) * perRow
+		for _, o := range w.orders {
+			n += len(o.rows) * perSorted
+		}
+	}
+	return n
+}
+
+// Seal frees what only statements need, to make room for the commit. Batch, Catalog and Lost remain valid.
+func (p *Pending) Seal() {
+	p.preview.Release()
+	p.tables, p.Memo = nil, nil
+}
+
+// operandMemory estimates the bytes of the assignments of a statement, which its rows may share.
+func operandMemory(mutations []mutation.Mutation) (n int) {
+	const perAssignment = 120
+	var last *mutation.Assignment
+	for i := range mutations {
+		if set := mutations[i].Set; len(set) > 0 && &set[0] != last {
+			n, last = n+len(set)*perAssignment, &set[0]
+		}
+	}
+	return n
+}

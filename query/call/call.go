@@ -204,3 +204,55 @@ func UnknownColumn(fields []datum.Field, name string, position int) error {
 	}
 	return problem.New(problem.UnknownColumn, "column %q does not exist", name).About(name).At(position)
 }
+
+// Definitions is a source of catalogs.
+type Definitions interface{ Catalog() *catalog.Catalog }
+
+// Catalog returns the newest catalog of committed, with the changes of the call's transaction.
+func (c *Call) Catalog(committed Definitions) *catalog.Catalog {
+	if c != nil && c.Definitions != nil {
+		return c.Definitions.Catalog()
+	}
+	return committed.Catalog()
+}
+
+// Bounds of RowLimit.
+const (
+	minRowLimit = 32 << 20
+	maxRowLimit = 128 << 20
+)
+
+// RowLimit returns the most bytes that a row may take if DuckDB does not produce it: half of the
+// caller's memory limit, within fixed bounds. A short select list can repeat a large value, and a
+// row is encoded whole.
+func (c *Call) RowLimit() int {
+	if c.Quota.Memory == 0 {
+		return maxRowLimit
+	}
+	return int(min(max(c.Quota.Memory/2, minRowLimit), maxRowLimit))
+}
+
+// ResolveType replaces the name of an enum in t by its definition. If there is none, it returns t
+// with an error.
+func (c *Call) ResolveType(t datum.Type) (datum.Type, error) {
+	name := t.BaseEnum()
+	if name == nil || name.Labels != nil {
+		return t, nil
+	}
+	if c.Types != nil {
+		if e := authorize.For(c.Catalog(c.Types), c.Caller).ResolveEnum(c.Namespace, name); e != nil {
+			return t.WithEnum(e), nil
+		}
+	}
+	return t, name.Unknown()
+}
+
+// ResolveCast applies ResolveType to n if it is a cast. Compiling n reports an unknown name.
+func (c *Call) ResolveCast(n expr.Node) expr.Node {
+	cast, ok := n.(expr.Cast)
+	if !ok || cast.Type.BaseEnum() == nil {
+		return n
+	}
+	cast.Type, _ = c.ResolveType(cast.Type)
+	return cast
+}

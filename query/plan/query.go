@@ -1,6 +1,9 @@
 package plan
 
 import (
+	"slices"
+	"strconv"
+
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/operand"
@@ -109,4 +112,95 @@ type Bound struct {
 	Limit    *operand.Limit
 	Reads    Set
 	If       *Premise // nil: it holds in each execution
+}
+
+// Ref returns the node by which a bound expression reads c.
+func Ref(c Column) expr.Node { return expr.Column{Name: strconv.Itoa(int(c))} }
+
+// ColumnOf is the inverse of Ref.
+func ColumnOf(n expr.Node) (Column, bool) {
+	c, ok := n.(expr.Column)
+	if !ok {
+		return 0, false
+	}
+	id, _ := strconv.Atoi(c.Name)
+	return Column(id), true
+}
+
+// LazyOf returns the definition of n if that is a lazy column, and otherwise nil.
+func (q *Query) LazyOf(n expr.Node) *Lazy {
+	if c, ok := ColumnOf(n); ok {
+		return q.Lazy[c]
+	}
+	return nil
+}
+
+// Expand returns a bound expression with the inputs as they were written. by replaces its other columns.
+func (q *Query) Expand(n expr.Node, by func(Column) expr.Node) expr.Node {
+	return expr.Replace(n, func(n expr.Node) expr.Node {
+		c, ok := ColumnOf(n)
+		if !ok {
+			return nil
+		}
+		for _, in := range q.Inputs {
+			switch {
+			case in.Column != c:
+			case in.Call != nil:
+				return *in.Call
+			case in.Value != nil:
+				return q.Expand(in.Value.Node, by)
+			default:
+				return expr.Param{Number: in.Param}
+			}
+		}
+		return by(c)
+	})
+}
+
+// FindUsed sets Used. It is the last step of binding.
+func (q *Query) FindUsed() {
+	for _, o := range q.Outputs {
+		q.use(o.Column)
+	}
+	q.useNode(q.Root)
+}
+
+func (q *Query) use(c Column) {
+	if q.Used.Has(c) {
+		return
+	}
+	q.Used = q.Used.With(c)
+	l := q.Lazy[c]
+	if l == nil {
+		return
+	}
+	q.useScalars(l.Fields)
+	if l.Rows != nil && l.Kind != Exists {
+		q.use(l.Value)
+	}
+	if l.Rows != nil {
+		q.useNode(l.Rows)
+	}
+}
+
+func (q *Query) useScalars(all []*Scalar) {
+	for _, s := range all {
+		for _, c := range s.Columns() {
+			q.use(Column(c))
+		}
+	}
+}
+
+// useNode visits the readers of a column before its definition.
+func (q *Query) useNode(n *Node) {
+	if p, ok := n.Op.(*Project); !ok || q.Used.Has(p.Column) {
+		u := n.Op.uses()
+		q.useScalars(u.scalars)
+		for _, c := range u.columns {
+			q.use(c)
+		}
+	}
+	for _, in := range slices.Backward(n.Inputs) {
+		q.useNode(in)
+	}
 }

@@ -14,7 +14,10 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/read"
@@ -219,4 +222,18 @@ func (c *changer) finish(ctx context.Context, w *writing) error {
 		}
 	}
 	return w.end(ctx)
+}
+
+// recordSearch records how UPDATE or DELETE has found its rows.
+func recordSearch(u *call.Usage, path *access.Path, where *predicate.Rows, rows int64) {
+	switch {
+	case u == nil:
+	case path.Index != nil:
+		u.Read("index", rows)
+	case path.Limited():
+		u.Read("range", rows)
+	default:
+		u.Read("scan", rows)
+		u.MissingIndex = exec.IndexFor(where)
+	}
 }

@@ -3,6 +3,7 @@ package pgeval
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -130,3 +131,12 @@ precision primary real references returning right row select session_user setof 
 some substring symmetric table tablesample then time timestamp to trailing treat trim true union
 unique user using values varchar variadic verbose when where window with xmlattributes xmlconcat
 xmlelement xmlexists xmlforest xmlnamespaces xmlparse xmlpi xmlroot xmlserialize xmltable`)
+
+// quoteIdent returns a name, in quotes if PostgreSQL requires them.
+func quoteIdent(name string) string {
+	_, keyword := slices.BinarySearch(quotedKeywords, name)
+	if !keyword && name != "" && name[0] > '9' && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz_"+decimalDigits) == "" {
+		return name
+	}
+	return sqlquote.Ident(name)
+}
