@@ -102,11 +102,8 @@ func numericArithmetic(c *operand.Builder, op string, a, b operand.Operand, k da
 	if x, ok := nullArgument(t, a, b); ok {
 		return x, nil
 	}
-	a, err := c.CastTo(a, t)
+	a, b, err := castPair(c, a, b, t, t)
 	if err != nil {
-		return operand.Operand{}, err
-	}
-	if b, err = c.CastTo(b, t); err != nil {
 		return operand.Operand{}, err
 	}
 	switch {
@@ -225,11 +222,8 @@ func dateArithmetic(c *operand.Builder, op string, a, b operand.Operand, s typin
 	if x, ok := nullArgument(t, a, b); ok {
 		return x, nil
 	}
-	a, err := c.CastTo(a, datum.TypeOfKind(s.A))
+	a, b, err := castPair(c, a, b, datum.TypeOfKind(s.A), datum.TypeOfKind(s.B))
 	if err != nil {
-		return operand.Operand{}, err
-	}
-	if b, err = c.CastTo(b, datum.TypeOfKind(s.B)); err != nil {
 		return operand.Operand{}, err
 	}
 	if s.A == datum.Integer {

@@ -51,12 +51,7 @@ func align(c *operand.Builder, a, b operand.Operand, equality bool) (operand.Ope
 		return a, b, problem.New(problem.TypeMismatch, "cannot compare %s with %s", a.Type.Declared(), b.Type.Declared()).
 			WithHint("add an explicit cast")
 	}
-	x, err := c.CastTo(a, t)
-	if err != nil {
-		return a, b, err
-	}
-	y, err := c.CastTo(b, t)
-	return x, y, err
+	return castPair(c, a, b, t, t)
 }
 
 func buildCompare(c *operand.Builder, m Comparison, a, b operand.Operand) (operand.Operand, error) {

@@ -26,11 +26,8 @@ func buildConcat(c *operand.Builder, a, b operand.Operand) (operand.Operand, err
 	if x, ok := nullArgument(datum.Type{}, a, b); ok {
 		return x, nil
 	}
-	a, err := c.CastTo(a, t)
+	a, b, err := castPair(c, a, b, t, t)
 	if err != nil {
-		return operand.Operand{}, err
-	}
-	if b, err = c.CastTo(b, t); err != nil {
 		return operand.Operand{}, err
 	}
 	return operand.Strict2(a, b, t, func(x, y datum.Value) (datum.Value, error) {
@@ -55,11 +52,8 @@ func concatLists(c *operand.Builder, a, b operand.Operand) (operand.Operand, err
 			WithHint("add an explicit cast")
 	}
 	t := datum.ListType(elem)
-	a, err := c.CastTo(a, t)
+	a, b, err := castPair(c, a, b, t, t)
 	if err != nil {
-		return operand.Operand{}, err
-	}
-	if b, err = c.CastTo(b, t); err != nil {
 		return operand.Operand{}, err
 	}
 	return operand.Strict2(a, b, t, func(x, y datum.Value) (datum.Value, error) {

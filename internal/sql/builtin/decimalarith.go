@@ -81,11 +81,8 @@ func decimalProduct(c *operand.Builder, a, b operand.Operand, at, bt datum.Type)
 	if t.Precision > numeric.MaxPrecision {
 		t.Precision, checked = numeric.MaxPrecision, true
 	}
-	a, err := c.CastTo(a, factorType(a.Type, at, t))
+	a, b, err := castPair(c, a, b, factorType(a.Type, at, t), factorType(b.Type, bt, t))
 	if err != nil {
-		return operand.Operand{}, err
-	}
-	if b, err = c.CastTo(b, factorType(b.Type, bt, t)); err != nil {
 		return operand.Operand{}, err
 	}
 	return operand.Strict2(a, b, t, func(x, y datum.Value) (datum.Value, error) {

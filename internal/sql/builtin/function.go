@@ -149,24 +149,26 @@ func parameters(c *operand.Builder, name string, xs []operand.Operand, kinds ...
 	return nil
 }
 
+// castPair casts a and then b implicitly.
+func castPair(c *operand.Builder, a, b operand.Operand, aType, bType datum.Type) (x, y operand.Operand, err error) {
+	if x, err = c.CastTo(a, aType); err != nil {
+		return a, b, err
+	}
+	y, err = c.CastTo(b, bType)
+	return x, y, err
+}
+
 // unaryKind chooses among the overloads of a function with one parameter. It returns the kind of
 // the parameter.
 func unaryKind(x operand.Operand, kinds []datum.Kind) (datum.Kind, bool) {
 	var buf [40]typing.Signature
 	overloads := buf[:0]
 	for _, k := range kinds {
-		overloads = append(overloads, typing.Signature{A: k, B: datum.Null})
+		// The second parameter is a placeholder whose cast costs nothing.
+		overloads = append(overloads, typing.Signature{A: k, B: datum.TinyInt})
 	}
-	s, ok := typing.ChooseOverload(x.Static(), typing.Static{Type: datum.TypeOfKind(datum.TinyInt)}, withAnySecond(overloads))
+	s, ok := typing.ChooseOverload(x.Static(), typing.Static{Type: datum.TypeOfKind(datum.TinyInt)}, overloads)
 	return s.A, ok
-}
-
-// withAnySecond gives each overload a second parameter whose cast costs nothing.
-func withAnySecond(overloads []typing.Signature) []typing.Signature {
-	for i := range overloads {
-		overloads[i].B = datum.TinyInt
-	}
-	return overloads
 }
 
 // strict binds a function with one to three parameters of the given kinds. The result is NULL if an

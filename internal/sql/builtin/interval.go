@@ -33,11 +33,8 @@ func intervalArithmetic(c *operand.Builder, op string, a, b operand.Operand, s t
 	if null, ok := nullArgument(t, a, b); ok {
 		return null, nil
 	}
-	a, err := c.CastTo(a, datum.TypeOfKind(s.A))
+	a, b, err := castPair(c, a, b, datum.TypeOfKind(s.A), datum.TypeOfKind(datum.Interval))
 	if err != nil {
-		return operand.Operand{}, err
-	}
-	if b, err = c.CastTo(b, datum.TypeOfKind(datum.Interval)); err != nil {
 		return operand.Operand{}, err
 	}
 	fixedMonths, fixedDays, fixedMicros := b.Value.IntervalParts()

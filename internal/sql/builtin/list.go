@@ -70,11 +70,7 @@ func listContains(c *operand.Builder, name string, xs []operand.Operand) (operan
 	if !ok || textAmongOthers(*xs[0].Type.Elem, xs[1].Static()) {
 		return operand.Operand{}, problem.New(problem.TypeMismatch, "a %s has no elements of %s", xs[0].Type, xs[1].Type)
 	}
-	list, err := c.CastTo(xs[0], datum.ListType(elem))
-	if err != nil {
-		return operand.Operand{}, err
-	}
-	x, err := c.CastTo(xs[1], elem)
+	list, x, err := castPair(c, xs[0], xs[1], datum.ListType(elem), elem)
 	if err != nil {
 		return operand.Operand{}, err
 	}

@@ -90,10 +90,7 @@ func BinaryOperator(c *operand.Builder, op string, a, b operand.Operand) (operan
 }
 
 func logic(c *operand.Builder, op string, a, b operand.Operand) (operand.Operand, error) {
-	a, err := c.CastTo(a, datum.TypeOfKind(datum.Bool))
-	if err == nil {
-		b, err = c.CastTo(b, datum.TypeOfKind(datum.Bool))
-	}
+	a, b, err := castPair(c, a, b, datum.TypeOfKind(datum.Bool), datum.TypeOfKind(datum.Bool))
 	if err != nil {
 		return operand.Operand{}, err
 	}

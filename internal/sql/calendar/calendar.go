@@ -36,7 +36,7 @@ func DateOf(days int64) (year int64, month, day int) {
 	return year, month, day
 }
 
-// DaysOf is the inverse of dateOf.
+// DaysOf is the inverse of DateOf.
 func DaysOf(year int64, month, day int) int64 {
 	if month <= 2 {
 		year--

@@ -3,7 +3,7 @@ package calendar
 import "kalamlog.dev/kalam/internal/format/ascii"
 
 // parseInstant reads a timestamp as programs write it: 2026-01-02T03:04:05, maybe with up to six
-// digits of a second and a Z. It gives what parseTimestamp gives, in less time. ok is false for
+// digits of a second and a Z. It has the result of ParseTimestamp, but is faster. ok is false for
 // everything else.
 func parseInstant(s string) (us int64, ok bool) {
 	const seconds = len("2026-01-02T03:04:05")

@@ -113,13 +113,13 @@ func CheckCastable(from, to Type) error {
 	return nil
 }
 
-// TryCast is castMode, but returns NULL for an invalid value, also for elements of lists.
+// TryCast is CastWith, but returns NULL for an invalid value, also for elements of lists.
 func TryCast(v Value, from, to Type, how CastOptions) (Value, error) {
 	how.try = true
 	return castElement(v, from, to, how)
 }
 
-// CastWith is cast with options.
+// CastWith is CastTyped with options.
 func CastWith(v Value, from, to Type, how CastOptions) (Value, error) {
 	if to.Enum != nil && v.kind == Text {
 		return to.Enum.check(v)

@@ -61,7 +61,7 @@ func ParseScalar(s string, to Type, strict bool) (Value, bool) {
 	case UUID:
 		hi, lo, ok := parseUUID(s)
 		return Value{kind: UUID, hi: hi, lo: lo}, ok
-	case Null, Text, JSON, List: // castMode knows other ways
+	case Null, Text, JSON, List: // CastWith handles these
 	default: // no value has such a kind
 	}
 	if !ok {

@@ -19,7 +19,7 @@ import (
 //   - A float becomes the DECIMAL that its digits spell: 0.575 rounds to 0.58, although the nearest
 //     DOUBLE is slightly less than 0.575.
 //
-// Expressions that earlier releases have stored keep DuckDB's casts (stored.go).
+// Expressions that earlier releases have stored keep DuckDB's casts (expr/stored.go).
 
 // Convert is CastValue with the casts of this file. A number in JSONB keeps its scale.
 func Convert(v Value, t Type) (Value, error) {

@@ -151,8 +151,8 @@ func CheckTextSize(n int) error {
 	return nil
 }
 
-// ByteOffset returns the byte at which the n-th character of s begins. n must be at most the number of
-// characters.
+// ByteOffset returns the byte at which the n-th character of s begins. If s has too few
+// characters, it returns len(s).
 func ByteOffset(s string, n int64) int {
 	if n <= 0 {
 		return 0

@@ -8,14 +8,14 @@ import (
 
 // Replicas apply stored expressions again, so these keep their meaning. Those that were stored
 // before Compile refused dates such as '1/2/24' still read them as days in the year 1, and those
-// from before owncast.go still use DuckDB's casts. A new expression whose result depends on one of
+// older than datum/owncast.go use DuckDB's casts. A new expression whose result depends on one of
 // these rules is stored within a call that says so.
 
 // The names of the calls that ToStore makes. No function has these names.
 const (
 	asCompiled     = "\x00compiled" // refuses such dates
-	withOwnCasts   = "\x00casts"    // refuses them and sqrt(-1), and uses the casts of owncast.go
-	withExactCasts = "\x00exact"    // uses the rules of exactcast.go; it may enclose one of the others
+	withOwnCasts   = "\x00casts"    // refuses them and sqrt(-1), and uses the casts of datum/owncast.go
+	withExactCasts = "\x00exact"    // uses the rules of datum/exactcast.go; it may enclose one of the others
 )
 
 // ToStore returns n, of which p was compiled, as it is to be stored: CompileStored makes a program

@@ -165,7 +165,7 @@ func Delete(doc string, what datum.Value) (datum.Value, error) {
 	return datum.ParseJSONB(jsonscan.ContainerOf(doc[0], slices.DeleteFunc(jsonscan.MembersOf(doc), func(m jsonscan.Member) bool { return listed[keyIn(m, doc)] })))
 }
 
-// Edit changes the value at a path. The zero jsonbEdit deletes it.
+// Edit changes the value at a path. The zero Edit deletes it.
 type Edit struct {
 	Value                 string
 	Create, Insert, After bool
@@ -244,7 +244,7 @@ func StripNulls(doc string) string {
 	return jsonscan.ContainerOf(doc[0], members)
 }
 
-// AppendPretty stops once the text exceeds maxTextSize.
+// AppendPretty stops once the text exceeds the size limit.
 func AppendPretty(dst []byte, doc, newline string) []byte {
 	if !jsonscan.IsContainer(doc) {
 		return append(dst, doc...)

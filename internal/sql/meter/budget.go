@@ -23,7 +23,7 @@ func AllowanceOf(steps int64) Allowance {
 	return Allowance{Steps: steps, MaxSteps: 32 * steps, Bytes: 32 << 20}
 }
 
-// The allowance of a row. Like the prices in price.go, these numbers decide what log entries do.
+// The allowance of a row. Like the prices of functions, these numbers decide what log entries do.
 const (
 	StepsPerRow  = 4096
 	stepsPerByte = 256 // for each byte of input

@@ -26,8 +26,8 @@ func appendUint(dst []byte, n uint64) []byte {
 	return binary.LittleEndian.AppendUint64(dst, (digits|asciiZeros)>>(8*leading))[:len(dst)+8-leading]
 }
 
-// AppendMicros appends the digits behind the point of so many millionths, which are not 0, without
-// zeros at their end.
+// AppendMicros appends the fractional digits of n millionths, without trailing zeros. n must not
+// be 0.
 func AppendMicros(dst []byte, n int64) []byte {
 	digits := eightDigits(uint64(n) * 100)
 	return binary.LittleEndian.AppendUint64(dst, digits|asciiZeros)[:len(dst)+8-bits.LeadingZeros64(digits)/8]

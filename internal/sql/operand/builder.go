@@ -20,8 +20,8 @@ type Builder struct {
 	Columns    []int // indexes of the fields that were used so far
 	Stored     bool  // see CompileStored
 	Local      bool  // see CompileLocal
-	PlainCasts bool  // DuckDB's casts, not those of owncast.go
-	Inexact    bool  // without the rules of exactcast.go
+	PlainCasts bool  // DuckDB's casts, not those of datum/owncast.go
+	Inexact    bool  // without the rules of datum/exactcast.go
 
 	Fixed   datum.Cost // of each evaluation, whatever the row: for its nodes and constants
 	Passed  int        // number of computed texts and lists that operators get
@@ -245,8 +245,8 @@ func (c *Builder) chargedCast(x Operand, to datum.Type) Operand {
 // Marks records the rules that an expression depends on.
 type Marks struct {
 	Dates bool // it casts texts of rows to dates or timestamps
-	Casts bool // it has a cast of owncast.go, or sqrt
-	Exact bool // it depends on the rules of exactcast.go
+	Casts bool // it has a cast of datum/owncast.go, or sqrt
+	Exact bool // it depends on the rules of datum/exactcast.go
 	Truth bool // it is a filter that takes a number or a text as a condition
 	Rich  int  // see UsesRichTypes
 

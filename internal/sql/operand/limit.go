@@ -73,7 +73,7 @@ func (l *Limit) OverIntegers() *Limit {
 	return &out
 }
 
-// wholeValues is overIntegers for a limit with Values: no integer equals 5.5.
+// wholeValues is OverIntegers for a limit with Values: no integer equals 5.5.
 func (l *Limit) wholeValues() *Limit {
 	out := &Limit{Column: l.Column}
 	for _, v := range l.Values {

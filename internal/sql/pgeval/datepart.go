@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 func datePartFunctions() []builtin.Extension {
@@ -151,9 +152,9 @@ func calendarField(unit string, t time.Time) (_ int64, ok bool) {
 	case "month", "quarter":
 		return int64(t.Month()-1)/unitMonths[unit] + 1, true
 	case "year", "century", "millennium":
-		return withoutZero(floorDivide(int64(t.Year()-1), unitMonths[unit]/12) + 1), true
+		return withoutZero(numeric.FloorDiv(int64(t.Year()-1), unitMonths[unit]/12) + 1), true
 	case "decade":
-		return floorDivide(int64(t.Year()), 10), true
+		return numeric.FloorDiv(int64(t.Year()), 10), true
 	case "week", "isoyear":
 		year, week := t.ISOWeek()
 		return withoutZero(int64(choose(unit == "week", week, year))), true
@@ -175,7 +176,7 @@ func truncateTime(_ *meter.Budget, zone *time.Location, v []datum.Value) (datum.
 		return timeValue(datum.TimestampTZ, addMicros(t, -clockOf(t)%unitMicros[unit]))
 	case months != 0:
 		origin := choose(months > unitMonths["decade"], 1, 0)
-		year, month, day = origin, time.Month(floorDivide(int64(12*(year-origin)+int(month)-1), months)*months+1), 1
+		year, month, day = origin, time.Month(numeric.FloorDiv(int64(12*(year-origin)+int(month)-1), months)*months+1), 1
 	case unit == "week":
 		day -= int(t.Weekday()+6) % 7
 	case unit != "day":

@@ -73,12 +73,7 @@ func offsetAfter(v datum.Value, n int64) int {
 	if v.Kind() == datum.Blob || n >= int64(len(s)) {
 		return int(max(min(n, int64(len(s))), 0))
 	}
-	for at := range s {
-		if n--; n < 0 {
-			return at
-		}
-	}
-	return len(s)
+	return datum.ByteOffset(s, n)
 }
 
 var errNegativeLength = invalid("22011", "negative substring length not allowed")

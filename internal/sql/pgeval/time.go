@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
 // A function of TIMESTAMPTZ also serves TIMESTAMP, which it reads as UTC.
@@ -114,7 +115,7 @@ func dateBin(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	case stride <= 0 || max(s.days, -s.days) > lastTimestampDay:
 		return datum.Value{}, invalid("22008", "stride must be greater than zero and within range")
 	}
-	return timeValue(datum.TimestampTZ, addMicros(time.UnixMicro(v[1].Int()), floorDivide(distance, stride)*stride-distance))
+	return timeValue(datum.TimestampTZ, addMicros(time.UnixMicro(v[1].Int()), numeric.FloorDiv(distance, stride)*stride-distance))
 }
 
 func fromEpoch(_ *meter.Budget, v []datum.Value) (datum.Value, error) {

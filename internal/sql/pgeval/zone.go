@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/calendar"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
@@ -101,9 +102,7 @@ func midnight(year int, month time.Month, day int) time.Time {
 
 func daysIn(year int, month time.Month) int { return midnight(year, month+1, 0).Day() }
 
-func floorDivide(a, b int64) int64 { return a/b - choose[int64](a%b < 0, 1, 0) }
-
-func dayOf(t time.Time) int64 { return floorDivide(wallClock(t).Unix(), secondsPerDay) }
+func dayOf(t time.Time) int64 { return numeric.FloorDiv(wallClock(t).Unix(), secondsPerDay) }
 
 func clockOf(t time.Time) int64 {
 	hour, minute, second := t.Clock()

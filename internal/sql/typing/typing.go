@@ -24,7 +24,7 @@ const (
 type Static struct {
 	datum.Type
 	Literal LiteralClass
-	Value   numeric.Int128 // the value of an intLit
+	Value   numeric.Int128 // the value of an IntLiteral
 }
 
 // targetCost returns the cost of an implicit cast to a kind. The kind with the lowest cost is
@@ -196,7 +196,7 @@ func maxOfUnequal(a, b Static, force bool) (datum.Type, bool) {
 	return datum.Type{}, false
 }
 
-// literalCost is implicitCost, but returns -1 if to is a literal that adapts itself, because
+// literalCost is ImplicitCost, but returns -1 if to is a literal that adapts itself, because
 // nothing is cast to the type of such a literal.
 func literalCost(from, to Static) int {
 	if to.Literal != NoLiteral {
@@ -294,7 +294,7 @@ func ChooseOverload(a, b Static, overloads []Signature) (Signature, bool) {
 	return best, lowest < math.MaxInt && ties == 0
 }
 
-// commonEnum is maxType for two operands of which at least one is an enum.
+// commonEnum is Common for two operands of which at least one is an enum.
 func commonEnum(a, b Static) (datum.Type, bool) {
 	if a.Enum == nil {
 		a, b = b, a
