@@ -73,7 +73,7 @@ func exactLiteral(whole, frac string, point bool) (Value, bool) {
 	return v, true
 }
 
-// Shown returns v as the reply to a query has it; see CompileOutput.
+// Shown returns v as the reply to a query has it; see expr.CompileOutputWithin.
 func Shown(v Value) Value {
 	if v.kind == HugeInt {
 		return shownHuge(v.Unscaled())

@@ -47,15 +47,10 @@ func Compile(n Node, fields []datum.Field) (*Program, error) {
 	return CompileWithin(meter.DefaultBudget(), n, fields)
 }
 
-// CompileOutput is Compile for a column of a reply. An integer beyond BIGINT keeps the type
+// CompileOutputWithin is CompileWithin for a column of a reply. An integer beyond BIGINT stays a
 // HUGEINT, where Compile makes a DECIMAL of it. As in the reply of a SELECT, the values of this
 // type are of kind BigInt if they fit, else of kind Decimal without digits after the point, else
 // text.
-func CompileOutput(n Node, fields []datum.Field) (*Program, error) {
-	return CompileOutputWithin(meter.DefaultBudget(), n, fields)
-}
-
-// CompileOutputWithin is CompileOutput, but charges b.
 func CompileOutputWithin(b *meter.Budget, n Node, fields []datum.Field) (*Program, error) {
 	c := compiler{Builder: operand.Builder{Fields: fields, Budget: b}}
 	x, err := c.bind(n)
@@ -89,9 +84,6 @@ func CompileFilterWithin(b *meter.Budget, n Node, fields []datum.Field) (*Progra
 func CompileStoredWithin(b *meter.Budget, n Node, fields []datum.Field) (*Program, error) {
 	return (&compiler{Builder: operand.Builder{Fields: fields, Stored: true, PlainCasts: true, Inexact: true, Budget: b}}).compile(n, false)
 }
-
-// constantWithin is Constant, but charges b.
-func constantWithin(b *meter.Budget, n Node) (datum.Value, error) { return evalConstant(b, n, false) }
 
 // CompileLocal is Compile for an expression that only this node evaluates.
 func CompileLocal(n Node, fields []datum.Field) (*Program, error) {
@@ -159,5 +151,5 @@ func Constant(n Node) (datum.Value, error) {
 	if l, ok := n.(Literal); ok {
 		return l.Value, nil
 	}
-	return constantWithin(meter.DefaultBudget(), n)
+	return evalConstant(meter.DefaultBudget(), n, false)
 }
