@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
 // AnyVersion is the expected version that appends at the end of a stream.
@@ -108,7 +110,7 @@ func isNumber(value json.RawMessage) bool {
 // streamParam returns the expression for a stream that is given as $1.
 func (t *EventTable) streamParam(ctx context.Context, stream any, options []Option) (string, error) {
 	if t.binary.Load() == nil {
-		sql := fmt.Sprintf("SELECT %s FROM %s LIMIT 0", quote(t.StreamColumn), quoteTable(t.table.name))
+		sql := fmt.Sprintf("SELECT %s FROM %s LIMIT 0", sqlquote.Ident(t.StreamColumn), quoteTable(t.table.name))
 		results, err := t.table.client.Exec(ctx, sql, options...)
 		if err != nil {
 			return "", err
@@ -137,11 +139,11 @@ func (t *EventTable) Read(ctx context.Context, stream any, r Range, options ...O
 	if err != nil {
 		return func(yield func(arrow.RecordBatch, error) bool) { yield(nil, err) }
 	}
-	version, comparison, order := quote(t.VersionColumn), ">=", "ASC"
+	version, comparison, order := sqlquote.Ident(t.VersionColumn), ">=", "ASC"
 	if r.Backward {
 		comparison, order = "<=", "DESC"
 	}
-	sql := fmt.Sprintf("SELECT * FROM %s WHERE %s = %s", quoteTable(t.table.name), quote(t.StreamColumn), key)
+	sql := fmt.Sprintf("SELECT * FROM %s WHERE %s = %s", quoteTable(t.table.name), sqlquote.Ident(t.StreamColumn), key)
 	if r.From != nil {
 		sql += fmt.Sprintf(" AND %s %s $2", version, comparison)
 	}
@@ -152,6 +154,4 @@ func (t *EventTable) Read(ctx context.Context, stream any, r Range, options ...O
 	return t.table.client.Query(ctx, sql, append(slices.Clip(options), Params(streamValue(stream), r.From, r.Limit))...)
 }
 
-func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-
-func quoteTable(name string) string { return strings.Replace(quote(name), ".", `"."`, 1) }
+func quoteTable(name string) string { return strings.Replace(sqlquote.Ident(name), ".", `"."`, 1) }

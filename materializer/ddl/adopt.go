@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -173,7 +174,7 @@ func (a *Adoption) removeOutdatedPolicies(before *catalog.Catalog, copies []cata
 		}
 	}
 	for i := 0; i < len(changed); i++ { // closing a table changes the subqueries that read it
-		name := strings.ToLower(strings.ReplaceAll(changed[i].Name, `"`, `""`))
+		name := strings.ToLower(sqlquote.Escape(changed[i].Name))
 		word := regexp.MustCompile(`(?s)\bfrom\b(.*\W)?` + regexp.QuoteMeta(name) + `(\W|$)`)
 		mayRead := func(p *rights.Policy) bool { return word.MatchString(strings.ToLower(p.Using + " " + p.Check)) }
 		for _, t := range before.AllTables() {
@@ -223,11 +224,7 @@ func policyClauses(p *rights.Policy) string {
 	if p.For&(p.For-1) != 0 {
 		command = "ALL"
 	}
-	roles := make([]string, len(p.To))
-	for i, role := range p.To {
-		roles[i] = `"` + strings.ReplaceAll(role, `"`, `""`) + `"`
-	}
-	text := "AS " + kind + " FOR " + command + " TO " + cmp.Or(strings.Join(roles, ", "), "public")
+	text := "AS " + kind + " FOR " + command + " TO " + cmp.Or(sqlquote.Idents(p.To), "public")
 	if p.Using != "" {
 		text += " USING (" + p.Using + ")"
 	}

@@ -146,6 +146,7 @@ func startWith(t *testing.T, settings []setting) *served {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "kalam.toml")
 	values := map[string]string{"server.data": strconv.Quote(filepath.Join(dir, "data")), "server.http": `"127.0.0.1:0"`, "server.kafka": `""`, "server.postgres": `""`}
+	values["s3.metadata_lookup"] = "false"
 	values["storage.small_table_rows"] = "0" // scans check the data files
 	for _, c := range settings {
 		values[c.name] = c.value

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -128,7 +129,7 @@ func (s *Service) revoke(ctx context.Context, a entry) error {
 	}
 	for _, o := range operations {
 		if o.operation == a.operation {
-			return s.o.SQL(ctx, "REVOKE "+o.revoke+" ON "+on+" FROM "+identifier(role))
+			return s.o.SQL(ctx, "REVOKE "+o.revoke+" ON "+on+" FROM "+sqlquote.Ident(role))
 		}
 	}
 	return problem.New(problem.Unsupported, "%s owns this and has all privileges", role).WithHint("ALTER TABLE or ALTER SCHEMA ... OWNER TO gives it to another role")
@@ -137,12 +138,12 @@ func (s *Service) revoke(ctx context.Context, a entry) error {
 // objectOf names for GRANT and REVOKE what an entry is about.
 func (s *Service) objectOf(a entry) string {
 	if schema, ok := schemaOf(a); ok {
-		return "SCHEMA " + identifier(schema)
+		return "SCHEMA " + sqlquote.Ident(schema)
 	}
 	if t := s.o.Topics.Current().ByName(a.name); t != nil {
-		return identifier(t.Table.Namespace) + "." + identifier(t.Table.Name)
+		return sqlquote.Ident(t.Table.Namespace) + "." + sqlquote.Ident(t.Table.Name)
 	}
-	return identifier(a.name) // which the statement does not find
+	return sqlquote.Ident(a.name) // which the statement does not find
 }
 
 // grant grants the privilege that corresponds to a, or fails if there is none.
@@ -178,7 +179,7 @@ func (s *Service) grant(ctx context.Context, a entry) error {
 	}
 	for _, o := range operations {
 		if o.operation == a.operation {
-			return s.o.SQL(ctx, "GRANT "+o.grant+" ON "+s.objectOf(a)+" TO "+identifier(role))
+			return s.o.SQL(ctx, "GRANT "+o.grant+" ON "+s.objectOf(a)+" TO "+sqlquote.Ident(role))
 		}
 	}
 	return problem.New(problem.Unsupported, "only the owner of a topic may alter and delete it").
@@ -198,7 +199,7 @@ func (s *Service) grantable(ctx context.Context, a entry) (rights.Object, error)
 	if schema, ok := schemaOf(a); ok {
 		err := s.o.Materializer.Catalog().CheckNamespace(schema)
 		if err != nil && schema == catalog.TopicNamespace { // rights are often given before there are topics
-			err = s.o.SQL(ctx, "CREATE SCHEMA IF NOT EXISTS "+identifier(schema))
+			err = s.o.SQL(ctx, "CREATE SCHEMA IF NOT EXISTS "+sqlquote.Ident(schema))
 		}
 		return rights.Object{Schema: schema}, err
 	}

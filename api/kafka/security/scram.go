@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -187,5 +188,5 @@ func (s *Service) alterSCRAM(ctx context.Context, c *scramChange) (errcode.Code,
 	if !s.o.Materializer.Catalog().Rights().Exists(c.user) {
 		statement = "CREATE USER "
 	}
-	return s.refusalOfStatement(s.o.SQL(ctx, statement+identifier(c.user)+" PASSWORD "+password))
+	return s.refusalOfStatement(s.o.SQL(ctx, statement+sqlquote.Ident(c.user)+" PASSWORD "+password))
 }

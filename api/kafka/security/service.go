@@ -6,7 +6,6 @@ package security
 import (
 	"context"
 	"log/slog"
-	"strings"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/node"
@@ -50,9 +49,6 @@ type Service struct{ o Options }
 
 // New returns a Service.
 func New(o Options) *Service { return &Service{o} }
-
-// identifier writes a name for a statement.
-func identifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // refusalOfStatement returns the protocol's error for one of a statement, with what to do about it.
 func (s *Service) refusalOfStatement(err error) (errcode.Code, *string) {

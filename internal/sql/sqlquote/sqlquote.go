@@ -5,7 +5,10 @@ package sqlquote
 import "strings"
 
 // Ident returns name as a quoted identifier.
-func Ident(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+func Ident(name string) string { return `"` + Escape(name) + `"` }
+
+// Escape is Ident without the enclosing quotes.
+func Escape(name string) string { return strings.ReplaceAll(name, `"`, `""`) }
 
 // Idents returns a comma-separated list of quoted identifiers.
 func Idents(names []string) string {
@@ -37,5 +40,5 @@ func Unquote(text string) string {
 	return strings.ReplaceAll(text[1:last], quote+quote, quote)
 }
 
-// Unescape is Unquote for an identifier without its enclosing quotes.
+// Unescape reverses Escape.
 func Unescape(text string) string { return strings.ReplaceAll(text, `""`, `"`) }

@@ -35,11 +35,12 @@ var floors = [][]string{
 // Outside programs use these packages, directly or through link, so they may import only the listed
 // packages of this module.
 var forOthers = map[string][]string{
-	"api/wire":          nil,
-	"link":              {"api/wire", "internal/net/http1", "internal/net/mux"},
-	"internal/net/mux":  {"internal/net/cork", "internal/net/http1"},
-	"internal/net/cork": nil,
-	"flusher/shard":     {"internal/problem"},
+	"api/wire":              nil,
+	"link":                  {"api/wire", "internal/net/http1", "internal/net/mux", "internal/sql/sqlquote"},
+	"internal/sql/sqlquote": nil,
+	"internal/net/mux":      {"internal/net/cork", "internal/net/http1"},
+	"internal/net/cork":     nil,
+	"flusher/shard":         {"internal/problem"},
 }
 
 // Commands, test programs and benchmarks are such programs themselves: they may use the client.
