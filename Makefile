@@ -117,7 +117,7 @@ format: $(LINT) ## format all Go files
 .PHONY: bench
 bench: build data s3 sysbench $(JUDGES) ## run the benchmarks in docs/internals/benchmarks.md; takes minutes
 	$(GO) run ./bench -binary $(BIN) -dataset $(DATA)/package/data
-	$(GO) test -run '^$$' -bench 'Filters|FanOut|Recompile' ./subscribe
+	$(GO) test -run '^$$' -bench 'Filters|FanOut|Recompile' ./subscribe ./subscribe/feed
 
 # SHORT=1 runs fewer faults, in about five minutes. ONLY=kill-leader,... selects faults. SEED=
 # reproduces the random choices of a run. NODES=1 runs one server. GROUPS=3 distributes the tables

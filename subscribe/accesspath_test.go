@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // index creates an index on columns, or on one expression, of an empty table.
@@ -49,7 +50,7 @@ func (r *rig) rowsRead() int {
 	families, _ := r.metrics.Gather()
 	for _, f := range families {
 		if f.GetName() == "kalam_subscribe_rows_read_total" {
-			return int(f.GetMetric()[0].GetCounter().GetValue()) + int(r.registry.policies.RowsRead())
+			return int(f.GetMetric()[0].GetCounter().GetValue()) + int(r.registry.visibility.Policies.RowsRead())
 		}
 	}
 	r.t.Fatal("the metric is missing")
@@ -67,10 +68,10 @@ func (r *rig) readsAtMost(most int, what string, f func()) {
 }
 
 // rowEventsUntil returns the sorted events with rows, and the last event, which has a given type.
-func rowEventsUntil(t *testing.T, s *Subscription, last EventType) (rows []string, end received) {
+func rowEventsUntil(t *testing.T, s *Subscription, last event.Type) (rows []string, end received) {
 	t.Helper()
 	for _, end = range until(t, s, func(e received) bool { return e.Type == last }) {
-		if end.Type != Subscribed && end.Type != Ready && end.Type != Progress {
+		if end.Type != event.Subscribed && end.Type != event.Ready && end.Type != event.Progress {
 			data, _, _ := strings.Cut(end.Data, `"timestamp"`)
 			rows = append(rows, string(end.Type)+data)
 		}
@@ -140,10 +141,10 @@ func TestQueriesOpenByKeyAndIndex(t *testing.T) {
 		{Request{SQL: "SELECT id FROM t WHERE abs(id#) < 10 AND flag# = 0 OR abs(score#) = 5 OR id# = 5"}, 35},
 	} {
 		scan := Request{SQL: strings.ReplaceAll(c.SQL, "#", " + 0"), LastRows: c.LastRows, Snapshot: true}
-		want, _ := rowEventsUntil(t, r.subscribe(testContext(t), scan), Ready)
+		want, _ := rowEventsUntil(t, r.subscribe(testContext(t), scan), event.Ready)
 		c.SQL, c.Snapshot = strings.ReplaceAll(c.SQL, "#", ""), true
 		r.readsAtMost(c.most, c.SQL, func() {
-			if got, _ := rowEventsUntil(t, r.subscribe(testContext(t), c.Request), Ready); len(got) == 0 || !slices.Equal(got, want) {
+			if got, _ := rowEventsUntil(t, r.subscribe(testContext(t), c.Request), event.Ready); len(got) == 0 || !slices.Equal(got, want) {
 				t.Errorf("%s:\ngot  %v\nwant %v", c.SQL, got, want)
 			}
 		})
@@ -152,6 +153,7 @@ func TestQueriesOpenByKeyAndIndex(t *testing.T) {
 
 func TestTopRowsOfManyPartitions(t *testing.T) {
 	t.Parallel()
+	const firstReserve = 16 // rows that a new result reads beyond its limit
 	r := newRig(t, Options{Progress: time.Hour})
 	table := r.create("t", catalog.Shared, 16, 1, "id BIGINT", "org BIGINT", "n BIGINT")
 	r.index(table, "org", "n")
@@ -163,10 +165,10 @@ func TestTopRowsOfManyPartitions(t *testing.T) {
 		"SELECT max(n#) AS m FROM t WHERE org# = 1":                 firstReserve + 1,
 	} {
 		scan := Request{SQL: strings.ReplaceAll(sql, "#", " + 0"), Snapshot: true}
-		want, _ := rowEventsUntil(t, r.subscribe(testContext(t), scan), Ready)
+		want, _ := rowEventsUntil(t, r.subscribe(testContext(t), scan), event.Ready)
 		r.readsAtMost(most, sql, func() {
 			s := r.subscribe(testContext(t), Request{SQL: strings.ReplaceAll(sql, "#", ""), Snapshot: true})
-			if got, _ := rowEventsUntil(t, s, Ready); len(got) == 0 || !slices.Equal(got, want) {
+			if got, _ := rowEventsUntil(t, s, event.Ready); len(got) == 0 || !slices.Equal(got, want) {
 				t.Errorf("%s:\ngot  %v\nwant %v", sql, got, want)
 			}
 		})
@@ -180,14 +182,14 @@ func TestTopRowsRefillAndResumeInKeyOrder(t *testing.T) {
 	r.putRows(table, 3000, func(i int) []any { return []any{i} })
 	const sql = "SELECT id FROM t ORDER BY id LIMIT 1"
 	s := r.subscribe(testContext(t), Request{SQL: sql, Snapshot: true})
-	_, ready := rowEventsUntil(t, s, Ready)
+	_, ready := rowEventsUntil(t, s, event.Ready)
 	var removals []mutation.Mutation
 	for i := range 200 {
 		removals = append(removals, r.remove(table, i))
 	}
 	r.write(removals...)
 	check := func(s *Subscription) {
-		got := fmt.Sprint(until(t, s, func(e received) bool { return e.Type == Inserted }))
+		got := fmt.Sprint(until(t, s, func(e received) bool { return e.Type == event.Inserted }))
 		if !strings.Contains(got, `{"id":0}`) || !strings.Contains(got, `{"id":200}`) {
 			t.Errorf("got %s, want row 200 to replace row 0", got)
 		}
@@ -206,10 +208,10 @@ func TestExtremesWithUnreadDuplicates(t *testing.T) {
 	r.putRows(table, 3000, func(i int) []any { return []any{i, i / 100} })
 	const sql = "SELECT min(n) AS a, max(n) AS b FROM t"
 	s := r.subscribe(testContext(t), Request{SQL: sql, Snapshot: true})
-	_, ready := rowEventsUntil(t, s, Ready)
+	_, ready := rowEventsUntil(t, s, event.Ready)
 	r.putRows(table, 199, func(i int) []any { return []any{(2901 + i) % 3000, 15} }) // one 29 remains
 	check := func(s *Subscription) {
-		got := fmt.Sprint(until(t, s, func(e received) bool { return e.Type == Updated }))
+		got := fmt.Sprint(until(t, s, func(e received) bool { return e.Type == event.Updated }))
 		if !strings.Contains(got, `"old":{"a":0,"b":29}`) || !strings.Contains(got, `"new":{"a":1,"b":29}`) {
 			t.Errorf("got %s, want only the minimum to change", got)
 		}
@@ -228,11 +230,11 @@ func TestTopRowsWithTruncatedIndexEntries(t *testing.T) {
 		return []any{i, fmt.Sprintf("%s%02d", strings.Repeat("x", catalog.MaxIndexedText), (i+1)%100)}
 	})
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t ORDER BY name LIMIT 1", Snapshot: true})
-	if got, _ := rowEventsUntil(t, s, Ready); !strings.Contains(got[0], `{"id":99}`) {
+	if got, _ := rowEventsUntil(t, s, event.Ready); !strings.Contains(got[0], `{"id":99}`) {
 		t.Errorf("got %v", got)
 	}
 	s = r.subscribe(testContext(t), Request{SQL: "SELECT min(name) FROM t", Snapshot: true})
-	if got, _ := rowEventsUntil(t, s, Ready); !strings.Contains(got[0], `x00"`) {
+	if got, _ := rowEventsUntil(t, s, event.Ready); !strings.Contains(got[0], `x00"`) {
 		t.Errorf("got %v", got)
 	}
 }
@@ -275,7 +277,7 @@ func TestPolicyWithManyParents(t *testing.T) {
 	c.join("ann", "r2")
 	want(all, "late", "insert late")
 
-	at, _ := all.sent()
+	at := all.entry.Sent()
 	c.restart()
 	c.say(4, "r4", "more")
 	want(open(Request{SQL: request.SQL, From: &at}), "more", "ready, insert more")

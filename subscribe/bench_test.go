@@ -4,17 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"runtime"
 	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/subscribe/compiled"
 )
 
 // fill writes n rows of about 100 bytes in batches; another round changes each of them.
@@ -106,124 +104,19 @@ func BenchmarkFanOut(b *testing.B) {
 	}
 }
 
-// filterKinds are filters of which a change matches one, by what they can be found by. Each is
-// given a number.
-var filterKinds = []struct {
-	name, where string
-	params      func(i int) []datum.Value
-	any         bool
-}{
-	{name: "equality", where: "a = $1", params: func(i int) []datum.Value { return []datum.Value{bigint(i)} }},
-	{name: "equality-any", where: "a = $1", params: func(i int) []datum.Value { return []datum.Value{bigint(i)} }, any: true},
-	{name: "in", where: "a IN ($1, $2)", params: func(i int) []datum.Value { return []datum.Value{bigint(i), bigint(-i - 1)} }},
-	{name: "range", where: "a BETWEEN $1 AND $2", params: func(i int) []datum.Value { return []datum.Value{bigint(i), bigint(i)} }},
-	{name: "prefix", where: "b LIKE $1", params: func(i int) []datum.Value { return []datum.Value{datum.TextOf(device(i) + "%")} }},
-	{name: "contains", where: "b LIKE $1", params: func(i int) []datum.Value { return []datum.Value{datum.TextOf("%" + device(i) + "%")} }},
-}
-
-func bigint(i int) datum.Value { return datum.IntOf(datum.BigInt, int64(i)) }
-
-func device(i int) string { return fmt.Sprintf("device-%07d/", i) }
-
-// BenchmarkFilters is what a feed does for a change that concerns one of n queries, all of them
-// different: decode, find, evaluate, encode, hand over. The log and the waking of a subscriber are
-// left out. The changes concern the same 100 queries, however many there are beside them; with
-// "any" they concern all of them, and meet them outside of the processor's caches.
-func BenchmarkFilters(b *testing.B) {
-	for _, kind := range filterKinds {
-		for _, n := range []int{100, 10_000, 100_000} {
-			b.Run(kind.name+"/"+strconv.Itoa(n), func(b *testing.B) {
-				r := newRig(b, Options{Progress: time.Hour})
-				table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
-				seats := make([]*receiver, n)
-				for i := range seats {
-					seats[i] = r.attach(b, table, Request{SQL: "SELECT id, a, b, c FROM t WHERE " + kind.where, Params: kind.params(i)})
-				}
-				among := 100
-				if kind.any {
-					among = n
-				}
-				records, concerned := r.changesFor(b, table, among)
-				f := seats[0].feed
-				runtime.GC()
-				b.ReportAllocs()
-				for i := 0; b.Loop(); i++ {
-					if err := f.evaluate(records[i%len(records)]); err != nil {
-						b.Fatal(err)
-					}
-					f.mu.Lock()
-					f.publishLocked(f.mu.published)
-					f.mu.Unlock()
-					told := seats[concerned[i%len(records)]].next()
-					if told == nil || len(told.delivery.Events) != 1 {
-						b.Fatal("not told")
-					}
-					told.release()
-				}
-				b.StopTimer()
-				for _, rc := range seats {
-					rc.detach(true)
-				}
-			})
-		}
-	}
-}
-
-// attach attaches a receiver without a subscription.
-func (r *rig) attach(b *testing.B, t *catalog.Table, q Request) *receiver {
-	statement, err := r.registry.queries.parse(q.SQL)
-	if err != nil {
-		b.Fatal(err)
-	}
-	query, err := r.registry.queries.compile(&q, statement, t, visibility{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	rc, _, err := r.registry.attach(query, nil, nil)
-	if err != nil {
-		b.Fatal(err)
-	}
-	return rc
-}
-
-// changesFor returns changes from the log, each of which concerns one of n filters, and which one.
-// Nobody follows the table that they are written to.
-func (r *rig) changesFor(b *testing.B, t *catalog.Table, n int) (records []log.Record, concerned []int) {
-	const changes = 4096
-	twin := r.create("twin", catalog.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
-	var batch []mutation.Mutation
-	for i := range changes {
-		at := rand.IntN(n)
-		concerned = append(concerned, at)
-		batch = append(batch, r.put(twin, i, at, device(at)+"temperature", 0.5))
-	}
-	r.write(batch...)
-	for len(records) < changes {
-		some, err := r.log.Read(log.Partition{Table: twin.ID}, log.Offset(len(records)), 1<<20)
-		if err != nil {
-			b.Fatal(err)
-		}
-		records = append(records, some...)
-	}
-	for i := range records {
-		records[i].Partition.Table = t.ID
-	}
-	return records, concerned
-}
-
 // BenchmarkRecompile compiles 1,000 different queries, as after a restart.
 func BenchmarkRecompile(b *testing.B) {
 	r := newRig(b, Options{})
 	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 	for b.Loop() {
-		var qs queryCache
+		var qs compiled.Cache
 		for i := range 1000 {
 			q := Request{SQL: fmt.Sprintf("SELECT id, b FROM t WHERE a = %d AND b LIKE 'room-%d%%' AND c > 0.5", i, i)}
-			statement, err := qs.parse(q.SQL)
+			statement, err := qs.Parse(q.SQL)
 			if err != nil {
 				b.Fatal(err)
 			}
-			if _, err := qs.compile(&q, statement, table, visibility{}); err != nil {
+			if _, err := statement.Compile(table, compiled.Visibility{}, compiled.Caller{}); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -2,249 +2,132 @@ package subscribe
 
 import (
 	"context"
-	"encoding/binary"
-	"fmt"
-	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/subscribe/changeover"
+	"kalamlog.dev/kalam/subscribe/compiled"
+	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/stored"
+	"kalamlog.dev/kalam/subscribe/tag"
 )
 
-// changeover sends a subscriber the difference that a change of its visibility causes. The
-// subscriber starts with the rows that one query matches at a position, and ends with the rows that
-// another query matches in a view.
-//
-// First, for each change between the position and the view, the subscriber receives the values that
-// are visible under both queries and under all interim queries. Any other row that it has is sent
-// as a delete when that row changes.
-//
-// Second, the remaining rows of the view are compared. A row that only the first query matches is
-// sent as a delete. A row that the second query matches and the subscriber lacks is sent as an
-// insert.
-//
-// The subscriber therefore never receives a value that its caller may no longer see. Its position
-// advances only at the end, so a subscriber that disconnects earlier starts over.
-type changeover struct {
-	before, now *liveQuery
-	interim     []*liveQuery // the caller's other queries since the position
-	begun       bool         // events may have been sent
-	view        *materializer.View
-	rows        *difference         // rows of view, for a keyed table
-	streamRows  *streamRows         // rows of view, for a stream
-	changes     *log.Tail           // changes up to view; nil: all have been read
-	last        log.Index           // log entry of the last change in view
-	withheld    map[string]struct{} // changed rows of before that a later query hides, by rowID
+// newestQuery returns the query whose rows the subscriber has after the running changeover, if any.
+func (s *rowSource) newestQuery() *compiled.Query {
+	if s.changeover != nil {
+		return s.changeover.Now
+	}
+	return s.query
 }
 
-// maxWithheld is the maximum number of hidden rows that may have changed in the interval. Beyond
-// that, it is cheaper to resend the current rows.
-const maxWithheld = 10_000
+// SetVisibility starts a changeover or, if the subscriber does not have all rows yet, starts over. If
+// ctx ends, the next refresh repeats the attempt.
+func (s *rowSource) SetVisibility(ctx context.Context, t *catalog.Table, v compiled.Visibility) (err error) {
+	query := s.newestQuery()
+	same := v.Equal(query.Visibility())
+	if !same {
+		if query, err = s.query.WithVisibility(t, v); err != nil {
+			return err
+		}
+	}
+	switch {
+	case same && (s.resetReason != "" || s.inFiles):
+		return nil
+	case same && (s.changeover == nil || s.changeover.Begun):
+		// A membership may have been removed and restored.
+		var interim []*compiled.Query
+		if interim, err = s.guard.State().Interim(ctx, query, s.rowsPosition()); err == nil && len(interim) == 0 {
+			return nil
+		}
+	}
+	if err == nil && s.canChangeOver(query) {
+		if err = s.startChangeover(ctx, query); err == nil {
+			return nil
+		}
+	}
+	if err != nil && event.IsEndOf(ctx, err) {
+		s.guard.MarkStale()
+		return err
+	}
+	s.Restart(query, event.OtherRows)
+	return nil
+}
+
+// rowsPosition returns the position of the rows that the subscriber has, or is being sent.
+func (s *rowSource) rowsPosition() log.Position {
+	if c := s.changeover; c != nil && c.Begun {
+		return s.log.TablePart(s.query.Table.ID, c.Position())
+	}
+	return s.log.TablePart(s.query.Table.ID, s.from.Max(s.entry.Sent()).Max(s.Position()))
+}
 
 // canChangeOver reports whether s has all rows of its query as of one position. A changeover must
 // read all rows of a stream, which is worthwhile only for a named query.
-func (s *Subscription) canChangeOver(query *liveQuery) bool {
-	resumesByName := s.resumed && s.request.Name != "" && s.request.Since == nil
+func (s *rowSource) canChangeOver(query *compiled.Query) bool {
+	resumesByName := s.request.From != nil && s.request.Name != "" && s.request.Since == nil
 	return s.resetReason == "" && s.initial == nil && !s.inFiles && (!s.readyDue || resumesByName) &&
-		(s.changeover == nil || !s.changeover.begun) && !s.request.Coalesce &&
-		(s.query.table.Kind != catalog.Stream || s.request.Name != "") && s.query.bound.owner == query.bound.owner
+		(s.changeover == nil || !s.changeover.Begun) && !s.request.Coalesce &&
+		(s.query.Table.Kind != catalog.Stream || s.request.Name != "") && s.query.Visibility().Owner == query.Visibility().Owner
+}
+
+// resumeByChangeover continues a named query whose caller has different memberships or more
+// privileges than at the requested position. If it returns false, s must be restarted.
+func (s *rowSource) resumeByChangeover(ctx context.Context, row *stored.Row) bool {
+	vs, now, from := s.guard.State(), s.query, *s.request.From
+	if row == nil || s.request.Name == "" || s.request.Replace || s.resetReason != "" || from.Tag() == tag.Void {
+		return false
+	}
+	// Without a tag, only the stored position shows that the subscriber has rows of this query.
+	if from.Tag() == 0 && (row.Position == nil || !from.Covers(*row.Position) || vs.TableChanged(from, now)) {
+		return false
+	}
+	before := vs.Reconstruct(ctx, now, from, row.Created)
+	if before == nil {
+		return false
+	}
+	s.query = before
+	s.entry.StartAt(before.Tagged(from))
+	return s.startChangeover(ctx, now) == nil
 }
 
 // startChangeover starts a changeover of s to another query on the same table.
-func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) error {
-	l := s.registry.options.Log
-	group := l.GroupOf(log.Partition{Table: s.table})
+func (s *rowSource) startChangeover(ctx context.Context, now *compiled.Query) (err error) {
 	from := s.rowsPosition()
 	s.from = s.from.Max(from)
 	s.closeChanges()
 	s.closeChangeover()
 	s.closeReplay()
-	view, err := s.registry.options.Materializer.View()
-	if err != nil {
-		return fmt.Errorf("open view: %w", err)
-	}
-	c := &changeover{before: s.query, now: now, view: view, last: view.Position().Part(group).Index, withheld: make(map[string]struct{})}
-	s.changeover = c
-	t := view.Catalog().TableByID(s.table)
-	if t == nil {
-		return errDroppedTable(s.tableName)
-	}
-	if c.before, err = c.before.recompile(t); err != nil {
-		return err
-	}
-	if c.now, err = now.recompile(t); err != nil {
-		return err
-	}
-	if err := l.Wait(ctx, view.Position()); err != nil {
-		return err
-	}
-	if c.interim, err = s.registry.interimQueries(ctx, s.visibility.Load(), c.now, from); err != nil {
-		return err
-	}
-	c.interim = slices.DeleteFunc(c.interim, func(q *liveQuery) bool { return q.bound.text == c.before.bound.text })
-	s.checkVisibility()
-	if t.Kind != catalog.Stream {
-		c.rows = s.registry.newDifference(view, t, c.before, c.now, len(c.interim) > 0)
-	} else if c.streamRows, err = newStreamRows(newStreamSource(&s.registry.options, view, t.ID), c.now); err != nil {
-		return err
-	}
-	c.changes, err = l.Tail(t.ID, t.Partitions, from)
+	s.changeover, err = changeover.Start(ctx, s.scanner, s.guard, s.query, now, from)
 	return err
 }
 
-// read adds events until b holds about maxBytes, and reports whether the changeover is complete.
-func (c *changeover) read(ctx context.Context, b *batch, maxBytes int) (done bool, err error) {
-	for c.changes != nil {
-		if err := c.readChanges(b, maxBytes); err != nil || b.size() >= maxBytes || len(c.withheld) > maxWithheld {
-			return false, err
-		}
-	}
-	if c.streamRows != nil {
-		both := &differencePart{left: true, entered: true}
-		return c.streamRows.each(ctx, maxBytes, func(row datum.Row, meta metadata) (bool, error) {
-			err := c.compare(b, both, nil, row, meta)
-			return b.size() < maxBytes, err
-		})
-	}
-	return c.rows.each(ctx, func(part *differencePart, p log.PartitionID, r materializer.KeyedRow) (bool, error) {
-		err := c.compare(b, part, r.Key, r.Row, metadataOf(p, r))
-		return b.size() < maxBytes, err
-	})
-}
-
-func (c *changeover) readChanges(b *batch, maxBytes int) error {
-	records, err := c.changes.Poll(maxBytes)
-	if err != nil {
-		return err
-	}
-	for _, r := range records {
-		if r.Index > c.last {
-			records = nil
-			break
-		}
-		if err := c.emitChange(b, r); err != nil {
-			return err
-		}
-	}
-	if len(records) == 0 {
-		c.changes.Close()
-		c.changes = nil
-	}
-	return nil
-}
-
-func (c *changeover) emitChange(b *batch, r log.Record) error {
-	change, err := row.DecodeChange(r)
-	if err != nil {
-		return fmt.Errorf("decode change %d of partition %d: %w", r.Offset, r.Partition.ID, err)
-	}
-	rows, err := decodeRows(c.now.table, change)
-	if err != nil {
-		return err
-	}
-	id := c.rowID(change.Key, r.Partition.ID, r.Offset)
-	had, err := c.has(id, rows.before)
-	if err != nil {
-		return err
-	}
-	delete(c.withheld, id)
-	has, err := c.before.matchOrNone(rows.after)
-	if has {
-		if has, err = c.staysVisible(rows.after); !has {
-			c.withheld[id] = struct{}{}
-		}
-	}
-	if err != nil {
-		return err
-	}
-	return c.now.emitMatched(b, rows, had, has, noCursor)
-}
-
-// staysVisible reports whether every query after the first one matches a row.
-func (c *changeover) staysVisible(row datum.Row) (bool, error) {
-	for _, q := range c.interim {
-		if ok, err := q.match(row); !ok || err != nil {
-			return false, err
-		}
-	}
-	return c.now.match(row)
-}
-
-// rowID identifies a row by its key or, in a stream, by its offset.
-func (c *changeover) rowID(key []byte, p log.PartitionID, offset log.Offset) string {
-	if c.streamRows != nil {
-		key = binary.BigEndian.AppendUint64(nil, uint64(offset))
-	}
-	return identityOf(key, p)
-}
-
-// has reports whether the subscriber has a row, which may be nil.
-func (c *changeover) has(id string, row datum.Row) (bool, error) {
-	if _, withheld := c.withheld[id]; withheld {
-		return false, nil
-	}
-	return c.before.matchOrNone(row)
-}
-
-// compare emits a delete for a current row that the subscriber has but should not have, or an
-// insert in the opposite case. part determines which of the two apply.
-func (c *changeover) compare(b *batch, part *differencePart, key []byte, row datum.Row, meta metadata) error {
-	had, err := c.has(c.rowID(key, meta.partition, meta.offset), row)
-	if err != nil {
-		return err
-	}
-	has, err := c.now.match(row)
-	switch {
-	case err != nil || had == has:
-		return err
-	case has && part.entered:
-		return c.now.emitRow(b, rowEvent{Inserted, transitionEnter}, row, meta, noCursor)
-	case had && part.left:
-		return c.now.emitRow(b, rowEvent{Deleted, transitionLeave}, row, meta, noCursor)
-	}
-	return nil
-}
-
-func noCursor() log.Position { return log.Position{} }
-
-func (c *changeover) close() error {
-	if c.changes != nil {
-		c.changes.Close()
-	}
-	return c.view.Close()
-}
-
 // changeOver continues the changeover of s. If the changeover fails, s starts over.
-func (s *Subscription) changeOver(ctx context.Context) error {
+func (s *rowSource) changeOver(ctx context.Context) error {
 	c := s.changeover
-	c.begun = true
-	if s.readyDue { // a resumed query; its subscriber has the rows of c.before
-		s.batch().addPosition(Ready, c.before.tagged(s.from))
+	if s.readyDue { // a resumed query; its subscriber has the rows of c.Before
+		s.out.Batch().AddPosition(event.Ready, c.Before.Tagged(s.from))
 		s.readyDue = false
 	}
-	done, err := c.read(ctx, s.batch(), s.budget())
+	done, err := c.Read(ctx, s.out.Batch(), s.out.Budget())
 	switch {
-	case err != nil && isEndOf(ctx, err):
+	case err != nil && event.IsEndOf(ctx, err):
 		return err
-	case err != nil || len(c.withheld) > maxWithheld:
-		s.query = c.now
-		s.startOverBecause(otherRows) // an error of the query itself recurs after the reset
+	case err != nil:
+		s.Restart(c.Now, event.OtherRows) // an error of the query itself recurs after the reset
 	case done:
-		s.from, s.query = c.view.Position(), c.now
-		s.batch().addPosition(Progress, s.query.tagged(s.from))
+		s.from, s.query = c.Position(), c.Now
+		s.out.Batch().AddPosition(event.Progress, s.query.Tagged(s.from))
 		s.closeChangeover()
 	}
 	return nil
 }
 
-func (s *Subscription) closeChangeover() {
+func (s *rowSource) closeChangeover() {
 	if s.changeover == nil {
 		return
 	}
-	if err := s.changeover.close(); err != nil {
-		s.registry.options.Logger.Error("close view of live query", "id", s.id, "err", err)
+	if err := s.changeover.Close(); err != nil {
+		s.options.Logger.Error("close view of live query", "id", s.entry.Key, "err", err)
 	}
 	s.changeover = nil
 }

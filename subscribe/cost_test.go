@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 func TestExpensiveQueriesEndAlone(t *testing.T) {
@@ -26,10 +27,10 @@ func TestExpensiveQueriesEndAlone(t *testing.T) {
 		expensive = append(expensive, s)
 	}
 	r.write(r.put(table, 1, "x"))
-	until(t, modest, func(e received) bool { return e.Type == Inserted })
+	until(t, modest, func(e received) bool { return e.Type == event.Inserted })
 	for i, s := range expensive {
-		got := until(t, s, func(e received) bool { return e.Type != Progress })
-		if last := got[len(got)-1]; last.Type != Failed || !strings.Contains(last.Data, string(problem.TooExpensive)) {
+		got := until(t, s, func(e received) bool { return e.Type != event.Progress })
+		if last := got[len(got)-1]; last.Type != event.Failed || !strings.Contains(last.Data, string(problem.TooExpensive)) {
 			t.Errorf("query %d: got %.200v", i, got)
 		}
 	}
@@ -48,10 +49,10 @@ func TestFeedLeavesExpensiveQueriesToTheirSubscribers(t *testing.T) {
 	} {
 		until(t, s, isReady)
 		c.write(c.put(c.messages, id, "room", "x"))
-		until(t, modest, func(e received) bool { return e.Type == Inserted })
-		if _, attached := s.receiver.more(); attached {
+		until(t, modest, func(e received) bool { return e.Type == event.Inserted })
+		if _, attached := s.listener.receiver.More(); attached {
 			t.Errorf("the feed has evaluated query %d", id)
 		}
-		until(t, s, func(e received) bool { return e.Type == Inserted })
+		until(t, s, func(e received) bool { return e.Type == event.Inserted })
 	}
 }

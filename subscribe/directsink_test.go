@@ -9,12 +9,13 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // channelSink is a DirectSink that accepts deliveries until its buffer is full.
-type channelSink chan *Delivery
+type channelSink chan *event.Delivery
 
-func (c channelSink) TrySend(d *Delivery) bool {
+func (c channelSink) TrySend(d *event.Delivery) bool {
 	select {
 	case c <- d:
 		return true
@@ -45,9 +46,9 @@ func TestDirectSink(t *testing.T) {
 		}
 	}()
 	r.eventually("Next waits", func() bool {
-		s.parkMu.Lock()
-		defer s.parkMu.Unlock()
-		return s.parked
+		s.listener.parkMu.Lock()
+		defer s.listener.parkMu.Unlock()
+		return s.listener.parked
 	})
 	for id := range 3 {
 		// A lagging feed would combine several rows into one delivery.
@@ -63,7 +64,7 @@ func TestDirectSink(t *testing.T) {
 		}
 	}
 	r.write(r.put(table, 3, 9223372036854775807))
-	if got := <-returned; len(got) != 1 || got[0].Type != Failed {
+	if got := <-returned; len(got) != 1 || got[0].Type != event.Failed {
 		t.Errorf("Next returned %v when the query failed", got)
 	}
 	if got, open := <-returned; open {
@@ -82,7 +83,7 @@ func TestDirectSinkAtTheEnd(t *testing.T) {
 	for name, end := range map[string]func(s *Subscription, cancel context.CancelFunc){
 		"closed":   func(s *Subscription, _ context.CancelFunc) { s.Close() },
 		"context":  func(_ *Subscription, cancel context.CancelFunc) { cancel() },
-		"a notice": func(s *Subscription, _ context.CancelFunc) { s.endWithNotice(errDroppedTable("t")) },
+		"a notice": func(s *Subscription, _ context.CancelFunc) { s.life.Dismiss(event.TableDropped("t")) },
 	} {
 		s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t"})
 		until(t, s, isReady)
@@ -98,12 +99,12 @@ func TestDirectSinkAtTheEnd(t *testing.T) {
 			ended <- err
 		}()
 		r.eventually("Next waits", func() bool {
-			s.parkMu.Lock()
-			defer s.parkMu.Unlock()
-			return s.parked
+			s.listener.parkMu.Lock()
+			defer s.listener.parkMu.Unlock()
+			return s.listener.parked
 		})
 		end(s, cancel)
-		if err := <-ended; !errors.Is(err, errClosed) && !errors.Is(err, context.Canceled) && !problem.Is(err, problem.UnknownTable) {
+		if err := <-ended; !errors.Is(err, event.ErrClosed) && !errors.Is(err, context.Canceled) && !problem.Is(err, problem.UnknownTable) {
 			t.Errorf("%s: %v", name, err)
 		}
 		s.Close()

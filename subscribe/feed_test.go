@@ -16,10 +16,11 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // next returns the next delivery.
-func next(t testing.TB, s *Subscription) *Delivery {
+func next(t testing.TB, s *Subscription) *event.Delivery {
 	t.Helper()
 	d, err := s.Next(testContext(t))
 	if err != nil {
@@ -61,7 +62,7 @@ func TestSameQueryIsShared(t *testing.T) {
 	}
 	other := r.subscribe(testContext(t), same("attic"))
 	until(t, other, isReady)
-	if all[0].query != all[1].query || all[0].query != all[2].query || all[0].query == other.query {
+	if all[0].source.Query() != all[1].source.Query() || all[0].source.Query() != all[2].source.Query() || all[0].source.Query() == other.source.Query() {
 		t.Error("the same query was compiled more than once, or different ones taken for the same")
 	}
 	r.write(r.put(table, 1, "lobby"), r.put(table, 2, "attic"), r.put(table, 3, "lobby"))
@@ -71,7 +72,7 @@ func TestSameQueryIsShared(t *testing.T) {
 		if s != all[0] {
 			d = next(t, s)
 		}
-		frames := d.Encoded("test", func(events []Event) []byte { encoded++; return events[0].Data })
+		frames := d.Encoded("test", func(events []event.Event) []byte { encoded++; return events[0].Data })
 		if d != first || !d.Shared() || len(d.Events) != 2 || string(frames) != string(d.Events[0].Data) {
 			t.Errorf("got %v, %q", copyEvents(d), frames)
 		}
@@ -107,7 +108,7 @@ func TestFeedEndsWithItsLastSubscriber(t *testing.T) {
 	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	expectAttached := func(feeds int, receivers float64) {
 		t.Helper()
-		if got := len(r.registry.allFeeds()); got != feeds || r.gauge("kalam_subscribe_attached") != receivers {
+		if got := r.registry.feeds.Len(); got != feeds || r.gauge("kalam_subscribe_attached") != receivers {
 			t.Errorf("%d feeds with %v receivers, want %d with %v", got, r.gauge("kalam_subscribe_attached"), feeds, receivers)
 		}
 	}
@@ -125,7 +126,7 @@ func TestFeedEndsWithItsLastSubscriber(t *testing.T) {
 		r.write(r.remove(table, 7))
 	}
 	expectAttached(0, 0)
-	if n := r.registry.backlog.Load(); n != 0 {
+	if n := r.registry.feeds.Backlog(); n != 0 {
 		t.Errorf("%d bytes wait for nobody", n)
 	}
 }
@@ -147,7 +148,7 @@ func TestSlowSubscriberIsDetached(t *testing.T) {
 	for i := range rows {
 		r.write(r.put(table, i, text))
 		exactly(t, quick, 1)
-		most = max(most, r.registry.backlog.Load())
+		most = max(most, r.registry.feeds.Backlog())
 	}
 	if most > budget {
 		t.Errorf("%d bytes waited", most)
@@ -158,7 +159,7 @@ func TestSlowSubscriberIsDetached(t *testing.T) {
 	fold := newHeldRows()
 	for len(fold.rows) < rows {
 		for _, e := range copyEvents(next(t, slow)) {
-			if e.Type == Inserted {
+			if e.Type == event.Inserted {
 				fold.ready = true
 			}
 			if err := fold.apply(e); err != nil {
@@ -195,7 +196,7 @@ func TestTotalBudget(t *testing.T) {
 	for i := range rows {
 		r.write(r.put(table, i, text))
 		r.write(r.put(other, i, text))
-		most = max(most, r.registry.backlog.Load())
+		most = max(most, r.registry.feeds.Backlog())
 	}
 	if most > total+total/2 { // both feeds may publish some changes before one checks the total
 		t.Errorf("%d bytes waited, %d may", most, total)
@@ -207,7 +208,7 @@ func TestTotalBudget(t *testing.T) {
 		for _, s := range asleep {
 			s.Close()
 		}
-		return r.registry.backlog.Load() == 0
+		return r.registry.feeds.Backlog() == 0
 	})
 }
 
@@ -225,10 +226,10 @@ func TestSubscriberResumedAfterFailure(t *testing.T) {
 	behind := r.subscribe(testContext(t), Request{SQL: sql, From: &at})
 	until(t, behind, isReady)
 	r.write(r.put(table, 3, 1))
-	if got := until(t, before, func(e received) bool { return e.Type == Failed }); len(got) != 2 || got[0].Type != Inserted {
+	if got := until(t, before, func(e received) bool { return e.Type == event.Failed }); len(got) != 2 || got[0].Type != event.Inserted {
 		t.Errorf("got %v", got)
 	}
-	if got := exactly(t, behind, 1); got[0].Type != Inserted || !strings.Contains(got[0].Data, `{"id":3}`) {
+	if got := exactly(t, behind, 1); got[0].Type != event.Inserted || !strings.Contains(got[0].Data, `{"id":3}`) {
 		t.Errorf("got %v", got)
 	}
 }
@@ -273,7 +274,7 @@ func TestProgressOfIdleSubscribers(t *testing.T) {
 	at := r.write(r.put(table, 1)).Position
 	for _, s := range idle {
 		got := until(t, s, func(e received) bool { return e.Cursor.Covers(at) })
-		if last := got[len(got)-1]; last.Type != Progress {
+		if last := got[len(got)-1]; last.Type != event.Progress {
 			t.Errorf("got %v", got)
 		}
 	}
@@ -385,7 +386,7 @@ func TestNetChange(t *testing.T) {
 		}
 	}
 	r.write(r.put(table, 7, 1), r.remove(table, 7))
-	if got := copyEvents(next(t, s)); len(got) != 1 || got[0].Type != Progress {
+	if got := copyEvents(next(t, s)); len(got) != 1 || got[0].Type != event.Progress {
 		t.Errorf("what comes to nothing: %v", got)
 	}
 }

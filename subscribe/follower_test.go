@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // setRole creates or changes a role.
@@ -48,7 +49,7 @@ func endOf(t *testing.T, s *Subscription) *problem.Error {
 		if err != nil {
 			t.Fatalf("it has not ended: %v", err)
 		}
-		if last := d.Events[len(d.Events)-1]; last.Type == Failed {
+		if last := d.Events[len(d.Events)-1]; last.Type == event.Failed {
 			return last.Problem
 		}
 	}
@@ -141,7 +142,7 @@ func TestEndsWithTheRightsOfItsCaller(t *testing.T) {
 				}
 			}
 			for _, s := range his {
-				until(t, s, func(e received) bool { return e.Type == Progress || e.Type == Updated })
+				until(t, s, func(e received) bool { return e.Type == event.Progress || e.Type == event.Updated })
 			}
 			if _, err := r.registry.Subscribe(as(testContext(t), "eve"), Request{SQL: queries[0]}); !problem.Is(err, problem.Forbidden) {
 				t.Errorf("eve has no right and gets %v", err)
@@ -165,7 +166,7 @@ func TestRowsDoNotOvertakeARevocation(t *testing.T) {
 			until(t, s, isReady)
 			all = append(all, s)
 		}
-		r.registry.callers.Close()
+		r.registry.Callers().Close()
 		r.grant("ann", "default", identity.Select)
 		lockout, err := ddl.Edit(r.state.Catalog()).ChangeRole(&rights.Role{Name: "bob"}, 1).Result()
 		if err != nil {
@@ -176,10 +177,10 @@ func TestRowsDoNotOvertakeARevocation(t *testing.T) {
 		r.write(r.put(table, 1, 1))
 		for _, s := range all {
 			until(t, s, func(e received) bool {
-				if e.Type != Failed && e.Type != Progress {
-					t.Fatalf("%s: %s receives %+v", sql, s.owner, e)
+				if e.Type != event.Failed && e.Type != event.Progress {
+					t.Fatalf("%s: %s receives %+v", sql, s.entry.Owner, e)
 				}
-				return e.Type == Failed
+				return e.Type == event.Failed
 			})
 		}
 	}

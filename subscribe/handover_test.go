@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // TestStreamWithoutGaps subscribes to a stream to which one writer appends consecutive numbers. No
@@ -57,10 +58,10 @@ func countUp(ctx context.Context, r *rig, q Request, n int) error {
 			return err
 		}
 		for _, e := range d.Events {
-			if e.Type == Failed {
+			if e.Type == event.Failed {
 				return fmt.Errorf("%s", e.Data)
 			}
-			if e.Type != InitialRow && e.Type != Inserted {
+			if e.Type != event.InitialRow && e.Type != event.Inserted {
 				continue
 			}
 			var p struct{ Row struct{ ID int } }

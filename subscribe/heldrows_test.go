@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // heldRows are the rows that a subscriber has, by id. An event that does not fit them is an error.
@@ -42,16 +43,16 @@ func (f *heldRows) apply(e received) error {
 		return fmt.Errorf("payload %s: %w", e.Data, err)
 	}
 	switch e.Type {
-	case Reset:
+	case event.Reset:
 		f.rows, f.ready = map[string]string{}, false
-	case InitialRow:
+	case event.InitialRow:
 		if f.ready {
 			return fmt.Errorf("initial row after ready: %s", e.Data)
 		}
 		return f.put(p.Row)
-	case Ready:
+	case event.Ready:
 		f.ready = true
-	case Inserted, Updated, Deleted:
+	case event.Inserted, event.Updated, event.Deleted:
 		if err := f.change(e, p.Row, p.Old, p.New); err != nil {
 			return err
 		}
@@ -60,7 +61,7 @@ func (f *heldRows) apply(e received) error {
 			return fmt.Errorf("change %s told twice", place)
 		}
 		f.changes[place] = true
-	case Failed:
+	case event.Failed:
 		return fmt.Errorf("failed: %s", e.Data)
 	default:
 	}
@@ -78,9 +79,9 @@ func (f *heldRows) change(e received, row, before, after json.RawMessage) error 
 		return fmt.Errorf("%s before ready", e.Type)
 	}
 	switch e.Type {
-	case Inserted:
+	case event.Inserted:
 		return f.put(row)
-	case Deleted:
+	case event.Deleted:
 		return f.take(row)
 	default:
 		if string(before) == string(after) {

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // TestCompiledQueries shows the fingerprint, columns and rows of queries, or their error codes.
@@ -30,15 +31,15 @@ func TestCompiledQueries(t *testing.T) {
 			return string(problem.As(err).Code)
 		}
 		defer s.Close()
-		q, err := s.compile(&fixed)
+		q, err := s.guard.State().Compile(&fixed)
 		if err != nil {
 			t.Fatal(err)
 		}
-		out := hex.EncodeToString(q.fingerprint[:6])
-		for _, o := range q.outputs {
-			out += fmt.Sprintf(", %s %s", o.name, o.typ)
+		out := hex.EncodeToString(q.Fingerprint[:6])
+		for name, typ := range q.Columns {
+			out += fmt.Sprintf(", %s %s", name, typ)
 		}
-		rows, _ := rowEventsUntil(t, s, Ready)
+		rows, _ := rowEventsUntil(t, s, event.Ready)
 		return out + "\n" + strings.Join(rows, "\n")
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // BenchmarkMembers has 10,000 users with a live query each. Ten of them are in each room, and a
@@ -50,7 +51,7 @@ func BenchmarkMembers(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				c.say(i%rooms, room(i), "text "+strconv.Itoa(i))
 				for u := i % rooms; u < users; u += rooms {
-					until(b, all[u], func(e received) bool { return e.Type == Updated })
+					until(b, all[u], func(e received) bool { return e.Type == event.Updated })
 				}
 			}
 		})
@@ -67,4 +68,4 @@ func BenchmarkMembers(b *testing.B) {
 	})
 }
 
-func isProgress(e received) bool { return e.Type == Progress }
+func isProgress(e received) bool { return e.Type == event.Progress }

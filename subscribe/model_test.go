@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // modelQuery is a query with a second, simple implementation of its projection.
@@ -175,12 +176,12 @@ func (c *testClient) connect(ctx context.Context, r *rig, rnd *rand.Rand, limit 
 	}
 	defer s.Close()
 	c.held.ready = false
-	apply := func(d *Delivery) (over bool, err error) {
+	apply := func(d *event.Delivery) (over bool, err error) {
 		for _, e := range copyEvents(d) {
 			if err := c.held.apply(e); err != nil {
 				return true, fmt.Errorf("%s (%s) at %s: %w", c.query.sql, e.Type, c.held.cursor, err)
 			}
-			c.started = c.started || e.Type == Ready
+			c.started = c.started || e.Type == event.Ready
 			if c.held.ready {
 				limit--
 			}
@@ -195,7 +196,7 @@ func (c *testClient) connect(ctx context.Context, r *rig, rnd *rand.Rand, limit 
 	}
 	var failed error
 	if c.direct {
-		s.SetDirectSink(sinkFunc(func(d *Delivery) bool {
+		s.SetDirectSink(sinkFunc(func(d *event.Delivery) bool {
 			last := d.Events[len(d.Events)-1].Cursor
 			if failed != nil || rnd.IntN(4) == 0 || len(d.Events) > limit || done != nil && done(last) {
 				return false // the loop below ends the connection
@@ -225,9 +226,9 @@ func (c *testClient) connect(ctx context.Context, r *rig, rnd *rand.Rand, limit 
 	}
 }
 
-type sinkFunc func(d *Delivery) bool
+type sinkFunc func(d *event.Delivery) bool
 
-func (f sinkFunc) TrySend(d *Delivery) bool { return f(d) }
+func (f sinkFunc) TrySend(d *event.Delivery) bool { return f(d) }
 
 // after returns the position n entries after p.
 func after(p log.Position, n log.Index) log.Position {

@@ -4,22 +4,21 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"reflect"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
-	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/stored"
+	"kalamlog.dev/kalam/subscribe/tag"
 )
 
 // resolve completes q from the stored query that it names, and returns that query. It returns nil
 // if there is none and the request creates one. It reveals the existence of a query only to its
 // owner and to administrators.
-func (s *store) resolve(q *Request, caller identity.Caller) (*storedQuery, error) {
+func (r *Registry) resolve(q *Request, caller identity.Caller) (*stored.Row, error) {
 	id := q.ID + q.Name // at most one is set
 	if id == "" {
 		return nil, nil //nolint:nilnil // as documented
@@ -29,49 +28,47 @@ func (s *store) resolve(q *Request, caller identity.Caller) (*storedQuery, error
 		return nil, problem.New(problem.Forbidden, "a live query with a name needs a user who has signed in").
 			WithHint("sign in, or leave out the name and resume with from= and the last position")
 	}
-	if s == nil {
+	if r.store == nil {
 		return nil, errNotStored(id)
 	}
-	find := livequery.Find
-	if q.SQL != "" {
-		find = livequery.Own
-	}
-	row, err := s.find(func(v *materializer.View) (*materializer.KeyedRow, error) { return find(v, caller, id) })
+	row, err := r.store.Lookup(caller, id, q.SQL != "")
 	switch {
 	case err != nil:
 		return nil, err
 	case row == nil && q.SQL != "":
 		q.key = livequery.Key(caller.Name, q.Name)
 		return nil, q.pinStart()
-	case row == nil, anonymous && row.options.Named, q.SQL == "" && q.Name != "" && !row.options.Named:
+	case row == nil, anonymous && row.Options.Named, q.SQL == "" && q.Name != "" && !row.Options.Named:
 		return nil, errNotStored(id)
 	}
-	if err := s.checkScope(caller, row); err != nil {
+	if err := r.checkScope(caller, row); err != nil {
 		return nil, err
 	}
-	q.key = row.key
+	q.key = row.Key
+	differs := q.SQL != "" && !row.Matches(q.SQL, q.namespace(), q.Params)
 	switch {
-	case q.Name != "" && !row.options.Named:
+	case q.Name != "" && !row.Options.Named:
 		return nil, problem.New(problem.DuplicateLiveQuery, "the name %s is taken", q.Name).WithHint("choose another one")
-	case q.SQL != "" && !row.matches(q) && !q.Replace:
+	case differs && !q.Replace:
 		return nil, problem.New(problem.DuplicateLiveQuery, "another query is stored as %s", q.Name).
 			WithHint("choose another name, give replace=true to store this query instead, or leave out sql to resume the stored one")
-	case q.SQL != "" && !row.matches(q):
+	case differs:
 		return row, q.pinStart()
 	}
-	return row, row.applyTo(q)
+	return row, q.restore(row)
 }
 
 // checkScope returns an error if the scope of the caller's token does not cover a stored query.
-func (s *store) checkScope(caller identity.Caller, row *storedQuery) error {
+func (r *Registry) checkScope(caller identity.Caller, row *stored.Row) error {
 	if caller.Login.Scope == nil {
 		return nil
 	}
-	statement, err := s.registry.queries.parse(row.sql)
+	statement, err := r.queries.Parse(row.SQL)
 	if err != nil {
 		return livequery.CheckScope(caller, "")
 	}
-	return livequery.CheckScope(caller, cmp.Or(statement.From.Table.Namespace, row.options.Namespace, catalog.DefaultNamespace))
+	namespace, _ := statement.TableName(row.Options.Namespace)
+	return livequery.CheckScope(caller, namespace)
 }
 
 func errNotStored(id string) error {
@@ -87,108 +84,201 @@ func (q *Request) pinStart() error {
 	return nil
 }
 
-// errConflict reports that the row of a stored query was changed concurrently. The request is
-// retried.
-var errConflict = errors.New("subscribe: the stored query has changed meanwhile")
+// restore completes q with the stored query and its position.
+func (q *Request) restore(r *stored.Row) (err error) {
+	if r.Options.Named {
+		q.ID, q.Name = "", livequery.Name(r.Key)
+	}
+	// As in Kafka, earliest and latest only determine where an acknowledging consumer starts the
+	// first time, because the consumer sends the same request on every run.
+	if q.Ack == stored.AckClient && !q.Replace && r.Position != nil && q.Since != nil && (*q.Since == Earliest || *q.Since == Latest || q.offset != nil) {
+		q.Since, q.From = nil, nil
+	}
+	q.SQL, q.Replace = r.SQL, false
+	if q.From == nil && q.Since == nil {
+		q.From, q.atStored = r.Position, true
+	}
+	o := &r.Options
+	q.Namespace, q.Snapshot, q.LastRows, q.Coalesce, q.Ack, q.mark = o.Namespace, o.Snapshot, o.LastRows, o.Coalesce, cmp.Or(q.Ack, o.Ack), o.Mark
+	q.Params, err = r.Params()
+	return err
+}
 
-// takeOver ends the open subscription to the stored query that q names. The new subscription starts
-// at the old one's position, which may be later than the stored position.
-func (s *store) takeOver(q *Request, row *storedQuery) {
+// takeOver ends the open subscription to the stored query that q names, and reports whether that one
+// may have stored a reset since row was read. The new subscription starts at the old one's position,
+// which may be later than the stored position.
+func (r *Registry) takeOver(q *Request, row *stored.Row) (mayChange bool) {
 	if row == nil || q.Name == "" {
-		return
+		return false
 	}
-	before := s.latest(q.key)
+	before := r.store.Latest(q.key)
 	if before == nil {
-		return
+		return false
 	}
-	before.endWithNotice(resumedElsewhere(q.Name))
-	before.mu.Lock()
-	row.mayChange = q.mark != 0 && (before.mu.running || before.mu.mark != q.mark)
-	before.mu.Unlock()
-	if at, _ := before.confirmed(); row.resumesHere && q.Ack != AckClient && !at.IsZero() && (row.position == nil || at.Covers(*row.position)) {
+	before.Subscriber.Dismiss(resumedElsewhere(q.Name))
+	if at, _ := before.Confirmed(); q.atStored && q.Ack != stored.AckClient && !at.IsZero() && (row.Position == nil || at.Covers(*row.Position)) {
 		q.From = &at
 	}
+	return q.mark != 0 && (before.Subscriber.IsRunning() || before.Mark() != q.mark)
 }
 
 func resumedElsewhere(id string) *problem.Error {
 	return problem.New(problem.Cancelled, "live query %s was resumed elsewhere", id)
 }
 
-// claim records in the row that this node serves sub. A nil row means that the query is new. Of
-// several concurrent requests for one query, one succeeds and the others fail with errConflict.
-// Unnamed queries are written later, by run.
-func (s *store) claim(ctx context.Context, sub *Subscription, row *storedQuery) error {
-	q := &sub.request
-	if s == nil || q.ID+q.Name == "" {
-		return nil
-	}
-	var m mutation.Mutation
-	var err error
-	options := optionsOf(*q, s.registry.options.Node)
-	switch {
-	case row == nil:
-		m, err = s.newRow(mutation.Insert, sub)
-	case q.Replace:
-		m, err = s.newRow(mutation.Upsert, sub)
-		m.Version = row.version
-	case !row.mayChange && reflect.DeepEqual(options, row.options):
-		s.markStored(sub, row.delivered, row.version)
-		return nil
-	default:
-		m, err = s.table.KeyMutation(mutation.Patch, []datum.Value{datum.TextOf(sub.id)})
-		m.Set = []mutation.Assignment{assignOptions(options)}
-		m.Version = row.version
-	}
-	if err != nil {
-		return err
-	}
-	var version int64
-	if row == nil || q.Replace {
-		version, err = s.writeNamed(ctx, sub, m)
-	} else {
-		version, err = s.writeRow(ctx, m)
-	}
-	if err != nil {
-		return err
-	}
-	delivered := int64(0)
-	if row != nil && !q.Replace {
-		delivered = row.delivered
-	}
-	s.markStored(sub, delivered, version)
-	return nil
-}
-
-// markStored records that sub has a row.
-func (s *store) markStored(sub *Subscription, delivered, version int64) {
-	s.setVersion(sub.id, version)
-	sub.stored.Store(true)
-	sub.mu.Lock()
-	defer sub.mu.Unlock()
-	sub.mu.delivered = delivered
-}
-
-// writeRow writes one row, waits until this node has applied the write, and returns the row's new
-// version. It returns errConflict if the row had changed.
-func (s *store) writeRow(ctx context.Context, m mutation.Mutation) (int64, error) {
-	m.Miss = mutation.Skip
-	r, err := s.registry.options.Writer.Write(ctx, &mutation.Batch{Mutations: []mutation.Mutation{m}})
-	if err != nil {
-		return 0, fmt.Errorf("write row of a live query: %w", err)
-	}
-	if err := s.registry.options.Log.Wait(ctx, r.Position); err != nil {
-		return 0, err
-	}
-	if !r.Applied[0].Done {
-		return 0, errConflict
-	}
-	return int64(r.Applied[0].Offset), nil
-}
-
-// conflictProblem converts errConflict to a user-facing error, and returns other errors unchanged.
+// conflictProblem converts stored.ErrConflict to a user-facing error, and returns other errors unchanged.
 func conflictProblem(err error, name string) error {
-	if errors.Is(err, errConflict) {
+	if errors.Is(err, stored.ErrConflict) {
 		return problem.New(problem.Serialization, "live query %s is being changed by several clients at once", name).WithHint("try again")
 	}
 	return err
+}
+
+// Ack acknowledges all events up to a position for the named live query. The acknowledgment is
+// durable when Ack returns: the query resumes at that position, or at a later one that was already
+// acknowledged. A position that was delivered to another user, under another name or before the
+// last reset has no effect. The caller's identity is in ctx.
+func (r *Registry) Ack(ctx context.Context, name string, at log.Position) error {
+	if name == "" {
+		return problem.New(problem.BadRequest, "only a live query with a name can be acknowledged").WithHint("subscribe with name=...")
+	}
+	if err := r.log.Reach(ctx, at); err != nil {
+		if problem.Is(err, problem.PositionInvalid) && r.hasOtherMark(ctx, name, at) {
+			return nil // the position belongs to a log that was lost or replaced
+		}
+		return err
+	}
+	return conflictProblem(stored.Retry(func() error { return r.ack(ctx, name, at) }), name)
+}
+
+// hasOtherMark reports whether a position's mark differs from that of the named query.
+func (r *Registry) hasOtherMark(ctx context.Context, name string, at log.Position) bool {
+	caller, _ := identity.FromContext(ctx)
+	row, err := r.resolve(&Request{Name: name}, caller)
+	_, m := tag.CutMark(at)
+	return err == nil && m != 0 && m != row.Options.Mark
+}
+
+func (r *Registry) ack(ctx context.Context, name string, at log.Position) error {
+	caller, _ := identity.FromContext(ctx)
+	q := Request{Name: name}
+	row, err := r.resolve(&q, caller)
+	if err != nil {
+		return err
+	}
+	if at.IsZero() && at.Tag() != 0 {
+		return nil // the start of the log, as from=earliest reports it
+	}
+	t, err := r.tableOf(row)
+	if err != nil {
+		return err
+	}
+	group := r.log.TableGroup(t.ID)
+	if at.Part(group).Index == 0 {
+		return problem.New(problem.PositionInvalid, "the position %s is of another table", at).WithHint("acknowledge the position of an event of this live query")
+	}
+	at, m := tag.CutMark(at)
+	if m != 0 && m != row.Options.Mark {
+		// This node may not have applied the last reset yet. The write then fails with stored.ErrConflict.
+		return r.store.Verify(ctx, row)
+	}
+	if row.Position != nil && !advances(at, *row.Position, group) {
+		return nil
+	}
+	if at.Tag() == 0 && caller.Name == row.Owner {
+		at = at.WithTag(r.tagAt(ctx, caller, &q, t, at, row))
+	}
+	return r.store.SetPosition(ctx, row, at)
+}
+
+// advances reports whether at replaces the stored position of a query whose table is in group.
+func advances(at, stored log.Position, group log.GroupID) bool {
+	if !stored.Covers(at) {
+		return at.Covers(log.PositionOf(stored.Part(group))) // at may just include more groups
+	}
+	// After a reset, the same position can arrive with a different tag.
+	return at.Covers(stored) && at.Tag() != stored.Tag() && (at.Tag() != 0 || stored.Tag() == tag.Void)
+}
+
+// tagAt returns the tag that a stored query had for its owner at an untagged position, or 0 if it
+// is unknown. The tag ensures that a later request with different claims gets a reset.
+func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request, t *catalog.Table, at log.Position, row *stored.Row) log.Tag {
+	statement, err := r.queries.Parse(q.SQL)
+	if err != nil {
+		return 0
+	}
+	statement.Params, statement.Coalesce = q.Params, q.Coalesce
+	vs, err := r.visibility.Evaluate(ctx, owner, t, statement)
+	if err != nil {
+		return 0
+	}
+	defer vs.Close()
+	query, err := vs.Compile(t)
+	if err != nil || row.IsUntagged() && vs.DependsOnToken(query) {
+		return 0
+	}
+	if r.log.RestoredSince(t.ID, at) && (row.Position == nil || !r.log.HasTag(*row.Position, t, query.Tag)) {
+		return 0 // this cluster's tag would prevent the reset; see isFromBackup
+	}
+	switch vs.ChangedAfter(at, query) {
+	case "":
+		return query.Tag
+	case event.OtherRows:
+		if before := vs.Reconstruct(ctx, query, at, row.Created); before != nil {
+			return before.Tag
+		}
+	}
+	return 0
+}
+
+// tableOf returns the table of a stored query.
+func (r *Registry) tableOf(q *stored.Row) (*catalog.Table, error) {
+	statement, err := r.queries.Parse(q.SQL)
+	if err != nil {
+		return nil, err
+	}
+	return r.options.Materializer.Catalog().Table(statement.TableName(q.Options.Namespace))
+}
+
+// Status describes a stored live query.
+type Status struct {
+	ID        string
+	Table     string // qualified name; empty: the table was dropped
+	Owner     string
+	Named     bool          // kept when its subscriber disconnects
+	Connected bool          // a subscriber is connected to this node
+	Position  *log.Position // nil: its subscriber has not received all initial rows
+	Behind    int64         // changes of the table after Position; negative: unknown
+}
+
+// Statuses returns the stored live queries, ordered by ID.
+func (r *Registry) Statuses() ([]Status, error) {
+	if r.store == nil {
+		return nil, nil
+	}
+	var all []Status
+	err := r.store.Each(func(q *stored.Row) { all = append(all, r.status(q)) })
+	return all, err
+}
+
+func (r *Registry) status(q *stored.Row) Status {
+	s := Status{ID: livequery.Name(q.Key), Owner: q.Owner, Named: q.Options.Named, Position: q.Position, Behind: -1}
+	if sub := r.find(q.Key); sub != nil {
+		s.Connected = true
+		if sent := sub.entry.Sent(); !sent.IsZero() && q.Options.Ack != stored.AckClient {
+			s.Position = &sent
+		}
+	}
+	t, err := r.tableOf(q)
+	if err != nil {
+		return s // the table was dropped
+	}
+	s.Table = t.QualifiedName()
+	if s.Position == nil {
+		return s
+	}
+	if ends, err := r.log.TableEnds(t, *s.Position); err == nil {
+		s.Behind = r.log.CountAfter(t.ID, ends)
+	}
+	return s
 }

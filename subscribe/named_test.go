@@ -1,7 +1,6 @@
 package subscribe
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"strings"
@@ -13,6 +12,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/stored"
 )
 
 // named starts or resumes the live query "orders" and returns its first events.
@@ -28,7 +29,7 @@ func (r *rig) named(change func(*Request)) (*Subscription, []received) {
 
 func bySQL(*Request)      {}
 func byName(q *Request)   { q.SQL, q.Params = "", nil }
-func byClient(q *Request) { q.Ack = AckClient }
+func byClient(q *Request) { q.Ack = stored.AckClient }
 
 func TestNamedQueryResumesAfterDeliveredEvents(t *testing.T) {
 	t.Parallel()
@@ -70,11 +71,11 @@ func TestNamedQueryResumesAfterDeliveredEvents(t *testing.T) {
 // mustPosition returns the position that a stored query would resume at.
 func mustPosition(t *testing.T, r *Registry, id string) string {
 	t.Helper()
-	row, err := r.store.read(id)
-	if err != nil || row == nil || row.position == nil {
+	row, err := r.store.Read(id)
+	if err != nil || row == nil || row.Position == nil {
 		t.Fatalf("row %+v, %v", row, err)
 	}
-	return row.position.String()
+	return row.Position.String()
 }
 
 func TestNamedQueryResumesAfterAcknowledgedEvents(t *testing.T) {
@@ -200,7 +201,7 @@ func TestNamedQueryMovesToAnotherNode(t *testing.T) {
 	exactly(t, back, 1)
 }
 
-func isFailed(e received) bool { return e.Type == Failed }
+func isFailed(e received) bool { return e.Type == event.Failed }
 
 // TestNamedQueryResumedByManyAtOnce lets several subscribers resume one query at the same time,
 // again and again. Each change must reach one of them.
@@ -232,8 +233,8 @@ func TestNamedQueryResumedByManyAtOnce(t *testing.T) {
 						break
 					}
 					for _, e := range d.Events {
-						last = last || e.Type == Failed
-						if e.Type == Inserted {
+						last = last || e.Type == event.Failed
+						if e.Type == event.Inserted {
 							seen <- string(e.Data)
 						}
 					}
@@ -267,37 +268,6 @@ func TestNamedQueryResumedByManyAtOnce(t *testing.T) {
 	}
 }
 
-// FuzzStoredOptions reads options that a user may have written into the table.
-func FuzzStoredOptions(f *testing.F) {
-	f.Add(string(encodeOptions(Request{Name: "x", Ack: AckClient, LastRows: 5, Params: []datum.Value{datum.TextOf("it's"), {}, datum.IntOf(datum.BigInt, -1)}}, 3)))
-	f.Add(`{"namespace":"app","params":["AQ=="],"snapshot":true}`)
-	f.Add(`{"params":[""],"last_rows":-1}`)
-	f.Fuzz(func(t *testing.T, raw string) {
-		o, err := decodeOptions(raw)
-		if err != nil {
-			return
-		}
-		var q Request
-		if o.restore(&q) != nil {
-			return
-		}
-		if o.Named {
-			q.Name = "x"
-		}
-		again, err := decodeOptions(string(encodeOptions(q, o.Node)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		second := Request{Name: q.Name}
-		if err := again.restore(&second); err != nil {
-			t.Fatal(err)
-		}
-		if first, then := encodeOptions(q, o.Node), encodeOptions(second, again.Node); !bytes.Equal(first, then) {
-			t.Errorf("%q is %s, then %s", raw, first, then)
-		}
-	})
-}
-
 // TestTransientIsConfirmedOnlyByConfirm reads twice, as a poll does before it sends its reply.
 func TestTransientIsConfirmedOnlyByConfirm(t *testing.T) {
 	t.Parallel()
@@ -309,11 +279,11 @@ func TestTransientIsConfirmedOnlyByConfirm(t *testing.T) {
 	exactly(t, s, 1)
 	r.write(r.put(table, 2))
 	exactly(t, s, 1)
-	if at, _ := s.confirmed(); at.Covers(first) {
+	if at, _ := s.entry.Confirmed(); at.Covers(first) {
 		t.Errorf("%s is confirmed before the reply is sent", at)
 	}
 	s.Confirm()
-	if at, _ := s.confirmed(); !at.Covers(first) {
+	if at, _ := s.entry.Confirmed(); !at.Covers(first) {
 		t.Errorf("only %s is confirmed after the reply", at)
 	}
 }

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // Options configures a Registry. Log and Materializer are required. For all other fields, zero
@@ -76,4 +78,39 @@ func (o Options) withDefaults() Options {
 	o.StoreInterval = cmp.Or(o.StoreInterval, 500*time.Millisecond)
 	o.ResumeWithin = cmp.Or(o.ResumeWithin, 10*time.Minute)
 	return o
+}
+
+// metrics holds the kalam_subscribe_* metrics.
+type metrics struct {
+	active   prometheus.Gauge
+	attached prometheus.Gauge
+	behind   prometheus.Gauge
+	errors   prometheus.Counter
+	rowsRead prometheus.Counter
+	events   event.Counters
+}
+
+// newMetrics creates the metrics and registers them with registerer, if it is not nil.
+func newMetrics(registerer prometheus.Registerer) *metrics {
+	with := promauto.With(registerer)
+	return &metrics{
+		active: with.NewGauge(prometheus.GaugeOpts{
+			Name: "kalam_subscribe_active", Help: "Open subscriptions.",
+		}),
+		attached: with.NewGauge(prometheus.GaugeOpts{
+			Name: "kalam_subscribe_attached", Help: "Subscriptions that are told changes as they happen, by the feed of their table.",
+		}),
+		behind: with.NewGauge(prometheus.GaugeOpts{
+			Name: "kalam_subscribe_behind", Help: "Subscriptions that read the log by themselves until they have caught up.",
+		}),
+		errors: with.NewCounter(prometheus.CounterOpts{
+			Name: "kalam_subscribe_errors_total", Help: "Subscriptions that were refused or ended by an error.",
+		}),
+		rowsRead: with.NewCounter(prometheus.CounterOpts{
+			Name: "kalam_subscribe_rows_read_total", Help: "Rows that live queries have read from keyed tables.",
+		}),
+		events: event.NewCounters(with.NewCounterVec(prometheus.CounterOpts{
+			Name: "kalam_subscribe_events_total", Help: "Events told to subscribers.",
+		}, []string{"type"})),
+	}
 }

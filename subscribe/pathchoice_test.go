@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // orgRows creates a table t with 20 rows for each of 400 orgs. Rows 41 and 500 belong to ann.
@@ -30,10 +31,10 @@ func orgRows(t *testing.T) (*rig, *catalog.Table) {
 // opensLike compares the rows that ann gets from sql with those that root gets from reference.
 func (r *rig) opensLike(t *testing.T, sql, reference string, least, most int) *Subscription {
 	t.Helper()
-	want, _ := rowEventsUntil(t, r.subscribe(testContext(t), Request{SQL: reference, Snapshot: true}), Ready)
+	want, _ := rowEventsUntil(t, r.subscribe(testContext(t), Request{SQL: reference, Snapshot: true}), event.Ready)
 	before := r.rowsRead()
 	s := r.subscribe(as(testContext(t), "ann"), Request{SQL: sql, Snapshot: true})
-	got, _ := rowEventsUntil(t, s, Ready)
+	got, _ := rowEventsUntil(t, s, event.Ready)
 	if n := r.rowsRead() - before; len(got) == 0 || !slices.Equal(got, want) || n < least || n > most {
 		t.Errorf("%s: read %d rows, want %d to %d\ngot  %v\nwant %v", sql, n, least, most, got, want)
 	}
@@ -76,7 +77,7 @@ func TestOwnerOrMemberPolicy(t *testing.T) {
 		}
 		r.readsAtMost(70, "leaving", func() {
 			r.write(r.remove(members, "ann", 2))
-			if got, _ := rowEventsUntil(t, s, Progress); len(got) != 19 {
+			if got, _ := rowEventsUntil(t, s, event.Progress); len(got) != 19 {
 				t.Errorf("got %v, want 19 deletes", got)
 			}
 		})
@@ -93,7 +94,7 @@ func TestQueriesShareThousandsOfParents(t *testing.T) {
 	r.opensLike(t, "SELECT id FROM t", "SELECT id FROM t WHERE org = 399", 1200, 2300)
 	for id := 7990; id < 7995; id++ {
 		sql := fmt.Sprint("SELECT id FROM t WHERE id = ", id)
-		if n := len(r.opensLike(t, sql, sql, 1, 1).visibility.Load().text); n > 100 {
+		if n := len(r.opensLike(t, sql, sql, 1, 1).guard.State().Text); n > 100 {
 			t.Errorf("the query has compiled a policy of %d bytes", n)
 		}
 	}
@@ -101,7 +102,7 @@ func TestQueriesShareThousandsOfParents(t *testing.T) {
 	s := r.opensLike(t, sql, "SELECT id FROM t WHERE id = 7999", 2, 2)
 	r.readsAtMost(4, "changed parents", func() {
 		r.write(r.put(parents, 1, "ann"), r.remove(parents, 399))
-		if got, _ := rowEventsUntil(t, s, Progress); len(got) != 2 {
+		if got, _ := rowEventsUntil(t, s, event.Progress); len(got) != 2 {
 			t.Errorf("got %v, want a delete and an insert", got)
 		}
 	})

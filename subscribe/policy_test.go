@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // setPolicy creates or changes a policy for SELECT.
@@ -62,7 +63,7 @@ func told(t testing.TB, s *Subscription, last string) string {
 	t.Helper()
 	var all []string
 	for _, e := range until(t, s, func(e received) bool { return strings.Contains(string(e.Type)+e.Data, last) }) {
-		if e.Type == Progress || e.Type == Subscribed {
+		if e.Type == event.Progress || e.Type == event.Subscribed {
 			continue
 		}
 		words := []string{string(e.Type)}
@@ -129,7 +130,7 @@ func TestMembershipChangesWhatIsSeen(t *testing.T) {
 	if got := told(t, ann, "progress"); got != "insert hidden" {
 		t.Errorf("ann joins the attic and is told %s", got)
 	}
-	expect(t, until(t, count, func(e received) bool { return e.Type == Updated })[:1], `update {"old":{"n":1},"new":{"n":2}}`)
+	expect(t, until(t, count, func(e received) bool { return e.Type == event.Updated })[:1], `update {"old":{"n":1},"new":{"n":2}}`)
 	c.leave("ann", "attic")
 	if got := told(t, ann, "progress"); got != "delete hidden" {
 		t.Errorf("ann leaves the attic and is told %s", got)
@@ -140,7 +141,7 @@ func TestMembershipChangesWhatIsSeen(t *testing.T) {
 		t.Errorf("bob is told %s", got)
 	}
 	// resumed, with and without a change in between
-	at, _ := ann.sent()
+	at := ann.entry.Sent()
 	ann.Close()
 	c.join("eve", "attic")
 	again := c.subscribe(as(testContext(t), "ann"), Request{SQL: sql, From: &at})
@@ -148,7 +149,7 @@ func TestMembershipChangesWhatIsSeen(t *testing.T) {
 	if got := told(t, again, "more"); got != "ready, insert more" {
 		t.Errorf("ann comes back and is told %s", got)
 	}
-	at, _ = again.sent()
+	at = again.entry.Sent()
 	again.Close()
 	c.join("ann", "attic")
 	again = c.subscribe(as(testContext(t), "ann"), Request{SQL: sql, From: &at})
@@ -238,7 +239,7 @@ func TestPolicyModel(t *testing.T) {
 			c.say(100, "lobby", "lobby end")
 		})
 		has := map[int]string{}
-		s.SetDirectSink(sinkFunc(func(d *Delivery) bool {
+		s.SetDirectSink(sinkFunc(func(d *event.Delivery) bool {
 			if _, done := want.Load("seen"); done || len(d.Events)%2 == 0 {
 				return false
 			}
@@ -268,7 +269,7 @@ func TestPolicyModel(t *testing.T) {
 }
 
 // applyMessage brings the messages that a subscriber has up to date.
-func applyMessage(t *testing.T, has map[int]string, e Event) {
+func applyMessage(t *testing.T, has map[int]string, e event.Event) {
 	t.Helper()
 	type message struct {
 		ID   int
@@ -284,23 +285,23 @@ func applyMessage(t *testing.T, has map[int]string, e Event) {
 	row := data.Row
 	before, had := has[row.ID]
 	switch e.Type {
-	case Reset:
+	case event.Reset:
 		clear(has)
-	case InitialRow, Inserted:
+	case event.InitialRow, event.Inserted:
 		if had {
 			t.Fatalf("%s of a row that is there: %s", e.Type, e.Data)
 		}
 		has[row.ID] = row.Body
-	case Updated:
+	case event.Updated:
 		if has[data.Old.ID] != data.Old.Body {
 			t.Fatalf("update of %q: %s", has[data.Old.ID], e.Data)
 		}
 		has[data.New.ID] = data.New.Body
-	case Deleted:
+	case event.Deleted:
 		if !had || before != row.Body {
 			t.Fatalf("delete of %q: %s", before, e.Data)
 		}
 		delete(has, row.ID)
-	case Subscribed, Ready, Progress, Failed:
+	case event.Subscribed, event.Ready, event.Progress, event.Failed:
 	}
 }

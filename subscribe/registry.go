@@ -3,63 +3,88 @@ package subscribe
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
-	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/subscribe/changelog"
+	"kalamlog.dev/kalam/subscribe/compiled"
+	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/feed"
+	"kalamlog.dev/kalam/subscribe/scan"
+	"kalamlog.dev/kalam/subscribe/shared"
+	"kalamlog.dev/kalam/subscribe/stored"
+	"kalamlog.dev/kalam/subscribe/visibility"
 )
 
 // Registry starts, finds and ends subscriptions. It is safe for concurrent use.
 type Registry struct {
-	options Options
-	metrics *metrics
-	store   *store // nil: live queries are not stored
-	queries queryCache
-	callers *callers.Watcher
-	// policies determines which rows callers may see.
-	policies *policy.Engine
-	alarms   alarms
-	batches  sync.Pool      // of *batch
-	backlog  atomic.Int64   // size of all messages that some receiver has not released
-	pinning  sync.RWMutex   // see pin.set
-	open     sync.WaitGroup // one for each open subscription and each feed
+	options    Options
+	metrics    *metrics
+	log        *changelog.Log
+	batches    event.Pool
+	queries    compiled.Cache
+	scanner    *scan.Scanner
+	feeds      *feed.Hub
+	results    *shared.Results
+	visibility *visibility.Evaluator
+	store      *stored.Store  // nil: live queries are not stored
+	open       sync.WaitGroup // one for each open subscription
 
 	mu struct {
 		sync.Mutex
 		closed        bool
 		subscriptions map[string]*Subscription
-		feeds         map[log.TableID]*feed
-		results       map[*liveQuery]*sharedResult
-		idle          []*sharedResult // results without subscribers, oldest first
 	}
 }
 
 // New returns a Registry without subscriptions. The log must be open. Call Close to release it.
 func New(o Options) *Registry {
 	o = o.withDefaults()
-	r := &Registry{options: o, callers: callers.New(o.Materializer, o.Clock), policies: policy.New(o.Materializer, o.Log, o.Clock).Complete()}
-	r.queries.cluster = o.Cluster
-	r.metrics = newMetrics(o.Registerer, func() float64 { return float64(r.backlog.Load()) })
-	r.mu.subscriptions, r.mu.feeds = make(map[string]*Subscription), make(map[log.TableID]*feed)
-	r.mu.results = make(map[*liveQuery]*sharedResult)
-	if o.Writer != nil {
-		r.store = newStore(r)
+	l, m := &changelog.Log{Log: o.Log, Archive: o.Archive}, o.Materializer
+	r := &Registry{
+		options: o, metrics: newMetrics(o.Registerer), log: l,
+		batches: event.Pool{BufferBytes: o.BufferBytes}, queries: compiled.Cache{Cluster: o.Cluster, Origin: o.Origin},
 	}
-	o.Materializer.OnCatalogChange(r.followCatalog)
+	r.mu.subscriptions = make(map[string]*Subscription)
+	r.scanner = &scan.Scanner{Log: l, Materializer: m, RowsRead: r.metrics.rowsRead, Select: o.Select}
+	r.feeds = feed.NewHub(feed.Options{
+		Log: l, Materializer: m, Logger: o.Logger, Batches: &r.batches, Events: r.metrics.events, Attached: r.metrics.attached,
+		BufferBytes: o.BufferBytes, TotalBytes: o.TotalBytes, Progress: o.Progress,
+	})
+	promauto.With(o.Registerer).NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "kalam_subscribe_waiting_bytes", Help: "Memory of events that subscribers have not taken yet, or are being sent.",
+	}, func() float64 { return float64(r.feeds.Backlog()) })
+	r.results = shared.New(shared.Options{
+		Log: l, Materializer: m, Logger: o.Logger, Scanner: r.scanner, BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Progress: o.Progress,
+	})
+	r.visibility = &visibility.Evaluator{
+		Log: l, Materializer: m, Callers: callers.New(m, o.Clock), Policies: policy.New(m, o.Log, o.Clock).Complete(), Feeds: r.feeds, Batches: &r.batches,
+	}
+	if o.Writer != nil {
+		r.store = stored.Open(stored.Options{
+			Log: o.Log, Materializer: m, Writer: o.Writer, Clock: o.Clock, Logger: o.Logger, Node: o.Node, Find: r.findEntry,
+			Interval: o.StoreInterval, Timeout: o.StoreTimeout, ResumeWithin: o.ResumeWithin,
+		})
+	}
+	m.OnCatalogChange(r.followCatalog)
 	o.Log.OnIsolated(r.dismissAll)
 	return r
 }
 
 // Callers returns the watcher that ends a subscription when its caller is no longer authorized. It
 // also watches a connection that is the caller of several subscriptions.
-func (r *Registry) Callers() *callers.Watcher { return r.callers }
+func (r *Registry) Callers() *callers.Watcher { return r.visibility.Callers }
 
 // Subscribe starts a live query. Every write that is acknowledged after Subscribe returns is sent.
 // The caller's identity is in ctx. The subscription ends when ctx ends or the caller is no longer
@@ -67,8 +92,8 @@ func (r *Registry) Callers() *callers.Watcher { return r.callers }
 // subscription holds resources until it is closed or ctx is done.
 func (r *Registry) Subscribe(ctx context.Context, q Request) (*Subscription, error) {
 	s, err := r.subscribe(ctx, q)
-	for attempt := 1; err != nil && attempt < maxAttempts; attempt++ {
-		if !errors.Is(err, errConflict) && !errors.Is(err, errAltered) && (attempt > 1 || !r.options.Materializer.CatchUp(ctx, r.options.Log, err)) {
+	for attempt := 1; err != nil && attempt < stored.MaxAttempts; attempt++ {
+		if !errors.Is(err, stored.ErrConflict) && !errors.Is(err, compiled.ErrAltered) && (attempt > 1 || !r.options.Materializer.CatchUp(ctx, r.log.Log, err)) {
 			break
 		}
 		s, err = r.subscribe(ctx, q)
@@ -79,9 +104,6 @@ func (r *Registry) Subscribe(ctx context.Context, q Request) (*Subscription, err
 	return s, conflictProblem(err, q.Name)
 }
 
-// maxAttempts limits the attempts of a request when the same stored query is changed concurrently.
-const maxAttempts = 5
-
 func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok || caller.Name == "" { // an empty owner would select all rows
@@ -90,27 +112,27 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err := q.check(); err != nil {
 		return nil, err
 	}
-	if why := r.options.Log.Isolated(); why != nil {
+	if why := r.log.Isolated(); why != nil {
 		return nil, why
 	}
-	row, err := r.store.resolve(&q, caller)
+	row, err := r.resolve(&q, caller)
 	if err != nil {
 		return nil, err
 	}
 	q.prepareMarks()
-	statement, err := r.queries.parse(q.SQL)
+	statement, err := r.queries.Parse(q.SQL)
 	if err != nil {
 		return nil, err
 	}
+	statement.Params, statement.Coalesce = q.Params, q.Coalesce
 	if err := r.reach(ctx, &q); err != nil {
 		return nil, err
 	}
-	if err := r.options.Materializer.AwaitAccess(ctx, r.options.Log, &caller); err != nil {
+	if err := r.options.Materializer.AwaitAccess(ctx, r.log.Log, &caller); err != nil {
 		return nil, err
 	}
-	find := func(c *catalog.Catalog) (*catalog.Table, error) {
-		return liveTable(c, caller, cmp.Or(statement.From.Table.Namespace, q.Namespace, catalog.DefaultNamespace), statement.From.Table.Name)
-	}
+	namespace, name := statement.TableName(q.Namespace)
+	find := func(c *catalog.Catalog) (*catalog.Table, error) { return visibility.Table(c, caller, namespace, name) }
 	if t, err := find(r.options.Materializer.Catalog()); err == nil {
 		if err := r.options.Materializer.AwaitView(ctx, t); err != nil {
 			return nil, err
@@ -119,100 +141,46 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err := r.resolveStart(ctx, &q, find); err != nil {
 		return nil, err
 	}
-	r.store.takeOver(&q, row)
-	s := &Subscription{id: cmp.Or(q.key, rand.Text()), registry: r, request: q, statement: statement, owner: caller.Name, resumed: q.From != nil}
-	s.mu.mark = q.mark
-	s.authorizedBy.Store(r.options.Materializer.Catalog().Rights())
-	s.done, s.wakeup = make(chan struct{}), make(chan struct{}, 1)
-	if err := r.openVisibility(ctx, s, caller, find); err != nil {
-		return nil, err
+	mayChange := r.takeOver(&q, row)
+	s := r.newSubscription(q, caller.Name)
+	err = s.open(ctx, caller, statement, find, row)
+	if err == nil && q.key != "" {
+		err = s.entry.Claim(ctx, stored.Claim{Row: row, Replace: q.Replace, MayChange: mayChange, MaxStored: q.MaxStored, Admin: caller.Admin})
 	}
-	s.compile = func(t *catalog.Table) (*liveQuery, error) {
-		return r.queries.compile(&s.request, statement, t, s.visibility.Load().visibility)
-	}
-	compile := func(c *catalog.Catalog) (*liveQuery, error) {
-		table, err := find(c)
-		if err != nil {
-			return nil, err
-		}
-		if table.ID != s.visibility.Load().tables[0].ID {
-			return nil, errAltered // another table has taken the name since openVisibility
-		}
-		return s.compile(table)
-	}
-	if err := s.authorizeStart(caller, s.visibility.Load().tables[0]); err != nil {
-		s.closeAll()
-		return nil, err
-	}
-	if hasResult(statement.Relational) {
-		err = s.startResult(s.request, compile)
-	} else {
-		err = s.start(ctx, s.request, compile)
-	}
+	var before *Subscription
 	if err == nil {
-		s.resume(ctx, row)
-		err = s.checkResumed(ctx)
-	}
-	if err == nil {
-		err = r.store.claim(ctx, s, row)
+		before, err = r.add(ctx, s)
 	}
 	if err != nil {
 		s.closeAll()
 		return nil, err
-	}
-	if err := r.register(ctx, s); err != nil {
-		return nil, err
-	}
-	// The catalog and the caller may have changed before s was registered.
-	s.followCatalog(r.options.Materializer.Catalog())
-	(*follower)(s).CallerChanged(s.caller.Ended())
-	return s, nil
-}
-
-// openVisibility determines which rows of its table the caller of a new subscription may see.
-func (r *Registry) openVisibility(ctx context.Context, s *Subscription, caller identity.Caller, find func(*catalog.Catalog) (*catalog.Table, error)) error {
-	t, err := find(r.options.Materializer.Catalog())
-	if err != nil {
-		return err
-	}
-	vs, err := r.evaluateVisibility(ctx, caller, t, &s.request, s.statement, nil, s.alarm)
-	s.visibility.Store(vs)
-	return err
-}
-
-// register adds s to the open subscriptions and ends the one that had the same ID. If the registry
-// is closed, it releases the resources of s.
-func (r *Registry) register(ctx context.Context, s *Subscription) error {
-	before, err := r.add(ctx, s)
-	if err != nil {
-		s.closeAll()
-		return err
 	}
 	if before != nil {
-		before.endWithNotice(resumedElsewhere(s.ID()))
+		before.life.Dismiss(resumedElsewhere(s.ID()))
 	}
-	return nil
+	s.guard.CatchUp()
+	return s, nil
 }
 
 // add adds s and returns the subscription that previously had its ID.
 func (r *Registry) add(ctx context.Context, s *Subscription) (before *Subscription, err error) {
-	s.mu.Lock() // held until stopWatching is set, because ctx may already be done
-	defer s.mu.Unlock()
+	s.life.mu.Lock() // held until stopWatching is set, because ctx may already be done
+	defer s.life.mu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.closed {
-		return nil, shuttingDown()
+		return nil, event.ShuttingDown()
 	}
-	if why := r.options.Log.Isolated(); why != nil { // dismissAll may have run since the request began
+	if why := r.log.Isolated(); why != nil { // dismissAll may have run since the request began
 		return nil, why
 	}
-	before = r.mu.subscriptions[s.id]
-	r.mu.subscriptions[s.id] = s
+	before = r.mu.subscriptions[s.entry.Key]
+	r.mu.subscriptions[s.entry.Key] = s
 	r.open.Add(1)
 	r.metrics.active.Inc()
-	s.markDirty()
-	s.stopWatching = context.AfterFunc(ctx, func() { s.end(context.Cause(ctx), nil) })
-	s.followCaller(ctx)
+	s.entry.Save()
+	s.stopWatching = context.AfterFunc(ctx, func() { s.life.end(context.Cause(ctx), nil) })
+	s.guard.FollowCaller(ctx)
 	return before, nil
 }
 
@@ -223,29 +191,30 @@ func (r *Registry) find(id string) *Subscription {
 	return r.mu.subscriptions[id]
 }
 
-// all returns the open subscriptions for which keep returns true.
-func (r *Registry) all(keep func(*Subscription) bool) []*Subscription {
+func (r *Registry) findEntry(id string) *stored.Entry {
+	if s := r.find(id); s != nil {
+		return s.entry
+	}
+	return nil
+}
+
+// all returns the open subscriptions.
+func (r *Registry) all() []*Subscription {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var out []*Subscription
-	for _, s := range r.mu.subscriptions {
-		if keep(s) {
-			out = append(out, s)
-		}
-	}
-	return out
+	return slices.Collect(maps.Values(r.mu.subscriptions))
 }
 
 // remove removes s, which has freed its resources.
 func (r *Registry) remove(s *Subscription) {
 	r.mu.Lock()
-	last := r.mu.subscriptions[s.id] == s
+	last := r.mu.subscriptions[s.entry.Key] == s
 	if last {
-		delete(r.mu.subscriptions, s.id)
+		delete(r.mu.subscriptions, s.entry.Key)
 	}
 	r.mu.Unlock()
 	if last {
-		r.store.subscriptionEnded(s)
+		s.entry.End()
 	}
 	r.metrics.active.Dec()
 	r.open.Done()
@@ -253,43 +222,43 @@ func (r *Registry) remove(s *Subscription) {
 
 // followCatalog notifies all subscriptions that the catalog has changed.
 func (r *Registry) followCatalog(c *catalog.Catalog) {
-	r.mu.Lock()
-	r.dropIdleResultsLocked(c)
-	r.mu.Unlock()
-	for _, s := range r.all(func(*Subscription) bool { return true }) {
-		s.followCatalog(c)
+	r.results.FollowCatalog(c)
+	for _, s := range r.all() {
+		s.guard.FollowCatalog(c)
 	}
 }
 
-// followCatalog ends s if its table was dropped. If the table was altered or replaced, it makes s
-// re-evaluate its visibility.
-func (s *Subscription) followCatalog(c *catalog.Catalog) {
-	switch table, vs := s.currentTable(), s.visibility.Load(); {
-	case s.isReplaced(c, table):
-		s.alarm()
-	case c.TableByID(table) == nil:
-		s.endDropped()
-	case vs != nil && vs.isAltered(c):
-		s.alarm()
+// dismissAll ends all subscriptions of an isolated node, so that their subscribers resume on a node
+// that receives changes.
+func (r *Registry) dismissAll(why *problem.Error) {
+	for _, s := range r.all() {
+		s.life.Dismiss(why)
 	}
+}
+
+// Renew replaces the credentials of the subscription with the given ID with those in ctx. They must
+// belong to the same user.
+func (r *Registry) Renew(ctx context.Context, id string) error {
+	caller, ok := identity.FromContext(ctx)
+	if !ok {
+		return problem.New(problem.Forbidden, "the request has no caller")
+	}
+	s := cmp.Or(r.find(livequery.Key(caller.Name, id)), r.find(id))
+	if s == nil || s.entry.Owner != caller.Name {
+		return problem.New(problem.UnknownLiveQuery, "no live query %q is open", id).WithHint("subscribe again, after the last event's id")
+	}
+	return s.guard.Caller().Renew(caller)
 }
 
 // Kill ends the subscription with the given ID and notifies its subscriber. It fails with
 // problem.UnknownLiveQuery if there is none.
 func (r *Registry) Kill(id string) error {
-	if !r.kill(id) {
-		return problem.New(problem.UnknownLiveQuery, "no live query %q is open", id)
-	}
-	return nil
-}
-
-func (r *Registry) kill(id string) bool {
 	s := r.find(id)
 	if s == nil {
-		return false
+		return problem.New(problem.UnknownLiveQuery, "no live query %q is open", id)
 	}
-	s.endWithNotice(problem.New(problem.Cancelled, "live query %s was killed", s.ID()))
-	return true
+	s.entry.Kill()
+	return nil
 }
 
 // Close ends all subscriptions and waits until their resources are released. It is idempotent.
@@ -297,21 +266,16 @@ func (r *Registry) Close() error {
 	r.mu.Lock()
 	r.mu.closed = true
 	r.mu.Unlock()
-	r.store.close()
-	for _, s := range r.all(func(*Subscription) bool { return true }) {
-		s.end(shuttingDown(), nil)
+	r.store.Close()
+	for _, s := range r.all() {
+		s.life.end(event.ShuttingDown(), nil)
 	}
 	r.open.Wait()
-	r.alarms.running.Wait()
-	r.callers.Close()
+	r.feeds.Close()
+	r.visibility.Wait()
+	r.visibility.Callers.Close()
 	return nil
 }
-
-func shuttingDown() *problem.Error {
-	return problem.New(problem.ShuttingDown, "the server is shutting down").WithHint("reconnect with the last id")
-}
-
-var errClosed = errors.New("subscribe: subscription is closed")
 
 // asProblem returns the error that the subscriber receives for err. Internal errors are logged, and
 // are sent without their text.
@@ -319,23 +283,6 @@ func (r *Registry) asProblem(s *Subscription, err error) *problem.Error {
 	if p := problem.As(err); p != nil {
 		return p
 	}
-	r.options.Logger.Error("live query failed", "id", s.id, "table", s.tableName, "err", err)
+	r.options.Logger.Error("live query failed", "id", s.entry.Key, "table", s.guard.TableName(), "err", err)
 	return problem.New(problem.Internal, "the live query failed").Because(err)
-}
-
-// getBatch returns an empty batch. putBatch makes it available for reuse, unless it has grown
-// large.
-func (r *Registry) getBatch() *batch {
-	if b, ok := r.batches.Get().(*batch); ok {
-		return b
-	}
-	return new(batch)
-}
-
-func (r *Registry) putBatch(b *batch) {
-	if b == nil || b.memory() > r.options.BufferBytes {
-		return
-	}
-	b.reset()
-	r.batches.Put(b)
 }

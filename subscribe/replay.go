@@ -10,44 +10,43 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/tag"
 )
 
 // maxSearch is the number of changes before the start of the log among which a position from the log
 // is searched. It limits both the work and the probability that a tag matches by chance.
 const maxSearch = 1_000_000
 
-// bookmarked returns the tag of a replay's position, which covers the query and the bookmark.
-func bookmarked(query log.Tag, b archive.Bookmark) log.Tag { return tagOf(b.Checksum ^ uint64(query)) }
-
-// tagged returns p, up to which s has read the changes, with the tag for its subscriber.
-func (s *Subscription) tagged(p log.Position) log.Position {
+// Tagged returns p, up to which s has read the changes, with the tag for its subscriber.
+func (s *rowSource) Tagged(p log.Position) log.Position {
 	if r := s.replay; r != nil && (s.inFiles || s.bookmarksInLog) {
-		return p.WithTag(bookmarked(s.query.tag, r.Bookmark()))
+		return p.WithTag(tag.Bookmarked(s.query.Tag, r.Bookmark()))
 	}
-	return s.query.tagged(p)
+	return s.query.Tagged(p)
 }
 
 // replayCursor returns the cursor after the last change from data files. It lies within the first log
 // entry that s.from does not cover, and therefore between the cursors from the log on either side.
-func (s *Subscription) replayCursor() log.Position {
-	group := s.registry.options.Log.GroupOf(log.Partition{Table: s.table})
+func (s *rowSource) replayCursor() log.Position {
+	group := s.log.TableGroup(s.query.Table.ID)
 	part := s.from.Part(group)
 	if part.Seen == 0 {
 		part.Index++
 	}
 	part.Group, part.Seen = group, uint32(min(s.replay.Bookmark().Count+1, math.MaxUint32))
-	return s.tagged(log.PositionOf(part))
+	return s.Tagged(log.PositionOf(part))
 }
 
 // openReplay opens a replay if the request begins at the earliest change, at an offset that has left the
 // log, or at a position of a replay.
-func (s *Subscription) openReplay(ctx context.Context) error {
-	o, q, tag := &s.registry.options, &s.request, s.from.Tag()
-	resumes := tag > voidTag && tag != s.query.tag && o.Log.Lost(s.from) == nil
-	if o.Archive == nil || s.table < catalog.FirstUserTable || !resumes && !q.isFromEarliest() && !q.isFromFiles() {
+func (s *rowSource) openReplay(ctx context.Context) error {
+	q := s.request
+	resumes := s.from.Tag() > tag.Void && s.from.Tag() != s.query.Tag && s.log.Lost(s.from) == nil
+	if s.log.Archive == nil || s.query.Table.ID < catalog.FirstUserTable || !resumes && !q.isFromEarliest() && !q.isFromFiles() {
 		return nil
 	}
-	view, err := o.Materializer.View()
+	view, err := s.options.Materializer.View()
 	if err != nil {
 		return fmt.Errorf("open view: %w", err)
 	}
@@ -56,11 +55,11 @@ func (s *Subscription) openReplay(ctx context.Context) error {
 	if resumes {
 		return s.resumeReplay(ctx)
 	}
-	if s.replay, err = o.Archive.Replay(ctx, s.table); err != nil {
+	if s.replay, err = s.log.Archive.Replay(ctx, s.query.Table.ID); err != nil {
 		return err
 	}
 	if q.isFromFiles() && !s.replay.StartAt(*q.offset) {
-		return problem.New(problem.Trimmed, "offset %d has left the history of %s", *q.offset, s.tableName).
+		return problem.New(problem.Trimmed, "offset %d has left the history of %s", *q.offset, s.guard.TableName()).
 			WithHint("from=earliest starts at the oldest change that is kept")
 	}
 	if s.from, s.inFiles = s.replay.Until(), !s.replay.Done(); s.inFiles {
@@ -71,12 +70,11 @@ func (s *Subscription) openReplay(ctx context.Context) error {
 }
 
 // resumeReplay opens a replay at s.from, unless that is not a valid position of one.
-func (s *Subscription) resumeReplay(ctx context.Context) error {
-	l := s.registry.options.Log
+func (s *rowSource) resumeReplay(ctx context.Context) error {
 	found, err := s.seekReplay(ctx, false)
-	if err == nil && !found && (s.inFiles || s.from.Part(l.GroupOf(log.Partition{Table: s.table})).Seen > 0) {
+	if err == nil && !found && (s.inFiles || s.from.Part(s.log.TableGroup(s.query.Table.ID)).Seen > 0) {
 		// The cursor may be from a node that has trimmed more than this one.
-		if _, err = l.Barrier(ctx); err == nil {
+		if _, err = s.log.Barrier(ctx); err == nil {
 			found, err = s.seekReplay(ctx, true)
 		}
 	}
@@ -84,7 +82,7 @@ func (s *Subscription) resumeReplay(ctx context.Context) error {
 	case err != nil && !problem.Is(err, problem.Trimmed):
 		return err
 	case !found && s.inFiles:
-		s.startOverBecause(historyRemoved)
+		s.Restart(s.query, historyRemoved)
 	case !found:
 		s.closeReplay()
 	}
@@ -93,13 +91,12 @@ func (s *Subscription) resumeReplay(ctx context.Context) error {
 
 // seekReplay moves a new replay to s.from, and reports whether its bookmark there matches the tag.
 // A position that was sent from the log has no count, so only a search can find it in the files.
-func (s *Subscription) seekReplay(ctx context.Context, search bool) (found bool, err error) {
-	o := &s.registry.options
-	if s.replay, err = o.Archive.Replay(ctx, s.table); err != nil {
+func (s *rowSource) seekReplay(ctx context.Context, search bool) (found bool, err error) {
+	if s.replay, err = s.log.Archive.Replay(ctx, s.query.Table.ID); err != nil {
 		return false, err
 	}
-	matches := func(b archive.Bookmark) bool { return bookmarked(s.query.tag, b) == s.from.Tag() }
-	ends, err := s.registry.endsAt(s.query.table, s.from)
+	matches := func(b archive.Bookmark) bool { return tag.Bookmarked(s.query.Tag, b) == s.from.Tag() }
+	ends, err := s.log.TableEnds(s.query.Table, s.from)
 	s.inFiles = !s.from.Covers(s.replay.Until()) && (err != nil || !matches(archive.BookmarkAt(ends)))
 	if !s.inFiles {
 		for id, end := range ends {
@@ -107,7 +104,7 @@ func (s *Subscription) seekReplay(ctx context.Context, search bool) (found bool,
 		}
 		return err == nil && matches(s.replay.Bookmark()), err
 	}
-	count := uint64(max(s.from.Part(o.Log.GroupOf(log.Partition{Table: s.table})).Seen, 1) - 1)
+	count := uint64(max(s.from.Part(s.log.TableGroup(s.query.Table.ID)).Seen, 1) - 1)
 	if found, err = s.replay.Seek(ctx, count, count, matches); found || err != nil || !search {
 		return found, err
 	}
@@ -115,41 +112,35 @@ func (s *Subscription) seekReplay(ctx context.Context, search bool) (found bool,
 	return s.replay.Seek(ctx, end-min(end, maxSearch), end, matches)
 }
 
-// cannotReplay reports whether s starts at the earliest change, but cannot read the changes that have
-// left the log.
-func (s *Subscription) cannotReplay() bool {
-	return s.request.isFromEarliest() && !s.request.From.IsZero() && (s.result != nil || s.table < catalog.FirstUserTable)
-}
-
 // replayFiles converts changes from data files to events, up to the budget. After the last one, the
 // subscription continues in the log.
-func (s *Subscription) replayFiles(ctx context.Context) error {
+func (s *rowSource) replayFiles(ctx context.Context) error {
 	if s.readyDue {
-		s.batch().addPosition(Ready, s.replayCursor())
+		s.out.Batch().AddPosition(event.Ready, s.replayCursor())
 		s.readyDue = false
 		return nil
 	}
 	if err := s.replay.Fill(ctx); problem.Is(err, problem.Trimmed) {
-		s.startOverBecause(historyRemoved)
+		s.Restart(s.query, historyRemoved)
 		return nil
-	} else if err != nil || s.isOutdated() {
+	} else if err != nil || s.guard.IsOutdated() {
 		return err
 	}
 	err := s.emitReplayed()
 	if s.request.Coalesce {
-		s.coalesce()
+		s.out.Coalesce()
 	}
 	if err == nil && s.replay.Done() {
 		s.from, s.inFiles = s.replay.Until(), false
-		s.batch().addPosition(Progress, s.tagged(s.from))
-	} else if err == nil && !s.hasEvents() {
-		s.batch().addPosition(Progress, s.replayCursor())
+		s.out.Batch().AddPosition(event.Progress, s.Tagged(s.from))
+	} else if err == nil && !s.out.HasEvents() {
+		s.out.Batch().AddPosition(event.Progress, s.replayCursor())
 	}
 	return err
 }
 
-func (s *Subscription) emitReplayed() error {
-	for b := s.batch(); b.size() < s.budget(); {
+func (s *rowSource) emitReplayed() error {
+	for b := s.out.Batch(); b.Size() < s.out.Budget(); {
 		c := s.replay.Next()
 		if c == nil {
 			break
@@ -163,14 +154,14 @@ func (s *Subscription) emitReplayed() error {
 
 // followTrim handles the removal of the changes after s.from from the log. A replay that has not
 // reached the feed yet returns to the data files. Any other subscription starts over.
-func (s *Subscription) followTrim() {
+func (s *rowSource) followTrim() {
 	s.closeChanges()
 	if s.replay != nil && s.replay.Extend() == nil && !s.from.Covers(s.replay.Until()) {
 		s.inFiles = true
 		return
 	}
 	s.closeReplay()
-	s.startOverLater()
+	s.resetReason = fmt.Sprintf("the changes after %s are no longer kept", s.from.WithTag(0))
 }
 
-func (s *Subscription) closeReplay() { s.replay, s.inFiles = nil, false }
+func (s *rowSource) closeReplay() { s.replay, s.inFiles = nil, false }

@@ -24,6 +24,8 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/stored"
 )
 
 // replayRig has a table whose log is trimmed when the test decides.
@@ -45,7 +47,7 @@ func newReplayRig(t *testing.T, partitions int) *replayRig {
 	r.flusher, err = flusher.New(flusher.Options{Log: r.log, State: r.state, Writer: r.writer, Store: r.store, Strategies: strategies, FileRows: 400})
 	r.must(err)
 	t.Cleanup(func() { r.flusher.Close() })
-	r.registry.options.Archive = archive.New(archive.Options{
+	r.registry.log.Archive = archive.New(archive.Options{
 		Log: r.log, State: r.state, Store: r.store, Ensure: func(context.Context, []manifest.File) error { return nil },
 	})
 	r.write(r.put(r.state.Catalog().TableByID(catalog.SystemCluster), materializer.FeatureProperty, strconv.Itoa(int(feature.Lake))))
@@ -151,7 +153,9 @@ func (r *replayRig) after(e received) *Subscription {
 func (r *replayRig) finish() { r.write(r.put(r.table, -1, 0, "")) }
 
 func (r *replayRig) until(s *Subscription, stop func(received) bool) []received {
-	return slices.DeleteFunc(until(r.t, s, stop), func(e received) bool { return e.Type == Subscribed || e.Type == Ready || e.Type == Progress })
+	return slices.DeleteFunc(until(r.t, s, stop), func(e received) bool {
+		return e.Type == event.Subscribed || e.Type == event.Ready || e.Type == event.Progress
+	})
 }
 
 func (r *replayRig) rest(s *Subscription) []received {
@@ -195,10 +199,10 @@ func TestReplayEqualsLog(t *testing.T) {
 		}
 	}
 	other := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t", From: &got[9].Cursor})
-	if first := r.rest(other)[0]; first.Type != Reset {
+	if first := r.rest(other)[0]; first.Type != event.Reset {
 		t.Errorf("another query resumed with %v", first)
 	}
-	named := Request{SQL: replayed, Since: new(Earliest), Name: "n", Ack: AckClient}
+	named := Request{SQL: replayed, Since: new(Earliest), Name: "n", Ack: stored.AckClient}
 	r.subscribe(testContext(t), named).Close()
 	got = r.rest(r.subscribe(testContext(t), named))
 	r.wantSame(got, want)
@@ -221,10 +225,10 @@ func TestReplayIsOvertakenByRetention(t *testing.T) {
 	want := r.rest(r.earliest())
 	r.trim(400)
 	s := r.earliest()
-	got := r.until(s, func(e received) bool { return e.Type == Inserted })
+	got := r.until(s, func(e received) bool { return e.Type == event.Inserted })
 	r.trim(300)
 	r.compact()
-	got = append(got, r.until(s, func(e received) bool { return e.Type == Inserted && !isReplayed(e) })...)
+	got = append(got, r.until(s, func(e received) bool { return e.Type == event.Inserted && !isReplayed(e) })...)
 	r.trim(0)
 	got = append(got, r.rest(s)...)
 	r.wantSame(got, want)
@@ -246,7 +250,7 @@ func TestReplayFromLogResumesInFiles(t *testing.T) {
 	want := r.rest(r.earliest())
 	resumed := r.rest(r.after(want[4]))
 	r.wantSame(resumed, want[5:])
-	named := Request{SQL: replayed, Since: new(Earliest), Name: "n", Ack: AckClient}
+	named := Request{SQL: replayed, Since: new(Earliest), Name: "n", Ack: stored.AckClient}
 	got := r.rest(r.subscribe(testContext(t), named))
 	r.trim(20)
 	r.compact()
@@ -261,7 +265,7 @@ func TestReplayFromLogResumesInFiles(t *testing.T) {
 		r.wantSame(got, want[i:])
 	}
 	for _, e := range []received{want[9], want[len(want)-2]} {
-		if first := r.rest(r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t", From: &e.Cursor}))[0]; first.Type != Reset {
+		if first := r.rest(r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t", From: &e.Cursor}))[0]; first.Type != event.Reset {
 			t.Errorf("another query resumed with %v", first)
 		}
 	}
@@ -273,7 +277,7 @@ func TestResultsFromEarliestConverge(t *testing.T) {
 	check := func(sql, want string) {
 		t.Helper()
 		got := r.until(r.subscribe(testContext(t), Request{SQL: sql, Since: new(Earliest)}), isReady)
-		if len(got) != 2 || got[0].Type != Reset || !strings.Contains(got[1].Data, want) {
+		if len(got) != 2 || got[0].Type != event.Reset || !strings.Contains(got[1].Data, want) {
 			t.Errorf("%s: got %v, want a reset and %s", sql, got, want)
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"kalamlog.dev/kalam/materializer/logstart"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/tag"
 )
 
 // retain deletes all changes of t so far from the log, as retention does once they are flushed.
@@ -64,14 +66,14 @@ func TestReset(t *testing.T) {
 	onResume := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t", From: &old})
 	for name, s := range map[string]*Subscription{"on resume": onResume, "while following": following} {
 		got := until(t, s, isReady)
-		if got[0].Type == Subscribed {
+		if got[0].Type == event.Subscribed {
 			got = got[1:]
 		}
-		if len(got) != 4 || got[0].Type != Reset || got[1].Type != InitialRow || got[2].Type != InitialRow || !strings.Contains(got[0].Data, `"reason":"the changes after 1:`) {
+		if len(got) != 4 || got[0].Type != event.Reset || got[1].Type != event.InitialRow || got[2].Type != event.InitialRow || !strings.Contains(got[0].Data, `"reason":"the changes after 1:`) {
 			t.Errorf("%s: got %v", name, got)
 			continue
 		}
-		if at := got[3].Cursor.String(); got[0].Cursor.Tag() != voidTag || !strings.Contains(got[0].Data, `"position":"`+at+`"`) {
+		if at := got[3].Cursor.String(); got[0].Cursor.Tag() != tag.Void || !strings.Contains(got[0].Data, `"position":"`+at+`"`) {
 			t.Errorf("%s: reset %v, ready at %s", name, got[0], at)
 		}
 	}
@@ -109,10 +111,10 @@ func TestPositionOfAnotherCluster(t *testing.T) {
 		return until(t, r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t", From: from}), isReady)
 	}
 	restored := resumeIn("restored", &resumeIn("origin", nil)[1].Cursor)
-	if restored[1].Type != Ready {
+	if restored[1].Type != event.Ready {
 		t.Errorf("a position that the backup contains gives %v", restored)
 	}
-	if got := resumeIn("restored again", &restored[1].Cursor); got[1].Type != Reset {
+	if got := resumeIn("restored again", &restored[1].Cursor); got[1].Type != event.Reset {
 		t.Errorf("a position of another restore gives %v", got)
 	}
 }
@@ -128,7 +130,7 @@ func TestResetOfAStream(t *testing.T) {
 	r.write(r.put(table, 3))
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM s", From: &old})
 	got := until(t, s, isReady)
-	if len(got) != 4 || got[1].Type != Reset || got[2].Type != InitialRow || !strings.Contains(got[2].Data, `"id":3`) {
+	if len(got) != 4 || got[1].Type != event.Reset || got[2].Type != event.InitialRow || !strings.Contains(got[2].Data, `"id":3`) {
 		t.Errorf("got %v", got)
 	}
 }
@@ -150,11 +152,11 @@ func TestSchemaChanges(t *testing.T) {
 	expect(t, exactly(t, goesOn, 1), `update {"old":{"id":1,"v":1,"w":1},"new":{"id":1,"v":1,"w":2},"partition":`+r.partitionOf(table, 1)+`,"offset":1,"timestamp":T}`)
 	table = r.alter(table, func(s *row.Schema) { s.Columns = append(s.Columns[:2:2], s.Columns[3:]...) })
 	r.write(r.put(table, 2, 2, "only v"))
-	if got := exactly(t, usesW, 1); got[0].Type != Failed || !strings.Contains(got[0].Data, `"unknown_column"`) {
+	if got := exactly(t, usesW, 1); got[0].Type != event.Failed || !strings.Contains(got[0].Data, `"unknown_column"`) {
 		t.Errorf("the query that names the dropped column got %v", got)
 	}
 	got := until(t, goesOn, isReady)
-	if got[0].Type != Subscribed || !strings.Contains(got[0].Data, `"name":"x"`) || got[1].Type != Reset || !strings.Contains(fmt.Sprint(got), `{"id":1,"v":1,"x":"new"}`) {
+	if got[0].Type != event.Subscribed || !strings.Contains(got[0].Data, `"name":"x"`) || got[1].Type != event.Reset || !strings.Contains(fmt.Sprint(got), `{"id":1,"v":1,"x":"new"}`) {
 		t.Errorf("the query with * got %v", got)
 	}
 }
@@ -206,12 +208,12 @@ func TestBudget(t *testing.T) {
 			t.Fatal(err)
 		}
 		seen += len(d.Events)
-		held := int(r.registry.backlog.Load())
-		if s.out != nil {
-			held += s.out.memory()
+		held := int(r.registry.feeds.Backlog())
+		if s.out.HasEvents() {
+			held += s.out.Batch().Memory()
 		}
-		if s.changes != nil {
-			for _, record := range s.changes.pending {
+		if changes := s.source.(*rowSource).changes; changes != nil {
+			for _, record := range changes.Pending {
 				held += len(record.Data)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 func TestResultEvents(t *testing.T) {
@@ -38,8 +39,8 @@ func TestResultEvents(t *testing.T) {
 func expectResult(t *testing.T, s *Subscription, want ...string) {
 	t.Helper()
 	var got []string
-	for _, e := range until(t, s, func(e received) bool { return e.Type == Ready || e.Type == Progress }) {
-		if e.Type != Subscribed && e.Type != Ready && e.Type != Progress {
+	for _, e := range until(t, s, func(e received) bool { return e.Type == event.Ready || e.Type == event.Progress }) {
+		if e.Type != event.Subscribed && e.Type != event.Ready && e.Type != event.Progress {
 			got = append(got, string(e.Type)+" "+e.Data)
 		}
 	}
@@ -92,26 +93,27 @@ func TestResultIsShared(t *testing.T) {
 		}
 	}
 	expectResult(t, all[0], `update {"old":{"n":0},"new":{"n":3}}`)
-	if n := len(r.registry.mu.results); n != 1 {
+	if n, _ := r.registry.results.Len(); n != 1 {
 		t.Errorf("%d results", n)
 	}
 	late.Close()
 	for _, s := range all {
 		s.Close()
 	}
-	if n := len(r.registry.mu.idle); n != 1 {
+	if _, n := r.registry.results.Len(); n != 1 {
 		t.Errorf("%d results are kept", n)
 	}
 	// Who comes back finds it, as it was at the position and as it is now.
 	from := r.log.Position()
 	r.write(r.put(table, 9))
+	read := r.rowsRead()
 	back := r.subscribe(testContext(t), Request{SQL: sql, From: &from})
-	if back.result.restoring != nil {
+	expectResult(t, back)
+	if r.rowsRead() != read {
 		t.Error("the result is made again")
 	}
-	expectResult(t, back)
 	expectResult(t, back, `update {"old":{"n":3},"new":{"n":4}}`)
-	if n := len(r.registry.mu.idle); n != 0 {
+	if _, n := r.registry.results.Len(); n != 0 {
 		t.Errorf("%d results are idle", n)
 	}
 }
@@ -150,7 +152,7 @@ func TestResultAfterAlter(t *testing.T) {
 	table = r.alter(table, func(s *row.Schema) { s.Columns = append(s.Columns[:2:2], s.Columns[3:]...) })
 	r.write(r.put(table, 3, 1, "without w"))
 	expectResult(t, ofV, `update {"old":{"v":6},"new":{"v":7}}`)
-	if got := exactly(t, ofW, 1); got[0].Type != Failed || !strings.Contains(got[0].Data, `"unknown_column"`) {
+	if got := exactly(t, ofW, 1); got[0].Type != event.Failed || !strings.Contains(got[0].Data, `"unknown_column"`) {
 		t.Errorf("got %v", got)
 	}
 	left := r.subscribe(testContext(t), Request{SQL: "SELECT max(v) AS v FROM t", Snapshot: true})
@@ -161,10 +163,10 @@ func TestResultAfterAlter(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.write(drop...)
-	if got := exactly(t, ofV, 1); got[0].Type != Failed || !strings.Contains(got[0].Data, `"unknown_table"`) {
+	if got := exactly(t, ofV, 1); got[0].Type != event.Failed || !strings.Contains(got[0].Data, `"unknown_table"`) {
 		t.Errorf("got %v", got)
 	}
-	if n := len(r.registry.mu.idle); n != 0 {
+	if _, n := r.registry.results.Len(); n != 0 {
 		t.Errorf("%d results of a dropped table are kept", n)
 	}
 }
@@ -181,7 +183,7 @@ func TestResultReset(t *testing.T) {
 	const sql = "SELECT count(*) AS n FROM t"
 	lost := r.subscribe(testContext(t), Request{SQL: sql, From: &old})
 	got := until(t, lost, isReady)
-	if len(got) != 4 || got[1].Type != Reset || !strings.Contains(got[1].Data, "no longer kept") || got[2].Data != `{"row":{"n":2}}` {
+	if len(got) != 4 || got[1].Type != event.Reset || !strings.Contains(got[1].Data, "no longer kept") || got[2].Data != `{"row":{"n":2}}` {
 		t.Errorf("got %v", got)
 	}
 	before := r.log.Position()
@@ -194,7 +196,7 @@ func TestResultReset(t *testing.T) {
 	}
 	// not the result that is at hand
 	far := r.subscribe(testContext(t), Request{SQL: sql + " WHERE id > 0", From: &before})
-	if got := until(t, far, isReady); got[1].Type != Reset || !strings.Contains(got[1].Data, "too much has changed") || got[2].Data != `{"row":{"n":1002}}` {
+	if got := until(t, far, isReady); got[1].Type != event.Reset || !strings.Contains(got[1].Data, "too much has changed") || got[2].Data != `{"row":{"n":1002}}` {
 		t.Errorf("got %v", got)
 	}
 	until(t, lost, func(e received) bool { return strings.Contains(e.Data, `"new":{"n":1002}`) })
@@ -215,20 +217,20 @@ func TestResultMemory(t *testing.T) {
 		}
 		r.write(batch...)
 	}
-	got := until(t, groups, func(e received) bool { return e.Type == Failed })
+	got := until(t, groups, func(e received) bool { return e.Type == event.Failed })
 	if last := got[len(got)-1]; !strings.Contains(last.Data, "limits.live_result") {
 		t.Errorf("got %v", last)
 	}
 	fold := heldResult{ordered: true}
 	for !strings.Contains(strings.Join(fold.rows, ""), `"999"`) {
-		for _, e := range until(t, first, func(e received) bool { return e.Type == Progress }) {
+		for _, e := range until(t, first, func(e received) bool { return e.Type == event.Progress }) {
 			if err := fold.apply(e); err != nil && len(fold.rows) > 0 {
 				t.Fatal(err)
 			}
 		}
 	}
 	again := r.subscribe(testContext(t), Request{SQL: "SELECT v, count(*) AS n FROM t GROUP BY v", Snapshot: true})
-	if got := until(t, again, func(e received) bool { return e.Type == Failed }); len(got) != 2 {
+	if got := until(t, again, func(e received) bool { return e.Type == event.Failed }); len(got) != 2 {
 		t.Errorf("of a table that is too large: %v", got)
 	}
 }
@@ -311,7 +313,7 @@ func TestResultRefusals(t *testing.T) {
 	if _, err := r.registry.Subscribe(testContext(t), Request{SQL: "SELECT count(*) FROM t", LastRows: 5, Snapshot: true}); !problem.Is(err, problem.BadRequest) {
 		t.Errorf("last_rows: %v", err)
 	}
-	if n := len(r.registry.mu.results); n != 0 {
+	if n, _ := r.registry.results.Len(); n != 0 {
 		t.Errorf("%d results are left", n)
 	}
 }

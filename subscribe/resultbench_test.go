@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // BenchmarkResult updates the result over a table of 10,000 rows with one change and sends it to
@@ -43,7 +44,7 @@ func benchmarkResult(b *testing.B, sql string, subscribers int) {
 		r.write(r.put(table, i%rows, strconv.Itoa(i%100), 2*rows+i))
 		b.StartTimer()
 		for _, s := range all {
-			until(b, s, func(e received) bool { return e.Type == Progress })
+			until(b, s, func(e received) bool { return e.Type == event.Progress })
 		}
 	}
 }

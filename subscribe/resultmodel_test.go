@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // resultModel is a live result with a second, simple evaluation: of all rows that match, at once.
@@ -295,14 +296,14 @@ type heldResult struct {
 
 func (f *heldResult) apply(e received) error {
 	switch e.Type {
-	case Failed:
+	case event.Failed:
 		return fmt.Errorf("failed: %s", e.Data)
-	case Reset, InitialRow, Inserted, Updated, Deleted:
+	case event.Reset, event.InitialRow, event.Inserted, event.Updated, event.Deleted:
 		if !e.Cursor.IsZero() {
 			return fmt.Errorf("%s has a cursor of its own, %s", e.Type, e.Cursor)
 		}
 		f.due = append(f.due, e)
-	case Ready, Progress:
+	case event.Ready, event.Progress:
 		for _, d := range f.due {
 			if err := f.change(d); err != nil {
 				return err
@@ -318,7 +319,7 @@ func (f *heldResult) apply(e received) error {
 }
 
 func (f *heldResult) change(e received) error {
-	if e.Type == Reset {
+	if e.Type == event.Reset {
 		f.rows = nil
 		return nil
 	}
@@ -335,9 +336,9 @@ func (f *heldResult) change(e received) error {
 	}
 	gone, come := "", string(p.Row)
 	switch e.Type {
-	case Deleted:
+	case event.Deleted:
 		gone, come, p.OldIndex = come, "", p.Index
-	case Updated:
+	case event.Updated:
 		gone, come = string(p.Old), string(p.New)
 	default:
 	}
@@ -414,9 +415,9 @@ func (c *resultClient) connect(ctx context.Context, r *rig, limit int, done func
 				return fmt.Errorf("%s at %s: %w", e.Type, c.held.cursor, err)
 			}
 			switch e.Type {
-			case Reset:
+			case event.Reset:
 				c.resets++
-			case Ready, Progress:
+			case event.Ready, event.Progress:
 				ready = true
 				c.checked = append(c.checked, resultCheck{c.held.cursor, c.held.held()})
 			default:

@@ -27,6 +27,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // rig is a log, its state and a registry in a folder that survives a restart.
@@ -255,12 +256,12 @@ func (r *rig) subscribe(ctx context.Context, q Request) *Subscription {
 
 // received is an event that stays valid after the next call of Next.
 type received struct {
-	Type   EventType
+	Type   event.Type
 	Cursor log.Position
 	Data   string
 }
 
-func copyEvents(d *Delivery) []received {
+func copyEvents(d *event.Delivery) []received {
 	if d == nil {
 		return nil
 	}
@@ -288,4 +289,4 @@ func until(t testing.TB, s *Subscription, stop func(received) bool) []received {
 	}
 }
 
-func isReady(e received) bool { return e.Type == Ready }
+func isReady(e received) bool { return e.Type == event.Ready }

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 const (
@@ -102,10 +103,10 @@ func TestViewAfterMembership(t *testing.T) {
 	s := c.subscribe(as(testContext(t), "ann"), Request{SQL: plainMessages, Snapshot: true})
 	told(t, s, "ready")
 	c.write(c.remove(c.members, "ann", "lobby"), c.put(c.messages, 1, "lobby", "hidden"))
-	if c.registry.setsUnchanged(s.visibility.Load()) {
+	if s.guard.State().SetsUnchanged() {
 		t.Error("the end of the membership is not found in the log")
 	}
-	if err := s.startChangeover(testContext(t), s.query); err != nil {
+	if err := s.source.(*rowSource).startChangeover(testContext(t), s.source.Query()); err != nil {
 		t.Fatal(err)
 	}
 	if got := told(t, s, "progress"); got != "delete old" {
@@ -171,9 +172,9 @@ func (m *versionModel) step(number int) {
 
 // follow returns the events of q up to the message "end". It reads in one of three ways: at once,
 // with a DirectSink, or by a new subscription for each delivery that ends at a position.
-func (m *versionModel) follow(ctx context.Context, q Request, way int) ([]Event, error) {
-	var events []Event
-	take := func(d *Delivery) (end bool) {
+func (m *versionModel) follow(ctx context.Context, q Request, way int) ([]event.Event, error) {
+	var events []event.Event
+	take := func(d *event.Delivery) (end bool) {
 		for _, e := range d.Events {
 			e.Data = slices.Clone(e.Data)
 			events, end = append(events, e), end || strings.Contains(string(e.Data), `"end"`)
@@ -186,8 +187,8 @@ func (m *versionModel) follow(ctx context.Context, q Request, way int) ([]Event,
 			return nil, err
 		}
 		if way == 1 {
-			s.SetDirectSink(sinkFunc(func(d *Delivery) bool {
-				return !slices.ContainsFunc(d.Events, func(e Event) bool { return strings.Contains(string(e.Data), `"end"`) }) && !take(d)
+			s.SetDirectSink(sinkFunc(func(d *event.Delivery) bool {
+				return !slices.ContainsFunc(d.Events, func(e event.Event) bool { return strings.Contains(string(e.Data), `"end"`) }) && !take(d)
 			}))
 		}
 		var at log.Position
@@ -197,7 +198,7 @@ func (m *versionModel) follow(ctx context.Context, q Request, way int) ([]Event,
 				s.Close()
 				return events, err
 			}
-			if last := d.Events[len(d.Events)-1]; way == 2 && last.MovesCursor() && last.Type != Ready {
+			if last := d.Events[len(d.Events)-1]; way == 2 && last.MovesCursor() && last.Type != event.Ready {
 				at = s.ResumePosition()
 			}
 		}
@@ -252,14 +253,14 @@ func TestEventsShowOnlySelectableVersions(t *testing.T) {
 var versionPattern = regexp.MustCompile(`"(v\d+)"`)
 
 // check checks the versions in events and, for a plain query, that each event fits those before it.
-func (m *versionModel) check(q Request, way int, events []Event) {
+func (m *versionModel) check(q Request, way int, events []event.Event) {
 	has := map[string]bool{}
 	for _, e := range events {
-		if e.Type == Reset {
+		if e.Type == event.Reset {
 			clear(has)
 		}
 		for i, match := range versionPattern.FindAllSubmatch(e.Data, -1) {
-			version, old := string(match[1]), e.Type == Deleted || e.Type == Updated && i == 0
+			version, old := string(match[1]), e.Type == event.Deleted || e.Type == event.Updated && i == 0
 			if !m.shown[version] || has[version] != old {
 				m.t.Errorf("%+v, way %d: %s %s; selectable: %t, held: %t", q, way, e.Type, e.Data, m.shown[version], has[version])
 				return

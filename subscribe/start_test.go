@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // from starts a live query at a position that a user writes.
@@ -44,7 +45,7 @@ func TestStartAt(t *testing.T) {
 			for text, want := range map[string]int{"earliest": 3, at: 2, second.Position.String(): 1, "0": 3} {
 				s := r.from(text)
 				until(t, s, isReady)
-				if got := exactly(t, s, want); got[0].Type != Inserted || !strings.Contains(got[want-1].Data, `"id":3`) {
+				if got := exactly(t, s, want); got[0].Type != event.Inserted || !strings.Contains(got[want-1].Data, `"id":3`) {
 					t.Errorf("from %s: %v", text, got)
 				}
 			}
@@ -54,10 +55,10 @@ func TestStartAt(t *testing.T) {
 				t.Errorf("from latest: %v", got)
 			}
 			s := r.from("earliest")
-			if got := exactly(t, s, 3); got[1].Type != Ready || !strings.Contains(got[2].Data, `"id":4`) {
+			if got := exactly(t, s, 3); got[1].Type != event.Ready || !strings.Contains(got[2].Data, `"id":4`) {
 				t.Errorf("from what is left: %v", got)
 			}
-			if got := until(t, r.from(at), isReady); got[1].Type != Reset {
+			if got := until(t, r.from(at), isReady); got[1].Type != event.Reset {
 				t.Errorf("from a time that is gone: %v", got)
 			}
 		})

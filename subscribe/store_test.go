@@ -11,6 +11,18 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/subscribe/event"
+)
+
+// Columns of system.live_queries.
+const (
+	columnID = iota
+	columnSQL
+	columnOptions
+	columnOwner
+	columnPosition
+	columnCreated
+	columnDelivered
 )
 
 // storedRows returns system.live_queries by id.
@@ -85,7 +97,7 @@ func TestKilledByDeletingTheRow(t *testing.T) {
 	until(t, s, isReady)
 	r.eventually("stored", func() bool { return len(r.storedRows()) == 1 })
 	r.write(r.remove(r.liveQueries(), s.ID()))
-	if got := exactly(t, s, 1); got[0].Type != Failed || !strings.Contains(got[0].Data, `"cancelled"`) {
+	if got := exactly(t, s, 1); got[0].Type != event.Failed || !strings.Contains(got[0].Data, `"cancelled"`) {
 		t.Errorf("got %v", got)
 	}
 	if rows := r.storedRows(); len(rows) != 0 {
@@ -105,16 +117,16 @@ func TestStoredQueryIsResumedAfterRestart(t *testing.T) {
 	abandoned := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t"})
 	until(t, abandoned, isReady)
 	r.restart()
-	left := r.registry.store.unnamedRows()
+	left := r.registry.store.Orphans()
 
 	r.write(r.put(table, 2, "other"), r.put(table, 3, "it's"))
 	again := r.subscribe(testContext(t), Request{ID: s.ID()})
 	got := exactly(t, again, 3)
-	if again.ID() != s.ID() || got[1].Type != Ready || got[2].Type != Inserted || !strings.Contains(got[2].Data, `{"id":3}`) {
+	if again.ID() != s.ID() || got[1].Type != event.Ready || got[2].Type != event.Inserted || !strings.Contains(got[2].Data, `{"id":3}`) {
 		t.Errorf("got %v", got)
 	}
 	again.Confirm()
-	r.registry.store.removeOrphans(left) // as after ResumeWithin
+	r.registry.store.RemoveOrphans(left) // as after ResumeWithin
 	r.eventually("the abandoned one is removed", func() bool {
 		rows := r.storedRows()
 		_, kept := rows[again.ID()]
@@ -125,7 +137,7 @@ func TestStoredQueryIsResumedAfterRestart(t *testing.T) {
 	})
 
 	taken := r.subscribe(testContext(t), Request{ID: s.ID()})
-	if got := exactly(t, again, 1); got[0].Type != Failed || !strings.Contains(got[0].Data, "resumed elsewhere") {
+	if got := exactly(t, again, 1); got[0].Type != event.Failed || !strings.Contains(got[0].Data, "resumed elsewhere") {
 		t.Errorf("got %v", got)
 	}
 	until(t, taken, isReady)
@@ -154,7 +166,7 @@ func TestStoringCausesNoLoop(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id, delivered FROM system.live_queries"})
-	until(t, s, func(e received) bool { return e.Type == Inserted })
+	until(t, s, func(e received) bool { return e.Type == event.Inserted })
 	at := r.log.Position()
 	ctx, cancel := context.WithTimeout(testContext(t), 100*time.Millisecond)
 	defer cancel()

@@ -1,416 +1,356 @@
 package subscribe
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
-	"fmt"
-	"sync"
-	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/archive"
-	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
-	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/subscribe/compiled"
+	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/shared"
+	"kalamlog.dev/kalam/subscribe/stored"
+	"kalamlog.dev/kalam/subscribe/tag"
+	"kalamlog.dev/kalam/subscribe/visibility"
 )
 
 // Subscription is one running live query. It has no goroutine: Next does all the work, so an idle
 // subscription costs only memory.
 type Subscription struct {
-	id           string // key in the registry and in system.live_queries
 	registry     *Registry
 	request      Request
-	owner        string
-	caller       *callers.Caller
-	callerIsOwn  bool           // caller is not shared with other subscriptions
-	table        log.TableID    // changed by Next while it holds mu
-	first        *catalog.Table // as resolved by the request; the query follows its name
-	tableName    string
 	stopWatching func() bool // stops watching the context of Subscribe
-	resumed      bool        // it started from a requested position
-	stored       atomic.Bool // it has a row in system.live_queries
-	dirty        atomic.Bool // the row must be written
 
-	// The following fields belong to the running Next. While Next is not running, mu guards them.
+	life     lifetime
+	entry    *stored.Entry
+	guard    *visibility.Guard
+	listener listener
 
-	query         *liveQuery
-	statement     *parsedQuery
-	compile       func(*catalog.Table) (*liveQuery, error) // recompiles the request's text
-	subscribedDue bool                                     // Subscribed is still to be sent
-	// result replaces the fields below for queries with aggregates or ORDER BY.
-	result *resultReader
-	out    *batch // events being collected, or last returned; nil: none
+	// The following fields belong to the running Next. While Next is not running, life.mu guards them.
 
-	resetReason  string             // reason to start over; empty: none
-	view         *materializer.View // source of initial
-	initial      initialRows        // still to be sent; nil: none
-	readyDue     bool               // Ready is still to be sent, after initial
-	from         log.Position       // the changes after it are to be sent
-	receiver     *receiver          // gets events from the table's feed; nil: not attached
-	receivesFrom log.Position       // receiver gets the events after it
-	changes      *changeReader      // reads the log up to receivesFrom; nil: caught up
-	overlaps     bool               // receiver may get events that were already sent
-	live         bool               // all further events come from receiver
+	source        source
+	out           event.Buffer
+	subscribedDue bool       // Subscribed is still to be sent
+	live          *rowSource // source, while all of its events come from the feed; else nil
+}
 
-	replay         *archive.Replay // from the earliest change until the feed is reached; nil: none
-	inFiles        bool            // the next changes come from replay
-	bookmarksInLog bool            // positions from the log also carry the bookmark of replay
+// source computes the events of a subscription: a rowSource for the rows of a table, and a
+// shared.Reader for a result. It checks rows with the guard, and adds their events to the buffer.
+type source interface {
+	// Query returns the query whose rows the subscriber has, or is being sent.
+	Query() *compiled.Query
+	// Advance works until there are events, the guard is stale, or the feed takes over. Events may
+	// precede an error. After ctx ends, the next call continues where this one stopped.
+	Advance(ctx context.Context) error
+	// Restart makes the subscriber start over with a reset and the current rows of q.
+	Restart(q *compiled.Query, reason string)
+	// SetVisibility brings the subscriber's rows in line with v. t is the table's current definition.
+	SetVisibility(ctx context.Context, t *catalog.Table, v compiled.Visibility) error
+	// Position returns the position up to which no events remain to be sent, or zero if it is unknown.
+	Position() log.Position
+	// Tagged returns p with the tag from which the subscriber can resume.
+	Tagged(p log.Position) log.Position
+	// IsAt and Pin are those of queryset.Subscription. Only Pin may be called concurrently.
+	IsAt(p log.Position) bool
+	Pin(p log.Position)
+	Close()
+}
 
-	readsHistory bool   // it started in the past with the privilege to do so
-	authorizedAt uint64 // the catalog version with which passFence last checked the caller
+func (r *Registry) newSubscription(q Request, owner string) *Subscription {
+	s := &Subscription{registry: r, request: q, out: event.Buffer{Pool: &r.batches}, subscribedDue: true}
+	s.life = lifetime{release: s.release, done: make(chan struct{}), wakeup: make(chan struct{}, 1)}
+	s.entry = stored.NewEntry(r.store, stored.Query{
+		Key: cmp.Or(q.key, rand.Text()), Owner: owner, Params: q.Params, Transient: q.Transient, Subscriber: &s.life,
+		Options: stored.QueryOptions{
+			Namespace: q.namespace(), Snapshot: q.Snapshot, LastRows: q.LastRows, Coalesce: q.Coalesce, Named: q.Name != "", Ack: q.Ack, Mark: q.mark,
+		},
+	})
+	return s
+}
 
-	authorizedBy atomic.Pointer[rights.Rights] // the newest that the subscription has taken into account
-	changeover   *changeover                   // to the caller's current visibility; nil: none
-
-	visibility atomic.Pointer[visibilityState]
-	stale      atomic.Bool   // visibility may be outdated
-	wakeup     chan struct{} // wakes a Next that waits for the feed; capacity 1
-
-	held atomic.Pointer[message] // the events last returned, if they came from receiver
-
-	sink   DirectSink // see SetDirectSink; nil: none
-	parkMu sync.Mutex // held while the feed uses the fields of Next; guards the following fields
-	parked bool       // Next is waiting, and the feed may use its fields
-	unsent *Delivery  // events that sink did not send completely; nil: none
-
-	done chan struct{} // closed when the subscription ends
-
-	mu struct {
-		sync.Mutex
-		ended   error                   // why the subscription ended; nil: it has not
-		notice  *problem.Error          // still to be sent as the last event
-		running bool                    // Next is running
-		cancel  context.CancelCauseFunc // stops the running Next
-
-		sent      log.Position // cursor of the last event sent
-		confirmed log.Position // cursor up to which the subscriber has all events
-		delivered int64        // number of rows sent
-		unstored  bool         // rows were sent since the last call of Confirm
-		stored    log.Position // value of confirmed when the row became dirty
-		mark      mark         // of the current generation; 0: none, or not stored
+// open opens the resources for the first call of Next, so that Subscribe can return their errors. row
+// is the stored query that s resumes, or nil. After an error, the caller must call closeAll.
+func (s *Subscription) open(ctx context.Context, caller identity.Caller, statement *compiled.Statement, find func(*catalog.Catalog) (*catalog.Table, error), row *stored.Row) error {
+	r := s.registry
+	c := r.options.Materializer.Catalog()
+	t, err := find(c)
+	if err != nil {
+		return err
 	}
+	if s.guard, err = r.visibility.NewGuard(ctx, c, caller, t, statement, &s.life); err != nil {
+		return err
+	}
+	readsHistory, err := r.authorizeStart(&s.request, caller, t)
+	if err != nil {
+		return err
+	}
+	compile := func(c *catalog.Catalog) (*compiled.Query, error) {
+		now, err := find(c)
+		if err != nil {
+			return nil, err
+		}
+		if now.ID != t.ID {
+			return nil, compiled.ErrAltered // another table has taken the name
+		}
+		return s.guard.State().Compile(now)
+	}
+	if statement.HasResult() {
+		err = s.openResult(compile)
+	} else {
+		err = s.openRows(ctx, compile, readsHistory)
+	}
+	if err != nil {
+		return err
+	}
+	sql := s.source.Query().SQL // all subscribers of the query share this copy
+	s.request.SQL, s.entry.SQL, s.entry.Table = sql, sql, t.ID
+	s.resume(ctx, row)
+	return s.checkResumed(ctx)
+}
+
+func (s *Subscription) openRows(ctx context.Context, compile func(*catalog.Catalog) (*compiled.Query, error), readsHistory bool) error {
+	r := s.registry
+	s.listener = listener{life: &s.life, entry: s.entry, guard: s.guard, out: &s.out, events: r.metrics.events, coalesce: s.request.Coalesce}
+	rows := &rowSource{
+		options: &r.options, log: r.log, scanner: r.scanner, feeds: r.feeds, behind: r.metrics.behind,
+		request: &s.request, entry: s.entry, guard: s.guard, out: &s.out, listener: &s.listener, readsHistory: readsHistory,
+	}
+	s.source = rows
+	return rows.start(ctx, compile)
+}
+
+func (s *Subscription) openResult(compile func(*catalog.Catalog) (*compiled.Query, error)) error {
+	r, q := s.registry, &s.request
+	if q.LastRows > 0 {
+		return problem.New(problem.BadRequest, "last_rows is for queries whose rows are those of the table").WithHint("use ORDER BY and LIMIT")
+	}
+	query, err := compile(r.options.Materializer.Catalog())
+	if err != nil {
+		return err
+	}
+	s.source, err = r.results.Open(query, q.From, shared.Subscriber{Out: &s.out, Guard: s.guard, Sent: s.entry.Sent, Snapshot: q.Snapshot, AtLeast: q.AtLeast})
+	return err
 }
 
 // ID returns the name or ID by which the subscriber identifies the subscription.
-func (s *Subscription) ID() string { return livequery.Name(s.id) }
+func (s *Subscription) ID() string { return livequery.Name(s.entry.Key) }
 
-// start opens the resources for the first call of Next, so that Subscribe can return their errors.
-// After an error, the caller must release s.
-func (s *Subscription) start(ctx context.Context, q Request, compile func(*catalog.Catalog) (*liveQuery, error)) error {
-	m, l := s.registry.options.Materializer, s.registry.options.Log
-	s.subscribedDue, s.readyDue = true, true
-	if q.From == nil && q.Snapshot {
-		view, err := m.View()
-		if err != nil {
-			return fmt.Errorf("open view: %w", err)
-		}
-		s.view = view
-		query, err := compile(view.Catalog())
-		if err != nil {
-			return err
-		}
-		s.setQuery(query)
-		return s.openInitialRows(ctx)
+// SetDirectSink makes the feed send events to sink while Next is waiting. These events count as
+// returned by Next and as confirmed. Events that are coalesced or carry a mark are always returned
+// by Next. SetDirectSink must be called before Next.
+func (s *Subscription) SetDirectSink(sink DirectSink) {
+	if !s.request.Coalesce && s.request.Ack != stored.AckClient {
+		s.listener.sink = sink
 	}
-	if q.From == nil {
-		s.from = l.Position()
-		s.checkVisibility()
-	} else {
-		s.from = *q.From
-	}
-	query, err := compile(m.Catalog())
-	if err != nil {
-		return err
-	}
-	s.setQuery(query)
-	if err := s.openReplay(ctx); err != nil || s.inFiles || s.resetReason != "" {
-		return err
-	}
-	return s.openChanges()
-}
-
-// startOverLater makes the following call of Next start over with a reset, because changes after
-// s.from have been removed from the log.
-func (s *Subscription) startOverLater() {
-	s.resetReason = fmt.Sprintf("the changes after %s are no longer kept", s.from.WithTag(0))
-}
-
-func (s *Subscription) setQuery(q *liveQuery) {
-	s.query, s.table, s.first, s.tableName = q, q.table.ID, q.table, q.table.QualifiedName()
-	s.request.SQL = q.sql // all subscribers of q share this copy
-}
-
-// openInitialRows prepares the initial rows at s.view. It waits for the log, because a new view may
-// be slightly ahead of the part of the log that readers can see.
-func (s *Subscription) openInitialRows(ctx context.Context) error {
-	l := s.registry.options.Log
-	s.from = s.view.Position()
-	if err := l.Wait(ctx, s.from); err != nil {
-		return fmt.Errorf("wait for the view's position: %w", err)
-	}
-	s.checkVisibility()
-	rows, err := s.registry.newInitialRows(s.view, s.query, s.request.LastRows)
-	s.initial = rows
-	return err
-}
-
-// openChanges attaches to the table's feed, and opens the log if the feed is ahead of s.from. If
-// changes in between have been removed, it calls followTrim.
-func (s *Subscription) openChanges() error {
-	err := s.registry.options.Log.Lost(s.from)
-	if err == nil {
-		err = s.attach()
-	}
-	if err == nil && !s.from.Covers(s.receivesFrom) {
-		err = s.openLog()
-	} else if err == nil {
-		s.closeReplay()
-	}
-	if problem.Is(err, problem.Trimmed) {
-		s.followTrim()
-		return nil
-	}
-	return err
-}
-
-func (s *Subscription) attach() (err error) {
-	s.receiver, s.receivesFrom, err = s.registry.attach(s.query, s, nil)
-	s.overlaps = true
-	return err
-}
-
-// openLog starts reading the log after s.from.
-func (s *Subscription) openLog() error {
-	changes, err := s.registry.readChanges(s.query.table, s.from)
-	if err != nil {
-		return fmt.Errorf("tail %s after %s: %w", s.tableName, s.from, err)
-	}
-	s.changes = changes
-	s.registry.metrics.behind.Inc()
-	return nil
-}
-
-// closeLog stops reading the log.
-func (s *Subscription) closeLog() {
-	if s.changes != nil {
-		s.changes.close()
-		s.changes = nil
-		s.registry.metrics.behind.Dec()
-	}
-}
-
-// closeChanges is the inverse of openChanges.
-func (s *Subscription) closeChanges() {
-	s.closeLog()
-	if s.receiver != nil {
-		s.receiver.detach(true)
-		s.receiver = nil
-	}
-	s.live = false
 }
 
 // Next waits for events and returns at least one, in order. They are valid until the next call,
 // which also confirms them (see Confirm). If ctx ends first, Next returns its cause and the
 // subscription remains open. After any other error, and after a Failed event, the subscription has
 // ended. Only one goroutine may call Next.
-func (s *Subscription) Next(ctx context.Context) (*Delivery, error) {
+func (s *Subscription) Next(ctx context.Context) (*event.Delivery, error) {
 	s.releaseDelivery()
-	if err := s.beginNext(); err != nil {
+	if err := s.life.beginNext(s.confirmPrevious); err != nil {
 		return s.lastDelivery(err)
 	}
 	d, err := s.nextDelivery(ctx)
-	ended := s.endNext()
+	ended := s.life.endNext()
 	switch {
 	case d != nil:
-		return s.mark().onDelivery(s.recordSent(d)), nil
+		return s.deliver(d), nil
 	case ended != nil:
 		return s.lastDelivery(ended)
 	case problem.Is(err, problem.ShuttingDown): // Registry.Close is about to end it
-		s.end(err, nil)
+		s.life.end(err, nil)
 		return s.lastDelivery(err)
-	case err != nil && !isEndOf(ctx, err):
-		s.batch().addFailed(s.registry.asProblem(s, err))
+	case err != nil && !event.IsEndOf(ctx, err):
+		s.out.Batch().AddFailed(s.registry.asProblem(s, err))
 		s.registry.metrics.errors.Inc()
-		s.end(err, nil)
-	case err != nil && !s.hasEvents():
+		s.life.end(err, nil)
+	case err != nil && !s.out.HasEvents():
 		s.releaseDelivery()
 		return nil, context.Cause(ctx)
 	}
-	return s.deliver(), nil
+	return s.deliver(s.out.Batch().Finish()), nil
 }
 
 // nextDelivery returns events from the feed, or collects other events in s.out.
-func (s *Subscription) nextDelivery(ctx context.Context) (*Delivery, error) {
+func (s *Subscription) nextDelivery(ctx context.Context) (*event.Delivery, error) {
 	for {
-		if !s.live {
-			if err := s.work(ctx); err != nil || s.hasEvents() {
+		if s.live == nil {
+			if err := s.work(ctx); err != nil || s.out.HasEvents() {
 				return nil, err
 			}
-			s.live = s.result == nil && !s.stale.Load()
+			if !s.guard.IsStale() {
+				s.live, _ = s.source.(*rowSource)
+			}
 			continue
 		}
-		if d, err := s.receive(ctx); d != nil || err != nil {
+		if d, err := s.live.receive(ctx); d != nil || err != nil {
 			return d, err
 		}
-		s.live = false
+		s.live = nil
 	}
-}
-
-// isEndOf reports whether err only indicates that ctx is done.
-func isEndOf(ctx context.Context, err error) bool {
-	return ctx.Err() != nil && (errors.Is(err, context.Cause(ctx)) || errors.Is(err, ctx.Err()))
-}
-
-// batch returns the events being collected.
-func (s *Subscription) batch() *batch {
-	if s.out == nil {
-		s.out = s.registry.getBatch()
-	}
-	return s.out
-}
-
-// hasEvents reports whether there are events to return.
-func (s *Subscription) hasEvents() bool { return s.out != nil && len(s.out.events) > 0 }
-
-// releaseDelivery frees the most recently returned events, so a waiting subscription holds no
-// buffer.
-func (s *Subscription) releaseDelivery() {
-	s.registry.putBatch(s.out)
-	s.out = nil
-	s.releaseHeld()
-}
-
-func (s *Subscription) releaseHeld() {
-	if m := s.held.Swap(nil); m != nil {
-		m.release()
-	}
-}
-
-func (s *Subscription) deliver() *Delivery {
-	return s.mark().onDelivery(s.recordSent(s.out.finish()))
-}
-
-// recordSent updates the cursor and the counts for d, which is returned to the subscriber.
-func (s *Subscription) recordSent(d *Delivery) *Delivery {
-	events := d.Events
-	rows := s.registry.metrics.count(d)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := len(events) - 1; i >= 0; i-- {
-		if events[i].MovesCursor() || events[i].Type == Reset {
-			s.mu.sent = events[i].Cursor
-			break
-		}
-	}
-	s.mu.delivered += int64(rows)
-	s.mu.unstored = s.mu.unstored || rows > 0
-	return d
-}
-
-// sent returns the cursor of the last event sent, and the number of rows sent.
-func (s *Subscription) sent() (cursor log.Position, delivered int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.sent, s.mu.delivered
-}
-
-// lastDelivery returns the final event if the subscriber has not yet been told why the subscription
-// ended. Otherwise it returns the error why.
-func (s *Subscription) lastDelivery(why error) (*Delivery, error) {
-	s.mu.Lock()
-	notice := s.mu.notice
-	s.mu.notice = nil
-	s.mu.Unlock()
-	if notice == nil {
-		s.releaseDelivery()
-		return nil, why
-	}
-	s.registry.metrics.errors.Inc()
-	s.batch().addFailed(notice)
-	return s.deliver(), nil
-}
-
-// beginNext marks Next as running. If the subscription has ended, it returns the cause.
-func (s *Subscription) beginNext() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.ended != nil {
-		return s.mu.ended
-	}
-	if !s.request.Transient { // a poll sends its events only after the last Next
-		s.confirmLocked()
-	}
-	s.mu.running = true
-	return nil
 }
 
 // work calls advance with a context that is done when ctx is, or when the subscription ends.
 func (s *Subscription) work(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	s.mu.Lock()
-	s.mu.cancel = cancel
-	ended := s.mu.ended
-	s.mu.Unlock()
-	if ended != nil {
+	if ended := s.life.setCancel(cancel); ended != nil {
 		return ended
 	}
 	err := s.advance(ctx)
-	s.storeReset(ctx)
-	if errors.Is(context.Cause(ctx), errStale) && isEndOf(ctx, err) {
-		s.stale.Store(true) // advance may have cleared it before the interruption, and must run again
+	if s.request.Name != "" {
+		if reset := s.out.FirstReset(); reset != nil {
+			s.entry.StoreReset(ctx, s.tablePart(reset.Cursor))
+		}
+	}
+	if errors.Is(context.Cause(ctx), errStale) && event.IsEndOf(ctx, err) {
+		s.guard.MarkStale() // advance may have cleared it before the interruption, and must run again
 		return nil
 	}
 	return err
 }
 
-// endNext marks Next as no longer running. If the subscription has ended in the meantime, it frees
-// the resources and returns the cause.
-func (s *Subscription) endNext() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.running, s.mu.cancel = false, nil
-	if s.mu.ended != nil {
-		s.release()
+// advance brings the source up to date with the caller's visibility and the table's columns, and
+// advances it.
+func (s *Subscription) advance(ctx context.Context) (err error) {
+	for err == nil {
+		if s.subscribedDue {
+			q := s.source.Query()
+			s.out.Batch().AddSubscribed(s.ID(), q.SQL, q.Table.QualifiedName(), q.Columns)
+			s.subscribedDue = false
+		}
+		switch {
+		case !s.guard.IsStale():
+			if err = s.source.Advance(ctx); err == nil {
+				return nil
+			}
+		case s.out.HasEvents():
+			return nil
+		default:
+			err = s.refresh(ctx)
+		}
+		if errors.Is(err, compiled.ErrAltered) {
+			err = s.followAlteration()
+		}
 	}
-	return s.mu.ended
+	return err
 }
 
-// end ends the subscription with the cause why. If notice is not nil, the following call of Next
-// returns it as the final event. Only the first call of end has an effect.
-func (s *Subscription) end(why error, notice *problem.Error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.ended != nil {
-		return
-	}
-	s.mu.ended, s.mu.notice = why, notice
-	close(s.done)
-	if s.mu.cancel != nil {
-		s.mu.cancel(why)
-	}
-	if !s.mu.running { // otherwise Next releases it on return
-		s.release()
+// refresh re-evaluates what the caller may see. If that has changed, the subscriber receives the
+// difference or starts over.
+func (s *Subscription) refresh(ctx context.Context) error {
+	switch c, err := s.guard.Refresh(ctx, s.source.Query()); {
+	case err != nil || c.Table == nil:
+		return err
+	case c.Restart != nil:
+		s.restart(c.Restart, c.Reason)
+		return nil
+	default:
+		return s.source.SetVisibility(ctx, c.Table, s.guard.State().Visibility)
 	}
 }
 
-func (s *Subscription) endDropped() {
-	s.endWithNotice(errDroppedTable(s.tableName))
+// followAlteration recompiles the query text for the current columns of its table. The subscriber
+// receives the new columns, a reset and the current rows.
+func (s *Subscription) followAlteration() error {
+	t := s.registry.options.Materializer.Catalog().TableByID(s.guard.Table())
+	if t == nil {
+		return event.TableDropped(s.guard.TableName())
+	}
+	query, err := s.guard.State().Compile(t)
+	if err != nil {
+		return err
+	}
+	s.restart(query, event.OtherColumns)
+	return nil
 }
 
-func errDroppedTable(name string) *problem.Error {
-	return problem.New(problem.UnknownTable, "table %s was dropped", name)
+// restart replaces the query with one that may have different columns, and starts over.
+func (s *Subscription) restart(query *compiled.Query, reason string) {
+	s.subscribedDue = true
+	s.source.Restart(query, reason)
 }
 
-// endWithNotice ends the subscription and notifies its subscriber.
-func (s *Subscription) endWithNotice(notice *problem.Error) { s.end(notice, notice) }
+// releaseDelivery frees the most recently returned events, so a waiting subscription holds no
+// buffer.
+func (s *Subscription) releaseDelivery() {
+	s.out.Release()
+	s.listener.releaseHeld()
+}
+
+// deliver records that d is sent, and returns it as the subscriber receives it.
+func (s *Subscription) deliver(d *event.Delivery) *event.Delivery {
+	s.entry.RecordSent(d.Events, s.registry.metrics.events.Count(d))
+	return d.WithMark(s.mark())
+}
+
+// mark returns the mark of the positions that s delivers.
+func (s *Subscription) mark() tag.Mark {
+	if s.request.Ack != stored.AckClient {
+		return 0
+	}
+	return s.entry.Mark()
+}
+
+// lastDelivery returns the final event if the subscriber has not yet been told why the subscription
+// ended. Otherwise it returns the error why.
+func (s *Subscription) lastDelivery(why error) (*event.Delivery, error) {
+	notice := s.life.takeNotice()
+	if notice == nil {
+		s.releaseDelivery()
+		return nil, why
+	}
+	s.registry.metrics.errors.Inc()
+	s.out.Batch().AddFailed(notice)
+	return s.deliver(s.out.Batch().Finish()), nil
+}
+
+// Confirm records that the subscriber has received all events that Next returned, so a stored query
+// resumes after them. Next confirms the previous events itself, unless the request is Transient.
+func (s *Subscription) Confirm() { s.entry.Confirm() }
+
+func (s *Subscription) confirmPrevious() {
+	if !s.request.Transient { // a poll sends its events only after the last Next
+		s.Confirm()
+	}
+}
+
+// Resumed reports whether the subscription started from a requested position.
+func (s *Subscription) Resumed() bool { return s.request.From != nil }
+
+// ResumePosition returns the position after which the subscriber can resume. It is later than the
+// last cursor if the subsequent changes did not affect the query. It must not be called while Next
+// is running.
+func (s *Subscription) ResumePosition() log.Position {
+	sent, read := s.entry.Sent(), s.source.Position()
+	if sent.Covers(read) {
+		return s.mark().On(sent)
+	}
+	return s.mark().On(s.source.Tagged(sent.Max(read)))
+}
+
+// Covers reports whether the subscriber has all changes of its table up to p. It must not be called
+// while Next is running.
+func (s *Subscription) Covers(p log.Position) bool {
+	return s.ResumePosition().Covers(s.tablePart(p))
+}
+
+// tablePart returns the part of p for the Raft group of the table.
+func (s *Subscription) tablePart(p log.Position) log.Position {
+	return s.registry.log.TablePart(s.guard.Table(), p)
+}
 
 // Close ends the subscription and frees its resources. If Next is running, it returns immediately
 // and frees them. Close is idempotent.
-func (s *Subscription) Close() { s.end(errClosed, nil) }
+func (s *Subscription) Close() { s.life.end(event.ErrClosed, nil) }
 
 // release frees all resources and removes s from the registry. It is called once.
 func (s *Subscription) release() {
@@ -421,26 +361,10 @@ func (s *Subscription) release() {
 
 // closeAll closes all open resources of s.
 func (s *Subscription) closeAll() {
-	s.leaveCaller()
-	if vs := s.visibility.Swap(nil); vs != nil {
-		vs.close()
+	if s.guard != nil {
+		s.guard.Close()
 	}
-	if s.result != nil {
-		s.result.close()
+	if s.source != nil {
+		s.source.Close()
 	}
-	s.closeView()
-	s.closeChanges()
-	s.closeChangeover()
-	s.closeReplay()
-	s.releaseHeld()
-}
-
-func (s *Subscription) closeView() {
-	if s.view == nil {
-		return
-	}
-	if err := s.view.Close(); err != nil {
-		s.registry.options.Logger.Error("close view of live query", "id", s.id, "err", err)
-	}
-	s.view, s.initial = nil, nil
 }

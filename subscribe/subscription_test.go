@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // transcript shows events on a line each, without what differs from run to run.
@@ -126,7 +127,7 @@ func TestProgressOfAQuietFilter(t *testing.T) {
 	written := r.write(r.put(table, 1)).Position
 	got := until(t, s, func(e received) bool { return e.Cursor.Covers(written) })
 	last := got[len(got)-1]
-	if last.Type != Progress || last.Data != `{"position":"`+last.Cursor.String()+`"}` {
+	if last.Type != event.Progress || last.Data != `{"position":"`+last.Cursor.String()+`"}` {
 		t.Errorf("got %v", last)
 	}
 	ctx, cancel := context.WithTimeout(testContext(t), 100*time.Millisecond)
@@ -135,7 +136,7 @@ func TestProgressOfAQuietFilter(t *testing.T) {
 		t.Errorf("while the log stands still: %v, %v", copyEvents(d), err)
 	}
 	r.write(r.put(table, -1))
-	if got := until(t, s, func(e received) bool { return e.Type == Inserted }); len(got) > 2 {
+	if got := until(t, s, func(e received) bool { return e.Type == event.Inserted }); len(got) > 2 {
 		t.Errorf("got %v", got)
 	}
 }
@@ -148,7 +149,7 @@ func TestWithoutInitialRows(t *testing.T) {
 	s := r.subscribe(testContext(t), Request{SQL: "SUBSCRIBE TO SELECT id FROM t"})
 	r.write(r.put(table, 2))
 	got := exactly(t, s, 3)
-	if got[1].Type != Ready || got[2].Type != Inserted || !strings.Contains(got[2].Data, `{"id":2}`) {
+	if got[1].Type != event.Ready || got[2].Type != event.Inserted || !strings.Contains(got[2].Data, `{"id":2}`) {
 		t.Errorf("got %v", got)
 	}
 	// Who saw nothing but ready resumes there.
@@ -194,7 +195,7 @@ func initialIDs(t *testing.T, s *Subscription) []float64 {
 	t.Helper()
 	var ids []float64
 	for _, e := range until(t, s, isReady) {
-		if e.Type != InitialRow {
+		if e.Type != event.InitialRow {
 			continue
 		}
 		if !e.Cursor.IsZero() {
@@ -236,7 +237,7 @@ func TestUserSeesOnlyOwnRows(t *testing.T) {
 	r.write(r.remove(table, "anna", 1))
 	r.write(r.put(table, "ann", 3, 4))
 	for _, e := range exactly(t, s, 2) {
-		if e.Type != Inserted || !strings.Contains(e.Data, `"n":4`) {
+		if e.Type != event.Inserted || !strings.Contains(e.Data, `"n":4`) {
 			t.Errorf("got %v", e)
 		}
 	}
@@ -314,8 +315,8 @@ func TestEnds(t *testing.T) {
 		r.write(r.put(table, 1, 1))
 		r.write(r.put(table, 1, 9223372036854775807))
 		r.write(r.put(table, 1, 2))
-		got := until(t, s, func(e received) bool { return e.Type == Failed })
-		if len(got) != 2 || got[0].Type != Inserted || !strings.Contains(got[1].Data, `{"error":{"code":"out_of_range"`) {
+		got := until(t, s, func(e received) bool { return e.Type == event.Failed })
+		if len(got) != 2 || got[0].Type != event.Inserted || !strings.Contains(got[1].Data, `{"error":{"code":"out_of_range"`) {
 			t.Errorf("got %v", got)
 		}
 		if _, err := s.Next(testContext(t)); !problem.Is(err, problem.OutOfRange) {
@@ -337,7 +338,7 @@ func TestEnds(t *testing.T) {
 		s := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t"})
 		until(t, s, isReady)
 		go s.Close()
-		if _, err := s.Next(testContext(t)); !errors.Is(err, errClosed) {
+		if _, err := s.Next(testContext(t)); !errors.Is(err, event.ErrClosed) {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -347,7 +348,7 @@ func TestEnds(t *testing.T) {
 		if err := r.registry.Kill(s.ID()); err != nil {
 			t.Fatal(err)
 		}
-		if got := exactly(t, s, 1); got[0].Type != Failed {
+		if got := exactly(t, s, 1); got[0].Type != event.Failed {
 			t.Errorf("got %v", got)
 		}
 		if err := r.registry.Kill(s.ID()); !problem.Is(err, problem.UnknownLiveQuery) {
@@ -364,7 +365,7 @@ func TestEnds(t *testing.T) {
 		defer writer.Wait() // subscribers may get the event before the writer its answer
 		writer.Go(func() { r.write(drop...) })
 		for _, s := range []*Subscription{bystander, asleep} {
-			got := until(t, s, func(e received) bool { return e.Type == Failed })
+			got := until(t, s, func(e received) bool { return e.Type == event.Failed })
 			if last := got[len(got)-1]; !strings.Contains(last.Data, `"unknown_table"`) {
 				t.Errorf("got %v", got)
 			}
@@ -398,8 +399,8 @@ func TestLateAlarmRepeatsTheInterruptedWork(t *testing.T) {
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t WHERE id % 2 = 2", Snapshot: true})
 	ctx, cancel := context.WithCancelCause(testContext(t))
 	cancel(errStale)
-	if err := s.work(ctx); err != nil || s.receiver != nil || !s.stale.Load() {
-		t.Fatalf("error %v, attached %v, stale %v; want unfinished work that is repeated", err, s.receiver != nil, s.stale.Load())
+	if err := s.work(ctx); err != nil || s.listener.receiver != nil || !s.guard.IsStale() {
+		t.Fatalf("error %v, attached %v, stale %v; want unfinished work that is repeated", err, s.listener.receiver != nil, s.guard.IsStale())
 	}
 	until(t, s, isReady)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // TestPathsAgreeWithScans combines conditions and results, and compares each query with one whose
@@ -29,7 +30,7 @@ func TestPathsAgreeWithScans(t *testing.T) {
 	rows := func(sql string) []string {
 		s := r.subscribe(as(testContext(t), "ann"), Request{SQL: sql, Snapshot: true})
 		defer s.Close()
-		events, _ := rowEventsUntil(t, s, Ready)
+		events, _ := rowEventsUntil(t, s, event.Ready)
 		return events
 	}
 	conditions := []string{"id# IN (1, 2, 7)", "id# > 100", "a# IS NULL", "a# = 1 AND b# < 9", "b# >= -5", "abs(b#) < 20", "b# = NULL"}

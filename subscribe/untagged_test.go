@@ -14,6 +14,9 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/stored"
+	"kalamlog.dev/kalam/subscribe/tag"
 )
 
 func (r *rig) setRowSecurity(t *catalog.Table, to catalog.RowSecurity) {
@@ -36,9 +39,9 @@ func (r *rig) storeUntagged(ctx context.Context, q Request) log.Position {
 	s.Close()
 	at := events[len(events)-1].Cursor.WithTag(0)
 	r.restart() // writes the row for the last time
-	row, err := r.registry.store.read(s.id)
+	row, err := r.registry.store.Read(s.entry.Key)
 	if err == nil {
-		err = r.registry.store.patch(ctx, row, assignPosition(at))
+		err = r.registry.store.SetPosition(ctx, row, at)
 	}
 	if err != nil {
 		r.t.Fatal(err)
@@ -48,7 +51,7 @@ func (r *rig) storeUntagged(ctx context.Context, q Request) log.Position {
 
 func (r *rig) getsReset(ctx context.Context, q Request) bool {
 	r.t.Helper()
-	return slices.ContainsFunc(until(r.t, r.subscribe(ctx, q), isReady), func(e received) bool { return e.Type == Reset })
+	return slices.ContainsFunc(until(r.t, r.subscribe(ctx, q), isReady), func(e received) bool { return e.Type == event.Reset })
 }
 
 func TestResumeWithoutTagAfterRulesChange(t *testing.T) {
@@ -92,7 +95,7 @@ func TestResumeWithoutTagAfterRulesChange(t *testing.T) {
 				}
 				r.write(r.put(table, 1))
 				sql := "SELECT id FROM " + table.Name
-				at := r.storeUntagged(as(testContext(t), "bob"), Request{SQL: sql, Name: "n", Snapshot: true, Ack: AckClient})
+				at := r.storeUntagged(as(testContext(t), "bob"), Request{SQL: sql, Name: "n", Snapshot: true, Ack: stored.AckClient})
 				r.write(r.put(table, 2))
 				for _, do := range c.after {
 					do(r, table)
@@ -134,7 +137,7 @@ func TestNameWithoutTagAndClaims(t *testing.T) {
 			with := func(claims string) context.Context {
 				return identity.NewContext(testContext(t), identity.Caller{Name: "zoe", Login: identity.Login{Foreign: true, Claims: claims}})
 			}
-			r.storeUntagged(with(`{"t":1}`), Request{SQL: "SELECT id FROM t WHERE " + c.where, Name: "n", Snapshot: true, Ack: AckClient})
+			r.storeUntagged(with(`{"t":1}`), Request{SQL: "SELECT id FROM t WHERE " + c.where, Name: "n", Snapshot: true, Ack: stored.AckClient})
 			// an acknowledgement does not show which claims the rows were read with
 			if err := r.registry.Ack(with(`{"t":2}`), "n", r.write(r.put(table, 2)).Position); err != nil {
 				t.Fatal(err)
@@ -151,12 +154,12 @@ func TestAckOfAPositionFromAnotherLog(t *testing.T) {
 	r := newStoringRig(t, Options{Progress: time.Hour})
 	r.create("t", catalog.Shared, 1, 1, "id BIGINT")
 	_, events := r.named(byClient)
-	ready, m := cutMark(events[len(events)-1].Cursor)
+	ready, m := tag.CutMark(events[len(events)-1].Cursor)
 	future := log.PositionOf(log.Part{Group: 1, Index: 1 << 40}).WithTag(ready.Tag())
-	if err := r.registry.Ack(testContext(t), "orders", m.next().on(future)); err != nil {
+	if err := r.registry.Ack(testContext(t), "orders", m.Next().On(future)); err != nil {
 		t.Errorf("with the mark of another start: %v", err)
 	}
-	if err := r.registry.Ack(testContext(t), "orders", m.on(future)); !problem.Is(err, problem.PositionInvalid) {
+	if err := r.registry.Ack(testContext(t), "orders", m.On(future)); !problem.Is(err, problem.PositionInvalid) {
 		t.Errorf("with the present mark: %v", err)
 	}
 }
@@ -175,7 +178,7 @@ func TestResumeWithoutTagAfterDropColumn(t *testing.T) {
 			r := newStoringRig(t, Options{Progress: time.Hour})
 			table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "v BIGINT", "w BIGINT")
 			r.write(r.put(table, 1, 1, 1))
-			at := r.storeUntagged(testContext(t), Request{SQL: sql, Name: "n", Snapshot: true, Ack: AckClient})
+			at := r.storeUntagged(testContext(t), Request{SQL: sql, Name: "n", Snapshot: true, Ack: stored.AckClient})
 			r.alter(table, func(s *row.Schema) { s.Columns = slices.Delete(s.Columns, 1, 2) })
 			if got := r.getsReset(testContext(t), Request{SQL: sql, From: &at}); got != reset {
 				t.Errorf("from a position: reset is %t", got)

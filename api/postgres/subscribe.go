@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // subscription is a parsed SUBSCRIBE.
@@ -162,31 +163,31 @@ func (r *eventRows) describe() (columns []query.Column) {
 	return columns
 }
 
-func (r *eventRows) send(e *subscribe.Event) error {
+func (r *eventRows) send(e *event.Event) error {
 	var position datum.Value
-	if e.MovesCursor() || e.Type == subscribe.Reset {
+	if e.MovesCursor() || e.Type == event.Reset {
 		position = datum.TextOf(e.Cursor.String())
 	}
 	operation, member := string(e.Type), "row"
 	switch e.Type {
-	case subscribe.Failed:
+	case event.Failed:
 		return e.Problem
-	case subscribe.Subscribed:
+	case event.Subscribed:
 		before := r.announced
 		if r.announced = gjson.GetBytes(e.Data, "columns").Raw; before != "" && before != r.announced {
 			return pgError("0A000", "the columns of the subscription have changed").WithHint("subscribe again")
 		}
 		return nil
-	case subscribe.InitialRow:
+	case event.InitialRow:
 		operation = "snapshot"
-	case subscribe.Ready, subscribe.Reset:
-		r.ready = e.Type == subscribe.Ready
-	case subscribe.Updated:
+	case event.Ready, event.Reset:
+		r.ready = e.Type == event.Ready
+	case event.Updated:
 		if err := r.row(datum.Value{}, "update_old", gjson.GetBytes(e.Data, "old")); err != nil {
 			return err
 		}
 		operation, member = "update_new", "new"
-	case subscribe.Progress:
+	case event.Progress:
 		if r.positioned && !r.progress {
 			return nil
 		}

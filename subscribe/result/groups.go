@@ -2,7 +2,7 @@ package result
 
 import "kalamlog.dev/kalam/internal/sql/datum"
 
-// groups is the operator for a grouped query. It holds the aggregates of each group.
+// groups holds the aggregates of each group of a grouped query.
 type groups struct {
 	plan    *Plan
 	output  set
@@ -37,11 +37,6 @@ func newGroups(p *Plan, output set, reserve int) *groups {
 	}
 	return g
 }
-
-// add adds a row to its group, and remove removes it. Both ignore the row's ID.
-func (g *groups) add(_ string, row datum.Row) error { return g.count(row, 1) }
-
-func (g *groups) remove(_ string, row datum.Row) error { return g.count(row, -1) }
 
 // count adds row to its group (n = 1) or removes it (n = -1).
 func (g *groups) count(row datum.Row, n int) error {
@@ -111,8 +106,6 @@ func (g *groups) markChanged(n *group) {
 		g.changed = append(g.changed, n)
 	}
 }
-
-func (g *groups) touched() bool { return len(g.changed) > 0 }
 
 // update writes the changed groups to the output set. It stops early if the memory use exceeds most
 // bytes. It may fail with ErrRebuild.

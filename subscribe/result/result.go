@@ -4,9 +4,9 @@ import "kalamlog.dev/kalam/internal/sql/datum"
 
 // Result is the incrementally maintained result of a query. It is not safe for concurrent use.
 type Result struct {
-	plan     *Plan
-	set      set
-	operator operator
+	plan   *Plan
+	set    set
+	groups *groups // nil: each matching row is a row of set
 }
 
 // New returns an empty result for a plan. The caller must call Reset before it adds the first row.
@@ -18,14 +18,18 @@ func New(p *Plan) *Result { return &Result{set: newSet(p)} }
 func (r *Result) Reset(p *Plan, reserve int) {
 	r.plan = p
 	r.set.reset(reserve)
-	r.operator = ungrouped{plan: p, output: r.set}
 	if p.Grouping != nil {
-		r.operator = newGroups(p, r.set, reserve)
+		r.groups = newGroups(p, r.set, reserve)
 	}
 }
 
 // Add adds a matching row of the table. The id must be unique among the rows.
-func (r *Result) Add(id string, row datum.Row) error { return r.operator.add(id, row) }
+func (r *Result) Add(id string, row datum.Row) error {
+	if r.groups != nil {
+		return r.groups.count(row, 1)
+	}
+	return r.plan.put(r.set, id, row)
+}
 
 // Excludes reports whether Add would discard a row, and all that do not sort before it by the first
 // keys of the order and then by id. It first drops the rows beyond the reserve. The plan must have an
@@ -52,7 +56,7 @@ func (r *Result) Excludes(id string, row datum.Row, keys int) bool {
 // AddExtreme adds a value that is not NULL to one aggregate, a min or max without GROUP BY. After a call
 // with last, the caller may omit values that are equal to v or less extreme.
 func (r *Result) AddExtreme(aggregate int, v datum.Value, last bool) {
-	g := r.operator.(*groups)
+	g := r.groups
 	e := g.byKey[""].accumulators[aggregate].(*minMax)
 	g.bytes += e.add(v, 1)
 	if last {
@@ -61,15 +65,31 @@ func (r *Result) AddExtreme(aggregate int, v datum.Value, last bool) {
 }
 
 // Remove removes a row. The values must be those that were passed to Add.
-func (r *Result) Remove(id string, row datum.Row) error { return r.operator.remove(id, row) }
+func (r *Result) Remove(id string, row datum.Row) error {
+	if r.groups != nil {
+		return r.groups.count(row, -1)
+	}
+	r.set.remove(id)
+	return nil
+}
 
 // Touched reports whether the rows added and removed since the last Update and Changes may have
 // changed the result, even temporarily.
-func (r *Result) Touched() bool { return r.operator.touched() }
+func (r *Result) Touched() bool {
+	if r.groups != nil {
+		return len(r.groups.changed) > 0
+	}
+	return r.set.touched()
+}
 
 // Update recomputes the aggregates that have changed. It may fail with ErrRebuild. It stops early
 // if Memory exceeds most by more than MaxRowBytes, in which case the result must be discarded.
-func (r *Result) Update(most int) error { return r.operator.update(most + MaxRowBytes) }
+func (r *Result) Update(most int) error {
+	if r.groups == nil {
+		return nil
+	}
+	return r.groups.update(most + MaxRowBytes)
+}
 
 // Changes returns the changes since its previous call, even if Reset was called in between. The
 // first call compares with an empty result. The caller must call Update first. Changes may fail
@@ -81,39 +101,8 @@ func (r *Result) Rows() Rows { return r.set.rows() }
 
 // Memory returns the approximate size of the result in bytes.
 func (r *Result) Memory() int {
-	if r.operator == nil {
-		return 0
+	if r.groups == nil {
+		return r.set.memory()
 	}
-	return r.operator.memory()
+	return r.groups.memory()
 }
-
-// operator converts the matching rows of the table into rows of a set.
-type operator interface {
-	add(id string, row datum.Row) error
-	remove(id string, row datum.Row) error
-	// touched implements Result.Touched.
-	touched() bool
-	// update applies pending changes to the set. It may fail with ErrRebuild.
-	update(most int) error
-	// memory returns the approximate size of the operator and its set in bytes.
-	memory() int
-}
-
-// ungrouped is the operator for a query without grouping. Each matching row produces a result row.
-type ungrouped struct {
-	plan   *Plan
-	output set
-}
-
-func (u ungrouped) add(id string, row datum.Row) error { return u.plan.put(u.output, id, row) }
-
-func (u ungrouped) remove(id string, _ datum.Row) error {
-	u.output.remove(id)
-	return nil
-}
-
-func (u ungrouped) touched() bool { return u.output.touched() }
-
-func (u ungrouped) update(int) error { return nil }
-
-func (u ungrouped) memory() int { return u.output.memory() }

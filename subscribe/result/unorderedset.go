@@ -52,12 +52,12 @@ func (s *unorderedSet) changes() ([]Change, error) {
 		s.bytes -= len(old)
 		switch {
 		case after != nil:
-			s.published.Set(id, after)
+			if _, replaced := s.published.Set(id, after); !replaced {
+				s.bytes += len(id) + mapEntryBytes
+			}
 		case old != nil:
 			s.published.Delete(id)
-		}
-		if (old == nil) != (after == nil) {
-			s.bytes += (len(id) + mapEntryBytes) * sign(after != nil)
+			s.bytes -= len(id) + mapEntryBytes
 		}
 	}
 	clear(s.pending)
@@ -65,23 +65,11 @@ func (s *unorderedSet) changes() ([]Change, error) {
 	return out, nil
 }
 
-func sign(positive bool) int {
-	if positive {
-		return 1
-	}
-	return -1
-}
-
 // appendRowChange appends the change from old to after, which are JSON rows, if they differ. A nil
 // value means that the row does not exist.
 func appendRowChange(out []Change, old, after []byte) []Change {
-	switch {
-	case bytes.Equal(old, after):
+	if bytes.Equal(old, after) {
 		return out
-	case old == nil:
-		return append(out, Change{New: after, From: -1, To: -1})
-	case after == nil:
-		return append(out, Change{Old: old, From: -1, To: -1})
 	}
 	return append(out, Change{Old: old, New: after, From: -1, To: -1})
 }

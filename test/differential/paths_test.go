@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
-	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // columns lists the columns that expressions use, with the symbols of their values.
@@ -295,7 +295,7 @@ func (t *trial) deleteUnderLiveQuery(text string, matching answer) {
 	out, failed := t.run("DELETE FROM written WHERE "+text+" RETURNING id", t.params...)
 	t.expect("DELETE", answerOf(t.symbol, out.rows), failed, matching)
 	if err == nil && len(matching) > 0 && !t.t.Failed() {
-		rows, err = t.rowsBefore(sub, subscribe.Deleted)
+		rows, err = t.rowsBefore(sub, event.Deleted)
 		t.expect("filter of changes", liveIDs(rows), err, matching)
 	}
 	t.exec("INSERT OR REPLACE INTO written (" + columnNames() + ") SELECT * FROM fresh")

@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // patience is the timeout for an expected event.
@@ -165,7 +166,7 @@ func (s *server) subscribe(sql string, params ...datum.Value) (*subscribe.Subscr
 	if err != nil {
 		return nil, nil, err
 	}
-	rows, err := s.rowsBefore(sub, subscribe.Ready)
+	rows, err := s.rowsBefore(sub, event.Ready)
 	if err != nil {
 		sub.Close()
 	}
@@ -173,7 +174,7 @@ func (s *server) subscribe(sql string, params ...datum.Value) (*subscribe.Subscr
 }
 
 // rowsBefore returns the new rows of the events that precede the first event of type last.
-func (s *server) rowsBefore(sub *subscribe.Subscription, last subscribe.EventType) ([]liveRow, error) {
+func (s *server) rowsBefore(sub *subscribe.Subscription, last event.Type) ([]liveRow, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
 	var rows []liveRow
@@ -188,7 +189,7 @@ func (s *server) rowsBefore(sub *subscribe.Subscription, last subscribe.EventTyp
 			switch {
 			case e.Type == last:
 				return rows, nil
-			case e.Type == subscribe.Failed:
+			case e.Type == event.Failed:
 				return rows, e.Problem
 			case data.New != nil:
 				rows = append(rows, data.New)

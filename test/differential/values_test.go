@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/internal/testkit/suite"
-	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // TestValues runs the statements of testdata/values.txt on both servers.
@@ -55,7 +55,7 @@ func TestJSONBScalesInKalamsDialect(t *testing.T) {
 	s.must(err)
 	defer sub.Close()
 	s.exec(`INSERT INTO t (id, j, s) VALUES (1, '[2.0]', '[2.00]'), (2, '[2]', '[2]')`)
-	_, err = s.rowsBefore(sub, subscribe.Inserted)
+	_, err = s.rowsBefore(sub, event.Inserted)
 	s.must(err)
 	for _, where := range []string{"id = 1", "id + id = 2"} {
 		s.expectRows("SELECT j->>0, s::JSONB, jsonb_build_array(d, n, f), d::JSONB, f::JSONB, j = s::JSONB FROM t WHERE "+where,

@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // Handler serves the routes. It is safe for concurrent use.
@@ -42,7 +43,7 @@ type Handler struct {
 
 // Subscription is an open live query or a set of them.
 type Subscription interface {
-	Next(ctx context.Context) (*subscribe.Delivery, error)
+	Next(ctx context.Context) (*event.Delivery, error)
 	Close()
 }
 
@@ -101,7 +102,7 @@ func refuseStream(c echo.Context, why *problem.Error) error {
 		return why
 	}
 	c.Response().Header().Set(echo.HeaderCacheControl, "no-store")
-	return c.Blob(http.StatusOK, media, appendFrame([]byte(reconnectHint), &subscribe.Event{Type: subscribe.Failed, Problem: why}))
+	return c.Blob(http.StatusOK, media, appendFrame([]byte(reconnectHint), &event.Event{Type: event.Failed, Problem: why}))
 }
 
 // Connect counts a connection that stays open against the quota of the caller in ctx, and tracks

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // maxPoll is the maximum wait of a poll in seconds.
@@ -117,22 +117,22 @@ func (p *pollReply) collect(ctx, until context.Context) error {
 }
 
 // add appends an event, unless it carries only a position.
-func (p *pollReply) add(e *subscribe.Event) error {
+func (p *pollReply) add(e *event.Event) error {
 	//exhaustive:enforce
 	switch e.Type {
-	case subscribe.Progress:
+	case event.Progress:
 		p.resumable = true
 		return nil
-	case subscribe.Reset: // the next ready event provides a position
+	case event.Reset: // the next ready event provides a position
 		p.hasNew, p.resumable = true, false
-	case subscribe.InitialRow:
+	case event.InitialRow:
 		p.hasNew = true
-	case subscribe.Inserted, subscribe.Updated, subscribe.Deleted:
+	case event.Inserted, event.Updated, event.Deleted:
 		// An event without its own position must be sent with the events that follow it.
 		p.hasNew, p.resumable = true, e.MovesCursor()
-	case subscribe.Failed:
+	case event.Failed:
 		p.failed = true
-	case subscribe.Subscribed, subscribe.Ready, subscribe.Consistent, subscribe.Ended:
+	case event.Subscribed, event.Ready, event.Consistent, event.Ended:
 	}
 	p.resumable = p.resumable || e.MovesCursor()
 	if p.any {
@@ -145,7 +145,7 @@ func (p *pollReply) add(e *subscribe.Event) error {
 }
 
 // AppendEvent appends the members of a wire.LiveEvent and the brace that closes the object.
-func AppendEvent(dst []byte, e *subscribe.Event) []byte {
+func AppendEvent(dst []byte, e *event.Event) []byte {
 	dst = append(dst, `"event":"`...)
 	dst = append(dst, e.Type...)
 	if e.MovesCursor() {

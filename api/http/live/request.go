@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/stored"
 )
 
 // liveRequest is a client's subscription request: the query parameters of a GET or the JSON body of
@@ -86,7 +87,7 @@ func lastEvent(r *http.Request) string {
 func (r *liveRequest) parse(lastEventID string) (subscribe.Request, error) {
 	q := subscribe.Request{
 		ID: r.ID, SQL: r.SQL, Namespace: r.Namespace, LastRows: r.LastRows, Snapshot: r.Snapshot == nil || *r.Snapshot,
-		Coalesce: r.Coalesce == "key", Name: r.Name, Replace: r.Replace, Ack: subscribe.AckMode(r.Ack),
+		Coalesce: r.Coalesce == "key", Name: r.Name, Replace: r.Replace, Ack: stored.AckMode(r.Ack),
 	}
 	if r.SQL == "" && r.ID == "" && r.Name == "" {
 		return q, problem.New(problem.BadRequest, "sql is missing").WithHint("give the query as sql=SELECT ... FROM ... WHERE ...")

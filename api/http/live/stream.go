@@ -27,7 +27,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // reconnectHint tells a client how many milliseconds to wait before it reconnects.
@@ -51,8 +51,8 @@ type eventStream struct {
 	id      string // request ID
 	began   time.Time
 
-	raw     syscall.RawConn     // underlies conn; nil if non-blocking writes are not possible
-	partial *subscribe.Delivery // the delivery that TrySend wrote only in part
+	raw     syscall.RawConn // underlies conn; nil if non-blocking writes are not possible
+	partial *event.Delivery // the delivery that TrySend wrote only in part
 
 	writing   sync.Mutex // guards the following fields
 	lastWrite time.Time  // time of the last successful write
@@ -219,7 +219,7 @@ func (e *eventStream) pump(ctx context.Context) error {
 		if err == nil {
 			err = e.send(d)
 		}
-		if err != nil || d != nil && d.Events[len(d.Events)-1].Type == subscribe.Failed {
+		if err != nil || d != nil && d.Events[len(d.Events)-1].Type == event.Failed {
 			return err
 		}
 	}
@@ -227,7 +227,7 @@ func (e *eventStream) pump(ctx context.Context) error {
 
 // send writes events as frames, one buffer at a time. A delivery that is shared with other
 // subscribers is encoded only once.
-func (e *eventStream) send(d *subscribe.Delivery) error {
+func (e *eventStream) send(d *event.Delivery) error {
 	if e.partial == d {
 		e.partial = nil
 		return e.write(nil)
@@ -251,7 +251,7 @@ func (e *eventStream) send(d *subscribe.Delivery) error {
 }
 
 // appendFrames encodes all events of a delivery as frames.
-func appendFrames(events []subscribe.Event) []byte {
+func appendFrames(events []event.Event) []byte {
 	frames := make([]byte, 0, framedSize(events))
 	for i := range events {
 		frames = appendFrame(frames, &events[i])
@@ -260,7 +260,7 @@ func appendFrames(events []subscribe.Event) []byte {
 }
 
 // framedSize estimates the size in bytes of the frames for events.
-func framedSize(events []subscribe.Event) int {
+func framedSize(events []event.Event) int {
 	size := 0
 	for i := range events {
 		size += len(events[i].Data) + frameOverhead
@@ -299,11 +299,11 @@ func (e *eventStream) writePieces(b []byte) error {
 }
 
 // appendFrame appends an event in the server-sent events format.
-func appendFrame(dst []byte, e *subscribe.Event) []byte {
+func appendFrame(dst []byte, e *event.Event) []byte {
 	dst = append(dst, "event: "...)
 	dst = append(dst, e.Type...)
 	// An EventSource retains its last ID, which must not outlive the rows that a reset invalidates.
-	if e.MovesCursor() || e.Type == subscribe.Reset && e.Cursor.Tag() != 0 {
+	if e.MovesCursor() || e.Type == event.Reset && e.Cursor.Tag() != 0 {
 		dst = append(dst, "\nid: "...)
 		dst = append(dst, e.Cursor.String()...)
 	}
@@ -313,8 +313,8 @@ func appendFrame(dst []byte, e *subscribe.Event) []byte {
 }
 
 // eventData returns the payload of an event. Errors have the same format as in other responses.
-func eventData(e *subscribe.Event) []byte {
-	if e.Type == subscribe.Ended {
+func eventData(e *event.Event) []byte {
+	if e.Type == event.Ended {
 		return fmt.Appendf(nil, `%s,"error":%s}`, e.Data[:len(e.Data)-1], response.Encode(response.WireError(e.Problem)))
 	}
 	if e.Problem != nil {
@@ -358,7 +358,7 @@ func rawConn(c net.Conn) syscall.RawConn {
 
 // TrySend implements subscribe.DirectSink. It writes as much of the events as fits in the socket
 // buffer. The stream's goroutine, which may block, writes the remainder.
-func (e *eventStream) TrySend(d *subscribe.Delivery) (all bool) {
+func (e *eventStream) TrySend(d *event.Delivery) (all bool) {
 	if !e.writing.TryLock() {
 		return false
 	}
@@ -388,7 +388,7 @@ func (e *eventStream) TrySend(d *subscribe.Delivery) (all bool) {
 
 // writeDirect writes the frames of d and reports whether it wrote them all. If frames is a pooled
 // buffer, the unsent remainder is copied.
-func (e *eventStream) writeDirect(d *subscribe.Delivery, frames []byte, pooled bool) bool {
+func (e *eventStream) writeDirect(d *event.Delivery, frames []byte, pooled bool) bool {
 	n := writeNonblocking(e.raw, frames)
 	if n > 0 {
 		e.lastWrite = clock.System{}.Now()

@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/api/http/hijack"
 	"kalamlog.dev/kalam/internal/net/certificate"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 func TestFrame(t *testing.T) {
@@ -23,13 +23,13 @@ func TestFrame(t *testing.T) {
 	at := log.PositionOf(log.Part{Group: 1, Index: 7, Seen: 2})
 	for _, c := range []struct {
 		name  string
-		event subscribe.Event
+		event event.Event
 		want  string
 	}{
-		{"with cursor", subscribe.Event{Type: subscribe.Inserted, Cursor: at, Data: []byte("{}")}, "event: insert\nid: 1:7.2\ndata: {}\n\n"},
-		{"without", subscribe.Event{Type: subscribe.InitialRow, Data: []byte("{}")}, "event: row\ndata: {}\n\n"},
-		{"empty log", subscribe.Event{Type: subscribe.Ready, Data: []byte("{}")}, "event: ready\nid: 0\ndata: {}\n\n"},
-		{"lines", subscribe.Event{Type: subscribe.InitialRow, Data: []byte("a\nb\r\nc\rd\n")}, "event: row\ndata: a\ndata: b\ndata: c\ndata: d\ndata: \n\n"},
+		{"with cursor", event.Event{Type: event.Inserted, Cursor: at, Data: []byte("{}")}, "event: insert\nid: 1:7.2\ndata: {}\n\n"},
+		{"without", event.Event{Type: event.InitialRow, Data: []byte("{}")}, "event: row\ndata: {}\n\n"},
+		{"empty log", event.Event{Type: event.Ready, Data: []byte("{}")}, "event: ready\nid: 0\ndata: {}\n\n"},
+		{"lines", event.Event{Type: event.InitialRow, Data: []byte("a\nb\r\nc\rd\n")}, "event: row\ndata: a\ndata: b\ndata: c\ndata: d\ndata: \n\n"},
 	} {
 		if got := string(appendFrame(nil, &c.event)); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
@@ -40,7 +40,7 @@ func TestFrame(t *testing.T) {
 // quietSubscription produces no events for a minute.
 type quietSubscription struct{}
 
-func (quietSubscription) Next(context.Context) (*subscribe.Delivery, error) {
+func (quietSubscription) Next(context.Context) (*event.Delivery, error) {
 	<-time.After(time.Minute + time.Second)
 	return nil, errors.New("over")
 }

@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/jsonscan"
 	"kalamlog.dev/kalam/service/slots"
-	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/event"
 )
 
 // socketSubscription is a live query on a WebSocket. Its events are interleaved with all other
@@ -96,13 +96,13 @@ func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte)
 	var buf []byte
 	for {
 		d, err := sub.Next(ctx)
-		var events []subscribe.Event
+		var events []event.Event
 		if err == nil {
 			events = d.Events
 		}
 		for i := range events {
 			e := &events[i]
-			if e.Type == subscribe.Failed {
+			if e.Type == event.Failed {
 				return appendMessage(nil, f.id, e)
 			}
 			if err = f.consumeCredit(ctx, k.shuttingDown); err != nil {
@@ -114,7 +114,7 @@ func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte)
 			}
 		}
 		if err != nil {
-			return appendMessage(nil, f.id, &subscribe.Event{Type: subscribe.Failed, Problem: response.Problem(err)})
+			return appendMessage(nil, f.id, &event.Event{Type: event.Failed, Problem: response.Problem(err)})
 		}
 		if cap(buf) > response.BufferBytes {
 			buf = nil
@@ -126,13 +126,13 @@ func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte)
 // is the same event that ends open queries, after which clients sign in again.
 func (k *socket) queryRefusal(id string, err error) []byte {
 	if err = k.Explain(err); problem.Is(err, problem.Unauthorized) {
-		return appendMessage(nil, id, &subscribe.Event{Type: subscribe.Failed, Problem: response.Problem(err)})
+		return appendMessage(nil, id, &event.Event{Type: event.Failed, Problem: response.Problem(err)})
 	}
 	return k.refusal(id, err)
 }
 
 // appendMessage appends an event as a wire.SocketEvent.
-func appendMessage(dst []byte, id string, e *subscribe.Event) []byte {
+func appendMessage(dst []byte, id string, e *event.Event) []byte {
 	dst = append(dst, `{"id":`...)
 	dst = jsonscan.AppendString(dst, id)
 	return live.AppendEvent(append(dst, ','), e)
