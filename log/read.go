@@ -78,7 +78,7 @@ func (l *Log) OffsetAtTime(p Partition, micros int64) (Offset, int64, error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	return part.OffsetAtTime(micros, l.groups.of(p).replica.Checkpoint().Resets)
+	return part.OffsetAtTime(part.End(), micros, l.groups.of(p).replica.Checkpoint().Resets)
 }
 
 // OffsetBehind returns the first kept offset of p whose change an entry behind index has made, its

@@ -114,7 +114,7 @@ func (p *Partition) OffsetBehind(index types.Index) (types.Offset, error) {
 	return offset, nil
 }
 
-// OffsetAtTime implements Log.OffsetAtTime.
-func (p *Partition) OffsetAtTime(micros int64, resets types.TimeResets) (types.Offset, int64, error) {
-	return p.first(p.End(), func(i types.Index, at int64) bool { return resets.Corrected(i, at) < micros })
+// OffsetAtTime implements Log.OffsetAtTime. resets must have been read after end.
+func (p *Partition) OffsetAtTime(end types.Offset, micros int64, resets types.TimeResets) (types.Offset, int64, error) {
+	return p.first(end, func(i types.Index, at int64) bool { return resets.Corrected(i, at) < micros })
 }
