@@ -59,10 +59,7 @@ func New(o Options) (*Flusher, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	m, err := newMetrics(o.Registerer)
-	if err != nil {
-		return nil, err
-	}
+	m := newMetrics(o.Registerer)
 	life, stop := context.WithCancel(context.Background())
 	f := &Flusher{options: o, metrics: m, flushing: job.Slots{Size: o.Jobs}, compacting: job.Slots{Size: 1}, recovered: make(chan struct{}), stop: stop}
 	f.assemble(life)

@@ -1,10 +1,9 @@
 package flusher
 
 import (
-	"fmt"
-
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -18,29 +17,16 @@ type metrics struct {
 }
 
 // newMetrics registers the metrics with r, which may be nil.
-func newMetrics(r prometheus.Registerer) (*metrics, error) {
-	counter := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Namespace: "kalam", Subsystem: "flush", Name: name, Help: help})
-	}
-	m := &metrics{
-		jobs: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: "kalam", Subsystem: "flush", Name: "jobs_total", Help: "Jobs that have ended, by their last state.",
-		}, []string{"state"}),
-		rows:  counter("rows_total", "Changes committed to Parquet files."),
-		bytes: counter("bytes_total", "Bytes of the Parquet files committed."),
-		files: counter("files_total", "Parquet files committed."),
+func newMetrics(r prometheus.Registerer) *metrics {
+	f := metric.New(r, "kalam_flush_")
+	return &metrics{
+		jobs:  f.Counters("jobs_total", "Jobs that have ended, by their last state.", "state"),
+		rows:  f.Counter("rows_total", "Changes committed to Parquet files."),
+		bytes: f.Counter("bytes_total", "Bytes of the Parquet files committed."),
+		files: f.Counter("files_total", "Parquet files committed."),
 
-		compacted: counter("compacted_bytes_total", "Bytes of the Parquet files that compaction has replaced."),
+		compacted: f.Counter("compacted_bytes_total", "Bytes of the Parquet files that compaction has replaced."),
 	}
-	if r == nil {
-		return m, nil
-	}
-	for _, c := range []prometheus.Collector{m.jobs, m.rows, m.bytes, m.files, m.compacted} {
-		if err := r.Register(c); err != nil {
-			return nil, fmt.Errorf("register metrics of the flusher: %w", err)
-		}
-	}
-	return m, nil
 }
 
 func (m *metrics) committed(c *manifest.Commit) {

@@ -189,17 +189,16 @@ func (gs groups) closeProposers() {
 }
 
 // registerGauges registers the metrics that are read from the groups.
-func (gs groups) registerGauges(m *metrics.Metrics) (err error) {
+func (gs groups) registerGauges(m *metrics.Metrics) {
 	for _, g := range gs {
-		err = errors.Join(err,
-			m.WatchFlag(g.id, "has_leader", "1 while this node is in contact with a leader of the Raft group.", g.hasLeader),
-			m.WatchFlag(g.id, "is_leader", "1 while this node leads the Raft group.", g.leads))
+		f := m.Labeled("group", fmt.Sprint(g.id))
+		f.Flag("has_leader", "1 while this node is in contact with a leader of the Raft group.", g.hasLeader)
+		f.Flag("is_leader", "1 while this node leads the Raft group.", g.leads)
 	}
-	const help = "Bytes of the segments that hold kept changes, of partitions used since the start."
-	return errors.Join(err, m.Watch("segments_kept_bytes", help, nil, func() (sum float64) {
+	m.GaugeFunc("segments_kept_bytes", "Bytes of the segments that hold kept changes, of partitions used since the start.", func() (sum float64) {
 		for _, g := range gs {
 			sum += g.store.KeptBytes()
 		}
 		return sum
-	}))
+	})
 }

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,9 +91,9 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
-	setDefault(&o.FS, vfs.Default)
-	setDefault[clock.Clock](&o.Clock, clock.System{})
-	setDefault(&o.Logger, slog.Default())
+	o.FS = cmp.Or(o.FS, vfs.Default)
+	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.Identity.Node == 0 {
 		o.Identity = datadir.FirstIdentity(1, 1)
 		if len(o.Others) > 0 {
@@ -100,33 +101,26 @@ func (o *Options) setDefaults() {
 		}
 	}
 	if o.Network == nil {
-		setDefault(&o.RTT, 40*time.Millisecond)
+		o.RTT = cmp.Or(o.RTT, 40*time.Millisecond)
 	}
-	setDefault(&o.RTT, 100*time.Millisecond)
-	setDefault(&o.SegmentBytes, 64<<20)
-	setDefault(&o.OpenFiles, 256)
-	setDefault(&o.MaxEntryBytes, 1<<20)
-	setDefault(&o.MaxBatchBytes, 16<<20)
-	setDefault(&o.QueueBytes, 64<<20)
-	setDefault(&o.Senders, 8)
-	setDefault(&o.ProposeTimeout, 10*time.Second)
-	setDefault(&o.CheckpointEntries, 100_000)
-	setDefault(&o.CheckpointChanges, 200_000)
-	setDefault(&o.CheckpointBytes, 128<<20)
-	setDefault(&o.CheckpointInterval, 5*time.Second)
-	setDefault(&o.MinFreeBytes, 256<<20)
+	o.RTT = cmp.Or(o.RTT, 100*time.Millisecond)
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, 64<<20)
+	o.OpenFiles = cmp.Or(o.OpenFiles, 256)
+	o.MaxEntryBytes = cmp.Or(o.MaxEntryBytes, 1<<20)
+	o.MaxBatchBytes = cmp.Or(o.MaxBatchBytes, 16<<20)
+	o.QueueBytes = cmp.Or(o.QueueBytes, 64<<20)
+	o.Senders = cmp.Or(o.Senders, 8)
+	o.ProposeTimeout = cmp.Or(o.ProposeTimeout, 10*time.Second)
+	o.CheckpointEntries = cmp.Or(o.CheckpointEntries, 100_000)
+	o.CheckpointChanges = cmp.Or(o.CheckpointChanges, 200_000)
+	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, 128<<20)
+	o.CheckpointInterval = cmp.Or(o.CheckpointInterval, 5*time.Second)
+	o.MinFreeBytes = cmp.Or(o.MinFreeBytes, 256<<20)
 	if o.Compacted == nil {
 		o.Compacted = func(Partition) bool { return false }
 	}
 	if o.StoredBytes == nil {
 		o.StoredBytes = func(GroupID) int64 { return 0 }
-	}
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
 	}
 }
 

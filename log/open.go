@@ -140,9 +140,7 @@ func (l *Log) openStorage() (err error) {
 		}
 		raftstore.ReleaseSpace(filepath.Join(o.Dir, layout.RaftDir))
 	}
-	if l.metrics, err = metrics.New(o.Registerer); err != nil {
-		return fmt.Errorf("register metrics: %w", err)
-	}
+	l.metrics = metrics.New(o.Registerer)
 	l.space = space.New(o.FS, o.Dir, o.MinFreeBytes, o.PeersFull, o.Logger, l.metrics)
 	if err := l.space.CheckStart(); err != nil {
 		return err
@@ -154,9 +152,7 @@ func (l *Log) openStorage() (err error) {
 			return err
 		}
 	}
-	if err := l.groups.registerGauges(l.metrics); err != nil {
-		return fmt.Errorf("register metrics: %w", err)
-	}
+	l.groups.registerGauges(l.metrics)
 	return nil
 }
 

@@ -115,10 +115,7 @@ func (h losingHost) Propose(_ *client.Session, entry []byte, _ time.Duration) (*
 // proposed again before later ones, and its outcome remains unknown if its writer gives up.
 func TestPipelineKeepsOrderAtALeaderChange(t *testing.T) {
 	t.Parallel()
-	m, err := metrics.New(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := metrics.New(nil)
 	var leader leadership
 	leader.init()
 	leader.set(Leader{Replica: 1, Term: 1})

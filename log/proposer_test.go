@@ -205,10 +205,7 @@ func (h deafHost) Propose(*client.Session, []byte, time.Duration) (*dragonboat.R
 // what that one took over is applied.
 func TestEntryOnItsWayToAFormerLeader(t *testing.T) {
 	t.Parallel()
-	m, err := metrics.New(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := metrics.New(nil)
 	var leader leadership
 	leader.init()
 	leader.set(Leader{Replica: 1, Term: 1})

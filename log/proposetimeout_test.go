@@ -44,10 +44,7 @@ func TestSlowEntryIsAnswered(t *testing.T) {
 // A group that takes an entry and does nothing more has no majority: the outcome is unknown soon.
 func TestEntryThatNobodyCommits(t *testing.T) {
 	t.Parallel()
-	m, err := metrics.New(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := metrics.New(nil)
 	var leader leadership
 	leader.init()
 	p := &proposer{

@@ -38,12 +38,9 @@ const (
 	rigSegmentBytes = 700
 )
 
-func openRig(fs vfs.FS) (*rig, error) {
+func openRig(fs vfs.FS) (_ *rig, err error) {
 	r := &rig{fs: fs}
-	m, err := metrics.New(nil)
-	if err != nil {
-		return nil, err
-	}
+	m := metrics.New(nil)
 	if err := fs.MkdirAll(rigDir, 0o755); err != nil {
 		return nil, err
 	}

@@ -104,10 +104,7 @@ func New(o Options) (*Materializer, error) {
 	}
 	m := &Materializer{outdated: map[log.TableID]bool{}, logger: o.Logger, features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom}
 	m.kafka = kafkastate.Reader{Backend: m.backendOf, Start: m.RowsStart}
-	metrics, err := newMetrics(o.Registerer, m, o.Clock)
-	if err != nil {
-		return nil, err
-	}
+	metrics := newMetrics(o.Registerer, m, o.Clock)
 	for i, open := range append([]Opener{o.Backend}, o.Others...) {
 		m.groups = append(m.groups, newGroupState(m, log.GroupID(i+1), len(o.Others)+1, open, metrics))
 	}

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
@@ -203,10 +204,9 @@ func New(o Options) (*Engine, error) {
 	e := &Engine{Options: o, sessions: cache.NewSessions(o.MaxRegistrations, o.RegistrationTTL), policies: policy.New(o.Materializer, o.Log, o.Clock)}
 	e.activity = &activity.Tracker{Clock: o.Clock, Logger: o.Logger, Slow: o.SlowStatement}
 	e.budget = txbudget.New(o.TransactionMemory)
-	e.statements = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kalam_query_statements_total", Help: "Statements run, by the way they took."}, []string{"way"})
-	e.unflushed = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "kalam_query_unflushed_changes_total", Help: "Changes that were read from the log into memory before they were flushed: ahead of queries, or because a query waited for them.",
-	}, []string{"read"})
+	f := metric.New(o.Registerer, "kalam_query_")
+	e.statements = f.Counters("statements_total", "Statements run, by the way they took.", "way")
+	e.unflushed = f.Counters("unflushed_changes_total", "Changes that were read from the log into memory before they were flushed: ahead of queries, or because a query waited for them.", "read")
 	system := describe.System{
 		Log: o.Log, Materializer: o.Materializer, Logger: o.Logger, Sessions: e.sessions, Settings: o.Settings, Storages: o.Storages, Subscriptions: o.Subscriptions, Caches: e.caches,
 		Clock: o.Clock, Activity: e.activity,
@@ -224,9 +224,7 @@ func New(o Options) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := e.register(); err != nil {
-		return nil, errors.Join(err, e.reads.Close())
-	}
+	e.register(f)
 	e.stopLocks = o.Materializer.StartLocks(o.Log, o.Writer, o.LockPeers)
 	e.sequences = sequence.New(sequence.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Clock: o.Clock, Peers: o.SequencePeers})
 	o.IDs.Counters, o.IDs.Keys = e.sequences, o.Materializer

@@ -1,13 +1,9 @@
 package query
 
 import (
-	"errors"
-	"fmt"
-
-	"github.com/prometheus/client_golang/prometheus"
-
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/call"
@@ -18,23 +14,13 @@ import (
 // stay for those who name them.
 var past cache.Counts
 
-// register shows the engine's metrics.
-func (e *Engine) register() error {
-	if e.Registerer == nil {
-		return nil
-	}
-	memory := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "kalam_query_transaction_bytes", Help: "Estimated memory of the open transactions."},
-		func() float64 { return float64(e.budget.Used()) })
-	slow := prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "kalam_query_slow_statements_total", Help: "Statements that took at least log.slow_statement."},
-		func() float64 { return float64(e.activity.Logged()) })
-	if err := errors.Join(e.Registerer.Register(slow), e.Registerer.Register(memory), e.Registerer.Register(e.statements), e.Registerer.Register(e.unflushed)); err != nil {
-		return fmt.Errorf("register metrics: %w", err)
-	}
-	return errors.Join(
-		e.reads.Plans.Counts.Register(e.Registerer, "kalam_query_plan_cache_total", "Look-ups and evictions of the plan cache."),
-		e.sessions.Counts.Register(e.Registerer, "kalam_query_session_cache_total", "Look-ups and evictions of the tables that sessions remember."),
-		past.Register(e.Registerer, "kalam_query_past_cache_total", "Always 0: answers of the past are not kept."),
-	)
+// register adds the metrics that are read from the engine's parts.
+func (e *Engine) register(f metric.Factory) {
+	f.GaugeFunc("transaction_bytes", "Estimated memory of the open transactions.", func() float64 { return float64(e.budget.Used()) })
+	f.CounterFunc("slow_statements_total", "Statements that took at least log.slow_statement.", func() float64 { return float64(e.activity.Logged()) })
+	e.reads.Plans.Counts.Register(f, "plan_cache_total", "Look-ups and evictions of the plan cache.")
+	e.sessions.Counts.Register(f, "session_cache_total", "Look-ups and evictions of the tables that sessions remember.")
+	past.Register(f, "past_cache_total", "Always 0: answers of the past are not kept.")
 }
 
 func (e *Engine) countBatched(ahead bool, changes int) {

@@ -5,10 +5,9 @@ import (
 	"crypto/tls"
 	"fmt"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/net/certificate"
+	"kalamlog.dev/kalam/internal/system/metric"
 )
 
 // certificates holds the node's TLS certificates. A field is nil if it is not configured.
@@ -61,16 +60,8 @@ func (s *Server) openCertificate(f certificate.Files) (*certificate.Store, error
 		return nil, fmt.Errorf("%s: %w", f.Name, err)
 	}
 	s.stores.add(store.Close)
-	labels := prometheus.Labels{"certificate": f.Name}
-	s.metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "kalam_tls_expiry_timestamp_seconds", Help: "When the certificate expires, in seconds since 1970.", ConstLabels: labels,
-	}, func() float64 { return float64(store.Expires().Unix()) }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "kalam_tls_files_refused", Help: "1 if the certificate's files have changed to something that cannot be used.", ConstLabels: labels,
-	}, func() float64 {
-		if store.Refused() {
-			return 1
-		}
-		return 0
-	}))
+	m := metric.New(s.metrics, "kalam_tls_").Labeled("certificate", f.Name)
+	m.GaugeFunc("expiry_timestamp_seconds", "When the certificate expires, in seconds since 1970.", func() float64 { return float64(store.Expires().Unix()) })
+	m.Flag("files_refused", "1 if the certificate's files have changed to something that cannot be used.", store.Refused)
 	return store, nil
 }

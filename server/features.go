@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log/datadir"
 )
 
@@ -28,16 +29,11 @@ func openFeatures(c config.Config) (*feature.State, error) {
 
 // registerFeatureMetrics registers the metrics that reveal an incomplete upgrade.
 func registerFeatureMetrics(r prometheus.Registerer, features *feature.State) {
-	r.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "kalam_cluster_feature_version",
-			Help: "The feature version of the cluster, as far as this node has applied it.",
-		}, func() float64 { return float64(features.Active()) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "kalam_node_max_feature_version",
-			Help: "The highest feature version that this node supports.",
-		}, func() float64 { return float64(features.Range().Max) }),
-	)
+	f := metric.New(r, "kalam_")
+	f.GaugeFunc("cluster_feature_version", "The feature version of the cluster, as far as this node has applied it.",
+		func() float64 { return float64(features.Active()) })
+	f.GaugeFunc("node_max_feature_version", "The highest feature version that this node supports.",
+		func() float64 { return float64(features.Range().Max) })
 }
 
 const (

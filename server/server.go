@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +30,7 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/audit"
@@ -150,7 +152,9 @@ func (s *Server) open(ctx context.Context) (err error) {
 		s.logger.Warn("INSECURE: everyone who reaches these addresses may read and change everything until root has a password",
 			"addresses", strings.Join(exposed, ", "))
 	}
-	s.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo(s.version))
+	s.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	metric.New(s.metrics, "kalam_").Gauges("build_info", "Always 1; the labels tell the build.", "version", "go").
+		WithLabelValues(s.version, runtime.Version()).Set(1)
 	if err := inOrder(ctx, s.openIssuers, s.listen, s.limitConnections, s.openCertificates, s.openProfiler); err != nil {
 		return err
 	}

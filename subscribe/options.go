@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
@@ -92,25 +92,13 @@ type metrics struct {
 
 // newMetrics creates the metrics and registers them with registerer, if it is not nil.
 func newMetrics(registerer prometheus.Registerer) *metrics {
-	with := promauto.With(registerer)
+	f := metric.New(registerer, "kalam_subscribe_")
 	return &metrics{
-		active: with.NewGauge(prometheus.GaugeOpts{
-			Name: "kalam_subscribe_active", Help: "Open subscriptions.",
-		}),
-		attached: with.NewGauge(prometheus.GaugeOpts{
-			Name: "kalam_subscribe_attached", Help: "Subscriptions that are told changes as they happen, by the feed of their table.",
-		}),
-		behind: with.NewGauge(prometheus.GaugeOpts{
-			Name: "kalam_subscribe_behind", Help: "Subscriptions that read the log by themselves until they have caught up.",
-		}),
-		errors: with.NewCounter(prometheus.CounterOpts{
-			Name: "kalam_subscribe_errors_total", Help: "Subscriptions that were refused or ended by an error.",
-		}),
-		rowsRead: with.NewCounter(prometheus.CounterOpts{
-			Name: "kalam_subscribe_rows_read_total", Help: "Rows that live queries have read from keyed tables.",
-		}),
-		events: event.NewCounters(with.NewCounterVec(prometheus.CounterOpts{
-			Name: "kalam_subscribe_events_total", Help: "Events told to subscribers.",
-		}, []string{"type"})),
+		active:   f.Gauge("active", "Open subscriptions."),
+		attached: f.Gauge("attached", "Subscriptions that are told changes as they happen, by the feed of their table."),
+		behind:   f.Gauge("behind", "Subscriptions that read the log by themselves until they have caught up."),
+		errors:   f.Counter("errors_total", "Subscriptions that were refused or ended by an error."),
+		rowsRead: f.Counter("rows_read_total", "Rows that live queries have read from keyed tables."),
+		events:   event.NewCounters(f.Counters("events_total", "Events told to subscribers.", "type")),
 	}
 }

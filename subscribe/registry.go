@@ -8,11 +8,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
-
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
@@ -62,9 +60,8 @@ func New(o Options) *Registry {
 		Log: l, Materializer: m, Logger: o.Logger, Batches: &r.batches, Events: r.metrics.events, Attached: r.metrics.attached,
 		BufferBytes: o.BufferBytes, TotalBytes: o.TotalBytes, Progress: o.Progress,
 	})
-	promauto.With(o.Registerer).NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "kalam_subscribe_waiting_bytes", Help: "Memory of events that subscribers have not taken yet, or are being sent.",
-	}, func() float64 { return float64(r.feeds.Backlog()) })
+	metric.New(o.Registerer, "kalam_subscribe_").GaugeFunc("waiting_bytes", "Memory of events that subscribers have not taken yet, or are being sent.",
+		func() float64 { return float64(r.feeds.Backlog()) })
 	r.results = shared.New(shared.Options{
 		Log: l, Materializer: m, Logger: o.Logger, Scanner: r.scanner, BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Progress: o.Progress,
 	})

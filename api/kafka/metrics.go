@@ -1,12 +1,10 @@
 package kafka
 
 import (
-	"errors"
-	"fmt"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/metric"
 )
 
 // metrics counts what the server does.
@@ -18,36 +16,18 @@ type metrics struct {
 }
 
 // newMetrics registers the metrics of s, if it has a Registerer.
-func newMetrics(s *Server) (*metrics, error) {
-	counter := func(name, help string) prometheus.CounterOpts {
-		return prometheus.CounterOpts{Namespace: "kalam", Subsystem: "kafka", Name: name, Help: help}
+func newMetrics(s *Server) *metrics {
+	f := metric.New(s.o.Registerer, "kalam_kafka_")
+	f.Register(lagCollector{s})
+	f.GaugeFunc("fetch_sessions", "Fetch sessions of Kafka consumers.", func() float64 { return float64(s.fetch.Stats().Sessions) })
+	f.GaugeFunc("fetch_session_bytes", "Estimated memory of the fetch sessions.", func() float64 { return float64(s.fetch.Stats().SessionBytes) })
+	f.CounterFunc("fetch_bytes_total", "Bytes of record batches sent to Kafka consumers.", func() float64 { return float64(s.fetch.Stats().SentBytes) })
+	return &metrics{
+		requests:    f.Counters("requests_total", "Kafka requests by API key.", "key"),
+		connections: f.Gauge("connections", "Kafka connections open."),
+		refused:     f.Counter("connections_refused_total", "Kafka connections refused for being too many."),
+		malformed:   f.Counter("malformed_total", "Kafka connections closed because of a frame that breaks the protocol."),
 	}
-	gauge := func(name, help string) prometheus.GaugeOpts { return prometheus.GaugeOpts(counter(name, help)) }
-	m := &metrics{
-		requests:    prometheus.NewCounterVec(counter("requests_total", "Kafka requests by API key."), []string{"key"}),
-		connections: prometheus.NewGauge(gauge("connections", "Kafka connections open.")),
-		refused:     prometheus.NewCounter(counter("connections_refused_total", "Kafka connections refused for being too many.")),
-		malformed:   prometheus.NewCounter(counter("malformed_total", "Kafka connections closed because of a frame that breaks the protocol.")),
-	}
-	if s.o.Registerer == nil {
-		return m, nil
-	}
-	var errs []error
-	for _, c := range []prometheus.Collector{
-		m.requests, m.connections, m.refused, m.malformed, lagCollector{s},
-		prometheus.NewGaugeFunc(gauge("fetch_sessions", "Fetch sessions of Kafka consumers."),
-			func() float64 { return float64(s.fetch.Stats().Sessions) }),
-		prometheus.NewGaugeFunc(gauge("fetch_session_bytes", "Estimated memory of the fetch sessions."),
-			func() float64 { return float64(s.fetch.Stats().SessionBytes) }),
-		prometheus.NewCounterFunc(counter("fetch_bytes_total", "Bytes of record batches sent to Kafka consumers."),
-			func() float64 { return float64(s.fetch.Stats().SentBytes) }),
-	} {
-		errs = append(errs, s.o.Registerer.Register(c))
-	}
-	if err := errors.Join(errs...); err != nil {
-		return nil, fmt.Errorf("register Kafka metrics: %w", err)
-	}
-	return m, nil
 }
 
 var lagDescription = prometheus.NewDesc("kalam_kafka_consumer_group_lag",

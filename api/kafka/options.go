@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,32 +112,25 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
-	setDefault(&o.Clock, clock.Clock(clock.System{}))
-	setDefault(&o.Rows, o.Writer)
-	setDefault(&o.NodeID, 1)
-	setDefault(&o.DefaultPartitions, 1)
-	setDefault(&o.MaxTransactionTimeout, 15*time.Minute)
+	o.Clock = cmp.Or(o.Clock, clock.Clock(clock.System{}))
+	o.Rows = cmp.Or(o.Rows, o.Writer)
+	o.NodeID = cmp.Or(o.NodeID, 1)
+	o.DefaultPartitions = cmp.Or(o.DefaultPartitions, 1)
+	o.MaxTransactionTimeout = cmp.Or(o.MaxTransactionTimeout, 15*time.Minute)
 	o.Retention = o.Retention.Or(limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited})
-	setDefault(&o.ClusterID, "kalam")
-	setDefault(&o.Origin, o.ClusterID)
-	setDefault(&o.IDs, drafting.NewIDs(uint64(o.NodeID)))
-	setDefault(&o.MaxFrameBytes, 1<<20)
-	setDefault(&o.MaxProduceBytes, 32<<20)
-	setDefault(&o.MaxFetchBytes, 8<<20)
-	setDefault(&o.FetchMemory, 1<<30)
-	setDefault(&o.SessionBytes, 32<<20)
-	setDefault(&o.IdleTimeout, 10*time.Minute)
-	setDefault(&o.WriteTimeout, time.Minute)
-	setDefault(&o.DrainTimeout, 5*time.Second)
+	o.ClusterID = cmp.Or(o.ClusterID, "kalam")
+	o.Origin = cmp.Or(o.Origin, o.ClusterID)
+	o.IDs = cmp.Or(o.IDs, drafting.NewIDs(uint64(o.NodeID)))
+	o.MaxFrameBytes = cmp.Or(o.MaxFrameBytes, 1<<20)
+	o.MaxProduceBytes = cmp.Or(o.MaxProduceBytes, 32<<20)
+	o.MaxFetchBytes = cmp.Or(o.MaxFetchBytes, 8<<20)
+	o.FetchMemory = cmp.Or(o.FetchMemory, 1<<30)
+	o.SessionBytes = cmp.Or(o.SessionBytes, 32<<20)
+	o.IdleTimeout = cmp.Or(o.IdleTimeout, 10*time.Minute)
+	o.WriteTimeout = cmp.Or(o.WriteTimeout, time.Minute)
+	o.DrainTimeout = cmp.Or(o.DrainTimeout, 5*time.Second)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
-	}
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
 	}
 }
 

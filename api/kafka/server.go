@@ -66,9 +66,7 @@ func New(o Options) (*Server, error) {
 	if s.keys, err = newRegistry(s); err != nil {
 		return nil, err
 	}
-	if s.metrics, err = newMetrics(s); err != nil {
-		return nil, err
-	}
+	s.metrics = newMetrics(s)
 	if o.Definitions != nil {
 		o.Definitions.SetBroker(s.admin)
 	}

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -67,14 +68,11 @@ func New(o Options) *Keeper {
 		k.client = o.Net.Client()
 		o.Net.Route(pathClock, k)
 	}
-	o.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "kalam_clock_offset_seconds",
-		Help: "How far the system clock is ahead of the time that the node uses; 0 while it is trusted.",
-	}, func() float64 { return k.offset().Seconds() }))
-	o.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "kalam_clock_log_ahead_seconds",
-		Help: "How far the log's time is in the future, so that timestamps stand still; normally 0.",
-	}, func() float64 { return k.logAhead().Seconds() }))
+	f := metric.New(o.Registerer, "kalam_clock_")
+	f.GaugeFunc("offset_seconds", "How far the system clock is ahead of the time that the node uses; 0 while it is trusted.",
+		func() float64 { return k.offset().Seconds() })
+	f.GaugeFunc("log_ahead_seconds", "How far the log's time is in the future, so that timestamps stand still; normally 0.",
+		func() float64 { return k.logAhead().Seconds() })
 	return k
 }
 

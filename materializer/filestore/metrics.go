@@ -2,11 +2,11 @@ package filestore
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -15,29 +15,15 @@ type metrics struct {
 	requests, bytes, reads *prometheus.CounterVec
 }
 
-func newMetrics(r prometheus.Registerer, c *cache) (*metrics, error) {
-	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+func newMetrics(r prometheus.Registerer, c *cache) *metrics {
+	f := metric.New(r, "kalam_storage_")
+	f.GaugeFunc("cache_bytes", "Size of the cached remote data files.", func() float64 { return float64(c.size()) })
+	return &metrics{
+		up:       f.Gauges("up", "Whether this node's last operation on a storage succeeded.", "storage"),
+		requests: f.Counters("operations_total", "Operations on storages.", "storage", "operation", "outcome"),
+		bytes:    f.Counters("bytes_total", "Bytes transferred to and from storages.", "storage", "operation"),
+		reads:    f.Counters("cache_reads_total", "Reads of remote data files, by whether they were cached.", "outcome"),
 	}
-	m := &metrics{
-		up: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "kalam_storage_up", Help: "Whether this node's last operation on a storage succeeded.",
-		}, []string{"storage"}),
-		requests: counter("kalam_storage_operations_total", "Operations on storages.", "storage", "operation", "outcome"),
-		bytes:    counter("kalam_storage_bytes_total", "Bytes transferred to and from storages.", "storage", "operation"),
-		reads:    counter("kalam_storage_cache_reads_total", "Reads of remote data files, by whether they were cached.", "outcome"),
-	}
-	if r == nil {
-		return m, nil
-	}
-	size := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "kalam_storage_cache_bytes", Help: "Size of the cached remote data files."},
-		func() float64 { return float64(c.size()) })
-	for _, one := range []prometheus.Collector{m.up, m.requests, m.bytes, m.reads, size} {
-		if err := r.Register(one); err != nil {
-			return nil, fmt.Errorf("register metrics: %w", err)
-		}
-	}
-	return m, nil
 }
 
 // observer returns the function for bucket.Options.Observe. A dropped storage has no metrics,

@@ -86,9 +86,7 @@ func Open(o Options) (_ *Store, err error) {
 	if s.cache, err = openCache(&s.o); err != nil {
 		return nil, fmt.Errorf("open the cache of data files: %w", err)
 	}
-	if s.metrics, err = newMetrics(o.Registerer, s.cache); err != nil {
-		return nil, err
-	}
+	s.metrics = newMetrics(o.Registerer, s.cache)
 	s.life, s.stop = context.WithCancel(context.Background())
 	if o.Deletion != nil {
 		s.owned.Go(func() { s.maintain(s.life) })

@@ -86,10 +86,7 @@ func (s *scope) unknown(path []string) *problem.Error {
 	}
 	name := path[len(path)-1]
 	p := problem.New(problem.UnknownColumn, "column %q does not exist", name).About(name)
-	if near := suggest.Closest(name, names); near != "" {
-		return p.WithHint("did you mean %q?", near)
-	}
-	return p
+	return suggest.Hint(p, name, names)
 }
 
 // item binds an expression of the select list.

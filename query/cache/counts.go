@@ -3,10 +3,9 @@
 package cache
 
 import (
-	"fmt"
 	"sync/atomic"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"kalamlog.dev/kalam/internal/system/metric"
 )
 
 // Counts counts the look-ups in a cache, and its evictions by cause.
@@ -19,17 +18,10 @@ type Counts struct {
 }
 
 // Register shows the counts as one metric with a label for each.
-func (c *Counts) Register(r prometheus.Registerer, name, help string) error {
-	if r == nil {
-		return nil
-	}
+func (c *Counts) Register(f metric.Factory, name, help string) {
 	for result, count := range map[string]*atomic.Int64{
 		"hit": &c.Hits, "miss": &c.Misses, "evicted_full": &c.Full, "evicted_schema": &c.Schema, "evicted_idle": &c.Idle, "evicted_cleared": &c.Cleared,
 	} {
-		opts := prometheus.CounterOpts{Name: name, Help: help, ConstLabels: prometheus.Labels{"result": result}}
-		if err := r.Register(prometheus.NewCounterFunc(opts, func() float64 { return float64(count.Load()) })); err != nil {
-			return fmt.Errorf("register metrics: %w", err)
-		}
+		f.Labeled("result", result).CounterFunc(name, help, func() float64 { return float64(count.Load()) })
 	}
-	return nil
 }

@@ -52,10 +52,7 @@ func Translate(e *duck.Error, scope Scope) *problem.Error {
 		if instead := builtin.InsteadOf(e.Name); instead != "" {
 			return q.WithHint("%s", instead)
 		}
-		if near := suggest.Closest(e.Name, strings.Split(strings.ReplaceAll(e.Candidates, " ", ""), ",")); near != "" {
-			return q.WithHint("did you mean %q?", near)
-		}
-		return q
+		return suggest.Hint(q, e.Name, strings.Split(strings.ReplaceAll(e.Candidates, " ", ""), ","))
 	case strings.HasPrefix(message, "No function matches"):
 		return noFunction(message, rest)
 	case strings.HasPrefix(message, "Could not choose a best candidate"):

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -138,13 +138,12 @@ func (s *streamSource) readFiles(ctx context.Context, r *offsetRange, maxBytes i
 
 // statement returns a SELECT of the offset, the timestamp and all columns for a range of rows.
 func (s *streamSource) statement(p log.Partition, start, end log.Offset) string {
-	quote := func(name string) string { return expr.SQL(expr.Column{Name: name}) }
 	columns := []string{"_offset", "_timestamp"}
 	for _, c := range s.table.Schema().Columns {
-		columns = append(columns, quote(c.Name))
+		columns = append(columns, sqlquote.Ident(c.Name))
 	}
 	return fmt.Sprintf("SELECT %s FROM %s.%s WHERE _partition = %d AND _offset >= %d AND _offset < %d ORDER BY _offset",
-		strings.Join(columns, ", "), quote(s.table.Namespace), quote(s.table.Name), p.ID, start, end)
+		strings.Join(columns, ", "), sqlquote.Ident(s.table.Namespace), sqlquote.Ident(s.table.Name), p.ID, start, end)
 }
 
 // recordOf copies a row that the statement has returned.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"kalamlog.dev/kalam/internal/system/metric"
 )
 
 // Set holds the HTTP metrics. They are labeled by route rather than by path, because the number
@@ -45,31 +47,16 @@ const (
 // New creates the metrics and registers them if r is not nil. connections returns the number
 // of open connections.
 func New(r prometheus.Registerer, connections func() int) *Set {
-	m := &Set{
-		known: make(map[requestLabels]*requestCounters),
-		InFlight: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "kalam_http_requests_in_flight", Help: "Requests being answered, open WebSockets included.",
-		}),
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "kalam_http_requests_total", Help: "Requests answered.",
-		}, []string{"method", "route", "status"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "kalam_http_request_seconds", Help: "Time from a request's header to the end of its reply.",
-			Buckets: prometheus.ExponentialBuckets(0.0001, 2.5, 14),
-		}, []string{"method", "route"}),
-		Rows: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "kalam_http_rows_written_total", Help: "Rows written through the rows endpoint.",
-		}),
-		cutOff: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "kalam_http_cut_off_total", Help: "Streams and WebSockets that the server has ended because of their client.",
-		}, []string{"reason"}),
+	f := metric.New(r, "kalam_http_")
+	f.GaugeFunc("connections", "Open connections, streams and WebSockets included.", func() float64 { return float64(connections()) })
+	return &Set{
+		known:    make(map[requestLabels]*requestCounters),
+		InFlight: f.Gauge("requests_in_flight", "Requests being answered, open WebSockets included."),
+		requests: f.Counters("requests_total", "Requests answered.", "method", "route", "status"),
+		seconds:  f.Histograms("request_seconds", "Time from a request's header to the end of its reply.", prometheus.ExponentialBuckets(0.0001, 2.5, 14), "method", "route"),
+		Rows:     f.Counter("rows_written_total", "Rows written through the rows endpoint."),
+		cutOff:   f.Counters("cut_off_total", "Streams and WebSockets that the server has ended because of their client.", "reason"),
 	}
-	if r != nil {
-		r.MustRegister(m.InFlight, m.requests, m.seconds, m.Rows, m.cutOff, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "kalam_http_connections", Help: "Open connections, streams and WebSockets included.",
-		}, func() float64 { return float64(connections()) }))
-	}
-	return m
 }
 
 // CutOff counts a connection that the server has closed because of its client.

@@ -31,10 +31,7 @@ func newTestSpace(t *testing.T, free int64) (*Space, *smallDisk) {
 	t.Helper()
 	d := &smallDisk{FS: vfs.NewMem()}
 	d.free.Store(free)
-	m, err := metrics.New(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := metrics.New(nil)
 	return New(d, "", testReserve, nil, slog.New(slog.DiscardHandler), m), d
 }
 
