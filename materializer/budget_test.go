@@ -24,7 +24,7 @@ func lengthOfRepeated(text expr.Node, n int64) expr.Node {
 func (l *ledger) propose(b *mutation.Batch) error {
 	l.t.Helper()
 	receipt, _ := l.Propose(context.Background(), mutation.EncodeBatch(b))
-	_, err := decodeReceipt(receipt)
+	_, err := decodeReceipt(receipt, nil)
 	return err
 }
 

@@ -71,8 +71,11 @@ func (m *groupState) forgetEnds(s *step) {
 	}
 }
 
-// noteIndex sets the metric. The caller holds mu.
+// noteIndex sets the metric and the revision. The caller holds mu, and has published the catalog.
 func (m *groupState) noteIndex(i log.Index) {
+	if m.id == 1 {
+		m.all.revisions.SetApplied(i)
+	}
 	if m.index == nil { // to find it by its label takes longer than to set it
 		m.index = m.metrics.index.WithLabelValues(strconv.FormatUint(uint64(m.id), 10))
 	}

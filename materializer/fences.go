@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// fenceFeature follows the access fences of a group.
+// fenceFeature follows the access and revision fences of a group.
 type fenceFeature struct {
 	apply.Base
 	state *Materializer
@@ -35,6 +35,7 @@ func (f *fenceFeature) Write(t *catalog.Table, c *row.Change, _ log.Appender) er
 
 // loadFences notes the fences in the stored state.
 func (m *groupState) loadFences() error {
+	m.all.revisions.SetRequired(m.id, 0)
 	t := m.Catalog().TableByID(catalog.SystemCluster)
 	for e, err := range m.backend.Scan(statekey.Rows(t.ID, m.home(t.ID).ID), storage.Range{}) {
 		if err != nil {
@@ -49,9 +50,12 @@ func (m *groupState) loadFences() error {
 	return nil
 }
 
-// noteFence advances accessFence if r, a row of system.cluster, is an access fence.
+// noteFence records r, a row of system.cluster, if it is an access or revision fence.
 func (m *Materializer) noteFence(r row.Row) {
 	f, ok := catalog.FenceOf(r)
+	if ok && f.Kind == catalog.RevisionFence {
+		m.revisions.SetRequired(f.Group, f.Needs.Index)
+	}
 	if !ok || f.Kind != catalog.AccessFence {
 		return
 	}
@@ -85,7 +89,7 @@ type Progress interface {
 	Wait(ctx context.Context, p log.Position) error
 }
 
-// accessTimeout bounds AwaitAccess. It allows for an election.
+// accessTimeout bounds awaitFence. It allows for an election.
 const accessTimeout = 5 * time.Second
 
 // AwaitAccess waits until l covers AccessFence. Check the caller's privileges afterwards. It fails
@@ -95,11 +99,16 @@ func (m *Materializer) AwaitAccess(ctx context.Context, l Progress, caller *iden
 	if !ok || l.Covers(needs) {
 		return nil
 	}
+	return awaitFence(ctx, l, func() log.Position { return *m.accessFence.Load() })
+}
+
+// awaitFence waits until l covers a position, which may advance meanwhile.
+func awaitFence(ctx context.Context, l Progress, position func() log.Position) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, accessTimeout,
 		problem.New(problem.Overloaded, "this node cannot check privileges, because one of its Raft groups is behind the others").
 			WithHint("retry, or ask another node"))
 	defer cancel()
-	for ; !l.Covers(needs); needs, _ = m.AccessFence(caller) {
+	for needs := position(); !l.Covers(needs); needs = position() {
 		if err := l.Wait(ctx, needs); ctx.Err() != nil {
 			return context.Cause(ctx)
 		} else if err != nil {

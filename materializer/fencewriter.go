@@ -58,7 +58,7 @@ func (w *Writer) needsAccessFences(b *mutation.Batch) bool {
 func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID) error {
 	err := w.fences.CatchUp(ctx)
 	if err == nil {
-		err = w.writeAccessFence(ctx, group, w.state.position())
+		err = w.writeFence(ctx, catalog.AccessFence, group, w.state.position())
 	}
 	if problem.Is(err, problem.Timeout) {
 		return problem.New(problem.Overloaded, "this change needs all Raft groups, and one does not respond").NothingWritten().
@@ -70,11 +70,15 @@ func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID) error {
 // fenceAfter makes the next entries of the other groups depend on the writes to a group, so that a
 // revocation hides the rows that are written after it.
 func (w *Writer) fenceAfter(ctx context.Context, group log.GroupID) error {
-	written := log.PositionOf(w.state.position().Part(group))
+	return w.fenceAll(ctx, catalog.AccessFence, w.state.position().Part(group))
+}
+
+// fenceAll writes a fence for an applied change to each group.
+func (w *Writer) fenceAll(ctx context.Context, kind catalog.FenceKind, written log.Part) error {
 	ctx = context.WithoutCancel(ctx) // the write is in effect even if its client has left
 	var all errgroup.Group
-	for _, g := range w.state.groups {
-		all.Go(func() error { return w.writeAccessFence(ctx, g.id, written) })
+	for _, g := range w.locking.groups {
+		all.Go(func() error { return w.writeFence(ctx, kind, g.id, log.PositionOf(written)) })
 	}
 	if err := all.Wait(); err != nil {
 		return problem.New(problem.Timeout, "the change was written, but not every Raft group has confirmed it").WithReason(problem.Incomplete).
@@ -92,8 +96,8 @@ func (w *Writer) ConfirmUnchanged(ctx context.Context, table log.TableID) error 
 	return w.fenceAfter(ctx, w.catalog().GroupOf(log.Partition{Table: table}))
 }
 
-func (w *Writer) writeAccessFence(ctx context.Context, group log.GroupID, needs log.Position) error {
-	ms, err := w.fenceMutations(catalog.AccessFence, group, needs)
+func (w *Writer) writeFence(ctx context.Context, kind catalog.FenceKind, group log.GroupID, needs log.Position) error {
+	ms, err := w.fenceMutations(kind, group, needs)
 	if err != nil || len(ms) == 0 {
 		return err
 	}
@@ -122,7 +126,7 @@ func (w *Writer) withCommitFence(b *mutation.Batch, group log.GroupID) (*mutatio
 
 func (w *Writer) fenceMutations(kind catalog.FenceKind, group log.GroupID, needs log.Position) (all []mutation.Mutation, _ error) {
 	for _, part := range needs.Parts() {
-		if part.Group == group {
+		if part.Group == group && kind != catalog.RevisionFence {
 			continue
 		}
 		m, err := w.catalog().FenceMutation(catalog.Fence{Kind: kind, Group: group, Needs: part})

@@ -30,21 +30,6 @@ func (m *Materializer) StartLocks(l lock.Log, w *Writer, peers lock.Peers) (stop
 	})
 }
 
-// Admission is the authorization of a write. It does not last through a wait for locks.
-type Admission interface {
-	// End gives up the authorization. It is idempotent.
-	End()
-	// Renew obtains it again, or returns why the write must not be proposed.
-	Renew(ctx context.Context) error
-}
-
-type admissionKey struct{}
-
-// WithAdmission returns a context whose writes renew a after they have waited for locks.
-func WithAdmission(ctx context.Context, a Admission) context.Context {
-	return context.WithValue(ctx, admissionKey{}, a)
-}
-
 // awaitLocks waits for the transactions that conflict with some batches.
 func (w *Writer) awaitLocks(ctx context.Context, batches ...*mutation.Batch) (lock.Pass, error) {
 	if w.locking == nil {
@@ -52,11 +37,7 @@ func (w *Writer) awaitLocks(ctx context.Context, batches ...*mutation.Batch) (lo
 	}
 	defining := w.definitionClaims(ctx, batches[0])
 	before, guarded := w.locking.Catalog(), false
-	var admission Admission
 	pass, err := w.locking.locks.Admit(ctx, batches, func() (all []lock.Claim) {
-		if admission, _ = ctx.Value(admissionKey{}).(Admission); admission != nil {
-			admission.End()
-		}
 		all, guarded = append(all, defining...), true
 		for _, b := range batches {
 			all = append(all, w.locking.claimsOf(b)...)
@@ -66,16 +47,10 @@ func (w *Writer) awaitLocks(ctx context.Context, batches ...*mutation.Batch) (lo
 	if err != nil || !guarded {
 		return pass, err
 	}
-	if admission != nil {
-		err = admission.Renew(ctx)
-	}
 	if isRedefined(before, w.locking.Catalog(), batches) {
-		err = problem.New(problem.Overloaded, "the table was altered before the write got its locks").NothingWritten().
-			WithHint("try again").Because(ErrRedefined)
-	}
-	if err != nil {
 		pass.Done(ctx)
-		return lock.Pass{}, err
+		return lock.Pass{}, problem.New(problem.Overloaded, "the table was altered before the write got its locks").NothingWritten().
+			WithHint("try again").Because(ErrRedefined)
 	}
 	return pass, nil
 }

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/revision"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -73,6 +74,7 @@ type Materializer struct {
 	joining sync.Mutex // guards what joined is made of, and outdated
 
 	accessFence atomic.Pointer[log.Position] // see AccessFence; written with joining held
+	revisions   *revision.Gate
 
 	// tables whose group lacks the newest definition
 	outdated map[log.TableID]bool
@@ -103,6 +105,7 @@ func New(o Options) (*Materializer, error) {
 		return nil, err
 	}
 	m := &Materializer{outdated: map[log.TableID]bool{}, logger: o.Logger, features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom}
+	m.revisions = revision.NewGate(len(o.Others) + 1)
 	m.kafka = kafkastate.Reader{Backend: m.backendOf, Start: m.RowsStart}
 	metrics := newMetrics(o.Registerer, m, o.Clock)
 	for i, open := range append([]Opener{o.Backend}, o.Others...) {

@@ -24,6 +24,7 @@ const (
 	resultApplied  = 1
 	resultReplayed = 2
 	resultRefused  = 3
+	resultStale    = 4
 )
 
 // maxConflictKey bounds what a refusal says of the key that it is about, in bytes.
@@ -222,6 +223,8 @@ func decodeResult(raw []byte) (result, error) {
 		out.group = log.GroupID(d.Uvarint())
 		out.Index = log.Index(d.Uvarint())
 		out.Applied = decodeApplied(&d)
+	case resultStale:
+		return result{}, errStale
 	case resultRefused:
 		p := &problem.Error{Code: problem.Code(d.Bytes()), Message: string(d.Bytes()), Hint: string(d.Bytes())}
 		r := &rejection.Refusal{Mutation: int(d.UpTo(math.MaxInt32)), Key: string(d.Bytes()), Version: d.Varint()}

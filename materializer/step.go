@@ -150,6 +150,10 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 			return result, err
 		}
 	}
+	// This follows the replay of idempotency keys, because a stale batch may repeat one that was applied.
+	if r := s.reader.Revision; r != 0 && r < s.m.all.revisions.Required(s.m.id) {
+		return []byte{resultFormat, resultStale}, nil
+	}
 	refused, err := s.fold(meta)
 	if err != nil {
 		return nil, explainUnknown(err)

@@ -91,7 +91,7 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 
 	// An entry of an earlier release keeps its result, and this release does not propose such a one.
 	receipt, _ := l.Propose(t.Context(), mutation.EncodeBatch(&mutation.Batch{Mutations: []mutation.Mutation{l.patch(users, 1, "n", future)}}))
-	if _, err := decodeReceipt(receipt); !problem.Is(err, problem.UnknownFunction) {
+	if _, err := decodeReceipt(receipt, nil); !problem.Is(err, problem.UnknownFunction) {
 		t.Errorf("a batch without a budget: %v", err)
 	}
 	w, before := NewWriter(l), l.index

@@ -3,6 +3,7 @@ package materializer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/revision"
 )
 
 // MaxIdempotencyKey is the longest idempotency key in bytes, including what the protocol puts
@@ -43,6 +45,8 @@ type Writer struct {
 	catalog           func() *catalog.Catalog // has the limits of roles; nil: there are none
 	locking           *Materializer           // nil: it waits for no locks
 	pacer             *pacer
+	revisions         *revision.Gate
+	progress          Progress // nil during a restore, whose batches have no revisions
 	features          *feature.State
 	keeping           chan struct{}             // one token, held in keepTopic
 	isEmpty           func(*catalog.Table) bool // set with catalog
@@ -53,7 +57,7 @@ func NewWriter(p Proposer) *Writer {
 	w := &Writer{send: func(ctx context.Context, _ log.GroupID, batch []byte, _ log.ProposeOptions) (log.Receipt, error) {
 		return p.Propose(ctx, batch)
 	}}
-	w.features = feature.NewState(feature.Options{})
+	w.features, w.revisions = feature.NewState(feature.Options{}), revision.NewGate(1)
 	w.sendAll = func(ctx context.Context, group log.GroupID, batches [][]byte, o log.ProposeOptions) []log.Answer {
 		answers := make([]log.Answer, len(batches))
 		for i, batch := range batches {
@@ -67,7 +71,8 @@ func NewWriter(p Proposer) *Writer {
 // Writer returns a Writer over the log of all groups.
 func (m *Materializer) Writer(p GroupProposer) *Writer {
 	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, steps: m.steps, catalog: m.Catalog, locking: m, pacer: &m.pacer, features: m.features}
-	w.keeping, w.isEmpty = make(chan struct{}, 1), m.isEmpty
+	w.keeping, w.isEmpty, w.revisions = make(chan struct{}, 1), m.isEmpty, m.revisions
+	w.progress, _ = p.(Progress)
 	if len(m.groups) > 1 {
 		w.state = m
 	}
@@ -139,11 +144,11 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 	if err != nil {
 		return WriteReceipt{}, err
 	}
-	receipt, err := w.propose(ctx, group, fenced)
-	if err != nil {
-		return WriteReceipt{}, err
-	}
-	out, err := decodeReceipt(receipt)
+	var out WriteReceipt
+	err = w.authorized(ctx, group, b, func(at log.Index) (err error) {
+		out, err = decodeReceipt(w.propose(ctx, group, fenced, at))
+		return err
+	})
 	if err != nil {
 		return WriteReceipt{}, err
 	}
@@ -175,7 +180,8 @@ type Written struct {
 
 // WriteAll does what Write does with each of the batches, in their order, but waits for all of them at
 // once. All are of the same table, which is no system table. One that is refused does not keep the
-// others from being applied. They are proposed as o says, not as they say.
+// others from being applied. They are proposed as o says, not as they say, and share one Authorize
+// and Order.
 func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.ProposeOptions) []Written {
 	all := make([]Written, len(batches))
 	if slices.ContainsFunc(batches, func(b *mutation.Batch) bool { return hasLongKey(b) || w.checkKnown(ctx, b) != nil }) {
@@ -200,7 +206,15 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 		}
 		return all
 	}
-	w.writeAllTo(ctx, group, batches, o, all)
+	for i := range all {
+		all[i].Err = errStale
+	}
+	err = w.authorized(ctx, group, batches[0], func(at log.Index) error { return w.writeStale(ctx, group, batches, o, at, all) })
+	for i := range all {
+		if errors.Is(all[i].Err, errStale) {
+			all[i].Err = err
+		}
+	}
 	if fenced {
 		err := w.fenceAfter(ctx, group)
 		for i := range all {
@@ -210,28 +224,33 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 	return all
 }
 
-// writeAllTo writes batches that have been admitted, and stores their outcomes in all.
-func (w *Writer) writeAllTo(ctx context.Context, group log.GroupID, batches []*mutation.Batch, o log.ProposeOptions, all []Written) {
+// writeStale writes the admitted batches whose outcome in all is errStale, and stores their new
+// outcomes. It returns errStale if any remains.
+func (w *Writer) writeStale(ctx context.Context, group log.GroupID, batches []*mutation.Batch, o log.ProposeOptions, at log.Index, all []Written) (stale error) {
 	buffer := encodeBuffer()
 	defer keepBuffer(buffer)
-	ends := make([]int, len(batches))
+	type span struct{ batch, end int }
+	spans := make([]span, 0, len(batches))
 	for i, b := range batches {
-		*buffer = w.appendBounded(ctx, *buffer, b)
-		ends[i] = len(*buffer)
-	}
-	encoded, start := make([][]byte, len(batches)), 0
-	for i, end := range ends {
-		encoded[i], start = (*buffer)[start:end], end
-	}
-	o.Idempotent = func(i int) bool { return batches[i].IdempotencyKey != "" }
-	for i, a := range w.sendAll(ctx, group, encoded, o) {
-		again := log.ProposeOptions{Pipeline: o.Pipeline, FreesSpace: o.FreesSpace}
-		receipt, err := w.settle(ctx, group, batches[i], encoded[i], again, a)
-		if err == nil {
-			all[i].Receipt, err = decodeReceipt(receipt)
+		if errors.Is(all[i].Err, errStale) {
+			*buffer = w.appendBounded(ctx, *buffer, b, at)
+			spans = append(spans, span{i, len(*buffer)})
 		}
-		all[i].Err = err
 	}
+	encoded, start := make([][]byte, len(spans)), 0
+	for i, s := range spans {
+		encoded[i], start = (*buffer)[start:s.end], s.end
+	}
+	o.Idempotent = func(i int) bool { return batches[spans[i].batch].IdempotencyKey != "" }
+	again := log.ProposeOptions{Pipeline: o.Pipeline, FreesSpace: o.FreesSpace}
+	for i, a := range w.sendAll(ctx, group, encoded, o) {
+		b, out := batches[spans[i].batch], &all[spans[i].batch]
+		out.Receipt, out.Err = decodeReceipt(w.settle(ctx, group, b, encoded[i], again, a))
+		if errors.Is(out.Err, errStale) {
+			stale = errStale
+		}
+	}
+	return stale
 }
 
 func hasLongKey(b *mutation.Batch) bool {
@@ -239,7 +258,11 @@ func hasLongKey(b *mutation.Batch) bool {
 	return len(key) > MaxIdempotencyKey
 }
 
-func decodeReceipt(receipt log.Receipt) (WriteReceipt, error) {
+// decodeReceipt decodes the results of a proposal.
+func decodeReceipt(receipt log.Receipt, err error) (WriteReceipt, error) {
+	if err != nil {
+		return WriteReceipt{}, err
+	}
 	r, err := decodeResult(receipt.Result)
 	if err != nil {
 		if problem.As(err) != nil {
@@ -254,10 +277,10 @@ func decodeReceipt(receipt log.Receipt) (WriteReceipt, error) {
 	return out, nil
 }
 
-// appendBounded encodes b with the limits of the Writer.
-func (w *Writer) appendBounded(ctx context.Context, dst []byte, b *mutation.Batch) []byte {
+// appendBounded encodes b with the limits of the Writer and a revision.
+func (w *Writer) appendBounded(ctx context.Context, dst []byte, b *mutation.Batch, at log.Index) []byte {
 	bounded := *b
-	bounded.IdempotencyLimits, bounded.Budget = w.idempotencyLimits, w.allowance(ctx)
+	bounded.IdempotencyLimits, bounded.Budget, bounded.Revision = w.idempotencyLimits, w.allowance(ctx), at
 	return mutation.AppendBatch(dst, &bounded)
 }
 
@@ -285,10 +308,10 @@ const (
 	longestPause = time.Second
 )
 
-func (w *Writer) propose(ctx context.Context, group log.GroupID, b *mutation.Batch) (log.Receipt, error) {
+func (w *Writer) propose(ctx context.Context, group log.GroupID, b *mutation.Batch, at log.Index) (log.Receipt, error) {
 	buffer := encodeBuffer()
 	defer keepBuffer(buffer)
-	*buffer = w.appendBounded(ctx, *buffer, b)
+	*buffer = w.appendBounded(ctx, *buffer, b, at)
 	o := b.Propose
 	if b.IdempotencyKey != "" {
 		o.Idempotent = func(int) bool { return true }

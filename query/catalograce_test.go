@@ -181,12 +181,12 @@ func TestPermitEndsWithItsGrant(t *testing.T) {
 	t.Parallel()
 	s := openStack(t)
 	s.exec(guardedTable)
-	_, _, permit, err := s.Writable(as("u"), identity.Caller{Name: "u"}, identity.Insert, "s", "o")
+	_, _, authorize, err := s.Writable(as("u"), identity.Caller{Name: "u"}, identity.Insert, "s", "o")
 	s.must(err)
 	s.exec("REVOKE DELETE ON s.o FROM " + rights.Everybody)
-	s.must(permit.Check())
+	s.must(authorize(t.Context()))
 	s.exec("REVOKE INSERT ON s.o FROM " + rights.Everybody)
-	if _, err := s.Policies().Admit(t.Context(), &identity.Caller{Name: "u"}, permit); !problem.Is(err, problem.Forbidden) {
+	if err := authorize(t.Context()); !problem.Is(err, problem.Forbidden) {
 		t.Errorf("after REVOKE: %v", err)
 	}
 }
@@ -197,7 +197,7 @@ func TestGrantOfARestrictedRoleIsAWithdrawal(t *testing.T) {
 	s.exec(guardedTable + "; CREATE ROLE r")
 	for i, kind := range []string{"PERMISSIVE", "RESTRICTIVE"} {
 		s.exec(fmt.Sprintf("CREATE POLICY p%d ON s.o AS %s TO r USING (false)", i, kind))
-		if got := s.freshness.OutdatesWrites(parse.GrantRole{}); got != (kind == "RESTRICTIVE") {
+		if got := revokes(s.state.Catalog(), parse.GrantRole{}); got != (kind == "RESTRICTIVE") {
 			t.Errorf("with a %s policy: %t", kind, got)
 		}
 	}

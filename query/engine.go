@@ -34,7 +34,6 @@ import (
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/maintain"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgdriver"
@@ -174,7 +173,6 @@ type Engine struct {
 	descriptions *describe.Engine
 	sessions     *cache.Sessions
 	policies     *policy.Engine
-	freshness    *freshness.Guard
 	sqlSessions  *session.Manager
 	admin        *admin.Engine
 	topics       *topic.Engine
@@ -248,16 +246,15 @@ func New(o Options) (*Engine, error) {
 
 // connect creates the parts of the engine that have nothing to start or close.
 func (e *Engine) connect() {
-	e.freshness = &freshness.Guard{Log: e.Log, Materializer: e.Materializer, Policies: e.policies}
 	e.sqlSessions = &session.Manager{
-		Log: e.Log, Materializer: e.Materializer, Clock: e.Clock, Writes: e.writes, Definitions: e.definitions, Freshness: e.freshness,
+		Log: e.Log, Materializer: e.Materializer, Clock: e.Clock, Writes: e.writes, Definitions: e.definitions,
 		Activity: e.activity, Run: e.run, MaxTransactions: e.MaxTransactions, IdleTransaction: e.IdleTransaction,
 	}
 	e.admin = &admin.Engine{Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Audit: e.Audit, Remote: e.Remote}
 	e.topics = &topic.Engine{Reads: e.reads, Definitions: e.definitions}
 	e.postgres = &pgdriver.Driver{
 		Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Sessions: e.sqlSessions, Policies: e.policies,
-		Freshness: e.freshness, Writes: e.writes, Definitions: e.definitions, Execute: e.runOnce,
+		Writes: e.writes, Definitions: e.definitions, Execute: e.runOnce,
 		Reads: e.reads, Descriptions: e.descriptions, Sequences: e.sequences, Activity: e.activity, DefaultPartitions: e.DefaultPartitions,
 	}
 	e.prepared = &prepare.Engine{Log: e.Log, Materializer: e.Materializer, Policies: e.policies, Reads: e.reads, Writes: e.writes, Columns: e.columns}

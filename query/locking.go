@@ -18,7 +18,7 @@ import (
 func (e *Engine) runLocking(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
 	q, err := parse.ParseLocking(piece)
 	if err == nil {
-		err = e.freshness.RefreshCatalog(ctx, &c.Caller)
+		err = e.policies.RefreshCatalog(ctx, &c.Caller)
 	}
 	if err != nil {
 		return err

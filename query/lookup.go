@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -41,22 +42,25 @@ func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace,
 	return t, may, err
 }
 
-// Writable is TableColumns for a write, which must check the permit before each batch.
-func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Table, *authorize.ColumnRights, *policy.Permit, error) {
-	if err := e.freshness.RefreshCatalog(ctx, &caller); err != nil {
+// Writable is TableColumns for a write, and also returns the mutation.Batch.Authorize of its batches.
+func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Table, *authorize.ColumnRights, func(context.Context) error, error) {
+	if err := e.policies.RefreshCatalog(ctx, &caller); err != nil {
 		return nil, nil, nil, err
 	}
 	c, t, may, err := e.tableFor(ctx, caller, a, namespace, table)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	return t, may, e.policies.Permit(c, caller, t, a), nil
+	permit := e.policies.Permit(c, caller, t, a)
+	return t, may, func(ctx context.Context) error {
+		return cmp.Or(e.policies.Authorize(ctx, &caller, nil), permit.Check())
+	}, nil
 }
 
 // tableFor is TableColumns, and also returns the catalog that has decided.
 func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Catalog, *catalog.Table, *authorize.ColumnRights, error) {
 	for caughtUp := false; ; caughtUp = true {
-		if err := e.freshness.AwaitAccess(ctx, &caller); err != nil {
+		if err := e.policies.AwaitAccess(ctx, &caller); err != nil {
 			return nil, nil, nil, err
 		}
 		var may *authorize.ColumnRights

@@ -84,7 +84,7 @@ func TestDemotedCallersWriteNothingOnALaggingNode(t *testing.T) {
 	}
 }
 
-// Each batch of a COPY or an upload is admitted separately.
+// Below feature version 6, a node catches up for each batch of a COPY or an upload.
 func TestAdministratorsBatchWaitsForALaggingNode(t *testing.T) {
 	t.Parallel()
 	first, lagging, fold := openPair(t)
@@ -98,7 +98,7 @@ func TestAdministratorsBatchWaitsForALaggingNode(t *testing.T) {
 	first.exec("ALTER USER adm NOSUPERUSER")
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	if _, err := lagging.Policies().Admit(ctx, &caller, nil); ctx.Err() == nil {
+	if err := lagging.Policies().Authorize(ctx, &caller, nil); ctx.Err() == nil {
 		t.Errorf("the batch was checked against the old catalog at once: %v", err)
 	}
 }

@@ -184,7 +184,7 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 }
 
 func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
-	if err := e.freshness.AwaitAccess(ctx, &c.Caller); err != nil {
+	if err := e.policies.AwaitAccess(ctx, &c.Caller); err != nil {
 		return err
 	}
 	if c.Postgres {

@@ -11,7 +11,7 @@ import (
 
 // selectSequences runs a query with sequence functions, which is authorized like a write.
 func (e *Engine) selectSequences(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
-	err := e.freshness.RefreshCatalog(ctx, &c.Caller)
+	err := e.policies.RefreshCatalog(ctx, &c.Caller)
 	if err == nil && c.Actor != nil {
 		err = e.CheckCaller(c.Actor)
 	}
@@ -33,7 +33,7 @@ func (e *Engine) truncate(ctx context.Context, st call.Statement, terms write.Te
 		return err
 	}
 	if terms.Transaction == nil {
-		e.freshness.AwaitOutdatedWrites(ctx)
+		e.Log.AwaitLeases(ctx)
 	}
 	return held.Send(out, sum.Position.Max(e.Log.Position()))
 }

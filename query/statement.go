@@ -37,7 +37,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		}
 	}
 	if write.Needs(p.Statement) != 0 {
-		if err := e.freshness.RefreshCatalog(ctx, &st.Caller); err != nil {
+		if err := e.policies.RefreshCatalog(ctx, &st.Caller); err != nil {
 			return err
 		}
 	} else if err := e.CheckCaller(&st.Caller); err != nil {
@@ -80,8 +80,8 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		e.noteRefusal(st, p.Statement, err)
 		return err
 	}
-	if terms.Transaction == nil && e.freshness.OutdatesWrites(p.Statement) {
-		e.freshness.AwaitOutdatedWrites(ctx)
+	if err := e.takeEffect(ctx, p.Statement, terms); err != nil {
+		return err
 	}
 	if sum.PlanCache = st.PlanCache; sum.Position.IsZero() {
 		sum.Position = e.Log.Position()

@@ -40,7 +40,7 @@ func (e *Engine) take(ctx context.Context, st call.Statement, terms write.Terms,
 				return false, err
 			}
 		}
-		return true, e.freshness.RefreshCatalog(ctx, &st.Caller)
+		return true, e.policies.RefreshCatalog(ctx, &st.Caller)
 	}, out)
 }
 

@@ -36,6 +36,9 @@ func Warnings(v *materializer.View) ([]string, error) {
 	}
 	all := adoption.Changes
 	for _, f := range unmet {
+		if f.Kind == catalog.RevisionFence {
+			f.Kind = catalog.AccessFence
+		}
 		if warning := fenceWarnings[f.Kind]; !slices.Contains(all, warning) {
 			all = append(all, warning)
 		}

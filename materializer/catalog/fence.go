@@ -17,8 +17,9 @@ type FenceKind string
 
 // The kinds of fences.
 const (
-	AccessFence FenceKind = "access" // a change of privileges or definitions
-	CommitFence FenceKind = "commit" // the commit of a Kafka transaction
+	AccessFence   FenceKind = "access"   // a change of privileges or definitions
+	CommitFence   FenceKind = "commit"   // the commit of a Kafka transaction
+	RevisionFence FenceKind = "revision" // a revocation; the first group has one too (see package revision)
 )
 
 // Fence records that the later entries of a Raft group depend on a position in another group. It is

@@ -1,12 +1,14 @@
 package mutation
 
 import (
+	"context"
 	"math"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/revision"
 )
 
 // Batch is a list of mutations that one writer proposes together. It is applied atomically.
@@ -21,10 +23,17 @@ type Batch struct {
 
 	IdempotencyLimits IdempotencyLimits // for the stored keys; set by the Writer
 	Budget            meter.Allowance   // for all expressions of the batch; set by the Writer
+	Revision          log.Index         // at which Authorize succeeded, or 0; set by the Writer
 	Caller            string
 	Mutations         []Mutation
 
 	Propose log.ProposeOptions // how a Writer proposes the batch; it is not stored
+
+	// Authorize checks the caller's privileges against the newest catalog. The Writer calls it once
+	// it has the locks, and again whenever apply rejects the Revision. It is nil for the server's own
+	// writes. Order keeps such a retry ahead of later pipelined writes, and may be nil.
+	Authorize func(context.Context) error
+	Order     *revision.Order
 
 	// Commits marks a step in the commit of a Kafka transaction. The Writer adds a CommitFence for
 	// all that its node has applied. It is not stored.

@@ -18,7 +18,8 @@ import (
 const (
 	batchFormat1 = 1 // has no idempotency limits, so the defaults apply
 	batchFormat2 = 2 // has no budget
-	BatchFormat  = 3
+	batchFormat3 = 3
+	BatchFormat  = 4 // a revision, followed by a batch in another format
 )
 
 // The bits of a mutation's first byte.
@@ -40,7 +41,11 @@ func AppendBatch(dst []byte, b *Batch) []byte {
 	for i := range b.Mutations {
 		size += 24 + len(b.Mutations[i].Key) + len(b.Mutations[i].Row) + len(b.Mutations[i].Records)
 	}
-	dst = AppendFormat(slices.Grow(dst, size), b.Budget)
+	dst = slices.Grow(dst, size)
+	if b.Revision != 0 {
+		dst = binary.AppendUvarint(append(dst, BatchFormat), uint64(b.Revision))
+	}
+	dst = AppendFormat(dst, b.Budget)
 	dst = codec.AppendBytes(dst, b.IdempotencyKey)
 	if b.IdempotencyKey != "" {
 		m := b.IdempotencyLimits.OrDefault()
@@ -64,7 +69,7 @@ func AppendFormat(dst []byte, a meter.Allowance) []byte {
 	if a == (meter.Allowance{}) {
 		return append(dst, batchFormat2)
 	}
-	dst = append(dst, BatchFormat)
+	dst = append(dst, batchFormat3)
 	for _, n := range [...]int64{a.Steps, a.MaxSteps, a.Bytes} {
 		dst = binary.AppendUvarint(dst, uint64(n))
 	}
@@ -73,7 +78,7 @@ func AppendFormat(dst []byte, a meter.Allowance) []byte {
 
 // decodeBudget reads the budget that follows the format version.
 func decodeBudget(d *codec.Decoder, format byte) meter.Allowance {
-	if format != BatchFormat {
+	if format != batchFormat3 {
 		return meter.Allowance{}
 	}
 	const most = 1 << 50
@@ -138,7 +143,7 @@ func DecodeBatch(raw []byte) (*Batch, error) {
 		return nil, err
 	}
 	b := &Batch{IdempotencyKey: string(r.IdempotencyKey), IdempotencyLimits: r.IdempotencyLimits, Fingerprint: r.Fingerprint, Caller: string(r.Caller)}
-	b.Budget, b.Mutations = r.Budget, make([]Mutation, 0, r.Remaining)
+	b.Revision, b.Budget, b.Mutations = r.Revision, r.Budget, make([]Mutation, 0, r.Remaining)
 	for {
 		m, err := r.Next()
 		if err != nil {
@@ -201,6 +206,7 @@ type BatchReader struct {
 	IdempotencyKey    []byte
 	IdempotencyLimits IdempotencyLimits // zero without a key
 	Budget            meter.Allowance   // zero in the formats that have none
+	Revision          log.Index         // likewise
 	Fingerprint       uint64
 	Caller            []byte
 	Remaining         int // number of unread mutations
@@ -212,7 +218,11 @@ func (r *BatchReader) Reset(raw []byte) error {
 	r.d = codec.Decoder{Src: raw}
 	r.m = Raw{Set: r.m.Set[:0]}
 	format := r.d.Byte()
-	if format < batchFormat1 || format > BatchFormat {
+	r.Revision = 0
+	if format == BatchFormat {
+		r.Revision, format = log.Index(r.d.Uvarint()), r.d.Byte()
+	}
+	if format < batchFormat1 || format > batchFormat3 {
 		return fmt.Errorf("batch: %w", ErrBatch)
 	}
 	r.Budget = decodeBudget(&r.d, format)

@@ -108,12 +108,7 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 	if s.Caller.Admin && s.Local != nil { // the server's own work can wait
 		ctx = lock.WithPriority(ctx)
 	}
-	admission, err := s.Writes.Policies.Begin(ctx, &s.Caller, s.Actor)
-	if err != nil {
-		return none, err
-	}
-	defer admission.End()
-	ctx, end, err := s.takeTurn(materializer.WithAdmission(ctx, admission))
+	ctx, end, err := s.takeTurn(ctx)
 	if err != nil {
 		return none, err
 	}
@@ -138,6 +133,7 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 		if err := s.requireRichTypes(ctx, s.Materializer.Catalog(), b.Mutations); err != nil {
 			return none, err
 		}
+		b.Authorize = s.authorizer()
 		receipt, failed := s.Writer.Write(ctx, &b)
 		if failed == nil {
 			once.Note(receipt)
@@ -148,6 +144,19 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 		}
 	}
 	return none, err
+}
+
+// authorizer returns the mutation.Batch.Authorize of a change. Only planning checks the privileges on
+// objects, so the change is planned again if apply rejects its revision.
+func (s *statement) authorizer() func(context.Context) error {
+	proposed := false
+	return func(ctx context.Context) error {
+		if proposed && !s.Caller.Admin {
+			return problem.New(problem.VersionConflict, "privileges were changed at the same time").WithHint("repeat the statement")
+		}
+		proposed = true
+		return s.Writes.Policies.Authorize(ctx, &s.Caller, s.Actor)
+	}
 }
 
 // overtaken reports whether apply has refused a change because another node changed the catalog

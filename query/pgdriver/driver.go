@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/describe"
-	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/policy"
@@ -29,7 +28,6 @@ type Driver struct {
 	Clock        clock.Clock
 	Sessions     *session.Manager
 	Policies     *policy.Engine
-	Freshness    *freshness.Guard
 	Writes       *write.Engine
 	Definitions  *define.Engine
 	// Execute makes one attempt to run a statement in Kalam's dialect.

@@ -39,7 +39,6 @@ type shared struct {
 	log      *log.Log
 	clock    clock.Clock
 	retries  *retry.Queues // of Write
-	writes   inFlight
 	results  sharedResults
 	turns    sync.Map // see awaitTurn
 	rowsRead atomic.Int64

@@ -20,6 +20,8 @@ type Permit struct {
 	caller  identity.Caller
 	table   *catalog.Table
 	access  identity.Access
+
+	revisions bool // apply checks the revisions of the batches
 }
 
 // Permit returns the permit of a caller who has the rights in a on t according to c.
@@ -30,7 +32,7 @@ func (e *Engine) Permit(c *catalog.Catalog, caller identity.Caller, t *catalog.T
 	if c.IsPrivate() { // only the changes of others outdate a permit
 		c, t = c.Committed(), c.Committed().TableByID(t.ID)
 	}
-	return &Permit{engine: e, catalog: c, caller: caller, table: t, access: a}
+	return &Permit{engine: e, catalog: c, caller: caller, table: t, access: a, revisions: e.state.ChecksRevisions()}
 }
 
 // Outdated reports whether the write must be planned again, because the table's definition, grants or
@@ -103,10 +105,10 @@ func (p *Permit) Check() error {
 }
 
 // Overtaken reports whether a write that has reached the log may have met rows that the caller must
-// not see. That needs a cluster: a statement on another node does not wait for the writes of this one.
-// The error is that of log.Log.RenewLease.
+// not see. That needs a cluster whose batches have no revisions yet. The error is that of
+// log.Log.RenewLease.
 func (p *Permit) Overtaken(ctx context.Context) (bool, error) {
-	if p == nil || !p.engine.log.NewCatchUp().Needed() {
+	if p == nil || p.revisions || !p.engine.log.NewCatchUp().Needed() {
 		return false, nil
 	}
 	if err := p.engine.log.RenewLease(ctx); err != nil { // the table may be in another group than the rights

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 
@@ -14,18 +15,29 @@ import (
 
 // Write writes a batch as the policies allow it; see Guard.
 func (e *Engine) Write(ctx context.Context, w *materializer.Writer, caller identity.Caller, b *mutation.Batch, kind Kind, now int64) (materializer.WriteReceipt, error) {
+	for {
+		receipt, err := e.write(ctx, w, caller, b, kind, now)
+		if !errors.Is(err, ErrChanged) || b.Propose.Queued != nil { // later writes may have overtaken it
+			return receipt, err
+		}
+	}
+}
+
+// write is Write for the present policies. Its error is ErrChanged if they change.
+func (e *Engine) write(ctx context.Context, w *materializer.Writer, caller identity.Caller, b *mutation.Batch, kind Kind, now int64) (materializer.WriteReceipt, error) {
 	var receipt materializer.WriteReceipt
 	attempt := func(ctx context.Context) (lost bool, err error) {
+		guarded := *b
+		e.ExpectPolicies(e.state.Catalog(), &caller, &guarded)
 		g, refused := e.Guard(ctx, caller, b, kind, now)
 		if refused != nil {
-			receipt, err = e.repeated(ctx, w, b, refused)
+			receipt, err = e.repeated(ctx, w, b, e.Disclose(ctx, &caller, &guarded, refused))
 			return false, err
 		}
 		if g == nil {
-			receipt, err = w.Write(ctx, b)
+			receipt, err = w.Write(ctx, &guarded)
 			return false, err
 		}
-		guarded := *b
 		guarded.Mutations = g.Mutations
 		receipt, err = w.Write(ctx, &guarded)
 		if g.Lost(err) {
@@ -53,6 +65,10 @@ func (e *Engine) WriteAll(ctx context.Context, w *materializer.Writer, caller id
 		return limited
 	}
 	if !slices.ContainsFunc(batches, limited) {
+		e.ExpectPolicies(cat, &caller, batches[0])
+		for _, b := range batches {
+			b.Authorize = batches[0].Authorize
+		}
 		return w.WriteAll(ctx, batches, o)
 	}
 	all, kind := make([]materializer.Written, len(batches)), Kind{CatchUp: e.log.NewCatchUp()}

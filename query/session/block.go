@@ -180,7 +180,7 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 	if b.failed != nil {
 		return b.failed
 	}
-	if err := b.manager.Freshness.RefreshCatalog(ctx, &c.Caller); err != nil {
+	if err := b.manager.Writes.Policies.RefreshCatalog(ctx, &c.Caller); err != nil {
 		return err
 	}
 	defines := b.tx.Catalog().IsPrivate()
@@ -188,8 +188,10 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 		return err
 	}
 	receipt, err := b.tx.Commit(ctx, c, once)
-	if defines && err == nil { // Commit has released the locks, for which those writes may wait
-		b.manager.Freshness.AwaitOutdatedWrites(ctx)
+	if err == nil && b.tx.Revokes {
+		err = b.manager.Writes.Writer.Revoke(ctx, b.manager.Log.AwaitLeases)
+	} else if err == nil && defines {
+		b.manager.Log.AwaitLeases(ctx)
 	}
 	sum.Position = receipt.Position
 	return err

@@ -12,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define"
-	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -28,7 +27,6 @@ type Manager struct {
 	Clock        clock.Clock
 	Writes       *write.Engine
 	Definitions  *define.Engine
-	Freshness    *freshness.Guard
 	Activity     *activity.Tracker
 	Run          Runner
 

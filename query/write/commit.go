@@ -15,7 +15,6 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/policy"
 )
 
 // commitTimeout bounds the attempts to learn the outcome of a commit.
@@ -34,11 +33,6 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 	if p, err := changes.Preview(); err != nil || len(p.Changes()) == 0 {
 		return receipt, err
 	}
-	end, err := x.admit(ctx)
-	if err != nil {
-		return receipt, err
-	}
-	defer end()
 	checks, err := x.preconditions(ctx)
 	if err != nil {
 		return receipt, err
@@ -47,6 +41,8 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 		once.User, once.Key = c.Caller.Name, rand.Text()
 	}
 	b := once.Batch(c)
+	defines := x.Catalog().IsPrivate()
+	b.Authorize = func(ctx context.Context) error { return x.authorize(ctx, defines) }
 	changes.Seal()
 	b.Mutations = slices.Concat(checks, changes.Batch.Mutations)
 	changes.Batch.Mutations = b.Mutations[len(checks):] // frees the other copy
@@ -58,15 +54,13 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 	return receipt, nil
 }
 
-// admit checks that the privileges and policies of the writes still apply.
-func (x *Interactive) admit(ctx context.Context) (end func(), err error) {
-	a, err := x.engine.Policies.Begin(ctx, &x.tx.caller, x.tx.actor, x.tx.permits...)
-	demoted := x.isDemoted(&x.tx.caller) || x.engine.Policies.Confirm(&x.tx.caller, x.tx.actor) != nil
-	if err != nil || !demoted && !slices.ContainsFunc(x.tx.permits, (*policy.Permit).Outdated) {
-		return a.End, err
+// authorize checks that the privileges and policies of the writes still apply.
+func (x *Interactive) authorize(ctx context.Context, defines bool) error {
+	err := x.tx.authorize(ctx)
+	if problem.Is(err, problem.Timeout) || err == nil && !x.isDemoted(&x.tx.caller, defines) {
+		return err
 	}
-	a.End()
-	return nil, problem.New(problem.Serialization, "privileges, policies or the definition of a table changed during the transaction; nothing was committed").
+	return problem.New(problem.Serialization, "privileges, policies or the definition of a table changed during the transaction; nothing was committed").
 		WithHint("run the transaction again")
 }
 

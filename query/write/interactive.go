@@ -34,6 +34,8 @@ const (
 // Interactive is a transaction whose statements return their results at once. It cannot be run
 // again, so it locks what it changes. It is not safe for concurrent use.
 type Interactive struct {
+	Revokes bool // a statement may have withdrawn privileges, so Writer.Revoke must follow Commit
+
 	engine  *Engine
 	tx      *Transaction
 	owner   *lock.Owner
@@ -77,7 +79,7 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 // Terms returns the terms of the next statement.
 func (x *Interactive) Terms(c *call.Call) Terms {
 	now := x.tx.state.Catalog().Rights() // before the check, so that the next one sees a concurrent revocation
-	x.demoted = len(x.tx.changes.Batch.Mutations) > 0 && x.isDemoted(&c.Caller)
+	x.demoted = len(x.tx.changes.Batch.Mutations) > 0 && x.isDemoted(&c.Caller, x.Catalog().IsPrivate())
 	x.rights, x.account.UserLimit = now, c.UserMemory
 	x.tx.caller, x.tx.catchUp = c.Caller, c.CatchUp
 	return Terms{Transaction: x.tx}
@@ -85,12 +87,12 @@ func (x *Interactive) Terms(c *call.Call) Terms {
 
 // isDemoted reports whether the caller has lost an attribute that an earlier statement may have used.
 // Changes of definitions have no permits, so they also depend on its roles and on what it owns.
-func (x *Interactive) isDemoted(caller *identity.Caller) bool {
+func (x *Interactive) isDemoted(caller *identity.Caller, defines bool) bool {
 	if x.demoted || x.tx.caller.Outranks(*caller) {
 		return true
 	}
 	now := x.tx.state.Catalog().Rights()
-	if caller.Admin || x.rights == nil || x.rights == now || !x.Catalog().IsPrivate() {
+	if caller.Admin || x.rights == nil || x.rights == now || !defines {
 		return false
 	}
 	lost := func(g *rights.Grant) bool {

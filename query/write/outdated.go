@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -20,30 +21,16 @@ import (
 // send writes a batch if the caller is still allowed to. If the plan is outdated and the statement
 // has written nothing yet, the error is duck.ErrCatalogChanged.
 func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.WriteReceipt, err error) {
-	admission, err := w.Policies.Begin(ctx, &w.Caller, w.Actor, w.permit)
-	if err != nil {
-		return receipt, err
-	}
-	defer admission.End()
-	ctx = materializer.WithAdmission(ctx, admission)
-	if w.sum.Batches == 0 && w.permit.Outdated() {
-		return receipt, duck.ErrCatalogChanged
-	}
-	if err := admission.Check(); err != nil {
-		return receipt, err
-	}
-	for _, source := range w.sources {
-		if err := source.CheckRevoked(w.Catalog(w.Materializer), w.Caller); err != nil {
+	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves, CatchUp: w.CatchUp}
+	b.Table, b.Authorize = w.table.ID, w.authorize
+	if b.found {
+		if err := w.authorize(ctx); err != nil {
 			return receipt, err
 		}
-	}
-	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves, CatchUp: w.CatchUp}
-	b.Table = w.table.ID
-	if b.found {
 		receipt, err = w.Writer.ReplayElsewhere(ctx, w.CatchUp, &b.Batch, w.Now)
 	}
 	if err == nil && !receipt.Replayed {
-		err = w.rehearse(ctx, b, kind)
+		err = w.Policies.Disclose(ctx, &w.Caller, &b.Batch, w.rehearse(ctx, b, kind))
 	}
 	if err == nil && !receipt.Replayed {
 		receipt, err = w.Policies.Write(ctx, w.Writer, w.Caller, &b.Batch, kind, w.Now)
@@ -58,8 +45,22 @@ func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.W
 	return receipt, rejection.Redact(w.Catalog(w.Materializer), w.Caller, &b.Batch, err)
 }
 
+// authorize is the mutation.Batch.Authorize of a statement.
+func (w *writing) authorize(ctx context.Context) error {
+	err := w.Policies.Authorize(ctx, &w.Caller, w.Actor)
+	if err == nil && w.sum.Batches == 0 && w.permit.Outdated() {
+		return duck.ErrCatalogChanged
+	}
+	err = cmp.Or(err, w.permit.Check())
+	for _, source := range w.sources {
+		err = cmp.Or(err, source.CheckRevoked(w.Catalog(w.Materializer), w.Caller))
+	}
+	return err
+}
+
 // withhold returns an error that replaces the outcome of a write if that may show rows which the
-// caller has lost the right to see, else nil. err is that of the write.
+// caller has lost the right to see, else nil. err is that of the write. Only a cluster below feature
+// version 6 needs it.
 func withhold(ctx context.Context, err error, returning bool, permits ...*policy.Permit) error {
 	_, refused := errors.AsType[*rejection.Refusal](err)
 	if !refused && (err != nil || !returning) {
@@ -88,22 +89,28 @@ func altered(c *catalog.Catalog, t *catalog.Table) bool {
 	return now != nil && now.Schema().Version != t.Schema().Version
 }
 
-// admit is the last check of a transaction whose statements have ended with failed. It reports whether
-// they need not run again. Then x.admission must be ended when the transaction is committed or given up.
-func (x *Transaction) admit(ctx context.Context, failed error) (valid bool, err error) {
-	if x.admission, err = x.policies.Begin(ctx, &x.caller, x.actor, x.permits...); err != nil {
-		return true, err
+// authorize is the mutation.Batch.Authorize of a transaction.
+func (x *Transaction) authorize(ctx context.Context) error {
+	err := x.policies.Authorize(ctx, &x.caller, x.actor)
+	if err == nil && slices.ContainsFunc(x.permits, (*policy.Permit).Outdated) {
+		return policy.ErrChanged
+	}
+	return err
+}
+
+// validate checks a script whose statements have ended with failed, and reports whether they need not
+// run again. Without a commit, this is the only check before their results are disclosed.
+func (x *Transaction) validate(ctx context.Context, failed error) (valid bool, err error) {
+	if len(x.permits) > 0 {
+		if err := x.policies.RefreshCatalog(ctx, &x.caller); err != nil {
+			return true, err
+		}
 	}
 	c, undecoded := x.state.Catalog(), errors.Is(failed, row.ErrDamaged)
 	misplanned := func(r heldResult) bool { return r.write && (undecoded || r.returning != nil) && altered(c, r.table) }
 	valid = !slices.ContainsFunc(x.permits, (*policy.Permit).Outdated) && !slices.ContainsFunc(x.results, misplanned) &&
 		x.policies.In(x.changes).TransactionValid(ctx)
-	if !valid {
-		x.admission.End()
-	} else if failed == nil {
-		failed = x.admission.Check()
-	}
-	return valid, failed
+	return valid, cmp.Or(failed, x.policies.Confirm(&x.caller, x.actor))
 }
 
 // decodeChanged decodes a row that a write has changed, with the columns of t. Apply uses the newest

@@ -52,9 +52,6 @@ type Script struct {
 // transaction has pinned, Transact runs the script again.
 func (e *Engine) Transact(ctx context.Context, s Script, out result.Sink) error {
 	x, err := e.attempt(ctx, s)
-	for i := 0; i < maxLockedAttempts && errors.Is(err, materializer.ErrRedefined); i++ {
-		x, err = e.attempt(ctx, s)
-	}
 	if x.lost != nil {
 		x, err = e.retry(ctx, s, x)
 	}
@@ -92,19 +89,26 @@ func (x *Transaction) pinned() (claims []lock.Claim) {
 	return claims
 }
 
-// attempt runs a script once, and commits it unless it ends with ROLLBACK.
+// attempt runs a script, again if the catalog changes before its commit is applied.
 func (e *Engine) attempt(ctx context.Context, s Script) (*Transaction, error) {
+	x, err := e.runScript(ctx, s)
+	for i := 0; i < maxLockedAttempts && errors.Is(err, materializer.ErrRedefined); i++ {
+		x, err = e.runScript(ctx, s)
+	}
+	return x, err
+}
+
+// runScript runs a script once, and commits it unless it ends with ROLLBACK.
+func (e *Engine) runScript(ctx context.Context, s Script) (*Transaction, error) {
 	var x *Transaction
 	var err error
 	if changing := policy.Repeat(ctx, func() (valid bool) {
 		x = e.begin(s)
-		valid, err = x.admit(ctx, x.run(ctx, e, s))
+		valid, err = x.validate(ctx, x.run(ctx, e, s))
 		return valid
 	}); changing != nil {
 		return e.begin(s), changing
 	}
-	defer x.admission.End()
-	ctx = materializer.WithAdmission(ctx, x.admission)
 	if err == nil && !s.Rollback {
 		return e.commit(ctx, s, x)
 	}
@@ -144,6 +148,8 @@ func (e *Engine) commit(ctx context.Context, s Script, x *Transaction) (*Transac
 		x.receipt, err = e.Writer.ReplayElsewhere(ctx, x.catchUp, b, s.Call.Now)
 	}
 	if err == nil && !x.receipt.Replayed {
+		b.Authorize = x.authorize
+		e.Policies.ExpectPolicies(x.planned, &x.caller, b)
 		x.receipt, err = e.Writer.Write(ctx, b)
 	}
 	s.Once.Note(x.receipt)

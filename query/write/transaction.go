@@ -36,8 +36,8 @@ type Transaction struct {
 
 	interactive *Interactive // nil for a Script
 
-	permits   []*policy.Permit  // of its statements
-	admission *policy.Admission // set by admit
+	permits []*policy.Permit // of its statements
+	planned *catalog.Catalog // at BEGIN
 
 	lost    *mutation.Address         // a pinned row that another client has changed, or nil
 	receipt materializer.WriteReceipt // of COMMIT; if it is Replayed, the statements only read
@@ -48,7 +48,7 @@ func (e *Engine) begin(s Script) *Transaction {
 	b := s.Once.Batch(s.Call)
 	return &Transaction{
 		changes: access.NewPending(&b, e.Materializer, s.Call.Now), caller: s.Call.Caller, policies: e.Policies, state: e.Materializer,
-		actor: s.Call.Actor, catchUp: s.Call.CatchUp, begin: s.Number, results: []heldResult{{}},
+		actor: s.Call.Actor, catchUp: s.Call.CatchUp, begin: s.Number, results: []heldResult{{}}, planned: e.Materializer.Catalog(),
 	}
 }
 

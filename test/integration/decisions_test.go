@@ -24,7 +24,7 @@ func shownBy() map[string]string {
 		"0013": "TestKillBbolt", "0014": "TestRestoreOfARestore", "0015": "TestClusterOfSeveralGroups", "0020": "TestKillIndexes",
 		"0023": "TestNamedLiveQueryThroughKills", "0025": "TestJavaScript", "0029": "TestMatrix", "0030": "TestKillWithSpools",
 		"0031": "TestRollingUpgrade",
-		"0032": "TestViewsAcrossAFailover", "0033": "TestRandomJoins",
+		"0032": "TestViewsAcrossAFailover", "0033": "TestRandomJoins", "0034": "TestWriteIsNotAppliedAfterARevocation",
 	}
 }
 
@@ -47,7 +47,7 @@ func TestDecisions(t *testing.T) {
 		"0018": s.showsSearches, "0019": s.showsConstraints, "0021": s.showsFeeds, "0022": s.showsLiveResults, "0024": s.showsStreams,
 		"0026": s.showsPrunedFiles, "0027": s.showsQueryMemory, "0028": s.showsFewFiles,
 	}
-	tests := namesOfTests(t, ".", "../system", "../linktest", "../differential")
+	tests := namesOfTests(t, ".", "../system", "../linktest", "../differential", "../../query")
 	files, err := filepath.Glob("../../docs/internals/decisions/[0-9]*.md")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no decisions: %v", err)

@@ -21,7 +21,6 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/service/ingest"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
@@ -89,7 +88,7 @@ func (s *Handler) newLoader(c echo.Context) (in *ingest.Loader, done func(), err
 	if err != nil {
 		return nil, nil, err
 	}
-	drafter, permit, err := s.rowDrafterOf(c, caller)
+	drafter, check, err := s.rowDrafterOf(c, caller)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -130,7 +129,7 @@ func (s *Handler) newLoader(c echo.Context) (in *ingest.Loader, done func(), err
 		}
 	}
 	in = &ingest.Loader{
-		Rows: rows, CSV: format.csv, Drafter: drafter, Write: s.writeWith(permit), Key: key, Scope: scope, Caller: caller.Name, Atomic: atomic,
+		Rows: rows, CSV: format.csv, Drafter: drafter, Write: s.writeWith(check), Key: key, Scope: scope, Caller: caller.Name, Atomic: atomic,
 		Order: writeorder.FromContext(r.Context()), Rejects: rejects, KeepFirst: returnsGenerated(drafter),
 	}
 	return in, func() {
@@ -163,7 +162,7 @@ func (s *Handler) rejectsOf(ctx context.Context, caller identity.Caller, name, f
 	return ingest.NewRejects(t, target, caller, clock.Micros(s.Clock), s.IDs, first), nil
 }
 
-func (s *Handler) rowDrafterOf(c echo.Context, caller identity.Caller) (*rowjson.Drafter, *policy.Permit, error) {
+func (s *Handler) rowDrafterOf(c echo.Context, caller identity.Caller) (*rowjson.Drafter, func(context.Context) error, error) {
 	mode, err := rowjson.ParseMode(request.Query(c).Get("mode"))
 	if err != nil {
 		return nil, nil, err
@@ -177,8 +176,8 @@ func (s *Handler) rowDrafterOf(c echo.Context, caller identity.Caller) (*rowjson
 }
 
 // newDrafter returns a Drafter for a table that the caller may write to.
-func (s *Handler) newDrafter(ctx context.Context, caller identity.Caller, namespace, table string, mode rowjson.Mode, cond rowjson.Precondition) (*rowjson.Drafter, *policy.Permit, error) {
-	t, may, permit, err := s.Engine.Writable(ctx, caller, rowjson.AccessOf[mode], namespace, table)
+func (s *Handler) newDrafter(ctx context.Context, caller identity.Caller, namespace, table string, mode rowjson.Mode, cond rowjson.Precondition) (*rowjson.Drafter, func(context.Context) error, error) {
+	t, may, check, err := s.Engine.Writable(ctx, caller, rowjson.AccessOf[mode], namespace, table)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -187,20 +186,14 @@ func (s *Handler) newDrafter(ctx context.Context, caller identity.Caller, namesp
 	}
 	d := rowjson.NewDrafter(t, caller, clock.Micros(s.Clock), s.IDs, mode, cond)
 	d.Columns = may
-	return d, permit, nil
+	return d, check, nil
 }
 
-// writeWith returns a function that writes batches for as long as the caller retains the rights of
-// permit.
-func (s *Handler) writeWith(permit *policy.Permit) func(context.Context, *mutation.Batch) (materializer.WriteReceipt, error) {
+// writeWith returns a function that writes batches for as long as check authorizes them.
+func (s *Handler) writeWith(check func(context.Context) error) func(context.Context, *mutation.Batch) (materializer.WriteReceipt, error) {
 	return func(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
-		caller, _ := identity.FromContext(ctx)
-		admission, err := s.Engine.Policies().Admit(ctx, &caller, permit)
-		if err != nil {
-			return materializer.WriteReceipt{}, err
-		}
-		defer admission.End()
-		return s.Engine.Write(materializer.WithAdmission(ctx, admission), b)
+		b.Authorize, b.Order = check, writeorder.FromContext(ctx).Retries()
+		return s.Engine.Write(ctx, b)
 	}
 }
 

@@ -15,7 +15,6 @@ import (
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -136,7 +135,7 @@ func (s *Handler) write(r *writeRun) error {
 	if err != nil {
 		return err
 	}
-	drafter, permit, err := s.newDrafter(r.ctx, caller, cmp.Or(r.namespace, catalog.DefaultNamespace), r.table, mode, rowjson.AnyRow())
+	drafter, check, err := s.newDrafter(r.ctx, caller, cmp.Or(r.namespace, catalog.DefaultNamespace), r.table, mode, rowjson.AnyRow())
 	if err != nil {
 		return err
 	}
@@ -153,12 +152,10 @@ func (s *Handler) write(r *writeRun) error {
 	if len(batches) == 0 {
 		return nil
 	}
-	admission, err := s.Engine.Policies().Admit(r.ctx, &caller, permit)
-	if err != nil {
-		return err
+	for _, b := range batches {
+		b.Authorize, b.Order = check, r.ticket.Retries()
 	}
-	defer admission.End()
-	all, err := s.Engine.WriteAll(materializer.WithAdmission(ctx, admission), batches, r.ticket.ProposeOptions(true))
+	all, err := s.Engine.WriteAll(ctx, batches, r.ticket.ProposeOptions(true))
 	if err != nil {
 		return err
 	}

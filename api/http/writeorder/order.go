@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/revision"
 )
 
 // Order preserves the arrival order of a connection's writes for each table. A write may start
@@ -13,6 +14,7 @@ import (
 // commit. It is not safe for concurrent use.
 type Order struct {
 	pipeline log.Pipeline
+	retries  revision.Order
 	// last has a channel for each table, which is closed when the table's next write may start.
 	last   map[string]<-chan struct{}
 	writes *sync.WaitGroup // the writes since the barrier; nil if there are none
@@ -26,6 +28,7 @@ type Ticket struct {
 	before   []<-chan struct{} // the write starts when these are closed
 	writes   *sync.WaitGroup   // and these writes have finished; may be nil
 	pipeline *log.Pipeline     // the pipeline to propose in; may be nil
+	retries  *revision.Order   // set with pipeline
 	next     func()            // lets the next write to the same table start
 	Done     func()            // marks the write as finished; calls next
 	MayRetry bool              // it may be retried, so the next write waits for Done
@@ -48,7 +51,7 @@ func (o *Order) ForTable(table string) Ticket {
 	if o.writes == nil {
 		o.writes = new(sync.WaitGroup)
 	}
-	t := Ticket{pipeline: &o.pipeline}
+	t := Ticket{pipeline: &o.pipeline, retries: &o.retries}
 	if before := o.last[table]; before != nil {
 		t.before = append(t.before, before)
 	} else if o.barrier != nil {
@@ -129,4 +132,12 @@ func (t *Ticket) ProposeOptions(last bool) log.ProposeOptions {
 	default:
 		return log.ProposeOptions{Pipeline: t.pipeline}
 	}
+}
+
+// Retries returns the mutation.Batch.Order of the write. t may be nil.
+func (t *Ticket) Retries() *revision.Order {
+	if t == nil {
+		return nil
+	}
+	return t.retries
 }

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
+	"kalamlog.dev/kalam/materializer/revision"
 )
 
 // Connection keeps the batches of one client connection in order. They are validated and compressed
@@ -15,6 +16,7 @@ import (
 type Connection struct {
 	last   *produceTurn
 	memory producerMemory
+	order  revision.Order
 }
 
 // produceTurn is a request with batches.

@@ -42,7 +42,7 @@ func (w *rowWrite) divertBad(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b := &mutation.Batch{Mutations: []mutation.Mutation{kafkarecord.PublishBatch(to.Table, 0, letters)}}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{kafkarecord.PublishBatch(to.Table, 0, letters)}, Authorize: w.batch.Authorize}
 	if h := &w.header; h.ProducerID >= 0 { // a batch that comes again finds its letters there
 		digest := fnv.New64a() // a retry may have other bad records than the first attempt
 		if h.Transactional {   // batches for different names can have equal sequence numbers

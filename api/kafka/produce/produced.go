@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -13,13 +14,17 @@ import (
 	"kalamlog.dev/kalam/api/kafka/topicconfig"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/revision"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // produced is a batch that a client has sent for a partition.
@@ -34,6 +39,10 @@ type produced struct {
 	memory *producerMemory
 	turn   *produceTurn
 	queued func() // to be called when the batch is on its way
+
+	order   *revision.Order         // nil for staged rows, which were authorized when they arrived
+	needs   identity.Access         // in addition to INSERT
+	columns *authorize.ColumnRights // with which the rows were drafted
 }
 
 // write appends the batch and stores the result in r.
@@ -97,7 +106,7 @@ func (p *produced) publish(ctx context.Context, to *catalog.Table) (int64, error
 // propose writes the batch to the log, behind those that came before it on the connection.
 func (p *produced) propose(ctx context.Context, to *catalog.Table) (materializer.WriteReceipt, error) {
 	m := kafkarecord.PublishBatch(to, p.part.Partition, p.part.Records)
-	b := &mutation.Batch{Mutations: []mutation.Mutation{m}}
+	b := &mutation.Batch{Mutations: []mutation.Mutation{m}, Authorize: p.authorize, Order: p.order}
 	write := func() (materializer.WriteReceipt, error) {
 		switch {
 		case p.header.Transactional:
@@ -119,6 +128,31 @@ func (p *produced) propose(ctx context.Context, to *catalog.Table) (materializer
 		return receipt, errcode.New(code, "")
 	}
 	return write()
+}
+
+// authorize is the mutation.Batch.Authorize of the batch.
+func (p *produced) authorize(ctx context.Context) error {
+	caller, _ := identity.FromContext(ctx)
+	c, t := p.s.o.Materializer.Catalog(), p.topic.Table
+	if err := c.Rights().Confirm(&caller, clock.Micros(p.s.o.Clock)); err != nil {
+		return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
+	}
+	if caller.Admin {
+		return nil
+	}
+	if c.TableByID(t.ID) == nil {
+		return errcode.New(errcode.UnknownTopicOrPartition, "")
+	}
+	checker := authorize.For(c, caller)
+	may, err := checker.RequireProduce(identity.Insert|p.needs, t)
+	lost := func(column row.Column) bool {
+		return p.columns.Has(identity.Insert, &column) && !may.Has(identity.Insert, &column) ||
+			p.needs&identity.Update != 0 && p.columns.Has(identity.Update, &column) && !may.Has(identity.Update, &column)
+	}
+	if err != nil || may != nil && slices.ContainsFunc(t.Schema().Columns, lost) || p.topic.HoldsBatches() && !checker.ShowsAllRows(t) {
+		return errcode.New(errcode.TopicAuthorization, "a privilege was revoked while the request ran")
+	}
+	return nil
 }
 
 // writeInOrder queues b after the earlier batches of the connection, without waiting for their

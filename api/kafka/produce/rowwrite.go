@@ -162,6 +162,10 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	if !s.o.Topics.For(ctx, identity.Produce).MayProduce(w.topic, also) {
 		return errcode.New(errcode.TopicAuthorization, "the records change or delete rows, which takes "+also.String()+" or PRODUCE")
 	}
+	if w.order != nil {
+		w.needs, w.columns = also, may
+		w.batch.Authorize, w.batch.Order = w.authorize, w.order
+	}
 	return nil
 }
 

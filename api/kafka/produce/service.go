@@ -97,7 +97,7 @@ func (s *Service) Produce(ctx context.Context, c *Connection, q *kmsg.ProduceReq
 		for j := range q.Topics[i].Partitions {
 			p := produced{
 				s: s, topic: found, sentTo: t.Topic, q: q, part: &q.Topics[i].Partitions[j],
-				turn: turn, memory: &c.memory,
+				turn: turn, memory: &c.memory, order: &c.order,
 			}
 			t.Partitions[j] = kmsg.NewProduceResponseTopicPartition()
 			to := &t.Partitions[j]

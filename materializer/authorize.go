@@ -1,0 +1,60 @@
+package materializer
+
+import (
+	"context"
+	"errors"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// errStale is the result of a batch whose revision is too old. The Writer never returns it.
+var errStale = errors.New("materializer: the batch was authorized before a revocation")
+
+// ChecksRevisions reports whether batches carry revisions. Otherwise a write of another node can be
+// applied after the acknowledgment of a revocation.
+func (m *Materializer) ChecksRevisions() bool { return m.features.Active() >= feature.Safeguards }
+
+// authorized calls b.Authorize and then propose, and repeats both while propose returns errStale.
+func (w *Writer) authorized(ctx context.Context, group log.GroupID, b *mutation.Batch, propose func(revision log.Index) error) error {
+	if b.Authorize == nil {
+		return propose(0)
+	}
+	attempt := func(revision log.Index) error {
+		if err := b.Authorize(ctx); err != nil {
+			return err
+		}
+		return propose(revision)
+	}
+	if !w.Has(feature.Safeguards) {
+		return w.revisions.Hold(ctx, func() error { return attempt(0) })
+	}
+	ticket, revision := b.Order.Join(w.revisions)
+	defer b.Order.Leave(ticket)
+	for {
+		if err := attempt(revision); !errors.Is(err, errStale) {
+			return err
+		}
+		b.Order.AwaitEarlier(ticket)
+		required := log.PositionOf(log.Part{Group: 1, Index: w.revisions.Required(group)})
+		if err := awaitFence(ctx, w.progress, func() log.Position { return required }); err != nil {
+			return err
+		}
+		revision = w.revisions.Applied()
+	}
+}
+
+// Revoke must precede the acknowledgment of a change that may have withdrawn privileges. Afterwards,
+// no write that was authorized without the change is applied. It calls wait first; the writes that
+// are authorized or applied meanwhile need no retry.
+func (w *Writer) Revoke(ctx context.Context, wait func(context.Context)) error {
+	revision := log.Part{Group: 1, Index: w.revisions.Applied()}
+	wait(ctx)
+	w.revisions.Drain(ctx) // also if the feature version has just risen
+	if !w.Has(feature.Safeguards) {
+		return nil
+	}
+	return w.fenceAll(ctx, catalog.RevisionFence, revision)
+}

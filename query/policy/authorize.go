@@ -1,0 +1,118 @@
+package policy
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// adminLeaseTimeout bounds how long the write of an administrator waits for the newest catalog.
+const adminLeaseTimeout = 2 * time.Second
+
+// RefreshCatalog precedes the planning of a write. Afterwards the catalog has every change for which
+// log.Log.AwaitLeases has returned on any node. An administrator continues if the cluster does not answer.
+func (e *Engine) RefreshCatalog(ctx context.Context, caller *identity.Caller) error {
+	if caller.Admin && !e.log.HasLease() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, adminLeaseTimeout)
+		defer cancel()
+	}
+	if err := e.log.RenewLease(ctx); err != nil && !caller.Admin {
+		return err
+	}
+	return e.Confirm(caller)
+}
+
+// AwaitAccess precedes a check of privileges; see Materializer.AccessFence.
+func (e *Engine) AwaitAccess(ctx context.Context, caller *identity.Caller) error {
+	if _, ok := e.state.AccessFence(caller); !ok {
+		return nil
+	}
+	if err := e.state.AwaitAccess(ctx, e.log, caller); err != nil {
+		return err
+	}
+	return e.Confirm(caller)
+}
+
+// Confirm returns an error if one of the callers that are not nil has been signed out or demoted.
+func (e *Engine) Confirm(callers ...*identity.Caller) (err error) {
+	for _, c := range callers {
+		if c != nil && err == nil {
+			err = e.state.Catalog().Rights().Confirm(c, clock.Micros(e.clock))
+		}
+	}
+	return err
+}
+
+// Authorize begins every mutation.Batch.Authorize of SQL and the row API. It is Confirm, but first
+// catches up if apply cannot detect that this node lags. actor may be nil.
+func (e *Engine) Authorize(ctx context.Context, caller, actor *identity.Caller) error {
+	if e.state.ChecksRevisions() || caller.Name == identity.Root.Name && caller.Login.Token == "" { // root cannot be demoted
+		return e.Confirm(caller, actor)
+	}
+	return cmp.Or(e.RefreshCatalog(ctx, caller), e.Confirm(actor))
+}
+
+// Disclose returns err, the error of a preview of b, if the caller is still authorized. The error may
+// quote rows, and apply has not checked the revision.
+func (e *Engine) Disclose(ctx context.Context, caller *identity.Caller, b *mutation.Batch, err error) error {
+	if err == nil || b.Authorize == nil {
+		return err
+	}
+	return cmp.Or(e.RefreshCatalog(ctx, caller), b.Authorize(ctx), err)
+}
+
+// ErrChanged is the error of a batch that must be planned or guarded again.
+var ErrChanged = problem.New(problem.Overloaded, "privileges or row policies were changed before the write was applied").
+	NothingWritten().WithHint("try again").Because(materializer.ErrRedefined)
+
+// ExpectPolicies extends b.Authorize, for one write of b, so that it returns ErrChanged if the caller
+// becomes subject to other policies than in the catalog before.
+func (e *Engine) ExpectPolicies(before *catalog.Catalog, caller *identity.Caller, b *mutation.Batch) {
+	if b.Authorize == nil || caller.AllRows {
+		return
+	}
+	check, mutations, attempts := b.Authorize, b.Mutations, 0
+	b.Authorize = func(ctx context.Context) error {
+		attempts++
+		err := check(ctx)
+		now := e.state.Catalog()
+		if err != nil || now == before {
+			return err
+		}
+		var last log.TableID
+		for i := range mutations {
+			if mutations[i].Partition.Table == last {
+				continue
+			}
+			last = mutations[i].Partition.Table
+			t := now.TableByID(last)
+			if t == nil || !authorize.For(now, *caller).HasPoliciesFor(t) {
+				continue
+			}
+			// A second attempt follows a revocation, which may concern the table of a subquery.
+			if attempts > 1 || !samePolicies(before, now, caller, t) {
+				return ErrChanged
+			}
+		}
+		return nil
+	}
+}
+
+// samePolicies reports whether the policies of t that now apply to the caller applied before.
+func samePolicies(before, now *catalog.Catalog, caller *identity.Caller, t *catalog.Table) bool {
+	const all = identity.Select | identity.Insert | identity.Update | identity.Delete
+	had, limited := authorize.For(before, *caller).PoliciesFor(t, all)
+	has, _ := authorize.For(now, *caller).PoliciesFor(t, all)
+	return limited && slices.Equal(had, has) && slices.Equal(before.Rights().RolesOf(caller), now.Rights().RolesOf(caller))
+}
