@@ -112,6 +112,18 @@ func TestWriteIsNotAppliedAfterARevocation(t *testing.T) {
 	})
 }
 
+func TestCommitNeedsTheRoleThatAPolicyNames(t *testing.T) {
+	t.Parallel()
+	eachGrouping(t, func(t *testing.T, s *stack, l *overtakenLog) {
+		s.exec("CREATE ROLE editors; CREATE USER u IN ROLE editors; CREATE POLICY p ON s.o TO editors USING (true)")
+		l.statement = "REVOKE editors FROM u"
+		err := s.Run(as("u"), Request{SQL: "BEGIN; SAVEPOINT a; " + incrementGuarded + "; COMMIT"}, &collect{})
+		if n := s.exec("SELECT n FROM s.o").lines(); n != "0\n" || l.proposals == 0 {
+			t.Errorf("n = %s after %d proposals: %v", n, l.proposals, err)
+		}
+	})
+}
+
 func TestOnlyRevocationsRepeatTheWritesOfOthers(t *testing.T) {
 	t.Parallel()
 	eachGrouping(t, func(t *testing.T, s *stack, l *overtakenLog) {

@@ -36,6 +36,9 @@ func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error)
 		}
 		commit := once.Statement(i + 1)
 		receipt, err := e.outcome(ctx, c, commit)
+		if slices.ContainsFunc(receipt.Applied, changesCatalog) { // the first request may have ended before its fence
+			err = e.Writer.Revoke(ctx, e.Log.AwaitLeases)
+		}
 		if err != nil {
 			return problem.New(problem.Timeout, "the outcome of the COMMIT is still unknown").WithReason(problem.OutcomeUnknown).WithHint("repeat the request, on any node").Because(err)
 		}
@@ -48,6 +51,10 @@ func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error)
 		return result.Table{}.Send(out, Summary{Position: receipt.Position})
 	}
 	return e.recall(ctx, c, r.SQL, pieces, once, refusal)
+}
+
+func changesCatalog(a mutation.Applied) bool {
+	return a.Done && a.Partition.Table < catalog.FirstUserTable && a.Partition.Table != catalog.SystemCluster
 }
 
 // outcome returns the receipt of a commit, or the zero value if it was not applied. The commit may

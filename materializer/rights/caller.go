@@ -183,3 +183,14 @@ func (r *Rights) PoliciesFor(c *identity.Caller, schema string, table log.TableI
 	}
 	return mine, true
 }
+
+// Withdraws reports whether r lacks a role, or a granted privilege in a, that a caller had before.
+func (r *Rights) Withdraws(before *Rights, c *identity.Caller, a identity.Access) bool {
+	lost := func(g *Grant) bool {
+		return !identity.IsTemporary(g.Schema) && g.Access&a&^r.OnObject(c, g.On()) != 0
+	}
+	return r != before && slices.ContainsFunc(before.RolesOf(c), func(role string) bool {
+		had := before.Grants(role)
+		return !r.IsMember(c, role) || !slices.Equal(had, r.Grants(role)) && slices.ContainsFunc(had, lost)
+	})
+}

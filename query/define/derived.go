@@ -179,7 +179,7 @@ func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum r
 
 // abandon removes a generation that has failed before it became active.
 func (s *statement) abandon(ctx context.Context, id log.TableID, number uint32) error {
-	_, err := s.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.cleanUp(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t := c.TableByID(id)
 		switch {
 		case t == nil || t.Derived.Next == nil || t.Derived.Next.Number != number:
@@ -189,7 +189,6 @@ func (s *statement) abandon(ctx context.Context, id log.TableID, number uint32) 
 		}
 		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, nil), s.Now).Result()
 	})
-	return err
 }
 
 // checkAlterable rejects changes to the columns and constraints of a derived table.

@@ -117,6 +117,7 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 	for range attempts {
 		b := once.Batch(s.Call)
 		b.Propose = o
+		authorizer := s.authorizer()
 		if err = s.planLocked(ctx, &b, f); err != nil {
 			receipt, refused := s.repeated(ctx, &b, err)
 			once.Note(receipt)
@@ -133,7 +134,7 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 		if err := s.requireRichTypes(ctx, s.Materializer.Catalog(), b.Mutations); err != nil {
 			return none, err
 		}
-		b.Authorize = s.authorizer()
+		b.Authorize = authorizer
 		receipt, failed := s.Writer.Write(ctx, &b)
 		if failed == nil {
 			once.Note(receipt)
@@ -146,17 +147,25 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 	return none, err
 }
 
-// authorizer returns the mutation.Batch.Authorize of a change. Only planning checks the privileges on
-// objects, so the change is planned again if apply rejects its revision.
+// authorizer returns the mutation.Batch.Authorize of a change that is about to be planned. Only planning
+// checks the privileges on objects, so the change is planned again if the caller loses any.
 func (s *statement) authorizer() func(context.Context) error {
-	proposed := false
+	planned := s.Materializer.Catalog().Rights()
 	return func(ctx context.Context) error {
-		if proposed && !s.Caller.Admin {
+		err := s.Writes.Policies.Authorize(ctx, &s.Caller, s.Actor)
+		if err == nil && !s.Caller.Admin && s.Materializer.Catalog().Rights().Withdraws(planned, &s.Caller, ^identity.Access(0)) {
 			return problem.New(problem.VersionConflict, "privileges were changed at the same time").WithHint("repeat the statement")
 		}
-		proposed = true
-		return s.Writes.Policies.Authorize(ctx, &s.Caller, s.Actor)
+		return err
 	}
+}
+
+// cleanUp removes what a failed statement has left, even if its caller has lost the privileges.
+func (s *statement) cleanUp(ctx context.Context, f change) error {
+	cleaner := *s
+	cleaner.Call = &call.Call{Caller: identity.Root, Now: s.Now, CatchUp: s.CatchUp, Definitions: s.Definitions}
+	_, err := cleaner.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, f)
+	return err
 }
 
 // overtaken reports whether apply has refused a change because another node changed the catalog

@@ -158,7 +158,7 @@ func (p *proofs) guard(c *catalog.Catalog, t *catalog.Table) ([]mutation.Mutatio
 func (p *proofs) unguard(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unguardTimeout)
 	defer cancel()
-	_, _ = p.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	_ = p.cleanUp(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t := c.TableByID(p.table)
 		if t == nil {
 			return nil, nil

@@ -90,6 +90,8 @@ func (e *Engine) ExpectPolicies(before *catalog.Catalog, caller *identity.Caller
 		if err != nil || now == before {
 			return err
 		}
+		// A second attempt follows a revocation, which may concern the table of a subquery.
+		suspect := attempts > 1 || !slices.Equal(before.Rights().RolesOf(caller), now.Rights().RolesOf(caller))
 		var last log.TableID
 		for i := range mutations {
 			if mutations[i].Partition.Table == last {
@@ -100,8 +102,7 @@ func (e *Engine) ExpectPolicies(before *catalog.Catalog, caller *identity.Caller
 			if t == nil || !authorize.For(now, *caller).HasPoliciesFor(t) {
 				continue
 			}
-			// A second attempt follows a revocation, which may concern the table of a subquery.
-			if attempts > 1 || !samePolicies(before, now, caller, t) {
+			if suspect || !samePolicies(before, now, caller, t) {
 				return ErrChanged
 			}
 		}
@@ -112,7 +113,7 @@ func (e *Engine) ExpectPolicies(before *catalog.Catalog, caller *identity.Caller
 // samePolicies reports whether the policies of t that now apply to the caller applied before.
 func samePolicies(before, now *catalog.Catalog, caller *identity.Caller, t *catalog.Table) bool {
 	const all = identity.Select | identity.Insert | identity.Update | identity.Delete
-	had, limited := authorize.For(before, *caller).PoliciesFor(t, all)
-	has, _ := authorize.For(now, *caller).PoliciesFor(t, all)
-	return limited && slices.Equal(had, has) && slices.Equal(before.Rights().RolesOf(caller), now.Rights().RolesOf(caller))
+	had, wasLimited := authorize.For(before, *caller).PoliciesFor(t, all)
+	has, isLimited := authorize.For(now, *caller).PoliciesFor(t, all)
+	return !isLimited || wasLimited && slices.Equal(had, has)
 }

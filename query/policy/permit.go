@@ -53,7 +53,7 @@ func (p *Permit) Outdated() bool {
 	if before == now {
 		return false
 	}
-	return p.lost(c) || p.newlyLimited(c) || !slices.Equal(before.Policies(t.ID), now.Policies(t.ID)) || p.regranted(now)
+	return p.lost(c) || !samePolicies(p.catalog, c, &p.caller, t) || !slices.Equal(before.Policies(t.ID), now.Policies(t.ID)) || p.regranted(now)
 }
 
 // regranted reports whether a grant that the caller had on the table or its schema was replaced.

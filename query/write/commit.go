@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 // commitTimeout bounds the attempts to learn the outcome of a commit.
@@ -57,7 +58,8 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 // authorize checks that the privileges and policies of the writes still apply.
 func (x *Interactive) authorize(ctx context.Context, defines bool) error {
 	err := x.tx.authorize(ctx)
-	if problem.Is(err, problem.Timeout) || err == nil && !x.isDemoted(&x.tx.caller, defines) {
+	withdrawn := errors.Is(err, policy.ErrChanged) || problem.Is(err, problem.Unauthorized) || problem.Is(err, problem.Forbidden)
+	if !withdrawn && (err != nil || !x.isDemoted(&x.tx.caller, defines)) {
 		return err
 	}
 	return problem.New(problem.Serialization, "privileges, policies or the definition of a table changed during the transaction; nothing was committed").

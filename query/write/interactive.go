@@ -91,17 +91,7 @@ func (x *Interactive) isDemoted(caller *identity.Caller, defines bool) bool {
 	if x.demoted || x.tx.caller.Outranks(*caller) {
 		return true
 	}
-	now := x.tx.state.Catalog().Rights()
-	if caller.Admin || x.rights == nil || x.rights == now || !defines {
-		return false
-	}
-	lost := func(g *rights.Grant) bool {
-		return !identity.IsTemporary(g.Schema) && g.Access&identity.Own&^now.OnObject(caller, g.On()) != 0
-	}
-	return slices.ContainsFunc(x.rights.RolesOf(&x.tx.caller), func(role string) bool {
-		had := x.rights.Grants(role)
-		return !now.IsMember(caller, role) || !slices.Equal(had, now.Grants(role)) && slices.ContainsFunc(had, lost)
-	})
+	return defines && !caller.Admin && x.rights != nil && x.tx.state.Catalog().Rights().Withdraws(x.rights, caller, identity.Own)
 }
 
 // Interactive returns the transaction of a statement if it is interactive, else nil.

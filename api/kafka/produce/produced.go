@@ -149,7 +149,8 @@ func (p *produced) authorize(ctx context.Context) error {
 		return p.columns.Has(identity.Insert, &column) && !may.Has(identity.Insert, &column) ||
 			p.needs&identity.Update != 0 && p.columns.Has(identity.Update, &column) && !may.Has(identity.Update, &column)
 	}
-	if err != nil || may != nil && slices.ContainsFunc(t.Schema().Columns, lost) || p.topic.HoldsBatches() && !checker.ShowsAllRows(t) {
+	unguarded := p.topic.HoldsBatches() || p.header.Transactional // no policy is applied to these
+	if err != nil || may != nil && slices.ContainsFunc(t.Schema().Columns, lost) || unguarded && !checker.ShowsAllRows(t) {
 		return errcode.New(errcode.TopicAuthorization, "a privilege was revoked while the request ran")
 	}
 	return nil
