@@ -64,7 +64,7 @@ linters:
       ignore-constants: ['/internal/sql/datum\.([a-z]|TinyInt|HugeInt|U[A-Za-z]*Int|BigNum|TimeTZ|AnyList|Struct)'] # kinds that no column has
       ignore-types: # in switches over these a default stands for the members without a case
         - ^(github\.com/(apache|parquet-go|pganalyze|tidwall)/|google\.golang\.org/protobuf/|reflect\.)
-        - /(api/kafka/coordinator\.groupState|test/chaos/history\.(Kind|Outcome)|internal/sql/(funckind\.FunctionKind|expr\.Place)|internal/problem\.(Code|Reason)|link\.use)$
+        - /(api/kafka/coordinator\.groupState|test/chaos/history\.(Kind|Outcome)|internal/sql/(funckind\.FunctionKind|expr\.Place)|internal/problem\.(Code|Reason)|link\.use|log/internal/types\.GroupID)$
         - /(materializer/(mutation\.Op|rejection\.Mismatch)|query/parse\.(AlterationKind|TokenKind|hidden)|query/sqltree\.Kind|subscribe/event\.Type)$
     forbidigo:
       analyze-types: true
@@ -133,6 +133,9 @@ linters:
       - path: _test\.go # the speed of building a test's statement does not matter
         linters: [perfsprint]
         text: concat-loop
+      - path: ^log/types\.go # aliases, which are documented at their definitions
+        linters: [revive]
+        text: exported
       - path: ^(cmd|examples|test)/
         linters: [forbidigo]
       - path: _test\.go

@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -130,7 +131,7 @@ func TestOnlyRevocationsRepeatTheWritesOfOthers(t *testing.T) {
 		n := 0
 		check := func(statement, sql string, proposals int) {
 			l.statement, l.proposals, n = statement, 0, n+1
-			s.must(s.Run(as("u"), Request{SQL: sql, IdempotencyKey: fmt.Sprint(n)}, &collect{}))
+			s.must(s.Run(as("u"), Request{SQL: sql, IdempotencyKey: strconv.Itoa(n)}, &collect{}))
 			if got := s.exec("SELECT n FROM s.o").lines(); got != fmt.Sprintln(n) || l.proposals != proposals {
 				t.Errorf("%s overtaken by %s: n = %s after %d proposals", sql, statement, got, l.proposals)
 			}

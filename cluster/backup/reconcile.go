@@ -20,10 +20,13 @@ import (
 // batchSize limits the mutations of one log entry.
 const batchSize = 1000
 
+const privilegesWarning = "the Raft groups end on different sides of a change of privileges or definitions; review the privileges before you admit clients"
+
 // fenceWarnings has the consequence of each kind of unmet fence.
 var fenceWarnings = map[catalog.FenceKind]string{
-	catalog.AccessFence: "the Raft groups end on different sides of a change of privileges or definitions; review the privileges before you admit clients",
-	catalog.CommitFence: "the last Kafka transactions may be incomplete, such as offsets without their records; check their output before you start consumers",
+	catalog.AccessFence:   privilegesWarning,
+	catalog.RevisionFence: privilegesWarning,
+	catalog.CommitFence:   "the last Kafka transactions may be incomplete, such as offsets without their records; check their output before you start consumers",
 }
 
 // Warnings describes where the Raft groups of v disagree, and what a restore or a recovery does
@@ -36,9 +39,6 @@ func Warnings(v *materializer.View) ([]string, error) {
 	}
 	all := adoption.Changes
 	for _, f := range unmet {
-		if f.Kind == catalog.RevisionFence {
-			f.Kind = catalog.AccessFence
-		}
 		if warning := fenceWarnings[f.Kind]; !slices.Contains(all, warning) {
 			all = append(all, warning)
 		}

@@ -100,7 +100,7 @@ func (k *Key) Entry(v KeyValue, p log.PartitionID, key []byte) storage.Entry {
 
 // Holder returns the row that the value of a key's entry refers to.
 func (t *Table) Holder(entry []byte) mutation.Address {
-	return mutation.Address{log.Partition{Table: t.ID, ID: log.PartitionID(binary.BigEndian.Uint16(entry))}, string(entry[2:])}
+	return mutation.Address{Partition: log.Partition{Table: t.ID, ID: log.PartitionID(binary.BigEndian.Uint16(entry))}, Key: string(entry[2:])}
 }
 
 // IsReadable reports whether readers may look rows up in the entries of k.

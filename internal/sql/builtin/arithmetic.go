@@ -253,7 +253,7 @@ func dateOperation(op string, t datum.Type) func(a, b datum.Value) (datum.Value,
 }
 
 // buildNegate binds the unary minus. Before a numeric literal the minus is part of the literal.
-func buildNegate(c *operand.Builder, x operand.Operand) (operand.Operand, error) {
+func buildNegate(x operand.Operand) (operand.Operand, error) {
 	k := x.Type.Kind
 	switch {
 	case k == datum.Null:
@@ -298,7 +298,7 @@ func negateLiteral(x operand.Operand) operand.Operand {
 	return x
 }
 
-func buildPlus(c *operand.Builder, x operand.Operand) (operand.Operand, error) {
+func buildPlus(x operand.Operand) (operand.Operand, error) {
 	if x.Type.Kind != datum.Null && (!x.Type.Kind.IsNumeric() || x.Static().Literal == typing.StringLiteral) {
 		return operand.Operand{}, problem.New(problem.TypeMismatch, "no operator + for %s", x.Type)
 	}

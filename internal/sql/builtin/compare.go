@@ -106,7 +106,7 @@ func compareColumn(m Comparison, col int, k datum.Value) operand.Func {
 			return m.of(datum.CompareSame(v, k)), nil
 		}
 	}
-	i := int64(k.RawInt())
+	i := k.RawInt()
 	return func(row datum.Row) (datum.Value, error) {
 		v := row.Column(col)
 		if v.IsNull() {

@@ -44,7 +44,7 @@ func jsonFunctions() []function {
 	}
 }
 
-func jsonType(c *operand.Builder, name string, xs []operand.Operand) (operand.Operand, error) {
+func jsonType(_ *operand.Builder, name string, xs []operand.Operand) (operand.Operand, error) {
 	if k := xs[0].Type.Kind; k != datum.JSON && k != datum.Text {
 		return operand.Operand{}, wrongArguments(name, xs)
 	}

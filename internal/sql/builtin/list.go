@@ -45,7 +45,7 @@ func listFunctions() []function {
 	}
 }
 
-func listLength(c *operand.Builder, name string, xs []operand.Operand) (operand.Operand, error) {
+func listLength(_ *operand.Builder, name string, xs []operand.Operand) (operand.Operand, error) {
 	if len(xs) == 1 && xs[0].Type.Kind == datum.Null {
 		return operand.ConstantOf(datum.Value{}, datum.TypeOfKind(datum.BigInt)), nil
 	}

@@ -10,9 +10,9 @@ import (
 func UnaryOperator(c *operand.Builder, op string, x operand.Operand) (_ operand.Operand, err error) {
 	switch op {
 	case "-":
-		return buildNegate(c, x)
+		return buildNegate(x)
 	case "+":
-		return buildPlus(c, x)
+		return buildPlus(x)
 	case "~":
 		return complement(c, x)
 	case "NOT":

@@ -29,13 +29,13 @@ func typicalFilter() (Node, []datum.Field, datum.Values) {
 		R: Binary{Op: "LIKE", L: Column{Name: "name"}, R: text("a%")},
 	}
 	fields := []datum.Field{
-		{"id", datum.TypeOfKind(datum.BigInt)},
-		{"status", datum.TypeOfKind(datum.Text)},
-		{"amount", datum.DecimalType(12, 2)},
-		{"region", datum.TypeOfKind(datum.Text)},
-		{"priority", datum.TypeOfKind(datum.Integer)},
-		{"name", datum.TypeOfKind(datum.Text)},
-		{"at", datum.TypeOfKind(datum.TimestampTZ)},
+		{Name: "id", Type: datum.TypeOfKind(datum.BigInt)},
+		{Name: "status", Type: datum.TypeOfKind(datum.Text)},
+		{Name: "amount", Type: datum.DecimalType(12, 2)},
+		{Name: "region", Type: datum.TypeOfKind(datum.Text)},
+		{Name: "priority", Type: datum.TypeOfKind(datum.Integer)},
+		{Name: "name", Type: datum.TypeOfKind(datum.Text)},
+		{Name: "at", Type: datum.TypeOfKind(datum.TimestampTZ)},
 	}
 	row := datum.Values{datum.IntOf(datum.BigInt, 7), datum.TextOf("open"), datum.DecimalOf(0, 12_345_67, 2), datum.TextOf("us"), datum.IntOf(datum.Integer, 1), datum.TextOf("anna"), datum.IntOf(datum.TimestampTZ, 0)}
 	return n, fields, row
@@ -57,7 +57,7 @@ func BenchmarkMatchTypical(b *testing.B) {
 }
 
 func BenchmarkMatchEquality(b *testing.B) {
-	p, err := CompileFilter(Binary{Op: "=", L: Column{Name: "id"}, R: Literal{Value: datum.IntOf(datum.Integer, 7)}}, []datum.Field{{"id", datum.TypeOfKind(datum.BigInt)}})
+	p, err := CompileFilter(Binary{Op: "=", L: Column{Name: "id"}, R: Literal{Value: datum.IntOf(datum.Integer, 7)}}, []datum.Field{{Name: "id", Type: datum.TypeOfKind(datum.BigInt)}})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func BenchmarkMatchEquality(b *testing.B) {
 
 func BenchmarkMatchArithmetic(b *testing.B) {
 	n := Binary{Op: ">", L: Binary{Op: "*", L: Column{Name: "price"}, R: Column{Name: "quantity"}}, R: Literal{Value: datum.IntOf(datum.Integer, 1000)}}
-	p, err := CompileFilter(n, []datum.Field{{"price", datum.DecimalType(10, 2)}, {"quantity", datum.TypeOfKind(datum.Integer)}})
+	p, err := CompileFilter(n, []datum.Field{{Name: "price", Type: datum.DecimalType(10, 2)}, {Name: "quantity", Type: datum.TypeOfKind(datum.Integer)}})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func BenchmarkCompileTypical(b *testing.B) {
 }
 
 func BenchmarkCompileEquality(b *testing.B) {
-	n, fields := Binary{Op: "=", L: Column{Name: "id"}, R: Literal{Value: datum.IntOf(datum.Integer, 7)}}, []datum.Field{{"id", datum.TypeOfKind(datum.BigInt)}}
+	n, fields := Binary{Op: "=", L: Column{Name: "id"}, R: Literal{Value: datum.IntOf(datum.Integer, 7)}}, []datum.Field{{Name: "id", Type: datum.TypeOfKind(datum.BigInt)}}
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := CompileFilter(n, fields); err != nil {

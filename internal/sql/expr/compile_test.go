@@ -21,16 +21,16 @@ func call(name string, args ...Node) Node {
 
 func ordersFields() []datum.Field {
 	return []datum.Field{
-		{"id", datum.TypeOfKind(datum.BigInt)},
-		{"name", datum.TypeOfKind(datum.Text)},
-		{"price", datum.DecimalType(10, 2)},
-		{"at", datum.TypeOfKind(datum.Timestamp)},
-		{"open", datum.TypeOfKind(datum.Bool)},
-		{"data", datum.TypeOfKind(datum.JSON)},
-		{"tags", datum.ListType(datum.TypeOfKind(datum.Text))},
-		{"score", datum.TypeOfKind(datum.Double)},
-		{"day", datum.TypeOfKind(datum.Date)},
-		{"small", datum.TypeOfKind(datum.SmallInt)},
+		{Name: "id", Type: datum.TypeOfKind(datum.BigInt)},
+		{Name: "name", Type: datum.TypeOfKind(datum.Text)},
+		{Name: "price", Type: datum.DecimalType(10, 2)},
+		{Name: "at", Type: datum.TypeOfKind(datum.Timestamp)},
+		{Name: "open", Type: datum.TypeOfKind(datum.Bool)},
+		{Name: "data", Type: datum.TypeOfKind(datum.JSON)},
+		{Name: "tags", Type: datum.ListType(datum.TypeOfKind(datum.Text))},
+		{Name: "score", Type: datum.TypeOfKind(datum.Double)},
+		{Name: "day", Type: datum.TypeOfKind(datum.Date)},
+		{Name: "small", Type: datum.TypeOfKind(datum.SmallInt)},
 	}
 }
 
@@ -108,7 +108,7 @@ func TestEval(t *testing.T) {
 
 func TestThreeValuedLogic(t *testing.T) {
 	values := map[string]datum.Value{"true": datum.BoolOf(true), "false": datum.BoolOf(false), "NULL": {}}
-	fields := []datum.Field{{"a", datum.TypeOfKind(datum.Bool)}, {"b", datum.TypeOfKind(datum.Bool)}}
+	fields := []datum.Field{{Name: "a", Type: datum.TypeOfKind(datum.Bool)}, {Name: "b", Type: datum.TypeOfKind(datum.Bool)}}
 	for _, c := range []struct{ a, b, and, or string }{
 		{"true", "true", "true", "true"},
 		{"true", "false", "false", "true"},
@@ -294,7 +294,7 @@ func TestCompileFilterCasts(t *testing.T) {
 }
 
 func TestColumnNamesIgnoreCase(t *testing.T) {
-	fields := []datum.Field{{"Id", datum.TypeOfKind(datum.Integer)}, {"id", datum.TypeOfKind(datum.Text)}}
+	fields := []datum.Field{{Name: "Id", Type: datum.TypeOfKind(datum.Integer)}, {Name: "id", Type: datum.TypeOfKind(datum.Text)}}
 	for name, want := range map[string]string{"Id": "INTEGER", "id": "TEXT", "ID": "INTEGER"} {
 		p, err := Compile(col(name), fields)
 		if err != nil || p.Type().String() != want {
@@ -317,7 +317,7 @@ func TestMatchDoesNotAllocate(t *testing.T) {
 
 func TestMadeTextIsLimited(t *testing.T) {
 	long := call("replace", col("name"), str("a"), col("data"))
-	p, err := Compile(long, []datum.Field{{"name", datum.TypeOfKind(datum.Text)}, {"data", datum.TypeOfKind(datum.Text)}})
+	p, err := Compile(long, []datum.Field{{Name: "name", Type: datum.TypeOfKind(datum.Text)}, {Name: "data", Type: datum.TypeOfKind(datum.Text)}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -210,7 +210,7 @@ func TestDifferentialCharacters(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fields := []datum.Field{{"c", datum.TypeOfKind(datum.Text)}, {"i", datum.TypeOfKind(datum.Integer)}}
+	fields := []datum.Field{{Name: "c", Type: datum.TypeOfKind(datum.Text)}, {Name: "i", Type: datum.TypeOfKind(datum.Integer)}}
 	call := func(name string) Node { return Call{Name: name, Args: []Node{Column{Name: "c"}}} }
 	p, err := Compile(Call{Name: "concat", Args: []Node{
 		Column{Name: "i"}, Literal{Value: datum.TextOf(":")}, call("lower"), call("upper"), call("trim"), Literal{Value: datum.TextOf(".")},

@@ -25,7 +25,7 @@ func TestStoredCastsKeepTheirResults(t *testing.T) {
 		{datum.FloatOf(datum.Double, 1234567.89), datum.DecimalType(38, 18), "1234567.889999999868600320", "1234567.890000000000000000"},
 		{datum.FloatOf(datum.Real, float64(float32(0.1))), datum.DecimalType(38, 10), "0.1000000015", "0.1000000000"},
 	} {
-		fields := []datum.Field{{"x", datum.TypeOf(c.v)}}
+		fields := []datum.Field{{Name: "x", Type: datum.TypeOf(c.v)}}
 		n := Cast{X: Column{Name: "x"}, Type: c.to}
 		p, err := Compile(n, fields)
 		if err != nil {

@@ -1,11 +1,7 @@
 // Package funckind classifies SQL functions by what their results depend on.
 package funckind
 
-import (
-	_ "embed"
-
-	"kalamlog.dev/kalam/internal/problem"
-)
+import "kalamlog.dev/kalam/internal/problem"
 
 // SelectOnly is the cause of an error: the expression uses something that only a SELECT supports.
 // Place.Explain turns it into a message.
