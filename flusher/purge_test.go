@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -95,6 +96,26 @@ func runPurge(r *rig, id string, broken *fault, lost error) (s job.Status) {
 		})
 	})
 	return s
+}
+
+func TestSearchOutlastsAnotherPurge(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, vfs.NewMem(), nil)
+	table, id := startPurge(r)
+	finishOther := sync.OnceFunc(func() { runPurge(r, id, &fault{left: -1}, nil) })
+	r.withFlusher(func(f *Flusher) {
+		match := func(r datum.Row) (bool, error) {
+			if r.Column(1).Int() != 4 {
+				return false, nil
+			}
+			finishOther() // this deletes the file with the row's earlier version
+			return true, nil
+		}
+		report, err := f.Purge(t.Context(), manifest.PurgeRequest{Table: table, Match: match})
+		if err != nil || report.Rows != 1 {
+			t.Errorf("%+v, %v", report, err)
+		}
+	})
 }
 
 // TestPurgeCrashAtEveryStep crashes before each file operation, and before and after each write.

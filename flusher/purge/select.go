@@ -95,7 +95,8 @@ func (pg *Purger) eachInLog(ctx context.Context, p log.Partition, from, end log.
 	return nil
 }
 
-// scanPartitions calls read for each partition of t, and again if the log is trimmed meanwhile.
+// scanPartitions calls read for each partition of t, and again if the log is trimmed or another job
+// deletes a file meanwhile.
 func (pg *Purger) scanPartitions(ctx context.Context, t *catalog.Table, read func(*changeScan, log.PartitionID) error) error {
 	open := func(v *materializer.View, now *catalog.Table) (*changeScan, error) {
 		if now.Schema().Version != t.Schema().Version {
@@ -109,11 +110,14 @@ func (pg *Purger) scanPartitions(ctx context.Context, t *catalog.Table, read fun
 			err = read(scan, p)
 		}
 		attempts++
-		if err == nil {
-			p++
-		} else if errors.Is(err, fs.ErrNotExist) && problem.As(err) == nil {
+		missing := errors.Is(err, fs.ErrNotExist)
+		switch {
+		case err == nil:
+			p, attempts = p+1, 0
+		case (missing || problem.Is(err, problem.Trimmed)) && attempts <= 5:
+		case missing && problem.As(err) == nil:
 			return problem.New(problem.Internal, "a data file of %s is missing", t.QualifiedName()).WithHint(manifest.RepairHint).Because(err)
-		} else if !problem.Is(err, problem.Trimmed) || attempts >= t.Partitions+5 {
+		default:
 			return err
 		}
 	}
