@@ -120,7 +120,7 @@ func TestRevocationOnTheSourceStopsASteppedInsert(t *testing.T) {
 	} {
 		s.sql(`TRUNCATE t; DROP TABLE IF EXISTS source CASCADE; CREATE TABLE source (PRIMARY KEY (id)) AS SELECT range AS id FROM range(2500);
 			GRANT SELECT ON source TO ann, bob; CREATE VIEW v AS SELECT id FROM source; ALTER VIEW v OWNER TO bob; GRANT SELECT ON v TO ann`)
-		holder, _ := inSession(s, "new", `BEGIN; INSERT INTO t VALUES (0)`)
+		holder, _ := inSession(s, "new", `BEGIN; INSERT INTO t VALUES (1000)`) // the second step waits
 		answer := make(chan string, 1)
 		go func() {
 			request := `{"atomic": false, "sql": "INSERT INTO t SELECT id FROM ` + c.from + ` ORDER BY id"}`

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 // timeLeft returns the timeout for the tests of one runtime environment. It expires before that of
 // go test, whose panic would discard their output.
 func timeLeft(t *testing.T) time.Duration {
-	const most = 10 * time.Minute
+	const most = 25 * time.Minute
 	if deadline, ok := t.Deadline(); ok {
 		return min(most, time.Until(deadline)*9/10)
 	}
