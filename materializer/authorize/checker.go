@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -125,7 +126,15 @@ func privilegeHint(caller identity.Caller, a identity.Access, on string) string 
 	if s := caller.Login.Scope; s != nil && (s.Access != 0 && s.Access&a == 0 || strings.Contains(on, ".") && !s.Covers(schema)) {
 		return fmt.Sprintf("the token of %s is limited and does not allow %s on %s", caller.Describe(), a, on)
 	}
-	return fmt.Sprintf("%s needs %s: GRANT %s ON %s TO ...", caller.Describe(), a, a, on)
+	return fmt.Sprintf("%s needs %s: GRANT %s ON %s TO ...", caller.Describe(), a, a, grantTarget(on))
+}
+
+// grantTarget quotes the parts of a qualified name for a GRANT statement.
+func grantTarget(on string) string {
+	if schema, name, ok := strings.Cut(on, "."); ok {
+		return sqlquote.IfNeeded(schema) + "." + sqlquote.IfNeeded(name)
+	}
+	return on
 }
 
 // Sees reports whether a table is visible to a caller, which requires any privilege on the table or
@@ -198,7 +207,7 @@ func (k *Checker) RequireOnSchema(a identity.Access, namespace string) error {
 		return nil
 	}
 	return problem.New(problem.Forbidden, "permission denied for schema %s", namespace).
-		WithHint("%s", privilegeHint(k.caller, a, "SCHEMA "+namespace)).Because(ErrDenied)
+		WithHint("%s", privilegeHint(k.caller, a, "SCHEMA "+sqlquote.IfNeeded(namespace))).Because(ErrDenied)
 }
 
 // HasPoliciesFor reports whether row policies of a table apply to a caller.

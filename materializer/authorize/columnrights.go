@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -101,7 +102,7 @@ func (r *ColumnRights) Require(a identity.Access, c *row.Column) error {
 	}
 	table := r.table.QualifiedName()
 	return problem.New(problem.Forbidden, "permission denied for column %q of table %s", c.Name, table).
-		WithHint("%s needs %s on it: GRANT %s (%s) ON %s TO ...", r.who, a, a, c.Name, table).Because(ErrDenied)
+		WithHint("%s needs %s on it: GRANT %s (%s) ON %s TO ...", r.who, a, a, sqlquote.IfNeeded(c.Name), grantTarget(table)).Because(ErrDenied)
 }
 
 // RequireNamed returns an error unless the caller has the privilege a on at least one column, and
@@ -119,7 +120,7 @@ func (r *ColumnRights) RequireNamed(a identity.Access, s *row.Schema, names []st
 	if r.some&a == 0 {
 		table := r.table.QualifiedName()
 		return problem.New(problem.Forbidden, "permission denied for table %s", table).
-			WithHint("%s needs %s on it or on some of its columns: GRANT %s ON %s TO ...", r.who, a, a, table).Because(ErrDenied)
+			WithHint("%s needs %s on it or on some of its columns: GRANT %s ON %s TO ...", r.who, a, a, grantTarget(table)).Because(ErrDenied)
 	}
 	return nil
 }

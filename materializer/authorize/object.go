@@ -40,7 +40,7 @@ func (k *Checker) RequireOnView(a identity.Access, v *catalog.StoredView) error 
 		return deniedOrMissing(k.caller, a, v.Namespace, v.Name)
 	}
 	return problem.New(problem.Forbidden, "permission denied for view %s", v.QualifiedName()).
-		WithHint("%s needs %s: GRANT %s ON %s TO ...", k.caller.Describe(), a, a, v.QualifiedName())
+		WithHint("%s needs %s: GRANT %s ON %s TO ...", k.caller.Describe(), a, a, grantTarget(v.QualifiedName()))
 }
 
 // ViewOwner returns the caller whose privileges determine which tables and views a view may read.

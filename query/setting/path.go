@@ -12,17 +12,14 @@ import (
 
 const maxPathBytes = 8 << 10
 
-var (
-	pathItem  = regexp.MustCompile(`^\s*(?:"((?:[^"]|"")*)"|([^\s,"][^\s,]*))\s*(,|$)`)
-	plainName = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
-)
+var pathItem = regexp.MustCompile(`^\s*(?:"((?:[^"]|"")*)"|([^\s,"][^\s,]*))\s*(,|$)`)
 
 // PathText returns search_path in PostgreSQL's dialect. namespace is the default of the request.
 func (v *Values) PathText(namespace string) string {
 	if namespace == "" || namespace == catalog.DefaultNamespace {
 		return v.texts.get("search_path", `"$user", public`)
 	}
-	return v.texts.get("search_path", quoteSchema(namespace))
+	return v.texts.get("search_path", sqlquote.IfNeeded(namespace))
 }
 
 // Path returns the names in PathText.
@@ -54,11 +51,4 @@ func splitPath(text string) (names []string, _ error) {
 		rest, more = rest[len(m[0]):], m[3] != ""
 	}
 	return names, nil
-}
-
-func quoteSchema(name string) string {
-	if plainName.MatchString(name) {
-		return name
-	}
-	return sqlquote.Ident(name)
 }

@@ -8,6 +8,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -23,7 +24,7 @@ func Assignment(s *pg.VariableSetStmt) (*parse.SetSetting, error) {
 	for _, n := range s.Args {
 		text := constantText(n)
 		if x.Name == "search_path" {
-			text = quoteSchema(text)
+			text = sqlquote.IfNeeded(text)
 		}
 		x.Values = append(x.Values, text)
 	}

@@ -2,10 +2,23 @@
 // Kalam's dialects and in DuckDB: a quote is doubled, and a backslash has no special meaning.
 package sqlquote
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // Ident returns name as a quoted identifier.
 func Ident(name string) string { return `"` + Escape(name) + `"` }
+
+var plain = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
+
+// IfNeeded is Ident, except for a word in lower case. It ignores keywords, so it is only for display.
+func IfNeeded(name string) string {
+	if plain.MatchString(name) {
+		return name
+	}
+	return Ident(name)
+}
 
 // Escape is Ident without the enclosing quotes.
 func Escape(name string) string { return strings.ReplaceAll(name, `"`, `""`) }
