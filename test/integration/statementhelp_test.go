@@ -28,7 +28,7 @@ func TestHelpOfStatements(t *testing.T) {
 	s := startWith(t, []setting{
 		{"server.kafka", `"127.0.0.1:0"`, nil}, {"server.postgres", `"127.0.0.1:0"`, nil}, {"s3.metadata_lookup", "false", nil},
 	})
-	raw, err := os.ReadFile("shell/statements.txt")
+	raw, err := os.ReadFile("../../cmd/internal/shell/statements.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
