@@ -42,7 +42,7 @@ func stateOptions(settings config.Config, replica log.ReplicaID, groups int, log
 	settings.Storage.Cache = max(settings.Storage.Cache/size.Bytes(groups), min(settings.Storage.Cache, leastCache))
 	o := materializer.Options{Backend: openState(settings, replica, 1, groups, logger), Logger: logger.With("part", "materializer")}
 	entries, _ := settings.Storage.BudgetEntries() // the settings have been validated
-	o.ExpressionSteps, o.BudgetFrom = int64(settings.Limits.ExpressionSteps), map[log.GroupID]log.Index{}
+	o.ExpressionSteps, o.BudgetFrom = int64(settings.Limits.ExpressionSteps), make(map[log.GroupID]log.Index)
 	for group, index := range entries {
 		o.BudgetFrom[log.GroupID(group)] = log.Index(index)
 	}

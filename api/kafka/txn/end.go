@@ -169,7 +169,7 @@ func (c *Coordinator) marker(p Producer, commit bool) []byte {
 
 // markers returns the markers that end t in its partitions, by Raft group.
 func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]mutation.Mutation {
-	all := map[log.GroupID][]mutation.Mutation{}
+	all := make(map[log.GroupID][]mutation.Mutation)
 	cat, origin := c.o.Materializer.Catalog(), mutation.Origin{Transaction: t.History.Number}
 	for _, p := range t.Writes.Partitions {
 		if table, rows := markedTopic(cat, p.Table); table != nil {
