@@ -18,6 +18,7 @@ const (
 	Lake                         // bounded history, PURGE, storages and Iceberg snapshots
 	Transactions                 // locks, unique and foreign keys, sequences and further column types
 	Safeguards                   // history and default privileges, purges of past versions, and exact values
+	Pipelines                    // version 2 of view plans, and changes to running views and queues
 	next
 )
 

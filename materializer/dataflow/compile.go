@@ -17,6 +17,7 @@ type Program struct {
 	operators []*operator // inputs before their consumers
 	sources   map[int]*operator
 
+	Version       int  // of the plan
 	UsesRichTypes bool // see expr.Program.UsesRichTypes
 }
 
@@ -44,10 +45,10 @@ func Compile(raw []byte) (*Program, error) {
 	if err := d.Decode(&plan); err != nil {
 		return nil, fmt.Errorf("decode plan: %w", err)
 	}
-	if plan.Version != Version {
+	if plan.Version < FirstVersion || plan.Version > Version {
 		return nil, fmt.Errorf("unknown plan version %d", plan.Version)
 	}
-	c := &compiler{Program: Program{sources: map[int]*operator{}}}
+	c := &compiler{Program: Program{Version: plan.Version, sources: map[int]*operator{}}}
 	c.node(plan.Root)
 	return &c.Program, c.err
 }

@@ -2,9 +2,12 @@ package dataflow
 
 import "kalamlog.dev/kalam/internal/sql/datum"
 
-// Version is the version of new plans. Any change to the results, the state or the work units of an
-// operator needs a new version, because logs are replayed.
-const Version = 1
+// The versions of plans. Any change to the results, the state or the work units of an operator needs a
+// new version, because logs are replayed.
+const (
+	FirstVersion = 1
+	Version      = 2 // needs feature.Pipelines
+)
 
 // Plan is the stored form of a query.
 type Plan struct {

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
@@ -149,7 +150,13 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 	if g.Refresh > 0 {
 		g.UserColumn = order[0]
 	} else {
-		if d.planned, err = viewplan.Build(d.catalog, g.Home, g.Query, order, d.Queue, d.Writer.Has(feature.Safeguards)); err != nil {
+		o := viewplan.Options{
+			Catalog: d.catalog, Namespace: g.Home, Order: order, Queue: d.Queue, Exact: d.Writer.Has(feature.Safeguards), Version: dataflow.FirstVersion,
+		}
+		if d.Writer.Has(feature.Pipelines) {
+			o.Version = dataflow.Version
+		}
+		if d.planned, err = viewplan.Build(g.Query, o); err != nil {
 			return d.withRefreshHint(problem.As(err))
 		}
 		g.Plan, g.Sources = d.planned.Plan, d.planned.Sources

@@ -28,7 +28,7 @@ func (p *planner) group(in *relation, op *plan.Group) *relation {
 
 // hasScales reports whether a group must take the value of a key from one of its rows. The keys of
 // dataflow.Group lack the scales of the numbers in JSONB.
-func (p *planner) hasScales(key string) bool { return p.exact && p.typeOf(ref(key)).HoldsJSONB() }
+func (p *planner) hasScales(key string) bool { return p.Exact && p.typeOf(ref(key)).HoldsJSONB() }
 
 // aggregate translates an aggregate, and returns r with a column for its argument.
 func (p *planner) aggregate(r *relation, of *plan.Aggregate) (*relation, dataflow.Aggregate) {

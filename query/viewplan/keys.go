@@ -27,7 +27,7 @@ func (p *planner) keys(r *relation) (all [][]string) {
 	case dataflow.Group:
 		return [][]string{r.Keys}
 	case dataflow.Top:
-		if p.queue { // a new first row is a new job, also after a join
+		if p.Queue { // a new first row is a new job, also after a join
 			return p.keys(r.inputs[0])
 		}
 		if r.Limit == 1 {

@@ -39,7 +39,7 @@ func (p *planner) exactly(r *relation, symbols []string) *dataflow.Node {
 
 // lower returns a node that has at least the needed columns of r, and all its columns.
 func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
-	if p.queue {
+	if p.Queue {
 		checkJobs(r)
 	}
 	n := r.Node
@@ -77,7 +77,7 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		if !slices.Contains(need, n.Name) {
 			n.Name = ""
 		}
-		if p.queue {
+		if p.Queue {
 			n.Identity = 1
 		}
 	case dataflow.Expand, dataflow.Temporal:

@@ -201,7 +201,7 @@ func (p *planner) distinct(in *plan.Node, op *plan.Distinct) *relation {
 	n := dataflow.Node{Op: dataflow.Top, Keys: p.symbolsOf(r, op.Keys...), Limit: 1}
 	if op.On {
 		n.Order = slices.DeleteFunc(p.order(r, orderOf(in)), func(by dataflow.Order) bool { return slices.Contains(n.Keys, by.Column) })
-	} else if p.queue || !slices.ContainsFunc(n.Keys, p.hasScales) { // in a queue, another first row would be another job
+	} else if p.Queue || !slices.ContainsFunc(n.Keys, p.hasScales) { // in a queue, another first row would be another job
 		return &relation{Node: dataflow.Node{Op: dataflow.Group, Keys: n.Keys}, inputs: []*relation{r}, symbols: n.Keys}
 	}
 	return above(r, n)

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -43,8 +44,24 @@ type planner struct {
 	columns map[plan.Column]string // their current symbols
 	symbols []datum.Field
 	sources []catalog.Source
-	queue   bool // each new row ID becomes a job
-	exact   bool // see Build
+	Options
+}
+
+// Options describes the view or queue for which a query is planned.
+type Options struct {
+	Catalog   *catalog.Catalog
+	Namespace string
+	Order     []int // the position in the select list for each column of the result
+	Queue     bool  // each new row ID becomes a job
+	Exact     bool  // the cluster has feature.Safeguards
+	Version   int   // of the plan: the highest that all nodes can run
+}
+
+// requireVersion2 refuses a construct that the first version of plans cannot express.
+func (p *planner) requireVersion2(construct string) {
+	if p.Version == dataflow.FirstVersion {
+		refuse("%s needs feature version %s, which not all nodes support yet", construct, feature.Pipelines)
+	}
 }
 
 // refusal is the reason why a query cannot be planned.
@@ -60,9 +77,8 @@ func check(err error) {
 	}
 }
 
-// Build plans a query. order has the position in the select list for each column of the result. The
-// error is a *problem.Error Unsupported. exact tells that the cluster has feature.Safeguards.
-func Build(c *catalog.Catalog, namespace, sql string, order []int, queue, exact bool) (result Result, err error) {
+// Build plans a query. The error is a *problem.Error Unsupported.
+func Build(sql string, o Options) (result Result, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			why, ok := cause.(refusal)
@@ -77,15 +93,15 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int, queue, exact 
 	}
 	q, err := parse.ParseRelational(sql)
 	check(err)
-	bound, err := bind.Query(q, bind.Options{Catalog: c, Namespace: namespace, Standing: true, Stored: true})
+	bound, err := bind.Query(q, bind.Options{Catalog: o.Catalog, Namespace: o.Namespace, Standing: true, Stored: true})
 	check(err)
-	p := &planner{Query: bound.Query, columns: map[plan.Column]string{}, queue: queue, exact: exact}
+	p := &planner{Query: bound.Query, columns: map[plan.Column]string{}, Options: o}
 	r := p.build(p.Root)
-	if len(p.Outputs) != len(order) {
+	if len(p.Outputs) != len(o.Order) {
 		refuse("its select list expands to other columns than in a SELECT")
 	}
 	var symbols []string
-	for _, i := range order {
+	for _, i := range o.Order {
 		symbol := p.symbolOf(r, p.Outputs[i].Column)
 		if p.typeOf(ref(symbol)).Kind == datum.Null {
 			r, symbol = p.extend(r, expr.Cast{X: ref(symbol), Type: datum.Type{Kind: datum.Integer}})
@@ -101,7 +117,7 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int, queue, exact 
 			result.Keys = append(result.Keys, places)
 		}
 	}
-	result.Plan, err = json.Marshal(dataflow.Plan{Version: dataflow.Version, Root: p.exactly(r, symbols)})
+	result.Plan, err = json.Marshal(dataflow.Plan{Version: o.Version, Root: p.exactly(r, symbols)})
 	check(err)
 	program, err := dataflow.Compile(result.Plan)
 	check(err)
@@ -164,7 +180,7 @@ func (p *planner) typeOf(n expr.Node) datum.Type { return p.compile(n).Type() }
 
 func (p *planner) encode(n expr.Node) []byte {
 	n = p.compile(n).ToStore(n)
-	if !p.exact {
+	if !p.Exact {
 		n = expr.WithoutExactCasts(n)
 	}
 	return expr.Encode(n)
