@@ -44,6 +44,7 @@ func main() {
 	flights := flag.Int("flights", 1_000_000, "`number` of flights to load")
 	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables, size-rows and scale follow it")
 	viewRows := flag.Int("view-rows", 10_000_000, "`number` of rows that views backfills, and of groups in its largest view")
+	viewPairs := flag.Int("view-pairs", 20_000_000, "`number` of joined rows that views builds and then updates")
 	viewJoin := flag.Int("view-join", 1_000_000, "`number` of those rows that one change joins")
 	each := flag.Duration("each", 4*time.Second, "`time` of each loop of requests")
 	only := flag.String("only", "", "`names` of the measurements to run, separated by commas; live stands for all live-..., and so on; empty: all")
@@ -69,7 +70,7 @@ func main() {
 	}
 	b := &bench{
 		binary: *binary, before: *before, set: dataset.Open(*data), flights: *flights, rows: *rows, works: *works, turns: *turns, each: *each,
-		out: os.Stdout, parent: *dir, judges: *judges, viewRows: *viewRows, viewJoin: *viewJoin, oltp: *oltp,
+		out: os.Stdout, parent: *dir, judges: *judges, viewRows: *viewRows, viewJoin: *viewJoin, viewPairs: *viewPairs, oltp: *oltp,
 	}
 	exitOn(b.run(ctx, *only))
 }
@@ -112,9 +113,10 @@ type bench struct {
 	parent  string // of dir; empty: the temporary directory
 	dir     string
 
-	viewRows int
-	viewJoin int
-	oltp     oltpOptions
+	viewRows  int
+	viewJoin  int
+	viewPairs int
+	oltp      oltpOptions
 
 	server  *process.Server
 	loaded  bool // the flights and airports are loaded and flushed

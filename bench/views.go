@@ -53,7 +53,52 @@ func (b *bench) views(ctx context.Context) error {
 	if err := b.viewMemory(ctx, s); err != nil {
 		return err
 	}
-	return b.viewInterference(ctx, s)
+	if err := b.viewInterference(ctx, s); err != nil {
+		return err
+	}
+	s.Kill()
+	const pairs = " FROM facts f JOIN rates r USING (region)"
+	if err := b.viewSize(ctx, "grouped", "SELECT f.shop, sum(r.amount) AS amount"+pairs+" GROUP BY 1"); err != nil {
+		return err
+	}
+	return b.viewSize(ctx, "stored", "SELECT f.id, r.id AS rate, r.amount"+pairs)
+}
+
+// viewSize builds a view of a large join and a view that reads it, and then changes every joined row.
+func (b *bench) viewSize(ctx context.Context, shape, query string) error {
+	const matches = 100
+	s, err := b.fresh(ctx, fixedCache)
+	if err != nil {
+		return err
+	}
+	defer s.Kill()
+	rows := max(1, b.viewPairs/matches)
+	_, err = s.SQL(ctx, fmt.Sprintf(`CREATE TABLE facts %s; CREATE TABLE rates %[1]s;
+		INSERT INTO rates (id, region, amount) SELECT i, 0, 1 FROM range(%d) t(i)`, facts, matches))
+	if err := errors.Join(err, loadFacts(newClient(s.URL), 0, rows)); err != nil {
+		return err
+	}
+	for _, step := range []struct {
+		what, sql string
+		complete  int // rows of the reader
+	}{
+		{"build", fmt.Sprintf(`CREATE MATERIALIZED VIEW pairs AS %s;
+			CREATE MATERIALIZED VIEW doubled AS SELECT sum(amount) AS total FROM pairs HAVING sum(amount) = %d`, query, 2*rows*matches), 0},
+		{"update", "UPDATE rates SET amount = 2", 1},
+	} {
+		began := time.Now()
+		_, err := s.SQL(ctx, step.sql)
+		if err := errors.Join(err, awaitView(ctx, s, "doubled", step.complete)); err != nil {
+			return err
+		}
+		peak, err := statusMiB(s.PID(), "VmHWM")
+		if err != nil {
+			return err
+		}
+		took := time.Since(began).Seconds()
+		b.report(fmt.Sprintf("%s, %d %s pairs, s", step.what, rows*matches, shape), took, "%.1f, peak %.0f MiB resident", took, peak)
+	}
+	return nil
 }
 
 // viewWrites compares single-row writes with and without a view.

@@ -108,11 +108,13 @@ func (s *step) changeFeaturePartitions(r apply.Redefinition) {
 	for _, name := range before {
 		if !slices.Contains(after, name) {
 			delete(s.ordered, name)
+			s.views.drop(name)
 			s.batch.DropPartition(name)
 		}
 	}
 	for _, name := range after {
 		if !slices.Contains(before, name) {
+			s.views.create(name)
 			s.batch.CreatePartition(name)
 		}
 	}

@@ -27,6 +27,7 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 	}
 	before, err := m.publish(s, next, ends)
 	if err != nil {
+		s.views = viewCache{}
 		return fmt.Errorf("commit entry %d: %w", c.Index, err)
 	}
 	m.takeCaptures(s.markers)
@@ -86,6 +87,7 @@ func (m *groupState) noteIndex(i log.Index) {
 // without checkpoint, a new one or one whose Restore was cut off, is emptied.
 func (m *groupState) load() error {
 	m.step.keys.reset()
+	m.step.views = viewCache{}
 	cp, err := readCheckpoint(m.backend)
 	if err != nil {
 		return err

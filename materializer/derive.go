@@ -71,7 +71,11 @@ func (s *step) Ordered(name storage.PartitionName) *apply.Ordered {
 		if s.ordered == nil {
 			s.ordered = map[storage.PartitionName]*apply.Ordered{}
 		}
-		o = apply.NewOrdered(s.storeReader(), name)
+		var stored storage.Reader = s.storeReader()
+		if s == s.m.step {
+			stored = s.views.reader(name, stored)
+		}
+		o = apply.NewOrdered(stored, name)
 		s.ordered[name] = o
 	}
 	return o
@@ -79,7 +83,7 @@ func (s *step) Ordered(name storage.PartitionName) *apply.Ordered {
 
 // Rows implements apply.Step.
 func (s *step) Rows(t *catalog.Table, p log.PartitionID) *apply.Ordered {
-	o := apply.NewOrdered(s.m.backend, t.StatePartition(p))
+	o := apply.NewOrdered(s.storeReader(), t.StatePartition(p))
 	if s.preview != nil {
 		for at, r := range s.preview.last {
 			if at.Partition == (log.Partition{Table: t.ID, ID: p}) {

@@ -121,7 +121,7 @@ func (p *keyPrefetch) Value(name storage.PartitionName, key []byte) ([]byte, err
 
 // storeReader returns the reader of the committed state.
 func (s *step) storeReader() *keyPrefetch {
-	s.store.Reader = s.m.backend
+	s.reads.backend, s.store.Reader = s.m.backend, &s.reads
 	return &s.store
 }
 

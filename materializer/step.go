@@ -42,6 +42,9 @@ type step struct {
 	markers []string           // keys of the captures to take when the step is committed
 	bounds  []kafkastate.Bound // cached offsets to invalidate when the step is committed
 
+	reads acceptReader // behind store
+	views viewCache
+
 	plugins  []apply.Plugin
 	watched  *catalog.Table  // the last table that watchersOf was asked for
 	watchers []apply.Feature // of that table
@@ -381,6 +384,8 @@ func (s *step) accept(out log.Appender) error {
 		return err
 	}
 	s.listRedefinitions()
+	s.reads.begin()
+	defer s.reads.end()
 	for i := range s.plugins {
 		if err := s.plugins[i].Accept(out); err != nil {
 			return err
@@ -479,8 +484,8 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 			return fmt.Errorf("commit entry %d: the log ends table %d, partition %d at %d, the state at %d", c.Index, id.Table, id.ID, end, p.Next)
 		}
 	}
-	for _, o := range s.ordered {
-		o.Flush(s.batch)
+	for name, o := range s.ordered {
+		o.Flush(s.views.writer(name, s.batch))
 	}
 	defer s.releaseMemory()
 	return s.m.commit(s, c, ends)

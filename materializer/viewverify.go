@@ -79,7 +79,7 @@ func (r *recomputation) compute(ctx context.Context, t *catalog.Table) error {
 	if err != nil {
 		return err
 	}
-	next := dataflow.Transaction{Time: report.Now, Partial: true}
+	next := dataflow.Transaction{Time: report.Now, Partial: true, More: true}
 	submit := func() error {
 		run := program.Begin(&r.progress, &r.store, r)
 		run.Submit(next)
@@ -100,7 +100,7 @@ func (r *recomputation) compute(ctx context.Context, t *catalog.Table) error {
 			return err
 		}
 	}
-	next.Partial = false
+	next.Partial, next.More = false, false
 	return submit()
 }
 

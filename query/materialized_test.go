@@ -6,6 +6,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -67,8 +70,37 @@ func TestReadersNeverSeeAPartialResult(t *testing.T) {
 	}
 }
 
-func TestViewThatFallsTooFarBehindStops(t *testing.T) {
+// TestSizeDoesNotStopAView has more joined rows, and more changes for a reader, than stop a plan of version 1.
+func TestSizeDoesNotStopAView(t *testing.T) {
 	s := openStack(t)
+	s.exec(`CREATE TABLE f (id INT PRIMARY KEY); CREATE TABLE d (id INT PRIMARY KEY, n INT);
+		INSERT INTO f SELECT * FROM range(120); INSERT INTO d SELECT i, 1 FROM range(100) r(i);
+		CREATE MATERIALIZED VIEW total WITH (budget = 2) AS SELECT sum(n) AS n FROM f, d;
+		CREATE MATERIALIZED VIEW pairs AS SELECT f.id, n FROM f, d;
+		CREATE MATERIALIZED VIEW reader WITH (budget = 3) AS SELECT sum(n) AS n FROM pairs;
+		UPDATE d SET n = 2`)
+	s.expectRows("SELECT * FROM total, reader", "24000 | 24000\n")
+}
+
+func TestRebuildUpgradesAPlan(t *testing.T) {
+	s := openAt(t, 1, vfs.NewMem(), feature.Safeguards)
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1), (2, 1);
+		CREATE MATERIALIZED VIEW kept AS SELECT n FROM t; CREATE MATERIALIZED VIEW refreshed AS SELECT n FROM t;
+		CREATE MATERIALIZED VIEW replaced AS SELECT n FROM t; REFRESH MATERIALIZED VIEW kept`)
+	const rows = "SELECT _key, _offset FROM refreshed UNION ALL SELECT _key, _offset FROM replaced ORDER BY 1"
+	before := s.exec(rows).lines()
+	s.must(s.features.Activate(feature.Latest))
+	s.expectRows("REFRESH MATERIALIZED VIEW refreshed; CREATE OR REPLACE MATERIALIZED VIEW replaced AS SELECT n FROM t; "+rows, before)
+	for _, view := range s.state.Catalog().DerivedTables() {
+		status, err := s.state.ViewStatus(view, view.Derived.Active)
+		if err != nil || status.Extended() != (view.Name != "kept") {
+			t.Errorf("%s has version 2: %t, %v", view.Name, status.Extended(), err)
+		}
+	}
+}
+
+func TestViewOfVersion1StopsIfItFallsTooFarBehind(t *testing.T) {
+	s := openAt(t, 1, vfs.NewMem(), feature.Safeguards)
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW n WITH (budget = 1) AS SELECT count(*) AS n FROM t")
 	s.exec("CREATE MATERIALIZED VIEW reader AS SELECT n FROM n; INSERT INTO t SELECT * FROM range(6000)")
 	if _, err := s.run("SELECT * FROM n"); !problem.Is(err, problem.InvalidDefinition) {

@@ -43,6 +43,9 @@ type stack struct {
 	plans  int    // and keep so many plans, default as many as servers
 	tail   int    // and put as many changes that are not flushed into batches, default as many as servers
 	*Engine
+
+	version  feature.Version // with which the log is opened
+	features *feature.State
 }
 
 func openStack(t testing.TB) *stack {
@@ -59,7 +62,13 @@ func openGroups(t testing.TB, groups int) *stack {
 // openOn is like openGroups with the log and the state on fs.
 func openOn(t testing.TB, groups int, fs vfs.FS) *stack {
 	t.Helper()
-	s := &stack{TB: t, dir: t.TempDir(), fs: fs}
+	return openAt(t, groups, fs, feature.Latest)
+}
+
+// openAt opens a stack whose cluster has a feature version.
+func openAt(t testing.TB, groups int, fs vfs.FS, v feature.Version) *stack {
+	t.Helper()
+	s := &stack{TB: t, dir: t.TempDir(), fs: fs, version: v}
 	s.openLog(groups)
 	s.grant(rights.Everybody, catalog.DefaultNamespace, ordinary)
 	s.openEngine()
@@ -73,8 +82,9 @@ func openOn(t testing.TB, groups int, fs vfs.FS) *stack {
 func (s *stack) openLog(groups int) {
 	s.Helper()
 	quiet := slog.New(slog.DiscardHandler)
-	o := materializer.Options{Backend: s.opener("state"), Features: feature.NewState(feature.Options{})}
-	s.must(o.Features.Activate(feature.Latest))
+	s.features = feature.NewState(feature.Options{})
+	s.must(s.features.Activate(s.version))
+	o := materializer.Options{Backend: s.opener("state"), Features: s.features}
 	for i := 2; i <= groups; i++ {
 		o.Others = append(o.Others, s.opener(fmt.Sprint("state", i)))
 	}

@@ -111,12 +111,14 @@ func (o *Ordered) Scan(from, to []byte, limit int) (found []storage.Entry) {
 		}
 	}
 	if o.stored != nil {
+		var chunk []byte
 		for e, err := range o.stored.Scan(o.name, storage.Range{Start: from, End: to}) {
 			if o.note(err); err != nil {
 				break
 			}
 			if addWrites(e.Key); len(found) < limit && (!more || w.Key() != string(e.Key)) {
-				found = append(found, storage.Entry{Key: bytes.Clone(e.Key), Value: bytes.Clone(e.Value)})
+				chunk, e = e.CopyTo(chunk)
+				found = append(found, e)
 			}
 			if len(found) == limit {
 				break

@@ -17,6 +17,9 @@ type Program struct {
 	operators []*operator // inputs before their consumers
 	sources   map[int]*operator
 
+	turns      int64 // in a round
+	sequential bool  // the result depends on where transactions end, so they are never merged
+
 	Version       int  // of the plan
 	UsesRichTypes bool // see expr.Program.UsesRichTypes
 }
@@ -30,6 +33,8 @@ type operator struct {
 	fields     []datum.Field
 	appendOnly bool // it never retracts a row
 	origin     int  // the source whose IDs its rows have, or -1
+	revises    bool // it may retract in one turn what it has emitted in an earlier one
+	amplified  bool // each row of its output may cause much work
 
 	// push handles a delta immediately, in constant time.
 	push func(r *Run, d Delta)
@@ -50,7 +55,21 @@ func Compile(raw []byte) (*Program, error) {
 	}
 	c := &compiler{Program: Program{Version: plan.Version, sources: map[int]*operator{}}}
 	c.node(plan.Root)
+	c.schedule()
 	return &c.Program, c.err
+}
+
+// Upgrade returns a stored plan with the same operators in the newest version.
+func Upgrade(raw []byte) ([]byte, error) {
+	var plan struct {
+		Version int             `json:"version"`
+		Root    json.RawMessage `json:"root"`
+	}
+	if err := json.Unmarshal(raw, &plan); err != nil {
+		return nil, fmt.Errorf("decode plan: %w", err)
+	}
+	plan.Version = Version
+	return json.Marshal(plan)
 }
 
 // AppendOnly reports whether rows never leave the result.

@@ -38,7 +38,7 @@ func (c *compiler) group(op *operator) {
 		a := c.aggregate(op, i, in)
 		g.aggregates, op.fields = append(g.aggregates, a), withField(op.fields, spec.Name, a.result)
 	}
-	op.origin, op.appendOnly, op.drain = -1, false, g.drainGroups
+	op.origin, op.appendOnly, op.revises, op.drain = -1, false, true, g.drainGroups
 }
 
 // emitEmptyGroups emits the row that each aggregation without keys has for no input.

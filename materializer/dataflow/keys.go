@@ -16,6 +16,7 @@ const (
 	keyOperator = 'o'
 	keyStaged   = 'p'
 	keyQueue    = 'q'
+	keySorted   = 'r'
 )
 
 // key returns a key of the operator's state. part distinguishes its kinds of entry.

@@ -22,8 +22,8 @@ type Sink interface {
 	Keys(from []byte, limit int) [][]byte
 }
 
-// stagedKey is the net change of one key since the last publication. While a transaction is in
-// progress, several rows can have the same key.
+// stagedKey is the net change of one key since the last publication, in version 1 and in a refresh.
+// While a transaction is in progress, several rows can have the same key.
 type stagedKey struct {
 	rows   []Delta
 	stored bool
@@ -41,6 +41,10 @@ func (r *Run) output(root *operator, d Delta) {
 		return
 	}
 	r.Rows += d.Weight
+	if r.extended {
+		r.stageSorted(key, d)
+		return
+	}
 	s := r.staged[string(key)]
 	if s == nil {
 		s = new(stagedKey)
@@ -94,6 +98,8 @@ func (r *Run) conclude(atomic int64) {
 	switch {
 	case r.partial != 0:
 		r.phase = idle
+	case r.extended:
+		r.concludeSorted(atomic)
 	case r.Staged == 0 && r.Published > 0:
 		for _, key := range slices.Sorted(maps.Keys(r.staged)) {
 			r.publish([]byte(key), r.staged[key].rows)

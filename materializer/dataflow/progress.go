@@ -13,7 +13,12 @@ const (
 	computing  // the operators drain their queues
 	sweeping   // rows of an earlier result are deleted
 	publishing // staged rows are published in pieces
+	listing    // version 2: the deletion of an earlier result is staged
+	merging    // version 2: opposite changes of the result cancel
 )
+
+// extendedPhase is added to the stored phase if the numbers of version 2 follow.
+const extendedPhase = 32
 
 // Progress records where a Run has stopped. The caller stores it together with the store's writes.
 // The zero Progress precedes the first Run.
@@ -26,7 +31,7 @@ type Progress struct {
 	Index, Since int64
 
 	Backlog int64 // units of work in the inbox and the queues
-	Staged  int64 // stored keys that await publication
+	Staged  int64 // stored changes that await publication or are held back
 	Rows    int64 // in the result
 	State   int64 // entries of operator state
 	Errors  int64 // rows that are left out
@@ -39,12 +44,49 @@ type Progress struct {
 	matches   int64 // that an interrupted join has found
 	cursor    []byte
 	slots     []slot // the inbox, then one for each operator
+
+	extended  bool  // the plan has version 2, and the following numbers are stored
+	more      int64 // 1 if the current transaction has More
+	last      int64 // the last transaction that is merged into the current one
+	merged    int64 // 1 if there are several, and a result is published
+	lastWhole int64 // the last submitted transaction that is not partial
+	settled   int64 // see Settled
+	retracted int64 // 1 if the changes of the result include a retraction
+	chunks    int64 // that sorters have ever written
 }
 
 // slot is the progress of one operator.
 type slot struct {
 	head, tail int64 // the stored chunks of its queue
 	due        int64 // no row enters or leaves before this time; 0: never
+
+	// Stored from version 2:
+	state   int64 // its part of State
+	stage   int64
+	matches int64  // Progress.matches between its turns
+	cursor  []byte // Progress.cursor between its turns
+	spills  [2]spill
+}
+
+func oneIf(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// Extended reports whether the plan has version 2 or later.
+func (p *Progress) Extended() bool { return p.extended }
+
+// Settled reports whether the work that the backfill has deferred is done.
+func (p *Progress) Settled() bool { return !p.extended || p.settled != 0 }
+
+// StateOf returns the entries of the operator with a number. Version 1 does not count them.
+func (p *Progress) StateOf(number int) (n int64, known bool) {
+	if !p.extended {
+		return 0, false
+	}
+	return p.slots[number].state, true
 }
 
 // Busy reports whether a Run has work to do without new input.
@@ -54,7 +96,7 @@ func (p *Progress) Busy() bool { return p.phase != idle || p.started < p.Receive
 func (p *Progress) Current() bool { return p.Published > 0 && p.Published == p.Received }
 
 // Torn reports whether only some rows of a new result are published.
-func (p *Progress) Torn() bool { return p.phase >= sweeping }
+func (p *Progress) Torn() bool { return p.phase == sweeping || p.phase == publishing }
 
 // Due returns the next time at which the result may change without input, or 0.
 func (p *Progress) Due() (due int64) {
@@ -71,33 +113,72 @@ func earliest(a, b int64) int64 {
 	return a
 }
 
-func (p *Progress) numbers() [16]*int64 {
-	return [...]*int64{
+func (p *Progress) numbers() []*int64 {
+	return []*int64{
 		&p.Received, &p.Published, &p.Now, &p.Index, &p.Since, &p.Backlog, &p.Staged, &p.Rows, &p.State, &p.Errors,
 		&p.started, &p.phase, &p.partial, &p.remaining, &p.listed, &p.matches,
 	}
 }
 
-// Append appends the encoding of p.
-func (p *Progress) Append(dst []byte) []byte {
-	for _, n := range p.numbers() {
+// numbers2 lists the numbers that version 2 adds.
+func (p *Progress) numbers2() []*int64 {
+	return []*int64{
+		&p.more, &p.last, &p.merged, &p.lastWhole, &p.settled, &p.retracted, &p.chunks,
+	}
+}
+
+func (s *slot) numbers2() []*int64 {
+	return []*int64{
+		&s.state, &s.stage, &s.matches, &s.spills[0].stored, &s.spills[1].stored,
+	}
+}
+
+func appendNumbers(dst []byte, numbers []*int64) []byte {
+	for _, n := range numbers {
 		dst = binary.AppendVarint(dst, *n)
 	}
+	return dst
+}
+
+func readNumbers(d *codec.Decoder, numbers []*int64) {
+	for _, n := range numbers {
+		*n = d.Varint()
+	}
+}
+
+// Append appends the encoding of p.
+func (p *Progress) Append(dst []byte) []byte {
+	marked := *p
+	marked.phase += extendedPhase * oneIf(p.extended)
+	dst = appendNumbers(dst, marked.numbers())
 	dst = binary.AppendUvarint(codec.AppendBytes(dst, p.cursor), uint64(len(p.slots)))
 	for _, s := range p.slots {
 		dst = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(dst, s.head), s.tail), s.due)
+		if p.extended {
+			dst = codec.AppendBytes(appendNumbers(dst, s.numbers2()), s.cursor)
+			dst = codec.AppendBytes(codec.AppendBytes(dst, s.spills[0].from), s.spills[1].from)
+		}
+	}
+	if p.extended {
+		dst = appendNumbers(dst, p.numbers2())
 	}
 	return dst
 }
 
 // Decode reads the output of Append.
 func (p *Progress) Decode(d *codec.Decoder) {
-	for _, n := range p.numbers() {
-		*n = d.Varint()
-	}
+	readNumbers(d, p.numbers())
+	p.extended, p.phase = p.phase >= extendedPhase, p.phase%extendedPhase
 	p.cursor = d.Bytes()
 	p.slots = make([]slot, d.Count(3))
 	for i := range p.slots {
 		p.slots[i] = slot{head: d.Varint(), tail: d.Varint(), due: d.Varint()}
+		if s := &p.slots[i]; p.extended {
+			readNumbers(d, s.numbers2())
+			s.cursor, s.spills[0].from, s.spills[1].from = d.Bytes(), d.Bytes(), d.Bytes()
+		}
+	}
+	if p.extended {
+		readNumbers(d, p.numbers2())
 	}
 }

@@ -20,7 +20,15 @@ func chunkKey(queue int, n int64) []byte {
 }
 
 func (r *Run) enqueue(n int, d Delta) {
-	r.queues[n].back = append(r.queues[n].back, d)
+	r.queues[n].back = append(doubled(r.queues[n].back), d)
+}
+
+// doubled returns s with room for another element. append would copy a long slice five times.
+func doubled[T any](s []T) []T {
+	if len(s) < cap(s) {
+		return s
+	}
+	return append(make([]T, 0, 2*len(s)+2), s...)
 }
 
 // peek returns the first delta of a queue, or nil if it is empty.

@@ -1,6 +1,7 @@
 package dataflow
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,14 +22,22 @@ type Transaction struct {
 
 	// Partial defers the publication until a transaction follows that is not partial.
 	Partial bool
+	// More tells that the sources do not show one moment yet, as in a backfill. It requires Partial.
+	More bool
 }
 
 // Run is one use of a Program: any calls of Submit and Stage, and then one call of Work.
 type Run struct {
 	*Progress
+	Merges bool // pending transactions may be published together
+
 	program *Program
 	store   *apply.Ordered
 	sink    Sink
+
+	turn    int64 // the budget of one turn
+	final   bool  // the current operator gets no further input in this transaction
+	sorters []*[2]sorter
 
 	budget int64 // remaining units of work
 	queues []queue
@@ -42,9 +51,12 @@ type Run struct {
 // Begin starts a Run, which updates progress and store.
 func (p *Program) Begin(progress *Progress, store *apply.Ordered, sink Sink) *Run {
 	if len(progress.slots) == 0 {
-		progress.slots = make([]slot, len(p.operators)+1)
+		progress.slots, progress.extended = make([]slot, len(p.operators)+1), p.Version > FirstVersion
 	}
-	return &Run{Progress: progress, program: p, store: store, sink: sink, queues: make([]queue, len(progress.slots)), staged: map[string]*stagedKey{}}
+	return &Run{
+		Progress: progress, program: p, store: store, sink: sink, staged: map[string]*stagedKey{},
+		queues: make([]queue, len(progress.slots)), sorters: make([]*[2]sorter, len(progress.slots)),
+	}
 }
 
 // Submit appends a transaction to the inbox.
@@ -53,10 +65,15 @@ func (r *Run) Submit(t Transaction) {
 		r.Index, r.Since = t.Index, t.Time
 	}
 	r.Received++
+	if !t.Partial {
+		r.lastWhole = r.Received
+	}
+	header := []datum.Value{datum.IntOf(datum.BigInt, t.Time), datum.IntOf(datum.BigInt, t.Index), datum.BoolOf(t.Partial)}
+	if r.extended && t.More {
+		header = append(header, datum.BoolOf(true))
+	}
 	q := &r.queues[inbox]
-	q.back = append(q.back, Delta{Weight: int64(len(t.Deltas)), Values: []datum.Value{
-		datum.IntOf(datum.BigInt, t.Time), datum.IntOf(datum.BigInt, t.Index), datum.BoolOf(t.Partial),
-	}})
+	q.back = append(q.back, Delta{Weight: int64(len(t.Deltas)), Values: header})
 	q.back = append(q.back, t.Deltas...)
 }
 
@@ -86,25 +103,36 @@ func (r *Run) Work(budget, atomic int64) (err error) {
 			err = r.store.Err()
 		}
 	}()
+	r.turn = min(max(budget/max(1, r.program.turns), min(budget, minTurn)), maxTurn)
 	for r.budget = budget; r.budget > 0 && r.Busy(); {
-		switch r.phase {
-		case idle:
-			r.start()
-		case reading:
-			r.read()
-		case computing:
-			if r.compute() {
-				r.conclude(atomic)
-			}
-		case sweeping:
-			r.sweep()
-		case publishing:
-			r.publishStored()
+		if r.extended {
+			r.proceed(atomic)
+		} else {
+			r.proceedVersion1(atomic)
 		}
 	}
 	r.saveQueues()
 	r.saveStaged()
+	r.saveSorters()
 	return nil
+}
+
+// proceedVersion1 completes each phase and each operator before it starts the next.
+func (r *Run) proceedVersion1(atomic int64) {
+	switch r.phase {
+	case idle:
+		r.start()
+	case reading:
+		r.read()
+	case computing:
+		if r.compute() {
+			r.conclude(atomic)
+		}
+	case sweeping:
+		r.sweep()
+	case publishing:
+		r.publishStored()
+	}
 }
 
 // start takes the header of the next transaction from the inbox.
@@ -112,10 +140,8 @@ func (r *Run) start() {
 	h := r.peek(inbox)
 	intact(h != nil)
 	r.pop(inbox)
-	r.Now, r.remaining, r.partial = max(r.Now, h.Values[0].Int()), h.Weight, 0
-	if h.Values[2].Bool() {
-		r.partial = 1
-	}
+	r.Now, r.remaining = max(r.Now, h.Values[0].Int()), h.Weight
+	r.partial, r.more = oneIf(h.Values[2].Bool()), oneIf(len(h.Values) > 3)
 	if r.started++; r.started == 1 {
 		r.emitEmptyGroups()
 	}
@@ -148,8 +174,18 @@ func (r *Run) compute() bool {
 	return true
 }
 
-// emit passes an output of op to its consumer.
+// emit passes an output of op to its consumer, now or when op has finished.
 func (r *Run) emit(op *operator, d Delta) {
+	if !r.holds(op) {
+		r.forward(op, d)
+		return
+	}
+	r.budget -= d.units()
+	held, _ := r.sortersOf(op.number)
+	held.add(sortedRow{key: d.ID, values: d.Values, weight: d.Weight})
+}
+
+func (r *Run) forward(op *operator, d Delta) {
 	switch d.Port = op.port; {
 	case op.parent == nil:
 		r.budget -= d.units()
@@ -205,11 +241,10 @@ func (r *Run) set(key []byte, existed bool, value []byte) {
 	if !existed && value == nil {
 		return
 	}
-	if !existed {
-		r.State++
-	} else if value == nil {
-		r.State--
-	}
+	added := oneIf(value != nil) - oneIf(existed)
+	op, _ := binary.Uvarint(key[1:])
+	r.State += added
+	r.slots[op].state += added
 	r.budget--
 	r.store.Set(key, value)
 }

@@ -41,7 +41,7 @@ func (c *compiler) top(op *operator) {
 	if op.Name != "" {
 		op.fields = withField(op.fields, op.Name, datum.Type{Kind: datum.BigInt})
 	}
-	op.appendOnly, op.origin, op.drain = false, -1, t.drainRows
+	op.appendOnly, op.origin, op.revises, op.drain = false, -1, true, t.drainRows
 }
 
 func (t *top) drainRows(r *Run) bool {

@@ -38,6 +38,9 @@ const (
 func (u *update) backfill(budget int64) (err error) {
 	budget -= u.status.Backlog
 	for i := range u.generation.inputs {
+		if u.status.Extended() { // right inputs first, so that outer joins need not revise their rows
+			i = len(u.generation.inputs) - 1 - i
+		}
 		in, c := &u.generation.inputs[i], &u.status.Cursors[i]
 		for in.Scans() && !c.Done && budget > 0 && err == nil {
 			budget, err = u.scanPartition(in, c, budget)
@@ -49,18 +52,20 @@ func (u *update) backfill(budget int64) (err error) {
 // scanPartition reads from the partition at the cursor, and returns the remaining budget.
 func (u *update) scanPartition(in *Input, c *Cursor, budget int64) (int64, error) {
 	rows := u.feature.step.Rows(in.Table, c.Partition)
+	var r row.Row // allocated once
 	for budget > 0 {
 		page := rows.Scan(c.Key, nil, int(min(64, 1+budget/unitsPerRow)))
 		if len(page) == 0 {
 			c.NextPartition(in.Table)
 			break
 		}
+		u.deltas = slices.Grow(u.deltas, int(1+budget/unitsPerRow))
 		for _, e := range page {
 			stored, _, err := row.DecodeStored(e.Value)
 			if err != nil {
 				return 0, err
 			}
-			r, err := in.Table.DecodeRow(stored.Raw)
+			r, err = in.Table.DecodeRow(stored.Raw)
 			if err != nil {
 				return 0, err
 			}

@@ -97,7 +97,7 @@ func ReadStatus(store *apply.Ordered) (s Status, _ error) {
 }
 
 func (s *Status) write(store *apply.Ordered) {
-	raw := appendCursors(s.Append(make([]byte, 0, 128)), s.Cursors)
+	raw := appendCursors(s.Append(make([]byte, 0, 256)), s.Cursors)
 	raw = appendNumbers(raw, s.Scanned, s.Sequence, s.Refreshed, int64(s.WholeAt), s.LastJob)
 	raw = append(raw, flag(s.Feeding), flag(s.Stopped))
 	store.Set(statusKey, codec.AppendBytes(codec.AppendBytes(raw, s.FedAt), s.Message))

@@ -3,6 +3,7 @@ package matview
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
@@ -19,7 +20,7 @@ const (
 	deltasPerBudget  = 50   // this many source deltas add one budget to the work for their batch
 	maxBudgets       = 500  // for one batch
 	atomicPerBudget  = 5    // changed rows that are always published in one entry
-	backlogPerBudget = 5000 // pending units of work at which the generation stops
+	backlogPerBudget = 5000 // pending units of work at which a plan of version 1 stops
 )
 
 // update is the work of one generation for one batch.
@@ -56,7 +57,7 @@ func (u *update) run(out log.Appender) (err error) {
 		u.stop(err.Error())
 	} else if err != nil {
 		return err
-	} else if s.Backlog > u.generation.Budget*backlogPerBudget && !u.view.IsQueue() { // a queue cannot be rebuilt
+	} else if !s.Extended() && s.Backlog > u.generation.Budget*backlogPerBudget && !u.view.IsQueue() { // a queue cannot be rebuilt
 		u.stop("it has fallen too far behind its sources")
 	}
 	if wasTorn {
@@ -78,6 +79,7 @@ func (u *update) collect() (err error) {
 			continue
 		}
 		changes := u.feature.changes[in.Table.ID]
+		u.deltas = slices.Grow(u.deltas, len(changes))
 		for j := range changes {
 			if u.deltas, err = in.AppendChange(u.deltas, &changes[j], &u.status.Cursors[i]); err != nil {
 				return err
@@ -92,6 +94,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 	g, s, entry := u.generation, &u.status, u.feature.step.Entry()
 	to := &sink{Output: u.view.output, step: u.feature.step, out: out, lastJob: &s.LastJob}
 	run, budget, submit := g.program.Begin(&s.Progress, u.store, to), g.Budget, false
+	run.Merges = !u.view.IsQueue() // a row that is in the result only briefly is a job too
 	if task != nil {
 		var err error
 		if submit, err = u.applyTask(task, run); err != nil || s.Stopped {
@@ -101,24 +104,32 @@ func (u *update) work(task *Task, out log.Appender) error {
 	} else if s.Busy() {
 		budget = 0 // a writer pays for its own changes, and the leader for the backlog
 	}
-	held, err := s.Held(u.view.Table, g.Generation, g.inputs, func(t *catalog.Table) (Status, error) {
+	more, err := s.Incomplete(g.Generation, g.inputs, func(t *catalog.Table) (Status, error) {
 		return ReadStatus(u.feature.step.Ordered(statekey.Feature(t.ID, t.Derived.Active.Number)))
 	})
 	if err != nil {
 		return err
 	}
-	if submit || len(u.deltas) > 0 || !held && !s.Busy() && !s.Current() {
-		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held})
+	if submit || len(u.deltas) > 0 || !more && !s.Busy() && s.Unfinished(u.view.Table, g.Generation) {
+		held := more || g.Generation != u.view.Derived.Active
+		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held, More: more})
 	}
-	budget = min(budget+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)
+	if budget > 0 || len(u.deltas) >= deltasPerBudget || !s.Extended() { // less is not worth resuming the work
+		budget = min(budget+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)
+	}
 	err = run.Work(budget, g.Budget*atomicPerBudget)
 	return cmp.Or(to.err, err)
 }
 
-// Held reports whether a generation of t must not publish now: it is not active, or its inputs do
-// not show one moment. statusOf returns the status of the active generation of another view.
-func (s *Status) Held(t *catalog.Table, g *catalog.Generation, inputs []Input, statusOf func(*catalog.Table) (Status, error)) (bool, error) {
-	if g != t.Derived.Active || s.Feeding || !s.Filled(g) {
+// Unfinished reports whether a generation of t needs another transaction once its inputs are complete.
+func (s *Status) Unfinished(t *catalog.Table, g *catalog.Generation) bool {
+	return !s.Settled() || g == t.Derived.Active && !s.Current()
+}
+
+// Incomplete reports whether the inputs of a generation do not show one moment, so that it must not
+// publish. statusOf returns the status of the active generation of another view.
+func (s *Status) Incomplete(g *catalog.Generation, inputs []Input, statusOf func(*catalog.Table) (Status, error)) (bool, error) {
+	if s.Feeding || !s.Filled(g) {
 		return true, nil
 	}
 	for _, in := range inputs {

@@ -124,6 +124,7 @@ type Snapshot interface {
 }
 
 // CursorSource is implemented by snapshots that serve many small reads faster through a cursor.
+// A backend can implement it too, for use while nothing is written.
 type CursorSource interface {
 	// Cursor returns the same state for brief use by one goroutine. It must be closed before the
 	// snapshot.

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -101,7 +102,13 @@ func (e *Engine) Rebuild(ctx context.Context, of call.Statement, once write.Once
 		if err := s.checkRebuild(t, false); err != nil {
 			return nil, err
 		}
-		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, t.Derived.Active), s.Now).Result()
+		g := *t.Derived.Active
+		if g.Plan != nil && s.Writer.Has(feature.Pipelines) {
+			if g.Plan, err = dataflow.Upgrade(g.Plan); err != nil {
+				return nil, err
+			}
+		}
+		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, &g), s.Now).Result()
 	})
 	if err != nil || st.Cancel {
 		return sum, err

@@ -23,11 +23,9 @@ type worker struct {
 	*Options
 	id generationID
 
-	last      log.Index     // the entry of its last task
-	contended int64         // when another writer last came between two tasks
-	fastest   time.Duration // of its tasks, as an estimate of a commit
-	failure   string        // the last logged error
-	reported  bool          // the stop of the generation is logged
+	pacer    pacer
+	failure  string // the last logged error
+	reported bool   // the stop of the generation is logged
 }
 
 // round is one decision of a worker, based on one snapshot.
@@ -67,6 +65,7 @@ func (w *worker) step(ctx context.Context) bool {
 		return false
 	}
 	if w.failure = ""; !r.proposed {
+		w.pacer.rest()
 		r.wait(ctx, changed)
 	}
 	return true
@@ -88,7 +87,7 @@ func (r *round) run(ctx context.Context) (err error) {
 	if r.Log.Corrected(s.Now) != s.Now && dataflow.UsesTime(g.Plan) {
 		return r.stop(ctx, "it uses now(), and the time of the log was reset")
 	}
-	if g == r.table.Derived.Next && s.Filled(g) && !s.Feeding && s.Backlog <= g.Budget {
+	if g == r.table.Derived.Next && s.Filled(g) && !s.Feeding && s.Settled() && s.Backlog <= g.Budget {
 		return r.activate(ctx)
 	}
 	needed, err := r.needsWork()
@@ -118,8 +117,8 @@ func (r *round) needsWork() (bool, error) {
 			return true, nil
 		}
 	}
-	held, err := s.Held(r.table, r.generation, r.inputs, r.statusOf)
-	return s.Busy() || !held && !s.Current() || s.Due() != 0 && r.due() <= r.now(), err
+	more, err := s.Incomplete(r.generation, r.inputs, r.statusOf)
+	return s.Busy() || !more && s.Unfinished(r.table, r.generation) || s.Due() != 0 && r.due() <= r.now(), err
 }
 
 // tick is the minimum time between two tasks that only advance the time.
@@ -164,19 +163,9 @@ func (r *round) wait(ctx context.Context, changed <-chan struct{}) {
 	}
 }
 
-// budget returns the work for one task. Other writers wait while it is applied, so if there are any, it
-// takes about as long as a commit, unless the backlog grows faster than such tasks reduce it.
+// budget returns the work for one task.
 func (r *round) budget() int64 {
-	const (
-		memory              = 200 * time.Millisecond
-		unitsPerMillisecond = 100
-	)
-	base := r.generation.Budget
-	if r.now()-r.contended > memory.Microseconds() {
-		return 10 * base
-	}
-	small := min(base/4, unitsPerMillisecond*max(1, r.fastest.Milliseconds()))
-	return max(1, small, base/20, min(10*base, r.status.Backlog/200))
+	return r.pacer.budget(r.Clock.Now(), r.generation.Budget, r.status.Backlog)
 }
 
 func (r *round) work(ctx context.Context) error {
@@ -195,13 +184,14 @@ func (r *round) propose(ctx context.Context, k matview.Task) error {
 	if k.Kind != matview.Work {
 		r.status.Sequence++
 	}
-	if took := r.Clock.Now().Sub(began); r.fastest <= 0 || took < r.fastest {
-		r.fastest = took
+	r.proposed = true
+	pause := r.pacer.record(k.Budget, receipt.Index, began, r.Clock.Now())
+	if k.Kind == matview.Work || !r.status.Filled(r.generation) { // other tasks have to keep up with writers
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
 	}
-	if receipt.Index != r.last+1 {
-		r.contended = r.now()
-	}
-	r.last, r.proposed = receipt.Index, true
 	return nil
 }
 

@@ -3,6 +3,7 @@ package statekey
 import (
 	"encoding/binary"
 	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -31,6 +32,11 @@ func Producers(t log.TableID) storage.PartitionName {
 // number of a generation, or 0.
 func Feature(t log.TableID, n uint32) storage.PartitionName {
 	return storage.PartitionName("v/" + strconv.FormatUint(uint64(t), 10) + "/" + strconv.FormatUint(uint64(n), 10))
+}
+
+// IsGeneration reports whether a partition holds the operator state of a view or a queue.
+func IsGeneration(name storage.PartitionName) bool {
+	return strings.HasPrefix(string(name), "v/") && !strings.HasSuffix(string(name), "/0")
 }
 
 // Key returns the name of the storage partition of a unique constraint or foreign key.

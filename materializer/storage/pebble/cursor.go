@@ -15,7 +15,10 @@ import (
 // cursor reads a snapshot with one iterator for all its scans, and one for the values of each
 // partition. An iterator keeps its files open, which Pebble's Get opens again for every key.
 type cursor struct {
-	*snapshot
+	of         source
+	partitions *partitionSet
+	options    *pebbledb.IterOptions // of the seekers
+
 	idle         *pebbledb.Iterator // nil while a scan uses it
 	lower, upper []byte
 	seekers      []seeker
@@ -31,10 +34,34 @@ const maxSeekers = 16
 
 // Cursor implements storage.CursorSource.
 func (s *snapshot) Cursor() storage.Snapshot {
+	c := &cursor{of: s.of, partitions: s.partitions}
 	if s.cache == nil {
-		return &cursor{snapshot: s}
+		return c
 	}
-	return s.cache.Over(&cursor{snapshot: s}, s.version)
+	return s.cache.Over(c, s.version)
+}
+
+// storeCursor reads the store itself, and keeps it from being closed.
+type storeCursor struct {
+	cursor
+	readers *readers
+}
+
+// Cursor implements storage.CursorSource.
+func (b *Backend) Cursor() storage.Snapshot {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	if b.closed {
+		return &snapshot{closed: true}
+	}
+	b.readers.enter()
+	return &storeCursor{cursor{of: b.db, partitions: b.partitions.Load(), options: &pebbledb.IterOptions{UseL6Filters: true}}, b.readers}
+}
+
+// Close must be called once.
+func (c *storeCursor) Close() error {
+	defer c.readers.leave()
+	return c.cursor.Close()
 }
 
 func (c *cursor) Value(p storage.PartitionName, key []byte) ([]byte, error) {
@@ -65,7 +92,7 @@ func (c *cursor) seeker(p storage.PartitionName) (*pebbledb.Iterator, error) {
 	if len(c.seekers) == maxSeekers {
 		return c.seekers[maxSeekers-1].it, nil
 	}
-	it, err := c.of.NewIter(nil)
+	it, err := c.of.NewIter(c.options)
 	if err == nil {
 		c.seekers = append(c.seekers, seeker{p, it})
 	}

@@ -64,7 +64,7 @@ func TestCursorsShowTheirSnapshots(t *testing.T) {
 			for range 100 {
 				s, _ := b.Snapshot()
 				c := b.cache.Over(countedReads{s, &cached}, s.(*snapshot).version)
-				plain := &cursor{snapshot: s.(*snapshot)}
+				plain := &cursor{of: s.(*snapshot).of, partitions: s.(*snapshot).partitions}
 				for range 100 {
 					if r.IntN(60) == 0 {
 						writing.Lock()

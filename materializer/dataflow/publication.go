@@ -1,0 +1,112 @@
+package dataflow
+
+import "math"
+
+// This file publishes the results of plans of version 2. Their changes wait in the sorters of slot 0:
+// the first has those of the operators, and the second their net effect.
+const resultSlot = 0
+
+// The weights of a net change.
+const (
+	deleted  = -1
+	inserted = 1
+	updated  = 2
+)
+
+func (r *Run) stageSorted(key []byte, d Delta) {
+	changes, _ := r.sortersOf(resultSlot)
+	changes.add(sortedRow{key: key, values: d.Values, weight: d.Weight})
+	if d.Weight < 0 {
+		r.retracted = 1
+	}
+}
+
+// concludeSorted follows the computation of a transaction that is not partial.
+func (r *Run) concludeSorted(atomic int64) {
+	switch {
+	case r.Published == 0:
+		r.phase = listing
+	case r.slots[resultSlot].spills[0].stored == 0:
+		const unlimited = math.MaxInt64
+		budget := r.budget
+		r.budget = unlimited
+		r.publishSorted()
+		r.budget = budget - (unlimited - r.budget)
+	default:
+		r.beginPublication(atomic)
+	}
+}
+
+// listOldKeys stages the deletion of rows of an earlier generation. A new row overrides it.
+func (r *Run) listOldKeys(atomic int64) {
+	keys := r.sink.Keys(r.cursor, r.pageSize())
+	if len(keys) == 0 {
+		r.cursor = nil
+		r.beginPublication(atomic)
+		return
+	}
+	for _, key := range keys {
+		r.budget -= 1 + int64(len(key))/bytesPerUnit
+		r.stageSorted(key, Delta{Weight: deleted})
+	}
+	r.cursor = successor(keys[len(keys)-1])
+}
+
+// beginPublication merges the changes first if that may leave few enough to publish them at once.
+func (r *Run) beginPublication(atomic int64) {
+	changes, net := r.sortersOf(resultSlot)
+	r.phase = publishing
+	if changes.size()+net.size() <= atomic {
+		r.budget = max(r.budget, atomic*atomicUnits)
+	} else if r.retracted != 0 && net.size() == 0 {
+		r.phase = merging
+	}
+}
+
+// mergeResult computes net changes until it is known whether they exceed atomic.
+func (r *Run) mergeResult(atomic int64) {
+	changes, net := r.sortersOf(resultSlot)
+	for rows := range changes.take(r) {
+		r.budget--
+		if net.add(netChange(rows)); net.size() > atomic {
+			break
+		}
+	}
+	if changes.size() == 0 || net.size() > atomic {
+		r.beginPublication(atomic)
+	}
+}
+
+// netChange combines the retraction and the insertion of one key, either of which may be missing.
+func netChange(rows []sortedRow) sortedRow {
+	for _, row := range rows {
+		if row.weight > 0 {
+			if len(rows) > 1 {
+				row.weight = updated
+			}
+			return row
+		}
+	}
+	return sortedRow{key: rows[0].key, weight: deleted}
+}
+
+// publishSorted writes changes to the sink, and reports whether it has written all.
+func (r *Run) publishSorted() bool {
+	changes, net := r.sortersOf(resultSlot)
+	for _, from := range [...]*sorter{net, changes} {
+		for rows := range from.take(r) {
+			r.budget -= 3
+			if row := netChange(rows); row.weight == deleted {
+				r.sink.Delete(row.key)
+			} else {
+				r.sink.Put(row.key, row.delta().Values, row.weight == inserted || r.Published == 0)
+			}
+		}
+	}
+	if changes.size()+net.size() > 0 {
+		return false
+	}
+	r.retracted = 0
+	r.finish()
+	return true
+}
