@@ -51,6 +51,12 @@ var viewShapes = []string{
 	"SELECT k, e AS v, s FROM @ x, unnest([k, v]) AS u(e)",
 	"SELECT i AS k, v, s FROM @ x, generate_series(k, 2) AS g(i)",
 	"SELECT k, v, s FROM @ x WHERE to_timestamp(v % 5 * 1000000000) > now() - INTERVAL '1 hour'",
+	"SELECT k, (SELECT count(*) FROM @ y WHERE y.k = x.k AND y.v < x.v) AS v, s FROM a x",
+	"SELECT k, v, (v NOT IN (SELECT v FROM b y WHERE y.s = x.s))::TEXT AS s FROM @ x",
+	"SELECT x.k, z.v, z.s FROM @ x LEFT JOIN LATERAL (SELECT v, s FROM @ y WHERE y.k = x.v ORDER BY v, s LIMIT 2) z ON true",
+	"SELECT k, x.v, y.s FROM a x FULL JOIN @ y USING (k)",
+	"SELECT k, v, s FROM @ x EXCEPT ALL SELECT k, v, s FROM @ y",
+	"SELECT x.k, y.v, z.s FROM a x, b y, @ z WHERE z.k = x.id AND z.v = y.id",
 }
 
 // viewFuzzer writes random rows to a, b and the stream c, and defines random views on them.

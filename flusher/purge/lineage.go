@@ -110,7 +110,7 @@ func (l *lineage) addQueries(d *catalog.Table) {
 	for _, g := range d.Derived.Generations() {
 		query := fmt.Sprint(g.Query, string(g.Plan), g.Sources, g.Uses)
 		l.queries[d.ID] = cmp.Or(l.queries[d.ID], query)
-		readsPlainView := slices.ContainsFunc(g.Uses, func(use catalog.ViewUse) bool { return l.views[use.String()] != nil })
+		readsPlainView := g.Refresh > 0 && slices.ContainsFunc(g.Uses, func(use catalog.ViewUse) bool { return l.views[use.String()] != nil })
 		l.replaced[d.ID] = l.replaced[d.ID] || l.queries[d.ID] != query || readsPlainView
 	}
 }

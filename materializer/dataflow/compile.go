@@ -101,6 +101,8 @@ func (c *compiler) node(n *Node) *operator {
 	switch n.Op {
 	case Source:
 		c.sources[n.Source] = op
+	case Unit:
+		op.origin = -1
 	case Filter:
 		c.filter(op)
 	case Project:

@@ -54,7 +54,7 @@ func (op *operator) copiedTo(i int) int {
 		if op.port == right {
 			return -1
 		}
-	case Source, Filter, Union, Top, Expand, Temporal:
+	case Source, Unit, Filter, Union, Top, Expand, Temporal:
 	}
 	if i >= len(op.fields) {
 		return -1

@@ -41,10 +41,10 @@ func (c *compiler) group(op *operator) {
 	op.origin, op.appendOnly, op.revises, op.drain = -1, false, true, g.drainGroups
 }
 
-// emitEmptyGroups emits the row that each aggregation without keys has for no input.
+// emitEmptyGroups emits the row that each aggregation without keys has for no input, and that of Unit.
 func (r *Run) emitEmptyGroups() {
 	for _, op := range r.program.operators {
-		if op.Op != Group || len(op.Keys) > 0 {
+		if op.Op != Group && op.Op != Unit || len(op.Keys) > 0 {
 			continue
 		}
 		values := make([]datum.Value, len(op.Aggregates))

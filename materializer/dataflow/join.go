@@ -45,7 +45,7 @@ func (c *compiler) join(op *operator, others []datum.Field) {
 // change handles a delta, and reports whether it has finished. Otherwise the Progress records where
 // it continues.
 func (j *join) change(r *Run, d *Delta) bool {
-	if !slices.ContainsFunc(j.keys[d.Port], func(i int) bool { return d.Values[i].IsNull() }) {
+	if j.canMatch(d) {
 		group := groupKey(nil, d.Values, j.keys[d.Port]...)
 		if !j.probe(r, d, j.key(1-d.Port, group, nil)) {
 			return false
@@ -150,4 +150,14 @@ func (j *join) id(a, b []byte) []byte {
 		return b
 	}
 	return childID(a, b, len(a))
+}
+
+// canMatch reports whether the key of d has NULL only where that matches NULL.
+func (j *join) canMatch(d *Delta) bool {
+	for i, place := range j.keys[d.Port] {
+		if d.Values[place].IsNull() && !slices.Contains(j.NullSafe, i) {
+			return false
+		}
+	}
+	return true
 }

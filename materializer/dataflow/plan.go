@@ -21,6 +21,7 @@ type Op string
 // The operators, with the fields of Node that they use.
 const (
 	Source    Op = "source"    // Source, AppendOnly, Fields
+	Unit      Op = "unit"      // one row without columns
 	Filter    Op = "filter"    // Where
 	Project   Op = "project"   // Columns
 	Union     Op = "union"     // all inputs have the same columns
@@ -52,6 +53,9 @@ type Node struct {
 	Step       int64         `json:"step,omitempty"`
 	Bounds     []Bound       `json:"bounds,omitempty"`
 	Name       string        `json:"name,omitempty"`
+
+	// NullSafe has the positions in the Keys of a join at which NULL matches NULL.
+	NullSafe []int `json:"null_safe,omitempty"`
 
 	// Identity is the input of a join or a Top, counted from 1, whose IDs the output rows keep. Its
 	// rows must match at most once. With 0, a join combines both IDs, and a Top of one row uses the group.

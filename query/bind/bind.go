@@ -80,6 +80,7 @@ type binder struct {
 	inputs    plan.Set
 	known     map[string]plan.Column // inputs by their encoded expressions
 	inlineAll bool
+	ordered   bool // the reader of the current query depends on the order of its rows
 }
 
 // Query binds a query. The error is Unsupported; the result then has only Inlined. For an invalid

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"reflect"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -24,6 +25,7 @@ type block struct {
 	computed   []item      // expressions that are columns of rel
 	keys       []expr.Node // of GROUP BY
 	windows    []window
+	elements   []item // the lists of unnest in the select list of a stored query
 	clause     clause
 	generates  bool // it has called a random function
 }
@@ -57,7 +59,22 @@ func (b *binder) query(q *parse.Relational, outer *scope) relation {
 	return k.clauses()
 }
 
+// keepOrder sets ordered for a stored query, and returns a function that restores it.
+func (b *binder) keepOrder(ordered bool) (restore func()) {
+	was := b.ordered
+	b.ordered = ordered && b.Stored
+	return func() { b.ordered = was }
+}
+
+// dependsOnInputOrder reports whether the ORDER BY of a subquery in FROM can affect the result.
+func (b *block) dependsOnInputOrder() bool {
+	return len(b.OrderBy) == 0 && (b.ordered || b.Limit.Given) || slices.ContainsFunc(b.Terms, func(t parse.Term) bool {
+		return t.Kind == parse.AggregateTerm && len(t.Order) == 0 && (t.Name == "list" || strings.HasSuffix(t.Name, "agg"))
+	})
+}
+
 func (b *block) source(s *scope) relation {
+	defer b.keepOrder(b.dependsOnInputOrder())()
 	switch {
 	case b.Live != nil:
 		b.Live.fields = b.Live.Table.Schema().Fields()
@@ -86,12 +103,13 @@ func (b *block) clauses() relation {
 	b.clause = inOrder
 	qualify, distinct := b.bind(b.Qualify), b.listed(b.DistinctOn, true)
 	var sorted []expr.Node
-	if !b.Standing || len(distinct) > 0 || b.Limit.Given { // otherwise the order has no effect
+	if !b.Standing || len(distinct) > 0 || b.Limit.Given || b.ordered { // otherwise the order has no effect
 		sorted = b.orderKeys()
 	}
 	b.group(having)
 	b.addWindows()
 	b.filter(b.substitute(qualify))
+	b.addElements()
 	b.sortAndDeduplicate(sorted, distinct)
 	b.limit()
 	columns := make([]column, len(b.items))

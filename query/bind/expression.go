@@ -86,9 +86,11 @@ func (b *block) call(c expr.Call) expr.Node {
 		return b.input(c, datum.TypeOf(v).Shown(), plan.Input{Call: &c})
 	case kind == funckind.Random:
 		return b.generate(c)
+	case c.Name == "unnest" && len(c.Args) == 1 && b.Stored:
+		return b.element(b.bind(c.Args[0]))
 	case c.Name == seriesFunction:
 		return b.series(c)
-	case strings.HasPrefix(c.Name, "pg_to_json") && len(c.Args) > 0 && b.Translated:
+	case strings.HasPrefix(c.Name, "pg_to_json") && len(c.Args) > 0 && (b.Translated || b.Stored):
 		args := []expr.Node{b.document(c.Args[0])}
 		for _, n := range c.Args[1:] {
 			args = append(args, b.resolve(n))
@@ -180,7 +182,7 @@ func (b *block) term(i int) expr.Node {
 	default:
 		b.terms[i] = b.subquery(t)
 	}
-	if t.Kind == parse.InTerm && !b.Standing || t.Kind == parse.QuantifiedTerm {
+	if t.Kind == parse.InTerm && !b.Standing || t.Kind == parse.QuantifiedTerm && !b.Stored {
 		return expr.Binary{Op: cmp.Or(t.Name, "= ANY"), L: b.resolve(t.Args[0]), R: b.terms[i]}
 	}
 	return b.terms[i]
@@ -191,21 +193,39 @@ func (b *block) subquery(t *parse.Term) expr.Node {
 	if b.Standing && t.Kind == parse.ExistsTerm && q.Limit.N > 0 && !q.Offset.Given {
 		q.Limit = parse.LimitValue{}
 	}
+	defer b.keepOrder(t.Kind == parse.ArrayTerm)()
 	r := b.query(&q, b.scope)
 	if t.Kind == parse.ExistsTerm {
 		return b.exists(r.Node)
 	}
-	if len(b.typed(r).columns) != 1 {
+	if n := len(b.typed(r).columns); n != max(1, len(t.Args)) || n > 1 && !b.Stored {
 		refuse("a subquery has several columns")
 	}
 	value := r.columns[0].id
 	if t.Kind == parse.ScalarTerm {
 		return b.lazy(&plan.Lazy{Kind: plan.Single, Rows: r.Node, Value: value}, b.Fields[value].Type)
 	}
-	if t.Kind == parse.InTerm && b.Standing {
-		return b.lazy(&plan.Lazy{Kind: plan.Member, Rows: r.Node, Value: value, Fields: b.scalars(b.bindAll(t.Args))}, datum.Type{Kind: datum.Bool})
+	if t.Kind == parse.InTerm && b.Standing || t.Kind == parse.QuantifiedTerm && b.Stored {
+		return b.member(t, r)
 	}
 	return b.list(r.Node, value)
+}
+
+// negated maps a comparison to its opposite.
+var negated = map[string]string{"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
+
+// member binds IN, ANY or ALL with the subquery r. x < ALL r is NOT x >= ANY r.
+func (b *block) member(t *parse.Term, r relation) expr.Node {
+	op, all, _ := builtin.Quantifier(cmp.Or(t.Name, "= ANY"))
+	if negated[op] == "" {
+		refuse("it uses %s with a subquery", t.Name)
+	}
+	l := &plan.Lazy{Kind: plan.Member, Rows: r.Node, Value: r.columns[0].id, Further: r.ids()[1:], Fields: b.scalars(b.bindAll(t.Args)), Comparison: op}
+	if !all {
+		return b.lazy(l, datum.Type{Kind: datum.Bool})
+	}
+	l.Comparison = negated[op]
+	return expr.Unary{Op: "NOT", X: b.lazy(l, datum.Type{Kind: datum.Bool})}
 }
 
 // isConstant reports whether a bound expression has the same value throughout an execution.

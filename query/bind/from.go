@@ -136,20 +136,25 @@ func (b *block) join(f *parse.Relation, s *scope) relation {
 	case f.Preserved != nil:
 		j.Kind = plan.Left
 	}
-	return relation{plan.New(j, left.Node, right.Node), columns}
+	r := relation{plan.New(j, left.Node, right.Node), columns}
+	for i := 0; f.Full && i < len(f.Using); i++ { // either side can be missing
+		equal, _ := j.On[i].Node.(expr.Binary)
+		r.columns[find(r.columns, f.Using[i])].id = b.project(&r, expr.Call{Name: "coalesce", Args: []expr.Node{equal.L, equal.R}})
+	}
+	return r
 }
 
 // using returns the conditions of USING, and merges the names of their columns.
 func (b *block) using(f *parse.Relation, left, right *relation) (on []*plan.Condition) {
 	for _, name := range f.Using {
 		i, j := find(left.columns, name), find(right.columns, name)
-		if f.Full || i < 0 || j < 0 || !b.Standing && !b.Fields[left.columns[i].id].Type.Equal(b.Fields[right.columns[j].id].Type) {
+		if f.Full && !b.Stored || i < 0 || j < 0 || !b.Standing && !b.Fields[left.columns[i].id].Type.Equal(b.Fields[right.columns[j].id].Type) {
 			refuse("it has USING in a FULL JOIN, or for columns of different types")
 		}
 		other := &right.columns[j]
 		on = append(on, b.conditions(expr.Binary{Op: "=", L: plan.Ref(left.columns[i].id), R: plan.Ref(other.id)})...)
 		other.merged = true
-		if f.Preserved == f.Right {
+		if f.Preserved == f.Right || f.Full {
 			left.columns[i].merged = true
 			left.columns = slices.Insert(left.columns, i, column{name: other.name, id: other.id})
 		}

@@ -49,7 +49,11 @@ func (b *block) values(s *scope) (r relation) {
 		row := make([]*plan.Scalar, len(list))
 		for i, n := range list {
 			row[i] = b.scalar(b.within(s).bind(n))
-			types[i] = wider(types[i], row[i].Type())
+			if t := row[i].Type(); b.Stored && types[i].Kind != datum.Null && !t.Equal(types[i]) {
+				types[i] = b.commonType(b.scalar(plan.Ref(b.newColumn(types[i]))), row[i])
+			} else {
+				types[i] = wider(types[i], t)
+			}
 		}
 		v.Rows = append(v.Rows, row)
 	}

@@ -57,14 +57,38 @@ func (b *block) unnestItems(s *scope) (r relation, ok bool) {
 func (b *block) unnest(s *scope, lists ...expr.Node) (r relation) {
 	op := &plan.Unnest{Lists: b.scalars(b.within(s).bindAll(lists))}
 	for _, list := range op.Lists {
-		if list.Type().Kind != datum.List {
-			refuse("the argument of unnest is not a list")
-		}
-		r.columns = append(r.columns, column{id: b.newColumn(*list.Type().Elem)})
+		r.columns = append(r.columns, column{id: b.elementOf(list)})
 	}
 	op.Columns = r.ids()
 	r.Node = plan.New(op)
 	return b.typed(r)
+}
+
+func (b *binder) elementOf(list *plan.Scalar) plan.Column {
+	if list.Type().Kind != datum.List {
+		refuse("the argument of unnest is not a list")
+	}
+	return b.newColumn(*list.Type().Elem)
+}
+
+// element returns the column for unnest in a select list. addElements computes it after the aggregates.
+func (b *block) element(list expr.Node) expr.Node {
+	i := slices.IndexFunc(b.elements, func(it item) bool { return isSame(it.value, list) })
+	if i < 0 {
+		i, b.elements = len(b.elements), append(b.elements, item{value: list, id: b.elementOf(b.scalar(list))})
+	}
+	return plan.Ref(b.elements[i].id)
+}
+
+func (b *block) addElements() {
+	if len(b.elements) == 0 {
+		return
+	}
+	op := new(plan.Unnest)
+	for _, it := range b.elements {
+		op.Lists, op.Columns = append(op.Lists, b.scalar(b.substitute(it.value))), append(op.Columns, it.id)
+	}
+	b.rel.Node = plan.New(&plan.Join{}, b.rel.Node, plan.New(op))
 }
 
 // series binds generate_series as a list.

@@ -92,17 +92,14 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 		return cmp.Or(err, d.mayRefreshAs(owner))
 	}
 	for _, t := range plan.Tables {
-		if len(plan.Views) > 0 {
-			break // the planner refuses views, whose tables the caller may not know
-		}
 		if authorize.For(c, d.Caller).RequireOwner(t.Object()) != nil || authorize.For(c, d.Caller).Require(identity.Select, t) != nil || !authorize.For(c, d.Caller).ShowsAllRows(t) {
-			return d.withRefreshHint(problem.New(problem.Forbidden, "must be owner of %s and see all its rows to maintain a query on it", t.QualifiedName()))
+			return d.withRefreshHint(errNotOwner(plan, t))
 		}
 		if err := d.Materializer.AwaitView(ctx, t); err != nil {
 			return err
 		}
 	}
-	return nil
+	return d.checkViewOwners(plan)
 }
 
 // checkOneGroup rejects a queue whose tables have no common order of commits. It would miss the rows
@@ -152,6 +149,7 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 	} else {
 		o := viewplan.Options{
 			Catalog: d.catalog, Namespace: g.Home, Order: order, Queue: d.Queue, Exact: d.Writer.Has(feature.Safeguards), Version: dataflow.FirstVersion,
+			ViewQuery: read.ViewQuery,
 		}
 		if d.Writer.Has(feature.Pipelines) {
 			o.Version = dataflow.Version

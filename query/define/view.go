@@ -48,6 +48,9 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 			if err := authorize.For(c, s.Caller).RequireOwner(old.Object()); err != nil {
 				return nil, err
 			}
+			if err := checkNotInlined(c, old, def); err != nil {
+				return nil, err
+			}
 			if readers, err = s.followViewChange(ctx, c, old, def, retyped); err != nil {
 				return nil, err
 			}

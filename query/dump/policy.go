@@ -20,7 +20,7 @@ func (s *Script) security(t *catalog.Table) catalog.RowSecurity {
 	protected := func(source *catalog.Table) bool {
 		return !authorize.For(s.Catalog, identity.Caller{}).ShowsAllRows(source)
 	}
-	if t.Derived != nil && s.readsPlainViews(t) && slices.ContainsFunc(s.sources(generation(t).Uses), protected) {
+	if t.Derived != nil && generation(t).Refresh > 0 && s.readsPlainViews(t) && slices.ContainsFunc(s.sources(generation(t).Uses), protected) {
 		return catalog.RowSecurityDisabled // the replacement in refreshAsOwner needs an explicit choice
 	}
 	if t.Derived != nil && slices.ContainsFunc(s.sources(generation(t).Uses), s.Catalog.HasRowSecurity) {

@@ -20,7 +20,7 @@ const (
 	AggregateTerm  TermKind = iota // Name, Args, Distinct, Filter, Order
 	WindowTerm                     // those of an aggregate, and Over
 	ExistsTerm                     // Query
-	InTerm                         // Args[0] IN Query
+	InTerm                         // (Args) IN Query
 	ScalarTerm                     // Query
 	QuantifiedTerm                 // Args[0] Name Query, where Name is an operator such as "< ALL"
 	ArrayTerm                      // Query
@@ -107,8 +107,12 @@ func (t *translator) subqueryTerm(s *pg.SubLink) (_ expr.Node, err error) {
 	case s.SubLinkType == pg.SubLinkType_EXPR_SUBLINK:
 		term.Kind = ScalarTerm
 	case s.SubLinkType == pg.SubLinkType_ANY_SUBLINK && (len(op) == 0 || op[0] == "="):
+		operands := s.Testexpr.GetRowExpr().GetArgs()
+		if len(operands) < 2 {
+			operands = []*pg.Node{s.Testexpr}
+		}
 		term.Kind = InTerm
-		term.Args, err = t.nodes([]*pg.Node{s.Testexpr})
+		term.Args, err = t.nodes(operands)
 	case s.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK:
 		term.Kind = ArrayTerm
 	default:

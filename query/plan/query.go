@@ -74,6 +74,11 @@ type Lazy struct {
 	Value  Column
 	Fields []*Scalar
 	Reads  Set
+
+	// In a stored query, a Member can be ANY with another comparison than =, or can compare further
+	// Fields with further columns of Rows.
+	Comparison string
+	Further    []Column
 }
 
 // Condition is one operand of the AND in a WHERE, ON or HAVING clause.
@@ -175,6 +180,9 @@ func (q *Query) use(c Column) {
 		return
 	}
 	q.useScalars(l.Fields)
+	for _, further := range l.Further {
+		q.use(further)
+	}
 	if l.Rows != nil && l.Kind != Exists {
 		q.use(l.Value)
 	}

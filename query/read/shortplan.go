@@ -209,7 +209,7 @@ func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Valu
 
 func (p *Plan) parseView(v *catalog.StoredView) (*parse.Relational, error) {
 	return p.planner.short.views.get(v, func() (*parse.Relational, error) {
-		return parse.ParseRelational(parse.WholeNumbers(queryOf(v)))
+		return parse.ParseRelational(ViewQuery(v))
 	})
 }
 

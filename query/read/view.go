@@ -26,7 +26,7 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	if len(p.plan.Views) == maxViews {
 		return "", nil, problem.New(problem.Unsupported, "the query opens more than %d views", maxViews)
 	}
-	sh, err := references.Of(ctx, p.db, parse.WholeNumbers(queryOf(v)))
+	sh, err := references.Of(ctx, p.db, ViewQuery(v))
 	if err != nil {
 		return "", nil, inView(err, v)
 	}
@@ -48,6 +48,9 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	closing.at = len(sql)
 	return sql, slices.Concat([]scan{opening}, shifted(in.plan.scans(r.Listed), len(before)), []scan{closing}), nil
 }
+
+// ViewQuery returns the text that stands for a plain view in a query.
+func ViewQuery(v *catalog.StoredView) string { return parse.WholeNumbers(queryOf(v)) }
 
 // queryOf returns the query of a view as DuckDB is to read it. An earlier release may have stored
 // it with fewer replacements. They would change the name that DuckDB gives to an expression, so a

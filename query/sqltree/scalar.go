@@ -121,7 +121,11 @@ func (c *converter) infix(n *Node) expr.Node {
 	if n.Text == "AND" || n.Text == "OR" {
 		return parse.Balanced(n.Text, c.scalars(n.chained()))
 	}
-	x, isQuery := c.scalar(n.Args[0]), n.Args[1].ungrouped().Is(Query)
+	isQuery := n.Args[1].ungrouped().Is(Query)
+	if row := n.Args[0]; n.Text == "IN" && isQuery && row.Is(Group) && len(row.Args) > 1 {
+		return c.current.AddTerm(parse.Term{Kind: parse.InTerm, Args: c.scalars(row.Args), Query: c.query(n.Args[1])})
+	}
+	x := c.scalar(n.Args[0])
 	switch op, not := strings.CutPrefix(n.Text, "NOT "); {
 	case op == "IN" && !isQuery:
 		return expr.In{X: x, List: c.scalars(n.Args[1].Args), Not: not}

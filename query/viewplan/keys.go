@@ -26,6 +26,8 @@ func (p *planner) keys(r *relation) (all [][]string) {
 		return [][]string{key}
 	case dataflow.Group:
 		return [][]string{r.Keys}
+	case dataflow.Unit:
+		return [][]string{nil}
 	case dataflow.Top:
 		if p.Queue { // a new first row is a new job, also after a join
 			return p.keys(r.inputs[0])
@@ -44,6 +46,11 @@ func (p *planner) keys(r *relation) (all [][]string) {
 	case dataflow.Union, dataflow.Expand:
 	}
 	return nil
+}
+
+// isUnique reports whether no two rows of r are equal in some columns.
+func (p *planner) isUnique(r *relation, symbols []string) bool {
+	return slices.ContainsFunc(p.keys(r), func(key []string) bool { return subset(key, symbols) })
 }
 
 // matchesOnce reports whether a join finds at most one row of an input, which has the given keys.

@@ -54,6 +54,9 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 			refuse("_timestamp is available only for streams and topics; add a column with DEFAULT now()")
 		}
 		return &n, need
+	case dataflow.Unit:
+		p.requireVersion2("a query that reads no table")
+		return &n, nil
 	case dataflow.Project:
 		return p.exactly(r, need), need
 	case dataflow.Filter:
@@ -105,11 +108,7 @@ func (p *planner) condition(all []expr.Node) []byte {
 	if len(all) == 0 {
 		return nil
 	}
-	n := all[0]
-	for _, next := range all[1:] {
-		n = expr.Binary{Op: "AND", L: n, R: next}
-	}
-	return p.encode(p.cast(n, datum.Type{Kind: datum.Bool}))
+	return p.encode(p.cast(chain("AND", all), datum.Type{Kind: datum.Bool}))
 }
 
 func (p *planner) cast(n expr.Node, t datum.Type) expr.Node {
@@ -124,6 +123,11 @@ func (p *planner) lowerJoin(r *relation, need []string) (*dataflow.Node, []strin
 	n := r.Node
 	n.Identity = p.identity(r)
 	n.Where, need = p.condition(others), union(need, symbolsIn(others...)...)
+	for i, e := range equalities {
+		if e.op == notDistinct {
+			n.NullSafe = append(n.NullSafe, i)
+		}
+	}
 	var keys, has [2][]string
 	for side, in := range r.inputs {
 		for _, e := range equalities {

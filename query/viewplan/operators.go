@@ -10,32 +10,29 @@ import (
 	"kalamlog.dev/kalam/query/plan"
 )
 
-// build translates a node that must not refer to an outer query.
-func (p *planner) build(n *plan.Node) *relation {
-	r, correlated := p.open(n)
-	for _, condition := range correlated {
-		r.require(condition)
-	}
-	return r
-}
-
-// open translates a node, and returns its conditions on the columns of an outer query separately.
-func (p *planner) open(n *plan.Node) (r *relation, correlated []expr.Node) {
+// build translates a node. The result may read the symbols of outer queries; apply removes that.
+func (p *planner) build(n *plan.Node) (r *relation) {
 	switch op := n.Op.(type) {
 	case *plan.Scan:
 		r = p.source(op)
 	case *plan.Project:
-		r, correlated = p.open(n.Inputs[0])
-		r, p.columns[op.Column] = p.extend(p.resolve(r, op.Value.Node))
-	case *plan.Sort: // Limit and Distinct read it
-		return p.open(n.Inputs[0])
+		r, p.columns[op.Column] = p.extend(p.resolve(p.build(n.Inputs[0]), op.Value.Node))
+	case *plan.Values:
+		r = p.listed(op)
+	case *plan.Unnest:
+		r = p.unnested(op)
+	case *plan.Sort: // the operators that depend on it read it
+		r = p.build(n.Inputs[0])
+	case *plan.Barrier: // the owner may see all rows within it
+		p.requireVersion2("reading a plain view")
+		r = p.build(n.Inputs[0])
 	case *plan.Join:
 		if len(n.Inputs) == 1 {
-			return p.where(n.Inputs[0], op.On)
+			return p.where(p.build(n.Inputs[0]), op.On)
 		}
 		r = p.joined(n, op)
 	case *plan.Group:
-		r = p.group(p.build(n.Inputs[0]), op)
+		r = p.grouped(n.Inputs[0], op)
 	case *plan.Window:
 		r = p.numbered(n.Inputs[0], op)
 	case *plan.Distinct:
@@ -43,25 +40,11 @@ func (p *planner) open(n *plan.Node) (r *relation, correlated []expr.Node) {
 	case *plan.Limit:
 		r = p.limited(n.Inputs[0], op)
 	case *plan.SetOperation:
-		r = p.united(n, op)
+		r = p.setOperation(n, op, true)
 	default:
-		refuse("it uses %s", constructOf(op))
+		refuse("it uses WITH RECURSIVE")
 	}
-	return r, correlated
-}
-
-// constructOf names the syntax of an operator that a dataflow lacks.
-func constructOf(op plan.Operator) string {
-	switch op := op.(type) {
-	case *plan.Recursion:
-		return "WITH RECURSIVE"
-	case *plan.Values:
-		if len(op.Columns) == 0 {
-			return "SELECT without FROM"
-		}
-		return "VALUES"
-	}
-	return "a table function that does not follow a table in FROM, after a comma or CROSS JOIN"
+	return r
 }
 
 // symbolsOf returns the distinct symbols of some columns, which r must have.
@@ -77,15 +60,20 @@ func (p *planner) symbolOf(r *relation, c plan.Column) string {
 	return p.columns[c]
 }
 
-func (p *planner) source(s *plan.Scan) *relation {
-	t := s.Table
+// addSource returns the number of a new reference to t.
+func (p *planner) addSource(t *catalog.Table) int {
 	if t.Namespace == catalog.SystemNamespace {
 		refuse("%s is a system table", t.QualifiedName())
 	} else if len(p.sources) == maxSources {
-		refuse("it reads more than %d tables", maxSources)
+		refuse("it reads tables more than %d times", maxSources)
 	}
-	r := &relation{Node: dataflow.Node{Op: dataflow.Source, Source: len(p.sources), AppendOnly: t.Kind == catalog.Stream}, table: t}
 	p.sources = append(p.sources, catalog.Source{Table: t.ID})
+	return len(p.sources) - 1
+}
+
+func (p *planner) source(s *plan.Scan) *relation {
+	t := s.Table
+	r := &relation{Node: dataflow.Node{Op: dataflow.Source, Source: p.addSource(t), AppendOnly: t.Kind == catalog.Stream}, table: t}
 	for _, c := range t.Schema().Columns {
 		r.ids = append(r.ids, int64(c.ID))
 	}
@@ -93,75 +81,6 @@ func (p *planner) source(s *plan.Scan) *relation {
 	for place, c := range s.Columns {
 		p.columns[c] = p.namedSymbol(s.Name(place), p.Fields[c].Type)
 		r.symbols = append(r.symbols, p.columns[c])
-	}
-	return r
-}
-
-func (p *planner) joined(n *plan.Node, op *plan.Join) *relation {
-	left, kind := p.build(n.Inputs[0]), dataflow.InnerJoin
-	switch u, expands := n.Inputs[1].Op.(*plan.Unnest); {
-	case op.Kind == plan.Full:
-		refuse("it uses a FULL JOIN")
-	case op.Kind == plan.Left:
-		kind = dataflow.LeftJoin
-	case expands && len(op.On) == 0 && len(u.Lists) == 1:
-		return p.expanded(left, u.Lists[0], u.Columns[0])
-	}
-	right := p.build(n.Inputs[1])
-	conditions := make([]expr.Node, len(op.On))
-	for i, c := range op.On {
-		conditions[i] = p.plain(c.Scalar)
-	}
-	return p.join(kind, left, right, conditions)
-}
-
-// expanded joins each row of r with the elements of a list or a series.
-func (p *planner) expanded(r *relation, list *plan.Scalar, element plan.Column) *relation {
-	n, t := dataflow.Node{Op: dataflow.Expand}, p.Fields[element].Type
-	var args []expr.Node
-	if l := p.LazyOf(list.Node); l != nil && l.Kind == plan.Series {
-		args, n.Step = []expr.Node{p.cast(p.plain(l.Fields[0]), t), p.cast(p.plain(l.Fields[1]), t)}, 1
-		if len(l.Fields) > 2 {
-			n.Step = p.step(p.plain(l.Fields[2]), t)
-		}
-	} else {
-		args = []expr.Node{p.plain(list)}
-	}
-	n.Keys = make([]string, len(args))
-	for i, arg := range args {
-		r, n.Keys[i] = p.extend(r, arg)
-	}
-	n.Name = p.define(element)
-	return above(r, n)
-}
-
-// step evaluates the last argument of generate_series.
-func (p *planner) step(n expr.Node, element datum.Type) (step int64) {
-	switch {
-	case symbolsIn(n) != nil:
-	case isInstant(element):
-		step = fixedShift(expr.Binary{Op: "+", L: expr.Call{Name: "now"}, R: n})
-	default:
-		if v, err := expr.Constant(p.cast(n, element)); err == nil && !v.IsNull() {
-			step = v.Int()
-		}
-	}
-	if step <= 0 {
-		refuse("the step of generate_series must be a positive constant")
-	}
-	return step
-}
-
-func (p *planner) united(n *plan.Node, op *plan.SetOperation) *relation {
-	if op.Kind != plan.Union {
-		refuse("it uses INTERSECT or EXCEPT")
-	}
-	r := &relation{Node: dataflow.Node{Op: dataflow.Union}, inputs: []*relation{p.build(n.Inputs[0]), p.build(n.Inputs[1])}}
-	for i, c := range op.Columns {
-		r.symbols = append(r.symbols, p.define(c))
-		for side, in := range r.inputs {
-			r.inputs[side] = assign(in, r.symbols[i], ref(p.symbolOf(in, op.Operands[side][i])))
-		}
 	}
 	return r
 }
@@ -196,13 +115,49 @@ func orderOf(n *plan.Node) []plan.Order {
 	return nil
 }
 
-func (p *planner) distinct(in *plan.Node, op *plan.Distinct) *relation {
-	r := p.build(in)
+// inheritedOrder is like orderOf, but also finds the ORDER BY of a subquery whose order n preserves.
+func inheritedOrder(n *plan.Node) []plan.Order {
+	preserves := false
+	switch op := n.Op.(type) {
+	case *plan.Sort:
+		return op.Order
+	case *plan.Project, *plan.Limit, *plan.Barrier:
+		preserves = true
+	case *plan.Distinct:
+		preserves = op.On
+	case *plan.Join:
+		preserves = op.Kind != plan.Full
+	}
+	if !preserves {
+		return nil
+	}
+	return inheritedOrder(n.Inputs[0])
+}
+
+// grouped translates a Group. A list without ORDER BY takes the order of its input, on which ORMs rely.
+func (p *planner) grouped(in *plan.Node, op *plan.Group) *relation {
+	g := *op
+	g.Aggregates = slices.Clone(op.Aggregates)
+	for i, a := range op.Aggregates {
+		if (a.Function == plan.Collect || a.Function == plan.Concatenate) && len(a.Order) == 0 && !a.Distinct {
+			g.Aggregates[i] = new(*a)
+			g.Aggregates[i].Order = inheritedOrder(in)
+		}
+	}
+	return p.group(p.build(in), &g)
+}
+
+func (p *planner) distinct(in *plan.Node, op *plan.Distinct) (r *relation) {
+	if set, ok := in.Op.(*plan.SetOperation); ok {
+		r = p.setOperation(in, set, false)
+	} else {
+		r = p.build(in)
+	}
 	n := dataflow.Node{Op: dataflow.Top, Keys: p.symbolsOf(r, op.Keys...), Limit: 1}
 	if op.On {
 		n.Order = slices.DeleteFunc(p.order(r, orderOf(in)), func(by dataflow.Order) bool { return slices.Contains(n.Keys, by.Column) })
 	} else if p.Queue || !slices.ContainsFunc(n.Keys, p.hasScales) { // in a queue, another first row would be another job
-		return &relation{Node: dataflow.Node{Op: dataflow.Group, Keys: n.Keys}, inputs: []*relation{r}, symbols: n.Keys}
+		return distinctOf(r, n.Keys...)
 	}
 	return above(r, n)
 }
@@ -218,9 +173,12 @@ func rowCount(s *plan.Scalar) int64 {
 
 func (p *planner) limited(in *plan.Node, op *plan.Limit) *relation {
 	r, count, offset := p.build(in), rowCount(op.Count), rowCount(op.Offset)
-	n := dataflow.Node{Op: dataflow.Top, Name: p.symbol(datum.Type{Kind: datum.BigInt}), Order: p.order(r, orderOf(in)), Limit: int(count + offset)}
-	if len(n.Order) == 0 || count < 1 {
-		refuse("LIMIT and OFFSET need ORDER BY and a positive LIMIT")
+	n := dataflow.Node{Op: dataflow.Top, Name: p.symbol(datum.Type{Kind: datum.BigInt}), Order: p.order(r, inheritedOrder(in)), Limit: int(count + offset)}
+	if offset == 0 && same(op.Count.Node, expr.Literal{}) {
+		return r
+	}
+	if count < 1 {
+		refuse("it has LIMIT 0, or OFFSET without LIMIT")
 	}
 	if offset == 0 {
 		return above(r, n)

@@ -2,8 +2,8 @@
 // incrementally. The query must already be valid for SELECT.
 //
 // The bound plan first becomes a tree of relations, in which subqueries are joins and conditions are
-// moved towards the sources. Its columns have unique names, called symbols. Lowering then keeps only
-// the columns that the result needs.
+// moved towards the sources. Its columns have unique names, called symbols. Inner joins are then
+// reordered, and lowering keeps only the columns that the result needs.
 package viewplan
 
 import (
@@ -41,9 +41,11 @@ const maxSources = 32
 // planner holds what all parts of a query share. Its methods panic with a refusal.
 type planner struct {
 	*plan.Query
-	columns map[plan.Column]string // their current symbols
-	symbols []datum.Field
-	sources []catalog.Source
+	columns    map[plan.Column]string    // their current symbols
+	subqueries map[plan.Column]expr.Node // the latest values of lazy columns
+	units      int
+	symbols    []datum.Field
+	sources    []catalog.Source
 	Options
 }
 
@@ -51,10 +53,11 @@ type planner struct {
 type Options struct {
 	Catalog   *catalog.Catalog
 	Namespace string
-	Order     []int // the position in the select list for each column of the result
-	Queue     bool  // each new row ID becomes a job
-	Exact     bool  // the cluster has feature.Safeguards
-	Version   int   // of the plan: the highest that all nodes can run
+	ViewQuery func(*catalog.StoredView) string // returns the text of a plain view
+	Order     []int                            // the position in the select list for each column of the result
+	Queue     bool                             // each new row ID becomes a job
+	Exact     bool                             // the cluster has feature.Safeguards
+	Version   int                              // of the plan: the highest that all nodes can run
 }
 
 // requireVersion2 refuses a construct that the first version of plans cannot express.
@@ -88,14 +91,7 @@ func Build(sql string, o Options) (result Result, err error) {
 			err = problem.New(problem.Unsupported, "the query cannot be maintained incrementally: %s", why)
 		}
 	}()
-	if _, calls, _ := parse.ChangesCalls(sql); len(calls) > 0 {
-		refuse("it reads CHANGES")
-	}
-	q, err := parse.ParseRelational(sql)
-	check(err)
-	bound, err := bind.Query(q, bind.Options{Catalog: o.Catalog, Namespace: o.Namespace, Standing: true, Stored: true})
-	check(err)
-	p := &planner{Query: bound.Query, columns: map[plan.Column]string{}, Options: o}
+	p := &planner{Query: bound(sql, o), columns: map[plan.Column]string{}, subqueries: map[plan.Column]expr.Node{}, Options: o}
 	r := p.build(p.Root)
 	if len(p.Outputs) != len(o.Order) {
 		refuse("its select list expands to other columns than in a SELECT")
@@ -117,13 +113,31 @@ func Build(sql string, o Options) (result Result, err error) {
 			result.Keys = append(result.Keys, places)
 		}
 	}
+	mayBeStream := len(p.sources) > 0 && !r.hasLeftJoin() // even if reorder makes it an inner join
+	r = p.reorder(r)
 	result.Plan, err = json.Marshal(dataflow.Plan{Version: o.Version, Root: p.exactly(r, symbols)})
 	check(err)
 	program, err := dataflow.Compile(result.Plan)
 	check(err)
-	result.Sources, result.AppendOnly = p.sources, program.AppendOnly()
+	result.Sources, result.AppendOnly = p.sources, program.AppendOnly() && mayBeStream
 	result.PerUser = slices.Equal(r.userColumns(), symbols[:1])
 	return result, nil
+}
+
+// bound parses and binds a query, with the plain views that it reads.
+func bound(sql string, o Options) *plan.Query {
+	parsed := func(sql string) (*parse.Relational, error) {
+		if _, calls, _ := parse.ChangesCalls(sql); len(calls) > 0 {
+			refuse("it reads CHANGES")
+		}
+		return parse.ParseMaintained(sql)
+	}
+	q, err := parsed(sql)
+	check(err)
+	view := func(v *catalog.StoredView) (*parse.Relational, error) { return parsed(o.ViewQuery(v)) }
+	r, err := bind.Query(q, bind.Options{Catalog: o.Catalog, Namespace: o.Namespace, View: view, Standing: true, Stored: true})
+	check(err)
+	return r.Query
 }
 
 // symbol returns a new symbol.
@@ -227,6 +241,10 @@ func union(set []string, more ...string) []string {
 
 func intersect(a, b []string) []string {
 	return slices.DeleteFunc(slices.Clone(a), func(s string) bool { return !slices.Contains(b, s) })
+}
+
+func without(set []string, symbol string) []string {
+	return slices.DeleteFunc(slices.Clone(set), func(s string) bool { return s == symbol })
 }
 
 func subset(a, b []string) bool { return len(intersect(a, b)) == len(a) }

@@ -16,6 +16,7 @@ type relation struct {
 	symbols    []string    // its columns
 	conditions []expr.Node // of a filter or a join
 	value      expr.Node   // of a projection
+	generated  bool        // a join that the query does not have in this form
 
 	table *catalog.Table // of a source
 	ids   []int64        // for each symbol of a source, as in catalog.Source
@@ -28,9 +29,14 @@ func above(in *relation, n dataflow.Node) *relation {
 
 func (r *relation) provides(n expr.Node) bool { return subset(symbolsIn(n), r.symbols) }
 
+// contributes reports whether the expressions read a column of r.
+func (r *relation) contributes(nodes ...expr.Node) bool {
+	return len(intersect(symbolsIn(nodes...), r.symbols)) > 0
+}
+
 func (r *relation) require(n expr.Node) {
 	if !r.provides(n) {
-		refuse("a subquery can refer to the outer query only in the WHERE clause of a plain EXISTS or IN; use a join instead")
+		refuse("it reads a column that is not available in that clause")
 	}
 }
 
@@ -49,10 +55,13 @@ func (r *relation) isJoin() bool {
 	return r.Op == dataflow.InnerJoin || r.Op == dataflow.LeftJoin || r.Op == dataflow.MarkJoin
 }
 
+func (r *relation) hasLeftJoin() bool {
+	return r.Op == dataflow.LeftJoin || slices.ContainsFunc(r.inputs, (*relation).hasLeftJoin)
+}
+
 // extend returns r with a column for n, and the symbol of that column.
 func (p *planner) extend(r *relation, n expr.Node) (*relation, string) {
-	r.require(n)
-	if c, ok := n.(expr.Column); ok {
+	if c, ok := n.(expr.Column); ok && r.provides(n) {
 		return r, c.Name
 	}
 	r = assign(r, p.symbol(p.typeOf(n)), n)
@@ -67,36 +76,47 @@ func assign(r *relation, symbol string, n expr.Node) *relation {
 
 func (p *planner) join(op dataflow.Op, left, right *relation, conditions []expr.Node) *relation {
 	r := &relation{Node: dataflow.Node{Op: op}, inputs: []*relation{left, right}, symbols: union(left.symbols, right.symbols...)}
-	for _, n := range conditions {
-		switch r.require(n); {
-		case op == dataflow.InnerJoin:
-			r = p.filter(r, n)
-		case right.provides(n):
-			r.inputs[1] = p.filter(r.inputs[1], n)
-		default:
-			r.conditions = append(r.conditions, n)
-		}
-	}
 	if op == dataflow.MarkJoin {
 		r.Name = p.symbol(datum.Type{Kind: datum.Bool})
 		r.symbols = union(left.symbols, r.Name)
+	}
+	return p.joinOn(r, conditions)
+}
+
+// joinOn adds conditions to the ON clause of a join.
+func (p *planner) joinOn(r *relation, conditions []expr.Node) *relation {
+	if r.Op == dataflow.InnerJoin {
+		return p.filterAll(r, conditions)
+	}
+	for _, n := range conditions {
+		if r.inputs[1].provides(n) {
+			r.inputs[1] = p.filter(r.inputs[1], n)
+		} else {
+			r.conditions = append(r.conditions, n)
+		}
+	}
+	return r
+}
+
+func (p *planner) filterAll(r *relation, conditions []expr.Node) *relation {
+	for _, n := range conditions {
+		r = p.filter(r, n)
 	}
 	return r
 }
 
 // filter applies one condition to r, as close to the sources as possible.
 func (p *planner) filter(r *relation, n expr.Node) *relation {
-	r.require(n)
 	if limitRows(r, n) {
 		return r
 	}
 	if r.Op == dataflow.LeftJoin && rejectsNull(n, r.inputs[1]) {
 		r.Op = dataflow.InnerJoin
 	}
-	switch {
-	case r.overJoin() && r.inputs[0].provides(n):
+	switch own := intersect(symbolsIn(n), r.symbols); { // the others belong to outer queries
+	case r.overJoin() && subset(own, r.inputs[0].symbols):
 		r.inputs[0] = p.filter(r.inputs[0], n)
-	case r.Op == dataflow.InnerJoin && r.inputs[1].provides(n):
+	case r.Op == dataflow.InnerJoin && subset(own, r.inputs[1].symbols):
 		r.inputs[1] = p.filter(r.inputs[1], n)
 	case usesClock(n):
 		return p.temporal(r, n)
@@ -159,46 +179,4 @@ func limitRows(r *relation, n expr.Node) bool {
 		r.Limit = most
 	}
 	return limit == 1 || limit > 1 && b.Op != "="
-}
-
-// equality is a join condition that can be a part of the join key.
-type equality struct {
-	sides [2]expr.Node
-	exact bool // the comparison converts no two values to the same one
-}
-
-// equalities separates the key of a join from its other conditions.
-func (p *planner) equalities(r *relation) (key []equality, others []expr.Node) {
-	for _, n := range r.conditions {
-		b, _ := n.(expr.Binary)
-		if b.Op == "=" && !r.inputs[0].provides(b.L) {
-			b.L, b.R = b.R, b.L
-		}
-		if b.Op != "=" || !r.inputs[0].provides(b.L) || !r.inputs[1].provides(b.R) || symbolsIn(b.L) == nil || symbolsIn(b.R) == nil {
-			others = append(others, n)
-			continue
-		}
-		x, y := p.typeOf(b.L).Plain(), p.typeOf(b.R).Plain()
-		exact := comparesExactly(x, y)
-		if exact || isNumber(x) && isNumber(y) || isInstant(x) && isInstant(y) {
-			key = append(key, equality{[2]expr.Node{b.L, b.R}, exact})
-		} else {
-			others = append(others, n)
-		}
-	}
-	return key, others
-}
-
-// comparesExactly reports whether a comparison converts no two values to the same one.
-func comparesExactly(x, y datum.Type) bool {
-	exact := func(t datum.Type) bool { return isNumber(t) && t.Kind != datum.Real && t.Kind != datum.Double }
-	return x.Equal(y) && x.Kind != datum.List || exact(x) && exact(y)
-}
-
-func isNumber(t datum.Type) bool {
-	return t.Kind.IsInteger() || t.Kind == datum.Real || t.Kind == datum.Double || t.Kind == datum.Decimal && t.Precision <= 19
-}
-
-func isInstant(t datum.Type) bool {
-	return t.Kind == datum.Date || t.Kind == datum.Timestamp || t.Kind == datum.TimestampTZ
 }

@@ -1,0 +1,60 @@
+package parse
+
+import (
+	"slices"
+	"strings"
+)
+
+// ParseMaintained is ParseRelational for the query of an incremental view, or of a plain view within it.
+//
+// PostgreSQL's dialect wraps a scalar subquery in a branch of CASE, so that DuckDB counts its rows only
+// if the branch is taken. A view does so anyway, and cannot run the lambda, so the wrapper is removed:
+//
+//	list_extract(list_transform((SELECT ... FROM (subquery) AS s), lambda x: (CASE WHEN pg_single_row ...)), 1)
+func ParseMaintained(sql string) (*Relational, error) {
+	pieces, err := Split(sql)
+	if err != nil || len(pieces) != 1 || !strings.Contains(sql, "pg_single_row") {
+		return ParseRelational(sql)
+	}
+	all, text := pieces[0].tokens, []byte(pieces[0].text)
+	for i := range all {
+		if call, subquery := guardedScalar(all[i:]); subquery != nil {
+			for at := call[0].Start; at < call[len(call)-1].End; at++ {
+				if at < subquery[0].Start || at >= subquery[len(subquery)-1].End {
+					text[at] = ' '
+				}
+			}
+		}
+	}
+	return ParseRelational(string(text))
+}
+
+// guardedScalar returns the wrapper with which rest starts and the subquery in it, or nil.
+func guardedScalar(rest []Token) (call, subquery []Token) {
+	if len(rest) < 6 || !rest[0].Is("list_extract") || !rest[2].Is("list_transform") || !rest[5].Is("select") {
+		return nil, nil
+	}
+	call = throughParenthesis(rest)
+	counted := throughParenthesis(rest[4:])
+	from := slices.IndexFunc(counted, func(t Token) bool { return t.Is("from") })
+	if from < 0 || !slices.ContainsFunc(call[min(len(call), 4+len(counted)):], func(t Token) bool { return t.Is("pg_single_row") }) {
+		return nil, nil
+	}
+	return call, throughParenthesis(counted[from+1:])
+}
+
+// throughParenthesis returns the tokens up to the end of the first parenthesis, or nil.
+func throughParenthesis(rest []Token) []Token {
+	depth := 0
+	for i, t := range rest {
+		switch {
+		case t.IsSymbol("("):
+			depth++
+		case t.IsSymbol(")") && depth == 1:
+			return rest[:i+1]
+		case t.IsSymbol(")"):
+			depth--
+		}
+	}
+	return nil
+}

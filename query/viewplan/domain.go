@@ -1,0 +1,112 @@
+package viewplan
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow"
+)
+
+// localize replaces the outer columns in n that the conditions of in equate with inner values.
+func (d decorrelator) localize(in lifted, n expr.Node) expr.Node {
+	return expr.Replace(n, func(n expr.Node) expr.Node {
+		if _, ok := n.(expr.Column); !ok || !d.outer.provides(n) {
+			return nil
+		}
+		for _, condition := range in.on {
+			e, _ := d.equalityOf(condition, d.outer, in.relation)
+			if !same(e.sides[0], d.identifying(n)) {
+				continue
+			}
+			if x, y := d.typeOf(e.sides[0]).Plain(), d.typeOf(e.sides[1]).Plain(); x.Equal(y) || e.op == "=" && e.exact {
+				return d.tryCast(e.sides[1], d.typeOf(n)) // a value that does not fit has no outer row
+			}
+		}
+		return nil
+	})
+}
+
+func (d decorrelator) localizeAll(in lifted, nodes []expr.Node) (all []expr.Node) {
+	for _, n := range nodes {
+		all = append(all, d.localize(in, n))
+	}
+	return all
+}
+
+// identifying returns n, or its text if equal values of its type can differ, as 1 month and 30 days do.
+func (p *planner) identifying(n expr.Node) expr.Node {
+	if k := p.typeOf(n).Base().Kind; k.IsFloat() || k == datum.Interval || k == datum.JSONB {
+		return expr.Cast{X: n, Type: datum.Type{Kind: datum.Text}}
+	}
+	return n
+}
+
+// determines reports whether localize replaces all outer columns in the expressions.
+func (d decorrelator) determines(in lifted, nodes ...expr.Node) bool {
+	return !d.outer.contributes(d.localizeAll(in, nodes)...)
+}
+
+// supply returns an equivalent of in that determines the expressions.
+func (d decorrelator) supply(in lifted, nodes ...expr.Node) lifted {
+	if d.determines(in, nodes...) {
+		return in
+	}
+	return d.joinDomain(in, nodes...)
+}
+
+// joinDomain joins in with the outer values that its conditions and further expressions read.
+func (d decorrelator) joinDomain(in lifted, further ...expr.Node) lifted {
+	values := d.domain(slices.Concat(in.on, further)...)
+	on := d.localizeAll(values, in.on)
+	return lifted{d.filterAll(d.lateral(values.relation, in.relation), on), values.on}
+}
+
+// domain returns each combination of the outer columns in the expressions once.
+func (d decorrelator) domain(nodes ...expr.Node) lifted {
+	values, symbols, on := d.outerValues(nodes)
+	r := d.copyOf(d.outer.originOf(symbolsIn(values...)))
+	for i, value := range values {
+		r = assign(r, symbols[i], value)
+	}
+	return lifted{distinctOf(r, symbols...), on}
+}
+
+// outerValues identifies the outer columns in the expressions. It returns a new symbol for each value,
+// and the condition that equates the two.
+func (d decorrelator) outerValues(nodes []expr.Node) (values []expr.Node, symbols []string, on []expr.Node) {
+	d.requireVersion2("this correlated subquery")
+	for _, column := range intersect(symbolsIn(nodes...), d.outer.symbols) {
+		value := d.identifying(ref(column))
+		symbol := d.namedSymbol(column, d.typeOf(value))
+		values, symbols, on = append(values, value), append(symbols, symbol), append(on, binary(value, notDistinct, ref(symbol)))
+	}
+	return values, symbols, on
+}
+
+// originOf returns a part of r that has at least the same combinations of values in some columns.
+func (r *relation) originOf(symbols []string) *relation {
+	switch {
+	case (r.overJoin() || r.Op == dataflow.Project) && subset(symbols, r.inputs[0].symbols):
+		return r.inputs[0].originOf(symbols)
+	case r.Op == dataflow.InnerJoin && subset(symbols, r.inputs[1].symbols):
+		return r.inputs[1].originOf(symbols)
+	}
+	return r
+}
+
+// copyOf returns a copy of r with sources of its own. It has the same symbols, which the caller must hide.
+func (p *planner) copyOf(r *relation) *relation {
+	if r.Op == dataflow.Unit {
+		return p.unit()
+	}
+	c := *r
+	c.inputs, c.conditions, c.Bounds = nil, slices.Clone(r.conditions), slices.Clone(r.Bounds)
+	if r.table != nil {
+		c.Source = p.addSource(r.table)
+	}
+	for _, in := range r.inputs {
+		c.inputs = append(c.inputs, p.copyOf(in))
+	}
+	return &c
+}

@@ -1,0 +1,49 @@
+package viewplan
+
+import (
+	"reflect"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+func boolean(b bool) expr.Node { return expr.Literal{Value: datum.BoolOf(b)} }
+
+func integer(n int) expr.Node { return expr.Literal{Value: datum.IntOf(datum.BigInt, int64(n))} }
+
+func call(function string, args ...expr.Node) expr.Node { return expr.Call{Name: function, Args: args} }
+
+func binary(l expr.Node, op string, r expr.Node) expr.Node { return expr.Binary{Op: op, L: l, R: r} }
+
+// onlyIf is NULL unless the condition holds.
+func onlyIf(condition, value expr.Node) expr.Node {
+	return expr.Case{Whens: []expr.When{{Cond: condition, Then: value}}}
+}
+
+// chain combines one or more operands with AND or OR.
+func chain(op string, operands []expr.Node) expr.Node {
+	n := operands[0]
+	for _, next := range operands[1:] {
+		n = binary(n, op, next)
+	}
+	return n
+}
+
+// isNull tests whether any of the values is NULL.
+func isNull(values ...expr.Node) expr.Node {
+	tests := make([]expr.Node, len(values))
+	for i, x := range values {
+		tests[i] = expr.Unary{Op: "IS NULL", X: x}
+	}
+	return chain("OR", tests)
+}
+
+func same(a, b expr.Node) bool { return reflect.DeepEqual(a, b) }
+
+// tryCast is like cast, but NULL for a value that does not fit.
+func (p *planner) tryCast(n expr.Node, t datum.Type) expr.Node {
+	if p.typeOf(n).Plain().Equal(t.Plain()) {
+		return n
+	}
+	return expr.Cast{X: n, Type: t.Plain(), Try: true}
+}

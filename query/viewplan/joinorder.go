@@ -1,0 +1,125 @@
+package viewplan
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow"
+)
+
+// The costs of a join. A view outlives the sizes that its tables have when it is created, so only keys count.
+const (
+	lookupCost     = 0 // each row of one input has at most one partner
+	manyToManyCost = 1
+	keylessCost    = 1 << 10
+)
+
+// joinGraph is a tree of inner joins, taken apart.
+type joinGraph struct {
+	*planner
+	parts      []*relation
+	conditions []expr.Node
+	postponed  []*relation // operators between the joins, such as left joins, inputs first
+}
+
+// reorder returns r with its inner joins in a cheaper order, where it finds one. The keys of the result
+// must be taken beforehand, so that they depend only on the query.
+func (p *planner) reorder(r *relation) *relation {
+	if r.isJoin() {
+		conditions := factored(r.conditions)
+		r.conditions = nil
+		r = p.joinOn(r, conditions)
+	}
+	for i, in := range r.inputs {
+		r.inputs[i] = p.reorder(in)
+	}
+	if r.Op != dataflow.InnerJoin {
+		return r
+	}
+	written := p.treeCost(r)
+	if written == lookupCost {
+		return r
+	}
+	g := &joinGraph{planner: p}
+	g.add(r)
+	better := g.assemble()
+	// The order can decide which changes are new jobs, so a queue departs from it only to avoid a cross join.
+	if cost := p.treeCost(better); cost/keylessCost < written/keylessCost || cost < written && !p.Queue {
+		return better
+	}
+	return r
+}
+
+func (p *planner) joinCost(r *relation) int {
+	if key, _ := p.equalities(r); len(key) == 0 {
+		return keylessCost
+	}
+	if p.identity(r) == 0 {
+		return manyToManyCost
+	}
+	return lookupCost
+}
+
+// treeCost adds the costs of the inner joins that can be reordered with those above r.
+func (p *planner) treeCost(r *relation) int {
+	switch {
+	case r.Op == dataflow.InnerJoin:
+		return p.joinCost(r) + p.treeCost(r.inputs[0]) + p.treeCost(r.inputs[1])
+	case r.overJoin():
+		return p.treeCost(r.inputs[0])
+	}
+	return 0
+}
+
+func (g *joinGraph) add(r *relation) {
+	switch {
+	case r.Op == dataflow.InnerJoin:
+		g.add(r.inputs[0])
+		g.add(r.inputs[1])
+		g.conditions = append(g.conditions, r.conditions...)
+	case g.treeCost(r) >= keylessCost: // a later table may connect its parts
+		g.add(r.inputs[0])
+		g.postponed = append(g.postponed, r)
+	default:
+		g.parts = append(g.parts, r)
+	}
+}
+
+// assemble repeatedly joins the cheapest pair of parts. It modifies no existing relation.
+func (g *joinGraph) assemble() *relation {
+	for len(g.parts) > 1 {
+		i, j := g.cheapestPair()
+		g.parts[i] = g.pair(i, j)
+		g.parts, g.conditions = slices.Delete(g.parts, j, j+1), slices.DeleteFunc(g.conditions, g.parts[i].provides)
+	}
+	r := g.parts[0]
+	for _, op := range g.postponed {
+		r = op.over(r)
+	}
+	if len(g.conditions) > 0 {
+		r = above(r, dataflow.Node{Op: dataflow.Filter})
+		r.conditions = g.conditions
+	}
+	return r
+}
+
+// cheapestPair prefers the written order among equal pairs.
+func (g *joinGraph) cheapestPair() (first, second int) {
+	first, second, least := 0, 1, keylessCost+1
+	for i := range g.parts {
+		for j := i + 1; j < len(g.parts) && least > lookupCost; j++ {
+			r := g.pair(i, j)
+			if cost := g.joinCost(r); len(r.conditions) > 0 && cost < least {
+				first, second, least = i, j, cost
+			}
+		}
+	}
+	return first, second
+}
+
+func (g *joinGraph) pair(i, j int) *relation {
+	a, b := g.parts[i], g.parts[j]
+	r := &relation{Node: dataflow.Node{Op: dataflow.InnerJoin}, inputs: []*relation{a, b}, symbols: slices.Concat(a.symbols, b.symbols), generated: true}
+	r.conditions = slices.DeleteFunc(slices.Clone(g.conditions), func(n expr.Node) bool { return !r.provides(n) })
+	return r
+}

@@ -1,0 +1,58 @@
+package viewplan
+
+import (
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// setOperand is an input of a union, with its value for each column.
+type setOperand struct {
+	rows   *relation
+	values []expr.Node
+}
+
+func (p *planner) operandOf(r *relation, columns []plan.Column) setOperand {
+	o := setOperand{rows: r}
+	for _, c := range columns {
+		o.values = append(o.values, ref(p.symbolOf(r, c)))
+	}
+	return o
+}
+
+// unite returns UNION ALL, and defines its columns.
+func (p *planner) unite(columns []plan.Column, a, b setOperand) *relation {
+	r := &relation{Node: dataflow.Node{Op: dataflow.Union}, inputs: []*relation{a.rows, b.rows}}
+	for i, c := range columns {
+		r.addToUnion(p.define(c), a.values[i], b.values[i])
+	}
+	return r
+}
+
+func (r *relation) addToUnion(symbol string, a, b expr.Node) {
+	r.symbols, r.inputs = append(r.symbols, symbol), []*relation{assign(r.inputs[0], symbol, a), assign(r.inputs[1], symbol, b)}
+}
+
+// setOperation translates UNION, INTERSECT or EXCEPT. Without all, it may omit duplicates.
+func (p *planner) setOperation(n *plan.Node, op *plan.SetOperation, all bool) *relation {
+	r := p.unite(op.Columns, p.operandOf(p.build(n.Inputs[0]), op.Operands[0]), p.operandOf(p.build(n.Inputs[1]), op.Operands[1]))
+	if op.Kind == plan.Union {
+		return r
+	}
+	flag := datum.Type{Kind: datum.Bool}
+	isLeft, isRight, null := p.symbol(flag), p.symbol(flag), expr.Cast{X: expr.Literal{}, Type: flag}
+	r.addToUnion(isLeft, boolean(true), null)
+	r.addToUnion(isRight, null, boolean(true))
+	r = p.group(r, &plan.Group{Keys: op.Columns})
+	left := ref(p.addAggregate(r, dataflow.Aggregate{Func: "count", Arg: isLeft}))
+	right := ref(p.addAggregate(r, dataflow.Aggregate{Func: "count", Arg: isRight}))
+	copies := binary(left, "-", right)
+	if op.Kind == plan.Intersect {
+		copies = call("least", left, right)
+	}
+	if all {
+		return p.repeated(r, copies)
+	}
+	return p.filter(r, binary(copies, ">", integer(0)))
+}
