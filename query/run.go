@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 	"slices"
 	"strings"
+	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
@@ -43,9 +44,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	if r.Namespace == "" {
 		r.Namespace = catalog.DefaultNamespace
 	}
-	if r.Timeout <= 0 || e.StatementTimeout > 0 && r.Timeout > e.StatementTimeout {
-		r.Timeout = e.StatementTimeout
-	}
+	r.Timeout = e.timeout(r.Timeout)
 	cancel := b.Canceller()
 	if r.Timeout > 0 {
 		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
@@ -84,6 +83,14 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	once := e.once(&r, &caller)
 	err = e.runAll(ctx, c, b, pieces, write.Terms{Once: once, Steps: r.NotAtomic}, tracked, out)
 	return e.recall(ctx, c, r.SQL, pieces, once, err)
+}
+
+// timeout returns the stricter of a requested time limit and the engine's. 0 is no limit.
+func (e *Engine) timeout(requested time.Duration) time.Duration {
+	if requested <= 0 || e.StatementTimeout > 0 && requested > e.StatementTimeout {
+		return e.StatementTimeout
+	}
+	return requested
 }
 
 // split returns the statements of a request.

@@ -24,8 +24,8 @@ import (
 
 // execute runs a prepared statement.
 func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepared, terms write.Terms, out Sink) error {
-	if p.Params > len(st.Params) {
-		return problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", p.Params, len(st.Params))
+	if err := checkParameters(p, st.Call); err != nil {
+		return err
 	}
 	if err := checkInTransaction(p.Statement, terms); err != nil {
 		return err
@@ -245,4 +245,11 @@ func (e *Engine) columns(ctx context.Context, st call.Statement, statement parse
 		return nil, problem.New(problem.Unsupported, "this statement cannot be described without running it").At(1)
 	}
 	return nil, nil
+}
+
+func checkParameters(p *read.Prepared, c *call.Call) error {
+	if p.Params > len(c.Params) {
+		return problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", p.Params, len(c.Params))
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"time"
 
 	"kalamlog.dev/kalam/internal/config"
@@ -91,6 +92,8 @@ func (s *Server) openSubscriptions(context.Context) error {
 		Materializer: s.core.materializer,
 		Archive:      s.archive,
 		Select:       s.engine.Select,
+		Evaluate:     s.engine.Evaluate,
+		UserCores:    float64(s.config.Limits.UserLiveCPU*runtime.GOMAXPROCS(0)) / 100,
 		Writer:       s.core.writer,
 		Logger:       s.logger.With("part", "subscribe"),
 		Registerer:   s.metrics,

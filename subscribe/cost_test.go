@@ -50,7 +50,7 @@ func TestFeedLeavesExpensiveQueriesToTheirSubscribers(t *testing.T) {
 		until(t, s, isReady)
 		c.write(c.put(c.messages, id, "room", "x"))
 		until(t, modest, func(e received) bool { return e.Type == event.Inserted })
-		if _, attached := s.listener.receiver.More(); attached {
+		if _, attached := s.table.listener.receiver.More(); attached {
 			t.Errorf("the feed has evaluated query %d", id)
 		}
 		until(t, s, func(e received) bool { return e.Type == event.Inserted })

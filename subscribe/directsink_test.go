@@ -46,9 +46,9 @@ func TestDirectSink(t *testing.T) {
 		}
 	}()
 	r.eventually("Next waits", func() bool {
-		s.listener.parkMu.Lock()
-		defer s.listener.parkMu.Unlock()
-		return s.listener.parked
+		s.table.listener.parkMu.Lock()
+		defer s.table.listener.parkMu.Unlock()
+		return s.table.listener.parked
 	})
 	for id := range 3 {
 		// A lagging feed would combine several rows into one delivery.
@@ -99,9 +99,9 @@ func TestDirectSinkAtTheEnd(t *testing.T) {
 			ended <- err
 		}()
 		r.eventually("Next waits", func() bool {
-			s.listener.parkMu.Lock()
-			defer s.listener.parkMu.Unlock()
-			return s.listener.parked
+			s.table.listener.parkMu.Lock()
+			defer s.table.listener.parkMu.Unlock()
+			return s.table.listener.parked
 		})
 		end(s, cancel)
 		if err := <-ended; !errors.Is(err, event.ErrClosed) && !errors.Is(err, context.Canceled) && !problem.Is(err, problem.UnknownTable) {

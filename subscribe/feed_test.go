@@ -62,7 +62,7 @@ func TestSameQueryIsShared(t *testing.T) {
 	}
 	other := r.subscribe(testContext(t), same("attic"))
 	until(t, other, isReady)
-	if all[0].source.Query() != all[1].source.Query() || all[0].source.Query() != all[2].source.Query() || all[0].source.Query() == other.source.Query() {
+	if all[0].table.source.Query() != all[1].table.source.Query() || all[0].table.source.Query() != all[2].table.source.Query() || all[0].table.source.Query() == other.table.source.Query() {
 		t.Error("the same query was compiled more than once, or different ones taken for the same")
 	}
 	r.write(r.put(table, 1, "lobby"), r.put(table, 2, "attic"), r.put(table, 3, "lobby"))

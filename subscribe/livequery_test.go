@@ -31,7 +31,7 @@ func TestCompiledQueries(t *testing.T) {
 			return string(problem.As(err).Code)
 		}
 		defer s.Close()
-		q, err := s.guard.State().Compile(&fixed)
+		q, err := s.table.guard.State().Compile(&fixed)
 		if err != nil {
 			t.Fatal(err)
 		}

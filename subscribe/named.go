@@ -63,12 +63,20 @@ func (r *Registry) checkScope(caller identity.Caller, row *stored.Row) error {
 	if caller.Login.Scope == nil {
 		return nil
 	}
+	return livequery.CheckScopes(caller, r.namesOf(row))
+}
+
+// namesOf returns the schema and the name of each table and view that a stored query names.
+func (r *Registry) namesOf(row *stored.Row) [][2]string {
+	if row.Options.Rerun {
+		return row.Options.Reads
+	}
 	statement, err := r.queries.Parse(row.SQL)
 	if err != nil {
-		return livequery.CheckScope(caller, "")
+		return nil
 	}
-	namespace, _ := statement.TableName(row.Options.Namespace)
-	return livequery.CheckScope(caller, namespace)
+	namespace, name := statement.TableName(row.Options.Namespace)
+	return [][2]string{{namespace, name}}
 }
 
 func errNotStored(id string) error {
@@ -169,11 +177,14 @@ func (r *Registry) ack(ctx context.Context, name string, at log.Position) error 
 	if at.IsZero() && at.Tag() != 0 {
 		return nil // the start of the log, as from=earliest reports it
 	}
-	t, err := r.tableOf(row)
-	if err != nil {
-		return err
+	var t *catalog.Table
+	group := log.GroupID(1) // the positions of a query that is executed again include all groups
+	if !row.Options.Rerun {
+		if t, err = r.tableOf(row); err != nil {
+			return err
+		}
+		group = r.log.TableGroup(t.ID)
 	}
-	group := r.log.TableGroup(t.ID)
 	if at.Part(group).Index == 0 {
 		return problem.New(problem.PositionInvalid, "the position %s is of another table", at).WithHint("acknowledge the position of an event of this live query")
 	}
@@ -185,7 +196,7 @@ func (r *Registry) ack(ctx context.Context, name string, at log.Position) error 
 	if row.Position != nil && !advances(at, *row.Position, group) {
 		return nil
 	}
-	if at.Tag() == 0 && caller.Name == row.Owner {
+	if at.Tag() == 0 && caller.Name == row.Owner && t != nil {
 		at = at.WithTag(r.tagAt(ctx, caller, &q, t, at, row))
 	}
 	return r.store.SetPosition(ctx, row, at)
@@ -268,6 +279,10 @@ func (r *Registry) status(q *stored.Row) Status {
 		if sent := sub.entry.Sent(); !sent.IsZero() && q.Options.Ack != stored.AckClient {
 			s.Position = &sent
 		}
+	}
+	if reads := q.Options.Reads; len(reads) > 0 {
+		s.Table = reads[0][0] + "." + reads[0][1]
+		return s
 	}
 	t, err := r.tableOf(q)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/rerun"
 )
 
 // Options configures a Registry. Log and Materializer are required. For all other fields, zero
@@ -37,8 +38,7 @@ type Options struct {
 	// TotalBytes is the approximate memory limit for the pending events of all subscribers, default
 	// 256 MiB.
 	TotalBytes int
-	// ResultBytes is the approximate memory limit for the result of one query with aggregates or
-	// ORDER BY, default 16 MiB.
+	// ResultBytes is the approximate memory limit for the result of one query, default 16 MiB.
 	ResultBytes int
 	// Progress is the interval at which a subscriber without events receives the log's position,
 	// default 5 s.
@@ -47,6 +47,11 @@ type Options struct {
 	// Select runs a query as the caller in ctx and calls row for each row. It is used to read
 	// stream rows that are no longer in the log. If it is nil, those rows are omitted.
 	Select func(ctx context.Context, sql string, row func([]datum.Value) error) error
+
+	// Evaluate runs the queries that cannot be maintained incrementally. If it is nil, they are rejected.
+	Evaluate rerun.Evaluator
+	// UserCores limits the processor time of one user's executions, as a number of cores; default 1.
+	UserCores float64
 
 	// Archive provides the changes that have left the log. If it is nil, Earliest starts in the log.
 	Archive *archive.Archive
@@ -73,6 +78,7 @@ func (o Options) withDefaults() Options {
 	o.TotalBytes = cmp.Or(o.TotalBytes, 256<<20)
 	o.ResultBytes = cmp.Or(o.ResultBytes, 16<<20)
 	o.Progress = cmp.Or(o.Progress, 5*time.Second)
+	o.UserCores = cmp.Or(o.UserCores, 1)
 	o.Node = cmp.Or(o.Node, 1)
 	o.StoreTimeout = cmp.Or(o.StoreTimeout, 2*time.Second)
 	o.StoreInterval = cmp.Or(o.StoreInterval, 500*time.Millisecond)

@@ -94,7 +94,7 @@ func TestQueriesShareThousandsOfParents(t *testing.T) {
 	r.opensLike(t, "SELECT id FROM t", "SELECT id FROM t WHERE org = 399", 1200, 2300)
 	for id := 7990; id < 7995; id++ {
 		sql := fmt.Sprint("SELECT id FROM t WHERE id = ", id)
-		if n := len(r.opensLike(t, sql, sql, 1, 1).guard.State().Text); n > 100 {
+		if n := len(r.opensLike(t, sql, sql, 1, 1).table.guard.State().Text); n > 100 {
 			t.Errorf("the query has compiled a policy of %d bytes", n)
 		}
 	}

@@ -14,11 +14,13 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/subscribe/changelog"
 	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/event"
 	"kalamlog.dev/kalam/subscribe/feed"
+	"kalamlog.dev/kalam/subscribe/rerun"
 	"kalamlog.dev/kalam/subscribe/scan"
 	"kalamlog.dev/kalam/subscribe/shared"
 	"kalamlog.dev/kalam/subscribe/stored"
@@ -35,6 +37,7 @@ type Registry struct {
 	scanner    *scan.Scanner
 	feeds      *feed.Hub
 	results    *shared.Results
+	reruns     *rerun.Queries
 	visibility *visibility.Evaluator
 	store      *stored.Store  // nil: live queries are not stored
 	open       sync.WaitGroup // one for each open subscription
@@ -64,6 +67,9 @@ func New(o Options) *Registry {
 		func() float64 { return float64(r.feeds.Backlog()) })
 	r.results = shared.New(shared.Options{
 		Log: l, Materializer: m, Logger: o.Logger, Scanner: r.scanner, BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Progress: o.Progress,
+	})
+	r.reruns = rerun.New(rerun.Options{
+		Log: l, Materializer: m, Evaluate: o.Evaluate, Registerer: o.Registerer, ResultBytes: o.ResultBytes, UserCores: o.UserCores, Progress: o.Progress,
 	})
 	r.visibility = &visibility.Evaluator{
 		Log: l, Materializer: m, Callers: callers.New(m, o.Clock), Policies: policy.New(m, o.Log, o.Clock).Complete(), Feeds: r.feeds, Batches: &r.batches,
@@ -117,31 +123,26 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		return nil, err
 	}
 	q.prepareMarks()
-	statement, err := r.queries.Parse(q.SQL)
-	if err != nil {
-		return nil, err
-	}
-	statement.Params, statement.Coalesce = q.Params, q.Coalesce
 	if err := r.reach(ctx, &q); err != nil {
 		return nil, err
 	}
-	if err := r.options.Materializer.AwaitAccess(ctx, r.log.Log, &caller); err != nil {
-		return nil, err
-	}
-	namespace, name := statement.TableName(q.Namespace)
-	find := func(c *catalog.Catalog) (*catalog.Table, error) { return visibility.Table(c, caller, namespace, name) }
-	if t, err := find(r.options.Materializer.Catalog()); err == nil {
-		if err := r.options.Materializer.AwaitView(ctx, t); err != nil {
-			return nil, err
-		}
-	}
-	if err := r.resolveStart(ctx, &q, find); err != nil {
+	statement, err := r.prepare(ctx, &q, caller)
+	if err != nil && !r.needsRerun(err) {
 		return nil, err
 	}
 	mayChange := r.takeOver(&q, row)
 	s := r.newSubscription(q, caller.Name)
-	err = s.open(ctx, caller, statement, find, row)
-	if err == nil && q.key != "" {
+	if err == nil {
+		err = s.openTable(ctx, caller, statement, row)
+	}
+	if r.needsRerun(err) {
+		s = r.newSubscription(q, caller.Name)
+		err = s.openRerun(ctx, caller)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if q.key != "" {
 		err = s.entry.Claim(ctx, stored.Claim{Row: row, Replace: q.Replace, MayChange: mayChange, MaxStored: q.MaxStored, Admin: caller.Admin})
 	}
 	var before *Subscription
@@ -149,14 +150,36 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		before, err = r.add(ctx, s)
 	}
 	if err != nil {
-		s.closeAll()
+		s.producer.Close()
 		return nil, err
 	}
 	if before != nil {
 		before.life.Dismiss(resumedElsewhere(s.ID()))
 	}
-	s.guard.CatchUp()
+	s.producer.CatchUp()
 	return s, nil
+}
+
+// prepare parses the text of a query on one table, waits for that table, and resolves q's start.
+func (r *Registry) prepare(ctx context.Context, q *Request, caller identity.Caller) (*compiled.Statement, error) {
+	if err := parse.CheckOneTable(q.SQL); err != nil {
+		return nil, err
+	}
+	statement, err := r.queries.Parse(q.SQL)
+	if err != nil {
+		return nil, err
+	}
+	statement.Params, statement.Coalesce = q.Params, q.Coalesce
+	if err := r.options.Materializer.AwaitAccess(ctx, r.log.Log, &caller); err != nil {
+		return nil, err
+	}
+	find := finder(caller, statement, q.Namespace)
+	if t, err := find(r.options.Materializer.Catalog()); err == nil {
+		if err := r.options.Materializer.AwaitView(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	return statement, r.resolveStart(ctx, q, find)
 }
 
 // add adds s and returns the subscription that previously had its ID.
@@ -177,7 +200,7 @@ func (r *Registry) add(ctx context.Context, s *Subscription) (before *Subscripti
 	r.metrics.active.Inc()
 	s.entry.Save()
 	s.stopWatching = context.AfterFunc(ctx, func() { s.life.end(context.Cause(ctx), nil) })
-	s.guard.FollowCaller(ctx)
+	s.producer.FollowCaller(ctx)
 	return before, nil
 }
 
@@ -221,7 +244,7 @@ func (r *Registry) remove(s *Subscription) {
 func (r *Registry) followCatalog(c *catalog.Catalog) {
 	r.results.FollowCatalog(c)
 	for _, s := range r.all() {
-		s.guard.FollowCatalog(c)
+		s.producer.FollowCatalog(c)
 	}
 }
 
@@ -244,7 +267,7 @@ func (r *Registry) Renew(ctx context.Context, id string) error {
 	if s == nil || s.entry.Owner != caller.Name {
 		return problem.New(problem.UnknownLiveQuery, "no live query %q is open", id).WithHint("subscribe again, after the last event's id")
 	}
-	return s.guard.Caller().Renew(caller)
+	return s.producer.Caller().Renew(caller)
 }
 
 // Kill ends the subscription with the given ID and notifies its subscriber. It fails with
@@ -268,6 +291,7 @@ func (r *Registry) Close() error {
 		s.life.end(event.ShuttingDown(), nil)
 	}
 	r.open.Wait()
+	r.reruns.Close()
 	r.feeds.Close()
 	r.visibility.Wait()
 	r.visibility.Callers.Close()
@@ -280,6 +304,6 @@ func (r *Registry) asProblem(s *Subscription, err error) *problem.Error {
 	if p := problem.As(err); p != nil {
 		return p
 	}
-	r.options.Logger.Error("live query failed", "id", s.entry.Key, "table", s.guard.TableName(), "err", err)
+	r.options.Logger.Error("live query failed", "id", s.entry.Key, "err", err)
 	return problem.New(problem.Internal, "the live query failed").Because(err)
 }

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -50,6 +52,11 @@ type Request struct {
 	// MaxStored is the number of named live queries that the caller may store. Zero selects the
 	// default.
 	MaxStored int
+
+	// These fields apply to a query that is executed again; see read.LiveQuery.
+	Translated bool
+	Timeout    time.Duration
+	Memory     size.Bytes
 
 	offset *log.Offset // of the first change to send; it overrides the value of Since
 

@@ -212,7 +212,7 @@ func TestBudget(t *testing.T) {
 		if s.out.HasEvents() {
 			held += s.out.Batch().Memory()
 		}
-		if changes := s.source.(*rowSource).changes; changes != nil {
+		if changes := s.table.source.(*rowSource).changes; changes != nil {
 			for _, record := range changes.Pending {
 				held += len(record.Data)
 			}

@@ -52,8 +52,8 @@ func (r *Registry) authorizeStart(q *Request, caller identity.Caller, t *catalog
 // resume checks that the rows that a new subscriber has at the requested position are those of its
 // query. If they are not, the subscription performs a changeover or starts over. row is the stored
 // query that it resumes, or nil.
-func (s *Subscription) resume(ctx context.Context, row *stored.Row) {
-	q, l, query, vs := &s.request, s.registry.log, s.source.Query(), s.guard.State()
+func (s *tableQuery) resume(ctx context.Context, row *stored.Row) {
+	q, l, query, vs := s.request, s.registry.log, s.source.Query(), s.guard.State()
 	if q.From == nil {
 		if q.atStored && q.Name != "" && q.Snapshot {
 			s.source.Restart(query, unconfirmed)
@@ -95,17 +95,17 @@ func (s *Subscription) resume(ctx context.Context, row *stored.Row) {
 
 // isFromBackup reports whether a position may have been stored before a restore or a recovery. The
 // subscriber may then have received later events, which are lost.
-func (s *Subscription) isFromBackup(p log.Position) bool {
+func (s *tableQuery) isFromBackup(p log.Position) bool {
 	l, q := s.registry.log, s.source.Query()
 	return p.Tag() != tag.Void && l.RestoredSince(q.Table.ID, p) && !l.HasTag(p, q.Table, q.Tag)
 }
 
 // checkResumed calls SetVisibility for a new subscription that resumes with the tag of its
 // query. The caller's visibility may have been different for part of the time since that position.
-func (s *Subscription) checkResumed(ctx context.Context) error {
+func (s *tableQuery) checkResumed(ctx context.Context) error {
 	history := s.request.Since != nil && *s.request.Since != Latest // uses the current privileges
 	rows, isRows := s.source.(*rowSource)
-	if !s.Resumed() || history || !isRows || rows.changeover != nil || !s.guard.State().HasSets() {
+	if s.request.From == nil || history || !isRows || rows.changeover != nil || !s.guard.State().HasSets() {
 		return nil
 	}
 	return rows.SetVisibility(ctx, rows.query.Table, s.guard.State().Visibility)

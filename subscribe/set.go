@@ -32,11 +32,14 @@ func (q SetQuery) openMember(ctx context.Context) (queryset.Subscription, error)
 	if err != nil {
 		return nil, err
 	}
-	if s.request.LastRows > 0 && s.source.Query().Table.Kind != catalog.Stream {
+	if s.table == nil {
+		return setMember{s}, nil
+	}
+	if s.request.LastRows > 0 && s.table.source.Query().Table.Kind != catalog.Stream {
 		s.Close()
 		return nil, problem.New(problem.BadRequest, "in a set, last_rows is only for streams").WithHint("use ORDER BY and LIMIT")
 	}
-	if rows, ok := s.source.(*rowSource); ok {
+	if rows, ok := s.table.source.(*rowSource); ok {
 		rows.bookmarksInLog = false // a set moves tags to other positions
 	}
 	return setMember{s}, nil
@@ -45,14 +48,14 @@ func (q SetQuery) openMember(ctx context.Context) (queryset.Subscription, error)
 // setMember implements queryset.Subscription.
 type setMember struct{ *Subscription }
 
-func (m setMember) Pin(p log.Position)                    { m.source.Pin(p) }
-func (m setMember) TablePart(p log.Position) log.Position { return m.tablePart(p) }
-func (m setMember) ReadBy() log.Position                  { return m.guard.ReadBy() }
+func (m setMember) Pin(p log.Position)                    { m.producer.Pin(p) }
+func (m setMember) TablePart(p log.Position) log.Position { return m.producer.TablePart(p) }
+func (m setMember) ReadBy() log.Position                  { return m.producer.ReadBy() }
 
 func (m setMember) IsAt(p log.Position) (at bool) {
 	if m.life.beginNext(m.confirmPrevious) != nil {
 		return false
 	}
 	defer func() { at = m.life.endNext() == nil && at }()
-	return m.source.IsAt(p) && !m.guard.IsOutdated() && !m.guard.IsStale()
+	return m.producer.IsAt(p)
 }

@@ -103,10 +103,10 @@ func TestViewAfterMembership(t *testing.T) {
 	s := c.subscribe(as(testContext(t), "ann"), Request{SQL: plainMessages, Snapshot: true})
 	told(t, s, "ready")
 	c.write(c.remove(c.members, "ann", "lobby"), c.put(c.messages, 1, "lobby", "hidden"))
-	if s.guard.State().SetsUnchanged() {
+	if s.table.guard.State().SetsUnchanged() {
 		t.Error("the end of the membership is not found in the log")
 	}
-	if err := s.source.(*rowSource).startChangeover(testContext(t), s.source.Query()); err != nil {
+	if err := s.table.source.(*rowSource).startChangeover(testContext(t), s.table.source.Query()); err != nil {
 		t.Fatal(err)
 	}
 	if got := told(t, s, "progress"); got != "delete old" {

@@ -4,19 +4,15 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
-	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/event"
-	"kalamlog.dev/kalam/subscribe/shared"
 	"kalamlog.dev/kalam/subscribe/stored"
 	"kalamlog.dev/kalam/subscribe/tag"
-	"kalamlog.dev/kalam/subscribe/visibility"
 )
 
 // Subscription is one running live query. It has no goroutine: Next does all the work, so an idle
@@ -28,41 +24,37 @@ type Subscription struct {
 
 	life     lifetime
 	entry    *stored.Entry
-	guard    *visibility.Guard
-	listener listener
+	producer producer
+	table    *tableQuery // producer, or nil if that is a rerunQuery
 
-	// The following fields belong to the running Next. While Next is not running, life.mu guards them.
-
-	source        source
-	out           event.Buffer
-	subscribedDue bool       // Subscribed is still to be sent
-	live          *rowSource // source, while all of its events come from the feed; else nil
+	// out and the state of producer belong to the running Next. While none is running, life.mu guards them.
+	out event.Buffer
 }
 
-// source computes the events of a subscription: a rowSource for the rows of a table, and a
-// shared.Reader for a result. It checks rows with the guard, and adds their events to the buffer.
-type source interface {
-	// Query returns the query whose rows the subscriber has, or is being sent.
-	Query() *compiled.Query
-	// Advance works until there are events, the guard is stale, or the feed takes over. Events may
-	// precede an error. After ctx ends, the next call continues where this one stopped.
+// producer computes the events of a subscription.
+type producer interface {
+	// Advance adds events to the buffer. After ctx ends, the next call continues where this one stopped.
 	Advance(ctx context.Context) error
-	// Restart makes the subscriber start over with a reset and the current rows of q.
-	Restart(q *compiled.Query, reason string)
-	// SetVisibility brings the subscriber's rows in line with v. t is the table's current definition.
-	SetVisibility(ctx context.Context, t *catalog.Table, v compiled.Visibility) error
-	// Position returns the position up to which no events remain to be sent, or zero if it is unknown.
-	Position() log.Position
-	// Tagged returns p with the tag from which the subscriber can resume.
-	Tagged(p log.Position) log.Position
-	// IsAt and Pin are those of queryset.Subscription. Only Pin may be called concurrently.
+	// ResumePosition and Covers are those of Subscription. sent is the last cursor.
+	ResumePosition(sent log.Position) log.Position
+	Covers(p log.Position) bool
+	Close()
+
+	// These methods are those of visibility.Guard.
+	Caller() *callers.Caller
+	FollowCaller(ctx context.Context)
+	FollowCatalog(c *catalog.Catalog)
+	CatchUp()
+
+	// These methods are those of queryset.Subscription.
 	IsAt(p log.Position) bool
 	Pin(p log.Position)
-	Close()
+	TablePart(p log.Position) log.Position
+	ReadBy() log.Position
 }
 
 func (r *Registry) newSubscription(q Request, owner string) *Subscription {
-	s := &Subscription{registry: r, request: q, out: event.Buffer{Pool: &r.batches}, subscribedDue: true}
+	s := &Subscription{registry: r, request: q, out: event.Buffer{Pool: &r.batches}}
 	s.life = lifetime{release: s.release, done: make(chan struct{}), wakeup: make(chan struct{}, 1)}
 	s.entry = stored.NewEntry(r.store, stored.Query{
 		Key: cmp.Or(q.key, rand.Text()), Owner: owner, Params: q.Params, Transient: q.Transient, Subscriber: &s.life,
@@ -73,70 +65,6 @@ func (r *Registry) newSubscription(q Request, owner string) *Subscription {
 	return s
 }
 
-// open opens the resources for the first call of Next, so that Subscribe can return their errors. row
-// is the stored query that s resumes, or nil. After an error, the caller must call closeAll.
-func (s *Subscription) open(ctx context.Context, caller identity.Caller, statement *compiled.Statement, find func(*catalog.Catalog) (*catalog.Table, error), row *stored.Row) error {
-	r := s.registry
-	c := r.options.Materializer.Catalog()
-	t, err := find(c)
-	if err != nil {
-		return err
-	}
-	if s.guard, err = r.visibility.NewGuard(ctx, c, caller, t, statement, &s.life); err != nil {
-		return err
-	}
-	readsHistory, err := r.authorizeStart(&s.request, caller, t)
-	if err != nil {
-		return err
-	}
-	compile := func(c *catalog.Catalog) (*compiled.Query, error) {
-		now, err := find(c)
-		if err != nil {
-			return nil, err
-		}
-		if now.ID != t.ID {
-			return nil, compiled.ErrAltered // another table has taken the name
-		}
-		return s.guard.State().Compile(now)
-	}
-	if statement.HasResult() {
-		err = s.openResult(compile)
-	} else {
-		err = s.openRows(ctx, compile, readsHistory)
-	}
-	if err != nil {
-		return err
-	}
-	sql := s.source.Query().SQL // all subscribers of the query share this copy
-	s.request.SQL, s.entry.SQL, s.entry.Table = sql, sql, t.ID
-	s.resume(ctx, row)
-	return s.checkResumed(ctx)
-}
-
-func (s *Subscription) openRows(ctx context.Context, compile func(*catalog.Catalog) (*compiled.Query, error), readsHistory bool) error {
-	r := s.registry
-	s.listener = listener{life: &s.life, entry: s.entry, guard: s.guard, out: &s.out, events: r.metrics.events, coalesce: s.request.Coalesce}
-	rows := &rowSource{
-		options: &r.options, log: r.log, scanner: r.scanner, feeds: r.feeds, behind: r.metrics.behind,
-		request: &s.request, entry: s.entry, guard: s.guard, out: &s.out, listener: &s.listener, readsHistory: readsHistory,
-	}
-	s.source = rows
-	return rows.start(ctx, compile)
-}
-
-func (s *Subscription) openResult(compile func(*catalog.Catalog) (*compiled.Query, error)) error {
-	r, q := s.registry, &s.request
-	if q.LastRows > 0 {
-		return problem.New(problem.BadRequest, "last_rows is for queries whose rows are those of the table").WithHint("use ORDER BY and LIMIT")
-	}
-	query, err := compile(r.options.Materializer.Catalog())
-	if err != nil {
-		return err
-	}
-	s.source, err = r.results.Open(query, q.From, shared.Subscriber{Out: &s.out, Guard: s.guard, Sent: s.entry.Sent, Snapshot: q.Snapshot, AtLeast: q.AtLeast})
-	return err
-}
-
 // ID returns the name or ID by which the subscriber identifies the subscription.
 func (s *Subscription) ID() string { return livequery.Name(s.entry.Key) }
 
@@ -144,8 +72,8 @@ func (s *Subscription) ID() string { return livequery.Name(s.entry.Key) }
 // returned by Next and as confirmed. Events that are coalesced or carry a mark are always returned
 // by Next. SetDirectSink must be called before Next.
 func (s *Subscription) SetDirectSink(sink DirectSink) {
-	if !s.request.Coalesce && s.request.Ack != stored.AckClient {
-		s.listener.sink = sink
+	if s.table != nil && !s.request.Coalesce && s.request.Ack != stored.AckClient {
+		s.table.listener.sink = sink
 	}
 }
 
@@ -179,111 +107,37 @@ func (s *Subscription) Next(ctx context.Context) (*event.Delivery, error) {
 	return s.deliver(s.out.Batch().Finish()), nil
 }
 
-// nextDelivery returns events from the feed, or collects other events in s.out.
+// nextDelivery returns events from a feed, or collects other events in s.out.
 func (s *Subscription) nextDelivery(ctx context.Context) (*event.Delivery, error) {
-	for {
-		if s.live == nil {
-			if err := s.work(ctx); err != nil || s.out.HasEvents() {
-				return nil, err
-			}
-			if !s.guard.IsStale() {
-				s.live, _ = s.source.(*rowSource)
-			}
-			continue
-		}
-		if d, err := s.live.receive(ctx); d != nil || err != nil {
-			return d, err
-		}
-		s.live = nil
+	if s.table == nil {
+		return nil, s.work(ctx)
 	}
+	return s.table.next(ctx, s.work)
 }
 
-// work calls advance with a context that is done when ctx is, or when the subscription ends.
+// work calls Advance with a context that is done when ctx is, or when the subscription ends.
 func (s *Subscription) work(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if ended := s.life.setCancel(cancel); ended != nil {
 		return ended
 	}
-	err := s.advance(ctx)
+	err := s.producer.Advance(ctx)
 	if s.request.Name != "" {
 		if reset := s.out.FirstReset(); reset != nil {
-			s.entry.StoreReset(ctx, s.tablePart(reset.Cursor))
-		}
-	}
-	if errors.Is(context.Cause(ctx), errStale) && event.IsEndOf(ctx, err) {
-		s.guard.MarkStale() // advance may have cleared it before the interruption, and must run again
-		return nil
-	}
-	return err
-}
-
-// advance brings the source up to date with the caller's visibility and the table's columns, and
-// advances it.
-func (s *Subscription) advance(ctx context.Context) (err error) {
-	for err == nil {
-		if s.subscribedDue {
-			q := s.source.Query()
-			s.out.Batch().AddSubscribed(s.ID(), q.SQL, q.Table.QualifiedName(), q.Columns)
-			s.subscribedDue = false
-		}
-		switch {
-		case !s.guard.IsStale():
-			if err = s.source.Advance(ctx); err == nil {
-				return nil
-			}
-		case s.out.HasEvents():
-			return nil
-		default:
-			err = s.refresh(ctx)
-		}
-		if errors.Is(err, compiled.ErrAltered) {
-			err = s.followAlteration()
+			s.entry.StoreReset(ctx, s.producer.TablePart(reset.Cursor))
 		}
 	}
 	return err
-}
-
-// refresh re-evaluates what the caller may see. If that has changed, the subscriber receives the
-// difference or starts over.
-func (s *Subscription) refresh(ctx context.Context) error {
-	switch c, err := s.guard.Refresh(ctx, s.source.Query()); {
-	case err != nil || c.Table == nil:
-		return err
-	case c.Restart != nil:
-		s.restart(c.Restart, c.Reason)
-		return nil
-	default:
-		return s.source.SetVisibility(ctx, c.Table, s.guard.State().Visibility)
-	}
-}
-
-// followAlteration recompiles the query text for the current columns of its table. The subscriber
-// receives the new columns, a reset and the current rows.
-func (s *Subscription) followAlteration() error {
-	t := s.registry.options.Materializer.Catalog().TableByID(s.guard.Table())
-	if t == nil {
-		return event.TableDropped(s.guard.TableName())
-	}
-	query, err := s.guard.State().Compile(t)
-	if err != nil {
-		return err
-	}
-	s.restart(query, event.OtherColumns)
-	return nil
-}
-
-// restart replaces the query with one that may have different columns, and starts over.
-func (s *Subscription) restart(query *compiled.Query, reason string) {
-	s.subscribedDue = true
-	s.source.Restart(query, reason)
 }
 
 // releaseDelivery frees the most recently returned events, so a waiting subscription holds no
 // buffer.
 func (s *Subscription) releaseDelivery() {
 	s.out.Release()
-	s.listener.releaseHeld()
+	if s.table != nil {
+		s.table.listener.releaseHeld()
+	}
 }
 
 // deliver records that d is sent, and returns it as the subscriber receives it.
@@ -330,22 +184,13 @@ func (s *Subscription) Resumed() bool { return s.request.From != nil }
 // last cursor if the subsequent changes did not affect the query. It must not be called while Next
 // is running.
 func (s *Subscription) ResumePosition() log.Position {
-	sent, read := s.entry.Sent(), s.source.Position()
-	if sent.Covers(read) {
-		return s.mark().On(sent)
-	}
-	return s.mark().On(s.source.Tagged(sent.Max(read)))
+	return s.mark().On(s.producer.ResumePosition(s.entry.Sent()))
 }
 
 // Covers reports whether the subscriber has all changes of its table up to p. It must not be called
 // while Next is running.
 func (s *Subscription) Covers(p log.Position) bool {
-	return s.ResumePosition().Covers(s.tablePart(p))
-}
-
-// tablePart returns the part of p for the Raft group of the table.
-func (s *Subscription) tablePart(p log.Position) log.Position {
-	return s.registry.log.TablePart(s.guard.Table(), p)
+	return s.producer.Covers(p)
 }
 
 // Close ends the subscription and frees its resources. If Next is running, it returns immediately
@@ -354,17 +199,7 @@ func (s *Subscription) Close() { s.life.end(event.ErrClosed, nil) }
 
 // release frees all resources and removes s from the registry. It is called once.
 func (s *Subscription) release() {
-	s.closeAll()
+	s.producer.Close()
 	s.stopWatching()
 	s.registry.remove(s)
-}
-
-// closeAll closes all open resources of s.
-func (s *Subscription) closeAll() {
-	if s.guard != nil {
-		s.guard.Close()
-	}
-	if s.source != nil {
-		s.source.Close()
-	}
 }

@@ -399,8 +399,8 @@ func TestLateAlarmRepeatsTheInterruptedWork(t *testing.T) {
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t WHERE id % 2 = 2", Snapshot: true})
 	ctx, cancel := context.WithCancelCause(testContext(t))
 	cancel(errStale)
-	if err := s.work(ctx); err != nil || s.listener.receiver != nil || !s.guard.IsStale() {
-		t.Fatalf("error %v, attached %v, stale %v; want unfinished work that is repeated", err, s.listener.receiver != nil, s.guard.IsStale())
+	if err := s.work(ctx); err != nil || s.table.listener.receiver != nil || !s.table.guard.IsStale() {
+		t.Fatalf("error %v, attached %v, stale %v; want unfinished work that is repeated", err, s.table.listener.receiver != nil, s.table.guard.IsStale())
 	}
 	until(t, s, isReady)
 }

@@ -88,7 +88,7 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 		return err
 	}
 	defer release()
-	s.SQL, s.Params = q.SQL, q.Values
+	s.SQL, s.Params, s.Translated, s.Timeout, s.Memory = q.SQL, q.Values, true, c.limits.Statement, c.limits.QueryMemory
 	live, err := c.server.Live.Subscribe(ctx, s.Request)
 	if err != nil {
 		return withoutPosition(err)

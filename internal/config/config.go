@@ -183,6 +183,7 @@ type Limits struct {
 	UserRequests       int           `koanf:"user_requests" doc:"Maximum requests per second for each authenticated user, unless the user's role has its own limit. 0: no limit."`
 	UserConnections    int           `koanf:"user_connections" doc:"Maximum number of concurrent WebSockets, event streams, and Kafka and PostgreSQL connections for each authenticated user, unless the user's role has its own limit. 0: no limit."`
 	UserLiveQueries    int           `koanf:"user_live_queries" doc:"Maximum number of concurrent live queries for each authenticated user, unless the user's role has its own limit. 0: no limit."`
+	UserLiveCPU        int           `koanf:"user_live_cpu" doc:"Percentage of the processor time of all cores that one user's live joins can use. Beyond it, they are updated less often."`
 	AddressRequests    int           `koanf:"address_requests" doc:"Maximum unauthenticated requests per second from each address. 0: no limit."`
 	AddressConnections int           `koanf:"address_connections" doc:"Maximum number of concurrent unauthenticated WebSockets, event streams, and Kafka and PostgreSQL connections from each address. 0: no limit."`
 	AddressLiveQueries int           `koanf:"address_live_queries" doc:"Maximum number of concurrent unauthenticated live queries from each address. 0: no limit."`
@@ -200,7 +201,7 @@ type Limits struct {
 	ThreadsPerQuery    int           `koanf:"threads_per_query" doc:"Number of threads for each query. If this is set, each query runs in a dedicated DuckDB instance. 0: the idle threads of query_threads."`
 	Subscriber         size.Bytes    `koanf:"subscriber" doc:"Maximum memory for the pending events of one live query. A live query that lags further behind reads its events from disk."`
 	Subscribers        size.Bytes    `koanf:"subscribers" doc:"Maximum memory for the pending events of all live queries combined. At this limit, the slowest live queries read their events from disk."`
-	LiveResult         size.Bytes    `koanf:"live_result" doc:"Maximum memory for a live query with aggregates or ORDER BY. A query that needs more is terminated."`
+	LiveResult         size.Bytes    `koanf:"live_result" doc:"Maximum memory for a live query with joins, aggregates or ORDER BY. A query that needs more is terminated."`
 	MinFree            size.Bytes    `koanf:"min_free" doc:"Free disk space below which writes are rejected. The minimum is 96MiB, because the Raft log grows in files of 65 MiB."`
 	IdempotencyMax     int           `koanf:"idempotency_max" doc:"Maximum number of idempotency keys that are retained."`
 	IdempotencyAge     time.Duration `koanf:"idempotency_age" doc:"How long idempotency keys are retained."`
@@ -276,7 +277,7 @@ func Default() Config {
 		Limits: Limits{
 			Body: 64 << 20, Row: 4 << 20, InFlight: 512, ExpressionSteps: 1 << 26, ClientTimeout: time.Minute, Transactions: 100, IdleTransaction: time.Minute,
 			AddressRequests: 100, AddressConnections: 100, AddressLiveQueries: 200, QueryMemory: 1 << 30,
-			Subscriber: 1 << 20, Subscribers: 256 << 20, LiveResult: 16 << 20, MinFree: 256 << 20, IdempotencyMax: 1_000_000, IdempotencyAge: 24 * time.Hour,
+			Subscriber: 1 << 20, Subscribers: 256 << 20, LiveResult: 16 << 20, UserLiveCPU: 25, MinFree: 256 << 20, IdempotencyMax: 1_000_000, IdempotencyAge: 24 * time.Hour,
 		},
 		Storage: Storage{Backend: BackendPebble, RedisPrefix: "kalam", Cache: 64 << 20, UndoBytes: 128 << 20, SegmentBytes: 64 << 20, DefaultPartitions: 4, SmallTableRows: 2000},
 		Log:     Log{Level: "info", Format: "text", SlowStatement: time.Second},

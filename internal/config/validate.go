@@ -158,6 +158,7 @@ func (c Config) ranges() []error {
 		within("limits.user_requests", c.Limits.UserRequests, 0, 1e9),
 		within("limits.user_connections", c.Limits.UserConnections, 0, 1e9),
 		within("limits.user_live_queries", c.Limits.UserLiveQueries, 0, 1e9),
+		within("limits.user_live_cpu", c.Limits.UserLiveCPU, 1, 100),
 		within("limits.address_requests", c.Limits.AddressRequests, 0, 1e9),
 		within("limits.address_connections", c.Limits.AddressConnections, 0, 1e9),
 		within("limits.address_live_queries", c.Limits.AddressLiveQueries, 0, 1e9),

@@ -1,6 +1,7 @@
 package livequery
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -43,6 +44,17 @@ func CheckScope(c identity.Caller, schema string) error {
 	}
 	return problem.New(problem.Forbidden, "the token is not for this live query").
 		WithHint("it needs SUBSCRIBE in the schema of the query's table")
+}
+
+// CheckScopes is CheckScope for a query with the given schemas and names, which are empty if unknown.
+func CheckScopes(c identity.Caller, names [][2]string) (err error) {
+	if len(names) == 0 {
+		return CheckScope(c, "")
+	}
+	for _, name := range names {
+		err = cmp.Or(err, CheckScope(c, name[0]))
+	}
+	return err
 }
 
 // Row returns the row with a key, or nil.

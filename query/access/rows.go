@@ -17,6 +17,14 @@ type Row struct {
 	Partition log.PartitionID
 }
 
+// ExactEntry returns the row's place in the order of its path, or nil if the index has truncated it.
+func (r *Row) ExactEntry() []byte {
+	if r.Cut {
+		return nil
+	}
+	return r.Entry
+}
+
 // Rows are the rows that were found by a path. The iteration ends after an error.
 type Rows = iter.Seq2[Row, error]
 

@@ -68,8 +68,8 @@ func (e *Engine) liveQueryKey(caller identity.Caller, name string) (string, erro
 		}
 		return livequery.Key(caller.Name, name), nil
 	}
-	table, _ := define.LiveTable(row.Row.Column(1).Str(), row.Row.Column(2).Str())
-	if err := livequery.CheckScope(caller, table.Namespace); err != nil {
+	names := define.LiveTables(row.Row.Column(1).Str(), row.Row.Column(2).Str())
+	if err := livequery.CheckScopes(caller, names); err != nil {
 		return "", err
 	}
 	return strings.Clone(row.Row.Column(0).Str()), nil

@@ -127,33 +127,31 @@ func readsTable(sql, options string, t *catalog.Table) bool {
 	if !strings.Contains(strings.ToLower(sql), strings.ToLower(t.Name)) {
 		return false
 	}
-	table, ok := LiveTable(sql, options)
-	return ok && table.Name == t.Name && table.Namespace == t.Namespace
+	return slices.Contains(LiveTables(sql, options), [2]string{t.Namespace, t.Name})
 }
 
-// LiveTable returns the qualified name of the table that a stored live query, with its options,
-// reads.
-func LiveTable(sql, options string) (table parse.TableName, ok bool) {
+// LiveTables returns the schema and the name of each table and view that a stored live query names.
+func LiveTables(sql, options string) [][2]string {
+	var stored struct {
+		Namespace string      `json:"namespace"`
+		Reads     [][2]string `json:"reads"`
+	}
+	if json.Unmarshal([]byte(options), &stored) != nil || stored.Reads != nil {
+		return stored.Reads
+	}
 	batch, err := parse.Batch(sql)
 	if err != nil || len(batch) != 1 {
-		return table, false
+		return nil
 	}
-	sel, ok := batch[0].Statement.(parse.Select)
+	sel, _ := batch[0].Statement.(parse.Select)
 	if sub, subscribes := batch[0].Statement.(parse.Subscribe); subscribes {
-		sel, ok = sub.Select, true
+		sel = sub.Select
 	}
+	table, ok := sel.LiveTable()
 	if !ok {
-		return table, false
+		return nil
 	}
-	if table, ok = sel.LiveTable(); !ok || table.Namespace != "" {
-		return table, ok
-	}
-	var stored struct {
-		Namespace string `json:"namespace"`
-	}
-	err = json.Unmarshal([]byte(options), &stored)
-	table.Namespace = stored.Namespace
-	return table, err == nil
+	return [][2]string{{cmp.Or(table.Namespace, stored.Namespace), table.Name}}
 }
 
 // DropSeveral runs a DROP with several names. Dependencies among them need no CASCADE.

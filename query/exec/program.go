@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/readset"
 )
 
 // Guard hides rows of a table from the caller.
@@ -40,6 +41,7 @@ type Env struct {
 	Session expr.Session
 	User    string // if not empty, user tables have only the rows of this user
 	Guards  map[*plan.Scan][]Guard
+	Reads   map[*plan.Scan]*readset.Read // receive what each scan reads; may be nil
 
 	SmallTable int // the number of rows up to which a table needs no index
 	Room       int // the bytes that the result may take

@@ -103,9 +103,11 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 			seen[string(row.Key)] = true
 		}
 		if err := cmp.Or(s.yield(x, path, &row, emit), x.step(fetch)); err != nil {
+			x.Reads[s.Scan].AddPath(path, row.ExactEntry())
 			return err
 		}
 	}
+	x.Reads[s.Scan].AddPath(path, nil)
 	return nil
 }
 
@@ -123,6 +125,7 @@ func (s *scan) readKey(x *run, parts []*plan.Scalar, emit func() error) error {
 	if err != nil {
 		return err
 	}
+	x.Reads[s.Scan].AddKey(raw)
 	row := access.Row{Partition: partition}
 	row.KeyedRow, err = s.fetch(x, partition, raw)
 	if err == nil {
@@ -252,8 +255,12 @@ func (s *scan) source(x *run) (_ access.Rows, most int, _ error) {
 	case err != nil:
 		return nil, 0, err
 	case paths != nil:
+		for _, path := range paths {
+			x.Reads[s.Scan].AddPath(path, nil)
+		}
 		return x.Changes.RowsOnAny(paths, v), maxRows, nil
 	}
+	x.Reads[s.Scan].AddAll()
 	return x.Changes.Rows(access.Through(nil, predicate.Filtered(s.Table, nil, ""), nil), v, true), x.SmallTable, nil
 }
 

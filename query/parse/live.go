@@ -190,3 +190,31 @@ func (p Piece) checkLiveAggregates() error {
 	}
 	return nil
 }
+
+// SubscribedQuery returns the only statement of a text, without a leading SUBSCRIBE TO.
+func SubscribedQuery(sql string) (Piece, error) {
+	if first := TokenAt(sql, 0); first.Is("subscribe") && TokenAt(sql, first.End).Is("to") {
+		sql = sql[TokenAt(sql, first.End).End:]
+	}
+	pieces, err := Split(sql)
+	if err == nil && len(pieces) != 1 {
+		err = problem.New(problem.Unsupported, "a subscription is one SELECT, not %d statements", len(pieces))
+	}
+	if err != nil {
+		return Piece{}, err
+	}
+	return pieces[0], nil
+}
+
+// CheckOneTable rejects most queries with a join or a subquery, much faster than Select.Live.
+func CheckOneTable(sql string) error {
+	var last Token
+	selects, from := false, false
+	for t := range Tokens(sql) {
+		if selects && t.Is("select") && last.IsSymbol("(") || from && t.Is("join") && !last.IsSymbol(".") && !last.Is("as") {
+			return beyondResult("it does not read from exactly one table")
+		}
+		selects, from, last = selects || t.Is("select"), from || t.Is("from"), t
+	}
+	return nil
+}

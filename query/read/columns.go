@@ -77,6 +77,9 @@ func (p *planner) allColumnNames(namespace, name string) []string {
 // check returns an error if the caller may not read the columns of t.
 func (r *columnReads) check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table) error {
 	may, err := authorize.For(c, caller).RequireSome(identity.Select, t)
+	if caller.Subscribes {
+		may, err = authorize.For(c, caller).StreamedColumns(t), authorize.For(c, caller).RequireEach(identity.Subscribe, t)
+	}
 	if err != nil {
 		return err
 	}

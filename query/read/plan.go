@@ -37,6 +37,7 @@ type Plan struct {
 	literals     []int                 // where in Text the literals in conditions begin
 	pivots       []pivotValues         // pivots whose columns must be found first
 	clock        bool                  // the query may ask for the time
+	volatile     string                // see references.Shape
 	enums        []*datum.Enum         // that casts name
 	unknownType  bool                  // a cast names a type that the caller does not see, so the plan is not cached
 }

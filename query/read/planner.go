@@ -190,7 +190,7 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 	}
 	t, err := p.catalog.Table(namespace, name)
 	if err != nil {
-		return "", nil, authorize.For(p.catalog, p.caller).Missing(identity.Select, namespace, name, err)
+		return "", nil, authorize.For(p.catalog, p.caller).Missing(p.caller.Reading(), namespace, name, err)
 	}
 	if err := p.need(reading{table: t, columns: p.reads[r], past: at != nil}); err != nil {
 		return "", nil, err

@@ -51,7 +51,7 @@ func (r *reading) checkSelect(c *catalog.Catalog, caller identity.Caller) error 
 	case r.table != nil:
 		return r.columns.check(c, caller, r.table)
 	case r.view != nil:
-		return authorize.For(c, caller).RequireOnView(identity.Select, r.view)
+		return authorize.For(c, caller).RequireOnView(caller.Reading(), r.view)
 	case r.whole && !authorize.Watches(caller), !r.whole && r.computed.Shows == nil && r.computed.RowsFor == nil && r.computed.Hosted == nil:
 		return authorize.DeniedSystem(r.computed.Namespace + "." + r.computed.Name)
 	}

@@ -124,7 +124,7 @@ func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 		return nil, err
 	}
 	p := &planner{reader: r, catalog: catalog, caller: c.Caller, within: within, namespace: c.Namespace, Shape: sh, internal: sel.Internal, bytes: sel.Bytes}
-	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock}
+	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile}
 	p.repeatable, p.short, p.plan.short = c.Snapshot, new(shortPlans), new(shortText)
 	p.plan.source = sel.Text
 	p.numberParameters()
@@ -145,14 +145,8 @@ func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 // Run answers a query and sends the result to out. The query sees changes, which are those of its
 // transaction so far, or nil outside of a transaction.
 func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
-	if err := e.CheckRights(st.Call, p); err != nil {
+	if err := e.checkRequest(st, p); err != nil {
 		return err
-	}
-	// Without this check, a ? could take the query's own text as its value, since that may be
-	// passed to DuckDB as a parameter.
-	if n := p.planner.Questions; n > len(st.Params) {
-		return problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", n, len(st.Params)).
-			WithHint("a value may also stand in the text: WHERE id = 1")
 	}
 	if len(p.Tables) > 0 {
 		if err := changes.Settle(); err != nil {
@@ -174,9 +168,30 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 	return e.FromDuckDB(ctx, st, p, changes, out)
 }
 
+// checkRequest checks the privileges and the parameters with which a plan is to run.
+func (e *Engine) checkRequest(st call.Statement, p *Plan) error {
+	if err := e.CheckRights(st.Call, p); err != nil {
+		return err
+	}
+	// Without this check, a ? could take the query's own text as its value, since that may be
+	// passed to DuckDB as a parameter.
+	if n := p.planner.Questions; n > len(st.Params) {
+		return problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", n, len(st.Params)).
+			WithHint("a value may also stand in the text: WHERE id = 1")
+	}
+	return nil
+}
+
 // FromDuckDB answers a query with DuckDB. If the query fails because others have left it too little
 // memory, FromDuckDB runs it again.
 func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
+	return e.inDuckDB(ctx, st, p, out, func(st call.Statement, p *Plan, out result.Sink) error {
+		return e.overSnapshot(ctx, st, p, changes, out, func(*snapshot) error { return nil })
+	})
+}
+
+// inDuckDB calls run for each attempt of FromDuckDB.
+func (e *Engine) inDuckDB(ctx context.Context, st call.Statement, p *Plan, out result.Sink, run func(call.Statement, *Plan, result.Sink) error) error {
 	p, err := e.asOfSnapshot(ctx, st.Call, p)
 	if err == nil {
 		err = p.misread(st.Call)
@@ -186,7 +201,7 @@ func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, cha
 	}
 	return p.withParameters(st, func(p *Plan, st call.Statement) error {
 		return e.retrying(ctx, p, out, func(out result.Sink, own duck.Quota) error {
-			return e.overSnapshot(ctx, st.Within(own), p, changes, out)
+			return run(st.Within(own), p, out)
 		})
 	})
 }
@@ -211,8 +226,8 @@ func (p *Plan) withParameters(st call.Statement, run func(*Plan, call.Statement)
 	return p.explainLists(err, st.Params)
 }
 
-// overSnapshot opens a snapshot of the query's tables and runs the query on it.
-func (e *Engine) overSnapshot(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
+// overSnapshot opens a snapshot of the query's tables, calls opened, and runs the query on it.
+func (e *Engine) overSnapshot(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink, opened func(*snapshot) error) error {
 	snap, err := e.openRepeatable(ctx, st.Call, p, changes)
 	if outOfMemory(err) != nil {
 		return p.readProblem(err)
@@ -221,6 +236,9 @@ func (e *Engine) overSnapshot(ctx context.Context, st call.Statement, p *Plan, c
 		return p.explainSameNames(err)
 	}
 	defer snap.Close()
+	if err := opened(snap); err != nil {
+		return err
+	}
 	if p, _, err = p.over(ctx, st.Call, snap, changes); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -31,7 +32,7 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 		return "", nil, inView(err, v)
 	}
 	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewOwner(p.catalog, v), within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable}
-	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, Views: append(p.plan.Views, v), past: p.plan.past}
+	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, Views: append(p.plan.Views, v), past: p.plan.past}
 	if err := in.rewrite(ctx); problem.Is(err, problem.Forbidden) {
 		return "", nil, ownerDenied(v, err)
 	} else if err != nil {
@@ -149,7 +150,7 @@ func (p *Plan) take(in *Plan) {
 // include adds the tables of another plan to those of p.
 func (p *Plan) include(in *Plan) {
 	p.enums, p.unknownType = append(p.enums, in.enums...), p.unknownType || in.unknownType
-	p.clock = p.clock || in.clock
+	p.clock, p.volatile = p.clock || in.clock, cmp.Or(p.volatile, in.volatile)
 	for _, t := range in.Tables {
 		if !slices.Contains(p.Tables, t) {
 			p.Tables = append(p.Tables, t)

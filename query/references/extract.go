@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -30,6 +31,8 @@ type Shape struct {
 	Questions int             // number of ? parameters
 	Arrows    []int           // offsets of arrows that need a higher precedence
 	Clock     bool            // the query may read the current time
+	Volatile  string          // a part whose result does not follow from the rows and the caller, or empty
+	Ordered   bool            // the outermost query has ORDER BY
 
 	references []reference      // see Reads
 	havings    []map[string]any // the SELECTs that have HAVING
@@ -117,6 +120,7 @@ func analyze(ctx context.Context, db *duck.DB, text string) (*Shape, any, error)
 		w.root, _ = root.(map[string]any)
 	}
 	w.collect(root)
+	w.Ordered = isOrdered(member(root.(map[string]any), "node"))
 	w.Nulls = nullsOf(member(root.(map[string]any), "node"), nullScope{})
 	return w.Shape, root, w.err
 }
@@ -174,3 +178,11 @@ func (s *Shape) Position(at int) int {
 
 // SourceNames returns the lower-case names of all items of FROM clauses. The caller must not modify it.
 func (s *Shape) SourceNames() map[string]bool { return s.names }
+
+func isOrdered(node map[string]any) bool {
+	modifiers, _ := node["modifiers"].([]any)
+	return slices.ContainsFunc(modifiers, func(m any) bool {
+		modifier, _ := m.(map[string]any)
+		return modifier["type"] == "ORDER_MODIFIER"
+	})
+}

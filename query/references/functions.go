@@ -42,5 +42,21 @@ func (w *walker) scalarFunction(n map[string]any) {
 	if p := builtin.CheckSelectFunction(name); p != nil {
 		w.fail(p.At(w.Position(place(n))))
 	}
-	w.Clock = w.Clock || builtin.FunctionKindOf(name) == funckind.Clock
+	kind := builtin.FunctionKindOf(name)
+	w.Clock = w.Clock || kind == funckind.Clock
+	// DuckDB marks error() as volatile to keep it in place. age() of two times does not read the clock.
+	if kind == funckind.Clock && len(arguments(n)) < 2 || kind == funckind.Random && !strings.EqualFold(name, "error") {
+		w.Volatile = name + "()"
+	}
+}
+
+// bareFunction notes a column reference that may be the call of a function without parentheses.
+func (w *walker) bareFunction(names []string) {
+	if len(names) != 1 || builtin.FunctionKindOf(names[0]) != funckind.Clock {
+		return
+	}
+	w.Clock = true
+	if name := strings.ToLower(names[0]); strings.HasPrefix(name, "current_") || strings.HasPrefix(name, "localtime") {
+		w.Volatile = name
+	}
 }

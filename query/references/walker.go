@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/builtin"
-	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -61,6 +59,9 @@ func (w *walker) object(n map[string]any, in scope) {
 	if ctes, ok := n["cte_map"].(map[string]any); ok {
 		in = w.commonTables(ctes, in)
 	}
+	if n["sample"] != nil {
+		w.Volatile = "SAMPLE"
+	}
 	kind, _ := n["type"].(string)
 	switch class, _ := n["class"].(string); {
 	case strings.HasSuffix(kind, "_NODE") && !slices.Contains(readingNodes(), kind):
@@ -95,8 +96,7 @@ func (w *walker) object(n map[string]any, in scope) {
 	case class == "COLUMN_REF":
 		names := texts(n["column_names"])
 		w.Columns = append(w.Columns, Column{Names: names, At: place(n)})
-		// some functions are called without parentheses
-		w.Clock = w.Clock || len(names) == 1 && builtin.FunctionKindOf(names[0]) == funckind.Clock
+		w.bareFunction(names)
 	case class == "STAR":
 		w.star(n, in)
 	}

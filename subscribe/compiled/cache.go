@@ -2,6 +2,7 @@ package compiled
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
@@ -95,22 +96,30 @@ type queryKey struct {
 	coalesce bool // events carry the data needed to merge them
 }
 
-// Compile returns the query on t for a caller with visibility v.
-func (s *Statement) Compile(t *catalog.Table, v Visibility, caller Caller) (*Query, error) {
-	if s.Coalesce && t.Kind == catalog.Stream {
-		return nil, problem.New(problem.Unsupported, "the rows of stream %s do not change: there is nothing to coalesce", t.QualifiedName()).
-			WithHint("leave out coalesce")
-	}
+// ParamsKey encodes the values of parameters.
+func ParamsKey(values []datum.Value) string {
 	var params []byte
-	for _, v := range s.Params {
+	for _, v := range values {
 		params = datum.AppendValue(params, v)
 		if document, ok := v.Document(); ok { // equal lists can have different documents
 			params = datum.AppendValue(append(params, 0xff), document)
 		}
 	}
+	return string(params)
+}
+
+// ErrRequest is the cause of an error that concerns an option of a request, not its query.
+var ErrRequest = errors.New("compiled: invalid request")
+
+// Compile returns the query on t for a caller with visibility v.
+func (s *Statement) Compile(t *catalog.Table, v Visibility, caller Caller) (*Query, error) {
+	if s.Coalesce && t.Kind == catalog.Stream {
+		return nil, problem.New(problem.Unsupported, "the rows of stream %s do not change: there is nothing to coalesce", t.QualifiedName()).
+			WithHint("leave out coalesce").Because(ErrRequest)
+	}
 	// A slow subscriber to a result receives only the latest version anyway.
 	coalesce := s.Coalesce && !s.HasResult()
-	key := queryKey{sql: s.sql, params: string(params), owner: v.Owner, policy: v.Text, table: t.ID, version: t.Schema().Version, coalesce: coalesce}
+	key := queryKey{sql: s.sql, params: ParamsKey(s.Params), owner: v.Owner, policy: v.Text, table: t.ID, version: t.Schema().Version, coalesce: coalesce}
 	bind := func() (*parse.Relational, error) { return s.bind(t.Fields(), caller) }
 	if s.text.usesCaller {
 		bound, err := bind()

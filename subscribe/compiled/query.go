@@ -71,9 +71,9 @@ func (q *Query) CallerValues() string { return q.key.caller }
 func (q *Query) IsWatch() bool { return q.bound.watches }
 
 // Columns yields the name and type of each selected column.
-func (q *Query) Columns(yield func(string, datum.Type) bool) {
+func (q *Query) Columns(yield func(name, typ string) bool) {
 	for _, o := range q.outputs {
-		if !yield(o.name, o.typ) {
+		if !yield(o.name, o.typ.String()) {
 			return
 		}
 	}

@@ -63,7 +63,7 @@ func slicePayloads(events []Event, payloads []byte, ends []int) {
 }
 
 // AddSubscribed adds the event that describes the query's columns.
-func (b *Batch) AddSubscribed(id, sql, table string, columns iter.Seq2[string, datum.Type]) {
+func (b *Batch) AddSubscribed(id, sql, table string, columns iter.Seq2[string, string]) {
 	b.buf = append(b.buf, `{"id":`...)
 	b.buf = appendString(b.buf, id)
 	b.buf = append(b.buf, `,"sql":`...)
@@ -79,7 +79,7 @@ func (b *Batch) AddSubscribed(id, sql, table string, columns iter.Seq2[string, d
 		b.buf = append(b.buf, `{"name":`...)
 		b.buf = appendString(b.buf, name)
 		b.buf = append(b.buf, `,"type":`...)
-		b.buf = appendString(b.buf, datum.WireName(typ.String()))
+		b.buf = appendString(b.buf, datum.WireName(typ))
 		b.buf = append(b.buf, '}')
 	}
 	b.buf = append(b.buf, "]}"...)

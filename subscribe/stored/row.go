@@ -139,6 +139,10 @@ type QueryOptions struct {
 	Named     bool     `json:"named,omitempty"` // kept until it is killed
 	Ack       AckMode  `json:"ack,omitempty"`
 	Mark      tag.Mark `json:"mark,omitempty"` // of the current generation
+
+	// A query that is executed again has the schema and the name of each table and view in its text.
+	Rerun bool        `json:"rerun,omitempty"`
+	Reads [][2]string `json:"reads,omitempty"`
 }
 
 func (o QueryOptions) encode() []byte {

@@ -161,7 +161,8 @@ func (s *Handler) follow(ctx, lifetime context.Context, r *liveRequest, lastEven
 		return nil, err
 	}
 	caller, _ := identity.FromContext(ctx)
-	q.Transient, q.MaxStored = r.Poll != nil, s.Quotas.Of(&caller).LiveQueries
+	own := s.Quotas.Of(&caller)
+	q.Transient, q.MaxStored, q.Timeout, q.Memory = r.Poll != nil, own.LiveQueries, own.Statement, own.QueryMemory
 	release, err := s.Quotas.Live(&caller)
 	if err != nil {
 		return nil, err

@@ -19,6 +19,16 @@ type Caller struct {
 	// what else the caller may do at least somewhere; the rights package decides for which tables
 	Access Access
 	Login  Login // how the caller has signed in; zero for the server's own work
+
+	Subscribes bool // it runs a live query
+}
+
+// Reading returns the privilege that the caller needs on the tables and views of a query.
+func (c *Caller) Reading() Access {
+	if c.Subscribes {
+		return Subscribe
+	}
+	return Select
 }
 
 // Login is what is known from signing in. A caller is made from it, again whenever the rights of

@@ -1,0 +1,108 @@
+package read
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// Basis is what the result of a live query depends on, apart from the changes of its tables. It is
+// immutable.
+type Basis struct {
+	engine   *Engine
+	plan     *Plan
+	tables   []*catalog.Table   // of the query and of its policies
+	policies [][]*rights.Policy // see policiesIn
+	version  uint64             // of the catalog
+	position log.Position
+	removals log.Offset
+}
+
+func (x *evaluator) basis(removals log.Offset) *Basis {
+	b := &Basis{
+		engine: x.engine, plan: x.plan, tables: slices.Clone(x.plan.Tables),
+		version: x.catalog.Version(), position: x.Position, removals: removals,
+	}
+	for _, r := range x.PolicyReads {
+		b.tables = append(b.tables, x.catalog.TableByID(r.Table.ID))
+	}
+	b.policies = b.policiesIn(x.catalog, x.statement.Caller)
+	return b
+}
+
+// policiesIn lists the policies of each table for the caller and for the owner of each view. A list is
+// nil unless row security applies.
+func (b *Basis) policiesIn(c *catalog.Catalog, caller identity.Caller) (all [][]*rights.Policy) {
+	subjects := []identity.Caller{caller}
+	for _, v := range b.plan.Views {
+		subjects = append(subjects, authorize.PolicySubject(c, v))
+	}
+	for _, t := range b.tables {
+		for _, subject := range subjects {
+			mine, limited := authorize.For(c, subject).PoliciesFor(t, identity.Select)
+			if limited && mine == nil {
+				mine = []*rights.Policy{}
+			}
+			all = append(all, mine)
+		}
+	}
+	return all
+}
+
+func samePolicies(a, b []*rights.Policy) bool { return (a == nil) == (b == nil) && slices.Equal(a, b) }
+
+// Holds reports whether the query still has the same meaning, and the caller may still see the same rows.
+// The caller must have the name and the credentials of the original one.
+func (b *Basis) Holds(caller identity.Caller) bool {
+	c, p := b.engine.Materializer.Catalog(), b.plan
+	if c.Version() == b.version {
+		return true
+	}
+	caller.Subscribes = true
+	return !slices.ContainsFunc(b.tables, func(t *catalog.Table) bool { return c.TableByID(t.ID) != t }) &&
+		!slices.ContainsFunc(p.Views, func(v *catalog.StoredView) bool { return c.StoredView(v.Namespace, v.Name) != v }) &&
+		!slices.ContainsFunc(p.enums, func(e *datum.Enum) bool { return authorize.For(c, caller).ResolveEnum("", e) != e }) &&
+		!slices.ContainsFunc(p.readings, func(r reading) bool { return r.checkReader(c, caller) != nil }) &&
+		slices.EqualFunc(b.policies, b.policiesIn(c, caller), samePolicies)
+}
+
+// IsStale reports whether the result may have changed although no table has: rows of a stream may have
+// been removed, or a materialized view has stopped.
+func (b *Basis) IsStale() bool {
+	return b.engine.removals(b.plan) != b.removals ||
+		slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return !b.engine.Materializer.IsWhole(t, b.position) })
+}
+
+// removals returns a number that grows whenever rows may leave a stream or an event table of p.
+func (e *Engine) removals(p *Plan) (sum log.Offset) {
+	if !slices.ContainsFunc(p.Tables, func(t *catalog.Table) bool { return t.Kind == catalog.Stream || t.Kind == catalog.Events }) {
+		return 0
+	}
+	for _, id := range []log.TableID{catalog.SystemLogStarts, catalog.SystemRemoved, catalog.SystemPurges} {
+		for i := range e.Materializer.Catalog().TableByID(id).Partitions {
+			sum += e.Log.End(log.Partition{Table: id, ID: log.PartitionID(i)})
+		}
+	}
+	return sum
+}
+
+// Names returns the schema and the name of each table and view that the text of the query names.
+func (b *Basis) Names() (all [][2]string) {
+	for _, r := range b.plan.readings {
+		var name [2]string
+		if r.table != nil {
+			name = [2]string{r.table.Namespace, r.table.Name}
+		} else {
+			name = [2]string{r.view.Namespace, r.view.Name}
+		}
+		if r.within == nil && !slices.Contains(all, name) {
+			all = append(all, name)
+		}
+	}
+	return all
+}

@@ -1,0 +1,147 @@
+// Package readset records what one execution of a query has read, including the keys and ranges in
+// which it found nothing. The query has the same result at another position if no change in between
+// affects one of its reads. A read may be wider than necessary, but never narrower.
+package readset
+
+import (
+	"bytes"
+	"cmp"
+	"math"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/predicate"
+)
+
+// Read describes one reference to a table. The methods that add to it accept a nil *Read.
+type Read struct {
+	Table   *catalog.Table
+	Columns []int       // on which the result depends; nil: all, including the system columns
+	Filter  expr.Filter // the result does not depend on other rows; it reads no table
+	User    string      // nor on the rows of other users in a user table, unless it is empty
+	Spaces  []Space
+}
+
+// Space holds the ranges that were read of the primary key or of an index.
+type Space struct {
+	Index *catalog.Index // nil: the primary key. The index need not exist.
+	Spans []Span
+}
+
+// Span has the entries from Low up to but excluding High. An empty High is unbounded.
+type Span struct{ Low, High string }
+
+// Contains reports whether an entry is in s.
+func (s Span) Contains(entry []byte) bool {
+	return s.Low <= string(entry) && (s.High == "" || string(entry) < s.High)
+}
+
+func (r *Read) add(ix *catalog.Index, s Span) {
+	i := slices.IndexFunc(r.Spaces, func(sp Space) bool { return sp.Index == ix })
+	if i < 0 {
+		i, r.Spaces = len(r.Spaces), append(r.Spaces, Space{Index: ix})
+	}
+	r.Spaces[i].Spans = append(r.Spaces[i].Spans, s)
+}
+
+// AddAll adds the whole table.
+func (r *Read) AddAll() {
+	if r != nil {
+		r.add(nil, Span{})
+	}
+}
+
+// AddKey adds an encoded primary key.
+func (r *Read) AddKey(key []byte) {
+	if r != nil {
+		next := string(key) + "\x00"
+		r.add(nil, Span{next[:len(key)], next})
+	}
+}
+
+// AddPath adds the rows on a path. If stop is not nil, they were read in order up to that entry.
+func (r *Read) AddPath(p *access.Path, stop []byte) {
+	if r == nil {
+		return
+	}
+	for _, key := range p.Keys {
+		if raw, err := row.EncodeKey(nil, key); err == nil { // otherwise the read has failed too
+			r.AddKey(raw)
+		}
+	}
+	if p.Index != nil {
+		// The entries of a constraint have only their plain columns in common with those of an index.
+		if k := p.Table.KeyByID(p.Index.ID); k != nil && !k.IsPlain() {
+			r.AddAll()
+			return
+		} else if k != nil && !k.IsStrict() {
+			stop = nil
+		}
+	}
+	for _, in := range p.Ranges {
+		s := Span{string(in.Start), string(in.End)}
+		last := stop != nil && s.Contains(stop)
+		if last && in.Reverse {
+			s.Low = string(stop)
+		} else if last {
+			s.High = string(storage.After(stop))
+		}
+		r.add(p.Index, s)
+		if last {
+			return
+		}
+	}
+}
+
+// AddCandidates adds the rows that may satisfy a condition, as ranges of an index on its columns.
+func (r *Read) AddCandidates(rows *predicate.Rows) {
+	var listed, ranged []uint32
+	for _, c := range rows.Columns() {
+		switch id, k := r.Table.Schema().Columns[c.Place].ID, c.Type.Kind; {
+		case !row.CanBeKey(k) || k == datum.Real || k == datum.Double:
+		case c.Listed:
+			listed = append(listed, id)
+		case c.Ranged:
+			ranged = []uint32{id}
+		}
+	}
+	if len(listed)+len(ranged) == 0 {
+		r.AddAll()
+		return
+	}
+	r.AddPath(access.Through(&catalog.Index{ID: math.MaxUint32, Columns: append(listed, ranged...)}, rows, nil), nil)
+}
+
+// Compact removes repeated spans, and returns the number of the others.
+func (r *Read) Compact() (spans int) {
+	for i := range r.Spaces {
+		sp := &r.Spaces[i]
+		slices.SortFunc(sp.Spans, func(a, b Span) int { return cmp.Or(cmp.Compare(a.Low, b.Low), cmp.Compare(a.High, b.High)) })
+		sp.Spans = slices.Compact(sp.Spans)
+		spans += len(sp.Spans)
+	}
+	return spans
+}
+
+// Admits reports whether the result may depend on a row within the spans.
+func (r *Read) Admits(x *row.Row) bool {
+	if r.User != "" && r.Table.Kind == catalog.User && x.Column(r.Table.Schema().Key[0]).Str() != r.User {
+		return false
+	}
+	ok, err := r.Filter.Match(x)
+	return ok || err != nil
+}
+
+// Distinguishes reports whether two versions of a row differ in Columns.
+func (r *Read) Distinguishes(a, b *row.Row) bool {
+	return r.Columns == nil || slices.ContainsFunc(r.Columns, func(place int) bool {
+		var one, other [32]byte
+		x, y := a.Column(place), b.Column(place)
+		return x != y && !bytes.Equal(datum.AppendValue(one[:0], x), datum.AppendValue(other[:0], y))
+	})
+}

@@ -1,0 +1,189 @@
+// Package rerun keeps any deterministic SELECT live. It runs the query as the subscriber, watches what
+// the execution has read, and runs it again when that changes. Subscribers receive the differences.
+// ../DESIGN.md has the details.
+package rerun
+
+import (
+	"container/list"
+	"context"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/metric"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/subscribe/changelog"
+	"kalamlog.dev/kalam/subscribe/compiled"
+	"kalamlog.dev/kalam/subscribe/watch"
+)
+
+// Evaluator is query.Engine.Evaluate.
+type Evaluator func(context.Context, *read.LiveQuery, identity.Caller, read.Moment, result.Sink) (read.Evaluation, error)
+
+// Options configures Queries. Only Registerer may be zero.
+type Options struct {
+	Log          *changelog.Log
+	Materializer *materializer.Materializer
+	Evaluate     Evaluator
+	Registerer   prometheus.Registerer
+	ResultBytes  int           // memory limit of one result
+	UserCores    float64       // processor time of one user, as a number of cores
+	Progress     time.Duration // interval of Progress events
+}
+
+// Queries holds the queries of a node. It is safe for concurrent use.
+type Queries struct {
+	options   Options
+	watches   *watch.Hub
+	snapshots snapshots
+	jobs      sync.WaitGroup
+
+	runs        *prometheus.CounterVec
+	cost, delay prometheus.Counter
+
+	mu        sync.Mutex
+	queries   map[queryKey]*query
+	users     map[userKey]*user
+	idle      list.List // of the queries without references, oldest first
+	idleBytes int
+	sweeper   *time.Timer // nil unless a sweep is due
+}
+
+// userKey identifies a user. All callers who have not signed in are one user.
+type userKey struct {
+	name    string
+	foreign bool
+}
+
+// callerKey holds all properties of a caller on which a result can depend.
+type callerKey struct {
+	userKey
+	admin, allRows      bool
+	role, claims, scope string
+}
+
+func keyOf(c *identity.Caller) callerKey {
+	k := callerKey{userKey{c.Name, c.Login.Foreign}, c.Admin, c.AllRows, c.Login.Role, c.Login.Claims, ""}
+	if s := c.Login.Scope; s != nil {
+		k.scope = fmt.Sprintf("%q %d", s.Schemas, s.Access)
+	}
+	return k
+}
+
+// queryKey is equal for the subscribers that can share executions.
+type queryKey struct {
+	callerKey
+	sql, namespace, params string
+	translated             bool
+}
+
+// New returns an empty Queries, which must be closed.
+func New(o Options) *Queries {
+	f := metric.New(o.Registerer, "kalam_subscribe_")
+	return &Queries{
+		options: o, watches: watch.NewHub(o.Log), snapshots: snapshots{state: o.Materializer},
+		queries: map[queryKey]*query{}, users: map[userKey]*user{},
+		runs:  f.Counters("reruns_total", "Executions of live queries that are not maintained incrementally.", "path"),
+		cost:  f.Counter("rerun_seconds_total", "Processor time charged for those executions."),
+		delay: f.Counter("rerun_delay_seconds_total", "Time that they have waited because of limits.user_live_cpu."),
+	}
+}
+
+// Close releases all results. The readers must be closed.
+func (qs *Queries) Close() {
+	qs.jobs.Wait()
+	qs.mu.Lock()
+	qs.evictLocked(now().Add(time.Hour))
+	if qs.sweeper != nil {
+		qs.sweeper.Stop()
+	}
+	qs.mu.Unlock()
+	qs.watches.Wait()
+}
+
+// acquire returns a reference to the query that a caller requests.
+func (qs *Queries) acquire(r *read.LiveQuery, caller *identity.Caller) *query {
+	key := queryKey{keyOf(caller), r.Piece.Text(), r.Namespace, compiled.ParamsKey(r.Params), r.Translated}
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	q := qs.queries[key]
+	if q == nil {
+		u, cores := qs.users[key.userKey], qs.options.UserCores
+		if u == nil {
+			u = &user{budget: budget{cores: cores}, slots: make(semaphore, 2+int(cores))}
+			qs.users[key.userKey] = u
+		}
+		u.queries++
+		q = &query{node: qs, key: key, user: u, pace: budget{cores: cores / 2}, turn: make(semaphore, 1), changed: make(chan struct{})}
+		qs.queries[key] = q
+	}
+	qs.holdLocked(q)
+	return q
+}
+
+// hold adds a reference to q.
+func (qs *Queries) hold(q *query) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	qs.holdLocked(q)
+}
+
+func (qs *Queries) holdLocked(q *query) {
+	q.references++
+	if q.idle != nil {
+		qs.idle.Remove(q.idle)
+		q.idle, qs.idleBytes = nil, qs.idleBytes-q.memory()
+	}
+}
+
+// keepIdle is how long a query without subscribers is kept for clients that poll or reconnect.
+const keepIdle = time.Minute
+
+// release removes a reference to q.
+func (qs *Queries) release(q *query) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	q.references--
+	if q.references > 0 {
+		return
+	}
+	q.idle, q.idleSince, qs.idleBytes = qs.idle.PushBack(q), now(), qs.idleBytes+q.memory()
+	qs.evictLocked(time.Time{})
+	if qs.sweeper == nil {
+		qs.sweeper = time.AfterFunc(keepIdle, qs.sweep)
+	}
+}
+
+// sweep removes old idle queries, and the users who have neither queries nor debts.
+func (qs *Queries) sweep() {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	qs.evictLocked(now().Add(-keepIdle))
+	maps.DeleteFunc(qs.users, func(_ userKey, u *user) bool { return u.queries == 0 && u.debt(now().Add(-burst)) == 0 })
+	qs.sweeper = nil
+	if qs.idle.Len() > 0 {
+		qs.sweeper = time.AfterFunc(keepIdle, qs.sweep)
+	}
+}
+
+// evictLocked removes the queries that became idle before a time, and others while they take too much memory.
+func (qs *Queries) evictLocked(before time.Time) {
+	for qs.idle.Len() > 0 {
+		q, _ := qs.idle.Front().Value.(*query)
+		if !q.idleSince.Before(before) && qs.idleBytes <= 4*qs.options.ResultBytes {
+			return
+		}
+		qs.holdLocked(q)
+		delete(qs.queries, q.key)
+		q.user.queries--
+		if v, _ := q.current(); v != nil {
+			v.watch.Close()
+		}
+	}
+}

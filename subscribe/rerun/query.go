@@ -1,0 +1,218 @@
+package rerun
+
+import (
+	"container/list"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/subscribe/watch"
+)
+
+// query is shared by the subscribers with one queryKey.
+type query struct {
+	node *Queries
+	key  queryKey
+	user *user
+	pace budget    // leaves a part of the user's budget to other queries
+	turn semaphore // is held during an execution
+
+	// These fields are guarded by Queries.mu.
+	references int
+	idle       *list.Element
+	idleSince  time.Time
+
+	mu      sync.Mutex
+	latest  *version
+	earlier []*content    // for subscribers that resume, oldest first
+	changed chan struct{} // is closed when latest is affected or replaced
+}
+
+// version is the result of one execution.
+type version struct {
+	*content
+	at    log.Position
+	basis *read.Basis
+	watch *watch.Watch // is open while this is the latest version
+	spans int
+}
+
+// demand asks for the result at a position that the log has reached.
+type demand struct {
+	request *read.LiveQuery
+	caller  identity.Caller
+	at      log.Position
+	moment  read.Moment // without a Snapshot, any later position is as good
+}
+
+// answer is a version, and a position at which it is the result.
+type answer struct {
+	*version
+	position log.Position
+	ran      bool // it has needed an execution
+}
+
+// Approximate sizes in bytes.
+const (
+	queryOverhead = 4096
+	spanOverhead  = 160
+)
+
+// maxEarlier limits query.earlier.
+const maxEarlier = 2
+
+func (q *query) current() (*version, <-chan struct{}) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.latest, q.changed
+}
+
+func (q *query) notify() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	close(q.changed)
+	q.changed = make(chan struct{})
+}
+
+func (q *query) memory() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n := queryOverhead + len(q.key.sql) + len(q.key.params)
+	if v := q.latest; v != nil {
+		n += v.bytes + v.spans*spanOverhead
+	}
+	for _, c := range q.earlier {
+		n += c.bytes
+	}
+	return n
+}
+
+// recall returns a recent content with a tag, or nil.
+func (q *query) recall(tag log.Tag, caller identity.Caller) *content {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.latest == nil || !q.latest.basis.Holds(caller) {
+		return nil
+	}
+	for _, c := range append(slices.Clip(q.earlier), q.latest.content) {
+		if c.tag == tag {
+			return c
+		}
+	}
+	return nil
+}
+
+// install makes v the latest version. Its position may be earlier than that of its predecessor.
+func (q *query) install(v *version, caller identity.Caller) {
+	q.mu.Lock()
+	old := q.latest
+	q.latest = v
+	if old == nil || !old.basis.Holds(caller) {
+		q.earlier = nil
+	} else if old.tag != v.tag {
+		q.earlier = append(slices.Delete(q.earlier, 0, len(q.earlier)/maxEarlier), old.content)
+	}
+	q.mu.Unlock()
+	if old != nil {
+		old.watch.Close()
+	}
+	q.notify()
+}
+
+// obtain meets a demand, and runs the query if necessary. The position of the answer may be later than
+// that of an exact demand.
+func (q *query) obtain(ctx context.Context, d *demand) (answer, error) {
+	if a, ok := q.reuse(ctx, d); ok {
+		return a, nil
+	}
+	if d.moment.Snapshot == nil {
+		if err := q.pay(ctx, &q.pace); err != nil {
+			return answer{}, err
+		}
+	}
+	if err := q.turn.acquire(ctx); err != nil {
+		return answer{}, err
+	}
+	defer q.turn.release()
+	if a, ok := q.reuse(ctx, d); ok {
+		return a, nil
+	}
+	v, err := q.run(ctx, d)
+	if err != nil {
+		return answer{}, err
+	}
+	q.install(v, d.caller)
+	if d.moment.Snapshot != nil && v.watch.HoldsAt(ctx, d.at) {
+		return answer{v, d.at, true}, nil
+	}
+	return answer{v, v.at.Max(d.at), true}, nil
+}
+
+// reuse meets a demand with the latest version, if possible.
+func (q *query) reuse(ctx context.Context, d *demand) (answer, bool) {
+	v, _ := q.current()
+	if v == nil || !v.basis.Holds(d.caller) || v.basis.IsStale() {
+		return answer{}, false
+	}
+	a := answer{version: v, position: d.at}
+	if d.moment.Snapshot == nil {
+		a.position = d.at.Max(v.at)
+	}
+	return a, v.watch.HoldsAt(ctx, a.position)
+}
+
+func (q *query) pay(ctx context.Context, b *budget) error {
+	debt := b.debt(now())
+	q.node.delay.Add(debt.Seconds())
+	return sleep(ctx, debt)
+}
+
+var errPoliciesChanged = problem.New(problem.Serialization, "the tables that the policies read change too often").WithHint("subscribe again")
+
+// run executes the query, and starts to watch its reads.
+func (q *query) run(ctx context.Context, d *demand) (*version, error) {
+	node, out := q.node, collector{limit: q.node.options.ResultBytes}
+	ev, err := q.evaluate(ctx, d, &out)
+	if err == nil {
+		err = node.options.Log.Wait(ctx, ev.Position.Max(ev.BoundBy)) // the state can be ahead of the log
+	}
+	if err != nil {
+		return nil, err
+	}
+	if node.watches.Affects(ctx, ev.PolicyReads, ev.BoundAfter, ev.BoundBy) {
+		return nil, errPoliciesChanged
+	}
+	v, reads := &version{content: out.finish(ev.Ordered), at: ev.Position, basis: ev.Basis}, slices.Concat(ev.Reads, ev.PolicyReads)
+	for _, r := range reads {
+		v.spans += r.Compact()
+	}
+	v.watch, err = node.watches.Watch(ctx, reads, v.at, q.notify)
+	return v, err
+}
+
+// evaluate executes the query within the budget of its user.
+func (q *query) evaluate(ctx context.Context, d *demand, out *collector) (ev read.Evaluation, err error) {
+	if err := q.user.slots.acquire(ctx); err != nil {
+		return ev, err
+	}
+	defer q.user.slots.release()
+	if err := q.pay(ctx, &q.user.budget); err != nil {
+		return ev, err
+	}
+	start := now()
+	ev, err = q.node.options.Evaluate(ctx, d.request, d.caller, d.moment, out)
+	q.user.charge(start, ev.Cost)
+	q.pace.charge(start, ev.Cost)
+	path := "index"
+	if ev.Scanned {
+		path = "duckdb"
+	}
+	q.node.runs.WithLabelValues(path).Inc()
+	q.node.cost.Add(ev.Cost.Seconds())
+	return ev, err
+}
