@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -341,6 +342,7 @@ func limitSettings() []setting {
 			s.sql(`INSERT INTO t SELECT i, repeat('x', 500) || i FROM range(1000) AS r(i)`)
 			s.want(s.body(http.MethodGet, "/v1/subscribe?poll=60&sql="+url.QueryEscape(`SELECT body, count(*) AS n FROM t GROUP BY body`), ""), "limits.live_result")
 		}},
+		{"limits.user_live_cpu", "5", delaysLiveJoins},
 		{"limits.subscriber", `"64KiB"`, func(s *served) { s.fallsBehind(300) }},
 		{"limits.user_requests", "3", func(s *served) {
 			s.sql(`CREATE USER ann PASSWORD 'secret'; GRANT SUBSCRIBE ON t TO ann`)
@@ -535,6 +537,23 @@ func (s *served) hasThreads(least int) {
 	} else if n, _ := strconv.Atoi(string(m[1])); n < least {
 		s.t.Errorf("%d threads, want %d", n, least)
 	}
+}
+
+// delaysLiveJoins polls a join until it has waited ten times as long as it has occupied all cores. With
+// the default limit, it would wait at most eight times as long.
+func delaysLiveJoins(s *served) {
+	s.sql(`CREATE TABLE polled (id BIGINT PRIMARY KEY); INSERT INTO polled VALUES (1)`)
+	s.until("the join is delayed", func() bool {
+		s.sql(`UPDATE polled SET id = id + 1`)
+		s.want(s.body(http.MethodGet, "/v1/subscribe?poll=0&sql="+url.QueryEscape(`SELECT median(a.id) FROM polled a, polled b`), ""), "ready")
+		metrics := s.body(http.MethodGet, "/metrics", "")
+		seconds := func(name string) (n float64) {
+			_, value, _ := strings.Cut(metrics, "\nkalam_subscribe_"+name+"_seconds_total ")
+			fmt.Sscan(value, &n)
+			return n
+		}
+		return seconds("rerun_delay") > 10*seconds("rerun")/float64(runtime.GOMAXPROCS(0))
+	})
 }
 
 func querySettings() []setting {

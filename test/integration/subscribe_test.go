@@ -49,6 +49,11 @@ func subscribeFlags(s *served) map[string]flagCase {
 func TestSubscribeOnATerminal(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
+	followOnATerminal(t, "SELECT player, score FROM games ORDER BY score DESC LIMIT 2")
+	followOnATerminal(t, "SELECT a.player, b.score FROM games a JOIN games b USING (id) ORDER BY b.score DESC LIMIT 2")
+}
+
+func followOnATerminal(t *testing.T, sql string) {
 	s := startWith(t, nil)
 	s.sql(`CREATE TABLE games (id BIGINT PRIMARY KEY, player TEXT, score INTEGER); INSERT INTO games VALUES (1, 'ann', 10), (2, 'bob', 7)`)
 	terminal, err := tty.Open(60, 20)
@@ -60,7 +65,7 @@ func TestSubscribeOnATerminal(t *testing.T) {
 	defer cancel()
 	code := make(chan int, 1)
 	go func() {
-		code <- kalamProgram.Run(ctx, []string{"subscribe", "SELECT player, score FROM games ORDER BY score DESC LIMIT 2", "--url", s.url}, terminal.Program, terminal.Program, terminal.Program)
+		code <- kalamProgram.Run(ctx, []string{"subscribe", sql, "--url", s.url}, terminal.Program, terminal.Program, terminal.Program)
 	}()
 	shows := func(want string) {
 		t.Helper()

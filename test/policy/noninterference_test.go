@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tidwall/gjson"
+
 	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
@@ -27,9 +29,10 @@ func compareWorlds(t *testing.T, start func() *node) {
 	p := &pair{t: t, drawer: drawer{seed.Rand(t), rules}, worlds: [2]*world{{node: start()}, {node: start()}}}
 	for round := range seed.Count(t, 3) {
 		p.begin(fmt.Sprint("s", round))
-		finish := p.follow()
-		for range 60 {
+		finish, joins := p.follow(), []func(){p.pollJoin(), p.pollJoin(), p.pollJoin()}
+		for i := range 60 {
 			p.step()
+			joins[i%len(joins)]()
 		}
 		finish()
 		if round%10 == 0 {
@@ -185,6 +188,23 @@ func (p *pair) follow() (finish func()) {
 		for _, table := range []string{"docs", "notes", "events", "people"} {
 			p.compare("fetch "+table, func(w *world) string { return w.fetch(table) })
 		}
+	}
+}
+
+// pollJoin returns a function that resumes a live join, and compares its events and the checksum in its
+// position. An open stream would skip results depending on timing.
+func (p *pair) pollJoin() func() {
+	sql, positions := p.expand("{live_join}"), map[*world]string{}
+	return func() {
+		p.compare("resume "+sql, func(w *world) string {
+			status, body := w.request(w.token, http.MethodPost, "/v1/subscribe", w.body(sql, map[string]any{"poll": 0, "from": positions[w]}))
+			if status != http.StatusOK {
+				p.t.Fatalf("%s\n%s: %s", p.setup, sql, body)
+			}
+			positions[w] = gjson.GetBytes(body, "position").Str
+			_, checksum, _ := strings.Cut(positions[w], ".")
+			return masked(body) + checksum
+		})
 	}
 }
 

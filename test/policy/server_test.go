@@ -31,10 +31,11 @@ const (
 
 // node is a running server with the roles editor and other.
 type node struct {
-	*server.Server
-	t      *testing.T
-	client *http.Client
-	schema string // schema for unqualified names
+	*server.Server        // nil: it is another process
+	address        string // of HTTP
+	t              *testing.T
+	client         *http.Client
+	schema         string // schema for unqualified names
 }
 
 // onBothExecutors runs a test with nodes that scan small tables by themselves, and with nodes that
@@ -57,12 +58,12 @@ func startNode(t *testing.T) *node {
 func startNodeWith(t *testing.T, smallTableRows string) *node {
 	t.Helper()
 	c, err := config.Load(config.Sources{Flags: map[string]any{
-		"server.data": t.TempDir(), "server.http": "127.0.0.1:0", "server.kafka": "127.0.0.1:0", "server.postgres": "",
+		"server.data": t.TempDir(), "server.http": "127.0.0.1:0", "server.kafka": "127.0.0.1:0", "server.postgres": "127.0.0.1:0",
 		"auth.root_password": rootPassword, "auth.test.secret": secret, "auth.test.role_claim": "role",
 		"auth.x.issuer": "x", "auth.x.secret": secret, "auth.x.role_claim": "role",
 		"auth.y.issuer": "y", "auth.y.secret": secret, "auth.y.role_claim": "role",
 		"storage.default_partitions": "2", "limits.query_threads": "1", "server.trusted_proxies": "127.0.0.1",
-		"storage.small_table_rows": smallTableRows,
+		"storage.small_table_rows": smallTableRows, "limits.user_live_cpu": "100",
 	}})
 	must(t, err)
 	strategies, err := shard.NewRegistry(c.Sharding.HashShards)
@@ -71,7 +72,7 @@ func startNodeWith(t *testing.T, smallTableRows string) *node {
 		Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test",
 	})
 	must(t, err)
-	n := &node{Server: s, t: t, client: &http.Client{Transport: &http.Transport{}}}
+	n := &node{Server: s, address: s.HTTPAddr().String(), t: t, client: &http.Client{Transport: &http.Transport{}}}
 	t.Cleanup(func() {
 		n.client.CloseIdleConnections()
 		must(t, s.Close())
@@ -101,7 +102,7 @@ func token(claims string) string {
 // names and values.
 func (n *node) send(ctx context.Context, token, method, path, body string, header ...string) *http.Response {
 	n.t.Helper()
-	r, err := http.NewRequestWithContext(ctx, method, "http://"+n.HTTPAddr().String()+path, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, method, "http://"+n.address+path, strings.NewReader(body))
 	must(n.t, err)
 	r.SetBasicAuth("root", rootPassword)
 	if token == visitor {

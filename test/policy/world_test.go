@@ -24,7 +24,7 @@ func (d drawer) scenario() string {
 		CREATE VIEW my_ledger AS SELECT * FROM ledger WHERE {view_guard};
 		CREATE VIEW nested AS SELECT * FROM my_ledger WHERE n > 0;
 		GRANT SELECT, INSERT, UPDATE, DELETE, SUBSCRIBE, CONSUME ON docs, notes, events TO editor;
-		GRANT SELECT ON rooms, all_docs, my_ledger, nested TO editor;
+		GRANT SELECT, SUBSCRIBE ON rooms, all_docs, my_ledger, nested TO editor;
 		CREATE POLICY p ON rooms USING ({rooms_guard});
 		CREATE POLICY p ON events USING ({view_guard});
 		CREATE POLICY last ON docs FOR SELECT USING (id = 0);
@@ -149,8 +149,16 @@ func requestRules() grammar {
 		},
 		"object": {"docs", "notes", "events", "ledger", "my_ledger"},
 		"live": {
+			"{live_join}", "{live_join}",
 			"SELECT * FROM {table} x WHERE {where}", "SELECT count(*) AS c, max({fragile}) AS m FROM {table} x WHERE {where}",
 			"SELECT x.id, x.n FROM {table} x ORDER BY {fragile} DESC, x.id LIMIT 3", "SELECT x.room, count(*) AS c FROM {table} x GROUP BY x.room",
+		},
+		"live_join": {
+			"SELECT x.id, y.id FROM {present} x {join} {present} y ON {fragile} = y.body::INT",
+			"SELECT x.id, x.n, r.tenant FROM {present} x {join} rooms r ON r.id = x.room ORDER BY x.id {direction}, r.id LIMIT {1-5}",
+			"SELECT y.n FROM {present} y WHERE NOT EXISTS (SELECT 1 FROM {present} x WHERE x.room = y.room AND {where})",
+			"SELECT p.id, p.name, (SELECT to_json(list({fragile} ORDER BY x.id)) FROM {present} x WHERE x.n = p.id) AS v FROM people p",
+			"SELECT x.id, rank() OVER (ORDER BY {fragile}) AS r FROM {present} x", "SELECT x.id, x.body FROM nested x WHERE {where}",
 		},
 		"members": {`"tenant":"a","owner":"ann","room":{1-4},"n":{1-9},"body":"{1-9}"`, `"tenant":"b","owner":"bob","n":{1-9},"body":"{1-9}"`},
 		"exists":  {``, ``, `,"_version":"*"`, `,"_version":null`},
@@ -195,7 +203,10 @@ func columnRules() grammar {
 			"BEGIN; {people_write}; {people_query}; {end}", "{people_inspection}",
 		},
 		"people_inspection": {"SHOW STATS FOR TABLE people", "SUMMARIZE people", "PIVOT people ON secret USING count(*)", "SHOW INDEXES FROM people"},
-		"people_live":       {"SELECT {people_list} FROM people x WHERE {people_where}", "SELECT x.id FROM people x ORDER BY {column}, x.id LIMIT 2"},
+		"people_live": {
+			"SELECT {people_list} FROM people x WHERE {people_where}", "SELECT x.id FROM people x ORDER BY {column}, x.id LIMIT 2",
+			"SELECT {people_list} FROM people x JOIN rooms r ON r.id = x.n WHERE {people_where}",
+		},
 		"people_rows": {
 			`insert {"id":{1-9},"n":{people_n}}`, `upsert {"id":{1-9},"n":1}`, `patch {"id":{1-9},"n":{people_n}}`,
 			`patch {"id":{1-9},"secret":"x"}`, `patch {"id":{1-9},"n":1,"_version":1000000}`, `delete {"id":{1-9}}`,
