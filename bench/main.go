@@ -42,7 +42,7 @@ func main() {
 	before := flag.String("before", "", "`path` of another build, which takes its turns among the peers and the brokers; empty: none")
 	data := flag.String("dataset", "", "`directory` with the flights, as \"make data\" stores them; empty: a small sample")
 	flights := flag.Int("flights", 1_000_000, "`number` of flights to load")
-	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables, size-rows and scale follow it")
+	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables, size-rows, scale and live-joins follow it")
 	viewRows := flag.Int("view-rows", 10_000_000, "`number` of rows that views backfills, and of groups in its largest view")
 	viewPairs := flag.Int("view-pairs", 20_000_000, "`number` of joined rows that views builds and then updates")
 	viewJoin := flag.Int("view-join", 1_000_000, "`number` of those rows that one change joins")
@@ -143,6 +143,7 @@ func (b *bench) measurements() []measurement {
 		{"live-fanout", "events per second to 1,000 subscribers", b.liveFanout},
 		{"live-stopped", "writes while a subscriber reads nothing", b.liveStopped},
 		{"live-stored", "resuming 1,000 stored live queries after a crash", b.liveStored},
+		{"live-joins", "a top 50 over three tables for each of 1,000 users, beside its SELECT and one table", b.liveJoins},
 		{"live-socket", "pipelined writes and key reads on one WebSocket", b.liveSocket},
 		{"kafka", "producers and consumers, beside Apache Kafka", b.kafka},
 		{"bulk", "keyed bulk load of the flights", b.bulk},

@@ -69,8 +69,13 @@ func (c *client) follow(ctx context.Context, sql string) (<-chan arrival, func()
 
 // onChange opens a live query and calls got with the column id of each inserted or updated row.
 func (c *client) onChange(ctx context.Context, sql string, got func(arrival)) (stop func(), err error) {
+	return c.subscribe(ctx, url.Values{"sql": {sql}, "snapshot": {"false"}}, got)
+}
+
+// subscribe is like onChange with any options. It returns after the initial rows.
+func (c *client) subscribe(ctx context.Context, options url.Values, got func(arrival)) (stop func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+"/v1/subscribe?snapshot=false&sql="+url.QueryEscape(sql), http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+"/v1/subscribe?"+options.Encode(), http.NoBody)
 	if err != nil {
 		cancel()
 		return nil, err
