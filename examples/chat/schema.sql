@@ -11,13 +11,7 @@ CREATE TABLE keystrokes (room TEXT, author TEXT DEFAULT current_user_id(), at TI
 CREATE TABLE messages (room TEXT, number BIGINT, author TEXT DEFAULT current_user_id(),
   body TEXT NOT NULL CHECK (length(body) BETWEEN 1 AND 4000), PRIMARY KEY (room, number)) WITH (type = 'events');
 
--- The page subscribes to these views. They change in the same commit as their tables.
-CREATE MATERIALIZED VIEW timeline AS
-  SELECT m.room, m.number, m.author, p.name, m.body
-  FROM messages m LEFT JOIN profiles p ON p.id = m.author;
-CREATE MATERIALIZED VIEW inbox AS
-  SELECT m.member, m.room, coalesce(l.latest, 0) - m.seen AS unread
-  FROM members m LEFT JOIN (SELECT room, max(number) AS latest FROM messages GROUP BY room) l ON l.room = m.room;
+-- Rows leave this view as time passes.
 CREATE MATERIALIZED VIEW typing AS
   SELECT room, author FROM keystrokes WHERE at > now() - INTERVAL '4 seconds' AND at < now() + INTERVAL '1 second';
 
@@ -25,18 +19,16 @@ CREATE MATERIALIZED VIEW typing AS
 CREATE POLICY directory ON profiles FOR SELECT USING (true);
 CREATE POLICY own ON profiles USING (id = current_user_id());
 CREATE POLICY own ON rooms USING (owner = current_user_id());
-CREATE POLICY own ON inbox USING (member = current_user_id());
 CREATE POLICY own ON members FOR SELECT USING (member = current_user_id());
 CREATE POLICY mark_read ON members FOR UPDATE USING (member = current_user_id());
 CREATE POLICY only_own ON members AS RESTRICTIVE FOR UPDATE USING (member = current_user_id());
 CREATE POLICY manage ON members USING (room IN (SELECT name FROM rooms WHERE owner = current_user_id()));
-CREATE POLICY joined ON timeline USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
 CREATE POLICY joined ON typing USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
 CREATE POLICY joined ON messages USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
 CREATE POLICY joined ON keystrokes
   USING (author = current_user_id() AND room IN (SELECT room FROM members WHERE member = current_user_id()));
 
-GRANT SELECT, SUBSCRIBE ON timeline, inbox, typing TO member;
+GRANT SELECT, SUBSCRIBE ON messages, typing TO member;
 GRANT SELECT, SUBSCRIBE, INSERT, UPDATE ON profiles, keystrokes TO member;
 GRANT SELECT, INSERT ON rooms TO member;
 GRANT SELECT, SUBSCRIBE, INSERT (member, room), UPDATE (seen), DELETE ON members TO member;

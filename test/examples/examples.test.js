@@ -32,7 +32,7 @@ scenario('chat', async ({ start, visit }) => {
   const eve = new Client(server.url);
   await eve.auth.signUp('eve', 'correct horse');
   await eve.exec(`INSERT INTO rooms (name) VALUES ('own'); INSERT INTO members (room) VALUES ('own')`);
-  for (const view of ['timeline', 'inbox', 'typing']) assert.deepEqual((await eve.query(`FROM ${view} WHERE room = 'design'`)).rows, []);
+  for (const table of ['messages', 'members', 'typing']) assert.deepEqual((await eve.query(`FROM ${table} WHERE room = 'design'`)).rows, []);
   for (const sql of [
     `INSERT INTO members (room) VALUES ('design')`, `UPDATE members SET room = 'design'`,
     `INSERT INTO messages (room, body) VALUES ('design', 'x')`, `INSERT INTO messages (room, author, body) VALUES ('own', 'ann', 'x')`,

@@ -1,9 +1,9 @@
 import { Client } from 'kalam-link';
 
 const client = new Client(location.origin, { storage: localStorage, integers: 'number' });
-const inbox = client.live('SELECT room, unread FROM inbox ORDER BY room LIMIT 100');
-const profile = client.live('SELECT name FROM profiles WHERE id = current_user_id()');
-let [timeline, typing, members] = [client.live(null), client.live(null), client.live(null)];
+const inbox = client.live(`SELECT room, (SELECT max(number) FROM messages WHERE room = m.room) - seen AS unread
+  FROM members m WHERE member = current_user_id() ORDER BY room`);
+let [timeline, people] = [client.live(null), client.live(null)];
 let room = '';
 let lastKeystroke = 0;
 let stops = /** @type {(() => void)[]} */ ([]);
@@ -16,11 +16,12 @@ const report = (/** @type {Error} */ error) => ($('error').textContent = error.m
 function open(name) {
   const former = stops;
   room = name;
-  const params = [room];
-  timeline = client.live('SELECT * FROM timeline WHERE room = $1 ORDER BY number DESC', { params, pageSize: 30, reverse: true });
-  typing = client.live('SELECT author FROM typing WHERE room = $1 AND author <> current_user_id()', { params });
-  members = client.live('SELECT member FROM members WHERE room = $1 AND member <> current_user_id()', { params });
-  stops = client.auth.user ? [timeline.subscribe(markRead), ...[inbox, profile, timeline, typing, members].map((live) => live.subscribe(render))] : [];
+  timeline = client.live(`SELECT number, author, name, body FROM messages LEFT JOIN profiles ON id = author
+    WHERE room = $1 ORDER BY number DESC`, { params: [room], pageSize: 30, reverse: true });
+  people = client.live(`SELECT name, (SELECT string_agg(member, ', ' ORDER BY member) FROM members WHERE room = $1 AND member <> id) AS members,
+    (SELECT string_agg(author || ' is typing…', ' ' ORDER BY author) FROM typing WHERE room = $1 AND author <> id) AS typing
+    FROM profiles WHERE id = current_user_id()`, { params: [room] });
+  stops = client.auth.user ? [timeline.subscribe(markRead), ...[inbox, timeline, people].map((live) => live.subscribe(render))] : [];
   former.forEach((stop) => stop());
   render();
 }
@@ -33,8 +34,7 @@ function render() {
   $('older').hidden = !hasMore;
   $('status').textContent = error ? status : '';
   $('user').textContent = client.auth.user;
-  $('members').textContent = members.snapshot.rows.map((row) => row.member).join(', ');
-  $('typing').textContent = typing.snapshot.rows.map((row) => `${row.author} is typing…`).join(' ');
+  for (const id of ['members', 'typing']) $(id).textContent = String(people.snapshot.rows[0]?.[id] ?? '');
   $('messages').replaceChildren(...rows.map(({ author, name, body, number }) =>
     element('p', { textContent: `${author}${name ? ` (${name})` : ''}: ${body}`, className: number ? '' : 'pending' })));
   const buttons = $('rooms').children; // are reused, so that they keep the focus
@@ -69,7 +69,7 @@ const actions = {
     open(name);
   },
   send({ body }) {
-    const message = { room, body, author: client.auth.user, name: profile.snapshot.rows[0]?.name };
+    const message = { room, body, author: client.auth.user, name: people.snapshot.rows[0]?.name };
     return timeline.optimistic((rows) => [...rows, message], client.table('messages').insert({ room, body })).catch((error) => {
       if (client.auth.user === message.author) $('unsent').append(element('p', { textContent: `Not confirmed in ${message.room}: ${body} (${error.message})` }));
     });
