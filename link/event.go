@@ -57,7 +57,7 @@ func (*Progress) event() {}
 func (*Reset) event()    {}
 
 // Origin describes the change that made a row what it is. Rows of a result, of a query with
-// aggregates or ORDER BY, have no partition, offset and time.
+// joins, aggregates or ORDER BY, have no partition, offset and time.
 type Origin struct {
 	Partition int
 	Offset    uint64 // in the partition; also the version of the row, for conditional writes

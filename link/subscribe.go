@@ -51,8 +51,8 @@ var (
 	errMisfit = errors.New("link: an event does not fit the columns that the server has announced")
 )
 
-// Subscribe returns the live query sql: SELECT columns FROM table WHERE condition, or a result with
-// aggregates or ORDER BY. It connects when Events is read, and ends with ctx.
+// Subscribe returns the live query sql, which can be any deterministic SELECT. It connects when
+// Events is read, and ends with ctx.
 func (c *Client) Subscribe(ctx context.Context, sql string, options ...Option) *Subscription {
 	s := &Subscription{client: c, options: options, ctx: ctx}
 	s.settings, s.fault = c.settingsFor(forSubscribe, options)

@@ -42,7 +42,7 @@ are green for a moment, those that change yellow. Elsewhere each event is a line
 
 When the connection is lost the command connects again and goes on, without a gap.`,
 		Example: `  kalam subscribe "SELECT * FROM messages WHERE room = 'lobby'"
-  kalam subscribe 'SELECT player, score FROM games ORDER BY score DESC LIMIT 10'
+  kalam subscribe 'SELECT name, score FROM games JOIN players USING (player) ORDER BY score DESC LIMIT 10'
   kalam subscribe 'SELECT * FROM orders' --from latest | jq -c 'select(.event == "insert").data.row'
   kalam subscribe --name lobby    # goes on with a query that the server remembers`,
 		Args: cobra.MaximumNArgs(1),

@@ -7,7 +7,7 @@ import { checkStatement } from './sendable.js';
 /** @import { LiveOptions, Row, Snapshot } from './index.js' */
 /** @import { State, Write } from './pendingwrites.js' */
 
-/** The server's largest LIMIT, without the row that shows whether there are more. */
+/** The largest LIMIT that the server maintains incrementally, without the row that shows whether there are more. */
 const maxPagedRows = 9999;
 
 /** @type {Pick<Snapshot, 'rows' | 'columns' | 'status' | 'error' | 'hasMore'>} */

@@ -10,8 +10,7 @@ import (
 )
 
 const (
-	// maxKept is how many rows are kept, which is as many as a live ORDER BY may have. Older ones are
-	// only counted.
+	// maxKept is how many rows of a query without ORDER BY are kept. Older ones are only counted.
 	maxKept = 10_000
 
 	// fresh is how long a row is marked after a change.

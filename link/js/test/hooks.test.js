@@ -65,7 +65,8 @@ for (const [name, start, keep] of Object.entries(frameworks).flatMap((entry) => 
       rendered.push(rows.map((row) => row.id).join());
       return rendered.at(-1);
     };
-    const component = await start(target, client, `SELECT id FROM ${table} WHERE room = $1 ORDER BY id LIMIT 9`, keep, text);
+    const join = keep ? `JOIN ${table} b USING (id)` : '';
+    const component = await start(target, client, `SELECT id FROM ${table} a ${join} WHERE a.room = $1 ORDER BY id LIMIT 9`, keep, text);
     component.show('a');
     await shows('1');
     await client.table(table).insert({ id: 0, room: 'a' });

@@ -41,6 +41,7 @@ export const tests = {
     const client = new Client(await gateway(rig, 'together', 'up'), { ...eager, onRetry() {} });
     const plain = client.live(`SELECT n FROM ${a}`); // has equal rows
     const all = [plain, client.live(`SELECT sum(n) AS n FROM ${b}`), client.live(`SELECT n FROM ${b} ORDER BY n LIMIT 5`)];
+    all.push(client.live(`SELECT 2 * a.n - b.n AS n FROM ${a} a JOIN ${b} b USING (id)`));
     const sums = () => all.filter((live) => live.snapshot.status !== 'loading').map((live) => live.snapshot.rows.reduce((sum, row) => sum + Number(row.n), 0));
     const write = () => Promise.all(Array.from({ length: 30 }, (_, i) =>
       root.exec(`BEGIN; UPDATE ${a} SET n = n + 1 WHERE id <> $1; UPDATE ${b} SET n = n + 2 WHERE id = $1; COMMIT`, { params: [i % 3] })));
@@ -190,6 +191,33 @@ export const tests = {
       await client.table(name).delete({ id: 1 });
       await until(live, ({ hasMore }) => !hasMore);
       equal(ids(live), '0,2,3,4', 'after a delete');
+    });
+  },
+
+  async 'a live join pages, confirms optimistic writes, and resumes with a difference or a reset'({ rig, shared }) {
+    const root = new Client(shared, eager);
+    const [posts, people] = [await newTable(root, '(id INT PRIMARY KEY, author INT)'), await newTable(root, '(id INT PRIMARY KEY, name TEXT)')];
+    await root.exec(`INSERT INTO ${posts} SELECT range, 7 FROM range(5); INSERT INTO ${people} VALUES (7, 'a')`);
+    const client = new Client(await gateway(rig, 'joined', 'up'), { ...eager, onRetry() {} });
+    const from = `FROM ${posts} p JOIN ${people} a ON a.id = p.author`;
+    const paged = client.live(`SELECT p.id, a.id, a.name ${from} ORDER BY p.id DESC`, { pageSize: 2, reverse: true });
+    const repeated = client.live(`SELECT json_object('name', name) AS author ${from}`);
+    const seen = new Set();
+    await watching([paged, repeated], () => seen.add(ids(paged)), async () => {
+      await Promise.all([until(paged), until(repeated)]);
+      await paged.loadMore();
+      await paged.optimistic((rows) => [...rows, { id: 'new' }], client.table(posts).insert({ id: 5, author: 7 }));
+      await until(paged, () => ids(paged) === '2,3,4,5');
+      equal([...seen], ['', '3,4', '1,2,3,4', '1,2,3,4,new', '2,3,4,5'], 'the states');
+      // The server forgets earlier results when a table is altered.
+      for (const [name, also] of [['b', ''], ['c', `ALTER TABLE ${people} ADD age INT`]]) {
+        await gateway(rig, 'joined', 'down');
+        await until(paged, ({ status }) => status === 'reconnecting');
+        await root.exec(`DELETE FROM ${posts} WHERE id < 4; UPDATE ${people} SET name = '${name}'; ${also}`);
+        await gateway(rig, 'joined', 'up');
+        equal((await until(paged)).rows, [{ id: 4, id_1: 7, name }, { id: 5, id_1: 7, name }], 'the pages');
+        equal(repeated.snapshot.rows, [{ author: { name } }, { author: { name } }], 'the equal rows');
+      }
     });
   },
 

@@ -90,6 +90,30 @@ def test_optimistic_writes_appear_once(
             assert ids(until(live, lambda s: ids(s) != "new")) == expected
 
 
+def test_a_join_pages_confirms_writes_and_resumes(root: Client, table: MakeTable) -> None:
+    posts, people = table("(id INT PRIMARY KEY, author INT)"), table("(id INT PRIMARY KEY, name TEXT)")
+    root.exec(f"INSERT INTO {posts} SELECT range, 7 FROM range(5); INSERT INTO {people} VALUES (7, 'a')")
+    client = Client(gateway(posts, "up"), on_retry=lambda _: None)
+    source = f"FROM {posts} p JOIN {people} a ON a.id = p.author"
+    with (
+        client.live(f"SELECT p.id, a.id, a.name {source} ORDER BY p.id DESC", page_size=2, reverse=True) as paged,
+        client.live(f"SELECT json_object('name', name) AS author {source}") as repeated,
+    ):
+        assert (ids(paged.wait()), len(repeated.wait().rows)) == ("3,4", 5)
+        paged.load_more()
+        with paged.optimistic(lambda rows: [*rows, {"id": "new"}]):
+            assert ids(paged.snapshot) == "1,2,3,4,new"
+            client.table(posts).insert({"id": 5, "author": 7})
+        assert ids(until(paged, lambda s: "5" in ids(s))) == "2,3,4,5"
+        for name, also in ("b", ""), ("c", f"ALTER TABLE {people} ADD age INT"):  # a difference, and a reset
+            gateway(posts, "down")
+            until(paged, lambda s: s.status == "reconnecting")
+            root.exec(f"DELETE FROM {posts} WHERE id < 4; UPDATE {people} SET name = '{name}'; {also}")
+            gateway(posts, "up")
+            assert paged.wait().rows == [{"id": i, "id_1": 7, "name": name} for i in (4, 5)]
+            assert repeated.wait().rows == [{"author": {"name": name}}] * 2
+
+
 def test_paging_backward_keeps_earlier_pages_current(root: Client, table: MakeTable) -> None:
     name = table("(id INT PRIMARY KEY)")
     root.exec(f"INSERT INTO {name} FROM range(5)")

@@ -12,7 +12,7 @@ Row = dict[str, Any]
 
 @dataclass(frozen=True, kw_only=True)
 class Origin:
-    """Where and when a row was changed. The rows of aggregates and of ORDER BY have no origin.
+    """Where and when a row was changed. The rows of joins, aggregates and ORDER BY have no origin.
 
     It is ignored when events are compared.
     """

@@ -111,5 +111,9 @@ scenario('live rows are exact, and a LIMIT needs no ORDER BY', {}, async (tab) =
   await tab.row('later').waitFor();
   await tab.gone('earlier');
   await tab.run('SELECT * FROM ticks ORDER BY t LIMIT 1');
-  await tab.see('LIMIT n shows the newest n');
+  await tab.row('earlier').waitFor();
+  await tab.run('SELECT t, a.id, b.id FROM ticks, documents a JOIN documents b USING (id) LIMIT 1');
+  await tab.see('the lowest by the first column');
+  await sql('UPDATE documents SET id = 471');
+  await tab.row(/earlier.*471.*471/).waitFor();
 });

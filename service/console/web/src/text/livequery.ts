@@ -1,7 +1,7 @@
 import type { Name } from './sql';
 import { statements } from './statements';
 
-/** The server's maximum for the sum of LIMIT and OFFSET in a live query. */
+/** The largest sum of LIMIT and OFFSET that the server maintains incrementally. */
 const maxLimit = 10_000;
 
 /** The number of rows that are kept of a large result. */
@@ -24,7 +24,7 @@ export function sourceOf(sql: string): Name {
   return dot === '.' ? { schema: first, name: second } : { schema: 'default', name: first };
 }
 
-/** Adapts a query to the rule that a live query has both ORDER BY and LIMIT or neither, and bounds its result. */
+/** Bounds the result of a query. It gets both ORDER BY and LIMIT or neither, which makes it stable and cheaper. */
 export function liveQuery(sql: string, { isStream, isLarge }: { isStream: boolean; isLarge: boolean }): LiveQuery {
   const { words = [], tokens = [], end } = statements(sql)[0] ?? {};
   const at = words.findIndex((word, i) => /^(LIMIT|OFFSET|FETCH)$/.test(word) && !/^(\.|AS)$/.test(words[i - 1] ?? ''));

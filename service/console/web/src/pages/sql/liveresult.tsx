@@ -1,7 +1,7 @@
 import { Client, type Snapshot } from 'kalam-link';
 import { type ReactNode, useEffect, useMemo, useState } from 'react';
 import { cellsOf, fetchExactRows } from '../../api/exactrows';
-import { address, client, clientOptions, problemOf, Refusal } from '../../api/http';
+import { address, client, clientOptions } from '../../api/http';
 import { useRows } from '../../api/poll';
 import { maxRows, type Result } from '../../api/reply';
 import { count, plural } from '../../text/format';
@@ -13,13 +13,6 @@ import { ResultView } from './results';
 /** This client cannot use a WebSocket and occupies one of the browser's six connections, so it is only for JSON. */
 const exactClient = new Client(address, { ...clientOptions, fetch: fetchExactRows });
 
-/** Replaces the server's hint, which names an option that the editor does not have. */
-function withStreamHint(error: unknown): unknown {
-  const problem = problemOf(error);
-  const hint = 'Select the rows of a stream without ORDER BY, OFFSET or aggregates. LIMIT n shows the newest n.';
-  return problem.code === 'unsupported' ? new Refusal({ ...problem, hint }) : error;
-}
-
 export function LiveResult({ sql, initial, paused }: { sql: string; initial: Result; paused: boolean }): ReactNode {
   const [snapshot, setSnapshot] = useState<Snapshot>();
   const { schema, name } = sourceOf(sql);
@@ -27,7 +20,9 @@ export function LiveResult({ sql, initial, paused }: { sql: string; initial: Res
     `SELECT kind FROM system.tables WHERE namespace = ${literal(schema)} AND name = ${literal(name)}`,
     { every: 60_000 },
   );
-  const isStream = source.data?.[0]?.kind === 'stream';
+  // The server rejects lastRows for a query that joins or aggregates a stream, which then runs without it.
+  const [rejected, setRejected] = useState('');
+  const isStream = source.data?.[0]?.kind === 'stream' && rejected !== sql;
   const query = useMemo(() => liveQuery(sql, { isStream, isLarge: initial.truncated }), [sql, isStream, initial]);
   const hasJSON = initial.columns.some(({ type }) => type.startsWith('JSON'));
   const overflows = (snapshot?.rows.length ?? 0) > 2 * maxRows;
@@ -35,14 +30,16 @@ export function LiveResult({ sql, initial, paused }: { sql: string; initial: Res
   useEffect(() => {
     if (stopped || !source.isFetched) return;
     const live = (hasJSON ? exactClient : client).live(query.sql, { lastRows: query.lastRows });
-    const unsubscribe = live.subscribe(() => {});
+    const unsubscribe = live.subscribe(({ status }) => {
+      if (status === 'error' && query.lastRows) setRejected(sql);
+    });
     // Sampling bounds the work of rendering, however fast the rows change.
     const timer = setInterval(() => setSnapshot(live.snapshot), 100);
     return () => {
       clearInterval(timer);
       unsubscribe();
     };
-  }, [query, hasJSON, stopped, source.isFetched]);
+  }, [sql, query, hasJSON, stopped, source.isFetched]);
 
   const data = useMemo(() => {
     if (!snapshot?.columns.length) return initial;
@@ -56,7 +53,7 @@ export function LiveResult({ sql, initial, paused }: { sql: string; initial: Res
     <>
       {snapshot?.status === 'error' && !paused && (
         <div className="padded">
-          <Failure error={isStream ? withStreamHint(snapshot.error) : snapshot.error} />
+          <Failure error={snapshot.error} />
         </div>
       )}
       {query.cut && data !== initial && data.rows.length >= query.cut.rows && (
