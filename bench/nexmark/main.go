@@ -3,8 +3,7 @@
 //
 // Kalam gets a new server with default settings for each query. Its time runs from the first write
 // until the view is current. It pays for HTTP, including the four clients, for syncing each batch
-// of events to its log, and for storing the events and a queryable result at each commit. The views
-// of q6 and q11 are not incremental: they are refreshed once, and excluded from the median.
+// of events to its log, and for storing the events and a queryable result at each commit.
 //
 // Flink runs in one JVM with parallelism 2, RocksDB and mini-batches. It first runs each query on a
 // part of the events to warm up. Its time runs from the moment when the last task is running until
@@ -167,9 +166,7 @@ func (c *comparison) measure(ctx context.Context, q nexmark.Query) error {
 	if ours.rows != theirs.rows && q.Name != "q12" {
 		return fmt.Errorf("the result has %d rows in Kalam and %d in Flink", ours.rows, theirs.rows)
 	}
-	if !q.Refresh {
-		c.ratios = append(c.ratios, ratio)
-	}
+	c.ratios = append(c.ratios, ratio)
 	return nil
 }
 

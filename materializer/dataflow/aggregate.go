@@ -17,10 +17,14 @@ const first = "first"
 
 // aggregator is a compiled Aggregate.
 type aggregator struct {
+	spec     Aggregate
 	op       *operator
 	part     int  // of the entries for its distinct or ordered values
 	arg      int  // -1 for count(*)
-	ordered  bool // the function is first
+	when     int  // it ignores the rows in which this column is NULL; -1: none
+	ordered  bool // the function is first, or collects
+	collects bool
+	variance bool // or a standard deviation
 	order    ordering
 	function aggregate.Func // unless ordered
 	retracts bool           // its input can retract rows
@@ -34,6 +38,10 @@ type accumulator struct {
 	first     datum.Value // NULL if there are no rows
 	key       []byte      // the sort key of first
 	retracted bool        // first is gone, and key is a lower bound of the others
+
+	squares aggregate.RunningSum // for a variance
+	size    int64                // of the collected elements
+	changed int64                // the last transaction that has changed them
 }
 
 // AggregateType returns the result type of an aggregate function. No column can be a HUGEINT, so a
@@ -50,11 +58,29 @@ func AggregateType(function string, of datum.Type) (datum.Type, error) {
 }
 
 func (c *compiler) aggregate(op *operator, i int, in []datum.Field) aggregator {
-	spec := op.Aggregates[i]
-	a := aggregator{op: op, part: i + 1, arg: -1, ordered: spec.Func == first, order: c.ordering(in, spec.Order), retracts: !op.appendOnly}
+	a := c.aggregator(op.Aggregates[i], in)
+	a.op, a.part, a.retracts = op, i+1, !op.appendOnly
+	return a
+}
+
+// aggregator compiles an aggregate. Without an operator, it can have neither an order nor DISTINCT.
+func (c *compiler) aggregator(spec Aggregate, in []datum.Field) aggregator {
+	a := aggregator{spec: spec, arg: -1, collects: spec.Collects(), order: c.ordering(in, spec.Order)}
+	a.ordered = a.collects || spec.Func == first
 	var arg datum.Field
 	if spec.Arg != "" {
 		a.arg, arg = c.column(in, spec.Arg)
+	}
+	a.when = a.arg
+	if spec.When != "" {
+		a.when, _ = c.column(in, spec.When)
+	}
+	if a.collects {
+		a.result = datum.Type{Kind: datum.BigInt}
+		return a
+	}
+	if aggregate.IsVariance(spec.Func) {
+		a.variance, spec.Func = true, "sum"
 	}
 	result, err := AggregateType(spec.Func, arg.Type)
 	if !a.ordered {
@@ -67,17 +93,22 @@ func (c *compiler) aggregate(op *operator, i int, in []datum.Field) aggregator {
 func (a *aggregator) add(r *Run, group []byte, acc *accumulator, d *Delta, sortKey []byte) {
 	var v datum.Value
 	if a.arg >= 0 {
-		if v = d.Values[a.arg]; v.IsNull() {
-			return
-		}
+		v = d.Values[a.arg]
 	}
-	if a.ordered {
+	switch {
+	case a.when >= 0 && d.Values[a.when].IsNull():
+	case a.collects:
+		a.addElement(r, group, acc, d, sortKey)
+	case a.ordered:
 		a.addOrdered(r, group, acc, d, sortKey)
-		return
+	case a.variance:
+		acc.Sum.Add(v, int(d.Weight))
+		acc.squares.AddSquare(v.Float(), int(d.Weight))
+	default:
+		a.function.Add(&acc.Tally, v, d.Weight, func(value []byte) int64 {
+			return a.recount(r, a.op.key(a.part, group, shorten(value)), d.Weight)
+		})
 	}
-	a.function.Add(&acc.Tally, v, d.Weight, func(value []byte) int64 {
-		return a.recount(r, a.op.key(a.part, group, shorten(value)), d.Weight)
-	})
 }
 
 // recount adds weight to the number of rows that have a distinct value, and returns the previous one.
@@ -94,7 +125,7 @@ func (a *aggregator) recount(r *Run, key []byte, weight int64) int64 {
 }
 
 func (a *aggregator) addOrdered(r *Run, group []byte, acc *accumulator, d *Delta, key []byte) {
-	if slices.ContainsFunc(a.order, func(by sortColumn) bool { return d.Values[by.place].IsNull() }) {
+	if a.spec.When == "" && slices.ContainsFunc(a.order, func(by sortColumn) bool { return d.Values[by.place].IsNull() }) {
 		return
 	}
 	if a.retracts {
@@ -102,7 +133,7 @@ func (a *aggregator) addOrdered(r *Run, group []byte, acc *accumulator, d *Delta
 	}
 	if order := bytes.Compare(key, acc.key); d.Weight < 0 {
 		acc.retracted = acc.retracted || order == 0
-	} else if acc.first.IsNull() || order <= 0 {
+	} else if acc.first.IsNull() && len(acc.key) == 0 || order <= 0 {
 		acc.first, acc.key, acc.retracted = d.Values[a.arg], bytes.Clone(key), false
 	}
 }
@@ -122,8 +153,13 @@ func (a *aggregator) settle(r *Run, group []byte, acc *accumulator) {
 }
 
 func (a *aggregator) value(acc *accumulator) (datum.Value, error) {
-	if a.ordered {
+	switch {
+	case a.collects:
+		return acc.listVersion()
+	case a.ordered:
 		return acc.first, nil
+	case a.variance:
+		return acc.Sum.Variance(a.spec.Func, &acc.squares), nil
 	}
 	v, err := a.function.Value(&acc.Tally)
 	if err != nil || v.IsNull() || a.result.Kind == a.function.Type.Kind {
@@ -134,6 +170,10 @@ func (a *aggregator) value(acc *accumulator) (datum.Value, error) {
 
 func (a *aggregator) encode(dst []byte, acc *accumulator) []byte {
 	switch {
+	case a.collects:
+		return binary.AppendVarint(binary.AppendVarint(dst, acc.size), acc.changed)
+	case a.variance:
+		dst = codec.AppendBytes(dst, acc.squares.Append(nil))
 	case a.ordered:
 		return datum.AppendValue(codec.AppendBytes(dst, acc.key), acc.first)
 	case a.function.Kind == aggregate.Count:
@@ -146,10 +186,16 @@ func (a *aggregator) encode(dst []byte, acc *accumulator) []byte {
 func (a *aggregator) decode(in *codec.Decoder, acc *accumulator) {
 	var err error
 	switch {
+	case a.collects:
+		acc.size, acc.changed = in.Varint(), in.Varint()
 	case a.ordered:
 		acc.key, acc.first = in.Bytes(), readValue(in)
 	case a.function.Kind == aggregate.Count:
 		acc.Count = in.Varint()
+	case a.variance:
+		acc.squares, err = aggregate.DecodeSum(in.Bytes())
+		intact(err == nil)
+		fallthrough
 	default:
 		acc.Sum, err = aggregate.DecodeSum(in.Bytes())
 	}

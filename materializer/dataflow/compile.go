@@ -115,6 +115,12 @@ func (c *compiler) node(n *Node) *operator {
 		c.group(op)
 	case Top:
 		c.top(op)
+	case Collect:
+		c.collect(op, inputs[0])
+	case Window:
+		c.window(op)
+	case AsOf:
+		c.asOf(op, inputs[1].fields)
 	case Expand:
 		c.expand(op)
 	case Temporal:

@@ -46,7 +46,12 @@ func (op *operator) copiedTo(i int) int {
 			return -1
 		}
 		return named(parent.Keys[i])
-	case InnerJoin, LeftJoin:
+	case Window:
+		mixes := slices.ContainsFunc(parent.Calls, func(c Call) bool { return c.Arg != "" })
+		if mixes && !slices.Contains(parent.Keys, parent.fields[i].Name) {
+			return -1
+		}
+	case InnerJoin, LeftJoin, AsOf:
 		if op.port == right {
 			return max(-1, i-len(parent.fields)+len(op.fields))
 		}
@@ -54,7 +59,7 @@ func (op *operator) copiedTo(i int) int {
 		if op.port == right {
 			return -1
 		}
-	case Source, Unit, Filter, Union, Top, Expand, Temporal:
+	case Source, Unit, Filter, Union, Top, Collect, Expand, Temporal:
 	}
 	if i >= len(op.fields) {
 		return -1

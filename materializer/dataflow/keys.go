@@ -17,6 +17,7 @@ const (
 	keyStaged   = 'p'
 	keyQueue    = 'q'
 	keySorted   = 'r'
+	keyPending  = 'w'
 )
 
 // key returns a key of the operator's state. part distinguishes its kinds of entry.
@@ -65,6 +66,10 @@ type sortColumn struct {
 // MaxKey is the maximum size in bytes of the values by which a row is sorted or published.
 const MaxKey = 16 << 10
 
+func errLongSortKey() error {
+	return problem.New(problem.OutOfRange, "the values to sort by have more than %d bytes", MaxKey)
+}
+
 // key appends bytes that sort like the row to dst, which must be empty. They end in the row's ID.
 func (o ordering) key(dst []byte, d *Delta) (_ []byte, err error) {
 	for _, by := range o {
@@ -88,7 +93,7 @@ func (o ordering) key(dst []byte, d *Delta) (_ []byte, err error) {
 		}
 	}
 	if len(dst) > MaxKey {
-		return nil, problem.New(problem.OutOfRange, "the values to sort by have more than %d bytes", MaxKey)
+		return nil, errLongSortKey()
 	}
 	return append(dst, d.ID...), nil
 }

@@ -29,6 +29,9 @@ const (
 	LeftJoin  Op = "left join" // like InnerJoin
 	MarkJoin  Op = "mark join" // like InnerJoin; returns the left row, and in Name whether it has a match
 	Group     Op = "group"     // Keys, Aggregates
+	Collect   Op = "collect"   // Fields are the results of the aggregates of its Group that collect
+	Window    Op = "window"    // Keys, Order, Reverse, Calls
+	AsOf      Op = "asof join" // Keys, RightKeys, Order, RightOrder, Strict; a left join with the last right row before each
 	Top       Op = "top"       // Keys, Order, Limit; Name is the optional row number
 	Expand    Op = "expand"    // Keys are a list, or the ends of a series with Step; Name is the element
 	Temporal  Op = "temporal"  // Bounds
@@ -49,6 +52,10 @@ type Node struct {
 	RightKeys  []string      `json:"right_keys,omitempty"`
 	Aggregates []Aggregate   `json:"aggregates,omitempty"`
 	Order      []Order       `json:"order,omitempty"`
+	RightOrder []Order       `json:"right_order,omitempty"` // the first column corresponds to Order
+	Reverse    bool          `json:"reverse,omitempty"`     // also reverses the order of ties
+	Strict     bool          `json:"strict,omitempty"`      // a row that sorts equal does not match
+	Calls      []Call        `json:"calls,omitempty"`
 	Limit      int           `json:"limit,omitempty"`
 	Step       int64         `json:"step,omitempty"`
 	Bounds     []Bound       `json:"bounds,omitempty"`
@@ -71,10 +78,14 @@ type Column struct {
 // Aggregate is an aggregate function. It ignores rows in which Arg or an Order column is NULL.
 type Aggregate struct {
 	Name     string  `json:"name"`
-	Func     string  `json:"func"`          // count, sum, avg, or first for the first Arg in Order
+	Func     string  `json:"func"`          // count, sum, avg, a variance, List, StringAgg, or first for the first Arg in Order
 	Arg      string  `json:"arg,omitempty"` // empty for count(*)
 	Order    []Order `json:"order,omitempty"`
 	Distinct bool    `json:"distinct,omitempty"`
+
+	// When is a column. If it is given, exactly the rows in which it is NULL are ignored.
+	When      string `json:"when,omitempty"`
+	Separator []byte `json:"separator,omitempty"` // of StringAgg
 }
 
 // Order is a sort column. Ties are broken by Delta.ID.

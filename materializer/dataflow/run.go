@@ -46,6 +46,7 @@ type Run struct {
 	row    datum.Values // that meter reads
 
 	partners map[string][]storage.Entry // caches all stored rows of one input of a join, by key prefix
+	pending  map[*operator]*pending
 }
 
 // Begin starts a Run, which updates progress and store.
@@ -111,6 +112,7 @@ func (r *Run) Work(budget, atomic int64) (err error) {
 			r.proceedVersion1(atomic)
 		}
 	}
+	r.savePending()
 	r.saveQueues()
 	r.saveStaged()
 	r.saveSorters()

@@ -21,7 +21,8 @@ type scheduled struct {
 	merges   bool
 
 	rows                map[string][]datum.Value
-	outputs, puts, torn int   // calls of Key, calls of Put, and Runs that left the result torn
+	outputs, puts, torn int // calls of Key, calls of Put, and Runs that left the result torn
+	runs                int
 	queued              int64 // the largest backlog
 }
 
@@ -53,10 +54,11 @@ func (*scheduled) Keys([]byte, int) [][]byte { return nil }
 // run submits transactions together, and counts what it takes to complete them.
 func (s *scheduled) run(all ...Transaction) {
 	const budget, atomic = 100, 20
-	s.outputs, s.puts, s.torn, s.queued = 0, 0, 0, 0
+	s.outputs, s.puts, s.torn, s.queued, s.runs = 0, 0, 0, 0, 0
 	for ; all != nil || s.progress.Busy(); all = nil {
 		r := s.program.Begin(&s.progress, &s.store, s)
 		r.Merges = s.merges
+		s.runs++
 		for _, t := range all {
 			r.Submit(t)
 		}

@@ -48,8 +48,8 @@ func (b *block) aggregate(t *parse.Term, bindArg func(expr.Node) expr.Node) expr
 	a, filter := &plan.Aggregate{Name: t.Name, Distinct: t.Distinct}, b.bind(t.Filter)
 	var reads plan.Set
 	var args []*plan.Scalar
-	for _, n := range t.Args {
-		arg := b.argument(t.Name, bindArg(n), filter)
+	for i, n := range t.Args {
+		arg := b.argument(t.Name, i, bindArg(n), filter)
 		args, a.Args, reads = append(args, arg), append(a.Args, b.project(&b.rel, arg.Node)), reads.Union(arg.Reads)
 	}
 	if filter != nil {
@@ -58,8 +58,8 @@ func (b *block) aggregate(t *parse.Term, bindArg func(expr.Node) expr.Node) expr
 	}
 	ids := make([]plan.Column, len(t.Order))
 	for i, by := range t.Order {
-		key := b.scalar(b.bind(by.Expr))
-		if b.isConstant(key) || t.Distinct && (len(args) == 0 || !isSame(key.Node, args[0].Node)) {
+		key := b.argument("", 0, b.bind(by.Expr), filter)
+		if b.isConstant(key) || t.Distinct && !b.Stored && (len(args) == 0 || !isSame(key.Node, args[0].Node)) {
 			refuse("%s has an unusual ORDER BY", t.Name)
 		}
 		ids[i], reads = b.project(&b.rel, key.Node), reads.Union(key.Reads)
@@ -72,8 +72,16 @@ func (b *block) aggregate(t *parse.Term, bindArg func(expr.Node) expr.Node) expr
 	return plan.Ref(a.Result)
 }
 
-// argument compiles a bound argument of an aggregate. filter may be nil.
-func (b *binder) argument(function string, n, filter expr.Node) *plan.Scalar {
+// argument compiles the bound argument i of an aggregate. filter may be nil.
+func (b *binder) argument(function string, i int, n, filter expr.Node) *plan.Scalar {
+	switch {
+	case function == "string_agg" && i > 0: // the separator stays a constant
+		return b.scalar(n)
+	case b.Stored && function == "string_agg":
+		n = castTo(datum.Text, n)
+	case b.Stored && aggregate.IsVariance(function):
+		n = castTo(datum.Double, n)
+	}
 	if b.Standing && slices.Contains([]string{"count_if", "bool_and", "bool_or"}, function) {
 		n = expr.Cast{X: n, Type: datum.Type{Kind: datum.Bool}}
 	}
@@ -104,6 +112,8 @@ func (b *binder) resolveAggregate(a *plan.Aggregate, args []*plan.Scalar) (t dat
 	case is(1, "avg"):
 		a.Function = plan.Average
 		t, err = aggregate.AverageType(t)
+	case b.Stored && aggregate.IsVariance(name) && len(args) == 1 && !a.Distinct:
+		a.Function = plan.Variance
 	case is(1, "min"), is(1, "bool_and") && t.Kind == datum.Bool, is(2, "arg_min", "argmin", "min_by"):
 		a.Function = plan.Min
 		b.checkOrdered(args[len(args)-1].Type())

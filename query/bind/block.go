@@ -52,6 +52,9 @@ func (b *binder) query(q *parse.Relational, outer *scope) relation {
 	if (q.Shortened || q.GroupByAll) && !b.Standing {
 		refuse("it uses GROUP BY ALL, or a name with three parts")
 	}
+	if q.NamesWindows && !b.Stored {
+		refuse("it uses a WINDOW clause")
+	}
 	k := &block{binder: b, Relational: q, terms: map[int]expr.Node{}}
 	k.rel = k.source(outer)
 	k.scope = outer.child(k.rel.columns)

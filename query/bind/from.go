@@ -124,6 +124,9 @@ func (b *block) join(f *parse.Relation, s *scope) relation {
 	j := &plan.Join{On: b.using(f, &left, &right)}
 	columns := slices.Concat(left.columns, right.columns)
 	j.On = append(j.On, b.conditions(b.within(s.child(columns)).bind(f.On))...)
+	if f.AsOf {
+		right, j.On = b.asOf(f, right, j.On), nil
+	}
 	if (f.Full || f.Preserved == f.Right) && right.Free.Overlaps(left.Produces) {
 		refuse("it has a lateral RIGHT or FULL JOIN")
 	}

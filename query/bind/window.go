@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/query/parse"
@@ -15,6 +16,7 @@ type window struct {
 	op                      *plan.Window
 	term                    *parse.Term
 	args, partition, sorted []expr.Node
+	start                   []expr.Node // see plan.Window
 	filter                  expr.Node
 }
 
@@ -31,8 +33,12 @@ func (b *block) window(t *parse.Term) expr.Node {
 	defer b.enter(min(b.clause, inOrder))()
 	f, call := windowFunctions[t.Name], &plan.Aggregate{Name: t.Name, Distinct: t.Distinct}
 	w := window{
-		op: &plan.Window{Function: f.function, Call: call, Frame: frameOf(t.Over.Frame)}, term: t,
+		op: &plan.Window{Function: f.function, Call: call}, term: t,
 		args: b.bindAll(t.Args), partition: b.bindAll(t.Over.Partition), sorted: b.bindAll(sortKeys(t.Over.Order)), filter: b.bind(t.Filter),
+	}
+	w.op.Frame, w.start = b.frame(t.Over, w.sorted)
+	for i, n := range w.args {
+		w.args[i] = b.argument(t.Name, i, n, w.filter).Node
 	}
 	args, result := b.scalars(w.args), bigint
 	switch n := len(args); {
@@ -60,6 +66,7 @@ func (b *block) addWindows() {
 			b.checkOrdered(b.Fields[c].Type)
 		}
 		w.op.Order = b.order(w.term.Over.Order, b.computeAll(w.sorted))
+		w.op.Start = b.computeAll(w.start)
 		if w.filter != nil {
 			w.op.Call.Filter = b.predicate(b.substitute(w.filter))
 		}
@@ -67,6 +74,25 @@ func (b *block) addWindows() {
 	for _, w := range b.windows { // afterwards, because one cannot read another
 		b.rel.add(w.op)
 	}
+}
+
+// frame returns the frame of a window, and the expression of plan.Window.Start if it has one.
+func (b *block) frame(w *parse.Window, sorted []expr.Node) (plan.Frame, []expr.Node) {
+	f := w.Frame
+	if !b.Stored || f == nil || f.Unit != "RANGE" || f.Ends[0].Distance == nil && f.Ends[1].Distance == nil {
+		return frameOf(f), nil
+	}
+	if f.Ends[1].Direction != 0 || f.Exclude != "" || len(sorted) != 1 || b.scalar(sorted[0]).Type().Kind == datum.Time {
+		refuse("RANGE with a distance must end at the current row, and sort by a number, a date or a timestamp")
+	}
+	start := expr.Binary{Op: "-", L: sorted[0], R: b.bind(f.Ends[0].Distance)}
+	if !b.isConstant(b.scalar(start.R)) {
+		refuse("the distance of RANGE is not a constant")
+	}
+	if w.Order[0].Desc {
+		start.Op = "+"
+	}
+	return plan.Frame{Peers: true}, []expr.Node{start}
 }
 
 func frameOf(f *parse.Frame) plan.Frame {

@@ -84,7 +84,7 @@ func (a *aggregateCall) fold(s *accumulator, args []datum.Value) {
 		}
 	case plan.Collect, plan.Concatenate:
 		s.list = append(s.list, args[0])
-	case plan.Count, plan.First:
+	case plan.Count, plan.First, plan.Variance:
 	}
 }
 
@@ -109,7 +109,7 @@ func (a *aggregateCall) result(s *accumulator) (datum.Value, error) {
 			texts[i] = v.Str()
 		}
 		return datum.TextOf(strings.Join(texts, s.args[1].Str())), nil
-	case plan.Min, plan.Max, plan.First:
+	case plan.Min, plan.Max, plan.First, plan.Variance:
 	}
 	return s.args[0], nil
 }

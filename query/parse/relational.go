@@ -23,6 +23,8 @@ type Relational struct {
 	Respelled bool
 	// Shortened is set if a table has lost its database, or a * its schema.
 	Shortened bool
+	// NamesWindows is set if it has a WINDOW clause. The terms have copies of the definitions.
+	NamesWindows bool
 
 	From                   *Relation
 	Items                  []SelectItem // the Alias of table.* is the table
@@ -48,7 +50,7 @@ type Relation struct {
 
 	Left, Right *Relation
 	Preserved   *Relation // Left or Right in an outer join, else nil
-	Full        bool
+	Full, AsOf  bool
 	On          expr.Node
 	Using       []string
 }
@@ -63,15 +65,7 @@ func ParseRelational(sql string) (*Relational, error) {
 		return nil, lacks("this syntax")
 	}
 	p := pieces[0]
-	for i, t := range p.tokens {
-		switch rest := p.tokens[i+1:]; {
-		case p.tokens[:i+1].endWith("group", "by", "all"):
-			p.changes = append(p.changes, change{t.Start, t.End, `"` + marker + `"`, hiddenNothing})
-		case t.Is("qualify") && i > 0 && !p.tokens[i-1].Is("as") && !p.tokens[i-1].IsSymbol("."):
-			end := max(t.End, rest.until("order", "limit", "offset", "union").part().End)
-			p.changes = append(p.changes, change{t.Start, t.End, `WINDOW "` + marker + `" AS (PARTITION BY `, hiddenNothing}, change{end, end, ")", hiddenNothing})
-		}
-	}
+	p.changes = append(p.changes, markClauses(p.tokens)...)
 	slices.SortStableFunc(p.changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
 	stmt, err := parsePG(&p)
 	if err != nil {
@@ -85,6 +79,30 @@ func ParseRelational(sql string) (*Relational, error) {
 	return r, err
 }
 
+// markClauses returns the changes that express DuckDB's clauses in PostgreSQL's grammar.
+func markClauses(ts tokens) (all []change) {
+	const name = `"` + marker + `"`
+	afterWindows := map[int]bool{} // the indexes of the tokens that follow a WINDOW clause
+	for i, t := range ts {
+		switch rest := ts[i+1:]; {
+		case ts[:i+1].endWith("group", "by", "all"):
+			all = append(all, change{t.Start, t.End, name, hiddenNothing})
+		case i == 0 || ts[i-1].Is("as") || ts[i-1].IsSymbol("."):
+		case t.Is("asof") && rest.peek().isAny("join inner left right full"):
+			all = append(all, change{t.Start, t.End, "CROSS JOIN " + name, hiddenNothing})
+		case t.Is("window"):
+			afterWindows[i+1+len(rest.until("qualify", "select"))] = true
+		case t.Is("qualify"):
+			start, end := "WINDOW ", max(t.End, rest.until("order", "limit", "offset", "union").part().End)
+			if afterWindows[i] {
+				start = ", "
+			}
+			all = append(all, change{t.Start, t.End, start + name + " AS (PARTITION BY ", hiddenNothing}, change{end, end, ")", hiddenNothing})
+		}
+	}
+	return all
+}
+
 func lacks(what string) error { return problem.New(problem.Unsupported, "it uses %s", what) }
 
 // beyondRelational names the first clause of q that a Relational cannot have, or returns "".
@@ -96,8 +114,6 @@ func beyondRelational(q *pg.SelectStmt) string {
 		return "WITH TIES"
 	case slices.ContainsFunc(q.GroupClause, func(n *pg.Node) bool { return n.GetGroupingSet() != nil }):
 		return "ROLLUP, CUBE or GROUPING SETS"
-	case slices.ContainsFunc(q.WindowClause, func(n *pg.Node) bool { return n.GetWindowDef().Name != marker }):
-		return "a WINDOW clause"
 	}
 	return ""
 }
@@ -107,8 +123,8 @@ func (t *translator) relationalQuery(q *pg.SelectStmt) (*Relational, error) {
 		return nil, lacks(what)
 	}
 	r := &Relational{Recursive: q.WithClause.GetRecursive()}
-	defer func(outer *Relational) { t.relational = outer }(t.relational)
-	t.relational = r
+	defer func(outer *Relational, windows []*pg.Node) { t.relational, t.windows = outer, windows }(t.relational, t.windows)
+	t.relational, t.windows = r, q.WindowClause
 	for _, n := range q.WithClause.GetCtes() {
 		cte := n.GetCommonTableExpr()
 		inner, err := t.relationalQuery(cte.Ctequery.GetSelectStmt())
@@ -185,6 +201,10 @@ func (t *translator) relationalClauses(r *Relational, q *pg.SelectStmt) error {
 		r.DistinctOn, errs[3] = t.nodes(q.DistinctClause)
 	}
 	for _, w := range q.WindowClause {
+		if w.GetWindowDef().Name != marker {
+			r.NamesWindows = true
+			continue
+		}
 		for _, condition := range w.GetWindowDef().PartitionClause {
 			r.Qualify, errs[4] = t.node(condition)
 		}
@@ -220,8 +240,8 @@ func (t *translator) relation(n *pg.Node) (_ *Relation, err error) {
 		return nil, lacks("this kind of FROM item")
 	}
 	r.Alias, r.Columns = cmp.Or(alias.GetAliasname(), r.Alias), names(alias.GetColnames())
-	if slices.Contains([]string{"semi", "anti", "asof", "positional"}, alias.GetAliasname()) {
-		return nil, lacks("a SEMI, ANTI, ASOF or POSITIONAL join") // PostgreSQL reads these words as aliases
+	if slices.Contains([]string{"semi", "anti", "positional"}, alias.GetAliasname()) {
+		return nil, lacks("a SEMI, ANTI or POSITIONAL join") // PostgreSQL reads these words as aliases
 	}
 	return &r, err
 }
@@ -234,8 +254,12 @@ func (t *translator) joinRelation(j *pg.JoinExpr) (*Relation, error) {
 		return nil, lacks("an alias for a join")
 	}
 	r := &Relation{Using: names(j.UsingClause), Full: j.Jointype == pg.JoinType_JOIN_FULL}
+	left := j.Larg
+	if inner := left.GetJoinExpr(); inner.GetRarg().GetRangeVar().GetRelname() == marker {
+		left, r.AsOf = inner.Larg, true
+	}
 	var errs [3]error
-	r.Left, errs[0] = t.relation(j.Larg)
+	r.Left, errs[0] = t.relation(left)
 	r.Right, errs[1] = t.relation(j.Rarg)
 	r.On, errs[2] = t.optional(j.Quals)
 	switch j.Jointype {

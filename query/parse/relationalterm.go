@@ -187,13 +187,25 @@ func FrameOf(w *pg.WindowDef) *Frame {
 }
 
 func (t *translator) window(def *pg.WindowDef) (*Window, error) {
-	if def.Name != "" || def.Refname != "" {
-		return nil, lacks("a named window")
+	defer func(all []*pg.Node) { t.windows = all }(t.windows)
+	partition, order := def.PartitionClause, def.OrderClause
+	for name := cmp.Or(def.Name, def.Refname); name != ""; {
+		i := slices.IndexFunc(t.windows, func(n *pg.Node) bool { return strings.EqualFold(n.GetWindowDef().Name, name) })
+		if i < 0 {
+			return nil, lacks("a window before its definition")
+		}
+		base := t.windows[i].GetWindowDef()
+		if FrameOf(def) == nil {
+			def = base
+		}
+		partition, order = slices.Concat(partition, base.PartitionClause), slices.Concat(order, base.OrderClause)
+		name, t.windows = base.Refname, t.windows[:i]
 	}
+	t.windows = nil // a definition cannot contain a window function
 	w := &Window{Frame: FrameOf(def)}
 	var errs [4]error
-	w.Partition, errs[0] = t.nodes(def.PartitionClause)
-	w.Order, errs[1] = t.orderItems(def.OrderClause)
+	w.Partition, errs[0] = t.nodes(partition)
+	w.Order, errs[1] = t.orderItems(order)
 	if f := w.Frame; f != nil {
 		f.Ends[0].Distance, errs[2] = t.optional(def.StartOffset)
 		f.Ends[1].Distance, errs[3] = t.optional(def.EndOffset)

@@ -23,6 +23,7 @@ type translator struct {
 
 	relational *Relational  // collects terms; nil unless a Relational is parsed
 	aliases    []SelectItem // of all its select lists
+	windows    []*pg.Node   // its WINDOW clause
 	single     bool         // it has one table; see oneTable
 }
 

@@ -174,6 +174,7 @@ const (
 	First
 	Collect     // a list
 	Concatenate // the second argument is the separator
+	Variance    // or a standard deviation, as Name tells; only in stored queries
 )
 
 // Aggregate is a call of an aggregate function.

@@ -1,6 +1,9 @@
 package plan
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // WindowFunction tells what a Window computes.
 type WindowFunction int
@@ -34,10 +37,13 @@ type Window struct {
 	Partition []Column
 	Order     []Order
 	Frame     Frame
+	// Start replaces Frame.First for RANGE with a distance, in a stored query. It has the value of Order
+	// at which the frame starts.
+	Start []Column
 }
 
 func (w *Window) uses() usage {
 	u := (&Group{Aggregates: []*Aggregate{w.Call}}).uses()
-	u.columns, u.hides = append(append(u.columns, w.Partition...), ColumnsOf(w.Order)...), false
+	u.columns, u.hides = slices.Concat(u.columns, w.Partition, ColumnsOf(w.Order), w.Start), false
 	return u
 }

@@ -43,7 +43,7 @@ func (d decorrelator) lift(r *relation) lifted {
 	case r.Op == dataflow.Project:
 		in = d.supply(in, r.value)
 		return lifted{assign(in.relation, r.Name, d.localize(in, r.value)), in.on}
-	case r.rowwise():
+	case r.rowwise(), r.Op == dataflow.AsOf: // its right input is not correlated
 		return lifted{r.over(in.relation), in.on}
 	case r.isTotal():
 		totals := d.partition(r, in)

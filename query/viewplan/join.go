@@ -13,6 +13,9 @@ func (p *planner) joined(n *plan.Node, op *plan.Join) *relation {
 	if op.Kind == plan.Full {
 		return p.fullJoin(n, op.On)
 	}
+	if q := p.nearestOf(n.Inputs[1]); q != nil {
+		return p.joinedAsOf(n, op, q)
+	}
 	left, right := p.build(n.Inputs[0]), p.build(n.Inputs[1])
 	switch {
 	case op.Kind == plan.Left:

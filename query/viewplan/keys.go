@@ -41,7 +41,7 @@ func (p *planner) keys(r *relation) (all [][]string) {
 		return all
 	case dataflow.InnerJoin, dataflow.LeftJoin:
 		return p.joinKeys(r)
-	case dataflow.Filter, dataflow.Project, dataflow.Temporal, dataflow.MarkJoin:
+	case dataflow.Filter, dataflow.Project, dataflow.Temporal, dataflow.MarkJoin, dataflow.Window, dataflow.AsOf, dataflow.Collect:
 		return p.keys(r.inputs[0])
 	case dataflow.Union, dataflow.Expand:
 	}
@@ -112,7 +112,7 @@ func (r *relation) isUpdatable() bool {
 	if r.table != nil {
 		return r.table.Kind != catalog.Stream && r.table.Kind != catalog.Events
 	}
-	return r.Op == dataflow.Group || slices.ContainsFunc(r.inputs, (*relation).isUpdatable)
+	return r.Op == dataflow.Group || r.Op == dataflow.Window || r.Op == dataflow.AsOf || slices.ContainsFunc(r.inputs, (*relation).isUpdatable)
 }
 
 func (p *planner) joinKeys(r *relation) (all [][]string) {

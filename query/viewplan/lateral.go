@@ -58,7 +58,7 @@ func (p *planner) lateral(left, right *relation) *relation {
 	case !right.refersTo(left) && !right.overUnit(), right.isSemiJoin():
 	case right.Op == dataflow.Filter:
 		return p.filterAll(p.lateral(left, right.inputs[0]), right.conditions)
-	case right.rowwise():
+	case right.rowwise(), right.Op == dataflow.AsOf:
 		return right.over(p.lateral(left, right.inputs[0]))
 	case right.isJoin():
 		return p.apply(right.Op, p.lateral(left, right.inputs[0]), right.inputs[1], right.conditions...).markedAs(right)

@@ -73,9 +73,13 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 			check(datum.CheckGroupKey(p.typeOf(ref(key))))
 		}
 		return p.lowerGroup(r, need)
+	case dataflow.Window:
+		return p.lowerWindow(r, need)
+	case dataflow.AsOf:
+		return p.lowerAsOf(r, need)
 	case dataflow.Top:
 		if n.Limit == 0 || n.Limit > dataflow.MaxLimit {
-			refuse("row_number() and LIMIT must keep at most %d rows of each group, as in WHERE n <= 10", dataflow.MaxLimit)
+			return p.lowerWindow(r, need)
 		}
 		if !slices.Contains(need, n.Name) {
 			n.Name = ""
@@ -83,7 +87,7 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		if p.Queue {
 			n.Identity = 1
 		}
-	case dataflow.Expand, dataflow.Temporal:
+	case dataflow.Collect, dataflow.Expand, dataflow.Temporal:
 	}
 	read := p.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
 	for _, b := range n.Bounds {
@@ -150,9 +154,9 @@ func (p *planner) lowerGroup(r *relation, need []string) (*dataflow.Node, []stri
 	for _, a := range r.Aggregates {
 		if slices.Contains(need, a.Name) {
 			n.Aggregates, has = append(n.Aggregates, a), union(has, a.Name)
-			read = p.withOrder(union(read, a.Arg), a.Order)
+			read = p.withOrder(union(read, a.Arg, a.When), a.Order)
 		}
 	}
 	n.Inputs = []*dataflow.Node{p.exactly(r.inputs[0], read)}
-	return &n, has
+	return p.collected(&n), has
 }

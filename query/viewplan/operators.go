@@ -1,6 +1,7 @@
 package viewplan
 
 import (
+	"math"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -34,7 +35,7 @@ func (p *planner) build(n *plan.Node) (r *relation) {
 	case *plan.Group:
 		r = p.grouped(n.Inputs[0], op)
 	case *plan.Window:
-		r = p.numbered(n.Inputs[0], op)
+		r = p.windowed(n)
 	case *plan.Distinct:
 		r = p.distinct(n.Inputs[0], op)
 	case *plan.Limit:
@@ -83,18 +84,6 @@ func (p *planner) source(s *plan.Scan) *relation {
 		r.symbols = append(r.symbols, p.columns[c])
 	}
 	return r
-}
-
-// numbered translates row_number(). A later condition must limit the number.
-func (p *planner) numbered(in *plan.Node, op *plan.Window) *relation {
-	if op.Function != plan.RowNumber {
-		refuse("it uses the window function %s", op.Call.Name)
-	}
-	if _, ok := in.Op.(*plan.Window); ok {
-		refuse("it has several window functions in one SELECT")
-	}
-	r := p.build(in)
-	return above(r, dataflow.Node{Op: dataflow.Top, Name: p.define(op.Call.Result), Keys: p.symbolsOf(r, op.Partition...), Order: p.order(r, op.Order)})
 }
 
 func (p *planner) order(r *relation, order []plan.Order) (all []dataflow.Order) {
@@ -168,7 +157,7 @@ func rowCount(s *plan.Scalar) int64 {
 	if l.Value.IsNull() { // the clause is omitted
 		return 0
 	}
-	return min(l.Value.Int(), dataflow.MaxLimit+1)
+	return min(l.Value.Int(), math.MaxInt64/2)
 }
 
 func (p *planner) limited(in *plan.Node, op *plan.Limit) *relation {

@@ -48,6 +48,9 @@ func (r *relation) userColumns() (all []string) {
 	for _, in := range r.inputs {
 		all = append(all, in.userColumns()...)
 	}
+	if r.Op == dataflow.Window && !subset(all, r.Keys) { // like a self-join, it shows the rows of other users
+		return slices.Repeat(all, 2)
+	}
 	return all
 }
 
@@ -114,7 +117,7 @@ func (p *planner) filter(r *relation, n expr.Node) *relation {
 		r.Op = dataflow.InnerJoin
 	}
 	switch own := intersect(symbolsIn(n), r.symbols); { // the others belong to outer queries
-	case r.overJoin() && subset(own, r.inputs[0].symbols):
+	case (r.overJoin() || r.overAsOf()) && subset(own, r.inputs[0].symbols):
 		r.inputs[0] = p.filter(r.inputs[0], n)
 	case r.Op == dataflow.InnerJoin && subset(own, r.inputs[1].symbols):
 		r.inputs[1] = p.filter(r.inputs[1], n)
@@ -168,6 +171,7 @@ func limitRows(r *relation, n expr.Node) bool {
 	for r.rowwise() {
 		r = r.inputs[0]
 	}
+	limitRank(r, column.Name, bound.Value.Int())
 	if r.Op != dataflow.Top || r.Name != column.Name {
 		return false
 	}

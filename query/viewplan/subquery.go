@@ -75,6 +75,10 @@ func (p *planner) subquery(r *relation, c plan.Column) (*relation, expr.Node) {
 	case plan.Member:
 		return p.quantified(r, fields, l)
 	case plan.Single:
+		if q := p.nearestOf(l.Rows); q != nil {
+			r, found := p.asOf(r, q)
+			return r, onlyIf(found, ref(p.columns[l.Value]))
+		}
 		return p.scalar(r, l)
 	case plan.List:
 		list := &plan.Aggregate{Name: "list", Function: plan.Collect, Args: []plan.Column{l.Value}, KeepsNulls: true, Result: c}

@@ -21,16 +21,10 @@ func TestViewsEqualTheirQueries(t *testing.T) {
 	must(t, err)
 	defer s.Kill()
 	must(t, CreateTables(ctx, s))
-	incremental := 0
 	for _, q := range Queries {
 		if err := q.Create(ctx, s); err != nil {
 			t.Errorf("%s: %v", q.Name, err)
-		} else if !q.Refresh {
-			incremental++
 		}
-	}
-	if incremental < 20 {
-		t.Errorf("%d views are incremental, want at least 20", incremental)
 	}
 	for _, b := range Generate(4000, 500, 25*time.Millisecond) {
 		must(t, b.Write(ctx, s))

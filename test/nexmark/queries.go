@@ -4,9 +4,8 @@ import "fmt"
 
 // Query is one of Nexmark's queries in Kalam's SQL.
 type Query struct {
-	Name    string
-	SQL     string
-	Refresh bool // the view is not incremental
+	Name string
+	SQL  string
 }
 
 const (
@@ -41,7 +40,7 @@ var Queries = []Query{
 			GROUP BY auction, opens)
 		SELECT c.auction, c.bids
 		FROM counts c JOIN (SELECT opens, max(bids) AS bids FROM counts GROUP BY opens) m ON m.opens = c.opens AND m.bids = c.bids`},
-	{Name: "q6", Refresh: true, SQL: `SELECT seller, avg(price) OVER (PARTITION BY seller ORDER BY ts ROWS 10 PRECEDING) AS average
+	{Name: "q6", SQL: `SELECT seller, avg(price) OVER (PARTITION BY seller ORDER BY ts ROWS 10 PRECEDING) AS average
 		FROM (SELECT a.seller, b.price, b.ts, row_number() OVER (PARTITION BY a.id ORDER BY b.price DESC, b.ts) AS place` + validBids + `)
 		WHERE place <= 1`},
 	{Name: "q7", SQL: `SELECT b.auction, b.bidder, b.price, b.ts, b.extra
@@ -55,7 +54,7 @@ var Queries = []Query{
 			row_number() OVER (PARTITION BY a.id ORDER BY b.price DESC, b.ts) AS place` + validBids + `)
 		WHERE place <= 1`},
 	{Name: "q10", SQL: `SELECT auction, bidder, price, ts, extra, ` + day + ` AS bid_day, ` + minute + ` AS bid_minute FROM bid`},
-	{Name: "q11", Refresh: true, SQL: `WITH
+	{Name: "q11", SQL: `WITH
 			gaps AS (SELECT bidder, ts, ts > lag(ts) OVER (PARTITION BY bidder ORDER BY ts) + INTERVAL '10 seconds' AS gap FROM bid),
 			visits AS (SELECT bidder, ts, count(*) FILTER (WHERE gap) OVER (PARTITION BY bidder ORDER BY ts) AS visit FROM gaps)
 		SELECT bidder, count(*) AS bids, min(ts) AS opens, max(ts) + INTERVAL '10 seconds' AS closes FROM visits GROUP BY bidder, visit`},

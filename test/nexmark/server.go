@@ -31,22 +31,13 @@ func (b *Batch) Write(ctx context.Context, s *process.Server) error {
 
 // Create creates a materialized view with the name of the query.
 func (q Query) Create(ctx context.Context, s *process.Server) error {
-	options := ""
-	if q.Refresh {
-		options = " WITH (refresh = '1 hour')"
-	}
-	_, err := s.SQL(ctx, "CREATE MATERIALIZED VIEW "+q.Name+options+" AS "+q.SQL)
+	_, err := s.SQL(ctx, "CREATE MATERIALIZED VIEW "+q.Name+" AS "+q.SQL)
 	return err
 }
 
 // Await waits until the view with the name of the query is current, and returns its number of rows.
-// It refreshes a view that is not incremental. It fails if the view has errors.
+// It fails if the view has errors.
 func (q Query) Await(ctx context.Context, s *process.Server) (int, error) {
-	if q.Refresh {
-		if _, err := s.SQL(ctx, "REFRESH MATERIALIZED VIEW "+q.Name); err != nil {
-			return 0, err
-		}
-	}
 	for {
 		results, err := s.SQL(ctx, "SELECT state, errors, message, rows FROM system.materialized_views WHERE name = $1", q.Name)
 		if err != nil {

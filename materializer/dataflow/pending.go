@@ -1,0 +1,130 @@
+package dataflow
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// pending has the last delta for each key that an operator has yet to apply. The deltas are stored
+// only if they outlast a Run.
+type pending struct {
+	run    *Run
+	prefix []byte // differs between publications, so that no scan meets the deleted keys of another
+	memory btree.Map[string, *Delta]
+	stored bool
+	page   []storage.Entry // the first stored deltas
+	from   []byte          // no stored key is less
+
+	position []byte // where the operator has stopped
+}
+
+// deferChanges sets the drain of an operator that applies its changes in key order, once its input is
+// complete. In their own order, each piece of a large change could revise the whole output.
+func deferChanges(op *operator, absorb func(*Run, *pending, *Delta), apply func(*Run, *pending) bool) {
+	op.drain = func(r *Run) bool {
+		if r.matches == 0 && r.drained(op) {
+			return true
+		}
+		p := r.pendingOf(op)
+		r.matches = 1 // there are pending changes
+		for d := range r.input(op) {
+			absorb(r, p, d)
+		}
+		if !r.drained(op) || !r.complete() {
+			return r.drained(op)
+		}
+		if p.stored {
+			p.save()
+		}
+		if !apply(r, p) {
+			r.cursor = append(codec.AppendBytes(nil, p.from), p.position...)
+			return false
+		}
+		delete(r.pending, op)
+		r.cursor, r.matches = nil, 0
+		return true
+	}
+}
+
+func (r *Run) pendingOf(op *operator) *pending {
+	if p := r.pending[op]; p != nil {
+		return p
+	}
+	p := &pending{run: r, stored: r.matches != 0}
+	p.prefix = binary.BigEndian.AppendUint64(binary.AppendUvarint([]byte{keyPending}, uint64(op.number)), uint64(r.Published))
+	if len(r.cursor) > 0 {
+		in := codec.Decoder{Src: r.cursor}
+		p.from = in.Bytes()
+		p.position = in.Src
+	}
+	if r.pending == nil {
+		r.pending = map[*operator]*pending{}
+	}
+	r.pending[op] = p
+	return p
+}
+
+func (p *pending) set(key []byte, d *Delta) {
+	p.memory.Set(string(key), new(*d))
+	p.run.budget -= d.units()
+}
+
+// get returns the delta of a key, or nil.
+func (p *pending) get(key []byte) *Delta {
+	if d, ok := p.memory.Get(string(key)); ok || !p.stored {
+		return d
+	}
+	if raw := p.run.get(slices.Concat(p.prefix, key)); raw != nil {
+		return decodeDelta(raw)
+	}
+	return nil
+}
+
+// peek returns the least key and its delta, or nil.
+func (p *pending) peek() ([]byte, *Delta) {
+	if p.stored && len(p.page) == 0 {
+		p.page = p.run.scan(slices.Concat(p.prefix, p.from), storage.After(p.prefix), max(1, p.run.pageSize()/4))
+		p.stored = len(p.page) > 0
+	}
+	if p.stored {
+		return p.page[0].Key[len(p.prefix):], decodeDelta(p.page[0].Value)
+	}
+	key, d, _ := p.memory.Min()
+	return []byte(key), d
+}
+
+// pop removes what peek has returned.
+func (p *pending) pop() {
+	p.run.budget--
+	if !p.stored {
+		p.memory.PopMin()
+		return
+	}
+	p.run.store.Set(p.page[0].Key, nil)
+	p.from, p.page = p.page[0].Key[len(p.prefix):], p.page[1:]
+}
+
+func (p *pending) save() {
+	for key, d := range p.memory.Scan {
+		p.run.store.Set(append(slices.Clip(p.prefix), key...), d.Append(nil))
+	}
+	p.memory.Clear()
+}
+
+// savePending stores the pending deltas that are still in memory.
+func (r *Run) savePending() {
+	for _, p := range r.pending {
+		p.save()
+	}
+}
+
+func decodeDelta(raw []byte) *Delta {
+	all, ok := DecodeDeltas(raw)
+	intact(ok && len(all) == 1)
+	return &all[0]
+}

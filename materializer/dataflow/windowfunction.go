@@ -1,0 +1,233 @@
+package dataflow
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+)
+
+// Call is a function of a Window. It sees only the current row and those before it, including the
+// results of earlier calls. A second Window with Reverse supplies what depends on later rows.
+type Call struct {
+	Name  string `json:"name"`
+	Func  string `json:"func"` // one of the constants below, or an Aggregate.Func without an order
+	Arg   string `json:"arg,omitempty"`
+	Other string `json:"other,omitempty"` // the default of Lag, or the column that Min and Max compare
+	Rows  int64  `json:"rows,omitempty"`
+	Limit int64  `json:"limit,omitempty"` // rows with a greater number or rank are omitted
+
+	// A frame starts with the partition. With Moving, it starts at the first row that does not sort
+	// before the columns Start, or else Rows before the current one.
+	Moving bool     `json:"moving,omitempty"`
+	Start  []string `json:"start,omitempty"`
+	// Ahead extends the frame. It is the result of Preceding for Arg in the reverse order.
+	Ahead string `json:"ahead,omitempty"`
+}
+
+// The functions of a Call. The last four have a frame.
+const (
+	RowNumber  = "row_number"
+	Rank       = "rank"
+	DenseRank  = "dense_rank"
+	Lag        = "lag"        // Arg, Rows before the current row
+	Preceding  = "preceding"  // the list of Arg in the previous Rows
+	FirstPeer  = "first_peer" // Arg in the first row that sorts equal
+	nearest    = "nearest"    // a column of the previous right row of AsOf
+	FirstValue = "first_value"
+	LastValue  = "last_value"
+	Min        = "min"
+	Max        = "max"
+)
+
+// windowFunction is a compiled Call. The position of a missing column is -1.
+type windowFunction struct {
+	Call
+	arg, other, ahead int
+	order, start      ordering
+	compare           func(a, b datum.Value) int // for other
+	tally             *aggregator                // nil for the functions above
+	result            datum.Type
+}
+
+// carry is what a function retains of the rows that it has seen.
+type carry struct {
+	rows   int64         // counted so far, or in a moving frame
+	values []datum.Value // the last arguments, or those of the chosen row
+	key    []byte        // of the chosen row
+	total  accumulator
+
+	tail   []byte // a moving frame starts at this key
+	unseen []byte // the search for a new chosen row continues at this key
+}
+
+func (c *compiler) windowFunction(s *sequence, call Call) windowFunction {
+	optional := func(name string) (int, datum.Type) {
+		if name == "" {
+			return -1, datum.Type{Kind: datum.BigInt}
+		}
+		i, field := c.column(s.fields, name)
+		return i, field.Type
+	}
+	other, compared := optional(call.Other)
+	f := windowFunction{Call: call, other: other, compare: compared.Comparer(), order: s.order[left]}
+	f.arg, f.result = optional(call.Arg)
+	f.ahead, _ = optional(call.Ahead)
+	for i, name := range call.Start {
+		f.start = append(f.start, f.order[i])
+		f.start[i].place, _ = c.column(s.fields[:s.width], name)
+	}
+	switch call.Func {
+	case RowNumber, Rank, DenseRank, Lag, FirstPeer, FirstValue, LastValue, Min, Max:
+	case Preceding:
+		f.result = datum.ListType(f.result)
+	default:
+		f.tally = new(c.aggregator(Aggregate{Func: call.Func, Arg: call.Arg}, s.fields))
+		f.result = f.tally.result
+	}
+	return f
+}
+
+// observe adds a right row to c.
+func (f *windowFunction) observe(c *carry, d *Delta) {
+	switch f.Func {
+	case Rank:
+		c.rows += d.Weight
+	case DenseRank:
+		c.rows++
+	case nearest:
+		c.values = d.Values[f.arg:][:1]
+	}
+}
+
+// next adds a left row to c, and returns its result.
+func (f *windowFunction) next(c *carry, key []byte, values []datum.Value) (datum.Value, error) {
+	switch f.Func {
+	case RowNumber:
+		c.rows++
+		return datum.IntOf(datum.BigInt, c.rows), nil
+	case Rank, DenseRank:
+		return datum.IntOf(datum.BigInt, c.rows+1), nil
+	case Lag, Preceding:
+		return f.shift(c, values), nil
+	case FirstPeer:
+		peers, err := f.order.key(nil, &Delta{Values: values})
+		if len(c.values) == 0 || !bytes.Equal(peers, c.key) {
+			c.key, c.values = peers, values[f.arg:][:1]
+		}
+		return c.chosen(), err
+	case nearest:
+		return c.chosen(), nil
+	}
+	if f.Moving {
+		c.rows++
+	}
+	f.add(c, key, values, 1)
+	return f.framed(*c, values)
+}
+
+func (c *carry) chosen() datum.Value {
+	if len(c.values) == 0 {
+		return datum.Value{}
+	}
+	return c.values[0]
+}
+
+func (f *windowFunction) shift(c *carry, values []datum.Value) (v datum.Value) {
+	full := int64(len(c.values)) == f.Rows
+	switch {
+	case f.Func == Preceding:
+		v = datum.ListOf(slices.Clip(c.values))
+	case full:
+		v = c.values[0]
+	case f.other >= 0:
+		v = values[f.other]
+	}
+	if full {
+		c.values = c.values[1:]
+	}
+	c.values = append(c.values, values[f.arg])
+	return v
+}
+
+// add adds a row to a frame. Only a tally can remove one.
+func (f *windowFunction) add(c *carry, key []byte, values []datum.Value, weight int64) {
+	if f.tally != nil {
+		f.tally.add(nil, nil, &c.total, &Delta{Values: values, Weight: weight}, nil)
+	} else if weight > 0 {
+		f.pick(c, key, values)
+	}
+}
+
+// framed returns the result for the rows in c and those ahead.
+func (f *windowFunction) framed(c carry, values []datum.Value) (datum.Value, error) {
+	if f.ahead >= 0 {
+		later := slices.Clone(values)
+		extend := func(weight int64) {
+			for _, later[f.arg] = range slices.Backward(values[f.ahead].List()) {
+				f.add(&c, nil, later, weight)
+			}
+		}
+		extend(1)
+		defer extend(-1) // copies of a sum of floats share memory
+	}
+	if f.tally != nil {
+		return f.tally.value(&c.total)
+	}
+	return c.chosen(), nil
+}
+
+// pick chooses a row if the function prefers it to the earlier ones.
+func (f *windowFunction) pick(c *carry, key []byte, values []datum.Value) {
+	if !f.prefers(c, values) {
+		return
+	}
+	c.values = []datum.Value{values[f.arg]}
+	if f.other >= 0 && f.other != f.arg {
+		c.values = append(c.values, values[f.other])
+	}
+	if f.Moving {
+		c.key = key
+	}
+}
+
+func (f *windowFunction) prefers(c *carry, values []datum.Value) bool {
+	switch {
+	case f.other < 0:
+		return len(c.values) == 0 || f.Func == LastValue
+	case values[f.arg].IsNull() || values[f.other].IsNull():
+		return false
+	case len(c.values) == 0:
+		return true
+	}
+	order := f.compare(values[f.other], c.values[len(c.values)-1])
+	if order == 0 {
+		return f.Moving && f.other == f.arg // the later of equal values stays in the frame for longer
+	}
+	return order > 0 == (f.Func == Max)
+}
+
+func (f *windowFunction) encode(dst []byte, c *carry) []byte {
+	dst = binary.AppendVarint(dst, c.rows)
+	if f.Moving {
+		dst = codec.AppendBytes(codec.AppendBytes(dst, c.tail), c.unseen)
+	}
+	if f.tally != nil {
+		return f.tally.encode(dst, &c.total)
+	}
+	return appendValues(codec.AppendBytes(dst, c.key), c.values)
+}
+
+func (f *windowFunction) decode(in *codec.Decoder, c *carry) {
+	c.rows = in.Varint()
+	if f.Moving {
+		c.tail, c.unseen = in.Bytes(), in.Bytes()
+	}
+	if f.tally != nil {
+		f.tally.decode(in, &c.total)
+	} else {
+		c.key, c.values = in.Bytes(), readValues(in)
+	}
+}

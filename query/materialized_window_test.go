@@ -1,0 +1,114 @@
+package query
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/testkit/seed"
+)
+
+var orderedAggregates = []string{
+	`SELECT k, list(v ORDER BY s DESC NULLS FIRST, id) AS l, array_agg(DISTINCT s ORDER BY s DESC) AS d, count(*) AS n,
+		list(s ORDER BY id) FILTER (WHERE v > 2) AS f, string_agg(s, '; ' ORDER BY v, id) FILTER (WHERE id > 4) AS t,
+		string_agg(DISTINCT v ORDER BY v) AS u, len(list(DISTINCT [v, k])) AS m FROM a GROUP BY k`,
+	`SELECT s, jsonb_agg(v ORDER BY id) AS j, jsonb_object_agg('k' || id % 3, s ORDER BY id) AS o,
+		first(v ORDER BY k, id) AS f, last(v ORDER BY k, id) FILTER (WHERE id > 3) AS l, any_value(v ORDER BY k DESC, id) AS y,
+		round(stddev(v), 9) AS d, round(var_pop(v * 0.1), 9) AS p FROM b GROUP BY s`,
+	`SELECT id, json_group_array(s) AS j, json_group_object(id, [v, k]) AS o FROM a GROUP BY id`,
+	`SELECT a.id, x.l FROM a JOIN (SELECT k, list(id ORDER BY id) AS l FROM b GROUP BY k) x USING (k)`,
+}
+
+var windowQueries = []string{
+	`SELECT id, lag(v) OVER w AS a, lead(s, 2, 'none') OVER w AS b, lag(v, -1, k) OVER w AS c, lag(s, 0) OVER w AS d,
+		row_number() OVER w AS rank, rank() OVER (ORDER BY v DESC) AS f, dense_rank() OVER (PARTITION BY s ORDER BY v, k) AS g
+		FROM a WINDOW w AS (PARTITION BY k % 2 ORDER BY v NULLS FIRST, id) QUALIFY f <> 2`,
+	`SELECT id, rank() OVER w AS r, sum(v) OVER (w RANGE 1 PRECEDING) AS t FROM a WINDOW w AS (ORDER BY k)`,
+	`SELECT id, rank() OVER (PARTITION BY id % 2 ORDER BY v) AS r FROM a QUALIFY r <= 4`,
+	`SELECT id FROM b QUALIFY dense_rank() OVER (ORDER BY v DESC) = 2`,
+	`SELECT id, row_number() OVER w AS n, min(v) OVER (w ROWS 1 PRECEDING) AS m FROM b WINDOW w AS (ORDER BY k, id) QUALIFY n < 6`,
+	`SELECT id, sum(n) OVER (ORDER BY n) AS t FROM (SELECT id, row_number() OVER (ORDER BY s, id) AS n FROM a)`,
+	`SELECT b.id, x.id AS other, lag(x.id) OVER (ORDER BY b.id) AS l FROM b JOIN (SELECT id, row_number() OVER (ORDER BY v, id) AS n FROM a) x ON x.n = b.v`,
+	`SELECT id FROM a ORDER BY v, id LIMIT 5000 OFFSET 3`,
+	`SELECT k, sum(sum(v)) OVER (ORDER BY k) AS t, arg_max(min(s), k) OVER (ORDER BY k DESC ROWS 2 PRECEDING) AS m FROM a GROUP BY k`,
+	`SELECT s, min(id) AS opens, count(*) AS n FROM (
+		SELECT *, count(*) FILTER (WHERE gap) OVER (PARTITION BY s ORDER BY id) AS visit FROM (
+			SELECT id, s, id - lag(id) OVER (PARTITION BY s ORDER BY id) > 3 AS gap FROM a)) GROUP BY s, visit`,
+	`SELECT count(*) AS n FROM (SELECT id, lead(id) OVER (ORDER BY k) AS next FROM a) x
+		JOIN (SELECT id, lag(id) OVER (ORDER BY k) AS previous FROM a) y ON x.next = y.id AND y.previous = x.id GROUP BY x.id >= 0`,
+}
+
+var asOfQueries = []string{
+	`SELECT a.id, b.id AS other, b.s FROM a ASOF JOIN b ON a.k = b.k AND a.v * 4 >= b.id`,
+	`SELECT a.id, b.v FROM a ASOF LEFT JOIN b ON b.v < a.v AND a.s = b.s WHERE a.id > 2`,
+	`SELECT x.id, y.id AS next FROM a x ASOF LEFT JOIN a y ON x.id < y.id`,
+	`SELECT id, b.v FROM a ASOF JOIN b USING (s, id)`,
+	`SELECT a.id, x.* FROM a LEFT JOIN LATERAL (SELECT coalesce(b.k, a.k, 9) AS k, b.id AS other FROM b
+		WHERE b.s = a.s AND b.v <= a.v AND b.id > 1 ORDER BY b.v DESC, b.k NULLS FIRST, b.id DESC LIMIT 1) x ON true`,
+	`SELECT a.id, x.v FROM a JOIN LATERAL (SELECT v FROM b WHERE v + 1 >= a.k ORDER BY v + 1 LIMIT 1) x ON x.v <> a.v`,
+	`SELECT id, (SELECT s FROM b WHERE b.k = a.k AND b.id < a.id ORDER BY b.id DESC LIMIT 1) AS s FROM a`,
+}
+
+// framedQueries returns a query for each kind of frame.
+func framedQueries() (all []string) {
+	add := func(functions, window string) {
+		all = append(all, `SELECT id, count(*) OVER w AS n, sum(v) OVER w AS t, avg(v * 0.5::DOUBLE) OVER w AS m, min(s) OVER w AS low,
+			max(v) FILTER (WHERE id > 3) OVER w AS high`+functions+" FROM a WINDOW w AS ("+window+")")
+	}
+	for _, rows := range []string{
+		"UNBOUNDED PRECEDING AND CURRENT ROW", "2 PRECEDING AND CURRENT ROW", "3 PRECEDING AND 2 PRECEDING", "1 PRECEDING AND 2 FOLLOWING",
+		"1 FOLLOWING AND 3 FOLLOWING", "1 PRECEDING AND UNBOUNDED FOLLOWING", "UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING",
+	} {
+		add(", first_value(v) OVER w AS f, last_value(s) OVER w AS l", "PARTITION BY k > 3 ORDER BY s DESC, id ROWS BETWEEN "+rows)
+	}
+	for _, window := range []string{
+		"", "PARTITION BY k", "ORDER BY k", "ORDER BY k, s RANGE CURRENT ROW", "ORDER BY k RANGE BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING",
+		"ORDER BY k DESC NULLS FIRST RANGE 2 PRECEDING", "ORDER BY DATE '2030-01-01' + id RANGE INTERVAL '5 days' PRECEDING",
+	} {
+		add("", window)
+	}
+	return all
+}
+
+// scatter changes rows of a and b throughout their partitions.
+func (f *viewFuzzer) scatter(count int) {
+	number := func() string { return f.pick("NULL", "0", "1", "2", "3", "4", "5") }
+	script := "BEGIN;"
+	for _, table := range []string{"a", "b"} {
+		var rows []string
+		for _, id := range f.Perm(24)[:count] {
+			rows = append(rows, fmt.Sprintf("(%d, %s, %s, %s)", id, number(), number(), f.pick("NULL", "''", `'a"'`, "'b'")))
+		}
+		script += fmt.Sprintf("DELETE FROM %s WHERE id %% 11 = %d; INSERT OR REPLACE INTO %[1]s VALUES %[3]s;", table, f.IntN(16), strings.Join(rows, ", "))
+	}
+	f.exec(script + "COMMIT")
+}
+
+// TestViewsOfOrderedRows compares views with their queries after random writes and a crash.
+func TestViewsOfOrderedRows(t *testing.T) {
+	for name, queries := range map[string][]string{"aggregates": orderedAggregates, "windows": windowQueries, "frames": framedQueries(), "asof": asOfQueries} {
+		t.Run(name, func(t *testing.T) {
+			f := newViewFuzzer(openOn(t, 1, vfs.NewCrashableMem()), seed.Rand(t))
+			f.scatter(16)
+			for _, q := range queries {
+				f.define(q, 0)
+			}
+			for i := range seed.Count(t, 8) {
+				f.scatter(1 + i%3*3)
+				if i == 2 {
+					f.crash(1)
+				}
+				f.compare()
+				f.checkStateCount()
+			}
+			if got := f.verifyAll(); strings.Count(got, ", recomputed") != len(queries) {
+				t.Errorf("not all views were recomputed:\n%s", got)
+			}
+			f.exec("DELETE FROM a; DELETE FROM b")
+			f.compare()
+			f.checkNoState()
+		})
+	}
+}
