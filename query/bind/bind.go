@@ -157,10 +157,8 @@ func (b *binder) program(n expr.Node, filter bool) (*expr.Program, error) {
 	switch {
 	case b.Live != nil:
 		return b.liveProgram(n, filter)
-	case b.Stored && filter:
-		return expr.CompileFilter(n, b.Fields)
 	case b.Stored:
-		return expr.Compile(n, b.Fields)
+		return expr.CompileInView(n, b.Fields, filter)
 	}
 	return expr.CompileInQuery(b.budget, n, b.Fields, filter)
 }

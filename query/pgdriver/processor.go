@@ -103,7 +103,7 @@ func (p *processor) runTranslated(ctx context.Context, c *call.Call, st *transla
 	if err := session.CheckWritable(c, st.piece); err != nil {
 		return err
 	}
-	err := st.ExplainCounts(p.disclose(p.driver.Execute(ctx, c, st.piece, p.terms, out)), c.Params)
+	err := st.ExplainRefusal(st.ExplainCounts(p.disclose(p.driver.Execute(ctx, c, st.piece, p.terms, out)), c.Params))
 	if q := problem.As(err); q != nil && q.Reason == problem.UnexpectedToken && strings.HasPrefix(q.Subject, pgfunc.LambdaItem.Text) {
 		return problem.New(problem.Unsupported, "this subquery or operation on the elements of an array is supported only in a query").Because(err)
 	}

@@ -45,6 +45,9 @@ func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 	}
 	r, err := a.env.Call(a.arguments(f, s))
 	a.check(f.Location, err)
+	for _, c := range r.Set {
+		a.noteOrigin(&pg.Node{Node: &pg.Node_FuncCall{FuncCall: f}}, c.List)
+	}
 	if r.Kind == pgfunc.Aggregate && s.sets && pgfunc.IsVolatile(r.Expr) {
 		if has(s.volatile, r.Node) { // DuckDB would compute it once
 			a.unsupported(f.Location, "repeating an aggregate of a volatile function")

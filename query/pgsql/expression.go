@@ -32,6 +32,7 @@ func (a *analyzer) expr(n *pg.Node, s *scope) typed {
 		return a.intercept(n, s)
 	}
 	x := a.node(n, s)
+	a.noteOrigin(n, x.Node)
 	a.written += x.Node.Size()
 	if a.written > 16<<20+200*len(a.text) {
 		a.invalid(location(n), "54001", "the expression is too complex")

@@ -69,7 +69,8 @@ type Statement struct {
 	// Chars has the char(n) columns of a new view or of CREATE TABLE AS, by position.
 	Chars map[int]row.Char
 
-	counts []countParam
+	counts  []countParam
+	origins []origin // inner expressions first
 }
 
 // Effect is a column that the engine computes for each row. SQL returns its arguments in the columns
@@ -97,7 +98,8 @@ type analyzer struct {
 	stores    bool                         // the query belongs to a new relation
 	intercept func(*pg.Node, *scope) typed // replaces expr for a restater
 
-	readsPadded bool // a relation has a char(n) column that may hold trailing spaces
+	materializes bool // the statement creates a materialized view
+	readsPadded  bool // a relation has a char(n) column that may hold trailing spaces
 }
 
 func newAnalyzer(text string, o Options) *analyzer {

@@ -28,6 +28,7 @@ func (a *analyzer) tableAs(s *pg.CreateTableAsStmt) string {
 	name := when(s.IfNotExists, "IF NOT EXISTS ") + a.newName(s.Into.Rel)
 	a.onCommit(s.Into.OnCommit, s.Into.Rel)
 	if s.Objtype == pg.ObjectType_OBJECT_MATVIEW {
+		a.materializes = true
 		columns, body := a.viewBody(s.Query, s.Into.ColNames)
 		return "CREATE MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
 	}

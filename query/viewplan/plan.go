@@ -184,8 +184,11 @@ func (p *planner) compile(n expr.Node) *expr.Program {
 
 // compileOnly is compile without the checks that the result follows from the row.
 func (p *planner) compileOnly(n expr.Node) *expr.Program {
-	program, err := expr.Compile(n, p.symbols)
+	program, err := expr.CompileInView(n, p.symbols, false)
 	check(err)
+	if program.UsesViewFunctions() {
+		p.requireVersion2("one of its functions")
+	}
 	check(program.Misread())
 	return program
 }
@@ -202,7 +205,7 @@ func (p *planner) encode(n expr.Node) []byte {
 
 // commonType returns the type to which two values are converted for a comparison.
 func (p *planner) commonType(a, b expr.Node) datum.Type {
-	both, err := expr.Compile(expr.Call{Name: "coalesce", Args: []expr.Node{a, b}}, p.symbols)
+	both, err := expr.CompileInView(expr.Call{Name: "coalesce", Args: []expr.Node{a, b}}, p.symbols, false)
 	if err != nil {
 		refuse("it mixes %s and %s; cast one of them", p.typeOf(a), p.typeOf(b))
 	}

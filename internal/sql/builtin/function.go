@@ -87,6 +87,12 @@ func functionOf(name string) *function {
 // CallFunction builds a call of a function.
 func CallFunction(c *operand.Builder, name string, xs []operand.Operand) (operand.Operand, error) {
 	name = withJSONB(c, name, xs)
+	if c.View {
+		if bind := viewFunction(name, xs); bind != nil {
+			c.Marks.View = true
+			return bind(c, name, xs)
+		}
+	}
 	f := functionOf(name)
 	if f == nil || f.bind == nil {
 		return operand.Operand{}, unknownFunction(name)

@@ -16,6 +16,7 @@ const (
 	asCompiled     = "\x00compiled" // refuses such dates
 	withOwnCasts   = "\x00casts"    // refuses them and sqrt(-1), and uses the casts of datum/owncast.go
 	withExactCasts = "\x00exact"    // uses the rules of datum/exactcast.go; it may enclose one of the others
+	inView         = "\x00view"     // has the functions of CompileInView; it encloses the others
 )
 
 // ToStore returns n, of which p was compiled, as it is to be stored: CompileStored makes a program
@@ -46,8 +47,20 @@ func withMarks(m operand.Marks, n Node) Node {
 	if n != nil && m.Exact {
 		n = Call{Name: withExactCasts, Args: []Node{n}}
 	}
+	if m.View {
+		n = Call{Name: inView, Args: []Node{n}}
+	}
 	return n
 }
+
+// CompileInView compiles an expression or a condition of a materialized view. A view cannot leave
+// anything to DuckDB, so it also has functions whose results can differ slightly from those of a SELECT.
+func CompileInView(n Node, fields []datum.Field, filter bool) (*Program, error) {
+	return (&compiler{Builder: operand.Builder{Fields: fields, View: true, Budget: meter.DefaultBudget()}}).compile(n, filter)
+}
+
+// UsesViewFunctions reports whether only CompileInView accepts p. Storing it needs feature.Pipelines.
+func (p *Program) UsesViewFunctions() bool { return p.marks.View }
 
 // CompileStored is Compile for stored expressions.
 func CompileStored(n Node, fields []datum.Field) (*Program, error) {
@@ -56,13 +69,17 @@ func CompileStored(n Node, fields []datum.Field) (*Program, error) {
 
 // isMarker reports whether n only says how its one argument is compiled.
 func isMarker(n Call) bool {
-	return len(n.Args) == 1 && (n.Name == asCompiled || n.Name == withOwnCasts || n.Name == withExactCasts || n.Name == exactQuotient)
+	return len(n.Args) == 1 && (n.Name == asCompiled || n.Name == withOwnCasts || n.Name == withExactCasts || n.Name == exactQuotient || n.Name == inView)
 }
 
 // bindMarked binds a call for which isMarker is true.
 func (c *compiler) bindMarked(n Call) (operand.Operand, error) {
 	if cast, ok := n.Args[0].(Cast); ok && n.Name == exactQuotient {
 		return c.bindQuotient(cast)
+	}
+	if n.Name == inView {
+		c.View = true
+		return c.bind(n.Args[0])
 	}
 	if n.Name == withExactCasts {
 		defer func(inexact bool) { c.Inexact = inexact }(c.Inexact)

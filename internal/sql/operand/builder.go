@@ -20,6 +20,7 @@ type Builder struct {
 	Columns    []int // indexes of the fields that were used so far
 	Stored     bool  // see CompileStored
 	Local      bool  // see CompileLocal
+	View       bool  // see CompileInView
 	PlainCasts bool  // DuckDB's casts, not those of datum/owncast.go
 	Inexact    bool  // without the rules of datum/exactcast.go
 
@@ -248,6 +249,7 @@ type Marks struct {
 	Casts bool // it has a cast of datum/owncast.go, or sqrt
 	Exact bool // it depends on the rules of datum/exactcast.go
 	Truth bool // it is a filter that takes a number or a text as a condition
+	View  bool // see UsesViewFunctions
 	Rich  int  // see UsesRichTypes
 
 	Documents []*[]datum.Value // see withDocuments

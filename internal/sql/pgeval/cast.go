@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -19,15 +20,15 @@ const stepsOfParsing = 100
 
 func castFunctions() []builtin.Extension {
 	return []builtin.Extension{
-		define("pg_input(TEXT, BIGINT, TEXT?) TEXT", styled(2, 0, castInput)),
-		define("pg_output(ANY, BIGINT, BOOLEAN, TEXT?) TEXT", styled(3, 0, castOutput)),
-		needsZone(define("pg_input_in_zone(TEXT, BIGINT, TEXT, TEXT?) TEXT", styled(2, 1, castInput))),
-		needsZone(define("pg_output_in_zone(ANY, BIGINT, BOOLEAN, TEXT, TEXT?) TEXT", styled(3, 1, castOutput))),
+		inUTC("pg_input(TEXT, BIGINT, TEXT?) TEXT", styled(2, castInput)),
+		inUTC("pg_output(ANY, BIGINT, BOOLEAN, TEXT?) TEXT", styled(3, castOutput)),
+		withZone("pg_input_in_zone(TEXT, BIGINT, TEXT, TEXT?) TEXT", 2, styled(2, castInput)),
+		withZone("pg_output_in_zone(ANY, BIGINT, BOOLEAN, TEXT, TEXT?) TEXT", 3, styled(3, castOutput)),
 		define("pg_array_input(TEXT) JSON", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return parseCharged(b, v[0].Str(), pgvalue.Builtin(pgvalue.Text).Array(), pgvalue.Style{})
 		}),
-		queryOnly(define("pg_record_output(LIST) TEXT", recordOutput)),
-		queryOnly(define("pg_join_pairs(LIST) TEXT", joinPairs)),
+		forQueriesAndViews(define("pg_record_output(LIST) TEXT", recordOutput)),
+		forQueriesAndViews(define("pg_join_pairs(LIST) TEXT", joinPairs)),
 		define("pg_float_digits(DOUBLE, BOOLEAN) TEXT", floatDigits),
 		define("pg_jsonb_scalar(TEXT, TEXT) TEXT", jsonbScalar),
 		define("pg_round_time(TIME, BIGINT) TIME", roundSeconds),
@@ -37,19 +38,14 @@ func castFunctions() []builtin.Extension {
 }
 
 // styled passes f the type whose OID is the second argument, and a style. The fixed arguments are
-// followed by 0 or 1 time zones, and optionally by a DateStyle or IntervalStyle.
-func styled(fixed, zones int, f func(*meter.Budget, []datum.Value, pgvalue.Type, pgvalue.Style) (datum.Value, error)) builtin.Evaluator {
-	return func(b *meter.Budget, v []datum.Value) (_ datum.Value, err error) {
-		t, st := pgvalue.Builtin(uint32(v[1].Int())), pgvalue.Style{Notation: pgvalue.NotationOf(optionalText(v, fixed+zones, ""))}
+// optionally followed by a DateStyle or IntervalStyle.
+func styled(fixed int, f func(*meter.Budget, []datum.Value, pgvalue.Type, pgvalue.Style) (datum.Value, error)) zonedEvaluator {
+	return func(b *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error) {
+		t := pgvalue.Builtin(uint32(v[1].Int()))
 		if t.OID == 0 {
-			err = invalid("42704", "type with OID %d does not exist", v[1].Int())
-		} else if zones > 0 {
-			st.Zone, err = pgvalue.Zone(v[fixed].Str())
+			return datum.Value{}, invalid("42704", "type with OID %d does not exist", v[1].Int())
 		}
-		if err != nil {
-			return datum.Value{}, err
-		}
-		return f(b, v, t, st)
+		return f(b, v, t, pgvalue.Style{Zone: zone, Notation: pgvalue.NotationOf(optionalText(v, fixed, ""))})
 	}
 }
 
@@ -63,6 +59,9 @@ func parseCharged(b *meter.Budget, text string, t pgvalue.Type, st pgvalue.Style
 // castInput converts PostgreSQL's text format of a type to Kalam's.
 func castInput(b *meter.Budget, v []datum.Value, t pgvalue.Type, st pgvalue.Style) (datum.Value, error) {
 	r, err := parseCharged(b, v[0].Str(), t, st)
+	if r.Kind() == datum.TimestampTZ && st.Zone != time.UTC { // withRules checks it before it becomes a text
+		return r, err
+	}
 	if r.Kind() == datum.Blob {
 		return datum.TextOf(`\x` + hex.EncodeToString([]byte(r.Str()))), err
 	}

@@ -55,6 +55,13 @@ func queryOnly(f builtin.Extension) builtin.Extension {
 	return f
 }
 
+// forQueriesAndViews marks a function that other stored expressions cannot call, because earlier
+// releases could not apply them.
+func forQueriesAndViews(f builtin.Extension) builtin.Extension {
+	f.InView = new(f)
+	return queryOnly(f)
+}
+
 // invalid returns the error for an argument that PostgreSQL rejects with an SQLSTATE.
 func invalid(state, format string, args ...any) error {
 	return problem.New(problem.InvalidValue, format, args...).WithState(state)

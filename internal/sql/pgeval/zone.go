@@ -1,6 +1,7 @@
 package pgeval
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -36,37 +37,44 @@ var (
 type zonedEvaluator func(b *meter.Budget, zone *time.Location, v []datum.Value) (datum.Value, error)
 
 // zoned defines a function for UTC, and one with the suffix _in_zone whose first argument is a time
-// zone. Only queries can call the second, because the nodes' time zone rules may differ.
+// zone.
 func zoned(declaration string, eval zonedEvaluator) []builtin.Extension {
-	return []builtin.Extension{
-		define(declaration, func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return eval(b, time.UTC, v) }),
-		withZone(strings.Replace(declaration, "(", "_in_zone(TEXT, ", 1), 0, eval),
-	}
+	return []builtin.Extension{inUTC(declaration, eval), withZone(strings.Replace(declaration, "(", "_in_zone(TEXT, ", 1), 0, eval)}
+}
+
+func inUTC(declaration string, eval zonedEvaluator) builtin.Extension {
+	return define(declaration, func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return eval(b, time.UTC, v) })
 }
 
 // withZone defines a function whose argument at the index i names a time zone. eval gets the others.
+// The nodes' time zone databases may differ, so only queries use them. Views use fixed rules.
 func withZone(declaration string, i int, eval zonedEvaluator) builtin.Extension {
+	f := withRules(declaration, i, eval, func(name string) (*time.Location, int, error) {
+		zone, err := pgvalue.Zone(name)
+		return zone, 0, err
+	})
+	f.Construct, f.InView = "a time zone other than UTC", new(withRules(declaration, i, eval, pgvalue.ZoneRule))
+	return queryOnly(f)
+}
+
+func withRules(declaration string, i int, eval zonedEvaluator, find func(string) (_ *time.Location, since int, _ error)) builtin.Extension {
 	prepare := func(_ *meter.Budget, constants []datum.Value) builtin.Evaluator {
 		if constants[i].IsNull() {
 			return nil
 		}
-		zone, err := pgvalue.Zone(constants[i].Str())
+		name := constants[i].Str()
+		zone, since, err := find(name)
 		return func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
-			if err != nil {
+			if err := cmp.Or(err, builtin.CheckZoneRule(name, since, v...)); err != nil {
 				return datum.Value{}, err
 			}
-			return eval(b, zone, slices.Delete(v, i, i+1))
+			result, err := eval(b, zone, slices.Delete(v, i, i+1))
+			return result, cmp.Or(err, builtin.CheckZoneRule(name, since, result))
 		}
 	}
-	f := needsZone(define(declaration, func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return prepare(b, v)(b, v) }))
+	f := define(declaration, func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return prepare(b, v)(b, v) })
 	f.Prepare = prepare
 	return f
-}
-
-// needsZone marks a function that depends on this node's time zone database.
-func needsZone(f builtin.Extension) builtin.Extension {
-	f.Construct = "a time zone other than UTC"
-	return queryOnly(f)
 }
 
 func hasDate(k datum.Kind) bool {

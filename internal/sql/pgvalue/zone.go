@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 	_ "time/tzdata" // a container may have no time zone database
+
+	"kalamlog.dev/kalam/internal/sql/calendar"
 )
 
 // abbreviations has the hours east of Greenwich of common time zone abbreviations.
@@ -23,6 +25,19 @@ var (
 	zoneWord  = regexp.MustCompile(`^us/|gmt|utc|[a-z]+`)
 	posixZone = regexp.MustCompile(`^(?:[a-z]*|<[-+:\w]+>)([-+]?\d\d?(:\d\d){0,2})$`)
 )
+
+// ZoneRule is like Zone, but has the same result on all nodes. That is valid from the year since.
+func ZoneRule(name string) (zone *time.Location, since int, err error) {
+	lower := strings.ToLower(name)
+	if _, ok := abbreviations[lower]; ok || posixZone.MatchString(lower) {
+		zone, err = Zone(name)
+		return zone, 0, err
+	}
+	if rule, ok := calendar.ZoneNamed(name); ok {
+		return rule.Zone, rule.Since, nil
+	}
+	return nil, 0, invalid("22023", "time zone %s not recognized", quoted(name))
+}
 
 // Zone returns the time zone that AT TIME ZONE means by an abbreviation, a name, or a POSIX offset such
 // as UTC+3, which is west of Greenwich.

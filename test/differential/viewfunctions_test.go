@@ -1,0 +1,82 @@
+package differential
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+)
+
+const (
+	samplesTable = `CREATE TABLE t (id int PRIMARY KEY, n int, x float8, d numeric(8,2), a timestamptz, b timestamptz, i interval, s text, l int[])`
+	samplesRows  = `INSERT INTO t VALUES (1, 12, 0.25, 2.5, '2024-03-31 00:30Z', '2024-04-02 10:00:01.5Z', '1 year 2 mons 3 days 04:05:06.7', 'a b', '{1,2,3}'),
+		(2, -18, 0.7, 10.01, '2024-10-26 23:30Z', '2024-10-20 00:00Z', '-14 mons -50:00:01', 'c', '{4}'), (3, 0, 0.5, 1, NULL, NULL, NULL, NULL, NULL)`
+)
+
+// viewFunctionQueries returns queries whose translations need functions that only views can store.
+func viewFunctionQueries() []string {
+	floats := "id"
+	for i, call := range strings.Fields(`power(x,n) n^3 exp(x) ln(x) log(x) cbrt(n) sin(n) cos(n) tan(x) cot(x) asin(x) acos(x) atan(n) atan2(x,n)
+		sinh(x) cosh(x) tanh(n) asinh(n) acosh(d) atanh(x) degrees(x) round(x)`) {
+		floats += fmt.Sprintf(", (%s)::float4 AS c%d", call, i)
+	}
+	return []string{
+		"SELECT " + floats + " FROM t",
+		"SELECT id, power(n, 2), round(power(d, 1.5), 4), gcd(n, 30), lcm(n, 10), l[2:] AS rest, l[-1:id] AS head, array_to_string(l, '-') FROM t",
+		"SELECT avg(b - a), sum(i), avg(i) FILTER (WHERE n > 0) AS part, extract(epoch FROM sum(b - a)), max(b - a), round(avg(d), 1) FROM t",
+		"SELECT id, a AT TIME ZONE 'America/New_York' AS there, a::date AS day, date_trunc('month', a), a + i AS later, extract(hour FROM a) FROM t",
+		"SELECT id, to_char(a, 'HH24 TZ'), a::text::timestamptz, age(b, a), jsonb_build_object('a', a, 'l', l) FROM t",
+	}
+}
+
+func TestFunctionsInViews(t *testing.T) {
+	t.Parallel()
+	f := functionCases{t: t, postgres: pgtest.Start(t).Connect(t), kalam: startServer(t).connect()}
+	f.onBoth("SET TIME ZONE 'Europe/Berlin'")
+	f.onBoth(samplesTable)
+	for i, sql := range viewFunctionQueries() {
+		f.postgres.MustExec(fmt.Sprintf("CREATE VIEW v%d AS %s", i, sql))
+		f.kalam.MustExec(fmt.Sprintf("CREATE MATERIALIZED VIEW v%d AS %s", i, sql))
+	}
+	for _, write := range []string{samplesRows, "UPDATE t SET n = n + 3, x = x / 3, a = a + interval '2 hours'", "DELETE FROM t WHERE id = 1"} {
+		f.onBoth(write)
+		for i := range viewFunctionQueries() {
+			f.agree([]string{fmt.Sprintf("SELECT * FROM v%d ORDER BY 1", i)}, "")
+		}
+	}
+}
+
+func TestKalamFunctionsInViews(t *testing.T) {
+	t.Parallel()
+	s := startServerAt(t, feature.Safeguards)
+	c := s.connect()
+	c.MustExec(samplesTable)
+	c.MustExec(samplesRows)
+	refused := func(sql, want string) {
+		if _, err := c.Exec("CREATE MATERIALIZED VIEW no AS " + sql); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v", sql, err)
+		}
+	}
+	refused("SELECT exp(x) FROM t", "needs feature version")
+	s.must(s.features.Activate(feature.Latest))
+	refused("SELECT id, 'a' || gen_random_uuid() AS u FROM t", "it uses gen_random_uuid()")
+	refused("SELECT id FROM t WHERE n > 0 AND s LIKE ANY (l::text[])", "it uses s LIKE ANY(l::text[])")
+
+	c.MustExec("CREATE MATERIALIZED VIEW own AS SELECT arg_max(s, n), min_by(d, a), count_if(n >= 0) FROM t")
+	if got := fmt.Sprint(s.exec("SELECT * FROM own").rows); got != "[[a b 2.50 2]]" {
+		t.Error(got)
+	}
+	const sql = `SELECT id, a AT TIME ZONE 'Europe/Berlin' AT TIME ZONE 'Asia/Tokyo' AS z, pow(n, 3) AS p, log2(x * 4)::REAL AS g, second(i) AS c,
+		list_slice(l, -2, -1) AS s, flatten([l, NULL, l]) AS f FROM t`
+	s.exec("CREATE MATERIALIZED VIEW v AS " + sql)
+	if got, want := fmt.Sprint(s.exec("SELECT * FROM v ORDER BY id").rows), fmt.Sprint(s.exec(sql+" ORDER BY id").rows); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	c.MustExec("CREATE MATERIALIZED VIEW zoned AS SELECT id, a AT TIME ZONE 'Europe/Berlin' FROM t")
+	s.exec("UPDATE t SET a = '1975-07-01' WHERE id = 1")
+	if rows := s.exec("SELECT name FROM system.view_errors WHERE error LIKE '%before the year%'").rows; len(rows) != 2 {
+		t.Errorf("a time before the rule of its zone fails in %v", rows)
+	}
+}
