@@ -36,6 +36,9 @@ type scheduler struct {
 	// they end there nothing of the table needs to be read
 	idle map[log.TableID]log.Offset
 
+	// views that were flushed within a span: Iceberg snapshots need another flush after its end
+	torn map[log.TableID]bool
+
 	retention   *retention.Enforcer
 	pruner      *retention.Pruner
 	compactions compact.Schedule
@@ -50,7 +53,7 @@ const (
 
 func newScheduler(f *Flusher) *scheduler {
 	pruner := &retention.Pruner{Node: f.node, KeepJobs: f.options.KeepJobs, AuditAge: f.options.AuditAge, AuditRows: f.options.AuditRows}
-	return &scheduler{flusher: f, node: f.node, retention: f.newRetention(), pruner: pruner}
+	return &scheduler{flusher: f, node: f.node, retention: f.newRetention(), pruner: pruner, torn: map[log.TableID]bool{}}
 }
 
 // lead runs while the Flusher is open. When this node becomes the leader, it first cleans up after
@@ -176,6 +179,12 @@ func (s *scheduler) due(v *materializer.View) (due []*catalog.Table, err error) 
 		yes, err := s.isDue(v, t, seen)
 		if err != nil {
 			return nil, err
+		}
+		if whole := s.node.State.WasWhole(t.ID, v.Position()); yes && !whole {
+			s.torn[t.ID] = true
+		} else if whole && s.torn[t.ID] {
+			yes = true
+			delete(s.torn, t.ID)
 		}
 		if yes {
 			due = append(due, t)

@@ -37,6 +37,9 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 		m.all.notifyDropped(m, before, s.changed)
 		m.all.notifyCatalog()
 	}
+	if s.stopped {
+		m.all.notifyAgain()
+	}
 	return nil
 }
 

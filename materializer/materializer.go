@@ -153,8 +153,8 @@ func (m *Materializer) IdempotencyStats() IdempotencyStats {
 }
 
 // OnCatalogChange registers f, which is called with each new catalog: by the apply goroutine after
-// a commit, and once when the state is open. It is not called for the present catalog. f must be
-// quick and must not write.
+// a commit, and once when the state is open. It is called for the present catalog only if a
+// materialized view stops. f must be quick and must not write.
 func (m *Materializer) OnCatalogChange(f func(*catalog.Catalog)) {
 	m.notifying.Lock()
 	defer m.notifying.Unlock()
@@ -181,6 +181,14 @@ func (m *Materializer) notifyCatalog() {
 	for _, f := range m.listeners {
 		f(c)
 	}
+}
+
+// notifyAgain calls the listeners even if the catalog is unchanged, because a view may have stopped.
+func (m *Materializer) notifyAgain() {
+	m.notifying.Lock()
+	m.notified = nil
+	m.notifying.Unlock()
+	m.notifyCatalog()
 }
 
 // notifyDropped calls the listeners for each table of g that was in before and is not in its

@@ -193,7 +193,7 @@ func (m *groupState) Restore(r io.Reader, stop <-chan struct{}) (log.Checkpoint,
 	}
 	m.setRestoring(false)
 	m.all.notifyDropped(m, before, idsOf(before.AllTables()))
-	m.all.notifyCatalog()
+	m.all.notifyAgain()
 	return m.checkpoint.Checkpoint, nil
 }
 

@@ -39,6 +39,7 @@ type step struct {
 	store   keyPrefetch // see storeReader
 	ordered map[storage.PartitionName]*apply.Ordered
 	woken   []log.TableID      // derived tables to signal when the step is committed
+	stopped bool               // one of them has stopped
 	markers []string           // keys of the captures to take when the step is committed
 	bounds  []kafkastate.Bound // cached offsets to invalidate when the step is committed
 
@@ -137,7 +138,7 @@ func (s *step) begin() {
 	clear(s.parts)
 	s.recent = recent{}
 	clear(s.ordered)
-	s.watched, s.woken = nil, s.woken[:0]
+	s.watched, s.woken, s.stopped = nil, s.woken[:0], false
 	s.bounds = s.bounds[:0]
 	s.overlay.reset() // a step that failed was not committed
 }

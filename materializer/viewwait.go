@@ -42,7 +42,7 @@ func (w *viewWait) await(ctx context.Context, id log.TableID) error {
 			return nil
 		}
 		if t.Derived.Active == nil {
-			return w.unavailable(problem.UnknownTable, "is still being built")
+			return errUnavailable(w.named, problem.UnknownTable, "is still being built")
 		}
 		ends := map[int][]log.Offset{}
 		for i, in := range matview.Inputs(c, t, t.Derived.Active) {
@@ -74,10 +74,8 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		if now := w.m.Catalog().TableByID(t.ID); err != nil || now == nil || now.Derived.Generation(g.Number) == nil {
 			return err
 		}
-		if s.Stopped && t.ID != w.named.ID {
-			return w.unavailable(problem.InvalidDefinition, "reads a view that is no longer maintained")
-		} else if s.Stopped {
-			return w.unavailable(problem.InvalidDefinition, "is no longer maintained")
+		if s.Stopped {
+			return errStopped(w.named, t)
 		}
 		fed := true
 		for i, offsets := range ends {
@@ -96,16 +94,11 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		case <-changed:
 		case <-time.After(time.Second):
 		case <-timeout:
-			return w.unavailable(problem.Overloaded, "is too far behind its sources")
+			return errUnavailable(w.named, problem.Overloaded, "is too far behind its sources")
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-}
-
-func (w *viewWait) unavailable(code problem.Code, why string) error {
-	return problem.New(code, "%s %s %s", w.named.Noun(), w.named.QualifiedName(), why).
-		WithHint("system.materialized_views shows the details to its owner")
 }
 
 // IsWhole reports whether t had a complete result at a position that this node has just read. A
@@ -119,5 +112,5 @@ func (m *Materializer) IsWhole(t *catalog.Table, at log.Position) bool {
 		return true
 	}
 	s, err := m.ViewStatus(t, t.Derived.Active)
-	return err == nil && s.Published > 0 && !s.Torn() && s.WholeAt <= at.Part(c.GroupOf(log.Partition{Table: t.ID})).Index
+	return err == nil && s.Whole() && s.WholeAt <= at.Part(c.GroupOf(log.Partition{Table: t.ID})).Index
 }

@@ -132,7 +132,9 @@ func (s *rowSource) replayFiles(ctx context.Context) error {
 	}
 	if err == nil && s.replay.Done() {
 		s.from, s.inFiles = s.replay.Until(), false
-		s.out.Batch().AddPosition(event.Progress, s.Tagged(s.from))
+		if s.isWhole(s.from) {
+			s.out.Batch().AddPosition(event.Progress, s.Tagged(s.from))
+		}
 	} else if err == nil && !s.out.HasEvents() {
 		s.out.Batch().AddPosition(event.Progress, s.replayCursor())
 	}

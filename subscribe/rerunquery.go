@@ -91,6 +91,7 @@ func (p *rerunQuery) CatchUp()                       { p.CallerChanged(p.caller.
 func (*rerunQuery) TablePart(p log.Position) log.Position         { return p }
 func (*rerunQuery) ResumePosition(sent log.Position) log.Position { return sent }
 func (*rerunQuery) ReadBy() log.Position                          { return log.Position{} }
+func (*rerunQuery) IsWhole(log.Position) bool                     { return true }
 func (p *rerunQuery) IsAt(at log.Position) bool                   { return p.Covers(at) }
 
 // CallerChanged implements callers.Follower.

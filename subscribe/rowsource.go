@@ -62,7 +62,9 @@ func (s *rowSource) start(ctx context.Context, compile func(*catalog.Catalog) (*
 	case q.Snapshot:
 		return s.openInitialRows(ctx, compile)
 	default:
-		s.from = s.log.Position()
+		if s.from, err = s.options.Materializer.LastWhole(s.guard.Table(), s.log.Position()); err != nil {
+			return err
+		}
 		s.guard.Check()
 	}
 	if s.query, err = compile(s.options.Materializer.Catalog()); err != nil {
@@ -128,11 +130,13 @@ func (s *rowSource) Advance(ctx context.Context) error {
 			err = s.replayFiles(ctx)
 		case s.listener.receiver == nil:
 			err = s.openChanges()
-		case s.readyDue:
+		case s.readyDue && s.isWhole(s.from):
 			s.out.Batch().AddPosition(event.Ready, s.Tagged(s.from))
 			s.readyDue = false
 		case s.out.HasEvents():
 			return nil
+		case s.readyDue:
+			err = s.finishSpan(ctx)
 		case s.changes != nil:
 			err = s.catchUp(ctx)
 		default:
@@ -189,7 +193,7 @@ func (s *rowSource) recompile(c *catalog.Catalog) (*compiled.Query, error) {
 // openInitialRows opens a view, and the rows of the query that compile returns for it. It waits for the
 // log, because a new view may be slightly ahead of the part of the log that readers can see.
 func (s *rowSource) openInitialRows(ctx context.Context, compile func(*catalog.Catalog) (*compiled.Query, error)) (err error) {
-	if s.view, err = s.options.Materializer.View(); err != nil {
+	if s.view, err = s.options.Materializer.WholeView(ctx, s.guard.Table()); err != nil {
 		return fmt.Errorf("open view: %w", err)
 	}
 	query, err := compile(s.view.Catalog())
@@ -264,7 +268,7 @@ func (s *rowSource) catchUp(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		if quiet.Err() != nil {
-			if at := s.changes.Position(); !s.out.HasEvents() && !s.entry.Sent().Covers(at) {
+			if at := s.changes.Position(); !s.out.HasEvents() && !s.entry.Sent().Covers(at) && s.isWhole(at) {
 				s.out.Batch().AddPosition(event.Progress, s.Tagged(at))
 			}
 			return nil

@@ -50,6 +50,7 @@ type setMember struct{ *Subscription }
 
 func (m setMember) Pin(p log.Position)                    { m.producer.Pin(p) }
 func (m setMember) TablePart(p log.Position) log.Position { return m.producer.TablePart(p) }
+func (m setMember) IsWhole(p log.Position) bool           { return m.producer.IsWhole(p) }
 func (m setMember) ReadBy() log.Position                  { return m.producer.ReadBy() }
 
 func (m setMember) IsAt(p log.Position) (at bool) {

@@ -48,6 +48,7 @@ type producer interface {
 
 	// These methods are those of queryset.Subscription.
 	IsAt(p log.Position) bool
+	IsWhole(p log.Position) bool
 	Pin(p log.Position)
 	TablePart(p log.Position) log.Position
 	ReadBy() log.Position
@@ -187,8 +188,8 @@ func (s *Subscription) ResumePosition() log.Position {
 	return s.mark().On(s.producer.ResumePosition(s.entry.Sent()))
 }
 
-// Covers reports whether the subscriber has all changes of its table up to p. It must not be called
-// while Next is running.
+// Covers reports whether the subscriber has all changes of its table up to p, and no partial result
+// of a view. It must not be called while Next is running.
 func (s *Subscription) Covers(p log.Position) bool {
 	return s.producer.Covers(p)
 }

@@ -130,6 +130,11 @@ func (s *tableQuery) openResult(compile func(*catalog.Catalog) (*compiled.Query,
 		return errLastRows
 	}
 	query, err := compile(r.options.Materializer.Catalog())
+	if err == nil && q.From != nil {
+		var from log.Position
+		from, err = r.options.Materializer.LastWhole(query.Table.ID, *q.From)
+		q.From = &from
+	}
 	if err != nil {
 		return err
 	}
@@ -245,7 +250,12 @@ func (s *tableQuery) ResumePosition(sent log.Position) log.Position {
 }
 
 func (s *tableQuery) Covers(p log.Position) bool {
-	return s.ResumePosition(s.entry.Sent()).Covers(s.TablePart(p))
+	at := s.ResumePosition(s.entry.Sent())
+	return at.Covers(s.TablePart(p)) && s.IsWhole(at)
+}
+
+func (s *tableQuery) IsWhole(p log.Position) bool {
+	return s.registry.options.Materializer.WasWhole(s.guard.Table(), p)
 }
 
 func (s *tableQuery) TablePart(p log.Position) log.Position {

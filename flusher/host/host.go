@@ -67,6 +67,7 @@ type Log interface {
 
 // State gives views of the tables.
 type State interface {
+	WasWhole(id log.TableID, at log.Position) bool
 	Catalog() *catalog.Catalog
 	Locks() *lock.Manager
 	// Needed returns the first batch to which a retained row refers.

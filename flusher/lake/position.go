@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/matview"
 )
 
 var errNoPosition = errors.New("lake: the flushed changes end at no position")
@@ -24,11 +25,19 @@ func (p *Publisher) positionOf(v *materializer.View, t *catalog.Table, flushed m
 		}
 		last, next = max(last, before), min(next, after)
 	}
-	if next <= last {
+	span, err := p.options.State.FirstSpan(t.ID, func(s matview.Span) bool { return s.To >= last })
+	if err != nil {
+		return log.Position{}, err
+	}
+	if span.From <= last { // a view's result is complete only at the end of its span
+		last = span.To
+	}
+	group := v.Catalog().GroupOf(log.Partition{Table: t.ID})
+	if next <= last || last > v.Position().Part(group).Index {
 		return log.Position{}, problem.New(problem.NotReady, "%s is only partly flushed", t.QualifiedName()).
 			WithHint("run FLUSH TABLE, or wait for the next flush").Because(errNoPosition)
 	}
-	return log.PositionOf(log.Part{Group: v.Catalog().GroupOf(log.Partition{Table: t.ID}), Index: last}), nil
+	return log.PositionOf(log.Part{Group: group, Index: last}), nil
 }
 
 // indexesAround returns the Raft indexes of the changes before and at an offset.

@@ -20,6 +20,9 @@ type Derivation struct {
 	Next   *Generation `json:"next,omitempty"`   // is being built, and will replace Active
 	Last   uint32      `json:"last"`             // highest generation number ever assigned
 
+	// Spans makes apply record each matview.Span of a view. It needs feature.Pipelines.
+	Spans bool `json:"spans,omitempty"`
+
 	// Salt keeps KeyColumn from revealing the keys of source rows.
 	Salt  []byte `json:"salt,omitempty"`
 	Queue *Queue `json:"queue,omitempty"`
@@ -101,6 +104,9 @@ func (t *Table) IsQueue() bool { return t.Derived != nil && t.Derived.Queue != n
 // IsMaterialized reports whether t is a materialized view.
 func (t *Table) IsMaterialized() bool { return t.Derived != nil && t.Derived.Queue == nil }
 
+// HasSpans reports whether t is a materialized view with Derivation.Spans.
+func (t *Table) HasSpans() bool { return t.Derived != nil && t.Derived.Spans }
+
 // Noun returns "table", "materialized view" or "queue".
 func (t *Table) Noun() string {
 	switch {
@@ -129,12 +135,12 @@ func (t *Table) CheckWritable(a identity.Access) *problem.Error {
 }
 
 // FeaturePartitions returns the storage partitions for Keys, the stream versions of an event table, the
-// schedule of a queue, and the operator state of each generation.
+// schedule of a queue, the spans of a view, and the operator state of each generation.
 func (t *Table) FeaturePartitions() (names []storage.PartitionName) {
 	for _, k := range t.Keys {
 		names = append(names, statekey.Key(t.ID, k.ID))
 	}
-	if t.Kind == Events || t.IsQueue() {
+	if t.Kind == Events || t.IsQueue() || t.HasSpans() {
 		names = append(names, statekey.Feature(t.ID, 0))
 	}
 	for _, g := range t.Derived.Generations() {

@@ -49,7 +49,7 @@ func (u *update) run(out log.Appender) (err error) {
 	if err := u.collect(); err != nil {
 		return err
 	}
-	wasCurrent, wasTorn, due := s.Current(), s.Torn(), s.Due()
+	wasCurrent, wasTorn, wasWhole, due := s.Current(), s.Torn(), s.Whole(), s.Due()
 	if task == nil && len(u.deltas) == 0 && wasCurrent {
 		return nil
 	}
@@ -64,10 +64,13 @@ func (u *update) run(out log.Appender) (err error) {
 		s.WholeAt = f.step.Entry().Index
 	}
 	s.write(u.store)
+	if err := u.recordSpan(wasWhole); err != nil {
+		return err
+	}
 	if task == nil && wasCurrent && s.Current() && s.Due() == due {
 		return nil
 	}
-	f.wake(u.view.ID)
+	f.wake(u.view.ID, s.Stopped)
 	return f.schedule(f.step.Catalog().Readers(u.view.ID)...) // they may have waited for this view
 }
 

@@ -44,6 +44,7 @@ type derivation struct {
 func (d *derivation) define(ctx context.Context) error {
 	name, g := d.Table.Table, &d.generation
 	d.table = &catalog.Table{Namespace: d.NamespaceOf(name), Name: name.Name, Partitions: d.Partitions, Derived: new(catalog.Derivation)}
+	d.table.Derived.Spans = !d.Queue && d.Writer.Has(feature.Pipelines)
 	if d.old != nil {
 		d.table = ddl.Alter(d.old).Table()
 	}

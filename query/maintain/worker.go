@@ -90,6 +90,9 @@ func (r *round) run(ctx context.Context) (err error) {
 	if g == r.table.Derived.Next && s.Filled(g) && !s.Feeding && s.Settled() && s.Backlog <= g.Budget {
 		return r.activate(ctx)
 	}
+	if r.lacksSpans() {
+		return r.enableSpans(ctx)
+	}
 	needed, err := r.needsWork()
 	if err == nil && needed {
 		err = r.work(ctx)

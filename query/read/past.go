@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -88,10 +89,28 @@ func (e *Engine) evaluatePast(ctx context.Context, c *call.Call, r pastRead) (du
 		return duck.Past{Table: r.table, Changes: changes}, err
 	}
 	m, err := e.evaluateMoment(ctx, c, r.value, func(datum.Value) bool { return r.isPosition })
+	if err == nil {
+		err = e.makeWhole(r.table, m)
+	}
 	if err != nil {
 		return duck.Past{}, err
 	}
 	return duck.Past{Table: r.table, Moment: *m}, nil
+}
+
+// makeWhole moves a moment within a span of a materialized view to before that span.
+func (e *Engine) makeWhole(t *catalog.Table, m *duck.Moment) (err error) {
+	if !m.ByTime {
+		m.Position, err = e.Materializer.LastWhole(t.ID, m.Position)
+		return err
+	}
+	for { // a span can begin at the time at which another has ended
+		s, err := e.Materializer.FirstSpan(t.ID, func(s matview.Span) bool { return s.IsOpen() || e.Log.Corrected(s.Ended) > m.Time })
+		if err != nil || s.Began > m.Time {
+			return err
+		}
+		m.Time = s.Began - 1
+	}
 }
 
 func (e *Engine) evaluateMoment(ctx context.Context, c *call.Call, value expr.Node, isPosition func(datum.Value) bool) (*duck.Moment, error) {

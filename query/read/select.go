@@ -156,6 +156,7 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 	if err := e.awaitViews(ctx, p, changes); err != nil {
 		return err
 	}
+	out = e.warnOfOmissions(st.Call, p, out)
 	way, err := e.FromState(ctx, st, p, changes, out)
 	if way != "" {
 		e.Statements.WithLabelValues(way).Inc()

@@ -54,7 +54,7 @@ var errTooManyWithheld = errors.New("changeover: too many hidden rows have chang
 // Start starts a changeover from the rows of before at a position to the current rows of now, a query
 // on the same table. g is the subscriber's guard.
 func Start(ctx context.Context, s *scan.Scanner, g *visibility.Guard, before, now *compiled.Query, from log.Position) (*Changeover, error) {
-	view, err := s.Materializer.View()
+	view, err := s.Materializer.WholeView(ctx, now.Table.ID)
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
 	}

@@ -257,9 +257,13 @@ const messageOverhead = 256
 // emitProgress sends the feed's position to the subscribers that have had no events since the
 // previous call.
 func (f *feed) emitProgress() {
+	whole := f.hub.options.Materializer.WasWhole(f.table.ID, f.changes.Position())
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.publishLocked(f.changes.Position())
+	if !whole {
+		return
+	}
 	b := f.hub.options.Batches.Get()
 	defer f.hub.options.Batches.Put(b)
 	for _, ix := range f.mu.indexes {

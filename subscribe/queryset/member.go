@@ -16,6 +16,8 @@ type Subscription interface {
 	// IsAt reports whether Next has returned everything that the changes up to p cause, including
 	// changes of the caller's visibility.
 	IsAt(p log.Position) bool
+	// IsWhole reports whether the query has a complete result at p. A materialized view may not.
+	IsWhole(p log.Position) bool
 	// Pin asks the subscription not to skip p.
 	Pin(p log.Position)
 	// TablePart returns the part of p from which the query can resume.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -82,7 +83,12 @@ func (s *Set) Next(ctx context.Context) (*event.Delivery, error) {
 		if s.out.Len() > 0 {
 			return s.out.Finish(), nil
 		}
+		var retry <-chan time.Time
+		if s.outrun {
+			retry = time.After(retargetInterval)
+		}
 		select {
+		case <-retry:
 		case done := <-s.steps:
 			s.finish(done)
 		case <-s.closed:
@@ -92,6 +98,10 @@ func (s *Set) Next(ctx context.Context) (*event.Delivery, error) {
 		}
 	}
 }
+
+// retargetInterval is how often a set that has found no target tries again. A view can become whole
+// without an event.
+const retargetInterval = 10 * time.Millisecond
 
 // setBatchBytes is the size of events at which Next returns without those of further members.
 const setBatchBytes = 64 << 10
@@ -152,7 +162,12 @@ func (s *Set) advance() {
 			s.startSteps()
 			return
 		}
+		mayHold := s.target != nil // events that the next round must forward first
 		s.atEnd(s.retarget)
+		if s.outrun && !mayHold {
+			s.startSteps()
+			return
+		}
 	}
 }
 
@@ -196,8 +211,13 @@ func (s *Set) forward(m *member) {
 	m.held = nil
 }
 
-// retarget makes the end of the log the new target. No member can be past it.
+// retarget makes the end of the log the new target. No member can be past it. While a member is not
+// whole there, the set has no target.
 func (s *Set) retarget(end log.Position) {
+	if slices.ContainsFunc(s.members, func(m *member) bool { return m.joined && !m.sub.IsWhole(end) }) {
+		s.target = nil
+		return
+	}
 	s.target, s.outrun = &end, false
 	for _, m := range s.members {
 		if m.joined {

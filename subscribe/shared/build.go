@@ -37,12 +37,17 @@ type resultBuild struct {
 }
 
 // startBuild starts building the current result.
-func (r *liveResult) startBuild() error {
-	r.close()
-	view, err := r.options.Materializer.View()
+func (r *liveResult) startBuild(ctx context.Context) error {
+	view, err := r.options.Materializer.WholeView(ctx, r.query.Table.ID)
 	if err != nil {
 		return fmt.Errorf("open view: %w", err)
 	}
+	return r.buildFrom(view)
+}
+
+// buildFrom starts a build, which takes over the view.
+func (r *liveResult) buildFrom(view *materializer.View) (err error) {
+	r.close()
 	r.build, r.at = &resultBuild{view: view}, view.Position()
 	table := view.Catalog().TableByID(r.query.Table.ID)
 	if table == nil {
@@ -92,7 +97,11 @@ func (r *liveResult) startBuildAt(from log.Position) error {
 	if err != nil {
 		return err
 	}
-	if err := r.startBuild(); err != nil {
+	view, err := r.options.Materializer.View()
+	if err == nil {
+		err = r.buildFrom(view)
+	}
+	if err != nil {
 		changed.Close()
 		return err
 	}
@@ -101,12 +110,13 @@ func (r *liveResult) startBuildAt(from log.Position) error {
 	return nil
 }
 
-// rebuild restarts the build, because the result cannot be updated from the changes alone.
-func (r *liveResult) rebuild() error {
+// rebuild makes advance start a build, because the result cannot be updated from the changes alone.
+func (r *liveResult) rebuild() {
 	if r.output.Memory() < r.options.ResultBytes/(2*reserveGrowth) {
 		r.reserve *= reserveGrowth
 	}
-	return r.startBuild()
+	r.started = false
+	r.close()
 }
 
 // continueBuild works until the result is complete or ctx is done.

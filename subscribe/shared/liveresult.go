@@ -28,6 +28,7 @@ type liveResult struct {
 	tail    *log.Tail // of the changes after `at`; nil: not open
 	reserve int       // see result.Result.Reset
 	skipped bool      // the last step may have skipped positions with a different result
+	torn    bool      // `at` lies within a span of a view, so output is not yet a result
 
 	unapplied []log.Record // read from tail, but after `at`
 	// nextStop returns where a step that has read the log up to `to` must end. It may be nil.
@@ -52,14 +53,14 @@ func newLiveResult(o *Options, q *compiled.Query) *liveResult {
 func (r *liveResult) budget() int { return max(1, r.options.BufferBytes/4) }
 
 // complete reports whether output is the result at r.at.
-func (r *liveResult) complete() bool { return r.started && r.build == nil }
+func (r *liveResult) complete() bool { return r.started && r.build == nil && !r.torn }
 
 // advance performs one step: it continues the build, or reads changes and may wait for them. It
 // returns the changes to a complete result. After ctx ends, the next call continues where this one
 // stopped.
 func (r *liveResult) advance(ctx context.Context) ([]result.Change, error) {
 	if !r.started {
-		return nil, r.startBuild()
+		return nil, r.startBuild(ctx)
 	}
 	work := r.readChanges
 	r.skipped = r.build != nil
@@ -68,7 +69,8 @@ func (r *liveResult) advance(ctx context.Context) ([]result.Change, error) {
 	}
 	changes, err := work(ctx)
 	if errors.Is(err, result.ErrRebuild) {
-		return nil, r.rebuild()
+		r.rebuild()
+		return nil, nil
 	}
 	return changes, err
 }
@@ -84,9 +86,18 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 		}
 	}
 	records, to := r.unapplied, r.tail.Position()
-	r.unapplied = nil
 	if len(records) > 0 && r.nextStop != nil {
 		to = r.nextStop(r.at, to)
+	}
+	whole, err := r.options.Materializer.LastWhole(r.query.Table.ID, to)
+	if err != nil {
+		return nil, err
+	}
+	if !r.at.Covers(whole) {
+		to = whole
+	}
+	r.unapplied = nil
+	if len(records) > 0 {
 		last := r.options.Log.TablePart(r.query.Table.ID, to).Parts()[0].Index
 		if n := slices.IndexFunc(records, func(c log.Record) bool { return c.Index > last }); n >= 0 {
 			records, r.unapplied = records[:n], records[n:]
@@ -97,7 +108,11 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 	}
 	r.at = r.at.Max(to)
 	severalEntries := len(records) > 0 && records[0].Index != records[len(records)-1].Index
-	r.skipped = severalEntries && r.output.Touched()
+	r.skipped = (severalEntries || r.torn) && r.output.Touched()
+	r.torn = !whole.Covers(to)
+	if r.torn {
+		return nil, r.checkMemory()
+	}
 	return r.changes()
 }
 
@@ -110,10 +125,22 @@ func (r *liveResult) read(ctx context.Context) (err error) {
 	}
 	r.unapplied, err = r.tail.Poll(r.budget())
 	if err == nil && len(r.unapplied) == 0 && r.at.Covers(r.tail.Position()) {
+		if r.torn { // the entry that ends the span may have no changes
+			return r.awaitSpan(ctx)
+		}
 		r.unapplied, err = r.tail.Next(ctx, r.budget())
 	}
 	if err != nil {
 		r.at, r.unapplied = r.tail.Position(), nil
+	}
+	return err
+}
+
+// awaitSpan waits until the log has the end of the current span.
+func (r *liveResult) awaitSpan(ctx context.Context) error {
+	end, err := r.options.Materializer.NextWhole(ctx, r.query.Table.ID, r.at)
+	if err == nil {
+		err = r.options.Log.Wait(ctx, end)
 	}
 	return err
 }
@@ -208,7 +235,7 @@ func (r *liveResult) checkMemory() error {
 // close releases the result's inputs. A complete result can be advanced again. A running build is
 // abandoned and must start again, because output has only some of the rows. close is idempotent.
 func (r *liveResult) close() {
-	r.started = r.complete()
+	r.started, r.torn = r.complete(), false
 	r.stopBuild()
 	if r.tail != nil {
 		r.tail.Close()

@@ -31,7 +31,7 @@ func TestResultLeftDuringBuild(t *testing.T) {
 			if again {
 				expectResult(t, first, c.initial)
 			}
-			if err := first.shared.result.startBuild(); err != nil {
+			if err := first.shared.result.startBuild(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			first.Close()
@@ -61,7 +61,7 @@ func TestResultThatChangedBack(t *testing.T) {
 			between := r.write(r.put(table, 1)).Position
 			r.write(r.remove(table, 1))
 			if rebuilt {
-				if err := first.shared.result.startBuild(); err != nil {
+				if err := first.shared.result.startBuild(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -233,14 +233,17 @@ func (g *Guard) CatchUp() {
 	g.CallerChanged(g.caller.Ended())
 }
 
-// FollowCatalog ends the subscription if its table was dropped, and makes g stale if the table was
-// altered or replaced.
+// FollowCatalog ends the subscription if its table was dropped or is no longer maintained, and makes g
+// stale if the table was altered or replaced.
 func (g *Guard) FollowCatalog(c *catalog.Catalog) {
-	switch table, vs := g.Table(), g.State(); {
+	table, vs := g.Table(), g.State()
+	switch failure := g.node.Materializer.ViewFailure(c.TableByID(table)); {
 	case g.isReplaced(c, table):
 		g.alarm()
 	case c.TableByID(table) == nil:
 		g.subscriber.Dismiss(event.TableDropped(g.TableName()))
+	case failure != nil:
+		g.subscriber.Dismiss(failure)
 	case vs != nil && vs.isAltered(c):
 		g.alarm()
 	}

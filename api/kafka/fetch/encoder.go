@@ -3,6 +3,7 @@ package fetch
 import (
 	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/api/schemaregistry"
+	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -10,6 +11,7 @@ import (
 // for concurrent use.
 type recordEncoder struct {
 	key, value []byte
+	headers    [1]recordbatch.RecordHeader
 	writer     *schemaregistry.RecordWriter // of topics in a format of the schema registry, see useSchemas
 }
 

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/matview"
 )
 
 // fetcher collects the records of one Fetch request, in one goroutine. As the protocol requires,
@@ -41,6 +42,7 @@ type fetchPartition struct {
 	start    log.Offset    // of the partition, when the request came
 	stable   log.Offset    // where transactions that are not decided begin, when the partition was read last
 	seen     log.Offset    // the topic's end then
+	span     matview.Span  // the first that does not end before the last record; zero: not looked up
 	turn     int           // the connection's last fetch that began with this partition, or 0
 	code     errcode.Code
 	full     bool // nothing more fits
@@ -231,6 +233,10 @@ func (f *fetcher) await(ctx context.Context) {
 
 // watch makes the partition pending when it has more than was read. It reports whether it could.
 func (f *fetcher) watch(p *fetchPartition) bool {
+	if !p.topic.HoldsBatches() && p.stable < p.seen { // a span can end without a change in this partition
+		f.set.poll(p.slot)
+		return true
+	}
 	err := f.set.watch(f.s.o.Log, p.slot, p.topic.Partition(p.request.Partition), p.seen)
 	if err != nil {
 		f.fail(p, err)
@@ -292,6 +298,9 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 	}
 	at := p.topic.Partition(p.request.Partition)
 	r.HighWatermark = int64(f.s.o.Log.End(at)) // read after the records: it never lies below them
+	if p.batch != nil && p.topic.Table.HasSpans() {
+		r.HighWatermark = int64(max(p.stable, p.batch.nextOffset()))
+	}
 	r.LastStableOffset = r.HighWatermark
 	if p.batch == nil { // nothing was read
 		p.start, p.stable = f.s.o.Offsets.Start(p.topic, at), log.Offset(r.HighWatermark)

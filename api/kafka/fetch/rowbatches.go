@@ -34,7 +34,7 @@ const (
 )
 
 // recordOverhead is an upper bound for the size of a record without its key and value.
-const recordOverhead = 40
+const recordOverhead = 64
 
 // newRowBatches starts batches at an offset.
 func newRowBatches(from log.Offset, shared *sharedBatches) *rowBatches {
@@ -59,8 +59,8 @@ func (b *rowBatches) reserve(n int) {
 }
 
 // add appends a record at the next offset. A nil key or value is null.
-func (b *rowBatches) add(millis int64, key, value []byte) {
-	b.Bytes = b.builder.Append(b.Bytes, &recordbatch.Record{Timestamp: millis, Key: key, Value: value})
+func (b *rowBatches) add(millis int64, key, value []byte, headers ...recordbatch.RecordHeader) {
+	b.Bytes = b.builder.Append(b.Bytes, &recordbatch.Record{Timestamp: millis, Key: key, Value: value, Headers: headers})
 	b.next++
 	b.lastTS = millis
 	if b.builder.Size(b.Bytes) >= batchBytes || b.next%batchOffsets == 0 {

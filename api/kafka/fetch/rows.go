@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/archive"
+	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -17,7 +18,13 @@ const rowsPerFetch = 1 << 20
 
 // fillRows makes records of the changes of a table, or takes those that were made for others.
 func (f *fetcher) fillRows(p *fetchPartition, b *rowBatches) {
-	for !p.full && p.code == errcode.None && b.next < p.seen {
+	end, err := f.s.o.Offsets.End(p.topic, p.topic.Partition(p.request.Partition))
+	if err != nil {
+		f.fail(p, err)
+		return
+	}
+	p.stable, p.seen, p.span = end, max(p.seen, end), matview.Span{}
+	for !p.full && p.code == errcode.None && b.next < p.stable {
 		if f.bytes > 0 && f.room(p) <= 0 || b.sealed() && b.size() >= max(rowsPerFetch, int(f.q.MinBytes)) {
 			p.full = true
 			return
@@ -100,7 +107,7 @@ func (f *fetcher) addShared(p *fetchPartition, b *rowBatches, key batchKey) bool
 
 // encodeRows adds records until one does not fit or a batch is sealed.
 func (f *fetcher) encodeRows(t *topic.Topic, p *fetchPartition, b *rowBatches, records []log.Record) error {
-	records = records[:min(len(records), batchOffsets)]
+	records = records[:min(len(records), batchOffsets, int(p.stable-b.next))]
 	b.reserve(min(max(0, f.room(p)), jsonGrowth*bytesOf(records)))
 	var c row.Change
 	for i := range records {
@@ -110,7 +117,6 @@ func (f *fetcher) encodeRows(t *topic.Topic, p *fetchPartition, b *rowBatches, r
 		if added, err := f.addChange(t, p, b, &c); !added {
 			return err
 		}
-		p.scan.left = p.scan.left[1:]
 		if b.sealed() {
 			return nil
 		}
@@ -118,7 +124,8 @@ func (f *fetcher) encodeRows(t *topic.Topic, p *fetchPartition, b *rowBatches, r
 	return nil
 }
 
-// addChange adds the record of a change, and reports whether it fitted.
+// addChange adds the record of a change, and reports whether it fitted. It then removes a change of the
+// log from the partition's scan.
 func (f *fetcher) addChange(t *topic.Topic, p *fetchPartition, b *rowBatches, c *row.Change) (bool, error) {
 	key, value, err := f.encoder.encode(t, c)
 	if err != nil {
@@ -132,8 +139,15 @@ func (f *fetcher) addChange(t *topic.Topic, p *fetchPartition, b *rowBatches, c 
 		p.full = true
 		return false, nil
 	}
+	var headers []recordbatch.RecordHeader
+	if c.Index != 0 { // data files do not record it
+		if headers, err = f.passChange(p, c); err != nil {
+			p.scan = partitionScan{}
+			return false, err
+		}
+	}
 	before := b.size()
-	b.add(protocol.Millis(c.Timestamp), key, value)
+	b.add(protocol.Millis(c.Timestamp), key, value, headers...)
 	f.bytes += b.size() - before
 	return true, nil
 }
@@ -157,7 +171,7 @@ func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 	if p.topic.Changes {
 		detail = archive.BothRows
 	}
-	end := min(f.s.o.Log.Start(at), p.seen)
+	end := min(f.s.o.Log.Start(at), p.stable)
 	files, err := f.s.o.Archive.Table(at.Table)
 	if err != nil {
 		return false, err
@@ -183,7 +197,7 @@ func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 	p.full = len(changes) > 0 && f.bytes >= int(f.q.MinBytes)
 	if len(changes) == 0 {
 		b.skipTo(end)
-		if end == p.seen {
+		if end == p.stable {
 			b.addEmpty(f.epoch)
 			f.bytes += recordbatch.HeaderSize
 		}

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/matview"
 )
 
 // Log is the part of *log.Log that this package uses.
@@ -38,6 +39,7 @@ type Materializer interface {
 	OnCatalogChange(f func(*catalog.Catalog))
 	AccessFence(caller *identity.Caller) (log.Position, bool)
 	AwaitAccess(ctx context.Context, l materializer.Progress, caller *identity.Caller) error
+	FirstSpan(id log.TableID, matches func(matview.Span) bool) (matview.Span, error)
 	StableEnd(p log.Partition) (log.Offset, error)
 	Aborted(p log.Partition, from log.Offset, f func(kafkastate.EndedTransaction)) error
 }

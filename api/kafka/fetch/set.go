@@ -3,6 +3,7 @@ package fetch
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -125,14 +126,32 @@ func (s *fetchSet) take() []*fetchSlot {
 // watch makes a partition pending when it grows beyond end.
 func (s *fetchSet) watch(l Log, slot *fetchSlot, at log.Partition, end log.Offset) (err error) {
 	slot.unwatch()
-	slot.stop, err = l.AfterEnd(at, end, func() {
-		s.mark(slot)
-		select {
-		case s.ready <- struct{}{}:
-		default:
-		}
-	})
+	slot.stop, err = l.AfterEnd(at, end, func() { s.wake(slot) })
 	return err
+}
+
+// poll makes a partition pending after a short time.
+func (s *fetchSet) poll(slot *fetchSlot) {
+	const interval = 20 * time.Millisecond
+	slot.unwatch()
+	woken := make(chan struct{})
+	timer := time.AfterFunc(interval, func() {
+		s.wake(slot)
+		close(woken)
+	})
+	slot.stop = func() {
+		if !timer.Stop() {
+			<-woken
+		}
+	}
+}
+
+func (s *fetchSet) wake(slot *fetchSlot) {
+	s.mark(slot)
+	select {
+	case s.ready <- struct{}{}:
+	default:
+	}
 }
 
 // close cancels all notifications.

@@ -85,7 +85,8 @@ func (s *Service) AtTime(t *topic.Topic, at log.Partition, millis int64, committ
 		end, err := s.o.Materializer.StableEnd(at)
 		return int64(max(end, s.Start(t, at))), -1, err
 	case millis == timeLatest:
-		return int64(s.o.Log.End(at)), -1, nil
+		end, err := s.End(t, at)
+		return int64(end), -1, err
 	case millis == timeEarliest:
 		return int64(s.Start(t, at)), -1, nil
 	case (millis == timeMax || millis >= 0) && t.HoldsBatches():

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/logstart"
+	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -23,6 +24,8 @@ type Log interface {
 	Read(p log.Partition, from log.Offset, maxBytes int) ([]log.Record, error)
 	Start(p log.Partition) log.Offset
 	End(p log.Partition) log.Offset
+	Position() log.Position
+	OffsetBehind(p log.Partition, index log.Index) (log.Offset, error)
 	OffsetAtTime(p log.Partition, micros int64) (log.Offset, int64, error)
 }
 
@@ -31,6 +34,7 @@ type Materializer interface {
 	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
+	FirstSpan(id log.TableID, matches func(matview.Span) bool) (matview.Span, error)
 	StableEnd(p log.Partition) (log.Offset, error)
 	Deleted(p log.Partition) (log.Offset, error)
 }
@@ -68,6 +72,21 @@ func (s *Service) Start(t *topic.Topic, at log.Partition) log.Offset {
 		s.o.Logger.Error("kafka: where a partition begins cannot be read", "topic", t.Name, "error", err)
 	}
 	return max(start, deleted)
+}
+
+// End returns the high watermark. That of a materialized view stays before a span until it has ended.
+func (s *Service) End(t *topic.Topic, at log.Partition) (log.Offset, error) {
+	if !t.Table.HasSpans() {
+		return s.o.Log.End(at), nil
+	}
+	applied := s.o.Log.Position().Part(s.o.Materializer.Catalog().GroupOf(at)).Index // before the end, which then includes it
+	end := s.o.Log.End(at)
+	span, err := s.o.Materializer.FirstSpan(at.Table, func(s matview.Span) bool { return s.To > applied })
+	if err != nil || !span.Exists() {
+		return end, err
+	}
+	before, err := s.o.Log.OffsetBehind(at, span.From-1)
+	return min(end, before), err
 }
 
 // InFiles reports whether an offset of a topic is read from data files.

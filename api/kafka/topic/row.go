@@ -27,6 +27,9 @@ func newRowShape(t *catalog.Table, group log.GroupID) *RowShape {
 	}
 }
 
+// Group returns the Raft group of the table.
+func (s *RowShape) Group() log.GroupID { return s.group }
+
 // AppendRow appends an encoded row as a JSON object of the visible columns, null if there is no
 // row.
 func (s *RowShape) AppendRow(dst, raw []byte) ([]byte, error) {

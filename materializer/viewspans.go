@@ -1,0 +1,115 @@
+package materializer
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/matview"
+)
+
+// FirstSpan is matview.Spans.First for any table. Only a materialized view has spans.
+func (m *Materializer) FirstSpan(id log.TableID, matches func(matview.Span) bool) (matview.Span, error) {
+	store := new(apply.Ordered)
+	if t := m.Catalog().TableByID(id); t != nil && t.HasSpans() {
+		backend, _, err := m.groupOf(log.Partition{Table: id}).now()
+		if err != nil {
+			return matview.Span{}, err
+		}
+		store = apply.NewOrdered(backend, statekey.Feature(id, 0))
+	}
+	return matview.Spans{Store: store}.First(matches)
+}
+
+// spanAt returns the span within which a position lies, if there is one.
+func (m *Materializer) spanAt(id log.TableID, at log.Position) (_ matview.Span, within bool, _ error) {
+	if t := m.Catalog().TableByID(id); t == nil || !t.HasSpans() {
+		return matview.Span{}, false, nil
+	}
+	p := at.Part(m.groupOf(log.Partition{Table: id}).id)
+	s, err := m.FirstSpan(id, func(s matview.Span) bool { return s.To > p.Index || s.To == p.Index && p.Seen > 0 })
+	return s, err == nil && s.From <= p.Index, err
+}
+
+func (m *Materializer) entryOf(id log.TableID, index log.Index) log.Position {
+	return log.PositionOf(log.Part{Group: m.groupOf(log.Partition{Table: id}).id, Index: index})
+}
+
+// WasWhole reports whether a position that this node has applied lies outside the spans of a table.
+// It is false while the state cannot be read.
+func (m *Materializer) WasWhole(id log.TableID, at log.Position) bool {
+	_, within, err := m.spanAt(id, at)
+	return err == nil && !within
+}
+
+// LastWhole returns at, or the position before the span within which it lies.
+func (m *Materializer) LastWhole(id log.TableID, at log.Position) (log.Position, error) {
+	s, within, err := m.spanAt(id, at)
+	if within {
+		at = m.entryOf(id, s.From-1).WithTag(at.Tag())
+	}
+	return at, err
+}
+
+// NextWhole returns at, or waits for the end of the span within which it lies and returns that.
+func (m *Materializer) NextWhole(ctx context.Context, id log.TableID, at log.Position) (log.Position, error) {
+	for {
+		changed := m.ViewChanged(id)
+		switch s, within, err := m.spanAt(id, at); {
+		case !within:
+			return at, err
+		case !s.IsOpen():
+			return m.entryOf(id, s.To), nil
+		}
+		if err := m.awaitChange(ctx, id, changed); err != nil {
+			return at, err
+		}
+	}
+}
+
+// WholeView is like View, but waits until each of the tables has a complete result.
+func (m *Materializer) WholeView(ctx context.Context, tables ...log.TableID) (*View, error) {
+	var changed <-chan struct{} // of the table watched, from before the snapshot
+	for watched := -1; ; {
+		v, err := m.View()
+		if err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(tables, func(id log.TableID) bool { return !v.isWhole(id) })
+		if i < 0 {
+			return v, nil
+		}
+		if err = v.Close(); err == nil && i == watched {
+			err = m.awaitChange(ctx, tables[i], changed)
+		}
+		if err != nil {
+			return nil, err
+		}
+		watched, changed = i, m.ViewChanged(tables[i])
+	}
+}
+
+func (v *View) isWhole(id log.TableID) bool {
+	t := v.catalog.TableByID(id)
+	if t == nil || !t.IsMaterialized() || t.Derived.Active == nil {
+		return true
+	}
+	s, err := v.ViewStatus(t, t.Derived.Active)
+	return err == nil && s.Whole()
+}
+
+// awaitChange waits until a view may have advanced. changed is from ViewChanged.
+func (m *Materializer) awaitChange(ctx context.Context, id log.TableID, changed <-chan struct{}) error {
+	if p := m.ViewFailure(m.Catalog().TableByID(id)); p != nil {
+		return p
+	}
+	select {
+	case <-changed:
+	case <-time.After(time.Second):
+	case <-ctx.Done():
+	}
+	return context.Cause(ctx)
+}

@@ -1,0 +1,28 @@
+package maintain
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// lacksSpans reports whether a view from an earlier feature version can start to record spans.
+func (r *round) lacksSpans() bool {
+	return r.table.IsMaterialized() && !r.table.HasSpans() && r.status.Whole() && r.Writer.Has(feature.Pipelines)
+}
+
+// enableSpans changes the definition, so that all replicas start at the same entry.
+func (r *round) enableSpans(ctx context.Context) error {
+	t := *r.table
+	t.Derived = new(*t.Derived)
+	t.Derived.Spans = true
+	ms, err := ddl.Edit(r.view.Catalog()).ReplaceTable(&t, clock.Micros(r.Clock)).Result()
+	if err == nil {
+		_, err = r.Writer.Write(ctx, &mutation.Batch{Mutations: ms})
+	}
+	r.proposed = true
+	return err
+}

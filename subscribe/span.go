@@ -1,0 +1,45 @@
+package subscribe
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+)
+
+// isWhole reports whether p may be announced, which a position within a span of a view may not.
+func (s *rowSource) isWhole(p log.Position) bool {
+	return s.options.Materializer.WasWhole(s.query.Table.ID, p)
+}
+
+// finishSpan emits the next changes for a subscriber that resumes within a span. After the last one,
+// s.from is the end of the span.
+func (s *rowSource) finishSpan(ctx context.Context) error {
+	end, err := s.options.Materializer.NextWhole(ctx, s.query.Table.ID, s.from)
+	if err != nil {
+		return err
+	}
+	end = s.log.TablePart(s.query.Table.ID, end)
+	switch err = cmp.Or(context.Cause(ctx), s.log.Wait(ctx, end)); {
+	case err != nil:
+	case s.changes == nil:
+		err = s.openLog()
+	case len(s.changes.Pending) == 0 && s.changes.Position().Covers(end):
+		s.from = end
+		s.closeChanges()
+	case len(s.changes.Pending) == 0:
+		last := end.Parts()[0].Index
+		s.from = s.changes.Position()
+		err = s.changes.Poll(ctx, s.out.Budget())
+		s.changes.Pending = slices.DeleteFunc(s.changes.Pending, func(r log.Record) bool { return r.Index > last })
+	case !s.guard.IsOutdated():
+		err = s.emitPending()
+	}
+	if problem.Is(err, problem.Trimmed) {
+		s.followTrim()
+		return nil
+	}
+	return err
+}
