@@ -38,6 +38,7 @@ type step struct {
 	overlay overlay
 	store   keyPrefetch // see storeReader
 	ordered map[storage.PartitionName]*apply.Ordered
+	sorted  map[storage.PartitionName]*sortedPart
 	woken   []log.TableID      // derived tables to signal when the step is committed
 	stopped bool               // one of them has stopped
 	markers []string           // keys of the captures to take when the step is committed
@@ -124,7 +125,7 @@ type draft struct {
 func newStep(m *groupState) *step {
 	s := &step{
 		m: m, parts: map[log.Partition]*part{}, meta: &part{Partition: apply.Partition{Name: statekey.Meta}},
-		applier: &applier{programs: newPrograms()},
+		applier: &applier{programs: newPrograms()}, sorted: map[storage.PartitionName]*sortedPart{},
 	}
 	s.constraints = constraint.New(constraintStep{s})
 	s.plugins = pluginsOf(s)
@@ -139,6 +140,7 @@ func (s *step) begin() {
 	s.recent = recent{}
 	clear(s.ordered)
 	s.watched, s.woken, s.stopped = nil, s.woken[:0], false
+	clear(s.sorted)
 	s.bounds = s.bounds[:0]
 	s.overlay.reset() // a step that failed was not committed
 }
@@ -496,6 +498,7 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 func (s *step) releaseMemory() {
 	s.overlay.reset()
 	clear(s.ordered)
+	clear(s.sorted)
 	s.reader = mutation.BatchReader{} // it points into the entry
 	s.outcomes, s.redefined = nil, nil
 	s.applier.begin(meter.Allowance{}, nil)

@@ -27,6 +27,8 @@ type notRecomputedError string
 
 func (e notRecomputedError) Error() string { return string(e) }
 
+const errTooLarge = notRecomputedError("it is too large")
+
 // recomputation computes a materialized view from its sources, and compares sums of row hashes. It
 // implements dataflow.Sink.
 type recomputation struct {
@@ -73,7 +75,7 @@ func (r *recomputation) compute(ctx context.Context, t *catalog.Table) error {
 	case report.Condition != "current":
 		return notRecomputedError("it is " + report.Condition)
 	case report.State+report.Rows > maxRecomputed:
-		return notRecomputedError("it is too large")
+		return errTooLarge
 	}
 	program, err := dataflow.Compile(g.Plan)
 	if err != nil {
@@ -81,6 +83,9 @@ func (r *recomputation) compute(ctx context.Context, t *catalog.Table) error {
 	}
 	next := dataflow.Transaction{Time: report.Now, Partial: true, More: true}
 	submit := func() error {
+		if r.progress.State+report.Rows > maxRecomputed { // its joins copy the tables that those of the view look up
+			return errTooLarge
+		}
 		run := program.Begin(&r.progress, &r.store, r)
 		run.Submit(next)
 		next.Deltas = next.Deltas[:0]

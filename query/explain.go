@@ -19,6 +19,10 @@ func (e *Engine) explain(ctx context.Context, st call.Statement, x parse.Explain
 		if err := e.reads.Explain(ctx, st, query, terms.Changes(), x.Analyze, &told); err != nil {
 			return st.Inner(err, query.Text)
 		}
+	} else if x.Of == nil {
+		if err := e.descriptions.ExplainDerived(st, x, &told); err != nil {
+			return err
+		}
 	} else {
 		// The positions in x.Of count from the beginning of the inner statement.
 		inner := st
@@ -56,7 +60,12 @@ func (e *Engine) explainOther(ctx context.Context, st call.Statement, of parse.S
 	if isWrite, err := e.writes.Explain(ctx, st, of, terms.Changes(), told); isWrite {
 		return err
 	}
-	switch of.(type) {
+	switch x := of.(type) {
+	case parse.CreateDerived:
+		if err := checkTemporary(st, x); err != nil {
+			return err
+		}
+		return e.definitions.ExplainDerived(ctx, st, x, told)
 	case parse.CreateSchema, parse.DropSchema, parse.CreateTable, parse.CreateTableAs, parse.DropTable, parse.DropSeveral, parse.CreateIndex, parse.DropIndex, parse.CreateView, parse.DropView, parse.AlterTable:
 		told.Add("path", "a change of the catalog")
 	case parse.Show, parse.ShowCreate, parse.Describe:

@@ -67,6 +67,13 @@ type Step interface {
 	// Rows returns a read-only copy of a partition of t. Its cost grows with the step's writes.
 	Rows(t *catalog.Table, p log.PartitionID) *Ordered
 
+	// Entries returns a partition of an index of t, or of its rows if ix is nil, for reading until the
+	// next write. Only Feature.Accept may call it. Unlike Rows, it handles each write of the step once.
+	Entries(t *catalog.Table, ix *catalog.Index, p log.PartitionID) *Ordered
+
+	// WriteIndex writes an entry of an index to Batch, or deletes it if value is nil.
+	WriteIndex(name storage.PartitionName, key, value []byte)
+
 	// Mutate evaluates a row operation as part of the current mutation, and reports its outcome.
 	// Only Feature.Plan may call it.
 	Mutate(t *catalog.Table, m *mutation.Raw) (*problem.Error, error)

@@ -28,6 +28,7 @@ type Program struct {
 type operator struct {
 	*Node
 	number     int // from 1; its queue has the same number
+	inputs     []*operator
 	parent     *operator
 	port       int // which input of parent it is
 	fields     []datum.Field
@@ -36,6 +37,10 @@ type operator struct {
 	revises    bool // it may retract in one turn what it has emitted in an earlier one
 	amplified  bool // each row of its output may cause much work
 
+	lookup *lookup // of a source whose rows a join can read from its table
+
+	// convert computes the output of a filter or a projection for a row, and reports whether there is any.
+	convert func(r *Run, values []datum.Value) ([]datum.Value, bool, error)
 	// push handles a delta immediately, in constant time.
 	push func(r *Run, d Delta)
 	// drain handles the deltas in the operator's queue, and reports whether it has finished.
@@ -97,7 +102,7 @@ func (c *compiler) node(n *Node) *operator {
 		return op
 	}
 	c.operators = append(c.operators, op)
-	op.number = len(c.operators)
+	op.number, op.inputs = len(c.operators), inputs
 	switch n.Op {
 	case Source:
 		c.sources[n.Source] = op

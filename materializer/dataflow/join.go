@@ -16,13 +16,16 @@ const (
 	right
 )
 
-// join stores the rows of both inputs by their join key. Outer joins also count the matches of each
-// left row. It handles one delta at a time, so a self-join finds each pair once.
+// join stores the rows of both inputs by their join key, or looks them up in their tables. Outer joins
+// also count the matches of each stored left row. It handles one delta at a time, so a self-join finds
+// each pair once.
 type join struct {
 	*operator
 	keys  [2][]int
 	where *expr.Program
 	nulls []datum.Value // the right half of a row without a match
+
+	lookups [2]*lookup // nil for an input that is always stored
 }
 
 func (c *compiler) join(op *operator, others []datum.Field) {
@@ -34,7 +37,11 @@ func (c *compiler) join(op *operator, others []datum.Field) {
 		both = withField(op.fields, op.Name, datum.Type{Kind: datum.Bool})
 	}
 	op.fields, op.origin, op.appendOnly = both, -1, op.appendOnly && op.Op == InnerJoin
+	c.findLookups(j)
 	op.drain = func(r *Run) bool {
+		if !r.tableOf(j.lookups[left]).catchUp() || !r.tableOf(j.lookups[right]).catchUp() {
+			return false
+		}
 		for r.budget > 0 && !r.drained(op) && j.change(r, r.peek(op.number)) {
 			r.pop(op.number)
 		}
@@ -47,12 +54,10 @@ func (c *compiler) join(op *operator, others []datum.Field) {
 func (j *join) change(r *Run, d *Delta) bool {
 	if j.canMatch(d) {
 		group := groupKey(nil, d.Values, j.keys[d.Port]...)
-		if !j.probe(r, d, j.key(1-d.Port, group, nil)) {
+		if !j.probe(r, d, group) {
 			return false
 		}
-		key := j.key(d.Port, group, d.ID)
-		r.track(key, d.Weight, joinEntry(r.matches, d.Values))
-		delete(r.partners, string(key[:len(key)-len(d.ID)]))
+		j.remember(r, d, group)
 	}
 	if d.Port == left {
 		j.emitLeft(r, d, r.matches, d.Weight)
@@ -61,17 +66,42 @@ func (j *join) change(r *Run, d *Delta) bool {
 	return true
 }
 
+// remember makes d visible to the later deltas of the other input.
+func (j *join) remember(r *Run, d *Delta, group []byte) {
+	if t := r.tableOf(j.lookups[d.Port]); t != nil {
+		t.consume(group, d)
+		return
+	}
+	key := j.key(d.Port, group, d.ID)
+	r.track(key, d.Weight, joinEntry(r.matches, d.Values))
+	delete(r.partners, string(key[:len(key)-len(d.ID)]))
+}
+
 func joinEntry(matches int64, values []datum.Value) []byte {
 	return appendValues(binary.AppendVarint(nil, matches), values)
 }
 
-// probe pairs d with the stored rows that have a prefix, and reports whether it has seen all.
-func (j *join) probe(r *Run, d *Delta, prefix []byte) bool {
+// joinedRow decodes an entry whose key is a prefix followed by an ID.
+func joinedRow(e storage.Entry, prefix []byte) (d Delta, matches int64) {
+	in := codec.Decoder{Src: e.Value}
+	matches = in.Varint()
+	d = Delta{ID: e.Key[len(prefix):], Values: readValues(&in), Weight: 1}
+	intact(!in.Bad)
+	return d, matches
+}
+
+// probe pairs d with the rows of the other input in a group, and reports whether it has seen all.
+func (j *join) probe(r *Run, d *Delta, group []byte) bool {
+	if t := r.tableOf(j.lookups[1-d.Port]); t != nil {
+		return t.probe(d, group)
+	}
+	prefix := j.key(1-d.Port, group, nil)
 	for r.budget > 0 {
 		limit := r.pageSize()
 		page := r.partnersOf(prefix, limit)
 		for _, e := range page {
-			j.pair(r, d, e, e.Key[len(prefix):])
+			partner, matches := joinedRow(e, prefix)
+			j.pair(r, d, &partner, e.Key, matches)
 		}
 		if len(page) < limit {
 			return true
@@ -99,12 +129,10 @@ func (r *Run) partnersOf(prefix []byte, limit int) []storage.Entry {
 	return page
 }
 
-// pair joins d with a stored row of the other input.
-func (j *join) pair(r *Run, d *Delta, stored storage.Entry, id []byte) {
-	in := codec.Decoder{Src: stored.Value}
-	matches := in.Varint()
-	a, b := d, &Delta{ID: id, Values: readValues(&in)}
-	if intact(!in.Bad); d.Port == right {
+// pair joins d with a row of the other input. If that is stored, it has a key and a number of matches.
+func (j *join) pair(r *Run, d, partner *Delta, key []byte, matches int64) {
+	a, b := d, partner
+	if d.Port == right {
 		a, b = b, a
 	}
 	pair := Delta{ID: j.id(a.ID, b.ID), Values: slices.Concat(a.Values, b.Values), Weight: d.Weight}
@@ -116,9 +144,11 @@ func (j *join) pair(r *Run, d *Delta, stored storage.Entry, id []byte) {
 	case j.Op == InnerJoin:
 	case d.Port == left:
 		r.matches++
+	case j.lookups[left] != nil: // d is the only match
+		matches, flips = oneIf(d.Weight < 0), true
 	default:
-		r.set(stored.Key, true, joinEntry(matches+d.Weight, a.Values))
-		delete(r.partners, string(stored.Key[:len(stored.Key)-len(id)]))
+		r.set(key, true, joinEntry(matches+d.Weight, a.Values))
+		delete(r.partners, string(key[:len(key)-len(a.ID)]))
 		flips = matches == 0 || matches+d.Weight == 0
 	}
 	if flips {

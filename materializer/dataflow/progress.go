@@ -66,6 +66,7 @@ type slot struct {
 	matches int64  // Progress.matches between its turns
 	cursor  []byte // Progress.cursor between its turns
 	spills  [2]spill
+	lookup  lookupProgress
 }
 
 func oneIf(b bool) int64 {
@@ -130,6 +131,7 @@ func (p *Progress) numbers2() []*int64 {
 func (s *slot) numbers2() []*int64 {
 	return []*int64{
 		&s.state, &s.stage, &s.matches, &s.spills[0].stored, &s.spills[1].stored,
+		&s.lookup.mode, &s.lookup.stored[extraRow], &s.lookup.stored[hiddenRow],
 	}
 }
 
@@ -157,6 +159,7 @@ func (p *Progress) Append(dst []byte) []byte {
 		if p.extended {
 			dst = codec.AppendBytes(appendNumbers(dst, s.numbers2()), s.cursor)
 			dst = codec.AppendBytes(codec.AppendBytes(dst, s.spills[0].from), s.spills[1].from)
+			dst = codec.AppendBytes(dst, s.lookup.copied)
 		}
 	}
 	if p.extended {
@@ -176,6 +179,7 @@ func (p *Progress) Decode(d *codec.Decoder) {
 		if s := &p.slots[i]; p.extended {
 			readNumbers(d, s.numbers2())
 			s.cursor, s.spills[0].from, s.spills[1].from = d.Bytes(), d.Bytes(), d.Bytes()
+			s.lookup.copied = d.Bytes()
 		}
 	}
 	if p.extended {

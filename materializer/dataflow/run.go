@@ -47,6 +47,7 @@ type Run struct {
 
 	partners map[string][]storage.Entry // caches all stored rows of one input of a join, by key prefix
 	pending  map[*operator]*pending
+	tables   []*tableInput // by the number of their source
 }
 
 // Begin starts a Run, which updates progress and store.
@@ -76,6 +77,7 @@ func (r *Run) Submit(t Transaction) {
 	q := &r.queues[inbox]
 	q.back = append(q.back, Delta{Weight: int64(len(t.Deltas)), Values: header})
 	q.back = append(q.back, t.Deltas...)
+	r.announce(t.Deltas)
 }
 
 // ErrFailed reports a bug in an operator. The store and the Progress are no longer usable.
@@ -113,6 +115,7 @@ func (r *Run) Work(budget, atomic int64) (err error) {
 		}
 	}
 	r.savePending()
+	r.saveDifferences()
 	r.saveQueues()
 	r.saveStaged()
 	r.saveSorters()

@@ -6,25 +6,41 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
-func (c *compiler) filter(op *operator) {
-	where := c.expression(op.Where, op.fields)
-	op.push = func(r *Run, d Delta) {
-		if r.match(op, where, &d) {
-			r.emit(op, d)
-		}
+// pushConverted is the push of an operator that has convert.
+func (op *operator) pushConverted(r *Run, d Delta) {
+	if values, ok, err := op.convert(r, d.Values); err != nil {
+		r.reject(op, &d, err)
+	} else if ok {
+		d.Values = values
+		r.emit(op, d)
 	}
 }
 
-// match reports whether d satisfies a condition of op, which may be nil.
-func (r *Run) match(op *operator, where *expr.Program, d *Delta) bool {
-	if where == nil {
-		return true
+func (c *compiler) filter(op *operator) {
+	where := c.expression(op.Where, op.fields)
+	op.push = op.pushConverted
+	op.convert = func(r *Run, values []datum.Value) ([]datum.Value, bool, error) {
+		ok, err := r.satisfies(where, values)
+		return values, ok, err
 	}
-	v, err := r.eval(where, d.Values)
+}
+
+// satisfies evaluates a condition, which may be nil.
+func (r *Run) satisfies(where *expr.Program, values []datum.Value) (bool, error) {
+	if where == nil {
+		return true, nil
+	}
+	v, err := r.eval(where, values)
+	return err == nil && !v.IsNull() && v.Bool(), err
+}
+
+// match reports whether d satisfies a condition of op, and lists an error.
+func (r *Run) match(op *operator, where *expr.Program, d *Delta) bool {
+	ok, err := r.satisfies(where, d.Values)
 	if err != nil {
 		r.reject(op, d, err)
 	}
-	return err == nil && !v.IsNull() && v.Bool()
+	return ok
 }
 
 func (c *compiler) project(op *operator) {
@@ -38,19 +54,17 @@ func (c *compiler) project(op *operator) {
 			places[i], op.fields[i] = c.column(in, column.Name)
 		}
 	}
-	op.push = func(r *Run, d Delta) {
-		values := make([]datum.Value, n)
+	op.push = op.pushConverted
+	op.convert = func(r *Run, input []datum.Value) (values []datum.Value, _ bool, err error) {
+		values = make([]datum.Value, n)
 		for i, p := range programs {
-			var err error
 			if p == nil {
-				values[i] = d.Values[places[i]]
-			} else if values[i], err = r.eval(p, d.Values); err != nil {
-				r.reject(op, &d, err)
-				return
+				values[i] = input[places[i]]
+			} else if values[i], err = r.eval(p, input); err != nil {
+				return nil, false, err
 			}
 		}
-		d.Values = values
-		r.emit(op, d)
+		return values, true, nil
 	}
 }
 

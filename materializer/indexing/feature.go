@@ -84,10 +84,10 @@ func (f *feature) index(t *catalog.Table, c *row.Change) error {
 			continue
 		}
 		if old != nil {
-			f.step.Batch().Delete(ix.Partitions[c.Partition.ID], old)
+			f.step.WriteIndex(ix.Partitions[c.Partition.ID], old, nil)
 		}
 		if entry != nil {
-			f.step.Batch().Put(ix.Partitions[c.Partition.ID], entry, value)
+			f.step.WriteIndex(ix.Partitions[c.Partition.ID], entry, value)
 		}
 	}
 	return nil
@@ -143,7 +143,7 @@ func (f *feature) fillIndex(t *catalog.Table, ix *catalog.IndexPlan, r Range) er
 		}
 		entry, value, err := entryOf(&f.new, t, ix, key, row.Raw)
 		if entry != nil {
-			f.step.Batch().Put(ix.Partitions[r.Partition.ID], entry, value)
+			f.step.WriteIndex(ix.Partitions[r.Partition.ID], entry, value)
 		}
 		return err
 	}

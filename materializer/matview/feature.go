@@ -138,7 +138,8 @@ func (f *feature) prepare(t *catalog.Table) (*view, error) {
 				return nil, fmt.Errorf("this release does not understand the plan of %s; if a newer release wrote it, run that one: %w", t.QualifiedName(), err)
 			}
 		}
-		for _, in := range prepared.inputs {
+		for i, in := range prepared.inputs {
+			prepared.inputs[i].path = in.pathFor(prepared.program)
 			if in.Direct && in.Table.Derived != nil {
 				source, err := f.prepare(in.Table)
 				if err != nil {

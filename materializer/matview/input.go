@@ -18,6 +18,7 @@ type Input struct {
 
 	port   int
 	places []int // of the columns; negative for system columns, as in catalog.Source
+	path   *path // on which a join looks up its rows during apply, or nil
 }
 
 // Inputs returns the sources of a generation of t, according to c.
@@ -117,4 +118,17 @@ func (in *Input) Describe(id []byte) string {
 		return fmt.Sprintf("partition %d, offset %d", binary.BigEndian.Uint16(id), binary.BigEndian.Uint64(id[2:]))
 	}
 	return "key " + row.FormatKey(in.Table.Schema(), id)
+}
+
+// ColumnName returns the current name of a column of the deltas.
+func (in *Input) ColumnName(i int) string {
+	switch in.places[i] {
+	case catalog.SourcePartition:
+		return "_partition"
+	case catalog.SourceOffset:
+		return "_offset"
+	case catalog.SourceTimestamp:
+		return "_timestamp"
+	}
+	return in.Table.Schema().Columns[in.places[i]].Name
 }

@@ -98,6 +98,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 	to := &sink{Output: u.view.output, step: u.feature.step, out: out, lastJob: &s.LastJob}
 	run, budget, submit := g.program.Begin(&s.Progress, u.store, to), g.Budget, false
 	run.Merges = !u.view.IsQueue() // a row that is in the result only briefly is a job too
+	u.attachTables(run, &to.err)
 	if task != nil {
 		var err error
 		if submit, err = u.applyTask(task, run); err != nil || s.Stopped {

@@ -25,27 +25,35 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// CreateDerived defines a materialized view or a queue, and waits until it has all existing rows.
-// The backfill continues if the client disconnects.
-func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once write.Once, st parse.CreateDerived) (sum result.Summary, err error) {
-	s, cat, name := &statement{e, of, once}, e.Materializer.Catalog(), st.Table.Table
+// derive checks and plans a definition. It returns nil if IF NOT EXISTS applies.
+func (s *statement) derive(ctx context.Context, st parse.CreateDerived) (_ *derivation, err error) {
+	cat, name := s.Catalog(s.Materializer), st.Table.Table
 	if err := s.mayCreateIn(cat, s.NamespaceOf(name)); err != nil {
-		return sum, err
+		return nil, err
 	}
 	if err := s.Writer.Require(ctx, feature.DerivedTables, parse.CommandOf(s.Text).Tag); err != nil {
-		return sum, err
+		return nil, err
 	}
 	d := &derivation{statement: s, CreateDerived: st, catalog: cat}
 	if exists := cat.HasTable(s.NamespaceOf(name), name.Name); exists && st.Table.IfNotExists {
-		return sum, nil
+		return nil, nil
 	} else if exists && st.Replace {
 		if d.old, err = s.ownView(cat, name); err != nil {
-			return sum, err
+			return nil, err
 		}
 	}
-	if err := d.define(ctx); err != nil {
+	return d, d.define(ctx)
+}
+
+// CreateDerived defines a materialized view or a queue, and waits until it has all existing rows.
+// The backfill continues if the client disconnects.
+func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once write.Once, st parse.CreateDerived) (sum result.Summary, err error) {
+	s := &statement{e, of, once}
+	d, err := s.derive(ctx, st)
+	if d == nil || err != nil {
 		return sum, err
 	}
+	cat, name := d.catalog, st.Table.Table
 	if err := s.requireOptions(ctx, &d.table.Options); err != nil {
 		return sum, err
 	}

@@ -184,6 +184,13 @@ func (n *native) subscribe() Statement {
 }
 
 func (n *native) explain() Statement {
+	if n.accept("queue") {
+		return n.finish(Explain{Noun: "queue", Derived: n.tableName()})
+	}
+	if n.accept("materialized") {
+		n.expect("view")
+		return n.finish(Explain{Noun: "materialized view", Derived: n.tableName()})
+	}
 	e := Explain{Analyze: n.accept("analyze")}
 	if n.err != nil || n.tok.Kind == TokenEnd {
 		return nil

@@ -236,10 +236,12 @@ type ClearCache struct{}
 // Subscribe is SUBSCRIBE TO Select.
 type Subscribe struct{ Select Select }
 
-// Explain is EXPLAIN [ANALYZE] Of.
+// Explain is EXPLAIN [ANALYZE] Of or, if Of is nil, EXPLAIN Noun Derived.
 type Explain struct {
 	Analyze bool
 	Of      Statement
+	Noun    string // "materialized view" or "queue"
+	Derived TableName
 }
 
 func (CreateSchema) statement()  {}

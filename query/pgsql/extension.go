@@ -15,6 +15,7 @@ import (
 var (
 	ownStatements = strings.Fields("flush compact repair storage kill clear describe desc take decode purge subscribe show set reset")
 	ownObjects    = strings.Fields("user role token storage topic consumer queue")
+	ownExplained  = strings.Fields("purge materialized queue")
 	// These have additional forms in Kalam.
 	extendedStatements = strings.Fields("grant revoke execute")
 )
@@ -24,7 +25,8 @@ var (
 func isExtension(text string, rejected bool) bool {
 	first := parse.TokenAt(text, 0)
 	if first.Is("explain") {
-		return parse.TokenAt(text, first.End).Is("purge")
+		next := parse.TokenAt(text, first.End)
+		return slices.ContainsFunc(ownExplained, next.Is) || next.Is("create") && isExtension(text[next.Start:], rejected)
 	}
 	if first.Is("create") || first.Is("alter") || first.Is("drop") {
 		return slices.ContainsFunc(ownObjects, parse.TokenAt(text, first.End).Is)

@@ -1,0 +1,136 @@
+package matview
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// path finds the rows of a table that have a join key, in the order of their primary keys. Without
+// key and index, it is the primary key or a prefix of it. The zero path finds all rows.
+type path struct {
+	key     *catalog.Key
+	index   *catalog.Index
+	columns []int // its positions in the schema
+	unique  bool  // it finds at most one row
+
+	joined []int // the position in the schema of each part of the join key; negative if there is none
+}
+
+// maxSearched is the number of partitions beyond which a copy is faster than a search of each.
+const maxSearched = 8
+
+// pathFor returns the best path for the join that reads the source, or nil. The choice decides what
+// log entries do, so other rules need another plan version.
+func (in *Input) pathFor(program *dataflow.Program) *path {
+	if !in.Direct || in.byOffset() {
+		return nil
+	}
+	joined := slices.Clone(program.JoinKey(in.port))
+	for i, field := range joined {
+		if field >= 0 {
+			joined[i] = in.places[field]
+		}
+	}
+	for _, p := range pathsOf(in.Table) {
+		p.joined = joined
+		if p.fits(in.Table) {
+			return &p
+		}
+	}
+	return nil
+}
+
+// pathsOf returns the complete keys and indexes of t, the fastest first.
+func pathsOf(t *catalog.Table) (all []path) {
+	s := t.Schema()
+	for n := len(s.Key); n > 0; n-- {
+		all = append(all, path{columns: s.Key[:n], unique: n == len(s.Key)})
+	}
+	for _, k := range t.Keys {
+		if t.Derived != nil || k.Guard != nil || !k.IsPlain() || !k.IsUnique() && k.References.Trims != nil {
+			continue
+		}
+		p := path{key: k, unique: k.IsStrict()}
+		for _, part := range k.Parts {
+			p.columns = append(p.columns, s.ColumnByID(part.Column))
+		}
+		all = append(all, p)
+	}
+	for _, ix := range t.Indexes {
+		if ix.Ready && !ix.IsUnused() && !ix.Computed && !ix.Partial {
+			all = append(all, path{index: ix, columns: t.IndexedColumns(ix)})
+		}
+	}
+	return all
+}
+
+// fits reports whether the join key has all columns of p, and p finds few rows with other join keys.
+func (p *path) fits(t *catalog.Table) bool {
+	for _, place := range p.columns {
+		if !slices.Contains(p.joined, place) || !row.CanBeKey(t.Schema().Columns[place].Type.Kind) {
+			return false
+		}
+	}
+	if !p.unique && slices.ContainsFunc(p.joined, func(place int) bool { return !slices.Contains(p.columns, place) }) {
+		return false
+	}
+	anyValues := slices.Repeat([]datum.Value{datum.BoolOf(true)}, len(p.columns))
+	return p.key != nil || len(p.partitions(t, anyValues)) <= maxSearched
+}
+
+// valuesOf returns the values of the columns of p in a join key.
+func (p *path) valuesOf(key []datum.Value) []datum.Value {
+	values := make([]datum.Value, len(p.columns))
+	for i, place := range p.columns {
+		values[i] = key[slices.Index(p.joined, place)]
+	}
+	return values
+}
+
+// partitions returns the partitions that can have rows with the given values.
+func (p *path) partitions(t *catalog.Table, values []datum.Value) []log.PartitionID {
+	known := make([][]datum.Value, len(t.Schema().Key))
+	for i, place := range t.Schema().Key {
+		if at := slices.Index(p.columns, place); at >= 0 {
+			known[i] = values[at : at+1]
+		}
+	}
+	return t.PartitionsOf(known, 1)
+}
+
+// prefix returns the bytes with which the entries for the given values begin.
+func (p *path) prefix(values []datum.Value) (prefix []byte) {
+	switch {
+	case p.key != nil:
+		return must(catalog.EncodeParts(values))
+	case p.index == nil:
+		return must(row.EncodeKey(nil, values))
+	}
+	for _, v := range values {
+		prefix = must(catalog.AppendIndexed(prefix, v))
+	}
+	return prefix
+}
+
+// PathName names the key or index in which a join of program can look up the source. It is empty if
+// there is none.
+func (in *Input) PathName(program *dataflow.Program) string {
+	switch p := in.pathFor(program); {
+	case p == nil:
+		return ""
+	case p.index != nil:
+		return "index " + p.index.Name
+	case p.key != nil && p.key.IsUnique():
+		return "unique key " + p.key.Name
+	case p.key != nil:
+		return "foreign key " + p.key.Name
+	case p.unique:
+		return "primary key"
+	}
+	return "primary key prefix"
+}

@@ -1,0 +1,151 @@
+package matview
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// table implements dataflow.Table for a step. It shows the rows that the backfill has passed.
+type table struct {
+	*Input
+	step   apply.Step
+	cursor *Cursor
+	err    *error // receives the first error of the store
+	units  int64  // of the current call of Rows
+}
+
+// located is a row that a path has found.
+type located struct {
+	partition log.PartitionID
+	key       []byte // an index shortens long keys
+	state     []byte // nil if it has not been read
+}
+
+// attachTables lets the joins of run read the local keyed tables.
+func (u *update) attachTables(run *dataflow.Run, failed *error) {
+	for i := range u.generation.inputs {
+		if in := &u.generation.inputs[i]; in.Scans() && u.generation.program.JoinKey(i) != nil {
+			run.Attach(i, &table{Input: in, step: u.feature.step, cursor: &u.status.Cursors[i], err: failed})
+		}
+	}
+}
+
+// Indexed implements dataflow.Table.
+func (t *table) Indexed() bool { return t.path != nil }
+
+// Rows implements dataflow.Table.
+func (t *table) Rows(key []datum.Value, from []byte, limit int) ([]dataflow.Delta, int64) {
+	if c := t.cursor; !c.Done && c.Partition == 0 && len(c.Key) == 0 {
+		return nil, 0
+	}
+	p := t.path
+	if key == nil {
+		p = new(path)
+	}
+	t.units = 0
+	found := t.locate(p, p.valuesOf(key), from, limit)
+	found = slices.DeleteFunc(found, func(l located) bool { return bytes.Compare(l.key, from) < 0 })
+	slices.SortFunc(found, func(a, b located) int { return bytes.Compare(a.key, b.key) })
+	rows := make([]dataflow.Delta, min(len(found), limit))
+	for i := range rows {
+		var err error
+		rows[i], err = t.read(found[i])
+		t.note(err)
+	}
+	return rows, t.units
+}
+
+func (t *table) note(err error) { *t.err = cmp.Or(*t.err, err) }
+
+// locate returns at least the first rows that have the given values in the columns of p.
+func (t *table) locate(p *path, values []datum.Value, from []byte, limit int) (found []located) {
+	prefix := p.prefix(values)
+	switch {
+	case p.key != nil:
+		return t.holders(p, prefix, from, limit)
+	case p.index == nil && !dataflow.IsLookedUp(prefix):
+		return nil
+	case p.unique:
+		partition, err := t.Table.PartitionOf(values)
+		t.note(err)
+		return []located{{partition: partition, key: prefix}}
+	}
+	start := prefix
+	if p.index != nil {
+		start = slices.Concat(prefix, from)
+	} else if bytes.Compare(from, prefix) > 0 {
+		start = from
+	}
+	for _, partition := range p.partitions(t.Table, values) {
+		if !t.cursor.covers(partition, nil) {
+			break
+		}
+		for _, e := range t.scan(t.step.Entries(t.Table, p.index, partition), start, prefix, limit) {
+			if p.index != nil {
+				e = storage.Entry{Key: e.Key[len(prefix):]}
+			}
+			found = append(found, located{partition, e.Key, e.Value})
+		}
+	}
+	return found
+}
+
+// holders is locate for a unique or foreign key, whose entries all partitions share.
+func (t *table) holders(p *path, prefix, from []byte, limit int) (found []located) {
+	entries := t.step.Ordered(statekey.Key(t.Table.ID, p.key.ID))
+	if !p.unique {
+		for _, e := range t.scan(entries, slices.Concat(prefix, from), prefix, limit) {
+			found = append(found, located{partition: t.Table.Holder(e.Value).Partition.ID, key: e.Key[len(prefix):]})
+		}
+	} else if value := entries.Get(prefix); value != nil {
+		at := t.Table.Holder(value)
+		found = []located{{partition: at.Partition.ID, key: []byte(at.Key)}}
+	}
+	t.units++
+	t.note(entries.Err())
+	return found
+}
+
+func (t *table) scan(entries *apply.Ordered, start, prefix []byte, limit int) []storage.Entry {
+	found := entries.Scan(start, storage.After(prefix), limit)
+	t.units++
+	t.note(entries.Err())
+	return found
+}
+
+// read returns the insertion of a row, or only its ID if the join must not see it.
+func (t *table) read(l located) (d dataflow.Delta, _ error) {
+	d.ID = l.key
+	t.units++
+	if !dataflow.IsLookedUp(l.key) || !t.cursor.covers(l.partition, l.key) {
+		return d, nil
+	}
+	if l.state == nil {
+		at, err := t.step.Partition(t.Table, log.Partition{Table: t.Table.ID, ID: l.partition})
+		if err == nil {
+			l.state, err = t.step.Read(at, l.key)
+		}
+		if l.state == nil {
+			return d, err
+		}
+	}
+	stored, _, err := row.DecodeStored(l.state)
+	if err != nil {
+		return d, err
+	}
+	r, err := t.Table.DecodeRow(stored.Raw)
+	if err != nil {
+		return d, err
+	}
+	t.units += int64(len(stored.Raw)) / bytesPerUnit
+	return t.Delta(Origin{Partition: l.partition, Offset: stored.Version, Key: l.key}, &r), nil
+}

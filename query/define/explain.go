@@ -1,0 +1,33 @@
+package define
+
+import (
+	"cmp"
+	"context"
+
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/viewtree"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// ExplainDerived describes the operators that CreateDerived would define.
+func (e *Engine) ExplainDerived(ctx context.Context, of call.Statement, st parse.CreateDerived, out viewtree.Output) error {
+	d, err := (&statement{e, of, write.Once{}}).derive(ctx, st)
+	if err != nil {
+		return err
+	}
+	if d == nil {
+		out.Add("path", "nothing to do, because %s exists", st.Table.Table)
+		return nil
+	}
+	neighbor := d.old // a table in the Raft group of the new one
+	for _, s := range d.generation.Sources {
+		if t := d.catalog.TableByID(s.Table); t.Topic == nil {
+			neighbor = cmp.Or(neighbor, t)
+		}
+	}
+	out.Add(d.table.Noun(), "%s", d.table.QualifiedName())
+	return viewtree.Explain(&d.generation, matview.Inputs(d.catalog, cmp.Or(neighbor, d.table), &d.generation), new(dataflow.Progress), out)
+}
