@@ -155,6 +155,7 @@ func (b *bench) measurements() []measurement {
 		{"crowd", "queries of 100 clients at once", b.crowd},
 		{"results", "server memory for a result of 3 million rows", b.results},
 		{"views", "cost of materialized views: write latency, memory, backfill and a large join", b.views},
+		{"lateness", "state and disk of views with a lateness bound under a steady stream", b.lateness},
 		{"cluster", "writes, reads and bulk load with three nodes", b.cluster},
 		{"failover", "pause of writes when the leader fails", b.failover},
 		{"peers", "the same work on Kalam, PostgreSQL, NATS, PocketBase, DuckDB and Kafka, as a table", b.peers},

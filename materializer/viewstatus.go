@@ -213,6 +213,7 @@ func newViewCollector(m *Materializer, now clock.Clock) *viewCollector {
 	add("kalam_view_rows", "Rows of the view, or jobs of the queue.", func(r *ViewReport) float64 { return float64(r.Rows) })
 	add("kalam_view_state_entries", "Entries in the view's operator state.", func(r *ViewReport) float64 { return float64(r.State) })
 	add("kalam_view_errors", "Rows that the view leaves out because of an error.", func(r *ViewReport) float64 { return float64(r.Errors) })
+	add("kalam_view_late_events", "Events that the view has dropped as late since it was built.", func(r *ViewReport) float64 { return float64(r.Watermark.Late) })
 	add("kalam_view_failed", "1 if the view has stopped or its last refresh has failed.", func(r *ViewReport) float64 { return float64(min(len(r.Message), 1)) })
 	return c
 }

@@ -81,6 +81,9 @@ func (r *recomputation) compute(ctx context.Context, t *catalog.Table) error {
 	if err != nil {
 		return err
 	}
+	if why := program.Diverges(&report.Progress); why != "" {
+		return notRecomputedError(why)
+	}
 	next := dataflow.Transaction{Time: report.Now, Partial: true, More: true}
 	submit := func() error {
 		if r.progress.State+report.Rows > maxRecomputed { // its joins copy the tables that those of the view look up

@@ -117,6 +117,8 @@ type Options struct {
 	PlaceBySchema bool
 	// DefaultHistory is the history of new tables; default unlimited.
 	DefaultHistory limit.Duration
+	// DefaultRetention is the age limit of tables that have none of their own.
+	DefaultRetention limit.Duration
 	// why a table cannot have it; default it can have any
 	CheckSharding func(strategy string) error
 	// CheckOwnPassword can reject a password that a user who is not an administrator sets. The
@@ -230,7 +232,8 @@ func New(o Options) (*Engine, error) {
 	e.descriptions = &describe.Engine{Log: o.Log, Sequences: e.sequences, Materializer: o.Materializer, Reads: e.reads}
 	e.definitions = define.New(define.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
-		Partitions: o.DefaultPartitions, History: o.DefaultHistory, CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
+		Partitions: o.DefaultPartitions, History: o.DefaultHistory, Retention: o.DefaultRetention,
+		CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
 		PlaceBySchema: o.PlaceBySchema,
 	})
 	e.connect()

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -44,8 +45,9 @@ type stack struct {
 	tail   int    // and put as many changes that are not flushed into batches, default as many as servers
 	*Engine
 
-	version  feature.Version // with which the log is opened
-	features *feature.State
+	version     feature.Version // with which the log is opened
+	features    *feature.State
+	sharedClock clock.Clock // of the log and the engine; default that of the system, and fixedClock
 }
 
 func openStack(t testing.TB) *stack {
@@ -68,11 +70,15 @@ func openOn(t testing.TB, groups int, fs vfs.FS) *stack {
 // openAt opens a stack whose cluster has a feature version.
 func openAt(t testing.TB, groups int, fs vfs.FS, v feature.Version) *stack {
 	t.Helper()
-	s := &stack{TB: t, dir: t.TempDir(), fs: fs, version: v}
+	return (&stack{TB: t, dir: t.TempDir(), fs: fs, version: v}).start(groups)
+}
+
+func (s *stack) start(groups int) *stack {
+	s.Helper()
 	s.openLog(groups)
 	s.grant(rights.Everybody, catalog.DefaultNamespace, ordinary)
 	s.openEngine()
-	t.Cleanup(func() {
+	s.Cleanup(func() {
 		s.must(s.Close())
 		s.must(s.log.Close())
 	})
@@ -93,7 +99,7 @@ func (s *stack) openLog(groups int) {
 	s.must(err)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	s.log, err = log.Open(ctx, log.Options{Dir: s.dir, FS: s.fs, Fold: s.state, Others: s.state.Others(), Logger: quiet})
+	s.log, err = log.Open(ctx, log.Options{Dir: s.dir, FS: s.fs, Fold: s.state, Others: s.state.Others(), Logger: quiet, Clock: s.sharedClock})
 	s.must(err)
 	s.writer = s.state.Writer(s.log)
 }
@@ -125,6 +131,9 @@ func (s *stack) openEngine() {
 	o := Options{
 		Log: s.log, Materializer: s.state, Writer: s.writer, DataDir: s.dir, Clock: fixedClock{}, Threads: 2, MemoryLimit: "512MB",
 		Settings: []Setting{{Name: "limits.query_threads", Value: "2"}},
+	}
+	if s.sharedClock != nil {
+		o.Clock = s.sharedClock
 	}
 	if s.memory != "" {
 		o.MemoryLimit = s.memory

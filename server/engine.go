@@ -48,6 +48,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		Remote:            s.store,
 		Subscriptions:     s.subscriptions,
 		DefaultHistory:    s.config.Compaction.History,
+		DefaultRetention:  s.config.Retention.Age,
 		DefaultPartitions: s.config.Storage.DefaultPartitions,
 		SmallTable:        s.config.Storage.SmallTableRows,
 		PlaceBySchema:     !s.config.Cluster.SpreadTables,

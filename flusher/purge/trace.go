@@ -164,7 +164,7 @@ func (l *lineage) pathsTo(d *catalog.Table, known map[log.TableID][]copyPath) (p
 	const maxPaths = 64 // each level of self-joins doubles their number
 	g := d.Derived.Generations()[0]
 	program, err := dataflow.Compile(g.Plan)
-	if err != nil { // a view with refresh has no plan
+	if err != nil || g.Lateness > 0 { // a view with refresh has no plan; both are rebuilt
 		return nil
 	}
 	for port, s := range g.Sources {

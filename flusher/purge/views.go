@@ -67,9 +67,9 @@ func checkDerived(v *materializer.View, d, t *catalog.Table) error {
 	return err
 }
 
-// missesRemovals reports whether g receives no deletions when rows of t are purged.
+// missesRemovals reports whether g can miss deletions when rows of t are purged.
 func missesRemovals(g *catalog.Generation, t *catalog.Table) bool {
-	return g.Refresh > 0 || t.Kind == catalog.Stream && slices.ContainsFunc(g.Sources, func(s catalog.Source) bool { return s.Table == t.ID })
+	return g.Refresh > 0 || g.Lateness > 0 || t.Kind == catalog.Stream && slices.ContainsFunc(g.Sources, func(s catalog.Source) bool { return s.Table == t.ID })
 }
 
 func hasExpiredSource(v *materializer.View, g *catalog.Generation) (bool, error) {

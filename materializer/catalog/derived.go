@@ -43,11 +43,20 @@ type Generation struct {
 	Plan    json.RawMessage `json:"plan,omitempty"`
 	Sources []Source        `json:"sources,omitempty"`
 	Decoded []int64         `json:"decoded,omitempty"` // IDs of the topic columns that the schema registry decodes
+	Expiry
 
 	// Any other generation runs Query at this interval.
 	Refresh    limit.Duration `json:"refresh,omitempty"`
 	UserColumn int            `json:"user_column,omitempty"` // the position in Query of the first column of a User table
 	Views      []byte         `json:"views,omitempty"`       // digest of the plain views that Query reads
+}
+
+// Expiry has the options with which a plan frees its state and removes old rows.
+type Expiry struct {
+	Lateness    limit.Duration `json:"lateness,omitempty"`
+	EventTime   []string       `json:"event_time,omitempty"` // column or table.column
+	IdleTimeout limit.Duration `json:"idle_timeout,omitempty"`
+	TTL         limit.Duration `json:"ttl,omitempty"` // of a view that is not a stream
 }
 
 // Source is one occurrence of a table in a plan.

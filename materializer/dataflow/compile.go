@@ -20,6 +20,10 @@ type Program struct {
 	turns      int64 // in a round
 	sequential bool  // the result depends on where transactions end, so they are never merged
 
+	lateness *Lateness // nil: there is no watermark
+	lanes    int
+	timers   *operator // whose state has them
+
 	Version       int  // of the plan
 	UsesRichTypes bool // see expr.Program.UsesRichTypes
 }
@@ -45,6 +49,9 @@ type operator struct {
 	push func(r *Run, d Delta)
 	// drain handles the deltas in the operator's queue, and reports whether it has finished.
 	drain func(r *Run) bool
+	// setTimer is called for each output if the state of parent expires. free is expiry.free.
+	setTimer func(r *Run, d Delta)
+	free     func(r *Run, subject []byte) bool
 }
 
 // Compile compiles the JSON form of a Plan.
@@ -59,6 +66,7 @@ func Compile(raw []byte) (*Program, error) {
 		return nil, fmt.Errorf("unknown plan version %d", plan.Version)
 	}
 	c := &compiler{Program: Program{Version: plan.Version, sources: map[int]*operator{}}}
+	c.lateness, c.sequential = plan.Lateness, plan.Lateness != nil
 	c.node(plan.Root)
 	c.schedule()
 	return &c.Program, c.err
@@ -72,6 +80,9 @@ func Upgrade(raw []byte) ([]byte, error) {
 	}
 	if err := json.Unmarshal(raw, &plan); err != nil {
 		return nil, fmt.Errorf("decode plan: %w", err)
+	}
+	if plan.Version == Version {
+		return raw, nil
 	}
 	plan.Version = Version
 	return json.Marshal(plan)
@@ -130,6 +141,10 @@ func (c *compiler) node(n *Node) *operator {
 		c.expand(op)
 	case Temporal:
 		c.temporal(op)
+	case Admit:
+		c.admit(op)
+	case Freeze:
+		c.freeze(op)
 	default:
 		c.err = fmt.Errorf("unknown operator %q", n.Op)
 	}

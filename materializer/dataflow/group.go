@@ -39,6 +39,7 @@ func (c *compiler) group(op *operator) {
 		g.aggregates, op.fields = append(g.aggregates, a), withField(op.fields, spec.Name, a.result)
 	}
 	op.origin, op.appendOnly, op.revises, op.drain = -1, false, true, g.drainGroups
+	c.withTimers(op, c.groupExpiry(op, g.keys))
 }
 
 // emitEmptyGroups emits the row that each aggregation without keys has for no input, and that of Unit.

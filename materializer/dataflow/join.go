@@ -25,7 +25,8 @@ type join struct {
 	where *expr.Program
 	nulls []datum.Value // the right half of a row without a match
 
-	lookups [2]*lookup // nil for an input that is always stored
+	lookups [2]*lookup              // nil for an input that is always stored
+	times   [2]func(*Delta) instant // of Interval
 }
 
 func (c *compiler) join(op *operator, others []datum.Field) {
@@ -37,6 +38,10 @@ func (c *compiler) join(op *operator, others []datum.Field) {
 		both = withField(op.fields, op.Name, datum.Type{Kind: datum.Bool})
 	}
 	op.fields, op.origin, op.appendOnly = both, -1, op.appendOnly && op.Op == InnerJoin
+	for side, b := range op.Interval {
+		j.times[side] = c.instantIn(op.inputs[side].fields, Bound{Column: b.Column})
+	}
+	c.withTimers(op, expiry{subject: j.storedKey, free: freeEntry})
 	c.findLookups(j)
 	op.drain = func(r *Run) bool {
 		if !r.tableOf(j.lookups[left]).catchUp() || !r.tableOf(j.lookups[right]).catchUp() {
@@ -72,7 +77,7 @@ func (j *join) remember(r *Run, d *Delta, group []byte) {
 		t.consume(group, d)
 		return
 	}
-	key := j.key(d.Port, group, d.ID)
+	key := j.entryKey(d, group)
 	r.track(key, d.Weight, joinEntry(r.matches, d.Values))
 	delete(r.partners, string(key[:len(key)-len(d.ID)]))
 }
@@ -98,9 +103,12 @@ func (j *join) probe(r *Run, d *Delta, group []byte) bool {
 	prefix := j.key(1-d.Port, group, nil)
 	for r.budget > 0 {
 		limit := r.pageSize()
-		page := r.partnersOf(prefix, limit)
+		page := j.candidates(r, d, prefix, limit)
 		for _, e := range page {
 			partner, matches := joinedRow(e, prefix)
+			if j.Interval != nil {
+				partner.ID = partner.ID[instantBytes:]
+			}
 			j.pair(r, d, &partner, e.Key, matches)
 		}
 		if len(page) < limit {

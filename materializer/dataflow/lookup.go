@@ -48,7 +48,7 @@ type lookupProgress struct {
 // findLookups sets j.lookups. A table has no place for the number of matches of a row, so the left input
 // of an outer join qualifies only if that is at most one, even in the middle of a transaction.
 func (c *compiler) findLookups(j *join) {
-	if c.Version == FirstVersion || c.err != nil || len(j.Keys) == 0 || len(j.NullSafe) > 0 {
+	if c.Version == FirstVersion || c.err != nil || len(j.Keys) == 0 || len(j.NullSafe) > 0 || j.Interval != nil {
 		return
 	}
 	j.lookups[right] = j.lookupOf(right)

@@ -95,6 +95,7 @@ const atomicUnits = 8
 
 // conclude follows the computation of a transaction.
 func (r *Run) conclude(atomic int64) {
+	r.advanceWatermark()
 	switch {
 	case r.partial != 0:
 		r.phase = idle

@@ -13,6 +13,8 @@ const (
 type Plan struct {
 	Version int   `json:"version"`
 	Root    *Node `json:"root"`
+
+	Lateness *Lateness `json:"lateness,omitempty"`
 }
 
 // Op is the kind of a Node.
@@ -35,6 +37,8 @@ const (
 	Top       Op = "top"       // Keys, Order, Limit; Name is the optional row number
 	Expand    Op = "expand"    // Keys are a list, or the ends of a series with Step; Name is the element
 	Temporal  Op = "temporal"  // Bounds
+	Admit     Op = "admit"     // Bounds has the event time; Lanes, Identity; drops late events and observes the others
+	Freeze    Op = "freeze"    // drops the deltas whose time in Bounds is before the watermark
 )
 
 // Node is an operator. It refers to the columns of its inputs by name. Expressions are encoded by
@@ -61,11 +65,21 @@ type Node struct {
 	Bounds     []Bound       `json:"bounds,omitempty"`
 	Name       string        `json:"name,omitempty"`
 
+	// Interval has a time column for each input of a join. Its Offset is how much later the other can be.
+	Interval []Bound `json:"interval,omitempty"`
+
+	// Expires has a time, or a zero Bound, for each input. Once the watermark has passed it, the operator
+	// no longer needs the row. Session is a key of a Group that never decreases with that time.
+	Expires []Bound `json:"expires,omitempty"`
+	Session string  `json:"session,omitempty"`
+	Lanes   int     `json:"lanes,omitempty"` // partitions whose event times advance separately
+
 	// NullSafe has the positions in the Keys of a join at which NULL matches NULL.
 	NullSafe []int `json:"null_safe,omitempty"`
 
 	// Identity is the input of a join or a Top, counted from 1, whose IDs the output rows keep. Its
 	// rows must match at most once. With 0, a join combines both IDs, and a Top of one row uses the group.
+	// An Admit then appends the event time.
 	Identity int `json:"identity,omitempty"`
 }
 

@@ -36,6 +36,8 @@ type Progress struct {
 	State   int64 // entries of operator state
 	Errors  int64 // rows that are left out
 
+	Watermark Watermark
+
 	started   int64 // number of transactions that have left the inbox
 	phase     int64
 	partial   int64 // 1 if the current transaction is partial
@@ -99,12 +101,12 @@ func (p *Progress) Current() bool { return p.Published > 0 && p.Published == p.R
 // Torn reports whether only some rows of a new result are published.
 func (p *Progress) Torn() bool { return p.phase == sweeping || p.phase == publishing }
 
-// Due returns the next time at which the result may change without input, or 0.
+// Due returns the next time at which the result or the state may change without input, or 0.
 func (p *Progress) Due() (due int64) {
 	for _, s := range p.slots {
 		due = earliest(due, s.due)
 	}
-	return due
+	return earliest(due, p.Watermark.wake)
 }
 
 func earliest(a, b int64) int64 {
@@ -163,7 +165,7 @@ func (p *Progress) Append(dst []byte) []byte {
 		}
 	}
 	if p.extended {
-		dst = appendNumbers(dst, p.numbers2())
+		dst = p.Watermark.append(appendNumbers(dst, p.numbers2()))
 	}
 	return dst
 }
@@ -184,5 +186,6 @@ func (p *Progress) Decode(d *codec.Decoder) {
 	}
 	if p.extended {
 		readNumbers(d, p.numbers2())
+		p.Watermark.decode(d)
 	}
 }

@@ -46,6 +46,7 @@ type Run struct {
 	row    datum.Values // that meter reads
 
 	partners map[string][]storage.Entry // caches all stored rows of one input of a join, by key prefix
+	timers   map[string]bool            // the shared timers that are known to exist
 	pending  map[*operator]*pending
 	tables   []*tableInput // by the number of their source
 }
@@ -119,6 +120,7 @@ func (r *Run) Work(budget, atomic int64) (err error) {
 	r.saveQueues()
 	r.saveStaged()
 	r.saveSorters()
+	r.expire(budget)
 	return nil
 }
 
@@ -200,6 +202,9 @@ func (r *Run) forward(op *operator, d Delta) {
 	default:
 		r.budget -= d.units()
 		r.enqueue(op.parent.number, d)
+		if op.setTimer != nil {
+			op.setTimer(r, d)
+		}
 	}
 }
 

@@ -58,6 +58,7 @@ func (c *compiler) window(op *operator) {
 	// A join may rely on unique row numbers, but a pass gives one to a row before it takes it from the next.
 	op.revises = len(op.Calls) == 1 && op.Calls[0].Func == RowNumber
 	deferChanges(op, s.absorb, s.merge)
+	c.withTimers(op, c.sequenceExpiry(s))
 }
 
 func (c *compiler) asOf(op *operator, others []datum.Field) {
@@ -70,6 +71,7 @@ func (c *compiler) asOf(op *operator, others []datum.Field) {
 	op.fields, op.origin = slices.Concat(op.fields, others), -1
 	s.noCarry = s.encode(make([]carry, len(s.functions)))
 	deferChanges(op, s.absorbJoined, s.merge)
+	c.withTimers(op, c.sequenceExpiry(s))
 }
 
 // absorbJoined is absorb for AsOf, where NULL matches nothing.

@@ -103,8 +103,9 @@ func (t *temporal) advance(r *Run) bool {
 	return true
 }
 
-// UsesTime reports whether a stored plan has a filter on now(). Its time cannot move backward.
+// UsesTime reports whether a stored plan has a filter on now() or a watermark. Its time cannot move
+// backward.
 func UsesTime(plan []byte) bool {
 	p, err := Compile(plan)
-	return err == nil && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Temporal })
+	return err == nil && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Temporal || op.Op == Admit })
 }

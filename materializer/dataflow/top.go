@@ -42,6 +42,7 @@ func (c *compiler) top(op *operator) {
 		op.fields = withField(op.fields, op.Name, datum.Type{Kind: datum.BigInt})
 	}
 	op.appendOnly, op.origin, op.revises, op.drain = false, -1, true, t.drainRows
+	c.withTimers(op, c.groupExpiry(op, t.keys))
 }
 
 func (t *top) drainRows(r *Run) bool {

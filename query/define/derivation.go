@@ -64,7 +64,7 @@ func (d *derivation) define(ctx context.Context) error {
 	if err != nil {
 		return d.Inner(err, g.Query)
 	}
-	if err := d.setColumns(shown); err != nil {
+	if err := cmp.Or(d.setColumns(shown), d.checkExpiry()); err != nil {
 		return err
 	}
 	switch {
@@ -121,6 +121,9 @@ func (d *derivation) checkOneGroup() error {
 }
 
 func (d *derivation) withRefreshHint(p *problem.Error) error {
+	if p.Hint != "" {
+		return p
+	}
 	if d.Queue {
 		return p.WithHint("create the queue on a materialized view with a PRIMARY KEY; WITH (refresh = '1 minute') allows any query")
 	}
@@ -155,7 +158,7 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		if d.Writer.Has(feature.Pipelines) {
 			o.Version = dataflow.Version
 		}
-		if d.planned, err = viewplan.Build(g.Query, o); err != nil {
+		if d.planned, err = d.planWithExpiry(o); err != nil {
 			return d.withRefreshHint(problem.As(err))
 		}
 		g.Plan, g.Sources = d.planned.Plan, d.planned.Sources

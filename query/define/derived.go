@@ -258,7 +258,8 @@ func (d *derivation) setOptions() error {
 		allowed = []string{"lease", "attempts", "ordered_by"}
 		d.table.Derived.Queue = &catalog.Queue{Lease: limit.Duration(defaultLease), Attempts: 5}
 	}
-	allowed = append(allowed, "decode", "budget", "sharding", "storage", "history", "private_history", "retention", "retention_bytes", "flush_rows")
+	allowed = append(allowed, "decode", "budget", "lateness", "event_time", "idle_timeout")
+	allowed = append(allowed, "sharding", "storage", "history", "private_history", "retention", "retention_bytes", "flush_rows")
 	for _, o := range d.Table.Options {
 		if !slices.Contains(allowed, o.Name) {
 			return problem.New(problem.InvalidDefinition, "unknown option %q of a %s", o.Name, d.table.Noun()).
@@ -289,6 +290,8 @@ func (d *derivation) setDerivedOption(o parse.Option) (err error) {
 		g.Budget = int64(n)
 	case "ordered_by":
 		d.orderedBy = append(d.orderedBy, nameList(o)...)
+	case "lateness", "event_time", "idle_timeout":
+		return d.setExpiryOption(o)
 	case "decode":
 		record := catalog.NewTopicTable("", catalog.Topic{}).Schema()
 		for name := range strings.SplitSeq(o.Value, ",") {
@@ -306,9 +309,11 @@ func (d *derivation) setDerivedOption(o parse.Option) (err error) {
 	return err
 }
 
+const longestOption = 365 * 24 * time.Hour
+
 func durationWithin(o parse.Option, least time.Duration) (limit.Duration, error) {
 	d, err := Duration(o)
-	if err == nil && (time.Duration(d) < least || time.Duration(d) > 365*24*time.Hour) {
+	if err == nil && (time.Duration(d) < least || time.Duration(d) > longestOption) {
 		err = invalidOption(o, "between "+least.String()+" and 365 days")
 	}
 	return d, err

@@ -40,6 +40,8 @@ type Options struct {
 	PlaceBySchema bool
 	// History is the default history of new tables.
 	History limit.Duration
+	// Retention is the age limit of tables that have none of their own.
+	Retention limit.Duration
 	// why a table cannot have it; nil: it can have any
 	CheckSharding func(strategy string) error
 	// CheckOwnPassword can reject a password that a user who is not an administrator sets. The

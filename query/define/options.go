@@ -169,6 +169,7 @@ func (e *Engine) defaultHistory(t *catalog.Table) {
 	if o := &t.Options; o.History == 0 && t.Kind != catalog.Stream && e.History != 0 && e.History != limit.Unlimited {
 		o.History = max(e.History, o.Age)
 	}
+	e.limitTransientHistory(t)
 }
 
 // requireOptions fails if a node of the cluster does not support the options of a table.

@@ -20,7 +20,8 @@ func (s *System) derivedTables() []*duck.Computed {
 	return []*duck.Computed{
 		{Namespace: "system", Name: "materialized_views", Live: true, Private: true, Rows: s.reportRows(s.statusRows), Shows: ofTableOwner, Columns: fields(
 			"namespace", text, "name", text, "type", text, "state", text, "position", text, "lag_seconds", datum.Double, "pending", number,
-			"backfilled", number, "rows", number, "state_entries", number, "errors", number, "message", text, "query", text)},
+			"backfilled", number, "rows", number, "state_entries", number, "errors", number, "message", text, "query", text,
+			"watermark", datum.TimestampTZ, "late_events", number)},
 		{Namespace: "system", Name: "view_errors", Live: true, Private: true, Rows: s.reportRows(errorRows), Shows: ofTableOwner, Columns: fields(
 			"namespace", text, "name", text, "source", text, "source_row", text, "input", text, "error", text, "since", datum.TimestampTZ)},
 	}
@@ -64,13 +65,17 @@ func (s *System) statusRows(_ *materializer.View, r *materializer.ViewReport) ([
 	} else if r.Generation.Refresh > 0 {
 		kind = "refresh"
 	}
-	var position datum.Value
+	var position, watermark datum.Value
+	if at, ok := r.Watermark.Time(); ok {
+		watermark = datum.IntOf(datum.TimestampTZ, at)
+	}
 	if !r.Position.IsZero() {
 		position = datum.TextOf(r.Position.String())
 	}
 	return [][]datum.Value{append(textsOf(r.Table.Namespace, r.Table.Name, kind, r.Condition),
 		position, datum.FloatOf(datum.Double, r.Lag(clock.Micros(s.Clock))), bigint(r.Pending),
-		bigint(r.Scanned), bigint(r.Rows), bigint(r.State), bigint(r.Errors), nonEmpty(r.Message), datum.TextOf(r.Generation.Query))}, nil
+		bigint(r.Scanned), bigint(r.Rows), bigint(r.State), bigint(r.Errors), nonEmpty(r.Message), datum.TextOf(r.Generation.Query),
+		watermark, bigint(r.Watermark.Late))}, nil
 }
 
 func errorRows(v *materializer.View, r *materializer.ViewReport) (rows [][]datum.Value, _ error) {

@@ -179,6 +179,10 @@ func derivedOptions(t *catalog.Table, shared catalog.TableOptions) *options {
 	if g.Budget != matview.DefaultBudget {
 		with.number("budget", g.Budget)
 	}
+	with.duration("lateness", time.Duration(g.Lateness))
+	with.text("event_time", strings.Join(g.EventTime, ", "))
+	with.duration("idle_timeout", time.Duration(g.IdleTimeout))
+	with.duration("ttl", time.Duration(g.TTL))
 	var decoded []string
 	for _, c := range catalog.NewTopicTable("", catalog.Topic{}).Schema().Columns {
 		if slices.Contains(g.Decoded, int64(c.ID)) {

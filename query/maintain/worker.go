@@ -85,7 +85,7 @@ func (r *round) run(ctx context.Context) (err error) {
 		return r.work(ctx)
 	}
 	if r.Log.Corrected(s.Now) != s.Now && dataflow.UsesTime(g.Plan) {
-		return r.stop(ctx, "it uses now(), and the time of the log was reset")
+		return r.stop(ctx, "it uses now() or lateness, and the time of the log was reset")
 	}
 	if g == r.table.Derived.Next && s.Filled(g) && !s.Feeding && s.Settled() && s.Backlog <= g.Budget {
 		return r.activate(ctx)

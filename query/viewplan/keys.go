@@ -41,7 +41,9 @@ func (p *planner) keys(r *relation) (all [][]string) {
 		return all
 	case dataflow.InnerJoin, dataflow.LeftJoin:
 		return p.joinKeys(r)
-	case dataflow.Filter, dataflow.Project, dataflow.Temporal, dataflow.MarkJoin, dataflow.Window, dataflow.AsOf, dataflow.Collect:
+	case dataflow.Admit:
+		return p.admittedKeys(r)
+	case dataflow.Filter, dataflow.Freeze, dataflow.Project, dataflow.Temporal, dataflow.MarkJoin, dataflow.Window, dataflow.AsOf, dataflow.Collect:
 		return p.keys(r.inputs[0])
 	case dataflow.Union, dataflow.Expand:
 	}

@@ -87,14 +87,19 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		if p.Queue {
 			n.Identity = 1
 		}
-	case dataflow.Collect, dataflow.Expand, dataflow.Temporal:
+	case dataflow.Collect, dataflow.Expand, dataflow.Temporal, dataflow.Admit, dataflow.Freeze:
 	}
 	read := p.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
-	for _, b := range n.Bounds {
-		read = union(read, b.Column)
-	}
+	read = withBounds(read, n.Bounds)
 	n.Inputs = []*dataflow.Node{p.exactly(r.inputs[0], read)}
 	return &n, union(read, n.Name)
+}
+
+func withBounds(symbols []string, bounds []dataflow.Bound) []string {
+	for _, b := range bounds {
+		symbols = union(symbols, b.Column)
+	}
+	return symbols
 }
 
 func (p *planner) withOrder(symbols []string, order []dataflow.Order) []string {
@@ -126,7 +131,10 @@ func (p *planner) lowerJoin(r *relation, need []string) (*dataflow.Node, []strin
 	equalities, others := p.equalities(r)
 	n := r.Node
 	n.Identity = p.identity(r)
-	n.Where, need = p.condition(others), union(need, symbolsIn(others...)...)
+	if n.Identity == 0 { // otherwise a lookup by key is better
+		n.Interval = p.interval(r, others)
+	}
+	n.Where, need = p.condition(others), withBounds(union(need, symbolsIn(others...)...), n.Expires)
 	for i, e := range equalities {
 		if e.op == notDistinct {
 			n.NullSafe = append(n.NullSafe, i)
@@ -149,7 +157,7 @@ func (p *planner) lowerJoin(r *relation, need []string) (*dataflow.Node, []strin
 }
 
 func (p *planner) lowerGroup(r *relation, need []string) (*dataflow.Node, []string) {
-	n, read, has := r.Node, r.Keys, r.Keys
+	n, read, has := r.Node, withBounds(r.Keys, r.Expires), r.Keys
 	n.Aggregates = nil
 	for _, a := range r.Aggregates {
 		if slices.Contains(need, a.Name) {

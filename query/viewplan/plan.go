@@ -58,6 +58,7 @@ type Options struct {
 	Queue     bool                             // each new row ID becomes a job
 	Exact     bool                             // the cluster has feature.Safeguards
 	Version   int                              // of the plan: the highest that all nodes can run
+	Expiry    catalog.Expiry
 }
 
 // requireVersion2 refuses a construct that the first version of plans cannot express.
@@ -80,15 +81,17 @@ func check(err error) {
 	}
 }
 
-// Build plans a query. The error is a *problem.Error Unsupported.
+// Build plans a query. The error is a *problem.Error.
 func Build(sql string, o Options) (result Result, err error) {
 	defer func() {
-		if cause := recover(); cause != nil {
-			why, ok := cause.(refusal)
-			if !ok {
-				panic(cause)
-			}
-			err = problem.New(problem.Unsupported, "the query cannot be maintained incrementally: %s", why)
+		switch cause := recover().(type) {
+		case nil:
+		case refusal:
+			err = problem.New(problem.Unsupported, "the query cannot be maintained incrementally: %s", cause)
+		case *problem.Error:
+			err = cause
+		default:
+			panic(cause)
 		}
 	}()
 	p := &planner{Query: bound(sql, o), columns: map[plan.Column]string{}, subqueries: map[plan.Column]expr.Node{}, Options: o}
@@ -104,24 +107,34 @@ func Build(sql string, o Options) (result Result, err error) {
 		}
 		symbols, result.Types = append(symbols, symbol), append(result.Types, p.typeOf(ref(symbol)).Plain())
 	}
-	for _, key := range p.keys(r) {
-		places := make([]int, len(key))
-		for i, symbol := range key {
-			places[i] = slices.Index(symbols, symbol)
-		}
-		if !slices.Contains(places, -1) {
-			result.Keys = append(result.Keys, places)
-		}
-	}
+	result.Keys = p.keysAmong(r, symbols)
 	mayBeStream := len(p.sources) > 0 && !r.hasLeftJoin() // even if reorder makes it an inner join
 	r = p.reorder(r)
-	result.Plan, err = json.Marshal(dataflow.Plan{Version: o.Version, Root: p.exactly(r, symbols)})
+	if o.Expiry.Lateness > 0 {
+		r = p.withExpiry(r)
+		result.Keys = p.keysAmong(r, symbols)
+	}
+	result.Plan, err = json.Marshal(dataflow.Plan{Version: o.Version, Root: p.exactly(r, symbols), Lateness: p.lateness()})
 	check(err)
 	program, err := dataflow.Compile(result.Plan)
 	check(err)
 	result.Sources, result.AppendOnly = p.sources, program.AppendOnly() && mayBeStream
 	result.PerUser = slices.Equal(r.userColumns(), symbols[:1])
 	return result, nil
+}
+
+// keysAmong returns the keys of r that consist of some of its columns, as positions among those.
+func (p *planner) keysAmong(r *relation, symbols []string) (all [][]int) {
+	for _, key := range p.keys(r) {
+		places := make([]int, len(key))
+		for i, symbol := range key {
+			places[i] = slices.Index(symbols, symbol)
+		}
+		if !slices.Contains(places, -1) {
+			all = append(all, places)
+		}
+	}
+	return all
 }
 
 // bound parses and binds a query, with the plain views that it reads.

@@ -134,7 +134,7 @@ func (p *planner) filter(r *relation, n expr.Node) *relation {
 
 // rowwise reports whether r handles each row of its only input independently of the others.
 func (r *relation) rowwise() bool {
-	return slices.Contains([]dataflow.Op{dataflow.Filter, dataflow.Project, dataflow.Temporal, dataflow.Expand}, r.Op)
+	return slices.Contains([]dataflow.Op{dataflow.Filter, dataflow.Project, dataflow.Temporal, dataflow.Expand, dataflow.Admit, dataflow.Freeze}, r.Op)
 }
 
 // overJoin reports whether r is a join, possibly below row-wise operators.

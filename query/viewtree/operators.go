@@ -45,6 +45,10 @@ func (t *tree) describe(n *dataflow.Node, c columns) (l line) {
 		return line{"expand", []string{c.define(n.Name, function+c.list(n.Keys)+")")}}
 	case dataflow.Temporal:
 		return line{"time filter", []string{listOf(n.Bounds, c.bound)}}
+	case dataflow.Admit:
+		return line{"watermark", []string{"event time " + c.instant(n.Bounds[0])}}
+	case dataflow.Freeze:
+		return line{"freeze", []string{"ignores changes once the watermark passes " + c.instant(n.Bounds[0])}}
 	}
 	return l
 }

@@ -72,6 +72,9 @@ func (t *tree) visit(n *dataflow.Node) (lines []line, known columns) {
 	if l.name == "" {
 		return lines, known
 	}
+	for _, b := range n.Expires {
+		l.details = append(l.details, labeled("freed after", known.instant(b)))
+	}
 	if entries, counted := t.progress.StateOf(t.number); counted && (entries > 0 || keepsState(n)) {
 		l.details = append(l.details, fmt.Sprint("state entries: ", entries))
 	}

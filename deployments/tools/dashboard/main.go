@@ -89,6 +89,7 @@ func rows() []row {
 			}},
 			{"Errors", "short", [][2]string{
 				{"{{view}} rows left out", byView("kalam_view_errors")}, {"{{view}} failed", byView("kalam_view_failed")},
+{"{{view}} late events", byView("kalam_view_late_events")},
 			}},
 		}},
 	}

@@ -1,0 +1,213 @@
+package dataflow
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"kalamlog.dev/kalam/materializer/internal/codec"
+)
+
+// Lateness defines the watermark of a plan. All fields are microseconds.
+type Lateness struct {
+	Bound  int64 `json:"bound"`  // by which the watermark trails the slowest lane
+	Idle   int64 `json:"idle"`   // after which a lane without events no longer counts
+	Silent int64 `json:"silent"` // without any events, after which the watermark follows the clock
+}
+
+// Watermark is the part of Progress that belongs to a plan with Lateness.
+type Watermark struct {
+	Late int64 // changes that were dropped
+
+	at      instant // earlier events are late
+	lanes   []lane
+	checked int64 // Progress.Now at the last advance
+	silent  int64 // time since the last event, while there were timers
+	wake    int64 // when a Run is needed even without input; 0: never
+
+	firstTimer []byte // a lower bound of the names of all timers; empty if there are none
+	freeing    []byte // the key at which that timer continues
+}
+
+// lane is a source, or a partition of it, whose events arrive roughly in order.
+type lane struct {
+	newest, previous instant
+	quiet            int64 // time in which only other lanes had events, or justHeard
+}
+
+// justHeard marks a lane that has had an event since the last advance.
+const justHeard = -1
+
+// The limits beyond which an event time is implausible.
+const (
+	maxClockSkew = int64(time.Minute / time.Microsecond)
+	maxLeap      = microsPerDay
+)
+
+// pausesPerTimeout keeps a single pause, such as an outage, from counting as a whole timeout.
+const pausesPerTimeout = 4
+
+// Time returns the watermark in microseconds, if there is one yet.
+func (w *Watermark) Time() (int64, bool) { return int64(w.at - unixEpoch), w.at > 0 }
+
+func (c *compiler) admit(op *operator) {
+	timeOf, first := c.instantIn(op.fields, op.Bounds[0]), c.lanes
+	c.lanes, c.timers = c.lanes+op.Lanes, cmp.Or(c.timers, op)
+	if op.Identity == 0 {
+		op.origin = -1
+	}
+	op.push = func(r *Run, d Delta) {
+		at, partition := timeOf(&d), 0
+		if op.Lanes > 1 { // the ID of a stream's row begins with its partition
+			partition = int(binary.BigEndian.Uint16(d.ID)) % op.Lanes
+		}
+		if l := &r.lanes()[first+partition]; d.Weight > 0 {
+			l.observe(at, unixEpoch.plus(r.Now))
+		}
+		if at == 0 || at < r.Watermark.at {
+			r.Watermark.Late++
+			return
+		}
+		if op.Identity == 0 { // the retraction of an earlier version may have been late
+			d.ID = childID(d.ID, at.append(nil), 0)
+		}
+		r.emit(op, d)
+	}
+}
+
+func (c *compiler) freeze(op *operator) {
+	timeOf := c.instantIn(op.fields, op.Bounds[0])
+	op.push = func(r *Run, d Delta) {
+		if timeOf(&d) >= r.Watermark.at {
+			r.emit(op, d)
+		}
+	}
+}
+
+func (r *Run) lanes() []lane {
+	if len(r.Watermark.lanes) == 0 {
+		r.Watermark.lanes = make([]lane, r.program.lanes)
+	}
+	return r.Watermark.lanes
+}
+
+// observe records an event. It ignores times in the future, and believes a leap only the second time.
+func (l *lane) observe(at, now instant) {
+	if at == 0 || at > now.plus(maxClockSkew) {
+		return
+	}
+	believed := at
+	if l.newest > 0 && at > l.newest.plus(maxLeap) {
+		believed = min(at, l.previous)
+	}
+	l.newest, l.previous, l.quiet = max(l.newest, believed), at, justHeard
+}
+
+// advanceWatermark follows the computation of a transaction, unless that is partial. The rows of a
+// backfill or of one feed can therefore arrive in any order.
+func (r *Run) advanceWatermark() {
+	w, limits, now := &r.Watermark, r.program.lateness, unixEpoch.plus(r.Now)
+	if limits == nil || r.partial != 0 {
+		return
+	}
+	var elapsed int64
+	if w.checked > 0 {
+		elapsed = r.Now - w.checked
+	}
+	var reached instant
+	if slices.ContainsFunc(r.lanes(), func(l lane) bool { return l.quiet == justHeard }) {
+		reached, w.silent = w.slowestLane(elapsed, limits.Idle), 0
+	} else if len(w.firstTimer) > 0 {
+		reached = w.extrapolate(elapsed, limits.Silent, now)
+	}
+	w.at, w.checked = max(w.at, min(reached, now).plus(-limits.Bound)), r.Now
+}
+
+// slowestLane returns the time that all lanes have reached, except for idle ones.
+func (w *Watermark) slowestLane(elapsed, timeout int64) instant {
+	reached := lastInstant
+	for i := range w.lanes {
+		l := &w.lanes[i]
+		if l.quiet == justHeard {
+			l.quiet = 0
+		} else {
+			l.quiet += min(elapsed, timeout/pausesPerTimeout)
+		}
+		if l.quiet < timeout {
+			reached = min(reached, l.newest)
+		}
+	}
+	return reached
+}
+
+// extrapolate returns the time that silent sources are assumed to have reached.
+func (w *Watermark) extrapolate(elapsed, timeout int64, now instant) instant {
+	if w.silent < timeout {
+		elapsed = min(elapsed, timeout/pausesPerTimeout)
+	}
+	w.silent += elapsed
+	if w.silent < timeout {
+		return 0
+	}
+	var newest instant
+	for _, l := range w.lanes {
+		newest = max(newest, l.newest)
+	}
+	if newest == 0 { // all events were in the future
+		return now.plus(-timeout)
+	}
+	return newest.plus(w.silent - timeout)
+}
+
+// nextWake returns the time at which state can be freed or the silence must be measured, or 0.
+func (w *Watermark) nextWake(limits *Lateness, now int64) int64 {
+	switch {
+	case len(w.firstTimer) == 0 || w.checked == 0:
+		return 0
+	case w.hasDueTimer():
+		return now
+	case w.silent < limits.Silent: // rounded, because each change wakes the leader
+		pause := limits.Silent / pausesPerTimeout
+		return (now/pause + 1) * pause
+	}
+	return now + int64(readInstant(w.firstTimer)-w.at) + 1
+}
+
+// Diverges returns the reason why the result may differ from that of the query, or "".
+func (p *Program) Diverges(progress *Progress) string {
+	switch w := &progress.Watermark; {
+	case w.Late > 0:
+		return "it has dropped late events"
+	case w.at > 0 && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Freeze }):
+		return "its older events are joined with earlier versions of a table"
+	}
+	return ""
+}
+
+func (w *Watermark) numbers() []*int64 {
+	all := []*int64{&w.Late, (*int64)(&w.at), &w.checked, &w.silent, &w.wake}
+	for i := range w.lanes {
+		l := &w.lanes[i]
+		all = append(all, (*int64)(&l.newest), (*int64)(&l.previous), &l.quiet)
+	}
+	return all
+}
+
+func (w *Watermark) append(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(w.lanes)))
+	if len(w.lanes) == 0 {
+		return dst
+	}
+	dst = appendNumbers(dst, w.numbers())
+	return codec.AppendBytes(codec.AppendBytes(dst, w.firstTimer), w.freeing)
+}
+
+func (w *Watermark) decode(d *codec.Decoder) {
+	w.lanes = make([]lane, d.Count(3))
+	if len(w.lanes) == 0 {
+		return
+	}
+	readNumbers(d, w.numbers())
+	w.firstTimer, w.freeing = d.Bytes(), d.Bytes()
+}

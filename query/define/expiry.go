@@ -1,0 +1,70 @@
+package define
+
+import (
+	"cmp"
+	"time"
+
+	"kalamlog.dev/kalam/internal/config/limit"
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/viewplan"
+)
+
+// setExpiryOption applies lateness, idle_timeout or event_time.
+func (d *derivation) setExpiryOption(o parse.Option) (err error) {
+	switch e := &d.generation.Expiry; o.Name {
+	case "lateness":
+		e.Lateness, err = durationWithin(o, time.Millisecond)
+	case "idle_timeout":
+		e.IdleTimeout, err = durationWithin(o, time.Second)
+	default:
+		e.EventTime = append(e.EventTime, nameList(o)...)
+	}
+	return err
+}
+
+// checkExpiry rejects options that would have no effect on the planned query.
+func (d *derivation) checkExpiry() error {
+	switch g := &d.generation; {
+	case g.Lateness > 0 && g.Refresh > 0:
+		return problem.New(problem.InvalidDefinition, "lateness cannot be combined with refresh, which keeps no state")
+	case g.Lateness == 0 && (g.IdleTimeout > 0 || g.EventTime != nil):
+		return problem.New(problem.InvalidDefinition, "event_time and idle_timeout need the option lateness")
+	}
+	return nil
+}
+
+// planWithExpiry plans the query. Retention enforces the ttl of a stream. That of any other view becomes
+// a part of the plan, and the default of its lateness.
+func (d *derivation) planWithExpiry(o viewplan.Options) (viewplan.Result, error) {
+	g, t := &d.generation, d.table
+	if t.Options.TTL > 0 && t.Kind != catalog.Stream {
+		plain, err := viewplan.Build(g.Query, o)
+		if err != nil {
+			return plain, err
+		}
+		if !plain.AppendOnly || t.Kind != "" || d.Table.Key != nil {
+			g.TTL, g.Lateness, t.Options.TTL = t.Options.TTL, cmp.Or(g.Lateness, min(t.Options.TTL, limit.Duration(longestOption))), 0
+		}
+	}
+	o.Expiry = g.Expiry
+	return viewplan.Build(g.Query, o)
+}
+
+// transientHistory is the default history of queues and of views whose rows follow the time.
+const transientHistory = limit.Duration(7 * 24 * time.Hour)
+
+// limitTransientHistory keeps a new queue or view whose rows follow the time from storing all past rows,
+// unless a history is set. It never shortens the retention.
+func (e *Engine) limitTransientHistory(t *catalog.Table) {
+	o := &t.Options
+	if o.History != 0 || t.Derived == nil || t.Kind == catalog.Stream || !e.Writer.Has(feature.Pipelines) {
+		return
+	}
+	if t.IsQueue() || dataflow.UsesTime(t.Derived.Generations()[0].Plan) {
+		o.History = max(transientHistory, cmp.Or(o.Age, e.Retention))
+	}
+}

@@ -1,0 +1,242 @@
+package viewplan
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"kalamlog.dev/kalam/internal/config/limit"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow"
+)
+
+// frontier says how old the future deltas of a relation can be. For the name of a base time, it has the
+// microseconds by which that time can trail the watermark.
+type frontier map[baseName]int64
+
+// lag returns how far a time can trail the watermark, if that is limited.
+func (f frontier) lag(s shifted) (int64, bool) {
+	lag, ok := f[s.baseName()]
+	return lag - s.least, ok
+}
+
+// limit records that a time trails the watermark by at most lag.
+func (f frontier) limit(s shifted, lag int64) {
+	if known, ok := f[s.baseName()]; !ok || lag+s.most < known {
+		f[s.baseName()] = lag + s.most
+	}
+}
+
+// or returns the frontier of deltas that satisfy f or other.
+func (f frontier) or(other frontier) frontier {
+	both := frontier{}
+	for name, lag := range f {
+		if second, ok := other[name]; ok {
+			both[name] = max(lag, second)
+		}
+	}
+	return both
+}
+
+func refuseOption(hint, format string, args ...any) {
+	panic(problem.New(problem.InvalidDefinition, format, args...).WithHint("%s", hint))
+}
+
+// The defaults of the option idle_timeout, unless the lateness is longer. Sources that are all silent
+// get more time, because they add no state, and an outage must not make their events late.
+const (
+	defaultIdle   = limit.Duration(5 * time.Minute)
+	defaultSilent = limit.Duration(24 * time.Hour)
+)
+
+func micros(d limit.Duration) int64 { return time.Duration(d).Microseconds() }
+
+// lateness returns Plan.Lateness.
+func (p *planner) lateness() *dataflow.Lateness {
+	e := p.Expiry
+	if e.Lateness == 0 {
+		return nil
+	}
+	return &dataflow.Lateness{
+		Bound:  micros(e.Lateness),
+		Idle:   micros(cmp.Or(e.IdleTimeout, max(e.Lateness, defaultIdle))),
+		Silent: micros(cmp.Or(e.IdleTimeout, max(e.Lateness, defaultSilent))),
+	}
+}
+
+// withExpiry applies the options lateness and ttl to a complete query.
+func (p *planner) withExpiry(r *relation) *relation {
+	p.requireVersion2("the expiry of state")
+	p.admitEvents(r)
+	f := p.expire(r)
+	if p.Expiry.TTL > 0 {
+		return p.withTTL(r, f)
+	}
+	if !r.expires() {
+		refuseOption("group by a window such as time_bucket(INTERVAL '1 hour', ts), limit the time between joined events, or remove the option",
+			"lateness would free no state of this query")
+	}
+	return r
+}
+
+func (r *relation) expires() bool {
+	return r.Expires != nil || slices.ContainsFunc(r.inputs, (*relation).expires)
+}
+
+// withTTL removes each row when the ttl has passed since the end of its window.
+func (p *planner) withTTL(r *relation, f frontier) *relation {
+	window, ok := p.closest(r, f, r.symbols)
+	if !ok {
+		refuseOption("group by a window, or use a condition such as HAVING max(ts) > now() - INTERVAL '1 day'", "ttl needs a window or an event time for each row of the result")
+	}
+	end := dataflow.Bound{Offset: micros(p.Expiry.TTL) - p.timeOf(r, ref(window.Column)).least, Leaves: true}
+	r, end.Column = p.extend(r, p.cast(ref(window.Column), datum.Type{Kind: datum.TimestampTZ}))
+	return above(r, dataflow.Node{Op: dataflow.Temporal, Bounds: []dataflow.Bound{end}})
+}
+
+// closest returns the column that tells the event time most precisely, and its lag.
+func (p *planner) closest(r *relation, f frontier, columns []string) (best dataflow.Bound, found bool) {
+	var delay int64
+	for _, column := range columns {
+		s := p.timeOf(r, ref(column))
+		if lag, ok := f.lag(s); ok && (!found || lag+s.most < delay) {
+			best, delay, found = dataflow.Bound{Column: column, Offset: lag}, lag+s.most, true
+		}
+	}
+	return best, found
+}
+
+// expire sets Node.Expires in r and below it, and returns the frontier of r.
+func (p *planner) expire(r *relation) frontier {
+	var inputs []frontier
+	for _, in := range r.inputs {
+		inputs = append(inputs, p.expire(in))
+	}
+	f := frontier{}
+	switch r.Op {
+	case dataflow.Source, dataflow.Unit, dataflow.Freeze, dataflow.Collect:
+	case dataflow.Admit:
+		f.limit(p.timeOf(r, ref(r.Bounds[0].Column)), 0)
+	case dataflow.Filter, dataflow.Project, dataflow.Expand:
+		return inputs[0]
+	case dataflow.Temporal: // the clock is never behind the watermark
+		f = inputs[0]
+		for _, b := range r.Bounds {
+			f = f.or(p.frontierAt(r, b))
+		}
+	case dataflow.Union:
+		for _, symbol := range r.symbols {
+			a, first := inputs[0].lag(p.timeOf(r.inputs[0], ref(symbol)))
+			b, second := inputs[1].lag(p.timeOf(r.inputs[1], ref(symbol)))
+			if first && second {
+				f.limit(p.timeOf(r, ref(symbol)), max(a, b))
+			}
+		}
+	case dataflow.AsOf:
+		return p.expireAsOf(r, inputs)
+	case dataflow.Group, dataflow.Top, dataflow.Window:
+		return p.expireGroups(r, inputs[0])
+	case dataflow.InnerJoin, dataflow.LeftJoin, dataflow.MarkJoin:
+		return p.expireJoin(r, inputs)
+	}
+	return f
+}
+
+// frontierAt returns the frontier of the rows of r for which a bound is not before the watermark.
+func (p *planner) frontierAt(r *relation, b dataflow.Bound) frontier {
+	f := frontier{}
+	f.limit(p.timeOf(r, ref(b.Column)), b.Offset)
+	return f
+}
+
+// expireGroups frees the groups of an operator that has a window among its keys, or else what its
+// order allows.
+func (p *planner) expireGroups(r *relation, in frontier) frontier {
+	window, ok := p.closest(r.inputs[0], in, r.Keys)
+	if !ok && r.isSequence() {
+		return p.expireSequence(r, in)
+	}
+	if !ok {
+		if r.Op == dataflow.Group {
+			p.expireSessions(r, in)
+		}
+		return nil
+	}
+	r.Expires = []dataflow.Bound{window}
+	if r.Op == dataflow.Group { // it passes on only the keys, which are those of an input delta
+		return in
+	}
+	return p.frontierAt(r.inputs[0], window)
+}
+
+// expireJoin frees the rows that no future delta of the other input can match.
+func (p *planner) expireJoin(r *relation, inputs []frontier) frontier {
+	f := frontier{}
+	for side := range r.inputs {
+		passed := side == 0 || r.Op == dataflow.InnerJoin // otherwise its columns can be NULL
+		if event, ok := p.closest(r.inputs[side], inputs[side], r.inputs[side].symbols); ok && passed && p.joinsTable(r, side) {
+			return p.freeze(r, side, event)
+		}
+		if matched := p.expireSide(r, side, inputs); passed {
+			maps.Copy(f, inputs[side].or(matched))
+		}
+	}
+	return f
+}
+
+// expireSide handles one input of a join, and returns the frontier of its rows that can still be matched.
+func (p *planner) expireSide(r *relation, side int, inputs []frontier) frontier {
+	matched := frontier{}
+	for _, o := range p.timeOrders(r) {
+		if o.side != side {
+			continue
+		}
+		lag, ok := inputs[1-side].lag(p.timeOf(r.inputs[1-side], o.earlier))
+		if !ok {
+			continue
+		}
+		in, later := r.inputs[side], p.shiftOf(o.later)
+		matched.limit(p.timeOf(in, o.later), lag)
+		own, final := inputs[side].lag(p.timeOf(in, later.base)) // a row must stay while it can be retracted
+		if !final && in.retracts() {
+			continue
+		}
+		until := dataflow.Bound{Offset: max(own, lag+later.most)}
+		r.inputs[side], until.Column = p.extend(in, later.base)
+		r.expireInput(side, until)
+	}
+	return matched
+}
+
+// expireInput sets one of Node.Expires of a join, unless it already has a shorter one.
+func (r *relation) expireInput(side int, until dataflow.Bound) {
+	if r.Expires == nil {
+		r.Expires = make([]dataflow.Bound, 2)
+	}
+	if b := &r.Expires[side]; b.Column == "" || until.Offset < b.Offset {
+		*b = until
+	}
+}
+
+// retracts reports whether rows can leave r.
+func (r *relation) retracts() bool {
+	keeps := r.AppendOnly || r.rowwise() && r.Op != dataflow.Temporal || r.Op == dataflow.InnerJoin || r.Op == dataflow.Union
+	return !keeps || slices.ContainsFunc(r.inputs, (*relation).retracts)
+}
+
+// joinsTable reports whether the other input of a join has no events. A joined row must not be
+// identified by the table's key alone, which could then recur.
+func (p *planner) joinsTable(r *relation, side int) bool {
+	other := r.inputs[1-side]
+	return !other.contains(dataflow.Admit) && other.streams() == nil && !p.matchesOnce(r, side, p.keys(r.inputs[side]))
+}
+
+// freeze frees the events in a join with a table. Changes of the table then no longer affect them.
+func (p *planner) freeze(r *relation, side int, event dataflow.Bound) frontier {
+	join := *r
+	join.expireInput(side, event)
+	*r = *above(&join, dataflow.Node{Op: dataflow.Freeze, Bounds: []dataflow.Bound{event}})
+	return p.frontierAt(r, event)
+}
