@@ -13,7 +13,8 @@ import (
 const (
 	quickJob        = 100 * time.Millisecond // a job that ends sooner needs no request for its lease
 	shortestRenewal = time.Second
-	extendedAfter   = 2 // renewals that a handler outlasts if its update was an extension
+	extendedAfter   = 2    // renewals that a handler outlasts if its update was an extension
+	longestError    = 2000 // characters that are recorded with a job
 )
 
 // lease is a worker's hold on a job. Every update of the job changes its offset, but only TAKE
@@ -125,12 +126,17 @@ func (l *lease) acknowledge(effect Effect) error {
 	})
 }
 
-// postpone makes the job due after a delay, unless the lease is lost or the handler has updated it.
-func (l *lease) postpone(delay time.Duration) error {
+// postpone makes the job due after a delay and records the cause, unless the lease is lost or the
+// handler has updated it.
+func (l *lease) postpone(delay time.Duration, cause error) error {
 	if l.updated != nil {
 		return nil //nolint:nilerr // the update of the handler remains
 	}
-	_, err := l.exec("UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL "+l.unchanged(), Params(interval(delay)))
+	update, text := "UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL", []rune(cause.Error())
+	_, err := l.exec(update+", _error = $2 "+l.unchanged(), Params(interval(delay), string(text[:min(len(text), longestError)])))
+	if err != nil && !isConflict(err) && !mayPass(err) { // the queue may lack the column, or the user the privilege
+		_, err = l.exec(update+" "+l.unchanged(), Params(interval(delay)))
+	}
 	if isConflict(err) {
 		return nil
 	}

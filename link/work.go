@@ -91,5 +91,5 @@ func (w Worker[T]) process(ctx context.Context, c *Client, user *session, batch 
 		}
 	}
 	w.OnError(fmt.Errorf("link: job %d of %s: %w", l.Job, w.Queue, err))
-	return l.postpone(cmp.Or(w.RetryDelay, time.Second) << min(max(l.Attempts-1, 0), 10))
+	return l.postpone(cmp.Or(w.RetryDelay, time.Second)<<min(max(l.Attempts-1, 0), 10), err)
 }

@@ -33,6 +33,9 @@ func TestWorkerCommitsAnEffectOnce(t *testing.T) {
 			err = errors.New("handler")
 		case 2:
 			id = 0
+			if got, err := Collect(Each[string](c.Query(ctx, `SELECT _error FROM "Q"`))); !slices.Equal(got, []string{"handler"}) {
+				t.Errorf("the recorded error: %q, %v", got, err)
+			}
 		case 3:
 			_, err = c.Exec(ctx, `UPDATE "Q" SET _due = now(); TAKE 1 FROM "Q"; UPDATE "Q" SET _due = now()`) // another worker
 		default:
@@ -150,5 +153,25 @@ func TestExtendedJobIsAcknowledged(t *testing.T) {
 	}
 	if ids, err := Collect(Each[int](c.Query(within(t), "SELECT id FROM q"))); err != nil || len(ids) > 0 {
 		t.Errorf("jobs: %v, %v", ids, err)
+	}
+}
+
+func TestWorkerPostponesAJobWithoutAnErrorColumn(t *testing.T) {
+	t.Parallel()
+	c := newClient(t, newServer(t).url)
+	_, err := c.Exec(within(t), `CREATE TABLE t (id BIGINT PRIMARY KEY);
+		CREATE QUEUE q WITH (lease = '1 hour') AS SELECT 'its own' AS _error FROM t; INSERT INTO t VALUES (0)`)
+	must(t, err)
+	ctx, stop := context.WithCancel(within(t))
+	defer stop()
+	w := Worker[lease]{Queue: "q", RetryDelay: time.Millisecond, OnError: func(error) {}}
+	w.Handle = func(_ context.Context, job lease) (Effect, error) {
+		if job.Attempts == 2 {
+			stop()
+		}
+		return Effect{}, errors.New("handler")
+	}
+	if err := w.Run(ctx, c); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
 	}
 }

@@ -66,6 +66,18 @@ func (m *Materializer) HasDueJob(t *catalog.Table, now int64) (bool, error) {
 	return queue.HasDue(backend, t, now)
 }
 
+// IsRescheduling reports whether t is a queue whose new number of attempts does not apply to all jobs yet.
+func (m *Materializer) IsRescheduling(t *catalog.Table) (bool, error) {
+	if !t.IsQueue() || t.Derived.Queue.Revision == 0 {
+		return false, nil
+	}
+	backend, _, err := m.groupOf(log.Partition{Table: t.ID}).now()
+	if err != nil {
+		return false, err
+	}
+	return queue.IsRescheduling(backend, t)
+}
+
 // ViewState returns the operator state of a generation of t, for reading.
 func (v *View) ViewState(t *catalog.Table, g *catalog.Generation) *apply.Ordered {
 	return apply.NewOrdered(v.groupOf(log.Partition{Table: t.ID}).snapshot, statekey.Feature(t.ID, g.Number))
@@ -145,7 +157,7 @@ func (v *View) ViewReport(t *catalog.Table, g *catalog.Generation) (ViewReport, 
 	switch {
 	case s.Stopped:
 		r.Condition, r.Position, r.Pending = "stopped", log.Position{}, 0
-	case s.Published == 0:
+	case !s.Serves():
 		r.Condition, r.Position = "building", log.Position{}
 	case s.Message != "":
 		r.Condition, r.Position = "failed", fedAt
@@ -187,7 +199,7 @@ func inheritLag(all []ViewReport) (found bool) {
 	for i := range all {
 		r := &all[i]
 		for _, s := range r.Generation.Sources {
-			if source := late[s.Table]; source != nil && r.Message == "" && r.Published > 0 {
+			if source := late[s.Table]; source != nil && r.Message == "" && r.Serves() {
 				r.Condition, r.Message, found = "behind", "it waits for "+source.Table.QualifiedName(), true
 				r.Position, r.Since = source.Position, cmp.Or(r.Since, source.Since)
 			}

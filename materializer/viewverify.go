@@ -72,6 +72,8 @@ func (r *recomputation) compute(ctx context.Context, t *catalog.Table) error {
 		return err
 	case g.Plan == nil || g.Decoded != nil:
 		return notRecomputedError("it has the option refresh or decode")
+	case t.KeepsEarlierRows():
+		return notRecomputedError("it has kept the results of an earlier query")
 	case report.Condition != "current":
 		return notRecomputedError("it is " + report.Condition)
 	case report.State+report.Rows > maxRecomputed:

@@ -84,7 +84,7 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		if fed && target == 0 {
 			target = max(1, s.Received)
 		}
-		if w.done[t.ID] = target > 0 && s.Published >= target && !s.Torn(); w.done[t.ID] {
+		if w.done[t.ID] = target > 0 && s.Published >= target && s.Whole(); w.done[t.ID] {
 			return nil
 		}
 		if timeout == nil {

@@ -108,7 +108,10 @@ func (l *lineage) addTable(c *row.Change) error {
 
 func (l *lineage) addQueries(d *catalog.Table) {
 	for _, g := range d.Derived.Generations() {
-		query := fmt.Sprint(g.Query, string(g.Plan), g.Sources, g.Uses)
+		query := fmt.Sprint(g.Query, g.Uses)
+		if g.Plan != nil { // a rename changes only the text
+			query = fmt.Sprint(string(g.Plan), g.Sources)
+		}
 		l.queries[d.ID] = cmp.Or(l.queries[d.ID], query)
 		readsPlainView := g.Refresh > 0 && slices.ContainsFunc(g.Uses, func(use catalog.ViewUse) bool { return l.views[use.String()] != nil })
 		l.replaced[d.ID] = l.replaced[d.ID] || l.queries[d.ID] != query || readsPlainView

@@ -49,6 +49,8 @@ func checkDerived(v *materializer.View, d, t *catalog.Table) error {
 		return err
 	case d.Kind == catalog.Stream:
 		return refuse("it is a stream")
+	case d.KeepsEarlierRows():
+		return refuse("it has kept the results of an earlier query")
 	case s.Stopped:
 		return refuse("it is no longer maintained")
 	case !missesRemovals(g, t):
@@ -95,6 +97,9 @@ func (p *purge) awaitReaders(ctx context.Context, t *catalog.Table) error {
 }
 
 func (p *purge) awaitDerived(ctx context.Context, d *catalog.Table) error {
+	if d.Derived.Previous != nil {
+		return errBuilding(d)
+	}
 	if d.Derived.Next == nil {
 		return p.options.Cluster.AwaitView(ctx, d)
 	}

@@ -1,4 +1,4 @@
-import { KalamError } from './error.js';
+import { KalamError, mayPass } from './error.js';
 import { wait } from './retry.js';
 import { resultsOf, single, statementOf } from './statement.js';
 
@@ -13,6 +13,8 @@ const shortestRenewal = 1000;
 const extendedAfter = 2;
 /** setTimeout overflows at about 25 days. */
 const longestPause = 86_400_000;
+/** This many characters of an error are recorded with its job. */
+const longestError = 2000;
 
 /** @param {number} ms */
 const interval = (ms) => `${Math.round(ms)} milliseconds`;
@@ -87,12 +89,20 @@ export class Lease {
   }
 
   /**
-   * Makes the job due after a delay, unless the lease is lost or the handler has updated it.
+   * Makes the job due after a delay and records the cause, unless the lease is lost or the handler has
+   * updated it.
    * @param {number} ms
+   * @param {unknown} cause
    */
-  async postpone(ms) {
+  async postpone(ms, cause) {
     if (this.#updated) return;
-    await this.#row(`UPDATE ${this.#queue} SET _due = now() + $1::INTERVAL ${this.#unchanged()}`, { params: [interval(ms)] }).catch((error) => {
+    const update = `UPDATE ${this.#queue} SET _due = now() + $1::INTERVAL`;
+    const record = async () => this.#row(`${update}, _error = $2 ${this.#unchanged()}`, { params: [interval(ms), String(cause).slice(0, longestError)] });
+    await record().catch((error) => {
+      if (isConflict(error) || error instanceof KalamError && mayPass(error)) throw error;
+      // The queue may lack the column, or the user the privilege.
+      return this.#row(`${update} ${this.#unchanged()}`, { params: [interval(ms)] });
+    }).catch((error) => {
       if (!isConflict(error)) throw error;
     });
   }

@@ -33,7 +33,7 @@ export async function work(client, name, handle, options) {
       const cannotAcknowledge = effect && error instanceof KalamError && error.code === 'forbidden' && error.statement === 2;
       if (cannotAcknowledge) throw error;
       onError(error);
-      await lease.postpone(delay);
+      await lease.postpone(delay, error);
     }
   };
 

@@ -92,7 +92,7 @@ func (r *ColumnRights) HasAll(a identity.Access) bool { return r == nil || r.who
 // Has reports whether the caller has one of the privileges in a on a column. The hidden column of a
 // user table may be read and inserted together with any other column.
 func (r *ColumnRights) Has(a identity.Access, c *row.Column) bool {
-	return r.HasAll(a) || r.granted[c.ID]&a != 0 || c.Hidden && r.some&a&^identity.Update != 0
+	return r.HasAll(a) || r.granted[c.ID]&a != 0 || c.Hidden && c.Name != catalog.ErrorColumn && r.some&a&^identity.Update != 0
 }
 
 // Require is like Has, but returns a *problem.Error for the client.

@@ -23,6 +23,9 @@ type Derivation struct {
 	// Spans makes apply record each matview.Span of a view. It needs feature.Pipelines.
 	Spans bool `json:"spans,omitempty"`
 
+	// Previous writes the table until it has handed over to Active. It needs feature.Pipelines.
+	Previous *Generation `json:"previous,omitempty"`
+
 	// Salt keeps KeyColumn from revealing the keys of source rows.
 	Salt  []byte `json:"salt,omitempty"`
 	Queue *Queue `json:"queue,omitempty"`
@@ -38,6 +41,9 @@ type Generation struct {
 
 	// Added are the columns that the table gains when the generation becomes active.
 	Added []row.Column `json:"added,omitempty"`
+
+	// Start tells what happens to the rows that the table already has.
+	Start Start `json:"start,omitempty"`
 
 	// An incremental generation has a Plan, which is a dataflow.Plan, and its Sources.
 	Plan    json.RawMessage `json:"plan,omitempty"`
@@ -59,6 +65,16 @@ type Expiry struct {
 	TTL         limit.Duration `json:"ttl,omitempty"` // of a view that is not a stream
 }
 
+// Start is the way in which a generation begins to write its table.
+type Start string
+
+// All but FromScratch need feature.Pipelines.
+const (
+	FromScratch  Start = ""         // its result replaces the rows
+	FromNow      Start = "now"      // it adds only the rows that enter its result after the build
+	FromPrevious Start = "previous" // it continues exactly where Derivation.Previous ends
+)
+
 // Source is one occurrence of a table in a plan.
 type Source struct {
 	Table   log.TableID `json:"table"`
@@ -77,16 +93,22 @@ type Queue struct {
 	Lease     limit.Duration `json:"lease"`
 	Attempts  int            `json:"attempts"`
 	OrderedBy []int          `json:"ordered_by,omitempty"` // positions of columns
+
+	// These need feature.Pipelines.
+	FromNow  bool  `json:"from_now,omitempty"` // it was created with start = 'now'
+	Revision int64 `json:"revision,omitempty"` // counts the changes of Attempts
 }
 
 // KeyColumn is the hidden key of a materialized view whose own columns have no known key.
 const KeyColumn = "_key"
 
-// The last three columns of a queue.
+// The columns of a queue that follow those of its query. ErrorColumn is hidden, and needs
+// feature.Pipelines. Its name is not reserved, so a queue lacks it if its query uses the name.
 const (
 	JobColumn      = "_job"
 	DueColumn      = "_due"
 	AttemptsColumn = "_attempts"
+	ErrorColumn    = "_error"
 )
 
 // Generations returns the existing generations, the active one first. d may be nil.
@@ -94,7 +116,7 @@ func (d *Derivation) Generations() []*Generation {
 	if d == nil {
 		return nil
 	}
-	return slices.DeleteFunc([]*Generation{d.Active, d.Next}, func(g *Generation) bool { return g == nil })
+	return slices.DeleteFunc([]*Generation{d.Active, d.Next, d.Previous}, func(g *Generation) bool { return g == nil })
 }
 
 // Generation returns the generation with a number, or nil.
@@ -115,6 +137,23 @@ func (t *Table) IsMaterialized() bool { return t.Derived != nil && t.Derived.Que
 
 // HasSpans reports whether t is a materialized view with Derivation.Spans.
 func (t *Table) HasSpans() bool { return t.Derived != nil && t.Derived.Spans }
+
+// AppendsResults reports whether t is a queue or a view that is a stream. What it has written is final.
+func (t *Table) AppendsResults() bool { return t.Derived != nil && t.Kind == Stream || t.IsQueue() }
+
+// KeepsEarlierRows reports whether t is a materialized view with rows that its query cannot compute again.
+func (t *Table) KeepsEarlierRows() bool {
+	return t.IsMaterialized() && slices.ContainsFunc(t.Derived.Generations(), func(g *Generation) bool { return g.Start != FromScratch })
+}
+
+// QueryColumns returns a copy of the columns that the query of a derived table fills.
+func (t *Table) QueryColumns() []row.Column {
+	s := t.Schema()
+	if t.IsQueue() {
+		return slices.Clone(s.Columns[:s.Key[0]])
+	}
+	return slices.DeleteFunc(slices.Clone(s.Columns), func(c row.Column) bool { return c.Name == KeyColumn })
+}
 
 // Noun returns "table", "materialized view" or "queue".
 func (t *Table) Noun() string {

@@ -24,6 +24,8 @@ type Program struct {
 	lanes    int
 	timers   *operator // whose state has them
 
+	heir *heir // nil without Plan.Inherits
+
 	Version       int  // of the plan
 	UsesRichTypes bool // see expr.Program.UsesRichTypes
 }
@@ -41,7 +43,8 @@ type operator struct {
 	revises    bool // it may retract in one turn what it has emitted in an earlier one
 	amplified  bool // each row of its output may cause much work
 
-	lookup *lookup // of a source whose rows a join can read from its table
+	lookup   *lookup   // of a source whose rows a join can read from its table
+	grouping *grouping // of a Group
 
 	// convert computes the output of a filter or a projection for a row, and reports whether there is any.
 	convert func(r *Run, values []datum.Value) ([]datum.Value, bool, error)
@@ -68,6 +71,7 @@ func Compile(raw []byte) (*Program, error) {
 	c := &compiler{Program: Program{Version: plan.Version, sources: map[int]*operator{}}}
 	c.lateness, c.sequential = plan.Lateness, plan.Lateness != nil
 	c.node(plan.Root)
+	c.inherit(plan.Inherits)
 	c.schedule()
 	return &c.Program, c.err
 }

@@ -39,6 +39,7 @@ func (c *compiler) group(op *operator) {
 		g.aggregates, op.fields = append(g.aggregates, a), withField(op.fields, spec.Name, a.result)
 	}
 	op.origin, op.appendOnly, op.revises, op.drain = -1, false, true, g.drainGroups
+	op.grouping = g
 	c.withTimers(op, c.groupExpiry(op, g.keys))
 }
 
@@ -98,11 +99,19 @@ func (g *grouping) sortKeys(d *Delta, keys [][]byte) (err error) {
 }
 
 func (g *grouping) load(r *Run, id []byte, d *Delta) *group {
-	one := &group{id: id, accumulators: make([]accumulator, len(g.aggregates)), keys: make([]datum.Value, len(g.keys))}
+	one := g.decode(id, r.get(g.key(0, id, nil)))
+	one.keys = make([]datum.Value, len(g.keys))
 	for i, place := range g.keys {
 		one.keys[i] = datum.Canonical(d.Values[place])
 	}
-	if raw := r.get(g.key(0, id, nil)); raw != nil {
+	one.before, one.failedBefore = g.result(one)
+	return one
+}
+
+// decode returns a group without its keys. raw is its entry, or nil.
+func (g *grouping) decode(id, raw []byte) *group {
+	one := &group{id: id, accumulators: make([]accumulator, len(g.aggregates))}
+	if raw != nil {
 		in := codec.Decoder{Src: raw}
 		one.rows, one.stored = in.Varint(), true
 		for i := range g.aggregates {
@@ -110,7 +119,6 @@ func (g *grouping) load(r *Run, id []byte, d *Delta) *group {
 		}
 		intact(!in.Bad)
 	}
-	one.before, one.failedBefore = g.result(one)
 	return one
 }
 
@@ -130,8 +138,7 @@ func (g *grouping) result(one *group) ([]datum.Value, error) {
 	return values, nil
 }
 
-// save stores a group, and emits the change of its output.
-func (g *grouping) save(r *Run, one *group) {
+func (g *grouping) write(r *Run, one *group) {
 	raw := binary.AppendVarint(make([]byte, 0, 64), one.rows)
 	for i := range g.aggregates {
 		g.aggregates[i].settle(r, one.id, &one.accumulators[i])
@@ -141,6 +148,11 @@ func (g *grouping) save(r *Run, one *group) {
 		raw = nil
 	}
 	r.set(g.key(0, one.id, nil), one.stored, raw)
+}
+
+// save stores a group, and emits the change of its output.
+func (g *grouping) save(r *Run, one *group) {
+	g.write(r, one)
 	after, err := g.result(one)
 	if after == nil || one.before == nil || !SameValues(one.before, after) {
 		g.emitResult(r, one, one.before, one.failedBefore, -1)

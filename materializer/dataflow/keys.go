@@ -13,6 +13,8 @@ import (
 // The first bytes of the keys in the store; see DESIGN.md. Other bytes are free for the caller.
 const (
 	keyError    = 'e'
+	keyKept     = 'i'
+	keyOwned    = 'k'
 	keyOperator = 'o'
 	keyStaged   = 'p'
 	keyQueue    = 'q'

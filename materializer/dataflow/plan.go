@@ -14,7 +14,8 @@ type Plan struct {
 	Version int   `json:"version"`
 	Root    *Node `json:"root"`
 
-	Lateness *Lateness `json:"lateness,omitempty"`
+	Lateness *Lateness    `json:"lateness,omitempty"`
+	Inherits *Inheritance `json:"inherits,omitempty"`
 }
 
 // Op is the kind of a Node.

@@ -55,6 +55,8 @@ type Progress struct {
 	settled   int64 // see Settled
 	retracted int64 // 1 if the changes of the result include a retraction
 	chunks    int64 // that sorters have ever written
+
+	inheriting int64 // see heir
 }
 
 // slot is the progress of one operator.
@@ -126,7 +128,7 @@ func (p *Progress) numbers() []*int64 {
 // numbers2 lists the numbers that version 2 adds.
 func (p *Progress) numbers2() []*int64 {
 	return []*int64{
-		&p.more, &p.last, &p.merged, &p.lastWhole, &p.settled, &p.retracted, &p.chunks,
+		&p.more, &p.last, &p.merged, &p.lastWhole, &p.settled, &p.retracted, &p.chunks, &p.inheriting,
 	}
 }
 

@@ -47,7 +47,9 @@ func (r *Run) listOldKeys(atomic int64) {
 	}
 	for _, key := range keys {
 		r.budget -= 1 + int64(len(key))/bytesPerUnit
-		r.stageSorted(key, Delta{Weight: deleted})
+		if h := r.program.heir; h == nil || !h.retains(r, key) {
+			r.stageSorted(key, Delta{Weight: deleted})
+		}
 	}
 	r.cursor = successor(keys[len(keys)-1])
 }

@@ -1,6 +1,7 @@
 package dataflow
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ type Transaction struct {
 type Run struct {
 	*Progress
 	Merges bool // pending transactions may be published together
+
+	Predecessor Predecessor // see Progress.Succeed
 
 	program *Program
 	store   *apply.Ordered
@@ -103,9 +106,7 @@ func (r *Run) Work(budget, atomic int64) (err error) {
 				err = fmt.Errorf("%w: %v", ErrFailed, cause)
 			}
 		}
-		if r.store.Err() != nil {
-			err = r.store.Err()
-		}
+		err = cmp.Or(r.store.Err(), r.Predecessor.readError(), err)
 	}()
 	r.turn = min(max(budget/max(1, r.program.turns), min(budget, minTurn)), maxTurn)
 	for r.budget = budget; r.budget > 0 && r.Busy(); {
@@ -183,6 +184,9 @@ func (r *Run) compute() bool {
 
 // emit passes an output of op to its consumer, now or when op has finished.
 func (r *Run) emit(op *operator, d Delta) {
+	if h := r.program.heir; h != nil && !h.mask(r, op, &d) {
+		return
+	}
 	if !r.holds(op) {
 		r.forward(op, d)
 		return

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -365,12 +364,6 @@ func (a *Alteration) FreeName(name string) string {
 		free = name + strconv.Itoa(i)
 	}
 	return free
-}
-
-// SetLease sets the lease of a queue, for the jobs that are taken from now on.
-func (a *Alteration) SetLease(lease limit.Duration) {
-	d, q := *a.table.Derived, *a.table.Derived.Queue
-	q.Lease, d.Queue, a.table.Derived = lease, &q, &d
 }
 
 // checkNotGenerating returns an error if a generated column uses the column at place.

@@ -51,16 +51,9 @@ func withEnum(t *catalog.Table, old, e *datum.Enum) *catalog.Table {
 	if t.Derived == nil {
 		return next
 	}
-	generation := func(g *catalog.Generation) *catalog.Generation {
-		if g != nil {
-			g = new(*g)
-			g.Added, g.Plan = replaced(g.Added), bytes.ReplaceAll(g.Plan, enumJSON(old), enumJSON(e))
-		}
-		return g
-	}
-	d := *t.Derived
-	d.Active, d.Next, next.Derived = generation(d.Active), generation(d.Next), &d
-	return next
+	return WithGenerations(next, func(g *catalog.Generation) {
+		g.Added, g.Plan = replaced(g.Added), bytes.ReplaceAll(g.Plan, enumJSON(old), enumJSON(e))
+	})
 }
 
 func enumJSON(e *datum.Enum) []byte {

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/suggest"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
@@ -53,6 +54,17 @@ func (e *Editor) createIndex(t *catalog.Table, ix *catalog.Index, columns []stri
 	ix.ID, ix.Ready = next.LastIndex, t.IsNew() || ix.IsUnused()
 	next.Indexes = append(slices.Clone(t.Indexes), ix)
 	return e.ReplaceTable(&next, ix.Created)
+}
+
+// MarkUnique sets Index.Unique for an index that the pending mutations create.
+func (e *Editor) MarkUnique(table log.TableID, name string, now int64) *Editor {
+	if e.Apply() != nil {
+		return e
+	}
+	a := Alter(e.Catalog.TableByID(table))
+	a.ownIndexes()
+	a.table.Index(name).Unique = true
+	return e.ReplaceTable(a.Table(), now)
 }
 
 // DropIndex plans DROP INDEX.

@@ -215,27 +215,3 @@ func namesUntil(t *catalog.Table, now int64) []catalog.FormerName {
 	}
 	return all
 }
-
-// WithNext returns t with g as the generation to build, in place of any other. g may be nil.
-func WithNext(t *catalog.Table, g *catalog.Generation) *catalog.Table {
-	next, d := *t, *t.Derived
-	next.Derived, d.Next = &d, nil
-	if g != nil {
-		numbered := *g
-		d.Last++
-		numbered.Number, d.Next = d.Last, &numbered
-	}
-	return &next
-}
-
-// Activated returns t with its next generation as the active one.
-func Activated(t *catalog.Table) *catalog.Table {
-	next, g := WithNext(t, nil), *t.Derived.Next
-	if len(g.Added) > 0 {
-		s := t.Schema().Next()
-		s.Columns = append(s.Columns, g.Added...)
-		next.Versions = append(slices.Clone(t.Versions), s)
-	}
-	g.Added, next.Derived.Active = nil, &g
-	return next
-}

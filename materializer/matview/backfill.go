@@ -13,6 +13,9 @@ import (
 func (u *update) start() error {
 	s := &u.status
 	s.Started, s.Cursors = true, make([]Cursor, len(u.generation.inputs))
+	if u.generation.Start != catalog.FromScratch {
+		s.Role = Waiting
+	}
 	for i, in := range u.generation.inputs {
 		if !in.Direct || in.Table.Kind != catalog.Stream {
 			continue

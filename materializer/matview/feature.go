@@ -158,12 +158,25 @@ func (f *feature) Accept(out log.Appender) error {
 	defer func() { clear(f.changes) }()
 	for i := 0; i < len(f.pending); i++ { // pending grows
 		v := f.pending[i]
-		for _, g := range v.generations {
-			u := update{feature: f, view: v, generation: g, store: f.step.Ordered(g.state)}
-			if err := u.run(out); err != nil {
-				return fmt.Errorf("maintain %s: %w", v.QualifiedName(), err)
-			}
+		if err := f.maintain(v, out); err != nil {
+			return fmt.Errorf("maintain %s: %w", v.QualifiedName(), err)
 		}
+	}
+	return nil
+}
+
+// maintain updates all generations of v.
+func (f *feature) maintain(v *view, out log.Appender) error {
+	waits := false
+	for _, g := range v.generations {
+		u := update{feature: f, view: v, generation: g, store: f.step.Ordered(g.state)}
+		if err := u.run(out); err != nil {
+			return err
+		}
+		waits = waits || g.Generation == v.Derived.Active && u.status.Role == Waiting
+	}
+	if waits {
+		return f.handOver(v, out)
 	}
 	return nil
 }

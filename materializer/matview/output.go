@@ -18,14 +18,15 @@ import (
 type Output struct {
 	table  *catalog.Table
 	hidden int // position of catalog.KeyColumn, or -1
+	width  int // number of columns of the query
 }
 
 // NewOutput returns the Output for t.
 func NewOutput(t *catalog.Table) Output {
-	return Output{t, slices.IndexFunc(t.Schema().Columns, func(c row.Column) bool { return c.Name == catalog.KeyColumn })}
+	return Output{t, slices.IndexFunc(t.Schema().Columns, func(c row.Column) bool { return c.Name == catalog.KeyColumn }), len(t.QueryColumns())}
 }
 
-func (o Output) appends() bool { return o.table.Kind == catalog.Stream || o.table.IsQueue() }
+func (o Output) appends() bool { return o.table.AppendsResults() }
 
 // JoinKey returns the key of the result row that is stored under a key in a partition.
 func JoinKey(p log.PartitionID, key []byte) []byte {

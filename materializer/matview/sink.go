@@ -19,12 +19,19 @@ type sink struct {
 	buf  []byte
 	err  error
 
+	muted   bool // see Status.publishes
 	lastJob *int64
 	swept   map[log.PartitionID]*apply.Ordered
 }
 
 // Put implements dataflow.Sink.
 func (s *sink) Put(key []byte, values []datum.Value, entered bool) {
+	if s.muted {
+		return
+	}
+	if missing := s.width - len(values); missing > 0 { // the previous generation lacks the new columns
+		values = slices.Concat(values, make([]datum.Value, missing))
+	}
 	p, stored := SplitKey(key)
 	switch t := s.table; {
 	case t.IsQueue():
@@ -34,7 +41,8 @@ func (s *sink) Put(key []byte, values []datum.Value, entered bool) {
 		// The time keeps a lease from matching another job after a restore, or in a recreated queue.
 		*s.lastJob = max(*s.lastJob+1, s.step.Entry().Timestamp)
 		job := datum.IntOf(datum.BigInt, *s.lastJob)
-		values = append(slices.Clip(values), job, datum.IntOf(datum.TimestampTZ, s.step.Entry().Timestamp), datum.IntOf(datum.Integer, 0))
+		values = append(slices.Clip(values), job, datum.IntOf(datum.TimestampTZ, s.step.Entry().Timestamp), datum.IntOf(datum.Integer, 0), datum.Value{})
+		values = values[:len(t.Schema().Columns)] // it may lack _error
 		p, stored = 0, must(row.AppendKeyColumn(nil, job))
 	case t.Kind == catalog.Stream: // the ID begins with the partition of a source row
 		p, stored = p%log.PartitionID(t.Partitions), nil

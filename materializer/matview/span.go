@@ -96,13 +96,13 @@ func (l Spans) record(entry log.EntryMeta, torn bool) error {
 }
 
 // Whole reports whether the table holds one complete result of this generation.
-func (s *Status) Whole() bool { return s.Published > 0 && !s.Torn() }
+func (s *Status) Whole() bool { return s.Serves() && !s.Torn() }
 
 // recordSpan opens or closes a span. If the generation stops or is replaced within one, the first
 // result of its successor closes it.
 func (u *update) recordSpan(wasWhole bool) error {
 	s, step := &u.status, u.feature.step
-	if closes := s.Whole() && !wasWhole; !u.view.Derived.Spans || !s.Torn() && !closes {
+	if closes := s.Whole() && !wasWhole; !u.view.Derived.Spans || s.Role == Waiting || !s.Torn() && !closes {
 		return nil
 	}
 	return Spans{step.Ordered(statekey.Feature(u.view.ID, 0))}.record(step.Entry(), s.Torn())

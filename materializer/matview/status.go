@@ -23,6 +23,7 @@ type Status struct {
 	Cursors []Cursor // one for each source
 	Scanned int64    // rows that the backfill has read
 	LastJob int64    // the highest job number of a queue
+	Role    Role
 
 	Sequence  int64  // number of applied tasks other than Work
 	Feeding   bool   // the last of them had More
@@ -88,7 +89,9 @@ func ReadStatus(store *apply.Ordered) (s Status, _ error) {
 	s.Decode(&d)
 	s.Started, s.Cursors = true, readCursors(&d)
 	s.Scanned, s.Sequence, s.Refreshed, s.WholeAt = d.Varint(), d.Varint(), d.Varint(), log.Index(d.Varint())
-	s.LastJob, s.Feeding, s.Stopped = d.Varint(), d.Byte() != 0, d.Byte() != 0
+	s.LastJob = d.Varint()
+	bits := d.Byte()
+	s.Feeding, s.Role, s.Stopped = bits&1 != 0, Role(bits>>1), d.Byte() != 0
 	s.FedAt, s.Message = string(d.Bytes()), string(d.Bytes())
 	if d.Bad {
 		return s, fmt.Errorf("status of a materialized view: %w", row.ErrDamaged)
@@ -99,7 +102,7 @@ func ReadStatus(store *apply.Ordered) (s Status, _ error) {
 func (s *Status) write(store *apply.Ordered) {
 	raw := appendCursors(s.Append(make([]byte, 0, 256)), s.Cursors)
 	raw = appendNumbers(raw, s.Scanned, s.Sequence, s.Refreshed, int64(s.WholeAt), s.LastJob)
-	raw = append(raw, flag(s.Feeding), flag(s.Stopped))
+	raw = append(raw, flag(s.Feeding)|byte(s.Role)<<1, flag(s.Stopped))
 	store.Set(statusKey, codec.AppendBytes(codec.AppendBytes(raw, s.FedAt), s.Message))
 }
 

@@ -34,11 +34,11 @@ type update struct {
 }
 
 func (u *update) run(out log.Appender) (err error) {
-	f, s, task := u.feature, &u.status, u.feature.task
+	s, task := &u.status, u.feature.task
 	if task != nil && (task.table != u.view.ID || task.Generation != u.generation.Number) {
 		task = nil
 	}
-	if *s, err = ReadStatus(u.store); err != nil || s.Stopped || !s.Started && task == nil {
+	if *s, err = ReadStatus(u.store); err != nil || s.Stopped || s.Role == Retired || !s.Started && task == nil {
 		return err
 	}
 	if !s.Started {
@@ -49,6 +49,12 @@ func (u *update) run(out log.Appender) (err error) {
 	if err := u.collect(); err != nil {
 		return err
 	}
+	return u.advance(task, out)
+}
+
+// advance handles the deltas and the task, which may be nil, and stores the status.
+func (u *update) advance(task *Task, out log.Appender) error {
+	f, s := u.feature, &u.status
 	wasCurrent, wasTorn, wasWhole, due := s.Current(), s.Torn(), s.Whole(), s.Due()
 	if task == nil && len(u.deltas) == 0 && wasCurrent {
 		return nil
@@ -95,9 +101,10 @@ func (u *update) collect() (err error) {
 // work applies the task, which may be nil, and runs the dataflow.
 func (u *update) work(task *Task, out log.Appender) error {
 	g, s, entry := u.generation, &u.status, u.feature.step.Entry()
-	to := &sink{Output: u.view.output, step: u.feature.step, out: out, lastJob: &s.LastJob}
+	to := &sink{Output: u.view.output, step: u.feature.step, out: out, lastJob: &s.LastJob, muted: s.Role == Waiting}
 	run, budget, submit := g.program.Begin(&s.Progress, u.store, to), g.Budget, false
 	run.Merges = !u.view.IsQueue() // a row that is in the result only briefly is a job too
+	run.Predecessor = u.predecessor()
 	u.attachTables(run, &to.err)
 	if task != nil {
 		var err error
@@ -115,7 +122,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 		return err
 	}
 	if submit || len(u.deltas) > 0 || !more && !s.Busy() && s.Unfinished(u.view.Table, g.Generation) {
-		held := more || g.Generation != u.view.Derived.Active
+		held := more || !s.publishes(u.view.Table, g.Generation)
 		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held, More: more})
 	}
 	if budget > 0 || len(u.deltas) >= deltasPerBudget || !s.Extended() { // less is not worth resuming the work
@@ -127,7 +134,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 
 // Unfinished reports whether a generation of t needs another transaction once its inputs are complete.
 func (s *Status) Unfinished(t *catalog.Table, g *catalog.Generation) bool {
-	return !s.Settled() || g == t.Derived.Active && !s.Current()
+	return !s.Settled() || s.publishes(t, g) && !s.Current()
 }
 
 // Incomplete reports whether the inputs of a generation do not show one moment, so that it must not
@@ -148,7 +155,7 @@ func (s *Status) Incomplete(g *catalog.Generation, inputs []Input, statusOf func
 
 // Delays reports whether reader, which has this generation as a source, must wait for it.
 func (s *Status) Delays(reader *catalog.Generation) bool {
-	return s.Torn() || s.Published == 0 || !s.Current() && len(reader.Sources) > 1
+	return !s.Whole() || !s.Current() && len(reader.Sources) > 1
 }
 
 // applyTask reports whether the task requires a transaction even if there are no deltas.

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
+	"strings"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -42,6 +43,8 @@ type feature struct {
 
 	taken *catalog.Table // by the current batch, or nil
 	floor []byte         // the last ready key that it has taken
+
+	advanced *catalog.Table // for which the current batch has a task, or nil
 }
 
 // New returns the plugin for the queues in step.
@@ -63,10 +66,20 @@ func (f *feature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error
 		return f.take(t, int(min(n, MaxTake)))
 	case m.Op == mutation.Insert || m.Op == mutation.Upsert:
 		return t.CheckWritable(identity.Insert), nil
-	case slices.ContainsFunc(m.Set, func(a mutation.RawAssignment) bool { return a.Column < dueColumn(t) }):
-		return problem.New(problem.Unsupported, "only %s and %s of a job can be updated", catalog.DueColumn, catalog.AttemptsColumn), nil
+	case m.Op == mutation.Advance:
+		f.advanced = t
+	case slices.ContainsFunc(m.Set, func(a mutation.RawAssignment) bool {
+		return a.Column < dueColumn(cmp.Or(t.SchemaAt(m.Schema), t.Schema()))
+	}):
+		return errNotUpdatable(t), nil
 	}
 	return nil, nil
+}
+
+func errNotUpdatable(t *catalog.Table) *problem.Error {
+	names := t.Schema().ColumnNames()[dueColumn(t.Schema()):]
+	last := len(names) - 1
+	return problem.New(problem.Unsupported, "only %s and %s of a job can be updated", strings.Join(names[:last], ", "), names[last])
 }
 
 func (f *feature) take(t *catalog.Table, n int) (*problem.Error, error) {
@@ -110,14 +123,24 @@ func leased(t *catalog.Table, stored []byte, now int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	values, due := r.Values(), dueColumn(t)
+	values, due := r.Values(), dueColumn(t.Schema())
 	values[due] = datum.IntOf(datum.TimestampTZ, now+time.Duration(t.Derived.Queue.Lease).Microseconds())
 	values[due+1] = datum.IntOf(datum.Integer, values[due+1].Int()+1)
 	return row.Encode(nil, t.Schema(), values)
 }
 
 // Rollback implements apply.Feature.
-func (f *feature) Rollback() { f.taken = nil }
+func (f *feature) Rollback() { f.taken, f.advanced = nil, nil }
+
+// Accept implements apply.Feature.
+func (f *feature) Accept(log.Appender) error {
+	t := f.advanced
+	if t == nil {
+		return nil
+	}
+	f.advanced = nil
+	return f.reschedule(t)
+}
 
 // Write implements apply.Feature.
 func (f *feature) Write(t *catalog.Table, c *row.Change, _ log.Appender) error {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -20,6 +21,7 @@ const (
 	keyGroup = 'g' // + group, job: the job's slot
 	keyCount = 'n' // the number of jobs
 	keyHead  = 'h' // + group: its oldest job
+	keyScan  = 'a' // the progress of applying a new number of attempts; see reschedule
 )
 
 // parked is the slot of a job without remaining attempts.
@@ -31,7 +33,8 @@ type schedule struct{ *apply.Ordered }
 // job is the part of a row that determines when it can be taken.
 type job struct {
 	key   []byte
-	slot  []byte // its ready key, or parked; nil if there is no row
+	ready []byte // its ready key, which a parked job may still have after a change of attempts
+	slot  []byte // ready or parked; nil if there is no row
 	group []byte // nil without ordered_by
 }
 
@@ -47,9 +50,10 @@ func jobOf(t *catalog.Table, key, raw []byte) (job, error) {
 	if err != nil {
 		return job{}, err
 	}
-	j, q := job{key: key, slot: parked}, t.Derived.Queue
-	if due := dueColumn(t); r.Column(due+1).Int() < int64(q.Attempts) {
-		j.slot = append(readyPrefix(r.Column(due).Int()), key...)
+	due, q := dueColumn(t.Schema()), t.Derived.Queue
+	j := job{key: key, slot: parked, ready: append(readyPrefix(r.Column(due).Int()), key...)}
+	if r.Column(due+1).Int() < int64(q.Attempts) {
+		j.slot = j.ready
 	}
 	for _, place := range q.OrderedBy {
 		j.group = datum.AppendValue(j.group, datum.Canonical(r.Column(place)))
@@ -62,7 +66,7 @@ func jobOf(t *catalog.Table, key, raw []byte) (job, error) {
 }
 
 // dueColumn returns the position of _due, which _attempts follows.
-func dueColumn(t *catalog.Table) int { return len(t.Schema().Columns) - 2 }
+func dueColumn(s *row.Schema) int { return s.Key[0] + 1 }
 
 // change records the insertion, update or deletion of a job.
 func (s schedule) change(before, after job) {
@@ -74,7 +78,7 @@ func (s schedule) change(before, after job) {
 		s.Set([]byte{keyCount}, binary.AppendVarint(nil, s.count()+1))
 	}
 	if j.group == nil {
-		s.move(before.slot, after.slot)
+		s.move(before.ready, after.slot)
 		return
 	}
 	members, headKey := append([]byte{keyGroup}, j.group...), append([]byte{keyHead}, j.group...)
@@ -89,7 +93,7 @@ func (s schedule) change(before, after job) {
 		}
 	}
 	s.Set(headKey, bytes.Clone(after.key))
-	s.move(before.slot, after.slot)
+	s.move(before.ready, after.slot)
 }
 
 // move replaces one slot by another.

@@ -209,7 +209,7 @@ func checkOptions(t *catalog.Table) error {
 
 // isServerColumn reports whether c is a column that the server adds to a derived table.
 func isServerColumn(t *catalog.Table, c row.Column) bool {
-	return t.IsMaterialized() && c.Hidden && c.Name == catalog.KeyColumn ||
+	return t.IsMaterialized() && c.Hidden && c.Name == catalog.KeyColumn || t.IsQueue() && c.Hidden && c.Name == catalog.ErrorColumn ||
 		t.IsQueue() && slices.Contains([]string{catalog.JobColumn, catalog.DueColumn, catalog.AttemptsColumn}, c.Name)
 }
 

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -30,8 +29,14 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 	if st.Actions[0].Kind == parse.RenameTable {
 		return s.renameRelation(ctx, st)
 	}
-	if c := s.Catalog(s.Materializer); s.needsSteps(c, st) {
+	c := s.Catalog(s.Materializer)
+	switch t := c.TableNamed(s.NamespaceOf(st.Table), st.Table.Name); {
+	case s.needsSteps(c, st):
 		return s.alterInSteps(ctx, c, st)
+	case t != nil && t.IsMaterialized() && st.CreatesIndex:
+		return s.indexViewKey(ctx, st)
+	case t != nil && t.IsQueue():
+		return s.alterQueue(ctx, t.ID, st)
 	}
 	ctx, err := s.alterContext(ctx, st)
 	if err != nil {
@@ -56,7 +61,9 @@ func (s *statement) alterTable(ctx context.Context, st parse.AlterTable, fills b
 			return nil, call.At(err, st.Table.Position)
 		}
 		a := &alteration{statement: s, Alteration: ddl.Alter(t), guards: p.keyGuards(t), fills: fills}
-		all, err := a.applyAll(ctx, c, t, st.Actions, p)
+		all, err := s.followColumn(ctx, t, st.Actions[0], func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+			return a.applyAll(ctx, c, t, st.Actions, p)
+		})(c)
 		warnings = a.warnings
 		return all, cmp.Or(err, s.requireOptions(ctx, a.Options()))
 	})
@@ -309,12 +316,10 @@ func (a *alteration) setOptions(action parse.Alteration) error {
 		if action.Kind == parse.ResetOptions {
 			o.Value = resetValue(o.Name)
 		}
-		if o.Name == "lease" && changed.IsQueue() {
-			lease, err := durationWithin(o, time.Millisecond)
-			if err != nil {
+		if changed.IsQueue() && (o.Name == "lease" || o.Name == "attempts") {
+			if err := a.alterQueueOption(o); err != nil {
 				return err
 			}
-			a.SetLease(lease)
 		} else if err := a.setOption(changed, o); err != nil {
 			return err
 		}

@@ -32,6 +32,7 @@ type derivation struct {
 	old     *catalog.Table // the view to replace, or nil
 
 	force     bool
+	queue     catalog.Queue
 	orderedBy []string
 	columns   []row.Column // of the query, with _user first
 	planned   viewplan.Result
@@ -68,10 +69,10 @@ func (d *derivation) define(ctx context.Context) error {
 		return err
 	}
 	switch {
-	case d.old != nil:
-		err = cmp.Or(d.checkRebuild(d.old, d.force), d.fitOld())
 	case d.Queue:
-		err = cmp.Or(d.checkOneGroup(), d.shapeQueue())
+		err = cmp.Or(d.checkOneGroup(), d.defineQueue(ctx))
+	case d.old != nil:
+		err = d.replaceOld(ctx)
 	default:
 		err = d.shapeView()
 	}
@@ -245,46 +246,26 @@ func (d *derivation) shapeView() (err error) {
 	return err
 }
 
-func (d *derivation) shapeQueue() (err error) {
-	if d.Table.Key != nil {
-		return problem.New(problem.InvalidDefinition, "the primary key of a queue is %s", catalog.JobColumn)
-	}
-	t := d.table
-	t.Kind, t.Partitions = catalog.Shared, 1
-	t.Versions = []*row.Schema{{Version: 1, Key: []int{len(d.columns)}, Columns: append(slices.Clip(d.columns),
-		row.Column{Name: catalog.JobColumn, Type: datum.Type{Kind: datum.BigInt}, NotNull: true},
-		row.Column{Name: catalog.DueColumn, Type: datum.Type{Kind: datum.TimestampTZ}, NotNull: true},
-		row.Column{Name: catalog.AttemptsColumn, Type: datum.Type{Kind: datum.Integer}, NotNull: true},
-	)}}
-	t.Derived.Queue.OrderedBy, err = d.places(d.orderedBy)
-	return err
-}
-
 // fitOld checks that the query can fill the existing table. As in PostgreSQL, it may only add
 // columns at the end.
 func (d *derivation) fitOld() error {
 	s := d.old.Schema()
-	kept := slices.DeleteFunc(slices.Clone(s.Columns), func(c row.Column) bool { return c.Name == catalog.KeyColumn })
+	kept := d.old.QueryColumns()
 	for i, c := range kept {
 		if i >= len(d.columns) || d.columns[i].Name != c.Name || !d.columns[i].Type.Equal(c.Type) {
 			return problem.New(problem.InvalidDefinition, "column %d of the new query must be %q of type %s", i+1, c.Name, c.Type).
-				WithHint("a replacement can only add columns at the end; otherwise drop the view first")
+				WithHint("a replacement can only add columns at the end; otherwise drop the %s first", strings.TrimPrefix(d.old.Noun(), "materialized "))
 		}
 	}
 	for i, c := range d.columns[len(kept):] {
 		c.ID = uint32(len(s.Columns) + i + 1)
 		d.generation.Added = append(d.generation.Added, c)
 	}
-	var key []string
-	for _, place := range s.Key {
-		if c := s.Columns[place]; !c.Hidden {
-			key = append(key, c.Name)
-		}
-	}
+	key := visibleKey(s)
 	if declared := d.Table.Key; declared != nil && !slices.EqualFunc(declared, key, strings.EqualFold) {
 		return problem.New(problem.InvalidDefinition, "the primary key of %s cannot be changed", d.old.QualifiedName())
 	}
-	if key != nil {
+	if key != nil && !d.Queue {
 		if _, err := d.declaredKey(key); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package define
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -11,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -38,7 +38,7 @@ func (s *statement) derive(ctx context.Context, st parse.CreateDerived) (_ *deri
 	if exists := cat.HasTable(s.NamespaceOf(name), name.Name); exists && st.Table.IfNotExists {
 		return nil, nil
 	} else if exists && st.Replace {
-		if d.old, err = s.ownView(cat, name); err != nil {
+		if d.old, err = s.ownDerived(cat, name, st.Queue); err != nil {
 			return nil, err
 		}
 	}
@@ -67,7 +67,9 @@ func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once writ
 			warnings = s.protectDependents(edit, d.old)
 		}
 		for _, source := range d.generation.Sources {
-			edit.ExpectUnchanged(c.TableByID(source.Table))
+			if t := c.TableByID(source.Table); !t.IsPrivate() {
+				edit.ExpectUnchanged(t)
+			}
 		}
 		if d.old != nil {
 			return edit.ReplaceTable(ddl.WithNext(d.table, &d.generation), s.Now).Result()
@@ -81,10 +83,14 @@ func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once writ
 	return sum, err
 }
 
-// ownView returns a materialized view if the caller owns it.
-func (s *statement) ownView(c *catalog.Catalog, name parse.TableName) (*catalog.Table, error) {
+// ownDerived returns a queue, or else a materialized view, if the caller owns it.
+func (s *statement) ownDerived(c *catalog.Catalog, name parse.TableName, queue bool) (*catalog.Table, error) {
 	t, err := s.ownTable(c, name)
-	if err == nil && !t.IsMaterialized() {
+	switch {
+	case err != nil:
+	case queue && !t.IsQueue():
+		err = problem.New(problem.Unsupported, "%s is a %s, not a queue", t.QualifiedName(), t.Noun())
+	case !queue && !t.IsMaterialized():
 		err = problem.New(problem.Unsupported, "%s is a %s, not a materialized view", t.QualifiedName(), t.Noun())
 	}
 	return t, call.At(err, name.Position)
@@ -94,20 +100,25 @@ func (s *statement) ownView(c *catalog.Catalog, name parse.TableName) (*catalog.
 func (e *Engine) Rebuild(ctx context.Context, of call.Statement, once write.Once, st parse.Rebuild) (result.Summary, error) {
 	s := &statement{e, of, once}
 	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		t, err := s.ownView(c, st.View)
+		t, err := s.ownDerived(c, st.View, false)
 		switch {
 		case err != nil:
 			return nil, err
+		case t.IsPrivate() && t.Derived.Next != nil && !st.Cancel: // the commit builds it anyway
+			return nil, nil
 		case t.Derived.Active == nil:
-			return nil, problem.New(problem.InvalidDefinition, "%s is still being built", t.QualifiedName()).WithReason(problem.Incomplete).WithHint("DROP MATERIALIZED VIEW cancels that")
+			return nil, errBeingBuilt(t)
 		case st.Cancel && t.Derived.Next == nil:
 			return nil, nil
 		case st.Cancel:
 			return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, nil), s.Now).Result()
 		case t.Derived.Next != nil:
 			return nil, problem.New(problem.InvalidDefinition, "%s is already being rebuilt", t.QualifiedName()).WithHint("ALTER MATERIALIZED VIEW ... CANCEL cancels that")
+		case t.Kind == catalog.Stream:
+			return nil, problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
+				WithHint("CREATE OR REPLACE MATERIALIZED VIEW changes the query for its later rows")
 		}
-		if err := s.checkRebuild(t, false); err != nil {
+		if err := cmp.Or(checkReplaceable(c, t), s.checkLossless(t)); err != nil {
 			return nil, err
 		}
 		g := *t.Derived.Active
@@ -122,88 +133,6 @@ func (e *Engine) Rebuild(ctx context.Context, of call.Statement, once write.Once
 		return sum, err
 	}
 	return s.awaitBuilt(ctx, st.View)
-}
-
-// checkRebuild returns an error if a new generation cannot replace the rows of t, or would lose
-// what expired rows have contributed.
-func (s *statement) checkRebuild(t *catalog.Table, force bool) error {
-	if t.Kind == catalog.Stream {
-		return problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
-			WithHint("drop it and create it again; a view WITH (type = 'shared') can be replaced")
-	}
-	if p := authorize.CheckReplaceable(s.Materializer.Catalog(), t); p != nil {
-		return p
-	}
-	if force || t.Derived.Active == nil {
-		return nil
-	}
-	v, err := s.Materializer.View()
-	if err != nil {
-		return err
-	}
-	defer v.Close()
-	for _, used := range t.Derived.Active.Sources {
-		source := v.Catalog().TableByID(used.Table)
-		for p := 0; source != nil && p < source.Partitions; p++ {
-			if start, err := v.Start(log.Partition{Table: source.ID, ID: log.PartitionID(p)}); err != nil {
-				return err
-			} else if start.Expired > 0 {
-				return problem.New(problem.InvalidDefinition, "rebuilding %s would lose the rows that have expired from %s", t.QualifiedName(), source.QualifiedName()).
-					WithHint("CREATE OR REPLACE MATERIALIZED VIEW ... WITH (force = true) accepts this")
-			}
-		}
-	}
-	return nil
-}
-
-// awaitBuilt waits until the newest generation of a derived table has published its rows.
-func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum result.Summary, _ error) {
-	cancelled := problem.New(problem.Cancelled, "the build of %s was cancelled by another statement", name)
-	t, err := s.Materializer.Catalog().Table(s.NamespaceOf(name), name.Name)
-	if err != nil || t.Derived == nil {
-		return sum, cancelled
-	}
-	for id, number := t.ID, t.Derived.Last; ; {
-		changed := s.Materializer.ViewChanged(id)
-		if t = s.Materializer.Catalog().TableByID(id); t == nil || t.Derived.Generation(number) == nil {
-			return sum, cancelled
-		}
-		status, err := s.Materializer.ViewStatus(t, t.Derived.Generation(number))
-		if err != nil || status.Published > 0 {
-			if status.Errors > 0 {
-				sum.Warnings = []string{"rows are left out because of errors; see system.view_errors"}
-			}
-			return sum, err
-		}
-		if status.Stopped {
-			g, owner := t.Derived.Generation(number), s.Materializer.Catalog().OwnerOf(t.Object())
-			if status.Message = status.Cause(g, owner); g.Refresh > 0 && s.mayRefreshAs(owner) != nil {
-				status.Message = "only its owner and administrators may see the cause" // it can quote source rows
-			}
-			return sum, problem.New(problem.InvalidDefinition, "%s cannot be built: %s", t.QualifiedName(), status.Message).Because(s.abandon(ctx, id, number))
-		}
-		select {
-		case <-changed:
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return sum, problem.New(problem.Timeout, "%s is still being built", t.QualifiedName()).
-				WithHint("the build continues; system.materialized_views shows its progress").Because(ctx.Err())
-		}
-	}
-}
-
-// abandon removes a generation that has failed before it became active.
-func (s *statement) abandon(ctx context.Context, id log.TableID, number uint32) error {
-	return s.cleanUp(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		t := c.TableByID(id)
-		switch {
-		case t == nil || t.Derived.Next == nil || t.Derived.Next.Number != number:
-			return nil, nil
-		case t.Derived.Active == nil:
-			return ddl.Edit(c).DropTable(t, false).Result()
-		}
-		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, nil), s.Now).Result()
-	})
 }
 
 // checkAlterable rejects changes to the columns and constraints of a derived table.
@@ -248,15 +177,17 @@ func (s *statement) mayRefreshAs(owner string) error {
 		WithHint("an administrator can")
 }
 
-const defaultLease = 30 * time.Second
-
 // setOptions applies WITH (...) of a materialized view or a queue.
 func (d *derivation) setOptions() error {
 	d.generation.Budget = matview.DefaultBudget
 	allowed := []string{"refresh", "force", "type", "partitions", "ttl"}
 	if d.Queue {
-		allowed = []string{"lease", "attempts", "ordered_by"}
-		d.table.Derived.Queue = &catalog.Queue{Lease: limit.Duration(defaultLease), Attempts: 5}
+		allowed = []string{"lease", "attempts", "ordered_by", "start", "force"}
+		if d.old == nil {
+			d.queue, d.table.Derived.Queue = catalog.Queue{Lease: limit.Duration(defaultLease), Attempts: defaultAttempts}, &d.queue
+		} else {
+			d.queue = *d.old.Derived.Queue
+		}
 	}
 	allowed = append(allowed, "decode", "budget", "lateness", "event_time", "idle_timeout")
 	allowed = append(allowed, "sharding", "storage", "history", "private_history", "retention", "retention_bytes", "flush_rows")
@@ -276,14 +207,12 @@ func (d *derivation) setOptions() error {
 }
 
 func (d *derivation) setDerivedOption(o parse.Option) (err error) {
-	g, q := &d.generation, d.table.Derived.Queue
+	g := &d.generation
 	switch o.Name {
 	case "refresh":
 		g.Refresh, err = durationWithin(o, time.Second)
-	case "lease":
-		q.Lease, err = durationWithin(o, time.Millisecond)
-	case "attempts":
-		q.Attempts, err = countUpTo(o, 1_000_000)
+	case "lease", "attempts", "start":
+		return setQueueOption(&d.queue, o)
 	case "budget":
 		var n int
 		n, err = countUpTo(o, 10*matview.DefaultBudget)

@@ -3,6 +3,8 @@ package define
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -20,7 +22,38 @@ import (
 // CreateIndex defines an index and waits until it is built. The index is built even if the client
 // disconnects. In a transaction, it is built after the commit.
 func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.Once, st parse.CreateIndex) (result.Summary, error) {
-	s := &statement{e, of, once}
+	return (&statement{e, of, once}).addIndex(ctx, st, false)
+}
+
+// indexViewKey runs CREATE UNIQUE INDEX on a materialized view. Nothing could enforce such an index,
+// so the key of the view must imply it.
+func (s *statement) indexViewKey(ctx context.Context, st parse.AlterTable) (result.Summary, error) {
+	if err := s.Writer.Require(ctx, feature.Pipelines, "a unique index of a materialized view"); err != nil {
+		return result.Summary{}, err
+	}
+	action := st.Actions[0]
+	return s.addIndex(ctx, parse.CreateIndex{Name: action.Keys[0].Name, IfNotExists: action.Lenient, Table: st.Table, Key: action.Keys[0]}, true)
+}
+
+// checkCoversKey returns an error unless an index has all key columns of the view t.
+func checkCoversKey(t *catalog.Table, index parse.Key) error {
+	key := visibleKey(t.Schema())
+	if key == nil {
+		return problem.New(problem.Unsupported, "%s cannot have a unique index, because its columns have no known key", t.QualifiedName()).
+			WithHint("omit UNIQUE; REFRESH CONCURRENTLY needs no index")
+	}
+	for _, name := range key {
+		if !slices.ContainsFunc(index.Parts, func(n expr.Node) bool {
+			c, ok := n.(expr.Column)
+			return ok && t.Schema().Spelling(c.Name) == name
+		}) {
+			return problem.New(problem.Unsupported, "a unique index of %s must include its key (%s)", t.QualifiedName(), strings.Join(key, ", "))
+		}
+	}
+	return nil
+}
+
+func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique bool) (result.Summary, error) {
 	ctx, err := s.indexConcurrently(ctx, st.Table, st.Name)
 	if err != nil {
 		return result.Summary{}, err
@@ -39,6 +72,9 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 			name = defaultKeyName(t, st.Key.Parts, "idx", i)
 		}
 		ms, err := s.createIndex(c, t, name, st.Key)
+		if err == nil && unique {
+			return ddl.Edit(c).Add(ms, checkCoversKey(t, st.Key)).MarkUnique(t.ID, name, s.Now).Result()
+		}
 		return ms, s.Locate(err)
 	})
 	if err == nil && !exists && s.transaction() == nil {

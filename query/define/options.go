@@ -78,6 +78,8 @@ func resetValue(name string) string {
 		return catalog.LocalStorage
 	case "lease":
 		return defaultLease.String()
+	case "attempts":
+		return strconv.Itoa(defaultAttempts)
 	}
 	return "0"
 }

@@ -62,22 +62,27 @@ func (s *statement) renameTable(ctx context.Context, d *ddl.Editor, t *catalog.T
 	return d.Add(s.rename(ctx, d.Catalog, t, to)).Apply()
 }
 
-// withViews calls rename, and makes the views that read the relation follow it.
-func (s *statement) withViews(ctx context.Context, d *ddl.Editor, st parse.AlterTable, rename func() error) (err error) {
-	c, old := d.Catalog, parse.TableName{Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name}
-	if err := d.DetachViews(old.String()); err != nil {
-		return err
+// withViews calls rename, and makes the views and queues that read the relation follow it.
+func (s *statement) withViews(ctx context.Context, d *ddl.Editor, st parse.AlterTable, rename func() error) error {
+	c, old := d.Catalog, catalog.ViewUse{Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name}
+	return s.withReaders(d, old, rename, func(v *catalog.StoredView) (*catalog.StoredView, error) {
+		return s.Reads.Retarget(ctx, c, v, old.Namespace, old.Name, st.Actions[0].To)
+	})
+}
+
+// followColumn extends a change of t by that of its readers, if its action is RENAME COLUMN.
+func (s *statement) followColumn(ctx context.Context, t *catalog.Table, action parse.Alteration, alter change) change {
+	if action.Kind != parse.RenameColumn {
+		return alter
 	}
-	if err := rename(); err != nil {
-		return err
-	}
-	views := c.ViewsOn(old.String())
-	for i, v := range views {
-		if views[i], err = s.Reads.Retarget(ctx, c, v, old.Namespace, old.Name, st.Actions[0].To); err != nil {
-			return err
-		}
-	}
-	return d.PutViews(views)
+	from := t.Schema().Spelling(action.Name)
+	return edited(func(d *ddl.Editor) error {
+		c, old := d.Catalog, catalog.ViewUse{Namespace: t.Namespace, Name: t.Name, Columns: []string{from}}
+		rename := func() error { return d.Add(alter(d.Catalog)).Apply() }
+		return s.withReaders(d, old, rename, func(v *catalog.StoredView) (*catalog.StoredView, error) {
+			return s.Reads.RenameColumn(ctx, c, v, t, from, action.To)
+		})
+	})
 }
 
 func (s *statement) renameIndex(ctx context.Context, d *ddl.Editor, t *catalog.Table, name, to string) error {

@@ -183,5 +183,5 @@ func (s *Script) Index(t *catalog.Table, ix *catalog.Index) {
 	for i := range places {
 		places[i] = i
 	}
-	s.addf("CREATE INDEX %s ON %s %s", sqlquote.Ident(ix.Name), nameOf(t), indexDefinition(t, k, places))
+	s.addf("CREATE %sINDEX %s ON %s %s", when(ix.Unique, "UNIQUE "), sqlquote.Ident(ix.Name), nameOf(t), indexDefinition(t, k, places))
 }

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -131,7 +132,7 @@ func (s *Script) derived(ctx context.Context, verb string, t *catalog.Table) err
 	if t.Derived.Next != nil && t.Derived.Next != g {
 		s.warnf("%s is being rebuilt; its statement has the previous definition", t.QualifiedName())
 	}
-	names := slices.DeleteFunc(t.Schema().ColumnNames(), validate.IsReservedColumn)
+	names := slices.DeleteFunc((&row.Schema{Columns: t.QueryColumns()}).ColumnNames(), validate.IsReservedColumn)
 	count := len(names)
 	if t.Kind == catalog.User {
 		count++
@@ -171,6 +172,7 @@ func derivedOptions(t *catalog.Table, shared catalog.TableOptions) *options {
 		with.duration("lease", time.Duration(q.Lease))
 		with.number("attempts", int64(q.Attempts))
 		with.text("ordered_by", strings.Join(visibleNames(t, q.OrderedBy), ", "))
+		with.text("start", when(q.FromNow, string(catalog.FromNow)))
 	} else {
 		with.text("type", string(t.Kind))
 		with.number("partitions", int64(t.Partitions))

@@ -28,6 +28,7 @@ type feeder struct {
 	deltas  []byte
 	count   int64
 	at      log.Position // of the sources' Raft groups
+	meeting bool         // it waits for the other generation of a handover
 }
 
 // stopError is the reason why a generation cannot continue.
@@ -38,6 +39,7 @@ func (e stopError) Error() string { return string(e) }
 func (r *round) feed(ctx context.Context) error {
 	f := &feeder{round: r, cursors: slices.Clone(r.status.Cursors)}
 	err := f.run(ctx)
+	r.delayed = r.delayed || f.meeting
 	if why, ok := errors.AsType[stopError](err); ok {
 		return r.stop(ctx, string(why))
 	}
@@ -85,9 +87,12 @@ func (f *feeder) targets() (ends [][]log.Offset, due bool, err error) {
 			}
 		}
 		if c.Next = slices.Clone(c.Next); c.Next == nil {
-			if c.Next = make([]log.Offset, len(ends[i])); in.Table.Kind != catalog.Stream {
+			if c.Next = make([]log.Offset, len(ends[i])); in.Table.Kind != catalog.Stream || f.skipsHistory() {
 				copy(c.Next, ends[i])
 			}
+		}
+		if err := f.meet(in.Table, c.Next, ends[i]); err != nil {
+			return nil, false, err
 		}
 		for p, end := range ends[i] {
 			due, f.delayed = due || !c.Done || c.Next[p] < end, f.delayed || c.Next[p] > end

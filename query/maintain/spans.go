@@ -4,9 +4,6 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/materializer/ddl"
-	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // lacksSpans reports whether a view from an earlier feature version can start to record spans.
@@ -19,10 +16,5 @@ func (r *round) enableSpans(ctx context.Context) error {
 	t := *r.table
 	t.Derived = new(*t.Derived)
 	t.Derived.Spans = true
-	ms, err := ddl.Edit(r.view.Catalog()).ReplaceTable(&t, clock.Micros(r.Clock)).Result()
-	if err == nil {
-		_, err = r.Writer.Write(ctx, &mutation.Batch{Mutations: ms})
-	}
-	r.proposed = true
-	return err
+	return r.redefine(ctx, &t)
 }

@@ -26,6 +26,7 @@ type worker struct {
 	pacer    pacer
 	failure  string // the last logged error
 	reported bool   // the stop of the generation is logged
+	prompted bool   // apply has had a task since the activation; see followHandover
 }
 
 // round is one decision of a worker, based on one snapshot.
@@ -73,7 +74,10 @@ func (w *worker) step(ctx context.Context) bool {
 
 func (r *round) run(ctx context.Context) (err error) {
 	g, s := r.generation, &r.status
-	if *s, err = r.view.ViewStatus(r.table, g); err != nil || s.Stopped {
+	if *s, err = r.view.ViewStatus(r.table, g); err != nil {
+		return err
+	}
+	if done, err := r.followHandover(ctx); done || err != nil || s.Stopped {
 		if s.Stopped && !r.reported && g == r.table.Derived.Active {
 			r.reported = true
 			r.Logger.Error("a materialized view or queue is stopped", "table", r.table.QualifiedName(), "cause", s.Message)
@@ -82,12 +86,12 @@ func (r *round) run(ctx context.Context) (err error) {
 	}
 	r.inputs = matview.Inputs(r.view.Catalog(), r.table, g)
 	if !s.Started {
-		return r.work(ctx)
+		return r.start(ctx)
 	}
 	if r.Log.Corrected(s.Now) != s.Now && dataflow.UsesTime(g.Plan) {
 		return r.stop(ctx, "it uses now() or lateness, and the time of the log was reset")
 	}
-	if g == r.table.Derived.Next && s.Filled(g) && !s.Feeding && s.Settled() && s.Backlog <= g.Budget {
+	if g == r.table.Derived.Next && s.Filled(g) && !s.Feeding && s.Settled() && s.Backlog <= g.Budget && !r.discardsFirstResult() {
 		return r.activate(ctx)
 	}
 	if r.lacksSpans() {
@@ -115,6 +119,9 @@ func (r *round) statusOf(t *catalog.Table) (matview.Status, error) {
 // needsWork reports whether a Work task would make progress.
 func (r *round) needsWork() (bool, error) {
 	s := &r.status
+	if busy, err := r.Materializer.IsRescheduling(r.table); busy || err != nil {
+		return busy, err
+	}
 	for i, in := range r.inputs {
 		if in.Scans() && !s.Cursors[i].Done {
 			return true, nil
@@ -207,10 +214,13 @@ func (r *round) activate(ctx context.Context) error {
 	if p := authorize.CheckReplaceable(r.view.Catalog(), r.table); p != nil {
 		return r.stop(ctx, p.Message)
 	}
-	ms, err := ddl.Edit(r.view.Catalog()).ReplaceTable(ddl.Activated(r.table), clock.Micros(r.Clock)).Result()
-	if err == nil {
-		_, err = r.Writer.Write(ctx, &mutation.Batch{Mutations: ms})
+	if r.generation.Start == catalog.FromPrevious {
+		switch s, err := r.statusOf(r.table); {
+		case err != nil:
+			return err
+		case s.Stopped:
+			return r.stop(ctx, matview.PreviousStopped)
+		}
 	}
-	r.proposed = true
-	return err
+	return r.redefine(ctx, ddl.Activated(r.table))
 }

@@ -92,7 +92,7 @@ func (ts tokens) endWith(words ...string) bool {
 	return len(ts) > len(words) && slices.EqualFunc(ts[len(ts)-len(words):], words, Token.Is)
 }
 
-// CreateDerived is CREATE [OR REPLACE] MATERIALIZED VIEW or CREATE QUEUE.
+// CreateDerived is CREATE [OR REPLACE] {MATERIALIZED VIEW | QUEUE}.
 type CreateDerived struct {
 	CreateTableAs
 	Replace bool
@@ -150,8 +150,6 @@ func (n *native) derived(word string) Statement {
 		return nil
 	case c.Empty:
 		n.fail(problem.New(problem.Unsupported, "WITH NO DATA is not supported for a %s", noun).At(1))
-	case c.Replace && c.Queue:
-		n.fail(problem.New(problem.Unsupported, "a queue cannot be replaced").At(1).WithHint("drop it, and create another"))
 	case c.Replace && c.Table.IfNotExists:
 		n.fail(problem.New(problem.SyntaxError, "OR REPLACE cannot be combined with IF NOT EXISTS").At(1))
 	}

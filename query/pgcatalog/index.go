@@ -28,7 +28,7 @@ func (s *snapshot) addIndex(id uint32, name, comment string, ix *index) *class {
 func (s *snapshot) loadIndexes(c *class) {
 	for _, stored := range c.table.Indexes {
 		k := c.table.Declaration(stored)
-		ix := &index{of: c, parts: k.Parts, declared: k}
+		ix := &index{of: c, parts: k.Parts, declared: k, key: when(stored.Unique, k)}
 		if !stored.Primary {
 			s.addIndex(stored.ID, stored.Name, stored.Comment, ix)
 		}

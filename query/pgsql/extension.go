@@ -29,9 +29,33 @@ func isExtension(text string, rejected bool) bool {
 		return slices.ContainsFunc(ownExplained, next.Is) || next.Is("create") && isExtension(text[next.Start:], rejected)
 	}
 	if first.Is("create") || first.Is("alter") || first.Is("drop") {
-		return slices.ContainsFunc(ownObjects, parse.TokenAt(text, first.End).Is)
+		kind := parse.TokenAt(text, first.End)
+		cancels := rejected && first.Is("alter") && kind.Is("materialized") && len(parse.Keywords(text, "cancel")) > 0
+		return slices.ContainsFunc(ownObjects, kind.Is) || cancels || replacing(text, "queue") != nil
 	}
 	return slices.ContainsFunc(ownStatements, first.Is) || rejected && slices.ContainsFunc(extendedStatements, first.Is)
+}
+
+// replacing returns the tokens OR and REPLACE if they stand between CREATE and the word kind.
+func replacing(text, kind string) []parse.Token {
+	var found []parse.Token
+	end := 0
+	for _, word := range []string{"create", "or", "replace", kind} {
+		t := parse.TokenAt(text, end)
+		if !t.Is(word) {
+			return nil
+		}
+		found, end = append(found, t), t.End
+	}
+	return found[1:3]
+}
+
+// withoutReplace blanks the OR REPLACE of a materialized view, which PostgreSQL's grammar lacks.
+func withoutReplace(text string) string {
+	for _, t := range replacing(text, "materialized") {
+		text = text[:t.Start] + strings.Repeat(" ", t.End-t.Start) + text[t.End:]
+	}
+	return text
 }
 
 // installsStatements reports whether a statement creates the built-in extension pg_stat_statements, or

@@ -30,7 +30,7 @@ func (a *analyzer) tableAs(s *pg.CreateTableAsStmt) string {
 	if s.Objtype == pg.ObjectType_OBJECT_MATVIEW {
 		a.materializes = true
 		columns, body := a.viewBody(s.Query, s.Into.ColNames)
-		return "CREATE MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
+		return "CREATE " + when(replacing(a.text, "materialized") != nil, "OR REPLACE ") + "MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
 	}
 	q := a.stored(s.Query, s.Into.ColNames)
 	if a.readsPadded { // it may read a view, whose length is outdated after its source is widened

@@ -28,6 +28,10 @@ func (p *Plan) currentViews() (views []*catalog.Table) {
 // awaitViews waits until the materialized views of a plan include all earlier writes.
 func (e *Engine) awaitViews(ctx context.Context, p *Plan, changes *access.Pending) error {
 	for _, t := range p.currentViews() {
+		if t.IsNew() {
+			return problem.New(problem.Unsupported, "a transaction cannot read the %s %s that it has created", t.Noun(), t.QualifiedName()).
+				WithHint("it is built at COMMIT")
+		}
 		if changes != nil && t.IsQueue() {
 			continue // an acknowledgement does not depend on new jobs
 		}

@@ -61,9 +61,16 @@ func (p *planner) numberParameters() {
 	}
 }
 
-// namesHidden reports whether the query uses a system column or the hidden column of user tables.
+// namesHidden reports whether the query uses a system column or a hidden one.
 func (p *planner) namesHidden() bool {
-	return slices.ContainsFunc(p.Columns, func(c references.Column) bool { return isHidden(c.Names[len(c.Names)-1]) })
+	hidesError := func(r *references.Table) bool {
+		names, _, _ := p.tableName(r)
+		return len(names) > 0 && slices.Contains(p.hiddenOf(r), catalog.ErrorColumn)
+	}
+	return slices.ContainsFunc(p.Columns, func(c references.Column) bool {
+		name := c.Names[len(c.Names)-1]
+		return isHidden(name) || strings.EqualFold(name, catalog.ErrorColumn) && slices.ContainsFunc(p.Tables, hidesError)
+	})
 }
 
 func isHidden(column string) bool {

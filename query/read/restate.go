@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
@@ -81,53 +80,4 @@ func (p *planner) expandStar(r *references.Table, kept, later []string) bool {
 	}
 	p.plan.edits = append(p.plan.edits, edit{at: starts[0], end: end, with: sqlquote.Idents(kept)})
 	return true
-}
-
-// Retarget returns v with another name for a table or view that it reads. The old name becomes an alias.
-func (e *Engine) Retarget(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView, namespace, from, to string) (*catalog.StoredView, error) {
-	r, err := e.reader()
-	if err != nil {
-		return nil, err
-	}
-	sh, err := references.Of(ctx, r.db, queryOf(v))
-	if err != nil {
-		return nil, inView(err, v)
-	}
-	p := &planner{reader: r, catalog: c, within: v, namespace: v.Home, Shape: sh, plan: &Plan{Text: sh.Text}}
-	complete := sh.Text == queryOf(v) && p.renameTable(namespace, from, to)
-	if err = p.plan.apply(); err == nil {
-		_, err = references.Of(ctx, r.db, p.plan.sql)
-	}
-	if err != nil || !complete {
-		return nil, problem.New(problem.DependentObjects, "view %s uses %s.%s in a way that cannot follow a rename", v.QualifiedName(), namespace, from).
-			WithHint("drop the view first, and create it again with the new name")
-	}
-	next := *v
-	next.Query, next.Uses = p.plan.sql, slices.Clone(v.Uses)
-	for i, u := range next.Uses {
-		if u.Namespace == namespace && u.Name == from {
-			next.Uses[i].Name = to
-		}
-	}
-	return &next, nil
-}
-
-// renameTable adds the edits of Retarget, and reports whether it has found all references.
-func (p *planner) renameTable(namespace, from, to string) (found bool) {
-	for _, r := range p.Tables {
-		names, starts, end := p.tableName(r)
-		if len(names) == 0 {
-			return false
-		}
-		if n, name := p.inNamespace(names); r.CTE || n != namespace || name != from {
-			continue
-		}
-		with := sqlquote.Ident(namespace) + "." + sqlquote.Ident(to)
-		if r.Alias == "" {
-			with += " AS " + sqlquote.Ident(from)
-		}
-		p.plan.edits, found = append(p.plan.edits, edit{at: starts[0], end: end, with: with}), true
-	}
-	p.removeColumnSchemas()
-	return found
 }

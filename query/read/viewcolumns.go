@@ -58,7 +58,7 @@ func (p *planner) resolveAsCreated(ctx context.Context, r *references.Table, at 
 // created. It names a subquery after its text, which has the lists of later columns.
 func (p *planner) hasChangedName(v *catalog.StoredView) bool {
 	return slices.ContainsFunc(v.Columns, func(c catalog.ViewColumn) bool {
-		return strings.Contains(c.Source, "(SELECT ") && (p.narrowed || strings.Contains(c.Source, "* EXCLUDE ("))
+		return isNamedAfterSubquery(c) && (p.narrowed || strings.Contains(c.Source, "* EXCLUDE ("))
 	})
 }
 

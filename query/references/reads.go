@@ -28,21 +28,32 @@ func SameName(a, b string) bool {
 // refer to. columnsOf returns the columns that * expands to for a table or view, or nil if they are
 // unknown. If the syntax is ambiguous, Reads returns every candidate column.
 func (s *Shape) Reads(columnsOf func(*Table) []string) []Read {
+	r := s.newResolver(columnsOf)
+	for i := range s.references {
+		r.resolve(&s.references[i])
+	}
+	slices.SortStableFunc(r.reads, func(a, b Read) int { return a.At - b.At })
+	return r.reads
+}
+
+func (s *Shape) newResolver(columnsOf func(*Table) []string) *resolver {
 	r := &resolver{columns: map[*Table][]string{}, seen: map[readKey]bool{}}
 	for _, t := range s.Tables {
 		if !t.CTE {
 			r.columns[t] = columnsOf(t)
 		}
 	}
-	for i := range s.references {
-		if r.reference, r.shadowed = &s.references[i], false; r.star {
-			r.resolveStar()
-		} else {
-			r.resolveName()
-		}
+	return r
+}
+
+// resolve appends the reads of one reference.
+func (r *resolver) resolve(ref *reference) {
+	r.reference, r.shadowed = ref, false
+	if r.star {
+		r.resolveStar()
+	} else {
+		r.resolveName()
 	}
-	slices.SortStableFunc(r.reads, func(a, b Read) int { return a.At - b.At })
-	return r.reads
 }
 
 // Mentions reports whether a name at a location not in except could refer to the given column of t,

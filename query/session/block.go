@@ -183,15 +183,18 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 	if err := b.manager.Writes.Policies.RefreshCatalog(ctx, &c.Caller); err != nil {
 		return err
 	}
-	defines := b.tx.Catalog().IsPrivate()
+	defined := b.tx.Catalog()
 	if err := b.prepareCommit(ctx, c); err != nil {
 		return err
 	}
 	receipt, err := b.tx.Commit(ctx, c, once)
 	if err == nil && b.tx.Revokes {
 		err = b.manager.Writes.Writer.Revoke(ctx, b.manager.Log.AwaitLeases)
-	} else if err == nil && defines {
+	} else if err == nil && defined.IsPrivate() {
 		b.manager.Log.AwaitLeases(ctx)
+	}
+	if err == nil && defined.IsPrivate() {
+		sum.Warnings = b.manager.Definitions.AwaitBuilds(ctx, c, defined)
 	}
 	sum.Position = receipt.Position
 	return err

@@ -170,6 +170,7 @@ export const tests = {
     const flaky = new Client(shared, { ...eager, patience: 0, fetch: (...args) => (requests++ ? fetch(...args) : Promise.reject(new Error('down'))) });
     await flaky.work(queue, async ({ _attempts: n }) => {
       if (n === 1) throw new Error('handler');
+      if (n === 2) equal((await client.query(`SELECT _error FROM ${queue}`)).rows, [{ _error: 'Error: handler' }], 'the recorded error');
       if (n === 3) await client.exec(`UPDATE ${queue} SET _due = now(); TAKE 1 FROM ${queue}; UPDATE ${queue} SET _due = now()`); // another worker
       if (n === 5) stop.abort();
       return { sql: `INSERT INTO ${name} VALUES ($1) -- comment`, params: [n === 2 ? 0 : n] };

@@ -39,6 +39,8 @@ def test_worker_commits_an_effect_once(root: Client, table: Callable[[str], str]
         n = job["_attempts"]
         if n == 1:
             raise ValueError("handler")
+        if n == 2:
+            assert root.query(f"SELECT _error FROM {queue}").rows == [{"_error": "ValueError: handler"}]
         if n == 3:
             root.exec(f"UPDATE {queue} SET _due = now(); TAKE 1 FROM {queue}; UPDATE {queue} SET _due = now()")
         if n == 5:

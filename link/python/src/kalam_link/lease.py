@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from .error import KalamError
+from .error import KalamError, may_pass
 from .scope import Cancelled
 from .threads import later
 from .transport import SQL
@@ -26,6 +26,9 @@ _SHORTEST_RENEWAL = 1.0
 
 _EXTENDED_AFTER = 2
 """A handler outlasts this many renewals if its update was an extension."""
+
+_LONGEST_ERROR = 2000
+"""This many characters of an error are recorded with its job."""
 
 
 def _interval(seconds: float) -> str:
@@ -89,12 +92,20 @@ class Lease:
 
         self._while_held(write)
 
-    def postpone(self, seconds: float) -> None:
-        """Make the job due after a delay, unless the lease is lost or the handler changed it."""
+    def postpone(self, seconds: float, cause: Exception) -> None:
+        """Delay the job and record the cause, unless the lease is lost or the handler changed it."""
         if self._updated:
             return
+        update = f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL"
+        text = f"{type(cause).__name__}: {cause}"[:_LONGEST_ERROR].encode(errors="replace").decode()
         try:
-            self._rows(f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL {self._unchanged()}", _interval(seconds))
+            try:
+                self._rows(f"{update}, _error = $2 {self._unchanged()}", _interval(seconds), text)
+            except KalamError as error:
+                if _is_conflict(error) or may_pass(error):
+                    raise
+                # The queue may lack the column, or the user the privilege.
+                self._rows(f"{update} {self._unchanged()}", _interval(seconds))
         except KalamError as error:
             if not _is_conflict(error):
                 raise

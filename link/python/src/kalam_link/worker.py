@@ -66,12 +66,11 @@ class Worker:
             with lease.renewing(self._report):
                 effect = _effect_of(self.handle(job))
             lease.acknowledge(effect.sql, effect.params)
-            return
         except Exception as error:
             if effect and isinstance(error, KalamError) and (error.code, error.statement) == ("forbidden", 2):
                 raise  # the user cannot acknowledge any job
             self._report(error)
-        lease.postpone(delay)
+            lease.postpone(delay, error)
 
     def _report(self, error: Exception) -> None:
         if self.on_error:

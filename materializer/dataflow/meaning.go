@@ -1,0 +1,209 @@
+package dataflow
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// meaning describes the output of an operator in a way that does not depend on the names in its plan, so
+// that two plans can be compared.
+type meaning struct {
+	columns map[string]term
+	rows    []term // the sources and conditions that determine its rows
+	events  bool   // it reads a stream
+	opaque  bool   // it has an operator whose state rows does not describe
+}
+
+// term identifies an expression over the columns of sources.
+type term struct {
+	digest     string
+	aggregates []int // of the nearest Group, in the order of their use
+}
+
+// termOf returns the term that applies an operation to others.
+func termOf(operation any, operands ...term) (t term) {
+	text := fmt.Append(nil, operation)
+	for _, o := range operands {
+		text, t.aggregates = append(append(text, 0), o.digest...), append(t.aggregates, o.aggregates...)
+	}
+	sum := sha256.Sum256(text)
+	t.digest = string(sum[:])
+	return t
+}
+
+func (t term) equals(other term) bool { return t.digest == other.digest }
+
+func (m *meaning) terms(names ...string) (all []term) {
+	for _, name := range names {
+		all = append(all, m.columns[name])
+	}
+	return all
+}
+
+// rowSet identifies the rows, regardless of the order of their conditions.
+func (m *meaning) rowSet() term {
+	return termOf("rows", slices.SortedFunc(slices.Values(m.rows), func(a, b term) int { return strings.Compare(a.digest, b.digest) })...)
+}
+
+// expression returns the term of an encoded expression, which may be nil.
+func (m *meaning) expression(raw []byte) term {
+	if raw == nil {
+		return term{}
+	}
+	n, _ := expr.Decode(raw) // Compile has decoded it before
+	if c, ok := n.(expr.Column); ok {
+		return m.columns[c.Name]
+	}
+	var operands []term
+	n = expr.Rewrite(n, func(n expr.Node) expr.Node {
+		if c, ok := n.(expr.Column); ok {
+			operands, n = append(operands, m.columns[c.Name]), expr.Column{}
+		}
+		return n
+	})
+	return termOf(string(expr.Encode(n)), operands...)
+}
+
+// analysis has the meanings of the operators of a generation.
+type analysis struct {
+	*Program
+	generation *catalog.Generation
+	meanings   map[*Node]*meaning
+}
+
+func analyze(g *catalog.Generation) (*analysis, error) {
+	p, err := Compile(g.Plan)
+	if err != nil {
+		return nil, err
+	}
+	a := &analysis{p, g, map[*Node]*meaning{}}
+	for _, op := range p.operators {
+		a.describe(op)
+	}
+	return a, nil
+}
+
+// input returns the meaning of the first input of op.
+func (a *analysis) input(op *operator) *meaning { return a.meanings[op.Inputs[0]] }
+
+// outputs returns the terms of the fields of op.
+func (a *analysis) outputs(op *operator) (all []term) {
+	for _, f := range op.fields {
+		all = append(all, a.meanings[op.Node].columns[f.Name])
+	}
+	return all
+}
+
+// describe computes the meaning of op from those of its inputs.
+func (a *analysis) describe(op *operator) {
+	m := &meaning{columns: map[string]term{}}
+	a.meanings[op.Node] = m
+	for _, n := range op.Inputs {
+		in := a.meanings[n]
+		maps.Copy(m.columns, in.columns)
+		m.rows, m.events, m.opaque = append(m.rows, in.rows...), m.events || in.events, m.opaque || in.opaque
+	}
+	switch op.Op {
+	case Source:
+		a.describeSource(op, m)
+	case Filter:
+		m.rows = append(m.rows, m.expression(op.Where))
+	case Project:
+		for _, c := range op.Columns {
+			if c.Expr != nil {
+				m.columns[c.Name] = a.input(op).expression(c.Expr)
+			}
+		}
+	case Expand:
+		m.columns[op.Name] = termOf(op.Step, m.terms(op.Keys...)...)
+		m.rows = append(m.rows, m.columns[op.Name])
+	case Union:
+		a.describeUnion(op, m)
+	case InnerJoin, LeftJoin, MarkJoin:
+		a.describeLookup(op, m)
+	case Group:
+		m.describeGroup(op)
+	case Admit, Freeze:
+	case Top, Temporal, Collect, Window, AsOf, Unit:
+		m.opaque = true
+	}
+}
+
+func (a *analysis) describeSource(op *operator, m *meaning) {
+	s := a.generation.Sources[op.Source]
+	m.rows, m.events = []term{termOf(s.Table)}, op.AppendOnly
+	for i, f := range op.Fields {
+		m.columns[f.Name] = termOf(fmt.Sprint(s.Table, s.Columns[i], slices.Contains(a.generation.Decoded, s.Columns[i])))
+	}
+}
+
+func (a *analysis) describeUnion(op *operator, m *meaning) {
+	one, other := a.meanings[op.Inputs[left]], a.meanings[op.Inputs[right]]
+	m.rows = []term{termOf(Union, one.rowSet(), other.rowSet())}
+	for _, f := range op.fields {
+		m.columns[f.Name] = termOf(Union, one.columns[f.Name], other.columns[f.Name])
+	}
+}
+
+// describeLookup describes a join in which each event finds at most one row of a table.
+func (a *analysis) describeLookup(op *operator, m *meaning) {
+	side, keys := max(left, op.Identity-1), [...][]string{op.Keys, op.RightKeys}
+	own, table := a.meanings[op.Inputs[side]], a.meanings[op.Inputs[1-side]]
+	if table.events || op.Identity == 0 && op.Op != MarkJoin {
+		m.opaque = true
+		return
+	}
+	link := termOf(fmt.Sprint(op.Op, op.NullSafe), slices.Concat(own.terms(keys[side]...), table.terms(keys[1-side]...))...)
+	match := termOf("match", link, table.rowSet(), m.expression(op.Where))
+	m.rows = append(slices.Clip(own.rows), match)
+	for name, t := range table.columns { // a table can be joined more than once
+		m.columns[name] = termOf("joined", link, t)
+	}
+	if op.Op == MarkJoin {
+		m.columns[op.Name] = match
+	}
+}
+
+func (m *meaning) describeGroup(op *operator) {
+	m.rows, m.opaque = nil, true
+	for i, spec := range op.Aggregates {
+		t := termOf(fmt.Sprint(spec.Func, spec.Distinct), m.terms(spec.Arg, spec.When)...)
+		for _, by := range spec.Order {
+			t = termOf(fmt.Sprint(by.Desc, by.NullsFirst), t, m.columns[by.Column])
+		}
+		m.columns[spec.Name] = term{t.digest, []int{i}}
+	}
+}
+
+// SameSchedule reports whether rows enter the results of two generations at the same times.
+func SameSchedule(one, other *catalog.Generation) (bool, error) {
+	var entries [2]meaning
+	for i, g := range []*catalog.Generation{one, other} {
+		a, err := analyze(g)
+		if err != nil {
+			return false, err
+		}
+		for _, op := range a.operators {
+			for _, b := range op.Bounds {
+				if op.Op == Temporal && !b.Leaves {
+					entries[i].rows = append(entries[i].rows, termOf(b.Offset, a.input(op).columns[b.Column]))
+				}
+			}
+		}
+	}
+	return entries[0].rowSet().equals(entries[1].rowSet()), nil
+}
+
+// IsStateless reports whether the results of a stored plan for a row do not depend on earlier rows.
+func IsStateless(plan []byte) bool {
+	p, err := Compile(plan)
+	return err == nil && !slices.ContainsFunc(p.operators, func(op *operator) bool {
+		return !slices.Contains([]Op{Source, Unit, Filter, Project, Union, Expand}, op.Op)
+	})
+}

@@ -1,0 +1,129 @@
+package define
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+)
+
+func errBeingBuilt(t *catalog.Table) error {
+	return problem.New(problem.InvalidDefinition, "%s is still being built", t.QualifiedName()).WithReason(problem.Incomplete).
+		WithHint("DROP %s cancels that", strings.ToUpper(t.Noun()))
+}
+
+func errBuildCancelled(name any) error {
+	return problem.New(problem.Cancelled, "the build of %s was cancelled by another statement", name)
+}
+
+// awaitView waits until done reports true for a derived table, or the table is dropped.
+func (e *Engine) awaitView(ctx context.Context, id log.TableID, done func(*catalog.Table) (bool, error)) error {
+	for {
+		changed := e.Materializer.ViewChanged(id)
+		t := e.Materializer.Catalog().TableByID(id)
+		if t == nil {
+			return nil
+		}
+		if ok, err := done(t); ok || err != nil {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return problem.New(problem.Timeout, "%s is still being built", t.QualifiedName()).
+				WithHint("the build continues; system.materialized_views shows its progress").Because(ctx.Err())
+		}
+	}
+}
+
+// awaitBuilt waits until the newest generation of a derived table writes its rows, and removes one that
+// has failed. In a transaction, the build starts at the commit.
+func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum result.Summary, _ error) {
+	if s.transaction() != nil {
+		return sum, nil
+	}
+	t, err := s.Materializer.Catalog().Table(s.NamespaceOf(name), name.Name)
+	if err != nil || t.Derived == nil {
+		return sum, errBuildCancelled(name)
+	}
+	if sum.Warnings, err = s.awaitGeneration(ctx, t); problem.Is(err, problem.InvalidDefinition) {
+		err = problem.As(err).Because(s.abandon(ctx, t.ID, t.Derived.Last))
+	}
+	return sum, err
+}
+
+// AwaitBuilds waits for the views and queues that a committed transaction has defined in its catalog c.
+// It reports a failure as a warning, because the commit has succeeded.
+func (e *Engine) AwaitBuilds(ctx context.Context, of *call.Call, c *catalog.Catalog) (warnings []string) {
+	s := &statement{Engine: e, Statement: call.Statement{Call: of}}
+	for _, t := range c.DerivedTables() {
+		if old := c.Committed().TableByID(t.ID); t.Derived.Next == nil || old != nil && old.Derived.Last == t.Derived.Last {
+			continue
+		}
+		more, err := s.awaitGeneration(ctx, t)
+		if err != nil { // the others may depend on it
+			return append(warnings, cmp.Or(problem.As(err), problem.As(errBeingBuilt(t))).Message)
+		}
+		warnings = append(warnings, more...)
+	}
+	return warnings
+}
+
+// awaitGeneration waits for the newest generation of t. The error is InvalidDefinition if it has stopped.
+func (s *statement) awaitGeneration(ctx context.Context, t *catalog.Table) (warnings []string, _ error) {
+	var status matview.Status
+	number, built := t.Derived.Last, false
+	err := s.awaitView(ctx, t.ID, func(t *catalog.Table) (_ bool, err error) {
+		g := t.Derived.Generation(number)
+		if g == nil {
+			return true, nil
+		}
+		if status, err = s.Materializer.ViewStatus(t, g); err != nil || status.Stopped {
+			return true, cmp.Or(err, s.buildFailure(t, g, &status))
+		}
+		busy, err := s.Materializer.IsRescheduling(t)
+		built = status.Serves() && t.Derived.Previous == nil && !busy
+		return built, err
+	})
+	if !built {
+		return nil, cmp.Or(err, errBuildCancelled(t.QualifiedName()))
+	}
+	if status.Errors > 0 {
+		warnings = []string{"rows are left out because of errors; see system.view_errors"}
+	}
+	return warnings, err
+}
+
+func (s *statement) buildFailure(t *catalog.Table, g *catalog.Generation, status *matview.Status) error {
+	owner := s.Materializer.Catalog().OwnerOf(t.Object())
+	cause := status.Cause(g, owner)
+	if g.Refresh > 0 && s.mayRefreshAs(owner) != nil {
+		cause = "only its owner and administrators may see the cause" // it can quote source rows
+	}
+	return problem.New(problem.InvalidDefinition, "%s cannot be built: %s", t.QualifiedName(), cause)
+}
+
+// abandon removes a generation that has failed before it became active.
+func (s *statement) abandon(ctx context.Context, id log.TableID, number uint32) error {
+	return s.cleanUp(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		t := c.TableByID(id)
+		switch {
+		case t == nil || t.Derived.Next == nil || t.Derived.Next.Number != number:
+			return nil, nil
+		case t.Derived.Active == nil:
+			return ddl.Edit(c).DropTable(t, false).Result()
+		}
+		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, nil), s.Now).Result()
+	})
+}

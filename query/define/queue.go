@@ -1,0 +1,115 @@
+package define
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+)
+
+// The defaults of the options of a queue.
+const (
+	defaultLease    = 30 * time.Second
+	defaultAttempts = 5
+)
+
+// setQueueOption applies lease, attempts or start.
+func setQueueOption(q *catalog.Queue, o parse.Option) (err error) {
+	switch o.Name {
+	case "lease":
+		q.Lease, err = durationWithin(o, time.Millisecond)
+	case "attempts":
+		q.Attempts, err = countUpTo(o, 1_000_000)
+	default:
+		q.FromNow = strings.EqualFold(o.Value, string(catalog.FromNow))
+		if !q.FromNow && !strings.EqualFold(o.Value, "beginning") {
+			return invalidOption(o, "'beginning' or 'now'")
+		}
+	}
+	return err
+}
+
+// shapeQueue defines the columns of a new queue.
+func (d *derivation) shapeQueue() (err error) {
+	t := d.table
+	s := &row.Schema{Version: 1, Key: []int{len(d.columns)}, Columns: append(slices.Clip(d.columns),
+		row.Column{Name: catalog.JobColumn, Type: datum.Type{Kind: datum.BigInt}, NotNull: true},
+		row.Column{Name: catalog.DueColumn, Type: datum.Type{Kind: datum.TimestampTZ}, NotNull: true},
+		row.Column{Name: catalog.AttemptsColumn, Type: datum.Type{Kind: datum.Integer}, NotNull: true},
+	)}
+	taken := slices.ContainsFunc(d.columns, func(c row.Column) bool { return strings.EqualFold(c.Name, catalog.ErrorColumn) })
+	if !taken && d.Writer.Has(feature.Pipelines) {
+		s.Columns = append(s.Columns, ddl.ErrorColumn())
+	}
+	t.Kind, t.Partitions, t.Versions = catalog.Shared, 1, []*row.Schema{s}
+	d.queue.OrderedBy, err = d.places(d.orderedBy)
+	return err
+}
+
+// defineQueue completes the definition of a new or replaced queue.
+func (d *derivation) defineQueue(ctx context.Context) error {
+	if d.Table.Key != nil {
+		return problem.New(problem.InvalidDefinition, "the primary key of a queue is %s", catalog.JobColumn)
+	}
+	if d.queue.FromNow {
+		d.generation.Start = catalog.FromNow
+		if err := d.Writer.Require(ctx, feature.Pipelines, "start = 'now'"); err != nil {
+			return err
+		}
+	}
+	if d.old == nil {
+		return d.shapeQueue()
+	}
+	if by, err := d.places(d.orderedBy); err != nil || by != nil && !slices.Equal(by, d.queue.OrderedBy) {
+		return cmp.Or[error](err, problem.New(problem.InvalidDefinition, "option ordered_by of %s cannot be changed", d.old.QualifiedName()))
+	}
+	a := ddl.Alter(d.table)
+	a.SetQueue(d.queue)
+	a.AddErrorColumn()
+	d.table = a.Table()
+	return d.replaceOld(ctx)
+}
+
+// alterQueue runs ALTER TABLE on a queue, and waits until a new number of attempts applies to all jobs.
+func (s *statement) alterQueue(ctx context.Context, id log.TableID, st parse.AlterTable) (sum result.Summary, err error) {
+	setsAttempts := slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool {
+		return slices.ContainsFunc(a.Options, func(o parse.Option) bool { return o.Name == "attempts" })
+	})
+	if setsAttempts {
+		if err := s.Writer.Require(ctx, feature.Pipelines, "a change of attempts"); err != nil {
+			return sum, err
+		}
+	}
+	if sum, err = s.alterTable(ctx, st, false); err != nil || !setsAttempts || s.transaction() != nil {
+		return sum, err
+	}
+	return sum, s.awaitView(ctx, id, func(t *catalog.Table) (bool, error) {
+		busy, err := s.Materializer.IsRescheduling(t)
+		status, unread := s.Materializer.ViewStatus(t, t.Derived.Generations()[0])
+		return !busy || status.Stopped, cmp.Or(err, unread)
+	})
+}
+
+// alterQueueOption sets lease or attempts. The latter also gives the queue of an earlier release _error.
+func (a *alteration) alterQueueOption(o parse.Option) error {
+	q := *a.Table().Derived.Queue
+	if err := setQueueOption(&q, o); err != nil {
+		return err
+	}
+	a.SetQueue(q)
+	if o.Name == "attempts" {
+		a.AddErrorColumn()
+	}
+	return nil
+}

@@ -1,0 +1,142 @@
+package define
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// replaceOld checks that the query can fill the existing table, and decides what happens to its rows.
+func (d *derivation) replaceOld(ctx context.Context) error {
+	if err := cmp.Or(checkReplaceable(d.catalog, d.old), d.fitOld()); err != nil {
+		return err
+	}
+	if d.old.AppendsResults() {
+		return cmp.Or(d.Writer.Require(ctx, feature.Pipelines, "the replacement of a stream or a queue"), d.continueAppending())
+	}
+	if d.force || d.old.Derived.Active == nil {
+		return nil
+	}
+	loss := d.checkLossless(d.old)
+	if !problem.Is(loss, problem.InvalidDefinition) || !d.Writer.Has(feature.Pipelines) {
+		return loss
+	}
+	return d.inherit(problem.As(loss))
+}
+
+// checkReplaceable returns an error if t cannot get another generation.
+func checkReplaceable(c *catalog.Catalog, t *catalog.Table) error {
+	if p := authorize.CheckReplaceable(c, t); p != nil {
+		return p
+	}
+	if t.Derived.Previous != nil {
+		return problem.New(problem.InvalidDefinition, "%s is still switching to its new query", t.QualifiedName()).WithReason(problem.Incomplete).
+			WithHint("system.materialized_views shows the progress")
+	}
+	return nil
+}
+
+// unforced returns the refusal of a change of t that the option force would allow.
+func unforced(t *catalog.Table, format string, args ...any) error {
+	return problem.New(problem.InvalidDefinition, format, args...).
+		WithHint("CREATE OR REPLACE %s ... WITH (force = true) accepts this", strings.ToUpper(t.Noun()))
+}
+
+// checkLossless returns an error if the sources of t no longer have all rows that have contributed to it.
+func (s *statement) checkLossless(t *catalog.Table) error {
+	v, err := s.Materializer.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	for _, used := range t.Derived.Active.Sources {
+		source := v.Catalog().TableByID(used.Table)
+		for p := 0; source != nil && p < source.Partitions; p++ {
+			if start, err := v.Start(log.Partition{Table: source.ID, ID: log.PartitionID(p)}); err != nil {
+				return err
+			} else if start.Expired > 0 {
+				return unforced(t, "rebuilding %s would lose the rows that have expired from %s", t.QualifiedName(), source.QualifiedName())
+			}
+		}
+	}
+	if t.KeepsEarlierRows() && !t.AppendsResults() {
+		return unforced(t, "rebuilding %s would lose the results of its earlier query", t.QualifiedName())
+	}
+	return nil
+}
+
+// continueAppending makes a stream or a queue keep its rows, and get further ones from the new query.
+func (d *derivation) continueAppending() error {
+	t, g := d.old, &d.generation
+	if !d.Queue && !d.planned.AppendOnly {
+		return problem.New(problem.InvalidDefinition, "%s is a stream, but rows can leave the result of the new query", t.QualifiedName()).
+			WithHint("create another view for it")
+	}
+	if t.Derived.Active == nil {
+		return nil
+	}
+	status, err := d.Materializer.ViewStatus(t, t.Derived.Active)
+	g.Start = catalog.FromPrevious
+	if status.Stopped {
+		g.Start = catalog.FromNow
+	}
+	switch {
+	case status.Role == matview.Waiting:
+		return errBeingBuilt(t)
+	case err != nil || d.force:
+		return err
+	case status.Stopped:
+		return unforced(t, "%s has stopped, and would lack the rows since then", t.QualifiedName())
+	}
+	if same, err := dataflow.SameSchedule(t.Derived.Active, g); err != nil || !same {
+		return cmp.Or(err, unforced(t, "another condition on now() would skip or repeat the jobs between their old and new times"))
+	}
+	if dataflow.IsStateless(g.Plan) {
+		return nil
+	}
+	return d.checkLossless(t)
+}
+
+// inherit makes a rollup keep the groups that it cannot compute again. loss is the error otherwise.
+func (d *derivation) inherit(loss *problem.Error) error {
+	t := d.old
+	status, err := d.Materializer.ViewStatus(t, t.Derived.Active)
+	if err != nil || status.Stopped {
+		return cmp.Or[error](err, loss)
+	}
+	key, err := d.places(visibleKey(t.Schema()))
+	if err != nil {
+		return err
+	}
+	h, err := dataflow.Inherit(t.Derived.Active, &d.generation, d.withUser(key))
+	if err != nil {
+		return unforced(t, "%s: %s", loss.Message, err)
+	}
+	warning := "groups with expired rows and closed windows keep their values, and new aggregates are NULL in them"
+	if h.OtherRows {
+		warning = "the new FROM and WHERE apply only to later rows, because earlier ones have expired; existing groups keep their values, and new aggregates are NULL in them"
+	} else if h.Mixes() {
+		warning += "; changed aggregates apply only to their later rows"
+	}
+	d.generation.Start, d.warnings = catalog.FromPrevious, append(d.warnings, warning)
+	return nil
+}
+
+// visibleKey returns the names of the key columns that are not hidden.
+func visibleKey(s *row.Schema) (names []string) {
+	for _, place := range s.Key {
+		if c := s.Columns[place]; !c.Hidden {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}

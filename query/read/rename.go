@@ -1,0 +1,126 @@
+package read
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/references"
+)
+
+// Retarget returns v with another name for a table or view that it reads. The old name becomes an alias.
+func (e *Engine) Retarget(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView, namespace, from, to string) (*catalog.StoredView, error) {
+	return e.followRename(ctx, c, v, namespace+"."+from, func(p *planner, use *catalog.ViewUse) bool {
+		use.Name = to
+		return p.replaceTable(namespace, from, func(*references.Table) string { return sqlquote.Ident(namespace) + "." + sqlquote.Ident(to) })
+	})
+}
+
+// RenameColumn returns v with another name for a column of t that it uses. Its own columns keep their
+// names. Unless each reference can safely be replaced, a subquery gives the column its old name.
+func (e *Engine) RenameColumn(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView, t *catalog.Table, from, to string) (*catalog.StoredView, error) {
+	return e.followRename(ctx, c, v, t.QualifiedName(), func(p *planner, use *catalog.ViewUse) bool {
+		used := use.Columns
+		use.Columns = slices.Clone(used)
+		use.Columns[slices.Index(used, from)] = to
+		return p.renameReferences(t, from, to) || p.unrecordedRead(t.Namespace, t.Name, duck.VisibleColumns(t), nil) == "" &&
+			p.replaceTable(t.Namespace, t.Name, func(r *references.Table) string { return p.withOldName(r, t, used, from, to) })
+	})
+}
+
+// followRename returns v after follow has edited its query and its use of a relation.
+func (e *Engine) followRename(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView, relation string, follow func(*planner, *catalog.ViewUse) bool) (*catalog.StoredView, error) {
+	r, err := e.reader()
+	if err != nil {
+		return nil, err
+	}
+	sh, err := references.Of(ctx, r.db, queryOf(v))
+	if err != nil {
+		return nil, inView(err, v)
+	}
+	next := *v
+	next.Uses = slices.Clone(v.Uses)
+	use := &next.Uses[slices.IndexFunc(v.Uses, func(u catalog.ViewUse) bool { return u.String() == relation })]
+	p := &planner{reader: r, catalog: c, within: v, namespace: v.Home, Shape: sh, plan: &Plan{Text: sh.Text}}
+	complete := sh.Text == queryOf(v) && follow(p, use)
+	if err = p.plan.apply(); err == nil {
+		_, err = references.Of(ctx, r.db, p.plan.sql)
+	}
+	if err != nil || !complete {
+		return nil, problem.New(problem.DependentObjects, "view %s uses %s in a way that cannot follow a rename", v.QualifiedName(), relation).
+			WithHint("drop the view first, and create it again with the new name")
+	}
+	next.Query = p.plan.sql
+	return &next, nil
+}
+
+// replaceTable replaces the references to a table, and reports whether it has found all and none of
+// the replacements is empty.
+func (p *planner) replaceTable(namespace, table string, replacement func(*references.Table) string) (found bool) {
+	for _, r := range p.Tables {
+		names, starts, end := p.tableName(r)
+		if len(names) == 0 {
+			return false
+		}
+		if n, name := p.inNamespace(names); r.CTE || n != namespace || name != table {
+			continue
+		}
+		with := replacement(r)
+		if with == "" {
+			return false
+		}
+		if r.Alias == "" {
+			with += " AS " + sqlquote.Ident(table)
+		}
+		p.plan.edits, found = append(p.plan.edits, edit{at: starts[0], end: end, with: with}), true
+	}
+	p.removeColumnSchemas()
+	return found
+}
+
+// renameReferences replaces the references to a column, if that keeps the meaning of the query.
+func (p *planner) renameReferences(t *catalog.Table, from, to string) bool {
+	isTable := func(r *references.Table) bool { return p.isNamed(r, t.Namespace, t.Name) }
+	columnsOf := func(r *references.Table) []string { // with the later ones, which the new name could mean
+		names, _, _ := p.tableName(r)
+		if len(names) == 0 {
+			return nil
+		}
+		return p.allColumnNames(p.inNamespace(names))
+	}
+	all, ok := p.Renamable(columnsOf, isTable, from, to)
+	for _, name := range all {
+		with := sqlquote.Ident(to)
+		if name.Item {
+			with += " AS " + sqlquote.Ident(from)
+		}
+		p.plan.edits = append(p.plan.edits, edit{at: name.At, end: name.End, with: with})
+	}
+	return ok
+}
+
+// withOldName returns a subquery that has the used columns of t as they were before a rename. It
+// returns "" if that would change the columns of a star.
+func (p *planner) withOldName(r *references.Table, t *catalog.Table, used []string, from, to string) string {
+	var items []string
+	byName := &planner{Shape: &references.Shape{Columns: p.Columns}}
+	for _, c := range duck.FullColumns(t) {
+		hidden := slices.Contains(p.hiddenOf(r), c)
+		named := hidden && p.namesHidden() && byName.needs(r, c)
+		switch {
+		case named && p.needs(r, ""), r.Listed && len(p.Stars) > 0 && slices.ContainsFunc(p.within.Columns, isNamedAfterSubquery):
+			return ""
+		case c == from:
+			items = append(items, sqlquote.Ident(to)+" AS "+sqlquote.Ident(from))
+		case named, !hidden && slices.Contains(used, c):
+			items = append(items, sqlquote.Ident(c))
+		}
+	}
+	return "(SELECT " + strings.Join(items, ", ") + " FROM " + sqlquote.Ident(t.Namespace) + "." + sqlquote.Ident(t.Name) + ")"
+}
+
+func isNamedAfterSubquery(c catalog.ViewColumn) bool { return strings.Contains(c.Source, "(SELECT ") }
