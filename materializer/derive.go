@@ -37,7 +37,8 @@ func (s *step) Derive(t *catalog.Table, p log.PartitionID, key, raw []byte, out 
 	} else if cur.Exists {
 		e.op = row.Updated
 	}
-	d := s.draft(s.entry, t, at, cur, &m, e)
+	d := &s.derived
+	*d = s.draft(s.entry, t, at, cur, &m, e)
 	if d.state != nil {
 		if !cur.Exists {
 			s.keys.add(at, key)
@@ -46,7 +47,7 @@ func (s *step) Derive(t *catalog.Table, p log.PartitionID, key, raw []byte, out 
 	} else if !d.stream {
 		s.batch.Delete(at.Name, key)
 	}
-	return s.appendDraft(t, &d, out)
+	return s.appendDraft(t, d, out)
 }
 
 // appendDraft appends a change to the log, and passes it to the features that watch t.

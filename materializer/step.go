@@ -87,6 +87,7 @@ type step struct {
 
 	applier *applier
 	change  []byte
+	derived draft // of Derive
 }
 
 // part is a partition that the step has touched.
@@ -500,7 +501,7 @@ func (s *step) releaseMemory() {
 	clear(s.ordered)
 	clear(s.sorted)
 	s.reader = mutation.BatchReader{} // it points into the entry
-	s.outcomes, s.redefined = nil, nil
+	s.outcomes, s.redefined, s.derived = nil, nil, draft{}
 	s.applier.begin(meter.Allowance{}, nil)
 	if cap(s.drafts) > maxIdleWrites {
 		s.drafts, s.writes, s.applied, s.prefetch = nil, nil, nil, prefetch{}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"iter"
 	"unsafe"
 
 	"github.com/tidwall/btree"
@@ -98,35 +99,52 @@ func (o *Ordered) Discard() { o.writes.Clear() }
 
 // Scan returns up to limit entries, starting at from and ending before to. A nil to is no limit.
 func (o *Ordered) Scan(from, to []byte, limit int) (found []storage.Entry) {
-	if to != nil && bytes.Compare(from, to) >= 0 {
-		return nil
+	var chunk []byte
+	for e := range o.All(from, to) {
+		if len(found) < limit {
+			chunk, e = e.CopyTo(chunk)
+			found = append(found, e)
+		}
+		if len(found) >= limit {
+			break
+		}
 	}
+	return found
+}
+
+// All is like Scan without a limit. An entry is valid until the next one, and the caller must not write
+// meanwhile.
+func (o *Ordered) All(from, to []byte) iter.Seq[storage.Entry] {
+	return func(yield func(storage.Entry) bool) {
+		if to == nil || bytes.Compare(from, to) < 0 {
+			o.merge(from, to, yield)
+		}
+	}
+}
+
+func (o *Ordered) merge(from, to []byte, yield func(storage.Entry) bool) {
 	w := o.writes.Iter()
-	more := w.Seek(string(from))
-	addWrites := func(before []byte) {
-		for ; more && len(found) < limit && (before == nil || w.Key() < string(before)); more = w.Next() {
-			if w.Value() != nil {
-				found = append(found, storage.Entry{Key: []byte(w.Key()), Value: w.Value()})
+	more := w.Seek(unsafe.String(unsafe.SliceData(from), len(from)))
+	yieldWrites := func(before []byte) bool {
+		for ; more && (before == nil || w.Key() < string(before)); more = w.Next() {
+			if w.Value() != nil && !yield(storage.Entry{Key: unsafe.Slice(unsafe.StringData(w.Key()), len(w.Key())), Value: w.Value()}) {
+				return false
 			}
 		}
+		return true
 	}
 	if o.stored != nil {
-		var chunk []byte
 		for e, err := range o.stored.Scan(o.name, storage.Range{Start: from, End: to}) {
-			if o.note(err); err != nil {
+			if err != nil {
+				o.note(err)
 				break
 			}
-			if addWrites(e.Key); len(found) < limit && (!more || w.Key() != string(e.Key)) {
-				chunk, e = e.CopyTo(chunk)
-				found = append(found, e)
-			}
-			if len(found) == limit {
-				break
+			if more && !yieldWrites(e.Key) || (!more || w.Key() != string(e.Key)) && !yield(e) {
+				return
 			}
 		}
 	}
-	addWrites(to)
-	return found
+	yieldWrites(to)
 }
 
 // Clear deletes all keys.

@@ -106,7 +106,7 @@ func (a *aggregator) add(r *Run, group []byte, acc *accumulator, d *Delta, sortK
 		acc.squares.AddSquare(v.Float(), int(d.Weight))
 	default:
 		a.function.Add(&acc.Tally, v, d.Weight, func(value []byte) int64 {
-			return a.recount(r, a.op.key(a.part, group, shorten(value)), d.Weight)
+			return a.recount(r, r.briefKey(a.op, a.part, group, shorten(value)), d.Weight)
 		})
 	}
 }
@@ -114,13 +114,14 @@ func (a *aggregator) add(r *Run, group []byte, acc *accumulator, d *Delta, sortK
 // recount adds weight to the number of rows that have a distinct value, and returns the previous one.
 func (a *aggregator) recount(r *Run, key []byte, weight int64) int64 {
 	before, _ := binary.Varint(r.get(key))
+	if before > 0 && !a.retracts {
+		return before
+	}
 	var raw []byte
 	if before+weight > 0 {
 		raw = binary.AppendVarint(nil, before+weight)
 	}
-	if a.retracts || before == 0 {
-		r.set(key, before > 0, raw)
-	}
+	r.set(key, before > 0, raw)
 	return before
 }
 
@@ -129,7 +130,7 @@ func (a *aggregator) addOrdered(r *Run, group []byte, acc *accumulator, d *Delta
 		return
 	}
 	if a.retracts {
-		r.track(a.op.key(a.part, group, key), d.Weight, datum.AppendValue(nil, d.Values[a.arg]))
+		r.track(r.briefKey(a.op, a.part, group, key), d.Weight, datum.AppendValue(nil, d.Values[a.arg]))
 	}
 	if order := bytes.Compare(key, acc.key); d.Weight < 0 {
 		acc.retracted = acc.retracted || order == 0

@@ -61,9 +61,21 @@ func appendValues(dst []byte, values []datum.Value) []byte {
 }
 
 func readValues(d *codec.Decoder) []datum.Value {
-	values := make([]datum.Value, d.Count(1))
+	return fillValues(make([]datum.Value, d.Count(1)), d)
+}
+
+// readValues allocates less often than the function of this name.
+func (r *Run) readValues(d *codec.Decoder) []datum.Value {
+	return fillValues(r.values.Make(d.Count(1)), d)
+}
+
+func fillValues(values []datum.Value, d *codec.Decoder) []datum.Value {
 	for i := range values {
-		values[i] = readValue(d)
+		if len(d.Src) > 0 && datum.Kind(d.Src[0]) == datum.BigInt { // the most common kind needs no check
+			values[i] = datum.IntOf(datum.Kind(d.Byte()), d.Varint())
+		} else {
+			values[i] = readValue(d)
+		}
 	}
 	return values
 }

@@ -88,7 +88,7 @@ func (t *tableInput) extraRows(group []byte, limit int) (rows []Delta) {
 		found = append(found, t.run.scan(from, to, limit)...)
 	}
 	for _, e := range found {
-		d, _ := joinedRow(e, prefix)
+		d, _ := t.run.joinedRow(e, prefix)
 		rows = append(rows, d)
 	}
 	return rows

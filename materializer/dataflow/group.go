@@ -3,17 +3,20 @@ package dataflow
 import (
 	"bytes"
 	"encoding/binary"
+	"sync"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
-// grouping implements GROUP BY. Each group is one entry, which a Run reads and writes once.
+// grouping implements GROUP BY. Each group is one entry, which a turn reads and writes once.
 type grouping struct {
 	*operator
 	keys       []int
 	aggregates []aggregator
 	failing    *operator // lists the errors of input rows, whose IDs may equal those of groups
+
+	spareGroups, spareMaps sync.Pool
 }
 
 // group is a group that a Run changes.
@@ -65,7 +68,11 @@ func (g *grouping) drainGroups(r *Run) bool {
 	}
 	var changed []*group
 	var id []byte
-	byID, sortKeys := map[string]*group{}, make([][]byte, len(g.aggregates))
+	byID, ok := g.spareMaps.Get().(map[string]*group)
+	if !ok {
+		byID = map[string]*group{}
+	}
+	sortKeys := make([][]byte, len(g.aggregates))
 	for d := range r.input(g.operator) {
 		if err := g.sortKeys(d, sortKeys); err != nil {
 			r.reject(g.failing, d, err)
@@ -74,7 +81,7 @@ func (g *grouping) drainGroups(r *Run) bool {
 		id = groupKey(id, d.Values, g.keys...)
 		one := byID[string(id)]
 		if one == nil {
-			one = g.load(r, bytes.Clone(id), d)
+			one = g.load(r, r.bytes.Clone(id), d)
 			byID[string(id)], changed = one, append(changed, one)
 		}
 		one.rows += d.Weight
@@ -84,7 +91,10 @@ func (g *grouping) drainGroups(r *Run) bool {
 	}
 	for _, one := range changed {
 		g.save(r, one)
+		delete(byID, string(one.id))
+		g.recycle(one)
 	}
+	g.spareMaps.Put(byID)
 	return r.drained(g.operator)
 }
 
@@ -98,19 +108,30 @@ func (g *grouping) sortKeys(d *Delta, keys [][]byte) (err error) {
 	return err
 }
 
+// recycle keeps the memory of a group for decode.
+func (g *grouping) recycle(one *group) {
+	clear(one.keys)
+	clear(one.accumulators)
+	*one = group{keys: one.keys[:0], accumulators: one.accumulators}
+	g.spareGroups.Put(one)
+}
+
 func (g *grouping) load(r *Run, id []byte, d *Delta) *group {
-	one := g.decode(id, r.get(g.key(0, id, nil)))
-	one.keys = make([]datum.Value, len(g.keys))
-	for i, place := range g.keys {
-		one.keys[i] = datum.Canonical(d.Values[place])
+	one := g.decode(id, r.get(r.briefKey(g.operator, 0, id, nil)))
+	for _, place := range g.keys {
+		one.keys = append(one.keys, datum.Canonical(d.Values[place]))
 	}
-	one.before, one.failedBefore = g.result(one)
+	one.before, one.failedBefore = g.result(r, one)
 	return one
 }
 
 // decode returns a group without its keys. raw is its entry, or nil.
 func (g *grouping) decode(id, raw []byte) *group {
-	one := &group{id: id, accumulators: make([]accumulator, len(g.aggregates))}
+	one, ok := g.spareGroups.Get().(*group)
+	if !ok {
+		one = &group{accumulators: make([]accumulator, len(g.aggregates))}
+	}
+	one.id = id
 	if raw != nil {
 		in := codec.Decoder{Src: raw}
 		one.rows, one.stored = in.Varint(), true
@@ -123,11 +144,11 @@ func (g *grouping) decode(id, raw []byte) *group {
 }
 
 // result returns the output of a group, or nil if it has none.
-func (g *grouping) result(one *group) ([]datum.Value, error) {
+func (g *grouping) result(r *Run, one *group) ([]datum.Value, error) {
 	if one.rows == 0 && len(g.keys) > 0 {
 		return nil, nil
 	}
-	values := append(make([]datum.Value, 0, len(g.fields)), one.keys...)
+	values := append(r.values.Make(len(g.fields))[:0], one.keys...)
 	for i := range g.aggregates {
 		v, err := g.aggregates[i].value(&one.accumulators[i])
 		if err != nil {
@@ -139,21 +160,22 @@ func (g *grouping) result(one *group) ([]datum.Value, error) {
 }
 
 func (g *grouping) write(r *Run, one *group) {
-	raw := binary.AppendVarint(make([]byte, 0, 64), one.rows)
+	raw := binary.AppendVarint(r.scratch.entry[:0], one.rows)
 	for i := range g.aggregates {
 		g.aggregates[i].settle(r, one.id, &one.accumulators[i])
 		raw = g.aggregates[i].encode(raw, &one.accumulators[i])
 	}
+	r.scratch.entry = raw
 	if one.rows == 0 {
 		raw = nil
 	}
-	r.set(g.key(0, one.id, nil), one.stored, raw)
+	r.set(r.briefKey(g.operator, 0, one.id, nil), one.stored, bytes.Clone(raw))
 }
 
 // save stores a group, and emits the change of its output.
 func (g *grouping) save(r *Run, one *group) {
 	g.write(r, one)
-	after, err := g.result(one)
+	after, err := g.result(r, one)
 	if after == nil || one.before == nil || !SameValues(one.before, after) {
 		g.emitResult(r, one, one.before, one.failedBefore, -1)
 		g.emitResult(r, one, after, err, 1)

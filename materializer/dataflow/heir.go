@@ -160,7 +160,7 @@ func (t *takeover) adoptGroup(r *Run, e storage.Entry) {
 		return // the table has its row
 	}
 	own.keys = keys
-	values, err := g.result(own)
+	values, err := g.result(r, own)
 	g.emitResult(r, own, values, err, 1)
 	if in := g.inputs[0]; in.setTimer != nil { // as a row of the group would
 		event := Delta{Values: make([]datum.Value, len(in.fields)), Weight: 1}

@@ -58,7 +58,8 @@ func (c *compiler) join(op *operator, others []datum.Field) {
 // it continues.
 func (j *join) change(r *Run, d *Delta) bool {
 	if j.canMatch(d) {
-		group := groupKey(nil, d.Values, j.keys[d.Port]...)
+		group := groupKey(r.scratch.group, d.Values, j.keys[d.Port]...)
+		r.scratch.group = group
 		if !j.probe(r, d, group) {
 			return false
 		}
@@ -83,14 +84,15 @@ func (j *join) remember(r *Run, d *Delta, group []byte) {
 }
 
 func joinEntry(matches int64, values []datum.Value) []byte {
-	return appendValues(binary.AppendVarint(nil, matches), values)
+	var space [256]byte
+	return slices.Clone(appendValues(binary.AppendVarint(space[:0], matches), values))
 }
 
 // joinedRow decodes an entry whose key is a prefix followed by an ID.
-func joinedRow(e storage.Entry, prefix []byte) (d Delta, matches int64) {
+func (r *Run) joinedRow(e storage.Entry, prefix []byte) (d Delta, matches int64) {
 	in := codec.Decoder{Src: e.Value}
 	matches = in.Varint()
-	d = Delta{ID: e.Key[len(prefix):], Values: readValues(&in), Weight: 1}
+	d = Delta{ID: e.Key[len(prefix):], Values: r.readValues(&in), Weight: 1}
 	intact(!in.Bad)
 	return d, matches
 }
@@ -105,7 +107,7 @@ func (j *join) probe(r *Run, d *Delta, group []byte) bool {
 		limit := r.pageSize()
 		page := j.candidates(r, d, prefix, limit)
 		for _, e := range page {
-			partner, matches := joinedRow(e, prefix)
+			partner, matches := r.joinedRow(e, prefix)
 			if j.Interval != nil {
 				partner.ID = partner.ID[instantBytes:]
 			}
@@ -143,7 +145,8 @@ func (j *join) pair(r *Run, d, partner *Delta, key []byte, matches int64) {
 	if d.Port == right {
 		a, b = b, a
 	}
-	pair := Delta{ID: j.id(a.ID, b.ID), Values: slices.Concat(a.Values, b.Values), Weight: d.Weight}
+	r.scratch.pair = append(append(r.scratch.pair[:0], a.Values...), b.Values...)
+	pair := Delta{ID: j.id(a.ID, b.ID), Values: r.scratch.pair, Weight: d.Weight}
 	if !r.match(j.operator, j.where, &pair) {
 		return
 	}
@@ -163,6 +166,9 @@ func (j *join) pair(r *Run, d, partner *Delta, key []byte, matches int64) {
 		j.emitLeft(r, a, matches, -1)
 	}
 	if j.Op != MarkJoin {
+		if j.parent == nil || j.parent.Op != Project { // a projection makes its own copy
+			pair.Values = r.values.Clone(pair.Values)
+		}
 		r.emit(j.operator, pair)
 	}
 	if flips {

@@ -24,7 +24,17 @@ const (
 
 // key returns a key of the operator's state. part distinguishes its kinds of entry.
 func (op *operator) key(part int, group, rest []byte) []byte {
-	key := append(make([]byte, 0, 7+len(group)+len(rest)), keyOperator)
+	return op.appendKey(make([]byte, 0, 7+len(group)+len(rest)), part, group, rest)
+}
+
+// briefKey is like op.key, but the result is valid only until the next call.
+func (r *Run) briefKey(op *operator, part int, group, rest []byte) []byte {
+	r.scratch.key = op.appendKey(r.scratch.key[:0], part, group, rest)
+	return r.scratch.key
+}
+
+func (op *operator) appendKey(dst []byte, part int, group, rest []byte) []byte {
+	key := append(dst, keyOperator)
 	key = binary.AppendUvarint(binary.AppendUvarint(key, uint64(op.number)), uint64(part))
 	return append(append(binary.AppendUvarint(key, uint64(len(group))), group...), rest...)
 }

@@ -101,7 +101,7 @@ func (r *Run) publishSorted() bool {
 			if row := netChange(rows); row.weight == deleted {
 				r.sink.Delete(row.key)
 			} else {
-				r.sink.Put(row.key, row.delta().Values, row.weight == inserted || r.Published == 0)
+				r.sink.Put(row.key, row.delta(r).Values, row.weight == inserted || r.Published == 0)
 			}
 		}
 	}

@@ -7,7 +7,10 @@ import (
 
 // queue holds the deltas that wait for an operator: front, then the stored chunks, then back. Only
 // what remains at the end of a Run is stored, so a view that keeps up never writes a queue.
-type queue struct{ front, back []Delta }
+type queue struct {
+	front, back []Delta
+	buffer      buffer[Delta] // of back, except in the inbox
+}
 
 // inbox is the number of the queue that holds submitted transactions.
 const inbox = 0
@@ -20,18 +23,11 @@ func chunkKey(queue int, n int64) []byte {
 }
 
 func (r *Run) enqueue(n int, d Delta) {
-	r.queues[n].back = append(doubled(r.queues[n].back), d)
+	q := &r.queues[n]
+	q.back = q.buffer.push(q.back, d, &deltaArrays)
 }
 
-// doubled returns s with room for another element. append would copy a long slice five times.
-func doubled[T any](s []T) []T {
-	if len(s) < cap(s) {
-		return s
-	}
-	return append(make([]T, 0, 2*len(s)+2), s...)
-}
-
-// peek returns the first delta of a queue, or nil if it is empty.
+// peek returns the first delta of a queue, or nil if it is empty. It is valid until the next enqueue.
 func (r *Run) peek(n int) *Delta {
 	q, s := &r.queues[n], &r.slots[n]
 	if len(q.front) == 0 && s.head < s.tail {
@@ -96,6 +92,8 @@ func (r *Run) saveQueues() {
 		for ; len(q.back) > 0; s.tail++ {
 			q.back = r.saveChunk(chunkKey(n, s.tail), q.back)
 		}
+		q.buffer.release(&deltaArrays)
+		r.queues[n] = queue{}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/internal/slab"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -48,6 +49,13 @@ type Run struct {
 	meter  meter.Budget
 	row    datum.Values // that meter reads
 
+	values  slab.Of[datum.Value]
+	bytes   slab.Of[byte]
+	scratch struct { // for what is used only briefly
+		key, group, entry []byte
+		pair              []datum.Value
+	}
+
 	partners map[string][]storage.Entry // caches all stored rows of one input of a join, by key prefix
 	timers   map[string]bool            // the shared timers that are known to exist
 	pending  map[*operator]*pending
@@ -65,7 +73,7 @@ func (p *Program) Begin(progress *Progress, store *apply.Ordered, sink Sink) *Ru
 	}
 }
 
-// Submit appends a transaction to the inbox.
+// Submit appends a transaction to the inbox. It retains the deltas until Work returns.
 func (r *Run) Submit(t Transaction) {
 	if r.Received == r.Published {
 		r.Index, r.Since = t.Index, t.Time
@@ -80,7 +88,11 @@ func (r *Run) Submit(t Transaction) {
 	}
 	q := &r.queues[inbox]
 	q.back = append(q.back, Delta{Weight: int64(len(t.Deltas)), Values: header})
-	q.back = append(q.back, t.Deltas...)
+	if r.extended && r.Received == r.started+1 && r.remaining == 0 { // the inbox was empty, so no copy is needed
+		q.front, q.back = q.back, slices.Clip(t.Deltas)
+	} else {
+		q.back = append(q.back, t.Deltas...)
+	}
 	r.announce(t.Deltas)
 }
 

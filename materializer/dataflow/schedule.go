@@ -155,7 +155,7 @@ func (r *Run) release(op *operator) {
 	for rows := range held.take(r) {
 		for i := range rows {
 			if r.budget--; rows[i].weight < 0 {
-				r.forward(op, rows[i].delta())
+				r.forward(op, rows[i].delta(r))
 			} else {
 				insertions.add(rows[i])
 			}
@@ -163,7 +163,7 @@ func (r *Run) release(op *operator) {
 	}
 	for rows := range insertions.take(r) { // there is budget only if held is empty
 		r.budget--
-		r.forward(op, rows[0].delta())
+		r.forward(op, rows[0].delta(r))
 	}
 	if held.size()+insertions.size() == 0 {
 		r.slots[op.number].stage = finished

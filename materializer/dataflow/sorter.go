@@ -16,9 +16,10 @@ import (
 // other chunks, and writes the rest as chunks that span fewer keys.
 type sorter struct {
 	*spill
-	rows  []sortedRow // in memory
-	ready int         // this many of them are sorted and precede all others
-	debt  int64       // the work of the last merge, which is charged once its rows are taken
+	rows   []sortedRow // in memory
+	buffer buffer[sortedRow]
+	ready  int   // this many of them are sorted and precede all others
+	debt   int64 // the work of the last merge, which is charged once its rows are taken
 }
 
 // spill describes the chunks of a sorter.
@@ -54,15 +55,15 @@ func (r *Run) sortersOf(number int) (first, second *sorter) {
 // saveSorters stores the rows that are still in memory.
 func (r *Run) saveSorters() {
 	for _, pair := range r.sorters {
-		if pair != nil {
-			pair[0].save(r)
-			pair[1].save(r)
+		for i := 0; pair != nil && i < len(pair); i++ {
+			pair[i].save(r)
+			pair[i].buffer.release(&sortedArrays)
 		}
 	}
 }
 
 // add adds a row. Once take has been called, it must first have returned all rows.
-func (s *sorter) add(row sortedRow) { s.rows = append(doubled(s.rows), row) }
+func (s *sorter) add(row sortedRow) { s.rows = s.buffer.push(s.rows, row, &sortedArrays) }
 
 func (s *sorter) size() int64 { return s.stored + int64(len(s.rows)) }
 
@@ -138,7 +139,7 @@ func (s *sorter) loadChunk(r *Run, e storage.Entry) []byte {
 // save moves the rows from memory to the store. The rows of one key share a chunk.
 func (s *sorter) save(r *Run) {
 	rows := consolidate(s.rows)
-	s.rows, s.ready = s.rows[:0], 0
+	s.rows, s.ready = nil, 0
 	s.stored += int64(len(rows))
 	r.Staged += int64(len(rows))
 	var chunk, buf []byte

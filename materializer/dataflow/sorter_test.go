@@ -48,7 +48,7 @@ func TestSorter(t *testing.T) {
 		use(func(r *Run, s *sorter) {
 			for rows := range s.take(r) {
 				for _, row := range rows {
-					if got := fmt.Sprintf("%x %d", row.key, row.delta().Values[0].Int()); got != want[0] || row.weight != sums[got] {
+					if got := fmt.Sprintf("%x %d", row.key, row.delta(r).Values[0].Int()); got != want[0] || row.weight != sums[got] {
 						t.Fatalf("got %s with weight %d, want %s with %d", got, row.weight, want[0], sums[want[0]])
 					}
 					want, r.budget = want[1:], r.budget-1

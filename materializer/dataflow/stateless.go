@@ -56,7 +56,7 @@ func (c *compiler) project(op *operator) {
 	}
 	op.push = op.pushConverted
 	op.convert = func(r *Run, input []datum.Value) (values []datum.Value, _ bool, err error) {
-		values = make([]datum.Value, n)
+		values = r.values.Make(n)
 		for i, p := range programs {
 			if p == nil {
 				values[i] = input[places[i]]

@@ -55,28 +55,32 @@ func (u *update) backfill(budget int64) (err error) {
 // scanPartition reads from the partition at the cursor, and returns the remaining budget.
 func (u *update) scanPartition(in *Input, c *Cursor, budget int64) (int64, error) {
 	rows := u.feature.step.Rows(in.Table, c.Partition)
-	var r row.Row // allocated once
-	for budget > 0 {
-		page := rows.Scan(c.Key, nil, int(min(64, 1+budget/unitsPerRow)))
-		if len(page) == 0 {
-			c.NextPartition(in.Table)
-			break
-		}
-		u.deltas = slices.Grow(u.deltas, int(1+budget/unitsPerRow))
-		for _, e := range page {
-			stored, _, err := row.DecodeStored(e.Value)
-			if err != nil {
-				return 0, err
+	var chunk, last []byte
+	var page int64 // rows until the budget is checked again
+	for e := range rows.All(c.Key, nil) {
+		if page == 0 {
+			if budget <= 0 {
+				break
 			}
-			r, err = in.Table.DecodeRow(stored.Raw)
-			if err != nil {
-				return 0, err
-			}
-			u.deltas = append(u.deltas, in.Delta(Origin{Partition: c.Partition, Offset: stored.Version, Key: e.Key}, &r))
-			budget -= unitsPerRow + int64(len(stored.Raw))/bytesPerUnit
+			page = min(64, 1+budget/unitsPerRow)
+			u.deltas = slices.Grow(u.deltas, int(1+budget/unitsPerRow))
 		}
-		u.status.Scanned += int64(len(page))
-		c.Key = append(slices.Clip(page[len(page)-1].Key), 0)
+		chunk, e = e.CopyTo(chunk)
+		stored, _, err := row.DecodeStored(e.Value)
+		if err == nil {
+			in.memory.row, err = in.Table.DecodeRow(stored.Raw)
+		}
+		if err != nil {
+			return 0, err
+		}
+		u.deltas = append(u.deltas, in.Delta(Origin{Partition: c.Partition, Offset: stored.Version, Key: e.Key}, &in.memory.row))
+		budget -= unitsPerRow + int64(len(stored.Raw))/bytesPerUnit
+		u.status.Scanned++
+		page, last = page-1, e.Key
+	}
+	c.Key = append(last, 0)
+	if budget > 0 {
+		c.NextPartition(in.Table)
 	}
 	return budget, rows.Err()
 }

@@ -95,7 +95,11 @@ func (f *feature) Write(t *catalog.Table, c *row.Change, _ log.Appender) error {
 	if f.changes == nil {
 		f.changes = map[log.TableID][]row.Change{}
 	}
-	all := append(f.changes[t.ID], *c)
+	all := f.changes[t.ID]
+	if len(all) == cap(all) { // append would copy a large batch five times
+		all = slices.Grow(all, 3*len(all))
+	}
+	all = append(all, *c)
 	all[len(all)-1].Timestamp = f.step.Entry().Timestamp
 	if f.changes[t.ID] = all; len(all) > 1 {
 		return nil

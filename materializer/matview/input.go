@@ -8,10 +8,11 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/internal/slab"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// Input converts the rows of one source to deltas.
+// Input converts the rows of one source to deltas. It is not safe for concurrent use.
 type Input struct {
 	Table  *catalog.Table // nil if c lacks the table or one of the columns
 	Direct bool           // apply sees its changes; otherwise they are fed
@@ -19,6 +20,14 @@ type Input struct {
 	port   int
 	places []int // of the columns; negative for system columns, as in catalog.Source
 	path   *path // on which a join looks up its rows during apply, or nil
+	memory inputMemory
+}
+
+// inputMemory saves allocations for each row. It keeps the last rows alive.
+type inputMemory struct {
+	row    row.Row
+	values slab.Of[datum.Value]
+	ids    slab.Of[byte]
 }
 
 // Inputs returns the sources of a generation of t, according to c.
@@ -64,9 +73,9 @@ func (in *Input) byOffset() bool {
 
 // Delta returns the insertion of r. It shares the memory of r and of the key.
 func (in *Input) Delta(at Origin, r datum.Row) dataflow.Delta {
-	d := dataflow.Delta{ID: at.Key, Values: make([]datum.Value, len(in.places)), Weight: 1, Port: in.port}
+	d := dataflow.Delta{ID: at.Key, Values: in.memory.values.Make(len(in.places)), Weight: 1, Port: in.port}
 	if in.byOffset() {
-		d.ID = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(make([]byte, 0, 10), uint16(at.Partition)), uint64(at.Offset))
+		d.ID = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(in.memory.ids.Make(10)[:0], uint16(at.Partition)), uint64(at.Offset))
 	}
 	for i, place := range in.places {
 		switch place {
@@ -98,11 +107,11 @@ func (in *Input) AppendChange(dst []dataflow.Delta, c *row.Change, cursor *Curso
 		if len(side.raw) == 0 {
 			continue
 		}
-		r, err := in.Table.DecodeRow(side.raw)
-		if err != nil {
+		var err error
+		if in.memory.row, err = in.Table.DecodeRow(side.raw); err != nil {
 			return nil, err
 		}
-		d := in.Delta(Origin{c.Partition.ID, side.offset, c.Timestamp, c.Key}, &r)
+		d := in.Delta(Origin{c.Partition.ID, side.offset, c.Timestamp, c.Key}, &in.memory.row)
 		d.Weight = side.weight
 		dst = append(dst, d)
 	}

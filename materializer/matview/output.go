@@ -53,8 +53,8 @@ func (o Output) Key(id []byte, values []datum.Value) ([]byte, error) {
 		return id, nil
 	}
 	if o.hidden >= 0 { // the key is _key, or _user and _key
-		sum := sha256.Sum256(slices.Concat(o.table.Derived.Salt, id))
-		values = append(slices.Clip(values[:o.hidden]), datum.UUIDOf([16]byte(sum[:])))
+		sum := sha256.Sum256(append(append(make([]byte, 0, 96), o.table.Derived.Salt...), id...))
+		values = append(append(make([]datum.Value, 0, 2), values[:o.hidden]...), datum.UUIDOf([16]byte(sum[:])))
 	}
 	key, p, err := o.table.LocateDerived(make([]byte, 2, 32), values)
 	if err != nil {

@@ -46,6 +46,7 @@ func (u *update) run(out log.Appender) (err error) {
 			return err
 		}
 	}
+	defer u.releaseInputs()
 	if err := u.collect(); err != nil {
 		return err
 	}
@@ -78,6 +79,12 @@ func (u *update) advance(task *Task, out log.Appender) error {
 	}
 	f.wake(u.view.ID, s.Stopped)
 	return f.schedule(f.step.Catalog().Readers(u.view.ID)...) // they may have waited for this view
+}
+
+func (u *update) releaseInputs() {
+	for i := range u.generation.inputs {
+		u.generation.inputs[i].memory = inputMemory{}
+	}
 }
 
 // collect converts the changes of the batch to deltas.
