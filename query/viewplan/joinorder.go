@@ -42,6 +42,9 @@ func (p *planner) reorder(r *relation) *relation {
 	}
 	g := &joinGraph{planner: p}
 	g.add(r)
+	if len(g.parts) > maxSources { // the search takes cubic time
+		return r
+	}
 	better := g.assemble()
 	// The order can decide which changes are new jobs, so a queue departs from it only to avoid a cross join.
 	if cost := p.treeCost(better); cost/keylessCost < written/keylessCost || cost < written && !p.Queue {
