@@ -30,8 +30,13 @@ type JSONBFunction struct {
 func JSONBFunctions() []JSONBFunction {
 	return slices.Concat(jsonbReaders(), jsonbInspectors(), jsonbBuilders(), []JSONBFunction{
 		{Name: "kalam_jsonb_lines", parameters: "jt", Result: datum.Text, eval: jsonb.MemberLines},
-		{Name: "kalam_jsonb_merge", parameters: "j", Result: datum.JSONB, eval: jsonb.MergeObjects},
+		jsonbMerge(),
 	})
+}
+
+// jsonbMerge is the last step of jsonb_object_agg.
+func jsonbMerge() JSONBFunction {
+	return JSONBFunction{Name: "kalam_jsonb_merge", parameters: "j", Result: datum.JSONB, eval: jsonb.MergeObjects}
 }
 
 // JSONBOperator is an operator of PostgreSQL that DuckDB cannot parse.

@@ -31,6 +31,8 @@ func viewFunction(name string, xs []operand.Operand) binder {
 		return commonFactors
 	case "list_slice":
 		return exactly(3, listSlice)
+	case "kalam_jsonb_merge":
+		return jsonbMerge().Bind
 	case "flatten":
 		return exactly(1, flatten)
 	case "timezone":
