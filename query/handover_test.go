@@ -48,7 +48,7 @@ func TestReplacedStreamHasEachRowOnce(t *testing.T) {
 	for _, groups := range []int{1, 3} {
 		s := openGroups(t, groups)
 		replace := func(columns string) {
-			s.exec("CREATE OR REPLACE MATERIALIZED VIEW v WITH (budget = 8) AS SELECT " + columns + " FROM (FROM other UNION ALL FROM t)")
+			s.exec("CREATE OR REPLACE MATERIALIZED VIEW v WITH (budget = 8) AS SELECT " + columns + " FROM (SELECT * FROM other UNION ALL SELECT * FROM t)")
 		}
 		s.exec("CREATE TABLE t (id INT) WITH (type = 'stream'); CREATE TABLE other (id INT) WITH (type = 'stream')")
 		replace("id, 0 AS version")
@@ -92,12 +92,12 @@ func TestReplacedQueueHasEachJobOnce(t *testing.T) {
 
 func TestStoppedQueueContinuesWithForce(t *testing.T) {
 	s := openStack(t)
-	s.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE QUEUE q AS FROM t; INSERT INTO t VALUES (1), (2), (3)")
+	s.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE QUEUE q AS SELECT * FROM t; INSERT INTO t VALUES (1), (2), (3)")
 	stop := matview.Task{Kind: matview.Stop, Generation: 1, Message: "a test"}
 	_, err := s.writer.Write(as("root"), &mutation.Batch{Mutations: []mutation.Mutation{stop.Mutation(s.table("q"))}})
 	s.must(err)
-	s.expectRefusal("INSERT INTO t VALUES (4); CREATE OR REPLACE QUEUE q AS FROM t", "has stopped")
-	s.exec("CREATE OR REPLACE QUEUE q WITH (force = true) AS FROM t; INSERT INTO t VALUES (5)")
+	s.expectRefusal("INSERT INTO t VALUES (4); CREATE OR REPLACE QUEUE q AS SELECT * FROM t", "has stopped")
+	s.exec("CREATE OR REPLACE QUEUE q WITH (force = true) AS SELECT * FROM t; INSERT INTO t VALUES (5)")
 	s.expectRows("SELECT list(id ORDER BY _job) FROM q", "[1, 2, 3, 5]\n")
 }
 

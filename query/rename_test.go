@@ -39,7 +39,11 @@ func TestViewsFollowRenames(t *testing.T) {
 		if strings.HasSuffix(name, "_2") {
 			check("REFRESH MATERIALIZED VIEW " + name)
 		}
-		create := s.exec("SHOW CREATE VIEW " + name).rows[0]
+		noun := "MATERIALIZED VIEW "
+		if strings.HasSuffix(name, "_0") {
+			noun = "VIEW "
+		}
+		create := s.exec("SHOW CREATE " + noun + name).rows[0]
 		check(strings.Replace(create[len(create)-1], "CREATE", "CREATE OR REPLACE", 1))
 	}
 }

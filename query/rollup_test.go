@@ -19,7 +19,7 @@ type rollupStack struct {
 func openRollups(t *testing.T) rollupStack {
 	s := openStack(t)
 	s.exec(`CREATE TABLE e (ts TIMESTAMPTZ, k INT, v INT) WITH (type = 'stream', partitions = 1, ttl = '100 days');
-		CREATE MATERIALIZED VIEW whole AS FROM e;
+		CREATE MATERIALIZED VIEW whole AS SELECT * FROM e;
 		CREATE TABLE names (k INT PRIMARY KEY, name TEXT); INSERT INTO names VALUES (0, 'a'), (1, 'b')`)
 	return rollupStack{s, rand.New(rand.NewPCG(1, 2))}
 }
@@ -51,7 +51,7 @@ func (s rollupStack) expire() {
 
 func (s rollupStack) expectView(query string) {
 	s.Helper()
-	want := s.exec("FROM (" + query + ") ORDER BY ALL")
+	want := s.exec("FROM (" + query + ") q ORDER BY ALL")
 	s.expectRows("FROM r ORDER BY ALL", want.lines())
 	s.expectRows("SELECT rows, errors FROM system.materialized_views WHERE name = 'r'", fmt.Sprintf("%d | 0\n", len(want.rows)))
 }
@@ -127,7 +127,7 @@ func TestRollupChangesItsQuery(t *testing.T) {
 
 func TestRollupIsReplacedBesideAWriter(t *testing.T) {
 	s := openRollups(t)
-	const replace = "CREATE OR REPLACE MATERIALIZED VIEW r WITH (budget = 30) AS SELECT v %% 20 AS g, %s FROM (SELECT v FROM e UNION ALL FROM t) GROUP BY 1"
+	const replace = "CREATE OR REPLACE MATERIALIZED VIEW r WITH (budget = 30) AS SELECT v %% 20 AS g, %s FROM (SELECT v FROM e UNION ALL SELECT * FROM t) GROUP BY 1"
 	s.exec("CREATE TABLE t (id INT) WITH (type = 'stream');" + fmt.Sprintf(replace, measures))
 	s.write(0)
 	s.expire()
