@@ -62,7 +62,7 @@ var latenessShapes = []string{
 	"SELECT @w AS w, count(*) AS n FROM (SELECT ts FROM @e x UNION ALL SELECT ts FROM @f y) GROUP BY 1",
 	"SELECT @w AS w, count(*) AS n FROM (SELECT to_timestamp(epoch(ts)) AS ts FROM @e x) GROUP BY 1",
 	"SELECT x.id, y.id AS other FROM @e x JOIN @f y ON x.k = y.k AND y.ts BETWEEN x.ts - INTERVAL '30 seconds' AND x.ts + INTERVAL '2 minutes'",
-	"SELECT x.id, y.id AS other FROM @e x LEFT JOIN @f y ON x.k = y.k AND y.ts >= x.ts + INTERVAL '1 minute' AND y.ts - INTERVAL '2 minutes' < x.ts",
+	"SELECT x.id, y.id AS other FROM @e x LEFT JOIN @f y ON x.k = y.k AND y.ts >= x.ts + INTERVAL '1 minute' AND y.ts - x.ts < INTERVAL '2 minutes'",
 	"SELECT @w AS w, max(v) AS v FROM @e x WHERE NOT EXISTS (SELECT 1 FROM @f y WHERE x.k = y.k AND y.ts BETWEEN x.ts AND x.ts + INTERVAL '1 minute') GROUP BY 1",
 	"SELECT * FROM (SELECT @w AS w, k, count(*) AS n FROM @e x GROUP BY ALL) a LEFT JOIN (SELECT @w AS w, k, max(v) AS v FROM @f y GROUP BY ALL) b USING (w, k)",
 	"SELECT id FROM @e x JOIN (SELECT @w AS w, max(v) AS v FROM @e y GROUP BY 1) m ON x.v = m.v AND ts BETWEEN w AND w + INTERVAL '2 minutes'",
@@ -107,7 +107,10 @@ func TestLatenessKeepsResultsAndFreesState(t *testing.T) {
 	for i, shape := range slices.Concat(latenessShapes, orderedLatenessShapes) {
 		shape = strings.NewReplacer("@w", window, "@o", "PARTITION BY k ORDER BY ts").Replace(shape)
 		all := strings.ReplaceAll(shape, "@", "")
-		s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW m%d WITH (lateness = '2 minutes', budget = %s) AS %s", i, f.pick("7", "2000"), all))
+		created := s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW m%d WITH (lateness = '2 minutes', budget = %s) AS %s", i, f.pick("7", "2000"), all))
+		if len(created.summary.Warnings) > 0 {
+			t.Errorf("%s: %q", all, created.summary.Warnings)
+		}
 		timely := strings.NewReplacer("@e", "(SELECT * FROM e WHERE id > 0)", "@f", "(SELECT * FROM f WHERE id > 0)")
 		f.queries = append(f.queries, timely.Replace(shape))
 	}
@@ -115,6 +118,9 @@ func TestLatenessKeepsResultsAndFreesState(t *testing.T) {
 	for minute := 1; minute <= 4*period; minute++ {
 		s.pass(time.Minute)
 		s.writeMinute(rand.New(rand.NewPCG(pattern, uint64(minute%period))), minute)
+		if minute == period {
+			f.crash(1)
+		}
 		s.pass(0)
 		f.checkStateCount()
 		if minute == 3*period {
@@ -131,6 +137,13 @@ func TestLatenessKeepsResultsAndFreesState(t *testing.T) {
 	f.checkStateCount()
 	s.expectRows(fmt.Sprint(sizes, " WHERE state_entries <> 0 AND substr(name, 2)::INT < ", len(latenessShapes)), "")
 	s.verifyAll()
+}
+
+func TestLatenessWarnsOfStateThatItCannotFree(t *testing.T) {
+	created := openTimed(t).exec("CREATE MATERIALIZED VIEW v WITH (lateness = '1 minute') AS SELECT e.id FROM e JOIN f ON e.k = f.k AND e.ts <= f.ts")
+	if got := fmt.Sprint(created.summary.Warnings); !strings.Contains(got, "keeps all its rows") {
+		t.Errorf("the warnings are %s", got)
+	}
 }
 
 const hourlyCounts = " AS SELECT time_bucket(INTERVAL '1 hour', ts) AS w, count(*) AS n FROM "
@@ -157,7 +170,7 @@ func TestWatermarkIgnoresOutliersAndOutages(t *testing.T) {
 func TestWatermarkWaitsForEachPartition(t *testing.T) {
 	s := openTimed(t)
 	s.exec(`CREATE TABLE raw (k INT PRIMARY KEY, ts TIMESTAMPTZ) WITH (type = 'stream', partitions = 2);
-		INSERT INTO raw SELECT range, NULL FROM range(20); CREATE MATERIALIZED VIEW typed WITH (partitions = 2) AS SELECT ts FROM raw;
+		INSERT INTO raw SELECT range, NULL FROM range(20); CREATE MATERIALIZED VIEW typed WITH (partitions = 2) AS SELECT ts FROM raw WHERE ts IS NOT NULL;
 		CREATE MATERIALIZED VIEW v WITH (lateness = '10 minutes', idle_timeout = '1 minute')` + hourlyCounts + "typed GROUP BY 1")
 	write := func(partition int, at string) string {
 		return fmt.Sprintf("INSERT INTO raw SELECT min(k), TIMESTAMPTZ '2020-01-01 %s' FROM raw WHERE _partition = %d", at, partition)

@@ -51,7 +51,11 @@ func (d *derivation) planWithExpiry(o viewplan.Options) (viewplan.Result, error)
 		}
 	}
 	o.Expiry = g.Expiry
-	return viewplan.Build(g.Query, o)
+	planned, err := viewplan.Build(g.Query, o)
+	if planned.KeepsEvents {
+		d.warnings = append(d.warnings, "a join or window function keeps all its rows despite the lateness; EXPLAIN shows which operators are freed")
+	}
+	return planned, err
 }
 
 // transientHistory is the default history of queues and of views whose rows follow the time.

@@ -85,6 +85,23 @@ func (r *relation) expires() bool {
 	return r.Expires != nil || slices.ContainsFunc(r.inputs, (*relation).expires)
 }
 
+// keepsEvents reports whether a join or a window function in r stores events that never expire.
+func (r *relation) keepsEvents() bool {
+	for side, in := range r.inputs {
+		stores := (r.isJoin() || r.isSequence()) && (r.Expires == nil || r.Expires[side].Column == "")
+		if stores && in.passesEvents() || in.keepsEvents() {
+			return true
+		}
+	}
+	return false
+}
+
+// passesEvents reports whether the rows of r grow with the events.
+func (r *relation) passesEvents() bool {
+	reduces := r.Expires == nil && (r.Op == dataflow.Group || r.Op == dataflow.Top || r.Op == dataflow.Temporal)
+	return r.Op == dataflow.Admit || r.AppendOnly || !reduces && slices.ContainsFunc(r.inputs, (*relation).passesEvents)
+}
+
 // withTTL removes each row when the ttl has passed since the end of its window.
 func (p *planner) withTTL(r *relation, f frontier) *relation {
 	window, ok := p.closest(r, f, r.symbols)

@@ -34,6 +34,8 @@ type Result struct {
 	Keys       [][]int // sets of columns that are known to be unique, the preferred one first
 	AppendOnly bool
 	PerUser    bool // the first column is _user of the only reference to a user table
+
+	KeepsEvents bool // a part of the state grows with the events, despite a lateness
 }
 
 const maxSources = 32
@@ -112,7 +114,7 @@ func Build(sql string, o Options) (result Result, err error) {
 	r = p.reorder(r)
 	if o.Expiry.Lateness > 0 {
 		r = p.withExpiry(r)
-		result.Keys = p.keysAmong(r, symbols)
+		result.Keys, result.KeepsEvents = p.keysAmong(r, symbols), r.keepsEvents()
 	}
 	result.Plan, err = json.Marshal(dataflow.Plan{Version: o.Version, Root: p.exactly(r, symbols), Lateness: p.lateness()})
 	check(err)

@@ -157,6 +157,8 @@ type timeOrder struct {
 // timeOrders returns what the conditions of a join imply about its times.
 func (p *planner) timeOrders(r *relation) (all []timeOrder) {
 	add := func(later, earlier expr.Node) {
+		later, earlier = p.withoutDifference(later, earlier)
+		earlier, later = p.withoutDifference(earlier, later)
 		for side, in := range r.inputs {
 			if in.provides(later) && r.inputs[1-side].provides(earlier) && p.isTime(later) && p.isTime(earlier) {
 				all = append(all, timeOrder{side, later, earlier})
@@ -177,6 +179,19 @@ func (p *planner) timeOrders(r *relation) (all []timeOrder) {
 		}
 	}
 	return all
+}
+
+// withoutDifference turns the operands x - y and length of a comparison into x and y + length, if x and y
+// are times. It returns other operands unchanged.
+func (p *planner) withoutDifference(difference, length expr.Node) (_, _ expr.Node) {
+	b, _ := difference.(expr.Binary)
+	if c, ok := difference.(expr.Call); ok && c.Name == "pg_time_diff" {
+		b = expr.Binary{Op: "-", L: c.Args[0], R: c.Args[1]}
+	}
+	if b.Op != "-" || !p.isTime(b.L) || !p.isTime(b.R) || symbolsIn(length) != nil || p.typeOf(b).Kind != datum.Interval {
+		return difference, length
+	}
+	return b.L, expr.Binary{Op: "+", L: b.R, R: p.cast(length, p.typeOf(b))}
 }
 
 // interval returns Node.Interval for a join whose conditions limit the distance of two columns.

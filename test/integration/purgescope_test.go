@@ -52,6 +52,17 @@ func TestPurgeKeepsOtherChangesOfViews(t *testing.T) {
 	s.wantAnswer(`SELECT n FROM v2 AS OF TIMESTAMP '`+early+`'`, `trimmed`)
 }
 
+func TestPurgeReachesRowsBehindTheWatermark(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, name TEXT, ts TIMESTAMPTZ);
+		INSERT INTO t VALUES (1, 'ann', '2020-01-01 01:00'), (2, 'bob', '2020-01-01 05:00');
+		CREATE MATERIALIZED VIEW v WITH (lateness = '1 minute') AS SELECT DISTINCT name, date_trunc('hour', ts) AS w FROM t`)
+	s.purge(`PURGE FROM t WHERE id = 1`)
+	s.wantAnswer(`SELECT DISTINCT name FROM CHANGES(v)`, `[["bob"]]`)
+}
+
 func TestPurgeWaitsForDeletionsThatItCannotKeep(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
