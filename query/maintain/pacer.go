@@ -14,6 +14,7 @@ type pacer struct {
 	last      log.Index     // the entry of the last task
 	contended time.Time     // when another write last came between two tasks
 	fastest   time.Duration // of all tasks, as an estimate of a commit
+	tasks     int           // since the last rest
 	rate      float64       // units per second of the last task
 	limit     int64         // of the next budget
 	pause     time.Duration // the longest after the next task
@@ -28,6 +29,9 @@ const (
 const (
 	contentionMemory = 200 * time.Millisecond
 	maxTaskUnits     = 100_000
+
+	// One of this many tasks is tiny, to measure a commit. So is the first, which finds other writers.
+	probeInterval = 16
 
 	// A task has one unit for this much backlog, so that writers cannot outrun the view.
 	backlogPerUnit = 200
@@ -45,8 +49,13 @@ func (p *pacer) budget(now time.Time, base, backlog int64) int64 {
 	if urgent > base/2 {
 		p.pause = 0
 	}
+	if p.probes() {
+		return max(1, base/20, urgent)
+	}
 	return max(least, urgent, min(int64(p.rate*target.Seconds()), p.limit))
 }
+
+func (p *pacer) probes() bool { return p.tasks%probeInterval == 0 }
 
 // record notes an applied task, and returns the pause that should follow it.
 func (p *pacer) record(budget int64, at log.Index, began, ended time.Time) time.Duration {
@@ -54,8 +63,11 @@ func (p *pacer) record(budget int64, at log.Index, began, ended time.Time) time.
 	if p.fastest <= 0 || took < p.fastest {
 		p.fastest = took
 	}
-	p.rate = float64(budget) / max(took-p.fastest, time.Millisecond).Seconds()
-	p.limit = min(2*budget, maxTaskUnits) // the task may have run out of work
+	if !p.probes() {
+		p.rate = float64(budget) / max(took-p.fastest, time.Millisecond).Seconds()
+		p.limit = min(2*budget, maxTaskUnits) // the task may have run out of work
+	}
+	p.tasks++
 	alone := at == p.last+1
 	p.last = at
 	if alone {
@@ -66,4 +78,4 @@ func (p *pacer) record(budget int64, at log.Index, began, ended time.Time) time.
 }
 
 // rest notes that there is no work, so the last task says nothing about the next one.
-func (p *pacer) rest() { p.limit = 0 }
+func (p *pacer) rest() { p.limit, p.tasks = 0, 0 }
