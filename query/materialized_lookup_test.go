@@ -77,18 +77,23 @@ func TestRandomLookupJoins(t *testing.T) {
 	suite.Long(t)
 	rng := seed.Rand(t)
 	for range seed.Count(t, 1) {
-		f := newLookupFuzzer(openOn(t, 1, vfs.NewCrashableMem()), rng)
+		s := openOn(t, 1, vfs.NewCrashableMem())
+		recording := s.record()
+		f := newLookupFuzzer(s, rng)
 		f.defineAll()
 		f.compare()
 		f.expectRows("SELECT max(state_entries) FROM system.materialized_views WHERE name IN ('m0', 'm1', 'm2', 'm4', 'm10')", "0\n")
 		for _, change := range lookupChanges {
 			f.exec(f.transactions(3) + change + "; " + f.transactions(2))
-			f.crash(1)
+			if *recordViews == "" {
+				f.crash(1)
+			}
 			f.compare()
 			f.checkStateCount()
 		}
 		if got := f.verifyAll(); strings.Count(got, ", recomputed") != len(lookupShapes) {
 			t.Errorf("not all views were recomputed:\n%s", got)
 		}
+		recording.save(s)
 	}
 }

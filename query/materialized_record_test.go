@@ -17,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-var recordViews = flag.String("record-views", "", "file to which TestEveryOperator writes its log, for TestRecordedViews in package materializer")
+var recordViews = flag.String("record-views", "", "file to which TestEveryOperator or TestRandomLookupJoins writes its log, for the tests of package materializer")
 
 // recorder keeps the proposed batches in the order of the log.
 type recorder struct {
@@ -39,10 +39,7 @@ func (r *recorder) ProposeTo(ctx context.Context, group log.GroupID, batch []byt
 func TestEveryOperator(t *testing.T) {
 	suite.Long(t)
 	s := openStack(t)
-	r := &recorder{Log: s.log}
-	s.must(s.Close())
-	s.writer = s.state.Writer(r)
-	s.openEngine()
+	r := s.record()
 	f := newViewFuzzer(s, rand.New(rand.NewPCG(1, 2)), "a", "b", "c")
 	for _, shape := range viewShapes {
 		f.exec(f.write())
@@ -62,6 +59,20 @@ func TestEveryOperator(t *testing.T) {
 		}
 	}
 	f.compare()
+	r.save(s)
+}
+
+// record makes s propose its batches through a recorder.
+func (s *stack) record() *recorder {
+	r := &recorder{Log: s.log}
+	s.must(s.Close())
+	s.writer = s.state.Writer(r)
+	s.openEngine()
+	return r
+}
+
+// save closes the engine, and writes the file of -record-views.
+func (r *recorder) save(s *stack) {
 	if s.must(s.Close()); *recordViews != "" {
 		var file bytes.Buffer
 		z := gzip.NewWriter(&file)

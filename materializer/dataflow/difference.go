@@ -2,9 +2,10 @@ package dataflow
 
 import (
 	"bytes"
-	"math"
 	"slices"
+	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -20,8 +21,9 @@ const (
 // hiddenParts is the first of the two parts of a join's state that have hidden rows.
 const hiddenParts = 8
 
+// entryKey returns a result of Run.briefKey.
 func (t *tableInput) entryKey(kind int, group, id []byte) []byte {
-	return t.join.key(kind*hiddenParts+t.side, group, id)
+	return t.run.briefKey(t.join.operator, kind*hiddenParts+t.side, group, id)
 }
 
 // announce records that the tables include the deltas. They wait for catchUp in the queues of their
@@ -61,34 +63,41 @@ func (t *tableInput) add(group []byte, d *Delta, weight int64) {
 	if weight < 0 {
 		kind, opposite = opposite, kind
 	}
-	r, key, value := t.run, t.entryKey(opposite, group, d.ID), joinEntry(0, d.Values)
-	switch {
-	case bytes.Equal(t.recent[opposite].Get(key), value):
-		t.recent[opposite].Set(key, nil)
-	case t.stored[opposite] > 0 && bytes.Equal(r.get(key), value):
+	r, key := t.run, t.entryKey(opposite, group, d.ID)
+	switch values, ok := t.recent[opposite].Get(string(key)); {
+	case ok && SameValues(values, d.Values):
+		t.recent[opposite].Delete(string(key))
+	case t.stored[opposite] > 0 && bytes.Equal(r.get(key), joinEntry(0, d.Values)):
 		r.set(key, true, nil)
 		t.stored[opposite]--
 	default:
-		t.recent[kind].Set(t.entryKey(kind, group, d.ID), value)
-		r.budget -= int64(len(value)) / bytesPerUnit
+		t.recent[kind].Set(string(t.entryKey(kind, group, d.ID)), d.Values)
+		r.budget -= d.units() - 1
 	}
 }
 
 func (t *tableInput) isHidden(group, id []byte) bool {
 	key := t.entryKey(hiddenRow, group, id)
-	return t.recent[hiddenRow].Get(key) != nil || t.stored[hiddenRow] > 0 && t.run.get(key) != nil
+	_, ok := t.recent[hiddenRow].Get(string(key))
+	return ok || t.stored[hiddenRow] > 0 && t.run.get(key) != nil
 }
 
 // extraRows returns at least the first extra rows of a group from the cursor on, in no order.
 func (t *tableInput) extraRows(group []byte, limit int) (rows []Delta) {
-	prefix := t.entryKey(extraRow, group, nil)
-	from, to := append(slices.Clip(prefix), t.run.cursor...), storage.After(prefix)
-	found := t.recent[extraRow].Scan(from, to, limit)
-	if t.stored[extraRow] > 0 {
-		found = append(found, t.run.scan(from, to, limit)...)
+	r, prefix := t.run, t.entryKey(extraRow, group, nil)
+	from := append(slices.Clip(prefix), r.cursor...)
+	t.recent[extraRow].Ascend(string(from), func(key string, values []datum.Value) bool {
+		id, ok := strings.CutPrefix(key, string(prefix))
+		if ok {
+			rows = append(rows, Delta{ID: []byte(id), Values: values, Weight: 1})
+		}
+		return ok && len(rows) < limit
+	})
+	if t.stored[extraRow] == 0 {
+		return rows
 	}
-	for _, e := range found {
-		d, _ := t.run.joinedRow(e, prefix)
+	for _, e := range r.scan(from, storage.After(prefix), limit) {
+		d, _ := r.joinedRow(e, prefix)
 		rows = append(rows, d)
 	}
 	return rows
@@ -97,11 +106,11 @@ func (t *tableInput) extraRows(group []byte, limit int) (rows []Delta) {
 // save moves the recent entries to the store.
 func (t *tableInput) save() {
 	for kind := range t.recent {
-		for _, e := range t.recent[kind].Scan(nil, nil, math.MaxInt) {
-			t.run.set(e.Key, false, e.Value)
+		for key, values := range t.recent[kind].Scan {
+			t.run.set([]byte(key), false, joinEntry(0, values))
 			t.stored[kind]++
 		}
-		t.recent[kind].Discard()
+		t.recent[kind].Clear()
 	}
 }
 

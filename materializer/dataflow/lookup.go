@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tidwall/btree"
+
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/apply"
 )
 
 // Table has the rows of a source after all deltas that were submitted for it.
@@ -97,6 +98,16 @@ func (p *Program) JoinKey(source int) []int {
 	return nil
 }
 
+// InnerLookups returns the sources that have a JoinKey of an inner join, from left to right.
+func (p *Program) InnerLookups() (sources []int) {
+	for _, op := range p.operators {
+		if op.lookup != nil && op.lookup.join.Op == InnerJoin {
+			sources = append(sources, op.Source)
+		}
+	}
+	return sources
+}
+
 // Attach provides the table of a source that has a JoinKey, before Submit. The join uses it instead of
 // a copy if it is Indexed at the first transaction. Every later Run must then attach it too.
 func (r *Run) Attach(source int, t Table) {
@@ -120,8 +131,9 @@ type tableInput struct {
 	*lookupProgress
 	run    *Run
 	table  Table
-	recent [2]apply.Ordered   // the entries of the difference that this Run has added, by kind
-	groups map[string][]Delta // caches all rows that have a join key
+	recent [2]btree.Map[string, []datum.Value] // the entries of the difference that this Run has added, by kind
+	groups map[string][]Delta                  // caches all rows that have a join key
+	group  []byte                              // the last result of convert
 }
 
 // tableOf returns nil if l is nil or its rows are in a copy.
@@ -143,7 +155,8 @@ func (t *tableInput) convert(d *Delta) (group []byte) {
 	if !ok || !t.join.canMatch(d) {
 		return nil
 	}
-	return groupKey(nil, d.Values, t.join.keys[t.side]...)
+	t.group = groupKey(t.group, d.Values, t.join.keys[t.side]...)
+	return t.group
 }
 
 // probe is join.probe for the rows of the table.
@@ -192,7 +205,7 @@ func (t *tableInput) page(d *Delta, group []byte) (rows []Delta, next []byte) {
 
 // visibleRows reads the table from the cursor on. Rows that are not partners of d have no weight.
 func (t *tableInput) visibleRows(d *Delta, group []byte, limit int) []Delta {
-	key := make([]datum.Value, len(t.key))
+	key := t.run.values.Make(len(t.key))
 	for i, place := range t.join.keys[d.Port] {
 		key[i] = d.Values[place]
 	}

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -37,13 +38,26 @@ const (
 	bytesPerUnit = 512
 )
 
+// backfillOrder returns the numbers of the sources. From version 2, right inputs come first, so that
+// outer joins need not revise their rows. Tables that an inner join would search by a range come last,
+// because there is nothing to search before their backfill.
+func (g *generation) backfillOrder() (order []int) {
+	last := slices.DeleteFunc(g.program.InnerLookups(), func(i int) bool { return g.inputs[i].path == nil || g.inputs[i].path.unique })
+	for i := range g.inputs {
+		if !slices.Contains(last, i) {
+			order = append(order, i)
+		}
+	}
+	if g.program.Version > dataflow.FirstVersion {
+		slices.Reverse(order)
+	}
+	return append(order, last...)
+}
+
 // backfill adds the next rows of local keyed tables to the deltas, unless there is enough work.
 func (u *update) backfill(budget int64) (err error) {
 	budget -= u.status.Backlog
-	for i := range u.generation.inputs {
-		if u.status.Extended() { // right inputs first, so that outer joins need not revise their rows
-			i = len(u.generation.inputs) - 1 - i
-		}
+	for _, i := range u.generation.backfillOrder() {
 		in, c := &u.generation.inputs[i], &u.status.Cursors[i]
 		for in.Scans() && !c.Done && budget > 0 && err == nil {
 			budget, err = u.scanPartition(in, c, budget)

@@ -66,10 +66,11 @@ func (c columns) join(n *dataflow.Node) line {
 		name = "exists join"
 		c.define(n.Name, "exists("+keys+")")
 	}
-	if keys == "" {
+	if keys == "" && n.Interval == nil {
 		name, keys = strings.Replace(name, "join", "cross join", 1), "no key"
 	}
-	return line{name, []string{keys, labeled("where", c.expression(n.Where))}}
+	times := listOf(n.Interval, func(b dataflow.Bound) string { return c[b.Column] })
+	return line{name, []string{keys, labeled("time range of", times), labeled("where", c.expression(n.Where))}}
 }
 
 func (c columns) joinKeys(n *dataflow.Node) string {
