@@ -181,7 +181,7 @@ func (s *stack) verifyAll() string {
 // a stream and views on views.
 func TestRandomMaterializedViews(t *testing.T) {
 	suite.Exhaustive(t)
-	const views = 7
+	const views = 8
 	rng := seed.Rand(t)
 	for round := range seed.Count(t, 4) {
 		t.Run(strconv.Itoa(round), func(t *testing.T) {

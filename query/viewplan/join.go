@@ -55,7 +55,7 @@ func (p *planner) subqueryReads(c plan.Column, r *relation) bool {
 // fullJoin is the union of a left join and the right rows that have no match.
 func (p *planner) fullJoin(n *plan.Node, on []*plan.Condition) *relation {
 	matched := p.leftJoin(p.build(n.Inputs[0]), p.build(n.Inputs[1]), on)
-	columns := slices.DeleteFunc(n.Produces.Intersection(p.Used).Columns(), func(c plan.Column) bool { return !matched.provides(ref(p.columns[c])) })
+	columns := slices.DeleteFunc(n.Produces.Columns(), func(c plan.Column) bool { return !matched.provides(ref(p.columns[c])) })
 	first := p.operandOf(matched, columns)
 	left, found := p.extend(p.build(n.Inputs[0]), boolean(true))
 	unmatched := p.filter(p.leftJoin(p.build(n.Inputs[1]), left, on), isNull(ref(found)))
