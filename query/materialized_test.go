@@ -70,16 +70,13 @@ func TestReadersNeverSeeAPartialResult(t *testing.T) {
 	}
 }
 
-// TestSizeDoesNotStopAView has more joined rows, and more changes for a reader, than stop a plan of version 1.
-func TestSizeDoesNotStopAView(t *testing.T) {
-	s := openStack(t)
-	s.exec(`CREATE TABLE f (id INT PRIMARY KEY); CREATE TABLE d (id INT PRIMARY KEY, n INT);
-		INSERT INTO f SELECT * FROM range(120); INSERT INTO d SELECT i, 1 FROM range(100) r(i);
-		CREATE MATERIALIZED VIEW total WITH (budget = 2) AS SELECT sum(n) AS n FROM f, d;
-		CREATE MATERIALIZED VIEW pairs AS SELECT f.id, n FROM f, d;
-		CREATE MATERIALIZED VIEW reader WITH (budget = 3) AS SELECT sum(n) AS n FROM pairs;
-		UPDATE d SET n = 2`)
-	s.expectRows("SELECT * FROM total, reader", "24000 | 24000\n")
+// TestBacklogDoesNotStopAView sends a reader more joined rows than stop a plan of version 1.
+func TestBacklogDoesNotStopAView(t *testing.T) {
+	s := openStack(t).withSystemClock()
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW pairs AS SELECT a.id AS a, b.id AS b FROM t a, t b;
+		CREATE MATERIALIZED VIEW reader WITH (budget = 1) AS SELECT count(*) AS n FROM pairs WHERE a = b;
+		INSERT INTO t SELECT * FROM range(73)`)
+	s.expectRows("SELECT n FROM reader", "73\n")
 }
 
 func TestRebuildUpgradesAPlan(t *testing.T) {
