@@ -25,7 +25,7 @@ func (a *analyzer) noteOrigin(written *pg.Node, translated *sqltree.Node) {
 const notIncremental = "the query cannot be maintained incrementally: "
 
 // refusedName finds the function or the parameter of a lambda in the reason for a refusal.
-var refusedName = regexp.MustCompile(`\b(pg_\w+)|(?:function|aggregate|calls) (\w+)|^(\w+) (?:of|with) |(\w+)\(\)`)
+var refusedName = regexp.MustCompile(`\b(pg_\w+)|(?:function|aggregate|calls|result of) (\w+)|^(\w+) (?:of|with) `)
 
 // ExplainRefusal restates the refusal of a materialized view if that names a function which only the
 // translation calls. It then quotes the innermost expression that needs the function.

@@ -62,8 +62,10 @@ func TestKalamFunctionsInViews(t *testing.T) {
 	refused("SELECT exp(x) FROM t", "needs feature version")
 	s.must(s.features.Activate(feature.Latest))
 	refused("SELECT id, 'a' || gen_random_uuid() AS u FROM t", "it uses gen_random_uuid()")
+	refused("SELECT id, current_date FROM t", "the current time can only be used in WHERE")
 	refused("SELECT id FROM t WHERE n > 0 AND s LIKE ANY (l::text[])", "it uses s LIKE ANY(l::text[])")
 
+	c.MustExec("CREATE MATERIALIZED VIEW decoded AS SELECT id, (decode(s::bytea)::JSON->>'a')::FLOAT8 AS a FROM t")
 	c.MustExec("CREATE MATERIALIZED VIEW own AS SELECT arg_max(s, n), min_by(d, a), count_if(n >= 0) FROM t")
 	if got := fmt.Sprint(s.exec("SELECT * FROM own").rows); got != "[[a b 2.50 2]]" {
 		t.Error(got)
