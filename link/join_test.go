@@ -59,6 +59,7 @@ func TestLiveJoinHasTheValuesOfSelect(t *testing.T) {
 	must(t, err)
 	sql := `SELECT id::TINYINT AS tiny, id::UBIGINT AS unsigned, {'id': id} AS record, [{'id': id}] AS records, [[id]] AS lists,
 		MAP {'a': id} AS map, json_object('id', id) AS object, [json_object('id', id)] AS objects, NULL AS absent, to_days(id) AS days,
+		array_value(id * 1.5) AS fixed, [sign(id)] AS signs, id::BIT AS bits,
 		sum(id) OVER () AS total FROM ` + table + " a JOIN " + table + " b USING (id)"
 	want, err := Collect(Each[map[string]any](c.Query(within(t), sql)))
 	must(t, err)

@@ -1,6 +1,8 @@
 package link
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -17,12 +19,23 @@ const (
 	extensionJSON = "arrow.json"
 )
 
+// errOnlyInQueries reports a type that no table has, such as STRUCT. Its values become text, unless it
+// is in widened.
+var errOnlyInQueries = errors.New("not a column type")
+
+var widened = map[string]string{
+	"TINYINT": "SMALLINT", "UTINYINT": "SMALLINT", "USMALLINT": "INTEGER", "UINTEGER": "BIGINT", "UBIGINT": "HUGEINT", "UHUGEINT": "HUGEINT",
+}
+
 // schemaOf returns the Arrow schema of columns. It is the schema of a query's result with the same
 // columns.
 func schemaOf(columns []wire.Column) (*arrow.Schema, error) {
 	fields := make([]arrow.Field, len(columns))
 	for i, c := range columns {
 		t, err := arrowType(c.Type)
+		if errors.Is(err, errOnlyInQueries) {
+			t, err = arrowType(cmp.Or(widened[c.Type], "TEXT"))
+		}
 		if err != nil {
 			return nil, fmt.Errorf("link: column %q: %w", c.Name, err)
 		}
@@ -46,7 +59,7 @@ func arrowType(sqlType string) (arrow.DataType, error) {
 		}
 		return arrow.ListOf(t), nil
 	}
-	if digits, ok := strings.CutPrefix(sqlType, "DECIMAL("); ok {
+	if digits, ok := strings.CutPrefix(sqlType, "DECIMAL("); ok && strings.HasSuffix(digits, ")") {
 		return decimalType(strings.TrimSuffix(digits, ")"))
 	}
 	switch sqlType {
@@ -79,7 +92,7 @@ func arrowType(sqlType string) (arrow.DataType, error) {
 	case "UUID":
 		return &arrow.FixedSizeBinaryType{ByteWidth: 16}, nil
 	}
-	return nil, fmt.Errorf("the client does not know the type %s: it is older than the server", sqlType)
+	return nil, errOnlyInQueries
 }
 
 func decimalType(digits string) (arrow.DataType, error) {

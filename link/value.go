@@ -29,7 +29,7 @@ func appendValue(to array.Builder, v gjson.Result, raw bool) error {
 		if raw {
 			b.Append(v.Raw)
 		} else {
-			b.Append(v.Str)
+			b.Append(textOf(v))
 		}
 	case *array.BooleanBuilder:
 		b.Append(v.Type == gjson.True)
@@ -74,7 +74,7 @@ func appendFloat(v gjson.Result, bits int, add func(float64)) error {
 	return err
 }
 
-// textOf returns a string without its quotes, and a number as it is written.
+// textOf returns a string without its quotes, and any other value as it is written.
 func textOf(v gjson.Result) string {
 	if v.Type == gjson.String {
 		return v.Str

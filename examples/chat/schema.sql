@@ -4,6 +4,7 @@ CREATE TABLE profiles (id TEXT PRIMARY KEY DEFAULT current_user_id(), name TEXT 
 CREATE TABLE rooms (name TEXT PRIMARY KEY CHECK (name <> ''), owner TEXT NOT NULL DEFAULT current_user_id());
 CREATE TABLE members (member TEXT DEFAULT current_user_id(), room TEXT, seen INTEGER NOT NULL DEFAULT 0,
   PRIMARY KEY (member, room));
+CREATE INDEX ON members (room);
 CREATE TABLE keystrokes (room TEXT, author TEXT DEFAULT current_user_id(), at TIMESTAMPTZ DEFAULT now(),
   PRIMARY KEY (room, author));
 
