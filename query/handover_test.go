@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -94,7 +95,7 @@ func TestStoppedQueueContinuesWithForce(t *testing.T) {
 	s := openStack(t)
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE QUEUE q AS SELECT * FROM t; INSERT INTO t VALUES (1), (2), (3)")
 	stop := matview.Task{Kind: matview.Stop, Generation: 1, Message: "a test"}
-	_, err := s.writer.Write(as("root"), &mutation.Batch{Mutations: []mutation.Mutation{stop.Mutation(s.table("q"))}})
+	_, err := s.writer.Write(as("root"), &mutation.Batch{Mutations: []mutation.Mutation{stop.Mutation(s.state.Catalog().TableNamed(catalog.DefaultNamespace, "q"))}})
 	s.must(err)
 	s.expectRefusal("INSERT INTO t VALUES (4); CREATE OR REPLACE QUEUE q AS SELECT * FROM t", "has stopped")
 	s.exec("CREATE OR REPLACE QUEUE q WITH (force = true) AS SELECT * FROM t; INSERT INTO t VALUES (5)")

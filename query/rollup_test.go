@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -40,10 +41,11 @@ func (s rollupStack) expire() {
 	v, err := s.state.View()
 	s.must(err)
 	defer v.Close()
-	p := log.Partition{Table: s.table("e").ID}
+	e := s.state.Catalog().TableNamed(catalog.DefaultNamespace, "e")
+	p := log.Partition{Table: e.ID}
 	last, err := s.log.Read(p, s.log.End(p)-1, 1)
 	s.must(err)
-	b, err := manifest.Discard(v, s.table("e"), map[log.PartitionID]log.Start{0: {Offset: s.log.End(p), Index: last[0].Index}}, 1)
+	b, err := manifest.Discard(v, e, map[log.PartitionID]log.Start{0: {Offset: s.log.End(p), Index: last[0].Index}}, 1)
 	s.must(err)
 	_, err = s.writer.Write(as("root"), b)
 	s.must(err)

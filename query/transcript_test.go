@@ -27,7 +27,7 @@ func TestTranscripts(t *testing.T) {
 	for _, f := range files {
 		name := strings.TrimSuffix(filepath.Base(f), ".txt")
 		for _, groups := range []int{1, 3} {
-			if groups > 1 && (name == "transaction" || name == "migrations") {
+			if groups > 1 && (name == "transaction" || name == "migrations" || name == "changing_views") {
 				// their transactions write to several tables: TestWritesToTablesOfSeveralGroups
 				continue
 			}

@@ -44,7 +44,7 @@ func (b *block) commitImplicit(ctx context.Context) error {
 	if !b.implicit {
 		return nil
 	}
-	err := b.run(ctx, "COMMIT")
+	err := withoutPosition(b.conn.runAdmitted(ctx, query.Request{SQL: "COMMIT"}, &rowWriter{conn: b.conn})) // it can have warnings
 	if err == nil {
 		b.ended(true)
 	}

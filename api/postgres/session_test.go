@@ -127,3 +127,19 @@ func TestSessionDeadlockOfRowAndAdvisoryLock(t *testing.T) {
 	failsWith(t, b, "SELECT pg_advisory_lock(1)", "40P01")
 	noError(t, deleting.Close())
 }
+
+func TestImplicitCommitWarnsOfAFailedBuild(t *testing.T) {
+	t.Parallel()
+	config, err := pgconn.ParseConfig(start(t).url())
+	noError(t, err)
+	var warning string
+	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { warning = n.Message }
+	c, err := pgconn.ConnectConfig(t.Context(), config)
+	noError(t, err)
+	defer c.Close(t.Context())
+	noError(t, c.Exec(t.Context(), `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (0);
+		CREATE MATERIALIZED VIEW v WITH (refresh = '1 hour') AS SELECT 1 / id AS n FROM t`).Close())
+	if !strings.Contains(warning, "cannot be built") {
+		t.Errorf("the warning is %q", warning)
+	}
+}

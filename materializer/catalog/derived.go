@@ -42,6 +42,9 @@ type Generation struct {
 	// Added are the columns that the table gains when the generation becomes active.
 	Added []row.Column `json:"added,omitempty"`
 
+	// Unique has sets of positions in QueryColumns that identify a row. It needs feature.Pipelines.
+	Unique [][]int `json:"unique,omitempty"`
+
 	// Start tells what happens to the rows that the table already has.
 	Start Start `json:"start,omitempty"`
 

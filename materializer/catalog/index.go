@@ -28,7 +28,7 @@ type Index struct {
 	Created int64    `json:"created"`           // microseconds
 	Primary bool     `json:"primary,omitempty"` // see SyncPrimaryIndex
 
-	// Unique marks an index that covers the key of a materialized view. It needs feature.Pipelines.
+	// Unique marks an index of a materialized view whose query returns no duplicates for it. It needs feature.Pipelines.
 	Unique bool `json:"unique,omitempty"`
 
 	// Declared is set if CREATE INDEX had more than a list of columns. Columns then has the leading

@@ -61,11 +61,14 @@ func (f *feature) handOver(v *view, out log.Appender) (err error) {
 	if h.old, err = f.load(v, v.Derived.Previous); err != nil {
 		return err
 	}
-	if h.next.generation.Start == catalog.FromPrevious && (h.old == nil || h.old.status.Stopped) {
-		h.next.stop(PreviousStopped)
-	} else if ready, err := h.ready(out); !ready || err != nil {
+	switch ready, err := h.ready(out); {
+	case err != nil:
 		return err
-	} else {
+	case h.next.generation.Start == catalog.FromPrevious && (h.old == nil || h.old.status.Stopped):
+		h.next.stop(PreviousStopped)
+	case !ready:
+		return nil
+	default:
 		h.complete()
 	}
 	h.next.status.write(h.next.store)
@@ -73,22 +76,37 @@ func (f *feature) handOver(v *view, out log.Appender) (err error) {
 	return cmp.Or(h.next.recordSpan(false), f.schedule(f.step.Catalog().Readers(v.ID)...))
 }
 
-// ready reports whether both generations are idle at the same point, and brings them to the same time.
+// CatchUpBudgets is the work, in budgets, with which a task brings a generation closer to a handover.
+const CatchUpBudgets = 10
+
+// ready reports whether both generations are idle at the same point and time. Writes can come between
+// their own tasks, so a task of either lets both catch up.
 func (h handover) ready(out log.Appender) (bool, error) {
 	if h.old == nil {
 		return h.next.idle(), nil
 	}
-	if !h.next.idle() || !h.old.idle() || !h.sameCursors() {
+	f := h.next.feature
+	tasked := f.task != nil && f.task.table == h.next.view.ID
+	if !h.sameCursors() || !tasked && (!h.next.idle() || !h.old.idle()) {
 		return false, nil
 	}
 	for _, u := range []*update{h.old, h.next} {
-		if due := u.status.Due(); due != 0 && due <= u.feature.step.Entry().Timestamp {
-			if err := u.advance(&Task{Kind: Work, Budget: u.generation.Budget}, out); err != nil {
+		for range 2 { // for the backlog, and then for the time
+			if !u.status.Busy() && !u.overdue() {
+				break
+			}
+			if err := u.advance(&Task{Kind: Work, Budget: CatchUpBudgets * u.generation.Budget}, out); err != nil {
 				return false, err
 			}
 		}
 	}
-	return h.next.idle() && h.old.idle(), nil
+	return h.next.idle() && h.old.idle() && !h.next.overdue() && !h.old.overdue(), nil
+}
+
+// overdue reports whether the result may differ at the time of the current entry.
+func (u *update) overdue() bool {
+	now, due := u.feature.step.Entry().Timestamp, u.status.Due()
+	return due != 0 && due <= now && u.status.Now < now
 }
 
 // idle reports whether the generation has processed all that it has received.

@@ -163,6 +163,9 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 			return d.withRefreshHint(problem.As(err))
 		}
 		g.Plan, g.Sources = d.planned.Plan, d.planned.Sources
+		if o.Version > dataflow.FirstVersion && !d.Queue {
+			g.Unique = d.planned.Unique
+		}
 	}
 	for i, place := range order {
 		c := row.Column{Name: shown[place].Name}
@@ -270,7 +273,8 @@ func (d *derivation) fitOld() error {
 			return err
 		}
 	}
-	return validate.Table(ddl.Activated(ddl.WithNext(d.table, &d.generation)))
+	next := ddl.Activated(ddl.WithNext(d.table, &d.generation))
+	return cmp.Or(validate.Table(next), checkUniqueIndexes(next))
 }
 
 // protect enables row security if the query reads rows that not every reader of its sources sees.

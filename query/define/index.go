@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -13,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -26,7 +26,7 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 }
 
 // indexViewKey runs CREATE UNIQUE INDEX on a materialized view. Nothing could enforce such an index,
-// so the key of the view must imply it.
+// so the query of the view must imply it.
 func (s *statement) indexViewKey(ctx context.Context, st parse.AlterTable) (result.Summary, error) {
 	if err := s.Writer.Require(ctx, feature.Pipelines, "a unique index of a materialized view"); err != nil {
 		return result.Summary{}, err
@@ -35,19 +35,21 @@ func (s *statement) indexViewKey(ctx context.Context, st parse.AlterTable) (resu
 	return s.addIndex(ctx, parse.CreateIndex{Name: action.Keys[0].Name, IfNotExists: action.Lenient, Table: st.Table, Key: action.Keys[0]}, true)
 }
 
-// checkCoversKey returns an error unless an index has all key columns of the view t.
-func checkCoversKey(t *catalog.Table, index parse.Key) error {
-	key := visibleKey(t.Schema())
-	if key == nil {
-		return problem.New(problem.Unsupported, "%s cannot have a unique index, because its columns have no known key", t.QualifiedName()).
-			WithHint("omit UNIQUE; REFRESH CONCURRENTLY needs no index")
-	}
-	for _, name := range key {
-		if !slices.ContainsFunc(index.Parts, func(n expr.Node) bool {
-			c, ok := n.(expr.Column)
-			return ok && t.Schema().Spelling(c.Name) == name
-		}) {
-			return problem.New(problem.Unsupported, "a unique index of %s must include its key (%s)", t.QualifiedName(), strings.Join(key, ", "))
+// checkUniqueIndexes returns an error if a query of the view t may violate one of its unique indexes.
+func checkUniqueIndexes(t *catalog.Table) error {
+	columns, key := t.QueryColumns(), visibleKey(t.Schema())
+	for _, ix := range t.Indexes {
+		lacks := func(c row.Column) bool {
+			return !c.Hidden && !slices.ContainsFunc(t.Declaration(ix).Parts, isColumn(c.ID))
+		}
+		covers := func(places []int) bool {
+			return !slices.ContainsFunc(places, func(i int) bool { return i >= len(columns) || lacks(columns[i]) })
+		}
+		unproven := func(g *catalog.Generation) bool { return !slices.ContainsFunc(g.Unique, covers) }
+		hasKey := key != nil && covers(t.Schema().Key)
+		if ix.Unique && !hasKey && slices.ContainsFunc(t.Derived.Generations(), unproven) {
+			return problem.New(problem.Unsupported, "the query of %s may return duplicates for the unique index %q", t.QualifiedName(), ix.Name).
+				WithHint("include the columns of the view's key or GROUP BY, or omit UNIQUE: REFRESH CONCURRENTLY needs no index")
 		}
 	}
 	return nil
@@ -72,10 +74,14 @@ func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique b
 			name = defaultKeyName(t, st.Key.Parts, "idx", i)
 		}
 		ms, err := s.createIndex(c, t, name, st.Key)
-		if err == nil && unique {
-			return ddl.Edit(c).Add(ms, checkCoversKey(t, st.Key)).MarkUnique(t.ID, name, s.Now).Result()
+		if err != nil || !unique {
+			return ms, s.Locate(err)
 		}
-		return ms, s.Locate(err)
+		d := ddl.Edit(c).Add(ms, nil).MarkUnique(t.ID, name, s.Now)
+		if err := d.Apply(); err != nil {
+			return nil, err
+		}
+		return d.Add(nil, checkUniqueIndexes(d.Catalog.TableByID(t.ID))).Result()
 	})
 	if err == nil && !exists && s.transaction() == nil {
 		err = s.builder.wait(ctx, s.NamespaceOf(st.Table), name)

@@ -39,6 +39,17 @@ func (r *round) discardsFirstResult() bool {
 	return r.status.Role == matview.Waiting && r.table.AppendsResults() && r.status.Published == 0
 }
 
+// handoverBudget returns the least work for a task. Before a handover, a generation must not merely keep
+// up with its writers but become idle.
+func (r *round) handoverBudget() int64 {
+	d := r.table.Derived
+	awaited := d.Previous != nil || d.Next != nil && d.Next.Start == catalog.FromPrevious || r.status.Role == matview.Waiting
+	if !awaited || !r.status.Filled(r.generation) {
+		return 0
+	}
+	return matview.CatchUpBudgets * r.generation.Budget
+}
+
 // followHandover does the leader's part of a handover, and reports whether that ends the round. Apply
 // attempts the handover whenever it updates the view, so one task after the activation is enough.
 func (r *round) followHandover(ctx context.Context) (done bool, err error) {

@@ -175,7 +175,7 @@ func (r *round) wait(ctx context.Context, changed <-chan struct{}) {
 
 // budget returns the work for one task.
 func (r *round) budget() int64 {
-	return r.pacer.budget(r.Clock.Now(), r.generation.Budget, r.status.Backlog)
+	return max(r.pacer.budget(r.Clock.Now(), r.generation.Budget, r.status.Backlog), r.handoverBudget())
 }
 
 func (r *round) work(ctx context.Context) error {

@@ -106,17 +106,16 @@ func (p *planner) renameReferences(t *catalog.Table, from, to string) bool {
 // withOldName returns a subquery that has the used columns of t as they were before a rename. It
 // returns "" if that would change the columns of a star.
 func (p *planner) withOldName(r *references.Table, t *catalog.Table, used []string, from, to string) string {
+	hidden := p.namedHidden(r)
+	if len(hidden) > 0 && p.needs(r, "") || r.Listed && len(p.Stars) > 0 && slices.ContainsFunc(p.within.Columns, isNamedAfterSubquery) {
+		return ""
+	}
 	var items []string
-	byName := &planner{Shape: &references.Shape{Columns: p.Columns}}
 	for _, c := range duck.FullColumns(t) {
-		hidden := slices.Contains(p.hiddenOf(r), c)
-		named := hidden && p.namesHidden() && byName.needs(r, c)
 		switch {
-		case named && p.needs(r, ""), r.Listed && len(p.Stars) > 0 && slices.ContainsFunc(p.within.Columns, isNamedAfterSubquery):
-			return ""
 		case c == from:
 			items = append(items, sqlquote.Ident(to)+" AS "+sqlquote.Ident(from))
-		case named, !hidden && slices.Contains(used, c):
+		case slices.Contains(hidden, c), slices.Contains(used, c) && !slices.Contains(p.hiddenOf(r), c):
 			items = append(items, sqlquote.Ident(c))
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 // Restate returns the query of v as text that has the same meaning in a new view of any schema. It
 // qualifies the tables and hides their later columns. narrowed reports whether there were such
-// columns; the text may then be invalid, for example if a join reads system columns.
+// columns; the text may then be invalid, for example if a join reads both * and system columns.
 func (e *Engine) Restate(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView) (query string, narrowed bool, _ error) {
 	r, err := e.reader()
 	if err != nil {
@@ -58,6 +58,9 @@ func (p *planner) restateTable(r *references.Table) {
 		if before := p.tokenBefore(starts[0]); before.Is("table") { // TABLE does not accept a subquery
 			starts[0], with = before.Start, "SELECT "+sqlquote.Idents(kept)+" FROM "+with
 		} else if !p.expandStar(r, kept, later) {
+			if !p.needs(r, "") { // no star would show them
+				kept = append(kept, p.namedHidden(r)...)
+			}
 			with = "(SELECT " + sqlquote.Idents(kept) + " FROM " + with + ")"
 			if r.Alias == "" {
 				with += " AS " + sqlquote.Ident(name)
@@ -65,6 +68,12 @@ func (p *planner) restateTable(r *references.Table) {
 		}
 	}
 	p.plan.edits = append(p.plan.edits, edit{at: starts[0], end: end, with: with})
+}
+
+// namedHidden returns the system columns and the hidden columns of r that the query may read.
+func (p *planner) namedHidden(r *references.Table) []string {
+	byName := &planner{Shape: &references.Shape{Columns: p.Columns}}
+	return slices.DeleteFunc(p.hiddenOf(r), func(c string) bool { return !p.namesHidden() || !byName.needs(r, c) })
 }
 
 // expandStar replaces the * of a simple query by the kept columns of its only table r. It returns

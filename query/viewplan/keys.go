@@ -55,6 +55,31 @@ func (p *planner) isUnique(r *relation, symbols []string) bool {
 	return slices.ContainsFunc(p.keys(r), func(key []string) bool { return subset(key, symbols) })
 }
 
+// minimalKeys returns the keys of r without the other columns of a table whose primary key they include.
+func (p *planner) minimalKeys(r *relation) (all [][]string) {
+	for _, key := range p.keys(r) {
+		all = append(all, p.withoutDependent(r, key))
+	}
+	return all
+}
+
+func (p *planner) withoutDependent(r *relation, key []string) []string {
+	if r.Op == dataflow.Union || r.Op == dataflow.Admit || r.Op == dataflow.Freeze { // a key can then have several rows
+		return key
+	}
+	if r.Op == dataflow.Source {
+		for _, own := range p.keys(r) {
+			if subset(own, key) {
+				key = slices.DeleteFunc(slices.Clone(key), func(s string) bool { return slices.Contains(r.symbols, s) && !slices.Contains(own, s) })
+			}
+		}
+	}
+	for _, in := range r.inputs {
+		key = p.withoutDependent(in, key)
+	}
+	return key
+}
+
 // matchesOnce reports whether a join finds at most one row of an input, which has the given keys.
 func (p *planner) matchesOnce(r *relation, side int, keys [][]string) bool {
 	equalities, _ := p.equalities(r)

@@ -32,6 +32,7 @@ type Result struct {
 	Sources    []catalog.Source
 	Types      []datum.Type
 	Keys       [][]int // sets of columns that are known to be unique, the preferred one first
+	Unique     [][]int // like Keys, but without the columns that follow from a primary key among them
 	AppendOnly bool
 	PerUser    bool // the first column is _user of the only reference to a user table
 
@@ -109,25 +110,26 @@ func Build(sql string, o Options) (result Result, err error) {
 		}
 		symbols, result.Types = append(symbols, symbol), append(result.Types, p.typeOf(ref(symbol)).Plain())
 	}
-	result.Keys = p.keysAmong(r, symbols)
+	result.Keys = keysAmong(p.keys(r), symbols)
 	mayBeStream := len(p.sources) > 0 && !r.hasLeftJoin() // even if reorder makes it an inner join
 	r = p.reorder(r)
 	if o.Expiry.Lateness > 0 {
 		r = p.withExpiry(r)
-		result.Keys, result.KeepsEvents = p.keysAmong(r, symbols), r.keepsEvents()
+		result.Keys, result.KeepsEvents = keysAmong(p.keys(r), symbols), r.keepsEvents()
 	}
 	result.Plan, err = json.Marshal(dataflow.Plan{Version: o.Version, Root: p.exactly(r, symbols), Lateness: p.lateness()})
 	check(err)
 	program, err := dataflow.Compile(result.Plan)
 	check(err)
 	result.Sources, result.AppendOnly = p.sources, program.AppendOnly() && mayBeStream
+	result.Unique = keysAmong(p.minimalKeys(r), symbols)
 	result.PerUser = slices.Equal(r.userColumns(), symbols[:1])
 	return result, nil
 }
 
-// keysAmong returns the keys of r that consist of some of its columns, as positions among those.
-func (p *planner) keysAmong(r *relation, symbols []string) (all [][]int) {
-	for _, key := range p.keys(r) {
+// keysAmong returns the keys that consist of some of the symbols, as positions among those.
+func keysAmong(keys [][]string, symbols []string) (all [][]int) {
+	for _, key := range keys {
 		places := make([]int, len(key))
 		for i, symbol := range key {
 			places[i] = slices.Index(symbols, symbol)
