@@ -17,7 +17,8 @@ var orderedAggregates = []string{
 	`SELECT s, jsonb_agg(v ORDER BY id) AS j, jsonb_object_agg('k' || id % 3, s ORDER BY id) AS o,
 		first(v ORDER BY k, id) AS f, last(v ORDER BY k, id) FILTER (WHERE id > 3) AS l, any_value(v ORDER BY k DESC, id) AS y,
 		round(stddev(v), 9) AS d, round(var_pop(v * 0.1), 9) AS p FROM b GROUP BY s`,
-	`SELECT id, json_group_array(s) AS j, json_group_object(id, [v, k]) AS o FROM a GROUP BY id`,
+	`SELECT id, json_group_array(s) AS j, json_group_object(id, [v, k]) AS o,
+		json_group_array(to_jsonb([v, k])) AS b FROM a GROUP BY id`,
 	`SELECT a.id, x.l FROM a JOIN (SELECT k, list(id ORDER BY id) AS l FROM b GROUP BY k) x USING (k)`,
 }
 

@@ -42,7 +42,11 @@ func (b *block) jsonGroup(c expr.Call) expr.Node {
 	concat := func(l, middle, r expr.Node) expr.Node {
 		return expr.Binary{Op: "||", L: expr.Binary{Op: "||", L: l, R: middle}, R: r}
 	}
-	json := func(n expr.Node) expr.Node { // only within a list is a text quoted rather than parsed
+	json := func(n expr.Node) expr.Node {
+		if k := b.scalar(b.bind(n)).Type().Base().Kind; k == datum.JSON || k == datum.JSONB {
+			n = callOf("json_extract", castTo(datum.JSON, n), textOf("$")) // removes white space
+		}
+		// Only within a list is a text quoted rather than parsed.
 		list := castTo(datum.Text, castTo(datum.JSON, expr.Array{Elems: []expr.Node{n}}))
 		one := expr.Literal{Value: datum.IntOf(datum.Integer, -1)}
 		return callOf("left", callOf("right", list, one), one)
