@@ -89,6 +89,7 @@ func TestRollupGainsMeasures(t *testing.T) {
 				replace()
 				s.expectView(fmt.Sprintf(query, expected, "whole"))
 				s.write(0, 1, 2, partly, partly+1, partly+2)
+				s.exec("UPDATE names SET name = upper(name); FROM r; UPDATE names SET name = lower(name)")
 				s.expectView(fmt.Sprintf(query, expected, "whole"))
 			}
 		})
@@ -154,8 +155,8 @@ func TestRollupKeepsClosedWindows(t *testing.T) {
 		s.expire()
 		s.write(4, 5)
 		s.expectRefusal(replace("budget = 2", added), "lateness must stay")
-		for range 2 {
-			s.exec(replace("budget = 2, lateness = '1 hour'"+ttl, added))
+		for _, budget := range []string{"2", "2000"} { // the latter frees all state without a tick of the clock
+			s.exec(replace("budget = "+budget+", lateness = '1 hour'"+ttl, added))
 		}
 		s.write(4, 5, 9)
 		s.exec("INSERT INTO e VALUES ('2026-02-01 01:00:00Z', -1, 1)")
@@ -164,6 +165,6 @@ func TestRollupKeepsClosedWindows(t *testing.T) {
 			s.expectRows(replace("lateness = '1 hour', ttl = '1 day'", added)+"; SELECT count(*) FROM r", "0\n")
 		}
 		s.exec("INSERT INTO e VALUES ('2026-02-01 20:00:00Z', 0, NULL)")
-		s.awaitRows("SELECT state_entries <= 2 FROM system.materialized_views WHERE name = 'r'", "true\n")
+		s.expectRows("SELECT state_entries FROM system.materialized_views WHERE name = 'r'", "2\n") // one group and its timer
 	}
 }
