@@ -22,8 +22,10 @@ import (
 
 // recordedViews reads a log that query.TestEveryOperator has written. Never record a file again:
 // add another for a new plan version.
-func recordedViews(t *testing.T) (entries [][][]byte) {
-	f, err := os.Open("testdata/views-1.log.gz")
+func recordedViews(t *testing.T) [][][]byte { return recordedLog(t, "testdata/views-1.log.gz") }
+
+func recordedLog(t *testing.T, name string) (entries [][][]byte) {
+	f, err := os.Open(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,16 +67,32 @@ func TestRecordedViews(t *testing.T) {
 	const want = "30 derived tables, 0faecfbb9dce13375a82e767722c8d1b"
 	entries := recordedViews(t)
 	for _, size := range []int{1, 7, len(entries)} {
-		l := newLedger(t)
-		for step := range slices.Chunk(entries, size) {
-			s := l.begin()
-			for _, e := range step {
-				s.entry(e...)
-			}
-			s.commit()
-		}
-		if got := l.userDigest(); got != want {
+		if got := replayInSteps(t, entries, size).userDigest(); got != want {
 			t.Errorf("steps of %d entries: %s", size, got)
+		}
+	}
+}
+
+func replayInSteps(t *testing.T, entries [][][]byte, size int) *ledger {
+	l := newLedger(t)
+	for step := range slices.Chunk(entries, size) {
+		s := l.begin()
+		for _, e := range step {
+			s.entry(e...)
+		}
+		s.commit()
+	}
+	return l
+}
+
+// TestLookupsDoNotDependOnSteps replays a log of query.TestRandomLookupJoins. In a large step, the joins
+// read rows and index entries that are not committed.
+func TestLookupsDoNotDependOnSteps(t *testing.T) {
+	entries := recordedLog(t, "testdata/lookups.log.gz")
+	want := replayInSteps(t, entries, 1).userDigest()
+	for _, size := range []int{7, 100, len(entries)} {
+		if got := replayInSteps(t, entries, size).userDigest(); got != want || !strings.HasPrefix(got, "11 derived") {
+			t.Errorf("steps of %d entries: %s, want %s", size, got, want)
 		}
 	}
 }

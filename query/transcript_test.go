@@ -31,6 +31,9 @@ func TestTranscripts(t *testing.T) {
 				// their transactions write to several tables: TestWritesToTablesOfSeveralGroups
 				continue
 			}
+			if groups > 1 && name == "explainviews" {
+				continue // a join looks up only the tables of its own group
+			}
 			if groups > 1 && rewriting() {
 				continue // both would write one file at the same time
 			}
