@@ -102,7 +102,7 @@ func TestLatenessKeepsResultsAndFreesState(t *testing.T) {
 	suite.Long(t)
 	const period, window, sizes = 4, "time_bucket(INTERVAL '2 minutes', ts)", "SELECT name, state_entries FROM system.materialized_views"
 	s := openTimed(t)
-	f := &viewFuzzer{stack: s.stack, Rand: seed.Rand(t)}
+	f := newViewFuzzer(s.stack, seed.Rand(t))
 	s.exec("INSERT INTO e VALUES (now(), 0, 1, 1), (now() - INTERVAL '1 hour', 1, 2, 2); INSERT INTO f SELECT * FROM e")
 	for i, shape := range slices.Concat(latenessShapes, orderedLatenessShapes) {
 		shape = strings.NewReplacer("@w", window, "@o", "PARTITION BY k ORDER BY ts").Replace(shape)

@@ -23,6 +23,7 @@ type Watermark struct {
 	at      instant // earlier events are late
 	lanes   []lane
 	checked int64 // Progress.Now at the last advance
+	heard   int64 // Progress.Now at the last advance with events
 	silent  int64 // time since the last event, while there were timers
 	wake    int64 // when a Run is needed even without input; 0: never
 
@@ -111,15 +112,12 @@ func (r *Run) advanceWatermark() {
 	if limits == nil || r.partial != 0 {
 		return
 	}
-	var elapsed int64
-	if w.checked > 0 {
-		elapsed = r.Now - w.checked
-	}
 	var reached instant
 	if slices.ContainsFunc(r.lanes(), func(l lane) bool { return l.quiet == justHeard }) {
-		reached, w.silent = w.slowestLane(elapsed, limits.Idle), 0
+		reached = w.slowestLane(r.Now-cmp.Or(w.heard, r.Now), limits.Idle)
+		w.heard, w.silent = r.Now, 0
 	} else if len(w.firstTimer) > 0 {
-		reached = w.extrapolate(elapsed, limits.Silent, now)
+		reached = w.extrapolate(r.Now-cmp.Or(w.checked, r.Now), limits.Silent, now)
 	}
 	w.at, w.checked = max(w.at, min(reached, now).plus(-limits.Bound)), r.Now
 }
@@ -186,7 +184,7 @@ func (p *Program) Diverges(progress *Progress) string {
 }
 
 func (w *Watermark) numbers() []*int64 {
-	all := []*int64{&w.Late, (*int64)(&w.at), &w.checked, &w.silent, &w.wake}
+	all := []*int64{&w.Late, (*int64)(&w.at), &w.checked, &w.heard, &w.silent, &w.wake}
 	for i := range w.lanes {
 		l := &w.lanes[i]
 		all = append(all, (*int64)(&l.newest), (*int64)(&l.previous), &l.quiet)

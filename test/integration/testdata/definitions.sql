@@ -64,6 +64,9 @@ CREATE VIEW whole AS TABLE items;
 CREATE VIEW twice AS TABLE app.items UNION ALL (TABLE items ORDER BY id LIMIT 1);
 CREATE VIEW qualified AS SELECT *, app.items.id AS again FROM app.items;
 CREATE VIEW qualified_join AS SELECT * FROM items JOIN members ON app.items.name = app.members.room;
+CREATE TABLE pings (ts TIMESTAMPTZ) WITH (type = 'stream');
+CREATE MATERIALIZED VIEW hourly_pings WITH (lateness = '1 minute', event_time = 'pings.ts', idle_timeout = '1 hour', ttl = '30 days') AS
+  SELECT date_trunc('hour', ts) AS opens, count(*) AS n FROM pings GROUP BY 1;
 CREATE MATERIALIZED VIEW z_copy WITH (partitions = 2, budget = 99, sharding = 'numeric') AS SELECT * FROM items;
 CREATE MATERIALIZED VIEW pairs AS SELECT i.*, who FROM items i JOIN members ON name = members.room;
 CREATE MATERIALIZED VIEW counts (label, PRIMARY KEY (label)) AS SELECT name, count(*) AS n FROM z_copy GROUP BY name;
