@@ -64,11 +64,15 @@ func (l *ledger) userDigest() string {
 
 // TestRecordedViews requires the same bytes in every release, and for any division into steps.
 func TestRecordedViews(t *testing.T) {
-	const want = "30 derived tables, 0faecfbb9dce13375a82e767722c8d1b"
-	entries := recordedViews(t)
-	for _, size := range []int{1, 7, len(entries)} {
-		if got := replayInSteps(t, entries, size).userDigest(); got != want {
-			t.Errorf("steps of %d entries: %s", size, got)
+	for name, want := range map[string]string{
+		"testdata/views-1.log.gz": "30 derived tables, 0faecfbb9dce13375a82e767722c8d1b",
+		"testdata/views-2.log.gz": "36 derived tables, 337153dd848ec952519b9ed8a58bc85b",
+	} {
+		entries := recordedLog(t, name)
+		for _, size := range []int{1, 7, len(entries)} {
+			if got := replayInSteps(t, entries, size).userDigest(); got != want {
+				t.Errorf("%s in steps of %d entries: %s", name, size, got)
+			}
 		}
 	}
 }
