@@ -162,7 +162,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 
 // prepare parses the text of a query on one table, waits for that table, and resolves q's start.
 func (r *Registry) prepare(ctx context.Context, q *Request, caller identity.Caller) (*compiled.Statement, error) {
-	if err := parse.CheckOneTable(q.SQL); err != nil {
+	if err := parse.CheckOneTable(q.SQL); r.needsRerun(err) {
 		return nil, err
 	}
 	statement, err := r.queries.Parse(q.SQL)

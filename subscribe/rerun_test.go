@@ -13,9 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
@@ -48,6 +51,8 @@ func newSQLRig(t *testing.T, o Options) *sqlRig {
 		return ev, err
 	}
 	r.rig = newStoringRig(t, o)
+	r.write(r.put(r.state.Catalog().TableByID(catalog.SystemCluster), materializer.FeatureProperty, feature.Latest.String()))
+	r.writer = r.state.Writer(r.log)
 	var err error
 	if r.engine, err = query.New(query.Options{Log: r.log, Materializer: r.state, Writer: r.writer, DataDir: r.dir}); err != nil {
 		t.Fatal(err)
@@ -188,6 +193,8 @@ func TestRerunEqualsSelect(t *testing.T) {
 	for _, sql := range []string{
 		topTickets,
 		"SELECT * FROM tickets t JOIN people p ON p.id = t.person WHERE project IN (0, 2) ORDER BY project, rank, t.id LIMIT 4 OFFSET 1",
+		"SELECT to_json(p) AS doc FROM people p WHERE id = 1",
+		"SELECT id, id FROM people WHERE id > 2",
 		"SELECT name FROM assigned WHERE project = 1",
 		"SELECT id FROM tickets t WHERE (id = 2 OR project = 1) AND NOT EXISTS (SELECT 1 FROM labels WHERE ticket = t.id)",
 		"SELECT name, (SELECT max(rank) FROM tickets WHERE project = p.id) AS top FROM people p WHERE name > 'p1' ORDER BY name LIMIT 2",
@@ -252,6 +259,21 @@ func TestRerunFollowsItsReads(t *testing.T) {
 	}
 }
 
+func TestRerunFollowsLookupsOfPolicies(t *testing.T) {
+	r := newSQLRig(t, Options{})
+	r.sql("INSERT INTO members SELECT 'ann', i FROM range(10, 5000) r(i)")
+	l := r.list("ann", topTickets)
+	before := r.runs.Load()
+	r.sql("DELETE FROM members WHERE project = 10")
+	if l.want(""); r.runs.Load() != before {
+		t.Error("another membership has caused an execution")
+	}
+	r.sql("DELETE FROM members WHERE project = 1")
+	l.want("delete delete delete")
+	r.sql("INSERT INTO members VALUES ('ann', 1)")
+	l.want("insert insert insert")
+}
+
 func TestRerunResumes(t *testing.T) {
 	r := newSQLRig(t, Options{})
 	l, other := r.list("ann", topTickets), r.list("ann", topTickets)
@@ -266,6 +288,16 @@ func TestRerunResumes(t *testing.T) {
 	}
 	l.resume()
 	l.want("subscribed reset row row row ready")
+	r.sql("UPDATE people SET name = 'purged' WHERE id = 3")
+	r.write(r.put(r.state.Catalog().TableByID(catalog.SystemPurges), "job", 1, "step", "plan"))
+	l.resume()
+	l.want("subscribed reset row row row ready")
+	r.sql("ALTER TABLE people SET (private_history = true)")
+	l.sync()
+	r.sql("UPDATE people SET name = 'private' WHERE id = 3")
+	l.resume()
+	l.want("subscribed reset row row row ready")
+	other.sync()
 	l.user = "eve"
 	l.resume()
 	l.want("subscribed reset ready")

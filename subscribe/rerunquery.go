@@ -29,8 +29,9 @@ type rerunQuery struct {
 // needsRerun reports whether err may only mean that a query cannot be maintained incrementally.
 func (r *Registry) needsRerun(err error) bool {
 	p := problem.As(err)
-	return p != nil && r.options.Evaluate != nil && !errors.Is(err, compiled.ErrRequest) &&
-		slices.Contains([]problem.Code{problem.Unsupported, problem.SyntaxError, problem.OutOfRange}, p.Code)
+	return p != nil && r.options.Evaluate != nil && !errors.Is(err, compiled.ErrRequest) && slices.Contains([]problem.Code{
+		problem.Unsupported, problem.SyntaxError, problem.OutOfRange, problem.UnknownColumn, problem.DuplicateColumn, problem.TypeMismatch,
+	}, p.Code)
 }
 
 // openRerun opens s as a rerunQuery. After an error, nothing remains open.
@@ -91,8 +92,8 @@ func (p *rerunQuery) CatchUp()                       { p.CallerChanged(p.caller.
 func (*rerunQuery) TablePart(p log.Position) log.Position         { return p }
 func (*rerunQuery) ResumePosition(sent log.Position) log.Position { return sent }
 func (*rerunQuery) ReadBy() log.Position                          { return log.Position{} }
-func (*rerunQuery) IsWhole(log.Position) bool                     { return true }
-func (p *rerunQuery) IsAt(at log.Position) bool                   { return p.Covers(at) }
+
+func (p *rerunQuery) IsAt(at log.Position) bool { return p.Covers(at) }
 
 // CallerChanged implements callers.Follower.
 func (p *rerunQuery) CallerChanged(ended *problem.Error) {

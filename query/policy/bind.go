@@ -64,7 +64,7 @@ func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log
 	if t == nil {
 		return nil, problem.New(problem.UnknownTable, "the table does not exist any more")
 	}
-	out := &Bound{version: b.catalog.Version()}
+	out := &Bound{table: t, version: b.catalog.Version()}
 	if !authorize.For(b.catalog, e.subject(caller)).HasPoliciesFor(t) {
 		return out, nil
 	}

@@ -23,6 +23,7 @@ type Bound struct {
 	// be others: call For again.
 	Sets []Set
 
+	table        *catalog.Table
 	using, check expr.Filter // compiled for the table's newest schema
 	values       int         // in Using and Check, from Sets
 	version      uint64      // of the catalog

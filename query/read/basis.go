@@ -19,14 +19,14 @@ type Basis struct {
 	tables   []*catalog.Table   // of the query and of its policies
 	policies [][]*rights.Policy // see policiesIn
 	version  uint64             // of the catalog
-	position log.Position
-	removals log.Offset
+
+	removals, purges log.Offset
 }
 
-func (x *evaluator) basis(removals log.Offset) *Basis {
+func (x *evaluator) basis(removals, purges log.Offset) *Basis {
 	b := &Basis{
 		engine: x.engine, plan: x.plan, tables: slices.Clone(x.plan.Tables),
-		version: x.catalog.Version(), position: x.Position, removals: removals,
+		version: x.catalog.Version(), removals: removals, purges: purges,
 	}
 	for _, r := range x.PolicyReads {
 		b.tables = append(b.tables, x.catalog.TableByID(r.Table.ID))
@@ -59,7 +59,12 @@ func samePolicies(a, b []*rights.Policy) bool { return (a == nil) == (b == nil) 
 // Holds reports whether the query still has the same meaning, and the caller may still see the same rows.
 // The caller must have the name and the credentials of the original one.
 func (b *Basis) Holds(caller identity.Caller) bool {
-	c, p := b.engine.Materializer.Catalog(), b.plan
+	return b.HoldsIn(b.engine.Materializer.Catalog(), caller)
+}
+
+// HoldsIn is like Holds for any catalog.
+func (b *Basis) HoldsIn(c *catalog.Catalog, caller identity.Caller) bool {
+	p := b.plan
 	if c.Version() == b.version {
 		return true
 	}
@@ -75,15 +80,33 @@ func (b *Basis) Holds(caller identity.Caller) bool {
 // been removed, or a materialized view has stopped.
 func (b *Basis) IsStale() bool {
 	return b.engine.removals(b.plan) != b.removals ||
-		slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return !b.engine.Materializer.IsWhole(t, b.position) })
+		slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return b.engine.Materializer.ViewFailure(t) != nil })
+}
+
+// IsWhole reports whether no materialized view of the query has a partial result at a position.
+func (b *Basis) IsWhole(at log.Position) bool {
+	return !slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return !b.engine.Materializer.WasWhole(t.ID, at) })
+}
+
+// AllowsRecall reports whether rows of the result may still be sent after they have changed. That
+// reveals history, and must not outlast a purge.
+func (b *Basis) AllowsRecall(caller identity.Caller) bool {
+	checker := authorize.For(b.engine.Materializer.Catalog(), caller)
+	return b.Holds(caller) && b.engine.changesOf(catalog.SystemPurges) == b.purges &&
+		!slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return checker.RequireHistory(t) != nil })
 }
 
 // removals returns a number that grows whenever rows may leave a stream or an event table of p.
-func (e *Engine) removals(p *Plan) (sum log.Offset) {
+func (e *Engine) removals(p *Plan) log.Offset {
 	if !slices.ContainsFunc(p.Tables, func(t *catalog.Table) bool { return t.Kind == catalog.Stream || t.Kind == catalog.Events }) {
 		return 0
 	}
-	for _, id := range []log.TableID{catalog.SystemLogStarts, catalog.SystemRemoved, catalog.SystemPurges} {
+	return e.changesOf(catalog.SystemLogStarts, catalog.SystemRemoved, catalog.SystemPurges)
+}
+
+// changesOf returns the number of changes of some system tables.
+func (e *Engine) changesOf(tables ...log.TableID) (sum log.Offset) {
+	for _, id := range tables {
 		for i := range e.Materializer.Catalog().TableByID(id).Partitions {
 			sum += e.Log.End(log.Partition{Table: id, ID: log.PartitionID(i)})
 		}

@@ -70,7 +70,7 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 		at = Moment{}
 	}
 	x := evaluator{engine: e, statement: st, plan: p, out: out}
-	removals, start := e.removals(p), time.Now() //nolint:forbidigo // the cost is real time, whatever the clock
+	removals, purges, start := e.removals(p), e.changesOf(catalog.SystemPurges), time.Now() //nolint:forbidigo // the cost is real time, whatever the clock
 	err = x.fromState(ctx, at)
 	x.Cost = time.Since(start)
 	if _, x.Scanned = errors.AsType[*exec.Fallback](err); x.Scanned {
@@ -81,7 +81,7 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 		x.Cost += (time.Since(start) - x.Cost) * time.Duration(runtime.GOMAXPROCS(0))
 	}
 	if err == nil {
-		x.Ordered, x.Basis = p.planner.Ordered, x.basis(removals)
+		x.Ordered, x.Basis = p.planner.Ordered, x.basis(removals, purges)
 	}
 	return x.Evaluation, err
 }
@@ -222,7 +222,11 @@ func (x *evaluator) begin(ctx context.Context, began, position log.Position, pol
 	// The position of the state omits entries that change nothing.
 	x.Position, x.BoundAfter, x.PolicyReads = began.Max(position), began, nil
 	for _, b := range policies {
-		x.PolicyReads = append(x.PolicyReads, b.Reads()...)
+		reads, err := b.Trace()
+		if err != nil {
+			return err
+		}
+		x.PolicyReads = append(x.PolicyReads, reads...)
 	}
 	if len(x.PolicyReads) > 0 {
 		v, err := e.Materializer.View()

@@ -41,8 +41,13 @@ func (s Span) Contains(entry []byte) bool {
 	return s.Low <= string(entry) && (s.High == "" || string(entry) < s.High)
 }
 
+// SameIndex reports whether two spaces of a table have the same entries.
+func SameIndex(a, b *catalog.Index) bool {
+	return a == b || a != nil && b != nil && a.ID == b.ID && slices.Equal(a.Columns, b.Columns)
+}
+
 func (r *Read) add(ix *catalog.Index, s Span) {
-	i := slices.IndexFunc(r.Spaces, func(sp Space) bool { return sp.Index == ix })
+	i := slices.IndexFunc(r.Spaces, func(sp Space) bool { return SameIndex(sp.Index, ix) })
 	if i < 0 {
 		i, r.Spaces = len(r.Spaces), append(r.Spaces, Space{Index: ix})
 	}

@@ -2,6 +2,7 @@ package rerun
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"time"
@@ -17,16 +18,20 @@ type job struct {
 	pinned  bool
 	reports bool // its position is sent even if no row has changed
 	cancel  context.CancelFunc
+	yield   context.CancelCauseFunc // ends demand.wanted
 	done    chan struct{}
 
 	answer answer
 	err    error
 }
 
+var errYielded = errors.New("rerun: a set needs another position")
+
 // start takes over the reference to p, which may be nil.
 func (q *query) start(d demand, p *pin) *job {
 	ctx, cancel := context.WithCancel(context.Background())
 	j := &job{demand: d, pinned: p != nil, cancel: cancel, done: make(chan struct{})}
+	d.wanted, j.yield = context.WithCancelCause(ctx)
 	q.node.hold(q)
 	q.node.jobs.Go(func() {
 		defer func() {

@@ -1,6 +1,7 @@
 package rerun
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"slices"
@@ -48,6 +49,13 @@ type demand struct {
 	caller  identity.Caller
 	at      log.Position
 	moment  read.Moment // without a Snapshot, any later position is as good
+
+	wanted context.Context // if not nil, its end stops the wait for query.pace
+}
+
+// admits reports whether v has the definitions of an exact demand's position.
+func (d *demand) admits(v *version) bool {
+	return d.at.Covers(v.at) || v.basis.HoldsIn(d.moment.Snapshot.Catalog, d.caller)
 }
 
 // answer is a version, and a position at which it is the result.
@@ -96,7 +104,7 @@ func (q *query) memory() int {
 func (q *query) recall(tag log.Tag, caller identity.Caller) *content {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.latest == nil || !q.latest.basis.Holds(caller) {
+	if q.latest == nil || !q.latest.basis.AllowsRecall(caller) {
 		return nil
 	}
 	for _, c := range append(slices.Clip(q.earlier), q.latest.content) {
@@ -112,7 +120,7 @@ func (q *query) install(v *version, caller identity.Caller) {
 	q.mu.Lock()
 	old := q.latest
 	q.latest = v
-	if old == nil || !old.basis.Holds(caller) {
+	if old == nil || !old.basis.AllowsRecall(caller) {
 		q.earlier = nil
 	} else if old.tag != v.tag {
 		q.earlier = append(slices.Delete(q.earlier, 0, len(q.earlier)/maxEarlier), old.content)
@@ -131,7 +139,7 @@ func (q *query) obtain(ctx context.Context, d *demand) (answer, error) {
 		return a, nil
 	}
 	if d.moment.Snapshot == nil {
-		if err := q.pay(ctx, &q.pace); err != nil {
+		if err := q.pay(cmp.Or(d.wanted, ctx), &q.pace); err != nil {
 			return answer{}, err
 		}
 	}
@@ -147,7 +155,7 @@ func (q *query) obtain(ctx context.Context, d *demand) (answer, error) {
 		return answer{}, err
 	}
 	q.install(v, d.caller)
-	if d.moment.Snapshot != nil && v.watch.HoldsAt(ctx, d.at) {
+	if d.moment.Snapshot != nil && d.admits(v) && v.watch.HoldsAt(ctx, d.at) {
 		return answer{v, d.at, true}, nil
 	}
 	return answer{v, v.at.Max(d.at), true}, nil
@@ -162,6 +170,8 @@ func (q *query) reuse(ctx context.Context, d *demand) (answer, bool) {
 	a := answer{version: v, position: d.at}
 	if d.moment.Snapshot == nil {
 		a.position = d.at.Max(v.at)
+	} else if !d.admits(v) {
+		return a, false
 	}
 	return a, v.watch.HoldsAt(ctx, a.position)
 }

@@ -2,6 +2,7 @@ package rerun
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +22,8 @@ type Subscriber struct {
 	Snapshot bool          // without From, it wants the initial rows
 }
 
-// Reader sends the changes of a result to one subscriber. Only Pin and Recheck are safe for concurrent use.
+// Reader sends the changes of a result to one subscriber. Only Pin, IsWhole and Recheck
+// are safe for concurrent use.
 type Reader struct {
 	node    *Queries
 	request read.LiveQuery
@@ -34,7 +36,8 @@ type Reader struct {
 	checked time.Time // when the last job that reports its position was started
 	misses  int       // targets that executions have passed since the last one that needed none
 
-	pin    atomic.Pointer[pin] // a target for which no job was started yet
+	pin    atomic.Pointer[pin]        // a target for which no job was started yet
+	basis  atomic.Pointer[read.Basis] // that of sender
 	closed atomic.Bool
 	wakeup chan struct{}
 }
@@ -62,6 +65,7 @@ func (qs *Queries) Open(ctx context.Context, request read.LiveQuery, sub Subscri
 		}
 	}
 	r.sender.moveTo(first, true)
+	r.basis.Store(first.basis)
 	return r, nil
 }
 
@@ -79,6 +83,9 @@ func (r *Reader) Covers(p log.Position) bool {
 	}
 	return reached && len(r.sender.closing) == 0 && r.sender.reset == ""
 }
+
+// IsWhole reports whether the materialized views of the query have complete results at p.
+func (r *Reader) IsWhole(p log.Position) bool { return r.basis.Load().IsWhole(p) }
 
 // Pin makes the Reader send the result at exactly the current end of the log, if possible.
 func (r *Reader) Pin(end log.Position) {
@@ -114,6 +121,8 @@ func (r *Reader) Advance(ctx context.Context) error {
 		latest, changed := r.query.current()
 		if r.job == nil {
 			r.startJob(caller, !allowed || latest != r.sender.version || latest.watch.IsAffected() || latest.basis.IsStale())
+		} else if r.pin.Load() != nil {
+			r.job.yield(errYielded)
 		}
 		if err := r.wait(ctx, changed); err != nil {
 			return err
@@ -177,7 +186,7 @@ func (r *Reader) finishJob() error {
 	j, a := r.job, r.job.answer
 	r.job = nil
 	caller, err := r.caller()
-	if err != nil || keyOf(&caller) != r.query.key.callerKey {
+	if err != nil || errors.Is(j.err, errYielded) || keyOf(&caller) != r.query.key.callerKey {
 		return err
 	}
 	if j.err != nil || !a.basis.Holds(caller) {
@@ -193,6 +202,7 @@ func (r *Reader) finishJob() error {
 		return nil
 	}
 	r.sender.moveTo(a, j.reports || p != nil)
+	r.basis.Store(a.basis)
 	r.foreign = false
 	return nil
 }

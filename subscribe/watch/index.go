@@ -63,7 +63,7 @@ func prefixOf(s *readset.Span) string {
 
 func (x *index) spaceOf(ix *catalog.Index) *space {
 	for _, s := range x.spaces {
-		if s.plan == nil && ix == nil || s.plan != nil && ix != nil && s.plan.ID == ix.ID && slices.Equal(s.plan.Columns, ix.Columns) {
+		if s.plan == nil && ix == nil || s.plan != nil && readset.SameIndex(s.plan.Index, ix) {
 			return s
 		}
 	}
