@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/flusher/fileset"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -109,8 +110,8 @@ func (l *lineage) addTable(c *row.Change) error {
 func (l *lineage) addQueries(d *catalog.Table) {
 	for _, g := range d.Derived.Generations() {
 		query := fmt.Sprint(g.Query, g.Uses)
-		if g.Plan != nil { // a rename changes only the text
-			query = fmt.Sprint(string(g.Plan), g.Sources)
+		if plan, err := dataflow.Upgrade(g.Plan); err == nil { // a rename changes only the text, and REFRESH only the version
+			query = fmt.Sprint(string(plan), g.Sources)
 		}
 		l.queries[d.ID] = cmp.Or(l.queries[d.ID], query)
 		readsPlainView := g.Refresh > 0 && slices.ContainsFunc(g.Uses, func(use catalog.ViewUse) bool { return l.views[use.String()] != nil })

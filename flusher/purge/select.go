@@ -155,6 +155,9 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest) (r *r
 	if err == nil {
 		err = pg.setScope(ctx, r, t, gaps)
 	}
+	if err == nil {
+		err = pg.checkFormerReaders(ctx, r)
+	}
 	if err == nil && deletions {
 		warnings, err = pg.warnOfOtherKeys(ctx, t, r.Changes, counterparts)
 	}

@@ -36,35 +36,56 @@ func checkPurgeable(v *materializer.View, t *catalog.Table) error {
 	return nil
 }
 
+// checkFormerReaders is checkPurgeable for the views that keep the rows of a replaced query on the table.
+func (pg *Purger) checkFormerReaders(ctx context.Context, r *record) error {
+	c := pg.options.Cluster.Catalog()
+	if r.KeepViews || !slices.ContainsFunc(c.DerivedTables(), (*catalog.Table).KeepsEarlierRows) {
+		return nil
+	}
+	l, err := pg.readLineage(ctx, c, r.table)
+	if err != nil {
+		return err
+	}
+	for _, d := range l.tables() {
+		if d.KeepsEarlierRows() {
+			return errKeepsRows(d, earlierResults)
+		}
+	}
+	return nil
+}
+
+const earlierResults = "it has kept the results of an earlier query"
+
+func errKeepsRows(d *catalog.Table, why string) error {
+	return problem.New(problem.DependentObjects, "%s %s would keep purged rows, because %s", d.Noun(), d.QualifiedName(), why).
+		WithHint("drop the %s, and create it again after the purge", d.Noun())
+}
+
 // checkDerived returns an error if d would keep rows that are purged from t.
 func checkDerived(v *materializer.View, d, t *catalog.Table) error {
-	refuse := func(why string) error {
-		return problem.New(problem.DependentObjects, "%s %s would keep purged rows, because %s", d.Noun(), d.QualifiedName(), why).
-			WithHint("drop the %s, and create it again after the purge", d.Noun())
-	}
 	g := d.Derived.Generations()[0]
 	s, err := v.ViewStatus(d, g)
 	switch {
 	case err != nil:
 		return err
 	case d.Kind == catalog.Stream:
-		return refuse("it is a stream")
+		return errKeepsRows(d, "it is a stream")
 	case d.KeepsEarlierRows():
-		return refuse("it has kept the results of an earlier query")
+		return errKeepsRows(d, earlierResults)
 	case s.Stopped:
-		return refuse("it is no longer maintained")
+		return errKeepsRows(d, "it is no longer maintained")
 	case !missesRemovals(g, t):
 		return nil
 	case d.IsQueue() && s.State+s.Errors > 0:
-		return refuse("its query stores rows of a stream")
+		return errKeepsRows(d, "its query stores rows of a stream")
 	case d.IsQueue():
 		return nil
 	case authorize.CheckReplaceable(v.Catalog(), d) != nil:
-		return refuse("its owner lacks the privileges to rebuild it")
+		return errKeepsRows(d, "its owner lacks the privileges to rebuild it")
 	}
 	expired, err := hasExpiredSource(v, g)
 	if expired {
-		return refuse("it cannot be rebuilt after rows of its sources have expired")
+		return errKeepsRows(d, "it cannot be rebuilt after rows of its sources have expired")
 	}
 	return err
 }
