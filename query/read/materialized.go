@@ -28,9 +28,8 @@ func (p *Plan) currentViews() (views []*catalog.Table) {
 // awaitViews waits until the materialized views of a plan include all earlier writes.
 func (e *Engine) awaitViews(ctx context.Context, p *Plan, changes *access.Pending) error {
 	for _, t := range p.currentViews() {
-		if t.IsNew() {
-			return problem.New(problem.Unsupported, "a transaction cannot read the %s %s that it has created", t.Noun(), t.QualifiedName()).
-				WithHint("it is built at COMMIT")
+		if err := checkBuilt(e.Materializer.Catalog(), t); err != nil {
+			return err
 		}
 		if changes != nil && t.IsQueue() {
 			continue // an acknowledgement does not depend on new jobs
@@ -44,6 +43,21 @@ func (e *Engine) awaitViews(ctx context.Context, p *Plan, changes *access.Pendin
 		}
 	}
 	return nil
+}
+
+// checkBuilt returns an error if the rows of t depend on a build that starts when its transaction commits.
+func checkBuilt(committed *catalog.Catalog, t *catalog.Table) error {
+	var done string
+	switch old := committed.TableByID(t.ID); {
+	case t.IsNew():
+		done = "created"
+	case t.IsPrivate() && !t.AppendsResults() && t.Derived.Next != nil && old != nil && old.Derived.Last < t.Derived.Last:
+		done = "refreshed or replaced"
+	default:
+		return nil
+	}
+	return problem.New(problem.Unsupported, "a transaction cannot read the %s %s that it has %s", t.Noun(), t.QualifiedName(), done).
+		WithHint("it is built at COMMIT")
 }
 
 // readsChanged reports whether a transaction has written to t, or to a table from which t derives.
