@@ -42,7 +42,7 @@ func (r *relation) streams() (all []*relation) {
 		return []*relation{r}
 	}
 	for _, in := range r.inputs {
-		if r.Op != dataflow.Top || r.Limit > 1 {
+		if r.Op != dataflow.Top || r.Limit != 1 {
 			all = append(all, in.streams()...)
 		}
 	}

@@ -48,7 +48,8 @@ func (r *relation) userColumns() (all []string) {
 	for _, in := range r.inputs {
 		all = append(all, in.userColumns()...)
 	}
-	if r.Op == dataflow.Window && !subset(all, r.Keys) { // like a self-join, it shows the rows of other users
+	ranksAll := r.Op == dataflow.Top && r.Limit == 0
+	if (r.Op == dataflow.Window || ranksAll) && !subset(all, r.Keys) { // like a self-join, it shows the rows of other users
 		return slices.Repeat(all, 2)
 	}
 	return all
