@@ -120,3 +120,13 @@ func TestAttemptsApplyToExistingJobs(t *testing.T) {
 	take("ALTER TABLE q RESET (attempts)", 549)
 	s.expectRows("SELECT * EXCLUDE (_job, _due), _error FROM q WHERE id = 2", "2 | 1 | 2 | no 2\n")
 }
+
+func TestQueueWithLateEventsNeedsForce(t *testing.T) {
+	const queue = "QUEUE q WITH (lateness = '1m') AS SELECT date_trunc('hour', ts) AS w FROM e GROUP BY 1 HAVING count(*) > 1"
+	s := openStack(t)
+	s.exec("CREATE TABLE e (ts TIMESTAMPTZ) WITH (type = 'stream'); CREATE " + queue)
+	s.exec("INSERT INTO e VALUES ('2020-01-01 05:30')")
+	s.exec("INSERT INTO e VALUES ('2020-01-01 05:10')")
+	s.expectRows("SELECT count(*) FROM q", "0\n")
+	s.expectRefusal("CREATE OR REPLACE "+queue, "late events")
+}

@@ -96,6 +96,8 @@ func (d *derivation) continueAppending() error {
 		return err
 	case status.Stopped:
 		return unforced(t, "%s has stopped, and would lack the rows since then", t.QualifiedName())
+	case d.Queue && status.Watermark.Late > 0 && !dataflow.IsStateless(g.Plan):
+		return unforced(t, "the new query would count the late events that %s has dropped, and could skip jobs of open windows", t.QualifiedName())
 	}
 	if same, err := dataflow.SameSchedule(t.Derived.Active, g); err != nil || !same {
 		return cmp.Or(err, unforced(t, "another condition on now() would skip or repeat the jobs between their old and new times"))
