@@ -31,7 +31,7 @@ func (s *statement) derive(ctx context.Context, st parse.CreateDerived) (_ *deri
 	if err := s.mayCreateIn(cat, s.NamespaceOf(name)); err != nil {
 		return nil, err
 	}
-	if err := s.Writer.Require(ctx, feature.DerivedTables, parse.CommandOf(s.Text).Tag); err != nil {
+	if err := s.requireBuilds(ctx); err != nil {
 		return nil, err
 	}
 	d := &derivation{statement: s, CreateDerived: st, catalog: cat}
@@ -43,6 +43,15 @@ func (s *statement) derive(ctx context.Context, st parse.CreateDerived) (_ *deri
 		}
 	}
 	return d, d.define(ctx)
+}
+
+// requireBuilds checks the feature version. A transaction can start several builds that depend on each
+// other, which the leader must put in order.
+func (s *statement) requireBuilds(ctx context.Context) error {
+	if s.Definitions != nil {
+		return s.Writer.Require(ctx, feature.Pipelines, parse.CommandOf(s.Text).Tag+" in a transaction")
+	}
+	return s.Writer.Require(ctx, feature.DerivedTables, parse.CommandOf(s.Text).Tag)
 }
 
 // CreateDerived defines a materialized view or a queue, and waits until it has all existing rows.
@@ -99,6 +108,9 @@ func (s *statement) ownDerived(c *catalog.Catalog, name parse.TableName, queue b
 // Rebuild computes a materialized view again with its current query, or cancels a rebuild.
 func (e *Engine) Rebuild(ctx context.Context, of call.Statement, once write.Once, st parse.Rebuild) (result.Summary, error) {
 	s := &statement{e, of, once}
+	if err := s.requireBuilds(ctx); err != nil {
+		return result.Summary{}, err
+	}
 	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownDerived(c, st.View, false)
 		switch {

@@ -5,10 +5,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
-	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/viewplan"
 )
@@ -58,17 +56,17 @@ func (d *derivation) planWithExpiry(o viewplan.Options) (viewplan.Result, error)
 	return planned, err
 }
 
-// transientHistory is the default history of queues and of views whose rows follow the time.
+// transientHistory is the default history of queues and views with a lateness.
 const transientHistory = limit.Duration(7 * 24 * time.Hour)
 
-// limitTransientHistory keeps a new queue or view whose rows follow the time from storing all past rows,
+// limitTransientHistory keeps a new queue or view with a lateness from storing all past rows,
 // unless a history is set. It never shortens the retention.
 func (e *Engine) limitTransientHistory(t *catalog.Table) {
 	o := &t.Options
-	if o.History != 0 || t.Derived == nil || t.Kind == catalog.Stream || !e.Writer.Has(feature.Pipelines) {
+	if o.History != 0 || t.Derived == nil || t.Kind == catalog.Stream {
 		return
 	}
-	if t.IsQueue() || dataflow.UsesTime(t.Derived.Generations()[0].Plan) {
+	if t.Derived.Generations()[0].Lateness > 0 {
 		o.History = max(transientHistory, cmp.Or(o.Age, e.Retention))
 	}
 }

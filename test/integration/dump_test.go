@@ -81,8 +81,8 @@ func checkOptionsAreDumped(s *served, script string) {
 		var refused wire.ErrorReply
 		must(s.t, json.Unmarshal([]byte(s.statement(sql)), &refused))
 		s.want(refused.Error.Hint, "the options are")
-		// force is not stored.
-		list := regexp.MustCompile(`the options are|\(.*?\)|,|\b(and|force)\b`).ReplaceAllString(refused.Error.Hint, " ")
+		// force is not stored, and the transcript changing_views covers start.
+		list := regexp.MustCompile(`the options are|\(.*?\)|,|\b(and|force|start)\b`).ReplaceAllString(refused.Error.Hint, " ")
 		for option := range strings.FieldsSeq(list) {
 			if !regexp.MustCompile(`\b` + option + ` = `).MatchString(script) {
 				s.t.Errorf("the dump lacks the option %s", option)
