@@ -379,19 +379,19 @@ func TestRerunRefusals(t *testing.T) {
 	r := newSQLRig(t, Options{ResultBytes: 4096})
 	r.sql("CREATE VIEW lucky AS SELECT id FROM people WHERE random() < 0.5")
 	for want, q := range map[string]Request{
-		"random()":           {SQL: "SELECT * FROM lucky"},
-		"now()":              {SQL: "SELECT now() AS t FROM people"},
-		"current_date":       {SQL: "SUBSCRIBE TO SELECT current_date FROM assigned"},
-		"SAMPLE":             {SQL: "SELECT * FROM people USING SAMPLE 2"},
-		"system table":       {SQL: "SELECT DISTINCT name FROM system.tables"},
-		"past rows":          {SQL: fmt.Sprintf("SELECT * FROM people AS OF POSITION '%s'", r.log.Position())},
-		"locks":              {SQL: "SELECT * FROM people FOR UPDATE"},
-		"only a SELECT":      {SQL: "DELETE FROM people"},
-		"one SELECT":         {SQL: "FROM people; FROM people"},
-		"parameter":          {SQL: "SELECT * FROM assigned WHERE id = $1"},
-		"last_rows":          {SQL: topTickets, LastRows: 1},
-		"no history":         {SQL: topTickets, Since: new(Earliest)},
-		"takes more than 4K": {SQL: "SELECT * FROM tickets, people"},
+		"random()":      {SQL: "SELECT * FROM lucky"},
+		"now()":         {SQL: "SELECT now() AS t FROM people"},
+		"current_date":  {SQL: "SUBSCRIBE TO SELECT current_date FROM assigned"},
+		"SAMPLE":        {SQL: "SELECT * FROM people USING SAMPLE 2"},
+		"system table":  {SQL: "SELECT DISTINCT name FROM system.tables"},
+		"past rows":     {SQL: fmt.Sprintf("SELECT * FROM people AS OF POSITION '%s'", r.log.Position())},
+		"locks":         {SQL: "SELECT * FROM people FOR UPDATE"},
+		"only a SELECT": {SQL: "DELETE FROM people"},
+		"one SELECT":    {SQL: "FROM people; FROM people"},
+		"parameter":     {SQL: "SELECT * FROM assigned WHERE id = $1"},
+		"last_rows":     {SQL: topTickets, LastRows: 1},
+		"no history":    {SQL: topTickets, Since: new(Earliest)},
+		"4096 bytes":    {SQL: "SELECT * FROM tickets, people"},
 	} {
 		if _, err := r.registry.Subscribe(testContext(t), q); problem.As(err) == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", q.SQL, err, want)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
@@ -71,7 +70,7 @@ func (c *collector) Row(values []datum.Value) error {
 			from, to = start, len(c.buf)
 		}
 		if c.bytes+len(c.buf) > c.limit {
-			return problem.New(problem.BodyTooLarge, "the live result takes more than %s of memory", size.Bytes(c.limit)).
+			return problem.New(problem.BodyTooLarge, "the live result takes more than %d bytes of memory", c.limit).
 				WithHint("add a condition or a LIMIT, subscribe to a materialized view, or raise limits.live_result")
 		}
 	}
