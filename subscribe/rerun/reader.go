@@ -134,7 +134,7 @@ func (r *Reader) Advance(ctx context.Context) error {
 func (r *Reader) follow(caller *identity.Caller) {
 	if keyOf(caller) != r.query.key.callerKey {
 		r.leave()
-		r.query, r.foreign = r.node.acquire(&r.request, caller), true
+		r.query, r.job, r.foreign = r.node.acquire(&r.request, caller), nil, true
 	}
 }
 
@@ -211,7 +211,6 @@ func (r *Reader) finishJob() error {
 func (r *Reader) leave() {
 	if r.job != nil {
 		r.job.cancel()
-		r.job = nil
 	}
 	r.node.release(r.query)
 }
