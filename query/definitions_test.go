@@ -103,7 +103,7 @@ const (
 		CREATE TABLE next (PRIMARY KEY (n)) AS SELECT n FROM scratch; DROP TABLE scratch
 		DROP TABLE gone; ALTER TABLE next RENAME TO gone
 		CREATE VIEW v AS SELECT name, ok FROM t JOIN app.u USING (id)
-		!CREATE MATERIALIZED VIEW mv AS SELECT id FROM t => unsupported
+		!CREATE MATERIALIZED VIEW mv AS SELECT id FROM t; SELECT * FROM mv => unsupported
 		SELECT n FROM t WHERE id = 1 FOR UPDATE => 10`
 	afterMigration = `
 		SELECT * FROM t ORDER BY id => 1 | 10 | true; 2 | 20 | false; 3 | 30 | true

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -39,7 +40,7 @@ func (m *memoryTable) Rows(key []datum.Value, from []byte, limit int) (rows []De
 // write inserts, updates or deletes a row.
 func (m *memoryTable) write(rng *rand.Rand) (deltas []Delta) {
 	n, key := rng.Int64N(8), datum.Value{}
-	id := strings.Repeat("3", int(n/6)*maxID) + fmt.Sprint(n)
+	id := strings.Repeat("3", int(n/6)*maxID) + strconv.FormatInt(n, 10)
 	if old, ok := m.rows[id]; ok {
 		old.Weight = -1
 		deltas = append(deltas, old)

@@ -88,7 +88,8 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 
 // checkLive returns an error unless the result follows from the current rows of the tables.
 func (p *Plan) checkLive() error {
-	why, hint := "", "run it as a SELECT"
+	var why string
+	hint := "run it as a SELECT"
 	switch {
 	case p.volatile != "":
 		why, hint = "the result of "+p.volatile+" does not follow from the rows", "pass the value as a parameter"

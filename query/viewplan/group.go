@@ -71,7 +71,8 @@ func (p *planner) constantArgument(r *relation, of *plan.Aggregate) (v datum.Val
 func tallyOf(of *plan.Aggregate) string {
 	if of.Function == plan.Sum { // also count_if
 		return "sum"
-	} else if of.Function == plan.Count || of.Function == plan.Average || of.Function == plan.Variance {
+	}
+	if of.Function == plan.Count || of.Function == plan.Average || of.Function == plan.Variance {
 		return of.Name
 	}
 	return ""

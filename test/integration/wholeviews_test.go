@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -85,7 +86,7 @@ func TestConsumersAndPollsGetWholeResults(t *testing.T) {
 		s.sql(`UPDATE rates SET rate = rate + 1`)
 		live.wantCommits(1, rows)
 		reply = <-polled
-		s.want(reply.Get(`events.#(event="update")#|#`).Raw, fmt.Sprint(rows))
+		s.want(reply.Get(`events.#(event="update")#|#`).Raw, strconv.Itoa(rows))
 	}
 	s.stop()
 	s = start(t, c)

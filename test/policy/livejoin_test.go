@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -251,7 +252,7 @@ func (r *joinRound) awaitReports(count int) {
 }
 
 func (r *joinRound) commit(d drawer) error {
-	c, key := commit{sql: d.expand("{transaction}")}, fmt.Sprint(d.Uint64())
+	c, key := commit{sql: d.expand("{transaction}")}, strconv.FormatUint(d.Uint64(), 10)
 	request, _ := json.Marshal(wire.SQLRequest{SQL: c.sql, Namespace: r.schema})
 	return r.retry(r.ctx, d, r.writer, func(w *world) error {
 		body, err := w.post(r.ctx, "/v1/sql", key, request)

@@ -93,7 +93,7 @@ class Lease:
         self._while_held(write)
 
     def postpone(self, seconds: float, cause: Exception) -> None:
-        """Delay the job and record the cause, unless the lease is lost or the handler changed it."""
+        """Delay the job with its cause, unless the lease is lost or the handler changed it."""
         if self._updated:
             return
         update = f"UPDATE {self._queue} SET _due = now() + $1::INTERVAL"
