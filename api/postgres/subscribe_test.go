@@ -83,8 +83,8 @@ func TestSubscribeThroughCopy(t *testing.T) {
 	_, err := io.ReadAll(lines)
 	wantText(t, sqlState(err), "57014")
 	for sql, want := range map[string]string{
-		"": "42601", "x": "42P01", "every WITH (x)": "42601", "SELECT 1": "0A000", "every FOR UPDATE": "0A000",
-		"SELECT a.id FROM every a, every b": "0A000", "WITH w AS (SELECT 1) DELETE FROM every RETURNING id": "0A000",
+		"": "42601", "x": "42P01", "every WITH (x)": "42601", "SELECT random()": "0A000", "every FOR UPDATE": "0A000",
+		"SELECT a.id, now() FROM every a, every b": "0A000", "WITH w AS (SELECT 1) DELETE FROM every RETURNING id": "0A000",
 	} {
 		wantText(t, sql+copyTo(t, c, "COPY (SUBSCRIBE "+sql+") TO STDOUT"), sql+want)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -114,7 +115,7 @@ var generators = map[string]func() datum.Value{
 func (b *block) generate(c expr.Call) expr.Node {
 	next := generators[c.Name]
 	if next == nil || len(c.Args) > 0 || b.Standing || b.Relational != b.root || b.rel.Node == nil || b.generates && b.clause != inSelect {
-		refuse("the result of %s() does not follow from the rows", c.Name)
+		check(problem.New(problem.Unsupported, "the result of %s() does not follow from the rows", c.Name).About(c.Name))
 	}
 	op := &plan.Generate{Column: b.newColumn(datum.TypeOf(next())), Next: next}
 	b.rel.add(op)

@@ -69,7 +69,8 @@ func ParseRelational(sql string) (*Relational, error) {
 	slices.SortStableFunc(p.changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
 	stmt, err := parsePG(&p)
 	if err != nil {
-		return nil, lacks("syntax beyond PostgreSQL's (" + problem.As(err).Message + ")")
+		cause := problem.As(err)
+		return nil, problem.As(lacks("syntax beyond PostgreSQL's (" + cause.Message + ")")).About(cause.Subject)
 	}
 	t := &translator{Piece: p}
 	r, err := t.relationalQuery(stmt.GetSelectStmt())

@@ -1,7 +1,6 @@
 package pgsql
 
 import (
-	"regexp"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -24,22 +23,14 @@ func (a *analyzer) noteOrigin(written *pg.Node, translated *sqltree.Node) {
 
 const notIncremental = "the query cannot be maintained incrementally: "
 
-// refusedName finds the function or the parameter of a lambda in the reason for a refusal.
-var refusedName = regexp.MustCompile(`\b(pg_\w+)|(?:function|aggregate|calls|result of) (\w+)|^(\w+) (?:of|with) `)
-
-// ExplainRefusal restates the refusal of a materialized view if that names a function which only the
+// ExplainRefusal restates the refusal of a materialized view if its Subject is a function which only the
 // translation calls. It then quotes the innermost expression that needs the function.
 func (s *Statement) ExplainRefusal(err error) error {
 	p := problem.As(err)
-	if p == nil || s.origins == nil {
+	if p == nil || p.Code != problem.Unsupported || p.Subject == "" {
 		return err
 	}
-	reason, refused := strings.CutPrefix(p.Message, notIncremental)
-	m := refusedName.FindStringSubmatch(reason)
-	if !refused || m == nil {
-		return err
-	}
-	name := strings.Join(m[1:], "")
+	name := p.Subject
 	uses := func(n *sqltree.Node) bool {
 		return (n.Is(sqltree.Call) || n.Is(sqltree.Aggregate) || n.Is(sqltree.Lambda)) && n.Text == name
 	}

@@ -7,7 +7,9 @@
 package viewplan
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -76,9 +78,18 @@ type refusal string
 
 func refuse(format string, args ...any) { panic(refusal(fmt.Sprintf(format, args...))) }
 
+func (r refusal) problem() *problem.Error {
+	return problem.New(problem.Unsupported, "the query cannot be maintained incrementally: %s", r)
+}
+
+// check refuses the query after an error. The Subject names the function at fault, if that is known.
 func check(err error) {
 	if p := problem.As(err); p != nil {
-		refuse("%s", p.Message)
+		subject := p.Subject
+		if lack, ok := errors.AsType[*funckind.SelectOnly](err); ok {
+			subject = cmp.Or(lack.Name, subject)
+		}
+		panic(refusal(p.Message).problem().About(subject))
 	} else if err != nil {
 		refuse("%s", err)
 	}
@@ -90,7 +101,7 @@ func Build(sql string, o Options) (result Result, err error) {
 		switch cause := recover().(type) {
 		case nil:
 		case refusal:
-			err = problem.New(problem.Unsupported, "the query cannot be maintained incrementally: %s", cause)
+			err = cause.problem()
 		case *problem.Error:
 			err = cause
 		default:
