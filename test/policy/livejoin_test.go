@@ -39,8 +39,8 @@ func TestLiveJoinsEqualSelect(t *testing.T) {
 	})
 }
 
-// joinRules returns the grammar of live joins and of the transactions that change them. {own} is a key
-// that no other writer uses.
+// joinRules returns the grammar of live joins and of the transactions that change them. {own} and
+// {own_profile} are keys that no other writer uses: the order within a log entry is unknown.
 func joinRules() grammar {
 	return grammar{
 		"schema": {`CREATE TABLE tags (id INT PRIMARY KEY, doc INT, label TEXT);
@@ -87,7 +87,7 @@ func joinRules() grammar {
 		"set":         {"n = {1-9}", "body = '{10-99}'", "room = {room}", "owner = {owner}", "tenant = {tenant}", "readers = {readers}"},
 		"update":      {"UPDATE docs SET {set} WHERE id = {own}"},
 		"change":      {"{put}", "{update}", "{update}", "DELETE FROM {table} WHERE id = {own}"},
-		"first":       {"{put}", "{put}", "{put}", "{put}", "INSERT OR REPLACE INTO profiles VALUES ('ann', {tenant})"},
+		"first":       {"{put}", "{put}", "{put}", "{put}", "INSERT OR REPLACE INTO profiles VALUES ({own_profile}, {tenant})"},
 		"transaction": {"BEGIN; {first}; {change}; COMMIT", "BEGIN; {first}; {change}; {change}; {change}; COMMIT"},
 	}
 }
@@ -226,9 +226,9 @@ func (r *joinRound) follow(working context.Context, f *follower, d drawer) error
 // of running them in commit order. The writers often wait for clients, which would skip most results.
 func (r *joinRound) write(each int) {
 	var writers sync.WaitGroup
-	for _, keys := range [][]string{{"1", "3", "5", "7"}, {"2", "4", "6", "8"}} {
+	for i, keys := range [][]string{{"1", "3", "5", "7"}, {"2", "4", "6", "8"}} {
 		d := r.fork()
-		d.rules["own"] = keys
+		d.rules["own"], d.rules["own_profile"] = keys, []string{"'ann'", "'bob'"}[i:i+1]
 		writers.Go(func() {
 			for range each {
 				r.awaitReports(d.IntN(3) * 4)
