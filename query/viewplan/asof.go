@@ -27,7 +27,7 @@ func projections(n *plan.Node) (all []*plan.Project, _ *plan.Node) {
 }
 
 // nearestOf returns nil unless an AsOf operator can compute a subquery.
-func (p *planner) nearestOf(n *plan.Node) *nearest {
+func (tr *translator) nearestOf(n *plan.Node) *nearest {
 	q := new(nearest)
 	q.items, n = projections(n)
 	limit, ok := n.Op.(*plan.Limit)
@@ -45,7 +45,7 @@ func (p *planner) nearestOf(n *plan.Node) *nearest {
 	}
 	q.rows, q.order = n.Inputs[0], sort.Order
 	for _, c := range filter.On {
-		switch b, ok := p.Comparison(c.Node, q.rows.Produces); {
+		switch b, ok := tr.query.Comparison(c.Node, q.rows.Produces); {
 		case c.Reads.Within(q.rows.Produces):
 			q.local = append(q.local, c)
 		case !ok:
@@ -89,24 +89,24 @@ func (q *nearest) followsOrder() bool {
 
 // asOf joins each row of left with its nearest row, or with NULLs. found tells whether the subquery
 // has a row. If not, the columns of q.rows may still show one that is too distant.
-func (p *planner) asOf(left *relation, q *nearest) (r *relation, found expr.Node) {
-	p.requireVersion2("an ASOF join")
-	right, n := p.where(p.build(q.rows), q.local), dataflow.Node{Op: dataflow.AsOf, Strict: len(q.bounds[0].Op) == 1}
+func (tr *translator) asOf(left *relation, q *nearest) (r *relation, found expr.Node) {
+	tr.symbols.requireVersion2("an ASOF join")
+	right, n := tr.where(tr.build(q.rows), q.local), dataflow.Node{Op: dataflow.AsOf, Strict: len(q.bounds[0].Op) == 1}
 	for _, op := range q.sorted {
-		right, p.columns[op.Column] = p.extend(p.resolve(right, op.Value.Node))
+		right, tr.columns[op.Column] = tr.symbols.extend(tr.resolve(right, op.Value.Node))
 	}
 	compared := func(b expr.Binary) (outer, inner string) {
-		_, x := p.resolve(left, b.R)
-		_, y := p.resolve(right, b.L)
-		left, outer = p.extend(left, p.cast(x, p.commonType(x, y)))
-		right, inner = p.extend(right, p.cast(y, p.commonType(x, y)))
+		_, x := tr.resolve(left, b.R)
+		_, y := tr.resolve(right, b.L)
+		left, outer = tr.symbols.extend(left, tr.symbols.cast(x, tr.symbols.commonType(x, y)))
+		right, inner = tr.symbols.extend(right, tr.symbols.cast(y, tr.symbols.commonType(x, y)))
 		return outer, inner
 	}
 	for _, b := range q.equal {
 		outer, inner := compared(b)
 		n.Keys, n.RightKeys = append(n.Keys, outer), append(n.RightKeys, inner)
 	}
-	for _, by := range p.order(right, q.order) { // the operator takes the last row
+	for _, by := range tr.order(right, q.order) { // the operator takes the last row
 		n.RightOrder = append(n.RightOrder, dataflow.Order{Column: by.Column, Desc: !by.Desc, NullsFirst: !by.NullsFirst})
 	}
 	n.Order = slices.Clone(n.RightOrder[:1])
@@ -114,33 +114,33 @@ func (p *planner) asOf(left *relation, q *nearest) (r *relation, found expr.Node
 	r = &relation{Node: n, inputs: []*relation{left, right}, symbols: union(left.symbols, right.symbols...)}
 	found = expr.Unary{Op: "IS NOT NULL", X: ref(n.RightOrder[0].Column)}
 	for _, b := range q.bounds[1:] {
-		_, near := p.resolve(r, b)
+		_, near := tr.resolve(r, b)
 		found = binary(found, "AND", near)
 	}
 	for _, op := range q.items {
-		in, value := p.resolve(r, op.Value.Node)
-		r, p.columns[op.Column] = p.extend(in, onlyIf(found, value))
+		in, value := tr.resolve(r, op.Value.Node)
+		r, tr.columns[op.Column] = tr.symbols.extend(in, onlyIf(found, value))
 	}
 	return r, found
 }
 
 // joinedAsOf translates an inner or left join whose right input is q.
-func (p *planner) joinedAsOf(n *plan.Node, op *plan.Join, q *nearest) *relation {
-	r, found := p.asOf(p.build(n.Inputs[0]), q)
+func (tr *translator) joinedAsOf(n *plan.Node, op *plan.Join, q *nearest) *relation {
+	r, found := tr.asOf(tr.build(n.Inputs[0]), q)
 	if op.Kind == plan.Inner {
-		return p.where(p.filter(r, found), op.On)
+		return tr.where(tr.rewriter.filter(r, found), op.On)
 	}
-	on := p.subqueriesLast(op.On)
+	on := tr.subqueriesLast(op.On)
 	if len(on) == 0 && len(q.bounds) == 1 {
 		return r
 	}
 	for _, condition := range on {
-		r, condition = p.resolve(r, condition)
+		r, condition = tr.resolve(r, condition)
 		found = binary(found, "AND", condition)
 	}
 	for _, c := range n.Inputs[1].Produces.Columns() {
-		if value := ref(p.columns[c]); r.provides(value) {
-			r, p.columns[c] = p.extend(r, onlyIf(found, value))
+		if value := ref(tr.columns[c]); r.provides(value) {
+			r, tr.columns[c] = tr.symbols.extend(r, onlyIf(found, value))
 		}
 	}
 	return r
@@ -149,12 +149,4 @@ func (p *planner) joinedAsOf(n *plan.Node, op *plan.Join, q *nearest) *relation 
 // overAsOf reports whether r is an AsOf, possibly below row-wise operators.
 func (r *relation) overAsOf() bool {
 	return r.Op == dataflow.AsOf || r.rowwise() && r.inputs[0].overAsOf()
-}
-
-func (p *planner) lowerAsOf(r *relation, need []string) (*dataflow.Node, []string) {
-	n := r.Node
-	left := p.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
-	right := p.withOrder(union(intersect(need, r.inputs[1].symbols), n.RightKeys...), n.RightOrder)
-	n.Inputs = []*dataflow.Node{p.exactly(r.inputs[0], left), p.exactly(r.inputs[1], right)}
-	return &n, slices.Concat(left, right)
 }

@@ -15,8 +15,14 @@ import (
 // Where that is impossible, the subquery is joined with the distinct outer values, as in Neumann and
 // Kemper, "Unnesting Arbitrary Queries" (2015).
 type decorrelator struct {
-	*planner
-	outer *relation
+	outer    *relation
+	symbols  *symbolTable
+	keys     keyFinder
+	rewriter rewriter
+}
+
+func (rw rewriter) decorrelator(outer *relation) decorrelator {
+	return decorrelator{outer, rw.symbols, rw.keys, rw}
 }
 
 // lifted has the rows of a subquery for all outer rows. Those of one outer row satisfy on.
@@ -48,7 +54,7 @@ func (d decorrelator) lift(r *relation) lifted {
 	case r.isTotal():
 		totals := d.partition(r, in)
 		values := d.domain(totals.on...)
-		return lifted{d.joinTotals(values.relation, lifted{totals.relation, d.localizeAll(values, totals.on)}), values.on}
+		return lifted{d.rewriter.joinTotals(values.relation, lifted{totals.relation, d.localizeAll(values, totals.on)}), values.on}
 	}
 	return d.partition(r, in)
 }
@@ -59,7 +65,7 @@ func (d decorrelator) restrict(in lifted, conditions []expr.Node) lifted {
 		if local := d.localize(in, n); d.outer.contributes(local) {
 			in.on = append(slices.Clip(in.on), n)
 		} else {
-			in.relation = d.filter(in.relation, local)
+			in.relation = d.rewriter.filter(in.relation, local)
 		}
 	}
 	return in
@@ -73,7 +79,7 @@ func (d decorrelator) liftJoin(r *relation, semi bool) lifted {
 		return d.innerJoin(left, right)
 	}
 	if semi && !d.determines(left, right.on...) { // an inner join can take the outer values from right
-		both := decorrelator{d.planner, &relation{symbols: slices.Concat(d.outer.symbols, left.symbols)}}
+		both := d.rewriter.decorrelator(&relation{symbols: slices.Concat(d.outer.symbols, left.symbols)})
 		if keyed, keys, _ := both.keyed(right); len(keys) > 0 {
 			matched := d.innerJoin(left, lifted{distinctOf(keyed.relation, keys...), keyed.on})
 			return lifted{assign(matched.relation, r.Name, boolean(true)), matched.on}
@@ -81,11 +87,11 @@ func (d decorrelator) liftJoin(r *relation, semi bool) lifted {
 	}
 	left = d.supply(left, right.on...)
 	right.on = d.localizeAll(left, right.on)
-	return lifted{d.joinLifted(r.Op, left.relation, right).markedAs(r), left.on}
+	return lifted{d.rewriter.joinLifted(r.Op, left.relation, right).markedAs(r), left.on}
 }
 
 func (d decorrelator) innerJoin(left, right lifted) lifted {
-	left.relation = d.joinLifted(dataflow.InnerJoin, left.relation, lifted{relation: right.relation})
+	left.relation = d.rewriter.joinLifted(dataflow.InnerJoin, left.relation, lifted{relation: right.relation})
 	return d.restrict(left, right.on)
 }
 
@@ -96,7 +102,7 @@ func (d decorrelator) liftUnion(r *relation) lifted {
 	values, symbols, on := d.outerValues(read)
 	for side, in := range sides {
 		in = d.supply(in, read...)
-		r.inputs[side] = d.filterAll(in.relation, d.localizeAll(in, in.on))
+		r.inputs[side] = d.rewriter.filterAll(in.relation, d.localizeAll(in, in.on))
 		for i, value := range values {
 			r.inputs[side] = assign(r.inputs[side], symbols[i], d.localize(in, value))
 		}
@@ -116,7 +122,7 @@ func (d decorrelator) partition(r *relation, in lifted) lifted {
 	switch {
 	case r.Op == dataflow.Group:
 		out.symbols = union(keys, r.symbols...)
-	case r.Op == dataflow.Top && r.Name != "" && d.isUnique(keyed.relation, out.Keys): // a lookup with LIMIT 1
+	case r.Op == dataflow.Top && r.Name != "" && d.keys.isUnique(keyed.relation, out.Keys): // a lookup with LIMIT 1
 		out = assign(keyed.relation, r.Name, expr.Cast{X: integer(1), Type: datum.Type{Kind: datum.BigInt}})
 	}
 	return lifted{out, keyed.on}
@@ -128,15 +134,15 @@ func (d decorrelator) keyed(in lifted) (out lifted, keys []string, ok bool) {
 	out.relation = in.relation
 	for _, n := range in.on {
 		if in.contributes(n) {
-			e, ok := d.equalityOf(n, d.outer, in.relation)
-			if !ok || datum.CheckGroupKey(d.typeOf(e.sides[1])) != nil {
+			e, ok := d.keys.equalityOf(n, d.outer, in.relation)
+			if !ok || datum.CheckGroupKey(d.symbols.typeOf(e.sides[1])) != nil {
 				return in, nil, false
 			}
-			if t := d.commonType(e.sides[0], e.sides[1]); !e.exact {
-				e.sides = [2]expr.Node{d.cast(e.sides[0], t), d.cast(e.sides[1], t)}
+			if t := d.symbols.commonType(e.sides[0], e.sides[1]); !e.exact {
+				e.sides = [2]expr.Node{d.symbols.cast(e.sides[0], t), d.symbols.cast(e.sides[1], t)}
 			}
 			var key string
-			out.relation, key = d.extend(out.relation, e.sides[1])
+			out.relation, key = d.symbols.extend(out.relation, e.sides[1])
 			keys, n = union(keys, key), binary(e.sides[0], e.op, ref(key))
 		}
 		out.on = append(out.on, n)

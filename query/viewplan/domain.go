@@ -3,7 +3,6 @@ package viewplan
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
@@ -15,12 +14,12 @@ func (d decorrelator) localize(in lifted, n expr.Node) expr.Node {
 			return nil
 		}
 		for _, condition := range in.on {
-			e, _ := d.equalityOf(condition, d.outer, in.relation)
-			if !same(e.sides[0], d.identifying(n)) {
+			e, _ := d.keys.equalityOf(condition, d.outer, in.relation)
+			if !same(e.sides[0], d.symbols.identifying(n)) {
 				continue
 			}
-			if x, y := d.typeOf(e.sides[0]).Plain(), d.typeOf(e.sides[1]).Plain(); x.Equal(y) || e.op == "=" && e.exact {
-				return d.tryCast(e.sides[1], d.typeOf(n)) // a value that does not fit has no outer row
+			if x, y := d.symbols.typeOf(e.sides[0]).Plain(), d.symbols.typeOf(e.sides[1]).Plain(); x.Equal(y) || e.op == "=" && e.exact {
+				return d.symbols.tryCast(e.sides[1], d.symbols.typeOf(n)) // a value that does not fit has no outer row
 			}
 		}
 		return nil
@@ -32,14 +31,6 @@ func (d decorrelator) localizeAll(in lifted, nodes []expr.Node) (all []expr.Node
 		all = append(all, d.localize(in, n))
 	}
 	return all
-}
-
-// identifying returns n, or its text if equal values of its type can differ, as 1 month and 30 days do.
-func (p *planner) identifying(n expr.Node) expr.Node {
-	if k := p.typeOf(n).Base().Kind; k.IsFloat() || k == datum.Interval || k == datum.JSONB {
-		return expr.Cast{X: n, Type: datum.Type{Kind: datum.Text}}
-	}
-	return n
 }
 
 // determines reports whether localize replaces all outer columns in the expressions.
@@ -59,13 +50,13 @@ func (d decorrelator) supply(in lifted, nodes ...expr.Node) lifted {
 func (d decorrelator) joinDomain(in lifted, further ...expr.Node) lifted {
 	values := d.domain(slices.Concat(in.on, further)...)
 	on := d.localizeAll(values, in.on)
-	return lifted{d.filterAll(d.lateral(values.relation, in.relation), on), values.on}
+	return lifted{d.rewriter.filterAll(d.rewriter.lateral(values.relation, in.relation), on), values.on}
 }
 
 // domain returns each combination of the outer columns in the expressions once.
 func (d decorrelator) domain(nodes ...expr.Node) lifted {
 	values, symbols, on := d.outerValues(nodes)
-	r := d.copyOf(d.outer.originOf(symbolsIn(values...)))
+	r := d.rewriter.sources.copyOf(d.outer.originOf(symbolsIn(values...)))
 	for i, value := range values {
 		r = assign(r, symbols[i], value)
 	}
@@ -75,10 +66,10 @@ func (d decorrelator) domain(nodes ...expr.Node) lifted {
 // outerValues identifies the outer columns in the expressions. It returns a new symbol for each value,
 // and the condition that equates the two.
 func (d decorrelator) outerValues(nodes []expr.Node) (values []expr.Node, symbols []string, on []expr.Node) {
-	d.requireVersion2("this correlated subquery")
+	d.symbols.requireVersion2("this correlated subquery")
 	for _, column := range intersect(symbolsIn(nodes...), d.outer.symbols) {
-		value := d.identifying(ref(column))
-		symbol := d.namedSymbol(column, d.typeOf(value))
+		value := d.symbols.identifying(ref(column))
+		symbol := d.symbols.addNamed(column, d.symbols.typeOf(value))
 		values, symbols, on = append(values, value), append(symbols, symbol), append(on, binary(value, notDistinct, ref(symbol)))
 	}
 	return values, symbols, on
@@ -93,20 +84,4 @@ func (r *relation) originOf(symbols []string) *relation {
 		return r.inputs[1].originOf(symbols)
 	}
 	return r
-}
-
-// copyOf returns a copy of r with sources of its own. It has the same symbols, which the caller must hide.
-func (p *planner) copyOf(r *relation) *relation {
-	if r.Op == dataflow.Unit {
-		return p.unit()
-	}
-	c := *r
-	c.inputs, c.conditions, c.Bounds = nil, slices.Clone(r.conditions), slices.Clone(r.Bounds)
-	if r.table != nil {
-		c.Source = p.addSource(r.table)
-	}
-	for _, in := range r.inputs {
-		c.inputs = append(c.inputs, p.copyOf(in))
-	}
-	return &c
 }

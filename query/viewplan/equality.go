@@ -19,9 +19,9 @@ type equality struct {
 }
 
 // equalities separates the key of a join from its other conditions.
-func (p *planner) equalities(r *relation) (key []equality, others []expr.Node) {
+func (k keyFinder) equalities(r *relation) (key []equality, others []expr.Node) {
 	for _, n := range r.conditions {
-		if e, ok := p.equalityOf(n, r.inputs[0], r.inputs[1]); ok {
+		if e, ok := k.equalityOf(n, r.inputs[0], r.inputs[1]); ok {
 			// A written notDistinct must not change the key or the jobs that earlier releases gave to a query.
 			e.exact = e.exact && (e.op == "=" || r.generated)
 			key = append(key, e)
@@ -33,7 +33,7 @@ func (p *planner) equalities(r *relation) (key []equality, others []expr.Node) {
 }
 
 // equalityOf recognizes a condition that equates a value of left with one of right.
-func (p *planner) equalityOf(n expr.Node, left, right *relation) (equality, bool) {
+func (k keyFinder) equalityOf(n expr.Node, left, right *relation) (equality, bool) {
 	b, _ := n.(expr.Binary)
 	if c, _ := b.L.(expr.Call); b.Op == "=" && c.Name == "pg_numeric_compare" && expr.SQL(b.R) == "0" {
 		b.L, b.R = c.Args[0], c.Args[1] // PostgreSQL's dialect, for numbers that no DECIMAL covers
@@ -44,15 +44,15 @@ func (p *planner) equalityOf(n expr.Node, left, right *relation) (equality, bool
 	if b.Op != "=" && b.Op != notDistinct || !left.provides(b.L) || !right.provides(b.R) || symbolsIn(b.L) == nil || symbolsIn(b.R) == nil {
 		return equality{}, false
 	}
-	x, y := p.typeOf(b.L).Plain(), p.typeOf(b.R).Plain()
+	x, y := k.symbols.typeOf(b.L).Plain(), k.symbols.typeOf(b.R).Plain()
 	e := equality{b.Op, [2]expr.Node{b.L, b.R}, comparesExactly(x, y) || b.Op == notDistinct && x.Equal(y)}
 	switch {
-	case b.Op == notDistinct && p.Version == dataflow.FirstVersion:
+	case b.Op == notDistinct && k.symbols.version == dataflow.FirstVersion:
 	case e.exact || isNumber(x) && isNumber(y) || isInstant(x) && isInstant(y):
 		return e, true
 	case b.Op == "=" && x.Kind.IsNumeric() && y.Kind.IsNumeric(): // t holds one side, so a value that overflows has no partner
 		t, _ := typing.ForComparison(typing.Static{Type: x}, typing.Static{Type: y}, true)
-		e.sides = [2]expr.Node{p.tryCast(b.L, t), p.tryCast(b.R, t)}
+		e.sides = [2]expr.Node{k.symbols.tryCast(b.L, t), k.symbols.tryCast(b.R, t)}
 		return e, true
 	}
 	return equality{}, false

@@ -30,11 +30,6 @@ func (r *relation) branches() (all []*branch) {
 	return all
 }
 
-// contains reports whether r or an operator below it is of one of the given kinds.
-func (r *relation) contains(ops ...dataflow.Op) bool {
-	return slices.Contains(ops, r.Op) || slices.ContainsFunc(r.inputs, func(in *relation) bool { return in.contains(ops...) })
-}
-
 // streams returns the streams, topics and event tables in r, except those that it reduces to one row
 // for each key, which makes them tables.
 func (r *relation) streams() (all []*relation) {
@@ -50,8 +45,8 @@ func (r *relation) streams() (all []*relation) {
 }
 
 // admitEvents chooses the event time of each source that has one, and adds its Admit operator.
-func (p *planner) admitEvents(root *relation) {
-	all, used := root.branches(), p.usedTimes(root)
+func (e expirer) admitEvents(root *relation) {
+	all, used := root.branches(), e.usedTimes(root)
 	for _, b := range all {
 		for _, n := range used {
 			known := slices.ContainsFunc(b.times, func(t expr.Node) bool { return slices.Equal(expr.Encode(t), expr.Encode(n)) })
@@ -60,7 +55,7 @@ func (p *planner) admitEvents(root *relation) {
 			}
 		}
 	}
-	timed := p.namedBranches(all)
+	timed := e.namedBranches(all)
 	for _, b := range all {
 		if b.times != nil && !b.source.isUpdatable() && !slices.Contains(timed, b) {
 			timed = append(timed, b)
@@ -73,50 +68,50 @@ func (p *planner) admitEvents(root *relation) {
 		if len(b.times) > 1 {
 			refuseOption("name it, as in WITH (event_time = 'table.column')", "the event time of %s is ambiguous", b.source.table.QualifiedName())
 		}
-		p.admit(b)
+		e.admit(b)
 	}
 }
 
 // usedTimes returns the bases of the times by which r and the operators below it group, sort or join.
-func (p *planner) usedTimes(r *relation) (all []expr.Node) {
+func (e expirer) usedTimes(r *relation) (all []expr.Node) {
 	switch {
 	case r.isJoin():
-		for _, o := range p.timeOrders(r) {
-			all = slices.Concat(all, p.basesOf(r.inputs[o.side], o.later), p.basesOf(r.inputs[1-o.side], o.earlier))
+		for _, o := range e.times.timeOrders(r) {
+			all = slices.Concat(all, e.basesOf(r.inputs[o.side], o.later), e.basesOf(r.inputs[1-o.side], o.earlier))
 		}
 	case !r.rowwise():
 		for _, key := range r.Keys {
-			all = append(all, p.basesOf(r.inputs[0], ref(key))...)
+			all = append(all, e.basesOf(r.inputs[0], ref(key))...)
 		}
 	}
 	if r.isSequence() && all == nil {
-		all = p.basesOf(r.inputs[0], ref(r.Order[0].Column))
+		all = e.basesOf(r.inputs[0], ref(r.Order[0].Column))
 	}
 	if r.Op == dataflow.AsOf {
-		all = append(all, p.basesOf(r.inputs[1], ref(r.RightOrder[0].Column))...)
+		all = append(all, e.basesOf(r.inputs[1], ref(r.RightOrder[0].Column))...)
 	}
 	for _, in := range r.inputs {
-		all = append(all, p.usedTimes(in)...)
+		all = append(all, e.usedTimes(in)...)
 	}
 	return all
 }
 
 // basesOf returns the base of a time, or those on both sides of a union.
-func (p *planner) basesOf(r *relation, n expr.Node) []expr.Node {
-	if !p.isTime(n) {
+func (e expirer) basesOf(r *relation, n expr.Node) []expr.Node {
+	if !e.times.isTime(n) {
 		return nil
 	}
-	base := p.timeOf(r, n).base
+	base := e.times.timeOf(r, n).base
 	if by := r.definitionOf(base); by != nil && by.Op == dataflow.Union {
-		return append(p.basesOf(by.inputs[0], base), p.basesOf(by.inputs[1], base)...)
+		return append(e.basesOf(by.inputs[0], base), e.basesOf(by.inputs[1], base)...)
 	}
 	return []expr.Node{base}
 }
 
 // namedBranches returns the branches for which the option event_time has a column, and keeps only their
 // times that read it. An unqualified name refers to a keyed table only if no stream has the column.
-func (p *planner) namedBranches(all []*branch) (named []*branch) {
-	for _, name := range p.Expiry.EventTime {
+func (e expirer) namedBranches(all []*branch) (named []*branch) {
+	for _, name := range e.options.EventTime {
 		found := slices.DeleteFunc(slices.Clone(all), func(b *branch) bool { return b.source.symbolNamed(name) == "" })
 		if slices.ContainsFunc(found, func(b *branch) bool { return !b.source.isUpdatable() }) {
 			found = slices.DeleteFunc(found, func(b *branch) bool { return b.source.isUpdatable() })
@@ -130,7 +125,7 @@ func (p *planner) namedBranches(all []*branch) (named []*branch) {
 			if len(b.times) == 0 {
 				b.times = []expr.Node{ref(symbol)}
 			}
-			if !p.isTime(b.times[0]) || slices.Contains(named, b) {
+			if !e.times.isTime(b.times[0]) || slices.Contains(named, b) {
 				refuseOption("each source can have one, which is a date or timestamp", "%q cannot be an event time", name)
 			}
 			named = append(named, b)
@@ -174,7 +169,7 @@ func fallbackBranches(all []*branch, streams []*relation) (timed []*branch) {
 }
 
 // admit adds the Admit operator of a branch above its filters and, if possible, below its expansions.
-func (p *planner) admit(b *branch) {
+func (e expirer) admit(b *branch) {
 	at, t := b.top, b.source.table
 	for at.contains(dataflow.Expand) && at.inputs[0].provides(b.times[0]) {
 		at = at.inputs[0]
@@ -183,22 +178,10 @@ func (p *planner) admit(b *branch) {
 	if t.Kind == catalog.Stream && (t.Topic != nil || t.Derived != nil) { // writes to other tables have one order
 		n.Lanes = t.Partitions
 	}
-	in, column := p.extend(&below, b.times[0])
-	if !b.source.isUpdatable() || subset(symbolsIn(b.times[0]), p.keys(b.source)[0]) {
+	in, column := e.symbols.extend(&below, b.times[0])
+	if !b.source.isUpdatable() || subset(symbolsIn(b.times[0]), e.keys.of(b.source)[0]) {
 		n.Identity = 1
 	}
 	n.Bounds = []dataflow.Bound{{Column: column}}
 	*at = *above(in, n)
-}
-
-// admittedKeys returns the keys of an Admit operator. If the time of a row changes after the watermark
-// has passed it, both versions remain.
-func (p *planner) admittedKeys(r *relation) (all [][]string) {
-	for _, key := range p.keys(r.inputs[0]) {
-		if r.Identity == 0 {
-			key = union(key, r.Bounds[0].Column)
-		}
-		all = append(all, key)
-	}
-	return all
 }

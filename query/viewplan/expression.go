@@ -40,10 +40,23 @@ func isNull(values ...expr.Node) expr.Node {
 
 func same(a, b expr.Node) bool { return reflect.DeepEqual(a, b) }
 
-// tryCast is like cast, but NULL for a value that does not fit.
-func (p *planner) tryCast(n expr.Node, t datum.Type) expr.Node {
-	if p.typeOf(n).Plain().Equal(t.Plain()) {
+func ref(symbol string) expr.Node { return expr.Column{Name: symbol} }
+
+func visit(n expr.Node, f func(expr.Node)) {
+	expr.Rewrite(n, func(n expr.Node) expr.Node {
+		f(n)
 		return n
+	})
+}
+
+// symbolsIn returns the columns that the expressions read.
+func symbolsIn(nodes ...expr.Node) (all []string) {
+	for _, n := range nodes {
+		visit(n, func(n expr.Node) {
+			if c, ok := n.(expr.Column); ok {
+				all = union(all, c.Name)
+			}
+		})
 	}
-	return expr.Cast{X: n, Type: t.Plain(), Try: true}
+	return all
 }

@@ -9,16 +9,16 @@ import (
 	"kalamlog.dev/kalam/query/plan"
 )
 
-func (p *planner) group(in *relation, op *plan.Group) *relation {
-	r := &relation{Node: dataflow.Node{Op: dataflow.Group, Keys: p.symbolsOf(in, op.Keys...)}}
+func (tr *translator) group(in *relation, op *plan.Group) *relation {
+	r := &relation{Node: dataflow.Node{Op: dataflow.Group, Keys: tr.symbolsOf(in, op.Keys...)}}
 	for _, of := range op.Aggregates {
 		var a dataflow.Aggregate
-		in, a = p.aggregate(in, of)
+		in, a = tr.aggregate(in, of)
 		r.Aggregates = append(r.Aggregates, a)
 	}
 	for _, c := range (plan.Set{}).With(op.Keys...).Columns() {
-		if key := p.columns[c]; p.hasScales(key) {
-			r.Aggregates = append(r.Aggregates, dataflow.Aggregate{Func: "first", Arg: key, Name: p.define(c)})
+		if key := tr.columns[c]; tr.symbols.hasScales(key) {
+			r.Aggregates = append(r.Aggregates, dataflow.Aggregate{Func: "first", Arg: key, Name: tr.define(c)})
 		}
 	}
 	r.inputs, r.symbols = []*relation{in}, r.Keys
@@ -28,34 +28,30 @@ func (p *planner) group(in *relation, op *plan.Group) *relation {
 	return r
 }
 
-// hasScales reports whether a group must take the value of a key from one of its rows. The keys of
-// dataflow.Group lack the scales of the numbers in JSONB.
-func (p *planner) hasScales(key string) bool { return p.Exact && p.typeOf(ref(key)).HoldsJSONB() }
-
 // argument returns r with a column for the first argument of a function, which is NULL in the rows
 // that FILTER excludes. The symbol is empty if there is neither.
-func (p *planner) argument(r *relation, of *plan.Aggregate) (*relation, string) {
+func (tr *translator) argument(r *relation, of *plan.Aggregate) (*relation, string) {
 	switch {
 	case len(of.Args) > 0:
-		return r, p.symbolOf(r, of.Args[0])
+		return r, tr.symbolOf(r, of.Args[0])
 	case of.Filter != nil:
-		return p.included(r, of)
+		return tr.included(r, of)
 	}
 	return r, ""
 }
 
 // included returns r with a column that is NULL only in the rows that FILTER excludes.
-func (p *planner) included(r *relation, of *plan.Aggregate) (*relation, string) {
+func (tr *translator) included(r *relation, of *plan.Aggregate) (*relation, string) {
 	n := boolean(true)
 	if of.Filter != nil {
 		n = onlyIf(of.Filter.Node, n)
 	}
-	return p.extend(p.resolve(r, n))
+	return tr.symbols.extend(tr.resolve(r, n))
 }
 
 // constantArgument returns the second argument of a function, which r computes.
-func (p *planner) constantArgument(r *relation, of *plan.Aggregate) (v datum.Value) {
-	for symbol := p.symbolOf(r, of.Args[1]); r.Name != symbol && len(r.inputs) > 0; {
+func (tr *translator) constantArgument(r *relation, of *plan.Aggregate) (v datum.Value) {
+	for symbol := tr.symbolOf(r, of.Args[1]); r.Name != symbol && len(r.inputs) > 0; {
 		r = r.inputs[0]
 	}
 	if r.Op == dataflow.Project && symbolsIn(r.value) == nil {
@@ -79,56 +75,42 @@ func tallyOf(of *plan.Aggregate) string {
 }
 
 // aggregate translates an aggregate, and returns r with a column for its argument.
-func (p *planner) aggregate(r *relation, of *plan.Aggregate) (*relation, dataflow.Aggregate) {
+func (tr *translator) aggregate(r *relation, of *plan.Aggregate) (*relation, dataflow.Aggregate) {
 	a := dataflow.Aggregate{Func: cmp.Or(tallyOf(of), "first")}
-	r, a.Arg = p.argument(r, of)
+	r, a.Arg = tr.argument(r, of)
 	switch of.Function {
 	case plan.Count, plan.Sum, plan.Average:
 		a.Distinct = of.Distinct
 	case plan.Variance:
-		p.requireVersion2(of.Name)
+		tr.symbols.requireVersion2(of.Name)
 	case plan.Min, plan.Max:
 		if len(of.Order) > 0 {
 			refuse("it uses %s with ORDER BY", of.Name)
 		}
-		a.Order = p.order(r, []plan.Order{{Column: of.Args[len(of.Args)-1], Desc: of.Function == plan.Max}})
+		a.Order = tr.order(r, []plan.Order{{Column: of.Args[len(of.Args)-1], Desc: of.Function == plan.Max}})
 	case plan.First:
 		if len(of.Order) > 0 {
-			r = p.sortAggregate(r, of, &a)
+			r = tr.sortAggregate(r, of, &a)
 		} else if of.KeepsNulls {
 			refuse("it uses the aggregate %s without ORDER BY", of.Name)
 		}
 	case plan.Collect:
 		a.Func, a.Distinct = dataflow.List, of.Distinct
-		r = p.sortAggregate(r, of, &a)
+		r = tr.sortAggregate(r, of, &a)
 	case plan.Concatenate:
-		a.Func, a.Distinct, a.Separator = dataflow.StringAgg, of.Distinct, []byte(p.constantArgument(r, of).Str())
-		r = p.sortAggregate(r, of, &a)
+		a.Func, a.Distinct, a.Separator = dataflow.StringAgg, of.Distinct, []byte(tr.constantArgument(r, of).Str())
+		r = tr.sortAggregate(r, of, &a)
 	}
-	a.Name = p.define(of.Result)
+	a.Name = tr.define(of.Result)
 	return r, a
 }
 
 // sortAggregate gives a the ORDER BY of its call, in which NULL is a value like any other.
-func (p *planner) sortAggregate(r *relation, of *plan.Aggregate, a *dataflow.Aggregate) *relation {
-	p.requireVersion2(of.Name)
-	a.Order, a.When = p.order(r, of.Order), a.Arg
+func (tr *translator) sortAggregate(r *relation, of *plan.Aggregate, a *dataflow.Aggregate) *relation {
+	tr.symbols.requireVersion2(of.Name)
+	a.Order, a.When = tr.order(r, of.Order), a.Arg
 	if of.KeepsNulls {
-		r, a.When = p.included(r, of)
+		r, a.When = tr.included(r, of)
 	}
 	return r
-}
-
-// collected returns a lowered Group with the Collect that its aggregates need.
-func (p *planner) collected(group *dataflow.Node) *dataflow.Node {
-	n := &dataflow.Node{Op: dataflow.Collect, Inputs: []*dataflow.Node{group}}
-	for _, a := range group.Aggregates {
-		if a.Collects() {
-			n.Fields = append(n.Fields, datum.Field{Name: a.Name, Type: p.typeOf(ref(a.Name))})
-		}
-	}
-	if n.Fields == nil {
-		return group
-	}
-	return n
 }

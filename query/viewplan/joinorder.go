@@ -16,7 +16,7 @@ const (
 
 // joinGraph is a tree of inner joins, taken apart.
 type joinGraph struct {
-	*planner
+	keys       keyFinder
 	parts      []*relation
 	conditions []expr.Node
 	postponed  []*relation // operators between the joins, such as left joins, inputs first
@@ -24,52 +24,52 @@ type joinGraph struct {
 
 // reorder returns r with its inner joins in a cheaper order, where it finds one. The keys of the result
 // must be taken beforehand, so that they depend only on the query.
-func (p *planner) reorder(r *relation) *relation {
+func (rw rewriter) reorder(r *relation) *relation {
 	if r.isJoin() {
 		conditions := factored(r.conditions)
 		r.conditions = nil
-		r = p.joinOn(r, conditions)
+		r = rw.joinOn(r, conditions)
 	}
 	for i, in := range r.inputs {
-		r.inputs[i] = p.reorder(in)
+		r.inputs[i] = rw.reorder(in)
 	}
 	if r.Op != dataflow.InnerJoin {
 		return r
 	}
-	written := p.treeCost(r)
+	written := rw.keys.treeCost(r)
 	if written == lookupCost {
 		return r
 	}
-	g := &joinGraph{planner: p}
+	g := &joinGraph{keys: rw.keys}
 	g.add(r)
 	if len(g.parts) > maxSources { // the search takes cubic time
 		return r
 	}
 	better := g.assemble()
 	// The order can decide which changes are new jobs, so a queue departs from it only to avoid a cross join.
-	if cost := p.treeCost(better); cost/keylessCost < written/keylessCost || cost < written && !p.Queue {
+	if cost := rw.keys.treeCost(better); cost/keylessCost < written/keylessCost || cost < written && !rw.keys.queue {
 		return better
 	}
 	return r
 }
 
-func (p *planner) joinCost(r *relation) int {
-	if key, _ := p.equalities(r); len(key) == 0 {
+func (k keyFinder) joinCost(r *relation) int {
+	if key, _ := k.equalities(r); len(key) == 0 {
 		return keylessCost
 	}
-	if p.identity(r) == 0 {
+	if k.identity(r) == 0 {
 		return manyToManyCost
 	}
 	return lookupCost
 }
 
 // treeCost adds the costs of the inner joins that can be reordered with those above r.
-func (p *planner) treeCost(r *relation) int {
+func (k keyFinder) treeCost(r *relation) int {
 	switch {
 	case r.Op == dataflow.InnerJoin:
-		return p.joinCost(r) + p.treeCost(r.inputs[0]) + p.treeCost(r.inputs[1])
+		return k.joinCost(r) + k.treeCost(r.inputs[0]) + k.treeCost(r.inputs[1])
 	case r.overJoin():
-		return p.treeCost(r.inputs[0])
+		return k.treeCost(r.inputs[0])
 	}
 	return 0
 }
@@ -80,7 +80,7 @@ func (g *joinGraph) add(r *relation) {
 		g.add(r.inputs[0])
 		g.add(r.inputs[1])
 		g.conditions = append(g.conditions, r.conditions...)
-	case g.treeCost(r) >= keylessCost: // a later table may connect its parts
+	case g.keys.treeCost(r) >= keylessCost: // a later table may connect its parts
 		g.add(r.inputs[0])
 		g.postponed = append(g.postponed, r)
 	default:
@@ -112,7 +112,7 @@ func (g *joinGraph) cheapestPair() (first, second int) {
 	for i := range g.parts {
 		for j := i + 1; j < len(g.parts) && least > lookupCost; j++ {
 			r := g.pair(i, j)
-			if cost := g.joinCost(r); len(r.conditions) > 0 && cost < least {
+			if cost := g.keys.joinCost(r); len(r.conditions) > 0 && cost < least {
 				first, second, least = i, j, cost
 			}
 		}

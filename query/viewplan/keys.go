@@ -9,11 +9,17 @@ import (
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
 
+// keyFinder derives the unique keys of relations and the keys of joins. It modifies no relation.
+type keyFinder struct {
+	symbols *symbolTable
+	queue   bool // each new row ID becomes a job
+}
+
 // maxKeys limits the keys that are tracked for a join.
 const maxKeys = 16
 
-// keys returns sets of columns in which no two rows of r are equal, counting NULLs as equal.
-func (p *planner) keys(r *relation) (all [][]string) {
+// of returns sets of columns in which no two rows of r are equal, counting NULLs as equal.
+func (k keyFinder) of(r *relation) (all [][]string) {
 	switch r.Op {
 	case dataflow.Source:
 		if r.table.Kind == catalog.Stream {
@@ -29,61 +35,61 @@ func (p *planner) keys(r *relation) (all [][]string) {
 	case dataflow.Unit:
 		return [][]string{nil}
 	case dataflow.Top:
-		if p.Queue { // a new first row is a new job, also after a join
-			return p.keys(r.inputs[0])
+		if k.queue { // a new first row is a new job, also after a join
+			return k.of(r.inputs[0])
 		}
 		if r.Limit == 1 {
 			all = [][]string{r.Keys}
 		}
-		if all = append(all, p.keys(r.inputs[0])...); r.Name != "" {
+		if all = append(all, k.of(r.inputs[0])...); r.Name != "" {
 			all = append(all, union(r.Keys, r.Name))
 		}
 		return all
 	case dataflow.InnerJoin, dataflow.LeftJoin:
-		return p.joinKeys(r)
+		return k.joinKeys(r)
 	case dataflow.Admit:
-		return p.admittedKeys(r)
+		return k.admittedKeys(r)
 	case dataflow.Filter, dataflow.Freeze, dataflow.Project, dataflow.Temporal, dataflow.MarkJoin, dataflow.Window, dataflow.AsOf, dataflow.Collect:
-		return p.keys(r.inputs[0])
+		return k.of(r.inputs[0])
 	case dataflow.Union, dataflow.Expand:
 	}
 	return nil
 }
 
 // isUnique reports whether no two rows of r are equal in some columns.
-func (p *planner) isUnique(r *relation, symbols []string) bool {
-	return slices.ContainsFunc(p.keys(r), func(key []string) bool { return subset(key, symbols) })
+func (k keyFinder) isUnique(r *relation, symbols []string) bool {
+	return slices.ContainsFunc(k.of(r), func(key []string) bool { return subset(key, symbols) })
 }
 
-// minimalKeys returns the keys of r without the other columns of a table whose primary key they include.
-func (p *planner) minimalKeys(r *relation) (all [][]string) {
-	for _, key := range p.keys(r) {
-		all = append(all, p.withoutDependent(r, key))
+// minimal returns the keys of r without the other columns of a table whose primary key they include.
+func (k keyFinder) minimal(r *relation) (all [][]string) {
+	for _, key := range k.of(r) {
+		all = append(all, k.withoutDependent(r, key))
 	}
 	return all
 }
 
-func (p *planner) withoutDependent(r *relation, key []string) []string {
+func (k keyFinder) withoutDependent(r *relation, key []string) []string {
 	if r.Op == dataflow.Union || r.Op == dataflow.Admit || r.Op == dataflow.Freeze { // a key can then have several rows
 		return key
 	}
 	if r.Op == dataflow.Source {
-		for _, own := range p.keys(r) {
+		for _, own := range k.of(r) {
 			if subset(own, key) {
 				key = slices.DeleteFunc(slices.Clone(key), func(s string) bool { return slices.Contains(r.symbols, s) && !slices.Contains(own, s) })
 			}
 		}
 	}
 	for _, in := range r.inputs {
-		key = p.withoutDependent(in, key)
+		key = k.withoutDependent(in, key)
 	}
 	return key
 }
 
 // matchesOnce reports whether a join finds at most one row of an input, which has the given keys.
-func (p *planner) matchesOnce(r *relation, side int, keys [][]string) bool {
-	equalities, _ := p.equalities(r)
-	fixed := p.constants(r.inputs[side])
+func (k keyFinder) matchesOnce(r *relation, side int, keys [][]string) bool {
+	equalities, _ := k.equalities(r)
+	fixed := k.constants(r.inputs[side])
 	for _, e := range equalities {
 		if c, ok := e.sides[side].(expr.Column); ok && e.exact {
 			fixed = append(fixed, c.Name)
@@ -93,7 +99,7 @@ func (p *planner) matchesOnce(r *relation, side int, keys [][]string) bool {
 }
 
 // constants returns columns that a filter restricts to one value.
-func (p *planner) constants(r *relation) (all []string) {
+func (k keyFinder) constants(r *relation) (all []string) {
 	for ; r.rowwise(); r = r.inputs[0] {
 		for _, n := range r.conditions {
 			b, _ := n.(expr.Binary)
@@ -105,7 +111,7 @@ func (p *planner) constants(r *relation) (all []string) {
 				continue
 			}
 			literal, _ := b.R.(expr.Literal) // a string is converted to the type of the column
-			if literal.Value.Kind() == datum.Text || comparesExactly(p.typeOf(c).Plain(), p.typeOf(b.R).Plain()) {
+			if literal.Value.Kind() == datum.Text || comparesExactly(k.symbols.typeOf(c).Plain(), k.symbols.typeOf(b.R).Plain()) {
 				all = append(all, c.Name)
 			}
 		}
@@ -114,24 +120,14 @@ func (p *planner) constants(r *relation) (all []string) {
 }
 
 // identity returns Node.Identity for a join. A row remains the same when it finds another partner.
-func (p *planner) identity(r *relation) int {
+func (k keyFinder) identity(r *relation) int {
 	switch {
-	case p.matchesOnce(r, 1, p.keys(r.inputs[1])):
+	case k.matchesOnce(r, 1, k.of(r.inputs[1])):
 		return 1
-	case r.Op == dataflow.InnerJoin && p.matchesOnce(r, 0, p.keys(r.inputs[0])):
+	case r.Op == dataflow.InnerJoin && k.matchesOnce(r, 0, k.of(r.inputs[0])):
 		return 2
 	}
 	return 0
-}
-
-// checkJobs refuses an operator whose rows have no identity that users could predict.
-func checkJobs(r *relation) {
-	if r.Op == dataflow.Expand && r.isUpdatable() {
-		refuse("a queue can expand only the rows of streams, topics and event tables")
-	}
-	if t := r.table; t != nil && t.Derived != nil && t.Derived.Salt != nil {
-		refuse("a queue cannot tell new rows of %s from changed ones, because it has no primary key", t.QualifiedName())
-	}
 }
 
 // isUpdatable reports whether the values of a row of r can change.
@@ -142,12 +138,12 @@ func (r *relation) isUpdatable() bool {
 	return r.Op == dataflow.Group || r.Op == dataflow.Window || r.Op == dataflow.AsOf || slices.ContainsFunc(r.inputs, (*relation).isUpdatable)
 }
 
-func (p *planner) joinKeys(r *relation) (all [][]string) {
-	keys := [2][][]string{p.keys(r.inputs[0]), p.keys(r.inputs[1])}
-	if p.matchesOnce(r, 1, keys[1]) {
+func (k keyFinder) joinKeys(r *relation) (all [][]string) {
+	keys := [2][][]string{k.of(r.inputs[0]), k.of(r.inputs[1])}
+	if k.matchesOnce(r, 1, keys[1]) {
 		all = append(all, keys[0]...)
 	}
-	if r.Op == dataflow.InnerJoin && p.matchesOnce(r, 0, keys[0]) {
+	if r.Op == dataflow.InnerJoin && k.matchesOnce(r, 0, keys[0]) {
 		all = append(all, keys[1]...)
 	}
 	for _, left := range keys[0] {
@@ -156,4 +152,24 @@ func (p *planner) joinKeys(r *relation) (all [][]string) {
 		}
 	}
 	return all[:min(len(all), maxKeys)]
+}
+
+// admittedKeys returns the keys of an Admit operator. If the time of a row changes after the watermark
+// has passed it, both versions remain.
+func (k keyFinder) admittedKeys(r *relation) (all [][]string) {
+	for _, key := range k.of(r.inputs[0]) {
+		if r.Identity == 0 {
+			key = union(key, r.Bounds[0].Column)
+		}
+		all = append(all, key)
+	}
+	return all
+}
+
+// hasOneRow reports whether r always has exactly one row.
+func (k keyFinder) hasOneRow(r *relation) bool {
+	if r.Op == dataflow.Project || r.Op == dataflow.MarkJoin || r.Op == dataflow.LeftJoin && k.identity(r) == 1 {
+		return k.hasOneRow(r.inputs[0])
+	}
+	return r.Op == dataflow.Unit || r.isTotal()
 }

@@ -7,10 +7,18 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
+
+// expirer adds the watermark to a complete query, and marks the state that it frees.
+type expirer struct {
+	options catalog.Expiry
+	symbols *symbolTable
+	keys    keyFinder
+	times   timeFinder
+}
 
 // frontier says how old the future deltas of a relation can be. For the name of a base time, it has the
 // microseconds by which that time can trail the watermark.
@@ -40,10 +48,6 @@ func (f frontier) or(other frontier) frontier {
 	return both
 }
 
-func refuseOption(hint, format string, args ...any) {
-	panic(problem.New(problem.InvalidDefinition, format, args...).WithHint("%s", hint))
-}
-
 // The defaults of the option idle_timeout, unless the lateness is longer. Sources that are all silent
 // get more time, because they add no state, and an outage must not make their events late.
 const (
@@ -54,8 +58,7 @@ const (
 func micros(d limit.Duration) int64 { return time.Duration(d).Microseconds() }
 
 // lateness returns Plan.Lateness.
-func (p *planner) lateness() *dataflow.Lateness {
-	e := p.Expiry
+func lateness(e catalog.Expiry) *dataflow.Lateness {
 	if e.Lateness == 0 {
 		return nil
 	}
@@ -67,12 +70,12 @@ func (p *planner) lateness() *dataflow.Lateness {
 }
 
 // withExpiry applies the options lateness and ttl to a complete query.
-func (p *planner) withExpiry(r *relation) *relation {
-	p.requireVersion2("the expiry of state")
-	p.admitEvents(r)
-	f := p.expire(r)
-	if p.Expiry.TTL > 0 {
-		return p.withTTL(r, f)
+func (e expirer) withExpiry(r *relation) *relation {
+	e.symbols.requireVersion2("the expiry of state")
+	e.admitEvents(r)
+	f := e.expire(r)
+	if e.options.TTL > 0 {
+		return e.withTTL(r, f)
 	}
 	if !r.expires() {
 		refuseOption("group by a window such as time_bucket(INTERVAL '1 hour', ts), limit the time between joined events, or remove the option",
@@ -103,21 +106,21 @@ func (r *relation) passesEvents() bool {
 }
 
 // withTTL removes each row when the ttl has passed since the end of its window.
-func (p *planner) withTTL(r *relation, f frontier) *relation {
-	window, ok := p.closest(r, f, r.symbols)
+func (e expirer) withTTL(r *relation, f frontier) *relation {
+	window, ok := e.closest(r, f, r.symbols)
 	if !ok {
 		refuseOption("group by a window, or use a condition such as HAVING max(ts) > now() - INTERVAL '1 day'", "ttl needs a window or an event time for each row of the result")
 	}
-	end := dataflow.Bound{Offset: micros(p.Expiry.TTL) - p.timeOf(r, ref(window.Column)).least, Leaves: true}
-	r, end.Column = p.extend(r, p.cast(ref(window.Column), datum.Type{Kind: datum.TimestampTZ}))
+	end := dataflow.Bound{Offset: micros(e.options.TTL) - e.times.timeOf(r, ref(window.Column)).least, Leaves: true}
+	r, end.Column = e.symbols.extend(r, e.symbols.cast(ref(window.Column), datum.Type{Kind: datum.TimestampTZ}))
 	return above(r, dataflow.Node{Op: dataflow.Temporal, Bounds: []dataflow.Bound{end}})
 }
 
 // closest returns the column that tells the event time most precisely, and its lag.
-func (p *planner) closest(r *relation, f frontier, columns []string) (best dataflow.Bound, found bool) {
+func (e expirer) closest(r *relation, f frontier, columns []string) (best dataflow.Bound, found bool) {
 	var delay int64
 	for _, column := range columns {
-		s := p.timeOf(r, ref(column))
+		s := e.times.timeOf(r, ref(column))
 		if lag, ok := f.lag(s); ok && (!found || lag+s.most < delay) {
 			best, delay, found = dataflow.Bound{Column: column, Offset: lag}, lag+s.most, true
 		}
@@ -126,58 +129,58 @@ func (p *planner) closest(r *relation, f frontier, columns []string) (best dataf
 }
 
 // expire sets Node.Expires in r and below it, and returns the frontier of r.
-func (p *planner) expire(r *relation) frontier {
+func (e expirer) expire(r *relation) frontier {
 	var inputs []frontier
 	for _, in := range r.inputs {
-		inputs = append(inputs, p.expire(in))
+		inputs = append(inputs, e.expire(in))
 	}
 	f := frontier{}
 	switch r.Op {
 	case dataflow.Source, dataflow.Unit, dataflow.Freeze, dataflow.Collect:
 	case dataflow.Admit:
-		f.limit(p.timeOf(r, ref(r.Bounds[0].Column)), 0)
+		f.limit(e.times.timeOf(r, ref(r.Bounds[0].Column)), 0)
 	case dataflow.Filter, dataflow.Project, dataflow.Expand:
 		return inputs[0]
 	case dataflow.Temporal: // the clock is never behind the watermark
 		f = inputs[0]
 		for _, b := range r.Bounds {
-			f = f.or(p.frontierAt(r, b))
+			f = f.or(e.frontierAt(r, b))
 		}
 	case dataflow.Union:
 		for _, symbol := range r.symbols {
-			a, first := inputs[0].lag(p.timeOf(r.inputs[0], ref(symbol)))
-			b, second := inputs[1].lag(p.timeOf(r.inputs[1], ref(symbol)))
+			a, first := inputs[0].lag(e.times.timeOf(r.inputs[0], ref(symbol)))
+			b, second := inputs[1].lag(e.times.timeOf(r.inputs[1], ref(symbol)))
 			if first && second {
-				f.limit(p.timeOf(r, ref(symbol)), max(a, b))
+				f.limit(e.times.timeOf(r, ref(symbol)), max(a, b))
 			}
 		}
 	case dataflow.AsOf:
-		return p.expireAsOf(r, inputs)
+		return e.expireAsOf(r, inputs)
 	case dataflow.Group, dataflow.Top, dataflow.Window:
-		return p.expireGroups(r, inputs[0])
+		return e.expireGroups(r, inputs[0])
 	case dataflow.InnerJoin, dataflow.LeftJoin, dataflow.MarkJoin:
-		return p.expireJoin(r, inputs)
+		return e.expireJoin(r, inputs)
 	}
 	return f
 }
 
 // frontierAt returns the frontier of the rows of r for which a bound is not before the watermark.
-func (p *planner) frontierAt(r *relation, b dataflow.Bound) frontier {
+func (e expirer) frontierAt(r *relation, b dataflow.Bound) frontier {
 	f := frontier{}
-	f.limit(p.timeOf(r, ref(b.Column)), b.Offset)
+	f.limit(e.times.timeOf(r, ref(b.Column)), b.Offset)
 	return f
 }
 
 // expireGroups frees the groups of an operator that has a window among its keys, or else what its
 // order allows.
-func (p *planner) expireGroups(r *relation, in frontier) frontier {
-	window, ok := p.closest(r.inputs[0], in, r.Keys)
+func (e expirer) expireGroups(r *relation, in frontier) frontier {
+	window, ok := e.closest(r.inputs[0], in, r.Keys)
 	if !ok && r.isSequence() {
-		return p.expireSequence(r, in)
+		return e.expireSequence(r, in)
 	}
 	if !ok {
 		if r.Op == dataflow.Group {
-			p.expireSessions(r, in)
+			e.expireSessions(r, in)
 		}
 		return nil
 	}
@@ -185,18 +188,18 @@ func (p *planner) expireGroups(r *relation, in frontier) frontier {
 	if r.Op == dataflow.Group { // it passes on only the keys, which are those of an input delta
 		return in
 	}
-	return p.frontierAt(r.inputs[0], window)
+	return e.frontierAt(r.inputs[0], window)
 }
 
 // expireJoin frees the rows that no future delta of the other input can match.
-func (p *planner) expireJoin(r *relation, inputs []frontier) frontier {
+func (e expirer) expireJoin(r *relation, inputs []frontier) frontier {
 	f := frontier{}
 	for side := range r.inputs {
 		passed := side == 0 || r.Op == dataflow.InnerJoin // otherwise its columns can be NULL
-		if event, ok := p.closest(r.inputs[side], inputs[side], r.inputs[side].symbols); ok && passed && p.joinsTable(r, side) {
-			return p.freeze(r, side, event)
+		if event, ok := e.closest(r.inputs[side], inputs[side], r.inputs[side].symbols); ok && passed && e.joinsTable(r, side) {
+			return e.freeze(r, side, event)
 		}
-		if matched := p.expireSide(r, side, inputs); passed {
+		if matched := e.expireSide(r, side, inputs); passed {
 			maps.Copy(f, inputs[side].or(matched))
 		}
 	}
@@ -204,24 +207,24 @@ func (p *planner) expireJoin(r *relation, inputs []frontier) frontier {
 }
 
 // expireSide handles one input of a join, and returns the frontier of its rows that can still be matched.
-func (p *planner) expireSide(r *relation, side int, inputs []frontier) frontier {
+func (e expirer) expireSide(r *relation, side int, inputs []frontier) frontier {
 	matched := frontier{}
-	for _, o := range p.timeOrders(r) {
+	for _, o := range e.times.timeOrders(r) {
 		if o.side != side {
 			continue
 		}
-		lag, ok := inputs[1-side].lag(p.timeOf(r.inputs[1-side], o.earlier))
+		lag, ok := inputs[1-side].lag(e.times.timeOf(r.inputs[1-side], o.earlier))
 		if !ok {
 			continue
 		}
-		in, later := r.inputs[side], p.shiftOf(o.later)
-		matched.limit(p.timeOf(in, o.later), lag)
-		own, final := inputs[side].lag(p.timeOf(in, later.base)) // a row must stay while it can be retracted
+		in, later := r.inputs[side], e.times.shiftOf(o.later)
+		matched.limit(e.times.timeOf(in, o.later), lag)
+		own, final := inputs[side].lag(e.times.timeOf(in, later.base)) // a row must stay while it can be retracted
 		if !final && in.retracts() {
 			continue
 		}
 		until := dataflow.Bound{Offset: max(own, lag+later.most)}
-		r.inputs[side], until.Column = p.extend(in, later.base)
+		r.inputs[side], until.Column = e.symbols.extend(in, later.base)
 		r.expireInput(side, until)
 	}
 	return matched
@@ -245,15 +248,15 @@ func (r *relation) retracts() bool {
 
 // joinsTable reports whether the other input of a join has no events. A joined row must not be
 // identified by the table's key alone, which could then recur.
-func (p *planner) joinsTable(r *relation, side int) bool {
+func (e expirer) joinsTable(r *relation, side int) bool {
 	other := r.inputs[1-side]
-	return !other.contains(dataflow.Admit) && other.streams() == nil && !p.matchesOnce(r, side, p.keys(r.inputs[side]))
+	return !other.contains(dataflow.Admit) && other.streams() == nil && !e.keys.matchesOnce(r, side, e.keys.of(r.inputs[side]))
 }
 
 // freeze frees the events in a join with a table. Changes of the table then no longer affect them.
-func (p *planner) freeze(r *relation, side int, event dataflow.Bound) frontier {
+func (e expirer) freeze(r *relation, side int, event dataflow.Bound) frontier {
 	join := *r
 	join.expireInput(side, event)
 	*r = *above(&join, dataflow.Node{Op: dataflow.Freeze, Bounds: []dataflow.Bound{event}})
-	return p.frontierAt(r, event)
+	return e.frontierAt(r, event)
 }

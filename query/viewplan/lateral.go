@@ -27,45 +27,45 @@ func (r *relation) over(in *relation) *relation {
 }
 
 // apply is like join, but right may read the columns of left.
-func (p *planner) apply(op dataflow.Op, left, right *relation, on ...expr.Node) *relation {
+func (rw rewriter) apply(op dataflow.Op, left, right *relation, on ...expr.Node) *relation {
 	switch {
 	case !right.refersTo(left):
-		return p.join(op, left, right, on)
-	case op == dataflow.InnerJoin, op == dataflow.LeftJoin && len(on) == 0 && p.hasOneRow(right):
-		return p.filterAll(p.lateral(left, right), on)
+		return rw.join(op, left, right, on)
+	case op == dataflow.InnerJoin, op == dataflow.LeftJoin && len(on) == 0 && rw.keys.hasOneRow(right):
+		return rw.filterAll(rw.lateral(left, right), on)
 	case op == dataflow.LeftJoin:
-		if r := p.projectAfterJoin(left, right, on); r != nil {
+		if r := rw.projectAfterJoin(left, right, on); r != nil {
 			return r
 		}
 	}
-	return p.joinLifted(op, left, decorrelator{p, left}.lift(right), on...)
+	return rw.joinLifted(op, left, rw.decorrelator(left).lift(right), on...)
 }
 
 // joinLifted joins left with a subquery that has been decorrelated from it.
-func (p *planner) joinLifted(op dataflow.Op, left *relation, right lifted, on ...expr.Node) *relation {
-	r := p.join(op, left, right.relation, nil)
+func (rw rewriter) joinLifted(op dataflow.Op, left *relation, right lifted, on ...expr.Node) *relation {
+	r := rw.join(op, left, right.relation, nil)
 	r.generated = true
-	return p.joinOn(r, slices.Concat(right.on, on))
+	return rw.joinOn(r, slices.Concat(right.on, on))
 }
 
 // lateral is apply for an inner join. As far as possible, it moves the operators of right above the
 // join, where they can read left.
-func (p *planner) lateral(left, right *relation) *relation {
-	d := decorrelator{p, left}
+func (rw rewriter) lateral(left, right *relation) *relation {
+	d := rw.decorrelator(left)
 	switch {
 	case right.Op == dataflow.Unit:
 		return left
 	case !right.refersTo(left) && !right.overUnit(), right.isSemiJoin():
 	case right.Op == dataflow.Filter:
-		return p.filterAll(p.lateral(left, right.inputs[0]), right.conditions)
+		return rw.filterAll(rw.lateral(left, right.inputs[0]), right.conditions)
 	case right.rowwise(), right.Op == dataflow.AsOf:
-		return right.over(p.lateral(left, right.inputs[0]))
+		return right.over(rw.lateral(left, right.inputs[0]))
 	case right.isJoin():
-		return p.apply(right.Op, p.lateral(left, right.inputs[0]), right.inputs[1], right.conditions...).markedAs(right)
+		return rw.apply(right.Op, rw.lateral(left, right.inputs[0]), right.inputs[1], right.conditions...).markedAs(right)
 	case right.isTotal():
-		return p.joinTotals(left, d.partition(right, d.lift(right.inputs[0])))
+		return rw.joinTotals(left, d.partition(right, d.lift(right.inputs[0])))
 	}
-	return p.joinLifted(dataflow.InnerJoin, left, d.lift(right))
+	return rw.joinLifted(dataflow.InnerJoin, left, d.lift(right))
 }
 
 // markedAs gives a mark join the column of the one that it replaces.
@@ -77,7 +77,7 @@ func (r *relation) markedAs(old *relation) *relation {
 }
 
 // projectAfterJoin is apply for a left join. It returns nil unless the select list of right reads left.
-func (p *planner) projectAfterJoin(left, right *relation, on []expr.Node) *relation {
+func (rw rewriter) projectAfterJoin(left, right *relation, on []expr.Node) *relation {
 	var items []*relation
 	for ; right.Op == dataflow.Project && !slices.Contains(symbolsIn(on...), right.Name); right = right.inputs[0] {
 		items = append(items, right)
@@ -85,8 +85,8 @@ func (p *planner) projectAfterJoin(left, right *relation, on []expr.Node) *relat
 	if !slices.ContainsFunc(items, func(item *relation) bool { return left.contributes(item.value) }) {
 		return nil
 	}
-	right, found := p.extend(right, boolean(true))
-	r := p.apply(dataflow.LeftJoin, left, right, on...)
+	right, found := rw.symbols.extend(right, boolean(true))
+	r := rw.apply(dataflow.LeftJoin, left, right, on...)
 	for _, item := range slices.Backward(items) {
 		r = assign(r, item.Name, onlyIf(ref(found), item.value))
 	}
@@ -95,16 +95,16 @@ func (p *planner) projectAfterJoin(left, right *relation, on []expr.Node) *relat
 
 // joinTotals joins left with what was an aggregation without GROUP BY. For a row that has no group,
 // counts are 0 and other aggregates NULL.
-func (p *planner) joinTotals(left *relation, totals lifted) *relation {
+func (rw rewriter) joinTotals(left *relation, totals lifted) *relation {
 	written := totals.Aggregates
 	totals.Aggregates = slices.Clone(written)
 	for i, a := range written {
 		if a.Func == "count" {
-			totals.Aggregates[i].Name = p.symbol(p.typeOf(ref(a.Name)))
+			totals.Aggregates[i].Name = rw.symbols.add(rw.symbols.typeOf(ref(a.Name)))
 			totals.symbols = append(without(totals.symbols, a.Name), totals.Aggregates[i].Name)
 		}
 	}
-	r := p.joinLifted(dataflow.LeftJoin, left, totals)
+	r := rw.joinLifted(dataflow.LeftJoin, left, totals)
 	for i, a := range written {
 		if a.Func == "count" {
 			r = assign(r, a.Name, call("coalesce", ref(totals.Aggregates[i].Name), integer(0)))
@@ -124,12 +124,4 @@ func (r *relation) overUnit() bool {
 // isSemiJoin reports whether r keeps only the rows for which a mark join has found a match.
 func (r *relation) isSemiJoin() bool {
 	return r.Op == dataflow.Filter && r.inputs[0].Op == dataflow.MarkJoin && slices.Contains(r.conditions, ref(r.inputs[0].Name))
-}
-
-// hasOneRow reports whether r always has exactly one row.
-func (p *planner) hasOneRow(r *relation) bool {
-	if r.Op == dataflow.Project || r.Op == dataflow.MarkJoin || r.Op == dataflow.LeftJoin && p.identity(r) == 1 {
-		return p.hasOneRow(r.inputs[0])
-	}
-	return r.Op == dataflow.Unit || r.isTotal()
 }

@@ -1,6 +1,8 @@
 package viewplan
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -9,9 +11,17 @@ import (
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
 
+// lowerer turns relations into the nodes of a plan, with only the columns that the result needs.
+type lowerer struct {
+	tables  []catalog.Source // it adds the columns that the plan reads
+	symbols *symbolTable
+	keys    keyFinder
+	times   timeFinder
+}
+
 // exactly returns a node that has the given columns of r, in that order. Consecutive projections
 // become one, unless they depend on each other.
-func (p *planner) exactly(r *relation, symbols []string) *dataflow.Node {
+func (l lowerer) exactly(r *relation, symbols []string) *dataflow.Node {
 	values := map[string]expr.Node{}
 	var read []string // by the values
 	for ; r.Op == dataflow.Project && !slices.Contains(read, r.Name); r = r.inputs[0] {
@@ -23,13 +33,13 @@ func (p *planner) exactly(r *relation, symbols []string) *dataflow.Node {
 	for _, symbol := range symbols {
 		c := dataflow.Column{Name: symbol}
 		if value := values[symbol]; value != nil {
-			c.Expr = p.encode(value)
+			c.Expr = l.symbols.encode(value)
 		} else {
 			read = union(read, symbol)
 		}
 		project.Columns = append(project.Columns, c)
 	}
-	in, has := p.lower(r, read)
+	in, has := l.lower(r, read)
 	if slices.Equal(has, symbols) {
 		return in
 	}
@@ -38,16 +48,16 @@ func (p *planner) exactly(r *relation, symbols []string) *dataflow.Node {
 }
 
 // lower returns a node that has at least the needed columns of r, and all its columns.
-func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
-	if p.Queue {
+func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
+	if l.keys.queue {
 		checkJobs(r)
 	}
 	n := r.Node
 	switch r.Op {
 	case dataflow.Source:
-		source := &p.sources[n.Source]
+		source := &l.tables[n.Source]
 		for _, symbol := range need {
-			n.Fields = append(n.Fields, datum.Field{Name: symbol, Type: p.typeOf(ref(symbol))})
+			n.Fields = append(n.Fields, datum.Field{Name: symbol, Type: l.symbols.typeOf(ref(symbol))})
 			source.Columns = append(source.Columns, r.ids[slices.Index(r.symbols, symbol)])
 		}
 		if r.table.Kind != catalog.Stream && slices.Contains(source.Columns, catalog.SourceTimestamp) {
@@ -55,43 +65,43 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		}
 		return &n, need
 	case dataflow.Unit:
-		p.requireVersion2("a query that reads no table")
+		l.symbols.requireVersion2("a query that reads no table")
 		return &n, nil
 	case dataflow.Project:
-		return p.exactly(r, need), need
+		return l.exactly(r, need), need
 	case dataflow.Filter:
-		in, has := p.lower(r.inputs[0], union(need, symbolsIn(r.conditions...)...))
-		n.Inputs, n.Where = []*dataflow.Node{in}, p.condition(r.conditions)
+		in, has := l.lower(r.inputs[0], union(need, symbolsIn(r.conditions...)...))
+		n.Inputs, n.Where = []*dataflow.Node{in}, l.symbols.condition(r.conditions)
 		return &n, has
 	case dataflow.Union:
-		n.Inputs = []*dataflow.Node{p.exactly(r.inputs[0], need), p.exactly(r.inputs[1], need)}
+		n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], need), l.exactly(r.inputs[1], need)}
 		return &n, need
 	case dataflow.InnerJoin, dataflow.LeftJoin, dataflow.MarkJoin:
-		return p.lowerJoin(r, need)
+		return l.lowerJoin(r, need)
 	case dataflow.Group:
 		for _, key := range r.Keys {
-			check(datum.CheckGroupKey(p.typeOf(ref(key))))
+			check(datum.CheckGroupKey(l.symbols.typeOf(ref(key))))
 		}
-		return p.lowerGroup(r, need)
+		return l.lowerGroup(r, need)
 	case dataflow.Window:
-		return p.lowerWindow(r, need)
+		return l.lowerWindow(r, need)
 	case dataflow.AsOf:
-		return p.lowerAsOf(r, need)
+		return l.lowerAsOf(r, need)
 	case dataflow.Top:
 		if n.Limit == 0 || n.Limit > dataflow.MaxLimit {
-			return p.lowerWindow(r, need)
+			return l.lowerWindow(r, need)
 		}
 		if !slices.Contains(need, n.Name) {
 			n.Name = ""
 		}
-		if p.Queue {
+		if l.keys.queue {
 			n.Identity = 1
 		}
 	case dataflow.Collect, dataflow.Expand, dataflow.Temporal, dataflow.Admit, dataflow.Freeze:
 	}
-	read := p.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
+	read := l.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
 	read = withBounds(read, n.Bounds)
-	n.Inputs = []*dataflow.Node{p.exactly(r.inputs[0], read)}
+	n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], read)}
 	return &n, union(read, n.Name)
 }
 
@@ -102,9 +112,9 @@ func withBounds(symbols []string, bounds []dataflow.Bound) []string {
 	return symbols
 }
 
-func (p *planner) withOrder(symbols []string, order []dataflow.Order) []string {
+func (l lowerer) withOrder(symbols []string, order []dataflow.Order) []string {
 	for _, by := range order {
-		if p.typeOf(ref(by.Column)).Kind == datum.List {
+		if l.symbols.typeOf(ref(by.Column)).Kind == datum.List {
 			refuse("it sorts lists")
 		}
 		symbols = union(symbols, by.Column)
@@ -112,29 +122,14 @@ func (p *planner) withOrder(symbols []string, order []dataflow.Order) []string {
 	return symbols
 }
 
-// condition encodes a conjunction. It returns nil if that is empty.
-func (p *planner) condition(all []expr.Node) []byte {
-	if len(all) == 0 {
-		return nil
-	}
-	return p.encode(p.cast(chain("AND", all), datum.Type{Kind: datum.Bool}))
-}
-
-func (p *planner) cast(n expr.Node, t datum.Type) expr.Node {
-	if p.typeOf(n).Plain().Equal(t.Plain()) {
-		return n
-	}
-	return expr.Cast{X: n, Type: t.Plain()}
-}
-
-func (p *planner) lowerJoin(r *relation, need []string) (*dataflow.Node, []string) {
-	equalities, others := p.equalities(r)
+func (l lowerer) lowerJoin(r *relation, need []string) (*dataflow.Node, []string) {
+	equalities, others := l.keys.equalities(r)
 	n := r.Node
-	n.Identity = p.identity(r)
+	n.Identity = l.keys.identity(r)
 	if n.Identity == 0 { // otherwise a lookup by key is better
-		n.Interval = p.interval(r, others)
+		n.Interval = l.times.interval(r, others)
 	}
-	n.Where, need = p.condition(others), withBounds(union(need, symbolsIn(others...)...), n.Expires)
+	n.Where, need = l.symbols.condition(others), withBounds(union(need, symbolsIn(others...)...), n.Expires)
 	for i, e := range equalities {
 		if e.op == notDistinct {
 			n.NullSafe = append(n.NullSafe, i)
@@ -144,11 +139,11 @@ func (p *planner) lowerJoin(r *relation, need []string) (*dataflow.Node, []strin
 	for side, in := range r.inputs {
 		for _, e := range equalities {
 			var symbol string
-			in, symbol = p.extend(in, p.cast(e.sides[side], p.commonType(e.sides[0], e.sides[1])))
+			in, symbol = l.symbols.extend(in, l.symbols.cast(e.sides[side], l.symbols.commonType(e.sides[0], e.sides[1])))
 			keys[side] = append(keys[side], symbol)
 		}
 		has[side] = union(intersect(need, in.symbols), keys[side]...)
-		n.Inputs = append(n.Inputs, p.exactly(in, has[side]))
+		n.Inputs = append(n.Inputs, l.exactly(in, has[side]))
 	}
 	if n.Keys, n.RightKeys = keys[0], keys[1]; n.Op == dataflow.MarkJoin {
 		return &n, union(has[0], n.Name)
@@ -156,15 +151,70 @@ func (p *planner) lowerJoin(r *relation, need []string) (*dataflow.Node, []strin
 	return &n, slices.Concat(has[0], has[1])
 }
 
-func (p *planner) lowerGroup(r *relation, need []string) (*dataflow.Node, []string) {
+func (l lowerer) lowerGroup(r *relation, need []string) (*dataflow.Node, []string) {
 	n, read, has := r.Node, withBounds(r.Keys, r.Expires), r.Keys
 	n.Aggregates = nil
 	for _, a := range r.Aggregates {
 		if slices.Contains(need, a.Name) {
 			n.Aggregates, has = append(n.Aggregates, a), union(has, a.Name)
-			read = p.withOrder(union(read, a.Arg, a.When), a.Order)
+			read = l.withOrder(union(read, a.Arg, a.When), a.Order)
 		}
 	}
-	n.Inputs = []*dataflow.Node{p.exactly(r.inputs[0], read)}
-	return p.collected(&n), has
+	n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], read)}
+	return l.collected(&n), has
+}
+
+// collected returns a lowered Group with the Collect that its aggregates need.
+func (l lowerer) collected(group *dataflow.Node) *dataflow.Node {
+	n := &dataflow.Node{Op: dataflow.Collect, Inputs: []*dataflow.Node{group}}
+	for _, a := range group.Aggregates {
+		if a.Collects() {
+			n.Fields = append(n.Fields, datum.Field{Name: a.Name, Type: l.symbols.typeOf(ref(a.Name))})
+		}
+	}
+	if n.Fields == nil {
+		return group
+	}
+	return n
+}
+
+func (l lowerer) lowerAsOf(r *relation, need []string) (*dataflow.Node, []string) {
+	n := r.Node
+	left := l.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
+	right := l.withOrder(union(intersect(need, r.inputs[1].symbols), n.RightKeys...), n.RightOrder)
+	n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], left), l.exactly(r.inputs[1], right)}
+	return &n, slices.Concat(left, right)
+}
+
+// lowerWindow lowers a Window, or a Top that keeps too many rows for one entry.
+func (l lowerer) lowerWindow(r *relation, need []string) (*dataflow.Node, []string) {
+	n, calls := r.Node, r.Calls
+	if r.Op == dataflow.Top {
+		l.symbols.requireVersion2(fmt.Sprintf("row_number() or LIMIT with more than %d rows", dataflow.MaxLimit))
+		calls = []dataflow.Call{{Name: cmp.Or(n.Name, l.symbols.add(datum.Type{Kind: datum.BigInt})), Func: dataflow.RowNumber, Limit: int64(n.Limit)}}
+	}
+	n.Op, n.Calls, n.Name, n.Limit = dataflow.Window, nil, "", 0
+	var results []string
+	for _, c := range slices.Backward(calls) {
+		if slices.Contains(need, c.Name) || c.Limit > 0 {
+			n.Calls, results = slices.Insert(n.Calls, 0, c), slices.Insert(results, 0, c.Name)
+			need = union(union(need, c.Arg, c.Other, c.Ahead), c.Start...)
+		}
+	}
+	if n.Calls == nil {
+		return l.lower(r.inputs[0], need)
+	}
+	read := l.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
+	n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], read)}
+	return &n, union(read, results...)
+}
+
+// checkJobs refuses an operator whose rows have no identity that users could predict.
+func checkJobs(r *relation) {
+	if r.Op == dataflow.Expand && r.isUpdatable() {
+		refuse("a queue can expand only the rows of streams, topics and event tables")
+	}
+	if t := r.table; t != nil && t.Derived != nil && t.Derived.Salt != nil {
+		refuse("a queue cannot tell new rows of %s from changed ones, because it has no primary key", t.QualifiedName())
+	}
 }

@@ -14,8 +14,8 @@ func (r *relation) isSequence() bool {
 }
 
 // expireSequence frees the old rows of window functions that are ordered by the event time.
-func (p *planner) expireSequence(r *relation, in frontier) frontier {
-	by, ok := p.closest(r.inputs[0], in, []string{r.Order[0].Column})
+func (e expirer) expireSequence(r *relation, in frontier) frontier {
+	by, ok := e.closest(r.inputs[0], in, []string{r.Order[0].Column})
 	only := func(functions ...string) bool {
 		return !slices.ContainsFunc(r.Calls, func(c dataflow.Call) bool { return !slices.Contains(functions, c.Func) })
 	}
@@ -23,7 +23,7 @@ func (p *planner) expireSequence(r *relation, in frontier) frontier {
 	case !ok:
 	case r.Reverse == r.Order[0].Desc, r.Reverse && only(dataflow.FirstPeer): // a row affects no earlier ones
 		r.Expires = []dataflow.Bound{by}
-		return p.frontierAt(r.inputs[0], by)
+		return e.frontierAt(r.inputs[0], by)
 	case r.Reverse && only(dataflow.Lag, dataflow.Preceding, dataflow.FirstPeer): // it affects a few, which can be of any age
 		r.Expires = []dataflow.Bound{by}
 	}
@@ -31,38 +31,38 @@ func (p *planner) expireSequence(r *relation, in frontier) frontier {
 }
 
 // expireAsOf frees the old rows of a join with the latest earlier event.
-func (p *planner) expireAsOf(r *relation, inputs []frontier) frontier {
-	left, first := p.closest(r.inputs[0], inputs[0], []string{r.Order[0].Column})
-	right, second := p.closest(r.inputs[1], inputs[1], []string{r.RightOrder[0].Column})
+func (e expirer) expireAsOf(r *relation, inputs []frontier) frontier {
+	left, first := e.closest(r.inputs[0], inputs[0], []string{r.Order[0].Column})
+	right, second := e.closest(r.inputs[1], inputs[1], []string{r.RightOrder[0].Column})
 	if !first || !second || r.Order[0].Desc {
 		return nil
 	}
 	left.Offset = max(left.Offset, right.Offset)
 	right.Offset = left.Offset
 	r.Expires = []dataflow.Bound{left, right}
-	return p.frontierAt(r.inputs[0], left)
+	return e.frontierAt(r.inputs[0], left)
 }
 
 // expireSessions frees the groups of a key that never decreases with the event time.
-func (p *planner) expireSessions(r *relation, f frontier) {
+func (e expirer) expireSessions(r *relation, f frontier) {
 	in := r.inputs[0]
 	for _, key := range r.Keys {
-		over, t := p.risesOver(in, key), p.typeOf(ref(key))
+		over, t := e.risesOver(in, key), e.symbols.typeOf(ref(key))
 		if over == nil || !subset(over.Keys, r.Keys) || !in.provides(ref(over.Order[0].Column)) || !isInstant(t) && !t.Kind.IsInteger() {
 			continue
 		}
-		if by, ok := p.closest(in, f, []string{over.Order[0].Column}); ok {
+		if by, ok := e.closest(in, f, []string{over.Order[0].Column}); ok {
 			r.Session, r.Expires = key, []dataflow.Bound{by}
 		}
 	}
 }
 
 // risesOver returns the Window in whose ascending order a column never decreases, or nil.
-func (p *planner) risesOver(r *relation, column string) *relation {
+func (e expirer) risesOver(r *relation, column string) *relation {
 	by := r.definitionOf(ref(column))
 	if cast, ok := by.value.(expr.Cast); ok && !cast.Try && cast.Type.Kind.IsInteger() {
-		if c, ok := cast.X.(expr.Column); ok && p.typeOf(c).Kind.IsInteger() {
-			return p.risesOver(by, c.Name)
+		if c, ok := cast.X.(expr.Column); ok && e.symbols.typeOf(c).Kind.IsInteger() {
+			return e.risesOver(by, c.Name)
 		}
 	}
 	i := slices.IndexFunc(by.Calls, func(c dataflow.Call) bool { return c.Name == column })
@@ -71,29 +71,29 @@ func (p *planner) risesOver(r *relation, column string) *relation {
 	}
 	switch c := by.Calls[i]; {
 	case c.Func == dataflow.FirstPeer:
-		return p.risesOver(by, c.Arg)
+		return e.risesOver(by, c.Arg)
 	case c.Moving || c.Ahead != "" || by.Reverse || by.Order[0].Desc:
-	case c.Func == "count", c.Func == dataflow.Max && c.Other == c.Arg, c.Func == "sum" && p.isNatural(by, ref(c.Arg)):
+	case c.Func == "count", c.Func == dataflow.Max && c.Other == c.Arg, c.Func == "sum" && e.isNatural(by, ref(c.Arg)):
 		return by
 	}
 	return nil
 }
 
 // isNatural reports whether n is known never to be negative, like the flag that starts a session.
-func (p *planner) isNatural(r *relation, n expr.Node) bool {
-	if n == nil || p.typeOf(n).Kind == datum.Bool {
+func (e expirer) isNatural(r *relation, n expr.Node) bool {
+	if n == nil || e.symbols.typeOf(n).Kind == datum.Bool {
 		return true
 	}
 	switch n := n.(type) {
 	case expr.Literal:
 		return n.Value.IsNull() || (n.Value.Kind() == datum.Integer || n.Value.Kind() == datum.BigInt) && n.Value.Int() >= 0
 	case expr.Cast:
-		return p.isNatural(r, n.X)
+		return e.isNatural(r, n.X)
 	case expr.Case:
-		return p.isNatural(r, n.Else) && !slices.ContainsFunc(n.Whens, func(w expr.When) bool { return !p.isNatural(r, w.Then) })
+		return e.isNatural(r, n.Else) && !slices.ContainsFunc(n.Whens, func(w expr.When) bool { return !e.isNatural(r, w.Then) })
 	case expr.Column:
 		by := r.definitionOf(n)
-		return by.value != nil && p.isNatural(by, by.value)
+		return by.value != nil && e.isNatural(by, by.value)
 	}
 	return false
 }

@@ -13,19 +13,19 @@ type setOperand struct {
 	values []expr.Node
 }
 
-func (p *planner) operandOf(r *relation, columns []plan.Column) setOperand {
+func (tr *translator) operandOf(r *relation, columns []plan.Column) setOperand {
 	o := setOperand{rows: r}
 	for _, c := range columns {
-		o.values = append(o.values, ref(p.symbolOf(r, c)))
+		o.values = append(o.values, ref(tr.symbolOf(r, c)))
 	}
 	return o
 }
 
 // unite returns UNION ALL, and defines its columns.
-func (p *planner) unite(columns []plan.Column, a, b setOperand) *relation {
+func (tr *translator) unite(columns []plan.Column, a, b setOperand) *relation {
 	r := &relation{Node: dataflow.Node{Op: dataflow.Union}, inputs: []*relation{a.rows, b.rows}}
 	for i, c := range columns {
-		r.addToUnion(p.define(c), a.values[i], b.values[i])
+		r.addToUnion(tr.define(c), a.values[i], b.values[i])
 	}
 	return r
 }
@@ -35,24 +35,24 @@ func (r *relation) addToUnion(symbol string, a, b expr.Node) {
 }
 
 // setOperation translates UNION, INTERSECT or EXCEPT. Without all, it may omit duplicates.
-func (p *planner) setOperation(n *plan.Node, op *plan.SetOperation, all bool) *relation {
-	r := p.unite(op.Columns, p.operandOf(p.build(n.Inputs[0]), op.Operands[0]), p.operandOf(p.build(n.Inputs[1]), op.Operands[1]))
+func (tr *translator) setOperation(n *plan.Node, op *plan.SetOperation, all bool) *relation {
+	r := tr.unite(op.Columns, tr.operandOf(tr.build(n.Inputs[0]), op.Operands[0]), tr.operandOf(tr.build(n.Inputs[1]), op.Operands[1]))
 	if op.Kind == plan.Union {
 		return r
 	}
 	flag := datum.Type{Kind: datum.Bool}
-	isLeft, isRight, null := p.symbol(flag), p.symbol(flag), expr.Cast{X: expr.Literal{}, Type: flag}
+	isLeft, isRight, null := tr.symbols.add(flag), tr.symbols.add(flag), expr.Cast{X: expr.Literal{}, Type: flag}
 	r.addToUnion(isLeft, boolean(true), null)
 	r.addToUnion(isRight, null, boolean(true))
-	r = p.group(r, &plan.Group{Keys: op.Columns})
-	left := ref(p.addAggregate(r, dataflow.Aggregate{Func: "count", Arg: isLeft}))
-	right := ref(p.addAggregate(r, dataflow.Aggregate{Func: "count", Arg: isRight}))
+	r = tr.group(r, &plan.Group{Keys: op.Columns})
+	left := ref(tr.symbols.addAggregate(r, dataflow.Aggregate{Func: "count", Arg: isLeft}))
+	right := ref(tr.symbols.addAggregate(r, dataflow.Aggregate{Func: "count", Arg: isRight}))
 	copies := binary(left, "-", right)
 	if op.Kind == plan.Intersect {
 		copies = call("least", left, right)
 	}
 	if all {
-		return p.repeated(r, copies)
+		return tr.repeated(r, copies)
 	}
-	return p.filter(r, binary(copies, ">", integer(0)))
+	return tr.rewriter.filter(r, binary(copies, ">", integer(0)))
 }

@@ -10,6 +10,9 @@ import (
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
 
+// timeFinder derives how far apart the times in a relation can be. It modifies no relation.
+type timeFinder struct{ symbols *symbolTable }
+
 // shifted describes a time that lies between base + least and base + most, in microseconds. The start
 // of a window is such a shift of the event time.
 type shifted struct {
@@ -34,10 +37,12 @@ func (s shifted) by(least, most int64) shifted {
 }
 
 // isTime reports whether n is a date or timestamp that depends on the row.
-func (p *planner) isTime(n expr.Node) bool { return symbolsIn(n) != nil && isInstant(p.typeOf(n)) }
+func (tf timeFinder) isTime(n expr.Node) bool {
+	return symbolsIn(n) != nil && isInstant(tf.symbols.typeOf(n))
+}
 
 // shiftOf removes the outer operations of n that move a time by a limited amount.
-func (p *planner) shiftOf(n expr.Node) shifted {
+func (tf timeFinder) shiftOf(n expr.Node) shifted {
 	var step shifted
 	switch n := n.(type) {
 	case expr.Cast:
@@ -47,13 +52,13 @@ func (p *planner) shiftOf(n expr.Node) shifted {
 	case expr.Call:
 		step = shiftOfCall(n)
 	}
-	if step.base == nil || !p.isTime(step.base) || !p.isTime(n) {
+	if step.base == nil || !tf.isTime(step.base) || !tf.isTime(n) {
 		return shifted{base: n}
 	}
-	if p.typeOf(n).Kind == datum.Date {
+	if tf.symbols.typeOf(n).Kind == datum.Date {
 		step.least -= microsPerDay - 1
 	}
-	return p.shiftOf(step.base).by(step.least, step.most)
+	return tf.shiftOf(step.base).by(step.least, step.most)
 }
 
 // shiftOfSum returns no base unless n adds or subtracts a constant interval.
@@ -116,14 +121,14 @@ func lengthOf(n expr.Node) (least, most int64, ok bool) {
 }
 
 // timeOf is like shiftOf, but also follows the columns of r to their definitions.
-func (p *planner) timeOf(r *relation, n expr.Node) shifted {
-	s := p.shiftOf(n)
+func (tf timeFinder) timeOf(r *relation, n expr.Node) shifted {
+	s := tf.shiftOf(n)
 	switch by := r.definitionOf(s.base); {
 	case by == nil:
 	case by.Op == dataflow.Project:
-		return p.timeOf(by.inputs[0], by.value).by(s.least, s.most)
+		return tf.timeOf(by.inputs[0], by.value).by(s.least, s.most)
 	case by.Op == dataflow.Expand && by.Step > 0:
-		first, last := p.timeOf(by.inputs[0], ref(by.Keys[0])), p.timeOf(by.inputs[0], ref(by.Keys[1]))
+		first, last := tf.timeOf(by.inputs[0], ref(by.Keys[0])), tf.timeOf(by.inputs[0], ref(by.Keys[1]))
 		if first.baseName() == last.baseName() {
 			first.most = last.most
 			return first.by(s.least, s.most)
@@ -155,12 +160,12 @@ type timeOrder struct {
 }
 
 // timeOrders returns what the conditions of a join imply about its times.
-func (p *planner) timeOrders(r *relation) (all []timeOrder) {
+func (tf timeFinder) timeOrders(r *relation) (all []timeOrder) {
 	add := func(later, earlier expr.Node) {
-		later, earlier = p.withoutDifference(later, earlier)
-		earlier, later = p.withoutDifference(earlier, later)
+		later, earlier = tf.withoutDifference(later, earlier)
+		earlier, later = tf.withoutDifference(earlier, later)
 		for side, in := range r.inputs {
-			if in.provides(later) && r.inputs[1-side].provides(earlier) && p.isTime(later) && p.isTime(earlier) {
+			if in.provides(later) && r.inputs[1-side].provides(earlier) && tf.isTime(later) && tf.isTime(earlier) {
 				all = append(all, timeOrder{side, later, earlier})
 			}
 		}
@@ -183,25 +188,25 @@ func (p *planner) timeOrders(r *relation) (all []timeOrder) {
 
 // withoutDifference turns the operands x - y and length of a comparison into x and y + length, if x and y
 // are times. It returns other operands unchanged.
-func (p *planner) withoutDifference(difference, length expr.Node) (_, _ expr.Node) {
+func (tf timeFinder) withoutDifference(difference, length expr.Node) (_, _ expr.Node) {
 	b, _ := difference.(expr.Binary)
 	if c, ok := difference.(expr.Call); ok && c.Name == "pg_time_diff" {
 		b = expr.Binary{Op: "-", L: c.Args[0], R: c.Args[1]}
 	}
-	if b.Op != "-" || !p.isTime(b.L) || !p.isTime(b.R) || symbolsIn(length) != nil || p.typeOf(b).Kind != datum.Interval {
+	if b.Op != "-" || !tf.isTime(b.L) || !tf.isTime(b.R) || symbolsIn(length) != nil || tf.symbols.typeOf(b).Kind != datum.Interval {
 		return difference, length
 	}
-	return b.L, expr.Binary{Op: "+", L: b.R, R: p.cast(length, p.typeOf(b))}
+	return b.L, expr.Binary{Op: "+", L: b.R, R: tf.symbols.cast(length, tf.symbols.typeOf(b))}
 }
 
 // interval returns Node.Interval for a join whose conditions limit the distance of two columns.
-func (p *planner) interval(r *relation, conditions []expr.Node) []dataflow.Bound {
-	if p.Version == dataflow.FirstVersion {
+func (tf timeFinder) interval(r *relation, conditions []expr.Node) []dataflow.Bound {
+	if tf.symbols.version == dataflow.FirstVersion {
 		return nil
 	}
 	ahead := map[[2]string]int64{} // how far the second column can be after the first
-	for _, o := range p.timeOrders(&relation{inputs: r.inputs, conditions: conditions}) {
-		later, earlier := p.shiftOf(o.later), p.shiftOf(o.earlier)
+	for _, o := range tf.timeOrders(&relation{inputs: r.inputs, conditions: conditions}) {
+		later, earlier := tf.shiftOf(o.later), tf.shiftOf(o.earlier)
 		own, isColumn := later.base.(expr.Column)
 		other, areColumns := earlier.base.(expr.Column)
 		if !isColumn || !areColumns {

@@ -21,23 +21,23 @@ func usesClock(n expr.Node) (found bool) {
 }
 
 // temporal applies a condition on the current time to r.
-func (p *planner) temporal(r *relation, n expr.Node) *relation {
+func (rw rewriter) temporal(r *relation, n expr.Node) *relation {
 	if b, ok := n.(expr.Between); ok && !b.Not {
-		return p.filter(p.filter(r, expr.Binary{Op: ">=", L: b.X, R: b.Low}), expr.Binary{Op: "<=", L: b.X, R: b.High})
+		return rw.filter(rw.filter(r, expr.Binary{Op: ">=", L: b.X, R: b.Low}), expr.Binary{Op: "<=", L: b.X, R: b.High})
 	}
 	b, _ := n.(expr.Binary)
 	if usesClock(b.R) {
 		b = expr.Binary{Op: mirrored[b.Op], L: b.R, R: b.L}
 	}
 	if !slices.Contains([]string{"<", "<=", ">", ">="}, b.Op) || !shiftsClock(b.L) {
-		p.compile(n) // refuses
+		rw.symbols.compile(n) // refuses
 	}
 	// now() + shift < x holds until x - shift, and <= holds for one more microsecond.
 	bound := dataflow.Bound{Offset: -fixedShift(b.L), Leaves: b.Op[0] == '<'}
 	if b.Op == "<=" || b.Op == ">" {
 		bound.Offset++
 	}
-	r, bound.Column = p.extend(r, p.cast(b.R, datum.Type{Kind: datum.TimestampTZ}))
+	r, bound.Column = rw.symbols.extend(r, rw.symbols.cast(b.R, datum.Type{Kind: datum.TimestampTZ}))
 	if r.Op != dataflow.Temporal {
 		r = above(r, dataflow.Node{Op: dataflow.Temporal})
 	}

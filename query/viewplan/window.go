@@ -2,7 +2,6 @@ package viewplan
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -12,7 +11,7 @@ import (
 )
 
 // windowed translates the window functions of one SELECT, the last of which is n.
-func (p *planner) windowed(n *plan.Node) *relation {
+func (tr *translator) windowed(n *plan.Node) *relation {
 	var ranks, others []*plan.Window
 	var reads plan.Set // a function can read those of a subquery
 	for op, ok := n.Op.(*plan.Window); ok && !reads.Has(op.Call.Result); op, ok = n.Op.(*plan.Window) {
@@ -23,15 +22,16 @@ func (p *planner) windowed(n *plan.Node) *relation {
 		}
 		n, reads = n.Inputs[0], reads.Union(plan.New(op).Free)
 	}
-	w, all := &windows{planner: p, input: p.build(n)}, append(others, ranks...) // only the last operator can be limited
+	w := &windows{translator: tr, symbols: tr.symbols, input: tr.build(n)}
+	all := append(others, ranks...) // only the last operator can be limited
 	if op := all[0]; len(all) == 1 && op.Function == plan.RowNumber {
 		top := w.over(op)
-		top.Op, top.Name = dataflow.Top, p.define(op.Call.Result)
+		top.Op, top.Name = dataflow.Top, tr.define(op.Call.Result)
 		return above(w.input, top)
 	}
 	for _, op := range all {
-		p.requireVersion2("the window function " + op.Call.Name)
-		p.columns[op.Call.Result] = w.function(op)
+		tr.symbols.requireVersion2("the window function " + op.Call.Name)
+		tr.columns[op.Call.Result] = w.function(op)
 	}
 	r := w.input
 	for _, stage := range w.stages {
@@ -45,13 +45,14 @@ func (p *planner) windowed(n *plan.Node) *relation {
 
 // windows collects the Window operators of one SELECT. Functions with the same order share one.
 type windows struct {
-	*planner
-	input  *relation
-	stages []dataflow.Node
+	translator *translator
+	symbols    *symbolTable
+	input      *relation
+	stages     []dataflow.Node
 }
 
 func (w *windows) over(op *plan.Window) dataflow.Node {
-	return dataflow.Node{Op: dataflow.Window, Keys: w.symbolsOf(w.input, op.Partition...), Order: w.order(w.input, op.Order)}
+	return dataflow.Node{Op: dataflow.Window, Keys: w.translator.symbolsOf(w.input, op.Partition...), Order: w.translator.order(w.input, op.Order)}
 }
 
 func reversed(over dataflow.Node) dataflow.Node {
@@ -61,7 +62,7 @@ func reversed(over dataflow.Node) dataflow.Node {
 
 // column adds a column to the input.
 func (w *windows) column(n expr.Node) (symbol string) {
-	w.input, symbol = w.extend(w.input, n)
+	w.input, symbol = w.symbols.extend(w.input, n)
 	return symbol
 }
 
@@ -70,7 +71,7 @@ func (w *windows) add(over dataflow.Node, c dataflow.Call, t datum.Type) string 
 	if c.Rows > dataflow.MaxLimit && !c.Moving {
 		refuse("lag, lead and the near end of a frame can be at most %d rows from the current one", dataflow.MaxLimit)
 	}
-	c.Name = w.symbol(t)
+	c.Name = w.symbols.add(t)
 	for i, s := range slices.Backward(w.stages) {
 		if s.Reverse == over.Reverse && slices.Equal(s.Keys, over.Keys) && slices.Equal(s.Order, over.Order) {
 			w.stages[i].Calls = append(s.Calls, c)
@@ -88,10 +89,10 @@ func (w *windows) add(over dataflow.Node, c dataflow.Call, t datum.Type) string 
 // function adds the calls that compute a window function, and returns the symbol of its result.
 func (w *windows) function(op *plan.Window) string {
 	c := dataflow.Call{Func: op.Call.Name}
-	w.input, c.Arg = w.argument(w.input, op.Call)
+	w.input, c.Arg = w.translator.argument(w.input, op.Call)
 	switch op.Function {
 	case plan.RowNumber, plan.Rank, plan.DenseRank:
-		return w.add(w.over(op), c, w.Fields[op.Call.Result].Type)
+		return w.add(w.over(op), c, w.translator.query.Fields[op.Call.Result].Type)
 	case plan.Lag, plan.Lead:
 		return w.shifted(op, c.Arg)
 	case plan.Framed:
@@ -104,25 +105,25 @@ func (w *windows) function(op *plan.Window) string {
 func (w *windows) shifted(op *plan.Window, arg string) string {
 	over, c, args := w.over(op), dataflow.Call{Func: dataflow.Lag, Arg: arg, Rows: 1}, op.Call.Args
 	if len(args) > 1 {
-		c.Rows = max(-plan.Unbounded, w.constantArgument(w.input, op.Call).Int())
+		c.Rows = max(-plan.Unbounded, w.translator.constantArgument(w.input, op.Call).Int())
 	}
 	if len(args) > 2 {
-		c.Other = w.symbolOf(w.input, args[2])
+		c.Other = w.translator.symbolOf(w.input, args[2])
 	}
 	if c.Rows == 0 {
 		return arg
 	}
 	over.Reverse, c.Rows = (op.Function == plan.Lead) == (c.Rows > 0), max(c.Rows, -c.Rows)
-	return w.add(over, c, w.Fields[op.Call.Result].Type)
+	return w.add(over, c, w.translator.query.Fields[op.Call.Result].Type)
 }
 
 func (w *windows) framedAggregate(of *plan.Aggregate, arg string) dataflow.Call {
 	c := dataflow.Call{Func: tallyOf(of), Arg: arg}
 	switch {
 	case of.Function == plan.Min:
-		c.Func, c.Other = dataflow.Min, w.symbolOf(w.input, of.Args[len(of.Args)-1])
+		c.Func, c.Other = dataflow.Min, w.translator.symbolOf(w.input, of.Args[len(of.Args)-1])
 	case of.Function == plan.Max:
-		c.Func, c.Other = dataflow.Max, w.symbolOf(w.input, of.Args[len(of.Args)-1])
+		c.Func, c.Other = dataflow.Max, w.translator.symbolOf(w.input, of.Args[len(of.Args)-1])
 	case of.Distinct:
 		refuse("it uses DISTINCT in a window function")
 	case of.Function == plan.First && of.KeepsNulls && of.Filter == nil:
@@ -151,15 +152,15 @@ func (w *windows) frameOf(op *plan.Window, c dataflow.Call) (dataflow.Node, plan
 	}
 	switch {
 	case len(op.Start) > 0:
-		value, start := ref(sorted[0]), ref(w.symbolOf(w.input, op.Start[0]))
-		t := w.commonType(value, start)
-		over.Order[0].Column, c.Start = w.column(w.cast(value, t)), []string{w.column(w.cast(start, t))}
+		value, start := ref(sorted[0]), ref(w.translator.symbolOf(w.input, op.Start[0]))
+		t := w.symbols.commonType(value, start)
+		over.Order[0].Column, c.Start = w.column(w.symbols.cast(value, t)), []string{w.column(w.symbols.cast(start, t))}
 	case f.Peers && sorted == nil:
 		f.First = -plan.Unbounded
 	case f.Peers && f.First == 0:
 		c.Start = sorted
 	}
-	f.Peers = f.Peers && !w.isUnique(w.input, union(sorted, over.Keys...))
+	f.Peers = f.Peers && !w.translator.keys.isUnique(w.input, union(sorted, over.Keys...))
 	if c.Func == dataflow.FirstValue { // later rows make no difference
 		f.Last, f.Peers = min(f.Last, 0), false
 	}
@@ -172,7 +173,7 @@ func (w *windows) frameOf(op *plan.Window, c dataflow.Call) (dataflow.Node, plan
 // framed computes a frame up to the current row, and then moves its end.
 func (w *windows) framed(op *plan.Window, c dataflow.Call) string {
 	over, f, c := w.frameOf(op, c)
-	t := w.Fields[op.Call.Result].Type
+	t := w.translator.query.Fields[op.Call.Result].Type
 	switch {
 	case f.Last == plan.Unbounded:
 		return w.add(reversed(over), dataflow.Call{Func: dataflow.FirstValue, Arg: w.add(over, c, t)}, t)
@@ -190,40 +191,7 @@ func (w *windows) framed(op *plan.Window, c dataflow.Call) string {
 			refuse("it uses %s with a frame on both sides of the current row", op.Call.Name)
 		}
 		ahead := dataflow.Call{Func: dataflow.Preceding, Arg: c.Arg, Rows: int64(f.Last)}
-		c.Ahead = w.add(reversed(over), ahead, datum.ListType(w.typeOf(ref(c.Arg))))
+		c.Ahead = w.add(reversed(over), ahead, datum.ListType(w.symbols.typeOf(ref(c.Arg))))
 	}
 	return w.add(over, c, t)
-}
-
-// limitRank lets a Window omit the rows in which a column exceeds a limit, if that is one of its ranks.
-func limitRank(r *relation, column string, limit int64) {
-	for i, c := range r.Calls {
-		if c.Name == column && c.Limit == 0 && slices.Contains([]string{dataflow.RowNumber, dataflow.Rank, dataflow.DenseRank}, c.Func) {
-			r.Calls = slices.Clone(r.Calls) // copies of r share them
-			r.Calls[i].Limit = max(1, limit)
-		}
-	}
-}
-
-// lowerWindow lowers a Window, or a Top that keeps too many rows for one entry.
-func (p *planner) lowerWindow(r *relation, need []string) (*dataflow.Node, []string) {
-	n, calls := r.Node, r.Calls
-	if r.Op == dataflow.Top {
-		p.requireVersion2(fmt.Sprintf("row_number() or LIMIT with more than %d rows", dataflow.MaxLimit))
-		calls = []dataflow.Call{{Name: cmp.Or(n.Name, p.symbol(datum.Type{Kind: datum.BigInt})), Func: dataflow.RowNumber, Limit: int64(n.Limit)}}
-	}
-	n.Op, n.Calls, n.Name, n.Limit = dataflow.Window, nil, "", 0
-	var results []string
-	for _, c := range slices.Backward(calls) {
-		if slices.Contains(need, c.Name) || c.Limit > 0 {
-			n.Calls, results = slices.Insert(n.Calls, 0, c), slices.Insert(results, 0, c.Name)
-			need = union(union(need, c.Arg, c.Other, c.Ahead), c.Start...)
-		}
-	}
-	if n.Calls == nil {
-		return p.lower(r.inputs[0], need)
-	}
-	read := p.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
-	n.Inputs = []*dataflow.Node{p.exactly(r.inputs[0], read)}
-	return &n, union(read, results...)
 }

@@ -1,0 +1,36 @@
+package viewplan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/funckind"
+)
+
+// refusal is the reason why a query cannot be planned.
+type refusal string
+
+func refuse(format string, args ...any) { panic(refusal(fmt.Sprintf(format, args...))) }
+
+func (r refusal) problem() *problem.Error {
+	return problem.New(problem.Unsupported, "the query cannot be maintained incrementally: %s", r)
+}
+
+// check refuses the query after an error. The Subject names the function at fault, if that is known.
+func check(err error) {
+	if p := problem.As(err); p != nil {
+		subject := p.Subject
+		if lack, ok := errors.AsType[*funckind.SelectOnly](err); ok {
+			subject = cmp.Or(lack.Name, subject)
+		}
+		panic(refusal(p.Message).problem().About(subject))
+	} else if err != nil {
+		refuse("%s", err)
+	}
+}
+
+func refuseOption(hint, format string, args ...any) {
+	panic(problem.New(problem.InvalidDefinition, format, args...).WithHint("%s", hint))
+}
