@@ -65,7 +65,7 @@ func (e *Engine) explainOther(ctx context.Context, st call.Statement, of parse.S
 		if err := checkTemporary(st, x); err != nil {
 			return err
 		}
-		return e.definitions.ExplainDerived(ctx, st, x, told)
+		return e.definitions.Derived(st, write.Once{}).Explain(ctx, x, told)
 	case parse.CreateSchema, parse.DropSchema, parse.CreateTable, parse.CreateTableAs, parse.DropTable, parse.DropSeveral, parse.CreateIndex, parse.DropIndex, parse.CreateView, parse.DropView, parse.AlterTable:
 		told.Add("path", "a change of the catalog")
 	case parse.Show, parse.ShowCreate, parse.Describe:

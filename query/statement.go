@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define"
+	"kalamlog.dev/kalam/query/define/security"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
@@ -120,9 +121,9 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	case parse.AlterType:
 		sum, err = e.definitions.AlterType(ctx, st, once, x)
 	case parse.CreateView:
-		sum, err = e.definitions.CreateView(ctx, st, once, x)
+		sum, err = e.definitions.Views(st, once).Create(ctx, x)
 	case parse.CreateDerived:
-		sum, err = e.definitions.CreateDerived(ctx, st, once, x)
+		sum, err = e.definitions.Derived(st, once).Create(ctx, x)
 	case parse.CreateSequence:
 		sum, err = e.definitions.CreateSequence(ctx, st, once, x)
 	case parse.AlterSequence:
@@ -132,33 +133,33 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	case parse.Comment:
 		sum, err = e.definitions.Comment(ctx, st, once, x)
 	case parse.Rebuild:
-		sum, err = e.definitions.Rebuild(ctx, st, once, x)
+		sum, err = e.definitions.Derived(st, once).Rebuild(ctx, x)
 	case parse.CreatePolicy:
-		sum, err = e.definitions.CreatePolicy(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).CreatePolicy(ctx, x)
 	case parse.AlterPolicy:
-		sum, err = e.definitions.AlterPolicy(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).AlterPolicy(ctx, x)
 	case parse.DropPolicy:
-		sum, err = e.definitions.DropPolicy(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).DropPolicy(ctx, x)
 	case parse.CreateRole:
-		sum, err = e.definitions.CreateRole(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).CreateRole(ctx, x)
 	case parse.AlterRole:
-		sum, err = e.definitions.AlterRole(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).AlterRole(ctx, x)
 	case parse.DropRole:
-		sum, err = e.definitions.DropRole(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).DropRole(ctx, x)
 	case parse.Grant:
-		sum, err = e.definitions.Grant(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).Grant(ctx, x)
 	case parse.DefaultPrivileges:
-		sum, err = e.definitions.DefaultPrivileges(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).DefaultPrivileges(ctx, x)
 	case parse.SetOwner:
 		sum, err = e.definitions.SetOwner(ctx, st, once, x)
 	case parse.CreateToken:
-		t, sum, err = e.definitions.CreateToken(ctx, st, once, x)
+		t, sum, err = e.definitions.Security(st, once).CreateToken(ctx, x)
 	case parse.RotateTokenKey:
-		sum, err = e.definitions.RotateTokenKey(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).RotateTokenKey(ctx, x)
 	case parse.DropToken:
-		sum, err = e.definitions.DropToken(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).DropToken(ctx, x)
 	case parse.GrantRole:
-		sum, err = e.definitions.GrantRole(ctx, st, once, x)
+		sum, err = e.definitions.Security(st, once).GrantRole(ctx, x)
 	case parse.CreateStorage:
 		sum, err = e.definitions.CreateStorage(ctx, st, once, x)
 	case parse.AlterStorage:
@@ -232,7 +233,7 @@ func (e *Engine) columns(ctx context.Context, st call.Statement, statement parse
 	case parse.Take:
 		return e.writes.DescribeTake(st, x)
 	case parse.CreateToken:
-		return define.TokenColumns, nil
+		return security.TokenColumns, nil
 	case parse.RepairTable:
 		return admin.RepairColumns, nil
 	case parse.CheckStorage:

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/define"
+	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -52,7 +52,7 @@ func takeWait(st call.Statement, x parse.Take) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	d, err := define.Duration(parse.Option{Value: v.String()})
+	d, err := option.Duration(parse.Option{Value: v.String()})
 	if err != nil || d < 0 || time.Duration(d) > maxTakeWait {
 		return 0, problem.New(problem.InvalidValue, "WAIT needs a duration of at most one minute").WithHint("write '10 seconds' or '500ms'")
 	}

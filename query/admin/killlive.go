@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/define"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -68,7 +68,7 @@ func (e *Engine) liveQueryKey(caller identity.Caller, name string) (string, erro
 		}
 		return livequery.Key(caller.Name, name), nil
 	}
-	names := define.LiveTables(row.Row.Column(1).Str(), row.Row.Column(2).Str())
+	names := proposal.LiveTables(row.Row.Column(1).Str(), row.Row.Column(2).Str())
 	if err := livequery.CheckScopes(caller, names); err != nil {
 		return "", err
 	}

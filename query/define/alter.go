@@ -16,6 +16,9 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/derived"
+	"kalamlog.dev/kalam/query/define/option"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
@@ -25,7 +28,7 @@ import (
 // AlterTable runs ALTER TABLE. All of its actions are one change of the catalog, which is made only
 // if the existing rows satisfy the new constraints.
 func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.Once, st parse.AlterTable) (result.Summary, error) {
-	s := &statement{e, of, once}
+	s := e.begin(of, once)
 	if st.Actions[0].Kind == parse.RenameTable {
 		return s.renameRelation(ctx, st)
 	}
@@ -36,7 +39,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 	case t != nil && t.IsMaterialized() && st.CreatesIndex:
 		return s.indexViewKey(ctx, st)
 	case t != nil && t.IsQueue():
-		return s.alterQueue(ctx, t.ID, st)
+		return s.derived().AlterQueue(ctx, t.ID, st, func() (result.Summary, error) { return s.alterTable(ctx, st, false) })
 	}
 	ctx, err := s.alterContext(ctx, st)
 	if err != nil {
@@ -49,32 +52,32 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 func (s *statement) alterTable(ctx context.Context, st parse.AlterTable, fills bool) (result.Summary, error) {
 	p := &proofs{statement: s}
 	var warnings []string
-	alter := s.audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	alter := s.Audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)
-		if st.IfExists && isUnknownTable(err) {
+		if st.IfExists && proposal.IsUnknownTable(err) {
 			return nil, nil
 		}
 		if err == nil {
-			err = cmp.Or(authorize.For(c, s.Caller).RequireOwner(t.Object()), checkAlterable(t, st.Actions))
+			err = cmp.Or(authorize.For(c, s.Caller).RequireOwner(t.Object()), derived.CheckAlterable(t, st.Actions))
 		}
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)
 		}
 		a := &alteration{statement: s, Alteration: ddl.Alter(t), guards: p.keyGuards(t), fills: fills}
-		all, err := s.followColumn(ctx, t, st.Actions[0], func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		all, err := s.views().FollowColumn(ctx, t, st.Actions[0], func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 			return a.applyAll(ctx, c, t, st.Actions, p)
 		})(c)
 		warnings = a.warnings
-		return all, cmp.Or(err, s.requireOptions(ctx, a.Options()))
+		return all, cmp.Or(err, s.engine.options.Require(ctx, a.Options()))
 	})
 	// A lower retention is how a full disk is freed.
 	onlyOptions := !slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool { return a.Kind != parse.SetOptions && a.Kind != parse.ResetOptions })
-	position, err := s.propose(ctx, s.once, log.ProposeOptions{FreesSpace: onlyOptions}, alter)
+	position, err := s.Propose(ctx, s.Once, log.ProposeOptions{FreesSpace: onlyOptions}, alter)
 	if errors.Is(err, errUnproven) {
-		p.id = s.sweeper.begin()
-		defer s.sweeper.end(p.id)
+		p.id = s.engine.sweeper.begin()
+		defer s.engine.sweeper.end(p.id)
 		if err = p.prove(ctx); err == nil {
-			position, err = s.propose(ctx, s.once, log.ProposeOptions{}, alter)
+			position, err = s.Propose(ctx, s.Once, log.ProposeOptions{}, alter)
 		}
 		if err != nil {
 			p.unguard(ctx)
@@ -103,17 +106,17 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 	if err := ddl.Edit(c).ReplaceTable(a.Table(), a.Now).Err(); err != nil {
 		return nil, err
 	}
-	views, err := a.followTableChange(ctx, c, t, a.Schema())
+	views, err := a.views().FollowTableChange(ctx, c, t, a.Schema())
 	if err := cmp.Or(err, a.checkTranslations(c, t)); err != nil {
 		return nil, err
 	}
 	d := ddl.Edit(c)
 	if !t.Options.DeadLetters {
-		d.Add(a.claimDeadLetters(ctx, c, a.Table(), c.OwnerOf(t.Object())))
+		d.Add(a.topicNames().ClaimDeadLetters(ctx, c, a.Table(), c.OwnerOf(t.Object())))
 	}
 	setsSecurity := func(action parse.Alteration) bool { return action.Kind == parse.SetRowSecurity }
 	if a.Table().RowSecurity == catalog.RowSecurityEnabled && slices.ContainsFunc(actions, setsSecurity) {
-		a.warnings = append(a.warnings, a.protectDependents(d, t)...)
+		a.warnings = append(a.warnings, derived.ProtectDependents(a.Definition, d, t)...)
 	}
 	if err := d.Add(views, nil).Err(); err != nil {
 		return nil, err
@@ -177,10 +180,6 @@ func checkPolicies(c *catalog.Catalog, t *catalog.Table, action parse.Alteration
 	default:
 		return nil
 	}
-}
-
-func isUnknownTable(err error) bool {
-	return problem.Is(err, problem.UnknownTable) || problem.Is(err, problem.UnknownNamespace)
 }
 
 // alteration applies the actions of an ALTER TABLE to a definition.
@@ -302,7 +301,7 @@ func (a *alteration) addCheck(c parse.Check) error {
 		a.unproven = append(a.unproven, k.Name)
 	}
 	if err = a.AddCheck(k); problem.Is(err, problem.InvalidDefinition) {
-		return a.withState(err, duplicateObject)
+		return a.WithState(err, proposal.DuplicateObject)
 	}
 	return err
 }
@@ -314,17 +313,17 @@ func (a *alteration) setOptions(action parse.Alteration) error {
 			return problem.New(problem.Unsupported, "option %s is fixed when a table is created", o.Name)
 		}
 		if action.Kind == parse.ResetOptions {
-			o.Value = resetValue(o.Name)
+			o.Value = option.ResetValue(o.Name)
 		}
 		if changed.IsQueue() && (o.Name == "lease" || o.Name == "attempts") {
-			if err := a.alterQueueOption(o); err != nil {
+			if err := derived.AlterQueueOption(a.Alteration, o); err != nil {
 				return err
 			}
-		} else if err := a.setOption(changed, o); err != nil {
+		} else if err := a.engine.options.Set(changed, o); err != nil {
 			return err
 		}
 	}
-	keepEvents(changed)
+	option.KeepEvents(changed)
 	*a.Options() = changed.Options
 	return nil
 }

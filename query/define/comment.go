@@ -22,21 +22,21 @@ const maxComment = 4 << 10
 
 // Comment runs COMMENT ON.
 func (e *Engine) Comment(ctx context.Context, of call.Statement, once write.Once, st parse.Comment) (result.Summary, error) {
-	s := &statement{e, of, once}
+	s := e.begin(of, once)
 	if len(st.Text) > maxComment {
 		return result.Summary{}, problem.New(problem.OutOfRange, "a comment can have at most %d bytes", maxComment)
 	}
 	if err := s.Writer.Require(ctx, feature.Transactions, "COMMENT ON"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.edit(s.admitWriters(ctx), func(d *ddl.Editor) error { return call.At(s.comment(d, st), st.Name.Position) })
+	return s.Edit(s.admitWriters(ctx), func(d *ddl.Editor) error { return call.At(s.comment(d, st), st.Name.Position) })
 }
 
 func (s *statement) comment(d *ddl.Editor, st parse.Comment) error {
 	c, namespace := d.Catalog, s.NamespaceOf(st.Name)
 	switch v := c.StoredView(namespace, st.Name.Name); {
 	case st.Noun == "sequence":
-		old, err := s.ownSequence(c, st.Name)
+		old, err := s.OwnSequence(c, st.Name)
 		if err != nil {
 			return err
 		}
@@ -56,7 +56,7 @@ func (s *statement) comment(d *ddl.Editor, st parse.Comment) error {
 	case v != nil:
 		return problem.New(problem.Unsupported, "%s is a view, which only accepts COMMENT ON VIEW", st.Name)
 	}
-	t, err := s.ownTable(c, st.Name)
+	t, err := s.OwnTable(c, st.Name)
 	if err == nil {
 		t, err = withComment(t, st)
 	}

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
@@ -42,14 +43,6 @@ func narrows(from, to datum.Type) bool {
 	return to.Width > 0 && to.Kind != datum.Decimal && (from.Kind != to.Kind || from.Width == 0 || from.Width > to.Width)
 }
 
-// isBareNumeric reports whether a column of type t rejects the digits that a cast would round.
-func isBareNumeric(t datum.Type) bool {
-	if t.Elem != nil {
-		return isBareNumeric(*t.Elem)
-	}
-	return t.Kind == datum.Decimal && t.Width > 0
-}
-
 // converter computes the new value of a column in a row.
 type converter = func(*row.Row) (datum.Value, error)
 
@@ -58,7 +51,7 @@ func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, er
 	if n == nil {
 		n = expr.Column{Name: a.Name}
 	}
-	if n = expr.ForColumn(n, a.Column.Type); !isBareNumeric(a.Column.Type) {
+	if n = expr.ForColumn(n, a.Column.Type); !resultcolumn.IsBareNumeric(a.Column.Type) {
 		n = expr.Cast{X: n, Type: a.Column.Type.Plain()}
 	}
 	compile := func() (*expr.Program, error) {
@@ -157,7 +150,7 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 	if err := p.step(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
 		return cmp.Or(policy.CheckColumn(c, t, old.Name, false), d.ReplaceColumn(p.table(), place, a.Column.Type, p.Now),
-			p.Reads.CheckColumnChange(ctx, c, t.Namespace, t.Name, []string{old.Name}))
+			p.engine.Reads.CheckColumnChange(ctx, c, t.Namespace, t.Name, []string{old.Name}))
 	}); err != nil {
 		return err
 	}

@@ -3,21 +3,18 @@ package define
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
@@ -31,8 +28,8 @@ func (e *Engine) Drop(ctx context.Context, of call.Statement, once write.Once, s
 			return result.Summary{}, err
 		}
 	}
-	s := &statement{e, of, once}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return s.dropOne(c, st, false) })
+	s := e.begin(of, once)
+	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return s.dropOne(c, st, false) })
 }
 
 // dropTable refuses to drop a table that views or live queries read, except with CASCADE, which
@@ -40,11 +37,11 @@ func (e *Engine) Drop(ctx context.Context, of call.Statement, once write.Once, s
 func (s *statement) dropTable(c *catalog.Catalog, st parse.DropTable) ([]mutation.Mutation, error) {
 	t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)
 	isView := c.StoredView(s.NamespaceOf(st.Table), st.Table.Name) != nil
-	if st.IfExists && isUnknownTable(err) && (!isView || !s.Translated) {
+	if st.IfExists && proposal.IsUnknownTable(err) && (!isView || !s.Translated) {
 		return nil, nil
 	}
 	if isView {
-		return nil, s.withState(problem.New(problem.Unsupported, "%s is a view", st.Table).WithHint("use DROP VIEW"), wrongObjectType)
+		return nil, s.WithState(problem.New(problem.Unsupported, "%s is a view", st.Table).WithHint("use DROP VIEW"), proposal.WrongObjectType)
 	}
 	if err == nil {
 		err = authorize.For(c, s.Caller).RequireOwner(t.Object())
@@ -53,7 +50,7 @@ func (s *statement) dropTable(c *catalog.Catalog, st parse.DropTable) ([]mutatio
 		return nil, call.At(err, st.Table.Position)
 	}
 	if t.Noun() != cmp.Or(st.Noun, "table") && (st.Noun != "topic" || t.Topic == nil) {
-		return nil, s.withState(errWrongDrop(t), wrongObjectType)
+		return nil, s.WithState(proposal.ErrWrongDrop(t), proposal.WrongObjectType)
 	}
 	if err := policy.CheckTable(c, t); err != nil {
 		return nil, err
@@ -62,7 +59,7 @@ func (s *statement) dropTable(c *catalog.Catalog, st parse.DropTable) ([]mutatio
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	ids, err := s.liveQueriesOf(t)
+	ids, err := s.LiveQueriesOf(t)
 	if err != nil {
 		return nil, err
 	}
@@ -70,11 +67,7 @@ func (s *statement) dropTable(c *catalog.Catalog, st parse.DropTable) ([]mutatio
 		return nil, problem.New(problem.DependentObjects, "%s is read by live queries: %s", t.QualifiedName(), some(ids)).
 			WithHint("end them with KILL LIVE QUERY, or use DROP %s ... CASCADE", strings.ToUpper(t.Noun()))
 	}
-	return d.Add(removeLiveQueries(c, ids)).Result()
-}
-
-func errWrongDrop(t *catalog.Table) error {
-	return problem.New(problem.Unsupported, "%s is a %s", t.QualifiedName(), t.Noun()).WithHint("use DROP %s", strings.ToUpper(t.Noun()))
+	return d.Add(proposal.RemoveLiveQueries(c, ids)).Result()
 }
 
 // some lists the first of many names.
@@ -86,85 +79,17 @@ func some(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-func removeLiveQueries(c *catalog.Catalog, ids []string) (all []mutation.Mutation, err error) {
-	for _, id := range ids {
-		m, err := c.TableByID(catalog.SystemLiveQueries).KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(id)})
-		if err != nil {
-			return nil, err
-		}
-		m.Miss = mutation.Skip
-		all = append(all, m)
-	}
-	return all, nil
-}
-
-// liveQueriesOf returns the ids of the stored live queries that read t.
-func (s *statement) liveQueriesOf(t *catalog.Table) ([]string, error) {
-	return s.liveQueries(func(row row.Row) bool { return readsTable(row.Column(1).Str(), row.Column(2).Str(), t) })
-}
-
-// liveQueries returns the ids of the stored live queries that are wanted.
-func (s *statement) liveQueries(wanted func(row.Row) bool) ([]string, error) {
-	v, err := s.Materializer.View()
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	var ids []string
-	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemLiveQueries), 0, storage.Range{}) {
-		if err != nil {
-			return nil, err
-		}
-		if wanted(row.Row) {
-			ids = append(ids, row.Row.Column(0).Str())
-		}
-	}
-	return ids, nil
-}
-
-// readsTable reports whether a stored live query, with its options, reads t.
-func readsTable(sql, options string, t *catalog.Table) bool {
-	if !strings.Contains(strings.ToLower(sql), strings.ToLower(t.Name)) {
-		return false
-	}
-	return slices.Contains(LiveTables(sql, options), [2]string{t.Namespace, t.Name})
-}
-
-// LiveTables returns the schema and the name of each table and view that a stored live query names.
-func LiveTables(sql, options string) [][2]string {
-	var stored struct {
-		Namespace string      `json:"namespace"`
-		Reads     [][2]string `json:"reads"`
-	}
-	if json.Unmarshal([]byte(options), &stored) != nil || stored.Reads != nil {
-		return stored.Reads
-	}
-	batch, err := parse.Batch(sql)
-	if err != nil || len(batch) != 1 {
-		return nil
-	}
-	sel, _ := batch[0].Statement.(parse.Select)
-	if sub, subscribes := batch[0].Statement.(parse.Subscribe); subscribes {
-		sel = sub.Select
-	}
-	table, ok := sel.LiveTable()
-	if !ok {
-		return nil
-	}
-	return [][2]string{{cmp.Or(table.Namespace, stored.Namespace), table.Name}}
-}
-
 // DropSeveral runs a DROP with several names. Dependencies among them need no CASCADE.
 func (e *Engine) DropSeveral(ctx context.Context, of call.Statement, once write.Once, st parse.DropSeveral) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	s := e.begin(of, once)
+	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		var tables []*catalog.Table
 		for _, one := range st.Drops {
 			if _, err := s.dropOne(c, one, false); err != nil && !problem.Is(err, problem.DependentObjects) {
 				return nil, err
 			}
 			if x, ok := one.(parse.DropTable); ok {
-				if t, err := s.ownTable(c, x.Table); err == nil {
+				if t, err := s.OwnTable(c, x.Table); err == nil {
 					tables = append(tables, t)
 				}
 			}
@@ -206,7 +131,7 @@ func (s *statement) dropOne(c *catalog.Catalog, one parse.Statement, lenient boo
 		return s.dropTable(c, x)
 	case parse.DropView:
 		x.IfExists = x.IfExists || lenient
-		return s.dropView(c, x)
+		return s.views().DropView(c, x)
 	case parse.DropIndex:
 		x.IfExists = x.IfExists || lenient
 		return s.dropIndex(c, x)

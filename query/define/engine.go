@@ -1,25 +1,22 @@
 package define
 
 import (
-	"context"
 	"log/slog"
-	"math"
-	"slices"
 
 	"kalamlog.dev/kalam/internal/config/limit"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
-	"kalamlog.dev/kalam/materializer/lock"
-	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/derived"
+	"kalamlog.dev/kalam/query/define/option"
+	"kalamlog.dev/kalam/query/define/plainview"
+	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/security"
+	"kalamlog.dev/kalam/query/define/topicname"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -53,14 +50,19 @@ type Options struct {
 // removes what interrupted statements have left behind. It is safe for concurrent use.
 type Engine struct {
 	Options
-	turn    chan struct{} // one token: who holds it changes the catalog
-	builder *indexBuilder
-	sweeper *sweeper
+	proposer *proposal.Proposer
+	options  *option.Tables
+	builder  *indexBuilder
+	sweeper  *sweeper
 }
 
 // New starts an engine. Close it before the log.
 func New(o Options) *Engine {
-	e := &Engine{Options: o, turn: make(chan struct{}, 1)}
+	e := &Engine{Options: o, proposer: proposal.NewProposer(o.Log, o.Materializer, o.Writer, o.Writes.Policies)}
+	e.options = &option.Tables{
+		Materializer: o.Materializer, Writer: o.Writer,
+		Partitions: o.Partitions, History: o.History, Retention: o.Retention, CheckSharding: o.CheckSharding,
+	}
 	e.builder, e.sweeper = newIndexBuilder(e), newSweeper(e)
 	return e
 }
@@ -71,144 +73,40 @@ func (e *Engine) Close() {
 	e.sweeper.stop()
 }
 
-// statement is a definition that is made. Nobody changes it.
+// statement defines tables, their indexes and sequences, and the other objects of this package.
 type statement struct {
-	*Engine
-	call.Statement
-	once write.Once
+	*proposal.Definition
+	engine *Engine
 }
 
-// change makes mutations of the newest catalog, once it has asked whether the caller may. None mean
-// that there is nothing to do.
-type change = func(c *catalog.Catalog) ([]mutation.Mutation, error)
-
-// alter changes the catalog.
-func (s *statement) alter(ctx context.Context, f change) (result.Summary, error) {
-	at, err := s.propose(ctx, s.once, log.ProposeOptions{}, s.audited(f))
-	return result.Summary{Position: at}, err
+func (e *Engine) begin(of call.Statement, once write.Once) *statement {
+	return &statement{e.proposer.Begin(of, once), e}
 }
 
-// drop is alter for what gives disk space back, which a nearly full disk still takes.
-func (s *statement) drop(ctx context.Context, f change) (result.Summary, error) {
-	at, err := s.propose(ctx, s.once, log.ProposeOptions{FreesSpace: true}, s.audited(f))
-	return result.Summary{Position: at}, err
+// Derived returns the definer for a statement about a materialized view or a queue.
+func (e *Engine) Derived(of call.Statement, once write.Once) *derived.Definer {
+	return e.begin(of, once).derived()
 }
 
-// propose proposes a change and returns its position.
-func (s *statement) propose(ctx context.Context, once write.Once, o log.ProposeOptions, f change) (log.Position, error) {
-	receipt, err := s.write(ctx, once, o, f)
-	return receipt.Position, err
+// Views returns the definer for a statement about a plain view.
+func (e *Engine) Views(of call.Statement, once write.Once) *plainview.Definer {
+	return e.begin(of, once).views()
 }
 
-// write proposes a change. The statements of this node take turns, so that none loses to the
-// others again and again; a conflict comes from another node, and is tried again.
-func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOptions, f change) (materializer.WriteReceipt, error) {
-	none := materializer.WriteReceipt{}
-	if x := s.transaction(); x != nil {
-		return none, addTo(ctx, x, f)
-	}
-	if s.Caller.Admin && s.Local != nil { // the server's own work can wait
-		ctx = lock.WithPriority(ctx)
-	}
-	ctx, end, err := s.takeTurn(ctx)
-	if err != nil {
-		return none, err
-	}
-	defer end()
-	const attempts = 10
-	for range attempts {
-		b := once.Batch(s.Call)
-		b.Propose = o
-		authorizer := s.authorizer()
-		if err = s.planLocked(ctx, &b, f); err != nil {
-			receipt, refused := s.repeated(ctx, &b, err)
-			once.Note(receipt)
-			if refused == nil {
-				refused = s.Writer.ConfirmUnchanged(ctx, catalog.SystemTables)
-			}
-			return receipt, refused
-		}
-		if len(b.Mutations) == 0 {
-			if err := s.Writer.ConfirmUnchanged(ctx, catalog.SystemTables); err != nil || b.IdempotencyKey == "" {
-				return materializer.WriteReceipt{Position: s.Log.Position()}, err
-			}
-		}
-		if err := s.requireRichTypes(ctx, s.Materializer.Catalog(), b.Mutations); err != nil {
-			return none, err
-		}
-		b.Authorize = authorizer
-		receipt, failed := s.Writer.Write(ctx, &b)
-		if failed == nil {
-			once.Note(receipt)
-			return receipt, nil
-		}
-		if err = failed; !overtaken(failed) {
-			return none, failed
-		}
-	}
-	return none, err
+// Security returns the definer for a statement about roles, tokens, privileges or policies.
+func (e *Engine) Security(of call.Statement, once write.Once) *security.Definer {
+	s := e.begin(of, once)
+	return &security.Definer{Definition: s.Definition, CheckOwnPassword: e.CheckOwnPassword, CreateTopicSchema: s.createTopicSchema}
 }
 
-// authorizer returns the mutation.Batch.Authorize of a change that is about to be planned. Only planning
-// checks the privileges on objects, so the change is planned again if the caller loses any.
-func (s *statement) authorizer() func(context.Context) error {
-	planned := s.Materializer.Catalog().Rights()
-	return func(ctx context.Context) error {
-		err := s.Writes.Policies.Authorize(ctx, &s.Caller, s.Actor)
-		if err == nil && !s.Caller.Admin && s.Materializer.Catalog().Rights().Withdraws(planned, &s.Caller, ^identity.Access(0)) {
-			return problem.New(problem.VersionConflict, "privileges were changed at the same time").WithHint("repeat the statement")
-		}
-		return err
-	}
+func (s *statement) derived() *derived.Definer {
+	return &derived.Definer{Definition: s.Definition, Reads: s.engine.Reads, TableOptions: s.engine.options, CreateTable: s.create}
 }
 
-// cleanUp removes what a failed statement has left, even if its caller has lost the privileges.
-func (s *statement) cleanUp(ctx context.Context, f change) error {
-	cleaner := *s
-	cleaner.Call = &call.Call{Caller: identity.Root, Now: s.Now, CatchUp: s.CatchUp, Definitions: s.Definitions}
-	_, err := cleaner.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, f)
-	return err
+func (s *statement) views() *plainview.Definer {
+	return &plainview.Definer{Definition: s.Definition, Reads: s.engine.Reads, Derived: s.derived()}
 }
 
-// overtaken reports whether apply has refused a change because another node changed the catalog
-// first. Only the statement knows whether that is an error: it may have IF EXISTS or IF NOT EXISTS.
-func overtaken(err error) bool {
-	return slices.ContainsFunc([]problem.Code{
-		problem.VersionConflict, problem.DuplicateNamespace, problem.DuplicateTable,
-		problem.UnknownNamespace, problem.UnknownTable,
-	}, func(code problem.Code) bool { return problem.Is(err, code) })
+func (s *statement) topicNames() *topicname.Claimant {
+	return &topicname.Claimant{Definition: s.Definition}
 }
-
-// repeated answers a statement that is refused now. With an idempotency key it may have been done
-// before, as when a user exists that it was to create. Only the log knows: it is asked with a
-// mutation that is refused if not.
-func (s *statement) repeated(ctx context.Context, b *mutation.Batch, refused error) (none materializer.WriteReceipt, err error) {
-	if b.IdempotencyKey == "" {
-		return none, refused
-	}
-	m, err := s.Materializer.Catalog().TableByID(catalog.SystemTokens).KeyMutation(mutation.Remove, []datum.Value{datum.TextOf("")})
-	if err != nil {
-		return none, refused
-	}
-	m.Version, m.Miss = math.MaxInt64, mutation.Refuse
-	b.Mutations = []mutation.Mutation{m}
-	if receipt, err := s.Writer.Write(ctx, b); err == nil || problem.Is(err, problem.IdempotencyMismatch) {
-		return receipt, err
-	}
-	return none, refused
-}
-
-// withState gives an error a more specific SQLSTATE in PostgreSQL's dialect.
-func (s *statement) withState(err error, state string) error {
-	if p := problem.As(err); p != nil && s.Translated {
-		return p.WithState(state)
-	}
-	return err
-}
-
-// SQLSTATEs for withState.
-const (
-	undefinedObject = "42704"
-	duplicateObject = "42710"
-	wrongObjectType = "42809"
-)

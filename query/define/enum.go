@@ -4,16 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/catalogstore"
-	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
@@ -24,11 +20,11 @@ import (
 
 // CreateType runs CREATE TYPE.
 func (e *Engine) CreateType(ctx context.Context, of call.Statement, once write.Once, st parse.CreateType) (result.Summary, error) {
-	s := &statement{e, of, once}
+	s := e.begin(of, once)
 	namespace, name := cmp.Or(st.Type.Namespace, s.Namespace), st.Type.Name
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		enum, err := datum.NewEnum(namespace, name, st.Labels)
-		switch err := cmp.Or(s.mayCreateIn(c, namespace), err, s.Writer.Require(ctx, feature.Transactions, "CREATE TYPE")); {
+		switch err := cmp.Or(s.MayCreateIn(c, namespace), err, s.Writer.Require(ctx, feature.Transactions, "CREATE TYPE")); {
 		case err != nil:
 			return nil, err
 		case namespace == catalog.SystemNamespace:
@@ -44,8 +40,8 @@ func (e *Engine) CreateType(ctx context.Context, of call.Statement, once write.O
 
 // AlterType runs ALTER TYPE. A new label changes what columns accept, so the caller must own their tables.
 func (e *Engine) AlterType(ctx context.Context, of call.Statement, once write.Once, st parse.AlterType) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	s := e.begin(of, once)
+	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		enum, err := s.enumToChange(c, st.Type)
 		if err != nil || st.IfNotExists && slices.Contains(enum.Labels, st.Label) {
 			return nil, err
@@ -91,7 +87,7 @@ func (s *statement) dropType(c *catalog.Catalog, st parse.DropType) ([]mutation.
 }
 
 func (s *statement) enumToChange(c *catalog.Catalog, name *datum.Enum) (*datum.Enum, error) {
-	if err := s.mayCreateIn(c, cmp.Or(name.Namespace, s.Namespace)); err != nil {
+	if err := s.MayCreateIn(c, cmp.Or(name.Namespace, s.Namespace)); err != nil {
 		return nil, err
 	}
 	enum := authorize.For(c, s.Caller).ResolveEnum(s.Namespace, name)
@@ -124,39 +120,4 @@ func (s *statement) checkEnumUnused(c *catalog.Catalog, enum *datum.Enum, except
 		}
 	}
 	return err
-}
-
-// withEnumOf returns t, the type of a column of a query, with the enum that the column has.
-func withEnumOf(c *catalog.Catalog, column catalog.ViewColumn, t datum.Type) datum.Type {
-	if namespace, name, ok := strings.Cut(column.Enum, "."); ok {
-		return t.WithEnum(c.Enum(namespace, name))
-	}
-	return t
-}
-
-// requireRichTypes refuses definitions with JSONB or INTERVAL until all nodes know these types.
-func (s *statement) requireRichTypes(ctx context.Context, c *catalog.Catalog, all []mutation.Mutation) error {
-	if s.Writer.Has(feature.Transactions) || !slices.ContainsFunc(catalogstore.DefinedBy(c, all), hasRichTypes) {
-		return nil
-	}
-	return s.Writer.Require(ctx, feature.Transactions, "a definition with JSONB or INTERVAL")
-}
-
-func hasRichTypes(t *catalog.Table) bool {
-	fields := t.Schema().Fields()
-	for _, k := range t.Checks {
-		n, _ := k.Node() // the definition is valid
-		if p, err := expr.CompileStored(n, fields); err == nil && p.UsesRichTypes() {
-			return true
-		}
-	}
-	for _, g := range t.Derived.Generations() {
-		if p, err := dataflow.Compile(g.Plan); err == nil && p.UsesRichTypes {
-			return true
-		}
-		for _, c := range g.Added {
-			fields = append(fields, datum.Field{Type: c.Type})
-		}
-	}
-	return slices.ContainsFunc(fields, func(f datum.Field) bool { return f.Type.IsRich() })
 }

@@ -43,14 +43,6 @@ func (s *statement) trims(def parse.ColumnDef) bool {
 	return c.IsChar() && s.Writer.Has(feature.Safeguards)
 }
 
-// chars returns the char(n) columns of the query of a new relation.
-func (s *statement) chars() map[int]row.Char {
-	if !s.Writer.Has(feature.Safeguards) {
-		return nil
-	}
-	return s.Chars
-}
-
 // mustTrim reports whether a type change has to remove trailing spaces from the rows of a schema.
 func (s *statement) mustTrim(schema *row.Schema, a parse.Alteration) bool {
 	place, ok := schema.Column(a.Name)

@@ -3,7 +3,6 @@ package define
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -12,8 +11,9 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/derived"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -22,7 +22,7 @@ import (
 // CreateIndex defines an index and waits until it is built. The index is built even if the client
 // disconnects. In a transaction, it is built after the commit.
 func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.Once, st parse.CreateIndex) (result.Summary, error) {
-	return (&statement{e, of, once}).addIndex(ctx, st, false)
+	return e.begin(of, once).addIndex(ctx, st, false)
 }
 
 // indexViewKey runs CREATE UNIQUE INDEX on a materialized view. Nothing could enforce such an index,
@@ -35,34 +35,14 @@ func (s *statement) indexViewKey(ctx context.Context, st parse.AlterTable) (resu
 	return s.addIndex(ctx, parse.CreateIndex{Name: action.Keys[0].Name, IfNotExists: action.Lenient, Table: st.Table, Key: action.Keys[0]}, true)
 }
 
-// checkUniqueIndexes returns an error if a query of the view t may violate one of its unique indexes.
-func checkUniqueIndexes(t *catalog.Table) error {
-	columns, key := t.QueryColumns(), visibleKey(t.Schema())
-	for _, ix := range t.Indexes {
-		lacks := func(c row.Column) bool {
-			return !c.Hidden && !slices.ContainsFunc(t.Declaration(ix).Parts, isColumn(c.ID))
-		}
-		covers := func(places []int) bool {
-			return !slices.ContainsFunc(places, func(i int) bool { return i >= len(columns) || lacks(columns[i]) })
-		}
-		unproven := func(g *catalog.Generation) bool { return !slices.ContainsFunc(g.Unique, covers) }
-		hasKey := key != nil && covers(t.Schema().Key)
-		if ix.Unique && !hasKey && slices.ContainsFunc(t.Derived.Generations(), unproven) {
-			return problem.New(problem.Unsupported, "the query of %s may return duplicates for the unique index %q", t.QualifiedName(), ix.Name).
-				WithHint("include the columns of the view's key or GROUP BY, or omit UNIQUE: REFRESH CONCURRENTLY needs no index")
-		}
-	}
-	return nil
-}
-
 func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique bool) (result.Summary, error) {
 	ctx, err := s.indexConcurrently(ctx, st.Table, st.Name)
 	if err != nil {
 		return result.Summary{}, err
 	}
 	exists, name := false, st.Name
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		t, err := s.ownTable(c, st.Table)
+	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		t, err := s.OwnTable(c, st.Table)
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)
 		}
@@ -81,10 +61,10 @@ func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique b
 		if err := d.Apply(); err != nil {
 			return nil, err
 		}
-		return d.Add(nil, checkUniqueIndexes(d.Catalog.TableByID(t.ID))).Result()
+		return d.Add(nil, derived.CheckUniqueIndexes(d.Catalog.TableByID(t.ID))).Result()
 	})
-	if err == nil && !exists && s.transaction() == nil {
-		err = s.builder.wait(ctx, s.NamespaceOf(st.Table), name)
+	if err == nil && !exists && s.Transaction() == nil {
+		err = s.engine.builder.wait(ctx, s.NamespaceOf(st.Table), name)
 		sum.Position = s.Log.Position()
 	}
 	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Table), name); ix != nil && !exists && ix.IsUnused() {
@@ -136,12 +116,12 @@ func (s *statement) resolveParts(t *catalog.Table, k *catalog.Key, st parse.Key)
 
 // DropIndex runs DROP INDEX.
 func (e *Engine) DropIndex(ctx context.Context, of call.Statement, once write.Once, st parse.DropIndex) (result.Summary, error) {
-	s := &statement{e, of, once}
+	s := e.begin(of, once)
 	// A unique index needs the exclusive lock, because the ON CONFLICT of an open transaction may use it.
 	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Index), st.Index.Name); ix != nil && st.Concurrently {
 		ctx = s.admitWriters(ctx)
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return s.dropIndex(c, st) })
+	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return s.dropIndex(c, st) })
 }
 
 func (s *statement) dropIndex(c *catalog.Catalog, st parse.DropIndex) ([]mutation.Mutation, error) {
@@ -158,5 +138,5 @@ func (s *statement) dropIndex(c *catalog.Catalog, st parse.DropIndex) ([]mutatio
 	case st.IfExists:
 		return nil, nil
 	}
-	return nil, s.withState(problem.New(problem.UnknownTable, "index %q does not exist in schema %q", st.Index.Name, namespace).WithHint("SHOW INDEXES FROM table lists them"), undefinedObject)
+	return nil, s.WithState(problem.New(problem.UnknownTable, "index %q does not exist in schema %q", st.Index.Name, namespace).WithHint("SHOW INDEXES FROM table lists them"), proposal.UndefinedObject)
 }

@@ -188,13 +188,13 @@ type redefinition func(d *ddl.Editor, t *catalog.Table, now int64) *ddl.Editor
 
 // redefine changes the current definition of t, unless that no longer has the index.
 func (b *indexBuilder) redefine(ctx context.Context, t *catalog.Table, ix *catalog.Index, by redefinition) error {
-	ctx, end, err := b.takeTurn(ctx)
+	ctx, end, err := b.proposer.TakeTurn(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
 	var batch mutation.Batch
-	err = b.planLocked(ctx, &batch, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	err = b.proposer.PlanLocked(ctx, &batch, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		now := c.TableByID(t.ID)
 		if now == nil || now.Index(ix.Name) == nil || now.Index(ix.Name).ID != ix.ID {
 			return nil, nil

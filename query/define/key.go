@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -30,7 +31,7 @@ func (s *statement) withKeys(ctx context.Context, c *catalog.Catalog, def *catal
 	if len(st.Keys) == 0 && st.KeyName == "" {
 		return def, nil
 	}
-	if err := s.mayCreateIn(c, def.Namespace); err != nil {
+	if err := s.MayCreateIn(c, def.Namespace); err != nil {
 		return nil, err
 	}
 	if _, _, err := ddl.Edit(c).CreateTable(def, s.Now); err != nil {
@@ -200,7 +201,7 @@ func (a *alteration) setDeferrable(k *catalog.Key, action parse.Alteration) erro
 		return err
 	}
 	if k == nil || k.IsUnique() {
-		return problem.New(problem.Unsupported, "constraint %q is not a foreign key", action.Name).WithState(wrongObjectType)
+		return problem.New(problem.Unsupported, "constraint %q is not a foreign key", action.Name).WithState(proposal.WrongObjectType)
 	}
 	k = a.PutKey(*k)
 	k.Deferrable, k.Deferred = action.Keys[0].Deferrable, action.Keys[0].Deferred

@@ -88,7 +88,7 @@ func (p *proofs) settle(t *catalog.Table, a *ddl.Alteration, names []string) err
 	}
 	for _, g := range all {
 		checked := slices.ContainsFunc(p.wanted, func(w guarded) bool { return bytes.Equal(w.unaltered, g.unaltered) })
-		if !checked || t.ID != p.table || p.transaction() == nil && !p.enforces(t, g) {
+		if !checked || t.ID != p.table || p.Transaction() == nil && !p.enforces(t, g) {
 			return errAltered(t)
 		}
 	}
@@ -105,11 +105,11 @@ func (p *proofs) enforces(t *catalog.Table, g guarded) bool {
 // prove adds the guards, and returns an error if an existing row breaks one of them.
 func (p *proofs) prove(ctx context.Context) error {
 	var t *catalog.Table
-	_, err := p.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	_, err := p.Propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if t = c.TableByID(p.table); t == nil {
 			return nil, problem.New(problem.UnknownTable, "the table was dropped while it was being altered")
 		}
-		if x := p.transaction(); x != nil {
+		if x := p.Transaction(); x != nil {
 			return nil, x.Freeze(ctx, c, t)
 		}
 		return p.guard(c, t)
@@ -158,7 +158,7 @@ func (p *proofs) guard(c *catalog.Catalog, t *catalog.Table) ([]mutation.Mutatio
 func (p *proofs) unguard(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unguardTimeout)
 	defer cancel()
-	_ = p.cleanUp(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	_ = p.CleanUp(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t := c.TableByID(p.table)
 		if t == nil {
 			return nil, nil
@@ -254,11 +254,11 @@ func (s *statement) breaks(ctx context.Context, t *catalog.Table, c catalog.Cons
 		return err
 	})
 	for {
-		plan, err := s.Reads.Plan(ctx, &all, s.Catalog(s.Materializer), parse.Select{Text: text})
+		plan, err := s.engine.Reads.Plan(ctx, &all, s.Catalog(s.Materializer), parse.Select{Text: text})
 		if err != nil {
 			return false, err
 		}
-		if err = s.Reads.Run(ctx, st, plan, s.transaction().Changes(), check); errors.Is(err, errBroken) {
+		if err = s.engine.Reads.Run(ctx, st, plan, s.Transaction().Changes(), check); errors.Is(err, errBroken) {
 			return true, nil
 		} else if !errors.Is(err, duck.ErrCatalogChanged) {
 			return false, err

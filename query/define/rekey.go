@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -51,7 +52,7 @@ func (p *stepper) hideKey(ctx context.Context) error {
 
 func (p *stepper) checkReplaceable(t *catalog.Table) error {
 	c := p.x.Catalog()
-	readers, err := p.liveQueriesOf(t)
+	readers, err := p.LiveQueriesOf(t)
 	if t.Kind != catalog.Shared || len(t.Options.PartitionBy)+len(c.Rights().Policies(t.ID))+len(readers)+len(c.DerivedFrom(t)) > 0 {
 		return problem.New(problem.Unsupported, "the primary key of %s cannot be changed", t.QualifiedName()).
 			WithHint("this needs a shared table without partition_by, policies, materialized views, queues and stored live queries")
@@ -104,7 +105,7 @@ func (p *stepper) suspendKeys(ctx context.Context, wanted func(*catalog.Key) boo
 			return nil, problem.New(problem.Forbidden, "foreign key %q has rows that only administrators may check", k.Key.Name)
 		}
 	}
-	return keys, addTo(ctx, p.x, func(now *catalog.Catalog) ([]mutation.Mutation, error) {
+	return keys, proposal.AddTo(ctx, p.x, func(now *catalog.Catalog) ([]mutation.Mutation, error) {
 		if now != c {
 			return nil, duck.ErrCatalogChanged
 		}
@@ -128,7 +129,7 @@ func (p *stepper) restoreKeys(ctx context.Context, old *catalog.Table, keys []ca
 		if saved.Table.ID != old.ID {
 			t = saved.Table
 		}
-		if err := addTo(ctx, p.x, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return p.restoreKey(c, c.TableByID(t.ID), k) }); err != nil {
+		if err := proposal.AddTo(ctx, p.x, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return p.restoreKey(c, c.TableByID(t.ID), k) }); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
@@ -20,12 +21,12 @@ import (
 func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (result.Summary, error) {
 	namespace, name, to := s.NamespaceOf(st.Table), st.Table.Name, st.Actions[0].To
 	if st.Noun == "" && s.Catalog(s.Materializer).Sequence(namespace, name) != nil {
-		return s.AlterSequence(ctx, s.Statement, s.once, parse.AlterSequence{Sequence: st.Table, Options: parse.SequenceOptions{Name: parse.TableName{Name: to}}})
+		return s.engine.AlterSequence(ctx, s.Statement, s.Once, parse.AlterSequence{Sequence: st.Table, Options: parse.SequenceOptions{Name: parse.TableName{Name: to}}})
 	}
 	var warnings []string
-	sum, err := s.edit(ctx, func(d *ddl.Editor) error {
+	sum, err := s.Edit(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
-		t, err := s.ownTable(c, st.Table)
+		t, err := s.OwnTable(c, st.Table)
 		switch v, indexed := c.StoredView(namespace, name), c.IndexedTable(namespace, name); {
 		case indexed != nil && authorize.For(c, s.Caller).Sees(indexed) && (st.Noun == "index" || st.Noun == "" && !c.HasName(namespace, name)):
 			return s.renameIndex(ctx, d, indexed, name, to)
@@ -33,15 +34,15 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 			err = problem.New(problem.UnknownTable, "index %q does not exist in schema %q", name, namespace)
 		case v != nil:
 			if err = authorize.For(c, s.Caller).RequireOwner(v.Object()); err == nil {
-				return s.withViews(ctx, d, st, func() error { return d.RenameView(v, to) })
+				return s.views().FollowRename(ctx, d, st, func() error { return d.RenameView(v, to) })
 			}
 		case err == nil && st.Noun == "view":
-			err = problem.New(problem.Unsupported, "%s is not a view", t.QualifiedName()).WithState(wrongObjectType)
+			err = problem.New(problem.Unsupported, "%s is not a view", t.QualifiedName()).WithState(proposal.WrongObjectType)
 		case err == nil:
 			warnings = renameWarnings(c, t)
-			return s.withViews(ctx, d, st, func() error { return s.renameTable(ctx, d, t, to) })
+			return s.views().FollowRename(ctx, d, st, func() error { return s.renameTable(ctx, d, t, to) })
 		}
-		if st.IfExists && isUnknownTable(err) {
+		if st.IfExists && proposal.IsUnknownTable(err) {
 			return nil
 		}
 		return call.At(err, st.Table.Position)
@@ -59,30 +60,7 @@ func (s *statement) renameTable(ctx context.Context, d *ddl.Editor, t *catalog.T
 		a.NamePrimaryKey(t.PrimaryKeyName())
 		t = a.Table()
 	}
-	return d.Add(s.rename(ctx, d.Catalog, t, to)).Apply()
-}
-
-// withViews calls rename, and makes the views and queues that read the relation follow it.
-func (s *statement) withViews(ctx context.Context, d *ddl.Editor, st parse.AlterTable, rename func() error) error {
-	c, old := d.Catalog, catalog.ViewUse{Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name}
-	return s.withReaders(d, old, rename, func(v *catalog.StoredView) (*catalog.StoredView, error) {
-		return s.Reads.Retarget(ctx, c, v, old.Namespace, old.Name, st.Actions[0].To)
-	})
-}
-
-// followColumn extends a change of t by that of its readers, if its action is RENAME COLUMN.
-func (s *statement) followColumn(ctx context.Context, t *catalog.Table, action parse.Alteration, alter change) change {
-	if action.Kind != parse.RenameColumn {
-		return alter
-	}
-	from := t.Schema().Spelling(action.Name)
-	return edited(func(d *ddl.Editor) error {
-		c, old := d.Catalog, catalog.ViewUse{Namespace: t.Namespace, Name: t.Name, Columns: []string{from}}
-		rename := func() error { return d.Add(alter(d.Catalog)).Apply() }
-		return s.withReaders(d, old, rename, func(v *catalog.StoredView) (*catalog.StoredView, error) {
-			return s.Reads.RenameColumn(ctx, c, v, t, from, action.To)
-		})
-	})
+	return d.Add(s.topicNames().Rename(ctx, d.Catalog, t, to)).Apply()
 }
 
 func (s *statement) renameIndex(ctx context.Context, d *ddl.Editor, t *catalog.Table, name, to string) error {

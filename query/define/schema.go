@@ -21,11 +21,11 @@ import (
 
 // CreateSchema runs CREATE SCHEMA.
 func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write.Once, st parse.CreateSchema) (result.Summary, error) {
-	s := &statement{e, of, once}
-	if err := s.requireAdmin("create schemas"); err != nil {
+	s := e.begin(of, once)
+	if err := s.RequireAdmin("create schemas"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfNotExists && c.HasNamespace(st.Name) {
 			return nil, nil
 		}
@@ -39,7 +39,7 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 		if err != nil {
 			return nil, err
 		}
-		return s.ownedByCaller(c, rights.Object{Schema: st.Name}, all)
+		return s.OwnedByCaller(c, rights.Object{Schema: st.Name}, all)
 	})
 }
 

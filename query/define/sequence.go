@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"math"
-	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -14,37 +13,21 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/lock"
-	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
 
-// edit changes the catalog with the mutations that f collects.
-func (s *statement) edit(ctx context.Context, f func(*ddl.Editor) error) (result.Summary, error) {
-	return s.alter(ctx, edited(f))
-}
-
-// edited returns the change that consists of the edits of f.
-func edited(f func(*ddl.Editor) error) change {
-	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		d := ddl.Edit(c)
-		if err := f(d); err != nil {
-			return nil, err
-		}
-		return d.Result()
-	}
-}
-
 // CreateSequence runs CREATE SEQUENCE.
 func (e *Engine) CreateSequence(ctx context.Context, of call.Statement, once write.Once, st parse.CreateSequence) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.edit(ctx, func(d *ddl.Editor) error {
+	s := e.begin(of, once)
+	return s.Edit(ctx, func(d *ddl.Editor) error {
 		q := catalog.Sequence{ID: rand.Text(), Namespace: s.NamespaceOf(st.Sequence), Name: st.Sequence.Name}
-		if err := s.mayCreateIn(d.Catalog, q.Namespace); err != nil || st.IfNotExists && d.Catalog.HasName(q.Namespace, q.Name) {
+		if err := s.MayCreateIn(d.Catalog, q.Namespace); err != nil || st.IfNotExists && d.Catalog.HasName(q.Namespace, q.Name) {
 			return err
 		}
 		if err := cmp.Or(setSequenceOptions(&q, st.Options), s.setOwnedBy(d.Catalog, &q, st.Options.OwnedBy)); err != nil {
@@ -56,21 +39,16 @@ func (e *Engine) CreateSequence(ctx context.Context, of call.Statement, once wri
 		if err := d.PutSequence(q); err != nil {
 			return call.At(err, st.Sequence.Position)
 		}
-		return d.Add(s.ownedByCaller(d.Catalog, q.Object(), nil)).Apply()
+		return d.Add(s.OwnedByCaller(d.Catalog, q.Object(), nil)).Apply()
 	})
-}
-
-func (s *statement) ownSequence(c *catalog.Catalog, name parse.TableName) (*catalog.Sequence, error) {
-	q, err := authorize.For(c, s.Caller).SequenceFor(identity.Own, s.NamespaceOf(name), name.Name)
-	return q, call.At(err, name.Position)
 }
 
 // AlterSequence runs ALTER SEQUENCE.
 func (e *Engine) AlterSequence(ctx context.Context, of call.Statement, once write.Once, st parse.AlterSequence) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.edit(ctx, func(d *ddl.Editor) error {
-		old, err := s.ownSequence(d.Catalog, st.Sequence)
-		if st.IfExists && isUnknownTable(err) {
+	s := e.begin(of, once)
+	return s.Edit(ctx, func(d *ddl.Editor) error {
+		old, err := s.OwnSequence(d.Catalog, st.Sequence)
+		if st.IfExists && proposal.IsUnknownTable(err) {
 			return nil
 		}
 		if err != nil {
@@ -97,12 +75,12 @@ func (s *statement) changeSequence(ctx context.Context, d *ddl.Editor, old catal
 		return err
 	}
 	if c := q.Counter; c.ID == old.Counter.ID && (c.Min > old.Counter.Min || c.Max < old.Counter.Max) {
-		at, err := s.Writes.Sequences.Position(ctx, &old)
+		at, err := s.engine.Writes.Sequences.Position(ctx, &old)
 		if err := cmp.Or(err, checkWithin("the current value", at.Value, c.Min, c.Max)); err != nil {
 			return err
 		}
 	}
-	if s.transaction() == nil || q.Counter == old.Counter || q.Counter.ID != old.Counter.ID {
+	if s.Transaction() == nil || q.Counter == old.Counter || q.Counter.ID != old.Counter.ID {
 		return d.PutSequence(q)
 	}
 	if committed := s.Materializer.Catalog().SequenceByID(q.ID); committed != nil && committed.Counter.ID == q.Counter.ID {
@@ -110,9 +88,9 @@ func (s *statement) changeSequence(ctx context.Context, d *ddl.Editor, old catal
 		return d.PutSequence(q)
 	}
 	// No other transaction can use the counter, so a copy can continue it. A savepoint keeps the original.
-	at, err := s.Writes.Sequences.Position(ctx, &old)
+	at, err := s.engine.Writes.Sequences.Position(ctx, &old)
 	if q.Restart(at.Value); err == nil && at.Called {
-		err = s.Writes.Sequences.Set(ctx, &q, at)
+		err = s.engine.Writes.Sequences.Set(ctx, &q, at)
 	}
 	return cmp.Or(err, d.PutSequence(q))
 }
@@ -151,12 +129,12 @@ func visibleColumn(s *row.Schema, name string) (*row.Column, int, error) {
 
 // DropSequence runs DROP SEQUENCE.
 func (e *Engine) DropSequence(ctx context.Context, of call.Statement, once write.Once, st parse.DropSequence) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.edit(ctx, func(d *ddl.Editor) error {
+	s := e.begin(of, once)
+	return s.Edit(ctx, func(d *ddl.Editor) error {
 		for _, name := range st.Sequences {
-			q, err := s.ownSequence(d.Catalog, name)
+			q, err := s.OwnSequence(d.Catalog, name)
 			switch {
-			case st.IfExists && isUnknownTable(err):
+			case st.IfExists && proposal.IsUnknownTable(err):
 				continue
 			case err != nil:
 				return err
@@ -177,19 +155,19 @@ func (e *Engine) DropSequence(ctx context.Context, of call.Statement, once write
 func (e *Engine) RestartIdentity(ctx context.Context, of call.Statement, once write.Once, st parse.Truncate, truncate func() error) (result.Summary, error) {
 	once = once.Statement(1)
 	once.Progress = nil
-	s := &statement{e, of, once}
+	s := e.begin(of, once)
 	restart := func(d *ddl.Editor) error {
-		tables, err := s.Writes.Truncated(of, st)
+		tables, err := s.engine.Writes.Truncated(of, st)
 		for i := 0; err == nil && i < len(tables); i++ {
 			err = s.restartSequences(d, tables[i])
 		}
 		return err
 	}
-	tables, err := s.Writes.Truncated(of, st)
+	tables, err := s.engine.Writes.Truncated(of, st)
 	if err == nil {
 		err = restart(ddl.Edit(s.Catalog(s.Materializer)))
 	}
-	if x := s.transaction(); err == nil && x != nil {
+	if x := s.Transaction(); err == nil && x != nil {
 		err = x.Lock(ctx, lock.OnTable(tables[0].ID, lock.Update))
 	} else if err == nil && s.Translated {
 		err = write.ErrNeedsTransaction
@@ -200,7 +178,7 @@ func (e *Engine) RestartIdentity(ctx context.Context, of call.Statement, once wr
 	if err != nil {
 		return result.Summary{}, err
 	}
-	return s.edit(ctx, restart)
+	return s.Edit(ctx, restart)
 }
 
 func (s *statement) restartSequences(d *ddl.Editor, t *catalog.Table) error {
@@ -215,33 +193,6 @@ func (s *statement) restartSequences(d *ddl.Editor, t *catalog.Table) error {
 		}
 	}
 	return nil
-}
-
-// grantableSequences is grantable for sequences.
-func (s *statement) grantableSequences(c *catalog.Catalog, st parse.Grant) (objects []rights.Object, err error) {
-	names := slices.Clone(st.Tables)
-	for _, schema := range st.Schemas {
-		if err := c.CheckNamespace(schema); err != nil {
-			return nil, err
-		}
-		for _, q := range c.SequencesIn(schema) {
-			name := parse.TableName{Namespace: schema, Name: q.Name}
-			if _, err := s.ownSequence(c, name); err != nil { // it would name a sequence that may be hidden
-				return nil, problem.New(problem.Forbidden, "must be owner of schema %s or of all its sequences", schema)
-			}
-			names = append(names, name)
-		}
-	}
-	for _, name := range names {
-		q, err := s.ownSequence(c, name)
-		if err != nil {
-			return nil, err
-		}
-		if !slices.Contains(objects, q.Object()) {
-			objects = append(objects, q.Object())
-		}
-	}
-	return objects, nil
 }
 
 // setSequenceOptions applies options to a new or existing definition, with PostgreSQL's defaults.
@@ -301,4 +252,17 @@ func checkWithin(what string, v, low, high int64) error {
 		return problem.New(problem.InvalidParameter, "%s (%d) must be between %d and %d", what, v, low, high)
 	}
 	return nil
+}
+
+// addSequence creates a sequence that belongs to a table, with the default privileges of the table's
+// owner.
+func (s *statement) addSequence(d *ddl.Editor, q catalog.Sequence) error {
+	owner, err := s.Owner()
+	if t := d.Catalog.TableByID(q.Table); t != nil {
+		owner, err = d.Catalog.OwnerOf(t.Object()), nil
+	}
+	if err := cmp.Or(err, d.PutSequence(q)); err != nil {
+		return err
+	}
+	return d.Add(s.DefaultGrants(d.Catalog, q.Object(), owner)).Apply()
 }

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -36,7 +37,7 @@ type stepper struct {
 
 // needsSteps reports whether the caller may run st, and one change of the catalog is not enough.
 func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
-	t, err := s.ownTable(c, st.Table)
+	t, err := s.OwnTable(c, st.Table)
 	return err == nil && validate.Keyable(t) == nil && slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool {
 		if a.Kind == parse.DropColumn && a.Cascade {
 			if views, _ := ddl.Edit(c).DropColumnReaders(t, t.Schema().Spelling(a.Name)).Result(); len(views) > 0 {
@@ -61,11 +62,11 @@ func dropsStoredKey(t *catalog.Table, a parse.Alteration) bool {
 }
 
 func (s *statement) alterInSteps(ctx context.Context, c *catalog.Catalog, st parse.AlterTable) (none result.Summary, _ error) {
-	p := &stepper{statement: s, x: s.transaction(), name: st.Table}
+	p := &stepper{statement: s, x: s.Transaction(), name: st.Table}
 	if p.x == nil {
 		return none, write.ErrNeedsTransaction
 	}
-	t, err := s.ownTable(c, st.Table)
+	t, err := s.OwnTable(c, st.Table)
 	if err == nil && !authorize.For(c, s.Caller).ShowsAllRows(t) {
 		err = problem.New(problem.Forbidden, "%s holds the rows of other users too: only administrators may rewrite them", t.QualifiedName())
 	}
@@ -86,7 +87,7 @@ func (p *stepper) table() *catalog.Table {
 
 // step changes the catalog without an entry in the audit log.
 func (p *stepper) step(ctx context.Context, f func(*ddl.Editor) error) error {
-	return addTo(ctx, p.x, edited(f))
+	return proposal.AddTo(ctx, p.x, proposal.Edited(f))
 }
 
 // redefine applies actions that write no rows.
@@ -139,7 +140,7 @@ func (p *stepper) addComputed(ctx context.Context, a parse.Alteration) error {
 func (p *stepper) fillColumn(ctx context.Context, c parse.ColumnDef) error {
 	if c.Sequence == nil {
 		fill := parse.Update{Table: p.name, Set: []parse.Set{{Column: c.Name}}}
-		return p.Writes.Update(ctx, p.Statement, p.x.Terms(p.Call), fill, new(result.Buffer))
+		return p.engine.Writes.Update(ctx, p.Statement, p.x.Terms(p.Call), fill, new(result.Buffer))
 	}
 	t, numbers := p.table(), drafting.Numbers{IDs: p.Call.IDs, Catalog: p.x.Catalog(), Drawn: p.Drawn}
 	patches, err := p.inKeyOrder(ctx, t)

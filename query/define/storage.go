@@ -23,8 +23,8 @@ import (
 
 // CreateStorage runs CREATE STORAGE. It does not contact the store.
 func (e *Engine) CreateStorage(ctx context.Context, of call.Statement, once write.Once, st parse.CreateStorage) (none result.Summary, _ error) {
-	s := &statement{e, of, once}
-	if err := s.requireAdmin("create storages"); err != nil {
+	s := e.begin(of, once)
+	if err := s.RequireAdmin("create storages"); err != nil {
 		return none, err
 	}
 	// These are the other rows of system.storages.
@@ -35,7 +35,7 @@ func (e *Engine) CreateStorage(ctx context.Context, of call.Statement, once writ
 	if err := cmp.Or(s.configureStorage(&def, st.Options), e.Writer.Require(ctx, feature.Lake, "CREATE STORAGE")); err != nil {
 		return none, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		switch old, _ := c.Storage(st.Name); {
 		case old == nil:
 			return ddl.Edit(c).PutStorage(def).Result()
@@ -48,11 +48,11 @@ func (e *Engine) CreateStorage(ctx context.Context, of call.Statement, once writ
 
 // AlterStorage runs ALTER STORAGE. It works on a full disk, which a wrong key may have caused.
 func (e *Engine) AlterStorage(ctx context.Context, of call.Statement, once write.Once, st parse.AlterStorage) (result.Summary, error) {
-	s := &statement{e, of, once}
-	if err := s.requireAdmin("alter storages"); err != nil {
+	s := e.begin(of, once)
+	if err := s.RequireAdmin("alter storages"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		old, err := c.Storage(st.Name)
 		if old = cmp.Or(old, droppedStorage(c, st.Name)); old == nil {
 			return nil, err
@@ -71,11 +71,11 @@ func (e *Engine) AlterStorage(ctx context.Context, of call.Statement, once write
 
 // DropStorage runs DROP STORAGE.
 func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.Once, st parse.DropStorage) (result.Summary, error) {
-	s := &statement{e, of, once}
-	if err := s.requireAdmin("drop storages"); err != nil {
+	s := e.begin(of, once)
+	if err := s.RequireAdmin("drop storages"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		old, err := c.Storage(st.Name)
 		if dropped := droppedStorage(c, st.Name); st.Force && dropped != nil {
 			ms, err := ddl.Edit(c).ForgetStorage(dropped).Result()
@@ -178,13 +178,4 @@ func checkStorage(def *catalog.Storage) error {
 func isOrigin(s string) bool {
 	u, err := url.Parse(s)
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" && u.Scheme+"://"+u.Host == strings.TrimSuffix(s, "/")
-}
-
-// storageName reads the value of the table option storage.
-func (e *Engine) storageName(o parse.Option) (string, error) {
-	if o.Value == catalog.LocalStorage {
-		return "", nil
-	}
-	_, err := e.Materializer.Catalog().Storage(o.Value)
-	return o.Value, err
 }

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // sweeper removes what statements have left behind: the hidden tables that CREATE TABLE AS fills,
@@ -95,7 +96,7 @@ func (u *sweeper) publish(ctx context.Context) error {
 
 // drop removes what has been left behind.
 func (u *sweeper) drop(ctx context.Context) error {
-	ctx, end, err := u.takeTurn(ctx)
+	ctx, end, err := u.proposer.TakeTurn(ctx)
 	if err != nil {
 		return err
 	}
@@ -158,8 +159,8 @@ func (e *Engine) CreateTemporarySchema(ctx context.Context, of *call.Call) error
 	if err := e.Writer.Require(ctx, feature.Transactions, "a temporary object"); err != nil {
 		return err
 	}
-	s := &statement{Engine: e, Statement: call.Statement{Call: of}}
-	_, err := s.propose(ctx, s.once, log.ProposeOptions{}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	s := e.proposer.Begin(call.Statement{Call: of}, write.Once{})
+	_, err := s.Propose(ctx, s.Once, log.ProposeOptions{}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		return ddl.Edit(c).CreateNamespace(of.Caller.Login.Temporary, of.Now).Result()
 	})
 	return err
@@ -177,10 +178,10 @@ func (u *sweeper) dropTemporary(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s := &statement{Engine: u.Engine, Statement: call.Statement{Call: &call.Call{Caller: identity.Root, Now: clock.Micros(u.Clock)}}}
+	s := u.proposer.Begin(call.Statement{Call: &call.Call{Caller: identity.Root, Now: clock.Micros(u.Clock)}}, write.Once{})
 	for _, name := range names {
 		if node, _ := identity.TemporaryNode(name); ended(log.NodeID(node), name) {
-			_, failed := s.propose(ctx, s.once, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+			_, failed := s.Propose(ctx, s.Once, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 				return ddl.Edit(c).DropNamespace(name, true).Result()
 			})
 			err = errors.Join(err, failed)

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -26,12 +27,12 @@ import (
 
 // CreateTable runs CREATE TABLE.
 func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.Once, st parse.CreateTable) (result.Summary, error) {
-	s := &statement{e, of, once}
+	s := e.begin(of, once)
 	def, err := s.definition(ctx, st)
 	if err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) && authorize.For(c, s.Caller).SeesName(def.Namespace, def.Name) {
 			return nil, nil
 		}
@@ -51,11 +52,11 @@ func warningsOf(def *catalog.Table) []string {
 
 // create makes the mutations that create a table, which belongs to the caller.
 func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog.Table, name parse.TableName) ([]mutation.Mutation, error) {
-	if err := s.mayCreateIn(c, def.Namespace); err != nil {
+	if err := s.MayCreateIn(c, def.Namespace); err != nil {
 		return nil, err
 	}
-	s.defaultHistory(def)
-	if err := s.requireOptions(ctx, &def.Options); err != nil {
+	s.engine.options.DefaultHistory(def)
+	if err := s.engine.options.Require(ctx, &def.Options); err != nil {
 		return nil, err
 	}
 	s.place(c, def)
@@ -63,15 +64,15 @@ func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog
 	if err != nil {
 		return nil, call.At(err, name.Position)
 	}
-	owner, err := s.owner()
+	owner, err := s.Owner()
 	if err != nil {
 		return nil, err
 	}
-	claims, err := s.claimTopicNames(ctx, c, t, owner)
+	claims, err := s.topicNames().Claim(ctx, c, t, owner)
 	if err != nil {
 		return nil, call.At(err, name.Position)
 	}
-	return s.ownedByCaller(c, t.Object(), append(all, claims...))
+	return s.OwnedByCaller(c, t.Object(), append(all, claims...))
 }
 
 // definition makes a table's definition of a CREATE TABLE.
@@ -80,18 +81,18 @@ func (s *statement) definition(ctx context.Context, st parse.CreateTable) (*cata
 		Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name, Kind: catalog.Shared,
 	}
 	for _, o := range st.Options {
-		if err := s.setOption(def, o); err != nil {
+		if err := s.engine.options.Set(def, o); err != nil {
 			return nil, err
 		}
 	}
 	if def.Kind == catalog.Events {
 		def.Partitions = cmp.Or(def.Partitions, 1) // one partition orders all events
-		keepEvents(def)
+		option.KeepEvents(def)
 		if err := s.Writer.Require(ctx, feature.DerivedTables, "an event table"); err != nil {
 			return nil, err
 		}
 	}
-	def.Partitions = cmp.Or(def.Partitions, s.Partitions)
+	def.Partitions = cmp.Or(def.Partitions, s.engine.Partitions)
 	schema, err := s.schema(st)
 	if err != nil {
 		return nil, err

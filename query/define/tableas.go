@@ -5,14 +5,12 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
@@ -22,8 +20,8 @@ import (
 // CreateTableAs creates a table with the columns and the rows of a query. The table appears when it
 // has all rows.
 func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once write.Once, st parse.CreateTableAs) (result.Summary, error) {
-	s := &statement{e, of, once}
-	if err := s.mayCreateIn(s.Catalog(s.Materializer), s.NamespaceOf(st.Table.Table)); err != nil {
+	s := e.begin(of, once)
+	if err := s.MayCreateIn(s.Catalog(s.Materializer), s.NamespaceOf(st.Table.Table)); err != nil {
 		return result.Summary{}, err
 	}
 	cat, none := s.Catalog(s.Materializer), result.Summary{Position: s.Log.Position()}
@@ -37,13 +35,13 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 	if err != nil {
 		return none, err
 	}
-	s.defaultHistory(def)
-	if err := s.requireOptions(ctx, &def.Options); err != nil {
+	s.engine.options.DefaultHistory(def)
+	if err := s.engine.options.Require(ctx, &def.Options); err != nil {
 		return none, err
 	}
 	var sum result.Summary
 	if st.Empty {
-		sum, err = s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		sum, err = s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 			return s.create(ctx, c, def, st.Table.Table)
 		})
 	} else {
@@ -56,37 +54,37 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 // fill makes the table unseen, inserts the rows of the query in steps, and shows it. It takes no
 // idempotency key: a second request finds the table or begins again.
 func (s *statement) fill(ctx context.Context, def *catalog.Table, st parse.CreateTableAs) (sum result.Summary, err error) {
-	name := s.sweeper.begin()
-	defer s.sweeper.end(name)
+	name := s.engine.sweeper.begin()
+	defer s.engine.sweeper.end(name)
 	var t *catalog.Table
-	_, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
-		if err := s.mayCreateIn(c, def.Namespace); err != nil {
+	_, err = s.Propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) (all []mutation.Mutation, err error) {
+		if err := s.MayCreateIn(c, def.Namespace); err != nil {
 			return nil, err
 		}
 		s.place(c, def)
 		if t, all, err = ddl.Edit(c).CreateHidden(def, s.Log.Node(), name, s.Now); err != nil {
 			return nil, call.At(err, st.Table.Table.Position)
 		}
-		owner, err := s.owner()
+		owner, err := s.Owner()
 		if err != nil {
 			return nil, err
 		}
-		if _, err := s.claimTopicNames(ctx, c, def, owner); err != nil { // refuse before the work is done
+		if _, err := s.topicNames().Claim(ctx, c, def, owner); err != nil { // refuse before the work is done
 			return nil, call.At(err, st.Table.Table.Position)
 		}
-		return s.ownedByCaller(c, t.Object(), all)
+		return s.OwnedByCaller(c, t.Object(), all)
 	})
 	if err != nil {
 		return sum, err
 	}
-	if sum, err = s.Writes.Fill(ctx, s.Statement, t, parse.Insert{Table: st.Table.Table, Select: parse.Clause{Part: st.Query}}); err != nil {
+	if sum, err = s.engine.Writes.Fill(ctx, s.Statement, t, parse.Insert{Table: st.Table.Table, Select: parse.Clause{Part: st.Query}}); err != nil {
 		return sum, asNamed(err, t, def)
 	}
-	sum.Position, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	sum.Position, err = s.Propose(ctx, write.Once{}, log.ProposeOptions{}, s.Audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if c.TableByID(t.ID) == nil {
 			return nil, problem.New(problem.UnknownNamespace, "schema %q was dropped meanwhile", def.Namespace)
 		}
-		ms, err := s.rename(ctx, c, t, def.Name)
+		ms, err := s.topicNames().Rename(ctx, c, t, def.Name)
 		return ms, call.At(err, st.Table.Table.Position)
 	}))
 	return sum, err
@@ -112,29 +110,29 @@ func asNamed(err error, unseen, def *catalog.Table) error {
 // columnsAs gives the table the columns that the query returns.
 func (s *statement) columnsAs(ctx context.Context, c *catalog.Catalog, st *parse.CreateTableAs) error {
 	text := st.Query.Of(s.Text)
-	plan, err := s.Reads.Plan(ctx, s.Call, c, parse.Select{Text: text})
+	plan, err := s.engine.Reads.Plan(ctx, s.Call, c, parse.Select{Text: text})
 	if err != nil {
 		return s.Inner(err, text)
 	}
-	if err := s.Reads.CheckRights(s.Call, plan); err != nil {
+	if err := s.engine.Reads.CheckRights(s.Call, plan); err != nil {
 		return err
 	}
-	shown, err := s.Reads.Columns(ctx, s.Call, plan)
+	shown, err := s.engine.Reads.Columns(ctx, s.Call, plan)
 	if err != nil {
 		return s.Inner(err, text)
 	}
-	if shown, err = viewColumns(shown, st.Names); err != nil {
+	if shown, err = resultcolumn.Named(shown, st.Names); err != nil {
 		return err
 	}
 	for _, column := range shown {
-		t, err := columnType(c, column)
+		t, err := resultcolumn.Type(c, column)
 		if err != nil {
 			return err
 		}
 		st.Table.Columns = append(st.Table.Columns, parse.ColumnDef{Name: column.Name, Type: t})
 	}
 	keepLengths(st.Table.Columns, plan)
-	for i, c := range s.chars() {
+	for i, c := range s.CharColumns() {
 		column := &st.Table.Columns[i]
 		column.Spelling, column.Type.Width = "bpchar", max(c.Width, column.Type.Width)
 	}
@@ -151,7 +149,7 @@ func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
 	if table == nil || q == nil {
 		return
 	}
-	types := declaredTypes(q.Items, table.Schema())
+	types := resultcolumn.DeclaredTypes(q.Items, table.Schema())
 	if len(types) != len(columns) {
 		return
 	}
@@ -160,50 +158,4 @@ func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
 			columns[i].Type = t
 		}
 	}
-}
-
-// columnType returns the type in which a table stores a column of a query.
-func columnType(c *catalog.Catalog, column catalog.ViewColumn) (datum.Type, error) {
-	t, err := storedType(column.Type)
-	if err != nil {
-		return t, problem.New(problem.InvalidDefinition, "column %q of the query is of type %s, which tables do not have", column.Name, column.Type).
-			WithHint("cast it: CAST(... AS TEXT)")
-	}
-	return withEnumOf(c, column, t), nil
-}
-
-// storedType returns the type of a column for values of a type that queries use.
-func storedType(name string) (datum.Type, error) {
-	switch name {
-	case "TINYINT", "UTINYINT":
-		return datum.Type{Kind: datum.SmallInt}, nil
-	case "USMALLINT", "NULL":
-		return datum.Type{Kind: datum.Integer}, nil
-	case "UINTEGER", "HUGEINT": // a sum of integers is one
-		return datum.Type{Kind: datum.BigInt}, nil
-	case "UBIGINT":
-		return datum.Type{Kind: datum.Decimal, Precision: 20}, nil
-	}
-	return datum.ParseType(name)
-}
-
-// declaredTypes returns a type for each result column of a select list: the declared type for a
-// column of schema, and the zero Type for any other expression.
-func declaredTypes(items []parse.SelectItem, schema *row.Schema) (types []datum.Type) {
-	for _, item := range items {
-		column, isColumn := item.Expr.(expr.Column)
-		switch place, exists := schema.Column(column.Name); {
-		case item.Star:
-			for _, c := range schema.Columns {
-				if !c.Hidden {
-					types = append(types, c.Type)
-				}
-			}
-		case isColumn && exists:
-			types = append(types, schema.Columns[place].Type)
-		default:
-			types = append(types, datum.Type{})
-		}
-	}
-	return types
 }

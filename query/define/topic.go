@@ -12,6 +12,8 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/option"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
@@ -20,20 +22,20 @@ import (
 
 // CreateTopic makes a topic, which belongs to the caller.
 func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t catalog.TopicChange) error {
-	s := &statement{e, of, write.Once{}}
+	s := e.begin(of, write.Once{})
 	if err := s.createTopicSchema(ctx); err != nil {
 		return err
 	}
 	def := catalog.NewTopicTable(t.Name, t.Topic)
 	def.Options = t.Options
-	return s.changeTopic(ctx, t.DryRun, s.alter, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.changeTopic(ctx, t.DryRun, s.Alter, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		return s.create(ctx, c, def, parse.TableName{})
 	})
 }
 
 // CreateTopicFromSQL runs CREATE TOPIC.
 func (e *Engine) CreateTopicFromSQL(ctx context.Context, of call.Statement, once write.Once, st parse.CreateTopic, b broker.Broker) (result.Summary, error) {
-	s := &statement{e, of, once}
+	s := e.begin(of, once)
 	def, err := s.topicDefinition(st, b)
 	if err == nil {
 		err = s.createTopicSchema(ctx)
@@ -41,7 +43,7 @@ func (e *Engine) CreateTopicFromSQL(ctx context.Context, of call.Statement, once
 	if err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfNotExists && c.TopicNamed(def.Name) != nil && authorize.For(c, s.Caller).SeesName(def.Namespace, def.Name) {
 			return nil, nil
 		}
@@ -62,7 +64,7 @@ func (s *statement) topicDefinition(st parse.CreateTopic, b broker.Broker) (_ *c
 	for _, o := range st.Options {
 		switch {
 		case o.Name == "partitions":
-			if partitions, err = countUpTo(o, catalog.MaxTopicPartitions); err != nil {
+			if partitions, err = option.CountUpTo(o, catalog.MaxTopicPartitions); err != nil {
 				return nil, err
 			}
 		case strings.Contains(o.Name, "."), o.Name == "preallocate": // Kafka's only setting without a dot
@@ -78,7 +80,7 @@ func (s *statement) topicDefinition(st parse.CreateTopic, b broker.Broker) (_ *c
 	def := catalog.NewTopicTable(t.Name, t.Topic)
 	def.Options = t.Options
 	for _, o := range options {
-		if err := s.setOption(def, o); err != nil {
+		if err := s.engine.options.Set(def, o); err != nil {
 			return nil, err
 		}
 	}
@@ -118,16 +120,16 @@ func (s *statement) createTopicSchema(ctx context.Context) error {
 		return nil
 	}
 	st := parse.CreateSchema{Name: catalog.TopicNamespace, IfNotExists: true}
-	_, err := s.CreateSchema(ctx, s.Statement, write.Once{}, st)
+	_, err := s.engine.CreateSchema(ctx, s.Statement, write.Once{}, st)
 	return err
 }
 
 // AlterTopic gives a topic of the caller other settings or more partitions: what change makes of
 // what it has.
 func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string, dryRun bool, change func(*catalog.TopicChange) error) error {
-	s := &statement{e, of, write.Once{}}
+	s := e.begin(of, write.Once{})
 	// A full disk takes it like a drop, because a lower retention frees space.
-	return s.changeTopic(ctx, dryRun, s.drop, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.changeTopic(ctx, dryRun, s.Drop, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownTopic(c, name)
 		if err != nil {
 			return nil, err
@@ -144,8 +146,8 @@ func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string,
 
 // DropTopic removes a topic of the caller with all its records.
 func (e *Engine) DropTopic(ctx context.Context, of call.Statement, name string) error {
-	s := &statement{e, of, write.Once{}}
-	_, err := s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	s := e.begin(of, write.Once{})
+	_, err := s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownTopic(c, name)
 		if err != nil {
 			return nil, err
@@ -169,7 +171,7 @@ func (s *statement) ownTopic(c *catalog.Catalog, name string) (*catalog.Table, e
 	return t, authorize.For(c, s.Caller).RequireOwner(t.Object())
 }
 
-func (s *statement) changeTopic(ctx context.Context, dryRun bool, propose func(context.Context, change) (result.Summary, error), f change) error {
+func (s *statement) changeTopic(ctx context.Context, dryRun bool, propose func(context.Context, proposal.Change) (result.Summary, error), f proposal.Change) error {
 	if dryRun {
 		_, err := f(s.Materializer.Catalog())
 		return err

@@ -8,6 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/references"
 )
 
@@ -157,4 +159,23 @@ func (p *planner) unrecordedRead(namespace, name string, columns, added []string
 		}
 	}
 	return ""
+}
+
+// PlanView plans a query that is to be stored, and checks that the caller may run it.
+func (e *Engine) PlanView(ctx context.Context, of *call.Call, c *catalog.Catalog, query parse.Select) (*Plan, error) {
+	plan, err := e.Plan(ctx, of, c, query)
+	if err != nil {
+		return nil, err
+	}
+	if plan.HasParameters() {
+		return nil, problem.New(problem.InvalidDefinition, "a view has no parameters")
+	}
+	if err := plan.CheckCallerWords(); err != nil {
+		return nil, err
+	}
+	if plan.FindsColumns() {
+		return nil, problem.New(problem.InvalidDefinition, "the columns of a view do not change with its rows").
+			WithHint("name the values that become columns: PIVOT t ON state IN ('new', 'paid')")
+	}
+	return plan, e.CheckRights(of, plan)
 }

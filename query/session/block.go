@@ -194,7 +194,7 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 		b.manager.Log.AwaitLeases(ctx)
 	}
 	if err == nil && defined.IsPrivate() {
-		sum.Warnings = b.manager.Definitions.AwaitBuilds(ctx, c, defined)
+		sum.Warnings = b.manager.Definitions.Derived(call.Statement{Call: c}, write.Once{}).AwaitBuilds(ctx, defined)
 	}
 	sum.Position = receipt.Position
 	return err

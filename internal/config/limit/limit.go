@@ -44,7 +44,7 @@ func OfSetting[L ~int64](n int64) L {
 // consumers: the oldest leave it when one of the limits is exceeded. Parquet keeps them.
 //
 // A new rule begins here. Its field is a setting (koanf, doc) and part of a table's stored
-// definition (json); flusher/retention enforces it, and query/define/options.go reads the option
+// definition (json); flusher/retention enforces it, and query/define/option/tables.go reads the option
 // of WITH that sets it for one table.
 type Retention struct {
 	Age   Duration `koanf:"age" json:"retention,omitempty" doc:"Age at which changes are removed from the log. They remain in Parquet. 0: no limit."`

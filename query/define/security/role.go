@@ -1,4 +1,5 @@
-package define
+// Package security defines roles, tokens, privileges and row policies.
+package security
 
 import (
 	"cmp"
@@ -11,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -20,17 +22,23 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/option"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/write"
 )
 
+// Definer runs one statement.
+type Definer struct {
+	*proposal.Definition
+	CheckOwnPassword  func(caller *identity.Caller, password string) error // see define.Options
+	CreateTopicSchema func(context.Context) error                          // precedes a grant on that schema
+}
+
 // CreateRole runs CREATE ROLE and CREATE USER.
-func (e *Engine) CreateRole(ctx context.Context, of call.Statement, once write.Once, st parse.CreateRole) (result.Summary, error) {
-	s := &statement{e, of, once}
-	if err := s.requireAdmin("create roles"); err != nil {
+func (s *Definer) CreateRole(ctx context.Context, st parse.CreateRole) (result.Summary, error) {
+	if err := s.RequireAdmin("create roles"); err != nil {
 		return result.Summary{}, err
 	}
 	role := &rights.Role{Name: st.Name, Created: s.Now}
@@ -42,8 +50,8 @@ func (e *Engine) CreateRole(ctx context.Context, of call.Statement, once write.O
 		return result.Summary{}, err
 	}
 	var warnings []string
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		if st.IfNotExists && c.Rights().Exists(s.role(st.Name)) {
+	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		if st.IfNotExists && c.Rights().Exists(s.Role(st.Name)) {
 			return nil, nil
 		}
 		if user := c.Rights().RoleOfAddress(st.Name); user != nil {
@@ -78,7 +86,7 @@ func optionWarnings(o parse.RoleOptions) []string {
 
 // checkInheritedRows concerns the rows that a user of an identity provider has under the name of a
 // new role. A new user gets them, with a warning. Any other role would only lock their owner out.
-func (s *statement) checkInheritedRows(c *catalog.Catalog, r *rights.Role) (warnings []string, err error) {
+func (s *Definer) checkInheritedRows(c *catalog.Catalog, r *rights.Role) (warnings []string, err error) {
 	t, err := s.tableWithRowsOf(c, r.Name)
 	switch {
 	case t == nil:
@@ -101,9 +109,8 @@ func withdrawal(d *ddl.Editor) ([]mutation.Mutation, error) {
 
 // AlterRole runs ALTER ROLE and ALTER USER. Users change their own password; administrators change
 // everything.
-func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.Once, st parse.AlterRole) (result.Summary, error) {
-	s := &statement{e, of, once}
-	name := s.role(st.Name)
+func (s *Definer) AlterRole(ctx context.Context, st parse.AlterRole) (result.Summary, error) {
+	name := s.Role(st.Name)
 	if err := s.mayAlterRole(name, st.Options); err != nil {
 		return result.Summary{}, err
 	}
@@ -111,7 +118,7 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 	if err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if name == rights.Root && onlyPassword(st.Options) {
 			return ddl.Edit(c).SetPassword(name, password).Result()
 		}
@@ -138,7 +145,7 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 
 // mayAlterRole decides who may change a role. Whoever only has a user's token, or acts for the user,
 // does not get to know or replace its password.
-func (s *statement) mayAlterRole(name string, o parse.RoleOptions) error {
+func (s *Definer) mayAlterRole(name string, o parse.RoleOptions) error {
 	login := s.Caller.Login
 	himself := name == s.Caller.Name && name != rights.Anonymous && !login.Foreign && login.Token == "" && login.Scope == nil &&
 		login.Expires == 0 && login.Signed == 0
@@ -149,10 +156,10 @@ func (s *statement) mayAlterRole(name string, o parse.RoleOptions) error {
 		return problem.New(problem.Forbidden, "changing a password requires the current password").
 			WithHint("use the client's method for changing a password, or POST /v1/auth/password")
 	}
-	return s.requireAdmin("change roles")
+	return s.RequireAdmin("change roles")
 }
 
-func (s *statement) checkOwnPassword(v datum.Value) error {
+func (s *Definer) checkOwnPassword(v datum.Value) error {
 	if s.Caller.Admin || s.CheckOwnPassword == nil {
 		return nil
 	}
@@ -169,7 +176,7 @@ func onlyPassword(o parse.RoleOptions) bool {
 }
 
 // setRole applies the options of a statement, but for the password, to a role.
-func (s *statement) setRole(r *rights.Role, o parse.RoleOptions) error {
+func (s *Definer) setRole(r *rights.Role, o parse.RoleOptions) error {
 	r.CanLogin = *cmp.Or(o.CanLogin, &r.CanLogin)
 	r.Superuser = *cmp.Or(o.Superuser, &r.Superuser)
 	r.AllRows = *cmp.Or(o.AllRows, &r.AllRows)
@@ -196,7 +203,7 @@ var md5Hash = regexp.MustCompile(`^md5[0-9a-f]{32}$`)
 
 // password returns what is stored of a password, or of a text that already is its hash. It is empty
 // for a role without password.
-func (s *statement) password(p *parse.Secret) (credential.Stored, error) {
+func (s *Definer) password(p *parse.Secret) (credential.Stored, error) {
 	if p == nil {
 		return credential.Stored{}, nil
 	}
@@ -218,15 +225,14 @@ func (s *statement) password(p *parse.Secret) (credential.Stored, error) {
 }
 
 // DropRole runs DROP ROLE and DROP USER.
-func (e *Engine) DropRole(ctx context.Context, of call.Statement, once write.Once, st parse.DropRole) (result.Summary, error) {
-	s := &statement{e, of, once}
-	if err := s.requireAdmin("drop roles"); err != nil {
+func (s *Definer) DropRole(ctx context.Context, st parse.DropRole) (result.Summary, error) {
+	if err := s.RequireAdmin("drop roles"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		d := ddl.Edit(c)
 		for _, name := range st.Names {
-			name = s.role(name)
+			name = s.Role(name)
 			if st.IfExists && !c.Rights().Exists(name) {
 				continue
 			}
@@ -244,7 +250,7 @@ func (e *Engine) DropRole(ctx context.Context, of call.Statement, once write.Onc
 
 // leave returns the mutations that remove the live queries of a user who is dropped. It refuses to
 // leave rows behind in user tables: the next user of that name would have them.
-func (s *statement) leave(c *catalog.Catalog, user string) ([]mutation.Mutation, error) {
+func (s *Definer) leave(c *catalog.Catalog, user string) ([]mutation.Mutation, error) {
 	t, err := s.tableWithRowsOf(c, user)
 	if err != nil {
 		return nil, err
@@ -255,15 +261,15 @@ func (s *statement) leave(c *catalog.Catalog, user string) ([]mutation.Mutation,
 				t.QualifiedName(), catalog.UserColumn, sqlquote.String(user))
 	}
 	const owner = 3
-	ids, err := s.liveQueries(func(row row.Row) bool { return row.Column(owner).Str() == user })
+	ids, err := s.LiveQueries(func(row row.Row) bool { return row.Column(owner).Str() == user })
 	if err != nil {
 		return nil, err
 	}
-	return removeLiveQueries(c, ids)
+	return proposal.RemoveLiveQueries(c, ids)
 }
 
 // tableWithRowsOf returns a user table in which a user has rows, nil if there is none.
-func (s *statement) tableWithRowsOf(c *catalog.Catalog, user string) (*catalog.Table, error) {
+func (s *Definer) tableWithRowsOf(c *catalog.Catalog, user string) (*catalog.Table, error) {
 	v, err := s.Materializer.View()
 	if err != nil {
 		return nil, err
@@ -302,9 +308,9 @@ func setLimit(l *rights.Limits, o parse.Option, others string) error {
 		if l.Statement = 0; remove {
 			return nil
 		}
-		d, err := Duration(o)
+		d, err := option.Duration(o)
 		if err == nil && time.Duration(d) < time.Millisecond {
-			err = invalidOption(o, "a duration of at least 1ms")
+			err = option.Invalid(o, "a duration of at least 1ms")
 		}
 		l.Statement = time.Duration(d)
 		return err
@@ -318,7 +324,7 @@ func setCount(into *int, o parse.Option, remove bool) (err error) {
 		return nil
 	}
 	if *into, err = strconv.Atoi(o.Value); err != nil || *into < 1 {
-		return invalidOption(o, "a number of at least 1").WithHint("-1 removes the limit; to keep a user from connecting, use ALTER USER ... NOLOGIN")
+		return option.Invalid(o, "a number of at least 1").WithHint("-1 removes the limit; to keep a user from connecting, use ALTER USER ... NOLOGIN")
 	}
 	return nil
 }
@@ -328,7 +334,7 @@ func setSize(into *size.Bytes, o parse.Option, remove bool, least size.Bytes) (e
 		return nil
 	}
 	if *into, err = size.Parse(o.Value); err != nil || *into < least {
-		return invalidOption(o, "a size of at least "+least.String())
+		return option.Invalid(o, "a size of at least "+least.String())
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package define
+package security
 
 import (
 	"cmp"
@@ -14,17 +14,17 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/derived"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/write"
 )
 
 // CreatePolicy runs CREATE POLICY.
-func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write.Once, st parse.CreatePolicy) (result.Summary, error) {
-	s := &statement{e, of, once}
+func (s *Definer) CreatePolicy(ctx context.Context, st parse.CreatePolicy) (result.Summary, error) {
 	var warnings []string
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.owned(c, st.Table)
 		if err != nil {
 			return nil, err
@@ -34,10 +34,10 @@ func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write
 		}
 		d := ddl.Edit(c)
 		if t.RowSecurity != catalog.RowSecurityDisabled {
-			warnings = s.protectDependents(d, t)
+			warnings = derived.ProtectDependents(s.Definition, d, t)
 		}
 		return d.Add(s.statePolicy(c, mutation.Insert, &rights.Policy{
-			Table: t.ID, Name: st.Name, Restrictive: st.Restrictive, For: st.For, To: s.roles(st.To), Using: s.condition(st.Using), Check: s.condition(st.Check),
+			Table: t.ID, Name: st.Name, Restrictive: st.Restrictive, For: st.For, To: s.Roles(st.To), Using: s.condition(st.Using), Check: s.condition(st.Check),
 			Schema: s.Namespace,
 		}, st.Using, st.Check)).Result()
 	})
@@ -46,9 +46,8 @@ func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write
 }
 
 // AlterPolicy runs ALTER POLICY.
-func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.Once, st parse.AlterPolicy) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+func (s *Definer) AlterPolicy(ctx context.Context, st parse.AlterPolicy) (result.Summary, error) {
+	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, old, err := s.policy(c, st.Table, st.Name)
 		if err != nil {
 			return nil, err
@@ -62,7 +61,7 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 			return ddl.Edit(c).Add(s.putPolicy(c, mutation.Insert, &p, parse.Part{}, parse.Part{})).Add(dropPolicyRow(c, old)).Result()
 		}
 		if st.HasTo {
-			p.To = s.roles(st.To)
+			p.To = s.Roles(st.To)
 		}
 		if !st.Using.Empty() {
 			p.Using = s.condition(st.Using)
@@ -78,11 +77,10 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 }
 
 // DropPolicy runs DROP POLICY.
-func (e *Engine) DropPolicy(ctx context.Context, of call.Statement, once write.Once, st parse.DropPolicy) (result.Summary, error) {
-	s := &statement{e, of, once}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+func (s *Definer) DropPolicy(ctx context.Context, st parse.DropPolicy) (result.Summary, error) {
+	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, p, err := s.policy(c, st.Table, st.Name)
-		if st.IfExists && (isUnknownTable(err) || problem.Is(err, problem.UnknownPolicy)) {
+		if st.IfExists && (proposal.IsUnknownTable(err) || problem.Is(err, problem.UnknownPolicy)) {
 			return nil, nil
 		}
 		if err != nil {
@@ -95,7 +93,7 @@ func (e *Engine) DropPolicy(ctx context.Context, of call.Statement, once write.O
 
 // secure returns the mutations that enable row security on t, unless it was disabled, so that it
 // outlasts the last policy. since is the table's PoliciesSince after them.
-func (s *statement) secure(c *catalog.Catalog, t *catalog.Table) (ms []mutation.Mutation, since int64, err error) {
+func (s *Definer) secure(c *catalog.Catalog, t *catalog.Table) (ms []mutation.Mutation, since int64, err error) {
 	if t.PoliciesSince != 0 {
 		return nil, t.PoliciesSince, nil
 	}
@@ -110,7 +108,7 @@ func (s *statement) secure(c *catalog.Catalog, t *catalog.Table) (ms []mutation.
 }
 
 // statePolicy is putPolicy for a policy that gets new conditions.
-func (s *statement) statePolicy(c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
+func (s *Definer) statePolicy(c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
 	ms, since, err := s.secure(c, c.TableByID(p.Table))
 	if err != nil {
 		return nil, err
@@ -124,7 +122,7 @@ func (s *statement) statePolicy(c *catalog.Catalog, op mutation.Op, p *rights.Po
 }
 
 // owned finds a table whose policies the caller may change.
-func (s *statement) owned(c *catalog.Catalog, name parse.TableName) (*catalog.Table, error) {
+func (s *Definer) owned(c *catalog.Catalog, name parse.TableName) (*catalog.Table, error) {
 	t, err := c.Table(s.NamespaceOf(name), name.Name)
 	if err == nil && t.ID < catalog.FirstUserTable {
 		err = problem.New(problem.Forbidden, "%s belongs to the server", t.QualifiedName())
@@ -135,7 +133,7 @@ func (s *statement) owned(c *catalog.Catalog, name parse.TableName) (*catalog.Ta
 	return t, call.At(err, name.Position)
 }
 
-func (s *statement) policy(c *catalog.Catalog, table parse.TableName, name string) (*catalog.Table, *rights.Policy, error) {
+func (s *Definer) policy(c *catalog.Catalog, table parse.TableName, name string) (*catalog.Table, *rights.Policy, error) {
 	t, err := s.owned(c, table)
 	if err != nil {
 		return nil, nil, err
@@ -157,7 +155,7 @@ func policyOf(c *catalog.Catalog, t *catalog.Table, name string) *rights.Policy 
 
 // putPolicy checks a policy and returns the mutation that stores it. using and check are the parts
 // of the statement that its conditions stand in.
-func (s *statement) putPolicy(c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
+func (s *Definer) putPolicy(c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
 	for _, role := range p.To {
 		if !c.Rights().Exists(role) {
 			return nil, problem.New(problem.UnknownRole, "role %q does not exist", role)
@@ -189,4 +187,12 @@ func dropPolicyRow(c *catalog.Catalog, p *rights.Policy) ([]mutation.Mutation, e
 	m, err := c.TableByID(catalog.SystemPolicies).
 		KeyMutation(mutation.Remove, []datum.Value{datum.IntOf(datum.BigInt, int64(p.Table)), datum.TextOf(p.Name)})
 	return []mutation.Mutation{m}, err
+}
+
+// condition returns the text to store for a condition of a policy.
+func (s *Definer) condition(part parse.Part) string {
+	if s.Translated && !part.Empty() {
+		return policy.Translated + part.Of(s.Text)
+	}
+	return part.Of(s.Text)
 }

@@ -1,11 +1,10 @@
-package define
+package derived
 
 import (
 	"cmp"
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -14,31 +13,10 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
-
-// The defaults of the options of a queue.
-const (
-	defaultLease    = 30 * time.Second
-	defaultAttempts = 5
-)
-
-// setQueueOption applies lease, attempts or start.
-func setQueueOption(q *catalog.Queue, o parse.Option) (err error) {
-	switch o.Name {
-	case "lease":
-		q.Lease, err = durationWithin(o, time.Millisecond)
-	case "attempts":
-		q.Attempts, err = countUpTo(o, 1_000_000)
-	default:
-		q.FromNow = strings.EqualFold(o.Value, string(catalog.FromNow))
-		if !q.FromNow && !strings.EqualFold(o.Value, "beginning") {
-			return invalidOption(o, "'beginning' or 'now'")
-		}
-	}
-	return err
-}
 
 // shapeQueue defines the columns of a new queue.
 func (d *derivation) shapeQueue() (err error) {
@@ -81,8 +59,8 @@ func (d *derivation) defineQueue(ctx context.Context) error {
 	return d.replaceOld(ctx)
 }
 
-// alterQueue runs ALTER TABLE on a queue, and waits until a new number of attempts applies to all jobs.
-func (s *statement) alterQueue(ctx context.Context, id log.TableID, st parse.AlterTable) (sum result.Summary, err error) {
+// AlterQueue calls alter, which runs st on a queue, and waits until a new number of attempts applies to all jobs.
+func (s *Definer) AlterQueue(ctx context.Context, id log.TableID, st parse.AlterTable, alter func() (result.Summary, error)) (sum result.Summary, err error) {
 	setsAttempts := slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool {
 		return slices.ContainsFunc(a.Options, func(o parse.Option) bool { return o.Name == "attempts" })
 	})
@@ -91,7 +69,7 @@ func (s *statement) alterQueue(ctx context.Context, id log.TableID, st parse.Alt
 			return sum, err
 		}
 	}
-	if sum, err = s.alterTable(ctx, st, false); err != nil || !setsAttempts || s.transaction() != nil {
+	if sum, err = alter(); err != nil || !setsAttempts || s.Transaction() != nil {
 		return sum, err
 	}
 	return sum, s.awaitView(ctx, id, func(t *catalog.Table) (bool, error) {
@@ -101,10 +79,10 @@ func (s *statement) alterQueue(ctx context.Context, id log.TableID, st parse.Alt
 	})
 }
 
-// alterQueueOption sets lease or attempts. The latter also gives the queue of an earlier release _error.
-func (a *alteration) alterQueueOption(o parse.Option) error {
+// AlterQueueOption sets lease or attempts. The latter also gives the queue of an earlier release _error.
+func AlterQueueOption(a *ddl.Alteration, o parse.Option) error {
 	q := *a.Table().Derived.Queue
-	if err := setQueueOption(&q, o); err != nil {
+	if err := option.SetQueue(&q, o); err != nil {
 		return err
 	}
 	a.SetQueue(q)

@@ -1,4 +1,4 @@
-package define
+package option
 
 import (
 	"reflect"
@@ -19,13 +19,13 @@ func TestEveryRetentionLimitIsAnOption(t *testing.T) {
 	for i := range limits.NumField() {
 		name, _, _ := strings.Cut(limits.Field(i).Tag.Get("json"), ",")
 		var def catalog.Table
-		if err := new(Engine).setOption(&def, parse.Option{Name: name, Value: unlimited}); err != nil {
+		if err := new(Tables).Set(&def, parse.Option{Name: name, Value: unlimited}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if got := reflect.ValueOf(def.Options.Retention).Field(i).Int(); got != limit.Unlimited {
 			t.Errorf("%s = '%s' sets the limit to %d", name, unlimited, got)
 		}
-		err := new(Engine).setOption(&def, parse.Option{Name: "nonsense"})
+		err := new(Tables).Set(&def, parse.Option{Name: "nonsense"})
 		if p := problem.As(err); p == nil || !strings.Contains(p.Hint, name) {
 			t.Errorf("the error for an unknown option does not name %s: %v", name, err)
 		}

@@ -1,4 +1,4 @@
-package define
+package security
 
 import (
 	"context"
@@ -17,24 +17,22 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/write"
 )
 
 // Grant runs GRANT and REVOKE of privileges. Owners and administrators may.
-func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, st parse.Grant) (result.Summary, error) {
-	s := &statement{e, of, once}
+func (s *Definer) Grant(ctx context.Context, st parse.Grant) (result.Summary, error) {
 	if !st.Revoke && st.Access&identity.History != 0 {
 		if err := s.Writer.Require(ctx, feature.Safeguards, "the privilege HISTORY"); err != nil {
 			return result.Summary{}, err
 		}
 	}
 	if !st.Revoke && slices.Contains(st.Schemas, catalog.TopicNamespace) { // there may be no topic yet
-		if err := s.createTopicSchema(ctx); err != nil {
+		if err := s.CreateTopicSchema(ctx); err != nil {
 			return result.Summary{}, err
 		}
 	}
 	var objects []rights.Object
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) (_ []mutation.Mutation, err error) {
+	sum, err := s.Alter(ctx, func(c *catalog.Catalog) (_ []mutation.Mutation, err error) {
 		if objects, err = s.grantable(c, st); err != nil {
 			return nil, err
 		}
@@ -42,9 +40,9 @@ func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, 
 		for _, on := range objects {
 			for _, role := range st.Roles {
 				if st.Revoke {
-					d.Add(s.revoke(c, s.role(role), on, st))
+					d.Add(s.revoke(c, s.Role(role), on, st))
 				} else {
-					d.Add(s.grant(c, s.role(role), on, st))
+					d.Add(s.grant(c, s.Role(role), on, st))
 				}
 			}
 		}
@@ -56,7 +54,7 @@ func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, 
 	if err == nil && st.Revoke {
 		for _, on := range objects {
 			for _, role := range st.Roles {
-				sum.Warnings = append(sum.Warnings, keptPrivileges(s.Catalog(s.Materializer), s.role(role), on, st)...)
+				sum.Warnings = append(sum.Warnings, keptPrivileges(s.Catalog(s.Materializer), s.Role(role), on, st)...)
 			}
 		}
 	}
@@ -125,7 +123,7 @@ func columnPrivileges(c *catalog.Catalog, on rights.Object, st parse.Grant) (all
 }
 
 // grant gives rights to a role.
-func (s *statement) grant(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) ([]mutation.Mutation, error) {
+func (s *Definer) grant(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) ([]mutation.Mutation, error) {
 	privileges, union, err := columnPrivileges(c, on, st)
 	if err != nil {
 		return nil, err
@@ -145,7 +143,7 @@ func (s *statement) grant(c *catalog.Catalog, role string, on rights.Object, st 
 }
 
 // grantable returns what the statement names, if the caller may grant rights on it.
-func (s *statement) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Object, error) {
+func (s *Definer) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Object, error) {
 	if st.Sequences {
 		return s.grantableSequences(c, st)
 	}
@@ -160,7 +158,7 @@ func (s *statement) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Obje
 		objects = append(objects, rights.Object{Schema: name})
 	}
 	for _, name := range st.Tables {
-		o, err := s.object(c, name)
+		o, err := s.Object(c, name)
 		if err != nil {
 			return nil, call.At(err, name.Position)
 		}
@@ -182,7 +180,7 @@ func (s *statement) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Obje
 
 // existingTables is grantable for ON ALL TABLES in PostgreSQL's dialect. A REVOKE by the owner of
 // the schema applies to the schema, so that it also removes a grant from Kalam's dialect.
-func (s *statement) existingTables(c *catalog.Catalog, st parse.Grant) (objects []rights.Object, _ error) {
+func (s *Definer) existingTables(c *catalog.Catalog, st parse.Grant) (objects []rights.Object, _ error) {
 	var all []rights.Object
 	for _, t := range c.Tables() {
 		if t.Topic == nil || !t.Topic.Staging && !c.IsDeadLetters(t) {
@@ -217,7 +215,7 @@ func (s *statement) existingTables(c *catalog.Catalog, st parse.Grant) (objects 
 // revoke takes rights from a role. As in PostgreSQL, a right that is revoked on a table is revoked on
 // its columns too, and ON ALL TABLES IN SCHEMA reaches the grants on single tables and views. Only
 // REVOKE ALL removes the role's rights.ColumnMarker.
-func (s *statement) revoke(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) ([]mutation.Mutation, error) {
+func (s *Definer) revoke(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) ([]mutation.Mutation, error) {
 	columns, union, err := columnPrivileges(c, on, st)
 	if err != nil {
 		return nil, err
@@ -249,7 +247,7 @@ func (s *statement) revoke(c *catalog.Catalog, role string, on rights.Object, st
 
 // withStreaming returns the privileges that a REVOKE of a removes. PostgreSQL's clients grant the
 // streaming privileges with ALL but cannot list them, so they follow their SQL counterparts.
-func (s *statement) withStreaming(a identity.Access) identity.Access {
+func (s *Definer) withStreaming(a identity.Access) identity.Access {
 	if s.Translated && a&identity.Select != 0 {
 		a |= identity.Subscribe | identity.Consume
 	}
@@ -282,19 +280,18 @@ func checkRevocable(c *catalog.Catalog, role string, on rights.Object, onTable, 
 }
 
 // GrantRole runs GRANT and REVOKE of roles.
-func (e *Engine) GrantRole(ctx context.Context, of call.Statement, once write.Once, st parse.GrantRole) (result.Summary, error) {
-	s := &statement{e, of, once}
-	if err := s.requireAdmin("grant roles"); err != nil {
+func (s *Definer) GrantRole(ctx context.Context, st parse.GrantRole) (result.Summary, error) {
+	if err := s.RequireAdmin("grant roles"); err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		d := ddl.Edit(c)
 		for _, role := range st.Roles {
 			for _, member := range st.Members {
 				if st.Revoke {
-					d.RemoveMember(role, s.role(member))
+					d.RemoveMember(role, s.Role(member))
 				} else {
-					d.AddMember(role, s.role(member), s.Caller.Name, s.Now)
+					d.AddMember(role, s.Role(member), s.Caller.Name, s.Now)
 				}
 			}
 		}
@@ -309,4 +306,31 @@ func (e *Engine) GrantRole(ctx context.Context, of call.Statement, once write.On
 		sum.Warnings = []string{"everybody who signs in may now act for other users"}
 	}
 	return sum, err
+}
+
+// grantableSequences is grantable for sequences.
+func (s *Definer) grantableSequences(c *catalog.Catalog, st parse.Grant) (objects []rights.Object, err error) {
+	names := slices.Clone(st.Tables)
+	for _, schema := range st.Schemas {
+		if err := c.CheckNamespace(schema); err != nil {
+			return nil, err
+		}
+		for _, q := range c.SequencesIn(schema) {
+			name := parse.TableName{Namespace: schema, Name: q.Name}
+			if _, err := s.OwnSequence(c, name); err != nil { // it would name a sequence that may be hidden
+				return nil, problem.New(problem.Forbidden, "must be owner of schema %s or of all its sequences", schema)
+			}
+			names = append(names, name)
+		}
+	}
+	for _, name := range names {
+		q, err := s.OwnSequence(c, name)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(objects, q.Object()) {
+			objects = append(objects, q.Object())
+		}
+	}
+	return objects, nil
 }

@@ -1,14 +1,17 @@
-package define
+package plainview
 
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 )
 
@@ -18,7 +21,7 @@ type rewrite func(*catalog.StoredView) (*catalog.StoredView, error)
 // withReaders calls rename, and rewrites the queries that use the old name of a relation, or of its one
 // column in old. Each mutation must leave the catalog valid, so they do not depend on it meanwhile. The
 // plans of incremental views refer to IDs, and remain as they are.
-func (s *statement) withReaders(d *ddl.Editor, old catalog.ViewUse, rename func() error, follow rewrite) error {
+func (s *Definer) withReaders(d *ddl.Editor, old catalog.ViewUse, rename func() error, follow rewrite) error {
 	r := &readers{Editor: d, before: d.Catalog, of: old, now: s.Now}
 	if err := r.replace(r.detached); err != nil {
 		return err
@@ -146,4 +149,27 @@ func digestViews(c *catalog.Catalog, g *catalog.Generation) []byte {
 		}
 	}
 	return p.DigestViews()
+}
+
+// FollowRename calls rename, and makes the views and queues that read the relation follow it.
+func (s *Definer) FollowRename(ctx context.Context, d *ddl.Editor, st parse.AlterTable, rename func() error) error {
+	c, old := d.Catalog, catalog.ViewUse{Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name}
+	return s.withReaders(d, old, rename, func(v *catalog.StoredView) (*catalog.StoredView, error) {
+		return s.Reads.Retarget(ctx, c, v, old.Namespace, old.Name, st.Actions[0].To)
+	})
+}
+
+// FollowColumn extends a change of t by that of its readers, if its action is RENAME COLUMN.
+func (s *Definer) FollowColumn(ctx context.Context, t *catalog.Table, action parse.Alteration, alter proposal.Change) proposal.Change {
+	if action.Kind != parse.RenameColumn {
+		return alter
+	}
+	from := t.Schema().Spelling(action.Name)
+	return proposal.Edited(func(d *ddl.Editor) error {
+		c, old := d.Catalog, catalog.ViewUse{Namespace: t.Namespace, Name: t.Name, Columns: []string{from}}
+		rename := func() error { return d.Add(alter(d.Catalog)).Apply() }
+		return s.withReaders(d, old, rename, func(v *catalog.StoredView) (*catalog.StoredView, error) {
+			return s.Reads.RenameColumn(ctx, c, v, t, from, action.To)
+		})
+	})
 }

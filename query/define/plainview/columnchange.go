@@ -1,4 +1,4 @@
-package define
+package plainview
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
@@ -20,9 +21,9 @@ import (
 // Views and policies are stored as text and bound again for each use. The checks in this file refuse
 // the changes of columns that would give that text another meaning.
 
-// followTableChange returns the mutations that adapt views when t gets the columns of next, or an error
+// FollowTableChange returns the mutations that adapt views when t gets the columns of next, or an error
 // if a view or policy forbids the change.
-func (s *statement) followTableChange(ctx context.Context, c *catalog.Catalog, t *catalog.Table, next *row.Schema) ([]mutation.Mutation, error) {
+func (s *Definer) FollowTableChange(ctx context.Context, c *catalog.Catalog, t *catalog.Table, next *row.Schema) ([]mutation.Mutation, error) {
 	var retyped []read.TypeChange
 	for _, old := range t.Schema().Columns {
 		i := slices.IndexFunc(next.Columns, func(o row.Column) bool { return o.ID == old.ID })
@@ -47,7 +48,7 @@ func (s *statement) followTableChange(ctx context.Context, c *catalog.Catalog, t
 }
 
 // retypeViews returns the mutations that give views the types that result from changes.
-func (s *statement) retypeViews(ctx context.Context, c *catalog.Catalog, changes []read.TypeChange) ([]mutation.Mutation, error) {
+func (s *Definer) retypeViews(ctx context.Context, c *catalog.Catalog, changes []read.TypeChange) ([]mutation.Mutation, error) {
 	views, err := s.Reads.FollowTypes(ctx, s.Call, c, changes)
 	if err != nil {
 		return nil, err
@@ -55,7 +56,7 @@ func (s *statement) retypeViews(ctx context.Context, c *catalog.Catalog, changes
 	d := ddl.Edit(c)
 	for _, v := range views {
 		if strings.Contains(v.Query, translatedView) {
-			return nil, cmp.Or[error](d.Err(), dependsOnType("view "+v.QualifiedName(), changes[0].Column))
+			return nil, cmp.Or[error](d.Err(), DependsOnType("view "+v.QualifiedName(), changes[0].Column))
 		}
 		d.CreateView(v, true, v.Created)
 	}
@@ -64,11 +65,11 @@ func (s *statement) retypeViews(ctx context.Context, c *catalog.Catalog, changes
 
 // keepsReaders reports whether views and policies may use a column that changes. In PostgreSQL's dialect
 // only its length may change, because their translations have casts for the old type.
-func (s *statement) keepsReaders(old, next row.Column) bool {
+func (s *Definer) keepsReaders(old, next row.Column) bool {
 	if !s.Translated {
 		return keepsMeaning(old.Type, next.Type)
 	}
-	return old.Type.Plain().Equal(next.Type.Plain()) && isBareNumeric(old.Type) == isBareNumeric(next.Type) &&
+	return old.Type.Plain().Equal(next.Type.Plain()) && resultcolumn.IsBareNumeric(old.Type) == resultcolumn.IsBareNumeric(next.Type) &&
 		(old.Spelling == "bpchar") == (next.Spelling == "bpchar")
 }
 
@@ -82,9 +83,9 @@ func columnsNotIn(s, other *row.Schema) (names []string) {
 	return names
 }
 
-// followViewChange is like followTableChange when the view next replaces old. retyped is the result of
+// followViewChange is like FollowTableChange when the view next replaces old. retyped is the result of
 // retypedColumns. Policies cannot read views.
-func (s *statement) followViewChange(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView, retyped []read.TypeChange) ([]mutation.Mutation, error) {
+func (s *Definer) followViewChange(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView, retyped []read.TypeChange) ([]mutation.Mutation, error) {
 	if err := s.Reads.CheckColumnChange(ctx, c, old.Namespace, old.Name, movedColumns(old, next)); err != nil {
 		return nil, err
 	}
@@ -104,7 +105,7 @@ func movedColumns(old, next *catalog.StoredView) []string {
 }
 
 // retypedColumns returns the columns of old that have a type with another meaning in next.
-func (s *statement) retypedColumns(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView) (changes []read.TypeChange) {
+func (s *Definer) retypedColumns(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView) (changes []read.TypeChange) {
 	special := old.Query != next.Query && (hasSpecialTexts(c, old) || hasSpecialTexts(c, next))
 	for _, before := range s.currentColumns(ctx, c, old) {
 		i := slices.Index(next.ColumnNames(), before.Name)
@@ -144,7 +145,7 @@ func hasSpecialTexts(c *catalog.Catalog, v *catalog.StoredView) bool {
 
 // currentColumns returns the columns of v with the types that they have now. The stored types may be
 // out of date, and are used only if the view cannot be read.
-func (s *statement) currentColumns(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView) []catalog.ViewColumn {
+func (s *Definer) currentColumns(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView) []catalog.ViewColumn {
 	batch, err := parse.Batch("SELECT * FROM " + sqlquote.Ident(v.Namespace) + "." + sqlquote.Ident(v.Name))
 	if err != nil {
 		return v.Columns

@@ -1,4 +1,4 @@
-package define
+package security
 
 import (
 	"context"
@@ -13,25 +13,23 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/write"
 )
 
 // CreateToken runs CREATE TOKEN. Its answer is the only place where the token is ever shown: a
 // request that is repeated makes no other token, and is refused.
-func (e *Engine) CreateToken(ctx context.Context, of call.Statement, once write.Once, st parse.CreateToken) (t result.Table, sum result.Summary, err error) {
-	s := &statement{e, of, once}
+func (s *Definer) CreateToken(ctx context.Context, st parse.CreateToken) (t result.Table, sum result.Summary, err error) {
 	text, id, hash := credential.NewToken()
-	token := &rights.Token{ID: id, Owner: s.role(st.Owner), Comment: st.Comment, Created: s.Now}
+	token := &rights.Token{ID: id, Owner: s.Role(st.Owner), Comment: st.Comment, Created: s.Now}
 	if st.Owner == "" {
 		token.Owner = s.Caller.Name
 	}
 	if err := s.setToken(token, st.Options); err != nil {
 		return t, sum, err
 	}
-	receipt, err := s.write(ctx, once, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	receipt, err := s.Write(ctx, s.Once, log.ProposeOptions{}, s.Audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if err := s.mayMakeToken(c, token.Owner); err != nil {
 			return nil, err
 		}
@@ -64,7 +62,7 @@ func (e *Engine) CreateToken(ctx context.Context, of call.Statement, once write.
 
 // mayMakeToken decides who may make a token for a user. A token that is limited, or ends, or was
 // given to somebody else, makes no token that is not.
-func (s *statement) mayMakeToken(c *catalog.Catalog, owner string) error {
+func (s *Definer) mayMakeToken(c *catalog.Catalog, owner string) error {
 	r := c.Rights().Role(owner)
 	if r == nil {
 		return c.CheckRole(owner)
@@ -89,20 +87,20 @@ func (s *statement) mayMakeToken(c *catalog.Catalog, owner string) error {
 }
 
 // setToken applies the options of a CREATE TOKEN.
-func (s *statement) setToken(t *rights.Token, options []parse.Option) (err error) {
+func (s *Definer) setToken(t *rights.Token, options []parse.Option) (err error) {
 	for _, o := range options {
 		switch o.Name {
 		case "schemas":
-			t.Scope.Schemas = append(t.Scope.Schemas, nameList(o)...)
+			t.Scope.Schemas = append(t.Scope.Schemas, option.Names(o)...)
 		case "privileges":
 			const most = identity.OnSchemas | identity.Monitor | identity.Impersonate
 			if t.Scope.Access, err = identity.ParseAccess(o.Value); err == nil && t.Scope.Access&^most != 0 {
-				err = invalidOption(o, "a list of privileges").WithHint("privileges are %s", most)
+				err = option.Invalid(o, "a list of privileges").WithHint("privileges are %s", most)
 			}
 		case "expires":
-			d, failed := Duration(o)
+			d, failed := option.Duration(o)
 			if err = failed; err == nil && d <= 0 {
-				err = invalidOption(o, "a duration")
+				err = option.Invalid(o, "a duration")
 			}
 			t.Expires = s.Now + time.Duration(d).Microseconds()
 		default:
@@ -117,13 +115,12 @@ func (s *statement) setToken(t *rights.Token, options []parse.Option) (err error
 
 // DropToken runs DROP TOKEN. Users drop their own tokens; administrators drop any. A token that is
 // limited to schemas or privileges drops only itself.
-func (e *Engine) DropToken(ctx context.Context, of call.Statement, once write.Once, st parse.DropToken) (result.Summary, error) {
-	s := &statement{e, of, once}
+func (s *Definer) DropToken(ctx context.Context, st parse.DropToken) (result.Summary, error) {
 	if id, _, whole := credential.SplitToken(st.ID); whole { // the audit log would record its secret
 		return result.Summary{}, problem.New(problem.InvalidValue, "a token is revoked by its id, not by its whole text").
 			WithHint("the id of this token is %s", id)
 	}
-	return s.drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t := c.Rights().Token(st.ID)
 		if t != nil && !s.Caller.Admin && (s.Caller.Login.Foreign || t.Owner != s.Caller.Name) {
 			t = nil // as if there were none
@@ -141,12 +138,11 @@ func (e *Engine) DropToken(ctx context.Context, of call.Statement, once write.On
 }
 
 // RotateTokenKey runs ALTER TOKEN KEY ROTATE.
-func (e *Engine) RotateTokenKey(ctx context.Context, of call.Statement, once write.Once, st parse.RotateTokenKey) (result.Summary, error) {
-	s := &statement{e, of, once}
-	if err := s.requireAdmin("change the key of tokens"); err != nil {
+func (s *Definer) RotateTokenKey(ctx context.Context, st parse.RotateTokenKey) (result.Summary, error) {
+	if err := s.RequireAdmin("change the key of tokens"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(*catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Alter(ctx, func(*catalog.Catalog) ([]mutation.Mutation, error) {
 		return s.Materializer.RotateSigningKey(s.Now, st.Revoke)
 	})
 }

@@ -1,4 +1,5 @@
-package define
+// Package topicname keeps the Kafka topics, dead letters and registry subjects of tables unambiguous.
+package topicname
 
 import (
 	"context"
@@ -15,13 +16,17 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/policy"
 )
 
-// claimTopicNames checks that the names by which Kafka clients reach a new or renamed table of owner
+// Claimant reserves names for the tables of one statement.
+type Claimant struct{ *proposal.Definition }
+
+// Claim checks that the names by which Kafka clients reach a new or renamed table of owner
 // are free. It returns the mutations that drop unused topics of those names, which consumers may have
 // created by waiting for the table.
-func (s *statement) claimTopicNames(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
+func (s *Claimant) Claim(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
 	for _, name := range t.TopicNames() {
 		if slices.Contains(catalog.InternalTopics, name) {
 			return nil, problem.New(problem.DuplicateTable, "topic %q already exists: it is an internal topic of Kafka", name).
@@ -37,7 +42,7 @@ func (s *statement) claimTopicNames(ctx context.Context, c *catalog.Catalog, t *
 	if err := s.checkSubjects(ctx, t); err != nil {
 		return nil, err
 	}
-	d := ddl.Edit(c).Add(s.claimDeadLetters(ctx, c, t, owner))
+	d := ddl.Edit(c).Add(s.ClaimDeadLetters(ctx, c, t, owner))
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
@@ -59,9 +64,9 @@ func (s *statement) claimTopicNames(ctx context.Context, c *catalog.Catalog, t *
 	return d.Result()
 }
 
-// claimDeadLetters checks that the dead letters of t, a table of owner, will not go to another role's
+// ClaimDeadLetters checks that the dead letters of t, a table of owner, will not go to another role's
 // topic. It returns the mutations that drop such a topic if it is unused.
-func (s *statement) claimDeadLetters(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
+func (s *Claimant) ClaimDeadLetters(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
 	if !t.Options.DeadLetters {
 		return nil, nil
 	}
@@ -71,9 +76,9 @@ func (s *statement) claimDeadLetters(ctx context.Context, c *catalog.Catalog, t 
 	return nil, nil
 }
 
-// moveDeadLetters returns the mutations that give the dead-letter topic of t to the table's new owner,
+// MoveDeadLetters returns the mutations that give the dead-letter topic of t to the table's new owner,
 // if it belongs to the previous owner, who could not keep it.
-func (s *statement) moveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
+func (s *Claimant) MoveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
 	topic := c.TopicNamed(t.DeadLetterTopic())
 	if topic == nil || !t.Options.DeadLetters {
 		return nil, nil
@@ -87,7 +92,7 @@ func (s *statement) moveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner 
 
 // dropUnused returns the mutations that drop a topic, or inUse if the topic is in use or the caller
 // may not drop it.
-func (s *statement) dropUnused(ctx context.Context, c *catalog.Catalog, topic *catalog.Table, inUse error) ([]mutation.Mutation, error) {
+func (s *Claimant) dropUnused(ctx context.Context, c *catalog.Catalog, topic *catalog.Table, inUse error) ([]mutation.Mutation, error) {
 	if authorize.For(c, s.Caller).RequireOwner(topic.Object()) != nil || isConfigured(c, topic) {
 		return nil, inUse
 	}
@@ -112,8 +117,8 @@ func isConfigured(c *catalog.Catalog, topic *catalog.Table) bool {
 		slices.ContainsFunc(c.Rights().GrantsOn(topic.Object()), granted)
 }
 
-// markAltered returns the mutations that make isConfigured true for an automatically created topic.
-func (s *statement) markAltered(c *catalog.Catalog, t *catalog.Table) ([]mutation.Mutation, error) {
+// MarkAltered returns the mutations that make isConfigured true for an automatically created topic.
+func (s *Claimant) MarkAltered(c *catalog.Catalog, t *catalog.Table) ([]mutation.Mutation, error) {
 	if t.Topic == nil || !t.Topic.Found || t.Revision > 0 {
 		return nil, nil
 	}
@@ -122,7 +127,7 @@ func (s *statement) markAltered(c *catalog.Catalog, t *catalog.Table) ([]mutatio
 
 // isUnused reports whether a topic was created automatically, never had a record, and is not read by a
 // stored live query.
-func (s *statement) isUnused(ctx context.Context, topic *catalog.Table) (bool, error) {
+func (s *Claimant) isUnused(ctx context.Context, topic *catalog.Table) (bool, error) {
 	if !topic.Topic.Found {
 		return false, nil
 	}
@@ -134,19 +139,19 @@ func (s *statement) isUnused(ctx context.Context, topic *catalog.Table) (bool, e
 			return false, nil
 		}
 	}
-	readers, err := s.liveQueriesOf(topic)
+	readers, err := s.LiveQueriesOf(topic)
 	return len(readers) == 0, err
 }
 
-// rename returns the mutations that give t another name.
-func (s *statement) rename(ctx context.Context, c *catalog.Catalog, t *catalog.Table, name string) ([]mutation.Mutation, error) {
+// Rename returns the mutations that give t another name.
+func (s *Claimant) Rename(ctx context.Context, c *catalog.Catalog, t *catalog.Table, name string) ([]mutation.Mutation, error) {
 	all, err := ddl.Edit(c).RenameTable(t, name, s.Now).Result()
 	if err != nil {
 		return nil, err
 	}
 	renamed := ddl.Alter(t).Table()
 	renamed.Name = name
-	claims, err := s.claimTopicNames(ctx, c, renamed, c.OwnerOf(t.Object()))
+	claims, err := s.Claim(ctx, c, renamed, c.OwnerOf(t.Object()))
 	return append(all, claims...), err
 }
 
@@ -166,7 +171,7 @@ func subjectAliases(t *catalog.Table) []string {
 
 // checkSubjects refuses the name of a new or renamed table if it would hide a version that a schema
 // in the registry refers to. Clients would resolve that reference to the table's schema.
-func (s *statement) checkSubjects(ctx context.Context, t *catalog.Table) error {
+func (s *Claimant) checkSubjects(ctx context.Context, t *catalog.Table) error {
 	if s.Log.End(log.Partition{Table: catalog.SystemSchemas}) == 0 {
 		return nil
 	}

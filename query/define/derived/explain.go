@@ -1,4 +1,4 @@
-package define
+package derived
 
 import (
 	"cmp"
@@ -6,15 +6,13 @@ import (
 
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/matview"
-	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/viewtree"
-	"kalamlog.dev/kalam/query/write"
 )
 
-// ExplainDerived describes the operators that CreateDerived would define.
-func (e *Engine) ExplainDerived(ctx context.Context, of call.Statement, st parse.CreateDerived, out viewtree.Output) error {
-	d, err := (&statement{e, of, write.Once{}}).derive(ctx, st)
+// Explain describes the operators that Create would define.
+func (s *Definer) Explain(ctx context.Context, st parse.CreateDerived, out viewtree.Output) error {
+	d, err := s.derive(ctx, st)
 	if err != nil {
 		return err
 	}

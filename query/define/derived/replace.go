@@ -1,8 +1,9 @@
-package define
+package derived
 
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/feature"
@@ -52,7 +53,7 @@ func unforced(t *catalog.Table, format string, args ...any) error {
 }
 
 // checkLossless returns an error if the sources of t no longer have all rows that have contributed to it.
-func (s *statement) checkLossless(t *catalog.Table) error {
+func (s *Definer) checkLossless(t *catalog.Table) error {
 	v, err := s.Materializer.View()
 	if err != nil {
 		return err
@@ -141,4 +142,24 @@ func visibleKey(s *row.Schema) (names []string) {
 		}
 	}
 	return names
+}
+
+// CheckUniqueIndexes returns an error if a query of the view t may violate one of its unique indexes.
+func CheckUniqueIndexes(t *catalog.Table) error {
+	columns, key := t.QueryColumns(), visibleKey(t.Schema())
+	for _, ix := range t.Indexes {
+		lacks := func(c row.Column) bool {
+			return !c.Hidden && !slices.ContainsFunc(t.Declaration(ix).Parts, func(p catalog.KeyPart) bool { return p.Column == c.ID })
+		}
+		covers := func(places []int) bool {
+			return !slices.ContainsFunc(places, func(i int) bool { return i >= len(columns) || lacks(columns[i]) })
+		}
+		unproven := func(g *catalog.Generation) bool { return !slices.ContainsFunc(g.Unique, covers) }
+		hasKey := key != nil && covers(t.Schema().Key)
+		if ix.Unique && !hasKey && slices.ContainsFunc(t.Derived.Generations(), unproven) {
+			return problem.New(problem.Unsupported, "the query of %s may return duplicates for the unique index %q", t.QualifiedName(), ix.Name).
+				WithHint("include the columns of the view's key or GROUP BY, or omit UNIQUE: REFRESH CONCURRENTLY needs no index")
+		}
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-package define
+package derived
 
 import (
 	"cmp"
@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/viewplan"
@@ -26,7 +27,7 @@ import (
 
 // derivation builds the definition of a materialized view or a queue.
 type derivation struct {
-	*statement
+	*Definer
 	parse.CreateDerived
 	catalog *catalog.Catalog
 	old     *catalog.Table // the view to replace, or nil
@@ -44,7 +45,7 @@ type derivation struct {
 
 func (d *derivation) define(ctx context.Context) error {
 	name, g := d.Table.Table, &d.generation
-	d.table = &catalog.Table{Namespace: d.NamespaceOf(name), Name: name.Name, Partitions: d.Partitions, Derived: new(catalog.Derivation)}
+	d.table = &catalog.Table{Namespace: d.NamespaceOf(name), Name: name.Name, Partitions: d.TableOptions.Partitions, Derived: new(catalog.Derivation)}
 	d.table.Derived.Spans = !d.Queue && d.Writer.Has(feature.Pipelines)
 	if d.old != nil {
 		d.table = ddl.Alter(d.old).Table()
@@ -53,7 +54,7 @@ func (d *derivation) define(ctx context.Context) error {
 		return err
 	}
 	g.Query, g.Home = d.Query.Of(d.Text), d.Namespace
-	plan, err := d.planView(ctx, d.catalog, parse.Select{Text: g.Query})
+	plan, err := d.Reads.PlanView(ctx, d.Call, d.catalog, parse.Select{Text: g.Query})
 	if err != nil {
 		return d.Inner(err, g.Query)
 	}
@@ -84,7 +85,7 @@ func (d *derivation) define(ctx context.Context) error {
 func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 	c := d.catalog
 	if d.generation.Refresh > 0 {
-		owner, err := d.owner()
+		owner, err := d.Owner()
 		if d.old != nil {
 			owner, err = c.OwnerOf(d.old.Object()), nil
 		}
@@ -133,7 +134,7 @@ func (d *derivation) withRefreshHint(p *problem.Error) error {
 
 // setColumns plans the query, and derives the columns of the table from those that SELECT shows.
 func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
-	shown, err := viewColumns(shown, d.Names)
+	shown, err := resultcolumn.Named(shown, d.Names)
 	if err != nil {
 		return err
 	}
@@ -171,10 +172,10 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		c := row.Column{Name: shown[place].Name}
 		if g.Refresh == 0 {
 			c.Type = d.planned.Types[i]
-		} else if c.Type, err = columnType(d.catalog, shown[place]); err != nil {
+		} else if c.Type, err = resultcolumn.Type(d.catalog, shown[place]); err != nil {
 			return err
 		}
-		if char, ok := d.chars()[place]; ok { // without the length, which its source may outgrow
+		if char, ok := d.CharColumns()[place]; ok { // without the length, which its source may outgrow
 			c.Spelling, c.Trimmed = "bpchar", char.Trimmed
 		}
 		c.Hidden = c.Name == catalog.UserColumn
@@ -274,26 +275,5 @@ func (d *derivation) fitOld() error {
 		}
 	}
 	next := ddl.Activated(ddl.WithNext(d.table, &d.generation))
-	return cmp.Or(validate.Table(next), checkUniqueIndexes(next))
-}
-
-// protect enables row security if the query reads rows that not every reader of its sources sees.
-func (d *derivation) protect(plan *read.Plan) error {
-	t := d.table
-	perUser := t.Kind == catalog.User && d.planned.PerUser
-	restricts := func(source *catalog.Table) bool {
-		return d.catalog.HasRowSecurity(source) || source.Kind == catalog.User && !perUser ||
-			source.Topic != nil && !authorize.For(d.catalog, identity.Caller{}).ShowsAllRows(source) // dead letters
-	}
-	if t.RowSecurity != "" || !slices.ContainsFunc(plan.Tables, restricts) {
-		return nil
-	}
-	if d.old == nil {
-		t.RowSecurity = catalog.RowSecurityEnabled
-		d.warnings = append(d.warnings, protectedWarning(t))
-	} else if !d.catalog.HasRowSecurity(d.old) {
-		return problem.New(problem.InvalidDefinition, "the new query would show protected rows to the readers and dependents of %s", t.QualifiedName()).
-			WithHint("decide first with ALTER TABLE ... ENABLE ROW LEVEL SECURITY, or DISABLE")
-	}
-	return nil
+	return cmp.Or(validate.Table(next), CheckUniqueIndexes(next))
 }

@@ -1,4 +1,4 @@
-package define
+package derived
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/viewplan"
 )
@@ -15,11 +16,11 @@ import (
 func (d *derivation) setExpiryOption(o parse.Option) (err error) {
 	switch e := &d.generation.Expiry; o.Name {
 	case "lateness":
-		e.Lateness, err = durationWithin(o, time.Millisecond)
+		e.Lateness, err = option.DurationWithin(o, time.Millisecond)
 	case "idle_timeout":
-		e.IdleTimeout, err = durationWithin(o, time.Second)
+		e.IdleTimeout, err = option.DurationWithin(o, time.Second)
 	default:
-		e.EventTime = append(e.EventTime, nameList(o)...)
+		e.EventTime = append(e.EventTime, option.Names(o)...)
 	}
 	return err
 }
@@ -45,7 +46,7 @@ func (d *derivation) planWithExpiry(o viewplan.Options) (viewplan.Result, error)
 			return plain, err
 		}
 		if !plain.AppendOnly || t.Kind != "" || d.Table.Key != nil {
-			g.TTL, g.Lateness, t.Options.TTL = t.Options.TTL, cmp.Or(g.Lateness, min(t.Options.TTL, limit.Duration(longestOption))), 0
+			g.TTL, g.Lateness, t.Options.TTL = t.Options.TTL, cmp.Or(g.Lateness, min(t.Options.TTL, limit.Duration(option.Longest))), 0
 		}
 	}
 	o.Expiry = g.Expiry
@@ -54,19 +55,4 @@ func (d *derivation) planWithExpiry(o viewplan.Options) (viewplan.Result, error)
 		d.warnings = append(d.warnings, "a join or window function keeps all its rows despite the lateness; EXPLAIN shows which operators are freed")
 	}
 	return planned, err
-}
-
-// transientHistory is the default history of queues and views with a lateness.
-const transientHistory = limit.Duration(7 * 24 * time.Hour)
-
-// limitTransientHistory keeps a new queue or view with a lateness from storing all past rows,
-// unless a history is set. It never shortens the retention.
-func (e *Engine) limitTransientHistory(t *catalog.Table) {
-	o := &t.Options
-	if o.History != 0 || t.Derived == nil || t.Kind == catalog.Stream {
-		return
-	}
-	if t.Derived.Generations()[0].Lateness > 0 {
-		o.History = max(transientHistory, cmp.Or(o.Age, e.Retention))
-	}
 }

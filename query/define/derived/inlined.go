@@ -1,4 +1,4 @@
-package define
+package derived
 
 import (
 	"slices"
@@ -34,8 +34,8 @@ func (d *derivation) checkViewOwners(plan *read.Plan) error {
 	return nil
 }
 
-// checkNotInlined rejects another definition of a plain view that is a part of a running plan.
-func checkNotInlined(c *catalog.Catalog, old, next *catalog.StoredView) error {
+// CheckNotInlined rejects another definition of a plain view that is a part of a running plan.
+func CheckNotInlined(c *catalog.Catalog, old, next *catalog.StoredView) error {
 	if old.Query == next.Query && old.Home == next.Home && slices.Equal(old.ColumnNames(), next.ColumnNames()) {
 		return nil
 	}

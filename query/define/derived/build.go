@@ -1,4 +1,4 @@
-package define
+package derived
 
 import (
 	"cmp"
@@ -12,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -27,10 +26,10 @@ func errBuildCancelled(name any) error {
 }
 
 // awaitView waits until done reports true for a derived table, or the table is dropped.
-func (e *Engine) awaitView(ctx context.Context, id log.TableID, done func(*catalog.Table) (bool, error)) error {
+func (s *Definer) awaitView(ctx context.Context, id log.TableID, done func(*catalog.Table) (bool, error)) error {
 	for {
-		changed := e.Materializer.ViewChanged(id)
-		t := e.Materializer.Catalog().TableByID(id)
+		changed := s.Materializer.ViewChanged(id)
+		t := s.Materializer.Catalog().TableByID(id)
 		if t == nil {
 			return nil
 		}
@@ -49,8 +48,8 @@ func (e *Engine) awaitView(ctx context.Context, id log.TableID, done func(*catal
 
 // awaitBuilt waits until the newest generation of a derived table writes its rows, and removes one that
 // has failed. In a transaction, the build starts at the commit.
-func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum result.Summary, _ error) {
-	if s.transaction() != nil {
+func (s *Definer) awaitBuilt(ctx context.Context, name parse.TableName) (sum result.Summary, _ error) {
+	if s.Transaction() != nil {
 		return sum, nil
 	}
 	t, err := s.Materializer.Catalog().Table(s.NamespaceOf(name), name.Name)
@@ -65,8 +64,7 @@ func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum r
 
 // AwaitBuilds waits for the views and queues that a committed transaction has defined in its catalog c.
 // It reports a failure as a warning, because the commit has succeeded.
-func (e *Engine) AwaitBuilds(ctx context.Context, of *call.Call, c *catalog.Catalog) (warnings []string) {
-	s := &statement{Engine: e, Statement: call.Statement{Call: of}}
+func (s *Definer) AwaitBuilds(ctx context.Context, c *catalog.Catalog) (warnings []string) {
 	for _, t := range c.DerivedTables() {
 		if old := c.Committed().TableByID(t.ID); t.Derived.Next == nil || old != nil && old.Derived.Last == t.Derived.Last {
 			continue
@@ -81,7 +79,7 @@ func (e *Engine) AwaitBuilds(ctx context.Context, of *call.Call, c *catalog.Cata
 }
 
 // awaitGeneration waits for the newest generation of t. The error is InvalidDefinition if it has stopped.
-func (s *statement) awaitGeneration(ctx context.Context, t *catalog.Table) (warnings []string, _ error) {
+func (s *Definer) awaitGeneration(ctx context.Context, t *catalog.Table) (warnings []string, _ error) {
 	var status matview.Status
 	number, built := t.Derived.Last, false
 	err := s.awaitView(ctx, t.ID, func(t *catalog.Table) (_ bool, err error) {
@@ -105,7 +103,7 @@ func (s *statement) awaitGeneration(ctx context.Context, t *catalog.Table) (warn
 	return warnings, err
 }
 
-func (s *statement) buildFailure(t *catalog.Table, g *catalog.Generation, status *matview.Status) error {
+func (s *Definer) buildFailure(t *catalog.Table, g *catalog.Generation, status *matview.Status) error {
 	owner := s.Materializer.Catalog().OwnerOf(t.Object())
 	cause := status.Cause(g, owner)
 	if g.Refresh > 0 && s.mayRefreshAs(owner) != nil {
@@ -115,8 +113,8 @@ func (s *statement) buildFailure(t *catalog.Table, g *catalog.Generation, status
 }
 
 // abandon removes a generation that has failed before it became active.
-func (s *statement) abandon(ctx context.Context, id log.TableID, number uint32) error {
-	return s.cleanUp(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+func (s *Definer) abandon(ctx context.Context, id log.TableID, number uint32) error {
+	return s.CleanUp(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t := c.TableByID(id)
 		switch {
 		case t == nil || t.Derived.Next == nil || t.Derived.Next.Number != number:

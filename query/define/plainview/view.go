@@ -1,9 +1,9 @@
-package define
+// Package plainview defines plain views. It also keeps the meaning of stored queries when the tables
+// and views that they read are renamed or altered.
+package plainview
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -13,18 +13,26 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/derived"
+	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/write"
 )
 
-// CreateView checks the query as if it ran now, and stores its text.
-func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.Once, st parse.CreateView) (result.Summary, error) {
-	s := &statement{e, of, once}
+// Definer runs one statement.
+type Definer struct {
+	*proposal.Definition
+	Reads   *read.Engine
+	Derived *derived.Definer // for the materialized views and queues that read a replaced view
+}
+
+// Create checks the query as if it ran now, and stores its text.
+func (s *Definer) Create(ctx context.Context, st parse.CreateView) (result.Summary, error) {
 	cat, home := s.Catalog(s.Materializer), s.NamespaceOf(st.View)
-	if err := s.mayCreateIn(cat, home); err != nil {
+	if err := s.MayCreateIn(cat, home); err != nil {
 		return result.Summary{}, err
 	}
 	if st.IfNotExists && cat.StoredView(home, st.View.Name) != nil {
@@ -38,7 +46,7 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 	if old := cat.StoredView(home, st.View.Name); old != nil && st.Replace && authorize.For(cat, s.Caller).RequireOwner(old.Object()) == nil {
 		retyped = s.retypedColumns(ctx, cat, old, def)
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if !c.OnlyTemporarySince(cat.Version()) {
 			return nil, duck.ErrCatalogChanged
 		}
@@ -48,7 +56,7 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 			if err := authorize.For(c, s.Caller).RequireOwner(old.Object()); err != nil {
 				return nil, err
 			}
-			if err := checkNotInlined(c, old, def); err != nil {
+			if err := derived.CheckNotInlined(c, old, def); err != nil {
 				return nil, err
 			}
 			if readers, err = s.followViewChange(ctx, c, old, def, retyped); err != nil {
@@ -56,38 +64,19 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 			}
 			def.Owner, def.Comment = old.Owner, old.Comment
 		}
-		if err := s.mayReadAs(c, def.Owner); err != nil {
+		if err := s.MayReadAs(c, def.Owner); err != nil {
 			return nil, err
 		}
 		all, err := ddl.Edit(c).CreateView(def, st.Replace, s.Now).Result()
 		if err != nil || old != nil {
 			return append(all, readers...), call.At(err, st.View.Position)
 		}
-		return s.ownedByCaller(c, def.Object(), all)
+		return s.OwnedByCaller(c, def.Object(), all)
 	})
 }
 
-// planView plans a query that is to be stored, and checks that the caller may run it.
-func (s *statement) planView(ctx context.Context, c *catalog.Catalog, query parse.Select) (*read.Plan, error) {
-	plan, err := s.Reads.Plan(ctx, s.Call, c, query)
-	if err != nil {
-		return nil, err
-	}
-	if plan.HasParameters() {
-		return nil, problem.New(problem.InvalidDefinition, "a view has no parameters")
-	}
-	if err := plan.CheckCallerWords(); err != nil {
-		return nil, err
-	}
-	if plan.FindsColumns() {
-		return nil, problem.New(problem.InvalidDefinition, "the columns of a view do not change with its rows").
-			WithHint("name the values that become columns: PIVOT t ON state IN ('new', 'paid')")
-	}
-	return plan, s.Reads.CheckRights(s.Call, plan)
-}
-
-func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st parse.CreateView) (*catalog.StoredView, error) {
-	plan, err := s.planView(ctx, c, st.Query)
+func (s *Definer) viewDefinition(ctx context.Context, c *catalog.Catalog, st parse.CreateView) (*catalog.StoredView, error) {
+	plan, err := s.Reads.PlanView(ctx, s.Call, c, st.Query)
 	if err != nil {
 		return nil, err
 	}
@@ -101,14 +90,14 @@ func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st p
 		}
 	}
 	for i := range shown {
-		char, ok := s.chars()[i]
+		char, ok := s.CharColumns()[i]
 		shown[i].Char, shown[i].Width = ok, char.Width
 	}
-	columns, err := viewColumns(shown, st.Columns)
+	columns, err := resultcolumn.Named(shown, st.Columns)
 	if err != nil {
 		return nil, err
 	}
-	owner, err := s.owner()
+	owner, err := s.Owner()
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +110,7 @@ func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st p
 // keepDeclared gives those columns of a query that are plain columns of its table the types that
 // they are declared with there: VARCHAR(5), not TEXT.
 func keepDeclared(shown []catalog.ViewColumn, items []parse.SelectItem, s *row.Schema) {
-	types := declaredTypes(items, s)
+	types := resultcolumn.DeclaredTypes(items, s)
 	for i := range shown {
 		if len(types) == len(shown) && types[i].Kind != datum.Null {
 			shown[i].Type = types[i].Declared()
@@ -129,23 +118,8 @@ func keepDeclared(shown []catalog.ViewColumn, items []parse.SelectItem, s *row.S
 	}
 }
 
-// viewColumns gives the columns of a query the names of the view's list, which may be shorter.
-func viewColumns(shown []catalog.ViewColumn, names []string) ([]catalog.ViewColumn, error) {
-	if len(names) > len(shown) {
-		return nil, problem.New(problem.InvalidDefinition, "the view names %d columns and its query has %d", len(names), len(shown))
-	}
-	for i := range shown {
-		if i < len(names) {
-			shown[i].Name = names[i]
-		}
-		if slices.ContainsFunc(shown[:i], func(o catalog.ViewColumn) bool { return strings.EqualFold(o.Name, shown[i].Name) }) {
-			return nil, problem.New(problem.DuplicateColumn, "column %q appears twice", shown[i].Name)
-		}
-	}
-	return shown, nil
-}
-
-func (s *statement) dropView(c *catalog.Catalog, st parse.DropView) ([]mutation.Mutation, error) {
+// DropView returns the mutations of DROP VIEW.
+func (s *Definer) DropView(c *catalog.Catalog, st parse.DropView) ([]mutation.Mutation, error) {
 	namespace := s.NamespaceOf(st.View)
 	if v := c.StoredView(namespace, st.View.Name); v != nil {
 		if err := authorize.For(c, s.Caller).RequireOwner(v.Object()); err != nil {
@@ -156,7 +130,7 @@ func (s *statement) dropView(c *catalog.Catalog, st parse.DropView) ([]mutation.
 	t, err := c.Table(namespace, st.View.Name)
 	switch {
 	case err == nil:
-		return nil, s.withState(errWrongDrop(t), wrongObjectType)
+		return nil, s.WithState(proposal.ErrWrongDrop(t), proposal.WrongObjectType)
 	case st.IfExists:
 		return nil, nil
 	case problem.Is(err, problem.UnknownTable):

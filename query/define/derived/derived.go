@@ -1,0 +1,171 @@
+// Package derived defines, replaces and rebuilds materialized views and queues. It stores a generation
+// in the catalog, and waits while package maintain builds it.
+package derived
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/option"
+	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/result"
+)
+
+// Definer runs one statement.
+type Definer struct {
+	*proposal.Definition
+	Reads        *read.Engine
+	TableOptions *option.Tables
+	// CreateTable returns the mutations that create a table of the caller.
+	CreateTable func(context.Context, *catalog.Catalog, *catalog.Table, parse.TableName) ([]mutation.Mutation, error)
+}
+
+// derive checks and plans a definition. It returns nil if IF NOT EXISTS applies.
+func (s *Definer) derive(ctx context.Context, st parse.CreateDerived) (_ *derivation, err error) {
+	cat, name := s.Catalog(s.Materializer), st.Table.Table
+	if err := s.MayCreateIn(cat, s.NamespaceOf(name)); err != nil {
+		return nil, err
+	}
+	if err := s.requireBuilds(ctx); err != nil {
+		return nil, err
+	}
+	d := &derivation{Definer: s, CreateDerived: st, catalog: cat}
+	if exists := cat.HasTable(s.NamespaceOf(name), name.Name); exists && st.Table.IfNotExists {
+		return nil, nil
+	} else if exists && st.Replace {
+		if d.old, err = s.ownDerived(cat, name, st.Queue); err != nil {
+			return nil, err
+		}
+	}
+	return d, d.define(ctx)
+}
+
+// requireBuilds checks the feature version. A transaction can start several builds that depend on each
+// other, which the leader must put in order.
+func (s *Definer) requireBuilds(ctx context.Context) error {
+	if s.Definitions != nil {
+		return s.Writer.Require(ctx, feature.Pipelines, parse.CommandOf(s.Text).Tag+" in a transaction")
+	}
+	return s.Writer.Require(ctx, feature.DerivedTables, parse.CommandOf(s.Text).Tag)
+}
+
+// Create defines a materialized view or a queue, and waits until it has all existing rows.
+// The backfill continues if the client disconnects.
+func (s *Definer) Create(ctx context.Context, st parse.CreateDerived) (sum result.Summary, err error) {
+	d, err := s.derive(ctx, st)
+	if d == nil || err != nil {
+		return sum, err
+	}
+	cat, name := d.catalog, st.Table.Table
+	if err := s.TableOptions.Require(ctx, &d.table.Options); err != nil {
+		return sum, err
+	}
+	var warnings []string
+	_, err = s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		if c.Version() != cat.Version() {
+			return nil, duck.ErrCatalogChanged
+		}
+		edit := ddl.Edit(c)
+		if d.old != nil && c.HasRowSecurity(d.old) {
+			warnings = ProtectDependents(s.Definition, edit, d.old)
+		}
+		for _, source := range d.generation.Sources {
+			if t := c.TableByID(source.Table); !t.IsPrivate() {
+				edit.ExpectUnchanged(t)
+			}
+		}
+		if d.old != nil {
+			return edit.ReplaceTable(ddl.WithNext(d.table, &d.generation), s.Now).Result()
+		}
+		return edit.Add(s.CreateTable(ctx, c, ddl.WithNext(d.table, &d.generation), name)).Result()
+	})
+	if err == nil {
+		sum, err = s.awaitBuilt(ctx, name)
+	}
+	sum.Warnings = slices.Concat(d.warnings, sum.Warnings, warnings)
+	return sum, err
+}
+
+// ownDerived returns a queue, or else a materialized view, if the caller owns it.
+func (s *Definer) ownDerived(c *catalog.Catalog, name parse.TableName, queue bool) (*catalog.Table, error) {
+	t, err := s.OwnTable(c, name)
+	switch {
+	case err != nil:
+	case queue && !t.IsQueue():
+		err = problem.New(problem.Unsupported, "%s is a %s, not a queue", t.QualifiedName(), t.Noun())
+	case !queue && !t.IsMaterialized():
+		err = problem.New(problem.Unsupported, "%s is a %s, not a materialized view", t.QualifiedName(), t.Noun())
+	}
+	return t, call.At(err, name.Position)
+}
+
+// Rebuild computes a materialized view again with its current query, or cancels a rebuild.
+func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary, error) {
+	if err := s.requireBuilds(ctx); err != nil {
+		return result.Summary{}, err
+	}
+	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		t, err := s.ownDerived(c, st.View, false)
+		switch {
+		case err != nil:
+			return nil, err
+		case t.IsPrivate() && t.Derived.Next != nil && !st.Cancel: // the commit builds it anyway
+			return nil, nil
+		case t.Derived.Active == nil:
+			return nil, errBeingBuilt(t)
+		case st.Cancel && t.Derived.Next == nil:
+			return nil, nil
+		case st.Cancel:
+			return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, nil), s.Now).Result()
+		case t.Derived.Next != nil:
+			return nil, problem.New(problem.InvalidDefinition, "%s is already being rebuilt", t.QualifiedName()).WithHint("ALTER MATERIALIZED VIEW ... CANCEL cancels that")
+		case t.Kind == catalog.Stream:
+			return nil, problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
+				WithHint("CREATE OR REPLACE MATERIALIZED VIEW changes the query for its later rows")
+		}
+		if err := cmp.Or(checkReplaceable(c, t), s.checkLossless(t)); err != nil {
+			return nil, err
+		}
+		g := *t.Derived.Active
+		if g.Plan != nil && s.Writer.Has(feature.Pipelines) {
+			if g.Plan, err = dataflow.Upgrade(g.Plan); err != nil {
+				return nil, err
+			}
+		}
+		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, &g), s.Now).Result()
+	})
+	if err != nil || st.Cancel {
+		return sum, err
+	}
+	return s.awaitBuilt(ctx, st.View)
+}
+
+// CheckAlterable rejects changes to the columns and constraints of a derived table.
+func CheckAlterable(t *catalog.Table, actions []parse.Alteration) error {
+	allowed := []parse.AlterationKind{parse.SetOptions, parse.ResetOptions, parse.RenameTable, parse.SetRowSecurity}
+	if t.Derived == nil || !slices.ContainsFunc(actions, func(a parse.Alteration) bool { return !slices.Contains(allowed, a.Kind) }) {
+		return nil
+	}
+	return problem.New(problem.Unsupported, "%s is a %s: its query defines its columns and constraints", t.QualifiedName(), t.Noun())
+}
+
+// mayRefreshAs returns an error unless the caller may control a refresh that runs as owner. Membership
+// is not enough, because a role is subject to other row policies than its members.
+func (s *Definer) mayRefreshAs(owner string) error {
+	if s.Caller.Admin || owner == s.Caller.Name && !s.Caller.Login.Foreign && s.Caller.Login.Scope == nil {
+		return nil
+	}
+	return problem.New(problem.Forbidden, "%s cannot define a refresh that runs as %q", s.Caller.Describe(), owner).
+		WithHint("an administrator can")
+}
