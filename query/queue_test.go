@@ -5,6 +5,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
@@ -97,6 +100,10 @@ func TestQueuesMissNoJobs(t *testing.T) {
 	if _, err := s.run("CREATE QUEUE q AS SELECT id FROM a JOIN b USING (id)"); !problem.Is(err, problem.Unsupported) {
 		t.Fatalf("a queue across Raft groups: %v", err)
 	}
+
+	// This backlog stops a view whose plan has version 1.
+	s = openAt(t, 1, vfs.NewMem(), feature.Safeguards)
+	s.exec("CREATE TABLE a (id INT PRIMARY KEY)")
 	s.exec("CREATE QUEUE q WITH (budget = 1) AS SELECT id FROM a; INSERT INTO a SELECT * FROM range(6000)")
 	s.awaitRows("SELECT state, rows FROM system.materialized_views", "current | 6000\n")
 }

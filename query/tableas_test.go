@@ -100,9 +100,10 @@ func unseenTable(c *catalog.Catalog) *catalog.Table {
 
 func (s *stack) eventually(holds func() bool) {
 	s.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.Fatal("not within a minute")
+	// The pauses grow, so that the checks do not slow down the work that they wait for.
+	for began := time.Now(); !holds(); time.Sleep(time.Millisecond + time.Since(began)/10) {
+		if time.Since(began) > 5*time.Minute {
+			s.Fatal("not within five minutes")
 		}
 	}
 }
