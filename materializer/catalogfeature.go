@@ -80,9 +80,9 @@ func (s *step) createPartitions(t *catalog.Table) {
 	}
 	for i := range t.Partitions {
 		id := log.Partition{Table: t.ID, ID: log.PartitionID(i)}
-		s.keys.begin(id)
+		s.keys.Begin(id)
 		if p := s.parts[id]; p != nil { // a batch has used the table before its creation was accepted
-			p.keys = s.keys.of[id]
+			p.keys = s.keys.Of(id)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (s *step) dropPartitions(t *catalog.Table) {
 		s.batch.DropPartition(name)
 	}
 	for _, id := range t.LogPartitions() {
-		s.keys.end(id)
+		s.keys.End(id)
 		s.batch.Delete(statekey.Meta, statekey.End(id))
 	}
 }
@@ -108,13 +108,13 @@ func (s *step) changeFeaturePartitions(r apply.Redefinition) {
 	for _, name := range before {
 		if !slices.Contains(after, name) {
 			delete(s.ordered, name)
-			s.views.drop(name)
+			s.views.Drop(name)
 			s.batch.DropPartition(name)
 		}
 	}
 	for _, name := range after {
 		if !slices.Contains(before, name) {
-			s.views.create(name)
+			s.views.Create(name)
 			s.batch.CreatePartition(name)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/internal/viewcache"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -27,7 +28,7 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 	}
 	before, err := m.publish(s, next, ends)
 	if err != nil {
-		s.views = viewCache{}
+		s.views = viewcache.Cache{}
 		return fmt.Errorf("commit entry %d: %w", c.Index, err)
 	}
 	m.takeCaptures(s.markers)
@@ -89,8 +90,8 @@ func (m *groupState) noteIndex(i log.Index) {
 // load reads the checkpoint, and the catalog and idempotency bounds that belong to it. A store
 // without checkpoint, a new one or one whose Restore was cut off, is emptied.
 func (m *groupState) load() error {
-	m.step.keys.reset()
-	m.step.views = viewCache{}
+	m.step.keys.Reset()
+	m.step.views = viewcache.Cache{}
 	cp, err := readCheckpoint(m.backend)
 	if err != nil {
 		return err

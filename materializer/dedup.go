@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/keyfilter"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
@@ -28,7 +29,7 @@ type dedup struct {
 	bounds
 	headTime  int64 // of the oldest reply, valid if headKnown
 	headKnown bool
-	filter    replyFilter
+	filter    keyfilter.Replies
 }
 
 // bounds is what the state holds about the memory as a whole.
@@ -125,7 +126,7 @@ func replyOrderKey(number uint64) []byte {
 // open reads what the last commit left.
 func (d *dedup) open(r storage.Reader) error {
 	*d = dedup{}
-	defer func() { d.filter = newReplyFilter(d.next, mutation.DefaultIdempotencyKeys) }()
+	defer func() { d.filter = keyfilter.NewReplies(d.next, mutation.DefaultIdempotencyKeys) }()
 	raw, err := r.Value(statekey.Meta, []byte{statekey.MetaReplies})
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil
@@ -206,7 +207,7 @@ func orderHasClaim(raw, claims []byte) (bool, error) {
 
 // replyUnder reads a stored reply. One that is older than m counts as forgotten.
 func (s *step) replyUnder(key []byte, now int64, m mutation.IdempotencyLimits) (reply, bool, error) {
-	if d := s.m.dedup; d.filter.isNew(key, d.head) {
+	if d := s.m.dedup; d.filter.IsNew(key, d.head) {
 		return reply{}, false, nil
 	}
 	raw, err := s.read(s.meta, replyKey(key))
@@ -237,7 +238,7 @@ func (s *step) remember(key []byte, r reply, m mutation.IdempotencyLimits) error
 	s.write(s.meta, replyOrderKey(d.next), order)
 	stored, _ := splitKey(key)
 	s.write(s.meta, replyKey(stored), appendReply(nil, r))
-	d.filter.add(stored, d.next)
+	d.filter.Add(stored, d.next)
 	d.next++
 	if err := s.forget(r.timestamp, m); err != nil {
 		return err

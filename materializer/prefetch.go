@@ -51,7 +51,7 @@ func (p *prefetch) load(s *step, from *mutation.BatchReader) error {
 		if err != nil {
 			return err
 		}
-		if at.New || at.keys.isNew(m.Key) {
+		if at.New || at.keys.IsNew(m.Key) {
 			p.known[i] = true
 			continue
 		}
@@ -121,7 +121,7 @@ func (p *keyPrefetch) Value(name storage.PartitionName, key []byte) ([]byte, err
 
 // storeReader returns the reader of the committed state.
 func (s *step) storeReader() *keyPrefetch {
-	s.reads.backend, s.store.Reader = s.m.backend, &s.reads
+	s.reads.Backend, s.store.Reader = s.m.backend, &s.reads
 	return &s.store
 }
 

@@ -3,11 +3,11 @@ package materializer
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/concurrent/parallel"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/keyfilter"
 )
 
 // rowWrite is a draft whose row goes to the state.
@@ -55,7 +55,7 @@ func (s *step) appendDrafts(out log.Appender) (err error) {
 func (s *step) filterKeys() {
 	for i := range s.drafts {
 		if d := &s.drafts[i]; d.state != nil {
-			s.keys.add(d.part, d.change.Key)
+			s.keys.Add(d.part.keys, d.change.Key)
 		}
 	}
 }
@@ -105,7 +105,7 @@ func (s *step) groupRows() {
 	s.writes = slices.Grow(s.writes[:0], all)[:all]
 	for i := range s.drafts {
 		if d := &s.drafts[i]; !d.stream {
-			s.writes[d.part.rows] = rowWrite{keyPrefix(d.change.Key), i}
+			s.writes[d.part.rows] = rowWrite{keyfilter.Prefix(d.change.Key), i}
 			d.part.rows++
 		}
 	}
@@ -117,14 +117,4 @@ func (s *step) compareWrites(a, b rowWrite) int {
 		return cmp.Compare(a.prefix, b.prefix)
 	}
 	return cmp.Or(bytes.Compare(s.drafts[a.place].change.Key, s.drafts[b.place].change.Key), cmp.Compare(a.place, b.place))
-}
-
-// keyPrefix returns a number that is less for one key than for another only if the key is.
-func keyPrefix(key []byte) uint64 {
-	if len(key) >= 8 {
-		return binary.BigEndian.Uint64(key)
-	}
-	var first [8]byte
-	copy(first[:], key)
-	return binary.BigEndian.Uint64(first[:])
 }

@@ -14,7 +14,9 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/internal/keyfilter"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/internal/viewcache"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -44,8 +46,8 @@ type step struct {
 	markers []string           // keys of the captures to take when the step is committed
 	bounds  []kafkastate.Bound // cached offsets to invalidate when the step is committed
 
-	reads acceptReader // behind store
-	views viewCache
+	reads storage.BurstReader // behind store
+	views viewcache.Cache
 
 	plugins  []apply.Plugin
 	watched  *catalog.Table  // the last table that watchersOf was asked for
@@ -81,8 +83,8 @@ type step struct {
 	writes  []rowWrite // of the batch at work
 	written []*part    // by them
 
-	_    cpu.CacheLinePad // the tasks of writeDrafts change keys and change for each row
-	keys keyFilters       // of the group's own step, which alone sees all writes
+	_    cpu.CacheLinePad             // the tasks of writeDrafts change keys and change for each row
+	keys keyfilter.Set[log.Partition] // of the group's own step, which alone sees all writes
 	_    cpu.CacheLinePad
 
 	applier *applier
@@ -94,8 +96,8 @@ type step struct {
 type part struct {
 	apply.Partition
 
-	keys *keyFilter // nil if it has none
-	rows int        // while writeRows sorts: how many it gets, then where the next one goes
+	keys *keyfilter.Filter // nil if it has none
+	rows int               // while writeRows sorts: how many it gets, then where the next one goes
 }
 
 // recent saves the rows of a large batch two lookups each.
@@ -388,8 +390,8 @@ func (s *step) accept(out log.Appender) error {
 		return err
 	}
 	s.listRedefinitions()
-	s.reads.begin()
-	defer s.reads.end()
+	s.reads.Begin()
+	defer s.reads.End()
 	for i := range s.plugins {
 		if err := s.plugins[i].Accept(out); err != nil {
 			return err
@@ -415,7 +417,7 @@ func (s *step) partOf(t *catalog.Table, id log.Partition) (*part, error) {
 	if id.ID >= log.FirstBatches {
 		p.Name = statekey.Producers(t.ID)
 	} else {
-		p.Name, p.keys = t.StatePartition(id.ID), s.keys.of[id]
+		p.Name, p.keys = t.StatePartition(id.ID), s.keys.Of(id)
 	}
 	s.parts[id] = p
 	return p, nil
@@ -454,7 +456,7 @@ func (s *step) stored(at *part, key []byte) ([]byte, error) {
 			return r.state, nil
 		}
 	}
-	if at.New || at.keys.isNew(key) {
+	if at.New || at.keys.IsNew(key) {
 		return nil, nil
 	}
 	v, err := s.storeReader().Value(at.Name, key)
@@ -489,7 +491,7 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 		}
 	}
 	for name, o := range s.ordered {
-		o.Flush(s.views.writer(name, s.batch))
+		o.Flush(s.views.Writer(name, s.batch))
 	}
 	defer s.releaseMemory()
 	return s.m.commit(s, c, ends)

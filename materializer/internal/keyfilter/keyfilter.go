@@ -1,22 +1,23 @@
-package materializer
+// Package keyfilter recognizes keys that were never written, with Bloom filters that grow. Its types
+// are not safe for concurrent use.
+package keyfilter
 
 import (
+	"encoding/binary"
 	"math"
 	"math/bits"
 
 	"github.com/cespare/xxhash/v2"
-
-	"kalamlog.dev/kalam/log"
 )
 
-// keyFilters recognize most new keys without a lookup in the store, which would cost more than all
+// Set recognizes most new keys without a lookup in the store, which would cost more than all
 // else that apply does for an inserted row.
 //
 // A partition has a filter if it was created since the node started, until other partitions need the
 // memory. So the first load of a table is fast. A filter never answers differently than the store
 // would, so replicas with different filters have the same state.
-type keyFilters struct {
-	of    map[log.Partition]*keyFilter
+type Set[P comparable] struct {
+	of    map[P]*Filter
 	bytes int
 	added uint64 // keys, ever
 }
@@ -24,17 +25,20 @@ type keyFilters struct {
 // maxFilterBytes bounds the filters of a group: those of about ten million keys.
 const maxFilterBytes = 16 << 20
 
-// begin starts the filter of a partition that holds nothing.
-func (k *keyFilters) begin(p log.Partition) {
-	k.end(p)
+// Begin starts the filter of a partition that holds nothing.
+func (k *Set[P]) Begin(p P) {
+	k.End(p)
 	if k.of == nil {
-		k.of = make(map[log.Partition]*keyFilter)
+		k.of = make(map[P]*Filter)
 	}
-	k.of[p] = &keyFilter{used: k.added}
+	k.of[p] = &Filter{used: k.added}
 }
 
-// end forgets a partition.
-func (k *keyFilters) end(p log.Partition) {
+// Of returns the filter of a partition, or nil.
+func (k *Set[P]) Of(p P) *Filter { return k.of[p] }
+
+// End forgets a partition.
+func (k *Set[P]) End(p P) {
 	if f := k.of[p]; f != nil {
 		k.bytes -= f.bytes()
 		f.layers, f.ended = nil, true
@@ -42,45 +46,44 @@ func (k *keyFilters) end(p log.Partition) {
 	}
 }
 
-// reset forgets all partitions.
-func (k *keyFilters) reset() { *k = keyFilters{} }
+// Reset forgets all partitions.
+func (k *Set[P]) Reset() { *k = Set[P]{} }
 
-// add notes that a key of p is written.
-func (k *keyFilters) add(p *part, key []byte) {
-	if p.keys == nil || p.keys.ended {
+// Add notes that a key is written to the partition of f, which may be nil.
+func (k *Set[P]) Add(f *Filter, key []byte) {
+	if f == nil || f.ended {
 		return
 	}
 	k.added++
-	p.keys.used = k.added
-	if p.keys.room == 0 {
-		layer := p.keys.nextLayer()
+	f.used = k.added
+	if f.room == 0 {
+		layer := f.nextLayer()
 		k.makeRoom(lineBytes * layer)
-		if p.keys.ended {
+		if f.ended {
 			return
 		}
 		k.bytes += lineBytes * layer
-		p.keys.grow(layer)
 	}
-	p.keys.add(key)
+	f.insert(key)
 }
 
 // makeRoom forgets the partitions that were written to longest ago until n more bytes fit.
-func (k *keyFilters) makeRoom(n int) {
+func (k *Set[P]) makeRoom(n int) {
 	for k.bytes+n > maxFilterBytes && len(k.of) > 0 {
-		var oldest log.Partition
+		var oldest P
 		used := uint64(math.MaxUint64)
 		for p, f := range k.of {
 			if f.used < used {
 				oldest, used = p, f.used
 			}
 		}
-		k.end(oldest)
+		k.End(oldest)
 	}
 }
 
-// keyFilter remembers the keys that were ever written to a partition. It may take a new key for one
+// Filter remembers the keys that were ever written to a partition. It may take a new key for one
 // of them, never the reverse.
-type keyFilter struct {
+type Filter struct {
 	layers []filterLayer // each longer than the one before
 	room   int           // keys that the last layer still takes
 	used   uint64        // when it took its last key, counted in keys of all filters
@@ -92,7 +95,7 @@ type keyFilter struct {
 type filterLayer struct {
 	blocks []filterBlock
 
-	// of the keyPrefix of its keys: those that come in order are not looked for in earlier layers
+	// of the Prefix of its keys: those that come in order are not looked for in earlier layers
 	least, most uint64
 }
 
@@ -112,7 +115,7 @@ const (
 )
 
 // nextLayer returns how many blocks the next layer has.
-func (f *keyFilter) nextLayer() int {
+func (f *Filter) nextLayer() int {
 	if len(f.layers) == 0 {
 		return firstLayer
 	}
@@ -120,22 +123,25 @@ func (f *keyFilter) nextLayer() int {
 	return max(2*last, min(4*last, largeLayer))
 }
 
-func (f *keyFilter) grow(blocks int) {
+func (f *Filter) grow(blocks int) {
 	f.layers = append(f.layers, filterLayer{blocks: make([]filterBlock, blocks), least: math.MaxUint64})
 	if f.room = blocks * keysPerLargeBlock; blocks < largeLayer {
 		f.room = blocks * keysPerSmallBlock
 	}
 }
 
-func (f *keyFilter) bytes() (n int) {
+func (f *Filter) bytes() (n int) {
 	for i := range f.layers {
 		n += lineBytes * len(f.layers[i].blocks)
 	}
 	return n
 }
 
-func (f *keyFilter) add(key []byte) {
-	layer, prefix, hash := &f.layers[len(f.layers)-1], keyPrefix(key), xxhash.Sum64(key)
+func (f *Filter) insert(key []byte) {
+	if f.room == 0 {
+		f.grow(f.nextLayer())
+	}
+	layer, prefix, hash := &f.layers[len(f.layers)-1], Prefix(key), xxhash.Sum64(key)
 	layer.least, layer.most = min(layer.least, prefix), max(layer.most, prefix)
 	block := layer.blockOf(hash)
 	for i := range block {
@@ -145,12 +151,12 @@ func (f *keyFilter) add(key []byte) {
 	f.room--
 }
 
-// isNew reports whether key was surely never written. A nil filter never knows.
-func (f *keyFilter) isNew(key []byte) bool {
+// IsNew reports whether key was surely never written. A nil filter never knows.
+func (f *Filter) IsNew(key []byte) bool {
 	if f == nil || f.ended {
 		return false
 	}
-	prefix, hash := keyPrefix(key), xxhash.Sum64(key)
+	prefix, hash := Prefix(key), xxhash.Sum64(key)
 	for i := range f.layers {
 		if layer := &f.layers[i]; layer.least <= prefix && prefix <= layer.most && layer.blockOf(hash).has(hash) {
 			return false
@@ -171,4 +177,14 @@ func (b *filterBlock) has(hash uint64) bool {
 func (l *filterLayer) blockOf(hash uint64) *filterBlock {
 	n, _ := bits.Mul64(hash, uint64(len(l.blocks)))
 	return &l.blocks[n]
+}
+
+// Prefix returns a number that is less for one key than for another only if the key is.
+func Prefix(key []byte) uint64 {
+	if len(key) >= 8 {
+		return binary.BigEndian.Uint64(key)
+	}
+	var first [8]byte
+	copy(first[:], key)
+	return binary.BigEndian.Uint64(first[:])
 }

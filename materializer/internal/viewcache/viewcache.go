@@ -1,37 +1,37 @@
-package materializer
+// Package viewcache keeps the operator state of views in memory across commits.
+package viewcache
 
 import (
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/keyfilter"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// Limits of a viewCache, in bytes.
+// Limits of a Cache, in bytes.
 const (
-	maxViewCache   = 8 << 20
+	maxBytes       = 8 << 20
 	cachedOverhead = 80 // for each key
 )
 
-// viewCache answers reads of the operator state of views without the store: those of keys that were
+// Cache answers reads of the operator state of views without the store: those of keys that were
 // read before, and those of keys that were never written. It always agrees with the store, and so
 // belongs to the step of a group, which alone sees all writes.
-type viewCache struct {
+type Cache struct {
 	states  map[storage.PartitionName]*cachedState
 	bytes   int
-	filters keyFilters
-	created log.TableID // counts states, to identify their filters
+	filters keyfilter.Set[storage.PartitionName]
 }
 
 // cachedState is a storage.Reader for the state of one generation.
 type cachedState struct {
 	storage.Reader
-	cache  *viewCache
+	cache  *Cache
 	values map[string][]byte
-	part   part // has the filter
+	keys   *keyfilter.Filter
 }
 
 // state returns nil if name is not the partition of a generation.
-func (c *viewCache) state(name storage.PartitionName) *cachedState {
+func (c *Cache) state(name storage.PartitionName) *cachedState {
 	if c.states[name] == nil && statekey.IsGeneration(name) {
 		if c.states == nil {
 			c.states = map[storage.PartitionName]*cachedState{}
@@ -41,25 +41,22 @@ func (c *viewCache) state(name storage.PartitionName) *cachedState {
 	return c.states[name]
 }
 
-// create notes that a partition is new.
-func (c *viewCache) create(name storage.PartitionName) {
+// Create notes that a partition is new.
+func (c *Cache) Create(name storage.PartitionName) {
 	if s := c.state(name); s != nil {
-		c.created++
-		s.part.ID.Table = c.created
-		c.filters.begin(s.part.ID)
-		s.part.keys = c.filters.of[s.part.ID]
+		c.filters.Begin(name)
+		s.keys = c.filters.Of(name)
 	}
 }
 
-func (c *viewCache) drop(name storage.PartitionName) {
-	if s := c.states[name]; s != nil {
-		c.filters.end(s.part.ID)
-		delete(c.states, name)
-	}
+// Drop forgets a partition.
+func (c *Cache) Drop(name storage.PartitionName) {
+	c.filters.End(name)
+	delete(c.states, name)
 }
 
-// reader returns r with the cache in front of it, for one partition.
-func (c *viewCache) reader(name storage.PartitionName, r storage.Reader) storage.Reader {
+// Reader returns r with the cache in front of it, for one partition.
+func (c *Cache) Reader(name storage.PartitionName, r storage.Reader) storage.Reader {
 	s := c.state(name)
 	if s == nil {
 		return r
@@ -68,8 +65,8 @@ func (c *viewCache) reader(name storage.PartitionName, r storage.Reader) storage
 	return s
 }
 
-// writer returns b with the cache behind it, for one partition. It retains values.
-func (c *viewCache) writer(name storage.PartitionName, b storage.Batch) storage.Batch {
+// Writer returns b with the cache behind it, for one partition. It retains values.
+func (c *Cache) Writer(name storage.PartitionName, b storage.Batch) storage.Batch {
 	if s := c.states[name]; s != nil {
 		return cachedBatch{b, s}
 	}
@@ -77,8 +74,8 @@ func (c *viewCache) writer(name storage.PartitionName, b storage.Batch) storage.
 }
 
 // grow accounts for a change of size, and forgets all values if they exceed the limit.
-func (c *viewCache) grow(bytes int) {
-	if c.bytes += bytes; c.bytes <= maxViewCache {
+func (c *Cache) grow(bytes int) {
+	if c.bytes += bytes; c.bytes <= maxBytes {
 		return
 	}
 	c.bytes = 0
@@ -92,7 +89,7 @@ func (s *cachedState) Value(name storage.PartitionName, key []byte) ([]byte, err
 	if value, ok := s.values[string(key)]; ok {
 		return value, nil
 	}
-	if s.part.keys.isNew(key) {
+	if s.keys.IsNew(key) {
 		return nil, storage.ErrNotFound
 	}
 	value, err := s.Reader.Value(name, key)
@@ -116,8 +113,8 @@ func (b cachedBatch) Put(name storage.PartitionName, key, value []byte) {
 	if old, ok := s.values[string(key)]; ok {
 		s.values[string(key)] = value
 		s.cache.grow(cap(value) - cap(old))
-	} else if s.part.keys.isNew(key) {
-		s.cache.filters.add(&s.part, key)
+	} else if s.keys.IsNew(key) {
+		s.cache.filters.Add(s.keys, key)
 	}
 }
 

@@ -1,4 +1,4 @@
-package materializer
+package keyfilter
 
 import (
 	"encoding/binary"
@@ -6,7 +6,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/apply"
 )
 
 // TestKeyFilter writes keys until the filters are full: none of them is ever new, and most others
@@ -14,10 +13,10 @@ import (
 func TestKeyFilter(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
-	var all keyFilters
+	var all Set[log.Partition]
 	id := log.Partition{Table: 1000, ID: 3}
-	all.begin(id)
-	p := &part{Partition: apply.Partition{ID: id}, keys: all.of[id]}
+	all.Begin(id)
+	p := all.Of(id)
 	// They come in order at first, then in none: an odd factor gives each number another one.
 	key := func(i int) []byte {
 		if i < 0 || i > 10_000 {
@@ -26,11 +25,11 @@ func TestKeyFilter(t *testing.T) {
 		return binary.BigEndian.AppendUint64(nil, uint64(i))
 	}
 	written := 0
-	for ; !p.keys.ended; written++ {
+	for ; !p.ended; written++ {
 		if written&(written-1) == 0 {
 			taken := 0
 			for i := range 1000 {
-				if !p.keys.isNew(key(-1 - i)) {
+				if !p.IsNew(key(-1 - i)) {
 					taken++
 				}
 			}
@@ -38,17 +37,17 @@ func TestKeyFilter(t *testing.T) {
 				t.Errorf("after %d keys %d of 1000 new ones are taken for known", written, taken)
 			}
 			for i := range written {
-				if p.keys.isNew(key(i)) {
+				if p.IsNew(key(i)) {
 					t.Fatalf("after %d keys number %d is new", written, i)
 				}
 			}
 		}
-		all.add(p, key(written))
+		all.Add(p, key(written))
 	}
 	if written < 1_000_000 || all.bytes != 0 || len(all.of) != 0 {
 		t.Errorf("%d keys, then %d bytes of %d filters are left", written, all.bytes, len(all.of))
 	}
-	if p.keys.isNew(key(-1)) {
+	if p.IsNew(key(-1)) {
 		t.Error("a partition without a filter knows a key to be new")
 	}
 }
@@ -57,26 +56,26 @@ func TestKeyFilter(t *testing.T) {
 func TestKeyFiltersMakeRoom(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
-	var all keyFilters
-	fill := func(table log.TableID, keys int) *part {
-		p := &part{Partition: apply.Partition{ID: log.Partition{Table: table}}}
-		all.begin(p.ID)
-		p.keys = all.of[p.ID]
+	var all Set[log.Partition]
+	fill := func(table log.TableID, keys int) *Filter {
+		id := log.Partition{Table: table}
+		all.Begin(id)
+		p := all.Of(id)
 		for i := range keys {
-			all.add(p, binary.BigEndian.AppendUint64(nil, uint64(i)))
+			all.Add(p, binary.BigEndian.AppendUint64(nil, uint64(i)))
 		}
 		return p
 	}
 	const many = 3_000_000 // the filter of as many keys takes half of the memory
 	first, small, middle, last := fill(1000, many), fill(1001, 1000), fill(1002, many), fill(1003, many)
 	other := binary.BigEndian.AppendUint64(nil, many+1)
-	if first.keys.isNew(other) {
+	if first.IsNew(other) {
 		t.Error("the filter that was used longest ago is still there")
 	}
-	if !small.keys.isNew(other) || !middle.keys.isNew(other) || !last.keys.isNew(other) {
+	if !small.IsNew(other) || !middle.IsNew(other) || !last.IsNew(other) {
 		t.Error("a younger filter is gone")
 	}
-	if all.add(first, other); all.bytes > maxFilterBytes || len(all.of) != 3 {
+	if all.Add(first, other); all.bytes > maxFilterBytes || len(all.of) != 3 {
 		t.Errorf("%d filters have %d bytes", len(all.of), all.bytes)
 	}
 }
