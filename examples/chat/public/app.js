@@ -1,9 +1,11 @@
 import { Client } from 'kalam-link';
 
 const client = new Client(location.origin, { storage: localStorage, integers: 'number' });
-const inbox = client.live(`SELECT room, (SELECT max(number) FROM messages WHERE room = m.room) - seen AS unread
-  FROM members m WHERE member = current_user_id() ORDER BY room`);
-let [timeline, people] = [client.live(null), client.live(null)];
+const inbox = client.live(`SELECT room, name, (SELECT max(number) FROM messages WHERE room = m.room) - seen AS unread,
+  (SELECT string_agg(member, ', ' ORDER BY member) FROM members WHERE room = m.room AND member <> id) AS members,
+  (SELECT string_agg(author || ' is typing…', ' ' ORDER BY author) FROM typing WHERE room = m.room AND author <> id) AS typing
+  FROM members m JOIN profiles ON id = member WHERE member = current_user_id() ORDER BY room`);
+let timeline = client.live(null);
 let room = '';
 let lastKeystroke = 0;
 let stops = /** @type {(() => void)[]} */ ([]);
@@ -14,16 +16,11 @@ const report = (/** @type {Error} */ error) => ($('error').textContent = error.m
 
 /** Subscribes to a room, or to none. @param {string} name */
 function open(name) {
-  const former = stops;
+  stops.forEach((stop) => stop());
   room = name;
-  timeline = client.live(`SELECT number, author, name, body FROM messages LEFT JOIN profiles ON id = author
+  timeline = client.live(!room ? null : `SELECT number, author, name, body FROM messages LEFT JOIN profiles ON id = author
     WHERE room = $1 ORDER BY number DESC`, { params: [room], pageSize: 30, reverse: true });
-  people = client.live(`SELECT name, (SELECT string_agg(member, ', ' ORDER BY member) FROM members WHERE room = $1 AND member <> id) AS members,
-    (SELECT string_agg(author || ' is typing…', ' ' ORDER BY author) FROM typing WHERE room = $1 AND author <> id) AS typing
-    FROM profiles WHERE id = current_user_id()`, { params: [room] });
-  stops = client.auth.user ? [timeline.subscribe(markRead), ...[inbox, timeline, people].map((live) => live.subscribe(render))] : [];
-  former.forEach((stop) => stop());
-  render();
+  stops = [render, markRead].map(timeline.subscribe);
 }
 
 function render() {
@@ -34,7 +31,7 @@ function render() {
   $('older').hidden = !hasMore;
   $('status').textContent = error ? status : '';
   $('user').textContent = client.auth.user;
-  for (const id of ['members', 'typing']) $(id).textContent = String(people.snapshot.rows[0]?.[id] ?? '');
+  for (const id of ['members', 'typing']) $(id).textContent = String(inbox.snapshot.rows.find((row) => row.room === room)?.[id] ?? '');
   $('messages').replaceChildren(...rows.map(({ author, name, body, number }) =>
     element('p', { textContent: `${author}${name ? ` (${name})` : ''}: ${body}`, className: number ? '' : 'pending' })));
   const buttons = $('rooms').children; // are reused, so that they keep the focus
@@ -69,7 +66,7 @@ const actions = {
     open(name);
   },
   send({ body }) {
-    const message = { room, body, author: client.auth.user, name: people.snapshot.rows[0]?.name };
+    const message = { room, body, author: client.auth.user, name: inbox.snapshot.rows[0]?.name };
     return timeline.optimistic((rows) => [...rows, message], client.table('messages').insert({ room, body })).catch((error) => {
       if (client.auth.user === message.author) $('unsent').append(element('p', { textContent: `Not confirmed in ${message.room}: ${body} (${error.message})` }));
     });
@@ -92,6 +89,7 @@ $('send').oninput = () => {
 };
 
 document.onvisibilitychange = markRead;
+inbox.subscribe(render);
 client.auth.subscribe(() => {
   for (const form of document.forms) form.reset();
   $('unsent').textContent = $('error').textContent = '';
