@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/subscribe/event"
 )
 
@@ -263,47 +264,48 @@ func TestResultRefusals(t *testing.T) {
 	r := newRig(t, Options{})
 	r.create("t", catalog.Shared, 1, 1, "id BIGINT", "name TEXT", "day DATE")
 	r.create("s", catalog.Stream, 1, 0, "id BIGINT")
+	executedAgain := parse.ErrNotIncremental.Message // this rig has no query engine
 	for sql, want := range map[string]string{
-		"SELECT * FROM t ORDER BY id":                                 "ORDER BY without LIMIT",
-		"SELECT * FROM t LIMIT 5":                                     "LIMIT without ORDER BY",
-		"SELECT DISTINCT name FROM t":                                 "DISTINCT",
-		"SELECT count(*) FROM t a JOIN t b USING (id)":                "exactly one table",
-		"SELECT id, row_number() OVER (ORDER BY id) AS n FROM t":      "it has a window function",
-		"SELECT count(*) FROM t UNION SELECT 1":                       "UNION",
+		"SELECT * FROM t ORDER BY id":                                 executedAgain,
+		"SELECT * FROM t LIMIT 5":                                     executedAgain,
+		"SELECT DISTINCT name FROM t":                                 executedAgain,
+		"SELECT count(*) FROM t a JOIN t b USING (id)":                executedAgain,
+		"SELECT id, row_number() OVER (ORDER BY id) AS n FROM t":      executedAgain,
+		"SELECT count(*) FROM t UNION SELECT 1":                       executedAgain,
 		"SELECT name, id FROM t GROUP BY name":                        `column "id" is neither in GROUP BY`,
 		"SELECT * FROM t GROUP BY name":                               "neither in GROUP BY",
 		"SELECT count(*) AS n FROM t GROUP BY n":                      "GROUP BY cannot have an aggregate",
 		"SELECT count(*) FROM t GROUP BY 2":                           "no column 2",
 		"SELECT sum(name) FROM t":                                     "no sum of TEXT",
-		"SELECT sum(count(*)) AS n FROM t":                            "not supported here",
-		"SELECT id FROM t WHERE count(*) > 1 ORDER BY id LIMIT 1":     "not supported here",
+		"SELECT sum(count(*)) AS n FROM t":                            executedAgain,
+		"SELECT id FROM t WHERE count(*) > 1 ORDER BY id LIMIT 1":     executedAgain,
 		"SELECT sum(nam) FROM t":                                      `column "nam" does not exist`,
-		"SELECT count(*) FILTER (WHERE id > 1) FROM t":                "has no name",
-		"SELECT id FROM t ORDER BY id LIMIT 20000":                    "from 0 to 10000",
-		"SELECT id FROM t ORDER BY id LIMIT -1":                       "from 0 to 10000",
+		"SELECT count(*) FILTER (WHERE id > 1) FROM t":                executedAgain,
+		"SELECT id FROM t ORDER BY id LIMIT 20000":                    executedAgain,
+		"SELECT id FROM t ORDER BY id LIMIT -1":                       executedAgain,
 		"SELECT id FROM t ORDER BY nam LIMIT 1":                       `column "nam" does not exist`,
-		"SELECT id FROM t ORDER BY _offset DESC LIMIT 1":              "system column",
-		"SELECT string_agg(name, ',' ORDER BY id) AS names FROM t":    "string_agg works in a SELECT, but not in a live query",
-		"SELECT name, arg_max(id, day) AS a FROM t GROUP BY name":     "arg_max works in a SELECT, but not in a live query",
-		"SELECT name FROM t GROUP BY name HAVING median(id) > 1":      "median works in a SELECT, but not in a live query",
+		"SELECT id FROM t ORDER BY _offset DESC LIMIT 1":              executedAgain,
+		"SELECT string_agg(name, ',' ORDER BY id) AS names FROM t":    executedAgain,
+		"SELECT name, arg_max(id, day) AS a FROM t GROUP BY name":     executedAgain,
+		"SELECT name FROM t GROUP BY name HAVING median(id) > 1":      executedAgain,
 		"SELECT name, nosuch(id) AS a FROM t GROUP BY name":           `function "nosuch" does not exist`,
-		"SELECT * FROM t QUALIFY row_number() OVER (ORDER BY id) = 1": "it has QUALIFY",
-		"SELECT name, count(*) FROM t GROUP BY ALL":                   "it has GROUP BY ALL",
-		"SELECT * FROM t ORDER BY ALL LIMIT 3":                        "it has ORDER BY ALL",
-		"SELECT * FROM t a ASOF JOIN t b ON a.id >= b.id":             "it has ASOF JOIN",
+		"SELECT * FROM t QUALIFY row_number() OVER (ORDER BY id) = 1": executedAgain,
+		"SELECT name, count(*) FROM t GROUP BY ALL":                   executedAgain,
+		"SELECT * FROM t ORDER BY ALL LIMIT 3":                        executedAgain,
+		"SELECT * FROM t a ASOF JOIN t b ON a.id >= b.id":             executedAgain,
 		`SELECT lower(name) AS l, id FROM t GROUP BY lower("NAME")`:   `column "id" is neither in GROUP BY`,
-		"SELECT count(*) FROM s":                                      "stream",
-		"SELECT id FROM t WHERE id IN (SELECT 1) ORDER BY id LIMIT 1": "subqueries",
-		"SELECT id FROM t WHERE name > now()":                         "now() cannot be in a live query: it compares each change with a fixed condition, and time passing",
-		"SELECT id FROM t WHERE name > current_timestamp":             "current_timestamp cannot be in a live query",
-		"SELECT id FROM t WHERE id > random()":                        "random() cannot be in a live query",
-		"SELECT id, uuid_v7() AS u FROM t":                            "uuid_v7() cannot be in a live query",
-		"SELECT id FROM t WHERE id ^ 2 > 4":                           "operator ^ works in a SELECT, but not in a live query",
-		"SELECT id FROM t WHERE levenshtein(name, 'x') > 4":           "function levenshtein works in a SELECT, but not in a live query",
-		"SELECT string_agg(name) AS n FROM t":                         "function string_agg works in a SELECT, but not in a live query",
+		"SELECT count(*) FROM s":                                      executedAgain,
+		"SELECT id FROM t WHERE id IN (SELECT 1) ORDER BY id LIMIT 1": executedAgain,
+		"SELECT id FROM t WHERE name > now()":                         executedAgain,
+		"SELECT id FROM t WHERE name > current_timestamp":             executedAgain,
+		"SELECT id FROM t WHERE id > random()":                        executedAgain,
+		"SELECT id, uuid_v7() AS u FROM t":                            executedAgain,
+		"SELECT id FROM t WHERE id ^ 2 > 4":                           executedAgain,
+		"SELECT id FROM t WHERE levenshtein(name, 'x') > 4":           executedAgain,
+		"SELECT string_agg(name) AS n FROM t":                         executedAgain,
 		"SELECT id FROM t WHERE day > '1/2/24'":                       "the year comes first",
 		"SELECT name FROM t GROUP BY name HAVING max(day) > '1/2/24'": "the year comes first",
-		"SELECT id FROM t WHERE":                                      "syntax error at end of input",
+		"SELECT id FROM t WHERE":                                      executedAgain,
 	} {
 		_, err := r.registry.Subscribe(testContext(t), Request{SQL: sql})
 		if p := problem.As(err); p == nil || !strings.Contains(p.Message, want) {

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -62,8 +63,7 @@ func (b *block) liveName(name string) expr.Node {
 		return b.repeat(b.items[i].value)
 	}
 	if find(b.scope.columns, name) >= 0 || sameName(name, "_op") {
-		panic(problem.New(problem.Unsupported, "system column %s cannot be used in a live query", name).
-			WithHint("every event carries partition, offset and timestamp beside its row"))
+		panic(parse.ErrNotIncremental)
 	}
 	panic(b.scope.unknown([]string{name}))
 }

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -186,14 +186,14 @@ func (s *Statement) Candidates(t *catalog.Table, caller Caller) *predicate.Rows 
 }
 
 // parseQuery parses a SELECT, optionally preceded by SUBSCRIBE TO. It rejects statements that
-// cannot be live queries.
+// are not incremental live queries.
 func parseQuery(sql string) (*parse.Relational, error) {
 	statements, err := parse.Batch(sql)
 	if err != nil {
 		return nil, err
 	}
 	if len(statements) != 1 {
-		return nil, problem.New(problem.Unsupported, "a subscription is one SELECT, not %d statements", len(statements))
+		return nil, parse.ErrNotIncremental
 	}
 	var sel parse.Select
 	switch s := statements[0].Statement.(type) {
@@ -202,23 +202,18 @@ func parseQuery(sql string) (*parse.Relational, error) {
 	case parse.Subscribe:
 		sel = s.Select
 	default:
-		return nil, problem.New(problem.Unsupported, "only a SELECT can be subscribed to").WithHint("%s", liveQueryHint)
+		return nil, parse.ErrNotIncremental
 	}
-	s, err := sel.Live()
-	return s, explain(sql, sel.Text, err)
+	return sel.Live()
 }
 
-const liveQueryHint = "a live query is SELECT columns FROM one table [WHERE condition]"
-
-// explain extends err with the reason why a live query does not support a feature of SELECT. query
-// is a substring of sql, and an error position in query is converted to a position in sql.
-func explain(sql, query string, err error) error {
-	err = parse.ExplainSelectOnly(expr.InLiveQuery, query, err)
-	if problem.Is(err, problem.UnknownColumn) {
-		err = parse.ExplainUnknownColumn(query, problem.As(err))
+// explain converts an error of compiling a query.
+func explain(sql string, err error) error {
+	if _, ok := errors.AsType[*funckind.SelectOnly](err); ok {
+		return parse.ErrNotIncremental
 	}
-	if p := problem.As(err); p != nil && p.Position > 0 {
-		return p.At(p.Position + parse.CharPosition(sql, strings.LastIndex(sql, query)) - 1)
+	if problem.Is(err, problem.UnknownColumn) {
+		return parse.ExplainUnknownColumn(sql, problem.As(err))
 	}
 	return err
 }

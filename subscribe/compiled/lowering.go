@@ -35,7 +35,7 @@ func (q *Query) lower() error {
 	case problem.As(err) != nil:
 		return err
 	case err != nil:
-		return problem.New(problem.Unsupported, "this query cannot be live: %v", err)
+		return parse.ErrNotIncremental
 	case bound.Misread != nil:
 		return bound.Misread
 	}
@@ -143,11 +143,10 @@ func hasResult(s *parse.Relational) bool {
 func (q *Query) startPlan() error {
 	r := q.bound
 	if r.Limit.N < 0 || r.Offset.N < 0 || r.Limit.N > maxResultRows || r.Offset.N > maxResultRows-r.Limit.N {
-		return problem.New(problem.OutOfRange, "LIMIT and OFFSET of a live query are from 0 to %d together", maxResultRows)
+		return parse.ErrNotIncremental
 	}
 	if q.Table.Kind == catalog.Stream {
-		return problem.New(problem.Unsupported, "%s is a stream: its rows expire without a change, so a live result of them would be wrong", q.Table.QualifiedName()).
-			WithHint("subscribe to the rows, last_rows=n begins with the newest n, or keep the result in a table with a primary key")
+		return parse.ErrNotIncremental // its rows expire without a change
 	}
 	q.Plan = &result.Plan{Offset: int(r.Offset.N), Limit: int(r.Limit.N), Encode: q.appendRow}
 	return nil

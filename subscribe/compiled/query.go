@@ -97,7 +97,7 @@ func newQuery(sql string, s *parse.Relational, t *catalog.Table, v Visibility) (
 		return nil, err
 	}
 	q, err := b.compile(sql, t)
-	return q, explain(sql, sql, err)
+	return q, explain(sql, err)
 }
 
 // boundQuery is the part of a query that stays the same when the table's schema changes. Its star
@@ -132,8 +132,7 @@ func expandItems(items []parse.SelectItem, schema *row.Schema) ([]parse.SelectIt
 	for i := range all {
 		switch name := all[i].Alias; {
 		case name == "":
-			return nil, problem.New(problem.Unsupported, "column %d of the live query has no name", i+1).
-				WithHint("name it: expression AS name")
+			return nil, parse.ErrNotIncremental
 		case taken[name]:
 			return nil, problem.New(problem.DuplicateColumn, "the live query has two columns named %q", name).
 				WithHint("rename one: %s AS other", name)

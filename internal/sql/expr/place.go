@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/funckind"
 )
 
-// Place is a part of a statement, or a kind of query, whose expressions this package evaluates row
+// Place is a part of a statement whose expressions this package evaluates row
 // by row. They have fewer functions there than in a SELECT.
 type Place int
 
@@ -19,7 +19,6 @@ const (
 	InDefault
 	InReturning
 	InConflict
-	InLiveQuery
 )
 
 // String returns the name of the place for the end of a message such as "now() cannot be in a
@@ -32,10 +31,8 @@ func (p Place) String() string {
 		return "a DEFAULT"
 	case InReturning:
 		return "RETURNING"
-	case InConflict:
-		return "ON CONFLICT"
 	default:
-		return "a live query"
+		return "ON CONFLICT"
 	}
 }
 
@@ -58,9 +55,6 @@ func (p Place) Explain(err error) error {
 		}
 	case funckind.Aggregate, funckind.Window:
 		q.Message, q.Hint = l.What+" cannot be in "+p.String()+": it needs several rows", "use it in a SELECT"
-		if p == InLiveQuery {
-			q.Message, q.Hint = l.What+" works in a SELECT, but not in a live query", "the aggregates of a live query are count, sum, avg, min and max"
-		}
 		return &q
 	case funckind.Plain, funckind.Refused:
 	}
@@ -81,10 +75,6 @@ func writtenCall(l *funckind.SelectOnly) string {
 // what to do instead. It returns "" if the place can have such functions.
 func (p Place) changing(kind funckind.FunctionKind) (why, instead string) {
 	switch {
-	case p == InLiveQuery && kind == funckind.Clock:
-		return "it compares each change with a fixed condition, and time passing changes no row", "give the time as a parameter: $1"
-	case p == InLiveQuery && kind == funckind.Random:
-		return "its condition is fixed, and this would give another value for each change", "give the value as a parameter: $1"
 	case p == InCheck && kind == funckind.Clock:
 		return "a row that fulfils it now might not later", "compare columns: one with DEFAULT now() holds the time of the insert"
 	case p == InCheck:
@@ -106,9 +96,7 @@ func (p Place) instead() string {
 		return "give the value in the INSERT, which has all functions of SELECT"
 	case InReturning:
 		return "RETURNING is worked out as rows change, with fewer functions than SELECT: return the columns, or SELECT the rows afterwards"
-	case InConflict:
-		return "the row that is there is changed without a query: use MERGE, or an UPDATE of its own, which have all functions of SELECT"
 	default:
-		return "a live query looks at each change by itself, with fewer functions than SELECT: select the columns, and work this out where the events arrive"
+		return "the row that is there is changed without a query: use MERGE, or an UPDATE of its own, which have all functions of SELECT"
 	}
 }
