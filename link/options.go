@@ -71,6 +71,7 @@ type settings struct {
 	from     string
 	snapshot *bool
 	lastRows int
+	dialect  string
 	coalesce string
 	name     string
 	replace  bool
@@ -256,6 +257,11 @@ func From(position string) Option {
 // Snapshot says whether a live query starts with the rows that match now. The default is true.
 func Snapshot(on bool) Option {
 	return option("Snapshot", forSubscribe, func(s *settings) { s.snapshot = &on })
+}
+
+// Dialect selects the SQL dialect of a live query: "kalam", the default, or "postgres".
+func Dialect(name string) Option {
+	return option("Dialect", forSubscribe, func(s *settings) { s.dialect = name })
 }
 
 // LastRows limits the initial rows to the n that were changed last.

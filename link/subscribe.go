@@ -60,7 +60,7 @@ func (c *Client) Subscribe(ctx context.Context, sql string, options ...Option) *
 		return s
 	}
 	s.request = wire.SubscribeRequest{
-		SQL: sql, Params: s.settings.params, Namespace: s.settings.namespace, Snapshot: s.settings.snapshot,
+		SQL: sql, Params: s.settings.params, Namespace: s.settings.namespace, Dialect: s.settings.dialect, Snapshot: s.settings.snapshot,
 		LastRows: s.settings.lastRows, AtLeast: s.settings.atLeast, Coalesce: s.settings.coalesce, Name: s.settings.name,
 		Replace: s.settings.replace,
 	}

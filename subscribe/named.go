@@ -102,7 +102,7 @@ func (q *Request) restore(r *stored.Row) (err error) {
 	if q.Ack == stored.AckClient && !q.Replace && r.Position != nil && q.Since != nil && (*q.Since == Earliest || *q.Since == Latest || q.offset != nil) {
 		q.Since, q.From = nil, nil
 	}
-	q.SQL, q.Replace = r.SQL, false
+	q.SQL, q.Replace, q.Translated = r.SQL, false, r.Options.Translated
 	if q.From == nil && q.Since == nil {
 		q.From, q.atStored = r.Position, true
 	}

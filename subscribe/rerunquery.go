@@ -60,7 +60,7 @@ func (s *Subscription) openRerun(ctx context.Context, caller identity.Caller) er
 		return err
 	}
 	s.producer, s.entry.SQL, s.entry.Options.Reads = p, q.SQL, p.Names()
-	s.entry.Options.Rerun = true
+	s.entry.Options.Rerun, s.entry.Options.Translated = true, q.Translated
 	if sub.From != nil {
 		s.entry.StartAt(*sub.From)
 	} else if !sub.Snapshot {

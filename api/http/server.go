@@ -208,7 +208,7 @@ func (s *Server) createHandlers() {
 		Reader: s.reader, Clock: o.Clock, ClientTimeout: timeout, MaxBody: o.Limits.Body, MaxResult: o.Limits.Result,
 	}
 	s.live = &live.Handler{
-		Registry: o.Registry, Log: o.Log, Quotas: s.quotas, Reader: s.reader, Conns: &s.hijacked, Metrics: s.metrics,
+		Engine: o.Engine, Registry: o.Registry, Log: o.Log, Quotas: s.quotas, Reader: s.reader, Conns: &s.hijacked, Metrics: s.metrics,
 		Clock: o.Clock, Logger: o.Logger, ClientTimeout: timeout, MaxBody: o.Limits.Body,
 	}
 	s.sockets = ws.New(ws.Options{

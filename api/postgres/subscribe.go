@@ -70,7 +70,7 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 	if err != nil {
 		return err
 	}
-	var q pgdriver.LiveQuery
+	q := pgdriver.LiveQuery{JSONAsText: true}
 	r.SQL, r.Task = s.SQL, &q
 	if err := c.run(ctx, r, out); err != nil {
 		if s.prefix == "" {

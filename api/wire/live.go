@@ -9,6 +9,8 @@ type SubscribeRequest struct {
 	Params []json.RawMessage `json:"params,omitempty"` // values of $1, $2, ...
 	// of an unqualified table name; default "default"
 	Namespace string `json:"namespace,omitempty"`
+	// "postgres" for PostgreSQL's dialect; default "kalam"
+	Dialect string `json:"dialect,omitempty"`
 	// begin behind this position, without initial rows; also a time, earliest or latest
 	From string `json:"from,omitempty"`
 	// begin with the matching rows; default true
@@ -40,6 +42,7 @@ type SetQuery struct {
 	SQL       string            `json:"sql"`
 	Params    []json.RawMessage `json:"params,omitempty"`
 	Namespace string            `json:"namespace,omitempty"`
+	Dialect   string            `json:"dialect,omitempty"`
 	From      string            `json:"from,omitempty"`
 	LastRows  int               `json:"last_rows,omitempty"`
 }

@@ -144,6 +144,8 @@ export interface SubscribeOptions extends RequestOptions {
   snapshot?: boolean;
   /** Start with only the n rows that were changed last. */
   lastRows?: number;
+  /** The SQL dialect of the query; default "kalam". */
+  dialect?: 'kalam' | 'postgres';
   /** Merge changes of the same row that wait for a slow loop. */
   coalesce?: boolean;
   /**
@@ -210,6 +212,8 @@ export interface LiveOptions {
   reverse?: boolean;
   /** For a stream: keeps only this many of the newest rows. */
   lastRows?: number;
+  /** The SQL dialect of the query; default "kalam". */
+  dialect?: 'kalam' | 'postgres';
   /** A running result of the same client, whose current rows this one shows while it is loading. */
   previous?: LiveRows<any>;
 }

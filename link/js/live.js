@@ -41,8 +41,8 @@ export class LiveRows {
    * @param {LiveOptions} options
    */
   constructor(client, sql, options) {
-    checkOptions('live', options, ['params', 'namespace', 'pageSize', 'reverse', 'lastRows', 'previous']);
-    const { params, namespace = client.settings.namespace, lastRows, pageSize, reverse, previous } = options;
+    checkOptions('live', options, ['params', 'namespace', 'dialect', 'pageSize', 'reverse', 'lastRows', 'previous']);
+    const { params, namespace = client.settings.namespace, dialect, lastRows, pageSize, reverse, previous } = options;
     if (pageSize !== undefined && !(Number.isInteger(pageSize) && pageSize > 0 && pageSize <= maxPagedRows)) {
       throw new RangeError(`pageSize must be an integer from 1 to ${maxPagedRows}`);
     }
@@ -50,13 +50,14 @@ export class LiveRows {
     if ((sql !== null && typeof sql !== 'string') || !Array.isArray(params ?? []) || typeof namespace !== 'string' || !Number.isSafeInteger(lastRows ?? 0)) {
       throw new TypeError('sql and namespace must be strings, params an array, and lastRows an integer');
     }
+    if (![undefined, 'kalam', 'postgres'].includes(dialect)) throw new TypeError('dialect must be kalam or postgres');
     if (pageSize && /\blimit\s+\$?\d+[\s;]*$/i.test(sql ?? '')) throw new TypeError('a query with pageSize must not have a LIMIT');
     if (pageSize && sql !== null && !/\border\b/i.test(sql)) throw new TypeError('a query with pageSize must have an ORDER BY');
     if (lastRows !== undefined && lastRows < 1) throw new RangeError('lastRows must be positive');
     if (sql !== null) checkStatement(sql);
     this.#client = client;
     this.#options = { pageSize, reverse };
-    this.#request = sql === null ? undefined : parse(encode({ sql, params, namespace, last_rows: lastRows }));
+    this.#request = sql === null ? undefined : parse(encode({ sql, params, namespace, dialect, last_rows: lastRows }));
     if (sql !== null && previous instanceof LiveRows && previous.#client === client && client.liveSet.results.has(previous)) {
       this.#confirmed = { ...loading, rows: previous.snapshot.rows, columns: previous.snapshot.columns };
       this.#placeholder = { session: client.session, state: this.#confirmed };

@@ -44,7 +44,7 @@ export class Subscription {
     this.#options = options;
     this.#request = {
       sql, params: Array.isArray(options.params) ? [...options.params] : options.params,
-      namespace: options.namespace ?? client.settings.namespace, last_rows: options.lastRows, at_least: client.atLeast(options),
+      namespace: options.namespace ?? client.settings.namespace, dialect: options.dialect, last_rows: options.lastRows, at_least: client.atLeast(options),
       coalesce: options.coalesce ? 'key' : undefined, name: options.name, ack: options.name && 'client', replace: options.replace,
     };
     this.#position = options.from ?? '';

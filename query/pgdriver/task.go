@@ -23,15 +23,17 @@ func WithTask(ctx context.Context, t Task) context.Context {
 	return context.WithValue(ctx, taskKey{}, t)
 }
 
-// LiveQuery is the Task that translates a query for package subscribe. Its fields are the result.
+// LiveQuery is the Task that translates a query for package subscribe. Statement and Values are the result.
 type LiveQuery struct {
+	JSONAsText bool // see pgsql.Options
+
 	*pgsql.Statement
 	Values []datum.Value // of the parameters, unless the request only describes
 }
 
 func (t *LiveQuery) run(ctx context.Context, p *processor, piece parse.Piece, _ result.Sink) (err error) {
 	o := p.options(p.Catalog(p.driver.Materializer))
-	o.JSONAsText = true
+	o.JSONAsText = t.JSONAsText
 	if t.Statement, err = pgsql.Translate(piece.Text(), o); err != nil {
 		return err
 	}

@@ -143,6 +143,8 @@ type QueryOptions struct {
 	// A query that is executed again has the schema and the name of each table and view in its text.
 	Rerun bool        `json:"rerun,omitempty"`
 	Reads [][2]string `json:"reads,omitempty"`
+
+	Translated bool `json:"translated,omitempty"` // its text is a translation of PostgreSQL's dialect
 }
 
 func (o QueryOptions) encode() []byte {

@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/subscribe"
 	"kalamlog.dev/kalam/subscribe/event"
@@ -29,6 +30,7 @@ import (
 
 // Handler serves the routes. It is safe for concurrent use.
 type Handler struct {
+	Engine        *query.Engine
 	Registry      *subscribe.Registry
 	Log           *log.Log
 	Quotas        *quota.Quotas
@@ -163,6 +165,9 @@ func (s *Handler) follow(ctx, lifetime context.Context, r *liveRequest, lastEven
 	caller, _ := identity.FromContext(ctx)
 	own := s.Quotas.Of(&caller)
 	q.Transient, q.MaxStored, q.Timeout, q.Memory = r.Poll != nil, own.LiveQueries, own.Statement, own.QueryMemory
+	if err := s.translate(ctx, r.Dialect, &q); err != nil {
+		return nil, err
+	}
 	release, err := s.Quotas.Live(&caller)
 	if err != nil {
 		return nil, err
@@ -204,7 +209,7 @@ func (s *Handler) openLive(ctx, lifetime context.Context, r *liveRequest, lastEv
 	var resuming sync.WaitGroup // these queries get the caller's quota before new ones
 	for i, q := range r.Queries {
 		member := &liveRequest{SubscribeRequest: wire.SubscribeRequest{
-			SQL: q.SQL, Params: q.Params, Namespace: q.Namespace, From: q.From, LastRows: q.LastRows, AtLeast: r.AtLeast,
+			SQL: q.SQL, Params: q.Params, Namespace: q.Namespace, Dialect: q.Dialect, From: q.From, LastRows: q.LastRows, AtLeast: r.AtLeast,
 		}}
 		resumes := q.From != ""
 		if resumes {

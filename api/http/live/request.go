@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/labstack/echo/v4"
@@ -12,6 +13,10 @@ import (
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgdriver"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/subscribe"
 	"kalamlog.dev/kalam/subscribe/stored"
 )
@@ -39,7 +44,7 @@ func (s *Handler) liveRequest(c echo.Context) (*liveRequest, error) {
 	values := c.QueryParams()
 	r.ID, r.SQL, r.Namespace = values.Get("id"), values.Get("sql"), values.Get("namespace")
 	r.From, r.AtLeast, r.Coalesce = values.Get("from"), values.Get("at_least"), values.Get("coalesce")
-	r.Name, r.Ack = values.Get("name"), values.Get("ack")
+	r.Name, r.Ack, r.Dialect = values.Get("name"), values.Get("ack"), values.Get("dialect")
 	if text := values.Get("params"); text != "" {
 		if err := json.Unmarshal([]byte(text), &r.Params); err != nil {
 			return nil, problem.New(problem.BadRequest, "params is not a JSON array").WithHint(`params=[1,"two"] gives $1 and $2`).Because(err)
@@ -103,4 +108,25 @@ func (r *liveRequest) parse(lastEventID string) (subscribe.Request, error) {
 		err = q.StartAt(from)
 	}
 	return q, err
+}
+
+// translate replaces the text and the parameters of a query in PostgreSQL's dialect.
+func (s *Handler) translate(ctx context.Context, dialect string, q *subscribe.Request) error {
+	if postgres, err := request.IsPostgres(dialect); !postgres || q.SQL == "" {
+		return err
+	}
+	piece, err := parse.SubscribedQuery(q.SQL)
+	if err != nil {
+		return err
+	}
+	var task pgdriver.LiveQuery
+	r := query.Request{SQL: piece.Text(), Params: q.Params, Namespace: q.Namespace, AtLeast: q.AtLeast, Timeout: q.Timeout, Postgres: true, Task: &task}
+	if !slices.Contains([]string{"", "select", "with", "table", "values"}, piece.FirstWord()) {
+		return problem.New(problem.Unsupported, "only a SELECT can be subscribed to")
+	}
+	if err := s.Engine.Run(ctx, r, new(result.Buffer)); err != nil {
+		return err
+	}
+	q.SQL, q.Params, q.Translated = task.SQL, task.Values, true
+	return nil
 }

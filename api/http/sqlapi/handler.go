@@ -94,8 +94,8 @@ func (s *Handler) sqlRequest(c echo.Context, w wire.SQLRequest) (q query.Request
 	if c.Request().Context().Value(connectionKey{}) != nil {
 		q.Interface = "websocket"
 	}
-	if q.Postgres = w.Dialect == "postgres"; !q.Postgres && w.Dialect != "" && w.Dialect != "kalam" {
-		return q, problem.New(problem.BadRequest, "there is no dialect %q", w.Dialect).WithHint("use kalam or postgres")
+	if q.Postgres, err = request.IsPostgres(w.Dialect); err != nil {
+		return q, err
 	}
 	const longest = int64(time.Duration(1<<63-1) / time.Millisecond)
 	if w.TimeoutMS < 0 || w.TimeoutMS > longest {

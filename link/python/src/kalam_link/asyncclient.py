@@ -243,6 +243,7 @@ class AsyncClient(_Wrapper[Client]):
         from_position: str = "",
         snapshot: bool = True,
         last_rows: int | None = None,
+        dialect: str | None = None,
         coalesce: bool = False,
         name: str | None = None,
         replace: bool = False,
@@ -251,7 +252,7 @@ class AsyncClient(_Wrapper[Client]):
         """Return the live query, like Client.subscribe; it connects when a loop reads it."""
         subscription = self._sync.subscribe(
             sql, params, from_position=from_position, snapshot=snapshot, last_rows=last_rows, coalesce=coalesce,
-            name=name, replace=replace, at_least=at_least,
+            name=name, replace=replace, at_least=at_least, dialect=dialect,
         )  # fmt: skip
         self._subscriptions.add(subscription)
         return AsyncSubscription(subscription, self._runner.pools["read"])
@@ -264,9 +265,10 @@ class AsyncClient(_Wrapper[Client]):
         page_size: int | None = None,
         reverse: bool = False,
         last_rows: int | None = None,
+        dialect: str | None = None,
     ) -> AsyncLiveRows:
         """Return the result of a live query as a list, like Client.live. Use async with."""
-        live = self._sync.live(sql, params, page_size=page_size, reverse=reverse, last_rows=last_rows)
+        live = self._sync.live(sql, params, page_size=page_size, reverse=reverse, last_rows=last_rows, dialect=dialect)
         return AsyncLiveRows(live._result)
 
     def snapshots(self, *results: AsyncLiveRows) -> tuple[Snapshot, ...]:

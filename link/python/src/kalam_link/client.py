@@ -246,6 +246,7 @@ class Client:
         from_position: str = "",
         snapshot: bool = True,
         last_rows: int | None = None,
+        dialect: str | None = None,
         coalesce: bool = False,
         name: str | None = None,
         replace: bool = False,
@@ -255,6 +256,7 @@ class Client:
 
         from_position starts after that position, or at "offset:N", without initial rows.
         snapshot=False starts without initial rows, last_rows with so many, those changed last.
+        dialect="postgres" selects PostgreSQL's dialect.
         coalesce merges changes of the same row that wait for a slow loop.
         name makes it durable: a later one with that name goes on after the last position that was
         acknowledged, and ends the one that is open.
@@ -263,6 +265,7 @@ class Client:
         request = {
             **self._statement(sql, params, at_least),
             "last_rows": last_rows,
+            "dialect": dialect,
             "coalesce": "key" if coalesce else None,
             "name": name,
             "replace": replace or None,
@@ -278,6 +281,7 @@ class Client:
         page_size: int | None = None,
         reverse: bool = False,
         last_rows: int | None = None,
+        dialect: str | None = None,
     ) -> LiveRows:
         """Return the result of a live query as a list, which is maintained in a with statement.
 
@@ -288,6 +292,8 @@ class Client:
         request.pop("at_least", None)  # it applies to the whole set
         if last_rows is not None:
             request["last_rows"] = last_rows
+        if dialect is not None:
+            request["dialect"] = str(dialect)
         return LiveRows(LiveResult(self._live, request, page_size, reverse))
 
     def snapshots(self, *results: _Live) -> tuple[Snapshot, ...]:
