@@ -104,7 +104,7 @@ func (s *rowSource) startChangeover(ctx context.Context, now *compiled.Query) (e
 // changeOver continues the changeover of s. If the changeover fails, s starts over.
 func (s *rowSource) changeOver(ctx context.Context) error {
 	c := s.changeover
-	if s.readyDue { // a resumed query; its subscriber has the rows of c.Before
+	if s.readyDue && s.isWhole(s.from) { // a resumed query; its subscriber has the rows of c.Before
 		s.out.Batch().AddPosition(event.Ready, c.Before.Tagged(s.from))
 		s.readyDue = false
 	}

@@ -92,7 +92,7 @@ func (l *listener) receive(ctx context.Context, from log.Position) (*event.Deliv
 }
 
 // receiveWaiting merges d, the most recently received delivery, with all deliveries that are
-// pending at the receiver.
+// pending at the receiver. It returns nil if no event remains.
 func (l *listener) receiveWaiting(d *event.Delivery) *event.Delivery {
 	events := slices.Clip(d.Events)
 	for size := d.Memory(); size < l.out.Pool.BufferBytes; {
@@ -114,6 +114,10 @@ func (l *listener) receiveWaiting(d *event.Delivery) *event.Delivery {
 		return d
 	}
 	l.out.Batch().AddCoalesced(events)
+	if !l.out.HasEvents() {
+		l.out.Release()
+		return nil
+	}
 	return l.out.Batch().Finish()
 }
 

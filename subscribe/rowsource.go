@@ -234,6 +234,7 @@ func (s *rowSource) openLog() error {
 	if err != nil {
 		return fmt.Errorf("tail %s after %s: %w", s.guard.TableName(), s.from, err)
 	}
+	changes.ReadWhole(s.options.Materializer)
 	s.changes = changes
 	s.behind.Inc()
 	return nil

@@ -68,6 +68,7 @@ type Log interface {
 // State gives views of the tables.
 type State interface {
 	WasWhole(id log.TableID, at log.Position) bool
+	LastWhole(id log.TableID, at log.Position) (log.Position, error)
 	Catalog() *catalog.Catalog
 	Locks() *lock.Manager
 	// Needed returns the first batch to which a retained row refers.

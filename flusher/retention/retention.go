@@ -240,6 +240,9 @@ func (r *Enforcer) moveStarts(v *materializer.View, t *catalog.Table) (*mutation
 	if err := r.applyLimits(t, logs, r.limits(t)); err != nil {
 		return nil, nil, gone(err)
 	}
+	if err := r.keepOpenSpan(v, t, logs); err != nil {
+		return nil, nil, gone(err)
+	}
 	starts := map[log.PartitionID]log.Start{}
 	// a system table may have partitions in several, which cannot be written to at once: the others
 	// come at their next turn
@@ -258,6 +261,22 @@ func (r *Enforcer) moveStarts(v *materializer.View, t *catalog.Table) (*mutation
 	}
 	b, err := manifest.MoveStarts(v, t, starts, r.node.Now())
 	return b, nil, err
+}
+
+// keepOpenSpan keeps the changes of a view's unfinished result in the log, whose readers wait for its end.
+func (r *Enforcer) keepOpenSpan(v *materializer.View, t *catalog.Table, logs []*partitionLog) error {
+	whole, err := r.node.State.LastWhole(t.ID, v.Position())
+	if err != nil || whole.Covers(v.Position()) {
+		return err
+	}
+	for _, l := range logs {
+		first, err := r.node.Log.OffsetBehind(l.id, whole.Part(v.Catalog().GroupOf(l.id)).Index)
+		if err != nil {
+			return err
+		}
+		l.to = min(l.to, first)
+	}
+	return nil
 }
 
 // applyLimits moves partitionLog.to past what limits remove, and what clients have deleted of a topic.

@@ -22,7 +22,7 @@ type Changes struct {
 // showChanges is like show, but the view has a row for each change.
 func (p *past) showChanges(ctx context.Context, s *Snapshot) (err error) {
 	if until := p.Changes.Until; until == nil {
-		p.ends, err = endsOf(p.view, p.Table)
+		err = p.endAtPresent()
 	} else {
 		p, err = p.at(until)
 	}
@@ -40,6 +40,22 @@ func (p *past) showChanges(ctx context.Context, s *Snapshot) (err error) {
 		return err
 	}
 	return p.conn.Exec(ctx, p.changesDefinition(since))
+}
+
+// endAtPresent selects all changes, except those of a result that a materialized view is still publishing.
+func (p *past) endAtPresent() error {
+	whole, err := p.state.LastWhole(p.Table.ID, p.view.Position())
+	if err != nil {
+		return err
+	}
+	if whole.Covers(p.view.Position()) {
+		p.ends, err = endsOf(p.view, p.Table)
+		return err
+	}
+	p.Moment = Moment{Position: whole}
+	err = p.setEnds()
+	p.until = p.untilPosition()
+	return err
 }
 
 // at returns the same table at a moment, which must lie within its history.

@@ -20,6 +20,7 @@ import (
 // State returns views of the tables.
 type State interface {
 	View() (*materializer.View, error)
+	LastWhole(id log.TableID, at log.Position) (log.Position, error)
 }
 
 // Mirrors holds a mirror of each table that was read since the start. It is safe for concurrent
@@ -117,6 +118,8 @@ type Read struct {
 	Now      *int64 // microseconds: the time that queries are told, nil if they do not ask
 
 	Host func(context.Context) Host // may be nil
+	// Check, unless it is nil, can reject the state that the read would show.
+	Check func(*materializer.View) error
 
 	private *catalog.Catalog // see UsePrivate
 }

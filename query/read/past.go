@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -86,6 +87,9 @@ func (e *Engine) moments(ctx context.Context, c *call.Call, reads []pastRead) ([
 func (e *Engine) evaluatePast(ctx context.Context, c *call.Call, r pastRead) (duck.Past, error) {
 	if r.isChanges() {
 		changes, err := e.evaluateChanges(ctx, c, r.changes)
+		if err == nil {
+			err = cmp.Or(e.makeWhole(r.table, changes.Since), e.makeWhole(r.table, changes.Until))
+		}
 		return duck.Past{Table: r.table, Changes: changes}, err
 	}
 	m, err := e.evaluateMoment(ctx, c, r.value, func(datum.Value) bool { return r.isPosition })
@@ -98,8 +102,11 @@ func (e *Engine) evaluatePast(ctx context.Context, c *call.Call, r pastRead) (du
 	return duck.Past{Table: r.table, Moment: *m}, nil
 }
 
-// makeWhole moves a moment within a span of a materialized view to before that span.
+// makeWhole moves a moment within a span of a materialized view to before that span. m may be nil.
 func (e *Engine) makeWhole(t *catalog.Table, m *duck.Moment) (err error) {
+	if m == nil {
+		return nil
+	}
 	if !m.ByTime {
 		m.Position, err = e.Materializer.LastWhole(t.ID, m.Position)
 		return err

@@ -26,6 +26,7 @@ type Reader struct {
 	group log.GroupID   // group of the table
 	entry log.Index     // entry of the last change taken
 	seen  uint32        // number of changes taken from that entry
+	gate  spanGate
 }
 
 // LoggedChanges returns a reader of the changes of t after a position that the log still has.
@@ -51,14 +52,19 @@ func (l *Log) Changes(t *catalog.Table, from log.Position) (*Reader, error) {
 // Fill waits for changes. It must be called only when none is pending.
 func (r *Reader) Fill(ctx context.Context, maxBytes int) error {
 	r.Pending = nil // free the records, because the wait may be long
-	var err error
-	r.Pending, err = r.tail.Next(ctx, maxBytes)
-	return err
+	return r.readThroughGate(ctx, func() (err error) {
+		r.Pending, err = r.tail.Next(ctx, maxBytes)
+		return err
+	})
 }
 
 // Poll is like Fill, but does not wait, and moves between the log and the data files as needed. It
 // may read nothing although there are more changes.
-func (r *Reader) Poll(ctx context.Context, maxBytes int) (err error) {
+func (r *Reader) Poll(ctx context.Context, maxBytes int) error {
+	return r.readThroughGate(ctx, func() error { return r.poll(ctx, maxBytes) })
+}
+
+func (r *Reader) poll(ctx context.Context, maxBytes int) (err error) {
 	if r.files == nil {
 		if r.Pending, err = r.tail.Poll(maxBytes); !r.log.mayBeArchived(r.table, err) {
 			return err
@@ -70,6 +76,7 @@ func (r *Reader) Poll(ctx context.Context, maxBytes int) (err error) {
 	next, err := r.log.Changes(r.table, r.Position())
 	if err == nil {
 		r.Close()
+		next.gate = r.gate
 		*r = *next
 	}
 	return err
@@ -86,21 +93,24 @@ func (r *Reader) Take() log.Record {
 	return record
 }
 
-// Cursor returns the position after the last change taken. For the last change of an entry, this is
-// the end of the entry.
+// Cursor returns the position after the last change taken. For the last change of an entry or a span,
+// this is its end.
 func (r *Reader) Cursor() log.Position { return log.PositionOf(r.Part()) }
 
 // Part returns the cursor's part for the table's group.
 func (r *Reader) Part() log.Part {
-	if len(r.Pending) > 0 && r.Pending[0].Index == r.entry {
-		return log.Part{Group: r.group, Index: r.entry, Seen: r.seen}
+	if commit := r.commitEntry(); r.hasTakenUpTo(commit) {
+		return log.Part{Group: r.group, Index: commit}
 	}
-	return log.Part{Group: r.group, Index: r.entry}
+	return log.Part{Group: r.group, Index: r.entry, Seen: r.seen}
 }
 
 // Position returns the position up to which all changes have been taken. It is valid only while no
 // change is pending.
 func (r *Reader) Position() log.Position {
+	if len(r.gate.held) > 0 {
+		return r.gate.before
+	}
 	if r.files != nil {
 		return r.files.Position()
 	}

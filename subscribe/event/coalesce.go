@@ -2,6 +2,7 @@ package event
 
 import (
 	"bytes"
+	"slices"
 
 	"kalamlog.dev/kalam/log"
 )
@@ -56,7 +57,8 @@ func (b *Batch) addNetChange(c *netChange) {
 
 // AddCoalesced adds events with the changes of each row merged, ordered by each row's last change.
 // Only the last event has a cursor, because before that event the subscriber has some rows in a
-// later state than others. If no event remains, it adds a Progress event with that cursor.
+// later state than others. If no event remains, it adds a Progress event with that cursor, unless
+// that lies within a commit.
 func (b *Batch) AddCoalesced(events []Event) {
 	var (
 		sums   []*netChange
@@ -83,9 +85,9 @@ func (b *Batch) AddCoalesced(events []Event) {
 			b.addNetChange(c)
 		}
 	}
-	if len(b.events) == before {
+	if len(b.events) > before {
+		b.events[len(b.events)-1].Cursor = end
+	} else if !slices.ContainsFunc(end.Parts(), func(p log.Part) bool { return p.Seen > 0 }) {
 		b.AddPosition(Progress, end)
-		return
 	}
-	b.events[len(b.events)-1].Cursor = end
 }

@@ -92,6 +92,7 @@ func (f *feed) startLocked() error {
 		return err
 	}
 	f.mu.ends = slices.Clone(f.ends)
+	changes.ReadWhole(f.hub.options.Materializer)
 	f.changes = changes
 	f.mu.evaluated, f.mu.published = from.Part(f.group), from
 	ctx, cancel := context.WithCancel(context.Background())

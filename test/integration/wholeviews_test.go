@@ -20,13 +20,14 @@ type commitReader struct {
 	*served
 	client *kgo.Client
 	sizes  map[int32]int64 // the rows of each partition
+	prefix string          // of the values
 }
 
 func (s *served) readCommits(topic string, options ...kgo.Opt) *commitReader {
 	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.kafka), kgo.ConsumeTopics(topic), kgo.DisableClientMetrics())...)
 	must(s.t, err)
 	s.t.Cleanup(c.Close)
-	return &commitReader{s, c, map[int32]int64{}}
+	return &commitReader{s, c, map[int32]int64{}, "1:"}
 }
 
 // read consumes n records, and returns the number of records for each commit.
@@ -57,7 +58,7 @@ func (r *commitReader) read(n int) map[string]int {
 func (r *commitReader) wantCommits(count, rows int) {
 	commits := r.read(count * rows)
 	for header, n := range commits {
-		if n != rows || !strings.HasPrefix(header, "kalam.commit 1:") {
+		if n != rows || !strings.HasPrefix(header, "kalam.commit "+r.prefix) {
 			r.t.Errorf("%s ends %d records", header, n)
 		}
 	}
@@ -94,6 +95,14 @@ func TestConsumersAndPollsGetWholeResults(t *testing.T) {
 	s.readCommits("accounts").wantCommits(1, rows)
 	events := poll(reply.Get("events.11.position").Str).Get("events.#.event").Raw // after ten updates
 	s.want(events, `["subscribed",`+strings.Repeat(`"update",`, rows-10)+`"ready"]`)
+
+	s.sql(`ALTER TABLE v SET (retention = '1s'); ALTER TABLE rates SET (retention = '1s'); FLUSH TABLE rates`)
+	for table, size := range map[string]int{"v": rows, "rates": 1} {
+		s.trimLog(table, strconv.Itoa((1+rounds)*size))
+		files := s.readCommits(table, kgo.FetchMaxPartitionBytes(4000))
+		files.prefix = "20" // a time
+		files.wantCommits(1+rounds, size)
+	}
 }
 
 func TestSelectWarnsOfOmittedRows(t *testing.T) {

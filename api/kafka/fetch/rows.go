@@ -114,7 +114,7 @@ func (f *fetcher) encodeRows(t *topic.Topic, p *fetchPartition, b *rowBatches, r
 		if err := c.Decode(&records[i]); err != nil {
 			return err
 		}
-		if added, err := f.addChange(t, p, b, &c); !added {
+		if added, err := f.addChange(t, p, b, &c, 0); !added {
 			return err
 		}
 		if b.sealed() {
@@ -125,8 +125,8 @@ func (f *fetcher) encodeRows(t *topic.Topic, p *fetchPartition, b *rowBatches, r
 }
 
 // addChange adds the record of a change, and reports whether it fitted. It then removes a change of the
-// log from the partition's scan.
-func (f *fetcher) addChange(t *topic.Topic, p *fetchPartition, b *rowBatches, c *row.Change) (bool, error) {
+// log from the partition's scan. commit is from commitTimes for a change of a data file.
+func (f *fetcher) addChange(t *topic.Topic, p *fetchPartition, b *rowBatches, c *row.Change, commit int64) (bool, error) {
 	key, value, err := f.encoder.encode(t, c)
 	if err != nil {
 		return false, err
@@ -145,6 +145,8 @@ func (f *fetcher) addChange(t *topic.Topic, p *fetchPartition, b *rowBatches, c 
 			p.scan = partitionScan{}
 			return false, err
 		}
+	} else if commit != 0 {
+		headers = f.timeHeader(commit)
 	}
 	before := b.size()
 	b.add(protocol.Millis(c.Timestamp), key, value, headers...)
@@ -180,6 +182,12 @@ func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	commits, err := f.commitTimes(p, files, changes)
+	if problem.Is(err, problem.Trimmed) { // the next change has just moved to a file
+		return true, nil
+	} else if err != nil {
+		return false, err
+	}
 	t, err := f.newest(p)
 	if t == nil {
 		return false, err
@@ -190,7 +198,7 @@ func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 		if b.sealed() {
 			b.key = f.keyOf(t, p, b)
 		}
-		if added, err := f.addChange(t, p, b, &changes[i]); !added {
+		if added, err := f.addChange(t, p, b, &changes[i], commits[i]); !added {
 			return false, err
 		}
 	}

@@ -29,6 +29,7 @@ type Log interface {
 	materializer.Progress
 	Start(p log.Partition) log.Offset
 	End(p log.Partition) log.Offset
+	Corrected(stored int64) int64
 	AfterEnd(p log.Partition, end log.Offset, f func()) (stop func(), err error)
 	Scan(p log.Partition, from, end log.Offset) (*log.Scan, error)
 }
