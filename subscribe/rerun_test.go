@@ -360,19 +360,68 @@ func TestRerunInSetUnderWrites(t *testing.T) {
 	}
 }
 
+func (l *liveList) wantDelay() {
+	l.r.t.Helper()
+	ctx, cancel := context.WithTimeout(l.r.t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if d, err := l.Next(ctx); err == nil {
+		l.r.t.Errorf("a user without budget got %v", copyEvents(d))
+	}
+}
+
 func TestRerunBudgetIsPerUser(t *testing.T) {
 	r := newSQLRig(t, Options{})
 	bob, cheap := r.list("bob", topTickets), r.list("ann", topTickets)
+	r.cost.Store(int64(50 * time.Millisecond))
+	dear := r.list("ann", "SELECT name FROM assigned")
 	r.cost.Store(int64(time.Hour))
 	r.list("ann", "SELECT * FROM assigned")
 	r.cost.Store(0)
 	r.sql("UPDATE people SET name = 'new' WHERE id = 3")
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	if d, err := cheap.Next(ctx); err == nil {
-		t.Errorf("a user without budget got %v", copyEvents(d))
-	}
+	dear.wantDelay()
+	cheap.want("update")
+
+	r.cost.Store(int64(time.Hour))
+	r.list("ann", "SELECT id FROM assigned") // exhausts the share of cheap queries
+	r.sql("UPDATE people SET name = 'newer' WHERE id = 3")
+	cheap.wantDelay()
 	bob.want("update")
+}
+
+// A join that is too long for the index path of a SELECT still watches only its own keys.
+func TestRerunStaysOnIndexes(t *testing.T) {
+	r := newSQLRig(t, Options{})
+	r.sql(`CREATE TABLE notes (id INT PRIMARY KEY, ticket INT, author INT); CREATE INDEX ON notes (ticket);
+		INSERT INTO tickets SELECT i, 1, i, 0, 't' FROM range(100, 1100) r(i); INSERT INTO notes SELECT i, i // 3, i % 4 FROM range(3300) r(i)`)
+	const feed = `SELECT n.id, t.title, p.name FROM notes n JOIN tickets t ON t.id = n.ticket JOIN people p ON p.id = n.author
+		WHERE t.project = 1 ORDER BY n.id DESC LIMIT 20`
+	l := r.list("ann", feed)
+	l.equalsSelect("the start")
+	r.sql("INSERT INTO notes VALUES (5000, 2, 0)")
+	l.want("")
+	r.sql("INSERT INTO notes VALUES (5001, 1, 0)")
+	l.want("delete insert")
+	if r.runs.Load() != 2 || r.scans.Load() > 0 {
+		t.Errorf("%d executions, %d in DuckDB", r.runs.Load(), r.scans.Load())
+	}
+}
+
+func TestRerunBudgetIsPerAddress(t *testing.T) {
+	r := newSQLRig(t, Options{})
+	from := func(address string) context.Context {
+		caller := identity.Root
+		caller.Login = identity.Login{Open: true, Address: address}
+		return identity.NewContext(testContext(t), caller)
+	}
+	r.cost.Store(int64(time.Hour))
+	r.subscribe(from("127.0.0.1"), Request{SQL: topTickets})
+	r.subscribe(from("127.0.0.1"), Request{SQL: "SELECT name FROM assigned"})
+	r.subscribe(from("127.0.0.2"), Request{SQL: "SELECT * FROM assigned"})
+	ctx, cancel := context.WithTimeout(from("127.0.0.1"), 200*time.Millisecond)
+	defer cancel()
+	if _, err := r.registry.Subscribe(ctx, Request{SQL: "SELECT id FROM assigned"}); err == nil {
+		t.Error("an address without budget has run a query")
+	}
 }
 
 func TestRerunRefusals(t *testing.T) {

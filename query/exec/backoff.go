@@ -25,8 +25,11 @@ type failure struct {
 
 var seed = maphash.MakeSeed()
 
-func keyOf(user string, params []datum.Value) uint64 {
-	key := append(make([]byte, 0, 128), user...)
+func keyOf(e *Env, params []datum.Value) uint64 {
+	key := append(make([]byte, 0, 128), e.Session.User...)
+	if e.Reads != nil { // a live query has other limits
+		key = append(key, 0xff)
+	}
 	for _, v := range params {
 		key = datum.AppendValue(key, v)
 	}
@@ -38,7 +41,7 @@ func (b *backoff) failures(e *Env) (all [2]*failure) {
 	if !b.used.Load() {
 		return all
 	}
-	for i, key := range []uint64{keyOf(e.Session.User, nil), keyOf(e.Session.User, e.Params)} {
+	for i, key := range []uint64{keyOf(e, nil), keyOf(e, e.Params)} {
 		if f := b.recent[key%uint64(len(b.recent))].Load(); f != nil && f.key == key && f != all[0] {
 			all[i] = f
 		}
@@ -71,7 +74,7 @@ func (b *backoff) record(e *Env, err error) {
 	if why.always {
 		params = nil
 	}
-	f := &failure{Fallback: why, key: keyOf(e.Session.User, params)}
+	f := &failure{Fallback: why, key: keyOf(e, params)}
 	f.left.Store(skippedRuns)
 	b.recent[f.key%uint64(len(b.recent))].Store(f)
 	b.used.Store(true)

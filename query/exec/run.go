@@ -21,7 +21,8 @@ const (
 	maxSteps = 30_000   // rows that loops produce, seeks and lookups
 	maxBytes = 16 << 20 // read, computed or buffered
 
-	stepsPerOutput = 10 // allowed in addition, because a large result is also slow in DuckDB
+	stepsPerOutput = 10           // allowed in addition, because a large result is also slow in DuckDB
+	liveSteps      = 5 * maxSteps // for a live query, which would otherwise run again after any write to its tables
 )
 
 var (
@@ -160,7 +161,7 @@ func (x *run) step(n int) error {
 	before := x.steps
 	x.steps += n
 	switch {
-	case x.steps > maxSteps+x.extraSteps:
+	case x.steps > maxSteps+x.extraSteps && (x.Reads == nil || x.steps > liveSteps+x.extraSteps):
 		return errSteps
 	case x.steps/checkEvery != before/checkEvery:
 		return x.canceled()

@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"runtime"
 	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/system/cputime"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -66,19 +66,19 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 	if err := e.awaitViews(ctx, p, nil); err != nil {
 		return ev, err
 	}
-	if s := at.Snapshot; s != nil && s.Catalog.Version() != p.catalog {
+	if s := at.Snapshot; s != nil && !e.canRead(s, p) {
 		at = Moment{}
 	}
 	x := evaluator{engine: e, statement: st, plan: p, out: out}
-	removals, purges, start := e.removals(p), e.changesOf(catalog.SystemPurges), time.Now() //nolint:forbidigo // the cost is real time, whatever the clock
-	err = x.fromState(ctx, at)
-	x.Cost = time.Since(start)
+	removals, purges := e.removals(p), e.changesOf(catalog.SystemPurges)
+	x.Cost = cputime.OfGoroutine(func() { err = x.fromState(ctx, at) })
 	if _, x.Scanned = errors.AsType[*exec.Fallback](err); x.Scanned {
-		err = x.fromDuckDB(ctx, at)
-		if at.TimeTravel && err != nil && ctx.Err() == nil { // the past may be unavailable
-			err = x.fromDuckDB(ctx, Moment{})
-		}
-		x.Cost += (time.Since(start) - x.Cost) * time.Duration(runtime.GOMAXPROCS(0))
+		x.Cost += cputime.OfProcess(func() { // DuckDB has its own threads
+			err = x.fromDuckDB(ctx, at)
+			if at.TimeTravel && err != nil && ctx.Err() == nil { // the past may be unavailable
+				err = x.fromDuckDB(ctx, Moment{})
+			}
+		})
 	}
 	if err == nil {
 		x.Ordered, x.Basis = p.planner.Ordered, x.basis(removals, purges)
@@ -137,7 +137,7 @@ func (x *evaluator) fromState(ctx context.Context, at Moment) (err error) {
 		}
 		defer r.env.View.Close()
 	}
-	if err := x.begin(ctx, began, r.env.View.Position(), r.policies); err != nil {
+	if err := cmp.Or(e.checkLag(r.env.View, x.plan), x.begin(ctx, began, r.env.View.Position(), r.policies)); err != nil {
 		return err
 	}
 	x.Reads = r.recordReads()

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
@@ -263,6 +264,9 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 	}
 	if s := p.planner.repeatable; s != nil {
 		r.ComputeFrom(s.Catalog)
+	}
+	if c.Caller.Subscribes {
+		r.Check = func(v *materializer.View) error { return e.checkLag(v, p) }
 	}
 	if p.clock {
 		r.Now = &c.Now

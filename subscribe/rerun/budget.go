@@ -35,11 +35,39 @@ func (b *budget) debt(now time.Time) time.Duration {
 	return max(0, b.paid.Sub(now))
 }
 
-// user limits the executions for one user.
-type user struct {
+// lane admits executions within a budget.
+type lane struct {
 	budget
-	slots   semaphore
-	queries int // guarded by Queries.mu
+	slots semaphore
+}
+
+func newLane(cores float64) *lane {
+	return &lane{budget: budget{cores: cores}, slots: make(semaphore, 2+int(cores))}
+}
+
+// user limits the executions for one user. All are charged to the main lane. While that is in debt, cheap
+// ones can still use half of the limit, at the expense of the others.
+type user struct {
+	main, express *lane
+	references    int // guarded by Queries.mu
+}
+
+// cheap is the highest cost of a query that may take the express lane.
+const cheap = 10 * time.Millisecond
+
+// laneFor chooses a lane by the cost of a query's previous execution.
+func (u *user) laneFor(cost time.Duration) *lane {
+	if t := now(); cost <= cheap && u.express.debt(t) < u.main.debt(t) {
+		return u.express
+	}
+	return u.main
+}
+
+func (u *user) charge(l *lane, now time.Time, cost time.Duration) {
+	u.main.charge(now, cost)
+	if l != u.main {
+		l.charge(now, cost)
+	}
 }
 
 // semaphore admits as many holders as its capacity, in the order of their arrival.

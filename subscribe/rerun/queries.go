@@ -13,9 +13,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/subscribe/changelog"
@@ -55,10 +57,11 @@ type Queries struct {
 	sweeper   *time.Timer // nil unless a sweep is due
 }
 
-// userKey identifies a user. All callers who have not signed in are one user.
+// userKey identifies a user.
 type userKey struct {
 	name    string
 	foreign bool
+	network string // only in Queries.users, for callers who have not signed in
 }
 
 // callerKey holds all properties of a caller on which a result can depend.
@@ -69,7 +72,7 @@ type callerKey struct {
 }
 
 func keyOf(c *identity.Caller) callerKey {
-	k := callerKey{userKey{c.Name, c.Login.Foreign}, c.Admin, c.AllRows, c.Login.Role, c.Login.Claims, ""}
+	k := callerKey{userKey{name: c.Name, foreign: c.Login.Foreign}, c.Admin, c.AllRows, c.Login.Role, c.Login.Claims, ""}
 	if s := c.Login.Scope; s != nil {
 		k.scope = fmt.Sprintf("%q %d", s.Schemas, s.Access)
 	}
@@ -114,17 +117,35 @@ func (qs *Queries) acquire(r *read.LiveQuery, caller *identity.Caller) *query {
 	defer qs.mu.Unlock()
 	q := qs.queries[key]
 	if q == nil {
-		u, cores := qs.users[key.userKey], qs.options.UserCores
-		if u == nil {
-			u = &user{budget: budget{cores: cores}, slots: make(semaphore, 2+int(cores))}
-			qs.users[key.userKey] = u
-		}
-		u.queries++
-		q = &query{node: qs, key: key, user: u, pace: budget{cores: cores / 2}, turn: make(semaphore, 1), changed: make(chan struct{})}
+		q = &query{node: qs, key: key, pace: budget{cores: qs.options.UserCores / 2}, turn: make(semaphore, 1), changed: make(chan struct{})}
 		qs.queries[key] = q
 	}
 	qs.holdLocked(q)
 	return q
+}
+
+// acquireUser returns a reference to the limits of a caller.
+func (qs *Queries) acquireUser(c *identity.Caller) *user {
+	key := keyOf(c).userKey
+	if c.Login.Open && c.Name == rights.Root || c.Name == rights.Anonymous {
+		key.network = remote.Network(c.Login.Address)
+	}
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	u, cores := qs.users[key], qs.options.UserCores
+	if u == nil {
+		u = &user{main: newLane(cores), express: newLane(cores / 2)}
+		qs.users[key] = u
+	}
+	u.references++
+	return u
+}
+
+func (qs *Queries) releaseUser(u *user) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	u.references--
+	qs.scheduleSweepLocked()
 }
 
 // hold adds a reference to q.
@@ -155,20 +176,24 @@ func (qs *Queries) release(q *query) {
 	}
 	q.idle, q.idleSince, qs.idleBytes = qs.idle.PushBack(q), now(), qs.idleBytes+q.memory()
 	qs.evictLocked(time.Time{})
+	qs.scheduleSweepLocked()
+}
+
+func (qs *Queries) scheduleSweepLocked() {
 	if qs.sweeper == nil {
 		qs.sweeper = time.AfterFunc(keepIdle, qs.sweep)
 	}
 }
 
-// sweep removes old idle queries, and the users who have neither queries nor debts.
+// sweep removes old idle queries, and the users who have neither executions nor debts.
 func (qs *Queries) sweep() {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	qs.evictLocked(now().Add(-keepIdle))
-	maps.DeleteFunc(qs.users, func(_ userKey, u *user) bool { return u.queries == 0 && u.debt(now().Add(-burst)) == 0 })
+	maps.DeleteFunc(qs.users, func(_ userKey, u *user) bool { return u.references == 0 && u.main.debt(now().Add(-burst)) == 0 })
 	qs.sweeper = nil
-	if qs.idle.Len() > 0 {
-		qs.sweeper = time.AfterFunc(keepIdle, qs.sweep)
+	if qs.idle.Len()+len(qs.users) > 0 {
+		qs.scheduleSweepLocked()
 	}
 }
 
@@ -181,7 +206,6 @@ func (qs *Queries) evictLocked(before time.Time) {
 		}
 		qs.holdLocked(q)
 		delete(qs.queries, q.key)
-		q.user.queries--
 		if v, _ := q.current(); v != nil {
 			v.watch.Close()
 		}

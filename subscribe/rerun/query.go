@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -19,9 +20,9 @@ import (
 type query struct {
 	node *Queries
 	key  queryKey
-	user *user
-	pace budget    // leaves a part of the user's budget to other queries
-	turn semaphore // is held during an execution
+	pace budget       // leaves a part of the user's budget to other queries
+	turn semaphore    // is held during an execution
+	cost atomic.Int64 // of the last execution
 
 	// These fields are guarded by Queries.mu.
 	references int
@@ -47,6 +48,7 @@ type version struct {
 type demand struct {
 	request *read.LiveQuery
 	caller  identity.Caller
+	user    *user // pays for an execution; set by obtain
 	at      log.Position
 	moment  read.Moment // without a Snapshot, any later position is as good
 
@@ -143,6 +145,11 @@ func (q *query) obtain(ctx context.Context, d *demand) (answer, error) {
 			return answer{}, err
 		}
 	}
+	d.user = q.node.acquireUser(&d.caller)
+	defer q.node.releaseUser(d.user)
+	if err := q.pay(ctx, &q.laneOf(d).budget); err != nil { // before the turn, which callers at other addresses need too
+		return answer{}, err
+	}
 	if err := q.turn.acquire(ctx); err != nil {
 		return answer{}, err
 	}
@@ -176,6 +183,8 @@ func (q *query) reuse(ctx context.Context, d *demand) (answer, bool) {
 	return a, v.watch.HoldsAt(ctx, a.position)
 }
 
+func (q *query) laneOf(d *demand) *lane { return d.user.laneFor(time.Duration(q.cost.Load())) }
+
 func (q *query) pay(ctx context.Context, b *budget) error {
 	debt := b.debt(now())
 	q.node.delay.Add(debt.Seconds())
@@ -207,16 +216,18 @@ func (q *query) run(ctx context.Context, d *demand) (*version, error) {
 
 // evaluate executes the query within the budget of its user.
 func (q *query) evaluate(ctx context.Context, d *demand, out *collector) (ev read.Evaluation, err error) {
-	if err := q.user.slots.acquire(ctx); err != nil {
+	l := q.laneOf(d)
+	if err := l.slots.acquire(ctx); err != nil {
 		return ev, err
 	}
-	defer q.user.slots.release()
-	if err := q.pay(ctx, &q.user.budget); err != nil {
+	defer l.slots.release()
+	if err := q.pay(ctx, &l.budget); err != nil {
 		return ev, err
 	}
 	start := now()
 	ev, err = q.node.options.Evaluate(ctx, d.request, d.caller, d.moment, out)
-	q.user.charge(start, ev.Cost)
+	d.user.charge(l, start, ev.Cost)
+	q.cost.Store(int64(ev.Cost))
 	q.pace.charge(start, ev.Cost)
 	path := "index"
 	if ev.Scanned {

@@ -3,6 +3,7 @@ package differential
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,6 +13,8 @@ import (
 	"kalamlog.dev/kalam/flusher/lake"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -19,7 +22,12 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read"
+	queryresult "kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/subscribe"
+	"kalamlog.dev/kalam/subscribe/changelog"
 	"kalamlog.dev/kalam/subscribe/event"
 )
 
@@ -89,6 +97,8 @@ func (s rated) follow(from eventSource, rates map[int64]int, last int64) error {
 		for _, e := range d.Events {
 			countRates(rates, e)
 			switch {
+			case e.IsRow() && e.MovesCursor() && s.isUnfinished(e.Cursor):
+				return fmt.Errorf("%s %s belongs to an unfinished result", e.Type, e.Data)
 			case e.Problem != nil:
 				return e.Problem
 			case e.Type != event.Ready && e.Type != event.Progress && e.Type != event.Consistent:
@@ -99,6 +109,12 @@ func (s rated) follow(from eventSource, rates map[int64]int, last int64) error {
 			}
 		}
 	}
+}
+
+// isUnfinished reports whether a position lies in a span that is still open.
+func (s rated) isUnfinished(p log.Position) bool {
+	open, err := s.engine.Materializer.FirstSpan(s.view().ID, matview.Span.IsOpen)
+	return err != nil || open.From <= p.Part(1).Index
 }
 
 func countRates(rates map[int64]int, e event.Event) {
@@ -173,6 +189,9 @@ func TestPastOfAViewIsWhole(t *testing.T) {
 				continue
 			}
 			n++
+			if (e.Cursor.Part(1).Seen == 0) != (n%ratedRows == 0) {
+				t.Errorf("change %d has the cursor %s", n, e.Cursor)
+			}
 			entries[e.Cursor.Part(1).Index] = true
 			if n%23 == 1 && n < ratedRows {
 				s.must(s.follow(s.open(subscribe.Request{SQL: ratedQueries[0], From: new(e.Cursor)}), map[int64]int{1: ratedRows - n, 2: n}, 2))
@@ -203,7 +222,7 @@ func (s rated) stopTorn() {
 		task := matview.Task{Kind: matview.Stop, Generation: s.view().Derived.Active.Number, Sequence: s.status().Sequence, Message: "a test"}
 		_, err := s.writer.Write(s.ctx, &mutation.Batch{Mutations: []mutation.Mutation{task.Mutation(s.view())}})
 		s.must(err)
-		if s.exec("SELECT count(*) FROM CHANGES(v)").rows[0][0].Int()%ratedRows != 0 {
+		if (s.engine.Log.End(p)+s.engine.Log.End(log.Partition{Table: p.Table, ID: 1}))%ratedRows != 0 {
 			return
 		}
 		s.exec("REFRESH MATERIALIZED VIEW v")
@@ -220,7 +239,9 @@ func TestViewStopsWithinAResult(t *testing.T) {
 		sub := s.open(subscribe.Request{SQL: sql, Snapshot: true})
 		go func() { done <- s.follow(sub, map[int64]int{}, -1) }()
 	}
+	before := s.engine.Log.Position()
 	s.stopTorn()
+	s.wantOnlyWholeChanges(before)
 	for range queries {
 		if err := <-done; !problem.Is(err, problem.InvalidDefinition) {
 			t.Errorf("a subscription ends with %v", err)
@@ -238,6 +259,29 @@ func TestViewStopsWithinAResult(t *testing.T) {
 	s.must(s.follow(s.setOf(queries...), map[int64]int{}, rate))
 }
 
+// wantOnlyWholeChanges checks the readers of the view's log while a span is open.
+func (s rated) wantOnlyWholeChanges(from log.Position) {
+	now := s.engine.Log.Position().String()
+	for _, bounds := range []string{"", ", until => '" + now + "'", ", since => '" + now + "'", ", until => now()"} {
+		if n := s.exec("SELECT count(*) FROM CHANGES(v" + bounds + ")").rows[0][0].Int(); n%ratedRows != 0 {
+			s.t.Errorf("CHANGES(v%s) has %d rows", bounds, n)
+		}
+	}
+	reader, err := (&changelog.Log{Log: s.engine.Log}).Changes(s.view(), from)
+	s.must(err)
+	defer reader.Close()
+	reader.ReadWhole(s.engine.Materializer)
+	n := 0
+	for err == nil && !reader.Position().Covers(s.engine.Log.Position()) {
+		for err = reader.Poll(s.ctx, 1); len(reader.Pending) > 0; n++ {
+			reader.Take()
+		}
+	}
+	if n%ratedRows != 0 || !problem.Is(err, problem.InvalidDefinition) {
+		s.t.Errorf("a reader ends after %d changes with %v", n, err)
+	}
+}
+
 func (s rated) publishToLake() error {
 	s.flush("v")
 	files := objstore.NewDir(vfs.Default, s.engine.DataDir)
@@ -246,4 +290,26 @@ func (s rated) publishToLake() error {
 		Open: func(_ context.Context, f manifest.File) (objstore.Reader, error) { return files.Open(f.Path) },
 	}).Load(s.ctx, s.view())
 	return err
+}
+
+// A live join does not read a state in which its view lacks a change of its table.
+func TestLiveJoinSkipsALaggingView(t *testing.T) {
+	t.Parallel()
+	s := startRated(t, feature.Latest)
+	s.exec("CREATE MATERIALIZED VIEW top WITH (budget = 1) AS SELECT k, max(rate) AS rate FROM v, accounts WHERE v.id = accounts.id GROUP BY k")
+	piece, err := parse.SubscribedQuery("SELECT rates.rate - top.rate FROM rates JOIN top USING (k) WHERE rates.k = 0")
+	s.must(err)
+	for range 3 {
+		s.exec("UPDATE rates SET rate = rate + 1")
+		state, err := s.engine.Materializer.View()
+		s.must(err)
+		at := read.Moment{Snapshot: call.NewSnapshot(state)}
+		var lags []int64
+		_, err = s.engine.Evaluate(s.ctx, &read.LiveQuery{Piece: piece, Namespace: catalog.DefaultNamespace}, identity.Root, at,
+			queryresult.Rows(func(row []datum.Value) error { lags = append(lags, row[0].Int()); return nil }))
+		at.Snapshot.Close()
+		if err != nil || !slices.Equal(lags, []int64{0}) {
+			t.Errorf("the view lags by %v: %v", lags, err)
+		}
+	}
 }

@@ -342,7 +342,7 @@ func limitSettings() []setting {
 			s.sql(`INSERT INTO t SELECT i, repeat('x', 500) || i FROM range(1000) AS r(i)`)
 			s.want(s.body(http.MethodGet, "/v1/subscribe?poll=60&sql="+url.QueryEscape(`SELECT body, count(*) AS n FROM t GROUP BY body`), ""), "limits.live_result")
 		}},
-		{"limits.user_live_cpu", "5", delaysLiveJoins},
+		{"limits.user_live_cpu", "2", delaysLiveJoins},
 		{"limits.subscriber", `"64KiB"`, func(s *served) { s.fallsBehind(300) }},
 		{"limits.user_requests", "3", func(s *served) {
 			s.sql(`CREATE USER ann PASSWORD 'secret'; GRANT SUBSCRIBE ON t TO ann`)
