@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/backpressure"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/revision"
@@ -45,6 +46,7 @@ type Writer struct {
 	catalog           func() *catalog.Catalog // has the limits of roles; nil: there are none
 	locking           *Materializer           // nil: it waits for no locks
 	pacer             *pacer
+	throttle          *backpressure.Throttle // nil during a restore, when nothing maintains views
 	revisions         *revision.Gate
 	progress          Progress // nil during a restore, whose batches have no revisions
 	features          *feature.State
@@ -73,6 +75,9 @@ func (m *Materializer) Writer(p GroupProposer) *Writer {
 	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, steps: m.steps, catalog: m.Catalog, locking: m, pacer: &m.pacer, features: m.features}
 	w.keeping, w.isEmpty, w.revisions = make(chan struct{}, 1), m.isEmpty, m.revisions
 	w.progress, _ = p.(Progress)
+	if w.progress != nil {
+		w.throttle = &backpressure.Throttle{Backlog: m.viewBacklog}
+	}
 	if len(m.groups) > 1 {
 		w.state = m
 	}
@@ -165,6 +170,9 @@ func (w *Writer) admit(ctx context.Context, b *mutation.Batch) (log.GroupID, err
 		if err := w.pacer.wait(ctx, b.Caller); err != nil {
 			return 0, err
 		}
+	}
+	if err := w.awaitViews(ctx, b); err != nil {
+		return 0, err
 	}
 	if err := w.keepTopics(ctx, b); err != nil {
 		return 0, err
