@@ -46,3 +46,22 @@ func TestPacer(t *testing.T) {
 		}
 	}
 }
+
+// Between two tasks, writers add twenty times the work of a paced task.
+func TestBuildGainsOnWriters(t *testing.T) {
+	const base, paced, written, unitsPerChange = 100, 50, 100, 10
+	var p pursuit
+	var s matview.Status
+	for range 1000 {
+		s.Received++
+		s.Backlog += written
+		p.observe(&s, base)
+		budget := max(paced, p.budget)
+		rows := max(0, budget-s.Backlog) / 4
+		s.Scanned += rows
+		s.Backlog = max(0, s.Backlog+rows-budget/unitsPerChange)
+	}
+	if s.Scanned < 20_000 || s.Backlog > maxPursuit {
+		t.Errorf("%d rows were read, and %d changes are pending", s.Scanned, s.Backlog)
+	}
+}

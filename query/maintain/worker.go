@@ -24,6 +24,7 @@ type worker struct {
 	id generationID
 
 	pacer    pacer
+	pursuit  pursuit
 	failure  string // the last logged error
 	reported bool   // the stop of the generation is logged
 	prompted bool   // apply has had a task since the activation; see followHandover
@@ -84,6 +85,7 @@ func (r *round) run(ctx context.Context) (err error) {
 		}
 		return err
 	}
+	r.pursue(s)
 	r.inputs = matview.Inputs(r.view.Catalog(), r.table, g)
 	if !s.Started {
 		return r.start(ctx)
@@ -173,9 +175,17 @@ func (r *round) wait(ctx context.Context, changed <-chan struct{}) {
 	}
 }
 
+func (r *round) pursue(s *matview.Status) {
+	if r.generation == r.table.Derived.Next {
+		r.pursuit.observe(s, r.generation.Budget)
+	} else {
+		r.pursuit = pursuit{}
+	}
+}
+
 // budget returns the work for one task.
 func (r *round) budget() int64 {
-	return max(r.pacer.budget(r.Clock.Now(), r.generation.Budget, r.status.Backlog), r.handoverBudget())
+	return max(r.pacer.budget(r.Clock.Now(), r.generation.Budget, r.status.Backlog), r.handoverBudget(), r.pursuit.budget)
 }
 
 func (r *round) work(ctx context.Context) error {
