@@ -2,6 +2,7 @@ package materializer
 
 import (
 	"compress/gzip"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -13,10 +14,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/backpressure"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -147,4 +151,32 @@ func TestVerifyFindsAWrongView(t *testing.T) {
 	if got := differences(); !strings.Contains(got, "its 0 rows differ from the 1 rows of its query") {
 		t.Error(got)
 	}
+}
+
+// TestViewBacklogDelaysWrites magnifies the backlogs that occur in a recorded log.
+func TestViewBacklogDelaysWrites(t *testing.T) {
+	l := newLedger(t)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	seen := map[bool]bool{}
+	for _, e := range recordedViews(t) {
+		s := l.begin()
+		s.entry(e...)
+		s.commit()
+		w := &Writer{catalog: l.m.Catalog, throttle: &backpressure.Throttle{Backlog: func(id log.TableID) int64 { return l.m.viewBacklog(id) * 1e12 }}}
+		for _, table := range l.m.Catalog().Tables() {
+			write := func(op mutation.Op) error {
+				return w.awaitViews(ended, &mutation.Batch{Mutations: []mutation.Mutation{{Op: op, Partition: log.Partition{Table: table.ID}}}})
+			}
+			behind := l.m.viewBacklog(table.ID) > 0
+			if problem.Is(write(mutation.Insert), problem.Overloaded) != behind || write(mutation.Advance) != nil {
+				t.Fatalf("%s: only rows must wait, and only for a backlog; it has one: %t", table.QualifiedName(), behind)
+			}
+			seen[behind] = true
+		}
+		if len(seen) == 2 {
+			return
+		}
+	}
+	t.Error("no table had a backlog")
 }

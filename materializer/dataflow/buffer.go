@@ -3,7 +3,7 @@ package dataflow
 import "sync"
 
 // The large arrays that Runs pass on to each other.
-var deltaArrays, sortedArrays sync.Pool
+var deltaArrays, sortedArrays, valueChunks sync.Pool
 
 // minPooled is the length from which an array is worth keeping.
 const minPooled = 64

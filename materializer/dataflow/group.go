@@ -41,7 +41,7 @@ func (c *compiler) group(op *operator) {
 		a := c.aggregate(op, i, in)
 		g.aggregates, op.fields = append(g.aggregates, a), withField(op.fields, spec.Name, a.result)
 	}
-	op.origin, op.appendOnly, op.revises, op.drain = -1, false, true, g.drainGroups
+	op.origin, op.appendOnly, op.revises, op.drain = -1, false, true, g.drainAll
 	op.grouping = g
 	c.withTimers(op, c.groupExpiry(op, g.keys))
 }
@@ -118,6 +118,9 @@ func (g *grouping) recycle(one *group) {
 
 func (g *grouping) load(r *Run, id []byte, d *Delta) *group {
 	one := g.decode(id, r.get(r.briefKey(g.operator, 0, id, nil)))
+	if g.withholds(r, id) {
+		return one
+	}
 	for _, place := range g.keys {
 		one.keys = append(one.keys, datum.Canonical(d.Values[place]))
 	}
@@ -175,6 +178,9 @@ func (g *grouping) write(r *Run, one *group) {
 // save stores a group, and emits the change of its output.
 func (g *grouping) save(r *Run, one *group) {
 	g.write(r, one)
+	if g.withholds(r, one.id) {
+		return
+	}
 	after, err := g.result(r, one)
 	if after == nil || one.before == nil || !SameValues(one.before, after) {
 		g.emitResult(r, one, one.before, one.failedBefore, -1)

@@ -70,8 +70,12 @@ func (p *Program) Begin(progress *Progress, store *apply.Ordered, sink Sink) *Ru
 	return &Run{
 		Progress: progress, program: p, store: store, sink: sink, staged: map[string]*stagedKey{},
 		queues: make([]queue, len(progress.slots)), sorters: make([]*[2]sorter, len(progress.slots)),
+		values: slab.Of[datum.Value]{Pool: &valueChunks},
 	}
 }
+
+// Release may follow Work. It lets other Runs reuse the values that the Sink has received.
+func (r *Run) Release() { r.values.Release() }
 
 // Submit appends a transaction to the inbox. It retains the deltas until Work returns.
 func (r *Run) Submit(t Transaction) {

@@ -153,3 +153,25 @@ func TestPendingTransactionsAreMerged(t *testing.T) {
 		}
 	}
 }
+
+func TestBuildEmitsEachGroupOnce(t *testing.T) {
+	s := newScheduled(t, &Node{Op: Group, Inputs: []*Node{numberSource(0)}, Keys: []string{"n0"}, Aggregates: []Aggregate{{Name: "n", Func: "count"}}})
+	const groups = 300
+	piece := func(n int, weight int64) (all []Delta) {
+		for g := range groups {
+			all = append(all, numberRows(0, n*groups+g, n*groups+g+1, int64(g), weight)...)
+		}
+		return all
+	}
+	outputs := 0
+	for n := range 4 {
+		s.run(Transaction{Deltas: piece(n, 1), Partial: n < 3, More: n < 3})
+		outputs += s.outputs
+	}
+	s.expect(groups, 4)
+	if outputs != groups {
+		t.Errorf("%d rows were emitted for %d groups", outputs, groups)
+	}
+	s.run(together(piece(0, -1)))
+	s.expect(groups, 3)
+}

@@ -50,7 +50,7 @@ func (t *top) drainRows(r *Run) bool {
 	var id []byte
 	byID := map[string]*ranking{}
 	for d := range r.input(t.operator) {
-		key, err := t.order.key(make([]byte, 0, 32), d)
+		key, err := t.order.key(r.bytes.Make(32)[:0], d)
 		if err != nil {
 			r.reject(&t.failing, d, err)
 			continue
@@ -58,7 +58,7 @@ func (t *top) drainRows(r *Run) bool {
 		id = groupKey(id, d.Values, t.keys...)
 		g := byID[string(id)]
 		if g == nil {
-			g = t.load(r, bytes.Clone(id))
+			g = t.load(r, r.bytes.Clone(id))
 			byID[string(id)], changed = g, append(changed, g)
 		}
 		if d.Weight > 0 {
@@ -78,7 +78,7 @@ func (t *top) drainRows(r *Run) bool {
 
 func (t *top) load(r *Run, id []byte) *ranking {
 	g := &ranking{id: id}
-	if raw := r.get(t.key(topLeaders, id, nil)); raw != nil {
+	if raw := r.get(r.briefKey(t.operator, topLeaders, id, nil)); raw != nil {
 		in := codec.Decoder{Src: raw}
 		for g.others = in.Varint(); len(in.Src) > 0; intact(!in.Bad) {
 			g.before = append(g.before, storage.Entry{Key: in.Bytes(), Value: in.Bytes()})
@@ -129,14 +129,15 @@ func (t *top) save(r *Run, g *ranking) {
 	if t.emitMissing(r, g, g.leaders, g.before, 1) == 0 && !t.retracts {
 		return
 	}
-	var raw []byte
-	if len(g.leaders) > 0 {
-		raw = binary.AppendVarint(nil, g.others)
-	}
+	raw := binary.AppendVarint(r.scratch.entry[:0], g.others)
 	for _, e := range g.leaders {
 		raw = codec.AppendBytes(codec.AppendBytes(raw, e.Key), e.Value)
 	}
-	r.set(t.key(topLeaders, g.id, nil), len(g.before) > 0, raw)
+	r.scratch.entry = raw
+	if len(g.leaders) == 0 {
+		raw = nil
+	}
+	r.set(r.briefKey(t.operator, topLeaders, g.id, nil), len(g.before) > 0, bytes.Clone(raw))
 }
 
 // emitMissing emits the rows that others lacks or numbers differently, and returns their count.
@@ -147,12 +148,12 @@ func (t *top) emitMissing(r *Run, g *ranking, rows, others []storage.Entry, weig
 		}
 		in := codec.Decoder{Src: e.Value}
 		d := Delta{ID: e.Key[len(e.Key)-int(in.UpTo(uint64(len(e.Key)))):], Weight: weight}
-		d.Values = readValues(&in)
+		d.Values = r.readValues(&in)
 		if intact(!in.Bad); t.Limit == 1 && t.Identity == 0 {
 			d.ID = g.id // a new first row updates the group's row
 		}
 		if t.Name != "" {
-			d.Values = withValue(d.Values, datum.IntOf(datum.BigInt, int64(rank+1)))
+			d.Values = append(append(r.values.Make(len(d.Values) + 1)[:0], d.Values...), datum.IntOf(datum.BigInt, int64(rank+1)))
 		}
 		r.emit(t.operator, d)
 		count++

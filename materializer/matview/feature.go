@@ -96,7 +96,9 @@ func (f *feature) Write(t *catalog.Table, c *row.Change, _ log.Appender) error {
 		f.changes = map[log.TableID][]row.Change{}
 	}
 	all := f.changes[t.ID]
-	if len(all) == cap(all) { // append would copy a large batch five times
+	if all == nil {
+		all = changeLists.Take()
+	} else if len(all) == cap(all) { // append would copy a large batch five times
 		all = slices.Grow(all, 3*len(all))
 	}
 	all = append(all, *c)
@@ -159,7 +161,7 @@ func (f *feature) prepare(t *catalog.Table) (*view, error) {
 
 // Accept implements apply.Feature. Updating a view can schedule the views that read it.
 func (f *feature) Accept(out log.Appender) error {
-	defer func() { clear(f.changes) }()
+	defer f.forgetChanges()
 	for i := 0; i < len(f.pending); i++ { // pending grows
 		v := f.pending[i]
 		if err := f.maintain(v, out); err != nil {
@@ -167,6 +169,13 @@ func (f *feature) Accept(out log.Appender) error {
 		}
 	}
 	return nil
+}
+
+func (f *feature) forgetChanges() {
+	for _, all := range f.changes {
+		changeLists.Release(all)
+	}
+	clear(f.changes)
 }
 
 // maintain updates all generations of v.

@@ -70,7 +70,8 @@ func (o Output) Key(id []byte, values []datum.Value) ([]byte, error) {
 // AppendRow appends the encoding of the result row with a key.
 func (o Output) AppendRow(dst, key []byte, values []datum.Value) ([]byte, error) {
 	if o.hidden >= 0 {
-		values = slices.Insert(slices.Clip(values), o.hidden, datum.UUIDOf([16]byte(key[len(key)-16:])))
+		all := append(make([]datum.Value, 0, 24), values[:o.hidden]...) // on the stack
+		values = append(append(all, datum.UUIDOf([16]byte(key[len(key)-16:]))), values[o.hidden:]...)
 	}
 	return row.Encode(dst, o.table.Schema(), values)
 }

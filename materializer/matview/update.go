@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sync"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/internal/slab"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // DefaultBudget is the default of catalog.Generation.Budget.
@@ -46,7 +49,8 @@ func (u *update) run(out log.Appender) (err error) {
 			return err
 		}
 	}
-	defer u.releaseInputs()
+	u.borrowMemory()
+	defer u.releaseMemory()
 	if err := u.collect(); err != nil {
 		return err
 	}
@@ -81,8 +85,24 @@ func (u *update) advance(task *Task, out log.Appender) error {
 	return f.schedule(f.step.Catalog().Readers(u.view.ID)...) // they may have waited for this view
 }
 
-func (u *update) releaseInputs() {
+// Reused memory is in the processor's cache, which new memory is not.
+var (
+	valueChunks sync.Pool
+	deltaLists  slab.Lists[dataflow.Delta]
+	changeLists slab.Lists[row.Change]
+)
+
+func (u *update) borrowMemory() {
+	u.deltas = deltaLists.Take()
 	for i := range u.generation.inputs {
+		u.generation.inputs[i].memory.values.Pool = &valueChunks
+	}
+}
+
+func (u *update) releaseMemory() {
+	deltaLists.Release(u.deltas)
+	for i := range u.generation.inputs {
+		u.generation.inputs[i].memory.values.Release()
 		u.generation.inputs[i].memory = inputMemory{}
 	}
 }
@@ -110,6 +130,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 	g, s, entry := u.generation, &u.status, u.feature.step.Entry()
 	to := &sink{Output: u.view.output, step: u.feature.step, out: out, lastJob: &s.LastJob, muted: s.Role == Waiting}
 	run, budget, submit := g.program.Begin(&s.Progress, u.store, to), g.Budget, false
+	defer run.Release()
 	run.Merges = !u.view.IsQueue() // a row that is in the result only briefly is a job too
 	run.Predecessor = u.predecessor()
 	u.attachTables(run, &to.err)

@@ -146,6 +146,9 @@ func (a *ahead) readBusyTables(ctx context.Context) error {
 		if t.ID < catalog.FirstUserTable || t.Topic != nil {
 			continue // decoding the batches of Kafka producers costs more than writing them
 		}
+		if t.Derived != nil && !a.hasCache(t.ID) {
+			continue // reading would slow the view, whose rows no query has requested
+		}
 		now := a.log.WrittenTo(t.ID)
 		if last := before[t.ID]; now-last < aheadChanges {
 			now = last
@@ -155,6 +158,12 @@ func (a *ahead) readBusyTables(ctx context.Context) error {
 		a.writtenTo[t.ID] = now
 	}
 	return errors.Join(err, v.Close())
+}
+
+func (a *ahead) hasCache(id log.TableID) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.caches[id] != nil
 }
 
 // read builds batches from a table's new changes, except for the last few of each partition.

@@ -135,6 +135,10 @@ const extended = 64
 // dividedBy returns a / (count * 10^scale). Like DuckDB it rounds to an 80-bit float, then to a
 // double.
 func (a int192) dividedBy(count int64, scale uint8) float64 {
+	// Such a quotient is too far from the middle of two doubles for the first rounding to matter.
+	if scale == 0 && count > 0 && count < 1<<10 && a.hi == 0 && a.mid == 0 && a.lo < 1<<53 {
+		return float64(a.lo) / float64(count)
+	}
 	total := new(big.Float).SetPrec(extended).SetInt(a.big())
 	divisor := new(big.Float).SetPrec(extended).SetInt64(count)
 	divisor.Mul(divisor, new(big.Float).SetPrec(extended).SetFloat64(numeric.Pow10Float(int(scale))))
