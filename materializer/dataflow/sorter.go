@@ -102,22 +102,27 @@ func (s *sorter) merge(r *Run) {
 func (s *sorter) load(r *Run) (bound []byte) {
 	end, size := storage.After(s.from[:spillPrefixBytes]), 0
 	var highest []byte
-	for chunks := min(max(r.budget/unitsPerChunk, minMerged), maxMerged); chunks > 0 && size < mergedBytes; chunks -= chunksPerScan {
-		page := r.store.Scan(s.from, end, chunksPerScan+1)
-		for _, e := range page[:min(len(page), chunksPerScan)] {
-			size += len(e.Value)
-			if last := s.loadChunk(r, e); bytes.Compare(last, highest) > 0 {
-				highest = last
-			}
+	var page []storage.Entry
+	for chunks := min(max(r.budget/unitsPerChunk, minMerged), maxMerged); ; chunks-- {
+		if len(page) <= 1 {
+			page = r.store.Scan(s.from, end, chunksPerScan+1)
+			intact(len(page) > 0)
 		}
-		if len(page) <= chunksPerScan {
+		size += len(page[0].Value)
+		if last := s.loadChunk(r, page[0]); bytes.Compare(last, highest) > 0 {
+			highest = last
+		}
+		page = page[1:]
+		if len(page) == 0 {
 			intact(s.stored == 0)
 			s.from = nil
 			break
 		}
-		next := codec.Decoder{Src: page[chunksPerScan].Value}
-		s.from, bound = page[chunksPerScan].Key, next.Bytes()
-		if bytes.Compare(highest, bound) < 0 {
+		next := codec.Decoder{Src: page[0].Value}
+		s.from, bound = page[0].Key, next.Bytes()
+		// Rows beyond the budget would only be written again.
+		sufficient := bytes.Compare(highest, bound) < 0 && (len(page) == 1 || int64(len(s.rows)) >= r.budget)
+		if sufficient || len(page) == 1 && (chunks <= 1 || size >= mergedBytes) {
 			break
 		}
 	}

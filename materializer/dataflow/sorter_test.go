@@ -60,3 +60,24 @@ func TestSorter(t *testing.T) {
 		t.Errorf("%d rows are missing, and the store keeps %q", len(want), left)
 	}
 }
+
+func TestSmallBudgetRewritesOneChunk(t *testing.T) {
+	const rows = 3000
+	var progress Progress
+	var store apply.Ordered
+	for run := 0; run == 0 || progress.Staged > 0; run++ {
+		r := (&Program{Version: Version}).Begin(&progress, &store, nil)
+		s, _ := r.sortersOf(0)
+		for i := 0; run == 0 && i < rows; i++ {
+			s.add(sortedRow{key: fmt.Appendf(nil, "%20d", i), weight: 1})
+		}
+		r.budget = 1
+		for range s.take(r) {
+			r.budget--
+		}
+		r.saveSorters()
+	}
+	if progress.chunks > rows {
+		t.Errorf("%d chunks were written for %d rows", progress.chunks, rows)
+	}
+}
