@@ -75,6 +75,7 @@ var latenessShapes = []string{
 // orderedLatenessShapes keep some state for each k. @o is the order of its events.
 var orderedLatenessShapes = []string{
 	"SELECT id, lag(v, 2) OVER (@o, id) AS a, rank() OVER (@o) AS b FROM @e x",
+	"SELECT id, row_number() OVER (@o, id) AS a FROM @e x",
 	"SELECT id, lead(v, 2) OVER (@o, id) AS a FROM @e x",
 	"SELECT id, (sum(v) OVER (@o))::INT AS a FROM @e x",
 	"SELECT id, max(v) OVER (@o, id ROWS 3 PRECEDING) AS a, count(*) OVER (@o RANGE INTERVAL '1 minute' PRECEDING) AS b FROM @e x",
@@ -144,6 +145,15 @@ func TestLatenessWarnsOfStateThatItCannotFree(t *testing.T) {
 	if got := fmt.Sprint(created.summary.Warnings); !strings.Contains(got, "keeps all its rows") {
 		t.Errorf("the warnings are %s", got)
 	}
+}
+
+// A join with a table frees its events. One with a stream would then lose the matches of later rows.
+func TestNumberedStreamIsNoTable(t *testing.T) {
+	const view = `CREATE MATERIALIZED VIEW v WITH (lateness = '1 minute', event_time = 'e.ts') AS
+		SELECT e.id, x.n FROM e JOIN (SELECT k, row_number() OVER (PARTITION BY k ORDER BY id) AS n FROM f %s) x USING (k)`
+	s := openTimed(t)
+	s.expectRefusal(fmt.Sprintf(view, ""), "would free no state")
+	s.exec(fmt.Sprintf(view, "QUALIFY n = 1"))
 }
 
 const hourlyCounts = " AS SELECT time_bucket(INTERVAL '1 hour', ts) AS w, count(*) AS n FROM "

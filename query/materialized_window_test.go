@@ -113,3 +113,34 @@ func TestViewsOfOrderedRows(t *testing.T) {
 		})
 	}
 }
+
+func TestRanksAcrossUsersNeedRowSecurity(t *testing.T) {
+	s := openStack(t)
+	s.exec(`CREATE TABLE notes (id INT PRIMARY KEY, n INT) WITH (type = 'user');
+		CREATE TABLE people (name TEXT PRIMARY KEY, age INT); INSERT INTO people VALUES ('ann', 5)`)
+	ann := s.dialog("ann")
+	ann("INSERT INTO notes VALUES (1, 5)")
+	for q, visible := range map[string]int{
+		"_user, row_number() OVER (ORDER BY n) AS r FROM notes":                          0,
+		"_user, row_number() OVER (ORDER BY n) AS r FROM notes QUALIFY r <= 3":           0,
+		"_user, rank() OVER (PARTITION BY id ORDER BY n) AS r FROM notes QUALIFY r <= 3": 0,
+		"_user, sum(n) AS t FROM notes GROUP BY 1 ORDER BY t LIMIT 3":                    0,
+		"DISTINCT ON (n) _user, id FROM notes":                                           0,
+		"_user, id FROM people ASOF JOIN notes ON n <= age":                              0,
+		"DISTINCT ON (name) _user, id FROM notes LEFT JOIN people ON name = _user":       0,
+
+		"_user, row_number() OVER (PARTITION BY _user) AS r FROM notes":                1,
+		"_user, row_number() OVER (PARTITION BY _user) AS r FROM notes QUALIFY r <= 3": 1,
+		"DISTINCT ON (name) _user, id FROM notes JOIN people ON name = _user":          1,
+		"_user, id FROM notes WHERE _user = 'ann' ORDER BY n LIMIT 3":                  1,
+		"_user, age FROM notes, (SELECT age FROM people ORDER BY age LIMIT 1)":         1,
+		"_user, id FROM people ASOF JOIN notes ON _user = name AND n <= age":           1,
+		"_user, age FROM notes ASOF JOIN people ON n <= age":                           1,
+	} {
+		s.exec("CREATE MATERIALIZED VIEW v AS SELECT " + q)
+		if got := ann("SELECT count(*) FROM v"); got != fmt.Sprintln(visible) {
+			t.Errorf("%s: ann counts %s", q, got)
+		}
+		s.exec("DROP MATERIALIZED VIEW v")
+	}
+}

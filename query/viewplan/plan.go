@@ -29,7 +29,7 @@ type Result struct {
 	Keys       [][]int // sets of columns that are known to be unique, the preferred one first
 	Unique     [][]int // like Keys, but without the columns that follow from a primary key among them
 	AppendOnly bool
-	PerUser    bool // the first column is _user of the only reference to a user table
+	PerUser    bool // the first column is _user of a user table, and no row depends on those of other users
 
 	KeepsEvents bool // a part of the state grows with the events, despite a lateness
 }
@@ -85,7 +85,7 @@ func planned(q *plan.Query, o Options) (result Result) {
 	check(err)
 	result.Plan, result.Sources, result.AppendOnly = encoded, sources.tables, program.AppendOnly() && mayBeStream
 	result.Unique = keysAmong(keys.minimal(r), outputs)
-	result.PerUser = slices.Equal(r.userColumns(), outputs[:1])
+	result.PerUser = slices.Equal(r.userColumns(), outputs[:1]) && keys.separates(r, outputs[0])
 	return result
 }
 

@@ -39,21 +39,6 @@ func (r *relation) require(n expr.Node) {
 	}
 }
 
-// userColumns returns the symbol of _user for each reference to a user table in r.
-func (r *relation) userColumns() (all []string) {
-	if r.table != nil && r.table.Kind == catalog.User {
-		return r.symbols[:1]
-	}
-	for _, in := range r.inputs {
-		all = append(all, in.userColumns()...)
-	}
-	ranksAll := r.Op == dataflow.Top && r.Limit == 0
-	if (r.Op == dataflow.Window || ranksAll) && !subset(all, r.Keys) { // like a self-join, it shows the rows of other users
-		return slices.Repeat(all, 2)
-	}
-	return all
-}
-
 func (r *relation) isJoin() bool {
 	return r.Op == dataflow.InnerJoin || r.Op == dataflow.LeftJoin || r.Op == dataflow.MarkJoin
 }
