@@ -23,6 +23,9 @@ var orderedAggregates = []string{
 }
 
 var windowQueries = []string{
+	`SELECT id, percent_rank() OVER w AS p, cume_dist() OVER w AS c, nth_value(v, 3) OVER w AS x, nth_value(v, 2) OVER (w RANGE 1 PRECEDING) AS y
+		FROM a WINDOW w AS (PARTITION BY s ORDER BY v) QUALIFY rank() OVER w <= 4`,
+	`SELECT id, ntile(3) OVER (PARTITION BY k ORDER BY id) AS a, ntile(7) OVER (ORDER BY v, id) AS b, cume_dist() OVER () AS c FROM b`,
 	`SELECT id, lag(v) OVER w AS a, lead(s, 2, 'none') OVER w AS b, lag(v, -1, k) OVER w AS c, lag(s, 0) OVER w AS d,
 		row_number() OVER w AS rank, rank() OVER (ORDER BY v DESC) AS f, dense_rank() OVER (PARTITION BY s ORDER BY v, k) AS g
 		FROM a WINDOW w AS (PARTITION BY k % 2 ORDER BY v NULLS FIRST, id) QUALIFY f <> 2`,
@@ -62,7 +65,7 @@ func framedQueries() (all []string) {
 		"UNBOUNDED PRECEDING AND CURRENT ROW", "2 PRECEDING AND CURRENT ROW", "3 PRECEDING AND 2 PRECEDING", "1 PRECEDING AND 2 FOLLOWING",
 		"1 FOLLOWING AND 3 FOLLOWING", "1 PRECEDING AND UNBOUNDED FOLLOWING", "UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING",
 	} {
-		add(", first_value(v) OVER w AS f, last_value(s) OVER w AS l", "PARTITION BY k > 3 ORDER BY s DESC, id ROWS BETWEEN "+rows)
+		add(", first_value(v) OVER w AS f, last_value(s) OVER w AS l, nth_value(v, 2) OVER w AS x", "PARTITION BY k > 3 ORDER BY s DESC, id ROWS BETWEEN "+rows)
 	}
 	for _, window := range []string{
 		"", "PARTITION BY k", "ORDER BY k", "ORDER BY k, s RANGE CURRENT ROW", "ORDER BY k RANGE BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING",

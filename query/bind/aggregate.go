@@ -127,7 +127,7 @@ func (b *binder) resolveAggregate(a *plan.Aggregate, args []*plan.Scalar) (t dat
 	case is(2, "string_agg") && isText(t) && isText(args[1].Type()) && b.isConstant(args[1]):
 		a.Function = plan.Concatenate
 	default:
-		refuse("it uses the aggregate %s", name)
+		refuseCall("it uses the aggregate %s", name)
 	}
 	check(err)
 	return t

@@ -126,6 +126,11 @@ func attempt(q *parse.Relational, o Options, inlineAll bool) (failed Result, err
 
 func refuse(format string, args ...any) { panic(Unsupported(fmt.Sprintf(format, args...))) }
 
+// refuseCall refuses a function, whose name is the argument of format and the subject of the error.
+func refuseCall(format, name string) {
+	panic(problem.New(problem.Unsupported, format, name).About(name))
+}
+
 func check(err error) {
 	if p := problem.As(err); p != nil {
 		panic(p)

@@ -25,7 +25,8 @@ type block struct {
 	computed   []item      // expressions that are columns of rel
 	keys       []expr.Node // of GROUP BY
 	windows    []window
-	elements   []item // the lists of unnest in the select list of a stored query
+	elements   []item    // the lists of unnest in the select list of a stored query
+	current    expr.Node // the element within a call of parse.EachElement
 	clause     clause
 	generates  bool // it has called a random function
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -55,6 +54,9 @@ func (b *block) resolve(n expr.Node) expr.Node {
 		if i, ok := parse.TermOf(x); ok {
 			return b.term(i)
 		}
+		if b.current != nil && x.Name == parse.ElementName {
+			return b.current
+		}
 		if b.Live != nil {
 			return b.liveName(x.Name)
 		}
@@ -82,7 +84,7 @@ func (b *block) call(c expr.Call) expr.Node {
 	case kind == funckind.Clock || kind == funckind.Caller:
 		v, ok, err := expr.Session{}.Call(c)
 		if !ok || err != nil || !b.Standing && b.scope.capturesKeyword(c.Name) {
-			refuse("it calls %s", c.Name)
+			refuseCall("it calls %s", c.Name)
 		}
 		return b.input(c, datum.TypeOf(v).Shown(), plan.Input{Call: &c})
 	case b.Stored && (c.Name == "json_group_array" && len(c.Args) == 1 || c.Name == "json_group_object" && len(c.Args) == 2):
@@ -91,6 +93,8 @@ func (b *block) call(c expr.Call) expr.Node {
 		return b.generate(c)
 	case c.Name == "unnest" && len(c.Args) == 1 && b.Stored:
 		return b.element(b.bind(c.Args[0]))
+	case c.Name == parse.EachElement && len(c.Args) == 2 && b.Stored:
+		return b.eachElement(b.scalar(b.bind(c.Args[0])), c.Args[1])
 	case c.Name == seriesFunction:
 		return b.series(c)
 	case strings.HasPrefix(c.Name, "pg_to_json") && len(c.Args) > 0 && (b.Translated || b.Stored):
@@ -115,7 +119,7 @@ var generators = map[string]func() datum.Value{
 func (b *block) generate(c expr.Call) expr.Node {
 	next := generators[c.Name]
 	if next == nil || len(c.Args) > 0 || b.Standing || b.Relational != b.root || b.rel.Node == nil || b.generates && b.clause != inSelect {
-		check(problem.New(problem.Unsupported, "the result of %s() does not follow from the rows", c.Name).About(c.Name))
+		refuseCall("the result of %s() does not follow from the rows", c.Name)
 	}
 	op := &plan.Generate{Column: b.newColumn(datum.TypeOf(next())), Next: next}
 	b.rel.add(op)

@@ -18,7 +18,7 @@ func (b *block) tableFunction(f *parse.Relation, s *scope) relation {
 		list, ok = *f.Function, true
 	}
 	if !ok || len(f.Columns) == 0 && !b.Standing {
-		refuse("it calls the table function %s", f.Function.Name)
+		refuseCall("it calls the table function %s", f.Function.Name)
 	}
 	r := b.unnest(s, list)
 	r.columns[0].name = f.Function.Name
@@ -89,6 +89,32 @@ func (b *block) addElements() {
 		op.Lists, op.Columns = append(op.Lists, b.scalar(b.substitute(it.value))), append(op.Columns, it.id)
 	}
 	b.rel.Node = plan.New(&plan.Join{}, b.rel.Node, plan.New(op))
+}
+
+// eachElement binds parse.EachElement. Unless the query lists the elements, it needs a subquery.
+func (b *block) eachElement(list *plan.Scalar, test expr.Node) expr.Node {
+	element, outer := b.elementOf(list), b.current
+	b.current = plan.Ref(element)
+	test = b.bind(test)
+	b.current = outer
+	written := list.Node
+	if cast, ok := written.(expr.Cast); ok && !cast.Try {
+		written = cast.X
+	}
+	if array, ok := written.(expr.Array); ok {
+		return expr.MapChildren(array, func(value expr.Node) expr.Node {
+			return expr.Rewrite(test, func(n expr.Node) expr.Node {
+				b.grow()
+				if isSame(n, plan.Ref(element)) {
+					return expr.Cast{X: value, Type: b.Fields[element].Type}
+				}
+				return n
+			})
+		})
+	}
+	rows := relation{Node: plan.New(&plan.Unnest{Lists: []*plan.Scalar{list}, Columns: []plan.Column{element}})}
+	value := b.project(&rows, test)
+	return expr.Case{Whens: []expr.When{{Cond: expr.Unary{Op: "IS NOT NULL", X: list.Node}, Then: b.list(rows.Node, value)}}}
 }
 
 // series binds generate_series as a list.

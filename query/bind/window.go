@@ -26,6 +26,7 @@ var windowFunctions = map[string]struct {
 }{
 	"row_number": {plan.RowNumber, 0, 0}, "rank": {plan.Rank, 0, 0}, "dense_rank": {plan.DenseRank, 0, 0},
 	"lag": {plan.Lag, 1, 3}, "lead": {plan.Lead, 1, 3}, "first_value": {plan.FirstValue, 1, 1}, "last_value": {plan.LastValue, 1, 1},
+	"percent_rank": {plan.Composite, 0, 0}, "cume_dist": {plan.Composite, 0, 0}, "ntile": {plan.Composite, 1, 1}, "nth_value": {plan.Composite, 2, 2},
 }
 
 // window returns the column of a window function. addWindows computes it after the aggregates.
@@ -43,16 +44,18 @@ func (b *block) window(t *parse.Term) expr.Node {
 	args, result := b.scalars(w.args), bigint
 	switch n := len(args); {
 	case len(t.Order) > 0:
-		refuse("it uses %s with ORDER BY", t.Name)
+		refuseCall("it uses %s with ORDER BY", t.Name)
 	case f.function == plan.Framed && builtin.FunctionKindOf(t.Name) == funckind.Aggregate:
 		result = b.resolveAggregate(call, args)
-	case f.function == plan.Framed, n < f.least, n > f.most, t.Distinct, t.Filter != nil,
+	case f.function == plan.Framed, f.function == plan.Composite && !b.Stored, n < f.least, n > f.most, t.Distinct, t.Filter != nil,
 		n > 0 && IsUntyped(args[0].Type()), n > 1 && !args[1].Type().Kind.IsInteger():
 		refuse("it uses the window function %s", t.Name)
+	case f.function == plan.Composite && n == 0:
+		result = datum.Type{Kind: datum.Double}
 	case n == 3:
 		w.args[2] = converted(w.args[2], args[2].Type(), args[0].Type().Plain())
 		fallthrough
-	case n > 0:
+	case n > 0 && t.Name != "ntile":
 		result = args[0].Type()
 	}
 	call.Result, b.windows, b.Plain = b.newColumn(result), append(b.windows, w), false

@@ -108,6 +108,8 @@ func (p *partition) value(x *run, i int) (v datum.Value, _ error) {
 		return p.shifted(i, 1)
 	case plan.LastValue:
 		from = max(from, to-1)
+	case plan.Composite:
+		return v, errExpression
 	case plan.FirstValue:
 	}
 	if from < to {

@@ -299,7 +299,7 @@ func (t *translator) call(f *pg.FuncCall) (expr.Node, error) {
 			At(t.at(f.Location))
 	}
 	inQuery := t.relational != nil && t.policy == nil
-	if lower := strings.ToLower(name); inQuery && (f.Over != nil || builtin.FunctionKindOf(lower) == funckind.Aggregate) {
+	if lower := strings.ToLower(name); inQuery && (f.Over != nil || f.AggWithinGroup || builtin.FunctionKindOf(lower) == funckind.Aggregate) {
 		return t.callTerm(f, lower)
 	}
 	if name == RecordFunction && inQuery && !t.single {

@@ -1,8 +1,16 @@
 package parse
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+)
+
+// EachElement(list, test) evaluates test for each element, which it reads as ElementName. The results
+// are in any order, because they are the operand of ANY or ALL. Only ParseMaintained produces this call.
+const (
+	EachElement = "pg_each"
+	ElementName = "pg_item"
 )
 
 // ParseMaintained is ParseRelational for the query of an incremental view, or of a plain view within it.
@@ -13,11 +21,12 @@ import (
 //	list_extract(list_transform((SELECT ... FROM (subquery) AS s), lambda x: (CASE WHEN pg_single_row ...)), 1)
 func ParseMaintained(sql string) (*Relational, error) {
 	pieces, err := Split(sql)
-	if err != nil || len(pieces) != 1 || !strings.Contains(sql, "pg_single_row") {
+	if err != nil || len(pieces) != 1 || !strings.Contains(sql, "lambda") {
 		return ParseRelational(sql)
 	}
 	all, text := pieces[0].tokens, []byte(pieces[0].text)
 	for i := range all {
+		respellQuantified(text, all[i:])
 		if call, subquery := guardedScalar(all[i:]); subquery != nil {
 			for at := call[0].Start; at < call[len(call)-1].End; at++ {
 				if at < subquery[0].Start || at >= subquery[len(subquery)-1].End {
@@ -27,6 +36,28 @@ func ParseMaintained(sql string) (*Relational, error) {
 		}
 	}
 	return ParseRelational(string(text))
+}
+
+// respellQuantified writes a call of EachElement to text if rest starts like the translation of LIKE ANY:
+//
+//	ANY ([coalesce(]list_transform(list, lambda pg_item: test)
+func respellQuantified(text []byte, rest []Token) {
+	if len(rest) < 6 || !rest[0].isAny("any all") || !rest[1].IsSymbol("(") {
+		return
+	}
+	call := rest[2:]
+	if call[0].Is("coalesce") {
+		call = call[2:]
+	}
+	if !call[0].Is("list_transform") {
+		return
+	}
+	call = throughParenthesis(call)
+	i := slices.IndexFunc(call, func(t Token) bool { return t.Is("lambda") })
+	if i >= 0 && call[i+1].Is(ElementName) {
+		copy(text[call[0].Start:], fmt.Sprintf("%*s", call[0].End-call[0].Start, EachElement))
+		copy(text[call[i].Start:], strings.Repeat(" ", call[i+2].End-call[i].Start))
+	}
 }
 
 // guardedScalar returns the wrapper with which rest starts and the subquery in it, or nil.

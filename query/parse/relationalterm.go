@@ -86,7 +86,7 @@ func (r *Relational) addTerm(t Term) expr.Node {
 func (t *translator) callTerm(f *pg.FuncCall, name string) (expr.Node, error) {
 	term := Term{Name: name, Distinct: f.AggDistinct}
 	if f.AggWithinGroup {
-		return nil, lacks(name + " with ORDER BY")
+		return nil, lacks(name + " with WITHIN GROUP")
 	}
 	var errs [4]error
 	term.Args, errs[0] = t.nodes(f.Args)

@@ -154,6 +154,7 @@ func systemSignatures() []Signature {
 	o.template("time_bucket", "date timestamp timestamptz", "(interval, T) T", "time_bucket($*)")
 	o.template("decode", "", "(bytea) text", "decode($1)")
 	o.aggregate("arg_min arg_max min_by max_by", numberTypes+" text uuid date time interval "+timestampTypes, "(anyelement, T) anyelement", "$n$($*$)")
+	o.aggregate("first last", "", "(anyelement) anyelement", "$n$($1$)")
 	o.aggregate("count_if", "", "(bool) int8", "CAST(sum$(CAST($1 AS INTEGER)$) AS BIGINT)")
 	o.aggregate("median", "float8", "(T) T", "median$($1$)")
 	o.emit("pg_typeof", "any unknown", "(T) regtype", func(c Call) Expr {

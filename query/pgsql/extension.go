@@ -36,10 +36,19 @@ func isExtension(text string, rejected bool) bool {
 	return slices.ContainsFunc(ownStatements, first.Is) || rejected && slices.ContainsFunc(extendedStatements, first.Is)
 }
 
-// replacing returns the tokens OR and REPLACE if they stand between CREATE and the word kind.
+// replacing returns the tokens OR and REPLACE if they stand between CREATE and the word kind, also
+// after EXPLAIN.
 func replacing(text, kind string) []parse.Token {
 	var found []parse.Token
 	end := 0
+	if parse.TokenAt(text, 0).Is("explain") {
+		for t := range parse.Tokens(text) {
+			if t.Is("create") {
+				break
+			}
+			end = t.End
+		}
+	}
 	for _, word := range []string{"create", "or", "replace", kind} {
 		t := parse.TokenAt(text, end)
 		if !t.Is(word) {

@@ -18,6 +18,7 @@ const (
 	Lead
 	FirstValue
 	LastValue
+	Composite // only in a stored query, which computes it from the others; Call.Name tells which
 )
 
 // Unbounded is a distance beyond the ends of any partition.

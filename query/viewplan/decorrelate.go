@@ -123,7 +123,7 @@ func (d decorrelator) partition(r *relation, in lifted) lifted {
 	case r.Op == dataflow.Group:
 		out.symbols = union(keys, r.symbols...)
 	case r.Op == dataflow.Top && r.Name != "" && d.keys.isUnique(keyed.relation, out.Keys): // a lookup with LIMIT 1
-		out = assign(keyed.relation, r.Name, expr.Cast{X: integer(1), Type: datum.Type{Kind: datum.BigInt}})
+		out = assign(keyed.relation, r.Name, expr.Cast{X: integer(1), Type: bigint})
 	}
 	return lifted{out, keyed.on}
 }

@@ -7,6 +7,14 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
+var (
+	bigint       = datum.Type{Kind: datum.BigInt}
+	timestampTZ  = datum.Type{Kind: datum.TimestampTZ}
+	intervalType = datum.Type{Kind: datum.Interval}
+)
+
+func text(s string) expr.Node { return expr.Literal{Value: datum.TextOf(s)} }
+
 func boolean(b bool) expr.Node { return expr.Literal{Value: datum.BoolOf(b)} }
 
 func integer(n int) expr.Node { return expr.Literal{Value: datum.IntOf(datum.BigInt, int64(n))} }

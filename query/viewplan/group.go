@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -49,16 +48,18 @@ func (tr *translator) included(r *relation, of *plan.Aggregate) (*relation, stri
 	return tr.symbols.extend(tr.resolve(r, n))
 }
 
-// constantArgument returns the second argument of a function, which r computes.
-func (tr *translator) constantArgument(r *relation, of *plan.Aggregate) (v datum.Value) {
-	for symbol := tr.symbolOf(r, of.Args[1]); r.Name != symbol && len(r.inputs) > 0; {
+// constantArgument returns the argument i of a function, which r computes.
+func (tr *translator) constantArgument(r *relation, of *plan.Aggregate, i int) (v datum.Value) {
+	for symbol := tr.symbolOf(r, of.Args[i]); r.Name != symbol && len(r.inputs) > 0; {
 		r = r.inputs[0]
 	}
 	if r.Op == dataflow.Project && symbolsIn(r.value) == nil {
-		v, _ = expr.Constant(r.value)
+		var err error
+		v, err = tr.symbols.compile(r.value).Eval(datum.Values(nil))
+		check(err)
 	}
 	if v.IsNull() {
-		refuse("the second argument of %s must be a constant other than NULL", of.Name)
+		refuse("the %s argument of %s must be a constant other than NULL", []string{"first", "second"}[i], of.Name)
 	}
 	return v
 }
@@ -85,7 +86,7 @@ func (tr *translator) aggregate(r *relation, of *plan.Aggregate) (*relation, dat
 		tr.symbols.requireVersion2(of.Name)
 	case plan.Min, plan.Max:
 		if len(of.Order) > 0 {
-			refuse("it uses %s with ORDER BY", of.Name)
+			refuseCall("it uses %s with ORDER BY", of.Name)
 		}
 		a.Order = tr.order(r, []plan.Order{{Column: of.Args[len(of.Args)-1], Desc: of.Function == plan.Max}})
 	case plan.First:
@@ -98,7 +99,7 @@ func (tr *translator) aggregate(r *relation, of *plan.Aggregate) (*relation, dat
 		a.Func, a.Distinct = dataflow.List, of.Distinct
 		r = tr.sortAggregate(r, of, &a)
 	case plan.Concatenate:
-		a.Func, a.Distinct, a.Separator = dataflow.StringAgg, of.Distinct, []byte(tr.constantArgument(r, of).Str())
+		a.Func, a.Distinct, a.Separator = dataflow.StringAgg, of.Distinct, []byte(tr.constantArgument(r, of, 1).Str())
 		r = tr.sortAggregate(r, of, &a)
 	}
 	a.Name = tr.define(of.Result)

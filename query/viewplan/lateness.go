@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
@@ -112,7 +111,7 @@ func (e expirer) withTTL(r *relation, f frontier) *relation {
 		refuseOption("group by a window, or use a condition such as HAVING max(ts) > now() - INTERVAL '1 day'", "ttl needs a window or an event time for each row of the result")
 	}
 	end := dataflow.Bound{Offset: micros(e.options.TTL) - e.times.timeOf(r, ref(window.Column)).least, Leaves: true}
-	r, end.Column = e.symbols.extend(r, e.symbols.cast(ref(window.Column), datum.Type{Kind: datum.TimestampTZ}))
+	r, end.Column = e.symbols.extend(r, e.symbols.cast(ref(window.Column), timestampTZ))
 	return above(r, dataflow.Node{Op: dataflow.Temporal, Bounds: []dataflow.Bound{end}})
 }
 

@@ -191,7 +191,7 @@ func (l lowerer) lowerWindow(r *relation, need []string) (*dataflow.Node, []stri
 	n, calls := r.Node, r.Calls
 	if r.Op == dataflow.Top {
 		l.symbols.requireVersion2(fmt.Sprintf("row_number() or LIMIT with more than %d rows", dataflow.MaxLimit))
-		calls = []dataflow.Call{{Name: cmp.Or(n.Name, l.symbols.add(datum.Type{Kind: datum.BigInt})), Func: dataflow.RowNumber, Limit: int64(n.Limit)}}
+		calls = []dataflow.Call{{Name: cmp.Or(n.Name, l.symbols.add(bigint)), Func: dataflow.RowNumber, Limit: int64(n.Limit)}}
 	}
 	n.Op, n.Calls, n.Name, n.Limit = dataflow.Window, nil, "", 0
 	var results []string

@@ -11,6 +11,7 @@ package viewplan
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -113,8 +114,19 @@ func bound(sql string, o Options) *plan.Query {
 	}
 	q, err := parsed(sql)
 	check(err)
-	view := func(v *catalog.StoredView) (*parse.Relational, error) { return parsed(o.ViewQuery(v)) }
+	var views []*catalog.StoredView
+	view := func(v *catalog.StoredView) (*parse.Relational, error) {
+		views = append(views, v)
+		return parsed(o.ViewQuery(v))
+	}
 	r, err := bind.Query(q, bind.Options{Catalog: o.Catalog, Namespace: o.Namespace, View: view, Standing: true, Stored: true})
+	if name := subjectOf(err); strings.HasPrefix(name, "pg_") && !strings.Contains(sql, name) { // only a translation has this name
+		for _, v := range views {
+			if strings.Contains(v.Query, name) {
+				refuse("the view %s has an expression that only a SELECT can evaluate", v.QualifiedName())
+			}
+		}
+	}
 	check(err)
 	return r.Query
 }

@@ -1,7 +1,6 @@
 package viewplan
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -14,6 +13,9 @@ type refusal string
 
 func refuse(format string, args ...any) { panic(refusal(fmt.Sprintf(format, args...))) }
 
+// refuseCall refuses a function, whose name is the argument of format and the subject of the error.
+func refuseCall(format, name string) { panic(refusal(fmt.Sprintf(format, name)).problem().About(name)) }
+
 func (r refusal) problem() *problem.Error {
 	return problem.New(problem.Unsupported, "the query cannot be maintained incrementally: %s", r)
 }
@@ -21,11 +23,7 @@ func (r refusal) problem() *problem.Error {
 // check refuses the query after an error. The Subject names the function at fault, if that is known.
 func check(err error) {
 	if p := problem.As(err); p != nil {
-		subject := p.Subject
-		if lack, ok := errors.AsType[*funckind.SelectOnly](err); ok {
-			subject = cmp.Or(lack.Name, subject)
-		}
-		panic(refusal(p.Message).problem().About(subject))
+		panic(refusal(p.Message).problem().About(subjectOf(err)))
 	} else if err != nil {
 		refuse("%s", err)
 	}
@@ -33,4 +31,14 @@ func check(err error) {
 
 func refuseOption(hint, format string, args ...any) {
 	panic(problem.New(problem.InvalidDefinition, format, args...).WithHint("%s", hint))
+}
+
+func subjectOf(err error) string {
+	if lack, ok := errors.AsType[*funckind.SelectOnly](err); ok && lack.Name != "" {
+		return lack.Name
+	}
+	if p := problem.As(err); p != nil {
+		return p.Subject
+	}
+	return ""
 }

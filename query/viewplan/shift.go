@@ -109,7 +109,7 @@ func truncation(of, width expr.Node) shifted {
 
 // lengthOf returns the limits of the microseconds in a constant interval of up to some centuries.
 func lengthOf(n expr.Node) (least, most int64, ok bool) {
-	v, err := expr.Constant(expr.Cast{X: n, Type: datum.Type{Kind: datum.Interval}})
+	v, err := expr.Constant(expr.Cast{X: n, Type: intervalType})
 	if err != nil || v.IsNull() {
 		return 0, 0, false
 	}

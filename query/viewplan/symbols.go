@@ -56,7 +56,7 @@ func (st *symbolTable) compile(n expr.Node) *expr.Program {
 		case ok && kind == funckind.Clock:
 			refuse("the current time can only be used in WHERE or HAVING, in a comparison such as ts > now() - INTERVAL '1 hour'")
 		case ok && kind == funckind.Caller:
-			refuse("the result of %s() does not follow from the rows", call.Name)
+			refuseCall("the result of %s() does not follow from the rows", call.Name)
 		}
 	})
 	return st.compileOnly(n)
@@ -140,7 +140,7 @@ func (st *symbolTable) extend(r *relation, n expr.Node) (*relation, string) {
 
 // addAggregate adds count or first to a Group, and returns its symbol.
 func (st *symbolTable) addAggregate(g *relation, a dataflow.Aggregate) string {
-	t := datum.Type{Kind: datum.BigInt}
+	t := bigint
 	if a.Func != "count" {
 		t = st.typeOf(ref(a.Arg))
 	}

@@ -50,7 +50,7 @@ func (tr *translator) expand(r *relation, element datum.Type, step int64, args .
 
 // repeated numbers count copies of each row, from 1.
 func (tr *translator) repeated(r *relation, count expr.Node) *relation {
-	return tr.expand(r, datum.Type{Kind: datum.BigInt}, 1, integer(1), count)
+	return tr.expand(r, bigint, 1, integer(1), count)
 }
 
 // seriesOf returns the call of generate_series that a list is, apart from a cast, or nil.

@@ -183,7 +183,7 @@ func rowCount(s *plan.Scalar) int64 {
 
 func (tr *translator) limited(in *plan.Node, op *plan.Limit) *relation {
 	r, count, offset := tr.build(in), rowCount(op.Count), rowCount(op.Offset)
-	n := dataflow.Node{Op: dataflow.Top, Name: tr.symbols.add(datum.Type{Kind: datum.BigInt}), Order: tr.order(r, inheritedOrder(in)), Limit: int(count + offset)}
+	n := dataflow.Node{Op: dataflow.Top, Name: tr.symbols.add(bigint), Order: tr.order(r, inheritedOrder(in)), Limit: int(count + offset)}
 	if offset == 0 && same(op.Count.Node, expr.Literal{}) {
 		return r
 	}

@@ -29,9 +29,10 @@ func (tr *translator) windowed(n *plan.Node) *relation {
 		top.Op, top.Name = dataflow.Top, tr.define(op.Call.Result)
 		return above(w.input, top)
 	}
-	for _, op := range all {
+	values := make([]expr.Node, len(all))
+	for i, op := range all {
 		tr.symbols.requireVersion2("the window function " + op.Call.Name)
-		tr.columns[op.Call.Result] = w.function(op)
+		values[i] = w.function(op)
 	}
 	r := w.input
 	for _, stage := range w.stages {
@@ -39,6 +40,9 @@ func (tr *translator) windowed(n *plan.Node) *relation {
 		for _, c := range stage.Calls {
 			r.symbols = union(r.symbols, c.Name)
 		}
+	}
+	for i, op := range all {
+		r, tr.columns[op.Call.Result] = tr.symbols.extend(r, values[i])
 	}
 	return r
 }
@@ -69,7 +73,7 @@ func (w *windows) column(n expr.Node) (symbol string) {
 // add places a call in the last stage that has its order and its arguments, and returns its symbol.
 func (w *windows) add(over dataflow.Node, c dataflow.Call, t datum.Type) string {
 	if c.Rows > dataflow.MaxLimit && !c.Moving {
-		refuse("lag, lead and the near end of a frame can be at most %d rows from the current one", dataflow.MaxLimit)
+		refuse("lag, lead, nth_value and the near end of a frame can be at most %d rows from the current one", dataflow.MaxLimit)
 	}
 	c.Name = w.symbols.add(t)
 	for i, s := range slices.Backward(w.stages) {
@@ -86,26 +90,28 @@ func (w *windows) add(over dataflow.Node, c dataflow.Call, t datum.Type) string 
 	return c.Name
 }
 
-// function adds the calls that compute a window function, and returns the symbol of its result.
-func (w *windows) function(op *plan.Window) string {
-	c := dataflow.Call{Func: op.Call.Name}
+// function adds the calls that compute a window function, and returns its result.
+func (w *windows) function(op *plan.Window) expr.Node {
+	c, t := dataflow.Call{Func: op.Call.Name}, w.translator.query.Fields[op.Call.Result].Type
 	w.input, c.Arg = w.translator.argument(w.input, op.Call)
 	switch op.Function {
 	case plan.RowNumber, plan.Rank, plan.DenseRank:
-		return w.add(w.over(op), c, w.translator.query.Fields[op.Call.Result].Type)
+		return ref(w.add(w.over(op), c, t))
 	case plan.Lag, plan.Lead:
-		return w.shifted(op, c.Arg)
+		return ref(w.shifted(op, c.Arg, t))
+	case plan.Composite:
+		return w.symbols.cast(w.composite(op, c.Arg, t), t)
 	case plan.Framed:
 		c = w.framedAggregate(op.Call, c.Arg)
 	case plan.FirstValue, plan.LastValue:
 	}
-	return w.framed(op, c)
+	return ref(w.framed(op, c, t))
 }
 
-func (w *windows) shifted(op *plan.Window, arg string) string {
+func (w *windows) shifted(op *plan.Window, arg string, t datum.Type) string {
 	over, c, args := w.over(op), dataflow.Call{Func: dataflow.Lag, Arg: arg, Rows: 1}, op.Call.Args
 	if len(args) > 1 {
-		c.Rows = max(-plan.Unbounded, w.translator.constantArgument(w.input, op.Call).Int())
+		c.Rows = max(-plan.Unbounded, w.translator.constantArgument(w.input, op.Call, 1).Int())
 	}
 	if len(args) > 2 {
 		c.Other = w.translator.symbolOf(w.input, args[2])
@@ -114,7 +120,7 @@ func (w *windows) shifted(op *plan.Window, arg string) string {
 		return arg
 	}
 	over.Reverse, c.Rows = (op.Function == plan.Lead) == (c.Rows > 0), max(c.Rows, -c.Rows)
-	return w.add(over, c, w.translator.query.Fields[op.Call.Result].Type)
+	return w.add(over, c, t)
 }
 
 func (w *windows) framedAggregate(of *plan.Aggregate, arg string) dataflow.Call {
@@ -129,7 +135,7 @@ func (w *windows) framedAggregate(of *plan.Aggregate, arg string) dataflow.Call 
 	case of.Function == plan.First && of.KeepsNulls && of.Filter == nil:
 		c.Func = dataflow.FirstValue
 	case c.Func == "":
-		refuse("it uses %s as a window function", of.Name)
+		refuseCall("it uses %s as a window function", of.Name)
 	}
 	return c
 }
@@ -171,9 +177,8 @@ func (w *windows) frameOf(op *plan.Window, c dataflow.Call) (dataflow.Node, plan
 }
 
 // framed computes a frame up to the current row, and then moves its end.
-func (w *windows) framed(op *plan.Window, c dataflow.Call) string {
+func (w *windows) framed(op *plan.Window, c dataflow.Call, t datum.Type) string {
 	over, f, c := w.frameOf(op, c)
-	t := w.translator.query.Fields[op.Call.Result].Type
 	switch {
 	case f.Last == plan.Unbounded:
 		return w.add(reversed(over), dataflow.Call{Func: dataflow.FirstValue, Arg: w.add(over, c, t)}, t)

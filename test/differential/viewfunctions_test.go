@@ -24,6 +24,9 @@ func viewFunctionQueries() []string {
 	}
 	return []string{
 		"SELECT " + floats + " FROM t",
+		"SELECT id, ntile(2) OVER w, percent_rank() OVER w, cume_dist() OVER w, nth_value(s, 2) OVER w FROM t WINDOW w AS (ORDER BY n)",
+		"SELECT id, s LIKE ANY ('{a%,NULL}') AS p, 'C' NOT ILIKE ALL (ARRAY['x', s]) AS q, s ~ ANY ('{}') AS r, id::text LIKE ANY (l::text[]) AS u FROM t",
+		"SELECT n > 0 AS positive FROM t GROUP BY 1 HAVING max(s) LIKE ANY (ARRAY['a%', 'x'])",
 		"SELECT id, power(n, 2), round(power(d, 1.5), 4), gcd(n, 30), lcm(n, 10), l[2:] AS rest, l[-1:id] AS head, array_to_string(l, '-') FROM t",
 		"SELECT avg(b - a), sum(i), avg(i) FILTER (WHERE n > 0) AS part, extract(epoch FROM sum(b - a)), max(b - a), round(avg(d), 1) FROM t",
 		"SELECT id, a AT TIME ZONE 'America/New_York' AS there, a::date AS day, date_trunc('month', a), a + i AS later, extract(hour FROM a) FROM t",
@@ -63,11 +66,18 @@ func TestKalamFunctionsInViews(t *testing.T) {
 	s.must(s.features.Activate(feature.Latest))
 	refused("SELECT id, 'a' || gen_random_uuid() AS u FROM t", "it uses gen_random_uuid()")
 	refused("SELECT id, current_date FROM t", "the current time can only be used in WHERE")
-	refused("SELECT id FROM t WHERE n > 0 AND s LIKE ANY (l::text[])", "it uses s LIKE ANY(l::text[])")
+	refused("SELECT id, (n, s)::text FROM t", "it uses (n, s)::text")
+	refused("SELECT corr(n, x) FROM t", "it uses corr(n, x)")
+	refused("SELECT jsonb_agg(n) OVER () FROM t", "it uses jsonb_agg(n) OVER ()")
+	refused("SELECT id, session_user FROM t", "it uses session_user")
+	refused("SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY x) FROM t", "it uses percentile_cont")
+	c.MustExec("CREATE VIEW tagged AS SELECT id, gen_random_uuid() FROM t")
+	refused("SELECT * FROM tagged", "the view default.tagged has an expression")
 
 	c.MustExec("CREATE MATERIALIZED VIEW decoded AS SELECT id, (decode(s::bytea)::JSON->>'a')::FLOAT8 AS a FROM t")
-	c.MustExec("CREATE MATERIALIZED VIEW own AS SELECT arg_max(s, n), min_by(d, a), count_if(n >= 0) FROM t")
-	if got := fmt.Sprint(s.exec("SELECT * FROM own").rows); got != "[[a b 2.50 2]]" {
+	c.MustExec("CREATE MATERIALIZED VIEW own AS SELECT arg_max(s, n), min_by(d, a), count_if(n >= 0), last(n ORDER BY x) FROM t")
+	c.MustExec("EXPLAIN (COSTS OFF) CREATE OR REPLACE MATERIALIZED VIEW own AS SELECT arg_max(s, x), min_by(d, x), count_if(n < 0), last(id ORDER BY x) FROM t")
+	if got := fmt.Sprint(s.exec("SELECT * FROM own").rows); got != "[[a b 2.50 2 -18]]" {
 		t.Error(got)
 	}
 	const sql = `SELECT id, a AT TIME ZONE 'Europe/Berlin' AT TIME ZONE 'Asia/Tokyo' AS z, pow(n, 3) AS p, log2(x * 4)::REAL AS g, second(i) AS c,
