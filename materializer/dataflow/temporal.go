@@ -13,11 +13,12 @@ import (
 // temporal is a filter on now(). It stores each row under the next time at which it enters or leaves.
 type temporal struct {
 	*operator
-	places []int // of Bounds
+	places  []int // of Bounds
+	endless bool  // a row that leaves at infinity is not stored, as it was in version 1
 }
 
 func (c *compiler) temporal(op *operator) {
-	t := &temporal{operator: op}
+	t := &temporal{operator: op, endless: c.Version > FirstVersion}
 	for _, b := range op.Bounds {
 		i, _ := c.column(op.fields, b.Column)
 		t.places = append(t.places, i)
@@ -43,6 +44,9 @@ func (t *temporal) period(values []datum.Value) (from, until int64) {
 			return 0, 0
 		}
 		const far = 1 << 61 // keeps infinite times from overflowing
+		if t.endless && b.Leaves && v.Int() >= far {
+			continue
+		}
 		if at := min(max(v.Int(), -far), far) + b.Offset; b.Leaves {
 			until = min(until, at)
 		} else {

@@ -45,7 +45,7 @@ func (tr *translator) included(r *relation, of *plan.Aggregate) (*relation, stri
 	if of.Filter != nil {
 		n = onlyIf(of.Filter.Node, n)
 	}
-	return tr.symbols.extend(tr.resolve(r, n))
+	return tr.computed(r, n)
 }
 
 // constantArgument returns the argument i of a function, which r computes.

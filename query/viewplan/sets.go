@@ -52,7 +52,7 @@ func (tr *translator) setOperation(n *plan.Node, op *plan.SetOperation, all bool
 		copies = call("least", left, right)
 	}
 	if all {
-		return tr.repeated(r, copies)
+		return tr.symbols.repeated(r, copies)
 	}
 	return tr.rewriter.filter(r, binary(copies, ">", integer(0)))
 }

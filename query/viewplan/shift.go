@@ -80,18 +80,15 @@ func shiftOfCall(n expr.Call) shifted {
 	if name, ok := strings.CutSuffix(n.Name, "_in_zone"); ok { // the zone's offset can change in between
 		return shiftOfCall(expr.Call{Name: name, Args: n.Args[1:]}).by(-microsPerDay, microsPerDay)
 	}
-	unit := func(name expr.Node) expr.Node {
-		return expr.Binary{Op: "||", L: expr.Literal{Value: datum.TextOf("1 ")}, R: name}
-	}
 	switch n.Name {
 	case "time_bucket", "pg_date_bin":
 		return truncation(n.Args[1], n.Args[0])
 	case "date_trunc", "datetrunc":
-		return truncation(n.Args[1], unit(n.Args[0]))
+		return truncation(n.Args[1], one(n.Args[0]))
 	case "pg_date_trunc":
-		return truncation(n.Args[0], unit(n.Args[1]))
+		return truncation(n.Args[0], one(n.Args[1]))
 	case "pg_add_interval":
-		return shiftOfSum(expr.Binary{Op: "+", L: n.Args[0], R: n.Args[1]})
+		return shiftOfSum(asSum(n))
 	case "pg_to_local", "pg_from_local":
 		return shifted{base: n.Args[0], least: -microsPerDay, most: microsPerDay}
 	case "timezone": // only UTC
@@ -189,10 +186,7 @@ func (tf timeFinder) timeOrders(r *relation) (all []timeOrder) {
 // withoutDifference turns the operands x - y and length of a comparison into x and y + length, if x and y
 // are times. It returns other operands unchanged.
 func (tf timeFinder) withoutDifference(difference, length expr.Node) (_, _ expr.Node) {
-	b, _ := difference.(expr.Binary)
-	if c, ok := difference.(expr.Call); ok && c.Name == "pg_time_diff" {
-		b = expr.Binary{Op: "-", L: c.Args[0], R: c.Args[1]}
-	}
+	b := asSum(difference)
 	if b.Op != "-" || !tf.isTime(b.L) || !tf.isTime(b.R) || symbolsIn(length) != nil || tf.symbols.typeOf(b).Kind != datum.Interval {
 		return difference, length
 	}

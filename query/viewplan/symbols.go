@@ -54,7 +54,7 @@ func (st *symbolTable) compile(n expr.Node) *expr.Program {
 		call, ok := n.(expr.Call)
 		switch kind := builtin.FunctionKindOf(call.Name); {
 		case ok && kind == funckind.Clock:
-			refuse("the current time can only be used in WHERE or HAVING, in a comparison such as ts > now() - INTERVAL '1 hour'")
+			refuse("the current time can only be used in a comparison such as ts > now() - INTERVAL '1 hour'")
 		case ok && kind == funckind.Caller:
 			refuseCall("the result of %s() does not follow from the rows", call.Name)
 		}
@@ -169,3 +169,21 @@ func without(set []string, symbol string) []string {
 }
 
 func subset(a, b []string) bool { return len(intersect(a, b)) == len(a) }
+
+// expand joins each row of r with the elements of a list, or of a series if step is not 0.
+func (st *symbolTable) expand(r *relation, element datum.Type, step int64, args ...expr.Node) *relation {
+	n := dataflow.Node{Op: dataflow.Expand, Step: step, Keys: make([]string, len(args))}
+	for i, arg := range args {
+		if step != 0 {
+			arg = st.cast(arg, element)
+		}
+		r, n.Keys[i] = st.extend(r, arg)
+	}
+	n.Name = st.add(element)
+	return above(r, n)
+}
+
+// repeated numbers count copies of each row, from 1.
+func (st *symbolTable) repeated(r *relation, count expr.Node) *relation {
+	return st.expand(r, bigint, 1, integer(1), count)
+}

@@ -13,7 +13,7 @@ func (tr *translator) listed(op *plan.Values) *relation {
 	if len(op.Rows) > dataflow.MaxLimit {
 		refuse("VALUES has more than %d rows", dataflow.MaxLimit)
 	} else if len(op.Rows) > 1 {
-		r = tr.repeated(r, integer(len(op.Rows)))
+		r = tr.symbols.repeated(r, integer(len(op.Rows)))
 		number = ref(r.Name)
 	}
 	for place, c := range op.Columns {
@@ -33,24 +33,6 @@ func isTableFunction(n *plan.Node) bool {
 	}
 	_, ok := n.Op.(*plan.Unnest)
 	return ok
-}
-
-// expand joins each row of r with the elements of a list, or of a series if step is not 0.
-func (tr *translator) expand(r *relation, element datum.Type, step int64, args ...expr.Node) *relation {
-	n := dataflow.Node{Op: dataflow.Expand, Step: step, Keys: make([]string, len(args))}
-	for i, arg := range args {
-		if step != 0 {
-			arg = tr.symbols.cast(arg, element)
-		}
-		r, n.Keys[i] = tr.symbols.extend(r, arg)
-	}
-	n.Name = tr.symbols.add(element)
-	return above(r, n)
-}
-
-// repeated numbers count copies of each row, from 1.
-func (tr *translator) repeated(r *relation, count expr.Node) *relation {
-	return tr.expand(r, bigint, 1, integer(1), count)
 }
 
 // seriesOf returns the call of generate_series that a list is, apart from a cast, or nil.
@@ -76,10 +58,10 @@ func (tr *translator) unnested(op *plan.Unnest) *relation {
 		if len(args) > 2 {
 			step = tr.step(args[2], element)
 		}
-		r = tr.expand(in, element, step, args[:2]...)
+		r = tr.symbols.expand(in, element, step, args[:2]...)
 	} else {
 		r, list = tr.resolve(r, list)
-		r = tr.expand(r, tr.query.Fields[c].Type, 0, list)
+		r = tr.symbols.expand(r, tr.query.Fields[c].Type, 0, list)
 	}
 	r, tr.columns[c] = tr.symbols.extend(r, tr.symbols.cast(ref(r.Name), tr.query.Fields[c].Type))
 	return r
@@ -99,7 +81,7 @@ func (tr *translator) zipped(op *plan.Unnest) *relation {
 		r, symbol = tr.symbols.extend(tr.resolve(r, list.Node))
 		args[i], lengths[i] = []expr.Node{ref(symbol)}, call("len", ref(symbol))
 	}
-	r = tr.repeated(r, call("greatest", lengths...))
+	r = tr.symbols.repeated(r, call("greatest", lengths...))
 	number := ref(r.Name)
 	for i, c := range op.Columns {
 		element := call("list_extract", args[i][0], number)
@@ -116,14 +98,14 @@ func (tr *translator) step(n expr.Node, element datum.Type) (step int64) {
 	switch {
 	case symbolsIn(n) != nil:
 	case isInstant(element):
-		step = fixedShift(expr.Binary{Op: "+", L: expr.Call{Name: "now"}, R: n})
+		step, _ = fixedShift(expr.Binary{Op: "+", L: expr.Call{Name: "now"}, R: n})
 	default:
 		if v, err := expr.Constant(tr.symbols.cast(n, element)); err == nil && !v.IsNull() {
 			step = v.Int()
 		}
 	}
 	if step <= 0 {
-		refuse("the step of generate_series must be a positive constant")
+		refuse("the step of generate_series must be a positive constant, without months or years")
 	}
 	return step
 }

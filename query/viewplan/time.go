@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/builtin"
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -15,65 +14,102 @@ func isClock(n expr.Node) bool {
 	return ok && builtin.FunctionKindOf(c.Name) == funckind.Clock
 }
 
-func usesClock(n expr.Node) (found bool) {
-	visit(n, func(n expr.Node) { found = found || isClock(n) })
-	return found
+func usesClock(n expr.Node) bool { return expr.Calls(n, funckind.Clock) }
+
+// temporal applies a condition on the current time to r. If the condition holds during one period for
+// each row, r keeps its keys, and needs no state for a row afterwards.
+func (rw rewriter) temporal(r *relation, n expr.Node) *relation {
+	var timed, always []expr.Node
+	for _, d := range disjuncts(n) {
+		if usesClock(d) {
+			timed = append(timed, d)
+		} else {
+			always = append(always, d)
+		}
+	}
+	parts := clockConjuncts(timed[0])
+	if len(timed) == 1 && len(parts) > 1 {
+		for _, part := range parts {
+			r = rw.filter(r, chain("OR", append(always, part)))
+		}
+		return r
+	}
+	comparison, ok := clockComparison(timed[0])
+	if !ok || len(timed) > 1 {
+		return rw.filter(rw.withoutClock(r, n))
+	}
+	r, bound := rw.turningPoint(r, comparison)
+	if always != nil {
+		r, bound = rw.waived(r, bound, chain("OR", always))
+	}
+	return during(r, bound)
 }
 
-// temporal applies a condition on the current time to r.
-func (rw rewriter) temporal(r *relation, n expr.Node) *relation {
-	if b, ok := n.(expr.Between); ok && !b.Not {
-		return rw.filter(rw.filter(r, expr.Binary{Op: ">=", L: b.X, R: b.Low}), expr.Binary{Op: "<=", L: b.X, R: b.High})
-	}
-	b, _ := n.(expr.Binary)
-	if usesClock(b.R) {
-		b = expr.Binary{Op: mirrored[b.Op], L: b.R, R: b.L}
-	}
-	if !slices.Contains([]string{"<", "<=", ">", ">="}, b.Op) || !shiftsClock(b.L) {
-		rw.symbols.compile(n) // refuses
-	}
-	// now() + shift < x holds until x - shift, and <= holds for one more microsecond.
-	bound := dataflow.Bound{Offset: -fixedShift(b.L), Leaves: b.Op[0] == '<'}
-	if b.Op == "<=" || b.Op == ">" {
-		bound.Offset++
-	}
-	r, bound.Column = rw.symbols.extend(r, rw.symbols.cast(b.R, datum.Type{Kind: datum.TimestampTZ}))
+func during(r *relation, bounds ...dataflow.Bound) *relation {
 	if r.Op != dataflow.Temporal {
 		r = above(r, dataflow.Node{Op: dataflow.Temporal})
 	}
-	r.Bounds = append(r.Bounds, bound)
+	r.Bounds = append(r.Bounds, bounds...)
 	return r
 }
 
-// shiftsClock reports whether n adds constants to the current time.
-func shiftsClock(n expr.Node) bool {
-	switch n := n.(type) {
-	case expr.Cast:
-		return shiftsClock(n.X)
-	case expr.Binary:
-		return (n.Op == "+" || n.Op == "-") && shiftsClock(n.L) && !usesClock(n.R) && symbolsIn(n.R) == nil
+// waived returns a bound that does not restrict the rows which satisfy a condition.
+func (rw rewriter) waived(r *relation, b dataflow.Bound, condition expr.Node) (*relation, dataflow.Bound) {
+	open := expr.Cast{X: text("-infinity"), Type: timestampTZ}
+	if b.Leaves {
+		open.X = text("infinity")
 	}
-	return isClock(n)
+	r, b.Column = rw.symbols.extend(r, expr.Case{Whens: []expr.When{{Cond: condition, Then: open}}, Else: ref(b.Column)})
+	return r, b
 }
 
-// fixedShift returns the microseconds that n adds to the current time. It evaluates n in each month
-// of more than a century to find out whether that is a constant.
-func fixedShift(n expr.Node) (shift int64) {
-	const month, months = 30*86_400_000_000 + 1_234_567, 1700
-	for i := range int64(months) {
-		v, err := expr.Constant(expr.Replace(n, func(n expr.Node) expr.Node {
-			if !isClock(n) {
-				return nil
-			}
-			now, _, err := expr.Session{Now: i * month}.Call(n.(expr.Call))
-			check(err)
-			return expr.Literal{Value: now}
-		}))
-		check(err)
-		if v.Kind() != datum.Timestamp && v.Kind() != datum.TimestampTZ || i > 0 && v.Int()-i*month != shift {
-			refuse("it uses the current date, or an interval of months or years; use now() and days")
-		}
-		shift = v.Int() - i*month
+func disjuncts(n expr.Node) []expr.Node {
+	if b, _ := n.(expr.Binary); b.Op == "OR" {
+		return append(disjuncts(b.L), disjuncts(b.R)...)
 	}
-	return shift
+	return []expr.Node{n}
+}
+
+// clockConjuncts is like expr.Conjuncts, but also splits BETWEEN and = into two inequalities.
+func clockConjuncts(n expr.Node) []expr.Node {
+	if b, ok := n.(expr.Between); ok && !b.Not {
+		return []expr.Node{binary(b.X, ">=", b.Low), binary(b.X, "<=", b.High)}
+	}
+	if b, _ := n.(expr.Binary); b.Op == "=" {
+		return []expr.Node{binary(b.L, ">=", b.R), binary(b.L, "<=", b.R)}
+	}
+	return expr.Conjuncts(n)
+}
+
+// withoutClock replaces the comparisons with the current time in n by columns. For each, a row gets one
+// version in which it holds and one in which it does not, and a Temporal shows the current one.
+func (rw rewriter) withoutClock(r *relation, n expr.Node) (*relation, expr.Node) {
+	if !usesClock(n) {
+		return r, n
+	}
+	if rw.keys.queue { // the second version would be another job
+		refuse("a queue can use the current time only in WHERE or HAVING, in a comparison such as ts > now() - INTERVAL '1 hour'")
+	}
+	var replace func(expr.Node) expr.Node
+	replace = func(n expr.Node) (value expr.Node) {
+		if comparison, ok := clockComparison(n); ok {
+			r, value = rw.versioned(rw.turningPoint(r, comparison))
+		} else if parts := clockConjuncts(n); slices.ContainsFunc(parts, isClockComparison) {
+			value = expr.MapChildren(chain("AND", parts), func(part expr.Node) expr.Node { return expr.Replace(part, replace) })
+		}
+		return value
+	}
+	n = expr.Replace(n, replace)
+	rw.symbols.compile(n) // refuses any other use
+	return r, n
+}
+
+// versioned returns r with the two versions of each row, and whether the bound admits the current time.
+func (rw rewriter) versioned(r *relation, b dataflow.Bound) (*relation, expr.Node) {
+	r = rw.symbols.repeated(r, integer(2))
+	holds, unknown := binary(ref(r.Name), "=", integer(1)), isNull(ref(b.Column))
+	r, first := rw.waived(r, b, binary(expr.Unary{Op: "NOT", X: holds}, "OR", unknown))
+	b.Leaves = !b.Leaves
+	r, second := rw.waived(r, b, holds)
+	return during(r, first, second), onlyIf(expr.Unary{Op: "NOT", X: unknown}, holds)
 }

@@ -49,7 +49,7 @@ func (tr *translator) build(n *plan.Node) (r *relation) {
 	case *plan.Scan:
 		r = tr.source(op)
 	case *plan.Project:
-		r, tr.columns[op.Column] = tr.symbols.extend(tr.resolve(tr.build(n.Inputs[0]), op.Value.Node))
+		r, tr.columns[op.Column] = tr.computed(tr.build(n.Inputs[0]), op.Value.Node)
 	case *plan.Values:
 		r = tr.listed(op)
 	case *plan.Unnest:
@@ -78,6 +78,11 @@ func (tr *translator) build(n *plan.Node) (r *relation) {
 		refuse("it uses WITH RECURSIVE")
 	}
 	return r
+}
+
+// computed returns r with a column for a bound expression, and the symbol of that column.
+func (tr *translator) computed(r *relation, n expr.Node) (*relation, string) {
+	return tr.symbols.extend(tr.rewriter.withoutClock(tr.resolve(r, n)))
 }
 
 // symbolsOf returns the distinct symbols of some columns, which r must have.

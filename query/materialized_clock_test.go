@@ -1,0 +1,43 @@
+package query
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/testkit/seed"
+)
+
+var clockConditions = []string{
+	"ts::DATE >= current_date - 30", "ts::DATE = current_date", "ts > date_trunc('month', now() + INTERVAL '1 hour')",
+	"ts >= current_date - INTERVAL '1 month'", "ts <= date_trunc('day', now()) + INTERVAL '1 month'",
+	"ts < time_bucket(INTERVAL '12 hours', now()) - INTERVAL '6 hours'", "ts IS NULL OR ts > now()",
+	"id % 5 = 0 OR ts BETWEEN now()::DATE - 3 AND now() AND id % 2 = 0", "ts < current_date OR NOT ts < now() + INTERVAL '2 days'",
+}
+
+// TestViewsFollowTheClock passes midnights around the ends of months with different lengths.
+func TestViewsFollowTheClock(t *testing.T) {
+	s := openTimed(t)
+	f, year := newViewFuzzer(s.stack, seed.Rand(t)), s.manual.Now().Year()+1
+	s.exec(fmt.Sprintf(`CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMPTZ); INSERT INTO t VALUES (-1, NULL), (-2, 'infinity'), (-3, '-infinity');
+		INSERT INTO t SELECT range, TIMESTAMP '%d-01-26' + range * INTERVAL '12 hours' FROM range(136)`, year))
+	for _, condition := range clockConditions {
+		f.define("SELECT id FROM t WHERE "+condition, 0)
+	}
+	f.define("SELECT id, ts <= now() AS past, now() - ts < INTERVAL '1 day' AS recent FROM t WHERE id >= -1", 0)
+	f.define("SELECT count(*) FILTER (WHERE ts::DATE = current_date) AS n, max(id) FILTER (WHERE ts < now()) AS latest FROM t", 0)
+	for _, date := range [][2]int{{1, 31}, {2, 28}, {3, 1}, {3, 29}, {4, 1}} {
+		midnight := time.Date(year, time.Month(date[0]), date[1], 0, 0, 0, 0, time.UTC)
+		for _, d := range []time.Duration{midnight.Sub(s.manual.Now()) - time.Microsecond, time.Microsecond} {
+			s.pass(d)
+			f.compare()
+		}
+		s.exec(fmt.Sprint("UPDATE t SET ts = ts + INTERVAL '18 hours' WHERE id % 9 = ", f.IntN(9)))
+	}
+	s.exec("CREATE MATERIALIZED VIEW v (PRIMARY KEY (id)) AS SELECT id FROM t WHERE id < 0 OR ts > now() + INTERVAL '30 days'")
+	s.expectRows("SELECT rows, state_entries FROM system.materialized_views WHERE name = 'v'", "3 | 0\n")
+	s.verifyAll()
+	s.exec("DELETE FROM t")
+	f.compare()
+	s.expectRows("SELECT name FROM system.materialized_views WHERE state_entries > rows", "")
+}
