@@ -25,6 +25,7 @@ var lookupShapes = [][]string{
 	{"SELECT x.k, y.v, 'x' AS s FROM d x JOIN d y ON x.s = y.s", "d by index d_s", "d#2 by index d_s"},
 	{"SELECT a.k, sum(c.v)::BIGINT AS v, min(b.s) AS s FROM c JOIN a ON a.k = c.k JOIN b ON b.id = a.id AND b.s = a.s GROUP BY 1", "b by primary key"},
 	{"SELECT a.k, g.v, a.s FROM a JOIN m9 g ON g.k = a.k", "m9 by primary key"},
+	{"SELECT a.k, b.v, a.s FROM a JOIN b ON b.id = a.k AND b.s = a.s", "a by index a_k", "b by primary key"},
 }
 
 // lookupFuzzer adds indexes, and the table d with constraints and long keys.

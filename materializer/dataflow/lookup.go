@@ -98,6 +98,17 @@ func (p *Program) JoinKey(source int) []int {
 	return nil
 }
 
+// JoinPartner returns the source of the other input of the join that looks up a source, if that has
+// a JoinKey too.
+func (p *Program) JoinPartner(source int) (partner int, ok bool) {
+	if op := p.sources[source]; op != nil && op.lookup != nil {
+		if other := op.lookup.join.lookups[1-op.lookup.side]; other != nil {
+			return other.source.Source, true
+		}
+	}
+	return 0, false
+}
+
 // InnerLookups returns the sources that have a JoinKey of an inner join, from left to right.
 func (p *Program) InnerLookups() (sources []int) {
 	for _, op := range p.operators {

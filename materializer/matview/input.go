@@ -17,9 +17,10 @@ type Input struct {
 	Table  *catalog.Table // nil if c lacks the table or one of the columns
 	Direct bool           // apply sees its changes; otherwise they are fed
 
-	port   int
-	places []int // of the columns; negative for system columns, as in catalog.Source
-	path   *path // on which a join looks up its rows during apply, or nil
+	all    []Input // of the generation
+	port   int     // its position in all
+	places []int   // of the columns; negative for system columns, as in catalog.Source
+	path   *path   // on which a join looks up its rows during apply, or nil
 	memory inputMemory
 }
 
@@ -39,7 +40,7 @@ func Inputs(c *catalog.Catalog, t *catalog.Table, g *catalog.Generation) []Input
 			continue
 		}
 		in := &all[i]
-		in.Table, in.port = source, i
+		in.Table, in.all, in.port = source, all, i
 		in.Direct = source.Topic == nil && c.GroupOf(log.Partition{Table: s.Table}) == c.GroupOf(log.Partition{Table: t.ID})
 		for _, id := range s.Columns {
 			place := int(id)

@@ -27,6 +27,41 @@ const maxSearched = 8
 // pathFor returns the best path for the join that reads the source, or nil. The choice decides what
 // log entries do, so other rules need another plan version.
 func (in *Input) pathFor(program *dataflow.Program) *path {
+	joined := in.joinedColumns(program)
+	if joined == nil {
+		return nil
+	}
+	for _, selective := range [...][]int{joined, in.partnerKey(program, joined)} {
+		for _, p := range pathsOf(in.Table) {
+			p.joined = joined
+			if selective != nil && p.fits(in.Table, selective) {
+				return &p
+			}
+		}
+	}
+	return nil
+}
+
+// partnerKey returns those of the joined columns that equal the primary key of the other table, or nil.
+// No two rows of that table search for the same values in them.
+func (in *Input) partnerKey(program *dataflow.Program, joined []int) (columns []int) {
+	port, ok := program.JoinPartner(in.port)
+	if !ok || !in.all[port].Direct {
+		return nil
+	}
+	theirs := in.all[port].joinedColumns(program)
+	for _, place := range in.all[port].Table.Schema().Key {
+		i := slices.Index(theirs, place)
+		if i < 0 {
+			return nil
+		}
+		columns = append(columns, joined[i])
+	}
+	return columns
+}
+
+// joinedColumns returns path.joined, or nil if no join can look up the source.
+func (in *Input) joinedColumns(program *dataflow.Program) []int {
 	if !in.Direct || in.byOffset() {
 		return nil
 	}
@@ -36,13 +71,7 @@ func (in *Input) pathFor(program *dataflow.Program) *path {
 			joined[i] = in.places[field]
 		}
 	}
-	for _, p := range pathsOf(in.Table) {
-		p.joined = joined
-		if p.fits(in.Table) {
-			return &p
-		}
-	}
-	return nil
+	return joined
 }
 
 // pathsOf returns the complete keys and indexes of t, the fastest first.
@@ -69,14 +98,14 @@ func pathsOf(t *catalog.Table) (all []path) {
 	return all
 }
 
-// fits reports whether the join key has all columns of p, and p finds few rows with other join keys.
-func (p *path) fits(t *catalog.Table) bool {
+// fits reports whether the join key has all columns of p, and p is unique or has the selective ones.
+func (p *path) fits(t *catalog.Table, selective []int) bool {
 	for _, place := range p.columns {
 		if !slices.Contains(p.joined, place) || !row.CanBeKey(t.Schema().Columns[place].Type.Kind) {
 			return false
 		}
 	}
-	if !p.unique && slices.ContainsFunc(p.joined, func(place int) bool { return !slices.Contains(p.columns, place) }) {
+	if !p.unique && slices.ContainsFunc(selective, func(place int) bool { return !slices.Contains(p.columns, place) }) {
 		return false
 	}
 	anyValues := slices.Repeat([]datum.Value{datum.BoolOf(true)}, len(p.columns))
