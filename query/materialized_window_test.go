@@ -31,6 +31,7 @@ var windowQueries = []string{
 		FROM a WINDOW w AS (PARTITION BY k % 2 ORDER BY v NULLS FIRST, id) QUALIFY f <> 2`,
 	`SELECT id, rank() OVER w AS r, sum(v) OVER (w RANGE 1 PRECEDING) AS t FROM a WINDOW w AS (ORDER BY k)`,
 	`SELECT id, rank() OVER (PARTITION BY id % 2 ORDER BY v) AS r FROM a QUALIFY r <= 4`,
+	`SELECT id, rank() OVER (PARTITION BY id > 20 ORDER BY v) AS r FROM a ORDER BY r, id LIMIT 4 OFFSET 2`,
 	`SELECT id FROM b QUALIFY dense_rank() OVER (ORDER BY v DESC) = 2`,
 	`SELECT id, row_number() OVER w AS n, min(v) OVER (w ROWS 1 PRECEDING) AS m FROM b WINDOW w AS (ORDER BY k, id) QUALIFY n < 6`,
 	`SELECT id, sum(n) OVER (ORDER BY n) AS t FROM (SELECT id, row_number() OVER (ORDER BY s, id) AS n FROM a)`,
@@ -146,4 +147,15 @@ func TestRanksAcrossUsersNeedRowSecurity(t *testing.T) {
 		}
 		s.exec("DROP MATERIALIZED VIEW v")
 	}
+}
+
+func TestViewPlansAvoidNeedlessState(t *testing.T) {
+	s := openStack(t)
+	s.exec(`CREATE TABLE f (id INT PRIMARY KEY, d INT); CREATE INDEX ON f (d); CREATE TABLE d (id INT PRIMARY KEY, parent INT);
+		INSERT INTO f SELECT range, range % 3 FROM range(200); INSERT INTO d SELECT range, 0 FROM range(3);
+		CREATE MATERIALIZED VIEW chain AS SELECT p.parent, count(*) AS n FROM f JOIN d ON d.id = f.d JOIN d p ON p.id = d.parent GROUP BY 1;
+		CREATE MATERIALIZED VIEW board AS SELECT id, rank() OVER (ORDER BY id) AS r FROM f ORDER BY r LIMIT 5;
+		CREATE MATERIALIZED VIEW bound AS SELECT id, rank() OVER (ORDER BY id) AS r FROM f QUALIFY r <= 5 ORDER BY r LIMIT 5`)
+	s.expectRows("SELECT name FROM system.materialized_views WHERE state_entries < 10", "chain\n")
+	s.expectRows("SELECT count(DISTINCT state_entries) FROM system.materialized_views WHERE name <> 'chain'", "1\n")
 }

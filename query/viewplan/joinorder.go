@@ -53,6 +53,27 @@ func (rw rewriter) reorder(r *relation) *relation {
 	return r
 }
 
+// nestLookups turns (orders JOIN customers) JOIN regions into orders JOIN (customers JOIN regions), which
+// stores the intermediate rows for each customer instead of each order. A filter may leave few orders, and
+// a rollup of a stream must keep its form for a handover, so it requires a whole table.
+func (rw rewriter) nestLookups(r *relation) *relation {
+	for i, in := range r.inputs {
+		r.inputs[i] = rw.nestLookups(in)
+	}
+	looksUp := func(r *relation) bool { return r.Op == dataflow.InnerJoin && rw.keys.identity(r) == 1 }
+	if rw.keys.queue || !looksUp(r) || !looksUp(r.inputs[0]) {
+		return r
+	}
+	outer, inner := *r.inputs[0], *r
+	facts, middle, last := outer.inputs[0], outer.inputs[1], r.inputs[1]
+	inner.inputs, inner.symbols = []*relation{middle, last}, slices.Concat(middle.symbols, last.symbols)
+	outer.inputs, outer.symbols = []*relation{facts, &inner}, r.symbols
+	if facts.table == nil || !facts.isUpdatable() || facts.contributes(r.conditions...) || !looksUp(&outer) {
+		return r
+	}
+	return &outer
+}
+
 func (k keyFinder) joinCost(r *relation) int {
 	if key, _ := k.equalities(r); len(key) == 0 {
 		return keylessCost

@@ -77,7 +77,7 @@ func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], need), l.exactly(r.inputs[1], need)}
 		return &n, need
 	case dataflow.InnerJoin, dataflow.LeftJoin, dataflow.MarkJoin:
-		return l.lowerJoin(r, need)
+		return l.lowerJoin(l.withAlternatives(r), need)
 	case dataflow.Group:
 		for _, key := range r.Keys {
 			check(datum.CheckGroupKey(l.symbols.typeOf(ref(key))))

@@ -74,7 +74,7 @@ func planned(q *plan.Query, o Options) (result Result) {
 	}
 	result.Keys = keysAmong(keys.of(r), outputs)
 	mayBeStream := len(sources.tables) > 0 && !r.contains(dataflow.LeftJoin) // even if reorder makes it an inner join
-	r = rw.reorder(r)
+	r = rw.nestLookups(rw.reorder(r))
 	if o.Expiry.Lateness > 0 {
 		r = expirer{o.Expiry, symbols, keys, times}.withExpiry(r)
 		result.Keys, result.KeepsEvents = keysAmong(keys.of(r), outputs), r.keepsEvents()

@@ -134,3 +134,14 @@ func limitRank(r *relation, column string, limit int64) {
 		}
 	}
 }
+
+// limitSortedRank limits a rank in r if a Top above r sorts by it. A row with a rank beyond the limit
+// follows at least that many others, unless a filter has removed them.
+func limitSortedRank(r *relation, top dataflow.Node) {
+	for r.Op == dataflow.Project {
+		r = r.inputs[0]
+	}
+	if r.isSequence() && len(top.Order) > 0 && !top.Order[0].Desc {
+		limitRows(r, binary(ref(top.Order[0].Column), "<=", integer(top.Limit)))
+	}
+}

@@ -195,6 +195,7 @@ func (tr *translator) limited(in *plan.Node, op *plan.Limit) *relation {
 	if count < 1 {
 		refuse("it has LIMIT 0, or OFFSET without LIMIT")
 	}
+	limitSortedRank(r, n)
 	if offset == 0 {
 		return above(r, n)
 	}
