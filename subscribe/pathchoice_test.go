@@ -57,6 +57,24 @@ func TestWideIndexRanges(t *testing.T) {
 	}
 }
 
+func TestFirstRowsOfSeveralRanges(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "org BIGINT", "at BIGINT")
+	r.index(table, "org", "at")
+	r.putRows(table, 4000, func(i int) []any { return []any{i, i % 8, i * 37 % 1009} })
+	members := r.create("members", catalog.Shared, 1, 2, "member TEXT", "org BIGINT")
+	r.write(r.put(members, "ann", 2), r.put(members, "ann", 4), r.put(members, "ann", 7), r.put(table, 4000, 4, nil))
+	r.setPolicy(table, "p", "org IN (SELECT org FROM members WHERE member = current_user_id())")
+	for _, sql := range []string{
+		"SELECT id FROM t WHERE true ORDER BY at DESC, id DESC LIMIT 9",
+		"SELECT id FROM t WHERE true ORDER BY at NULLS FIRST, id DESC LIMIT 9",
+		"SELECT min(at) AS a, max(at) AS b FROM t WHERE true",
+	} {
+		r.opensLike(t, sql, strings.Replace(sql, "true", "org + 0 IN (2, 4, 7)", 1), 2, 150)
+	}
+}
+
 func TestOwnerOrMemberPolicy(t *testing.T) {
 	t.Parallel()
 	const member = "org IN (SELECT org FROM members WHERE member = current_user_id())"

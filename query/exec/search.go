@@ -58,7 +58,8 @@ func (s *Search) Paths(order []access.Order) (paths []*access.Path, ordered int)
 	return []*access.Path{r.sample}, ordered
 }
 
-// OrderedPaths is like Paths, but prefers a path that has a prefix of the order to a narrower one.
+// OrderedPaths is like Paths, but prefers a path that has a prefix of the order to a narrower one. The
+// order may hold only within each range.
 func (s *Search) OrderedPaths(order []access.Order) (paths []*access.Path, ordered int) {
 	paths, ordered = s.Paths(order)
 	if ordered > 0 || len(order) == 0 {
@@ -79,7 +80,39 @@ func (s *Search) OrderedPaths(order []access.Order) (paths []*access.Path, order
 			}
 		}
 	}
+	if ordered == 0 && len(paths) == 1 {
+		paths[0], ordered = s.orderedRanges(paths[0], order)
+	}
 	return paths, ordered
+}
+
+// orderedRanges returns a path like p of which each range is sorted by order[:ordered]. An index on
+// (project, modified) thus serves ORDER BY modified for several projects.
+func (s *Search) orderedRanges(p *access.Path, order []access.Order) (_ *access.Path, ordered int) {
+	rows, columns := s.Rows(), s.Table.Schema().Columns
+	fixed, _, unique := p.Shape()
+	if fixed == 0 || unique || p.Index != nil && p.Index.Computed {
+		return p, 0
+	}
+	var by []access.Order
+	for _, place := range rows.Index(p.Index).Places[:fixed] {
+		by = append(by, access.Order{Place: place, Desc: order[0].Desc, NullsFirst: order[0].Desc})
+	}
+	for _, o := range order {
+		if o.Place >= len(columns) || !isOrderedByKey(columns[o.Place].Type) {
+			break
+		}
+		by = append(by, o)
+		path := access.Through(p.Index, rows, by)
+		if path == nil || !path.Ordered {
+			break
+		}
+		if n, _, _ := path.Shape(); n != fixed {
+			break
+		}
+		p, ordered = path, ordered+1
+	}
+	return p, ordered
 }
 
 // Rows returns the rows that Filter leaves.
