@@ -406,6 +406,31 @@ func TestRerunStaysOnIndexes(t *testing.T) {
 	}
 }
 
+// Nested JSON is computed from indexes, and has the text that DuckDB gives it.
+func TestRerunOfNestedJSON(t *testing.T) {
+	r := newSQLRig(t, Options{})
+	r.sql("CREATE TYPE mood AS ENUM ('sad')")
+	for i, value := range []string{
+		`'a"\é' || chr(10) || chr(1)`, `''`, `NULL::INT`, `true`, `9007199254740993`, `1.50::DECIMAL(10,2)`, `12345678901234567.891::DECIMAL(30,3)`,
+		`1e21::DOUBLE`, `0.1::REAL`, `'nan'::DOUBLE`, `DATE '2026-01-02'`, `TIME '10:00:00.5'`, `TIMESTAMP '2026-01-02 03:04:05.6'`,
+		`TIMESTAMPTZ '2026-01-02 03:04:05Z'`, `'{"b": 1.50, "a": [1e2]}'::JSON`, `'{"b": 1.50, "a": "x"}'::JSONB`, `['a', NULL]`, `uuid()`,
+		`'ab'::BLOB`, `'sad'::mood`, `INTERVAL 25 HOUR`,
+	} {
+		r.sql("CREATE TABLE v%[1]d AS SELECT 1 AS id, %[2]s AS v; CREATE INDEX ON v%[1]d (id)", i, value)
+		for _, nested := range []string{"json_group_array(json_object('id', id, 'v', v))", "jsonb_agg(jsonb_build_object('v', v) ORDER BY id)", "json_group_array(v)"} {
+			sql := fmt.Sprintf("SELECT (SELECT %s FROM v%d WHERE id = p.id)::TEXT AS doc FROM people p WHERE id IN (1, 2)", nested, i)
+			before := r.scans.Load()
+			got := r.list("ann", sql).rows
+			if r.scans.Load() > before && !strings.Contains(value, "INTERVAL") {
+				t.Errorf("%s of %s ran in DuckDB", nested, value)
+			}
+			if want := r.list("ann", sql+" AND levenshtein(name, '') > 0").rows; len(got) != 2 || !slices.Equal(got, want) {
+				t.Errorf("%s of %s: got %v, want %v", nested, value, got, want)
+			}
+		}
+	}
+}
+
 func TestRerunBudgetIsPerAddress(t *testing.T) {
 	r := newSQLRig(t, Options{})
 	from := func(address string) context.Context {

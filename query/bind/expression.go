@@ -87,7 +87,9 @@ func (b *block) call(c expr.Call) expr.Node {
 			refuseCall("it calls %s", c.Name)
 		}
 		return b.input(c, datum.TypeOf(v).Shown(), plan.Input{Call: &c})
-	case b.Stored && (c.Name == "json_group_array" && len(c.Args) == 1 || c.Name == "json_group_object" && len(c.Args) == 2):
+	case c.Name == "json_object":
+		return b.jsonObject(c.Args)
+	case c.Name == "json_group_array" && len(c.Args) == 1, b.Stored && c.Name == "json_group_object" && len(c.Args) == 2:
 		return b.jsonGroup(c)
 	case kind == funckind.Random:
 		return b.generate(c)
@@ -182,7 +184,7 @@ func (b *block) term(i int) expr.Node {
 	t := &b.Terms[i]
 	switch {
 	case b.terms[i] != nil:
-	case t.Kind == parse.AggregateTerm && b.Stored:
+	case t.Kind == parse.AggregateTerm && (b.Stored || t.Name == "jsonb_agg"):
 		b.terms[i] = b.storedAggregate(*t)
 	case t.Kind == parse.AggregateTerm:
 		b.terms[i] = b.aggregate(t, b.bind)
