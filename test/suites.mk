@@ -84,8 +84,8 @@ deployments: node build deployment-tools ## build the image without Docker and t
 
 # ONLY=q4,q9 selects queries. FLAGS= passes the flags that `go run ./bench/nexmark -h` lists.
 .PHONY: nexmark
-nexmark: build $(FLINK)/Flink.class ## run the Nexmark queries on Kalam and on Apache Flink; takes minutes
-	$(GO) run ./bench/nexmark -binary $(BIN) -flink $(FLINK) -only '$(ONLY)' $(FLAGS)
+nexmark: build $(FLINK)/Flink.class $(JUDGES) ## run the Nexmark queries on Kalam and on Apache Flink, with and without Kafka; takes minutes
+	$(GO) run ./bench/nexmark -binary $(BIN) -flink $(FLINK) -judges $(JUDGES) -only '$(ONLY)' $(FLAGS)
 
 DURATION ?= 2h
 

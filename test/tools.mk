@@ -209,7 +209,7 @@ $(FLINK)/Flink.class: $(addprefix bench/nexmark/testdata/,pom.xml Flink.java)
 	$(call need,javac,default-jdk-headless)
 	$(call need,mvn,maven)
 	@rm -rf $(FLINK)
-	mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/$(FLINK)
+	mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$(abspath $(FLINK))
 	javac -proc:none -cp '$(FLINK)/*' -d $(FLINK) bench/nexmark/testdata/Flink.java
 
 # The previous release, which the upgrade faults run. It is built from this repository's history.

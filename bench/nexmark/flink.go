@@ -101,24 +101,81 @@ func (f *flink) store(input string, batches []nexmark.Batch) error {
 	return nil
 }
 
-func (f *flink) run(q nexmark.Query, input string) (result, error) {
-	output := filepath.Join(f.dir, "output")
-	defer os.RemoveAll(output)
-	fmt.Fprint(f.in, output, "\t")
+// runFiles runs q on an input that store has written.
+func (f *flink) runFiles(q nexmark.Query, input string) (result, error) {
+	defer os.RemoveAll(f.output())
+	f.submit("files", q, func(table string) string {
+		return fmt.Sprintf("'connector' = 'filesystem', 'path' = '%s'", filepath.Join(f.dir, input, table))
+	})
+	ms, err := f.reply()
+	if err != nil {
+		return result{}, err
+	}
+	return f.result(time.Duration(ms) * time.Millisecond)
+}
+
+// kafkaSource has the options of a table that ends at given offsets. The broker answers a fetch as
+// soon as it has events, so the short wait only speeds up the start and the end of the job.
+const kafkaSource = `'connector' = 'kafka', 'properties.bootstrap.servers' = '%s', 'topic' = '%s', ` +
+	`'scan.startup.mode' = 'specific-offsets', 'scan.startup.specific-offsets' = '%s', ` +
+	`'scan.bounded.mode' = 'specific-offsets', 'scan.bounded.specific-offsets' = '%s', ` +
+	`'scan.topic-partition-discovery.interval' = '0', 'properties.fetch.max.wait.ms' = '100'`
+
+// runKafka starts q, and then sends it the batches through k.
+func (f *flink) runKafka(ctx context.Context, q nexmark.Query, k *kafka, batches []nexmark.Batch) (result, error) {
+	defer os.RemoveAll(f.output())
+	l := k.prepare(batches)
+	f.submit("kafka", q, func(table string) string {
+		return fmt.Sprintf(kafkaSource, k.broker.Address, table, k.ends[table], l.ends[table])
+	})
+	if _, err := f.reply(); err != nil {
+		return result{}, err
+	}
+	began := time.Now()
+	if err := k.produce(ctx, l); err != nil {
+		f.stop() // the job would wait forever
+		return result{}, err
+	}
+	checkpointed, err := f.reply()
+	if err != nil {
+		return result{}, err
+	}
+	read, err := f.reply()
+	if err != nil {
+		return result{}, err
+	}
+	if sent := countEvents(batches); int(read) != sent {
+		return result{}, fmt.Errorf("the Flink job read %d of %d events", read, sent)
+	}
+	return f.result(time.UnixMilli(checkpointed).Sub(began))
+}
+
+// submit starts a job. The function source returns the connector options of a table.
+func (f *flink) submit(mode string, q nexmark.Query, source func(table string) string) {
+	fmt.Fprint(f.in, mode, "\t", f.output(), "\t")
 	for name, columns := range nexmark.Tables {
-		fmt.Fprintf(f.in, "CREATE TABLE %s (%s, WATERMARK FOR ts AS ts - INTERVAL '4' SECOND) WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '%s')\t",
-			name, flinkDialect.Replace(columns), filepath.Join(f.dir, input, name))
+		fmt.Fprintf(f.in, "CREATE TABLE %s (%s, WATERMARK FOR ts AS ts - INTERVAL '4' SECOND) WITH ('format' = 'csv', %s)\t",
+			name, flinkDialect.Replace(columns), source(name))
 	}
 	fmt.Fprintln(f.in, flinkDialect.Replace(cmp.Or(flinkSQL[q.Name], q.SQL)))
-	var ms int64
-	if _, err := fmt.Fscanln(f.out, &ms); err != nil {
-		return result{}, fmt.Errorf("read Flink's reply: %w", err)
+}
+
+func (f *flink) reply() (n int64, err error) {
+	if _, err := fmt.Fscanln(f.out, &n); err != nil {
+		return 0, fmt.Errorf("read Flink's reply: %w", err)
 	}
-	if ms < 0 {
-		return result{}, errors.New("the Flink job failed")
+	if n < 0 {
+		return 0, errors.New("the Flink job failed")
 	}
-	r := result{took: time.Duration(ms) * time.Millisecond}
-	committed, err := filepath.Glob(filepath.Join(output, "*", "part-*"))
+	return n, nil
+}
+
+func (f *flink) output() string { return filepath.Join(f.dir, "output") }
+
+// result counts the rows in the files that the job has committed.
+func (f *flink) result(took time.Duration) (result, error) {
+	r := result{took: took}
+	committed, err := filepath.Glob(filepath.Join(f.output(), "*", "part-*"))
 	for _, path := range committed {
 		changes, err := os.ReadFile(path)
 		if err != nil {
