@@ -1,15 +1,19 @@
 package query
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/maintain"
 )
 
 // whileWriting calls change while another client inserts the numbers from 0 into the table t, and
@@ -129,4 +133,66 @@ func TestQueueWithLateEventsNeedsForce(t *testing.T) {
 	s.exec("INSERT INTO e VALUES ('2020-01-01 05:10')")
 	s.expectRows("SELECT count(*) FROM q", "0\n")
 	s.expectRefusal("CREATE OR REPLACE "+queue, "late events")
+}
+
+// replaceAcrossLeaders runs sql, which replaces a view or queue, under leaders that each last for about one
+// log entry. It calls write and restarts the node whenever the replacement has reached another stage.
+func (s *stack) replaceAcrossLeaders(name, sql string, write func()) {
+	pause := func() {
+		s.stopViews()
+		s.stopViews = func() {}
+	}
+	pause()
+	ctx, disconnect := context.WithCancel(as("root"))
+	var client sync.WaitGroup
+	client.Go(func() { s.Run(ctx, Request{SQL: sql}, new(collect)) })
+	s.eventually(func() bool { return s.table(name).Derived.Next != nil })
+	disconnect()
+	client.Wait()
+	done := func() bool { return len(s.table(name).Derived.Generations()) == 1 }
+	for last := ""; !done(); {
+		t := s.table(name)
+		status, err := s.state.ViewStatus(t, t.Derived.Generation(t.Derived.Last))
+		s.must(err)
+		if stage := fmt.Sprint(t.Derived.Next == nil, status.Role, status.Published > 0); stage != last {
+			last = stage
+			s.Logf("%s restarts at %s", name, stage)
+			write()
+			s.must(errors.Join(s.Close(), s.log.Close()))
+			s.openLog(1)
+			s.openEngine()
+			pause()
+			write()
+		}
+		at := s.log.Position()
+		s.stopViews = maintain.Start(maintain.Options{Log: s.log, Materializer: s.state, Writer: s.writer, Reads: s.reads, IDs: s.IDs, Clock: s.Clock, Logger: s.Logger})
+		s.eventually(func() bool { return !at.Covers(s.log.Position()) || done() })
+		pause()
+	}
+	s.must(s.Close())
+	s.openEngine()
+	write()
+}
+
+func TestReplacementsSurviveRestarts(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s := openRollups(t)
+	const rollup = "SELECT " + hourly + " AS h, k, " + measures + "%s FROM %s GROUP BY 1, 2"
+	s.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE QUEUE q AS FROM t; INSERT INTO t FROM range(40); CREATE MATERIALIZED VIEW v AS FROM e;" +
+		"CREATE MATERIALIZED VIEW r AS " + fmt.Sprintf(rollup, "", "e"))
+	s.exec("DELETE FROM q WHERE id < 10")
+	s.write(0, 1, 2, 3)
+	s.expire()
+	write := func() {
+		s.write(3, 4)
+		s.exec("INSERT INTO t SELECT count(*) FROM t")
+	}
+	s.replaceAcrossLeaders("r", "CREATE OR REPLACE MATERIALIZED VIEW r WITH (budget = 4) AS "+fmt.Sprintf(rollup, ", sum(v) AS total", "e"), write)
+	s.replaceAcrossLeaders("v", "CREATE OR REPLACE MATERIALIZED VIEW v WITH (budget = 4) AS SELECT *, 1 AS added FROM e", write)
+	s.replaceAcrossLeaders("q", "CREATE OR REPLACE QUEUE q WITH (budget = 4) AS SELECT id, 1 AS added FROM t", write)
+	s.expectView(fmt.Sprintf(rollup, ", CASE WHEN min(hour(ts)) > 3 THEN sum(v) END", "whole"))
+	s.expectRows("SELECT ts, k, v FROM v ORDER BY ALL", s.exec("FROM whole ORDER BY ALL").lines())
+	s.expectRows("SELECT id FROM q ORDER BY id", s.exec("FROM t WHERE id >= 10 ORDER BY id").lines())
+	s.expectRows("SELECT max(added), (SELECT max(added) FROM v) FROM q", "1 | 1\n")
 }

@@ -168,3 +168,72 @@ func TestRollupKeepsClosedWindows(t *testing.T) {
 		s.expectRows("SELECT state_entries FROM system.materialized_views WHERE name = 'r'", "2\n") // one group and its timer
 	}
 }
+
+func TestWatermarkOutlastsAllEvents(t *testing.T) {
+	s := openRollups(t)
+	const replace = "CREATE OR REPLACE MATERIALIZED VIEW r WITH (lateness = '10 minutes') AS SELECT " + hourly + " AS h, count(*) AS n"
+	s.exec(replace + " FROM e GROUP BY 1")
+	s.write(9, 11)
+	s.expire()
+	s.exec(replace + ", max(v) AS most FROM e GROUP BY 1; INSERT INTO e VALUES ('2026-02-01 09:05:00Z', 0, 1)")
+	s.expectRows("SELECT n FROM r", "6\n6\n")
+	s.expectRows("SELECT late_events FROM system.materialized_views WHERE name = 'r'", "1\n")
+}
+
+func TestClosedWindowsKeepTheirLookups(t *testing.T) {
+	s := openRollups(t)
+	const replace = "CREATE OR REPLACE MATERIALIZED VIEW r WITH (lateness = '10 minutes') AS SELECT " + hourly + " AS h, name, count(*) AS n%s FROM e JOIN names USING (k) GROUP BY 1, 2"
+	s.exec(fmt.Sprintf(replace, ""))
+	s.write(1, 4)
+	s.exec("UPDATE names SET name = 'x';" + fmt.Sprintf(replace, ", max(k) AS k"))
+	s.expectRows("SELECT hour(h), name, n, k FROM r ORDER BY ALL", "1 | a | 3 | NULL\n1 | b | 3 | NULL\n4 | x | 6 | 1\n")
+}
+
+func TestLookupJoinKeepsExpiredEvents(t *testing.T) {
+	s := openRollups(t)
+	const query = " SELECT ts, name%s FROM %s JOIN names USING (k)"
+	s.exec("CREATE MATERIALIZED VIEW r AS" + fmt.Sprintf(query, "", "e") + "; CREATE QUEUE q AS" + fmt.Sprintf(query, "", "e"))
+	s.write(0)
+	s.expire()
+	s.write(1)
+	next := " AS" + fmt.Sprintf(query, ", v", "e")
+	s.exec("CREATE OR REPLACE MATERIALIZED VIEW r WITH (budget = 2, lateness = '1 day')" + next + "; CREATE OR REPLACE QUEUE q" + next)
+	s.write(2)
+	s.expectView(fmt.Sprintf(query, ", CASE WHEN hour(ts) = 2 THEN v END", "whole"))
+	s.exec("UPDATE names SET name = 'x' WHERE k = 0; DELETE FROM names WHERE k = 1")
+	s.expectView("SELECT ts, chr(97 + k), NULL FROM whole WHERE hour(ts) = 0 UNION ALL" + fmt.Sprintf(query, ", v", "whole") + " WHERE hour(ts) > 0")
+	s.expectRows("SELECT count(*), count(v) FROM q", "18 | 6\n")
+	s.expectRefusal("CREATE OR REPLACE MATERIALIZED VIEW r WITH (lateness = '1 day')"+next+" WHERE v > 1", "would lose")
+}
+
+func TestTopKeepsExpiredRows(t *testing.T) {
+	for _, query := range []string{
+		"SELECT DISTINCT ON (v) v, ts%s FROM %s ORDER BY v, ts DESC, _offset",
+		"SELECT v, ts%s FROM %s QUALIFY row_number() OVER (PARTITION BY v ORDER BY ts DESC, _offset) <= 2",
+	} {
+		s := openRollups(t)
+		const replace = "CREATE OR REPLACE MATERIALIZED VIEW r WITH (budget = 2) AS "
+		s.exec(replace + fmt.Sprintf(query, "", "e"))
+		s.write(5, 5)
+		s.exec("FROM r")
+		s.expire()
+		for _, hour := range []int{4, 6, 3} {
+			s.write(hour)
+			s.exec(replace + fmt.Sprintf(query, ", k + 1 AS k", "e"))
+			s.write(hour - 2)
+			s.expectView(fmt.Sprintf(query, ", CASE WHEN hour(ts) <> 5 THEN k + 1 END", "whole"))
+		}
+		s.expectRefusal(replace+fmt.Sprintf(strings.Replace(query, " DESC", "", 1), ", k + 1 AS k", "e"), "would lose")
+	}
+}
+
+func TestLatenessMustCoverTheWindowsOfItsSource(t *testing.T) {
+	s := openRollups(t)
+	s.exec("CREATE MATERIALIZED VIEW r WITH (lateness = '10 minutes') AS SELECT " + hourly + " AS h, count(*) AS n FROM e GROUP BY 1")
+	for minutes, warns := range map[int]bool{10: true, 70: false} {
+		got := s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW d%d WITH (lateness = '%[1]dm') AS SELECT date_trunc('day', h) AS d, sum(n) AS n FROM r GROUP BY 1", minutes)).summary.Warnings
+		if (len(got) > 0) != warns || warns && !strings.Contains(got[0], "1h10m") {
+			t.Errorf("%d minutes: %q", minutes, got)
+		}
+	}
+}

@@ -69,7 +69,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 	case parse.ExecuteAs:
 		return e.executeAs(ctx, st, terms, x, out)
 	case parse.Explain:
-		return e.explain(ctx, st, x, p.Query, terms, out)
+		return explainDependent(st.Catalog(e.Materializer), st.Caller, e.explain(ctx, st, x, p.Query, terms, out))
 	}
 	e.statements.WithLabelValues("other").Inc()
 	notices := define.Notices(st.Catalog(e.Materializer), st, p.Statement)
@@ -79,7 +79,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 			terms.Once.Pass()
 		}
 		e.noteRefusal(st, p.Statement, err)
-		return err
+		return explainDependent(st.Catalog(e.Materializer), st.Caller, err)
 	}
 	if err := e.takeEffect(ctx, p.Statement, terms); err != nil {
 		return err

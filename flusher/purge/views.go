@@ -57,8 +57,8 @@ func (pg *Purger) checkFormerReaders(ctx context.Context, r *record) error {
 const earlierResults = "it has kept the results of an earlier query"
 
 func errKeepsRows(d *catalog.Table, why string) error {
-	return problem.New(problem.DependentObjects, "%s %s would keep purged rows, because %s", d.Noun(), d.QualifiedName(), why).
-		WithHint("drop the %s, and create it again after the purge", d.Noun())
+	return d.AsView().Prevents("would keep purged rows, because %s", why).
+		WithHint("copy the results that may stay with CREATE TABLE ... AS SELECT, run DROP %s ... CASCADE, and create it again after the purge", strings.ToUpper(d.Noun()))
 }
 
 // checkDerived returns an error if d would keep rows that are purged from t.

@@ -3,6 +3,7 @@ package catalog
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -38,7 +39,7 @@ func (t *Table) AsView() *StoredView {
 	}
 	v := &StoredView{Namespace: t.Namespace, Name: t.Name, Table: t}
 	for _, g := range t.Derived.Generations() {
-		v.Uses = append(v.Uses, g.Uses...)
+		v.Uses = slices.Concat(v.Uses, g.Uses, g.Outdated)
 	}
 	return v
 }
@@ -104,3 +105,22 @@ func (c *Catalog) ViewsOn(qualified string) []*StoredView {
 
 // Dependent returns the element of Catalog.Dependents that stands for t, or nil if t is not derived.
 func (t *Table) Dependent() *StoredView { return t.plan().dependent }
+
+// PendingBuilds returns the views and queues whose next generation starts when the transaction of c commits.
+func (c *Catalog) PendingBuilds() (all []*Table) {
+	if !c.IsPrivate() {
+		return nil
+	}
+	for _, t := range c.DerivedTables() {
+		if old := c.Committed().TableByID(t.ID); t.Derived.Next != nil && (old == nil || old.Derived.Last != t.Derived.Last) {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// Prevents returns the refusal of a change that v depends on. The message continues after the name of v,
+// which is also the Subject, so that the query engine can hide it.
+func (v *StoredView) Prevents(format string, args ...any) *problem.Error {
+	return problem.New(problem.DependentObjects, format, args...).WithPrefix(v.Noun() + " " + v.QualifiedName() + " ").About(v.QualifiedName())
+}

@@ -48,6 +48,13 @@ type Generation struct {
 	// Start tells what happens to the rows that the table already has.
 	Start Start `json:"start,omitempty"`
 
+	// KeepsRows makes a view with a key continue FromPrevious like a stream: it writes only later changes.
+	KeepsRows bool `json:"keeps_rows,omitempty"`
+
+	// Outdated is set once a plain view in Plan has another query. It has what Plan still reads, which
+	// may no longer follow from Uses. It needs feature.Pipelines.
+	Outdated []ViewUse `json:"outdated,omitempty"`
+
 	// An incremental generation has a Plan, which is a dataflow.Plan, and its Sources.
 	Plan    json.RawMessage `json:"plan,omitempty"`
 	Sources []Source        `json:"sources,omitempty"`

@@ -45,6 +45,7 @@ type operator struct {
 
 	lookup   *lookup   // of a source whose rows a join can read from its table
 	grouping *grouping // of a Group
+	top      *top
 
 	// convert computes the output of a filter or a projection for a row, and reports whether there is any.
 	convert func(r *Run, values []datum.Value) ([]datum.Value, bool, error)

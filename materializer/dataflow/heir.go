@@ -34,9 +34,12 @@ const (
 
 // Succeed continues from a plan that has processed the same changes. Neither may be Busy. If the plan
 // has an Inheritance, the runs up to its first publication need Run.Predecessor.
-func (p *Progress) Succeed(old *Progress) {
-	p.inheriting = firstPass
-	p.Watermark.at, p.Watermark.Late = max(p.Watermark.at, old.Watermark.at), old.Watermark.Late
+func (p *Program) Succeed(next, old *Progress) {
+	w := &next.Watermark
+	next.inheriting, w.at, w.Late = firstPass, max(w.at, old.Watermark.at), old.Watermark.Late
+	for len(w.lanes) < p.lanes { // all events have expired; a watermark without lanes is not stored
+		w.lanes = append(w.lanes, lane{newest: w.at})
+	}
 }
 
 // heir is a Group with an Inheritance. The groups of its predecessor are the truth. It uses its own
@@ -49,6 +52,10 @@ type heir struct {
 
 func (c *compiler) inherit(spec *Inheritance) {
 	if spec == nil || c.err != nil {
+		return
+	}
+	if spec.Leaders != nil {
+		c.firstOf(Top).top.inherit(spec.Leaders)
 		return
 	}
 	op := c.firstOf(Group)
@@ -84,7 +91,19 @@ func (h *heir) takeOver(r *Run) bool {
 		return true
 	}
 	t := &takeover{heir: h, Predecessor: r.Predecessor, old: r.Predecessor.Program.firstOf(Group).grouping}
-	for passes := t.passes(r); int(r.inheriting) <= len(passes); {
+	if !r.continuePasses(t.passes(r)...) {
+		return false
+	}
+	if len(h.group.keys) == 0 && !t.hadGroup(nil) { // it has a row even without input
+		h.claim(r, nil)
+		r.emitEmptyGroups()
+	}
+	return true
+}
+
+// continuePasses reports whether all passes are complete.
+func (r *Run) continuePasses(passes ...statePass) bool {
+	for int(r.inheriting) <= len(passes) {
 		if r.budget <= 0 {
 			return false
 		}
@@ -97,10 +116,6 @@ func (h *heir) takeOver(r *Run) bool {
 		if len(page) == 0 {
 			r.inheriting, r.cursor = r.inheriting+1, nil
 		}
-	}
-	if len(h.group.keys) == 0 && !t.hadGroup(nil) { // it has a row even without input
-		h.claim(r, nil)
-		r.emitEmptyGroups()
 	}
 	r.inheriting = inheritanceDone
 	return true

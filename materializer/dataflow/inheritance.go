@@ -20,6 +20,9 @@ type Inheritance struct {
 
 	// Timed has an element for each Temporal that takes over closed windows: the old position of each field.
 	Timed [][]int `json:"timed,omitempty"`
+
+	// Leaders is set alone if a Top inherits instead. It has the old position of each field of its input.
+	Leaders []int `json:"leaders,omitempty"`
 }
 
 // Inherited is the origin of an aggregate.
@@ -41,7 +44,7 @@ type rollup struct {
 	above []*operator
 }
 
-var errNoRollup = errors.New("only one GROUP BY without list aggregates, over streams and lookups by key, can keep its results")
+var errNoRollup = errors.New("only one GROUP BY without list aggregates, over streams and lookups by key, can keep its results, or else a lookup join or top-N with the same conditions")
 
 func rollupOf(g *catalog.Generation) (*rollup, error) {
 	if g.Plan == nil {
@@ -73,14 +76,13 @@ func (p *Program) firstOf(kind Op) *operator { return cmp.Or(p.allOf(kind)...) }
 
 func (r *rollup) keys() []term       { return r.outputs(r.group)[:len(r.group.Keys)] }
 func (r *rollup) aggregates() []term { return r.outputs(r.group)[len(r.group.Keys):] }
-func (r *rollup) results() []term    { return r.outputs(r.operators[len(r.operators)-1]) }
 
 // retracts reports whether rows can leave a group.
 func (r *rollup) retracts() bool { return !r.group.inputs[0].appendOnly }
 
 // having identifies the conditions on groups, except for the offsets of times.
 func (r *rollup) having() term {
-	t := r.meanings[r.operators[len(r.operators)-1].Node].rowSet()
+	t := r.result().rowSet()
 	for _, op := range r.above {
 		for _, b := range op.Bounds {
 			t = termOf(b.Leaves, t, r.input(op).columns[b.Column])
@@ -116,13 +118,20 @@ func Inherit(old, next *catalog.Generation, key []int) (_ *Inheritance, err erro
 	if err := cmp.Or(s.matchKeys(key), s.matchAggregates()); err != nil {
 		return nil, err
 	}
-	var plan Plan
-	if err := cmp.Or(s.checkConditions(), s.matchClosed(), json.Unmarshal(next.Plan, &plan)); err != nil {
+	if err := cmp.Or(s.checkConditions(), s.matchClosed()); err != nil {
 		return nil, err
 	}
-	plan.Inherits = &s.Inheritance
-	next.Plan, err = json.Marshal(plan)
-	return plan.Inherits, err
+	return &s.Inheritance, s.addTo(next)
+}
+
+func (h *Inheritance) addTo(g *catalog.Generation) error {
+	var plan Plan
+	err := json.Unmarshal(g.Plan, &plan)
+	if err == nil {
+		plan.Inherits = h
+		g.Plan, err = json.Marshal(plan)
+	}
+	return err
 }
 
 // positions returns where each of some terms is among others.

@@ -100,6 +100,12 @@ func (a *analysis) outputs(op *operator) (all []term) {
 	return all
 }
 
+// result returns the meaning of the whole plan.
+func (a *analysis) result() *meaning { return a.meanings[a.operators[len(a.operators)-1].Node] }
+
+// results returns the terms of the result columns.
+func (a *analysis) results() []term { return a.outputs(a.operators[len(a.operators)-1]) }
+
 // describe computes the meaning of op from those of its inputs.
 func (a *analysis) describe(op *operator) {
 	m := &meaning{columns: map[string]term{}}
@@ -179,31 +185,4 @@ func (m *meaning) describeGroup(op *operator) {
 		}
 		m.columns[spec.Name] = term{t.digest, []int{i}}
 	}
-}
-
-// SameSchedule reports whether rows enter the results of two generations at the same times.
-func SameSchedule(one, other *catalog.Generation) (bool, error) {
-	var entries [2]meaning
-	for i, g := range []*catalog.Generation{one, other} {
-		a, err := analyze(g)
-		if err != nil {
-			return false, err
-		}
-		for _, op := range a.operators {
-			for _, b := range op.Bounds {
-				if op.Op == Temporal && !b.Leaves {
-					entries[i].rows = append(entries[i].rows, termOf(b.Offset, a.input(op).columns[b.Column]))
-				}
-			}
-		}
-	}
-	return entries[0].rowSet().equals(entries[1].rowSet()), nil
-}
-
-// IsStateless reports whether the results of a stored plan for a row do not depend on earlier rows.
-func IsStateless(plan []byte) bool {
-	p, err := Compile(plan)
-	return err == nil && !slices.ContainsFunc(p.operators, func(op *operator) bool {
-		return !slices.Contains([]Op{Source, Unit, Filter, Project, Union, Expand}, op.Op)
-	})
 }

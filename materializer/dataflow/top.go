@@ -42,6 +42,7 @@ func (c *compiler) top(op *operator) {
 		op.fields = withField(op.fields, op.Name, datum.Type{Kind: datum.BigInt})
 	}
 	op.appendOnly, op.origin, op.revises, op.drain = false, -1, true, t.drainRows
+	op.top = t
 	c.withTimers(op, c.groupExpiry(op, t.keys))
 }
 
@@ -77,8 +78,12 @@ func (t *top) drainRows(r *Run) bool {
 }
 
 func (t *top) load(r *Run, id []byte) *ranking {
+	return decodeRanking(id, r.get(r.briefKey(t.operator, topLeaders, id, nil)))
+}
+
+func decodeRanking(id, raw []byte) *ranking {
 	g := &ranking{id: id}
-	if raw := r.get(r.briefKey(t.operator, topLeaders, id, nil)); raw != nil {
+	if raw != nil {
 		in := codec.Decoder{Src: raw}
 		for g.others = in.Varint(); len(in.Src) > 0; intact(!in.Bad) {
 			g.before = append(g.before, storage.Entry{Key: in.Bytes(), Value: in.Bytes()})
@@ -146,10 +151,9 @@ func (t *top) emitMissing(r *Run, g *ranking, rows, others []storage.Entry, weig
 		if i, ok := rankOf(others, e.Key); ok && bytes.Equal(others[i].Value, e.Value) && (i == rank || t.Name == "") {
 			continue
 		}
-		in := codec.Decoder{Src: e.Value}
-		d := Delta{ID: e.Key[len(e.Key)-int(in.UpTo(uint64(len(e.Key)))):], Weight: weight}
-		d.Values = r.readValues(&in)
-		if intact(!in.Bad); t.Limit == 1 && t.Identity == 0 {
+		d := rankedRow(r, e)
+		d.Weight = weight
+		if t.Limit == 1 && t.Identity == 0 {
 			d.ID = g.id // a new first row updates the group's row
 		}
 		if t.Name != "" {
@@ -159,4 +163,13 @@ func (t *top) emitMissing(r *Run, g *ranking, rows, others []storage.Entry, weig
 		count++
 	}
 	return count
+}
+
+// rankedRow decodes an entry of a ranking.
+func rankedRow(r *Run, e storage.Entry) Delta {
+	in := codec.Decoder{Src: e.Value}
+	d := Delta{ID: e.Key[len(e.Key)-int(in.UpTo(uint64(len(e.Key)))):]}
+	d.Values = r.readValues(&in)
+	intact(!in.Bad)
+	return d
 }

@@ -86,7 +86,7 @@ func (e *Editor) RenameView(v *catalog.StoredView, name string) error {
 func (e *Editor) DetachViews(qualified string) error {
 	for _, v := range e.Catalog.DependentViews(qualified, nil) {
 		if v.Table != nil {
-			return problem.New(problem.DependentObjects, "%s %s uses %s", v.Noun(), v.QualifiedName(), qualified).
+			return v.Prevents("uses %s", qualified).
 				WithHint("drop the view first, and create it again with the new name")
 		}
 	}

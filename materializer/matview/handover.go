@@ -26,7 +26,7 @@ const PreviousStopped = "its previous query has stopped before the new one could
 // or queue discards them, so the handover finds nothing but new rows to append.
 func (s *Status) publishes(t *catalog.Table, g *catalog.Generation) bool {
 	if s.Role == Waiting {
-		return t.AppendsResults()
+		return t.AppendsResults() || g.KeepsRows
 	}
 	return g != t.Derived.Next
 }
@@ -142,9 +142,9 @@ func (h handover) complete() {
 		return
 	}
 	old := &h.old.status
-	s.Succeed(&old.Progress)
+	h.next.generation.program.Succeed(&s.Progress, &old.Progress)
 	s.LastJob, s.WholeAt = old.LastJob, old.WholeAt
-	if h.next.view.Kind == catalog.Stream {
+	if h.next.view.Kind == catalog.Stream || h.next.generation.KeepsRows {
 		s.Rows = old.Rows
 	}
 	old.Role = Retired

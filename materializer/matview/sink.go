@@ -61,14 +61,14 @@ func must(encoded []byte, err error) []byte {
 
 // Delete implements dataflow.Sink.
 func (s *sink) Delete(key []byte) {
-	if p, stored := SplitKey(key); !s.appends() {
+	if p, stored := SplitKey(key); !s.appends() && !s.muted {
 		s.err = cmp.Or(s.err, s.step.Derive(s.table, p, stored, nil, s.out))
 	}
 }
 
 // Keys implements dataflow.Sink.
 func (s *sink) Keys(from []byte, limit int) (keys [][]byte) {
-	for p, key := SplitKey(from); !s.appends() && int(p) < s.table.Partitions && len(keys) == 0; p, key = p+1, nil {
+	for p, key := SplitKey(from); !s.appends() && !s.muted && int(p) < s.table.Partitions && len(keys) == 0; p, key = p+1, nil {
 		if s.swept[p] == nil {
 			s.swept = map[log.PartitionID]*apply.Ordered{p: s.step.Rows(s.table, p)}
 		}

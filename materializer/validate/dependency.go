@@ -61,7 +61,7 @@ func checkUse(c *catalog.Catalog, v *catalog.StoredView, u catalog.ViewUse) erro
 func Unused(c *catalog.Catalog, name string) error {
 	for _, v := range c.Dependents() {
 		if _, uses := v.UseOf(name); uses {
-			return problem.New(problem.DependentObjects, "%s %s uses %s", v.Noun(), v.QualifiedName(), name).WithHint("drop the %s first, or use CASCADE", v.Noun())
+			return v.Prevents("uses %s", name).WithHint("drop the %s first, or use CASCADE", v.Noun())
 		}
 	}
 	return nil
@@ -74,7 +74,7 @@ func ViewColumns(c *catalog.Catalog, name string, columns []string) error {
 		use, _ := v.UseOf(name)
 		for _, need := range use.Columns {
 			if !slices.Contains(columns, need) {
-				return problem.New(problem.DependentObjects, "%s %s uses column %q of %s", v.Noun(), v.QualifiedName(), need, name).
+				return v.Prevents("uses column %q of %s", need, name).
 					WithHint("drop the %s first", v.Noun())
 			}
 		}
@@ -124,7 +124,7 @@ func SourceTypes(c *catalog.Catalog, old, t *catalog.Table) error {
 		}
 		for _, reader := range c.DerivedTables() {
 			if slices.ContainsFunc(reader.Derived.Generations(), uses) {
-				return problem.New(problem.DependentObjects, "%s %s uses column %q of %s", reader.Noun(), reader.QualifiedName(), column.Name, old.QualifiedName()).
+				return reader.AsView().Prevents("uses column %q of %s", column.Name, old.QualifiedName()).
 					WithHint("drop the %s first", reader.Noun())
 			}
 		}

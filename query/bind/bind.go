@@ -22,6 +22,8 @@ import (
 type Options struct {
 	Catalog   *catalog.Catalog
 	Namespace string
+	// Within is the stored query that is bound again, or nil.
+	Within *catalog.StoredView
 	// View parses the query of a view. If it is nil, views are not supported.
 	View func(*catalog.StoredView) (*parse.Relational, error)
 	// Params are the values of the parameters. The plan is also valid for others with the same
@@ -110,7 +112,7 @@ func attempt(q *parse.Relational, o Options, inlineAll bool) (failed Result, err
 		}
 	}()
 	b.Query, b.Plain = &plan.Query{Lazy: map[plan.Column]*plan.Lazy{}}, true
-	r := b.query(q, &scope{namespace: o.Namespace})
+	r := b.query(q, &scope{namespace: o.Namespace, view: o.Within})
 	if b.Live != nil {
 		check(b.Live.checkGrouping(r.Free.Columns()))
 	} else if !r.Free.Within(nil) || len(r.columns) == 0 {

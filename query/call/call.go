@@ -256,3 +256,19 @@ func (c *Call) ResolveCast(n expr.Node) expr.Node {
 	cast.Type, _ = c.ResolveType(cast.Type)
 	return cast
 }
+
+// WithPendingHint explains err if it may result from a replacement of a view or queue that takes effect
+// only when the transaction of c commits.
+func WithPendingHint(c *catalog.Catalog, err error) error {
+	p := problem.As(err)
+	if p == nil || c == nil {
+		return err
+	}
+	for _, t := range c.PendingBuilds() {
+		prevents := p.Code == problem.DependentObjects && p.Subject == t.QualifiedName() && t.Derived.Active != nil
+		if prevents || p.Code == problem.UnknownColumn && t.Derived.Next.Added != nil {
+			return p.WithHint("%s keeps its old query and columns until COMMIT; statements that need the new ones belong in a later transaction", t.QualifiedName())
+		}
+	}
+	return err
+}

@@ -36,7 +36,7 @@ func (r *round) skipsHistory() bool {
 // discardsFirstResult reports whether a stream or a queue is still passing its existing rows to a muted
 // sink. Readers would have to wait for that after the activation.
 func (r *round) discardsFirstResult() bool {
-	return r.status.Role == matview.Waiting && r.table.AppendsResults() && r.status.Published == 0
+	return r.status.Role == matview.Waiting && (r.table.AppendsResults() || r.generation.KeepsRows) && r.status.Published == 0
 }
 
 // handoverBudget returns the least work for a task. Before a handover, a generation must not merely keep

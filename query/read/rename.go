@@ -1,11 +1,11 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
@@ -39,8 +39,10 @@ func (e *Engine) followRename(ctx context.Context, c *catalog.Catalog, v *catalo
 		return nil, err
 	}
 	sh, err := references.Of(ctx, r.db, queryOf(v))
+	refusal := v.Prevents("uses %s in a way that cannot follow a rename", relation).
+		WithHint("drop the view first, and create it again with the new name")
 	if err != nil {
-		return nil, inView(err, v)
+		return nil, cmp.Or[error](ctx.Err(), refusal.Because(err))
 	}
 	next := *v
 	next.Uses = slices.Clone(v.Uses)
@@ -51,8 +53,7 @@ func (e *Engine) followRename(ctx context.Context, c *catalog.Catalog, v *catalo
 		_, err = references.Of(ctx, r.db, p.plan.sql)
 	}
 	if err != nil || !complete {
-		return nil, problem.New(problem.DependentObjects, "view %s uses %s in a way that cannot follow a rename", v.QualifiedName(), relation).
-			WithHint("drop the view first, and create it again with the new name")
+		return nil, refusal
 	}
 	next.Query = p.plan.sql
 	return &next, nil

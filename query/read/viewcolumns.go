@@ -76,7 +76,7 @@ func (e *Engine) CheckColumnChange(ctx context.Context, c *catalog.Catalog, name
 		if column == "" {
 			return nil
 		}
-		return problem.New(problem.DependentObjects, "view %s depends on whether %s.%s has a column %q", p.within.QualifiedName(), namespace, name, column).
+		return p.within.Prevents("depends on whether %s.%s has a column %q", namespace, name, column).
 			WithHint("drop the view first, or replace it by one that names its columns: without #2, t(a, b), name.upper() or PIVOT without GROUP BY")
 	})
 }
@@ -96,7 +96,7 @@ func (e *Engine) CheckColumnOrder(ctx context.Context, c *catalog.Catalog, old, 
 		if !slices.ContainsFunc(p.Tables, func(r *references.Table) bool { return p.isNamed(r, old.Namespace, old.Name) && p.needs(r, "") }) {
 			return nil
 		}
-		return problem.New(problem.DependentObjects, "view %s depends on the order of the columns of %s", p.within.QualifiedName(), old.QualifiedName()).
+		return p.within.Prevents("depends on the order of the columns of %s", old.QualifiedName()).
 			WithHint("keep their order, or first replace that view by one that names its columns")
 	})
 }

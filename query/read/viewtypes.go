@@ -90,7 +90,7 @@ type typeFollower struct {
 // follow applies one change to the view of p.
 func (f *typeFollower) follow(ctx context.Context, p *planner, use catalog.ViewUse, t TypeChange) error {
 	v := p.within
-	refusal := problem.New(problem.DependentObjects, "view %s depends on the type of column %q of %s.%s", v.QualifiedName(), t.Column, t.Namespace, t.Name).
+	refusal := v.Prevents("depends on the type of column %q of %s.%s", t.Column, t.Namespace, t.Name).
 		WithHint("drop the view first, and create it again after the change")
 	switch materialized := p.catalog.StoredView(v.Namespace, v.Name) == nil; {
 	case p.unrecordedRead(t.Namespace, t.Name, []string{t.Column}, nil) != "":

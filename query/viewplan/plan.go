@@ -45,6 +45,7 @@ type Options struct {
 	Exact     bool                             // the cluster has feature.Safeguards
 	Version   int                              // of the plan: the highest that all nodes can run
 	Expiry    catalog.Expiry
+	Within    *catalog.StoredView // see bind.Options
 }
 
 // Build plans a query. The error is a *problem.Error.
@@ -119,10 +120,12 @@ func bound(sql string, o Options) *plan.Query {
 		views = append(views, v)
 		return parsed(o.ViewQuery(v))
 	}
-	r, err := bind.Query(q, bind.Options{Catalog: o.Catalog, Namespace: o.Namespace, View: view, Standing: true, Stored: true})
+	r, err := bind.Query(q, bind.Options{Catalog: o.Catalog, Namespace: o.Namespace, View: view, Within: o.Within, Standing: true, Stored: true})
 	if name := subjectOf(err); strings.HasPrefix(name, "pg_") && !strings.Contains(sql, name) { // only a translation has this name
 		for _, v := range views {
-			if strings.Contains(v.Query, name) {
+			if strings.Contains(v.Query, name) && !strings.Contains(strings.ToLower(sql), strings.ToLower(v.Name)) { // the caller may not know it
+				refuse("a nested view has an expression that only a SELECT can evaluate")
+			} else if strings.Contains(v.Query, name) {
 				refuse("the view %s has an expression that only a SELECT can evaluate", v.QualifiedName())
 			}
 		}

@@ -133,3 +133,22 @@ func (x *Interactive) Attempt(ctx context.Context, run func() error) error {
 	}
 	return err
 }
+
+// checkReadersStarted rejects a write to t that the new query of a view or queue would never see,
+// because it handles only the changes that follow the commit.
+func checkReadersStarted(c *catalog.Catalog, t *catalog.Table, b *proposal) error {
+	for _, d := range c.PendingBuilds() {
+		feeds := func(id log.TableID) bool {
+			return slices.ContainsFunc(c.DerivedFrom(c.TableByID(id)), func(reader *catalog.Table) bool { return reader.ID == d.ID })
+		}
+		written := []log.TableID{t.ID}
+		if slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return m.Op != mutation.Insert }) {
+			written = append(written, c.CascadesTo(t.ID)...)
+		}
+		if len(b.Mutations) > 0 && d.Derived.Next.Start != catalog.FromScratch && slices.ContainsFunc(written, feeds) {
+			return problem.New(problem.Unsupported, "the new query of %s %s starts after COMMIT, and would miss this write", d.Noun(), d.QualifiedName()).
+				WithHint("commit the definition first, or write before it if the new query need not see the rows")
+		}
+	}
+	return nil
+}

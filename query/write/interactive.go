@@ -112,7 +112,7 @@ func (x *Interactive) Lock(ctx context.Context, claims ...lock.Claim) error {
 
 // add evaluates the mutations of a statement under their locks, and sends its result.
 func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
-	if err := cmp.Or(ret.checkUncommitted(), x.reserveFor(b.Mutations)); err != nil {
+	if err := cmp.Or(ret.checkUncommitted(), checkReadersStarted(x.Catalog(), t, b), x.reserveFor(b.Mutations)); err != nil {
 		return err
 	}
 	from := len(x.tx.changes.Batch.Mutations)

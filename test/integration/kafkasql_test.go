@@ -147,3 +147,12 @@ func TestDependenciesAndActivity(t *testing.T) {
 		t.Errorf("the history of a row is %s", history)
 	}
 }
+
+func TestStreamViewHasThePartitionsOfItsTopic(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	const typed = ` AS SELECT timestamp AS ts FROM kafka.events;`
+	s.sql(`CREATE TOPIC events WITH (partitions = 12); CREATE MATERIALIZED VIEW same` + typed + `CREATE MATERIALIZED VIEW mixed WITH (partitions = 4)` + typed)
+	s.wantAnswer(`SELECT partitions FROM system.tables WHERE name = 'same'`, `[[12]]`)
+	s.want(s.statement(`CREATE MATERIALIZED VIEW r WITH (lateness = '1m') AS SELECT DISTINCT date_trunc('hour', ts) AS h FROM mixed`), "fewer partitions")
+}

@@ -161,3 +161,41 @@ func TestPurgeBeforeAllNodesAreUpgraded(t *testing.T) {
 	s.want(s.purge(`PURGE FROM t WHERE id = 1`), "dropped columns")
 	s.wantAnswer(`SELECT count(*) FROM system.log_positions`, `[[0]]`)
 }
+
+func TestPurgeRefusesViewsThatKeepEarlierResults(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	const rollup = `CREATE OR REPLACE MATERIALIZED VIEW r WITH (lateness = '1m') AS
+		SELECT date_trunc('hour', ts) AS h, e.name, count(*) AS n FROM e JOIN people USING (name) GROUP BY 1, 2`
+	s.sql(`CREATE TABLE e (name TEXT, ts TIMESTAMPTZ) WITH (type = 'stream'); CREATE TABLE other (name TEXT) WITH (type = 'stream');
+		CREATE TABLE people (name TEXT PRIMARY KEY); INSERT INTO people VALUES ('ann'), ('bob');
+		INSERT INTO e VALUES ('ann', '2020-01-01 01:00'), ('bob', '2020-01-01 05:00');
+		CREATE MATERIALIZED VIEW former AS SELECT name FROM e; CREATE OR REPLACE MATERIALIZED VIEW former AS FROM other;` + rollup + ";" + rollup)
+	const purge = `PURGE FROM e WHERE name = 'ann'`
+	for _, view := range []string{"r", "former"} {
+		reply := s.statement(purge)
+		s.want(reply, "default."+view+" would keep purged rows")
+		s.want(reply, "DROP MATERIALIZED VIEW")
+		s.sql(fmt.Sprintf(`CREATE TABLE kept_%s AS FROM %[1]s WHERE name <> 'ann'; DROP MATERIALIZED VIEW %[1]s CASCADE`, view))
+	}
+	s.purge(purge)
+	s.wantAnswer(`SELECT name FROM e UNION ALL SELECT name FROM kept_r`, `[["bob"],["bob"]]`)
+}
+
+func TestPurgeTracesAnUpgradedView(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	dir := t.TempDir()
+	c := testConfig(dir)
+	c.Cluster.MaxFeatureVersion = 6
+	s := start(t, c)
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW v AS FROM t; INSERT INTO t VALUES (1), (2); DELETE FROM t`)
+	s.stop()
+	s = start(t, testConfig(dir))
+	s.until("the cluster is upgraded", func() bool { // only then can a transaction refresh a view
+		return !strings.Contains(s.statement(`BEGIN; REFRESH MATERIALIZED VIEW v; COMMIT`), `"error"`)
+	})
+	s.purge(`PURGE FROM t WHERE id = 1`)
+	s.wantAnswer(`SELECT id, _op FROM CHANGES(v) ORDER BY _offset`, `[[2,"insert"],[2,"delete"]]`)
+}

@@ -65,10 +65,11 @@ func (s *Definer) awaitBuilt(ctx context.Context, name parse.TableName) (sum res
 // AwaitBuilds waits for the views and queues that a committed transaction has defined in its catalog c.
 // It reports a failure as a warning, because the commit has succeeded.
 func (s *Definer) AwaitBuilds(ctx context.Context, c *catalog.Catalog) (warnings []string) {
-	for _, t := range c.DerivedTables() {
-		if old := c.Committed().TableByID(t.ID); t.Derived.Next == nil || old != nil && old.Derived.Last == t.Derived.Last {
-			continue
-		}
+	return s.awaitAll(ctx, c.PendingBuilds())
+}
+
+func (s *Definer) awaitAll(ctx context.Context, tables []*catalog.Table) (warnings []string) {
+	for _, t := range tables {
 		more, err := s.awaitGeneration(ctx, t)
 		if err != nil { // the others may depend on it
 			return append(warnings, cmp.Or(problem.As(err), problem.As(errBeingBuilt(t))).Message)

@@ -45,7 +45,7 @@ type derivation struct {
 
 func (d *derivation) define(ctx context.Context) error {
 	name, g := d.Table.Table, &d.generation
-	d.table = &catalog.Table{Namespace: d.NamespaceOf(name), Name: name.Name, Partitions: d.TableOptions.Partitions, Derived: new(catalog.Derivation)}
+	d.table = &catalog.Table{Namespace: d.NamespaceOf(name), Name: name.Name, Derived: new(catalog.Derivation)}
 	d.table.Derived.Spans = !d.Queue && d.Writer.Has(feature.Pipelines)
 	if d.old != nil {
 		d.table = ddl.Alter(d.old).Table()
@@ -69,6 +69,12 @@ func (d *derivation) define(ctx context.Context) error {
 	if err := cmp.Or(d.setColumns(shown), d.checkExpiry()); err != nil {
 		return err
 	}
+	d.warnOfExpiry()
+	return d.shape(ctx, plan)
+}
+
+// shape defines the table for the planned query, or fits the query to the existing one.
+func (d *derivation) shape(ctx context.Context, plan *read.Plan) (err error) {
 	switch {
 	case d.Queue:
 		err = cmp.Or(d.checkOneGroup(), d.defineQueue(ctx))
@@ -94,12 +100,19 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 		}
 		return cmp.Or(err, d.mayRefreshAs(owner))
 	}
+	err := d.mayMaintain(plan)
+	for i := 0; err == nil && i < len(plan.Tables); i++ {
+		err = d.Materializer.AwaitView(ctx, plan.Tables[i])
+	}
+	return err
+}
+
+// mayMaintain checks the privileges for an incremental query.
+func (d *derivation) mayMaintain(plan *read.Plan) error {
+	k := authorize.For(d.catalog, d.Caller)
 	for _, t := range plan.Tables {
-		if authorize.For(c, d.Caller).RequireOwner(t.Object()) != nil || authorize.For(c, d.Caller).Require(identity.Select, t) != nil || !authorize.For(c, d.Caller).ShowsAllRows(t) {
+		if k.RequireOwner(t.Object()) != nil || k.Require(identity.Select, t) != nil || !k.ShowsAllRows(t) {
 			return d.withRefreshHint(errNotOwner(plan, t))
-		}
-		if err := d.Materializer.AwaitView(ctx, t); err != nil {
-			return err
 		}
 	}
 	return d.checkViewOwners(plan)
@@ -150,23 +163,14 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		}
 	}
 	g := &d.generation
-	if g.Refresh > 0 {
+	if g.Refresh > 0 || g.Views != nil { // these are planned again
 		g.UserColumn = order[0]
-	} else {
-		o := viewplan.Options{
-			Catalog: d.catalog, Namespace: g.Home, Order: order, Queue: d.Queue, Exact: d.Writer.Has(feature.Safeguards), Version: dataflow.FirstVersion,
-			ViewQuery: read.ViewQuery,
-		}
-		if d.Writer.Has(feature.Pipelines) {
-			o.Version = dataflow.Version
-		}
-		if d.planned, err = d.planWithExpiry(o); err != nil {
+	}
+	if g.Refresh == 0 {
+		if d.planned, err = d.planWithExpiry(d.planOptions(order)); err != nil {
 			return d.withRefreshHint(problem.As(err))
 		}
-		g.Plan, g.Sources = d.planned.Plan, d.planned.Sources
-		if o.Version > dataflow.FirstVersion && !d.Queue {
-			g.Unique = d.planned.Unique
-		}
+		d.storePlan()
 	}
 	for i, place := range order {
 		c := row.Column{Name: shown[place].Name}
@@ -183,6 +187,25 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		d.columns = append(d.columns, c)
 	}
 	return nil
+}
+
+func (d *derivation) planOptions(order []int) viewplan.Options {
+	o := viewplan.Options{
+		Catalog: d.catalog, Namespace: d.generation.Home, Order: order, Queue: d.Queue, Exact: d.Writer.Has(feature.Safeguards), Version: dataflow.FirstVersion,
+		ViewQuery: read.ViewQuery,
+	}
+	if d.Writer.Has(feature.Pipelines) {
+		o.Version = dataflow.Version
+	}
+	return o
+}
+
+func (d *derivation) storePlan() {
+	g := &d.generation
+	g.Plan, g.Sources = d.planned.Plan, d.planned.Sources
+	if d.Writer.Has(feature.Pipelines) && !d.Queue {
+		g.Unique = d.planned.Unique
+	}
 }
 
 // places returns the positions of the named columns of the query.
@@ -233,6 +256,10 @@ func (d *derivation) shapeView() (err error) {
 	if t.Kind != "" && t.Kind != kind {
 		return problem.New(problem.InvalidDefinition, "the query needs a view of type %s, not %s", kind, t.Kind).WithHint("remove the option type")
 	}
+	if kind == catalog.Stream && d.Writer.Has(feature.Pipelines) { // each partition of a topic keeps its order of times
+		t.Partitions = cmp.Or(t.Partitions, lanesOf(d.catalog, &d.generation))
+	}
+	t.Partitions = cmp.Or(t.Partitions, d.TableOptions.Partitions)
 	t.Kind, t.Versions = kind, []*row.Schema{s}
 	usable := slices.IndexFunc(d.planned.Keys, func(key []int) bool {
 		return len(d.withUser(key)) > len(user) && !slices.ContainsFunc(key, func(i int) bool { return !row.CanBeKey(d.columns[i].Type.Kind) })

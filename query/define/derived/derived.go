@@ -77,14 +77,7 @@ func (s *Definer) Create(ctx context.Context, st parse.CreateDerived) (sum resul
 			return nil, duck.ErrCatalogChanged
 		}
 		edit := ddl.Edit(c)
-		if d.old != nil && c.HasRowSecurity(d.old) {
-			warnings = ProtectDependents(s.Definition, edit, d.old)
-		}
-		for _, source := range d.generation.Sources {
-			if t := c.TableByID(source.Table); !t.IsPrivate() {
-				edit.ExpectUnchanged(t)
-			}
-		}
+		warnings = d.prepare(c, edit)
 		if d.old != nil {
 			return edit.ReplaceTable(ddl.WithNext(d.table, &d.generation), s.Now).Result()
 		}
@@ -95,6 +88,20 @@ func (s *Definer) Create(ctx context.Context, st parse.CreateDerived) (sum resul
 	}
 	sum.Warnings = slices.Concat(d.warnings, sum.Warnings, warnings)
 	return sum, err
+}
+
+// prepare adds the mutations that precede the new generation. edit has started from before.
+func (d *derivation) prepare(before *catalog.Catalog, edit *ddl.Editor) (warnings []string) {
+	c := edit.Catalog
+	if d.old != nil && c.HasRowSecurity(d.old) {
+		warnings = ProtectDependents(d.Definition, edit, d.old)
+	}
+	for _, source := range d.generation.Sources {
+		if t := c.TableByID(source.Table); !t.IsPrivate() && t == before.TableByID(t.ID) {
+			edit.ExpectUnchanged(t)
+		}
+	}
+	return warnings
 }
 
 // ownDerived returns a queue, or else a materialized view, if the caller owns it.
@@ -130,6 +137,10 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 			return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, nil), s.Now).Result()
 		case t.Derived.Next != nil:
 			return nil, problem.New(problem.InvalidDefinition, "%s is already being rebuilt", t.QualifiedName()).WithHint("ALTER MATERIALIZED VIEW ... CANCEL cancels that")
+		case t.Derived.Active.Outdated != nil:
+			edit := ddl.Edit(c)
+			_, err := s.replan(ctx, c, edit, t)
+			return edit.Add(nil, err).Result()
 		case t.Kind == catalog.Stream:
 			return nil, problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
 				WithHint("CREATE OR REPLACE MATERIALIZED VIEW changes the query for its later rows")

@@ -2,11 +2,13 @@ package derived
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/viewplan"
@@ -55,4 +57,45 @@ func (d *derivation) planWithExpiry(o viewplan.Options) (viewplan.Result, error)
 		d.warnings = append(d.warnings, "a join or window function keeps all its rows despite the lateness; EXPLAIN shows which operators are freed")
 	}
 	return planned, err
+}
+
+// warnOfExpiry points out a lateness that drops events which arrive in order, or that leaves the disk growing.
+func (d *derivation) warnOfExpiry() {
+	g := &d.generation
+	for _, i := range dataflow.TimedSources(g.Plan) {
+		if t := d.catalog.TableByID(g.Sources[i].Table); t.IsMaterialized() {
+			if why := disorderOf(d.catalog, t, time.Duration(g.Lateness)); why != "" {
+				d.warnings = append(d.warnings, "changes of "+t.QualifiedName()+" may be dropped as late: "+why)
+			}
+		}
+	}
+	if g.Lateness > 0 && d.old != nil && d.old.Kind != catalog.Stream && d.table.Options.History == 0 {
+		d.warnings = append(d.warnings, "replaced and deleted rows stay on disk until you set the option history")
+	}
+}
+
+// disorderOf returns why a view can reorder its events by more than lateness, or "".
+func disorderOf(c *catalog.Catalog, t *catalog.Table, lateness time.Duration) string {
+	g := t.Derived.Generations()[0]
+	switch open, grouped := dataflow.OpenFor(g.Plan); {
+	case open > lateness:
+		return fmt.Sprintf("its windows change for %s, so set lateness to at least that", open)
+	case grouped && open == 0:
+		return "its groups never close, so lateness must cover the length of its windows and the delay of its events"
+	case t.Kind == catalog.Stream && t.Partitions < lanesOf(c, g):
+		return "it has fewer partitions than its topic and mixes them, so read the topic itself"
+	}
+	return ""
+}
+
+// lanesOf returns the most partitions of a topic that g reads, directly or through streams, or 0.
+func lanesOf(c *catalog.Catalog, g *catalog.Generation) (lanes int) {
+	for _, s := range g.Sources {
+		if t := c.TableByID(s.Table); t.Topic != nil {
+			lanes = max(lanes, t.Partitions)
+		} else if t.Derived != nil && t.Kind == catalog.Stream {
+			lanes = max(lanes, lanesOf(c, t.Derived.Generations()[0]))
+		}
+	}
+	return lanes
 }

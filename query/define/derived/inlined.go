@@ -33,29 +33,3 @@ func (d *derivation) checkViewOwners(plan *read.Plan) error {
 	}
 	return nil
 }
-
-// CheckNotInlined rejects another definition of a plain view that is a part of a running plan.
-func CheckNotInlined(c *catalog.Catalog, old, next *catalog.StoredView) error {
-	if old.Query == next.Query && old.Home == next.Home && slices.Equal(old.ColumnNames(), next.ColumnNames()) {
-		return nil
-	}
-	seen := map[*catalog.StoredView]bool{}
-	var reaches func(catalog.ViewUse) bool
-	reaches = func(u catalog.ViewUse) bool {
-		v := c.StoredView(u.Namespace, u.Name)
-		if v == nil || seen[v] {
-			return false
-		}
-		seen[v] = true
-		return v == old || slices.ContainsFunc(v.Uses, reaches)
-	}
-	for _, t := range c.DerivedTables() {
-		for _, g := range t.Derived.Generations() {
-			if g.Refresh == 0 && slices.ContainsFunc(g.Uses, reaches) {
-				return problem.New(problem.DependentObjects, "%s %s maintains the query of %s", t.Noun(), t.QualifiedName(), old.QualifiedName()).
-					WithHint("give the new view another name, and switch the %s to it with CREATE OR REPLACE", t.Noun())
-			}
-		}
-	}
-	return nil
-}

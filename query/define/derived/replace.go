@@ -27,7 +27,7 @@ func (d *derivation) replaceOld(ctx context.Context) error {
 	if d.force || d.old.Derived.Active == nil {
 		return nil
 	}
-	loss := d.checkLossless(d.old)
+	loss := cmp.Or(d.checkLossless(d.old), d.checkUnfrozen())
 	if !problem.Is(loss, problem.InvalidDefinition) || !d.Writer.Has(feature.Pipelines) {
 		return loss
 	}
@@ -75,6 +75,16 @@ func (s *Definer) checkLossless(t *catalog.Table) error {
 	return nil
 }
 
+// checkUnfrozen returns an error if a rebuild would join final events with newer rows of a table.
+func (d *derivation) checkUnfrozen() error {
+	t := d.old
+	status, err := d.Materializer.ViewStatus(t, t.Derived.Active)
+	if _, passed := status.Watermark.Time(); err == nil && passed && dataflow.Freezes(t.Derived.Active.Plan) {
+		return unforced(t, "rebuilding %s would join its old events with the current rows of its tables", t.QualifiedName())
+	}
+	return err
+}
+
 // continueAppending makes a stream or a queue keep its rows, and get further ones from the new query.
 func (d *derivation) continueAppending() error {
 	t, g := d.old, &d.generation
@@ -106,10 +116,13 @@ func (d *derivation) continueAppending() error {
 	if dataflow.IsStateless(g.Plan) {
 		return nil
 	}
-	return d.checkLossless(t)
+	if err = d.checkLossless(t); problem.Is(err, problem.InvalidDefinition) && dataflow.IsPerEvent(g) {
+		d.warnings, err = append(d.warnings, "changes of a joined table no longer affect the events that have expired"), nil
+	}
+	return err
 }
 
-// inherit makes a rollup keep the groups that it cannot compute again. loss is the error otherwise.
+// inherit makes a view keep the rows that it cannot compute again. loss is the error otherwise.
 func (d *derivation) inherit(loss *problem.Error) error {
 	t := d.old
 	status, err := d.Materializer.ViewStatus(t, t.Derived.Active)
@@ -120,18 +133,32 @@ func (d *derivation) inherit(loss *problem.Error) error {
 	if err != nil {
 		return err
 	}
-	h, err := dataflow.Inherit(t.Derived.Active, &d.generation, d.withUser(key))
+	warning, err := succeed(t.Derived.Active, &d.generation, d.withUser(key))
 	if err != nil {
 		return unforced(t, "%s: %s", loss.Message, err)
 	}
-	warning := "groups with expired rows and closed windows keep their values, and new aggregates are NULL in them"
-	if h.OtherRows {
-		warning = "the new FROM and WHERE apply only to later rows, because earlier ones have expired; existing groups keep their values, and new aggregates are NULL in them"
-	} else if h.Mixes() {
-		warning += "; changed aggregates apply only to their later rows"
-	}
 	d.generation.Start, d.warnings = catalog.FromPrevious, append(d.warnings, warning)
 	return nil
+}
+
+// succeed chooses how next continues old, and tells users what that means for the rows.
+func succeed(old, next *catalog.Generation, key []int) (warning string, _ error) {
+	if next.KeepsRows = dataflow.SameEvents(old, next, key); next.KeepsRows {
+		return "existing rows keep their values, and new columns are NULL in them; changes of a joined table no longer affect expired events", nil
+	}
+	if dataflow.InheritLeaders(old, next) {
+		return "in rows whose events have expired, the values that the old query did not store are NULL", nil
+	}
+	const kept = "groups with expired rows and closed windows keep their values, and new aggregates are NULL in them"
+	switch h, err := dataflow.Inherit(old, next, key); {
+	case err != nil:
+		return "", err
+	case h.OtherRows:
+		return "the new FROM and WHERE apply only to later rows, because earlier ones cannot be counted again; existing groups keep their values, and new aggregates are NULL in them", nil
+	case h.Mixes():
+		return kept + "; changed aggregates apply only to their later rows", nil
+	}
+	return kept, nil
 }
 
 // visibleKey returns the names of the key columns that are not hidden.

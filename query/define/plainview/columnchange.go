@@ -56,7 +56,7 @@ func (s *Definer) retypeViews(ctx context.Context, c *catalog.Catalog, changes [
 	d := ddl.Edit(c)
 	for _, v := range views {
 		if strings.Contains(v.Query, translatedView) {
-			return nil, cmp.Or[error](d.Err(), DependsOnType("view "+v.QualifiedName(), changes[0].Column))
+			return nil, cmp.Or[error](d.Err(), errTranslated(v, changes[0].Column))
 		}
 		d.CreateView(v, true, v.Created)
 	}

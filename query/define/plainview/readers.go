@@ -10,9 +10,9 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/read"
 )
 
 // rewrite returns a stored query with another text and other uses.
@@ -86,7 +86,7 @@ func (r *readers) followIndirectly() error {
 		changed := false
 		next := ddl.WithGenerations(t, func(g *catalog.Generation) {
 			old := r.before.TableByID(t.ID).Derived.Generation(g.Number)
-			if digest := digestViews(r.Catalog, g); !bytes.Equal(g.Views, digest) && bytes.Equal(g.Views, digestViews(r.before, old)) {
+			if digest := derived.Reach(r.Catalog, g).DigestViews(); !bytes.Equal(g.Views, digest) && bytes.Equal(g.Views, derived.Reach(r.before, old).DigestViews()) {
 				g.Views, changed = digest, true
 			}
 			g.EventTime = nil
@@ -138,17 +138,6 @@ func timedSources(c *catalog.Catalog, g *catalog.Generation, name string) []log.
 		return streams
 	}
 	return all
-}
-
-// digestViews returns the value of g.Views that matches the plain views of c.
-func digestViews(c *catalog.Catalog, g *catalog.Generation) []byte {
-	var p read.Plan
-	for uses := slices.Clip(g.Uses); len(uses) > 0; uses = uses[1:] {
-		if v := c.StoredView(uses[0].Namespace, uses[0].Name); v != nil && !slices.Contains(p.Views, v) {
-			p.Views, uses = append(p.Views, v), append(uses, v.Uses...)
-		}
-	}
-	return p.DigestViews()
 }
 
 // FollowRename calls rename, and makes the views and queues that read the relation follow it.

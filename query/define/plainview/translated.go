@@ -11,12 +11,6 @@ import (
 // translatedView begins the comment in which package pgsql records the source of a view.
 const translatedView = " /* PostgreSQL: "
 
-// DependsOnType returns the refusal of a type change under a translated definition.
-func DependsOnType(owner, column string) error {
-	return problem.New(problem.DependentObjects, "%s was written in PostgreSQL's dialect and depends on the type of column %q", owner, column).
-		WithHint("drop it first and create it again after the change; PostgreSQL's dialect adapts defaults and checks by itself")
-}
-
 // CheckTranslated returns an error if a translated view reads a column, or any view of that column.
 func CheckTranslated(c *catalog.Catalog, t *catalog.Table, column string) error {
 	reached := map[[2]string]bool{}
@@ -30,10 +24,24 @@ func CheckTranslated(c *catalog.Catalog, t *catalog.Table, column string) error 
 				continue
 			}
 			if strings.Contains(v.Query, translatedView) {
-				return DependsOnType("view "+v.QualifiedName(), column)
+				return errTranslated(v, column)
 			}
 			reached[[2]string{v.Namespace, v.Name}] = true
 		}
 	}
 	return nil
+}
+
+const (
+	translatedReason = "was written in PostgreSQL's dialect and depends on the type of column %q"
+	translatedHint   = "drop it first and create it again after the change; PostgreSQL's dialect adapts defaults and checks by itself"
+)
+
+// DependsOnType returns the refusal of a type change under a translated part of a table.
+func DependsOnType(owner, column string) error {
+	return problem.New(problem.DependentObjects, "%s "+translatedReason, owner, column).WithHint(translatedHint)
+}
+
+func errTranslated(v *catalog.StoredView, column string) error {
+	return v.Prevents(translatedReason, column).WithHint(translatedHint)
 }

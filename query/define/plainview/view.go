@@ -3,7 +3,9 @@
 package plainview
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -46,33 +48,51 @@ func (s *Definer) Create(ctx context.Context, st parse.CreateView) (result.Summa
 	if old := cat.StoredView(home, st.View.Name); old != nil && st.Replace && authorize.For(cat, s.Caller).RequireOwner(old.Object()) == nil {
 		retyped = s.retypedColumns(ctx, cat, old, def)
 	}
-	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	var followers derived.Followers
+	sum, err := s.Edit(ctx, func(d *ddl.Editor) (err error) {
+		c := d.Catalog
 		if !c.OnlyTemporarySince(cat.Version()) {
-			return nil, duck.ErrCatalogChanged
+			return duck.ErrCatalogChanged
 		}
-		old := c.StoredView(def.Namespace, def.Name)
-		var readers []mutation.Mutation
-		if old != nil && st.Replace {
-			if err := authorize.For(c, s.Caller).RequireOwner(old.Object()); err != nil {
-				return nil, err
-			}
-			if err := derived.CheckNotInlined(c, old, def); err != nil {
-				return nil, err
-			}
-			if readers, err = s.followViewChange(ctx, c, old, def, retyped); err != nil {
-				return nil, err
-			}
-			def.Owner, def.Comment = old.Owner, old.Comment
+		if old := c.StoredView(def.Namespace, def.Name); old != nil && st.Replace {
+			followers, err = s.replace(ctx, d, def, retyped, st.View.Position)
+			return err
 		}
-		if err := s.MayReadAs(c, def.Owner); err != nil {
-			return nil, err
-		}
-		all, err := ddl.Edit(c).CreateView(def, st.Replace, s.Now).Result()
-		if err != nil || old != nil {
-			return append(all, readers...), call.At(err, st.View.Position)
-		}
-		return s.OwnedByCaller(c, def.Object(), all)
+		return cmp.Or(s.put(d, def, false, st.View.Position), d.Add(s.OwnedByCaller(c, def.Object(), nil)).Err())
 	})
+	if err == nil {
+		sum.Warnings = s.Derived.Await(ctx, followers)
+	}
+	return sum, err
+}
+
+// put stores a view. position is that of its name.
+func (s *Definer) put(d *ddl.Editor, v *catalog.StoredView, replace bool, position int) error {
+	return cmp.Or(s.MayReadAs(d.Catalog, v.Owner), call.At(d.CreateView(v, replace, s.Now).Err(), position))
+}
+
+// replace stores next in place of the view of the same name, and adapts its readers.
+func (s *Definer) replace(ctx context.Context, d *ddl.Editor, next *catalog.StoredView, retyped []read.TypeChange, position int) (none derived.Followers, _ error) {
+	c := d.Catalog
+	old := c.StoredView(next.Namespace, next.Name)
+	if err := authorize.For(c, s.Caller).RequireOwner(old.Object()); err != nil {
+		return none, err
+	}
+	before, after := old.ColumnNames(), next.ColumnNames()
+	if all := derived.Inlining(c, old); all != nil && (retyped != nil || len(after) < len(before) || !slices.Equal(before, after[:len(before)])) {
+		return none, all[0].Dependent().Prevents("depends on the names, order and types of the columns of %s", old.QualifiedName()).
+			WithHint("add columns only at the end")
+	}
+	readers, err := s.followViewChange(ctx, c, old, next, retyped)
+	next.Owner, next.Comment = old.Owner, old.Comment
+	if err := cmp.Or(err, s.put(d, next, true, position)); err != nil {
+		return none, err
+	}
+	d.Add(readers, nil)
+	if old.Query == next.Query && old.Home == next.Home && len(before) == len(after) {
+		return none, nil
+	}
+	return s.Derived.Follow(ctx, c, d, old)
 }
 
 func (s *Definer) viewDefinition(ctx context.Context, c *catalog.Catalog, st parse.CreateView) (*catalog.StoredView, error) {
