@@ -126,7 +126,7 @@ func (p *processor) translateText(piece parse.Piece, text string) (t *translatio
 	}
 	text = strings.Clone(text)
 	if t, err = newTranslation(text, p.withStatementTime(p.options(c), piece)); err != nil {
-		return nil, err
+		return nil, call.WithPendingHint(p.Catalog(p.driver.Materializer), err)
 	}
 	t.declared, t.style, t.constants = slices.Clone(p.ParamTypes), style, p.constants
 	if size := len(text) + len(t.SQL) + 64*len(t.Params); t.Analyzed && !p.volatile && size < maxTranslationBytes/4 {
