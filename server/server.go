@@ -251,7 +251,7 @@ var errLeaving = errors.New("this node is being removed")
 // The node serves only health checks, so that an orchestrator keeps it running.
 func (s *Server) awaitRemoval(ctx context.Context) error {
 	defer func() { _ = s.httpPort.Close() }()
-	defer s.answerWith(httpapi.LeavingHandler(&s.notReady), 0)()
+	defer s.answerWith(httpapi.LeavingHandler(&s.notReady, s.config.Server.CORSOrigins), 0)()
 	s.stopServing()
 	select {
 	case <-ctx.Done():

@@ -27,7 +27,7 @@ func (s *Server) answerWhileStarting() (finish func()) {
 	public := prometheus.NewRegistry()
 	public.MustRegister(starting)
 	s.metrics.MustRegister(starting)
-	stop := s.answerWith(httpapi.StartingHandler(&s.notReady, public), startGrace)
+	stop := s.answerWith(httpapi.StartingHandler(&s.notReady, public, s.config.Server.CORSOrigins), startGrace)
 	return func() {
 		starting.Set(0)
 		stop()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/api/http/live"
 	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
@@ -41,6 +42,8 @@ func sendError(c echo.Context, status int, w *wire.Error) error {
 		return schemaregistry.NewError(status, w.Message, w.Hint).Reply(c)
 	case iceberg.Serves(path):
 		return iceberg.Refuse(c, status, w)
+	case status == http.StatusServiceUnavailable && live.IsEventSource(c.Request()):
+		return live.RefuseForNow(c, w)
 	}
 	return response.JSON(c, status, wire.ErrorReply{Error: *w})
 }

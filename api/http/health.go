@@ -69,21 +69,25 @@ func (s *Server) openAPI(c echo.Context) error {
 // StartingHandler serves requests until the Server exists: /health with 200, /metrics with the
 // public metrics, and everything else with 503 and the reasons. Callers cannot be authenticated
 // yet, because users and rights are part of the state that is being opened.
-func StartingHandler(reasons *readiness.Reasons, public prometheus.Gatherer) http.Handler {
-	e := unavailable("starting", func() string { return cmp.Or(reasons.String(), "opening the data directory") })
+func StartingHandler(reasons *readiness.Reasons, public prometheus.Gatherer, sites []string) http.Handler {
+	e := unavailable("starting", sites, func() string { return cmp.Or(reasons.String(), "opening the data directory") })
 	e.GET("/metrics", echo.WrapHandler(promhttp.HandlerFor(public, promhttp.HandlerOpts{})))
 	return e
 }
 
 // LeavingHandler replaces the Server on a node that some Raft groups have removed. Callers cannot
 // be authenticated there, because the node's users and privileges may be stale.
-func LeavingHandler(reasons *readiness.Reasons) http.Handler {
-	return unavailable("leaving", reasons.String)
+func LeavingHandler(reasons *readiness.Reasons, sites []string) http.Handler {
+	return unavailable("leaving", sites, reasons.String)
 }
 
-// unavailable returns a router that answers /health with 200, and everything else with 503.
-func unavailable(status string, reason func() string) *echo.Echo {
+// unavailable returns a router that answers /health with 200, and everything else with 503. sites
+// are those of Options.CORSOrigins.
+func unavailable(status string, sites []string, reason func() string) *echo.Echo {
 	e := echo.New()
+	if len(sites) > 0 {
+		e.Use(crossOriginHeaders(sites))
+	}
 	e.Match([]string{http.MethodGet, http.MethodHead}, "/health", func(c echo.Context) error {
 		return c.JSON(http.StatusOK, wire.Health{Status: status, Reason: reason()})
 	})

@@ -19,6 +19,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -448,6 +449,21 @@ func TestSlowClient(t *testing.T) {
 				t.Fatalf("%s twice", id)
 			}
 			seen[id] = true
+		}
+	}
+}
+
+// An EventSource gives up after an error status, or after a response that its page may not read.
+func TestEventSourceOutlastsAStart(t *testing.T) {
+	t.Parallel()
+	const site = "https://app.example"
+	for accept, status := range map[string]int{"text/event-stream": http.StatusOK, "*/*": http.StatusServiceUnavailable} {
+		r, w := httptest.NewRequest(http.MethodGet, "/v1/subscribe?sql=FROM+t", nil), httptest.NewRecorder()
+		r.Header = http.Header{"Accept": {accept}, "Origin": {site}}
+		StartingHandler(new(readiness.Reasons), nil, []string{site}).ServeHTTP(w, r)
+		retries := strings.HasPrefix(w.Body.String(), "retry: 1000\n\nevent: error\n")
+		if w.Code != status || retries != (status == http.StatusOK) || w.Header().Get("Access-Control-Allow-Origin") != site {
+			t.Errorf("%s: %d %v %s", accept, w.Code, w.Header(), w.Body)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (s *Handler) Subscribe(c echo.Context) error {
 		return s.poll(c, q)
 	}
 	if why := s.Log.Isolated(); why != nil {
-		return refuseStream(c, why)
+		return why
 	}
 	caller, release, err := s.Connect(r.Context())
 	if err != nil {
@@ -96,15 +96,19 @@ func (s *Handler) Subscribe(c echo.Context) error {
 	return nil
 }
 
-// refuseStream rejects a live query on an isolated node. A browser's EventSource never reconnects
-// after a status other than 200, so it receives the error as an event.
-func refuseStream(c echo.Context, why *problem.Error) error {
-	const media = "text/event-stream"
-	if r := c.Request(); r.Method != http.MethodGet || r.Header.Get(echo.HeaderAccept) != media {
-		return why
-	}
+const mediaEvents = "text/event-stream"
+
+// IsEventSource reports whether a request may come from a browser's EventSource.
+func IsEventSource(r *http.Request) bool {
+	return r.Method == http.MethodGet && r.URL.Path == "/v1/subscribe" && r.Header.Get(echo.HeaderAccept) == mediaEvents
+}
+
+// RefuseForNow sends a temporary error as an event, because an EventSource never reconnects after a
+// status other than 200.
+func RefuseForNow(c echo.Context, why *wire.Error) error {
 	c.Response().Header().Set(echo.HeaderCacheControl, "no-store")
-	return c.Blob(http.StatusOK, media, appendFrame([]byte(reconnectHint), &event.Event{Type: event.Failed, Problem: why}))
+	failed := event.Event{Type: event.Failed, Data: response.Encode(wire.ErrorReply{Error: *why})}
+	return c.Blob(http.StatusOK, mediaEvents, appendFrame([]byte(reconnectHint), &failed))
 }
 
 // Connect counts a connection that stays open against the quota of the caller in ctx, and tracks
