@@ -30,7 +30,7 @@ type Extension struct {
 	// QueryOnly restricts the function to DuckDB and CompileLocal, because replicas could compute
 	// different results.
 	QueryOnly bool
-	// InView, if not nil, replaces a QueryOnly function in expr.CompileInView.
+	// InView, if not nil, replaces the function in expr.CompileInView.
 	InView *Extension
 	// Volatile makes DuckDB call the function, which has no parameters, for each row. If it is also
 	// QueryOnly, it is of kind Random: the node that proposes a write calls it.
@@ -77,7 +77,7 @@ func (f *Extension) accepts(arguments int) bool {
 
 func (f *Extension) bind(c *operand.Builder, name string, xs []operand.Operand) (operand.Operand, error) {
 	if c.View && f.InView != nil {
-		f, c.Marks.View = f.InView, true
+		f, c.Marks.View = f.InView, c.Marks.View || f.QueryOnly
 	}
 	if f.QueryOnly && (!c.Local || f.Volatile) {
 		what := cmp.Or(f.Construct, "function "+name)

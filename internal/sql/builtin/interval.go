@@ -49,7 +49,7 @@ func intervalArithmetic(c *operand.Builder, op string, a, b operand.Operand, s t
 		if x.Kind() == datum.Time {
 			return datum.IntOf(datum.Time, numeric.Modulo(x.Int()+us%calendar.MicrosPerDay, calendar.MicrosPerDay)), nil
 		}
-		r, ok := addInterval(x, months, days, us)
+		r, ok := AddInterval(x, months, days, us)
 		if !ok {
 			return datum.Value{}, problem.New(problem.OutOfRange, "%s %s an interval is out of the range of %s", x, op, t)
 		}
@@ -64,10 +64,10 @@ func plainInterval(c *operand.Builder, x operand.Operand) {
 	}
 }
 
-// addInterval adds the months, then the days, then the time. If the month has no such day, the
+// AddInterval adds the months, then the days, then the time. If the month has no such day, the
 // result of the first step is the last day of the month. If a part is negative, a TIMESTAMPTZ gets
 // the time first, as in DuckDB.
-func addInterval(v datum.Value, months, days int32, us int64) (int64, bool) {
+func AddInterval(v datum.Value, months, days int32, us int64) (int64, bool) {
 	i, ok := v.Int(), true
 	if v.Kind() == datum.Date {
 		i, ok = calendar.TimestampOfDate(i)

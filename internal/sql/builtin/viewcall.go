@@ -138,11 +138,11 @@ func flatten(_ *operand.Builder, name string, xs []operand.Operand) (operand.Ope
 	}), nil
 }
 
-// atNamedZone is atTimeZone with the fixed rule of another zone.
+// atNamedZone is atTimeZone with the fixed rules of another zone.
 func atNamedZone(c *operand.Builder, name string, xs []operand.Operand) (operand.Operand, error) {
 	zone := xs[0].Value.RawString()
-	rule, ok := calendar.ZoneNamed(zone)
-	if !ok {
+	rules := calendar.CompleteZoneNamed(zone)
+	if rules == nil {
 		return atTimeZone(c, name, xs)
 	}
 	x, err := timeArgument(c, name, xs[1], datum.Timestamp, datum.TimestampTZ)
@@ -157,25 +157,10 @@ func atNamedZone(c *operand.Builder, name string, xs []operand.Operand) (operand
 		if !calendar.FiniteTimestamp(v.Int()) {
 			return datum.IntOf(to, v.Int()), nil
 		}
-		us, ok := numeric.Add(v.Int(), unit*offset(numeric.FloorDiv(v.Int(), calendar.MicrosPerSecond), rule.Zone))
+		us, ok := numeric.Add(v.Int(), unit*offset(numeric.FloorDiv(v.Int(), calendar.MicrosPerSecond), rules))
 		if !ok {
 			return datum.Value{}, problem.New(problem.OutOfRange, "%s in the time zone %s is out of range", v, zone)
 		}
-		return datum.IntOf(to, us), CheckZoneRule(zone, rule.Since, v)
+		return datum.IntOf(to, us), nil
 	}), nil
-}
-
-// CheckZoneRule returns an error if the values have a timestamp before the year from which the fixed
-// rule of a zone holds. The rule of a year up to 1 has always held.
-func CheckZoneRule(zone string, since int, values ...datum.Value) (err error) {
-	for i := 0; i < len(values) && err == nil && since > 1; i++ {
-		switch v := values[i]; {
-		case v.Kind() == datum.List:
-			err = CheckZoneRule(zone, since, v.List()...)
-		case v.Kind() != datum.Timestamp && v.Kind() != datum.TimestampTZ:
-		case calendar.FiniteTimestamp(v.Int()) && v.Int() < calendar.DaysOf(int64(since), 1, 1)*calendar.MicrosPerDay:
-			err = problem.New(problem.OutOfRange, "a view has no rules for the time zone %s before the year %d", zone, since)
-		}
-	}
-	return err
 }

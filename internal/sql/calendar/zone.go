@@ -33,10 +33,7 @@ var zoneRules = sync.OnceValue(func() map[string]zoneRule {
 	rules := map[string]zoneRule{}
 	for line := range strings.Lines(zoneTable) {
 		fields := strings.Fields(line)
-		zone, err := time.LoadLocationFromTZData("", []byte(block+block+"\n"+fields[0]+"\n"))
-		if err != nil {
-			panic(err)
-		}
+		zone := embedded(time.LoadLocationFromTZData("", []byte(block+block+"\n"+fields[0]+"\n")))
 		since, _ := strconv.Atoi(fields[1])
 		for _, name := range fields[2:] {
 			rules[strings.ToLower(name)] = zoneRule{zone, since}

@@ -28,8 +28,9 @@ type CastOptions struct {
 	try bool // elements of a list that cannot be cast become NULL
 	Own bool // use the casts of owncast.go
 
-	Exact   bool // use the rules of exactcast.go
-	inArray bool // the value is in a JSON array, where DuckDB reads no names of time zones
+	Exact       bool // use the rules of exactcast.go
+	ZoneHistory bool // named time zones also have their past rules
+	inArray     bool // the value is in a JSON array, where DuckDB reads no names of time zones
 }
 
 func castValue(v Value, t Type, how CastOptions) (Value, error) {

@@ -337,7 +337,7 @@ func (sc *listScan) closeBracket() bool {
 
 // castZoned casts a timestamp that is followed by a space and a time zone. A DATE or TIMESTAMP is the
 // local time in that zone.
-func castZoned(text string, to Type) (Value, error) {
+func (how CastOptions) castZoned(text string, to Type) (Value, error) {
 	s := strings.TrimSpace(text)
 	space := strings.LastIndexByte(s, ' ')
 	clock, name := s[:max(space, 0)], s[space+1:]
@@ -349,6 +349,11 @@ func castZoned(text string, to Type) (Value, error) {
 		return castTime(IntOf(Timestamp, local), to)
 	}
 	rule, ok := calendar.ZoneNamed(name)
+	if how.ZoneHistory {
+		if zone := calendar.CompleteZoneNamed(name); zone != nil {
+			rule.Zone, rule.Since = zone, 0
+		}
+	}
 	if to.Kind != TimestampTZ && (name[0] == '+' || name[0] == '-') {
 		_, ok = calendar.ParseTimestamp(clock+name, false)
 	}

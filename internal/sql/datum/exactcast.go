@@ -52,7 +52,7 @@ func (how CastOptions) fromText(s string, to Type) (Value, error) {
 	}
 	v, err := CastText(TextOf(s), to)
 	if err != nil && how.Exact && (HoldsDates(to) && !how.inArray || to.Kind == Time) {
-		return castZoned(s, to)
+		return how.castZoned(s, to)
 	}
 	return v, err
 }

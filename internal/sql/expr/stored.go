@@ -67,6 +67,12 @@ func CompileStored(n Node, fields []datum.Field) (*Program, error) {
 	return CompileStoredWithin(meter.DefaultBudget(), n, fields)
 }
 
+// CompileStoredInView is CompileStored with the time zone rules of CompileInView, even if n has no marker.
+func CompileStoredInView(n Node, fields []datum.Field) (*Program, error) {
+	b := operand.Builder{Fields: fields, View: true, Stored: true, PlainCasts: true, Inexact: true, Budget: meter.DefaultBudget()}
+	return (&compiler{Builder: b}).compile(n, false)
+}
+
 // isMarker reports whether n only says how its one argument is compiled.
 func isMarker(n Call) bool {
 	return len(n.Args) == 1 && (n.Name == asCompiled || n.Name == withOwnCasts || n.Name == withExactCasts || n.Name == exactQuotient || n.Name == inView)

@@ -259,5 +259,5 @@ type Marks struct {
 func (c *Builder) casting(x Operand, to datum.Type) datum.CastOptions {
 	c.Marks.Casts = c.Marks.Casts || datum.HasOwnCast(x.Type, to)
 	c.Marks.Exact = c.Marks.Exact || needsExactCast(x, to)
-	return datum.CastOptions{Own: !c.PlainCasts, Exact: !c.Inexact}
+	return datum.CastOptions{Own: !c.PlainCasts, Exact: !c.Inexact, ZoneHistory: c.View}
 }

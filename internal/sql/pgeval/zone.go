@@ -1,7 +1,6 @@
 package pgeval
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -49,27 +48,22 @@ func inUTC(declaration string, eval zonedEvaluator) builtin.Extension {
 // withZone defines a function whose argument at the index i names a time zone. eval gets the others.
 // The nodes' time zone databases may differ, so only queries use them. Views use fixed rules.
 func withZone(declaration string, i int, eval zonedEvaluator) builtin.Extension {
-	f := withRules(declaration, i, eval, func(name string) (*time.Location, int, error) {
-		zone, err := pgvalue.Zone(name)
-		return zone, 0, err
-	})
-	f.Construct, f.InView = "a time zone other than UTC", new(withRules(declaration, i, eval, pgvalue.ZoneRule))
+	f := withRules(declaration, i, eval, pgvalue.Zone)
+	f.Construct, f.InView = "a time zone other than UTC", new(withRules(declaration, i, eval, pgvalue.PinnedZone))
 	return queryOnly(f)
 }
 
-func withRules(declaration string, i int, eval zonedEvaluator, find func(string) (_ *time.Location, since int, _ error)) builtin.Extension {
+func withRules(declaration string, i int, eval zonedEvaluator, find func(string) (*time.Location, error)) builtin.Extension {
 	prepare := func(_ *meter.Budget, constants []datum.Value) builtin.Evaluator {
 		if constants[i].IsNull() {
 			return nil
 		}
-		name := constants[i].Str()
-		zone, since, err := find(name)
+		zone, err := find(constants[i].Str())
 		return func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
-			if err := cmp.Or(err, builtin.CheckZoneRule(name, since, v...)); err != nil {
+			if err != nil {
 				return datum.Value{}, err
 			}
-			result, err := eval(b, zone, slices.Delete(v, i, i+1))
-			return result, cmp.Or(err, builtin.CheckZoneRule(name, since, result))
+			return eval(b, zone, slices.Delete(v, i, i+1))
 		}
 	}
 	f := define(declaration, func(b *meter.Budget, v []datum.Value) (datum.Value, error) { return prepare(b, v)(b, v) })

@@ -26,17 +26,16 @@ var (
 	posixZone = regexp.MustCompile(`^(?:[a-z]*|<[-+:\w]+>)([-+]?\d\d?(:\d\d){0,2})$`)
 )
 
-// ZoneRule is like Zone, but has the same result on all nodes. That is valid from the year since.
-func ZoneRule(name string) (zone *time.Location, since int, err error) {
+// PinnedZone is like Zone, but has the same result on all nodes.
+func PinnedZone(name string) (*time.Location, error) {
 	lower := strings.ToLower(name)
 	if _, ok := abbreviations[lower]; ok || posixZone.MatchString(lower) {
-		zone, err = Zone(name)
-		return zone, 0, err
+		return Zone(name)
 	}
-	if rule, ok := calendar.ZoneNamed(name); ok {
-		return rule.Zone, rule.Since, nil
+	if zone := calendar.ZoneHistory(lower); zone != nil {
+		return zone, nil
 	}
-	return nil, 0, invalid("22023", "time zone %s not recognized", quoted(name))
+	return nil, invalid("22023", "time zone %s not recognized", quoted(name))
 }
 
 // Zone returns the time zone that AT TIME ZONE means by an abbreviation, a name, or a POSIX offset such
