@@ -162,7 +162,9 @@ func (c *compiler) expression(raw []byte, fields []datum.Field) (p *expr.Program
 		return nil
 	}
 	n, err := expr.Decode(raw)
-	if err == nil {
+	if err == nil && c.Version > FirstVersion {
+		p, err = expr.CompileStoredInView(n, fields)
+	} else if err == nil {
 		p, err = expr.CompileStored(n, fields)
 	}
 	c.UsesRichTypes = c.UsesRichTypes || err == nil && p.UsesRichTypes()

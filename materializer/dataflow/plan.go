@@ -36,7 +36,7 @@ const (
 	Window    Op = "window"    // Keys, Order, Reverse, Calls
 	AsOf      Op = "asof join" // Keys, RightKeys, Order, RightOrder, Strict; a left join with the last right row before each
 	Top       Op = "top"       // Keys, Order, Limit; Name is the optional row number
-	Expand    Op = "expand"    // Keys are a list, or the ends of a series with Step; Name is the element
+	Expand    Op = "expand"    // Keys are a list, or the ends of a series with Months and Step; Name is the element
 	Temporal  Op = "temporal"  // Bounds
 	Admit     Op = "admit"     // Bounds has the event time; Lanes, Identity; drops late events and observes the others
 	Freeze    Op = "freeze"    // drops the deltas whose time in Bounds is before the watermark
@@ -63,6 +63,7 @@ type Node struct {
 	Calls      []Call        `json:"calls,omitempty"`
 	Limit      int           `json:"limit,omitempty"`
 	Step       int64         `json:"step,omitempty"`
+	Months     int32         `json:"months,omitempty"` // never of the opposite sign to Step
 	Bounds     []Bound       `json:"bounds,omitempty"`
 	Name       string        `json:"name,omitempty"`
 

@@ -43,7 +43,7 @@ type Progress struct {
 	partial   int64 // 1 if the current transaction is partial
 	remaining int64 // of its deltas in the inbox
 	listed    int64 // stored errors
-	matches   int64 // that an interrupted join has found
+	matches   int64 // that an interrupted join has found, or the rows that an Expand has emitted
 	cursor    []byte
 	slots     []slot // the inbox, then one for each operator
 

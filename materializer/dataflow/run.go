@@ -243,6 +243,9 @@ func (r *Run) eval(p *expr.Program, values []datum.Value) (datum.Value, error) {
 	return v, err
 }
 
+// Constant evaluates an expression without columns within the limits for a row.
+func Constant(p *expr.Program) (datum.Value, error) { return new(Run).eval(p, nil) }
+
 // get reads from the store, and charges for it.
 func (r *Run) get(key []byte) []byte {
 	value := r.store.Get(key)

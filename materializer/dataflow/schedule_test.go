@@ -27,7 +27,11 @@ type scheduled struct {
 }
 
 func newScheduled(t *testing.T, root *Node) *scheduled {
-	raw, _ := json.Marshal(Plan{Version: Version, Root: root})
+	return newScheduledPlan(t, Plan{Version: Version, Root: root})
+}
+
+func newScheduledPlan(t *testing.T, plan Plan) *scheduled {
+	raw, _ := json.Marshal(plan)
 	p, err := Compile(raw)
 	if err != nil {
 		t.Fatal(err)

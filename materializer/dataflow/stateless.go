@@ -1,7 +1,6 @@
 package dataflow
 
 import (
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
@@ -74,45 +73,4 @@ func (*compiler) union(op *operator) {
 		d.ID = childID(d.ID, nil, d.Port)
 		r.emit(op, d)
 	}
-}
-
-// maxElements limits the rows into which one row is expanded.
-const maxElements = 10_000
-
-func (c *compiler) expand(op *operator) {
-	places, args := c.columns(op.fields, op.Keys)
-	element, failing := args[0].Type, *op
-	if element.Elem != nil {
-		element = *element.Elem
-	}
-	op.fields, op.origin = withField(op.fields, op.Name, element), -1
-	op.drain = func(r *Run) bool {
-		for d := range r.input(op) {
-			all := elements(d.Values[places[0]], d.Values[places[len(places)-1]], op.Step)
-			if len(all) > maxElements {
-				r.reject(&failing, d, problem.New(problem.OutOfRange, "the row expands to more than %d rows", maxElements))
-				continue
-			}
-			for i, v := range all {
-				r.emit(op, Delta{ID: childID(d.ID, nil, i), Values: withValue(d.Values, v), Weight: d.Weight})
-			}
-		}
-		return r.drained(op)
-	}
-}
-
-// elements returns the list first, or the series from first to last with a positive step.
-func elements(first, last datum.Value, step int64) (all []datum.Value) {
-	switch {
-	case first.IsNull() || last.IsNull():
-		return nil
-	case first.Kind() == datum.List:
-		return first.List()
-	case first.Int() > last.Int():
-		return nil
-	}
-	for i := range min(uint64(last.Int()-first.Int())/uint64(step), maxElements) + 1 {
-		all = append(all, datum.IntOf(first.Kind(), first.Int()+int64(i)*step))
-	}
-	return all
 }

@@ -63,13 +63,7 @@ func isIdentifier(t datum.Type) bool {
 // distinctElements repeats each row of r for the elements of a list. A repeated element becomes NULL.
 func (l lowerer) distinctElements(r *relation, list expr.Node) (*relation, string) {
 	r, symbol := l.symbols.extend(r, list)
-	first, last := integer(1), call("len", ref(symbol))
-	if _, written := list.(expr.Array); !written { // it can be too long for one Expand
-		const block = 100
-		r = l.symbols.expand(r, bigint, block, first, last)
-		first, last = ref(r.Name), call("least", last, binary(ref(r.Name), "+", integer(block-1)))
-	}
-	r = l.symbols.expand(r, bigint, 1, first, last)
+	r = l.symbols.repeated(r, call("len", ref(symbol)))
 	element := call("list_extract", ref(symbol), ref(r.Name))
 	earlier := call("list_slice", ref(symbol), integer(1), binary(ref(r.Name), "-", integer(1)))
 	return l.symbols.extend(r, expr.Case{Whens: []expr.When{{Cond: call("list_contains", earlier, element), Then: expr.Literal{}}}, Else: element})

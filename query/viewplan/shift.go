@@ -124,7 +124,7 @@ func (tf timeFinder) timeOf(r *relation, n expr.Node) shifted {
 	case by == nil:
 	case by.Op == dataflow.Project:
 		return tf.timeOf(by.inputs[0], by.value).by(s.least, s.most)
-	case by.Op == dataflow.Expand && by.Step > 0:
+	case by.Op == dataflow.Expand && (by.Step > 0 || by.Months > 0):
 		first, last := tf.timeOf(by.inputs[0], ref(by.Keys[0])), tf.timeOf(by.inputs[0], ref(by.Keys[1]))
 		if first.baseName() == last.baseName() {
 			first.most = last.most

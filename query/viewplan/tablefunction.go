@@ -54,14 +54,11 @@ func (tr *translator) unnested(op *plan.Unnest) *relation {
 	r, c, list := tr.sources.unit(), op.Columns[0], op.Lists[0].Node
 	if series, element := tr.seriesOf(list); series != nil {
 		in, args := tr.resolveAll(r, series.Fields)
-		step := int64(1)
-		if len(args) > 2 {
-			step = tr.step(args[2], element)
-		}
-		r = tr.symbols.expand(in, element, step, args[:2]...)
+		r = tr.symbols.series(in, element, args)
 	} else {
 		r, list = tr.resolve(r, list)
 		r = tr.symbols.expand(r, tr.query.Fields[c].Type, 0, list)
+		tr.symbols.checkExpansion(r, list)
 	}
 	r, tr.columns[c] = tr.symbols.extend(r, tr.symbols.cast(ref(r.Name), tr.query.Fields[c].Type))
 	return r
@@ -82,6 +79,7 @@ func (tr *translator) zipped(op *plan.Unnest) *relation {
 		args[i], lengths[i] = []expr.Node{ref(symbol)}, call("len", ref(symbol))
 	}
 	r = tr.symbols.repeated(r, call("greatest", lengths...))
+	tr.symbols.checkExpansion(r, integer(1), tr.symbols.cast(call("greatest", lengths...), bigint))
 	number := ref(r.Name)
 	for i, c := range op.Columns {
 		element := call("list_extract", args[i][0], number)
@@ -91,21 +89,4 @@ func (tr *translator) zipped(op *plan.Unnest) *relation {
 		r = assign(r, tr.define(c), tr.symbols.cast(element, tr.query.Fields[c].Type))
 	}
 	return r
-}
-
-// step evaluates the last argument of generate_series.
-func (tr *translator) step(n expr.Node, element datum.Type) (step int64) {
-	switch {
-	case symbolsIn(n) != nil:
-	case isInstant(element):
-		step, _ = fixedShift(expr.Binary{Op: "+", L: expr.Call{Name: "now"}, R: n})
-	default:
-		if v, err := expr.Constant(tr.symbols.cast(n, element)); err == nil && !v.IsNull() {
-			step = v.Int()
-		}
-	}
-	if step <= 0 {
-		refuse("the step of generate_series must be a positive constant, without months or years")
-	}
-	return step
 }

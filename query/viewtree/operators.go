@@ -39,7 +39,7 @@ func (t *tree) describe(n *dataflow.Node, c columns) (l line) {
 		return line{fmt.Sprint("top ", n.Limit), []string{labeled("per", c.list(n.Keys)), labeled("order by", c.order(n.Order))}}
 	case dataflow.Expand:
 		function := "unnest("
-		if n.Step != 0 {
+		if len(n.Keys) > 1 {
 			function = "generate_series("
 		}
 		return line{"expand", []string{c.define(n.Name, function+c.list(n.Keys)+")")}}

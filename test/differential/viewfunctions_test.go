@@ -2,10 +2,12 @@ package differential
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 )
 
@@ -31,6 +33,10 @@ func viewFunctionQueries() []string {
 		"SELECT avg(b - a), sum(i), avg(i) FILTER (WHERE n > 0) AS part, extract(epoch FROM sum(b - a)), max(b - a), round(avg(d), 1) FROM t",
 		"SELECT id, a AT TIME ZONE 'America/New_York' AS there, a::date AS day, date_trunc('month', a), a + i AS later, extract(hour FROM a) FROM t",
 		"SELECT id, to_char(a, 'HH24 TZ'), a::text::timestamptz, age(b, a), jsonb_build_object('a', a, 'l', l) FROM t",
+		"SELECT id, a AT TIME ZONE 'America/Mexico_City' AS there, (a::timestamp || ' America/Sao_Paulo')::timestamptz AS parsed FROM t",
+		"SELECT m, count(id) FROM generate_series('2024-01-01'::date, '2024-12-01', interval '1 month') m LEFT JOIN t ON m = date_trunc('month', a) GROUP BY m",
+		"SELECT count(*), max(h) FROM generate_series('2023-01-01'::timestamp, '2024-12-31', '1 hour') h",
+		"SELECT count(*), max(d) FROM generate_series('2000-01-01'::date, '2040-12-31', '1 day') d",
 	}
 }
 
@@ -43,7 +49,10 @@ func TestFunctionsInViews(t *testing.T) {
 		f.postgres.MustExec(fmt.Sprintf("CREATE VIEW v%d AS %s", i, sql))
 		f.kalam.MustExec(fmt.Sprintf("CREATE MATERIALIZED VIEW v%d AS %s", i, sql))
 	}
-	for _, write := range []string{samplesRows, "UPDATE t SET n = n + 3, x = x / 3, a = a + interval '2 hours'", "DELETE FROM t WHERE id = 1"} {
+	for _, write := range []string{
+		samplesRows, "UPDATE t SET n = n + 3, x = x / 3, a = a + interval '2 hours'", "UPDATE t SET a = a - interval '34 years 10 days'",
+		"DELETE FROM t WHERE id = 1",
+	} {
 		f.onBoth(write)
 		for i := range viewFunctionQueries() {
 			f.agree([]string{fmt.Sprintf("SELECT * FROM v%d ORDER BY 1", i)}, "")
@@ -63,7 +72,9 @@ func TestKalamFunctionsInViews(t *testing.T) {
 		}
 	}
 	refused("SELECT exp(x) FROM t", "needs feature version")
+	refused("SELECT id, m FROM t, generate_series(a, b, '1 month') m", "needs feature version")
 	s.must(s.features.Activate(feature.Latest))
+	refused("SELECT count(*) FROM t, generate_series(0, 10000000)", "more than 10000000 rows")
 	refused("SELECT id, 'a' || gen_random_uuid() AS u FROM t", "it uses gen_random_uuid()")
 	refused("SELECT id, current_date FROM t", "the current time can only be used in a comparison")
 	refused("SELECT id, (n, s)::text FROM t", "it uses (n, s)::text")
@@ -86,9 +97,20 @@ func TestKalamFunctionsInViews(t *testing.T) {
 	if got, want := fmt.Sprint(s.exec("SELECT * FROM v ORDER BY id").rows), fmt.Sprint(s.exec(sql+" ORDER BY id").rows); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	c.MustExec("CREATE MATERIALIZED VIEW zoned AS SELECT id, a AT TIME ZONE 'Europe/Berlin' FROM t")
-	s.exec("UPDATE t SET a = '1975-07-01' WHERE id = 1")
-	if rows := s.exec("SELECT name FROM system.view_errors WHERE error LIKE '%before the year%'").rows; len(rows) != 2 {
-		t.Errorf("a time before the rule of its zone fails in %v", rows)
-	}
+}
+
+// TestZoneHistories compares the past rules of the time zones in a view with those of DuckDB.
+func TestZoneHistories(t *testing.T) {
+	t.Parallel()
+	s := startServer(t)
+	table, err := os.ReadFile("../../internal/sql/calendar/zones.txt")
+	s.must(err)
+	s.exec("CREATE TABLE zones (name TEXT PRIMARY KEY)")
+	_, err = s.run(`INSERT INTO zones SELECT name FROM (SELECT unnest(string_split(line, ' ')[3:]) AS name
+		FROM unnest(string_split($1, chr(10))) u(line)) WHERE name NOT LIKE 'SystemV/%'`, datum.TextOf(string(table)))
+	s.must(err)
+	s.exec(`CREATE MATERIALIZED VIEW v AS SELECT name, t, (t::TEXT || ' ' || name)::TIMESTAMPTZ AS cast_time, t AT TIME ZONE 'PST' AS pacific
+		FROM zones, generate_series(TIMESTAMP '1970-02-01', TIMESTAMP '2030-01-01', INTERVAL '29 months') g(t)`)
+	s.expectRows(`SELECT count(*) = 25 * (SELECT count(*) FROM zones),
+		list(DISTINCT name) FILTER (cast_time <> timezone(name, t) OR pacific <> timezone('PST', t)) FROM v`, "[[true NULL]]")
 }

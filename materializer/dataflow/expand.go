@@ -1,0 +1,142 @@
+package dataflow
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/calendar"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
+)
+
+// Limits of the rows into which one row is expanded, so that it cannot occupy a view indefinitely.
+const (
+	maxElements         = 10_000_000
+	maxElementsVersion1 = 10_000
+)
+
+// expansion is the operator Expand.
+type expansion struct {
+	*operator
+	failing     operator // has the origin of the input
+	first, last int      // the places of the ends of a series, or both of a list
+}
+
+func (c *compiler) expand(op *operator) {
+	places, args := c.columns(op.fields, op.Keys)
+	e, element := &expansion{op, *op, places[0], places[len(places)-1]}, args[0].Type
+	if element.Elem != nil {
+		element = *element.Elem
+	}
+	op.fields, op.origin = withField(op.fields, op.Name, element), -1
+	op.drain = func(r *Run) bool {
+		for r.budget > 0 {
+			if d := r.peek(op.number); d == nil || !e.expand(r, d) {
+				break
+			}
+			r.pop(op.number)
+			r.cursor, r.matches = nil, 0
+		}
+		return r.drained(op)
+	}
+}
+
+// expand emits the rows for d, and reports whether it has finished. Run.matches counts them.
+func (e *expansion) expand(r *Run, d *Delta) bool {
+	first, last := d.Values[e.first], d.Values[e.last]
+	switch err := e.CheckExpansion(r.program.Version, first, last); {
+	case err != nil:
+		r.reject(&e.failing, d, err)
+	case first.IsNull() || last.IsNull():
+	case first.Kind() != datum.List:
+		return e.series(r, d, first, last)
+	default:
+		for _, v := range first.List()[r.matches:] {
+			if !e.emit(r, d, v) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// series is expand for a series. Run.cursor has the element at which it was interrupted.
+func (e *expansion) series(r *Run, d *Delta, at, last datum.Value) bool {
+	if len(r.cursor) > 0 {
+		i, _ := binary.Varint(r.cursor)
+		at = datum.IntOf(at.Kind(), i)
+	}
+	for ok := true; ok && !e.isBeyond(at, last); at, ok = e.next(at) {
+		if !e.emit(r, d, at) {
+			r.cursor = binary.AppendVarint(nil, at.Int())
+			return false
+		}
+	}
+	return true
+}
+
+// next adds the step, and reports whether the sum is in range.
+func (e *expansion) next(at datum.Value) (datum.Value, bool) {
+	sum, ok := numeric.Add(at.Int(), e.Step)
+	if e.Months != 0 {
+		sum, ok = builtin.AddInterval(at, e.Months, 0, e.Step)
+	}
+	return datum.IntOf(at.Kind(), sum), ok
+}
+
+// emit returns false instead of emitting a row if the budget is spent. Version 1 is never interrupted.
+func (e *expansion) emit(r *Run, d *Delta, element datum.Value) bool {
+	if r.extended {
+		if r.budget <= 0 {
+			return false
+		}
+		r.budget-- // a row that a filter drops has no other cost
+	}
+	r.emit(e.operator, Delta{ID: elementID(d.ID, r.matches), Values: withValue(d.Values, element), Weight: d.Weight})
+	r.matches++
+	return true
+}
+
+// elementID is childID for a number that may exceed 16 bits. The bytes before such a number keep the IDs
+// in order, and those after it keep them unique.
+func elementID(id []byte, n int64) []byte {
+	if n < math.MaxUint16 {
+		return childID(id, nil, int(n))
+	}
+	return childID(id, binary.BigEndian.AppendUint32([]byte{0xff, 0xff}, uint32(n)), math.MaxUint16)
+}
+
+// isBeyond reports whether a series ends before the value at.
+func (n *Node) isBeyond(at, last datum.Value) bool {
+	return cmp.Compare(at.Int(), last.Int()) == cmp.Compare(cmp.Or(n.Step, int64(n.Months)), 0)
+}
+
+// CheckExpansion returns an error if an Expand has too many rows for the values of its first and last key.
+func (n *Node) CheckExpansion(version int, first, last datum.Value) error {
+	limit, exceeded := maxElements, false
+	if version == FirstVersion {
+		limit = maxElementsVersion1
+	}
+	switch {
+	case first.IsNull() || last.IsNull():
+	case first.Kind() == datum.List:
+		exceeded = len(first.List()) > limit
+	case n.isBeyond(first, last):
+	case version > FirstVersion && (isEndless(first) || isEndless(last)):
+		exceeded = true
+	case n.Months == 0: // the range of timestamps has fewer months than the limit
+		distance := uint64(max(first.Int(), last.Int()) - min(first.Int(), last.Int()))
+		exceeded = distance/uint64(max(n.Step, -n.Step)) >= uint64(limit)
+	}
+	if exceeded {
+		return problem.New(problem.OutOfRange, "the row expands to more than %d rows", limit)
+	}
+	return nil
+}
+
+func isEndless(v datum.Value) bool {
+	return !v.Kind().IsInteger() && !calendar.FiniteTimestamp(v.Int())
+}

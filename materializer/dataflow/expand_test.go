@@ -1,0 +1,52 @@
+package dataflow
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+)
+
+func countingTo(last int64) *Node {
+	end := expr.Encode(expr.Literal{Value: datum.IntOf(datum.BigInt, last)})
+	ends := &Node{Op: Project, Inputs: []*Node{numberSource(0)}, Columns: []Column{{Name: "n0"}, {Name: "last", Expr: end}}}
+	return &Node{Op: Expand, Inputs: []*Node{ends}, Keys: []string{"n0", "last"}, Step: 1, Name: "i"}
+}
+
+func TestLongSeriesIsInterrupted(t *testing.T) {
+	const length = 66_000
+	sparse := expr.Binary{Op: "%", L: expr.Column{Name: "i"}, R: expr.Literal{Value: datum.IntOf(datum.BigInt, 256)}}
+	where := expr.Encode(expr.Binary{Op: "=", L: sparse, R: expr.Column{Name: "n0"}})
+	s := newScheduled(t, &Node{Op: Filter, Inputs: []*Node{countingTo(length)}, Where: where})
+	s.run(together(numberRows(0, 0, 1, 0, 1), numberRows(0, 1, 2, -maxElements, 1)))
+	if len(s.rows) != length/256+1 || s.runs < length/200 || s.progress.Errors != 1 {
+		t.Fatalf("%d rows and %d errors after %d runs", len(s.rows), s.progress.Errors, s.runs)
+	}
+	for i, id := range slices.Sorted(maps.Keys(s.rows)) {
+		if got := s.rows[id][2].Int(); got != int64(i)*256 {
+			t.Fatalf("row %d in the order of IDs is %d", i, got)
+		}
+	}
+	s.run(together(numberRows(0, 0, 1, 0, -1)))
+	s.expect(0, 0)
+}
+
+func TestVersion1KeepsItsLimits(t *testing.T) {
+	zoned := expr.Cast{X: expr.Literal{Value: datum.TextOf("1990-07-01 12:00:00 Europe/Berlin")}, Type: datum.Type{Kind: datum.TimestampTZ}}
+	p, err := expr.CompileInView(zoned, nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cast := &Node{Op: Project, Inputs: []*Node{numberSource(0)}, Columns: []Column{{Name: "t", Expr: expr.Encode(p.ToStore(zoned))}}}
+	for _, root := range []*Node{cast, sumOf(countingTo(maxElementsVersion1), "i")} {
+		for version, want := range map[int]int64{FirstVersion: 1, Version: 0} {
+			s := newScheduledPlan(t, Plan{Version: version, Root: root})
+			s.run(together(numberRows(0, 0, 1, 0, 1)))
+			if s.progress.Errors != want {
+				t.Errorf("%s has %d errors in version %d", root.Op, s.progress.Errors, version)
+			}
+		}
+	}
+}
