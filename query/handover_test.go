@@ -179,7 +179,7 @@ func TestReplacementsSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	s := openRollups(t)
 	const rollup = "SELECT " + hourly + " AS h, k, " + measures + "%s FROM %s GROUP BY 1, 2"
-	s.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE QUEUE q AS FROM t; INSERT INTO t FROM range(40); CREATE MATERIALIZED VIEW v AS FROM e;" +
+	s.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE QUEUE q AS SELECT * FROM t; INSERT INTO t FROM range(40); CREATE MATERIALIZED VIEW v AS SELECT * FROM e;" +
 		"CREATE MATERIALIZED VIEW r AS " + fmt.Sprintf(rollup, "", "e"))
 	s.exec("DELETE FROM q WHERE id < 10")
 	s.write(0, 1, 2, 3)

@@ -14,7 +14,7 @@ func TestReadersFollowAPlainView(t *testing.T) {
 		s := openGroups(t, groups)
 		const replace = "CREATE OR REPLACE VIEW p AS SELECT "
 		s.exec(`CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10), (2, 20);` + replace + `id, n + 1 AS n FROM t WHERE id > 1;
-			CREATE VIEW above AS FROM p; CREATE MATERIALIZED VIEW m AS FROM p; CREATE QUEUE q AS SELECT id, n * 2 AS n FROM above;
+			CREATE VIEW above AS SELECT * FROM p; CREATE MATERIALIZED VIEW m AS SELECT * FROM p; CREATE QUEUE q AS SELECT id, n * 2 AS n FROM above;
 			CREATE MATERIALIZED VIEW total AS SELECT sum(a.n + m.n) AS n FROM above a JOIN m USING (id)`)
 		s.exec(replace + "id, n + 1 AS n, -n AS more FROM t WHERE id > 1")
 		for _, d := range s.state.Catalog().DerivedTables() {
@@ -34,8 +34,8 @@ func TestReadersFollowAPlainView(t *testing.T) {
 
 func TestCancelledReaderKeepsItsSources(t *testing.T) {
 	s := openStack(t)
-	s.exec(`CREATE TABLE t AS SELECT 1 AS n; CREATE TABLE u AS FROM (VALUES (2), (3)) v(n);
-		CREATE VIEW p AS SELECT sum(n)::INT AS n FROM t; CREATE MATERIALIZED VIEW m AS FROM p`)
+	s.exec(`CREATE TABLE t AS SELECT 1 AS n; CREATE TABLE u AS SELECT * FROM (VALUES (2), (3)) v(n);
+		CREATE VIEW p AS SELECT sum(n)::INT AS n FROM t; CREATE MATERIALIZED VIEW m AS SELECT * FROM p`)
 	s.exec("BEGIN; CREATE OR REPLACE VIEW p AS SELECT sum(n)::INT AS n FROM u; ALTER MATERIALIZED VIEW m CANCEL; COMMIT")
 	s.expectRefusal("DROP TABLE t", "default.m uses")
 	s.expectRows("REFRESH MATERIALIZED VIEW m; DROP TABLE t; FROM m", "5\n")
@@ -48,7 +48,7 @@ func TestRefusalsHideViewsOfOthers(t *testing.T) {
 	ann := identity.Caller{Name: "ann"}
 	_, err := s.runAs(ann, "CREATE TABLE a.t (id INT PRIMARY KEY, n INT); CREATE VIEW a.p AS SELECT id FROM a.t")
 	s.must(err)
-	s.exec("CREATE VIEW secret.v AS SELECT *, _offset AS o FROM a.t; CREATE MATERIALIZED VIEW secret.m AS FROM a.p")
+	s.exec("CREATE VIEW secret.v AS SELECT *, _offset AS o FROM a.t; CREATE MATERIALIZED VIEW secret.m AS SELECT * FROM a.p")
 	for _, sql := range []string{
 		"ALTER TABLE a.t RENAME n TO x", "ALTER TABLE a.t DROP n", "DROP VIEW a.p",
 		"CREATE OR REPLACE VIEW a.p AS SELECT n, id FROM a.t", "CREATE OR REPLACE VIEW a.p AS SELECT id FROM a.t WHERE n > 0",
@@ -66,7 +66,7 @@ func TestMigrationCannotBypassANewQuery(t *testing.T) {
 	s := openStack(t)
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY, n INT, x INT); CREATE QUEUE q AS SELECT id FROM t WHERE x > 0; CREATE MATERIALIZED VIEW m AS SELECT id FROM t")
 	const queue, view = "CREATE OR REPLACE QUEUE q AS SELECT id FROM t;", "CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT id, n FROM t;"
-	for _, first := range []string{queue, "CREATE QUEUE j WITH (start = 'now') AS FROM m;"} {
+	for _, first := range []string{queue, "CREATE QUEUE j WITH (start = 'now') AS SELECT * FROM m;"} {
 		s.expectRefusal("BEGIN;"+first+"INSERT INTO t VALUES (1, 1, 0); COMMIT", "would miss this write")
 	}
 	for _, sql := range []string{queue + "ALTER TABLE t DROP x", view + "CREATE INDEX ON m (n)", view + "CREATE MATERIALIZED VIEW w AS SELECT n FROM m"} {

@@ -171,13 +171,13 @@ func TestPurgeRefusesViewsThatKeepEarlierResults(t *testing.T) {
 	s.sql(`CREATE TABLE e (name TEXT, ts TIMESTAMPTZ) WITH (type = 'stream'); CREATE TABLE other (name TEXT) WITH (type = 'stream');
 		CREATE TABLE people (name TEXT PRIMARY KEY); INSERT INTO people VALUES ('ann'), ('bob');
 		INSERT INTO e VALUES ('ann', '2020-01-01 01:00'), ('bob', '2020-01-01 05:00');
-		CREATE MATERIALIZED VIEW former AS SELECT name FROM e; CREATE OR REPLACE MATERIALIZED VIEW former AS FROM other;` + rollup + ";" + rollup)
+		CREATE MATERIALIZED VIEW former AS SELECT name FROM e; CREATE OR REPLACE MATERIALIZED VIEW former AS SELECT * FROM other;` + rollup + ";" + rollup)
 	const purge = `PURGE FROM e WHERE name = 'ann'`
 	for _, view := range []string{"r", "former"} {
 		reply := s.statement(purge)
 		s.want(reply, "default."+view+" would keep purged rows")
 		s.want(reply, "DROP MATERIALIZED VIEW")
-		s.sql(fmt.Sprintf(`CREATE TABLE kept_%s AS FROM %[1]s WHERE name <> 'ann'; DROP MATERIALIZED VIEW %[1]s CASCADE`, view))
+		s.sql(fmt.Sprintf(`CREATE TABLE kept_%s AS SELECT * FROM %[1]s WHERE name <> 'ann'; DROP MATERIALIZED VIEW %[1]s CASCADE`, view))
 	}
 	s.purge(purge)
 	s.wantAnswer(`SELECT name FROM e UNION ALL SELECT name FROM kept_r`, `[["bob"],["bob"]]`)
@@ -190,7 +190,7 @@ func TestPurgeTracesAnUpgradedView(t *testing.T) {
 	c := testConfig(dir)
 	c.Cluster.MaxFeatureVersion = 6
 	s := start(t, c)
-	s.sql(`CREATE TABLE t (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW v AS FROM t; INSERT INTO t VALUES (1), (2); DELETE FROM t`)
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW v AS SELECT * FROM t; INSERT INTO t VALUES (1), (2); DELETE FROM t`)
 	s.stop()
 	s = start(t, testConfig(dir))
 	s.until("the cluster is upgraded", func() bool { // only then can a transaction refresh a view
