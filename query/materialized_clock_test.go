@@ -26,6 +26,7 @@ func TestViewsFollowTheClock(t *testing.T) {
 	}
 	f.define("SELECT id, ts <= now() AS past, now() - ts < INTERVAL '1 day' AS recent FROM t WHERE id >= -1", 0)
 	f.define("SELECT count(*) FILTER (WHERE ts::DATE = current_date) AS n, max(id) FILTER (WHERE ts < now()) AS latest FROM t", 0)
+	f.define("SELECT id // 9 AS g FROM t WHERE id >= 0 GROUP BY 1 HAVING now() - max(ts) > INTERVAL '3 days'", 0)
 	for _, date := range [][2]int{{1, 31}, {2, 28}, {3, 1}, {3, 29}, {4, 1}} {
 		midnight := time.Date(year, time.Month(date[0]), date[1], 0, 0, 0, 0, time.UTC)
 		for _, d := range []time.Duration{midnight.Sub(s.manual.Now()) - time.Microsecond, time.Microsecond} {

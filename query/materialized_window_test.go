@@ -159,3 +159,19 @@ func TestViewPlansAvoidNeedlessState(t *testing.T) {
 	s.expectRows("SELECT name FROM system.materialized_views WHERE state_entries < 10", "chain\n")
 	s.expectRows("SELECT count(DISTINCT state_entries) FROM system.materialized_views WHERE name <> 'chain'", "1\n")
 }
+
+func TestViewsFilterFirst(t *testing.T) {
+	s := openStack(t)
+	f := newViewFuzzer(s, seed.Rand(t))
+	s.exec("INSERT INTO a SELECT range, range // 2, range, CASE WHEN range < 2 THEN '5' ELSE 'x' END FROM range(60)")
+	for _, q := range []string{
+		"SELECT id, n FROM (SELECT *, s::INT AS n FROM a) WHERE k = 0",
+		"SELECT id, n FROM a, unnest([s::INT, v]) u(n) WHERE k = 0 AND n > 0",
+		"SELECT * FROM (SELECT k, v, count(*) AS n FROM a GROUP BY k, v) WHERE n > 0 AND k = 7",
+		"SELECT * FROM (SELECT id, k, lag(v) OVER (PARTITION BY k ORDER BY id) AS l FROM a) WHERE k = 7 AND id > 14",
+	} {
+		f.define(q, 0)
+	}
+	f.compare()
+	s.expectRows("SELECT name FROM system.materialized_views WHERE errors > 0 OR state_entries > 9", "")
+}

@@ -118,8 +118,11 @@ func (a *analysis) describe(op *operator) {
 	switch op.Op {
 	case Source:
 		a.describeSource(op, m)
-	case Filter:
-		m.rows = append(m.rows, m.expression(op.Where))
+	case Filter: // two plans can divide the same conditions among their filters differently
+		where, _ := expr.Decode(op.Where)
+		for _, n := range expr.Conjuncts(where) {
+			m.rows = append(m.rows, m.expression(expr.Encode(n)))
+		}
 	case Project:
 		for _, c := range op.Columns {
 			if c.Expr != nil {

@@ -80,6 +80,7 @@ func planned(q *plan.Query, o Options) (result Result) {
 		r = expirer{o.Expiry, symbols, keys, times}.withExpiry(r)
 		result.Keys, result.KeepsEvents = keysAmong(keys.of(r), outputs), r.keepsEvents()
 	}
+	r = rw.sinkFilters(r)
 	root := lowerer{sources.tables, symbols, keys, times}.exactly(r, outputs)
 	encoded, err := json.Marshal(dataflow.Plan{Version: o.Version, Root: root, Lateness: lateness(o.Expiry)})
 	check(err)
