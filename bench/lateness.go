@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/sha512"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,7 +14,7 @@ import (
 
 // expiringPipeline keeps events, windows and joined pairs for a few seconds.
 const expiringPipeline = `
-	CREATE TABLE clicks (visitor BIGINT, page BIGINT, ts TIMESTAMPTZ DEFAULT now()) WITH (type = 'stream', ttl = '5s');
+	CREATE TABLE clicks (visitor BIGINT, page BIGINT, url TEXT, ts TIMESTAMPTZ DEFAULT now()) WITH (type = 'stream', ttl = '5s');
 	CREATE MATERIALIZED VIEW visitors WITH (lateness = '1s', ttl = '5s', history = '5s') AS
 		SELECT time_bucket(INTERVAL '1 second', ts) AS second, page, count(DISTINCT visitor) AS visitors FROM clicks GROUP BY 1, 2;
 	CREATE MATERIALIZED VIEW steps WITH (lateness = '1s', ttl = '5s') AS
@@ -21,7 +22,8 @@ const expiringPipeline = `
 		ON a.visitor = b.visitor AND b.ts > a.ts AND b.ts <= a.ts + INTERVAL '1 second'`
 
 // lateness reports state and disk under a steady stream of 1,000 events per second. Expired data files
-// are deleted after ten minutes, so only a longer run shows the level of the disk.
+// are deleted after ten minutes, and a file of the Raft log is full after seven, so only a longer run
+// shows the level of the disk.
 func (b *bench) lateness(ctx context.Context) error {
 	data := filepath.Join(b.dir, "lateness")
 	s, err := process.Start(ctx, process.Options{Binary: b.binary, Data: data, Env: []string{"KALAM_FLUSH_INTERVAL=5s"}})
@@ -40,7 +42,8 @@ func (b *bench) lateness(ctx context.Context) error {
 			var body []byte
 			for range batch {
 				events++
-				body = fmt.Appendf(body, `{"visitor":%d,"page":%d}`+"\n", events/(2*batch)*batch+events%batch, events%20)
+				url := sha512.Sum512(fmt.Append(nil, events))
+				body = fmt.Appendf(body, `{"visitor":%d,"page":%d,"url":"/%x"}`+"\n", events/(2*batch)*batch+events%batch, events%20, url)
 			}
 			if err := c.post("/v1/tables/default/clicks/rows", body); err != nil {
 				return err
