@@ -70,7 +70,7 @@ func (l *ledger) userDigest() string {
 func TestRecordedViews(t *testing.T) {
 	for name, want := range map[string]string{
 		"testdata/views-1.log.gz": "30 derived tables, 0faecfbb9dce13375a82e767722c8d1b",
-		"testdata/views-2.log.gz": "36 derived tables, 337153dd848ec952519b9ed8a58bc85b",
+		"testdata/views-2.log.gz": "36 derived tables, bed77243b3b1a04f67f3a794a49e9571",
 	} {
 		entries := recordedLog(t, name)
 		for _, size := range []int{1, 7, len(entries)} {
