@@ -17,7 +17,7 @@ func (p *pursuit) observe(s *matview.Status, base int64) {
 	switch {
 	case s.Scanned != p.scanned:
 		p.budget = p.budget * 3 / 4
-	case s.Received > p.received && s.Backlog >= p.backlog && 2*s.Backlog >= base:
+	case s.Received > p.received && s.Backlog >= max(p.backlog*7/8, base/2, 1): // it hardly shrinks
 		p.budget = min(max(2*p.budget, base), maxPursuit)
 	}
 	p.scanned, p.received, p.backlog = s.Scanned, s.Received, s.Backlog
