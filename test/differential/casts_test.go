@@ -65,10 +65,10 @@ func TestCastsInViews(t *testing.T) {
 		CREATE MATERIALIZED VIEW li AS SELECT i->>'sku' sku, try_cast(v AS TIMESTAMPTZ) z FROM o, unnest((doc->'items')::JSON[]) t(i)`)
 	s.expectRows("SELECT sku, hour(z) FROM li ORDER BY 1", "[[a 9] [b 9]]")
 
-	// Only DuckDB has the former rules of a zone. The view must not take the time for invalid.
+	// Berlin had no summer time in 1970.
 	s.exec("UPDATE o SET v = '1970-07-01 10:00:00 Europe/Berlin'")
 	s.expectRows("SELECT hour(try_cast(v AS TIMESTAMPTZ)) FROM o WHERE id = 1", "[[9]]")
-	s.expectRows("SELECT count(*) FROM li", "[[0]]")
+	s.expectRows("SELECT hour(z) FROM li", "[[9] [9]]")
 }
 
 // TestZoneTable fails if a new release of DuckDB has other time zones or rules than package expr.
