@@ -24,7 +24,7 @@ func TestViewsFollowTheClock(t *testing.T) {
 	for _, condition := range clockConditions {
 		f.define("SELECT id FROM t WHERE "+condition, 0)
 	}
-	f.define("SELECT id, ts <= now() AS past, now() - ts < INTERVAL '1 day' AS recent FROM t WHERE id >= -1", 0)
+	f.define("SELECT id, ts <= now() AS past, now() - ts < INTERVAL '1 day' AS recent, current_date - ts::DATE < 3 AS fresh FROM t WHERE id >= -1", 0)
 	f.define("SELECT count(*) FILTER (WHERE ts::DATE = current_date) AS n, max(id) FILTER (WHERE ts < now()) AS latest FROM t", 0)
 	f.define("SELECT id // 9 AS g FROM t WHERE id >= 0 GROUP BY 1 HAVING now() - max(ts) > INTERVAL '3 days'", 0)
 	for _, date := range [][2]int{{1, 31}, {2, 28}, {3, 1}, {3, 29}, {4, 1}} {

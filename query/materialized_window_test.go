@@ -46,6 +46,8 @@ var windowQueries = []string{
 }
 
 var asOfQueries = []string{
+	`SELECT id FROM a WHERE v >= (SELECT avg(v) FROM a x WHERE x.s = a.s)`,
+	`SELECT id, s FROM a WHERE v < (SELECT max(v) - 1 FROM b WHERE b.k = a.k)`,
 	`SELECT a.id, b.id AS other, b.s FROM a ASOF JOIN b ON a.k = b.k AND a.v * 4 >= b.id`,
 	`SELECT a.id, b.v FROM a ASOF LEFT JOIN b ON b.v < a.v AND a.s = b.s WHERE a.id > 2`,
 	`SELECT x.id, y.id AS next FROM a x ASOF LEFT JOIN a y ON x.id < y.id`,
@@ -158,6 +160,9 @@ func TestViewPlansAvoidNeedlessState(t *testing.T) {
 		CREATE MATERIALIZED VIEW bound AS SELECT id, rank() OVER (ORDER BY id) AS r FROM f QUALIFY r <= 5 ORDER BY r LIMIT 5`)
 	s.expectRows("SELECT name FROM system.materialized_views WHERE state_entries < 10", "chain\n")
 	s.expectRows("SELECT count(DISTINCT state_entries) FROM system.materialized_views WHERE name <> 'chain'", "1\n")
+	if plan := s.exec("EXPLAIN CREATE MATERIALIZED VIEW high AS SELECT id FROM f WHERE id > (SELECT avg(id) FROM f)").lines(); !strings.Contains(plan, "asof join") {
+		t.Errorf("a new average reads all rows:\n%s", plan)
+	}
 }
 
 func TestViewsFilterFirst(t *testing.T) {

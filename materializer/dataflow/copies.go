@@ -52,6 +52,9 @@ func (op *operator) copiedTo(i int) int {
 			return -1
 		}
 	case InnerJoin, LeftJoin, AsOf:
+		if op.port == right && parent.Only != "" { // it is a constant
+			return -1
+		}
 		if op.port == right {
 			return max(-1, i-len(parent.fields)+len(op.fields))
 		}

@@ -54,13 +54,26 @@ func (e *expansion) expand(r *Run, d *Delta) bool {
 	case first.Kind() != datum.List:
 		return e.series(r, d, first, last)
 	default:
-		for _, v := range first.List()[r.matches:] {
+		for _, v := range e.elements(first.List())[r.matches:] {
 			if !e.emit(r, d, v) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+func (e *expansion) elements(list []datum.Value) (distinct []datum.Value) {
+	if !e.Distinct {
+		return list
+	}
+	seen := make(map[string]bool, len(list))
+	for i, v := range list {
+		if key := string(groupKey(nil, list, i)); !seen[key] {
+			seen[key], distinct = true, append(distinct, v)
+		}
+	}
+	return distinct
 }
 
 // series is expand for a series. Run.cursor has the element at which it was interrupted.

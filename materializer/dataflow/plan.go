@@ -76,6 +76,13 @@ type Node struct {
 	Session string  `json:"session,omitempty"`
 	Lanes   int     `json:"lanes,omitempty"` // partitions whose event times advance separately
 
+	// Distinct makes an Expand skip the repeated elements of its list.
+	Distinct bool `json:"distinct,omitempty"`
+
+	// Only is the one right column that an AsOf returns, or empty for all. A new right row affects only
+	// the left rows for which that column changes.
+	Only string `json:"only,omitempty"`
+
 	// NullSafe has the positions in the Keys of a join at which NULL matches NULL.
 	NullSafe []int `json:"null_safe,omitempty"`
 

@@ -65,10 +65,13 @@ func (c *compiler) asOf(op *operator, others []datum.Field) {
 	s, order := c.sequence(op), c.ordering(others, op.RightOrder)
 	s.keys[right], _ = c.columns(others, op.RightKeys)
 	s.order[right], s.ties = order[:1], order[1:]
-	for i := range others {
-		s.functions = append(s.functions, windowFunction{Call: Call{Func: nearest}, arg: i})
+	for i, field := range others {
+		if op.Only == "" || op.Only == field.Name {
+			s.functions = append(s.functions, windowFunction{Call: Call{Func: nearest}, arg: i})
+			op.fields = append(slices.Clip(op.fields), field)
+		}
 	}
-	op.fields, op.origin = slices.Concat(op.fields, others), -1
+	op.origin = -1
 	s.noCarry = s.encode(make([]carry, len(s.functions)))
 	deferChanges(op, s.absorbJoined, s.merge)
 	c.withTimers(op, c.sequenceExpiry(s))

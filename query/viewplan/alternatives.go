@@ -22,8 +22,9 @@ func (l lowerer) withAlternatives(r *relation) *relation {
 			if value, list := l.alternatives(n, r.inputs[1-side], in); list != nil {
 				keyed := *r
 				keyed.inputs, keyed.conditions = slices.Clone(r.inputs), slices.Clone(r.conditions)
-				in, element := l.distinctElements(in, list)
-				keyed.inputs[side], keyed.conditions[i] = in, binary(value, "=", ref(element))
+				in = l.symbols.expand(in, *l.symbols.typeOf(list).Elem, 0, list)
+				in.Distinct = true
+				keyed.inputs[side], keyed.conditions[i] = in, binary(value, "=", ref(in.Name))
 				return &keyed
 			}
 		}
@@ -58,13 +59,4 @@ func (l lowerer) alternatives(n expr.Node, single, several *relation) (value, li
 
 func isIdentifier(t datum.Type) bool {
 	return t.Kind.IsInteger() || t.Kind == datum.UUID || t.Kind == datum.Text && t.Enum == nil
-}
-
-// distinctElements repeats each row of r for the elements of a list. A repeated element becomes NULL.
-func (l lowerer) distinctElements(r *relation, list expr.Node) (*relation, string) {
-	r, symbol := l.symbols.extend(r, list)
-	r = l.symbols.repeated(r, call("len", ref(symbol)))
-	element := call("list_extract", ref(symbol), ref(r.Name))
-	earlier := call("list_slice", ref(symbol), integer(1), binary(ref(r.Name), "-", integer(1)))
-	return l.symbols.extend(r, expr.Case{Whens: []expr.When{{Cond: call("list_contains", earlier, element), Then: expr.Literal{}}}, Else: element})
 }

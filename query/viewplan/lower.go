@@ -70,6 +70,7 @@ func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
 	case dataflow.Project:
 		return l.exactly(r, need), need
 	case dataflow.Filter:
+		r = l.withThreshold(r, need)
 		in, has := l.lower(r.inputs[0], union(need, symbolsIn(r.conditions...)...))
 		n.Inputs, n.Where = []*dataflow.Node{in}, l.symbols.condition(r.conditions)
 		return &n, has
@@ -137,11 +138,7 @@ func (l lowerer) lowerJoin(r *relation, need []string) (*dataflow.Node, []string
 	}
 	var keys, has [2][]string
 	for side, in := range r.inputs {
-		for _, e := range equalities {
-			var symbol string
-			in, symbol = l.symbols.extend(in, l.symbols.cast(e.sides[side], l.symbols.commonType(e.sides[0], e.sides[1])))
-			keys[side] = append(keys[side], symbol)
-		}
+		in, keys[side] = l.withJoinKeys(in, side, equalities)
 		has[side] = union(intersect(need, in.symbols), keys[side]...)
 		n.Inputs = append(n.Inputs, l.exactly(in, has[side]))
 	}
@@ -149,6 +146,16 @@ func (l lowerer) lowerJoin(r *relation, need []string) (*dataflow.Node, []string
 		return &n, union(has[0], n.Name)
 	}
 	return &n, slices.Concat(has[0], has[1])
+}
+
+// withJoinKeys returns an input of a join with a column for each equality.
+func (l lowerer) withJoinKeys(in *relation, side int, equalities []equality) (_ *relation, keys []string) {
+	for _, e := range equalities {
+		var symbol string
+		in, symbol = l.symbols.extend(in, l.symbols.cast(e.sides[side], l.symbols.commonType(e.sides[0], e.sides[1])))
+		keys = append(keys, symbol)
+	}
+	return in, keys
 }
 
 func (l lowerer) lowerGroup(r *relation, need []string) (*dataflow.Node, []string) {
@@ -183,6 +190,9 @@ func (l lowerer) lowerAsOf(r *relation, need []string) (*dataflow.Node, []string
 	left := l.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
 	right := l.withOrder(union(intersect(need, r.inputs[1].symbols), n.RightKeys...), n.RightOrder)
 	n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], left), l.exactly(r.inputs[1], right)}
+	if n.Only != "" {
+		right = []string{n.Only}
+	}
 	return &n, slices.Concat(left, right)
 }
 

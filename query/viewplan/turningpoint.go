@@ -19,9 +19,11 @@ func clockComparison(n expr.Node) (expr.Binary, bool) {
 		b = expr.Binary{Op: mirrored[b.Op], L: b.R, R: b.L}
 	}
 	// now() - ts < length. In such a comparison, a month has 30 days.
-	if age := asSum(b.L); age.Op == "-" && symbolsIn(age.R) != nil {
+	if age := asSum(b.L); age.Op == "-" && usesClock(age.L) && symbolsIn(age.R) != nil {
 		if least, most, ok := lengthOf(b.R); ok && least == most {
 			b.L, b.R = age.L, binary(age.R, "+", expr.Cast{X: b.R, Type: intervalType})
+		} else if days, _ := b.R.(expr.Literal); days.Value.Kind().IsInteger() { // of dates
+			b.L, b.R = age.L, binary(age.R, "+", days)
 		}
 	}
 	return b, usesClock(b.L) && symbolsIn(b.L) == nil && !usesClock(b.R)
