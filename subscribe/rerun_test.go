@@ -421,7 +421,7 @@ func TestRerunOfNestedJSON(t *testing.T) {
 			sql := fmt.Sprintf("SELECT (SELECT %s FROM v%d WHERE id = p.id)::TEXT AS doc FROM people p WHERE id IN (1, 2)", nested, i)
 			before := r.scans.Load()
 			got := r.list("ann", sql).rows
-			if r.scans.Load() > before && !strings.Contains(value, "INTERVAL") {
+			if r.scans.Load() > before && !strings.Contains(value, "INTERVAL") && !strings.Contains(value, "nan") { // these need DuckDB
 				t.Errorf("%s of %s ran in DuckDB", nested, value)
 			}
 			if want := r.list("ann", sql+" AND levenshtein(name, '') > 0").rows; len(got) != 2 || !slices.Equal(got, want) {
