@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/calendar"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/numeric"
 )
 
@@ -18,19 +19,24 @@ const (
 	maxElementsVersion1 = 10_000
 )
 
+// Element is the only column that Node.Next reads.
+const Element = "element"
+
 // expansion is the operator Expand.
 type expansion struct {
 	*operator
-	failing     operator // has the origin of the input
-	first, last int      // the places of the ends of a series, or both of a list
+	failing     operator      // has the origin of the input
+	first, last int           // the places of the ends of a series, or both of a list
+	successor   *expr.Program // Node.Next
 }
 
 func (c *compiler) expand(op *operator) {
 	places, args := c.columns(op.fields, op.Keys)
-	e, element := &expansion{op, *op, places[0], places[len(places)-1]}, args[0].Type
+	e, element := &expansion{operator: op, failing: *op, first: places[0], last: places[len(places)-1]}, args[0].Type
 	if element.Elem != nil {
 		element = *element.Elem
 	}
+	e.successor = c.expression(op.Next, withField(nil, Element, element))
 	op.fields, op.origin = withField(op.fields, op.Name, element), -1
 	op.drain = func(r *Run) bool {
 		for r.budget > 0 {
@@ -82,7 +88,7 @@ func (e *expansion) series(r *Run, d *Delta, at, last datum.Value) bool {
 		i, _ := binary.Varint(r.cursor)
 		at = datum.IntOf(at.Kind(), i)
 	}
-	for ok := true; ok && !e.isBeyond(at, last); at, ok = e.next(at) {
+	for ok := true; ok && !e.isBeyond(at, last); at, ok = e.next(r, at) {
 		if !e.emit(r, d, at) {
 			r.cursor = binary.AppendVarint(nil, at.Int())
 			return false
@@ -92,7 +98,11 @@ func (e *expansion) series(r *Run, d *Delta, at, last datum.Value) bool {
 }
 
 // next adds the step, and reports whether the sum is in range.
-func (e *expansion) next(at datum.Value) (datum.Value, bool) {
+func (e *expansion) next(r *Run, at datum.Value) (datum.Value, bool) {
+	if e.successor != nil {
+		v, err := r.eval(e.successor, []datum.Value{at})
+		return v, err == nil
+	}
 	sum, ok := numeric.Add(at.Int(), e.Step)
 	if e.Months != 0 {
 		sum, ok = builtin.AddInterval(at, e.Months, 0, e.Step)

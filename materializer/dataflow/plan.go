@@ -67,6 +67,10 @@ type Node struct {
 	Bounds     []Bound       `json:"bounds,omitempty"`
 	Name       string        `json:"name,omitempty"`
 
+	// Next computes the following element of an ascending series from the column Element. Months and Step
+	// are then only approximate.
+	Next []byte `json:"next,omitempty"`
+
 	// Interval has a time column for each input of a join. Its Offset is how much later the other can be.
 	Interval []Bound `json:"interval,omitempty"`
 

@@ -25,6 +25,46 @@ func (st *symbolTable) series(r *relation, element datum.Type, args []expr.Node)
 	return r
 }
 
+// unnest joins each row of r with the elements of a list. PostgreSQL's dialect makes a list of a series
+// in a named time zone. That becomes a series again, which can be much longer.
+func (st *symbolTable) unnest(r *relation, element datum.Type, list expr.Node) *relation {
+	args := zonedSeries(list)
+	if args == nil || element.Kind != datum.TimestampTZ || symbolsIn(args[0], args[3]) != nil || !st.ascends(args[3]) {
+		r = st.expand(r, element, 0, list)
+		st.checkExpansion(r, list)
+		return r
+	}
+	r = st.series(r, element, args[1:])
+	own := symbolTable{fields: []datum.Field{{Name: dataflow.Element, Type: element}}, version: st.version, exact: st.exact}
+	r.Next = own.encode(call("pg_add_interval_in_zone", args[0], ref(dataflow.Element), args[3]))
+	return r
+}
+
+// zonedSeries returns the time zone, the ends and the step of such a list, or nil.
+func zonedSeries(list expr.Node) []expr.Node {
+	switch n := list.(type) {
+	case expr.Cast:
+		if k := n.Type.Base().Kind; k == datum.Text || k == datum.TimestampTZ {
+			return zonedSeries(n.X)
+		}
+	case expr.Call:
+		if n.Name == "pg_time_series_in_zone" {
+			return n.Args
+		}
+	}
+	return nil
+}
+
+// ascends reports whether adding a constant interval gives a later time in any time zone.
+func (st *symbolTable) ascends(step expr.Node) bool {
+	v, err := dataflow.Constant(st.compile(st.cast(step, intervalType)))
+	if err != nil || v.IsNull() {
+		return false
+	}
+	months, days, micros := v.IntervalParts()
+	return min(months, days) >= 0 && max(months, days) > 0 && micros >= 0
+}
+
 // step evaluates the last argument of generate_series. It returns zeros if that is not a valid step.
 func (st *symbolTable) step(n expr.Node, element datum.Type) (months int32, step int64) {
 	if symbolsIn(n) != nil {

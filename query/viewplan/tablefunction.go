@@ -57,8 +57,7 @@ func (tr *translator) unnested(op *plan.Unnest) *relation {
 		r = tr.symbols.series(in, element, args)
 	} else {
 		r, list = tr.resolve(r, list)
-		r = tr.symbols.expand(r, tr.query.Fields[c].Type, 0, list)
-		tr.symbols.checkExpansion(r, list)
+		r = tr.symbols.unnest(r, tr.query.Fields[c].Type, list)
 	}
 	r, tr.columns[c] = tr.symbols.extend(r, tr.symbols.cast(ref(r.Name), tr.query.Fields[c].Type))
 	return r
