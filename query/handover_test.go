@@ -138,6 +138,7 @@ func TestQueueWithLateEventsNeedsForce(t *testing.T) {
 // replaceAcrossLeaders runs sql, which replaces a view or queue, under leaders that each last for about one
 // log entry. It calls write and restarts the node whenever the replacement has reached another stage.
 func (s *stack) replaceAcrossLeaders(name, sql string, write func()) {
+	table := func() *catalog.Table { return s.state.Catalog().TableNamed(catalog.DefaultNamespace, name) }
 	pause := func() {
 		s.stopViews()
 		s.stopViews = func() {}
@@ -146,12 +147,12 @@ func (s *stack) replaceAcrossLeaders(name, sql string, write func()) {
 	ctx, disconnect := context.WithCancel(as("root"))
 	var client sync.WaitGroup
 	client.Go(func() { s.Run(ctx, Request{SQL: sql}, new(collect)) })
-	s.eventually(func() bool { return s.table(name).Derived.Next != nil })
+	s.eventually(func() bool { return table().Derived.Next != nil })
 	disconnect()
 	client.Wait()
-	done := func() bool { return len(s.table(name).Derived.Generations()) == 1 }
+	done := func() bool { return len(table().Derived.Generations()) == 1 }
 	for last := ""; !done(); {
-		t := s.table(name)
+		t := table()
 		status, err := s.state.ViewStatus(t, t.Derived.Generation(t.Derived.Last))
 		s.must(err)
 		if stage := fmt.Sprint(t.Derived.Next == nil, status.Role, status.Published > 0); stage != last {
