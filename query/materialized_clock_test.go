@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 var clockConditions = []string{
@@ -17,6 +18,7 @@ var clockConditions = []string{
 
 // TestViewsFollowTheClock passes midnights around the ends of months with different lengths.
 func TestViewsFollowTheClock(t *testing.T) {
+	suite.Long(t)
 	s := openTimed(t)
 	f, year := newViewFuzzer(s.stack, seed.Rand(t)), s.manual.Now().Year()+1
 	s.exec(fmt.Sprintf(`CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMPTZ); INSERT INTO t VALUES (-1, NULL), (-2, 'infinity'), (-3, '-infinity');

@@ -33,6 +33,7 @@ func (t *tree) describe(n *dataflow.Node, c columns) (l line) {
 	case dataflow.Window:
 		return c.window(n)
 	case dataflow.AsOf:
+		c.define(n.Only, "match")
 		return c.asOf(n)
 	case dataflow.Top:
 		c.define(n.Name, "row_number()")
