@@ -47,6 +47,8 @@ type operator struct {
 	grouping *grouping // of a Group
 	top      *top
 
+	restrictions []Restriction // of a filter
+
 	// convert computes the output of a filter or a projection for a row, and reports whether there is any.
 	convert func(r *Run, values []datum.Value) ([]datum.Value, bool, error)
 	// push handles a delta immediately, in constant time.

@@ -16,8 +16,12 @@ type Table interface {
 	Indexed() bool
 	// Rows returns up to limit rows with a join key, or with any if key is nil, and the work of reading
 	// them. They are in the order of their IDs, starting at from. It may include rows with other keys,
-	// and deltas without a weight, which only mark a position.
-	Rows(key []datum.Value, from []byte, limit int) (rows []Delta, units int64)
+	// and deltas without a weight, which only mark a position. If it is not ready, it has done a part
+	// of the work, and the caller must ask again.
+	Rows(key []datum.Value, from []byte, limit int) (rows []Delta, units int64, ready bool)
+	// Finish ends the search for a key, directly after Rows has returned fewer than limit rows. Until
+	// then, the caller asks for no other key.
+	Finish(limit int)
 }
 
 // IsLookedUp reports whether a Table shows the row with an ID. A join stores the other rows, because
@@ -81,12 +85,7 @@ func (op *operator) keyedAs(i int) int {
 		return place
 	}
 	n, _ := expr.Decode(op.parent.Columns[i].Expr)
-	cast, _ := expr.Unmarked(n).(expr.Cast)
-	column, _ := cast.X.(expr.Column)
-	integers := []datum.Kind{datum.SmallInt, datum.Integer, datum.BigInt}
-	return slices.IndexFunc(op.fields, func(f datum.Field) bool {
-		return f.Name == column.Name && slices.Contains(integers, f.Type.Kind) && slices.Contains(integers, cast.Type.Kind)
-	})
+	return op.keyColumn(expr.Unmarked(n))
 }
 
 // JoinKey returns the columns of a source by which a join would look up its rows, or nil. It has -1
@@ -195,7 +194,10 @@ func (t *tableInput) page(d *Delta, group []byte) (rows []Delta, next []byte) {
 	if rows, ok := t.groups[string(group)]; ok && len(r.cursor) == 0 {
 		return rows, nil
 	}
-	rows = t.visibleRows(d, group, limit)
+	rows, ready := t.visibleRows(d, group, limit)
+	if !ready {
+		return nil, append([]byte{}, r.cursor...)
+	}
 	if more := t.extraRows(group, limit); more != nil { // an extra row replaces the hidden one with its ID
 		rows = append(more, rows...)
 		slices.SortStableFunc(rows, func(a, b Delta) int { return bytes.Compare(a.ID, b.ID) })
@@ -203,6 +205,8 @@ func (t *tableInput) page(d *Delta, group []byte) (rows []Delta, next []byte) {
 	}
 	if len(rows) >= limit {
 		rows, next = rows[:limit], successor(rows[limit-1].ID)
+	} else {
+		t.table.Finish(limit)
 	}
 	rows = slices.DeleteFunc(rows, func(d Delta) bool { return d.Weight == 0 })
 	if len(r.cursor) == 0 && next == nil {
@@ -215,19 +219,19 @@ func (t *tableInput) page(d *Delta, group []byte) (rows []Delta, next []byte) {
 }
 
 // visibleRows reads the table from the cursor on. Rows that are not partners of d have no weight.
-func (t *tableInput) visibleRows(d *Delta, group []byte, limit int) []Delta {
+func (t *tableInput) visibleRows(d *Delta, group []byte, limit int) (_ []Delta, ready bool) {
 	key := t.run.values.Make(len(t.key))
 	for i, place := range t.join.keys[d.Port] {
 		key[i] = d.Values[place]
 	}
-	rows, units := t.table.Rows(key, t.run.cursor, limit)
+	rows, units, ready := t.table.Rows(key, t.run.cursor, limit)
 	t.run.budget -= units
 	for i := range rows {
 		if row := &rows[i]; !bytes.Equal(t.convert(row), group) || t.isHidden(group, row.ID) {
 			row.Weight = 0
 		}
 	}
-	return rows
+	return rows, ready
 }
 
 // copyRows continues to add the rows of a table that has lost its index to the difference, and reports
@@ -235,8 +239,12 @@ func (t *tableInput) visibleRows(d *Delta, group []byte, limit int) []Delta {
 func (t *tableInput) copyRows() bool {
 	r := t.run
 	for t.mode = copying; r.budget > 0; {
-		rows, units := t.table.Rows(nil, t.copied, r.pageSize())
-		if r.budget -= units; len(rows) == 0 {
+		rows, units, ready := t.table.Rows(nil, t.copied, r.pageSize())
+		r.budget -= units
+		if !ready {
+			continue
+		}
+		if len(rows) == 0 {
 			t.save()
 			*t.lookupProgress = lookupProgress{mode: inCopy}
 			return true

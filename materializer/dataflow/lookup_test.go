@@ -20,13 +20,19 @@ type memoryTable struct {
 	port            int
 	rows            map[string]Delta
 	unique, dropped bool
+	calls           int
 }
 
 func (m *memoryTable) Indexed() bool { return !m.dropped }
 
-func (m *memoryTable) Rows(key []datum.Value, from []byte, limit int) (rows []Delta, units int64) {
+func (*memoryTable) Finish(int) {}
+
+func (m *memoryTable) Rows(key []datum.Value, from []byte, limit int) (rows []Delta, units int64, ready bool) {
 	if key != nil && m.dropped {
 		panic("the index is dropped")
+	}
+	if m.calls++; m.calls%3 == 0 {
+		return nil, 1, false
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.rows)) {
 		if d := m.rows[id]; id >= string(from) && len(rows) < limit {
@@ -34,7 +40,7 @@ func (m *memoryTable) Rows(key []datum.Value, from []byte, limit int) (rows []De
 			rows = append(rows, d)
 		}
 	}
-	return rows, int64(len(rows))
+	return rows, int64(len(rows)), true
 }
 
 // write inserts, updates or deletes a row.

@@ -17,9 +17,13 @@ func (op *operator) pushConverted(r *Run, d Delta) {
 
 func (c *compiler) filter(op *operator) {
 	where := c.expression(op.Where, op.fields)
+	c.findRestrictions(op)
 	op.push = op.pushConverted
 	op.convert = func(r *Run, values []datum.Value) ([]datum.Value, bool, error) {
 		ok, err := r.satisfies(where, values)
+		if err != nil && op.excludes(values) { // the backfill may have skipped the row
+			err = nil
+		}
 		return values, ok, err
 	}
 }

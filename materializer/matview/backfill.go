@@ -1,12 +1,14 @@
 package matview
 
 import (
+	"bytes"
 	"slices"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // start creates the cursors. From now on, new rows of local streams arrive directly, and the leader
@@ -60,18 +62,68 @@ func (u *update) backfill(budget int64) (err error) {
 	for _, i := range u.generation.backfillOrder() {
 		in, c := &u.generation.inputs[i], &u.status.Cursors[i]
 		for in.Scans() && !c.Done && budget > 0 && err == nil {
-			budget, err = u.scanPartition(in, c, budget)
+			budget, err = u.readPartition(in, c, budget)
 		}
 	}
 	return err
 }
 
-// scanPartition reads from the partition at the cursor, and returns the remaining budget.
-func (u *update) scanPartition(in *Input, c *Cursor, budget int64) (int64, error) {
+// readPartition reads from the partition at the cursor, and returns the remaining budget. Every path
+// advances the cursor in the order of the primary key, so each call can choose another.
+func (u *update) readPartition(in *Input, c *Cursor, budget int64) (int64, error) {
+	primary, best := in.selections(u.generation.program)
+	found, ok, err := u.candidates(in.Table, &best, c, budget)
+	if err != nil {
+		return 0, err
+	}
+	if !ok {
+		return u.scanPartition(in, c, primary.Range, budget)
+	}
+	rows := u.feature.step.Rows(in.Table, c.Partition)
+	for _, l := range found.rows {
+		if budget <= 0 {
+			return budget, rows.Err()
+		}
+		var units int64
+		if l.partition == c.Partition {
+			if units, err = u.addRow(in, l.partition, storage.Entry{Key: l.key, Value: rows.Get(l.key)}); err != nil {
+				return 0, err
+			}
+		}
+		c.Key, budget = append(slices.Clip(l.key), 0), budget-1-units
+	}
+	if !found.more {
+		c.NextPartition(in.Table)
+	}
+	return budget, rows.Err()
+}
+
+// addRow adds a row to the deltas if it exists, and returns its cost.
+func (u *update) addRow(in *Input, p log.PartitionID, e storage.Entry) (units int64, _ error) {
+	if e.Value == nil {
+		return 0, nil
+	}
+	stored, _, err := row.DecodeStored(e.Value)
+	if err == nil {
+		in.memory.row, err = in.Table.DecodeRow(stored.Raw)
+	}
+	if err != nil {
+		return 0, err
+	}
+	u.deltas = append(u.deltas, in.Delta(Origin{Partition: p, Offset: stored.Version, Key: e.Key}, &in.memory.row))
+	u.status.Scanned++
+	return unitsPerRow + int64(len(stored.Raw))/bytesPerUnit, nil
+}
+
+// scanPartition is readPartition for a range of the primary key.
+func (u *update) scanPartition(in *Input, c *Cursor, keys storage.Range, budget int64) (int64, error) {
+	if bytes.Compare(c.Key, keys.Start) < 0 {
+		c.Key = keys.Start
+	}
 	rows := u.feature.step.Rows(in.Table, c.Partition)
 	var chunk, last []byte
 	var page int64 // rows until the budget is checked again
-	for e := range rows.All(c.Key, nil) {
+	for e := range rows.All(c.Key, keys.End) {
 		if page == 0 {
 			if budget <= 0 {
 				break
@@ -80,16 +132,11 @@ func (u *update) scanPartition(in *Input, c *Cursor, budget int64) (int64, error
 			u.deltas = slices.Grow(u.deltas, int(1+budget/unitsPerRow))
 		}
 		chunk, e = e.CopyTo(chunk)
-		stored, _, err := row.DecodeStored(e.Value)
-		if err == nil {
-			in.memory.row, err = in.Table.DecodeRow(stored.Raw)
-		}
+		units, err := u.addRow(in, c.Partition, e)
 		if err != nil {
 			return 0, err
 		}
-		u.deltas = append(u.deltas, in.Delta(Origin{Partition: c.Partition, Offset: stored.Version, Key: e.Key}, &in.memory.row))
-		budget -= unitsPerRow + int64(len(stored.Raw))/bytesPerUnit
-		u.status.Scanned++
+		budget -= units
 		page, last = page-1, e.Key
 	}
 	c.Key = append(last, 0)

@@ -10,13 +10,14 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// path finds the rows of a table that have a join key, in the order of their primary keys. Without
-// key and index, it is the primary key or a prefix of it. The zero path finds all rows.
+// path finds the rows of a table that have a join key. Without key and index, it is the primary
+// key or a prefix of it. The zero path finds all rows.
 type path struct {
 	key     *catalog.Key
 	index   *catalog.Index
 	columns []int // its positions in the schema
 	unique  bool  // it finds at most one row
+	leading bool  // the index has further columns, so the rows are not in the order of their primary keys
 
 	joined []int // the position in the schema of each part of the join key; negative if there is none
 }
@@ -93,6 +94,16 @@ func pathsOf(t *catalog.Table) (all []path) {
 	for _, ix := range t.Indexes {
 		if ix.Ready && !ix.IsUnused() && !ix.Computed && !ix.Partial {
 			all = append(all, path{index: ix, columns: t.IndexedColumns(ix)})
+		}
+	}
+	return append(all, leadingPaths(all)...)
+}
+
+// leadingPaths returns the paths that use only the first columns of the given indexes.
+func leadingPaths(whole []path) (all []path) {
+	for _, p := range whole {
+		for n := len(p.columns) - 1; n > 0 && p.index != nil; n-- {
+			all = append(all, path{index: p.index, columns: p.columns[:n], leading: true})
 		}
 	}
 	return all

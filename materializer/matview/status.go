@@ -46,6 +46,8 @@ type Cursor struct {
 	// Next has the offset of the next change to feed, for each partition. For a stream whose new
 	// rows arrive directly, feeding ends at Until.
 	Next, Until []log.Offset
+
+	list *keyList // of an unfinished lookup, or nil
 }
 
 // covers reports whether the backfill has passed a key. It reads any other row later.
@@ -123,9 +125,12 @@ func appendNumbers[N int64 | log.Offset](dst []byte, numbers ...N) []byte {
 func appendCursors(dst []byte, cursors []Cursor) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(cursors)))
 	for _, c := range cursors {
-		dst = codec.AppendBytes(binary.AppendUvarint(append(dst, flag(c.Done)), uint64(c.Partition)), c.Key)
+		dst = codec.AppendBytes(binary.AppendUvarint(append(dst, flag(c.Done)|flag(c.list != nil)<<1), uint64(c.Partition)), c.Key)
 		dst = appendNumbers(binary.AppendUvarint(dst, uint64(len(c.Next))), c.Next...)
 		dst = appendNumbers(binary.AppendUvarint(dst, uint64(len(c.Until))), c.Until...)
+		if c.list != nil {
+			dst = c.list.append(dst)
+		}
 	}
 	return dst
 }
@@ -139,7 +144,11 @@ func readCursors(d *codec.Decoder) []Cursor {
 	}
 	cursors := make([]Cursor, d.Count(5))
 	for i := range cursors {
-		cursors[i] = Cursor{Done: d.Byte() != 0, Partition: log.PartitionID(d.Uint16()), Key: d.Bytes(), Next: offsets(), Until: offsets()}
+		bits := d.Byte()
+		cursors[i] = Cursor{Done: bits&1 != 0, Partition: log.PartitionID(d.Uint16()), Key: d.Bytes(), Next: offsets(), Until: offsets()}
+		if bits&2 != 0 {
+			cursors[i].list = readKeyList(d)
+		}
 	}
 	return cursors
 }

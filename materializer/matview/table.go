@@ -18,6 +18,7 @@ import (
 type table struct {
 	*Input
 	step   apply.Step
+	store  *apply.Ordered // of the generation
 	cursor *Cursor
 	err    *error // receives the first error of the store
 	units  int64  // of the current call of Rows
@@ -34,7 +35,7 @@ type located struct {
 func (u *update) attachTables(run *dataflow.Run, failed *error) {
 	for i := range u.generation.inputs {
 		if in := &u.generation.inputs[i]; in.Scans() && u.generation.program.JoinKey(i) != nil {
-			run.Attach(i, &table{Input: in, step: u.feature.step, cursor: &u.status.Cursors[i], err: failed})
+			run.Attach(i, &table{Input: in, step: u.feature.step, store: u.store, cursor: &u.status.Cursors[i], err: failed})
 		}
 	}
 }
@@ -43,25 +44,32 @@ func (u *update) attachTables(run *dataflow.Run, failed *error) {
 func (t *table) Indexed() bool { return t.path != nil }
 
 // Rows implements dataflow.Table.
-func (t *table) Rows(key []datum.Value, from []byte, limit int) ([]dataflow.Delta, int64) {
+func (t *table) Rows(key []datum.Value, from []byte, limit int) (_ []dataflow.Delta, units int64, ready bool) {
 	if c := t.cursor; !c.Done && c.Partition == 0 && len(c.Key) == 0 {
-		return nil, 0
+		return nil, 0, true
 	}
 	p := t.path
 	if key == nil {
 		p = new(path)
 	}
 	t.units = 0
-	found := t.locate(p, p.valuesOf(key), from, limit)
-	found = slices.DeleteFunc(found, func(l located) bool { return bytes.Compare(l.key, from) < 0 })
-	slices.SortFunc(found, func(a, b located) int { return bytes.Compare(a.key, b.key) })
+	var found []located
+	switch values := p.valuesOf(key); {
+	case t.cursor.list != nil:
+		found, ready = t.locateListed(p, values, from, limit)
+	case p.leading:
+		found, ready = t.locateLeading(p, values, from, limit)
+	default:
+		found, ready = t.locate(p, values, from, limit), true
+	}
+	found = inKeyOrder(found, from)
 	rows := make([]dataflow.Delta, min(len(found), limit))
 	for i := range rows {
 		var err error
 		rows[i], err = t.read(found[i])
 		t.note(err)
 	}
-	return rows, t.units
+	return rows, t.units, ready
 }
 
 func (t *table) note(err error) { *t.err = cmp.Or(*t.err, err) }

@@ -115,6 +115,9 @@ func (u *update) collect() (err error) {
 			continue
 		}
 		changes := u.feature.changes[in.Table.ID]
+		if err := u.status.Cursors[i].list.follow(in, changes, u.store); err != nil {
+			return err
+		}
 		u.deltas = slices.Grow(u.deltas, len(changes))
 		for j := range changes {
 			if u.deltas, err = in.AppendChange(u.deltas, &changes[j], &u.status.Cursors[i]); err != nil {
