@@ -36,7 +36,7 @@ func viewFunctionQueries() []string {
 		"SELECT id, a AT TIME ZONE 'America/Mexico_City' AS there, (a::timestamp || ' America/Sao_Paulo')::timestamptz AS parsed FROM t",
 		"SELECT m, count(id) FROM generate_series('2024-01-01'::date, '2024-12-01', interval '1 month') m LEFT JOIN t ON m = date_trunc('month', a) GROUP BY m",
 		"SELECT count(*), max(h) FROM generate_series('2023-01-01'::timestamp, '2024-12-31', '1 hour') h",
-		"SELECT count(*), max(d) FROM t, generate_series(b, b + interval '40 years', '1 day') d WHERE id = 2",
+		"SELECT count(*), max(g) FROM t, generate_series(b, b + interval '40 years', '1 day') g WHERE id = 2",
 	}
 }
 
