@@ -515,3 +515,20 @@ func TestSilentServer(t *testing.T) {
 		t.Errorf("%d connections were made", connections)
 	}
 }
+
+func TestLiveQueryInPostgresDialect(t *testing.T) {
+	c := shared(t)
+	table := newTable(t, c, "(id BIGINT PRIMARY KEY)")
+	_, err := c.Exec(within(t), "INSERT INTO "+table+" VALUES (7)")
+	must(t, err)
+	var got string
+	for event, err := range c.Subscribe(within(t), "SELECT id, (id / 2)::text AS body FROM "+table, Dialect("postgres")).Events() {
+		must(t, err)
+		if got = describe(t, event); got != "" {
+			break
+		}
+	}
+	if want := "initial [{7 3}]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

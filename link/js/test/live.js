@@ -252,4 +252,22 @@ export const tests = {
       await until(good, () => ids(good) === '2,3');
     });
   },
+
+  async 'the dialect of a live query decides how integers divide'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(n INT PRIMARY KEY)');
+    await client.table(name).insert({ n: 7 });
+    const sql = `SELECT n / 2 AS id FROM ${name}`;
+    const results = [client.live(sql), client.live(sql, { dialect: 'postgres' })];
+    await watching(results, () => {}, async () => {
+      await Promise.all(results.map((live) => until(live)));
+      equal(results.map(ids), ['3.5', '3'], 'the live rows');
+    });
+    const initial = [];
+    for await (const event of client.subscribe(sql, { dialect: 'postgres' })) {
+      if (event.type === 'row') initial.push(event.row);
+      if (event.type === 'ready') break;
+    }
+    equal(initial, [{ id: 3 }], 'the initial rows');
+  },
 };

@@ -15,7 +15,7 @@ from unittest import mock
 import pytest
 from conftest import MakeTable, gateway, sync_only, token_of
 
-from kalam_link import Client, Column, KalamError, LiveRows, Row, Snapshot
+from kalam_link import Client, Column, Initial, KalamError, LiveRows, Row, Snapshot
 from kalam_link.pendingwrites import PendingWrites, State
 
 
@@ -373,3 +373,13 @@ def test_a_result_recovers_after_its_user_has_had_no_grant(
         monkeypatch.setattr(root._transport, "stream", refuse)
         root.exec(f"DROP TABLE {name} CASCADE; CREATE TABLE {name} (id INT PRIMARY KEY); INSERT INTO {name} VALUES (1)")
         assert ids(until(live, ids)) == "1"
+
+
+def test_the_dialect_decides_how_integers_divide(root: Client, table: MakeTable) -> None:
+    name = table("(n INT PRIMARY KEY)")
+    root.table(name).insert([{"n": 7}])
+    sql = f"SELECT n / 2 AS id FROM {name}"
+    with root.live(sql) as native, root.live(sql, dialect="postgres") as postgres:
+        assert (ids(native.wait()), ids(postgres.wait())) == ("3.5", "3")
+    with root.subscribe(sql, dialect="postgres") as events:
+        assert next(iter(events)) == Initial({"id": 3})
