@@ -67,7 +67,7 @@ type Node struct {
 	Bounds     []Bound       `json:"bounds,omitempty"`
 	Name       string        `json:"name,omitempty"`
 
-	// Next computes the following element of an ascending series from the column Element. Months and Step
+	// Next computes the following element of a series from the column Element. Months and Step
 	// are then only approximate.
 	Next []byte `json:"next,omitempty"`
 

@@ -21,8 +21,17 @@ func (st *symbolTable) series(r *relation, element datum.Type, args []expr.Node)
 	if r.Months != 0 || r.Step < 0 {
 		st.requireVersion2("a series of months or with a negative step")
 	}
+	if element.Kind == datum.TimestampTZ && r.Months < 0 && r.Step < 0 { // hours go before the months, but days after them
+		r.Next = st.successor(element, binary(ref(dataflow.Element), "+", st.cast(args[2], intervalType)))
+	}
 	st.checkExpansion(r, first, last)
 	return r
+}
+
+// successor encodes n as the Next of a series.
+func (st *symbolTable) successor(element datum.Type, n expr.Node) []byte {
+	own := symbolTable{fields: []datum.Field{{Name: dataflow.Element, Type: element}}, version: st.version, exact: st.exact}
+	return own.encode(n)
 }
 
 // unnest joins each row of r with the elements of a list. PostgreSQL's dialect makes a list of a series
@@ -35,8 +44,7 @@ func (st *symbolTable) unnest(r *relation, element datum.Type, list expr.Node) *
 		return r
 	}
 	r = st.series(r, element, args[1:])
-	own := symbolTable{fields: []datum.Field{{Name: dataflow.Element, Type: element}}, version: st.version, exact: st.exact}
-	r.Next = own.encode(call("pg_add_interval_in_zone", args[0], ref(dataflow.Element), args[3]))
+	r.Next = st.successor(element, call("pg_add_interval_in_zone", args[0], ref(dataflow.Element), args[3]))
 	return r
 }
 

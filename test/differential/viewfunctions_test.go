@@ -99,6 +99,15 @@ func TestKalamFunctionsInViews(t *testing.T) {
 	}
 }
 
+func TestSeriesDescendsByMonthsAndDays(t *testing.T) {
+	t.Parallel()
+	s := startServer(t)
+	s.exec("CREATE TABLE t (id INT PRIMARY KEY, z TIMESTAMPTZ)")
+	s.exec("INSERT INTO t VALUES (1, '2024-03-31')")
+	s.exec("CREATE MATERIALIZED VIEW v AS SELECT id, g FROM t, generate_series(z, TIMESTAMPTZ '2024-01-01', INTERVAL '-1 month -1 day') s(g)")
+	s.expectRows("SELECT day(g) FROM v ORDER BY g DESC", "[[31] [28] [27]]")
+}
+
 // TestZoneHistories compares the past rules of the time zones in a view with those of DuckDB.
 func TestZoneHistories(t *testing.T) {
 	t.Parallel()
