@@ -78,7 +78,7 @@ linters:
     godot:
       scope: declarations
     misspell:
-      ignore-rules: [nmae, millenium, lenght, signins] # deliberate in tests, an alias of DuckDB's, and a setting
+      ignore-rules: [nmae, millenium, lenght, signins, ect] # deliberate in tests, an alias of DuckDB's, a setting and a time zone
     nolintlint:
       require-explanation: true
       require-specific: true

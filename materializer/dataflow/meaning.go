@@ -130,7 +130,7 @@ func (a *analysis) describe(op *operator) {
 			}
 		}
 	case Expand:
-		m.columns[op.Name] = termOf(fmt.Sprint(op.Months, op.Step, op.Next, op.Distinct), m.terms(op.Keys...)...)
+		m.columns[op.Name] = termOf(fmt.Sprint(op.Months, op.Step, string(op.Next), op.Distinct), m.terms(op.Keys...)...)
 		m.rows = append(m.rows, m.columns[op.Name])
 	case Union:
 		a.describeUnion(op, m)

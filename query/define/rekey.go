@@ -70,7 +70,7 @@ func (p *stepper) copies(ctx context.Context, next *catalog.Catalog) ([]mutation
 	rows, err := p.inKeyOrder(ctx, old)
 	keys := make(map[string]datum.Value, len(rows)) // the new keys have the order of the old ones
 	for i := 0; i < len(rows) && err == nil; i++ {
-		keys[string(rows[i].Key)], err = p.Call.IDs.UUIDv7()
+		keys[string(rows[i].Key)], err = p.IDs.UUIDv7()
 	}
 	if err != nil {
 		return nil, err

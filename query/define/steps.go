@@ -142,7 +142,7 @@ func (p *stepper) fillColumn(ctx context.Context, c parse.ColumnDef) error {
 		fill := parse.Update{Table: p.name, Set: []parse.Set{{Column: c.Name}}}
 		return p.engine.Writes.Update(ctx, p.Statement, p.x.Terms(p.Call), fill, new(result.Buffer))
 	}
-	t, numbers := p.table(), drafting.Numbers{IDs: p.Call.IDs, Catalog: p.x.Catalog(), Drawn: p.Drawn}
+	t, numbers := p.table(), drafting.Numbers{IDs: p.IDs, Catalog: p.x.Catalog(), Drawn: p.Drawn}
 	patches, err := p.inKeyOrder(ctx, t)
 	if err != nil {
 		return err
