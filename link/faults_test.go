@@ -240,6 +240,20 @@ func TestSetToken(t *testing.T) {
 	expect("row ann", "row bob", "ready") // the test server lets everybody in as root
 }
 
+func TestUserChangesAsAnAttemptFails(t *testing.T) {
+	c := shared(t, quiet)
+	s, err := c.settingsFor(forClient, nil)
+	must(t, err)
+	err = c.again(within(t), s, &request{}, func(ctx context.Context) error {
+		c.SetToken("")
+		<-ctx.Done()
+		return &Error{Status: http.StatusBadGateway}
+	})
+	if !errors.Is(err, ErrUserChanged) {
+		t.Errorf("the request fails with %v", err)
+	}
+}
+
 func TestPositionOfFormerUserIsNotAcknowledged(t *testing.T) {
 	root := shared(t)
 	table := newTable(t, root, "(id TEXT PRIMARY KEY)")

@@ -71,7 +71,8 @@ func (c *Client) again(ctx context.Context, s *settings, r *request, do func(con
 		if final, ok := errors.AsType[finalError](err); ok {
 			return final.error
 		}
-		if err == nil || ctx.Err() != nil || s.key == "" || r.tx.hasFailed() || !mayPass(err) && !s.tokens.areLate(err) {
+		canceled := ctx.Err() != nil && !s.session.hasEnded() // beforeRetry reports a change of the user
+		if err == nil || canceled || s.key == "" || r.tx.hasFailed() || !mayPass(err) && !s.tokens.areLate(err) {
 			return err
 		}
 		if errors.Is(err, errUnanswered) || errors.Is(err, errSilent) {
