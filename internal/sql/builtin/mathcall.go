@@ -289,7 +289,7 @@ func roundFloat(f float64, digits int64, half bool) float64 {
 		return r
 	}
 	m := tenTo(digits)
-	p := f * m
+	p := float64(f * m) // the conversion prevents a fused subtraction
 	if rest := math.FMA(f, m, -p); half && math.Abs(p-math.Trunc(p)) == 0.5 && rest*p < 0 {
 		whole = math.Trunc // the product was rounded up to the half: 112.445 is a little less
 	}

@@ -104,13 +104,13 @@ func (p *Span) add(unit Part, number int64, fraction float64) bool {
 	case "year":
 		return p.addMonths(number, 12, fraction)
 	case "quarter":
-		months, part := math.Modf(fraction * 3)
+		months, part := math.Modf(float64(fraction * 3))
 		return p.addMonths(number, 3, 0) && p.addMonths(int64(months), 1, 0) && p.addDays(0, 30, part)
 	case "month":
-		days, part := math.Modf(fraction * 30)
+		days, part := math.Modf(float64(fraction * 30))
 		return p.addMonths(number, 1, 0) && p.addDays(int64(days), 1, 0) && p.addMicros(0, MicrosPerDay, part)
 	case "week":
-		days, part := math.Modf(fraction * 7)
+		days, part := math.Modf(float64(fraction * 7))
 		return p.addDays(number, 7, 0) && p.addDays(int64(days), 1, 0) && p.addMicros(0, MicrosPerDay, part)
 	case "day":
 		return p.addDays(number, 1, 0) && p.addMicros(0, MicrosPerDay, fraction)

@@ -19,11 +19,9 @@ import (
 const stepsOfParsing = 100
 
 func castFunctions() []builtin.Extension {
-	const plain, inZone = "pg_input(TEXT, BIGINT, TEXT?) TEXT", "pg_input_in_zone(TEXT, BIGINT, TEXT, TEXT?) TEXT"
-	input, zonedInput := inUTC(plain, styled(2, castInput)), withZone(inZone, 2, styled(2, castInput))
-	input.InView, zonedInput.InView = new(inUTC(plain, styled(2, pinnedInput))), withZone(inZone, 2, styled(2, pinnedInput)).InView
 	return []builtin.Extension{
-		input, zonedInput,
+		inUTC("pg_input(TEXT, BIGINT, TEXT?) TEXT", styled(2, castInput)),
+		withZone("pg_input_in_zone(TEXT, BIGINT, TEXT, TEXT?) TEXT", 2, styled(2, castInput)),
 		inUTC("pg_output(ANY, BIGINT, BOOLEAN, TEXT?) TEXT", styled(3, castOutput)),
 		withZone("pg_output_in_zone(ANY, BIGINT, BOOLEAN, TEXT, TEXT?) TEXT", 3, styled(3, castOutput)),
 		define("pg_array_input(TEXT) JSON", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
@@ -65,12 +63,6 @@ func castInput(b *meter.Budget, v []datum.Value, t pgvalue.Type, st pgvalue.Styl
 		return datum.TextOf(`\x` + hex.EncodeToString([]byte(r.Str()))), err
 	}
 	return datum.TextOf(r.String()), err
-}
-
-// pinnedInput is castInput without the node's time zone database.
-func pinnedInput(b *meter.Budget, v []datum.Value, t pgvalue.Type, st pgvalue.Style) (datum.Value, error) {
-	st.Pinned = true
-	return castInput(b, v, t, st)
 }
 
 // castOutput takes a value, its type, and whether decimals lose their trailing zeros.

@@ -133,7 +133,7 @@ func parseClock(text string) (int64, error) {
 func (st Style) parseDateTime(text string, t *Type) (v datum.Value, err error) {
 	f, s := timeFields{kind: t.Held.Kind}, trim(text)
 	if !f.readISO(s) {
-		f = timeFields{kind: f.kind, order: st.order, pinned: st.Pinned}
+		f = timeFields{kind: f.kind, order: st.order}
 		switch word := strings.ToLower(s); {
 		case f.kind != datum.Time && word == "infinity":
 			return datum.IntOf(f.kind, rangeOf(f.kind).infinity), nil
@@ -160,7 +160,6 @@ func (st Style) parseDateTime(text string, t *Type) (v datum.Value, err error) {
 type timeFields struct {
 	kind                 datum.Kind
 	order                uint8     // of an ambiguous date
-	pinned               bool      // as in Style
 	date                 [3]string // the numbers of the date in the order of the input
 	count                int       // of date
 	month                int64     // if it is given by name
@@ -348,11 +347,7 @@ func (f *timeFields) offsetAt(local int64, zone *time.Location) (offset int64, e
 		}
 		return 0, outOfRange("22009", "time zone displacement out of range: %s", quoted(f.offset))
 	case f.named != "":
-		find := Zone
-		if f.pinned {
-			find = PinnedZone
-		}
-		if zone, err = find(f.named); err != nil && !strings.Contains(f.named, "/") {
+		if zone, err = PinnedZone(f.named); err != nil && !strings.Contains(f.named, "/") {
 			return 0, errFormat
 		}
 	}

@@ -177,10 +177,10 @@ func (p *intervalParser) add(amount string, unit span) {
 		return
 	}
 	if unit.us == 0 {
-		days, rest := math.Modf(f * float64(30*unit.months+unit.days))
+		days, rest := math.Modf(float64(f * float64(30*unit.months+unit.days)))
 		p.days, f, unit.us = p.days+int64(days), rest, day
 	}
-	us, rest := math.Modf(f * float64(unit.us))
+	us, rest := math.Modf(float64(f * float64(unit.us)))
 	p.accumulate(&p.us, int64(us+math.RoundToEven(rest)), 1)
 }
 

@@ -12,8 +12,6 @@ import (
 // Style has the settings on which the formats of values depend. The zero value has the defaults.
 type Style struct {
 	Zone *time.Location // nil is UTC
-	// Pinned makes ParseText use PinnedZone for a time zone that the text names.
-	Pinned bool
 	// Encoding applies to the texts within the binary format. ParseText and AppendText use UTF-8,
 	// because COPY converts whole lines.
 	Encoding *Encoding

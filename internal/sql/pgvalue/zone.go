@@ -27,41 +27,53 @@ var (
 )
 
 // PinnedZone is like Zone, but has the same result on all nodes.
-func PinnedZone(name string) (*time.Location, error) {
+func PinnedZone(name string) (*time.Location, error) { return findZone(name, embeddedZone) }
+
+// Zone returns the time zone that AT TIME ZONE means by an abbreviation, a name, or a POSIX offset such
+// as UTC+3, which is west of Greenwich. It reads the node's database, so apply must not use it.
+func Zone(name string) (*time.Location, error) { return findZone(name, systemZone) }
+
+func findZone(name string, database func(string) *time.Location) (*time.Location, error) {
 	lower := strings.ToLower(name)
-	if _, ok := abbreviations[lower]; ok || posixZone.MatchString(lower) {
-		return Zone(name)
+	if hours, ok := abbreviations[lower]; ok {
+		return time.FixedZone(strings.ToUpper(name), int(hours*3600)), nil
 	}
-	if zone := calendar.ZoneHistory(lower); zone != nil {
+	if !strings.Contains(name, "/") { // most names need no regular expression
+		if m := posixZone.FindStringSubmatch(lower); m != nil {
+			if west, ok := parseOffset(m[1]); ok {
+				return time.FixedZone(name, -int(west)), nil
+			}
+		}
+	}
+	if zone := database(name); zone != nil {
 		return zone, nil
 	}
 	return nil, invalid("22023", "time zone %s not recognized", quoted(name))
 }
 
-// Zone returns the time zone that AT TIME ZONE means by an abbreviation, a name, or a POSIX offset such
-// as UTC+3, which is west of Greenwich.
-func Zone(name string) (*time.Location, error) {
+// embeddedZone also accepts the names that operating systems add to the tz database.
+func embeddedZone(name string) *time.Location {
+	name = strings.TrimPrefix(strings.TrimPrefix(strings.ToLower(name), "posix/"), "right/")
+	if name == "posixrules" {
+		name = "America/New_York"
+	}
+	return calendar.ZoneHistory(name)
+}
+
+func systemZone(name string) *time.Location {
 	lower := strings.ToLower(name)
-	if hours, ok := abbreviations[lower]; ok {
-		return time.FixedZone(strings.ToUpper(name), int(hours*3600)), nil
-	}
 	if zone, ok := zones.Load(lower); ok {
-		return zone.(*time.Location), nil
-	}
-	if m := posixZone.FindStringSubmatch(lower); m != nil {
-		if west, ok := parseOffset(m[1]); ok {
-			return time.FixedZone(name, -int(west)), nil
-		}
+		return zone.(*time.Location)
 	}
 	if zoneName.MatchString(lower) && !strings.HasPrefix(lower, "local") { // the local zone differs among nodes
 		for _, spelling := range []string{name, zoneWord.ReplaceAllStringFunc(lower, capitalize), strings.ToUpper(name)} {
 			if zone, err := time.LoadLocation(spelling); err == nil {
 				zones.Store(lower, zone)
-				return zone, nil
+				return zone
 			}
 		}
 	}
-	return nil, invalid("22023", "time zone %s not recognized", quoted(name))
+	return nil
 }
 
 func capitalize(word string) string {
