@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/system/cputime"
 )
 
 // interruptGrace is how long QueryInTime waits for an interrupted query to end.
@@ -14,6 +15,7 @@ const interruptGrace = 100 * time.Millisecond
 type queried struct {
 	rows *Rows
 	err  error
+	cost time.Duration // processor time of the calling thread
 }
 
 // QueryInTime is Query, but keeps the deadline of ctx even while DuckDB is in one long call of a
@@ -25,16 +27,19 @@ func (s *Snapshot) QueryInTime(ctx context.Context, sql string, params []datum.V
 	}
 	done := make(chan queried, 1)
 	go func() {
-		rows, err := s.Query(ctx, sql, params)
-		done <- queried{rows, err}
+		var q queried
+		q.cost = cputime.OfGoroutine(func() { q.rows, q.err = s.Query(ctx, sql, params) })
+		done <- q
 	}()
 	select {
 	case q := <-done:
+		s.meter.add(q.cost)
 		return q.rows, q.err
 	case <-ctx.Done():
 	}
 	select {
 	case q := <-done:
+		s.meter.add(q.cost)
 		return q.rows, q.err
 	case <-time.After(interruptGrace):
 		s.abandoned = done

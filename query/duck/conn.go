@@ -27,6 +27,8 @@ type Conn struct {
 	overdue flag
 	// damage is set when a statement could not decode a data file.
 	damage atomic.Bool
+	// entered is the time in microseconds at which the running call of DuckDB began, or 0.
+	entered atomic.Int64
 }
 
 func (c *Conn) disconnect() {
@@ -75,7 +77,7 @@ func (c *Conn) Exec(ctx context.Context, sql string) error {
 	stop := c.interruptOn(ctx)
 	var result capi.Result
 	c.bindThread(false)
-	defer unbindThread()
+	defer c.unbindThread()
 	state := capi.Query(c.conn, sql, &result)
 	stop()
 	defer capi.DestroyResult(&result)

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "heap.h"
 
@@ -15,6 +16,8 @@ typedef struct {
 	void *data; // a duckdb::PrivateAllocatorData, which the allocator deletes
 } allocator;
 
+enum { max_workers = 2048 };
+
 // An account is a subclass of duckdb::PrivateAllocatorData.
 typedef struct kalam_account {
 	_Alignas(16) char base[128];
@@ -23,6 +26,8 @@ typedef struct kalam_account {
 	_Atomic int64_t objects; // from operator new; only its changes have a meaning
 	_Atomic int64_t ceiling; // bounds objects
 	int64_t borrowed; // sum of its loans; guarded by lending
+	_Atomic int workers;
+	_Atomic clockid_t clocks[max_workers]; // of the database's own threads; 0: not yet set
 } account;
 
 extern allocator *_ZN6duckdb9Allocator16DefaultAllocatorEv(void);
@@ -44,6 +49,7 @@ static _Thread_local struct {
 	int spared;        // small blocks that must_end_query has let pass in a row
 	char *stack_floor; // the stack is nearly full below it
 	bool for_message;  // the next allocation is for the message of an exception
+	bool listed;       // list_worker has been called
 } thread;
 
 // classify_thread finds out who has started this thread. Go gives each of its threads a signal stack.
@@ -67,11 +73,37 @@ kalam_bounds kalam_bind_thread(kalam_bounds bounds) {
 
 static bool too_large(uint64_t size) { return thread.account != NULL && size > (uint64_t)thread.account->single; }
 
+// list_worker adds this thread to those that kalam_worker_time measures.
+static void list_worker(account *a) {
+	thread.listed = true;
+#ifdef __linux__
+	clockid_t id;
+	int i = a->workers++;
+	if (i < max_workers && pthread_getcpuclockid(pthread_self(), &id) == 0) {
+		a->clocks[i] = id;
+	}
+#endif
+}
+
+int64_t kalam_worker_time(account *a) {
+	int64_t sum = 0;
+	for (int i = 0; i < a->workers && i < max_workers; i++) {
+		struct timespec t;
+		if (a->clocks[i] != 0 && clock_gettime(a->clocks[i], &t) == 0) {
+			sum += t.tv_sec * INT64_C(1000000000) + t.tv_nsec;
+		}
+	}
+	return sum;
+}
+
 // take counts more bytes, or returns false if the account does not have them.
 static bool take(account *a, int64_t more) {
 	classify_thread();
 	if (thread.origin == of_duckdb) { // it ends before its database does
 		thread.account = a;
+		if (!thread.listed) {
+			list_worker(a);
+		}
 	}
 	if (atomic_fetch_add_explicit(&a->used, more, memory_order_relaxed) + more <= a->total || more <= small) {
 		return true;

@@ -10,7 +10,10 @@ import (
 	"math"
 	"runtime"
 	"sync"
+	"time"
 	"unsafe"
+
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // DuckDB's memory limit covers only what its buffer manager holds. The texts and lists that
@@ -49,6 +52,9 @@ func (a account) objects() int64 {
 	return int64(C.kalam_objects(a.c))
 }
 
+// workerTime returns the processor time that the database's own threads have used.
+func (a account) workerTime() time.Duration { return time.Duration(C.kalam_worker_time(a.c)) }
+
 // boundObjects limits how much the objects of the database may grow after the start of its oldest
 // query. Some aggregates keep their state in such objects. The caller holds d.mu.
 func (d *DB) boundObjects() {
@@ -75,6 +81,7 @@ func (a account) close() {
 // unbindThread. While it plans a query, planning fails once c.overdue is set.
 func (c *Conn) bindThread(planning bool) {
 	runtime.LockOSThread()
+	c.entered.Store(clock.Micros(clock.System{}))
 	bounds := C.kalam_bounds{account: c.db.account.c}
 	if planning {
 		bounds.overdue = c.overdue.c
@@ -82,7 +89,8 @@ func (c *Conn) bindThread(planning bool) {
 	C.kalam_bind_thread(bounds)
 }
 
-func unbindThread() {
+func (c *Conn) unbindThread() {
+	c.entered.Store(0)
 	C.kalam_bind_thread(C.kalam_bounds{})
 	runtime.UnlockOSThread()
 }

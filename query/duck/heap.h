@@ -30,3 +30,7 @@ int64_t kalam_objects(kalam_account *a);
 
 // kalam_bound_objects makes operator new fail on these threads if that number would exceed ceiling.
 void kalam_bound_objects(kalam_account *a, int64_t ceiling);
+
+// kalam_worker_time returns the nanoseconds of processor time that the database's own threads have
+// used. A thread is known from its first allocation, and only on Linux.
+int64_t kalam_worker_time(kalam_account *a);

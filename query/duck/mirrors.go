@@ -74,10 +74,12 @@ type Snapshot struct {
 	hostKey         string           // in hosts
 
 	abandoned <-chan queried // the query that QueryInTime has left running, or nil
+	meter     *meter         // may be nil
 }
 
 // Close ends the transaction and releases the connection.
 func (s *Snapshot) Close() {
+	s.settle()
 	if s.abandoned != nil {
 		go s.closeLater()
 		return

@@ -31,7 +31,7 @@ func (r *Rows) startOnce(sql string) (started bool, err error) {
 		return false, err
 	}
 	c.bindThread(true)
-	defer unbindThread()
+	defer c.unbindThread()
 	text, err := newValue(datum.TextOf(sql), datum.Type{Kind: datum.Text})
 	if err != nil {
 		return false, problem.New(problem.InvalidValue, "the query cannot be run: %v", err)

@@ -46,7 +46,7 @@ func (r *Rows) start(sql string, params []datum.Value) error {
 		}
 	}
 	r.conn.bindThread(true)
-	defer unbindThread()
+	defer r.conn.unbindThread()
 	if capi.Prepare(r.conn.conn, sql, &r.stmt) == capi.StateError {
 		return r.conn.failed(r.ctx, capi.PrepareError(r.stmt))
 	}
@@ -74,7 +74,7 @@ func (r *Rows) start(sql string, params []datum.Value) error {
 // has begun to send the result.
 func (r *Rows) execute() error {
 	r.conn.bindThread(false)
-	defer unbindThread()
+	defer r.conn.unbindThread()
 	if capi.ExecutePending(r.pending, &r.result) == capi.StateError {
 		return r.conn.failed(r.ctx, capi.ResultError(&r.result))
 	}
@@ -151,7 +151,7 @@ func (r *Rows) fetch() (bool, error) {
 	r.conn.bindThread(false)
 	capi.DestroyDataChunk(&r.chunk)
 	r.chunk = capi.FetchChunk(r.result)
-	unbindThread()
+	r.conn.unbindThread()
 	if r.chunk.Ptr == nil {
 		if text := capi.ResultError(&r.result); text != "" {
 			return false, r.conn.failed(r.ctx, text)
@@ -177,7 +177,7 @@ func (r *Rows) Close() {
 	r.closed = true
 	r.stop()
 	r.conn.bindThread(false) // so that what it frees is counted
-	defer unbindThread()
+	defer r.conn.unbindThread()
 	capi.DestroyDataChunk(&r.chunk)
 	capi.DestroyResult(&r.result)
 	capi.DestroyPending(&r.pending)

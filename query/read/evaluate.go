@@ -49,7 +49,7 @@ type Evaluation struct {
 	BoundAfter, BoundBy log.Position
 
 	Scanned bool          // DuckDB has run the query
-	Cost    time.Duration // an upper bound of the processor time; it is also set after an error
+	Cost    time.Duration // the processor time; it is also set after an error
 }
 
 // Moment selects the state that Evaluate reads. The zero Moment is the present.
@@ -73,12 +73,13 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 	removals, purges := e.removals(p), e.changesOf(catalog.SystemPurges)
 	x.Cost = cputime.OfGoroutine(func() { err = x.fromState(ctx, at) })
 	if _, x.Scanned = errors.AsType[*exec.Fallback](err); x.Scanned {
-		x.Cost += cputime.OfProcess(func() { // DuckDB has its own threads
+		own := cputime.OfGoroutine(func() {
 			err = x.fromDuckDB(ctx, at)
 			if at.TimeTravel && err != nil && ctx.Err() == nil { // the past may be unavailable
 				err = x.fromDuckDB(ctx, Moment{})
 			}
 		})
+		x.Cost += own
 	}
 	if err == nil {
 		x.Ordered, x.Basis = p.planner.Ordered, x.basis(removals, purges)
@@ -184,6 +185,7 @@ func (x *evaluator) fromDuckDB(ctx context.Context, at Moment) error {
 	return x.engine.inDuckDB(ctx, st, x.plan, x.out, func(st call.Statement, p *Plan, out result.Sink) error {
 		began := x.engine.Log.Position()
 		return x.engine.overSnapshot(ctx, st, p, nil, out, func(snap *snapshot) error {
+			snap.ChargeTo(&x.Cost)
 			position := snap.Position
 			if at.TimeTravel {
 				began, position = at.Snapshot.Position, at.Snapshot.Position

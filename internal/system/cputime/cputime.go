@@ -12,13 +12,7 @@ import (
 func OfGoroutine(f func()) time.Duration {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	return measure(unix.CLOCK_THREAD_CPUTIME_ID, f)
-}
-
-// OfProcess calls f, and returns the time that all threads have used meanwhile.
-func OfProcess(f func()) time.Duration { return measure(unix.CLOCK_PROCESS_CPUTIME_ID, f) }
-
-func measure(clock int32, f func()) time.Duration {
+	const clock = unix.CLOCK_THREAD_CPUTIME_ID
 	var before, after unix.Timespec
 	_ = unix.ClockGettime(clock, &before) // fails only for an unknown clock
 	f()
