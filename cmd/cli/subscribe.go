@@ -21,6 +21,7 @@ type subscribeOptions struct {
 	format    string
 	params    []string
 	namespace string
+	dialect   string
 	from      string
 	atLeast   string
 	snapshot  bool
@@ -53,6 +54,7 @@ When the connection is lost the command connects again and goes on, without a ga
 	f.StringVar(&o.format, "format", "", "table, json (an event a line) or csv; default: table on a terminal, else json")
 	f.StringArrayVar(&o.params, "param", nil, "value of $1, the next one of $2, and so on; JSON, or text if it is not JSON")
 	f.StringVar(&o.namespace, "namespace", "", `schema of a table name without one (default "default")`)
+	f.StringVar(&o.dialect, "dialect", "", `SQL dialect of the query: kalam or postgres (default "kalam")`)
 	f.StringVar(&o.from, "from", "", "begin with the changes after this position or time, without the rows of now; also earliest or latest")
 	f.StringVar(&o.atLeast, "at-least", "", "position that the first rows must include")
 	f.BoolVar(&o.snapshot, "snapshot", true, "begin with the rows that match now; --snapshot=false shows changes alone")
@@ -107,7 +109,10 @@ func (o *subscribeOptions) options() ([]link.Option, error) {
 	for _, p := range jsonParams(o.params) {
 		params = append(params, p)
 	}
-	all := []link.Option{link.Params(params...), link.Namespace(o.namespace), link.From(o.from), link.AtLeast(o.atLeast), link.LastRows(o.lastRows), link.Name(o.name)}
+	all := []link.Option{
+		link.Params(params...), link.Namespace(o.namespace), link.Dialect(o.dialect),
+		link.From(o.from), link.AtLeast(o.atLeast), link.LastRows(o.lastRows), link.Name(o.name),
+	}
 	if !o.snapshot {
 		all = append(all, link.Snapshot(false))
 	}

@@ -33,6 +33,7 @@ func subscribeFlags(s *served) map[string]flagCase {
 		"kalam subscribe --format":    {subscribe(`SELECT n FROM app.live WHERE id = 2`, "--format", "csv"), "event,n\nrow,20\n"},
 		"kalam subscribe --param":     {subscribe(`SELECT n FROM app.live WHERE id = $1 AND n = $2`, "--param", "2", "--param", "20"), `{"n":20}`},
 		"kalam subscribe --namespace": {subscribe(`SELECT n FROM live WHERE id = 2`, "--namespace", "app"), `{"n":20}`},
+		"kalam subscribe --dialect":   {subscribe(`SELECT n / 4 AS n FROM app.live WHERE id = 1`, "--dialect", "postgres"), `{"n":2}`},
 		"kalam subscribe --from":      {subscribe(all, "--from", "earliest"), `"transition":"insert"`},
 		"kalam subscribe --at-least":  {subscribe(all, "--at-least", "1:99999999"), "lies in the future"},
 		"kalam subscribe --snapshot":  {subscribe(all, "--snapshot=false", "--timeout", "10ms"), "0 of 1 rows"},
