@@ -2,6 +2,7 @@ package flusher
 
 import (
 	"context"
+	"sort"
 	"sync"
 	"testing"
 
@@ -213,8 +214,13 @@ func (l *ledger) Rewrite(log.Partition, log.Offset, func(log.Offset, []byte) ([]
 	panic("no topics")
 }
 
-// OffsetBehind implements Log. No table here is a topic.
-func (l *ledger) OffsetBehind(log.Partition, log.Index) (log.Offset, error) { panic("no topics") }
+// OffsetBehind implements Log.
+func (l *ledger) OffsetBehind(p log.Partition, entry log.Index) (log.Offset, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	records := l.mu.records[p]
+	return log.Offset(sort.Search(len(records), func(i int) bool { return records[i].Index > entry })), nil
+}
 
 // OffsetAtTime implements Log.
 func (l *ledger) Time() int64 { return 0 }

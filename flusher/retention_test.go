@@ -1,11 +1,13 @@
 package flusher
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"math/rand/v2"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/flusher/history"
+	"kalamlog.dev/kalam/flusher/host"
 	"kalamlog.dev/kalam/flusher/retention"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/config/limit"
@@ -352,4 +355,39 @@ func TestSystemTablesLeaveTheLog(t *testing.T) {
 	r.clock.Move(48 * time.Hour)
 	r.look()
 	r.verify()
+}
+
+// openSpan is a state in which all changes after a position belong to an unfinished result.
+type openSpan struct {
+	host.State
+	after *log.Position // nil: the span has ended
+}
+
+func (s *openSpan) LastWhole(_ log.TableID, at log.Position) (log.Position, error) {
+	return *cmp.Or(s.after, &at), nil
+}
+
+func TestRetentionKeepsAnOpenSpan(t *testing.T) {
+	t.Parallel()
+	var span openSpan
+	r := newRetentionRig(t, func(o *Options) {
+		span.State, o.State, o.Retention.Age = o.State, &span, limit.Duration(time.Hour)
+	})
+	table, rng := r.createTable(people(2)), rand.New(rand.NewPCG(1, 2))
+	write := func() []log.Offset {
+		r.scribble(rng, table, 50)
+		r.flush(r.f, table)
+		return []log.Offset{r.End(log.Partition{Table: table.ID}), r.End(log.Partition{Table: table.ID, ID: 1})}
+	}
+	whole := write()
+	span.after = new(r.view().Position())
+	all := write()
+	r.clock.Move(2 * time.Hour)
+	for _, want := range [][]log.Offset{whole, all} {
+		r.look()
+		if got := r.starts(table); !slices.Equal(got, want) {
+			t.Errorf("with a span after %v, the log starts at %v, want %v", span.after, got, want)
+		}
+		span.after = nil
+	}
 }

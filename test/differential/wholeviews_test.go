@@ -29,6 +29,7 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 	"kalamlog.dev/kalam/subscribe/changelog"
 	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/stored"
 )
 
 // rated is a server with a view in which all rows have the same rate. A new rate takes many entries.
@@ -203,6 +204,40 @@ func TestPastOfAViewIsWhole(t *testing.T) {
 	}
 	if len(entries) < 5 {
 		t.Errorf("the result took only %d entries", len(entries))
+	}
+}
+
+// A named query that resumes within a span, and may see more rows by then, is ready only after the span.
+func TestNamedQueryIsReadyAtAWholeResult(t *testing.T) {
+	t.Parallel()
+	s := startRated(t, feature.Latest)
+	s.must(s.live.Close())
+	s.live = subscribe.New(subscribe.Options{Log: s.engine.Log, Materializer: s.engine.Materializer, Writer: s.writer})
+	s.exec(`CREATE USER ann; CREATE TABLE shown (id INT PRIMARY KEY); INSERT INTO shown SELECT range FROM range(100);
+		GRANT ALL ON v TO ann; GRANT SELECT ON shown TO ann; CREATE POLICY p ON v USING (id IN (SELECT id FROM shown))`)
+	ann, cancel := context.WithTimeout(identity.NewContext(s.ctx, identity.Caller{Name: "ann"}), patience)
+	defer cancel()
+	request := subscribe.Request{SQL: ratedQueries[0], Name: "rates", Snapshot: true, Ack: stored.AckClient}
+	sub, err := s.live.Subscribe(ann, request)
+	s.must(err)
+	rates := map[int64]int{}
+	s.must(s.follow(sub, rates, 0))
+	s.exec("UPDATE rates SET rate = 1")
+	for request.From == nil {
+		d, err := sub.Next(ann)
+		s.must(err)
+		if e := d.Events[0]; e.Type == event.Updated {
+			countRates(rates, e)
+			request.From = new(e.Cursor)
+		}
+	}
+	sub.Close()
+	s.exec("INSERT INTO shown VALUES (100)")
+	sub, err = s.live.Subscribe(ann, request)
+	s.must(err)
+	s.must(s.follow(sub, rates, 1))
+	if rates[1] != 101 {
+		t.Errorf("the rates are %v", rates)
 	}
 }
 
