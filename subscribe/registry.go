@@ -25,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/subscribe/shared"
 	"kalamlog.dev/kalam/subscribe/stored"
 	"kalamlog.dev/kalam/subscribe/visibility"
+	"kalamlog.dev/kalam/subscribe/watch"
 )
 
 // Registry starts, finds and ends subscriptions. It is safe for concurrent use.
@@ -37,6 +38,7 @@ type Registry struct {
 	scanner    *scan.Scanner
 	feeds      *feed.Hub
 	results    *shared.Results
+	watches    *watch.Hub
 	reruns     *rerun.Queries
 	visibility *visibility.Evaluator
 	store      *stored.Store  // nil: live queries are not stored
@@ -54,7 +56,7 @@ func New(o Options) *Registry {
 	o = o.withDefaults()
 	l, m := &changelog.Log{Log: o.Log, Archive: o.Archive}, o.Materializer
 	r := &Registry{
-		options: o, metrics: newMetrics(o.Registerer), log: l,
+		options: o, metrics: newMetrics(o.Registerer), log: l, watches: watch.NewHub(l),
 		batches: event.Pool{BufferBytes: o.BufferBytes}, queries: compiled.Cache{Cluster: o.Cluster, Origin: o.Origin},
 	}
 	r.mu.subscriptions = make(map[string]*Subscription)
@@ -66,10 +68,12 @@ func New(o Options) *Registry {
 	metric.New(o.Registerer, "kalam_subscribe_").GaugeFunc("waiting_bytes", "Memory of events that subscribers have not taken yet, or are being sent.",
 		func() float64 { return float64(r.feeds.Backlog()) })
 	r.results = shared.New(shared.Options{
-		Log: l, Materializer: m, Logger: o.Logger, Scanner: r.scanner, BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Progress: o.Progress,
+		Log: l, Materializer: m, Logger: o.Logger, Scanner: r.scanner, Watches: r.watches,
+		BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Progress: o.Progress,
 	})
 	r.reruns = rerun.New(rerun.Options{
-		Log: l, Materializer: m, Evaluate: o.Evaluate, Registerer: o.Registerer, ResultBytes: o.ResultBytes, UserCores: o.UserCores, Progress: o.Progress,
+		Log: l, Materializer: m, Evaluate: o.Evaluate, Registerer: o.Registerer, Watches: r.watches,
+		ResultBytes: o.ResultBytes, UserCores: o.UserCores, Progress: o.Progress,
 	})
 	r.visibility = &visibility.Evaluator{
 		Log: l, Materializer: m, Callers: callers.New(m, o.Clock), Policies: policy.New(m, o.Log, o.Clock).Complete(), Feeds: r.feeds, Batches: &r.batches,
@@ -292,6 +296,7 @@ func (r *Registry) Close() error {
 	}
 	r.open.Wait()
 	r.reruns.Close()
+	r.watches.Wait()
 	r.feeds.Close()
 	r.visibility.Wait()
 	r.visibility.Callers.Close()

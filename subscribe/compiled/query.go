@@ -22,6 +22,8 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/readset"
 	"kalamlog.dev/kalam/subscribe/filterindex"
 	"kalamlog.dev/kalam/subscribe/result"
 )
@@ -287,6 +289,13 @@ func (q *Query) Search(v *materializer.View) *exec.Search {
 		s.Plan = bind.Search(v.Catalog(), s.Table, q.bound.Where, q.sorted.nodes)
 	}
 	return s
+}
+
+// Candidates returns the rows that satisfy the simple conditions of q.
+func (q *Query) Candidates() *readset.Read {
+	r := &readset.Read{Table: q.Table, Filter: q.conditions[:len(q.Limits)]}
+	r.AddCandidates(predicate.Filtered(q.Table, r.Filter, ""))
+	return r
 }
 
 // sortValues are the computed values by which a result sorts the rows of its table. In an access.Order,

@@ -32,6 +32,7 @@ type Evaluator func(context.Context, *read.LiveQuery, identity.Caller, read.Mome
 type Options struct {
 	Log          *changelog.Log
 	Materializer *materializer.Materializer
+	Watches      *watch.Hub
 	Evaluate     Evaluator
 	Registerer   prometheus.Registerer
 	ResultBytes  int           // memory limit of one result
@@ -42,7 +43,6 @@ type Options struct {
 // Queries holds the queries of a node. It is safe for concurrent use.
 type Queries struct {
 	options   Options
-	watches   *watch.Hub
 	snapshots snapshots
 	jobs      sync.WaitGroup
 
@@ -90,7 +90,7 @@ type queryKey struct {
 func New(o Options) *Queries {
 	f := metric.New(o.Registerer, "kalam_subscribe_")
 	return &Queries{
-		options: o, watches: watch.NewHub(o.Log), snapshots: snapshots{state: o.Materializer},
+		options: o, snapshots: snapshots{state: o.Materializer},
 		queries: map[queryKey]*query{}, users: map[userKey]*user{},
 		runs:  f.Counters("reruns_total", "Executions of live queries that are not maintained incrementally.", "path"),
 		cost:  f.Counter("rerun_seconds_total", "Processor time charged for those executions."),
@@ -107,7 +107,6 @@ func (qs *Queries) Close() {
 		qs.sweeper.Stop()
 	}
 	qs.mu.Unlock()
-	qs.watches.Wait()
 }
 
 // acquire returns a reference to the query that a caller requests.

@@ -203,14 +203,14 @@ func (q *query) run(ctx context.Context, d *demand) (*version, error) {
 	if err != nil {
 		return nil, err
 	}
-	if node.watches.Affects(ctx, ev.PolicyReads, ev.BoundAfter, ev.BoundBy) {
+	if node.options.Watches.Affects(ctx, ev.PolicyReads, ev.BoundAfter, ev.BoundBy) {
 		return nil, errPoliciesChanged
 	}
 	v, reads := &version{content: out.finish(ev.Ordered), at: ev.Position, basis: ev.Basis}, slices.Concat(ev.Reads, ev.PolicyReads)
 	for _, r := range reads {
 		v.spans += r.Compact()
 	}
-	v.watch, err = node.watches.Watch(ctx, reads, v.at, q.notify)
+	v.watch, err = node.options.Watches.Watch(ctx, reads, v.at, q.notify)
 	return v, err
 }
 

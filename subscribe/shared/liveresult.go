@@ -29,6 +29,8 @@ type liveResult struct {
 	reserve int       // see result.Result.Reset
 	skipped bool      // the last step may have skipped positions with a different result
 	torn    bool      // `at` lies within a span of a view, so output is not yet a result
+	misses  int       // steps that have read changes since the last matching row
+	awaited bool      // a subscriber waits for a position, so the result must not sleep
 
 	unapplied []log.Record // read from tail, but after `at`
 	// nextStop returns where a step that has read the log up to `to` must end. It may be nil.
@@ -98,6 +100,7 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 	}
 	r.unapplied = nil
 	if len(records) > 0 {
+		r.misses++
 		last := r.options.Log.TablePart(r.query.Table.ID, to).Parts()[0].Index
 		if n := slices.IndexFunc(records, func(c log.Record) bool { return c.Index > last }); n >= 0 {
 			records, r.unapplied = records[:n], records[n:]
@@ -122,6 +125,9 @@ func (r *liveResult) read(ctx context.Context) (err error) {
 		if r.tail, err = r.openTail(r.at); err != nil {
 			return err
 		}
+	}
+	if r.shouldSleep() {
+		return r.sleep(ctx)
 	}
 	r.unapplied, err = r.tail.Poll(r.budget())
 	if err == nil && len(r.unapplied) == 0 && r.at.Covers(r.tail.Position()) {
@@ -208,6 +214,9 @@ func (r *liveResult) decodeMatch(raw []byte) (row.Row, bool, error) {
 		return row, false, fmt.Errorf("decode row of %s: %w", r.query.Table.QualifiedName(), err)
 	}
 	ok, err := r.query.Match(row)
+	if ok {
+		r.misses = 0
+	}
 	return row, ok, err
 }
 

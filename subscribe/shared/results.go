@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/subscribe/changelog"
 	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/scan"
+	"kalamlog.dev/kalam/subscribe/watch"
 )
 
 // Options configures Results. All fields are required.
@@ -23,6 +24,7 @@ type Options struct {
 	Materializer *materializer.Materializer
 	Logger       *slog.Logger
 	Scanner      *scan.Scanner
+	Watches      *watch.Hub
 	BufferBytes  int           // memory limit of one subscriber
 	ResultBytes  int           // memory limit of one result
 	Progress     time.Duration // interval of Progress events

@@ -25,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/event"
 	"kalamlog.dev/kalam/subscribe/scan"
+	"kalamlog.dev/kalam/subscribe/watch"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -50,8 +51,10 @@ func newRig(t testing.TB) *rig {
 	r.must(err)
 	t.Cleanup(func() { r.must(r.log.Close()) })
 	l := &changelog.Log{Log: r.log}
+	watches := watch.NewHub(l)
+	t.Cleanup(watches.Wait)
 	r.results = New(Options{
-		Log: l, Materializer: r.state, Logger: logger, BufferBytes: 1 << 20, ResultBytes: 16 << 20, Progress: time.Hour,
+		Log: l, Materializer: r.state, Logger: logger, Watches: watches, BufferBytes: 1 << 20, ResultBytes: 16 << 20, Progress: time.Hour,
 		Scanner: &scan.Scanner{Log: l, Materializer: r.state, RowsRead: prometheus.NewCounter(prometheus.CounterOpts{Name: "rows"})},
 	})
 	return r

@@ -53,6 +53,25 @@ func (h *Hub) Watch(ctx context.Context, reads []*readset.Read, at log.Position,
 	return w, nil
 }
 
+// Await waits until a change after from may affect r, or ctx ends. It returns a position up to which no
+// change does. That is from itself if the log cannot be read.
+func (h *Hub) Await(ctx context.Context, r *readset.Read, from log.Position) log.Position {
+	waiting, wake := context.WithCancel(ctx)
+	defer wake()
+	w, err := h.Watch(ctx, []*readset.Read{r}, from, wake)
+	if err != nil {
+		return from
+	}
+	if !w.IsAffected() {
+		<-waiting.Done()
+	}
+	w.Close()
+	for i, f := range w.followers {
+		from = from.Max(log.PositionOf(log.Part{Group: f.group, Index: w.targets[i].hit - 1}))
+	}
+	return from
+}
+
 // Affects reports whether a change after from and up to last may affect one of reads.
 func (h *Hub) Affects(ctx context.Context, reads []*readset.Read, from, last log.Position) bool {
 	for table, reads := range byTable(reads) {

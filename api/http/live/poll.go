@@ -26,6 +26,7 @@ func (s *Handler) poll(c echo.Context, r *liveRequest) error {
 	ctx := c.Request().Context()
 	until, cancel := context.WithTimeout(ctx, time.Duration(*r.Poll*float64(time.Second)))
 	defer cancel()
+	began := s.Log.Position() // a result is only certain to reach the positions before its subscription
 	sub, err := s.follow(ctx, ctx, r, lastEvent(c.Request()))
 	if err != nil {
 		return err
@@ -36,7 +37,7 @@ func (s *Handler) poll(c echo.Context, r *liveRequest) error {
 	w.Media = echo.MIMEApplicationJSON
 	c.Response().Header().Set(echo.HeaderCacheControl, "no-store")
 	w.Buf = append(w.Buf, `{"events":[`...)
-	p := pollReply{out: w, sub: sub, logEnd: s.Log.Position(), hasNew: !sub.Resumed()}
+	p := pollReply{out: w, sub: sub, logEnd: began.Max(sub.atLeast), hasNew: !sub.Resumed()}
 	if err := p.collect(ctx, until); err != nil {
 		return err
 	}
