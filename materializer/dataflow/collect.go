@@ -74,7 +74,7 @@ func (l *collector) outputKey(id []byte) []byte {
 }
 
 func (l *collector) absorb(r *Run, p *pending, d *Delta) {
-	if d.Weight < 0 && p.get(d.ID) == nil {
+	if p.retractsOutput(d.ID, d) {
 		in := codec.Decoder{Src: r.get(l.outputKey(d.ID))}
 		values := readValues(&in)
 		intact(!in.Bad)
@@ -85,7 +85,11 @@ func (l *collector) absorb(r *Run, p *pending, d *Delta) {
 }
 
 func (l *collector) build(r *Run, p *pending) bool {
-	for _, d := p.peek(); d != nil; _, d = p.peek() {
+	for p.ready() {
+		_, d := p.peek()
+		if d == nil {
+			return true
+		}
 		p.pop()
 		if d.Weight > 0 {
 			values := slices.Clone(d.Values)
@@ -98,10 +102,10 @@ func (l *collector) build(r *Run, p *pending) bool {
 			r.emit(l.operator, Delta{ID: d.ID, Values: values, Weight: 1})
 		}
 		if r.budget <= 0 {
-			return false
+			break
 		}
 	}
-	return true
+	return false
 }
 
 // elementsOf reads the elements of one result.

@@ -37,6 +37,9 @@ func SizeOf(values []datum.Value) (n int) {
 	return n + 16*len(values)
 }
 
+// sizeHint returns a capacity with which Append rarely allocates.
+func (d *Delta) sizeHint() int { return 8 + len(d.ID) + SizeOf(d.Values) }
+
 // Append appends the encoding of d.
 func (d *Delta) Append(dst []byte) []byte {
 	dst = binary.AppendVarint(binary.AppendUvarint(dst, uint64(d.Port)), d.Weight)
@@ -47,9 +50,20 @@ func (d *Delta) Append(dst []byte) []byte {
 func DecodeDeltas(raw []byte) (all []Delta, ok bool) {
 	d := codec.Decoder{Src: raw}
 	for len(d.Src) > 0 && !d.Bad {
-		all = append(all, Delta{Port: int(d.Uint16()), Weight: d.Varint(), ID: d.Bytes(), Error: string(d.Bytes()), Values: readValues(&d)})
+		all = append(all, readDelta(&d))
 	}
 	return all, !d.Bad
+}
+
+func readDelta(d *codec.Decoder) Delta {
+	return Delta{Port: int(d.Uint16()), Weight: d.Varint(), ID: d.Bytes(), Error: string(d.Bytes()), Values: readValues(d)}
+}
+
+func decodeDelta(raw []byte) Delta {
+	in := codec.Decoder{Src: raw}
+	d := readDelta(&in)
+	intact(!in.Bad && len(in.Src) == 0)
+	return d
 }
 
 func appendValues(dst []byte, values []datum.Value) []byte {

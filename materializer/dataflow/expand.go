@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
@@ -53,6 +54,12 @@ func (c *compiler) expand(op *operator) {
 // expand emits the rows for d, and reports whether it has finished. Run.matches counts them.
 func (e *expansion) expand(r *Run, d *Delta) bool {
 	first, last := d.Values[e.first], d.Values[e.last]
+	if rest, _ := r.sortersOf(e.number); rest.size() > 0 {
+		for rows := range rest.take(r) {
+			e.emit(r, d, rows[0].delta(r).Values[0])
+		}
+		return rest.size() == 0
+	}
 	switch err := e.CheckExpansion(r.program.Version, first, last); {
 	case err != nil:
 		r.reject(&e.failing, d, err)
@@ -60,13 +67,25 @@ func (e *expansion) expand(r *Run, d *Delta) bool {
 	case first.Kind() != datum.List:
 		return e.series(r, d, first, last)
 	default:
-		for _, v := range e.elements(first.List())[r.matches:] {
-			if !e.emit(r, d, v) {
-				return false
-			}
-		}
+		return e.list(r, d, e.elements(first.List()))
 	}
 	return true
+}
+
+// list is expand for a list. If it is interrupted, it leaves the remaining elements in a sorter, from
+// which each turn reads only those that it emits.
+func (e *expansion) list(r *Run, d *Delta, elements []datum.Value) bool {
+	if e.DropsList { // each Run stores d again
+		d.Values = slices.Clone(d.Values)
+		d.Values[e.first] = datum.Value{}
+	}
+	rest, _ := r.sortersOf(e.number)
+	for i, v := range elements {
+		if !e.emit(r, d, v) {
+			rest.add(sortedRow{key: binary.BigEndian.AppendUint32(nil, uint32(i)), values: elements[i : i+1], weight: 1})
+		}
+	}
+	return rest.size() == 0
 }
 
 func (e *expansion) elements(list []datum.Value) (distinct []datum.Value) {

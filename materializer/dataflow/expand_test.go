@@ -33,6 +33,29 @@ func TestLongSeriesIsInterrupted(t *testing.T) {
 	s.expect(0, 0)
 }
 
+func TestLongListIsReadOnce(t *testing.T) {
+	const distinct = 3000
+	list := make([]datum.Value, 2*distinct)
+	for i := range list {
+		list[i] = datum.IntOf(datum.BigInt, int64(i/2))
+	}
+	source := &Node{Op: Source, Fields: []datum.Field{{Name: "list", Type: datum.ListType(datum.Type{Kind: datum.BigInt})}}}
+	s := newScheduled(t, &Node{Op: Expand, Inputs: []*Node{source}, Keys: []string{"list"}, Name: "i", Distinct: true, DropsList: true})
+	row := []Delta{{ID: []byte{1}, Values: []datum.Value{datum.ListOf(list)}, Weight: 1}}
+	s.run(together(row))
+	if len(s.rows) != distinct || s.runs < distinct/100 || s.queued != 1 {
+		t.Fatalf("%d rows after %d runs, between which %d units were queued", len(s.rows), s.runs, s.queued)
+	}
+	for i, id := range slices.Sorted(maps.Keys(s.rows)) {
+		if got := s.rows[id][1].Int(); got != int64(i) {
+			t.Fatalf("row %d in the order of IDs is %d", i, got)
+		}
+	}
+	row[0].Weight = -1
+	s.run(together(row))
+	s.expect(0, 0)
+}
+
 func TestVersion1KeepsItsLimits(t *testing.T) {
 	zoned := expr.Cast{X: expr.Literal{Value: datum.TextOf("1990-07-01 12:00:00 Europe/Berlin")}, Type: datum.Type{Kind: datum.TimestampTZ}}
 	p, err := expr.CompileInView(zoned, nil, false)

@@ -30,7 +30,7 @@ type pass struct {
 func (s *sequence) merge(r *Run, changes *pending) bool {
 	p := s.resume(r, changes.position)
 	changes.position = nil
-	for {
+	for changes.ready() {
 		key, d := changes.peek()
 		if p == nil && d == nil {
 			return true
@@ -44,10 +44,11 @@ func (s *sequence) merge(r *Run, changes *pending) bool {
 			p = nil
 		}
 		if r.budget <= 0 {
-			changes.position = p.position()
-			return false
+			break
 		}
 	}
+	changes.position = p.position()
+	return false
 }
 
 // position encodes an interrupted pass, which may be nil.
@@ -75,7 +76,7 @@ func (s *sequence) resume(r *Run, position []byte) *pass {
 
 // stored returns the next entry of the partition, or nil. Most passes are short, so pages start small.
 func (p *pass) stored() *storage.Entry {
-	if len(p.page) == 0 && !p.lastPage {
+	if len(p.page) == 0 && !p.lastPage && p.run.Settled() { // a build has no later entries
 		p.pageSize = min(2*max(1, p.pageSize), p.run.pageSize())
 		p.page = p.run.scan(p.from, storage.After(p.partition), p.pageSize)
 		p.lastPage = len(p.page) < p.pageSize
@@ -139,7 +140,9 @@ func (p *pass) revise(old *storage.Entry) {
 	p.write(old.Key, true, p.entry(&after))
 }
 
-func (p *pass) entry(d *Delta) []byte { return d.Append(codec.AppendBytes(nil, p.incoming)) }
+func (p *pass) entry(d *Delta) []byte {
+	return d.Append(codec.AppendBytes(make([]byte, 0, len(p.incoming)+d.sizeHint()), p.incoming))
+}
 
 // write stores or deletes an entry, and moves past it.
 func (p *pass) write(key []byte, existed bool, raw []byte) {

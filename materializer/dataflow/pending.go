@@ -20,6 +20,11 @@ type pending struct {
 	page   []storage.Entry // the first stored deltas
 	from   []byte          // no stored key is less
 
+	// A build has no output to retract, and so never looks up a key. It adds up its deltas in a sorter,
+	// which stores many of them in one entry.
+	build *sorter
+	first Delta // of build
+
 	position []byte // where the operator has stopped
 }
 
@@ -55,7 +60,10 @@ func (r *Run) pendingOf(op *operator) *pending {
 	if p := r.pending[op]; p != nil {
 		return p
 	}
-	p := &pending{run: r, stored: r.matches != 0}
+	p := &pending{run: r, stored: r.matches != 0 && r.Settled()}
+	if !r.Settled() {
+		_, p.build = r.sortersOf(op.number) // release uses it only afterwards
+	}
 	p.prefix = binary.BigEndian.AppendUint64(binary.AppendUvarint([]byte{keyPending}, uint64(op.number)), uint64(r.Published))
 	if len(r.cursor) > 0 {
 		in := codec.Decoder{Src: r.cursor}
@@ -70,8 +78,18 @@ func (r *Run) pendingOf(op *operator) *pending {
 }
 
 func (p *pending) set(key []byte, d *Delta) {
-	p.memory.Set(string(key), new(*d))
 	p.run.budget -= d.units()
+	if p.build == nil {
+		p.memory.Set(string(key), new(*d))
+		return
+	}
+	unweighted := Delta{ID: d.ID, Values: d.Values, Port: d.Port}
+	p.build.add(sortedRow{key: key, raw: unweighted.Append(make([]byte, 0, d.sizeHint())), weight: d.Weight})
+}
+
+// retractsOutput reports whether d retracts a row that the operator has applied.
+func (p *pending) retractsOutput(key []byte, d *Delta) bool {
+	return d.Weight < 0 && p.build == nil && p.get(key) == nil
 }
 
 // get returns the delta of a key, or nil.
@@ -80,19 +98,30 @@ func (p *pending) get(key []byte) *Delta {
 		return d
 	}
 	if raw := p.run.get(slices.Concat(p.prefix, key)); raw != nil {
-		return decodeDelta(raw)
+		return new(decodeDelta(raw))
 	}
 	return nil
 }
 
-// peek returns the least key and its delta, or nil.
+// ready must precede peek. It returns false if the budget is spent before the least key is known.
+func (p *pending) ready() bool {
+	return p.build == nil || p.build.prepare(p.run) || p.build.size() == 0
+}
+
+// peek returns the least key and its delta, or nil. The delta is valid until the next call.
 func (p *pending) peek() ([]byte, *Delta) {
+	if p.build != nil && p.build.size() > 0 {
+		row := &p.build.rows[0]
+		p.first = decodeDelta(row.raw)
+		p.first.Weight = row.weight
+		return row.key, &p.first
+	}
 	if p.stored && len(p.page) == 0 {
 		p.page = p.run.scan(slices.Concat(p.prefix, p.from), storage.After(p.prefix), max(1, p.run.pageSize()/4))
 		p.stored = len(p.page) > 0
 	}
 	if p.stored {
-		return p.page[0].Key[len(p.prefix):], decodeDelta(p.page[0].Value)
+		return p.page[0].Key[len(p.prefix):], new(decodeDelta(p.page[0].Value))
 	}
 	key, d, _ := p.memory.Min()
 	return []byte(key), d
@@ -101,12 +130,15 @@ func (p *pending) peek() ([]byte, *Delta) {
 // pop removes what peek has returned.
 func (p *pending) pop() {
 	p.run.budget--
-	if !p.stored {
+	switch {
+	case p.build != nil:
+		p.build.pop()
+	case p.stored:
+		p.run.store.Set(p.page[0].Key, nil)
+		p.from, p.page = p.page[0].Key[len(p.prefix):], p.page[1:]
+	default:
 		p.memory.PopMin()
-		return
 	}
-	p.run.store.Set(p.page[0].Key, nil)
-	p.from, p.page = p.page[0].Key[len(p.prefix):], p.page[1:]
 }
 
 func (p *pending) save() {
@@ -121,10 +153,4 @@ func (r *Run) savePending() {
 	for _, p := range r.pending {
 		p.save()
 	}
-}
-
-func decodeDelta(raw []byte) *Delta {
-	all, ok := DecodeDeltas(raw)
-	intact(ok && len(all) == 1)
-	return &all[0]
 }

@@ -82,6 +82,8 @@ type Node struct {
 
 	// Distinct makes an Expand skip the repeated elements of its list.
 	Distinct bool `json:"distinct,omitempty"`
+	// DropsList makes an Expand replace its list by NULL, because no later operator reads it.
+	DropsList bool `json:"drops_list,omitempty"`
 
 	// Only is the one right column that an AsOf returns, or empty for all. A new right row affects only
 	// the left rows for which that column changes.

@@ -101,7 +101,7 @@ func (s *sequence) absorb(r *Run, p *pending, d *Delta) {
 	if s.hasRanks {
 		countPeers(r, p, append(peers, afterPeers), d.Weight)
 	}
-	if d.Weight < 0 && d.Port == left && p.get(key) == nil {
+	if d.Port == left && p.retractsOutput(key, d) {
 		s.emitRow(r, decodeSequenceRow(r.get(key)), -1)
 	}
 	p.set(key, d)
@@ -150,10 +150,12 @@ func (s *sequence) partitionOf(key []byte) []byte {
 // countPeers changes the weight of the row that follows a set of peers. If the peers carried the
 // count themselves, a new one would change all those after it.
 func countPeers(r *Run, p *pending, key []byte, weight int64) {
-	if d := p.get(key); d != nil {
-		weight += d.Weight
-	} else if raw := r.get(key); raw != nil {
-		weight += decodeSequenceRow(raw).Weight
+	if p.build == nil {
+		if d := p.get(key); d != nil {
+			weight += d.Weight
+		} else if raw := r.get(key); raw != nil {
+			weight += decodeSequenceRow(raw).Weight
+		}
 	}
 	p.set(key, &Delta{Port: right, Weight: weight})
 }
@@ -172,7 +174,7 @@ func (s *sequence) emitRow(r *Run, d Delta, weight int64) {
 func decodeSequenceRow(raw []byte) Delta {
 	in := codec.Decoder{Src: raw}
 	in.Bytes()
-	return *decodeDelta(in.Src)
+	return decodeDelta(in.Src)
 }
 
 // carryOf returns the encoded carry of an entry, which may be nil at the end of a partition.

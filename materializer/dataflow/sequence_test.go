@@ -61,6 +61,25 @@ func TestWindowWorkFollowsChangedRows(t *testing.T) {
 	}
 }
 
+func TestWindowBuildAddsUpChanges(t *testing.T) {
+	const rows = 3000
+	s := newScheduled(t, windowOf(false, Call{Name: "rank", Func: Rank}, Call{Name: "sum", Func: "sum", Arg: "n0"}))
+	for _, deltas := range [][]Delta{
+		numberRows(0, 0, rows, 1, 1), numberRows(0, rows, 2*rows, 2, 1), numberRows(0, 0, rows, 1, -1), numberRows(0, 0, 1, 3, 1),
+	} {
+		s.run(Transaction{Deltas: deltas, Partial: true, More: true})
+	}
+	if entries := len(s.store.Scan(nil, nil, rows)); entries > rows/4 {
+		t.Errorf("the pending changes take %d entries", entries)
+	}
+	s.run(together())
+	if last := s.rows["\x00\x00\x00\x00"]; s.outputs != rows+1 || last[1].Int() != rows+1 || last[2].Int() != 2*rows+3 {
+		t.Errorf("%d rows were emitted, and the last is %v", s.outputs, last)
+	}
+	s.run(together(numberRows(0, rows, 2*rows, 2, -1)))
+	s.expect(1, 3)
+}
+
 func TestListIsBuiltOnceInABackfill(t *testing.T) {
 	group := &Node{Op: Group, Inputs: []*Node{numberSource(0)}, Aggregates: []Aggregate{{Name: "all", Func: List, Arg: "n0"}}}
 	s := newScheduled(t, &Node{Op: Collect, Inputs: []*Node{group}, Fields: []datum.Field{{Name: "all", Type: datum.ListType(datum.Type{Kind: datum.BigInt})}}})

@@ -70,21 +70,34 @@ func (s *sorter) size() int64 { return s.stored + int64(len(s.rows)) }
 // take removes and yields the rows of one key after another while there is budget.
 func (s *sorter) take(r *Run) iter.Seq[[]sortedRow] {
 	return func(yield func([]sortedRow) bool) {
-		for r.budget > 0 && s.size() > 0 {
-			switch {
-			case s.ready > 0:
-				rows := firstKey(s.rows)
-				s.rows, s.ready = s.rows[len(rows):], s.ready-len(rows)
-				if !yield(rows) {
-					return
-				}
-			case s.debt > 0:
-				r.budget, s.debt = r.budget-s.debt, 0
-			default:
-				s.merge(r)
+		for s.prepare(r) {
+			if !yield(s.pop()) {
+				return
 			}
 		}
 	}
+}
+
+// prepare makes the first rows ready. It returns false if there are none, or if the budget is spent.
+func (s *sorter) prepare(r *Run) bool {
+	for r.budget > 0 && s.size() > 0 {
+		switch {
+		case s.ready > 0:
+			return true
+		case s.debt > 0:
+			r.budget, s.debt = r.budget-s.debt, 0
+		default:
+			s.merge(r)
+		}
+	}
+	return false
+}
+
+// pop removes and returns the rows of the first key, which must be ready.
+func (s *sorter) pop() []sortedRow {
+	rows := firstKey(s.rows)
+	s.rows, s.ready = s.rows[len(rows):], s.ready-len(rows)
+	return rows
 }
 
 // merge makes the first rows ready, or at least reduces the number of chunks that have the first key.

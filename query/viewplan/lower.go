@@ -98,7 +98,9 @@ func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		if l.keys.queue {
 			n.Identity = 1
 		}
-	case dataflow.Collect, dataflow.Expand, dataflow.Temporal, dataflow.Admit, dataflow.Freeze:
+	case dataflow.Expand:
+		n.DropsList = l.symbols.version > dataflow.FirstVersion && len(n.Keys) == 1 && !slices.Contains(need, n.Keys[0])
+	case dataflow.Collect, dataflow.Temporal, dataflow.Admit, dataflow.Freeze:
 	}
 	read := l.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
 	read = withBounds(read, n.Bounds)
