@@ -14,6 +14,8 @@ var clockConditions = []string{
 	"ts >= current_date - INTERVAL '1 month'", "ts <= date_trunc('day', now()) + INTERVAL '1 month'",
 	"ts < time_bucket(INTERVAL '12 hours', now()) - INTERVAL '6 hours'", "ts IS NULL OR ts > now()",
 	"id % 5 = 0 OR ts BETWEEN now()::DATE - 3 AND now() AND id % 2 = 0", "ts < current_date OR NOT ts < now() + INTERVAL '2 days'",
+	"ts > now() - INTERVAL '1 month'", "ts BETWEEN now() - INTERVAL '1 month 6 hours' AND now() + INTERVAL '1 month'",
+	"NOT ts > now() - INTERVAL '1 month'", "ts::DATE = (now() AT TIME ZONE 'Europe/London')::DATE",
 }
 
 // TestViewsFollowTheClock passes midnights around the ends of months with different lengths.
@@ -43,4 +45,17 @@ func TestViewsFollowTheClock(t *testing.T) {
 	s.exec("DELETE FROM t")
 	f.compare()
 	s.expectRows("SELECT name FROM system.materialized_views WHERE state_entries > rows", "")
+}
+
+// TestRepeatedDayMakesOneJob passes the days of March that are a month after the last day of February.
+func TestRepeatedDayMakesOneJob(t *testing.T) {
+	s := openTimed(t)
+	last := time.Date(s.manual.Now().Year()+1, 3, 0, 12, 0, 0, 0, time.UTC)
+	s.exec(fmt.Sprintf(`CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMPTZ); INSERT INTO t VALUES (1, '%s');
+		CREATE QUEUE q AS %s; CREATE MATERIALIZED VIEW v AS %[2]s`, last.Format(time.DateTime), "SELECT id FROM t WHERE ts <= now() - INTERVAL '1 month'"))
+	s.pass(last.AddDate(0, 1, 0).Sub(s.manual.Now()))
+	for _, rows := range []int{1, 0, 1, 0, 1} {
+		s.expectRows("SELECT name, rows FROM system.materialized_views ORDER BY name", fmt.Sprintf("q | 1\nv | %d\n", rows))
+		s.pass(12 * time.Hour)
+	}
 }

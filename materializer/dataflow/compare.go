@@ -26,7 +26,7 @@ func SameSchedule(one, other *catalog.Generation) (bool, error) {
 		for _, op := range a.operators {
 			for _, b := range op.Bounds {
 				if op.Op == Temporal && !b.Leaves {
-					entries[i].rows = append(entries[i].rows, termOf(b.Offset, a.input(op).columns[b.Column]))
+					entries[i].rows = append(entries[i].rows, termOf(b.Offset, b.Clock.term(), a.input(op).columns[b.Column]))
 				}
 			}
 		}

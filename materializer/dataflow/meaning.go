@@ -2,6 +2,7 @@ package dataflow
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -35,6 +36,12 @@ func termOf(operation any, operands ...term) (t term) {
 	sum := sha256.Sum256(text)
 	t.digest = string(sum[:])
 	return t
+}
+
+// term identifies c, which may be nil.
+func (c *Clock) term() term {
+	raw, _ := json.Marshal(c)
+	return termOf(string(raw))
 }
 
 func (t term) equals(other term) bool { return t.digest == other.digest }

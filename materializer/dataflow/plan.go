@@ -125,9 +125,10 @@ type Order struct {
 }
 
 // Bound is the time at which a row enters the result or, with Leaves, leaves it: a TIMESTAMPTZ
-// column plus Offset microseconds.
+// column plus Offset microseconds. In a Temporal, that can be the time of another Clock.
 type Bound struct {
 	Column string `json:"column"`
 	Offset int64  `json:"offset,omitempty"`
 	Leaves bool   `json:"leaves,omitempty"`
+	Clock  *Clock `json:"clock,omitempty"`
 }

@@ -1,6 +1,7 @@
 package dataflow
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -22,6 +23,9 @@ func (c *compiler) temporal(op *operator) {
 	for _, b := range op.Bounds {
 		i, _ := c.column(op.fields, b.Column)
 		t.places = append(t.places, i)
+		if b.Clock != nil {
+			c.err = cmp.Or(c.err, b.Clock.Load())
+		}
 	}
 	op.appendOnly = false
 	op.drain = func(r *Run) bool {
@@ -29,45 +33,73 @@ func (c *compiler) temporal(op *operator) {
 			return false
 		}
 		for d := range r.input(op) {
-			t.change(r, *d)
+			t.change(r, *d, false)
 		}
 		return r.drained(op)
 	}
 }
 
-// period returns the half-open interval in which a row passes the filter.
-func (t *temporal) period(values []datum.Value) (from, until int64) {
-	until = math.MaxInt64
-	for i, b := range t.Bounds {
-		v := values[t.places[i]]
-		if v.IsNull() {
-			return 0, 0
-		}
-		const far = 1 << 61 // keeps infinite times from overflowing
-		if t.endless && b.Leaves && v.Int() >= far {
-			continue
-		}
-		if at := min(max(v.Int(), -far), far) + b.Offset; b.Leaves {
-			until = min(until, at)
-		} else {
-			from = max(from, at)
+// next reports whether a bound with the value x admits a row at the time now, and until when that holds.
+func (t *temporal) next(b Bound, x, now int64) (admits bool, until int64) {
+	if t.endless && b.Leaves && x >= far {
+		return true, math.MaxInt64
+	}
+	crossings := []int64{min(max(x, -far), far) + b.Offset}
+	if b.Clock != nil {
+		crossings = b.Clock.Crossings(crossings[0])
+		if b.Clock.Once && b.Leaves {
+			crossings = crossings[max(0, len(crossings)-1):]
+		} else if b.Clock.Once {
+			crossings = crossings[:min(1, len(crossings))]
 		}
 	}
-	return from, until
+	admits = b.Leaves
+	for _, at := range crossings {
+		if at > now {
+			return admits, at
+		}
+		admits = !admits
+	}
+	return admits, math.MaxInt64
+}
+
+// period reports whether a row passes the filter at the time now, and when that changes next.
+func (t *temporal) period(values []datum.Value, now int64) (passes bool, until int64) {
+	for at := now; at < math.MaxInt64; {
+		from, end := at, int64(math.MaxInt64)
+		for i, b := range t.Bounds {
+			v := values[t.places[i]]
+			if v.IsNull() {
+				return false, math.MaxInt64
+			}
+			if admits, next := t.next(b, v.Int(), at); admits {
+				end = min(end, next)
+			} else {
+				from = max(from, next)
+			}
+		}
+		if from == now {
+			return true, end
+		}
+		if from == at {
+			return false, at
+		}
+		at = from
+	}
+	return false, math.MaxInt64
 }
 
 func (t *temporal) keyAt(time int64, id []byte) []byte {
 	return append(binary.BigEndian.AppendUint64(t.key(0, nil, nil), uint64(time)), id...)
 }
 
-func (t *temporal) change(r *Run, d Delta) {
-	next, until := t.period(d.Values)
-	if until <= max(next, r.Now) {
-		return
-	}
-	if next <= r.Now {
+// change stores or removes a row, and emits the difference. shown tells that the output has the row.
+func (t *temporal) change(r *Run, d Delta, shown bool) {
+	passes, next := t.period(d.Values, r.Now)
+	if passes && !shown {
 		r.emit(t.operator, d)
-		next = until
+	} else if shown && !passes {
+		r.emit(t.operator, Delta{ID: d.ID, Values: d.Values, Weight: -1})
 	}
 	if next < math.MaxInt64 {
 		r.track(t.keyAt(next, d.ID), d.Weight, appendValues(nil, d.Values))
@@ -96,12 +128,8 @@ func (t *temporal) advance(r *Run) bool {
 			intact(!in.Bad)
 			*due, r.cursor = int64(binary.BigEndian.Uint64(e.Key[len(prefix):])), d.ID
 			r.set(e.Key, true, nil)
-			if _, until := t.period(d.Values); until == *due {
-				d.Weight = -1
-				r.emit(t.operator, d)
-			} else {
-				t.change(r, d)
-			}
+			shown, _ := t.period(d.Values, *due-1)
+			t.change(r, d, shown)
 		}
 	}
 	return true

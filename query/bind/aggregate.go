@@ -30,9 +30,9 @@ func (b *block) groupKeys() (keys []expr.Node) {
 // group adds GROUP BY, the aggregates and a bound HAVING, which may be nil.
 func (b *block) group(having expr.Node) {
 	aggregates := slices.ContainsFunc(b.Terms, func(t parse.Term) bool { return t.Kind == parse.AggregateTerm })
-	if len(b.keys)+len(b.aggregates) > 0 || b.Standing && (aggregates || having != nil) {
+	if len(b.keys)+len(b.aggregates)+len(b.GroupingSets) > 0 || b.Standing && (aggregates || having != nil) {
 		b.Plain = b.Plain && len(b.keys) == 0
-		b.rel.add(&plan.Group{Keys: b.computeAll(b.keys), Aggregates: b.aggregates})
+		b.addGroup()
 	} else if having != nil {
 		refuse("it has HAVING without aggregates")
 	}

@@ -24,6 +24,7 @@ type block struct {
 	aggregates []*plan.Aggregate
 	computed   []item      // expressions that are columns of rel
 	keys       []expr.Node // of GROUP BY
+	groupings  []item      // the arguments of GROUPING, as lists
 	windows    []window
 	elements   []item    // the lists of unnest in the select list of a stored query
 	current    expr.Node // the element within a call of parse.EachElement
@@ -58,6 +59,9 @@ func (b *binder) query(q *parse.Relational, outer *scope) relation {
 	}
 	k := &block{binder: b, Relational: q, terms: map[int]expr.Node{}}
 	k.rel = k.source(outer)
+	if q.GroupingSets != nil {
+		k.separateAliases()
+	}
 	k.scope = outer.child(k.rel.columns)
 	k.scope.items = k.Items
 	return k.clauses()

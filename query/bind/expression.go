@@ -97,6 +97,8 @@ func (b *block) call(c expr.Call) expr.Node {
 		return b.element(b.bind(c.Args[0]))
 	case c.Name == parse.EachElement && len(c.Args) == 2 && b.Stored:
 		return b.eachElement(b.scalar(b.bind(c.Args[0])), c.Args[1])
+	case c.Name == parse.GroupingFunction && len(c.Args) > 0 && b.Stored:
+		return b.grouping(c.Args)
 	case c.Name == seriesFunction:
 		return b.series(c)
 	case strings.HasPrefix(c.Name, "pg_to_json") && len(c.Args) > 0 && (b.Translated || b.Stored):

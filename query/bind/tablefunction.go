@@ -42,7 +42,7 @@ func (b *block) unnestItems(s *scope) (r relation, ok bool) {
 			break
 		}
 	}
-	if !ok || b.Where != nil || len(b.GroupBy) > 0 || b.Having != nil || b.Qualify != nil {
+	if !ok || b.Where != nil || len(b.GroupBy)+len(b.GroupingSets) > 0 || b.Having != nil || b.Qualify != nil {
 		return r, false
 	}
 	r = b.unnest(s, lists...)

@@ -72,6 +72,11 @@ func (t *translator) callLike(n *pg.Node) (expr.Node, error) {
 		}
 		t.subquery = true
 		return nil, t.unsupported(e.SubLink.Location, "subqueries are not supported here")
+	case *pg.Node_GroupingFunc:
+		if t.maintained {
+			args, err := t.nodes(e.GroupingFunc.Args)
+			return expr.Call{Name: GroupingFunction, Args: args}, err
+		}
 	case *pg.Node_SetToDefault:
 		return nil, t.unsupported(e.SetToDefault.Location, "DEFAULT is not allowed here")
 	case *pg.Node_CollateClause:

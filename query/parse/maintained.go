@@ -14,6 +14,7 @@ const (
 )
 
 // ParseMaintained is ParseRelational for the query of an incremental view, or of a plain view within it.
+// It also accepts grouping sets.
 //
 // PostgreSQL's dialect wraps a scalar subquery in a branch of CASE, so that DuckDB counts its rows only
 // if the branch is taken. A view does so anyway, and cannot run the lambda, so the wrapper is removed:
@@ -22,7 +23,7 @@ const (
 func ParseMaintained(sql string) (*Relational, error) {
 	pieces, err := Split(sql)
 	if err != nil || len(pieces) != 1 || !strings.Contains(sql, "lambda") {
-		return ParseRelational(sql)
+		return parseRelational(sql, true)
 	}
 	all, text := pieces[0].tokens, []byte(pieces[0].text)
 	for i := range all {
@@ -35,7 +36,7 @@ func ParseMaintained(sql string) (*Relational, error) {
 			}
 		}
 	}
-	return ParseRelational(string(text))
+	return parseRelational(string(text), true)
 }
 
 // respellQuantified writes a call of EachElement to text if rest starts like the translation of LIKE ANY:

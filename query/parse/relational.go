@@ -30,6 +30,7 @@ type Relational struct {
 	Items                  []SelectItem // the Alias of table.* is the table
 	Where, Having, Qualify expr.Node
 	GroupBy                []expr.Node
+	GroupingSets           [][]int // positions in GroupBy; only from ParseMaintained
 	GroupByAll             bool
 	Distinct               bool
 	DistinctOn             []expr.Node
@@ -59,7 +60,9 @@ type Relation struct {
 const marker = "\x01"
 
 // ParseRelational parses a query. The message of an error names what is not supported.
-func ParseRelational(sql string) (*Relational, error) {
+func ParseRelational(sql string) (*Relational, error) { return parseRelational(sql, false) }
+
+func parseRelational(sql string, maintained bool) (*Relational, error) {
 	pieces, err := Split(sql)
 	if err != nil || len(pieces) != 1 {
 		return nil, lacks("this syntax")
@@ -72,7 +75,7 @@ func ParseRelational(sql string) (*Relational, error) {
 		cause := problem.As(err)
 		return nil, problem.As(lacks("syntax beyond PostgreSQL's (" + cause.Message + ")")).About(cause.Subject)
 	}
-	t := &translator{Piece: p}
+	t := &translator{Piece: p, maintained: maintained}
 	r, err := t.relationalQuery(stmt.GetSelectStmt())
 	if err == nil {
 		r.Respelled = respelled(p.tokens, t.aliases)
@@ -113,8 +116,6 @@ func beyondRelational(q *pg.SelectStmt) string {
 		return "this kind of statement"
 	case q.LimitOption == pg.LimitOption_LIMIT_OPTION_WITH_TIES:
 		return "WITH TIES"
-	case slices.ContainsFunc(q.GroupClause, func(n *pg.Node) bool { return n.GetGroupingSet() != nil }):
-		return "ROLLUP, CUBE or GROUPING SETS"
 	}
 	return ""
 }
@@ -196,7 +197,7 @@ func (t *translator) relationalClauses(r *Relational, q *pg.SelectStmt) error {
 	r.Where, errs[0] = t.optional(q.WhereClause)
 	r.Having, errs[1] = t.optional(q.HavingClause)
 	if r.GroupByAll = len(q.GroupClause) == 1 && slices.Equal(names(q.GroupClause[0].GetColumnRef().GetFields()), []string{marker}); !r.GroupByAll {
-		r.GroupBy, errs[2] = t.nodes(q.GroupClause)
+		errs[2] = t.groupBy(r, q.GroupClause)
 	}
 	if r.Distinct = len(q.DistinctClause) == 1 && q.DistinctClause[0].GetNode() == nil; !r.Distinct {
 		r.DistinctOn, errs[3] = t.nodes(q.DistinctClause)

@@ -25,6 +25,7 @@ type translator struct {
 	aliases    []SelectItem // of all its select lists
 	windows    []*pg.Node   // its WINDOW clause
 	single     bool         // it has one table; see oneTable
+	maintained bool         // see ParseMaintained
 }
 
 // at returns the character position of a location in the parse tree, or 0 if there is none.

@@ -159,6 +159,11 @@ func (*Barrier) uses() usage { return usage{} }
 type Group struct {
 	Keys       []Column
 	Aggregates []*Aggregate
+
+	// A stored query can group by several Sets of the keys. The other keys are then NULL, and SetNumber
+	// counts the sets from 1.
+	Sets      []Set
+	SetNumber Column
 }
 
 // Function is an aggregate function.
@@ -192,6 +197,9 @@ type Aggregate struct {
 func (g *Group) uses() usage {
 	u := usage{hides: true}
 	u.columns, u.defines = append(u.columns, g.Keys...), append(u.defines, g.Keys...)
+	if g.Sets != nil {
+		u.defines = append(u.defines, g.SetNumber)
+	}
 	for _, a := range g.Aggregates {
 		u.columns, u.defines = append(append(u.columns, a.Args...), ColumnsOf(a.Order)...), append(u.defines, a.Result)
 		if a.Filter != nil {

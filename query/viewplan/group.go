@@ -9,12 +9,18 @@ import (
 )
 
 func (tr *translator) group(in *relation, op *plan.Group) *relation {
-	r := &relation{Node: dataflow.Node{Op: dataflow.Group, Keys: tr.symbolsOf(in, op.Keys...)}}
+	r := &relation{Node: dataflow.Node{Op: dataflow.Group}}
 	for _, of := range op.Aggregates {
 		var a dataflow.Aggregate
 		in, a = tr.aggregate(in, of)
 		r.Aggregates = append(r.Aggregates, a)
 	}
+	if op.Sets != nil {
+		tr.symbols.requireVersion2("ROLLUP, CUBE or GROUPING SETS")
+		in = tr.perSet(in, op)
+		r.Keys = tr.symbolsOf(in, op.SetNumber)
+	}
+	r.Keys = union(r.Keys, tr.symbolsOf(in, op.Keys...)...)
 	for _, c := range (plan.Set{}).With(op.Keys...).Columns() {
 		if key := tr.columns[c]; tr.symbols.hasScales(key) {
 			r.Aggregates = append(r.Aggregates, dataflow.Aggregate{Func: "first", Arg: key, Name: tr.define(c)})
@@ -24,6 +30,7 @@ func (tr *translator) group(in *relation, op *plan.Group) *relation {
 	for _, a := range r.Aggregates {
 		r.symbols = union(r.symbols, a.Name)
 	}
+	tr.keepTotals(r, op)
 	return r
 }
 

@@ -166,7 +166,7 @@ func (e expirer) expire(r *relation) frontier {
 // frontierAt returns the frontier of the rows of r for which a bound is not before the watermark.
 func (e expirer) frontierAt(r *relation, b dataflow.Bound) frontier {
 	f := frontier{}
-	f.limit(e.times.timeOf(r, ref(b.Column)), b.Offset)
+	f.limit(e.times.timeOf(r, ref(b.Column)), b.Offset+b.Clock.Lag())
 	return f
 }
 

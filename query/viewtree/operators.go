@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/calendar"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
 
@@ -139,8 +141,17 @@ func (c columns) aggregate(a dataflow.Aggregate) string {
 }
 
 func (c columns) bound(b dataflow.Bound) string {
-	if b.Leaves {
-		return "until " + c.instant(b)
+	text := c.instant(b)
+	if b.Clock != nil {
+		text += " on the clock (" + listOf(b.Clock.Steps, clockStep) + ")"
 	}
-	return "from " + c.instant(b)
+	if b.Leaves {
+		return "until " + text
+	}
+	return "from " + text
+}
+
+func clockStep(s dataflow.ClockStep) string {
+	const day = calendar.MicrosPerDay
+	return string(s.Op) + " " + cmp.Or(s.Zone, datum.IntervalOf(int32(s.Months), int32(s.Micros/day), s.Micros%day).String())
 }

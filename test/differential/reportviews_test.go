@@ -1,0 +1,62 @@
+package differential
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/testkit/seed"
+)
+
+var groupingSetQueries = []string{
+	"SELECT a, b, grouping(b, a) AS g, count(*) AS n, sum(a) AS total, min(s) AS least FROM t GROUP BY ROLLUP (a, b)",
+	"SELECT a, a % 2 AS odd, count(DISTINCT b) AS n, avg(b) AS mean FROM t GROUP BY CUBE (1, a % 2) HAVING grouping(a % 2) = 1 OR a > 1",
+	"SELECT a, s, string_agg(s, '' ORDER BY id) AS l, array_agg(b ORDER BY id) AS m FROM t GROUP BY GROUPING SETS ((a, s), (), ROLLUP (s))",
+	"SELECT a, b, s, count(*) FILTER (WHERE b > 1) AS n FROM t GROUP BY a, ROLLUP ((b, s), a)",
+	"SELECT a, c FROM (SELECT a, a AS c FROM t) x GROUP BY CUBE (a, c)",
+	"SELECT * FROM (SELECT a, count(*) AS n FROM t GROUP BY ROLLUP (a)) x WHERE a IS NULL",
+	"SELECT id, x.b, n FROM t, LATERAL (SELECT b, count(*) AS n FROM t u WHERE u.a = t.b GROUP BY ROLLUP (b)) x",
+	"SELECT a, (SELECT s FROM t u WHERE id = t.a) AS s, rank() OVER (PARTITION BY grouping(a) ORDER BY count(*)) AS r FROM t GROUP BY ROLLUP (a)",
+	"SELECT t.a, u.s, count(*) AS n FROM t JOIN t u ON u.id = t.b GROUP BY CUBE (t.a, u.s)",
+	"SELECT count(*) AS n FROM t GROUP BY ()", "SELECT a, grouping(a) AS g FROM t GROUP BY a",
+}
+
+func TestGroupingSetsInViews(t *testing.T) {
+	t.Parallel()
+	v, rng := startViewOracle(t), seed.Rand(t)
+	v.both("CREATE TABLE t (id int PRIMARY KEY, a int, b int, s text)")
+	for i, dialect := range viewDialects {
+		for k, query := range groupingSetQueries {
+			if err := v.define(dialect, []int{10, 2000}[(i+k)%2], query); err != nil {
+				t.Errorf("%s: %s: %v", dialect, query, err)
+			}
+		}
+		for range 3 {
+			v.compare()
+			v.both(fmt.Sprintf(`INSERT INTO t SELECT i, nullif(i * %d %% 5, 0), nullif(i / %d %% 4, 0), nullif(i %% 3, 0)::text
+				FROM generate_series(%d, 12) i ON CONFLICT (id) DO UPDATE SET a = excluded.a, b = excluded.b`, rng.IntN(5), 1+rng.IntN(3), rng.IntN(6)))
+		}
+	}
+	v.both("DELETE FROM t")
+	v.compare()
+}
+
+// TestClockInSessionZone has no row that crosses a bound within an hour.
+func TestClockInSessionZone(t *testing.T) {
+	t.Parallel()
+	v := startViewOracle(t)
+	now := time.Now().UTC()
+	v.both("SET TIME ZONE '" + []string{"Australia/Adelaide", "America/New_York"}[now.Hour()/12] + "'") // it is not near midnight
+	v.both("CREATE TABLE t (id int PRIMARY KEY, ts timestamptz)")
+	v.both(fmt.Sprintf("INSERT INTO t SELECT i, to_timestamp(%d + 14400 - i * 28800) FROM generate_series(-9, 200) i", now.Unix()))
+	for _, condition := range []string{
+		"ts > now() - interval '7 days'", "ts > now() - interval '1 month'", "ts + interval '1 year' < now() + interval '1 year'",
+		"ts >= current_date", "ts::date = current_date - 1", "ts >= current_date - interval '1 month 1 day'", "current_date - ts::date < 9",
+		"date_trunc('week', ts) = date_trunc('week', now())", "ts::timestamp < localtimestamp", "now() - ts < interval '1 month'",
+	} {
+		if err := v.define("postgres", 2000, "SELECT id FROM t WHERE "+condition); err != nil {
+			t.Errorf("%s: %v", condition, err)
+		}
+	}
+	v.compare()
+}
