@@ -38,7 +38,7 @@ func explainDependent(c *catalog.Catalog, caller identity.Caller, err error) err
 	}
 	namespace, name, prevents := strings.Cut(p.Subject, ".") // see catalog.StoredView.Prevents
 	if prevents && p.Code == problem.DependentObjects && !authorize.For(c, caller).SeesName(namespace, name) {
-		return problem.New(p.Code, "a view or queue that you cannot see %s", p.BareMessage()).At(p.Position).
+		return problem.New(p.Code, "%s %s", catalog.HiddenDependent, p.BareMessage()).At(p.Position).
 			WithHint("its owner or an administrator must drop or change it")
 	}
 	return call.WithPendingHint(c, err)

@@ -41,7 +41,7 @@ func (p *purge) eraseNodes(ctx context.Context) error {
 	for id := range p.Before {
 		if t := p.lookUp(id); t != nil {
 			if err := p.cut(ctx, t); err != nil {
-				return err
+				return p.about(id, err)
 			}
 		}
 	}

@@ -211,7 +211,26 @@ func (p *purge) run(ctx context.Context, id string) {
 	}
 }
 
+// tableError is an obstacle that only those who see a table may read.
+type tableError struct {
+	error
+	table log.TableID
+}
+
+func (e tableError) Unwrap() error { return e.error }
+
+// about must wrap all work on tables other than the purged one. err may be nil.
+func (p *purge) about(id log.TableID, err error) error {
+	if _, marked := errors.AsType[tableError](err); marked || err == nil || id == p.table {
+		return err
+	}
+	return tableError{err, id}
+}
+
 func describeObstacle(err error) string {
+	if e, ok := errors.AsType[tableError](err); ok {
+		return manifest.Concerning(describeObstacle(e.error), e.table)
+	}
 	if p := problem.As(err); p != nil {
 		return strings.TrimSuffix(p.Message+"; "+p.Hint, "; ")
 	}

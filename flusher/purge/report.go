@@ -32,10 +32,9 @@ func (pg *Purger) preview(ctx context.Context, q manifest.PurgeRequest, r *recor
 		traces := l.traces()
 		for _, d := range l.tables() {
 			if !r.KeepViews && (!r.Traceable || traces[d.ID] == nil) {
-				report.Truncated = append(report.Truncated, d.QualifiedName())
+				report.Truncated = append(report.Truncated, d)
 			} else if !r.KeepViews && slices.ContainsFunc(traces[d.ID], func(c copyPath) bool { return !hasKey(c.from, q.Table) }) {
-				report.Warnings = append(report.Warnings, d.QualifiedName()+" lacks the table's key, so its rows with equal values also lose "+
-					"their past versions, and AS OF will not reach before the purge; the job waits until its consumer groups have read their deletions")
+				report.Keyless = append(report.Keyless, d)
 			}
 		}
 		if q.Table.Kind == catalog.Stream {

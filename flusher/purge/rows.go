@@ -264,7 +264,7 @@ func (p *purge) rewriteFiles(ctx context.Context) error {
 				err = p.runJob(ctx, files.Definition, job.Compact)
 			}
 			if err != nil {
-				return err
+				return p.about(id, err)
 			}
 		}
 		if err := p.unpin(ctx, id); err != nil {

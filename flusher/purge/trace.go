@@ -50,7 +50,7 @@ func (p *purge) traceViews(ctx context.Context) error {
 	for _, d := range views {
 		trace, err := p.traceView(ctx, d, t, paths[d.ID], times)
 		if err != nil {
-			return err
+			return p.about(d.ID, err)
 		}
 		encoded, err := trace.Changes.MarshalJSON()
 		if err != nil {

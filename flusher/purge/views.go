@@ -111,7 +111,7 @@ func hasExpiredSource(v *materializer.View, g *catalog.Generation) (bool, error)
 func (p *purge) awaitReaders(ctx context.Context, t *catalog.Table) error {
 	for _, d := range p.options.Cluster.Catalog().Readers(t.ID) {
 		if err := p.awaitDerived(ctx, d); err != nil {
-			return err
+			return p.about(d.ID, err)
 		}
 	}
 	return nil
@@ -157,14 +157,14 @@ func (p *purge) cleanViews(ctx context.Context) error {
 			return nil
 		}
 		if err := p.settle(ctx, left[0], t); err != nil {
-			return err
+			return p.about(left[0].ID, err)
 		}
 		remove := p.removeReplaced
 		if p.Views[left[0].ID] != nil {
 			remove = p.removeTraced
 		}
 		if err := remove(ctx, left[0]); err != nil {
-			return err
+			return p.about(left[0].ID, err)
 		}
 		if err := p.save(ctx); err != nil {
 			return err

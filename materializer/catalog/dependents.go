@@ -119,6 +119,9 @@ func (c *Catalog) PendingBuilds() (all []*Table) {
 	return all
 }
 
+// HiddenDependent replaces the name of a view or queue in a message for a user who may not know it.
+const HiddenDependent = "a view or queue that you cannot see"
+
 // Prevents returns the refusal of a change that v depends on. The message continues after the name of v,
 // which is also the Subject, so that the query engine can hide it.
 func (v *StoredView) Prevents(format string, args ...any) *problem.Error {

@@ -2,11 +2,15 @@ package manifest
 
 import (
 	"cmp"
+	"fmt"
 	"math"
+	"regexp"
 	"slices"
+	"strconv"
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -60,4 +64,25 @@ func (j Job) MayBeManagedBy(c *catalog.Catalog, caller identity.Caller) bool {
 	return authorize.For(c, caller).RequireOwner(schema) == nil && slices.ContainsFunc(c.Rights().GrantsOn(schema), func(g *rights.Grant) bool {
 		return g.Access&identity.Own != 0 && g.Created <= j.Created // a newer owner may have only reused the name
 	})
+}
+
+// Concerning marks the error of a purge as one about a table. Unlike its name, the ID cannot change.
+func Concerning(text string, id log.TableID) string { return fmt.Sprintf("%s (table ID %d)", text, id) }
+
+// concernedID matches the ID in the mark of Concerning, or in a TableFolder.
+var concernedID = regexp.MustCompile(`(?:\(table ID |` + DataFolder + `/\w*\.\w*-)(\d+)`)
+
+// ErrorFor returns the error of the job as a caller who manages it may read it. A purge also works on
+// the views and files of other users.
+func (j Job) ErrorFor(c *catalog.Catalog, caller identity.Caller, text string) string {
+	if j.Kind != "purge" {
+		return text
+	}
+	for _, match := range concernedID.FindAllStringSubmatch(text, -1) {
+		id, _ := strconv.ParseUint(match[1], 10, 32)
+		if t := c.TableByID(log.TableID(id)); t == nil || !authorize.For(c, caller).Sees(t) {
+			return "waiting for a table, view or queue that you cannot see; an administrator can read the reason"
+		}
+	}
+	return text
 }

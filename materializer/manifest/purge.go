@@ -29,5 +29,8 @@ type PurgeReport struct {
 	Deleted       int64    // current rows that the job would delete
 	Unmatched     int64    // those among them whose current version does not match
 	UnmatchedKeys []string // the first of their keys
-	Truncated     []string // the derived tables that would lose all of their history
+
+	// The caller of the statement may lack the right to see these derived tables.
+	Truncated []*catalog.Table // would lose all of their history
+	Keyless   []*catalog.Table // are traced without the table's key
 }

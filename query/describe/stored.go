@@ -38,6 +38,9 @@ func (s *System) storedTables() (all []*duck.Computed) {
 		all = append(all, &duck.Computed{
 			Namespace: t.Namespace, Name: t.Name, Stored: true, Live: true, Columns: t.Schema().Fields(), Shows: see, Rows: s.rowsOf(t),
 		})
+		if id == catalog.SystemJobs {
+			all[len(all)-1].Mask = maskJobError
+		}
 	}
 	return all
 }
@@ -151,4 +154,11 @@ func ofReader(id int) shows {
 // ofFlusher shows jobs to those who may start them.
 func ofFlusher(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool {
 	return manifest.ReadJob(c, func(i int) datum.Value { return row[i] }).MayBeManagedBy(c, caller)
+}
+
+func maskJobError(c *catalog.Catalog, caller identity.Caller, row []datum.Value) {
+	if place, _ := c.TableByID(catalog.SystemJobs).Schema().Column("error"); !row[place].IsNull() {
+		job := manifest.ReadJob(c, func(i int) datum.Value { return row[i] })
+		row[place] = datum.TextOf(job.ErrorFor(c, caller, row[place].Str()))
+	}
 }

@@ -24,6 +24,8 @@ type Computed struct {
 	// Shows reports whether a row exists for a caller who does not watch over the server. If it is
 	// nil, only those who do may read the table.
 	Shows func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool
+	// Mask, if not nil, removes from a row that Shows has accepted what the caller may not know.
+	Mask func(c *catalog.Catalog, caller identity.Caller, row []datum.Value)
 	// Stored says that there is a table of that name, which those who watch over the server read
 	// instead.
 	Stored bool
@@ -93,6 +95,9 @@ func (t *Computed) fillFor(ctx context.Context, conn *Conn, c *catalog.Catalog, 
 		return t.put(ctx, conn, "temp", "main", t.RowsFor(caller))
 	}
 	rows := slices.DeleteFunc(t.Rows(c), func(row []datum.Value) bool { return !t.Shows(c, caller, row) })
+	for i := 0; t.Mask != nil && i < len(rows); i++ {
+		t.Mask(c, caller, rows[i])
+	}
 	return t.put(ctx, conn, "temp", "main", rows)
 }
 

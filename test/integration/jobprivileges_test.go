@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"strings"
 	"testing"
 
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -63,4 +64,26 @@ func TestJobPrivilegesDuringAPurge(t *testing.T) {
 	s.want(sqlAs(s, "ann", "", purges), "[[1]]")
 	s.sql(`DROP SCHEMA app; CREATE SCHEMA app; GRANT CREATE ON SCHEMA app TO bob; ALTER SCHEMA app OWNER TO bob`)
 	s.want(sqlAs(s, "bob", "", purges), "[[0]]")
+}
+
+func TestPurgeHidesViewsOfOthers(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE USER ann PASSWORD 'x'; CREATE TABLE t (id INT PRIMARY KEY, k INT); INSERT INTO t VALUES (1, 1); ALTER TABLE t OWNER TO ann;
+		CREATE SCHEMA secret; CREATE QUEUE secret.q AS SELECT * FROM t; CREATE MATERIALIZED VIEW secret.v AS SELECT k, count(*) AS n FROM t GROUP BY k`)
+	hides := func(sql, part string) {
+		t.Helper()
+		if got := sqlAs(s, "ann", "", sql); strings.Contains(got, "secret") || !strings.Contains(got, part) {
+			t.Errorf("%s: %s", sql, got)
+		}
+	}
+	const purge, obstacle = `PURGE FROM t WHERE id = 1`, `SELECT * FROM system.jobs`
+	hides("EXPLAIN "+purge, `["loses all history","a view or queue that you cannot see"]`)
+	hides("EXPLAIN "+purge, "cannot see lacks the table's key")
+	hides(purge, "job_id")
+	s.await(`SELECT count(*) FROM system.jobs WHERE error LIKE 'queue secret.q may have copies%'`, "1")
+	hides(obstacle, "that you cannot see")
+	hides(`SELECT count(*) FROM system.jobs WHERE error LIKE '%secret%'`, "[[0]]")
+	s.sql(`GRANT SELECT ON secret.q TO ann`)
+	s.want(sqlAs(s, "ann", "", obstacle), "queue secret.q")
 }
