@@ -53,6 +53,9 @@ func (s *step) watchersOf(t *catalog.Table) []apply.Feature {
 // Entry implements apply.Step.
 func (s *step) Entry() log.EntryMeta { return s.entry }
 
+// Produced implements apply.Step.
+func (s *step) Produced() bool { return s.reader.Fingerprint == mutation.Produced }
+
 // Catalog implements apply.Step.
 func (s *step) Catalog() *catalog.Catalog { return s.catalog }
 

@@ -132,7 +132,8 @@ func TestQueueWithLateEventsNeedsForce(t *testing.T) {
 	s.exec("INSERT INTO e VALUES ('2020-01-01 05:30')")
 	s.exec("INSERT INTO e VALUES ('2020-01-01 05:10')")
 	s.expectRows("SELECT count(*) FROM q", "0\n")
-	s.expectRefusal("CREATE OR REPLACE "+queue, "late events")
+	s.expectRefusal("CREATE OR REPLACE "+queue+"0", "late events")
+	s.expectRows("CREATE OR REPLACE "+queue+"; INSERT INTO e VALUES ('2020-01-01 05:40'); SELECT count(*) FROM q", "1\n")
 }
 
 // replaceAcrossLeaders runs sql, which replaces a view or queue, under leaders that each last for about one

@@ -11,9 +11,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -193,6 +195,23 @@ func TestWatermarkWaitsForEachPartition(t *testing.T) {
 	}
 }
 
+func TestWatermarkGivesProducersTimeToCatchUp(t *testing.T) {
+	s := openTimed(t)
+	s.exec("CREATE TABLE p (ts TIMESTAMPTZ PRIMARY KEY); CREATE MATERIALIZED VIEW v WITH (lateness = '10 minutes')" + hourlyCounts + "p GROUP BY 1")
+	table := s.state.Catalog().TableNamed(catalog.DefaultNamespace, "p")
+	for i, want := range []string{"NULL", "NULL", "2020 04:50", "2020 04:50", "2020 06:50"} {
+		at := time.Date(2020, 1, 1, []int{5, 1, 7, 6, 9}[i], 0, 0, 0, time.UTC)
+		m, err := table.RowMutation(mutation.Upsert, []datum.Value{datum.IntOf(datum.TimestampTZ, at.UnixMicro())})
+		s.must(err)
+		_, err = s.writer.Write(as("root"), &mutation.Batch{Fingerprint: mutation.Produced, Mutations: []mutation.Mutation{m}})
+		s.must(err)
+		s.expectWatermark("SELECT 1", want+" | 0")
+		s.pass(20 * time.Second)
+	}
+	s.pass(time.Minute)
+	s.expectWatermark("SELECT 1", "2020 08:50 | 0")
+}
+
 func TestChangesOfTablesDoNotReachClosedWindows(t *testing.T) {
 	s := openTimed(t)
 	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, k INT, ts TIMESTAMPTZ);
@@ -203,7 +222,9 @@ func TestChangesOfTablesDoNotReachClosedWindows(t *testing.T) {
 	const rows = "; SELECT hour(w), name, id FROM v ORDER BY ALL"
 	s.verifyAll()
 	s.expectRows("DELETE FROM t WHERE id IN (1, 4)"+rows, "9 | a | 1\n11 | a | 2\n11 | new | 3\n")
-	s.expectRows("REFRESH MATERIALIZED VIEW v"+rows, "11 | new | 3\n")
+	s.expectRefusal("REFRESH MATERIALIZED VIEW v", "would change its final rows")
+	s.expectRows(`CREATE OR REPLACE MATERIALIZED VIEW v WITH (force = true) AS
+		SELECT date_trunc('hour', ts) AS w, name, max(id) AS id FROM t JOIN names USING (k) GROUP BY ALL`+rows, "11 | new | 3\n")
 }
 
 func TestTTLRemovesOldWindows(t *testing.T) {

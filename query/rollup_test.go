@@ -5,10 +5,12 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/matview"
 )
 
 // rollupStack has the stream e, whose rows expire, and the stream whole, which keeps a copy of them.
@@ -135,8 +137,8 @@ func TestRollupIsReplacedBesideAWriter(t *testing.T) {
 	s.write(0)
 	s.expire()
 	s.whileWriting(func() {
-		for range 3 {
-			s.exec(fmt.Sprintf(replace, measures+", sum(v) AS total"))
+		for i := range 3 {
+			s.exec(fmt.Sprintf(replace, measures+fmt.Sprintf(", sum(v) + %d AS total", 2-i)))
 		}
 	})
 	s.expectView("SELECT v % 20, " + measures + ", CASE WHEN max(lost) = 0 THEN sum(v) END FROM (SELECT v, 1 AS lost FROM whole UNION ALL SELECT id, 0 FROM t) GROUP BY 1")
@@ -219,7 +221,7 @@ func TestTopKeepsExpiredRows(t *testing.T) {
 		s.expire()
 		for _, hour := range []int{4, 6, 3} {
 			s.write(hour)
-			s.exec(replace + fmt.Sprintf(query, ", k + 1 AS k", "e"))
+			s.exec(replace + fmt.Sprintf(query, fmt.Sprintf(", k + %d - %d AS k", hour+1, hour), "e"))
 			s.write(hour - 2)
 			s.expectView(fmt.Sprintf(query, ", CASE WHEN hour(ts) <> 5 THEN k + 1 END", "whole"))
 		}
@@ -227,13 +229,97 @@ func TestTopKeepsExpiredRows(t *testing.T) {
 	}
 }
 
-func TestLatenessMustCoverTheWindowsOfItsSource(t *testing.T) {
-	s := openRollups(t)
-	s.exec("CREATE MATERIALIZED VIEW r WITH (lateness = '10 minutes') AS SELECT " + hourly + " AS h, count(*) AS n FROM e GROUP BY 1")
-	for minutes, warns := range map[int]bool{10: true, 70: false} {
-		got := s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW d%d WITH (lateness = '%[1]dm') AS SELECT date_trunc('day', h) AS d, sum(n) AS n FROM r GROUP BY 1", minutes)).summary.Warnings
-		if (len(got) > 0) != warns || warns && !strings.Contains(got[0], "1h10m") {
-			t.Errorf("%d minutes: %q", minutes, got)
+// The stream slow holds the hourly windows open for much longer than either lateness.
+func TestRollupWaitsForTheWindowsOfItsSource(t *testing.T) {
+	for _, groups := range []int{1, 3} {
+		s := openGroups(t, groups)
+		s.exec(`CREATE TABLE fast (ts TIMESTAMPTZ) WITH (type = 'stream'); CREATE TABLE slow (ts TIMESTAMPTZ) WITH (type = 'stream');
+			CREATE TABLE one (k INT PRIMARY KEY); INSERT INTO one VALUES (1);
+			CREATE MATERIALIZED VIEW r WITH (lateness = '10m') AS SELECT ` + hourly + ` AS h, count(*) AS n FROM (FROM fast UNION ALL FROM slow) GROUP BY 1;
+			CREATE MATERIALIZED VIEW d WITH (lateness = '1m', budget = 2) AS SELECT date_trunc('day', h) AS d, sum(n) AS n FROM one, r GROUP BY 1`)
+		for i, event := range []string{"slow 01:00", "fast 09:00", "slow 02:05", "slow 01:58", "fast 12:00", "slow 11:30"} {
+			s.exec(fmt.Sprintf("INSERT INTO %s VALUES ('2020-01-01%s:00Z')", event[:4], event[4:]))
+			s.expectRows("SELECT n FROM d", fmt.Sprintln(i+1))
+		}
+		s.expectRows("SELECT late_events, strftime(watermark, '%H:%M') FROM system.materialized_views WHERE name = 'd'", "0 | 10:19\n")
+		c := s.state.Catalog()
+		d := c.TableNamed(catalog.DefaultNamespace, "d")
+		for _, in := range matview.Inputs(c, d, d.Derived.Active) {
+			if in.Table.Name == "r" && in.Direct != (groups == 1) {
+				t.Errorf("with %d groups, r is direct: %v", groups, in.Direct)
+			}
 		}
 	}
+}
+
+func TestClosedWindowsGainATTL(t *testing.T) {
+	for _, keys := range []string{"h", "h, k"} { // the latter gives a hidden key
+		s := openTimed(t)
+		s.exec("DROP TABLE e; CREATE TABLE e (ts TIMESTAMPTZ, k INT, v INT) WITH (type = 'stream', partitions = 1, ttl = '100 days')")
+		replace := func(ttl string) {
+			s.exec("CREATE OR REPLACE MATERIALIZED VIEW r WITH (budget = 2, lateness = '1m'" + ttl + ") AS SELECT sum(v) AS n, " + hourly + " AS h FROM e GROUP BY " + keys)
+		}
+		expect := func(sums string) {
+			t.Helper()
+			s.awaitRows("SELECT list(n ORDER BY n), count(*) = (SELECT rows FROM system.materialized_views WHERE name = 'r') FROM r", sums+" | true\n")
+		}
+		replace("")
+		s.exec("INSERT INTO e SELECT now() - to_days(v), 0, v FROM unnest([1, 3, 5, 7, 9]) t(v); FROM r")
+		s.pass(0)
+		rollupStack{stack: s.stack}.expire()
+		replace(", ttl = '8 days'")
+		expect("[1, 3, 5, 7]")
+		replace(", ttl = '6 days'")
+		expect("[1, 3, 5]")
+		s.pass(48 * time.Hour)
+		expect("[1, 3]")
+		replace("")
+		s.pass(48 * time.Hour)
+		s.exec("INSERT INTO e VALUES (now(), 0, 0)")
+		expect("[0, 1, 3]")
+	}
+}
+
+func TestRollupKeepsRowsThatWereDeletedLate(t *testing.T) {
+	s := openTimed(t)
+	const replace = "CREATE OR REPLACE MATERIALIZED VIEW %s WITH (lateness = '1m') AS SELECT date_trunc('hour', ts) AS h, count(*) AS n%s FROM %s GROUP BY 1;"
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMPTZ);
+		CREATE MATERIALIZED VIEW minutes WITH (lateness = '1m', ttl = '3h') AS SELECT date_trunc('minute', t.ts) AS ts, count(*) AS n FROM t GROUP BY 1;` +
+		fmt.Sprintf(replace, "a", "", "t") + fmt.Sprintf(replace, "b", "", "minutes"))
+	s.exec("INSERT INTO t VALUES (1, '2026-03-01 10:01'), (2, '2026-03-01 11:02'), (3, '2026-03-01 11:50'), (4, '2026-03-01 11:51'); DELETE FROM t WHERE id < 3")
+	s.pass(150 * time.Minute)
+	s.expectRefusal("REFRESH MATERIALIZED VIEW b", "would change its final rows")
+	s.exec(fmt.Sprintf(replace, "a", ", max(id) AS m", "t") + fmt.Sprintf(replace, "b", ", max(n) AS m", "minutes"))
+	s.exec("DELETE FROM t WHERE id = 4; INSERT INTO t VALUES (5, '2026-03-01 12:00')")
+	for _, view := range []string{"a", "b"} {
+		s.expectRows("SELECT hour(h), n, m > 0 FROM "+view+" ORDER BY 1", "10 | 1 | NULL\n11 | 2 | NULL\n12 | 1 | true\n")
+	}
+}
+
+func TestSameQueryKeepsItsState(t *testing.T) {
+	for _, query := range []string{
+		"SELECT ts, v, sum(v) OVER (PARTITION BY k ORDER BY ts) AS total FROM %s",
+		"SELECT a.ts, b.v FROM %s a LEFT JOIN %[1]s b ON a.v = b.v AND b.ts > a.ts AND b.ts < a.ts + INTERVAL '4 hours'",
+	} {
+		s := openRollups(t)
+		for i, lateness := range []string{"1m", "1m", "5h"} {
+			s.exec("CREATE OR REPLACE MATERIALIZED VIEW r WITH (lateness = '" + lateness + "') AS " + fmt.Sprintf(query, "e"))
+			s.write(3 * i)
+			s.expire()
+		}
+		s.write(4)
+		s.expectView(fmt.Sprintf(query, "whole"))
+	}
+}
+
+func TestRollupCountsLongSessions(t *testing.T) {
+	s := openRollups(t)
+	s.exec(`CREATE MATERIALIZED VIEW visits WITH (lateness = '1m') AS SELECT k, min(ts) AS opens, count(*) AS n
+			FROM (SELECT *, sum(begins) OVER (PARTITION BY k ORDER BY ts) AS visit
+				FROM (SELECT *, CASE WHEN ts - lag(ts) OVER (PARTITION BY k ORDER BY ts) <= INTERVAL '2 hours' THEN 0 ELSE 1 END AS begins FROM e)) GROUP BY k, visit;
+		CREATE MATERIALIZED VIEW r WITH (lateness = '1m') AS SELECT date_trunc('day', opens) AS d, sum(n) AS n FROM visits GROUP BY 1`)
+	s.write(1)
+	s.exec("INSERT INTO e VALUES ('2026-02-01 02:00:00Z', 7, 1)")
+	s.write(2)
+	s.expectRows("SELECT n FROM r", "13\n")
 }

@@ -35,7 +35,8 @@ func (e *Engine) DropTopic(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return e.definitions.DropTopic(ctx, st, name)
+	err = e.definitions.DropTopic(ctx, st, name)
+	return explainDependent(e.Materializer.Catalog(), st.Caller, err)
 }
 
 // topicStatement is a statement that no SQL says; its text is for the audit log.

@@ -14,8 +14,10 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -84,7 +86,7 @@ func checkDerived(v *materializer.View, d, t *catalog.Table) error {
 		return errKeepsRows(d, "its owner lacks the privileges to rebuild it")
 	}
 	expired, err := hasExpiredSource(v, g)
-	if expired {
+	if expired || outlastsSource(v.Catalog(), g, &s) {
 		return errKeepsRows(d, "it cannot be rebuilt after rows of its sources have expired")
 	}
 	return err
@@ -93,6 +95,14 @@ func checkDerived(v *materializer.View, d, t *catalog.Table) error {
 // missesRemovals reports whether g can miss deletions when rows of t are purged.
 func missesRemovals(g *catalog.Generation, t *catalog.Table) bool {
 	return g.Refresh > 0 || g.Lateness > 0 || t.Kind == catalog.Stream && slices.ContainsFunc(g.Sources, func(s catalog.Source) bool { return s.Table == t.ID })
+}
+
+// outlastsSource reports whether g may include rows that the ttl of another view has removed there.
+func outlastsSource(c *catalog.Catalog, g *catalog.Generation, s *matview.Status) bool {
+	return dataflow.Diverges(g.Plan, &s.Progress) != "" && slices.ContainsFunc(g.Sources, func(s catalog.Source) bool {
+		t := c.TableByID(s.Table)
+		return t != nil && t.IsMaterialized() && t.Derived.Generations()[0].TTL > 0
+	})
 }
 
 func hasExpiredSource(v *materializer.View, g *catalog.Generation) (bool, error) {

@@ -16,6 +16,9 @@ type Step interface {
 	// feature may use. In a preview, only the Timestamp is set.
 	Entry() log.EntryMeta
 
+	// Produced reports whether the current batch is marked with mutation.Produced.
+	Produced() bool
+
 	// Catalog returns the catalog from before the current batch.
 	Catalog() *catalog.Catalog
 

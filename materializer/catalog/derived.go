@@ -61,6 +61,9 @@ type Generation struct {
 	Decoded []int64         `json:"decoded,omitempty"` // IDs of the topic columns that the schema registry decodes
 	Expiry
 
+	// Interleaved is set if a source with an event time mixes Kafka partitions. It needs feature.Pipelines.
+	Interleaved bool `json:"interleaved,omitempty"`
+
 	// Any other generation runs Query at this interval.
 	Refresh    limit.Duration `json:"refresh,omitempty"`
 	UserColumn int            `json:"user_column,omitempty"` // the position in Query of the first column of a User table

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"slices"
 	"strconv"
-	"time"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -61,37 +60,39 @@ func SameEvents(old, next *catalog.Generation, key []int) bool {
 		!slices.ContainsFunc(key, func(i int) bool { return !from.results()[i].equals(to.results()[i]) })
 }
 
-// Freezes reports whether the older events of a stored plan keep the table rows that they have joined.
-func Freezes(plan []byte) bool {
+// Diverges is Program.Diverges for a stored plan, which may be nil.
+func Diverges(plan []byte, progress *Progress) string {
 	p, err := Compile(plan)
-	return err == nil && p.firstOf(Freeze) != nil
+	if err != nil {
+		return ""
+	}
+	return p.Diverges(progress)
 }
 
 // TimedSources returns the sources whose changes a stored plan drops if they are late.
 func TimedSources(plan []byte) (all []int) {
 	if p, err := Compile(plan); err == nil {
 		for _, op := range p.allOf(Admit) {
-			for len(op.inputs) > 0 {
-				op = op.inputs[0]
-			}
-			all = append(all, op.Source)
+			all = append(all, op.firstSource())
 		}
 	}
 	return all
 }
 
-// OpenFor reports whether a stored plan has groups, and for how long their windows can change. The
-// duration is 0 if they never close.
-func OpenFor(plan []byte) (open time.Duration, grouped bool) {
-	if p, err := Compile(plan); err == nil {
-		for _, op := range p.allOf(Group) {
-			grouped = true
-			for _, b := range op.Expires {
-				open = max(open, time.Duration(b.Offset+p.lateness.Bound)*time.Microsecond)
-			}
-		}
+// WithLatenessOf returns the stored plan old with the Lateness of next, or nil unless both have the
+// same operators. The result can continue with the state of old.
+func WithLatenessOf(old, next []byte) []byte {
+	var from, to Plan
+	if json.Unmarshal(old, &from) != nil || json.Unmarshal(next, &to) != nil || (from.Lateness == nil) != (to.Lateness == nil) {
+		return nil
 	}
-	return open.Round(time.Millisecond), grouped
+	from.Lateness = to.Lateness
+	changed, _ := json.Marshal(from) // it was decoded from JSON
+	from.Inherits = nil
+	if bare, _ := json.Marshal(from); !SamePlan(bare, next) {
+		return nil
+	}
+	return changed
 }
 
 // SamePlan reports whether two stored plans differ at most in the names of their columns.

@@ -20,9 +20,9 @@ type Program struct {
 	turns      int64 // in a round
 	sequential bool  // the result depends on where transactions end, so they are never merged
 
-	lateness *Lateness // nil: there is no watermark
-	lanes    int
-	timers   *operator // whose state has them
+	lateness *Lateness   // nil: there is no watermark
+	lanes    []*operator // the Admit of each
+	timers   *operator   // whose state has them
 
 	heir *heir // nil without Plan.Inherits
 

@@ -37,7 +37,7 @@ const (
 func (p *Program) Succeed(next, old *Progress) {
 	w := &next.Watermark
 	next.inheriting, w.at, w.Late = firstPass, max(w.at, old.Watermark.at), old.Watermark.Late
-	for len(w.lanes) < p.lanes { // all events have expired; a watermark without lanes is not stored
+	for len(w.lanes) < len(p.lanes) { // all events have expired; a watermark without lanes is not stored
 		w.lanes = append(w.lanes, lane{newest: w.at})
 	}
 }
@@ -47,7 +47,8 @@ func (p *Program) Succeed(next, old *Progress) {
 type heir struct {
 	*Inheritance
 	group   *grouping
-	unknown bool // some rows lack values
+	unknown bool                          // some rows lack values
+	stays   func(r *Run, key []byte) bool // see compiler.departure
 }
 
 func (c *compiler) inherit(spec *Inheritance) {
@@ -59,7 +60,8 @@ func (c *compiler) inherit(spec *Inheritance) {
 		return
 	}
 	op := c.firstOf(Group)
-	h := &heir{spec, op.grouping, spec.Timed != nil || slices.ContainsFunc(spec.Aggregates, func(a Inherited) bool { return a.Unknown })}
+	unknown := spec.Timed != nil || slices.ContainsFunc(spec.Aggregates, func(a Inherited) bool { return a.Unknown })
+	h := &heir{spec, op.grouping, unknown, c.departure(spec.Departures)}
 	drain := op.drain
 	c.heir, op.drain = h, func(r *Run) bool { return h.takeOver(r) && drain(r) }
 }
@@ -252,7 +254,9 @@ func (t *takeover) discardOwn(r *Run, e storage.Entry) {
 func (t *takeover) adoptClosed(r *Run, e storage.Entry, to *operator, fields []int) {
 	_, _, rest := splitKey(e.Key)
 	id, in := rest[8:], codec.Decoder{Src: e.Value}
-	if t.hadGroup(id) {
+	values := readValues(&in)
+	intact(!in.Bad)
+	if len(values) == 0 || t.hadGroup(id) { // a closedRow is scheduled again by retains
 		return
 	}
 	marks := slices.Concat(make([]byte, len(t.Aggregates)+len(t.Program.Fields())), bytes.Repeat([]byte{1}, len(t.Reads)-len(t.Program.Fields())))
@@ -261,8 +265,7 @@ func (t *takeover) adoptClosed(r *Run, e storage.Entry, to *operator, fields []i
 	}
 	t.claim(r, id)
 	r.store.Set(keptKey(id), marks)
-	r.enqueue(to.number, Delta{ID: id, Values: rearranged(readValues(&in), fields), Weight: 1})
-	intact(!in.Bad)
+	r.enqueue(to.number, Delta{ID: id, Values: rearranged(values, fields), Weight: 1})
 }
 
 // mask sets the unknown values of a kept group to NULL when it leaves the Group, so that no expression
@@ -298,6 +301,7 @@ func (h *heir) retains(r *Run, key []byte) bool {
 		r.store.Set(ownedKey(key), nil)
 		return false
 	}
-	r.Rows++
-	return true
+	stays := h.stays(r, key)
+	r.Rows += oneIf(stays)
+	return stays
 }

@@ -21,6 +21,9 @@ type Inheritance struct {
 	// Timed has an element for each Temporal that takes over closed windows: the old position of each field.
 	Timed [][]int `json:"timed,omitempty"`
 
+	// Departures tells when the other closed windows leave.
+	Departures []Departure `json:"departures,omitempty"`
+
 	// Leaders is set alone if a Top inherits instead. It has the old position of each field of its input.
 	Leaders []int `json:"leaders,omitempty"`
 }
@@ -218,8 +221,13 @@ func (s *succession) matchClosed() error {
 			break // it also stores the rows that it has passed on
 		}
 	}
+	var shown bool
+	s.Departures, shown = s.departures()
 	if !same {
-		return errors.New("closed windows cannot gain or lose a ttl or a condition on now(), and with one their HAVING and columns must stay the same")
+		s.Timed = nil
+	}
+	if !same && !shown {
+		return errors.New("the ttl, HAVING and columns of closed windows can change only if the view shows the window, and no row waits for now() to enter it")
 	}
 	return nil
 }

@@ -20,6 +20,8 @@ type Sink interface {
 	// Keys returns the first keys in the table that are not less than from. The first publication
 	// deletes those that the result lacks.
 	Keys(from []byte, limit int) [][]byte
+	// Values returns the row with one of the keys from the last call of Keys.
+	Values(key []byte) []datum.Value
 }
 
 // stagedKey is the net change of one key since the last publication, in version 1 and in a refresh.

@@ -26,6 +26,9 @@ type Transaction struct {
 	Partial bool
 	// More tells that the sources do not show one moment yet, as in a backfill. It requires Partial.
 	More bool
+
+	// Horizons is empty, or has for each source its Horizon after these changes.
+	Horizons []Horizon
 }
 
 // Run is one use of a Program: any calls of Submit and Stage, and then one call of Work.
@@ -87,8 +90,11 @@ func (r *Run) Submit(t Transaction) {
 		r.lastWhole = r.Received
 	}
 	header := []datum.Value{datum.IntOf(datum.BigInt, t.Time), datum.IntOf(datum.BigInt, t.Index), datum.BoolOf(t.Partial)}
-	if r.extended && t.More {
-		header = append(header, datum.BoolOf(true))
+	if r.extended && t.More || len(t.Horizons) > 0 {
+		header = append(header, datum.BoolOf(t.More))
+	}
+	for _, h := range t.Horizons {
+		header = append(header, datum.IntOf(datum.BigInt, int64(h)))
 	}
 	q := &r.queues[inbox]
 	q.back = append(q.back, Delta{Weight: int64(len(t.Deltas)), Values: header})
@@ -165,7 +171,8 @@ func (r *Run) start() {
 	intact(h != nil)
 	r.pop(inbox)
 	r.Now, r.remaining = max(r.Now, h.Values[0].Int()), h.Weight
-	r.partial, r.more = oneIf(h.Values[2].Bool()), oneIf(len(h.Values) > 3)
+	r.partial, r.more = oneIf(h.Values[2].Bool()), oneIf(len(h.Values) > 3 && h.Values[3].Bool())
+	r.setHorizons(h.Values[min(4, len(h.Values)):])
 	if r.started++; r.started == 1 {
 		r.emitEmptyGroups()
 	}

@@ -55,6 +55,8 @@ func (s *scheduled) Put(key []byte, values []datum.Value, entered bool) {
 func (s *scheduled) Delete(key []byte)       { delete(s.rows, string(key)) }
 func (*scheduled) Keys([]byte, int) [][]byte { return nil }
 
+func (*scheduled) Values([]byte) []datum.Value { return nil }
+
 // run submits transactions together, and counts what it takes to complete them.
 func (s *scheduled) run(all ...Transaction) {
 	const budget, atomic = 100, 20

@@ -101,6 +101,11 @@ func (t *temporal) change(r *Run, d Delta, shown bool) {
 	} else if shown && !passes {
 		r.emit(t.operator, Delta{ID: d.ID, Values: d.Values, Weight: -1})
 	}
+	t.schedule(r, next, d)
+}
+
+// schedule stores or deletes the entry of a row for the next time at which it enters or leaves.
+func (t *temporal) schedule(r *Run, next int64, d Delta) {
 	if next < math.MaxInt64 {
 		r.track(t.keyAt(next, d.ID), d.Weight, appendValues(nil, d.Values))
 		r.slots[t.number].due = earliest(r.slots[t.number].due, next)
@@ -128,6 +133,10 @@ func (t *temporal) advance(r *Run) bool {
 			intact(!in.Bad)
 			*due, r.cursor = int64(binary.BigEndian.Uint64(e.Key[len(prefix):])), d.ID
 			r.set(e.Key, true, nil)
+			if len(d.Values) == 0 {
+				r.deleteClosed(d.ID)
+				continue
+			}
 			shown, _ := t.period(d.Values, *due-1)
 			t.change(r, d, shown)
 		}

@@ -53,8 +53,8 @@ const pausesPerTimeout = 4
 func (w *Watermark) Time() (int64, bool) { return int64(w.at - unixEpoch), w.at > 0 }
 
 func (c *compiler) admit(op *operator) {
-	timeOf, first := c.instantIn(op.fields, op.Bounds[0]), c.lanes
-	c.lanes, c.timers = c.lanes+op.Lanes, cmp.Or(c.timers, op)
+	timeOf, first := c.instantIn(op.fields, op.Bounds[0]), len(c.lanes)
+	c.lanes, c.timers = append(c.lanes, slices.Repeat([]*operator{op}, op.Lanes)...), cmp.Or(c.timers, op)
 	if op.Identity == 0 {
 		op.origin = -1
 	}
@@ -88,7 +88,7 @@ func (c *compiler) freeze(op *operator) {
 
 func (r *Run) lanes() []lane {
 	if len(r.Watermark.lanes) == 0 {
-		r.Watermark.lanes = make([]lane, r.program.lanes)
+		r.Watermark.lanes = make([]lane, len(r.program.lanes))
 	}
 	return r.Watermark.lanes
 }
@@ -109,31 +109,37 @@ func (l *lane) observe(at, now instant) {
 // backfill or of one feed can therefore arrive in any order.
 func (r *Run) advanceWatermark() {
 	w, limits, now := &r.Watermark, r.program.lateness, unixEpoch.plus(r.Now)
-	if limits == nil || r.partial != 0 {
+	if limits == nil {
+		return
+	}
+	if r.partial != 0 {
+		r.extendGrace()
 		return
 	}
 	var reached instant
+	interleaved := r.hasHeardInterleaved()
 	if slices.ContainsFunc(r.lanes(), func(l lane) bool { return l.quiet == justHeard }) {
-		reached = w.slowestLane(r.Now-cmp.Or(w.heard, r.Now), limits.Idle)
+		reached = r.slowestLane(r.Now-cmp.Or(w.heard, r.Now), limits.Idle)
 		w.heard, w.silent = r.Now, 0
 	} else if len(w.firstTimer) > 0 {
 		reached = w.extrapolate(r.Now-cmp.Or(w.checked, r.Now), limits.Silent, now)
 	}
+	reached = r.afterGrace(reached, interleaved)
 	w.at, w.checked = max(w.at, min(reached, now).plus(-limits.Bound)), r.Now
 }
 
 // slowestLane returns the time that all lanes have reached, except for idle ones.
-func (w *Watermark) slowestLane(elapsed, timeout int64) instant {
+func (r *Run) slowestLane(elapsed, timeout int64) instant {
 	reached := lastInstant
-	for i := range w.lanes {
-		l := &w.lanes[i]
+	for i, admit := range r.program.lanes {
+		l := &r.Watermark.lanes[i]
 		if l.quiet == justHeard {
 			l.quiet = 0
 		} else {
 			l.quiet += min(elapsed, timeout/pausesPerTimeout)
 		}
 		if l.quiet < timeout {
-			reached = min(reached, l.newest)
+			reached = min(reached, l.newest, cmp.Or(instant(max(0, *r.horizon(admit))), lastInstant))
 		}
 	}
 	return reached

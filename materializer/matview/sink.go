@@ -79,3 +79,22 @@ func (s *sink) Keys(from []byte, limit int) (keys [][]byte) {
 	}
 	return keys
 }
+
+// Values implements dataflow.Sink.
+func (s *sink) Values(key []byte) (values []datum.Value) {
+	p, key := SplitKey(key)
+	var r row.Row
+	stored, _, err := row.DecodeStored(s.swept[p].Get(key))
+	if err == nil {
+		r, err = s.table.DecodeRow(stored.Raw)
+	}
+	if s.err = cmp.Or(s.err, s.swept[p].Err(), err); s.err != nil {
+		return make([]datum.Value, s.width)
+	}
+	for i := range s.table.Schema().Columns {
+		if i != s.hidden {
+			values = append(values, r.Column(i))
+		}
+	}
+	return values
+}

@@ -47,6 +47,8 @@ type Cursor struct {
 	// rows arrive directly, feeding ends at Until.
 	Next, Until []log.Offset
 
+	Horizon dataflow.Horizon // of a view that is fed, at Next
+
 	list *keyList // of an unfinished lookup, or nil
 }
 
@@ -125,11 +127,15 @@ func appendNumbers[N int64 | log.Offset](dst []byte, numbers ...N) []byte {
 func appendCursors(dst []byte, cursors []Cursor) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(cursors)))
 	for _, c := range cursors {
-		dst = codec.AppendBytes(binary.AppendUvarint(append(dst, flag(c.Done)|flag(c.list != nil)<<1), uint64(c.Partition)), c.Key)
+		bits := flag(c.Done) | flag(c.list != nil)<<1 | flag(c.Horizon != dataflow.NoHorizon)<<2
+		dst = codec.AppendBytes(binary.AppendUvarint(append(dst, bits), uint64(c.Partition)), c.Key)
 		dst = appendNumbers(binary.AppendUvarint(dst, uint64(len(c.Next))), c.Next...)
 		dst = appendNumbers(binary.AppendUvarint(dst, uint64(len(c.Until))), c.Until...)
 		if c.list != nil {
 			dst = c.list.append(dst)
+		}
+		if c.Horizon != dataflow.NoHorizon {
+			dst = binary.AppendVarint(dst, int64(c.Horizon))
 		}
 	}
 	return dst
@@ -148,6 +154,9 @@ func readCursors(d *codec.Decoder) []Cursor {
 		cursors[i] = Cursor{Done: bits&1 != 0, Partition: log.PartitionID(d.Uint16()), Key: d.Bytes(), Next: offsets(), Until: offsets()}
 		if bits&2 != 0 {
 			cursors[i].list = readKeyList(d)
+		}
+		if bits&4 != 0 {
+			cursors[i].Horizon = dataflow.Horizon(d.Varint())
 		}
 	}
 	return cursors

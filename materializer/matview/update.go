@@ -154,7 +154,11 @@ func (u *update) work(task *Task, out log.Appender) error {
 	}
 	if submit || len(u.deltas) > 0 || !more && !s.Busy() && s.Unfinished(u.view.Table, g.Generation) {
 		held := more || !s.publishes(u.view.Table, g.Generation)
-		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held, More: more})
+		horizons, err := u.horizons()
+		if err != nil {
+			return err
+		}
+		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held, More: more, Horizons: horizons})
 	}
 	if budget > 0 || len(u.deltas) >= deltasPerBudget || !s.Extended() { // less is not worth resuming the work
 		budget = min(budget+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)

@@ -18,7 +18,7 @@ type Batch struct {
 	IdempotencyKey string
 
 	// Fingerprint is a hash of the request. A batch that reuses a key with a different fingerprint
-	// is rejected.
+	// is rejected. A batch without a key can have Produced instead.
 	Fingerprint uint64
 
 	IdempotencyLimits IdempotencyLimits // for the stored keys; set by the Writer
@@ -43,6 +43,10 @@ type Batch struct {
 	// retry may have mutations of that table. It is not stored.
 	Table log.TableID
 }
+
+// Produced is the Fingerprint of the rows that a Kafka producer has sent to one partition. Its earlier
+// rows for other partitions may arrive later.
+const Produced = 1
 
 // IdempotencyLimits bounds the number and age of stored idempotency keys. Each batch with a key
 // carries the limits, so all replicas evict the same keys regardless of their configuration. Zero

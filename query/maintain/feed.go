@@ -1,6 +1,7 @@
 package maintain
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -91,7 +92,7 @@ func (f *feeder) targets() (ends [][]log.Offset, due bool, err error) {
 				copy(c.Next, ends[i])
 			}
 		}
-		if err := f.meet(in.Table, c.Next, ends[i]); err != nil {
+		if err := cmp.Or(f.meet(in.Table, c.Next, ends[i]), f.setHorizon(in.Table, c, ends[i])); err != nil {
 			return nil, false, err
 		}
 		for p, end := range ends[i] {
@@ -111,6 +112,28 @@ func (f *feeder) sourceEnds(t *catalog.Table) ([]log.Offset, error) {
 		f.delayed = f.delayed || s.Delays(f.generation)
 	}
 	return f.view.Ends(t)
+}
+
+// setHorizon sets the horizon that the source t has once it is fed up to ends.
+func (f *feeder) setHorizon(t *catalog.Table, c *matview.Cursor, ends []log.Offset) error {
+	c.Horizon = dataflow.NoHorizon
+	if !matview.FollowsHorizon(f.generation, t) {
+		return nil
+	}
+	program, err := dataflow.Compile(t.Derived.Active.Plan)
+	if err != nil {
+		return err
+	}
+	s, err := f.statusOf(t)
+	if err != nil {
+		return err
+	}
+	c.Horizon = program.Horizon(&s.Progress)
+	all, err := f.view.Ends(t)
+	if !slices.Equal(all, ends) { // a handover holds changes back
+		c.Horizon = min(c.Horizon, dataflow.AllOpen)
+	}
+	return err
 }
 
 // changes sends the changes of one partition of source i.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -151,8 +152,29 @@ func TestDependenciesAndActivity(t *testing.T) {
 func TestStreamViewHasThePartitionsOfItsTopic(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
-	const typed = ` AS SELECT timestamp AS ts FROM kafka.events;`
-	s.sql(`CREATE TOPIC events WITH (partitions = 12); CREATE MATERIALIZED VIEW same` + typed + `CREATE MATERIALIZED VIEW mixed WITH (partitions = 4)` + typed)
+	s.sql(`CREATE TOPIC events WITH (partitions = 12); CREATE MATERIALIZED VIEW same AS SELECT timestamp AS ts FROM kafka.events`)
 	s.wantAnswer(`SELECT partitions FROM system.tables WHERE name = 'same'`, `[[12]]`)
-	s.want(s.statement(`CREATE MATERIALIZED VIEW r WITH (lateness = '1m') AS SELECT DISTINCT date_trunc('hour', ts) AS h FROM mixed`), "fewer partitions")
+}
+
+func TestPartitionsThatCatchUpAreNotLate(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	const typed = ` AS SELECT timestamp AS ts FROM kafka.events`
+	s.sql(`CREATE TOPIC events WITH (partitions = 2); CREATE TABLE one (id INT PRIMARY KEY); INSERT INTO one VALUES (1);
+		CREATE TABLE direct (ts TIMESTAMPTZ) WITH (type = 'stream', partitions = 2);
+		CREATE MATERIALIZED VIEW narrow WITH (partitions = 1)` + typed + `; CREATE MATERIALIZED VIEW joined` + typed + `, one`)
+	for _, source := range []string{"direct", "narrow", "joined"} {
+		s.sql(`CREATE MATERIALIZED VIEW of_` + source + ` WITH (lateness = '1m') AS SELECT DISTINCT date_trunc('hour', ts) AS h FROM ` + source)
+	}
+	c, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	must(t, err)
+	defer c.Close()
+	for p := range 2 {
+		at := time.Date(2020, 1, 1, 9-p, 0, 0, 0, time.UTC)
+		for _, topic := range []string{"events", "default.direct"} {
+			r := &kgo.Record{Topic: topic, Partition: int32(p), Timestamp: at, Value: fmt.Appendf(nil, `{"ts": %q}`, at.Format(time.RFC3339))}
+			must(t, c.ProduceSync(t.Context(), r).FirstErr())
+		}
+		s.wantAnswer(`SELECT count(*) FROM of_direct JOIN of_narrow USING (h) JOIN of_joined USING (h)`, fmt.Sprintf("[[%d]]", p+1))
+	}
 }

@@ -56,6 +56,7 @@ func (p *produced) appendRows(ctx context.Context) (int64, error) {
 	if err := w.checkNoTransaction(); err != nil {
 		return 0, err
 	}
+	w.batch.Fingerprint = mutation.Produced
 	return w.write(ctx)
 }
 

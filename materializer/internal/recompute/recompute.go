@@ -119,3 +119,6 @@ func (*recomputation) Delete([]byte) {}
 
 // Keys implements dataflow.Sink.
 func (*recomputation) Keys([]byte, int) [][]byte { return nil }
+
+// Values implements dataflow.Sink.
+func (*recomputation) Values([]byte) []datum.Value { return nil }

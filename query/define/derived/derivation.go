@@ -40,6 +40,7 @@ type derivation struct {
 
 	table      *catalog.Table // without the new generation
 	generation catalog.Generation
+	inPlace    bool // generation is the active one with other options, and needs no build
 	warnings   []string
 }
 
@@ -203,6 +204,10 @@ func (d *derivation) planOptions(order []int) viewplan.Options {
 func (d *derivation) storePlan() {
 	g := &d.generation
 	g.Plan, g.Sources = d.planned.Plan, d.planned.Sources
+	g.Interleaved = slices.ContainsFunc(dataflow.TimedSources(g.Plan), func(i int) bool {
+		_, mixed := kafkaPartitions(d.catalog, d.catalog.TableByID(g.Sources[i].Table))
+		return mixed
+	})
 	if d.Writer.Has(feature.Pipelines) && !d.Queue {
 		g.Unique = d.planned.Unique
 	}

@@ -79,11 +79,11 @@ func (s *Definer) Create(ctx context.Context, st parse.CreateDerived) (sum resul
 		edit := ddl.Edit(c)
 		warnings = d.prepare(c, edit)
 		if d.old != nil {
-			return edit.ReplaceTable(ddl.WithNext(d.table, &d.generation), s.Now).Result()
+			return edit.ReplaceTable(d.replacement(), s.Now).Result()
 		}
 		return edit.Add(s.CreateTable(ctx, c, ddl.WithNext(d.table, &d.generation), name)).Result()
 	})
-	if err == nil {
+	if err == nil && (!d.inPlace || d.generation.Number == d.old.Derived.Last) { // otherwise Last was cancelled earlier
 		sum, err = s.awaitBuilt(ctx, name)
 	}
 	sum.Warnings = slices.Concat(d.warnings, sum.Warnings, warnings)
@@ -145,7 +145,7 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 			return nil, problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
 				WithHint("CREATE OR REPLACE MATERIALIZED VIEW changes the query for its later rows")
 		}
-		if err := cmp.Or(checkReplaceable(c, t), s.checkLossless(t)); err != nil {
+		if err := cmp.Or(checkReplaceable(c, t), s.checkReproducible(t)); err != nil {
 			return nil, err
 		}
 		g := *t.Derived.Active

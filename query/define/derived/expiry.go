@@ -2,7 +2,6 @@ package derived
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
@@ -64,8 +63,8 @@ func (d *derivation) warnOfExpiry() {
 	g := &d.generation
 	for _, i := range dataflow.TimedSources(g.Plan) {
 		if t := d.catalog.TableByID(g.Sources[i].Table); t.IsMaterialized() {
-			if why := disorderOf(d.catalog, t, time.Duration(g.Lateness)); why != "" {
-				d.warnings = append(d.warnings, "changes of "+t.QualifiedName()+" may be dropped as late: "+why)
+			if why := dataflow.ReaderWarning(t.Derived.Generations()[0].Plan); why != "" {
+				d.warnings = append(d.warnings, "source "+t.QualifiedName()+": "+why)
 			}
 		}
 	}
@@ -74,18 +73,18 @@ func (d *derivation) warnOfExpiry() {
 	}
 }
 
-// disorderOf returns why a view can reorder its events by more than lateness, or "".
-func disorderOf(c *catalog.Catalog, t *catalog.Table, lateness time.Duration) string {
-	g := t.Derived.Generations()[0]
-	switch open, grouped := dataflow.OpenFor(g.Plan); {
-	case open > lateness:
-		return fmt.Sprintf("its windows change for %s, so set lateness to at least that", open)
-	case grouped && open == 0:
-		return "its groups never close, so lateness must cover the length of its windows and the delay of its events"
-	case t.Kind == catalog.Stream && t.Partitions < lanesOf(c, g):
-		return "it has fewer partitions than its topic and mixes them, so read the topic itself"
+// kafkaPartitions returns the number of partitions of topics whose records reach t, and whether t
+// loses the order that each of them has.
+func kafkaPartitions(c *catalog.Catalog, t *catalog.Table) (n int, mixed bool) {
+	if t.Topic != nil {
+		n = t.Topic.Partitions
+	} else if t.Derived != nil {
+		for _, s := range t.Derived.Generations()[0].Sources {
+			more, before := kafkaPartitions(c, c.TableByID(s.Table))
+			n, mixed = n+more, mixed || before
+		}
 	}
-	return ""
+	return n, mixed || n > 1 && (t.Kind != catalog.Stream || n > t.Partitions)
 }
 
 // lanesOf returns the most partitions of a topic that g reads, directly or through streams, or 0.

@@ -3,6 +3,7 @@ package derived
 import (
 	"cmp"
 	"context"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -22,16 +24,46 @@ func (d *derivation) replaceOld(ctx context.Context) error {
 		return err
 	}
 	if d.old.AppendsResults() {
+		if d.keepState() {
+			return nil
+		}
 		return cmp.Or(d.Writer.Require(ctx, feature.Pipelines, "the replacement of a stream or a queue"), d.continueAppending())
 	}
 	if d.force || d.old.Derived.Active == nil {
 		return nil
 	}
-	loss := cmp.Or(d.checkLossless(d.old), d.checkUnfrozen())
+	loss := d.checkReproducible(d.old)
 	if !problem.Is(loss, problem.InvalidDefinition) || !d.Writer.Has(feature.Pipelines) {
 		return loss
 	}
+	if d.keepState() {
+		return nil
+	}
 	return d.inherit(problem.As(loss))
+}
+
+// keepState reports whether the statement changes only options of a running query. If so, it makes the
+// active generation continue with them.
+func (d *derivation) keepState() bool {
+	old, g := d.old.Derived.Active, &d.generation
+	if !d.Replace || d.force || d.old.Derived.Next != nil || !d.Writer.Has(feature.Pipelines) {
+		return false
+	}
+	status, err := d.Materializer.ViewStatus(d.old, old)
+	plan := dataflow.WithLatenessOf(old.Plan, g.Plan)
+	d.inPlace = err == nil && status.Serves() && plan != nil && reflect.DeepEqual(old.Sources, g.Sources) && slices.Equal(old.Decoded, g.Decoded)
+	if d.inPlace {
+		g.Number, g.Start, g.KeepsRows, g.Plan = old.Number, old.Start, old.KeepsRows, plan
+	}
+	return d.inPlace
+}
+
+// replacement returns the new definition of an existing view or queue.
+func (d *derivation) replacement() *catalog.Table {
+	if d.inPlace {
+		return ddl.WithGenerations(d.table, func(g *catalog.Generation) { *g = d.generation })
+	}
+	return ddl.WithNext(d.table, &d.generation)
 }
 
 // checkReplaceable returns an error if t cannot get another generation.
@@ -69,18 +101,20 @@ func (s *Definer) checkLossless(t *catalog.Table) error {
 			}
 		}
 	}
-	if t.KeepsEarlierRows() && !t.AppendsResults() {
-		return unforced(t, "rebuilding %s would lose the results of its earlier query", t.QualifiedName())
-	}
 	return nil
 }
 
-// checkUnfrozen returns an error if a rebuild would join final events with newer rows of a table.
-func (d *derivation) checkUnfrozen() error {
-	t := d.old
-	status, err := d.Materializer.ViewStatus(t, t.Derived.Active)
-	if _, passed := status.Watermark.Time(); err == nil && passed && dataflow.Freezes(t.Derived.Active.Plan) {
-		return unforced(t, "rebuilding %s would join its old events with the current rows of its tables", t.QualifiedName())
+// checkReproducible returns an error unless a rebuild of a view's query would give the rows that it has.
+func (s *Definer) checkReproducible(t *catalog.Table) error {
+	if err := s.checkLossless(t); err != nil {
+		return err
+	}
+	if t.KeepsEarlierRows() {
+		return unforced(t, "rebuilding %s would lose the results of its earlier query", t.QualifiedName())
+	}
+	status, err := s.Materializer.ViewStatus(t, t.Derived.Active)
+	if why := dataflow.Diverges(t.Derived.Active.Plan, &status.Progress); why != "" {
+		return unforced(t, "rebuilding %s would change its final rows, because %s", t.QualifiedName(), why)
 	}
 	return err
 }
