@@ -198,3 +198,25 @@ func TestReplacementsSurviveRestarts(t *testing.T) {
 	s.expectRows("SELECT id FROM q ORDER BY id", s.exec("FROM t WHERE id >= 10 ORDER BY id").lines())
 	s.expectRows("SELECT max(added), (SELECT max(added) FROM v) FROM q", "1 | 1\n")
 }
+
+func TestReplacementInheritsOptions(t *testing.T) {
+	s := openTimed(t)
+	const windows, records = hourlyCounts + "e GROUP BY 1", " AS SELECT key FROM kafka.t"
+	s.exec("CREATE TOPIC t; CREATE QUEUE q WITH (decode = 'value')" + records +
+		"; CREATE MATERIALIZED VIEW v WITH (lateness = '1m', ttl = '9h', event_time = 'ts', idle_timeout = '1h')" + windows)
+	options := func() string {
+		active := func(name string) *catalog.Generation {
+			return s.state.Catalog().TableNamed(catalog.DefaultNamespace, name).Derived.Active
+		}
+		return fmt.Sprint(active("q").Decoded, active("v").Expiry)
+	}
+	for _, step := range [][3]string{
+		{"budget = 9", "budget = 9", options()},
+		{"decode = ''", "lateness = ''", fmt.Sprint([]int64{}, catalog.Expiry{})},
+	} {
+		s.exec("CREATE OR REPLACE QUEUE q WITH (" + step[0] + ")" + records + "; CREATE OR REPLACE MATERIALIZED VIEW v WITH (" + step[1] + ")" + windows)
+		if got := options(); got != step[2] {
+			t.Errorf("%s: got %s", step, got)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func TestReadersFollowAPlainView(t *testing.T) {
@@ -49,6 +50,10 @@ func TestRefusalsHideViewsOfOthers(t *testing.T) {
 	_, err := s.runAs(ann, "CREATE TABLE a.t (id INT PRIMARY KEY, n INT); CREATE VIEW a.p AS SELECT id FROM a.t")
 	s.must(err)
 	s.exec("CREATE VIEW secret.v AS SELECT *, _offset AS o FROM a.t; CREATE MATERIALIZED VIEW secret.m AS SELECT * FROM a.p")
+	s.exec("CREATE TOPIC x; ALTER TABLE kafka.x OWNER TO ann; CREATE VIEW secret.x AS SELECT key FROM kafka.x")
+	if err := s.DropTopic(identity.NewContext(t.Context(), ann), "x"); !strings.Contains(fmt.Sprint(err), catalog.HiddenDependent) {
+		t.Error(err)
+	}
 	for _, sql := range []string{
 		"ALTER TABLE a.t RENAME n TO x", "ALTER TABLE a.t DROP n", "DROP VIEW a.p",
 		"CREATE OR REPLACE VIEW a.p AS SELECT n, id FROM a.t", "CREATE OR REPLACE VIEW a.p AS SELECT id FROM a.t WHERE n > 0",

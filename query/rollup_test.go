@@ -156,7 +156,7 @@ func TestRollupKeepsClosedWindows(t *testing.T) {
 		s.write(0, 1, 4)
 		s.expire()
 		s.write(4, 5)
-		s.expectRefusal(replace("budget = 2", added), "lateness must stay")
+		s.expectRefusal(replace("lateness = ''", added), "lateness must stay")
 		for _, budget := range []string{"2", "2000"} { // the latter frees all state without a tick of the clock
 			s.exec(replace("budget = "+budget+", lateness = '1 hour'"+ttl, added))
 		}
@@ -273,7 +273,7 @@ func TestClosedWindowsGainATTL(t *testing.T) {
 		expect("[1, 3, 5]")
 		s.pass(48 * time.Hour)
 		expect("[1, 3]")
-		replace("")
+		replace(", ttl = 0")
 		s.pass(48 * time.Hour)
 		s.exec("INSERT INTO e VALUES (now(), 0, 0)")
 		expect("[0, 1, 3]")

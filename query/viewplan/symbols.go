@@ -1,6 +1,7 @@
 package viewplan
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,7 +25,8 @@ type symbolTable struct {
 // requireVersion2 refuses a construct that the first version of plans cannot express.
 func (st *symbolTable) requireVersion2(construct string) {
 	if st.version == dataflow.FirstVersion {
-		refuse("%s needs feature version %s, which not all nodes support yet", construct, feature.Pipelines)
+		why := refusal(fmt.Sprintf("%s needs feature version %s, which not all nodes support yet", construct, feature.Pipelines))
+		panic(why.problem().WithHint("upgrade every node"))
 	}
 }
 

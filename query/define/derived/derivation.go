@@ -136,6 +136,14 @@ func (d *derivation) checkOneGroup() error {
 	return nil
 }
 
+// explainRefusal adds a hint to an error of the planner.
+func (d *derivation) explainRefusal(p *problem.Error) error {
+	if d.old != nil && d.old.Derived.Generations()[0].Lateness > 0 && p.Code == problem.InvalidDefinition {
+		return p.WithHint("%s; a replacement inherits its options, unless it has lateness = ''", p.Hint)
+	}
+	return d.withRefreshHint(p)
+}
+
 func (d *derivation) withRefreshHint(p *problem.Error) error {
 	if p.Hint != "" {
 		return p
@@ -169,7 +177,7 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 	}
 	if g.Refresh == 0 {
 		if d.planned, err = d.planWithExpiry(d.planOptions(order)); err != nil {
-			return d.withRefreshHint(problem.As(err))
+			return d.explainRefusal(problem.As(err))
 		}
 		d.storePlan()
 	}

@@ -1,6 +1,7 @@
 package derived
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -28,10 +29,14 @@ func (d *derivation) setOptions() error {
 	}
 	allowed = append(allowed, "decode", "budget", "lateness", "event_time", "idle_timeout")
 	allowed = append(allowed, "sharding", "storage", "history", "private_history", "retention", "retention_bytes", "flush_rows")
+	d.inheritOptions()
 	for _, o := range d.Table.Options {
 		if !slices.Contains(allowed, o.Name) {
 			return problem.New(problem.InvalidDefinition, "unknown option %q of a %s", o.Name, d.table.Noun()).
 				WithHint("the options are %s", strings.Join(allowed, ", "))
+		}
+		if isRemoval(o) {
+			continue
 		}
 		if err := d.setDerivedOption(o); err != nil {
 			return err
@@ -41,6 +46,45 @@ func (d *derivation) setOptions() error {
 		return problem.New(problem.InvalidDefinition, "decode cannot be combined with refresh").WithHint("decode the topic in a view of its own")
 	}
 	return nil
+}
+
+// isRemoval reports whether o only keeps an option from being inherited.
+func isRemoval(o parse.Option) bool {
+	return o.Value == "" && slices.Contains([]string{"lateness", "event_time", "idle_timeout", "decode"}, o.Name)
+}
+
+// option returns the option with a name, if the statement has it.
+func (d *derivation) option(name string) (_ parse.Option, stated bool) {
+	for _, o := range d.Table.Options {
+		if o.Name == name {
+			return o, true
+		}
+	}
+	return parse.Option{}, false
+}
+
+// inheritOptions gives a replacement the unstated options without which it would lose rows or grow.
+func (d *derivation) inheritOptions() {
+	omits := func(name string) bool { _, stated := d.option(name); return !stated }
+	if d.old == nil || !omits("refresh") {
+		return
+	}
+	old, g := d.old.Derived.Generations()[0], &d.generation
+	if omits("decode") && d.old.AppendsResults() {
+		g.Decoded = old.Decoded
+	} else if omits("decode") && old.Decoded != nil { // earlier releases let these views drop it
+		d.warnings = append(d.warnings, "records are no longer decoded; repeat the option decode to keep it")
+	}
+	if o, _ := d.option("lateness"); isRemoval(o) {
+		return
+	}
+	g.Lateness, d.table.Options.TTL = old.Lateness, cmp.Or(old.TTL, d.table.Options.TTL)
+	if omits("event_time") {
+		g.EventTime = old.EventTime
+	}
+	if omits("idle_timeout") {
+		g.IdleTimeout = old.IdleTimeout
+	}
 }
 
 func (d *derivation) setDerivedOption(o parse.Option) (err error) {

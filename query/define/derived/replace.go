@@ -3,6 +3,7 @@ package derived
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -133,6 +134,10 @@ func (d *derivation) continueAppending() error {
 	g.Start = catalog.FromPrevious
 	if status.Stopped {
 		g.Start = catalog.FromNow
+	}
+	if status.Errors > 0 {
+		d.warnings = append(d.warnings, fmt.Sprintf("the rows that the old query has left out because of errors (%d) are not added, "+
+			"and system.view_errors no longer lists them", status.Errors))
 	}
 	switch {
 	case status.Role == matview.Waiting:
