@@ -16,6 +16,7 @@ var clockConditions = []string{
 	"id % 5 = 0 OR ts BETWEEN now()::DATE - 3 AND now() AND id % 2 = 0", "ts < current_date OR NOT ts < now() + INTERVAL '2 days'",
 	"ts > now() - INTERVAL '1 month'", "ts BETWEEN now() - INTERVAL '1 month 6 hours' AND now() + INTERVAL '1 month'",
 	"NOT ts > now() - INTERVAL '1 month'", "ts::DATE = (now() AT TIME ZONE 'Europe/London')::DATE",
+	"extract(month FROM ts) = extract(month FROM now()) AND id > 9", "coalesce(ts, now()) >= now()",
 }
 
 // TestViewsFollowTheClock passes midnights around the ends of months with different lengths.
@@ -31,6 +32,8 @@ func TestViewsFollowTheClock(t *testing.T) {
 	f.define("SELECT id, ts <= now() AS past, now() - ts < INTERVAL '1 day' AS recent, current_date - ts::DATE < 3 AS fresh FROM t WHERE id >= -1", 0)
 	f.define("SELECT count(*) FILTER (WHERE ts::DATE = current_date) AS n, max(id) FILTER (WHERE ts < now()) AS latest FROM t", 0)
 	f.define("SELECT id // 9 AS g FROM t WHERE id >= 0 GROUP BY 1 HAVING now() - max(ts) > INTERVAL '3 days'", 0)
+	f.define("SELECT id, current_date - ts::DATE AS age, day(now() - INTERVAL '1 month') AS d FROM t WHERE id % 9 = 0", 0)
+	f.define(`SELECT d FROM generate_series(current_date - 2, current_date, INTERVAL '1 day') g(d) JOIN t ON ts::DATE = d`, 0)
 	for _, date := range [][2]int{{1, 31}, {2, 28}, {3, 1}, {3, 29}, {4, 1}} {
 		midnight := time.Date(year, time.Month(date[0]), date[1], 0, 0, 0, 0, time.UTC)
 		for _, d := range []time.Duration{midnight.Sub(s.manual.Now()) - time.Microsecond, time.Microsecond} {
@@ -44,7 +47,7 @@ func TestViewsFollowTheClock(t *testing.T) {
 	s.verifyAll()
 	s.exec("DELETE FROM t")
 	f.compare()
-	s.expectRows("SELECT name FROM system.materialized_views WHERE state_entries > rows", "")
+	s.expectRows("SELECT name FROM system.materialized_views WHERE state_entries > rows", fmt.Sprintf("m%d\n", len(f.queries)-1)) // it keeps its days
 }
 
 // TestRepeatedDayMakesOneJob passes the days of March that are a month after the last day of February.

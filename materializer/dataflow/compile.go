@@ -148,6 +148,8 @@ func (c *compiler) node(n *Node) *operator {
 		c.expand(op)
 	case Temporal:
 		c.temporal(op)
+	case Tick:
+		c.tick(op)
 	case Admit:
 		c.admit(op)
 	case Freeze:

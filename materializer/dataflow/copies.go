@@ -62,7 +62,7 @@ func (op *operator) copiedTo(i int) int {
 		if op.port == right {
 			return -1
 		}
-	case Source, Unit, Filter, Union, Top, Collect, Expand, Temporal, Admit, Freeze:
+	case Source, Unit, Filter, Union, Top, Collect, Expand, Temporal, Tick, Admit, Freeze:
 	}
 	if i >= len(op.fields) {
 		return -1

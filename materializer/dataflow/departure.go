@@ -77,7 +77,7 @@ func (c *compiler) departure(all []Departure) func(r *Run, key []byte) bool {
 	for _, d := range all {
 		times = append(times, c.expression(d.Expr, fields))
 	}
-	t := temporal{operator: c.firstOf(Temporal)}
+	t := timed{c.firstOf(Temporal)}
 	return func(r *Run, key []byte) bool {
 		values, until := r.sink.Values(key), int64(math.MaxInt64)
 		r.budget -= 1 + int64(SizeOf(values))/bytesPerUnit

@@ -146,7 +146,7 @@ func (a *analysis) describe(op *operator) {
 	case Group:
 		m.describeGroup(op)
 	case Admit, Freeze:
-	case Top, Temporal, Collect, Window, AsOf, Unit:
+	case Top, Temporal, Tick, Collect, Window, AsOf, Unit:
 		m.opaque = true
 	}
 }

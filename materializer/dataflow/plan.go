@@ -38,6 +38,7 @@ const (
 	Top       Op = "top"       // Keys, Order, Limit; Name is the optional row number
 	Expand    Op = "expand"    // Keys are a list, or the ends of a series with Months and Step; Name is the element
 	Temporal  Op = "temporal"  // Bounds
+	Tick      Op = "tick"      // Name is the time of Clock
 	Admit     Op = "admit"     // Bounds has the event time; Lanes, Identity; drops late events and observes the others
 	Freeze    Op = "freeze"    // drops the deltas whose time in Bounds is before the watermark
 )
@@ -65,6 +66,7 @@ type Node struct {
 	Step       int64         `json:"step,omitempty"`
 	Months     int32         `json:"months,omitempty"` // never of the opposite sign to Step
 	Bounds     []Bound       `json:"bounds,omitempty"`
+	Clock      *Clock        `json:"clock,omitempty"`
 	Name       string        `json:"name,omitempty"`
 
 	// Next computes the following element of a series from the column Element. Months and Step

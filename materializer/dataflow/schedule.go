@@ -24,7 +24,7 @@ func (c *compiler) schedule() {
 			c.turns++
 		}
 		if to := op.parent; to != nil && c.Version > FirstVersion {
-			op.amplified = to.amplified || to.drain != nil && !to.revises && to.Op != Temporal
+			op.amplified = to.amplified || to.drain != nil && !to.revises && to.Op != Temporal && to.Op != Tick
 		}
 	}
 }

@@ -13,13 +13,13 @@ import (
 
 // temporal is a filter on now(). It stores each row under the next time at which it enters or leaves.
 type temporal struct {
-	*operator
+	*timed
 	places  []int // of Bounds
 	endless bool  // a row that leaves at infinity is not stored, as it was in version 1
 }
 
 func (c *compiler) temporal(op *operator) {
-	t := &temporal{operator: op, endless: c.Version > FirstVersion}
+	t := &temporal{timed: &timed{operator: op}, endless: c.Version > FirstVersion}
 	for _, b := range op.Bounds {
 		i, _ := c.column(op.fields, b.Column)
 		t.places = append(t.places, i)
@@ -27,16 +27,14 @@ func (c *compiler) temporal(op *operator) {
 			c.err = cmp.Or(c.err, b.Clock.Load())
 		}
 	}
-	op.appendOnly = false
-	op.drain = func(r *Run) bool {
-		if !t.advance(r) {
-			return false
+	t.handle(func(r *Run, d Delta) { t.change(r, d, false) }, func(r *Run, d Delta, due int64) {
+		if len(d.Values) == 0 {
+			r.deleteClosed(d.ID)
+			return
 		}
-		for d := range r.input(op) {
-			t.change(r, *d, false)
-		}
-		return r.drained(op)
-	}
+		shown, _ := t.period(d.Values, due-1)
+		t.change(r, d, shown)
+	})
 }
 
 // next reports whether a bound with the value x admits a row at the time now, and until when that holds.
@@ -89,10 +87,6 @@ func (t *temporal) period(values []datum.Value, now int64) (passes bool, until i
 	return false, math.MaxInt64
 }
 
-func (t *temporal) keyAt(time int64, id []byte) []byte {
-	return append(binary.BigEndian.AppendUint64(t.key(0, nil, nil), uint64(time)), id...)
-}
-
 // change stores or removes a row, and emits the difference. shown tells that the output has the row.
 func (t *temporal) change(r *Run, d Delta, shown bool) {
 	passes, next := t.period(d.Values, r.Now)
@@ -104,8 +98,29 @@ func (t *temporal) change(r *Run, d Delta, shown bool) {
 	t.schedule(r, next, d)
 }
 
-// schedule stores or deletes the entry of a row for the next time at which it enters or leaves.
-func (t *temporal) schedule(r *Run, next int64, d Delta) {
+// timed is an operator that stores rows under the time at which their output changes.
+type timed struct{ *operator }
+
+// handle sets the drain. change gets each input, and revise each stored row that is due.
+func (t *timed) handle(change func(*Run, Delta), revise func(r *Run, d Delta, due int64)) {
+	t.appendOnly = false
+	t.drain = func(r *Run) bool {
+		if !t.advance(r, revise) {
+			return false
+		}
+		for d := range r.input(t.operator) {
+			change(r, *d)
+		}
+		return r.drained(t.operator)
+	}
+}
+
+func (t *timed) keyAt(time int64, id []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(t.key(0, nil, nil), uint64(time)), id...)
+}
+
+// schedule adds or removes a row that is due at the time next.
+func (t *timed) schedule(r *Run, next int64, d Delta) {
 	if next < math.MaxInt64 {
 		r.track(t.keyAt(next, d.ID), d.Weight, appendValues(nil, d.Values))
 		r.slots[t.number].due = earliest(r.slots[t.number].due, next)
@@ -113,7 +128,7 @@ func (t *temporal) schedule(r *Run, next int64, d Delta) {
 }
 
 // advance handles the rows whose time has come, and reports whether it has finished.
-func (t *temporal) advance(r *Run) bool {
+func (t *timed) advance(r *Run, revise func(r *Run, d Delta, due int64)) bool {
 	due, prefix := &r.slots[t.number].due, t.key(0, nil, nil)
 	for *due != 0 && *due <= r.Now {
 		if r.budget <= 0 {
@@ -133,12 +148,7 @@ func (t *temporal) advance(r *Run) bool {
 			intact(!in.Bad)
 			*due, r.cursor = int64(binary.BigEndian.Uint64(e.Key[len(prefix):])), d.ID
 			r.set(e.Key, true, nil)
-			if len(d.Values) == 0 {
-				r.deleteClosed(d.ID)
-				continue
-			}
-			shown, _ := t.period(d.Values, *due-1)
-			t.change(r, d, shown)
+			revise(r, d, *due)
 		}
 	}
 	return true
@@ -148,5 +158,5 @@ func (t *temporal) advance(r *Run) bool {
 // backward.
 func UsesTime(plan []byte) bool {
 	p, err := Compile(plan)
-	return err == nil && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Temporal || op.Op == Admit })
+	return err == nil && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Temporal || op.Op == Tick || op.Op == Admit })
 }

@@ -25,6 +25,8 @@ type Call struct {
 	Start  []string `json:"start,omitempty"`
 	// Ahead extends the frame. It is the result of Preceding for Arg in the reverse order.
 	Ahead string `json:"ahead,omitempty"`
+	// SkipsNulls makes FirstValue or LastValue ignore the rows in which Arg is NULL.
+	SkipsNulls bool `json:"skips_nulls,omitempty"`
 }
 
 // The functions of a Call. The last four have a frame.
@@ -195,6 +197,8 @@ func (f *windowFunction) pick(c *carry, key []byte, values []datum.Value) {
 
 func (f *windowFunction) prefers(c *carry, values []datum.Value) bool {
 	switch {
+	case f.SkipsNulls && values[f.arg].IsNull():
+		return false
 	case f.other < 0:
 		return len(c.values) == 0 || f.Func == LastValue
 	case values[f.arg].IsNull() || values[f.other].IsNull():

@@ -21,6 +21,8 @@ func (b *block) storedAggregate(t parse.Term) expr.Node {
 		return b.aggregate(&t, b.bind)
 	}
 	switch n := len(t.Args); {
+	case t.Name == "count":
+		return b.aggregate(&t, b.counted)
 	case t.Name == "jsonb_agg" && n == 1:
 		return callOf("to_jsonb", as("list", t.Args...))
 	case t.Name == "jsonb_object_agg" && n == 2:
@@ -35,4 +37,20 @@ func (b *block) storedAggregate(t parse.Term) expr.Node {
 		return as("first", t.Args...)
 	}
 	return as(t.Name, t.Args...)
+}
+
+// counted binds the argument of count. A record becomes the list of the texts of its fields.
+func (b *block) counted(n expr.Node) expr.Node {
+	record, _ := n.(expr.Call)
+	if record.Name != parse.RecordFunction {
+		return b.bind(n)
+	}
+	fields := b.bindAll(record.Args)
+	for i, field := range fields {
+		if t := b.scalar(field).Type(); t.Kind.IsFloat() || t.Kind == datum.Interval || t.Kind == datum.JSONB || t.Kind == datum.List {
+			refuse("it counts records with a field of the type %s", t) // equal values can have different texts
+		}
+		fields[i] = castTo(datum.Text, field)
+	}
+	return expr.Array{Elems: fields}
 }

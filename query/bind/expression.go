@@ -95,6 +95,8 @@ func (b *block) call(c expr.Call) expr.Node {
 		return b.generate(c)
 	case c.Name == "unnest" && len(c.Args) == 1 && b.Stored:
 		return b.element(b.bind(c.Args[0]))
+	case len(b.jsonbMembers(c)) == 1:
+		return b.element(b.bind(b.jsonbMembers(c)[0]))
 	case c.Name == parse.EachElement && len(c.Args) == 2 && b.Stored:
 		return b.eachElement(b.scalar(b.bind(c.Args[0])), c.Args[1])
 	case c.Name == parse.GroupingFunction && len(c.Args) > 0 && b.Stored:

@@ -2,6 +2,7 @@ package bind
 
 import (
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -55,4 +56,47 @@ func (b *block) jsonGroup(c expr.Call) expr.Node {
 		return concatenation(b.jsonText(castTo(datum.Text, c.Args[0])), textOf(":"), b.jsonText(c.Args[1]))
 	})
 	return castTo(datum.JSON, concatenation(textOf(brackets[:1]), members, textOf(brackets[1:])))
+}
+
+// jsonbMembers returns a list for each column if a stored query calls a table function of JSONB, or else nil.
+func (b *binder) jsonbMembers(c expr.Call) []expr.Node {
+	if !b.Stored || len(c.Args) != 1 {
+		return nil
+	}
+	list := func(function, of string, k datum.Kind) expr.Node {
+		members := callOf(function, castTo(datum.JSON, castTo(datum.JSONB, c.Args[0])), textOf(of))
+		return expr.Cast{X: expr.Cast{X: members, Type: listOf(datum.Type{Kind: datum.Text})}, Type: listOf(datum.Type{Kind: k})}
+	}
+	values, kind := "pg_json_values", datum.JSONB
+	name, asText := strings.CutSuffix(c.Name, "_text")
+	if asText {
+		values, kind = "pg_json_texts", datum.Text
+	}
+	switch name {
+	case "jsonb_array_elements":
+		return []expr.Node{list(values, "array", kind)}
+	case "jsonb_object_keys":
+		return []expr.Node{list("pg_json_keys", "object", datum.Text)}
+	case "jsonb_each":
+		return []expr.Node{list("pg_json_keys", "object", datum.Text), list(values, "object", kind)}
+	}
+	return nil
+}
+
+// jsonbTable binds such a call in FROM. Its alias also names a single column.
+func (b *block) jsonbTable(f *parse.Relation, s *scope, lists []expr.Node) relation {
+	r := b.unnest(s, lists...)
+	switch {
+	case len(lists) == 2:
+		r.columns[0].name, r.columns[1].name = "key", "value"
+		return r
+	case f.Function.Name == "jsonb_object_keys":
+		r.columns[0].name = f.Function.Name
+	default:
+		r.columns[0].name = "value"
+	}
+	if f.Alias != "" && len(f.Columns) == 0 && !sameName(f.Alias, r.columns[0].name) {
+		r.columns = append(r.columns, column{name: f.Alias, id: r.columns[0].id, hidden: true})
+	}
+	return r
 }

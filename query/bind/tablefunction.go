@@ -13,6 +13,9 @@ const seriesFunction = "generate_series"
 
 // tableFunction binds a call in FROM.
 func (b *block) tableFunction(f *parse.Relation, s *scope) relation {
+	if lists := b.jsonbMembers(*f.Function); lists != nil {
+		return b.jsonbTable(f, s, lists)
+	}
 	list, ok := unnested(*f.Function)
 	if f.Function.Name == seriesFunction {
 		list, ok = *f.Function, true

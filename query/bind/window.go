@@ -16,7 +16,7 @@ type window struct {
 	op                      *plan.Window
 	term                    *parse.Term
 	args, partition, sorted []expr.Node
-	start                   []expr.Node // see plan.Window
+	start, end              []expr.Node // see plan.Window
 	filter                  expr.Node
 }
 
@@ -34,10 +34,10 @@ func (b *block) window(t *parse.Term) expr.Node {
 	defer b.enter(min(b.clause, inOrder))()
 	f, call := windowFunctions[t.Name], &plan.Aggregate{Name: t.Name, Distinct: t.Distinct}
 	w := window{
-		op: &plan.Window{Function: f.function, Call: call}, term: t,
+		op: &plan.Window{Function: f.function, Call: call, SkipsNulls: t.SkipsNulls}, term: t,
 		args: b.bindAll(t.Args), partition: b.bindAll(t.Over.Partition), sorted: b.bindAll(sortKeys(t.Over.Order)), filter: b.bind(t.Filter),
 	}
-	w.op.Frame, w.start = b.frame(t.Over, w.sorted)
+	b.frame(&w)
 	for i, n := range w.args {
 		w.args[i] = b.argument(t.Name, i, n, w.filter).Node
 	}
@@ -69,7 +69,7 @@ func (b *block) addWindows() {
 			b.checkOrdered(b.Fields[c].Type)
 		}
 		w.op.Order = b.order(w.term.Over.Order, b.computeAll(w.sorted))
-		w.op.Start = b.computeAll(w.start)
+		w.op.Start, w.op.End = b.computeAll(w.start), b.computeAll(w.end)
 		if w.filter != nil {
 			w.op.Call.Filter = b.predicate(b.substitute(w.filter))
 		}
@@ -79,23 +79,50 @@ func (b *block) addWindows() {
 	}
 }
 
-// frame returns the frame of a window, and the expression of plan.Window.Start if it has one.
-func (b *block) frame(w *parse.Window, sorted []expr.Node) (plan.Frame, []expr.Node) {
-	f := w.Frame
+// frame sets the frame of w.
+func (b *block) frame(w *window) {
+	f := w.term.Over.Frame
 	if !b.Stored || f == nil || f.Unit != "RANGE" || f.Ends[0].Distance == nil && f.Ends[1].Distance == nil {
-		return frameOf(f), nil
+		w.op.Frame = frameOf(f)
+		return
 	}
-	if f.Ends[1].Direction != 0 || f.Exclude != "" || len(sorted) != 1 || b.scalar(sorted[0]).Type().Kind == datum.Time {
-		refuse("RANGE with a distance must end at the current row, and sort by a number, a date or a timestamp")
+	first, last := f.Ends[0], f.Ends[1]
+	if last.Direction != 0 && last.Distance == nil || f.Exclude != "" || len(w.sorted) != 1 || b.scalar(w.sorted[0]).Type().Kind == datum.Time {
+		refuse("RANGE with a distance must have a bounded end, and sort by a number, a date or a timestamp")
 	}
-	start := expr.Binary{Op: "-", L: sorted[0], R: b.bind(f.Ends[0].Distance)}
-	if !b.isConstant(b.scalar(start.R)) {
+	w.op.Frame = plan.Frame{Peers: true}
+	if first.Direction == 0 {
+		w.start = w.sorted
+	} else if first.Distance != nil {
+		w.start = b.rangeEnd(w, first)
+	}
+	if last.Direction != 0 {
+		w.end = b.rangeEnd(w, last)
+	}
+}
+
+// rangeEnd returns the sort value at a distance from the current row.
+func (b *block) rangeEnd(w *window, end parse.FrameEnd) []expr.Node {
+	value := expr.Binary{Op: "-", L: w.sorted[0], R: b.bind(end.Distance)}
+	if !b.isConstant(b.scalar(value.R)) {
 		refuse("the distance of RANGE is not a constant")
 	}
-	if w.Order[0].Desc {
-		start.Op = "+"
+	if w.term.Over.Frame.Ends[1].Direction != 0 && (w.op.Function != plan.Framed || hasMonths(value.R)) { // with months, the ends can move back
+		refuse("RANGE with a distance at its end needs an aggregate, and distances without months")
 	}
-	return plan.Frame{Peers: true}, []expr.Node{start}
+	if w.term.Over.Order[0].Desc == (end.Direction < 0) {
+		value.Op = "+"
+	}
+	return []expr.Node{value}
+}
+
+func hasMonths(distance expr.Node) bool {
+	v, err := expr.Constant(castTo(datum.Interval, distance))
+	if err != nil || v.IsNull() {
+		return false
+	}
+	months, _, _ := v.IntervalParts()
+	return months != 0
 }
 
 func frameOf(f *parse.Frame) plan.Frame {

@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
 // EachElement(list, test) evaluates test for each element, which it reads as ElementName. The results
@@ -14,7 +18,7 @@ const (
 )
 
 // ParseMaintained is ParseRelational for the query of an incremental view, or of a plain view within it.
-// It also accepts grouping sets.
+// It also accepts grouping sets, IGNORE NULLS, and count(DISTINCT (a, b)).
 //
 // PostgreSQL's dialect wraps a scalar subquery in a branch of CASE, so that DuckDB counts its rows only
 // if the branch is taken. A view does so anyway, and cannot run the lambda, so the wrapper is removed:
@@ -89,4 +93,32 @@ func throughParenthesis(rest []Token) []Token {
 		}
 	}
 	return nil
+}
+
+// markIgnoredNulls returns the changes that turn IGNORE NULLS into a last argument.
+func markIgnoredNulls(ts tokens) (all []change) {
+	for i, t := range ts {
+		if t.IsSymbol(")") && ts[:i].endWith("ignore", "nulls") {
+			all = append(all, change{ts[i-2].Start, ts[i-1].End, `, "` + marker + `"`, hiddenNothing})
+		}
+	}
+	return all
+}
+
+// termArguments sets the arguments of an aggregate or a window function.
+func (t *translator) termArguments(term *Term, args []*pg.Node) (err error) {
+	switch last := len(args) - 1; {
+	case !t.maintained || last < 0:
+	case slices.Equal(names(args[last].GetColumnRef().GetFields()), []string{marker}):
+		if term.Name != "first_value" && term.Name != "last_value" {
+			return lacks(term.Name + " with IGNORE NULLS")
+		}
+		args, term.SkipsNulls = args[:last], true
+	case term.Name == "count" && args[0].GetRowExpr() != nil:
+		fields, err := t.nodes(args[0].GetRowExpr().Args)
+		term.Args = []expr.Node{expr.Call{Name: RecordFunction, Args: fields}}
+		return err
+	}
+	term.Args, err = t.nodes(args)
+	return err
 }

@@ -69,6 +69,9 @@ func parseRelational(sql string, maintained bool) (*Relational, error) {
 	}
 	p := pieces[0]
 	p.changes = append(p.changes, markClauses(p.tokens)...)
+	if maintained {
+		p.changes = append(p.changes, markIgnoredNulls(p.tokens)...)
+	}
 	slices.SortStableFunc(p.changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
 	stmt, err := parsePG(&p)
 	if err != nil {

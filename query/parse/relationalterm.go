@@ -36,6 +36,8 @@ type Term struct {
 	Order    []OrderItem
 	Over     *Window
 	Query    *Relational
+
+	SkipsNulls bool // IGNORE NULLS
 }
 
 // termPrefix begins the name of the column that stands for a Term.
@@ -89,7 +91,7 @@ func (t *translator) callTerm(f *pg.FuncCall, name string) (expr.Node, error) {
 		return nil, lacks(name + " with WITHIN GROUP")
 	}
 	var errs [4]error
-	term.Args, errs[0] = t.nodes(f.Args)
+	errs[0] = t.termArguments(&term, f.Args)
 	term.Filter, errs[1] = t.optional(f.AggFilter)
 	term.Order, errs[2] = t.orderItems(f.AggOrder)
 	if f.Over != nil {

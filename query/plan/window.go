@@ -41,10 +41,14 @@ type Window struct {
 	// Start replaces Frame.First for RANGE with a distance, in a stored query. It has the value of Order
 	// at which the frame starts.
 	Start []Column
+	// End likewise replaces Frame.Last. Without Start, the frame is then unbounded.
+	End []Column
+	// SkipsNulls is IGNORE NULLS of FirstValue or LastValue, in a stored query.
+	SkipsNulls bool
 }
 
 func (w *Window) uses() usage {
 	u := (&Group{Aggregates: []*Aggregate{w.Call}}).uses()
-	u.columns, u.hides = slices.Concat(u.columns, w.Partition, ColumnsOf(w.Order), w.Start), false
+	u.columns, u.hides = slices.Concat(u.columns, w.Partition, ColumnsOf(w.Order), w.Start, w.End), false
 	return u
 }

@@ -34,6 +34,18 @@ func timeAt(f expr.Node, now int64) int64 {
 	return valueAt(expr.Cast{X: f, Type: timestampTZ}, now).Int()
 }
 
+// tryStepsOf is stepsOf without a refusal.
+func tryStepsOf(f expr.Node) (steps []dataflow.ClockStep, ok bool) {
+	defer func() {
+		switch cause := recover().(type) {
+		case nil, refusal:
+		default:
+			panic(cause)
+		}
+	}()
+	return stepsOf(f), true
+}
+
 // stepsOf returns the operations that f applies to the current time, the innermost first.
 func stepsOf(f expr.Node) (steps []dataflow.ClockStep) {
 	v := valueAt(f, sampleTime)

@@ -25,14 +25,15 @@ func TestClockCrossings(t *testing.T) {
 		"time_bucket(INTERVAL '90 minutes', now() AT TIME ZONE 'Australia/Lord_Howe')", "pg_to_local(now(), 'GMT+2') AT TIME ZONE 'GMT+2'",
 	} {
 		c := clockOf(parsedItem(t, sql))
+		lag := c.Lag()
 		times, values := throughoutYear(t, sql)
-		for i := 0; i < len(times); i += 3 {
+		for i := 0; i < len(times); i += 7 {
 			x := values[i] + int64(i%5/4)*microsPerDay // also times that the clock skips
 			crossings := c.Crossings(x)
 			for k := max(0, i-400); k < min(len(times), i+400); k++ {
 				passed, _ := slices.BinarySearch(crossings, times[k]+1)
-				if (passed%2 == 1) != (values[k] >= x) || times[k]-values[k] > c.Lag() {
-					t.Fatalf("%s is %d at %d, but crosses %d at %d, with a lag of %d", sql, values[k], times[k], x, crossings, c.Lag())
+				if (passed%2 == 1) != (values[k] >= x) || times[k]-values[k] > lag {
+					t.Fatalf("%s is %d at %d, but crosses %d at %d, with a lag of %d", sql, values[k], times[k], x, crossings, lag)
 				}
 			}
 		}

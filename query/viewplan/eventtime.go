@@ -18,7 +18,7 @@ type branch struct {
 // branches returns the branches of r.
 func (r *relation) branches() (all []*branch) {
 	source := r
-	for source.rowwise() && source.Op != dataflow.Temporal {
+	for source.rowwise() && !source.followsClock() {
 		source = source.inputs[0]
 	}
 	if source.Op == dataflow.Source {

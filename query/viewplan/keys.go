@@ -49,7 +49,8 @@ func (k keyFinder) of(r *relation) (all [][]string) {
 		return k.joinKeys(r)
 	case dataflow.Admit:
 		return k.admittedKeys(r)
-	case dataflow.Filter, dataflow.Freeze, dataflow.Project, dataflow.Temporal, dataflow.MarkJoin, dataflow.Window, dataflow.AsOf, dataflow.Collect:
+	case dataflow.Filter, dataflow.Freeze, dataflow.Project, dataflow.Temporal, dataflow.Tick,
+		dataflow.MarkJoin, dataflow.Window, dataflow.AsOf, dataflow.Collect:
 		return k.of(r.inputs[0])
 	case dataflow.Union, dataflow.Expand:
 	}

@@ -90,7 +90,7 @@ func (r *relation) expires() bool {
 // keepsEvents reports whether a join or a window function in r stores events that never expire.
 func (r *relation) keepsEvents() bool {
 	for side, in := range r.inputs {
-		stores := (r.isJoin() || r.isSequence()) && (r.Expires == nil || r.Expires[side].Column == "")
+		stores := (r.isJoin() || r.isSequence() || r.Op == dataflow.Tick) && (r.Expires == nil || r.Expires[side].Column == "")
 		if stores && in.passesEvents() || in.keepsEvents() {
 			return true
 		}
@@ -135,7 +135,7 @@ func (e expirer) expire(r *relation) frontier {
 	}
 	f := frontier{}
 	switch r.Op {
-	case dataflow.Source, dataflow.Unit, dataflow.Freeze, dataflow.Collect:
+	case dataflow.Source, dataflow.Unit, dataflow.Tick, dataflow.Freeze, dataflow.Collect:
 	case dataflow.Admit:
 		f.limit(e.times.timeOf(r, ref(r.Bounds[0].Column)), 0)
 	case dataflow.Filter, dataflow.Project, dataflow.Expand:
@@ -241,7 +241,7 @@ func (r *relation) expireInput(side int, until dataflow.Bound) {
 
 // retracts reports whether rows can leave r.
 func (r *relation) retracts() bool {
-	keeps := r.AppendOnly || r.rowwise() && r.Op != dataflow.Temporal || r.Op == dataflow.InnerJoin || r.Op == dataflow.Union
+	keeps := r.AppendOnly || r.rowwise() && !r.followsClock() || r.Op == dataflow.InnerJoin || r.Op == dataflow.Union
 	return !keeps || slices.ContainsFunc(r.inputs, (*relation).retracts)
 }
 

@@ -100,7 +100,7 @@ func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		}
 	case dataflow.Expand:
 		n.DropsList = l.symbols.version > dataflow.FirstVersion && len(n.Keys) == 1 && !slices.Contains(need, n.Keys[0])
-	case dataflow.Collect, dataflow.Temporal, dataflow.Admit, dataflow.Freeze:
+	case dataflow.Collect, dataflow.Temporal, dataflow.Tick, dataflow.Admit, dataflow.Freeze:
 	}
 	read := l.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
 	read = withBounds(read, n.Bounds)

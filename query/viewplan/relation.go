@@ -51,8 +51,11 @@ func assign(r *relation, symbol string, n expr.Node) *relation {
 
 // rowwise reports whether r handles each row of its only input independently of the others.
 func (r *relation) rowwise() bool {
-	return slices.Contains([]dataflow.Op{dataflow.Filter, dataflow.Project, dataflow.Temporal, dataflow.Expand, dataflow.Admit, dataflow.Freeze}, r.Op)
+	return slices.Contains([]dataflow.Op{dataflow.Filter, dataflow.Project, dataflow.Temporal, dataflow.Tick, dataflow.Expand, dataflow.Admit, dataflow.Freeze}, r.Op)
 }
+
+// followsClock reports whether the output of r changes with the time alone.
+func (r *relation) followsClock() bool { return r.Op == dataflow.Temporal || r.Op == dataflow.Tick }
 
 // overJoin reports whether r is a join, possibly below row-wise operators.
 func (r *relation) overJoin() bool { return r.isJoin() || r.rowwise() && r.inputs[0].overJoin() }

@@ -32,7 +32,7 @@ func (rw rewriter) sinkFilters(r *relation) *relation {
 // sink applies n to the input of r if possible, and reports whether that replaces n above r. A condition
 // on keys stays, because joins derive their own keys from it.
 func (rw rewriter) sink(r *relation, n expr.Node) bool {
-	moves := (r.Op == dataflow.Project || r.Op == dataflow.Expand) && r.inputs[0].provides(n)
+	moves := (r.Op == dataflow.Project || r.Op == dataflow.Expand || r.Op == dataflow.Tick) && r.inputs[0].provides(n)
 	if !moves && !rw.selectsPartitions(r, n) {
 		return false
 	}

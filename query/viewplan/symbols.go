@@ -56,7 +56,7 @@ func (st *symbolTable) compile(n expr.Node) *expr.Program {
 		call, ok := n.(expr.Call)
 		switch kind := builtin.FunctionKindOf(call.Name); {
 		case ok && kind == funckind.Clock:
-			refuse("the current time can only be used in a comparison such as ts > now() - INTERVAL '1 hour'")
+			refuse("the current time can only be used in a comparison such as ts > now() - INTERVAL '1 hour', or as a date")
 		case ok && kind == funckind.Caller:
 			refuseCall("the result of %s() does not follow from the rows", call.Name)
 		}

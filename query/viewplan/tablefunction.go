@@ -54,9 +54,12 @@ func (tr *translator) unnested(op *plan.Unnest) *relation {
 	r, c, list := tr.sources.unit(), op.Columns[0], op.Lists[0].Node
 	if series, element := tr.seriesOf(list); series != nil {
 		in, args := tr.resolveAll(r, series.Fields)
+		for i, arg := range args {
+			in, args[i] = tr.rewriter.withoutClock(in, arg)
+		}
 		r = tr.symbols.series(in, element, args)
 	} else {
-		r, list = tr.resolve(r, list)
+		r, list = tr.rewriter.withoutClock(tr.resolve(r, list))
 		r = tr.symbols.unnest(r, tr.query.Fields[c].Type, list)
 	}
 	r, tr.columns[c] = tr.symbols.extend(r, tr.symbols.cast(ref(r.Name), tr.query.Fields[c].Type))

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -82,7 +83,8 @@ func clockConjuncts(n expr.Node) []expr.Node {
 }
 
 // withoutClock replaces the comparisons with the current time in n by columns. For each, a row gets one
-// version in which it holds and one in which it does not, and a Temporal shows the current one.
+// version in which it holds and one in which it does not, and a Temporal shows the current one. Other
+// uses of the current date become a Tick.
 func (rw rewriter) withoutClock(r *relation, n expr.Node) (*relation, expr.Node) {
 	if !usesClock(n) {
 		return r, n
@@ -92,16 +94,58 @@ func (rw rewriter) withoutClock(r *relation, n expr.Node) (*relation, expr.Node)
 	}
 	var replace func(expr.Node) expr.Node
 	replace = func(n expr.Node) (value expr.Node) {
+		if !usesClock(n) {
+			return n
+		}
 		if comparison, ok := clockComparison(n); ok {
 			r, value = rw.versioned(rw.turningPoint(r, comparison))
 		} else if parts := clockConjuncts(n); slices.ContainsFunc(parts, isClockComparison) {
 			value = expr.MapChildren(chain("AND", parts), func(part expr.Node) expr.Node { return expr.Replace(part, replace) })
+		} else if cases := rw.withoutDefault(n); cases != nil {
+			value = expr.Replace(cases, replace)
+		} else {
+			r, value = rw.ticking(r, n)
 		}
 		return value
 	}
 	n = expr.Replace(n, replace)
 	rw.symbols.compile(n) // refuses any other use
 	return r, n
+}
+
+// withoutDefault splits a comparison that has one coalesce(x, now()) into its two cases, or returns nil.
+func (rw rewriter) withoutDefault(n expr.Node) expr.Node {
+	var found []expr.Call
+	visit(n, func(n expr.Node) {
+		if c, _ := n.(expr.Call); c.Name == "coalesce" && len(c.Args) == 2 && !usesClock(c.Args[0]) && usesClock(c.Args[1]) && symbolsIn(c.Args[1]) == nil {
+			found = append(found, c)
+		}
+	})
+	if b, _ := n.(expr.Binary); mirrored[b.Op] == "" || len(found) != 1 {
+		return nil
+	}
+	x, now := found[0].Args[0], found[0].Args[1]
+	t := datum.TypeOf(valueAt(now, sampleTime))
+	common := rw.symbols.commonType(x, expr.Cast{X: expr.Literal{}, Type: t})
+	if common.Kind != t.Kind {
+		now = expr.Cast{X: now, Type: common}
+	}
+	with := func(value expr.Node) expr.Node {
+		b := expr.Replace(n, func(n expr.Node) expr.Node {
+			if same(n, found[0]) {
+				return value
+			}
+			return nil
+		}).(expr.Binary)
+		if symbolsIn(b) == nil { // such as now() >= now()
+			_, left := fixedShift(b.L)
+			if _, right := fixedShift(b.R); left && right {
+				return expr.Literal{Value: valueAt(b, sampleTime)}
+			}
+		}
+		return b
+	}
+	return expr.Case{Whens: []expr.When{{Cond: isNull(x), Then: with(now)}}, Else: with(rw.symbols.cast(x, common))}
 }
 
 // versioned returns r with the two versions of each row, and whether the bound admits the current time.

@@ -28,7 +28,14 @@ func clockComparison(n expr.Node) (expr.Binary, bool) {
 		}
 		b.L, b.R = age.L, binary(age.R, "+", b.R)
 	}
-	return b, usesClock(b.L) && symbolsIn(b.L) == nil && !usesClock(b.R)
+	if !usesClock(b.L) || symbolsIn(b.L) != nil || usesClock(b.R) {
+		return b, false
+	}
+	_, ok := tryStepsOf(b.L)
+	if !ok {
+		_, ok = fixedShift(b.L)
+	}
+	return b, ok
 }
 
 func isClockComparison(n expr.Node) bool {
@@ -109,8 +116,12 @@ func valueAt(n expr.Node, now int64) datum.Value {
 		check(err)
 		return expr.Literal{Value: v}
 	}), nil, false)
-	check(err)
+	if err != nil {
+		refuseClock()
+	}
 	v, err := dataflow.Constant(p)
-	check(err)
+	if err != nil {
+		refuseClock()
+	}
 	return v
 }

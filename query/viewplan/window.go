@@ -103,7 +103,11 @@ func (w *windows) function(op *plan.Window) expr.Node {
 		return w.symbols.cast(w.composite(op, c.Arg, t), t)
 	case plan.Framed:
 		c = w.framedAggregate(op.Call, c.Arg)
+		if len(op.End) > 0 {
+			return ref(w.probed(op, c, t))
+		}
 	case plan.FirstValue, plan.LastValue:
+		c.SkipsNulls = op.SkipsNulls
 	}
 	return ref(w.framed(op, c, t))
 }
@@ -167,7 +171,7 @@ func (w *windows) frameOf(op *plan.Window, c dataflow.Call) (dataflow.Node, plan
 		c.Start = sorted
 	}
 	f.Peers = f.Peers && !w.translator.keys.isUnique(w.input, union(sorted, over.Keys...))
-	if c.Func == dataflow.FirstValue { // later rows make no difference
+	if c.Func == dataflow.FirstValue && !c.SkipsNulls { // later rows make no difference
 		f.Last, f.Peers = min(f.Last, 0), false
 	}
 	if f.First > -plan.Unbounded {

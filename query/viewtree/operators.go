@@ -48,6 +48,8 @@ func (t *tree) describe(n *dataflow.Node, c columns) (l line) {
 		return line{"expand", []string{c.define(n.Name, function+c.list(n.Keys)+")")}}
 	case dataflow.Temporal:
 		return line{"time filter", []string{listOf(n.Bounds, c.bound)}}
+	case dataflow.Tick:
+		return line{"current date", []string{c.define(n.Name, clock(n.Clock))}}
 	case dataflow.Admit:
 		return line{"watermark", []string{"event time " + c.instant(n.Bounds[0])}}
 	case dataflow.Freeze:
@@ -143,13 +145,15 @@ func (c columns) aggregate(a dataflow.Aggregate) string {
 func (c columns) bound(b dataflow.Bound) string {
 	text := c.instant(b)
 	if b.Clock != nil {
-		text += " on the clock (" + listOf(b.Clock.Steps, clockStep) + ")"
+		text += " on " + clock(b.Clock)
 	}
 	if b.Leaves {
 		return "until " + text
 	}
 	return "from " + text
 }
+
+func clock(c *dataflow.Clock) string { return "clock(" + listOf(c.Steps, clockStep) + ")" }
 
 func clockStep(s dataflow.ClockStep) string {
 	const day = calendar.MicrosPerDay

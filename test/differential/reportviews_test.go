@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
-var groupingSetQueries = []string{
+var reportQueries = []string{
 	"SELECT a, b, grouping(b, a) AS g, count(*) AS n, sum(a) AS total, min(s) AS least FROM t GROUP BY ROLLUP (a, b)",
 	"SELECT a, a % 2 AS odd, count(DISTINCT b) AS n, avg(b) AS mean FROM t GROUP BY CUBE (1, a % 2) HAVING grouping(a % 2) = 1 OR a > 1",
 	"SELECT a, s, string_agg(s, '' ORDER BY id) AS l, array_agg(b ORDER BY id) AS m FROM t GROUP BY GROUPING SETS ((a, s), (), ROLLUP (s))",
@@ -19,14 +19,20 @@ var groupingSetQueries = []string{
 	"SELECT a, (SELECT s FROM t u WHERE id = t.a) AS s, rank() OVER (PARTITION BY grouping(a) ORDER BY count(*)) AS r FROM t GROUP BY ROLLUP (a)",
 	"SELECT t.a, u.s, count(*) AS n FROM t JOIN t u ON u.id = t.b GROUP BY CUBE (t.a, u.s)",
 	"SELECT count(*) AS n FROM t GROUP BY ()", "SELECT a, grouping(a) AS g FROM t GROUP BY a",
+
+	"SELECT a, count(DISTINCT (b, s)) AS n FROM t GROUP BY a",
+	`SELECT id, count(*) OVER (ORDER BY a RANGE BETWEEN UNBOUNDED PRECEDING AND 1 FOLLOWING) AS n, lag(b) OVER (ORDER BY id) AS l,
+		min(b) OVER (ORDER BY a RANGE BETWEEN CURRENT ROW AND 1 FOLLOWING) AS m FROM t`,
+	"SELECT id, e, key, x.value FROM t, jsonb_array_elements(jsonb_build_array(a, s)) e, jsonb_each_text(jsonb_build_object('k', e)) x",
+	"SELECT id, jsonb_array_elements_text(jsonb_build_array(a, jsonb_build_object('s', s))) AS e FROM t",
 }
 
-func TestGroupingSetsInViews(t *testing.T) {
+func TestReportsInViews(t *testing.T) {
 	t.Parallel()
 	v, rng := startViewOracle(t), seed.Rand(t)
 	v.both("CREATE TABLE t (id int PRIMARY KEY, a int, b int, s text)")
 	for i, dialect := range viewDialects {
-		for k, query := range groupingSetQueries {
+		for k, query := range reportQueries {
 			if err := v.define(dialect, []int{10, 2000}[(i+k)%2], query); err != nil {
 				t.Errorf("%s: %s: %v", dialect, query, err)
 			}
@@ -53,6 +59,7 @@ func TestClockInSessionZone(t *testing.T) {
 		"ts > now() - interval '7 days'", "ts > now() - interval '1 month'", "ts + interval '1 year' < now() + interval '1 year'",
 		"ts >= current_date", "ts::date = current_date - 1", "ts >= current_date - interval '1 month 1 day'", "current_date - ts::date < 9",
 		"date_trunc('week', ts) = date_trunc('week', now())", "ts::timestamp < localtimestamp", "now() - ts < interval '1 month'",
+		"extract(year FROM ts) = extract(year FROM now())", "extract(dow FROM now()) = id", "now() BETWEEN ts AND coalesce(nullif(ts, ts), now())",
 	} {
 		if err := v.define("postgres", 2000, "SELECT id FROM t WHERE "+condition); err != nil {
 			t.Errorf("%s: %v", condition, err)

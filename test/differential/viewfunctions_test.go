@@ -76,7 +76,7 @@ func TestKalamFunctionsInViews(t *testing.T) {
 	s.must(s.features.Activate(feature.Latest))
 	refused("SELECT count(*) FROM t, generate_series(0, 10000000)", "more than 10000000 rows")
 	refused("SELECT id, 'a' || gen_random_uuid() AS u FROM t", "it uses gen_random_uuid()")
-	refused("SELECT id, current_date FROM t", "the current time can only be used in a comparison")
+	refused("SELECT id, localtimestamp FROM t", "the current time can only be used in a comparison")
 	refused("SELECT id, (n, s)::text FROM t", "it uses (n, s)::text")
 	refused("SELECT corr(n, x) FROM t", "it uses corr(n, x)")
 	refused("SELECT jsonb_agg(n) OVER () FROM t", "it uses jsonb_agg(n) OVER ()")

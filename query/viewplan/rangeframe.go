@@ -1,0 +1,37 @@
+package viewplan
+
+import (
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// probed computes an aggregate over a RANGE that ends at a distance from the current row. A Window sees
+// only earlier rows, so each row gets a second copy, the probe, which sorts at the end of its frame. The
+// first copies have the arguments, and only the probes remain.
+func (w *windows) probed(op *plan.Window, c dataflow.Call, t datum.Type) string {
+	over := w.over(op)
+	by := over.Order[0]
+	value, end := ref(by.Column), ref(w.translator.symbolOf(w.input, op.End[0]))
+	w.input = w.symbols.repeated(w.input, integer(2))
+	number := w.input.Name
+	isProbe, arg := binary(ref(number), "=", integer(2)), boolean(true)
+	if c.Arg != "" {
+		arg = ref(c.Arg)
+	}
+	c.Name, c.Arg = w.symbols.add(t), w.column(onlyIf(binary(ref(number), "=", integer(1)), arg))
+	var place expr.Node = expr.Case{Whens: []expr.When{{Cond: isProbe, Then: end}}, Else: value}
+	if len(op.Start) > 0 { // the frame of a first copy starts at NULL, so it removes no rows
+		start := onlyIf(isProbe, ref(w.translator.symbolOf(w.input, op.Start[0])))
+		common := w.symbols.commonType(place, start)
+		c.Moving, c.Start = true, []string{w.column(w.symbols.cast(start, common))}
+		place, by.NullsFirst = w.symbols.cast(place, common), true
+	}
+	by.Column = w.column(place)
+	over.Order, over.Calls = []dataflow.Order{by, {Column: number}}, []dataflow.Call{c}
+	r := above(w.input, over)
+	r.symbols = union(r.symbols, c.Name)
+	w.input = w.translator.rewriter.filter(r, isProbe)
+	return c.Name
+}

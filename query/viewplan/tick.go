@@ -1,0 +1,67 @@
+package viewplan
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow"
+)
+
+// ticking returns r with the value of n if that is a function of the current time that changes only from
+// day to day. Otherwise the value is nil.
+func (rw rewriter) ticking(r *relation, n expr.Node) (*relation, expr.Node) {
+	if !usesClock(n) || symbolsIn(n) != nil {
+		return r, nil
+	}
+	if c, unit := dateField(n); unit != "" {
+		t := &c.Args[len(c.Args)-1]
+		start := call("date_trunc", text(unit), *t)
+		if strings.HasSuffix(c.Name, "_in_zone") {
+			start = call("pg_date_trunc_in_zone", c.Args[0], *t, text(unit))
+		}
+		if r, *t = rw.ticking(r, start); *t != nil {
+			return r, c
+		}
+	}
+	daily := func(s dataflow.ClockStep) bool {
+		return s.Op == dataflow.Truncate && (s.Months > 0 || s.Micros >= microsPerDay)
+	}
+	if steps, _ := tryStepsOf(n); !slices.ContainsFunc(steps, daily) {
+		return r, nil
+	}
+	rw.symbols.requireVersion2("the current date")
+	r, symbol := rw.withTick(r, clockOf(n))
+	return r, rw.symbols.cast(ref(symbol), datum.TypeOf(valueAt(n, sampleTime)))
+}
+
+// withTick returns r with a column for the time of a clock.
+func (rw rewriter) withTick(r *relation, clock *dataflow.Clock) (*relation, string) {
+	for in := r; in.rowwise(); in = in.inputs[0] {
+		if reflect.DeepEqual(in.Clock, clock) {
+			return r, in.Name
+		}
+	}
+	r = above(r, dataflow.Node{Op: dataflow.Tick, Name: rw.symbols.add(timestampTZ), Clock: clock})
+	return r, r.Name
+}
+
+// dateField returns a copy of n and the period in which it is constant, if it extracts a field of the date
+// from its last argument.
+func dateField(n expr.Node) (c expr.Call, unit string) {
+	c, _ = n.(expr.Call)
+	field := strings.TrimPrefix(strings.TrimSuffix(c.Name, "_in_zone"), "pg_")
+	if field == "extract" || field == "date_part" {
+		field = strings.ToLower(constantOf(c.Args[len(c.Args)-2]).Str())
+	}
+	c.Args = slices.Clone(c.Args)
+	switch field {
+	case "year", "quarter", "month", "week":
+		return c, field
+	case "day", "dow", "isodow", "doy", "isoyear", "dayofweek", "dayofmonth", "dayofyear":
+		return c, "day"
+	}
+	return c, ""
+}
