@@ -94,8 +94,9 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 		return withoutPosition(err)
 	}
 	defer live.Close()
+	commits := live.Commits()
 	for err = out.Begin(rows.describe()); err == nil; {
-		err = forward(ctx, live, rows)
+		err = forward(ctx, commits, rows)
 	}
 	return withoutPosition(err)
 }
@@ -103,7 +104,7 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 var errFetchTimeout = errors.New("postgres: FETCH has timed out")
 
 // forward sends the next batch of events, which is empty if a FETCH times out.
-func forward(ctx context.Context, live *subscribe.Subscription, rows *eventRows) error {
+func forward(ctx context.Context, live *subscribe.Commits, rows *eventRows) error {
 	if f, ok := rows.out.(*feed); ok && rows.ready && !f.deadline.IsZero() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, max(time.Until(f.deadline), minFetchWait), errFetchTimeout)

@@ -61,6 +61,23 @@ func TestSubscribeThroughCursor(t *testing.T) {
 	wantText(t, sqlState(err), "0A000")
 }
 
+func TestSubscribeMarksTheCommitsOfAView(t *testing.T) {
+	s := start(t)
+	c, writer := s.connect(t), s.connect(t)
+	mustExec(t, writer, "CREATE TABLE t (id int PRIMARY KEY)")
+	mustExec(t, writer, "CREATE MATERIALIZED VIEW v WITH (partitions = 1) AS SELECT id, id / 100 AS n FROM t")
+	mustExec(t, c, "BEGIN; DECLARE c CURSOR FOR SUBSCRIBE TO SELECT n FROM v WHERE id IN (3, 5)")
+	wantEvents(t, c, "ready")
+	mustExec(t, writer, "INSERT INTO t SELECT generate_series(1, 50)")
+	wantText(t, wantEvents(t, c, "insert 0")+wantEvents(t, c, "insert 0"), "")
+	position := wantEvents(t, c, "progress")
+	mustExec(t, writer, "DELETE FROM t WHERE id = 3")
+	mustExec(t, c, "CLOSE c; DECLARE c CURSOR FOR SUBSCRIBE TO SELECT n FROM v WHERE id IN (3, 5) WITH (from = '"+position+"')")
+	if wantEvents(t, c, "ready", "delete 0") == "" {
+		t.Error("the last change of a commit has no position")
+	}
+}
+
 func TestSubscribeThroughCopy(t *testing.T) {
 	s := start(t)
 	c, writer := s.connect(t), s.connect(t)

@@ -3,6 +3,7 @@ package differential
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -239,6 +240,48 @@ func TestNamedQueryIsReadyAtAWholeResult(t *testing.T) {
 	if rates[1] != 101 {
 		t.Errorf("the rates are %v", rates)
 	}
+}
+
+func TestCommitsOfAViewHaveOneCursor(t *testing.T) {
+	t.Parallel()
+	s := startRated(t, feature.Latest)
+	s.must(s.live.Close())
+	s.live = subscribe.New(subscribe.Options{Log: s.engine.Log, Materializer: s.engine.Materializer, Progress: time.Hour, BufferBytes: 4096})
+	var readers []*subscribe.Commits
+	for _, sql := range ratedQueries[:2] {
+		for _, coalesce := range []bool{false, true} {
+			readers = append(readers, s.open(subscribe.Request{SQL: sql, Snapshot: true, Coalesce: coalesce}).Commits())
+		}
+	}
+	for range 3 {
+		s.exec("UPDATE rates SET rate = rate + 1; SELECT count(*) FROM v")
+	}
+	for i, from := range readers {
+		if got := s.ratesAtCursors(from, 3); i%2 == 0 && !slices.Equal(got, []int64{0, 1, 2, 3}) {
+			t.Errorf("reader %d has applied the rates %v", i, got)
+		}
+	}
+}
+
+// ratesAtCursors returns the rates up to last that a subscriber shows if it applies events at each cursor.
+func (s rated) ratesAtCursors(from eventSource, last int64) (shown []int64) {
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	defer cancel()
+	for rates := map[int64]int{}; !slices.Contains(shown, last); {
+		d, err := from.Next(ctx)
+		s.must(err)
+		for _, e := range d.Events {
+			countRates(rates, e)
+			if !e.MovesCursor() {
+				continue
+			}
+			if len(rates) != 1 {
+				s.t.Fatalf("%s at %s with the rates %v", e.Type, e.Cursor, rates)
+			}
+			shown = slices.AppendSeq(shown, maps.Keys(rates))
+		}
+	}
+	return slices.Compact(shown)
 }
 
 func (s rated) wantOneRate(moment string) {
