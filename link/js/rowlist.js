@@ -89,6 +89,10 @@ export class RowList {
    * @param {any} data
    */
   #changeByIndex(event, data) {
+    if (event === 'update' && (data.old_index ?? data.index) === data.index) {
+      this.#ordered[data.index] = this.#convert(data.new); // a splice would move all later rows
+      return;
+    }
     if (event === 'update' || event === 'delete') this.#ordered.splice(data.old_index ?? data.index, 1);
     if (event !== 'delete') this.#ordered.splice(data.index, 0, this.#convert(data.new ?? data.row));
   }
