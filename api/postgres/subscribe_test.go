@@ -78,6 +78,27 @@ func TestSubscribeMarksTheCommitsOfAView(t *testing.T) {
 	}
 }
 
+func TestViewIsKeyedByAGroupedPrimaryKey(t *testing.T) {
+	s := start(t)
+	c, writer := s.connect(t), s.connect(t)
+	mustExec(t, writer, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 50)")
+	for _, definition := range []string{
+		"AS SELECT id, sum(n)", "(PRIMARY KEY (id)) AS SELECT id, n", "(a, b, PRIMARY KEY (a)) WITH (budget = 1) AS SELECT id, n",
+		"(PRIMARY KEY (a), a) AS SELECT id, n",
+	} {
+		mustExec(t, writer, "CREATE MATERIALIZED VIEW v "+definition+" FROM t GROUP BY id")
+		mustExec(t, c, "BEGIN; DECLARE c CURSOR FOR SUBSCRIBE v")
+		wantEvents(t, c, "snapshot 1 50", "ready")
+		mustExec(t, writer, "UPDATE t SET n = 60")
+		wantEvents(t, c, "update_old 1 50", "update_new 1 60")
+		mustExec(t, writer, "UPDATE t SET n = 50")
+		wantEvents(t, c, "update_old 1 60", "update_new 1 50")
+		mustExec(t, c, "ROLLBACK")
+		mustExec(t, writer, "DROP MATERIALIZED VIEW v")
+	}
+	failsWith(t, writer, "CREATE MATERIALIZED VIEW v (PRIMARY KEY (id) AS TABLE t", "42601")
+}
+
 func TestSubscribeThroughCopy(t *testing.T) {
 	s := start(t)
 	c, writer := s.connect(t), s.connect(t)

@@ -153,7 +153,8 @@ func Parse(text string) (*pg.Node, error) {
 	if isExtension(text, false) {
 		return nil, nil
 	}
-	tree, err := pg.Parse(withoutReplace(text))
+	standard, _ := cutViewKey(withoutReplace(text))
+	tree, err := pg.Parse(standard)
 	switch e, syntax := errors.AsType[*parser.Error](err); {
 	case syntax && isExtension(text, true):
 		return nil, nil

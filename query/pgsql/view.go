@@ -30,6 +30,7 @@ func (a *analyzer) tableAs(s *pg.CreateTableAsStmt) string {
 	if s.Objtype == pg.ObjectType_OBJECT_MATVIEW {
 		a.materializes = true
 		columns, body := a.viewBody(s.Query, s.Into.ColNames)
+		columns = a.withViewKey(columns)
 		return "CREATE " + when(replacing(a.text, "materialized") != nil, "OR REPLACE ") + "MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
 	}
 	q := a.stored(s.Query, s.Into.ColNames)

@@ -250,12 +250,16 @@ func (d *derivation) declaredKey(names []string) ([]int, error) {
 	within := func(known []int) bool {
 		return !slices.ContainsFunc(known, func(i int) bool { return !slices.Contains(key, i) })
 	}
-	if err == nil && d.generation.Refresh == 0 && !slices.ContainsFunc(d.planned.Keys, within) {
+	if err == nil && d.generation.Refresh == 0 && !slices.ContainsFunc(d.keys(), within) {
 		err = problem.New(problem.InvalidDefinition, "the query may return several rows with the same key (%s)", strings.Join(names, ", ")).
 			WithHint("GROUP BY or DISTINCT ON these columns makes them unique")
 	}
 	return key, err
 }
+
+// keys returns the sets of columns that can be the key, in order of preference. The later ones omit the
+// columns that a grouped primary key determines.
+func (d *derivation) keys() [][]int { return slices.Concat(d.planned.Keys, d.generation.Unique) }
 
 // shapeView chooses the kind and the key of a new view.
 func (d *derivation) shapeView() (err error) {
@@ -274,7 +278,7 @@ func (d *derivation) shapeView() (err error) {
 	}
 	t.Partitions = cmp.Or(t.Partitions, d.TableOptions.Partitions)
 	t.Kind, t.Versions = kind, []*row.Schema{s}
-	usable := slices.IndexFunc(d.planned.Keys, func(key []int) bool {
+	usable := slices.IndexFunc(d.keys(), func(key []int) bool {
 		return len(d.withUser(key)) > len(user) && !slices.ContainsFunc(key, func(i int) bool { return !row.CanBeKey(d.columns[i].Type.Kind) })
 	})
 	switch {
@@ -282,7 +286,7 @@ func (d *derivation) shapeView() (err error) {
 	case declared != nil:
 		s.Key, err = d.declaredKey(declared)
 	case usable >= 0:
-		s.Key = d.withUser(d.planned.Keys[usable])
+		s.Key = d.withUser(d.keys()[usable])
 	default:
 		s.Columns = slices.Insert(s.Columns, len(user), row.Column{Name: catalog.KeyColumn, Type: datum.Type{Kind: datum.UUID}, NotNull: true, Hidden: true})
 		s.Key, t.Derived.Salt = append(user, len(user)), []byte(rand.Text())
