@@ -323,3 +323,40 @@ func TestRollupCountsLongSessions(t *testing.T) {
 	s.write(2)
 	s.expectRows("SELECT n FROM r", "13\n")
 }
+
+func TestFinalRowsOutlastAnyWindowedQuery(t *testing.T) {
+	const pairs = " JOIN @e b ON a.v = b.v AND b.ts BETWEEN a.ts + INTERVAL '1 second' AND a.ts + INTERVAL '1 hour'"
+	for _, query := range []string{
+		"VIEW r WITH (@o) AS SELECT a.ts AS h, b.k @x FROM @e a LEFT" + pairs,
+		"VIEW r WITH (@o) AS SELECT b.ts AS h, a.k @x FROM @e a" + pairs,
+		"VIEW r WITH (@o, ttl = '30h') AS SELECT date_trunc('hour', a.ts) AS h, count(*) AS n @x FROM @e a" + pairs + " GROUP BY 1",
+		"VIEW r WITH (@o) AS SELECT " + hourly + " AS h, k, sum(v) AS n @x FROM @e GROUP BY 1, 2 QUALIFY row_number() OVER (PARTITION BY h ORDER BY n, k) = 1",
+	} {
+		timed := openTimed(t)
+		s := rollupStack{timed.stack, rand.New(rand.NewPCG(1, 2))}
+		s.exec("DROP TABLE e; CREATE TABLE e (ts TIMESTAMPTZ, k INT, v INT) WITH (type = 'stream', partitions = 1, ttl = '9 days'); CREATE MATERIALIZED VIEW whole AS FROM e")
+		with := func(added, source string) string {
+			return strings.NewReplacer("@o", "lateness = '1m', budget = 9", "@x", added, "@e", source).Replace("CREATE OR REPLACE MATERIALIZED " + query)
+		}
+		write := func(times int) {
+			for range times {
+				s.exec(fmt.Sprintf("INSERT INTO e VALUES (now(), 0, %d), (now(), 1, %d), (now(), 1, 5)", s.rng.IntN(3), s.rng.IntN(9)))
+				timed.pass(40 * time.Minute)
+			}
+		}
+		s.exec(with("", "e"))
+		write(4)
+		s.expire()
+		s.expectRefusal(with(", 1 AS x", "e"), "open windows may need")
+		write(10)
+		for _, added := range []string{", 1 AS x", ", 2 AS x"} {
+			s.exec(with(added, "e"))
+			write(5)
+		}
+		_, all, _ := strings.Cut(with("", "whole"), " AS ")
+		s.expectRows("SELECT * EXCLUDE (x) FROM r ORDER BY ALL", s.exec(all+" ORDER BY ALL").lines())
+		s.expectRows("SELECT DISTINCT x FROM r ORDER BY x", "1\n2\nNULL\n")
+		timed.pass(48 * time.Hour)
+		s.expectRows("SELECT count(*) = 0, count(*) - (SELECT rows FROM system.materialized_views WHERE name = 'r') FROM r", fmt.Sprint(strings.Contains(query, "ttl"), " | 0\n"))
+	}
+}

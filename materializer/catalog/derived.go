@@ -51,6 +51,9 @@ type Generation struct {
 	// KeepsRows makes a view with a key continue FromPrevious like a stream: it writes only later changes.
 	KeepsRows bool `json:"keeps_rows,omitempty"`
 
+	// Cut excepts rows from FromScratch. It needs feature.Pipelines.
+	Cut *Cut `json:"cut,omitempty"`
+
 	// Outdated is set once a plain view in Plan has another query. It has what Plan still reads, which
 	// may no longer follow from Uses. It needs feature.Pipelines.
 	Outdated []ViewUse `json:"outdated,omitempty"`
@@ -87,6 +90,12 @@ const (
 	FromNow      Start = "now"      // it adds only the rows that enter its result after the build
 	FromPrevious Start = "previous" // it continues exactly where Derivation.Previous ends
 )
+
+// Cut selects the rows of a view that were final when its query was replaced.
+type Cut struct {
+	Column int   `json:"column"` // the position of a time in QueryColumns
+	Before int64 `json:"before"` // microseconds
+}
 
 // Source is one occurrence of a table in a plan.
 type Source struct {
@@ -156,7 +165,7 @@ func (t *Table) AppendsResults() bool { return t.Derived != nil && t.Kind == Str
 
 // KeepsEarlierRows reports whether t is a materialized view with rows that its query cannot compute again.
 func (t *Table) KeepsEarlierRows() bool {
-	return t.IsMaterialized() && slices.ContainsFunc(t.Derived.Generations(), func(g *Generation) bool { return g.Start != FromScratch })
+	return t.IsMaterialized() && slices.ContainsFunc(t.Derived.Generations(), func(g *Generation) bool { return g.Start != FromScratch || g.Cut != nil })
 }
 
 // QueryColumns returns a copy of the columns that the query of a derived table fills.

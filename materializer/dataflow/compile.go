@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Program is a compiled Plan. It is immutable. The zero Program has no operators, and only publishes
@@ -24,7 +25,9 @@ type Program struct {
 	lanes    []*operator // the Admit of each
 	timers   *operator   // whose state has them
 
-	heir *heir // nil without Plan.Inherits
+	cut   *catalog.Cut
+	stays func(r *Run, key []byte) bool // see compiler.departure
+	heir  *heir                         // nil without Plan.Inherits
 
 	Version       int  // of the plan
 	UsesRichTypes bool // see expr.Program.UsesRichTypes

@@ -47,12 +47,15 @@ func (p *Program) Succeed(next, old *Progress) {
 type heir struct {
 	*Inheritance
 	group   *grouping
-	unknown bool                          // some rows lack values
-	stays   func(r *Run, key []byte) bool // see compiler.departure
+	unknown bool // some rows lack values
 }
 
 func (c *compiler) inherit(spec *Inheritance) {
 	if spec == nil || c.err != nil {
+		return
+	}
+	c.cut, c.stays = spec.Cut, c.departure(spec.Departures)
+	if spec.Cut != nil {
 		return
 	}
 	if spec.Leaders != nil {
@@ -61,7 +64,7 @@ func (c *compiler) inherit(spec *Inheritance) {
 	}
 	op := c.firstOf(Group)
 	unknown := spec.Timed != nil || slices.ContainsFunc(spec.Aggregates, func(a Inherited) bool { return a.Unknown })
-	h := &heir{spec, op.grouping, unknown, c.departure(spec.Departures)}
+	h := &heir{spec, op.grouping, unknown}
 	drain := op.drain
 	c.heir, op.drain = h, func(r *Run) bool { return h.takeOver(r) && drain(r) }
 }
@@ -295,13 +298,11 @@ func (h *heir) mask(r *Run, op *operator, d *Delta) bool {
 	return true
 }
 
-// retains reports whether a row of the table stays because no state is left for it, and counts it.
-func (h *heir) retains(r *Run, key []byte) bool {
-	if r.get(ownedKey(key)) != nil {
-		r.store.Set(ownedKey(key), nil)
-		return false
+// lacks reports whether no state is left for a row of the table. It may be asked once for each row.
+func (*heir) lacks(r *Run, key []byte) bool {
+	if r.get(ownedKey(key)) == nil {
+		return true
 	}
-	stays := h.stays(r, key)
-	r.Rows += oneIf(stays)
-	return stays
+	r.store.Set(ownedKey(key), nil)
+	return false
 }

@@ -24,6 +24,9 @@ type Inheritance struct {
 	// Departures tells when the other closed windows leave.
 	Departures []Departure `json:"departures,omitempty"`
 
+	// Cut is set, at most with Departures, if the plan inherits only rows of the table.
+	Cut *catalog.Cut `json:"cut,omitempty"`
+
 	// Leaders is set alone if a Top inherits instead. It has the old position of each field of its input.
 	Leaders []int `json:"leaders,omitempty"`
 }
@@ -47,7 +50,7 @@ type rollup struct {
 	above []*operator
 }
 
-var errNoRollup = errors.New("only one GROUP BY without list aggregates, over streams and lookups by key, can keep its results, or else a lookup join or top-N with the same conditions")
+var errNoRollup = errors.New("only one GROUP BY without list aggregates, over streams and lookups by key, can keep its results, or else a lookup join or top-N with the same conditions, or a view with lateness that shows its window")
 
 func rollupOf(g *catalog.Generation) (*rollup, error) {
 	if g.Plan == nil {

@@ -37,6 +37,9 @@ func (r *Run) stagedPrefix() []byte {
 }
 
 func (r *Run) output(root *operator, d Delta) {
+	if r.program.precedesCut(d.Values) {
+		return
+	}
 	key, err := r.sink.Key(d.ID, d.Values)
 	if err != nil {
 		r.reject(&operator{origin: root.origin}, &d, err)

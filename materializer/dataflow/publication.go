@@ -47,7 +47,7 @@ func (r *Run) listOldKeys(atomic int64) {
 	}
 	for _, key := range keys {
 		r.budget -= 1 + int64(len(key))/bytesPerUnit
-		if h := r.program.heir; h == nil || !h.retains(r, key) {
+		if !r.retains(key) {
 			r.stageSorted(key, Delta{Weight: deleted})
 		}
 	}

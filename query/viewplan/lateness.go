@@ -69,18 +69,19 @@ func lateness(e catalog.Expiry) *dataflow.Lateness {
 }
 
 // withExpiry applies the options lateness and ttl to a complete query.
-func (e expirer) withExpiry(r *relation) *relation {
+func (e expirer) withExpiry(r *relation, outputs []string) (*relation, *Closing) {
 	e.symbols.requireVersion2("the expiry of state")
 	e.admitEvents(r)
 	f := e.expire(r)
+	closing := e.closing(r, f, outputs)
 	if e.options.TTL > 0 {
-		return e.withTTL(r, f)
+		return e.withTTL(r, f), closing
 	}
 	if !r.expires() {
 		refuseOption("group by a window such as time_bucket(INTERVAL '1 hour', ts), limit the time between joined events, or remove the option",
 			"lateness would free no state of this query")
 	}
-	return r
+	return r, closing
 }
 
 func (r *relation) expires() bool {

@@ -32,7 +32,8 @@ type Result struct {
 	AppendOnly bool
 	PerUser    bool // the first column is _user of a user table, and no row depends on those of other users
 
-	KeepsEvents bool // a part of the state grows with the events, despite a lateness
+	KeepsEvents bool     // a part of the state grows with the events, despite a lateness
+	Closing     *Closing // may be nil
 }
 
 // Options describes the view or queue for which a query is planned.
@@ -77,7 +78,7 @@ func planned(q *plan.Query, o Options) (result Result) {
 	mayBeStream := len(sources.tables) > 0 && !r.contains(dataflow.LeftJoin) // even if reorder makes it an inner join
 	r = rw.nestLookups(rw.reorder(r))
 	if o.Expiry.Lateness > 0 {
-		r = expirer{o.Expiry, symbols, keys, times}.withExpiry(r)
+		r, result.Closing = expirer{o.Expiry, symbols, keys, times}.withExpiry(r, outputs)
 		result.Keys, result.KeepsEvents = keysAmong(keys.of(r), outputs), r.keepsEvents()
 	}
 	r = rw.sinkFilters(r)

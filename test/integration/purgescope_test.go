@@ -171,7 +171,8 @@ func TestPurgeRefusesViewsThatKeepEarlierResults(t *testing.T) {
 	s.sql(`CREATE TABLE e (name TEXT, ts TIMESTAMPTZ) WITH (type = 'stream'); CREATE TABLE other (name TEXT) WITH (type = 'stream');
 		CREATE TABLE people (name TEXT PRIMARY KEY); INSERT INTO people VALUES ('ann'), ('bob');
 		INSERT INTO e VALUES ('ann', '2020-01-01 01:00'), ('bob', '2020-01-01 05:00');
-		CREATE MATERIALIZED VIEW former AS SELECT name FROM e; CREATE OR REPLACE MATERIALIZED VIEW former AS SELECT * FROM other;` + rollup + ";" + rollup)
+		CREATE MATERIALIZED VIEW former AS SELECT name FROM e; CREATE OR REPLACE MATERIALIZED VIEW former AS SELECT * FROM other;` + rollup)
+	s.sql(rollup + " HAVING n > 0")
 	const purge = `PURGE FROM e WHERE name = 'ann'`
 	for _, view := range []string{"r", "former"} {
 		reply := s.statement(purge)

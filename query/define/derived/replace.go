@@ -3,6 +3,7 @@ package derived
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -54,7 +55,7 @@ func (d *derivation) keepState() bool {
 	plan := dataflow.WithLatenessOf(old.Plan, g.Plan)
 	d.inPlace = err == nil && status.Serves() && plan != nil && reflect.DeepEqual(old.Sources, g.Sources) && slices.Equal(old.Decoded, g.Decoded)
 	if d.inPlace {
-		g.Number, g.Start, g.KeepsRows, g.Plan = old.Number, old.Start, old.KeepsRows, plan
+		g.Number, g.Start, g.KeepsRows, g.Cut, g.Plan = old.Number, old.Start, old.KeepsRows, old.Cut, plan
 	}
 	return d.inPlace
 }
@@ -158,6 +159,9 @@ func (d *derivation) continueAppending() error {
 	if err = d.checkLossless(t); problem.Is(err, problem.InvalidDefinition) && dataflow.IsPerEvent(g) {
 		d.warnings, err = append(d.warnings, "changes of a joined table no longer affect the events that have expired"), nil
 	}
+	if at, ok := status.Watermark.Time(); ok && problem.Is(err, problem.InvalidDefinition) && d.planned.Closing != nil {
+		return d.checkRecent(at-d.planned.Closing.Reach, problem.As(err))
+	}
 	return err
 }
 
@@ -174,7 +178,7 @@ func (d *derivation) inherit(loss *problem.Error) error {
 	}
 	warning, err := succeed(t.Derived.Active, &d.generation, d.withUser(key))
 	if err != nil {
-		return unforced(t, "%s: %s", loss.Message, err)
+		return d.keepFinalRows(&status, loss, err)
 	}
 	d.generation.Start, d.warnings = catalog.FromPrevious, append(d.warnings, warning)
 	return nil
@@ -182,6 +186,9 @@ func (d *derivation) inherit(loss *problem.Error) error {
 
 // succeed chooses how next continues old, and tells users what that means for the rows.
 func succeed(old, next *catalog.Generation, key []int) (warning string, _ error) {
+	if old.Cut != nil { // its state does not match the earlier rows
+		return "", errors.New("the option lateness and the windows must stay the same")
+	}
 	if next.KeepsRows = dataflow.SameEvents(old, next, key); next.KeepsRows {
 		return "existing rows keep their values, and new columns are NULL in them; changes of a joined table no longer affect expired events", nil
 	}

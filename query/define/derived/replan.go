@@ -125,7 +125,7 @@ func (s *Definer) replan(ctx context.Context, before *catalog.Catalog, edit *ddl
 func (s *Definer) restate(c *catalog.Catalog, t *catalog.Table) *derivation {
 	g := *cmp.Or(t.Derived.Next, t.Derived.Active)
 	d := &derivation{Definer: s, catalog: c, old: t, table: ddl.Alter(t).Table(), columns: append(t.QueryColumns(), g.Added...)}
-	g.Added, g.Outdated, g.Start, g.KeepsRows = nil, nil, catalog.FromScratch, false
+	g.Added, g.Outdated, g.Cut, g.Start, g.KeepsRows = nil, nil, nil, catalog.FromScratch, false
 	d.generation, d.Queue = g, t.IsQueue()
 	if d.Queue {
 		d.queue = *t.Derived.Queue

@@ -1,0 +1,34 @@
+package dataflow
+
+import (
+	"strconv"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// CutAt changes g so that it leaves the rows before a cut as they are. If it has a ttl, they are
+// deleted at their time plus leaves.
+func CutAt(g *catalog.Generation, cut catalog.Cut, leaves int64) error {
+	h := Inheritance{Cut: &cut}
+	if g.TTL > 0 {
+		h.Departures = []Departure{{expr.Encode(expr.Column{Name: strconv.Itoa(cut.Column)}), leaves}}
+	}
+	g.Cut = &cut
+	return h.addTo(g)
+}
+
+// precedesCut reports whether a result row belongs to an earlier generation.
+func (p *Program) precedesCut(values []datum.Value) bool {
+	return p.cut != nil && instantOf(values[p.cut.Column]) < unixEpoch.plus(p.cut.Before)
+}
+
+// retains reports whether the first publication keeps a row of the table, and counts it.
+func (r *Run) retains(key []byte) bool {
+	p := r.program
+	final := p.heir != nil && p.heir.lacks(r, key) || p.cut != nil && p.precedesCut(r.sink.Values(key))
+	stays := final && p.stays(r, key)
+	r.Rows += oneIf(stays)
+	return stays
+}
