@@ -53,6 +53,36 @@ func TestBuildReadsOnlyFilteredRows(t *testing.T) {
 	f.expectRows("SELECT errors FROM system.materialized_views WHERE name = 'failing'", "1\n")
 }
 
+// filteredJoins are queries of indexedTable, with the rows that a build reads.
+var filteredJoins = []struct {
+	query string
+	read  int
+}{
+	{"SELECT e.id FROM e JOIN parent p ON p.id = e.v WHERE p.id = 3", 21},
+	{"SELECT e.id FROM e JOIN parent p ON p.id = e.v JOIN parent q ON q.id = p.id WHERE 3 = e.v", 22},
+	{"SELECT p.id, e.ts FROM parent p LEFT JOIN e ON e.id = p.id WHERE p.id BETWEEN 2 AND 4", 6},
+	{"SELECT p.id, e.ts FROM parent p LEFT JOIN e ON e.id = p.id AND e.id = 2", 11},
+	{"SELECT id, (SELECT count(*) FROM e WHERE k = p.id) AS n FROM parent p WHERE id = 2", 41},
+	{"SELECT y.id, x.ts FROM e x JOIN e y ON y.k = x.v WHERE x.id = 12", 1},
+	{"SELECT y.id, x.ts FROM e y JOIN e x ON y.v = x.k WHERE x.id = 12", 1},
+}
+
+func TestFilterNarrowsTheBuildOfAJoin(t *testing.T) {
+	f := newViewFuzzer(openOn(t, 1, vfs.NewCrashableMem()), seed.Rand(t))
+	f.exec(indexedTable)
+	for i, c := range filteredJoins {
+		f.define(c.query, 0)
+		f.expectRows(fmt.Sprintf("SELECT backfilled FROM system.materialized_views WHERE name = 'm%d'", i), fmt.Sprintln(c.read))
+	}
+	f.compare()
+	for _, c := range filteredJoins[4:] {
+		f.defineDuring(c.query, f.indexedWrites(2))
+	}
+	f.exec("DROP INDEX e_k")
+	f.exec(f.indexedWrites(2))
+	f.compare()
+}
+
 // indexedWrites returns transactions that move rows of indexedTable within, into and out of ranges.
 func (f *viewFuzzer) indexedWrites(n int) (sql string) {
 	for range n {

@@ -32,6 +32,10 @@ var windowQueries = []string{
 	`SELECT id, rank() OVER w AS r, sum(v) OVER (w RANGE 1 PRECEDING) AS t FROM a WINDOW w AS (ORDER BY k)`,
 	`SELECT id, rank() OVER (PARTITION BY id % 2 ORDER BY v) AS r FROM a QUALIFY r <= 4`,
 	`SELECT id, rank() OVER (PARTITION BY id > 20 ORDER BY v) AS r FROM a ORDER BY r, id LIMIT 4 OFFSET 2`,
+	`SELECT id, rank() OVER w AS r FROM a WINDOW w AS (ORDER BY v DESC) ORDER BY v DESC, id DESC LIMIT 3`,
+	`SELECT id FROM a QUALIFY row_number() OVER (ORDER BY v, id) IN (3, 1)`,
+	`SELECT id, min(v) OVER (PARTITION BY s) AS m FROM a QUALIFY m = v AND id > 3`,
+	`SELECT id, count(*) OVER () AS n FROM a QUALIFY v = max(v) OVER ()`,
 	`SELECT id FROM b QUALIFY dense_rank() OVER (ORDER BY v DESC) = 2`,
 	`SELECT id, row_number() OVER w AS n, min(v) OVER (w ROWS 1 PRECEDING) AS m FROM b WINDOW w AS (ORDER BY k, id) QUALIFY n < 6`,
 	`SELECT id, sum(n) OVER (ORDER BY n) AS t FROM (SELECT id, row_number() OVER (ORDER BY s, id) AS n FROM a)`,
@@ -46,6 +50,7 @@ var windowQueries = []string{
 }
 
 var asOfQueries = []string{
+	`SELECT id FROM (SELECT k, avg(v) AS m FROM b GROUP BY k) x JOIN a ON a.k = x.k AND m <= v`,
 	`SELECT id FROM a WHERE v >= (SELECT avg(v) FROM a x WHERE x.s = a.s)`,
 	`SELECT id, s FROM a WHERE v < (SELECT max(v) - 1 FROM b WHERE b.k = a.k)`,
 	`SELECT a.id, b.id AS other, b.s FROM a ASOF JOIN b ON a.k = b.k AND a.v * 4 >= b.id`,
@@ -165,6 +170,24 @@ func TestViewPlansAvoidNeedlessState(t *testing.T) {
 	s.expectRows("SELECT count(DISTINCT state_entries) FROM system.materialized_views WHERE name <> 'chain'", "1\n")
 	if plan := s.exec("EXPLAIN CREATE MATERIALIZED VIEW high AS SELECT id FROM f WHERE id > (SELECT avg(id) FROM f)").lines(); !strings.Contains(plan, "asof join") {
 		t.Errorf("a new average reads all rows:\n%s", plan)
+	}
+}
+
+// TestNewMaximumChangesFewRows requires the operators that spare a view from revising all rows.
+func TestNewMaximumChangesFewRows(t *testing.T) {
+	s := openStack(t)
+	s.exec("CREATE TABLE m (id INT PRIMARY KEY, n INT)")
+	for query, want := range map[string]string{
+		"SELECT id, rank() OVER (ORDER BY n DESC) AS r FROM m ORDER BY n DESC, id LIMIT 7": `"func":"rank","limit":7`,
+		"SELECT id FROM m QUALIFY row_number() OVER (ORDER BY n DESC) IN (1, 3)":           `"limit":3`,
+		"SELECT id FROM (SELECT id, n, max(n) OVER () AS top FROM m) WHERE n = top":        `"func":"rank","limit":1`,
+		"WITH s AS (SELECT avg(n) AS mean FROM m) SELECT id FROM m, s WHERE n > mean":      `"only":`,
+	} {
+		s.exec("CREATE MATERIALIZED VIEW v AS " + query)
+		if plan := string(s.state.Catalog().DerivedTables()[0].Derived.Active.Plan); !strings.Contains(plan, want) {
+			t.Errorf("the plan of %s lacks %s: %s", query, want, plan)
+		}
+		s.exec("DROP MATERIALIZED VIEW v")
 	}
 }
 

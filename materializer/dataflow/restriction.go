@@ -23,6 +23,37 @@ func (p *Program) Restrictions(source int) []Restriction {
 	return nil
 }
 
+// FoundByPartners reports whether a build should leave it to a join to look up the rows of a source. They
+// have no effect without a partner, and a filter probably leaves few partners.
+func (p *Program) FoundByPartners(source int) bool {
+	op := p.sources[source]
+	if op == nil || op.lookup == nil || p.lateness != nil {
+		return false
+	}
+	j := op.lookup.join
+	cannotFail := op.parent == j.operator || op.parent.parent == j.operator && op.parent.onlyWidens()
+	return j.Op == InnerJoin && cannotFail && j.inputs[1-op.lookup.side].isSelective()
+}
+
+// onlyWidens reports whether op is a projection that copies columns, or casts integers to BIGINT.
+func (op *operator) onlyWidens() bool {
+	for i, f := range op.fields {
+		if in := op.inputs[0]; in.copiedTo(i) < 0 && (in.keyedAs(i) < 0 || f.Type.Kind != datum.BigInt) {
+			return false
+		}
+	}
+	return op.Op == Project
+}
+
+// isSelective reports whether the rows of op must have one value in a column that is not a boolean.
+func (op *operator) isSelective() bool {
+	fixes := func(r Restriction) bool {
+		return !r.Low.IsNull() && !r.High.IsNull() && r.Low.Kind() != datum.Bool && datum.CompareSame(r.Low, r.High) == 0
+	}
+	return slices.ContainsFunc(op.restrictions, fixes) ||
+		(op.convert != nil || op.Op == InnerJoin) && slices.ContainsFunc(op.inputs, (*operator).isSelective)
+}
+
 // excludes reports whether a row violates a restriction of the filter.
 func (op *operator) excludes(values []datum.Value) bool {
 	return slices.ContainsFunc(op.restrictions, func(r Restriction) bool {

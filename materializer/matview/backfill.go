@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -20,6 +21,7 @@ func (u *update) start() error {
 		s.Role = Waiting
 	}
 	for i, in := range u.generation.inputs {
+		s.Cursors[i].Done = in.path != nil && hasShortKeys(in.Table) && u.generation.program.FoundByPartners(i)
 		if !in.Direct || in.Table.Kind != catalog.Stream {
 			continue
 		}
@@ -32,6 +34,16 @@ func (u *update) start() error {
 		}
 	}
 	return nil
+}
+
+// hasShortKeys reports whether dataflow.IsLookedUp holds for every possible key of t.
+func hasShortKeys(t *catalog.Table) bool {
+	const maxColumns = 32 // of at most 17 bytes
+	s := t.Schema()
+	return len(s.Key) <= maxColumns && !slices.ContainsFunc(s.Key, func(place int) bool {
+		kind := s.Columns[place].Type.Kind
+		return kind != datum.UUID && kind.Physical() == datum.PhysicalBytes
+	})
 }
 
 // The cost of a backfilled row: a fixed number of units, and one more for each bytesPerUnit.

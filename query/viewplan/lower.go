@@ -78,7 +78,7 @@ func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], need), l.exactly(r.inputs[1], need)}
 		return &n, need
 	case dataflow.InnerJoin, dataflow.LeftJoin, dataflow.MarkJoin:
-		return l.lowerJoin(l.withAlternatives(r), need)
+		return l.lowerJoin(r, need)
 	case dataflow.Group:
 		for _, key := range r.Keys {
 			check(datum.CheckGroupKey(l.symbols.typeOf(ref(key))))
@@ -126,6 +126,10 @@ func (l lowerer) withOrder(symbols []string, order []dataflow.Order) []string {
 }
 
 func (l lowerer) lowerJoin(r *relation, need []string) (*dataflow.Node, []string) {
+	if ordered := l.asThreshold(r, need); ordered != nil {
+		return l.lower(ordered, need)
+	}
+	r = l.withAlternatives(r)
 	equalities, others := l.keys.equalities(r)
 	n := r.Node
 	n.Identity = l.keys.identity(r)

@@ -81,6 +81,7 @@ func planned(q *plan.Query, o Options) (result Result) {
 		r, result.Closing = expirer{o.Expiry, symbols, keys, times}.withExpiry(r, outputs)
 		result.Keys, result.KeepsEvents = keysAmong(keys.of(r), outputs), r.keepsEvents()
 	}
+	rw.shareAllLimits(r)
 	r = rw.sinkFilters(r)
 	root := lowerer{sources.tables, symbols, keys, times}.exactly(r, outputs)
 	encoded, err := json.Marshal(dataflow.Plan{Version: o.Version, Root: root, Lateness: lateness(o.Expiry)})

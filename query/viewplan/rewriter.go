@@ -96,8 +96,8 @@ var mirrored = map[string]string{"<": ">", "<=": ">=", ">": "<", ">=": "<=", "="
 // whether n then holds for all rows.
 func limitRows(r *relation, n expr.Node) bool {
 	b, _ := n.(expr.Binary)
-	if between, ok := n.(expr.Between); ok && !between.Not {
-		limitRows(r, expr.Binary{Op: "<=", L: between.X, R: between.High})
+	if bound := upperBound(n); bound != nil {
+		limitRows(r, bound)
 		return false
 	}
 	if _, swapped := b.L.(expr.Literal); swapped {
@@ -125,6 +125,26 @@ func limitRows(r *relation, n expr.Node) bool {
 	return limit == 1 || limit > 1 && b.Op != "="
 }
 
+// upperBound returns a comparison that follows from BETWEEN or from IN with integers, or nil.
+func upperBound(n expr.Node) expr.Node {
+	if between, ok := n.(expr.Between); ok && !between.Not {
+		return binary(between.X, "<=", between.High)
+	}
+	in, ok := n.(expr.In)
+	if !ok || in.Not {
+		return nil
+	}
+	most := 2 // a limit of 1 would give the view another key than in earlier releases
+	for _, item := range in.List {
+		l, _ := item.(expr.Literal)
+		if !l.Value.Kind().IsInteger() || l.Value.Kind() == datum.HugeInt {
+			return nil
+		}
+		most = max(most, int(l.Value.Int()))
+	}
+	return binary(in.X, "<=", integer(most))
+}
+
 // limitRank lets a Window omit the rows in which a column exceeds a limit, if that is one of its ranks.
 func limitRank(r *relation, column string, limit int64) {
 	for i, c := range r.Calls {
@@ -135,13 +155,29 @@ func limitRank(r *relation, column string, limit int64) {
 	}
 }
 
-// limitSortedRank limits a rank in r if a Top above r sorts by it. A row with a rank beyond the limit
-// follows at least that many others, unless a filter has removed them.
+// limitSortedRank limits a rank in r if a Top above r sorts by it or like it. A row with a rank beyond
+// the limit follows at least that many others, unless a filter has removed them.
 func limitSortedRank(r *relation, top dataflow.Node) {
 	for r.Op == dataflow.Project {
 		r = r.inputs[0]
 	}
-	if r.isSequence() && len(top.Order) > 0 && !top.Order[0].Desc {
-		limitRows(r, binary(ref(top.Order[0].Column), "<=", integer(top.Limit)))
+	if !r.isSequence() || len(top.Order) == 0 {
+		return
+	}
+	limit := func(rank string) { limitRows(r, binary(ref(rank), "<=", integer(top.Limit))) }
+	if !top.Order[0].Desc {
+		limit(top.Order[0].Column)
+	}
+	if r.Reverse || len(r.Order) > len(top.Order) || !slices.Equal(r.Order, top.Order[:len(r.Order)]) {
+		return
+	}
+	sameTies := len(r.Order) == len(top.Order)
+	if r.Op == dataflow.Top && sameTies {
+		limit(r.Name)
+	}
+	for _, c := range r.Calls {
+		if sameTies || c.Func != dataflow.RowNumber {
+			limit(c.Name)
+		}
 	}
 }

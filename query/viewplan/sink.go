@@ -13,6 +13,7 @@ func (rw rewriter) sinkFilters(r *relation) *relation {
 	if r.Op == dataflow.Filter {
 		var kept []expr.Node
 		for _, n := range r.conditions {
+			rw.keepExtremes(r.inputs[0], n)
 			guarded := kept != nil && !comparesToLiteral(n) // it may fail without the earlier conditions
 			if guarded || !rw.sink(r.inputs[0], n) {
 				kept = append(kept, n)
@@ -23,6 +24,7 @@ func (rw rewriter) sinkFilters(r *relation) *relation {
 		}
 		r.conditions = kept
 	}
+	rw.shareLimits(r)
 	for i, in := range r.inputs {
 		r.inputs[i] = rw.sinkFilters(in)
 	}

@@ -48,6 +48,26 @@ func (l lowerer) withThreshold(filter *relation, need []string) *relation {
 	return filter
 }
 
+// asThreshold is withThreshold for an inner join that has the inequality as a condition. It returns nil
+// for other joins.
+func (l lowerer) asThreshold(r *relation, need []string) *relation {
+	_, others := l.keys.equalities(r)
+	if r.Op != dataflow.InnerJoin || len(others) != 1 {
+		return nil
+	}
+	for side, in := range r.inputs {
+		outer := *r
+		outer.Op, outer.inputs = dataflow.LeftJoin, []*relation{in, r.inputs[1-side]}
+		outer.conditions = slices.DeleteFunc(slices.Clone(r.conditions), func(n expr.Node) bool { return same(n, others[0]) })
+		filter := above(&outer, dataflow.Node{Op: dataflow.Filter})
+		filter.conditions = others
+		if ordered := l.withThreshold(filter, need); ordered != filter {
+			return ordered
+		}
+	}
+	return nil
+}
+
 // maxThresholdBytes bounds the copies that withThreshold makes of computed columns.
 const maxThresholdBytes = 1 << 14
 
