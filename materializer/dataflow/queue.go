@@ -10,6 +10,7 @@ import (
 type queue struct {
 	front, back []Delta
 	buffer      buffer[Delta] // of back, except in the inbox
+	excess      int64         // rows that the operator has emitted in this Run, less maxFanOut for each input
 }
 
 // inbox is the number of the queue that holds submitted transactions.
@@ -52,7 +53,9 @@ func (r *Run) peek(n int) *Delta {
 
 // pop removes the delta that peek has returned.
 func (r *Run) pop(n int) {
-	if q := &r.queues[n]; len(q.front) > 0 {
+	q := &r.queues[n]
+	q.excess -= maxFanOut
+	if len(q.front) > 0 {
 		q.front = q.front[1:]
 	} else {
 		q.back = q.back[1:]

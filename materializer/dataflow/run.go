@@ -36,6 +36,10 @@ type Run struct {
 	*Progress
 	Merges bool // pending transactions may be published together
 
+	// ForInput is the part of the budget that pays for the submitted deltas. Work forgoes it once an
+	// operator multiplies rows, because it would delay all writers and still not suffice.
+	ForInput int64
+
 	Predecessor Predecessor // see Progress.Succeed
 
 	program *Program
@@ -134,6 +138,7 @@ func (r *Run) Work(budget, atomic int64) (err error) {
 	for r.budget = budget; r.budget > 0 && r.Busy(); {
 		if r.extended {
 			r.proceed(atomic)
+			r.limitFanOut(budget)
 		} else {
 			r.proceedVersion1(atomic)
 		}
@@ -207,6 +212,7 @@ func (r *Run) compute() bool {
 
 // emit passes an output of op to its consumer, now or when op has finished.
 func (r *Run) emit(op *operator, d Delta) {
+	r.queues[op.number].excess++
 	if h := r.program.heir; h != nil && !h.mask(r, op, &d) {
 		return
 	}

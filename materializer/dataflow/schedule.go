@@ -49,6 +49,17 @@ func (r *Run) proceed(atomic int64) {
 	}
 }
 
+// maxFanOut is the number of outputs for each input beyond which an operator multiplies rows.
+const maxFanOut = 16
+
+// limitFanOut withdraws ForInput if the rest of the initial budget does not cover the multiplied rows.
+func (r *Run) limitFanOut(initial int64) {
+	multiplies := func(op *operator) bool { return op.drain != nil && r.queues[op.number].excess > initial-r.ForInput }
+	if r.ForInput > 0 && (r.phase == reading || r.phase == computing) && slices.ContainsFunc(r.program.operators, multiplies) {
+		r.budget, r.ForInput = r.budget-r.ForInput, 0
+	}
+}
+
 // startMerged starts the pending transactions as one. If possible, it ends with one that can be
 // published, so that a series of partial transactions cannot delay an earlier result.
 func (r *Run) startMerged() {

@@ -127,6 +127,22 @@ func TestQueuesAreBounded(t *testing.T) {
 	}
 }
 
+func TestFanOutIsLeftToLaterRuns(t *testing.T) {
+	const written, forInput = 5000, 1 << 30
+	for partners, busy := range map[int]bool{4: false, 2 * maxFanOut: true} {
+		s := newScheduled(t, sumOf(crossOf(numberSource(0), numberSource(1)), "n0"))
+		s.run(together(numberRows(1, 0, partners, 0, 1)))
+		r := s.program.Begin(&s.progress, &s.store, s)
+		r.ForInput = forInput
+		r.Submit(together(numberRows(0, 0, written, 1, 1)))
+		if err := r.Work(100+forInput, 20); err != nil || s.progress.Busy() != busy {
+			t.Errorf("with %d partners, busy is %t: %v", partners, s.progress.Busy(), err)
+		}
+		s.run()
+		s.expect(1, int64(written*partners))
+	}
+}
+
 func TestJoinSeesOnlyTheLastResultOfAGroup(t *testing.T) {
 	s := newScheduled(t, crossOf(numberSource(0), sumOf(numberSource(1), "n1")))
 	s.run(together(numberRows(0, 0, 200, 0, 1)))

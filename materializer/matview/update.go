@@ -161,7 +161,8 @@ func (u *update) work(task *Task, out log.Appender) error {
 		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held, More: more, Horizons: horizons})
 	}
 	if budget > 0 || len(u.deltas) >= deltasPerBudget || !s.Extended() { // less is not worth resuming the work
-		budget = min(budget+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)
+		total := min(budget+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)
+		run.ForInput, budget = total-budget, total
 	}
 	err = run.Work(budget, g.Budget*atomicPerBudget)
 	return cmp.Or(to.err, err)
