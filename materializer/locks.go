@@ -30,13 +30,14 @@ func (m *Materializer) StartLocks(l lock.Log, w *Writer, peers lock.Peers) (stop
 	})
 }
 
-// awaitLocks waits for the transactions that conflict with some batches.
+// awaitLocks waits for the pauses and the transactions that conflict with some batches.
 func (w *Writer) awaitLocks(ctx context.Context, batches ...*mutation.Batch) (lock.Pass, error) {
 	if w.locking == nil {
 		return lock.Pass{}, nil
 	}
 	defining := w.definitionClaims(ctx, batches[0])
 	before, guarded := w.locking.Catalog(), false
+	paused := w.locking.locks.AwaitResume(ctx, batches)
 	pass, err := w.locking.locks.Admit(ctx, batches, func() (all []lock.Claim) {
 		all, guarded = append(all, defining...), true
 		for _, b := range batches {
@@ -44,7 +45,7 @@ func (w *Writer) awaitLocks(ctx context.Context, batches ...*mutation.Batch) (lo
 		}
 		return all
 	}, defining...)
-	if err != nil || !guarded {
+	if err != nil || !guarded && !paused {
 		return pass, err
 	}
 	if isRedefined(before, w.locking.Catalog(), batches) {

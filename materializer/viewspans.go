@@ -78,7 +78,7 @@ func (m *Materializer) WholeView(ctx context.Context, tables ...log.TableID) (*V
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(tables, func(id log.TableID) bool { return !v.isWhole(id) })
+		i := slices.IndexFunc(tables, func(id log.TableID) bool { return !v.IsWhole(id) })
 		if i < 0 {
 			return v, nil
 		}
@@ -92,7 +92,8 @@ func (m *Materializer) WholeView(ctx context.Context, tables ...log.TableID) (*V
 	}
 }
 
-func (v *View) isWhole(id log.TableID) bool {
+// IsWhole reports whether a table has a complete result in v.
+func (v *View) IsWhole(id log.TableID) bool {
 	t := v.catalog.TableByID(id)
 	if t == nil || !t.IsMaterialized() || t.Derived.Active == nil {
 		return true

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/subscribe/queryset"
 )
 
@@ -24,7 +25,12 @@ func (r *Registry) NewSet(ctx context.Context, queries []SetQuery) *queryset.Set
 	for i, q := range queries {
 		all[i] = queryset.Query{Resumes: q.Resumes, Open: q.openMember}
 	}
-	return queryset.New(ctx, all, r.results.AtEnd, r.options.Logger)
+	return queryset.New(ctx, all, queryset.Options{
+		AtEnd: r.results.AtEnd, Logger: r.options.Logger,
+		Align: func(tables []log.TableID) *align.Reader {
+			return align.New(r.options.Log, r.options.Materializer, tables)
+		},
+	})
 }
 
 func (q SetQuery) openMember(ctx context.Context) (queryset.Subscription, error) {
@@ -52,6 +58,8 @@ func (m setMember) Pin(p log.Position)                    { m.producer.Pin(p) }
 func (m setMember) TablePart(p log.Position) log.Position { return m.producer.TablePart(p) }
 func (m setMember) IsWhole(p log.Position) bool           { return m.producer.IsWhole(p) }
 func (m setMember) ReadBy() log.Position                  { return m.producer.ReadBy() }
+
+func (m setMember) AppendTables(ids []log.TableID) []log.TableID { return m.producer.AppendTables(ids) }
 
 func (m setMember) IsAt(p log.Position) (at bool) {
 	if m.life.beginNext(m.confirmPrevious) != nil {

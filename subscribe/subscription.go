@@ -49,6 +49,7 @@ type producer interface {
 	// These methods are those of queryset.Subscription.
 	IsAt(p log.Position) bool
 	IsWhole(p log.Position) bool
+	AppendTables(ids []log.TableID) []log.TableID
 	Pin(p log.Position)
 	TablePart(p log.Position) log.Position
 	ReadBy() log.Position

@@ -258,6 +258,10 @@ func (s *tableQuery) IsWhole(p log.Position) bool {
 	return s.registry.options.Materializer.WasWhole(s.guard.Table(), p)
 }
 
+func (s *tableQuery) AppendTables(ids []log.TableID) []log.TableID {
+	return append(ids, s.guard.Table())
+}
+
 func (s *tableQuery) TablePart(p log.Position) log.Position {
 	return s.registry.log.TablePart(s.guard.Table(), p)
 }

@@ -49,6 +49,7 @@ type Options struct {
 type Manager struct {
 	options atomic.Pointer[Options]
 	gate    gate
+	pauses  pauses
 
 	mu       sync.Mutex
 	owners   map[int64]bool // those of this node that may have locks
@@ -78,6 +79,10 @@ func (m *Manager) Serve(ctx context.Context, r Request) (Reply, error) {
 	o := m.options.Load()
 	if o == nil {
 		return Reply{}, errNotLeader
+	}
+	if r.Op == opPause {
+		m.pauses.set(r.Owner.ID, r.Tables, r.Timeout)
+		return Reply{}, nil
 	}
 	if r.Op == opGuard {
 		m.gate.guard(ctx, r.Tables, r.Related || slices.ContainsFunc(r.Tables, o.Related))

@@ -33,7 +33,7 @@ type Wait struct {
 	Since   time.Time `json:"since"`
 }
 
-// The operations of a Request. The leader sends opGuard, and receives the others.
+// The operations of a Request. Every node receives opGuard and opPause, and the leader the others.
 const (
 	opAcquire = "acquire"
 	opTry     = "try"
@@ -43,6 +43,7 @@ const (
 	opConfirm = "confirm"
 	opWaits   = "waits"
 	opGuard   = "guard"
+	opPause   = "pause"
 )
 
 // Request is a call between nodes.
@@ -54,7 +55,7 @@ type Request struct {
 	// Mark labels the locks to acquire. opRelease releases those from this mark on, and
 	// opUnlock the Claims before it.
 	Mark    int           `json:"mark,omitempty"`
-	Timeout time.Duration `json:"timeout,omitempty"` // of each wait
+	Timeout time.Duration `json:"timeout,omitempty"` // of each wait, or of a pause
 	Partner int64         `json:"partner,omitempty"` // see WithPartner
 	Admin   bool          `json:"admin,omitempty"`   // see WithPriority
 	Tables  []log.TableID `json:"tables,omitempty"`

@@ -16,6 +16,7 @@ const keepView = 3 * time.Second
 type Snapshot struct {
 	Catalog  *catalog.Catalog
 	Position log.Position
+	OfSet    bool // it is the target of a set of live queries, which has checked the lag of their views
 
 	timer *time.Timer
 	mu    sync.RWMutex

@@ -119,7 +119,7 @@ func (x *run) view() (_ *materializer.View, err error) {
 	x.cursor = cmp.Or(x.View, x.own).Cursor()
 	x.result.Position = x.cursor.Position()
 	if x.cursor.Catalog().Version() != x.Catalog ||
-		slices.ContainsFunc(x.query.Scans, func(s *plan.Scan) bool { return !x.State.IsWhole(s.Table, x.result.Position) }) {
+		slices.ContainsFunc(x.query.Scans, func(s *plan.Scan) bool { return s.Table.IsMaterialized() && !x.cursor.IsWhole(s.Table.ID) }) {
 		return nil, errChanged
 	}
 	return x.cursor, nil

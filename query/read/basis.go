@@ -88,6 +88,9 @@ func (b *Basis) IsWhole(at log.Position) bool {
 	return !slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return !b.engine.Materializer.WasWhole(t.ID, at) })
 }
 
+// AppendTables appends the tables of the query.
+func (b *Basis) AppendTables(ids []log.TableID) []log.TableID { return b.plan.appendCurrent(ids) }
+
 // AllowsRecall reports whether rows of the result may still be sent after they have changed. That
 // reveals history, and must not outlast a purge.
 func (b *Basis) AllowsRecall(caller identity.Caller) bool {

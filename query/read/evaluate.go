@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/cputime"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/exec"
@@ -63,23 +63,17 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 	if err := cmp.Or(e.checkRequest(st, p), p.checkLive()); err != nil {
 		return ev, err
 	}
-	if err := e.awaitViews(ctx, p, nil); err != nil {
-		return ev, err
-	}
-	if s := at.Snapshot; s != nil && !e.canRead(s, p) {
+	p = e.aligned(st.Call, p)
+	if s := at.Snapshot; s == nil || !e.canRead(s, p) {
 		at = Moment{}
+		if err := e.awaitViews(ctx, p, nil); err != nil {
+			return ev, err
+		}
 	}
 	x := evaluator{engine: e, statement: st, plan: p, out: out}
 	removals, purges := e.removals(p), e.changesOf(catalog.SystemPurges)
-	x.Cost = cputime.OfGoroutine(func() { err = x.fromState(ctx, at) })
-	if _, x.Scanned = errors.AsType[*exec.Fallback](err); x.Scanned {
-		own := cputime.OfGoroutine(func() {
-			err = x.fromDuckDB(ctx, at)
-			if at.TimeTravel && err != nil && ctx.Err() == nil { // the past may be unavailable
-				err = x.fromDuckDB(ctx, Moment{})
-			}
-		})
-		x.Cost += own
+	if err = x.run(ctx, at); errors.Is(err, align.ErrLags) {
+		err = errViewLags
 	}
 	if err == nil {
 		x.Ordered, x.Basis = p.planner.Ordered, x.basis(removals, purges)
@@ -116,6 +110,25 @@ type evaluator struct {
 	catalog   *catalog.Catalog // with which the query was planned and authorized
 }
 
+// run executes the query, and measures its cost.
+func (x *evaluator) run(ctx context.Context, at Moment) error {
+	err := x.plan.align.Read(ctx, func() (err error) {
+		x.Cost += cputime.OfGoroutine(func() { err = x.fromState(ctx, at) })
+		return err
+	})
+	if _, x.Scanned = errors.AsType[*exec.Fallback](err); !x.Scanned {
+		return err
+	}
+	own := cputime.OfGoroutine(func() {
+		err = x.fromDuckDB(ctx, at)
+		if at.TimeTravel && err != nil && ctx.Err() == nil { // the past may be unavailable
+			err = x.fromDuckDB(ctx, Moment{})
+		}
+	})
+	x.Cost += own
+	return err
+}
+
 func (x *evaluator) fromState(ctx context.Context, at Moment) (err error) {
 	var r shortRead
 	defer r.Release()
@@ -138,13 +151,11 @@ func (x *evaluator) fromState(ctx context.Context, at Moment) (err error) {
 		}
 		defer r.env.View.Close()
 	}
-	if err := cmp.Or(e.checkLag(r.env.View, x.plan), x.begin(ctx, began, r.env.View.Position(), r.policies)); err != nil {
+	if err := x.begin(ctx, began, r.env.View.Position(), r.policies); err != nil {
 		return err
 	}
 	x.Reads = r.recordReads()
-	if r.Result, err = r.program.Run(ctx, r.env); errors.Is(err, storage.ErrStale) {
-		return errNoSnapshot
-	} else if err != nil {
+	if err := r.runOnView(ctx, x.plan); err != nil {
 		return x.statement.Locate(err)
 	}
 	columns, err := e.columnsOf(ctx, x.statement, x.plan, r.variant)

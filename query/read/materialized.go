@@ -18,11 +18,15 @@ import (
 // currentViews returns the materialized views and queues that p reads without AS OF.
 func (p *Plan) currentViews() (views []*catalog.Table) {
 	for _, t := range p.Tables {
-		if t.Derived != nil && (len(p.past) == 0 || slices.ContainsFunc(p.scans(false), func(s scan) bool { return s.table == t && !s.past })) {
+		if t.Derived != nil && p.readsCurrent(t) {
 			views = append(views, t)
 		}
 	}
 	return views
+}
+
+func (p *Plan) readsCurrent(t *catalog.Table) bool {
+	return len(p.past) == 0 || slices.ContainsFunc(p.scans(false), func(s scan) bool { return s.table == t && !s.past })
 }
 
 // awaitViews waits until the materialized views of a plan include all earlier writes.
@@ -75,7 +79,11 @@ func readsChanged(c *catalog.Catalog, t *catalog.Table, changes *access.Pending,
 func (e *Engine) openWhole(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*snapshot, error) {
 	const attempts = 100
 	for range attempts {
-		snap, err := e.open(ctx, c, p, changes)
+		var snap *snapshot
+		err := p.align.Read(ctx, func() (err error) {
+			snap, err = e.open(ctx, c, p, changes)
+			return err
+		})
 		if err != nil || !slices.ContainsFunc(p.currentViews(), func(t *catalog.Table) bool { return !e.Materializer.IsWhole(t, snap.Position) }) {
 			return snap, err
 		}

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -40,6 +41,8 @@ type Plan struct {
 	volatile     string                // see references.Shape
 	enums        []*datum.Enum         // that casts name
 	unknownType  bool                  // a cast names a type that the caller does not see, so the plan is not cached
+
+	align *align.Reader // nil except in the copy for one execution; see Engine.aligned
 }
 
 // edit replaces Text[at:end] by with.

@@ -19,13 +19,18 @@ import (
 // no history, and a derived table may have lagged behind its sources then.
 func hasPast(t *catalog.Table) bool { return t.ID >= catalog.FirstUserTable && t.Derived == nil }
 
+// rewinds is like hasPast, but includes views for the target of a set.
+func (p *planner) rewinds(t *catalog.Table) bool {
+	return hasPast(t) || p.repeatable != nil && p.repeatable.OfSet && t.HasSpans()
+}
+
 func errNotRepeatable(name string) error {
 	return problem.New(problem.Serialization, "%s has changed since the snapshot of the transaction", name).WithHint("run the transaction again")
 }
 
 // snapshotMoment returns the moment at which t is read without AS OF, or nil for now.
 func (p *planner) snapshotMoment(t *catalog.Table) *moment {
-	if p.repeatable == nil || !hasPast(t) {
+	if p.repeatable == nil || !p.rewinds(t) {
 		return nil
 	}
 	return &moment{isPosition: true, value: expr.Literal{Value: datum.TextOf(p.repeatable.Position.String())}}
@@ -78,7 +83,7 @@ func (p *Plan) checkDefinitions(then *catalog.Catalog) error {
 
 // checkUnchanged fails if a table whose current rows are used has changed since a position.
 func (e *Engine) checkUnchanged(p *Plan, snap *snapshot, since log.Position) error {
-	tables := slices.DeleteFunc(slices.Clone(p.Tables), hasPast)
+	tables := slices.DeleteFunc(slices.Clone(p.Tables), p.planner.rewinds)
 	for _, b := range snap.policies {
 		for _, s := range b.Sets {
 			tables = append(tables, s.Table)

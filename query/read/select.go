@@ -2,14 +2,15 @@ package read
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -158,6 +159,15 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 		return err
 	}
 	out = e.warnOfOmissions(st.Call, p, out)
+	err := e.answer(ctx, st, e.aligned(st.Call, p), changes, out)
+	if errors.Is(err, align.ErrLags) {
+		return e.answer(ctx, st, p, changes, warned{out, lagWarning})
+	}
+	return err
+}
+
+// answer runs a query on keys and indexes, or else in DuckDB.
+func (e *Engine) answer(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
 	way, err := e.FromState(ctx, st, p, changes, out)
 	if way != "" {
 		e.Statements.WithLabelValues(way).Inc()
@@ -265,8 +275,8 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 	if s := p.planner.repeatable; s != nil {
 		r.ComputeFrom(s.Catalog)
 	}
-	if c.Caller.Subscribes {
-		r.Check = func(v *materializer.View) error { return e.checkLag(v, p) }
+	if p.align != nil {
+		r.Check = p.align.Check
 	}
 	if p.clock {
 		r.Now = &c.Now

@@ -37,7 +37,7 @@ var errNoSnapshot = fallback("the state does not have the snapshot of the transa
 func (e *Engine) FromState(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) (path string, err error) {
 	var r shortRead
 	defer r.Release()
-	err = e.runShort(ctx, st.Call, p, changes, &r)
+	err = p.align.Read(ctx, func() error { return e.runShort(ctx, st.Call, p, changes, &r) })
 	st.Usage.Read(r.Path, int64(r.Read))
 	if why, ok := errors.AsType[*exec.Fallback](err); ok {
 		if st.Usage != nil {
@@ -65,7 +65,7 @@ func (e *Engine) runShort(ctx context.Context, c *call.Call, p *Plan, changes *a
 		if err == nil && c.Snapshot != nil {
 			return r.runAt(ctx, c.Snapshot, p)
 		} else if err == nil {
-			r.Result, err = r.program.Run(ctx, r.env)
+			err = r.runNow(ctx, p)
 		}
 		if err != nil || !slices.ContainsFunc(r.policies, func(b *policy.Bound) bool { return !e.Policies.Current(b) }) {
 			return err
@@ -74,18 +74,41 @@ func (e *Engine) runShort(ctx context.Context, c *call.Call, p *Plan, changes *a
 	return fallback("the tables of its policies change too often")
 }
 
+// runNow runs the query on the current rows.
+func (r *shortRead) runNow(ctx context.Context, p *Plan) (err error) {
+	if p.align == nil {
+		r.Result, err = r.program.Run(ctx, r.env)
+		return err
+	}
+	if r.env.View, err = r.env.State.View(); err != nil {
+		return err
+	}
+	defer r.env.View.Close()
+	return r.runOnView(ctx, p)
+}
+
+// runOnView runs the query on env.View. It checks for lag last, so that a query that needs DuckDB does
+// not pause writers twice.
+func (r *shortRead) runOnView(ctx context.Context, p *Plan) (err error) {
+	r.Result, err = r.program.Run(ctx, r.env)
+	if err == nil {
+		err = p.align.Check(r.env.View)
+	}
+	if errors.Is(err, storage.ErrStale) {
+		return errNoSnapshot
+	}
+	return err
+}
+
 // runAt runs the query in a REPEATABLE READ transaction.
-func (r *shortRead) runAt(ctx context.Context, s *call.Snapshot, p *Plan) (err error) {
+func (r *shortRead) runAt(ctx context.Context, s *call.Snapshot, p *Plan) error {
 	r.env.View = s.Hold()
 	defer s.Unhold()
 	if r.env.View == nil && len(p.Tables) > 0 || slices.ContainsFunc(r.Scans, func(s *plan.Scan) bool { return !hasPast(s.Table) }) ||
 		slices.ContainsFunc(r.policies, func(b *policy.Bound) bool { return len(b.Sets) > 0 }) || s.Catalog.Version() != p.catalog {
 		return errNoSnapshot
 	}
-	if r.Result, err = r.program.Run(ctx, r.env); errors.Is(err, storage.ErrStale) {
-		return errNoSnapshot
-	}
-	return err
+	return r.runOnView(ctx, p)
 }
 
 // prepareShort binds the query and the caller's policies.

@@ -18,6 +18,8 @@ type Subscription interface {
 	IsAt(p log.Position) bool
 	// IsWhole reports whether the query has a complete result at p. A materialized view may not.
 	IsWhole(p log.Position) bool
+	// AppendTables appends the tables whose rows the query shows.
+	AppendTables(ids []log.TableID) []log.TableID
 	// Pin asks the subscription not to skip p.
 	Pin(p log.Position)
 	// TablePart returns the part of p from which the query can resume.

@@ -7,10 +7,12 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/subscribe/event"
 )
 
@@ -20,15 +22,23 @@ type Query struct {
 	Open    func(ctx context.Context) (Subscription, error) // the subscription must end with ctx
 }
 
+// Options connects a Set to its node. All fields are required.
+type Options struct {
+	// AtEnd calls pin with the end of the log, which no subscription that needs a pin may pass meanwhile.
+	AtEnd  func(pin func(log.Position))
+	Align  func(tables []log.TableID) *align.Reader
+	Logger *slog.Logger
+}
+
 // Set merges the events of several live queries, and sends a Consistent event whenever all of them
 // are at the same position. The payload of every other event names its query by index.
 type Set struct {
-	logger  *slog.Logger
-	atEnd   func(pin func(log.Position))
-	cancel  context.CancelFunc
-	closed  <-chan struct{}
-	steps   chan step // has room for one step of each member
-	running sync.WaitGroup
+	options  Options
+	cancel   context.CancelFunc
+	closed   <-chan struct{}
+	steps    chan step // has room for one step of each member
+	running  sync.WaitGroup
+	offering atomic.Bool // see requestOffer
 
 	mu      sync.Mutex    // held by Next; guards the following fields
 	members []*member     // those that have not ended
@@ -36,13 +46,15 @@ type Set struct {
 	target  *log.Position // where the members meet next; nil: they wait for events
 	outrun  bool          // a new target is needed
 	out     event.Batch
+
+	tables   []log.TableID // scratch space of seekTarget
+	endOffer context.CancelFunc
 }
 
-// New starts the queries. The set ends with ctx, and the caller must close it. atEnd calls pin with
-// the end of the log, which no subscription that needs a pin may pass meanwhile.
-func New(ctx context.Context, queries []Query, atEnd func(pin func(log.Position)), logger *slog.Logger) *Set {
+// New starts the queries. The set ends with ctx, and the caller must close it.
+func New(ctx context.Context, queries []Query, o Options) *Set {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &Set{logger: logger, atEnd: atEnd, cancel: cancel, closed: ctx.Done(), steps: make(chan step, len(queries)), size: len(queries)}
+	s := &Set{options: o, endOffer: func() {}, cancel: cancel, closed: ctx.Done(), steps: make(chan step, len(queries)), size: len(queries)}
 	for i, q := range queries {
 		lifetime, end := context.WithCancel(ctx)
 		m := &member{index: i, joined: q.Resumes, end: end}
@@ -64,6 +76,7 @@ func (s *Set) Close() {
 		m.close()
 	}
 	s.members = nil
+	s.endOffer()
 	s.running.Wait()
 }
 
@@ -133,7 +146,7 @@ func (s *Set) finish(done step) {
 func (s *Set) remove(m *member, err error) {
 	p := problem.As(err)
 	if p == nil {
-		s.logger.Error("live query of a set failed", "err", err)
+		s.options.Logger.Error("live query of a set failed", "err", err)
 		p = problem.New(problem.Internal, "the live query failed").Because(err)
 	}
 	m.close()
@@ -163,7 +176,7 @@ func (s *Set) advance() {
 			return
 		}
 		mayHold := s.target != nil // events that the next round must forward first
-		s.atEnd(s.retarget)
+		s.seekTarget()
 		if s.outrun && !mayHold {
 			s.startSteps()
 			return
@@ -209,21 +222,6 @@ func (s *Set) forward(m *member) {
 		}
 	}
 	m.held = nil
-}
-
-// retarget makes the end of the log the new target. No member can be past it. While a member is not
-// whole there, the set has no target.
-func (s *Set) retarget(end log.Position) {
-	if slices.ContainsFunc(s.members, func(m *member) bool { return m.joined && !m.sub.IsWhole(end) }) {
-		s.target = nil
-		return
-	}
-	s.target, s.outrun = &end, false
-	for _, m := range s.members {
-		if m.joined {
-			m.aimAt(*s.target)
-		}
-	}
 }
 
 // addConsistent adds the event with the target, and with the position from which each query resumes.

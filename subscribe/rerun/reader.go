@@ -22,7 +22,7 @@ type Subscriber struct {
 	Snapshot bool          // without From, it wants the initial rows
 }
 
-// Reader sends the changes of a result to one subscriber. Only Pin, IsWhole and Recheck
+// Reader sends the changes of a result to one subscriber. Only Pin, IsWhole, AppendTables and Recheck
 // are safe for concurrent use.
 type Reader struct {
 	node    *Queries
@@ -86,6 +86,11 @@ func (r *Reader) Covers(p log.Position) bool {
 
 // IsWhole reports whether the materialized views of the query have complete results at p.
 func (r *Reader) IsWhole(p log.Position) bool { return r.basis.Load().IsWhole(p) }
+
+// AppendTables appends the tables of the query.
+func (r *Reader) AppendTables(ids []log.TableID) []log.TableID {
+	return r.basis.Load().AppendTables(ids)
+}
 
 // Pin makes the Reader send the result at exactly the current end of the log, if possible.
 func (r *Reader) Pin(end log.Position) {

@@ -1,7 +1,9 @@
 package system
 
 import (
+	"context"
 	"net/http"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -54,6 +56,34 @@ func TestViewsAcrossAFailover(t *testing.T) {
 		t.Errorf("the replicas differ: %s%s", out, errs)
 	}
 	c.verifyAll()
+}
+
+// One follower keeps a view behind, and the other reads it together with its source.
+func TestFollowerAlignsALaggingView(t *testing.T) {
+	t.Parallel()
+	c := newClusterRig(t)
+	c.start(1, 2, 3)
+	c.sql(1, `CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE r (k INT PRIMARY KEY, n INT)`)
+	c.sql(1, `INSERT INTO a SELECT range FROM range(30); INSERT INTO r VALUES (0, 0)`)
+	c.sql(1, `CREATE MATERIALIZED VIEW v WITH (budget = 10) AS SELECT sum(n) AS total FROM a, r`)
+	reader := c.leader(1)%3 + 1
+	ctx, stop := context.WithCancel(c.ctx)
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer stop()
+	writer.Go(func() {
+		for ctx.Err() == nil {
+			c.servers[reader%3+1].SQL(ctx, "UPDATE r SET n = n + 1 WHERE k = 0")
+		}
+	})
+	for range 3 {
+		c.eventually("the view lags", func() bool {
+			return c.rows(reader, "SELECT state FROM system.materialized_views") == `[["behind"]]`
+		})
+		if got := c.rows(reader, "SELECT (30 * n - total)::INT FROM r, v"); got != "[[0]]" {
+			t.Errorf("the view lacks %s", got)
+		}
+	}
 }
 
 func TestUpgradeFromDerivedTables(t *testing.T) {

@@ -1,0 +1,46 @@
+package lock
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+func TestPauseDelaysWritesOnOtherNodes(t *testing.T) {
+	t.Parallel()
+	const paused, other, never = 1001, 1002, time.Hour
+	for name, test := range map[string]struct {
+		table                       log.TableID
+		resume, cut, deadline, want time.Duration
+	}{
+		"until the reader resumes": {paused, 3 * time.Second, never, never, 3 * time.Second},
+		"another table":            {other, never, never, never, 0},
+		"the reader never resumes": {paused, never, never, never, maxPause},
+		"the reader's node fails":  {paused, never, time.Millisecond, never, pauseLease},
+		"the write has a deadline": {paused, never, never, 4 * time.Second, 2 * time.Second},
+	} {
+		inCluster(t, func(c *cluster) {
+			_, resume := c.managers[2].Pause(c.Context(), []log.TableID{paused})
+			defer resume()
+			defer time.AfterFunc(test.resume, resume).Stop()
+			defer time.AfterFunc(test.cut, func() { c.cut.Store(2) }).Stop()
+			synctest.Wait()
+			ctx, cancel := context.WithTimeout(c.Context(), test.deadline)
+			defer cancel()
+			began := time.Now()
+			write := mutation.Mutation{Op: mutation.Insert, Partition: log.Partition{Table: test.table}}
+			c.managers[3].AwaitResume(ctx, []*mutation.Batch{{Mutations: []mutation.Mutation{write}}})
+			if got := time.Since(began); got != test.want {
+				c.Errorf("%s: the write waits for %s, want %s", name, got, test.want)
+			}
+			time.Sleep(maxPause + time.Millisecond)
+			if c.managers[3].IsPaused(paused) {
+				c.Errorf("%s: the pause does not end", name)
+			}
+		})
+	}
+}

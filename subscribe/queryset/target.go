@@ -1,0 +1,62 @@
+package queryset
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/query/align"
+)
+
+// offerTime is how long writers wait for a set that could take a target. Its subscriber may not be reading.
+const offerTime = 10 * retargetInterval
+
+// seekTarget makes the end of the log the new target. No member can be past it. While a member is not
+// whole there, or its view lags behind another member, the set has no target.
+func (s *Set) seekTarget() {
+	s.target, s.tables = nil, s.tables[:0]
+	for _, m := range s.members {
+		if m.joined {
+			s.tables = m.sub.AppendTables(s.tables)
+		}
+	}
+	reader := s.options.Align(s.tables)
+	var err error
+	s.options.AtEnd(func(end log.Position) {
+		var known bool
+		if known, err = reader.CheckEnd(end); known && err == nil {
+			s.retarget(end)
+		}
+	})
+	if s.target != nil {
+		s.endOffer()
+	} else if err != nil {
+		s.requestOffer(reader)
+	}
+}
+
+func (s *Set) retarget(end log.Position) {
+	if slices.ContainsFunc(s.members, func(m *member) bool { return m.joined && !m.sub.IsWhole(end) }) {
+		return
+	}
+	s.target, s.outrun = &end, false
+	for _, m := range s.members {
+		if m.joined {
+			m.aimAt(*s.target)
+		}
+	}
+}
+
+// requestOffer lets the views catch up in the background, because heartbeats interrupt Next.
+func (s *Set) requestOffer(reader *align.Reader) {
+	if s.offering.Swap(true) {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	s.endOffer = cancel
+	s.running.Go(func() {
+		defer s.offering.Store(false)
+		defer cancel()
+		_ = reader.Offer(ctx, offerTime) // the set tries again, and a member reports a view that has stopped
+	})
+}
