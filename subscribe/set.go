@@ -2,6 +2,7 @@ package subscribe
 
 import (
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -56,10 +57,20 @@ type setMember struct{ *Subscription }
 
 func (m setMember) Pin(p log.Position)                    { m.producer.Pin(p) }
 func (m setMember) TablePart(p log.Position) log.Position { return m.producer.TablePart(p) }
-func (m setMember) IsWhole(p log.Position) bool           { return m.producer.IsWhole(p) }
 func (m setMember) ReadBy() log.Position                  { return m.producer.ReadBy() }
 
 func (m setMember) AppendTables(ids []log.TableID) []log.TableID { return m.producer.AppendTables(ids) }
+
+// WholeAt lets a query of one view stay before a span. A rerun cannot read the rows from before it.
+func (m setMember) WholeAt(p log.Position) (log.Position, bool) {
+	if whole := m.producer.IsWhole(p); whole || m.table == nil {
+		return p, whole
+	}
+	before, err := m.registry.options.Materializer.LastWhole(m.table.guard.Table(), p)
+	group := m.registry.log.TableGroup(m.table.guard.Table())
+	others := slices.DeleteFunc(slices.Clone(p.Parts()), func(part log.Part) bool { return part.Group == group })
+	return before.Max(log.PositionOf(others...)), err == nil
+}
 
 func (m setMember) IsAt(p log.Position) (at bool) {
 	if m.life.beginNext(m.confirmPrevious) != nil {

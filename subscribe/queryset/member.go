@@ -16,8 +16,9 @@ type Subscription interface {
 	// IsAt reports whether Next has returned everything that the changes up to p cause, including
 	// changes of the caller's visibility.
 	IsAt(p log.Position) bool
-	// IsWhole reports whether the query has a complete result at p. A materialized view may not.
-	IsWhole(p log.Position) bool
+	// WholeAt returns p if the query has a complete result there, which a materialized view may not.
+	// Otherwise it returns the position of the last one, or false if the query cannot stay there.
+	WholeAt(p log.Position) (_ log.Position, ok bool)
 	// AppendTables appends the tables whose rows the query shows.
 	AppendTables(ids []log.TableID) []log.TableID
 	// Pin asks the subscription not to skip p.
@@ -38,6 +39,7 @@ type member struct {
 	interrupt context.CancelFunc // ends the running step; nil: there is none
 
 	joined  bool          // it must reach the set's targets
+	goal    log.Position  // WholeAt of the target
 	reached *log.Position // the target at which the subscriber's rows are exact
 	held    []event.Event // received, but not yet forwarded
 	tag     log.Tag       // of the last cursor
@@ -90,10 +92,10 @@ func (m *member) next(ctx context.Context) step {
 // restarts after an interruption eventually completes.
 const firstApproachWait = 500 * time.Microsecond
 
-// approach waits until there are events, the subscription is at the target, or ctx ends.
-func (m *member) approach(ctx context.Context, target *log.Position) step {
+// approach waits until there are events, the subscription is at its goal for the target, or ctx ends.
+func (m *member) approach(ctx context.Context, target *log.Position, goal log.Position) step {
 	for wait := firstApproachWait; ctx.Err() == nil; wait = min(2*wait, time.Minute) {
-		if m.sub.IsAt(*target) {
+		if m.sub.IsAt(goal) {
 			return step{reached: target}
 		}
 		limited, cancel := context.WithTimeout(ctx, wait)

@@ -193,12 +193,12 @@ func (s *Set) startSteps() {
 		return
 	}
 	for _, m := range s.members {
-		switch target := s.target; {
+		switch target, goal := s.target, m.goal; {
 		case m.interrupt != nil:
 		case target == nil || !m.joined:
 			s.start(m, m.next)
 		case m.reached != target:
-			s.start(m, func(ctx context.Context) step { return m.approach(ctx, target) })
+			s.start(m, func(ctx context.Context) step { return m.approach(ctx, target, goal) })
 		}
 	}
 }
@@ -209,8 +209,8 @@ func (s *Set) forward(m *member) {
 	for ; len(m.held) > 0; m.held = m.held[1:] {
 		e := &m.held[0]
 		if e.MovesCursor() {
-			beyond := s.target == nil || !s.target.Covers(e.Cursor)
-			if beyond && s.target != nil && e.IsRow() && !s.outrun {
+			beyond := s.target == nil || !m.goal.Covers(e.Cursor)
+			if beyond && s.target != nil && m.joined && e.IsRow() && !s.outrun {
 				m.reached = s.target
 				return
 			}
@@ -229,7 +229,7 @@ func (s *Set) addConsistent() {
 	positions := make([]string, s.size)
 	for _, m := range s.members {
 		if m.joined {
-			positions[m.index] = m.sub.TablePart(*s.target).WithTag(m.tag).String()
+			positions[m.index] = m.sub.TablePart(m.goal).WithTag(m.tag).String()
 		}
 	}
 	s.out.AddConsistent(*s.target, positions)

@@ -2,7 +2,6 @@ package queryset
 
 import (
 	"context"
-	"slices"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/align"
@@ -11,8 +10,8 @@ import (
 // offerTime is how long writers wait for a set that could take a target. Its subscriber may not be reading.
 const offerTime = 10 * retargetInterval
 
-// seekTarget makes the end of the log the new target. No member can be past it. While a member is not
-// whole there, or its view lags behind another member, the set has no target.
+// seekTarget makes the end of the log the new target. No member can be past it. While a member has no
+// whole result, or its view lags behind another member, the set has no target.
 func (s *Set) seekTarget() {
 	s.target, s.tables = nil, s.tables[:0]
 	for _, m := range s.members {
@@ -36,13 +35,19 @@ func (s *Set) seekTarget() {
 }
 
 func (s *Set) retarget(end log.Position) {
-	if slices.ContainsFunc(s.members, func(m *member) bool { return m.joined && !m.sub.IsWhole(end) }) {
-		return
+	for _, m := range s.members {
+		if !m.joined {
+			continue
+		}
+		var ok bool
+		if m.goal, ok = m.sub.WholeAt(end); !ok {
+			return
+		}
 	}
 	s.target, s.outrun = &end, false
 	for _, m := range s.members {
 		if m.joined {
-			m.aimAt(*s.target)
+			m.aimAt(m.goal)
 		}
 	}
 }

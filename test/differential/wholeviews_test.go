@@ -175,6 +175,40 @@ func TestSubscribersSeeWholeResults(t *testing.T) {
 	}
 }
 
+// The other queries of a set advance while a view publishes a result, whose queries resume before that.
+func TestSetAdvancesWithinASpan(t *testing.T) {
+	t.Parallel()
+	s := startRated(t, feature.Latest)
+	s.exec("CREATE TABLE chat (id INT PRIMARY KEY)")
+	set := s.setOf(ratedQueries[1], ratedQueries[2], "SELECT * FROM chat")
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	defer cancel()
+	isWhole := func(e event.Event, member string) bool {
+		at, err := log.ParsePosition(gjson.GetBytes(e.Data, member).Str)
+		s.must(err)
+		return s.engine.Materializer.WasWhole(s.view().ID, at)
+	}
+	for rates, rate, id, within := map[int64]int{}, int64(0), 0, false; !within || rate < 3; id++ {
+		s.exec(fmt.Sprintf("INSERT INTO chat VALUES (%d)", id))
+		d, err := set.Next(ctx)
+		s.must(err)
+		for _, e := range d.Events {
+			countRates(rates, e)
+			if e.Type != event.Consistent {
+				continue
+			}
+			if len(rates) != 1 || !isWhole(e, "queries.0") || !isWhole(e, "queries.1") {
+				t.Fatalf("%s with the rates %v", e.Data, rates)
+			}
+			within = within || !isWhole(e, "position")
+			if rates[rate] > 0 {
+				rate++
+				s.exec("UPDATE rates SET rate = rate + 1")
+			}
+		}
+	}
+}
+
 func TestPastOfAViewIsWhole(t *testing.T) {
 	t.Parallel()
 	s := startRated(t, feature.Latest)
