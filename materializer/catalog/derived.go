@@ -64,6 +64,8 @@ type Generation struct {
 	Decoded []int64         `json:"decoded,omitempty"` // IDs of the topic columns that the schema registry decodes
 	Expiry
 
+	Frontier *Frontier `json:"frontier,omitempty"` // nil without a lateness
+
 	// Interleaved is set if a source with an event time mixes Kafka partitions. It needs feature.Pipelines.
 	Interleaved bool `json:"interleaved,omitempty"`
 
@@ -101,6 +103,7 @@ type Cut struct {
 type Source struct {
 	Table   log.TableID `json:"table"`
 	Columns []int64     `json:"columns"` // column IDs, or the constants below
+	Events  EventTime   `json:"events,omitzero"`
 }
 
 // The system columns of a Source.

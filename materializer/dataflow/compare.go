@@ -36,7 +36,12 @@ func SameSchedule(one, other *catalog.Generation) (bool, error) {
 // IsStateless reports whether the results of a stored plan for a row do not depend on earlier rows.
 func IsStateless(plan []byte) bool {
 	p, err := Compile(plan)
-	return err == nil && !slices.ContainsFunc(p.operators, func(op *operator) bool {
+	return err == nil && p.IsStateless()
+}
+
+// IsStateless reports whether p has operators, and none of them has state.
+func (p *Program) IsStateless() bool {
+	return len(p.operators) > 0 && !slices.ContainsFunc(p.operators, func(op *operator) bool {
 		return !slices.Contains([]Op{Source, Unit, Filter, Project, Union, Expand}, op.Op)
 	})
 }
@@ -67,16 +72,6 @@ func Diverges(plan []byte, progress *Progress) string {
 		return ""
 	}
 	return p.Diverges(progress)
-}
-
-// TimedSources returns the sources whose changes a stored plan drops if they are late.
-func TimedSources(plan []byte) (all []int) {
-	if p, err := Compile(plan); err == nil {
-		for _, op := range p.allOf(Admit) {
-			all = append(all, op.firstSource())
-		}
-	}
-	return all
 }
 
 // WithLatenessOf returns the stored plan old with the Lateness of next, or nil unless both have the

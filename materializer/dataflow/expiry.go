@@ -10,6 +10,9 @@ import (
 
 // groupExpiry frees a group or partition that has a window among its keys, or that is a session.
 func (c *compiler) groupExpiry(op *operator, keys []int) expiry {
+	if op.Session != "" && op.Forgets {
+		return op.grouping.gapExpiry()
+	}
 	if op.Session != "" {
 		return c.sessionExpiry(op, keys)
 	}
@@ -58,11 +61,11 @@ func (c *compiler) sequenceExpiry(s *sequence) expiry {
 	case s.Op == Window && slices.Contains(s.Keys, s.Expires[0].Column):
 		return c.groupExpiry(s.operator, s.keys[left])
 	case s.Reverse != s.Order[0].Desc:
-		return expiry{subject: func(d *Delta) []byte { return inverted(s.storedKey(d)) }, free: s.freeLast}
+		return s.forgetting(expiry{subject: func(d *Delta) []byte { return inverted(s.storedKey(d)) }, free: s.freeLast})
 	case slices.ContainsFunc(s.Calls, func(c Call) bool { return c.Moving }):
 		return expiry{subject: s.storedKey, free: s.freeEvicted}
 	}
-	return expiry{subject: s.storedKey, free: s.freeFirst}
+	return s.forgetting(expiry{subject: s.storedKey, free: s.freeFirst})
 }
 
 func inverted(key []byte) []byte {

@@ -7,56 +7,56 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
-// Horizon is the time from which the windows of a view can still change. A plan that reads the view
-// assumes that it has reached no later time, so none of these changes is late. The numbers are stored.
+// Horizon is the earliest event time that a future change of a view can have. The watermark of a plan
+// that reads the view never passes it, so none of these changes is late. The numbers are stored.
 type Horizon instant
 
 // The horizons that are not times.
 const (
-	Interleaved Horizon = -1 // the changes come from Kafka partitions, of which others may be behind
-	NoHorizon   Horizon = 0  // the source closes no windows
-	AllOpen     Horizon = 1  // any window may still change
+	Interleaved Horizon = -1 // like NoHorizon, but they may come from Kafka partitions that are not in step
+	NoHorizon   Horizon = 0  // the changes are new events, which the reader judges
+	AllOpen     Horizon = 1  // any row may still change
 )
 
-// Horizon returns the horizon of the published result.
-func (p *Program) Horizon(progress *Progress) Horizon {
-	length, closes := p.windowLength()
-	switch {
-	case !closes:
-		return NoHorizon
-	case p.hasSessions(): // they can last for any time
-		return AllOpen
-	case progress.phase > computing: // the watermark is ahead of the result
+// Horizon returns the horizon of a column of the published result, given its catalog.ResultTime.Lag.
+func (p *Program) Horizon(progress *Progress, lag int64) Horizon {
+	at := progress.Watermark.at
+	if at == 0 || progress.phase > computing { // the watermark is ahead of the result
 		return AllOpen
 	}
-	return max(AllOpen, Horizon(progress.Watermark.at.plus(-length)))
-}
-
-// windowLength returns how far the start of an open window can trail the watermark, if windows close.
-func (p *Program) windowLength() (length int64, closes bool) {
-	for _, op := range p.operators {
-		if (op.Op == Group || op.Op == Top) && op.Expires != nil {
-			length, closes = max(length, op.Expires[0].Offset), true
+	if slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Forgets }) {
+		for _, name := range [][]byte{progress.Watermark.firstTimer, *p.oldestSession(progress)} {
+			if len(name) > 0 {
+				at = min(at, readInstant(name))
+			}
 		}
 	}
-	return length, closes
+	return max(AllOpen, Horizon(at.plus(-lag)))
 }
 
-func (p *Program) hasSessions() bool {
-	return slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Session != "" })
-}
+// follows reports whether the source of an Admit has a horizon, which then replaces its lanes.
+func (r *Run) follows(admit *operator) bool { return Horizon(*r.horizon(admit)) >= AllOpen }
 
-// ReaderWarning returns what those who read a stored plan with a lateness must know, or "".
-func ReaderWarning(plan []byte) string {
-	switch p, err := Compile(plan); {
-	case err != nil:
-	case p.hasSessions():
-		return "its sessions can last for any time, so the lateness frees no state while it changes"
-	case p.firstOf(Group) != nil && p.Horizon(new(Progress)) == NoHorizon:
-		return "its groups never close, so their changes may be dropped as late; give it a lateness too"
+// withinHorizons limits the time that the lanes have reached, however long a view has been idle.
+func (r *Run) withinHorizons(reached instant) instant {
+	if !slices.ContainsFunc(r.program.lanes, func(admit *operator) bool { return !r.follows(admit) }) {
+		reached = lastInstant
 	}
-	return ""
+	for _, admit := range r.program.lanes {
+		if h := instant(*r.horizon(admit)); r.follows(admit) && h < reached {
+			reached, r.Watermark.silent = h, 0 // the clock cannot advance it
+		}
+	}
+	return reached
 }
+
+// IsPast reports whether a date or timestamp plus an offset is not after now.
+func IsPast(v datum.Value, offset, now int64) bool {
+	return instantOf(v).plus(offset) <= unixEpoch.plus(now)
+}
+
+// expired returns where a Source counts the rows that the ttl of its view has removed.
+func (p *Progress) expired(source *operator) *int64 { return &p.slots[source.number].matches }
 
 // firstSource returns the number of the source below the first inputs of op.
 func (op *operator) firstSource() int {

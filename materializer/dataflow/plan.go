@@ -82,6 +82,9 @@ type Node struct {
 	Session string  `json:"session,omitempty"`
 	Lanes   int     `json:"lanes,omitempty"` // partitions whose event times advance separately
 
+	// Forgets tells that a session, or a partition of a Window, is not needed once all its rows have expired.
+	Forgets bool `json:"forgets,omitempty"`
+
 	// Distinct makes an Expand skip the repeated elements of its list.
 	Distinct bool `json:"distinct,omitempty"`
 	// DropsList makes an Expand replace its list by NULL, because no later operator reads it.

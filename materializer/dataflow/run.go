@@ -18,9 +18,9 @@ import (
 
 // Transaction is a set of source changes whose effects are published together.
 type Transaction struct {
-	Deltas []Delta
-	Time   int64 // microseconds
-	Index  int64 // for Progress.Index
+	Deltas []Delta // one without a weight stands for a row that has expired, and still counts
+	Time   int64   // microseconds
+	Index  int64   // for Progress.Index
 
 	// Partial defers the publication until a transaction follows that is not partial.
 	Partial bool
@@ -189,9 +189,13 @@ func (r *Run) read() {
 		d := *r.peek(inbox)
 		r.pop(inbox)
 		source := r.program.sources[d.Port]
-		if d.ID = shorten(d.ID); d.Error != "" {
+		d.ID = shorten(d.ID)
+		switch {
+		case d.Weight == 0:
+			*r.expired(source)++
+		case d.Error != "":
 			r.reject(source, &d, errors.New(d.Error))
-		} else {
+		default:
 			r.emit(source, d)
 		}
 	}

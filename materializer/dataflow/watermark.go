@@ -124,7 +124,7 @@ func (r *Run) advanceWatermark() {
 	} else if len(w.firstTimer) > 0 {
 		reached = w.extrapolate(r.Now-cmp.Or(w.checked, r.Now), limits.Silent, now)
 	}
-	reached = r.afterGrace(reached, interleaved)
+	reached = r.withinHorizons(r.afterGrace(reached, interleaved))
 	w.at, w.checked = max(w.at, min(reached, now).plus(-limits.Bound)), r.Now
 }
 
@@ -138,8 +138,8 @@ func (r *Run) slowestLane(elapsed, timeout int64) instant {
 		} else {
 			l.quiet += min(elapsed, timeout/pausesPerTimeout)
 		}
-		if l.quiet < timeout {
-			reached = min(reached, l.newest, cmp.Or(instant(max(0, *r.horizon(admit))), lastInstant))
+		if l.quiet < timeout && !r.follows(admit) {
+			reached = min(reached, l.newest)
 		}
 	}
 	return reached
@@ -183,6 +183,8 @@ func (p *Program) Diverges(progress *Progress) string {
 	switch w := &progress.Watermark; {
 	case w.Late > 0:
 		return "it has dropped late events"
+	case len(w.lanes) > 0 && slices.ContainsFunc(p.allOf(Source), func(op *operator) bool { return *progress.expired(op) > 0 }):
+		return "it includes rows that have expired from a source"
 	case w.at > 0 && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Freeze }):
 		return "its older events are joined with earlier versions of a table"
 	}

@@ -1,13 +1,54 @@
 package matview
 
 import (
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
 
-// FollowsHorizon reports whether the watermark of reader may have to wait for that of its source t.
-func FollowsHorizon(reader *catalog.Generation, t *catalog.Table) bool {
-	return reader.Lateness > 0 && t.IsMaterialized() && t.Derived.Active != nil && t.Derived.Active.Lateness > 0
+// FollowsHorizon reports whether the watermark of a reader may have to wait for its source t.
+func FollowsHorizon(t *catalog.Table, e catalog.EventTime) bool {
+	return e.Timed && e.Column != catalog.SourceTimestamp && t.IsMaterialized() && t.Derived.Active != nil
+}
+
+// NeverCloses reports whether the view t can change rows with any event time, however old. stateless
+// describes its plan.
+func NeverCloses(t *catalog.Table, e catalog.EventTime, stateless bool) bool {
+	f := t.Derived.Active.Frontier
+	_, bounded := f.LagOf(t, e)
+	prompt := stateless || f != nil && f.Prompt
+	return !bounded && (!prompt || e.Relayed)
+}
+
+// Horizon returns the horizon of the view t, whose active generation has the status s and the program p.
+func (s *Status) Horizon(t *catalog.Table, p *dataflow.Program, e catalog.EventTime) dataflow.Horizon {
+	switch lag, bounded := t.Derived.Active.Frontier.LagOf(t, e); {
+	case s.Role == Waiting, NeverCloses(t, e, p.IsStateless()):
+		return dataflow.AllOpen
+	case bounded:
+		return p.Horizon(&s.Progress, lag)
+	case p.IsStateless():
+		return dataflow.NoHorizon
+	}
+	return dataflow.Interleaved // a join loses the order of partitions
+}
+
+// hasExpired reports whether the ttl of a view explains why it has deleted a row with an event time.
+func (in *Input) hasExpired(r datum.Row, now int64) (expired bool) {
+	if !FollowsHorizon(in.Table, in.Events) || in.Table.Derived.Active.Frontier == nil {
+		return false
+	}
+	for _, t := range in.Table.Derived.Active.Frontier.Times {
+		if t.Leaves == nil {
+			continue
+		}
+		place := in.Table.Schema().ColumnByID(in.Table.QueryColumns()[t.Column].ID)
+		if !dataflow.IsPast(r.Column(place), *t.Leaves, now) {
+			return false
+		}
+		expired = true
+	}
+	return expired
 }
 
 // horizons returns dataflow.Transaction.Horizons.
@@ -38,7 +79,7 @@ func (u *update) horizons() (all []dataflow.Horizon, _ error) {
 // horizon returns the horizon of source i. A direct one has already been updated for this batch.
 func (u *update) horizon(i int) (dataflow.Horizon, error) {
 	in := &u.generation.inputs[i]
-	if !in.Direct || !FollowsHorizon(u.generation.Generation, in.Table) {
+	if !in.Direct || !FollowsHorizon(in.Table, in.Events) {
 		return u.status.Cursors[i].Horizon, nil
 	}
 	source, err := u.feature.prepare(in.Table)
@@ -47,5 +88,5 @@ func (u *update) horizon(i int) (dataflow.Horizon, error) {
 	}
 	active := source.generations[0]
 	s, err := ReadStatus(u.feature.step.Ordered(active.state))
-	return active.program.Horizon(&s.Progress), err
+	return s.Horizon(in.Table, active.program, in.Events), err
 }

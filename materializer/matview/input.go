@@ -16,6 +16,7 @@ import (
 type Input struct {
 	Table  *catalog.Table // nil if c lacks the table or one of the columns
 	Direct bool           // apply sees its changes; otherwise they are fed
+	Events catalog.EventTime
 
 	all    []Input // of the generation
 	port   int     // its position in all
@@ -40,7 +41,7 @@ func Inputs(c *catalog.Catalog, t *catalog.Table, g *catalog.Generation) []Input
 			continue
 		}
 		in := &all[i]
-		in.Table, in.all, in.port = source, all, i
+		in.Table, in.Events, in.all, in.port = source, s.Events, all, i
 		in.Direct = source.Topic == nil && c.GroupOf(log.Partition{Table: s.Table}) == c.GroupOf(log.Partition{Table: t.ID})
 		for _, id := range s.Columns {
 			place := int(id)
@@ -114,6 +115,9 @@ func (in *Input) AppendChange(dst []dataflow.Delta, c *row.Change, cursor *Curso
 		}
 		d := in.Delta(Origin{c.Partition.ID, side.offset, c.Timestamp, c.Key}, &in.memory.row)
 		d.Weight = side.weight
+		if len(c.New) == 0 && in.hasExpired(&in.memory.row, c.Timestamp) {
+			d = dataflow.Delta{Port: in.port}
+		}
 		dst = append(dst, d)
 	}
 	if len(dst) == start+2 && dataflow.SameValues(dst[start].Values, dst[start+1].Values) {

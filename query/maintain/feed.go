@@ -96,9 +96,10 @@ func (f *feeder) targets() (ends [][]log.Offset, due bool, err error) {
 				copy(c.Next, ends[i])
 			}
 		}
-		if err := cmp.Or(f.meet(in.Table, c.Next, ends[i]), f.setHorizon(in.Table, c, ends[i])); err != nil {
+		if err := cmp.Or(f.meet(in.Table, c.Next, ends[i]), f.setHorizon(&f.inputs[i], c, ends[i])); err != nil {
 			return nil, false, err
 		}
+		due = due || c.Horizon > max(dataflow.AllOpen, f.status.Cursors[i].Horizon)
 		for p, end := range ends[i] {
 			due, f.delayed = due || !c.Done || c.Next[p] < end, f.delayed || c.Next[p] > end
 		}
@@ -118,10 +119,18 @@ func (f *feeder) sourceEnds(t *catalog.Table) ([]log.Offset, error) {
 	return f.view.Ends(t)
 }
 
-// setHorizon sets the horizon that the source t has once it is fed up to ends.
-func (f *feeder) setHorizon(t *catalog.Table, c *matview.Cursor, ends []log.Offset) error {
+// setHorizon sets the horizon that a source has once it is fed up to ends.
+func (f *feeder) setHorizon(in *matview.Input, c *matview.Cursor, ends []log.Offset) error {
+	t, e := in.Table, in.Events
 	c.Horizon = dataflow.NoHorizon
-	if !matview.FollowsHorizon(f.generation, t) {
+	if !matview.FollowsHorizon(t, e) {
+		if e.Timed && t.Topic == nil && !in.Direct { // the log of another Raft group does not tell whether Kafka wrote it
+			c.Horizon = dataflow.Interleaved
+		}
+		return nil
+	}
+	if t.Derived.Active.Plan == nil {
+		c.Horizon = dataflow.AllOpen
 		return nil
 	}
 	program, err := dataflow.Compile(t.Derived.Active.Plan)
@@ -132,7 +141,7 @@ func (f *feeder) setHorizon(t *catalog.Table, c *matview.Cursor, ends []log.Offs
 	if err != nil {
 		return err
 	}
-	c.Horizon = program.Horizon(&s.Progress)
+	c.Horizon = s.Horizon(t, program, e)
 	all, err := f.view.Ends(t)
 	if !slices.Equal(all, ends) { // a handover holds changes back
 		c.Horizon = min(c.Horizon, dataflow.AllOpen)

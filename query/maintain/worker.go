@@ -142,6 +142,9 @@ func (r *round) due() int64 {
 		return r.Log.Corrected(r.status.Refreshed) + interval.Microseconds()
 	}
 	if due := r.status.Due(); due != 0 {
+		if due <= r.status.Now && r.status.Current() { // the last task has left state to free
+			return due
+		}
 		return max(due, r.status.Now+tick.Microseconds())
 	}
 	return 0

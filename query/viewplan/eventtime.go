@@ -170,6 +170,10 @@ func fallbackBranches(all []*branch, streams []*relation) (timed []*branch) {
 
 // admit adds the Admit operator of a branch above its filters and, if possible, below its expansions.
 func (e expirer) admit(b *branch) {
+	b.source.events = catalog.EventTime{Timed: true, Computed: true}
+	if c, ok := b.times[0].(expr.Column); ok && b.source.provides(c) {
+		b.source.events = catalog.EventTime{Timed: true, Column: b.source.ids[slices.Index(b.source.symbols, c.Name)]}
+	}
 	at, t := b.top, b.source.table
 	for at.contains(dataflow.Expand) && at.inputs[0].provides(b.times[0]) {
 		at = at.inputs[0]

@@ -68,20 +68,20 @@ func lateness(e catalog.Expiry) *dataflow.Lateness {
 	}
 }
 
-// withExpiry applies the options lateness and ttl to a complete query.
-func (e expirer) withExpiry(r *relation, outputs []string) (*relation, *Closing) {
+// withExpiry applies the options lateness and ttl to a complete query, and describes them in result.
+func (e expirer) withExpiry(r *relation, outputs []string, result *Result) *relation {
 	e.symbols.requireVersion2("the expiry of state")
 	e.admitEvents(r)
 	f := e.expire(r)
-	closing := e.closing(r, f, outputs)
+	result.Closing, result.Frontier = e.closing(r, f, outputs), e.published(r, f, outputs)
 	if e.options.TTL > 0 {
-		return e.withTTL(r, f), closing
+		return e.withTTL(r, f)
 	}
 	if !r.expires() {
 		refuseOption("group by a window such as time_bucket(INTERVAL '1 hour', ts), limit the time between joined events, or remove the option",
 			"lateness would free no state of this query")
 	}
-	return r, closing
+	return r
 }
 
 func (r *relation) expires() bool {

@@ -56,6 +56,7 @@ func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
 	switch r.Op {
 	case dataflow.Source:
 		source := &l.tables[n.Source]
+		source.Events = r.events
 		for _, symbol := range need {
 			n.Fields = append(n.Fields, datum.Field{Name: symbol, Type: l.symbols.typeOf(ref(symbol))})
 			source.Columns = append(source.Columns, r.ids[slices.Index(r.symbols, symbol)])

@@ -47,18 +47,21 @@ func (e expirer) expireAsOf(r *relation, inputs []frontier) frontier {
 func (e expirer) expireSessions(r *relation, f frontier) {
 	in := r.inputs[0]
 	for _, key := range r.Keys {
-		over, t := e.risesOver(in, key), e.symbols.typeOf(ref(key))
+		over, running := e.risesOver(in, key)
+		t := e.symbols.typeOf(ref(key))
 		if over == nil || !subset(over.Keys, r.Keys) || !in.provides(ref(over.Order[0].Column)) || !isInstant(t) && !t.Kind.IsInteger() {
 			continue
 		}
 		if by, ok := e.closest(in, f, []string{over.Order[0].Column}); ok {
 			r.Session, r.Expires = key, []dataflow.Bound{by}
+			e.endAtGap(r, over, running)
+			return
 		}
 	}
 }
 
-// risesOver returns the Window in whose ascending order a column never decreases, or nil.
-func (e expirer) risesOver(r *relation, column string) *relation {
+// risesOver returns the Window in whose ascending order a column never decreases, or nil, and its call.
+func (e expirer) risesOver(r *relation, column string) (*relation, dataflow.Call) {
 	by := r.definitionOf(ref(column))
 	if cast, ok := by.value.(expr.Cast); ok && !cast.Try && cast.Type.Kind.IsInteger() {
 		if c, ok := cast.X.(expr.Column); ok && e.symbols.typeOf(c).Kind.IsInteger() {
@@ -67,16 +70,16 @@ func (e expirer) risesOver(r *relation, column string) *relation {
 	}
 	i := slices.IndexFunc(by.Calls, func(c dataflow.Call) bool { return c.Name == column })
 	if i < 0 || len(by.Order) == 0 {
-		return nil
+		return nil, dataflow.Call{}
 	}
 	switch c := by.Calls[i]; {
 	case c.Func == dataflow.FirstPeer:
 		return e.risesOver(by, c.Arg)
 	case c.Moving || c.Ahead != "" || by.Reverse || by.Order[0].Desc:
 	case c.Func == "count", c.Func == dataflow.Max && c.Other == c.Arg, c.Func == "sum" && e.isNatural(by, ref(c.Arg)):
-		return by
+		return by, c
 	}
-	return nil
+	return nil, dataflow.Call{}
 }
 
 // isNatural reports whether n is known never to be negative, like the flag that starts a session.

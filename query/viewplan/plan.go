@@ -34,6 +34,7 @@ type Result struct {
 
 	KeepsEvents bool     // a part of the state grows with the events, despite a lateness
 	Closing     *Closing // may be nil
+	Frontier    *catalog.Frontier
 }
 
 // Options describes the view or queue for which a query is planned.
@@ -78,7 +79,7 @@ func planned(q *plan.Query, o Options) (result Result) {
 	mayBeStream := len(sources.tables) > 0 && !r.contains(dataflow.LeftJoin) // even if reorder makes it an inner join
 	r = rw.nestLookups(rw.reorder(r))
 	if o.Expiry.Lateness > 0 {
-		r, result.Closing = expirer{o.Expiry, symbols, keys, times}.withExpiry(r, outputs)
+		r = expirer{o.Expiry, symbols, keys, times}.withExpiry(r, outputs, &result)
 		result.Keys, result.KeepsEvents = keysAmong(keys.of(r), outputs), r.keepsEvents()
 	}
 	rw.shareAllLimits(r)

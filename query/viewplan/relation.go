@@ -17,8 +17,9 @@ type relation struct {
 	value      expr.Node   // of a projection
 	generated  bool        // a join that the query does not have in this form
 
-	table *catalog.Table // of a source
-	ids   []int64        // for each symbol of a source, as in catalog.Source
+	table  *catalog.Table // of a source
+	ids    []int64        // for each symbol of a source, as in catalog.Source
+	events catalog.EventTime
 }
 
 // above returns an operator on in, which keeps the columns of in and adds n.Name.

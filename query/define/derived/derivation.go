@@ -212,10 +212,7 @@ func (d *derivation) planOptions(order []int) viewplan.Options {
 func (d *derivation) storePlan() {
 	g := &d.generation
 	g.Plan, g.Sources = d.planned.Plan, d.planned.Sources
-	g.Interleaved = slices.ContainsFunc(dataflow.TimedSources(g.Plan), func(i int) bool {
-		_, mixed := kafkaPartitions(d.catalog, d.catalog.TableByID(g.Sources[i].Table))
-		return mixed
-	})
+	d.describeEvents()
 	if d.Writer.Has(feature.Pipelines) && !d.Queue {
 		g.Unique = d.planned.Unique
 	}

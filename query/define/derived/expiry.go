@@ -2,12 +2,14 @@ package derived
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/viewplan"
@@ -58,14 +60,41 @@ func (d *derivation) planWithExpiry(o viewplan.Options) (viewplan.Result, error)
 	return planned, err
 }
 
-// warnOfExpiry points out a lateness that drops events which arrive in order, or that leaves the disk growing.
+// describeEvents records how events reach the planned generation, and how they leave it.
+func (d *derivation) describeEvents() {
+	g := &d.generation
+	g.Frontier, g.Interleaved = d.planned.Frontier, false
+	for i, s := range g.Sources {
+		if t := d.catalog.TableByID(s.Table); s.Events.Timed {
+			_, mixed := kafkaPartitions(d.catalog, t)
+			g.Interleaved, g.Sources[i].Events.Relayed = g.Interleaved || mixed, relays(d.catalog, t)
+		}
+	}
+}
+
+// relays returns catalog.EventTime.Relayed for the source t.
+func relays(c *catalog.Catalog, t *catalog.Table) bool {
+	if !t.IsMaterialized() {
+		return false
+	}
+	g := t.Derived.Generations()[0]
+	return slices.ContainsFunc(g.Sources, func(s catalog.Source) bool {
+		from := c.TableByID(s.Table)
+		return (s.Events.Timed || g.Lateness == 0) && from.IsMaterialized() &&
+			(!dataflow.IsStateless(from.Derived.Generations()[0].Plan) || relays(c, from))
+	})
+}
+
+// warnOfExpiry points out options that leave the state or the disk growing, or that shrink the result.
 func (d *derivation) warnOfExpiry() {
 	g := &d.generation
-	for _, i := range dataflow.TimedSources(g.Plan) {
-		if t := d.catalog.TableByID(g.Sources[i].Table); t.IsMaterialized() {
-			if why := dataflow.ReaderWarning(t.Derived.Generations()[0].Plan); why != "" {
-				d.warnings = append(d.warnings, "source "+t.QualifiedName()+": "+why)
-			}
+	for _, s := range g.Sources {
+		switch t := d.catalog.TableByID(s.Table); {
+		case matview.FollowsHorizon(t, s.Events) && matview.NeverCloses(t, s.Events, dataflow.IsStateless(t.Derived.Active.Plan)):
+			d.warnings = append(d.warnings, "the lateness frees no state, because rows of any age can change in "+t.QualifiedName()+
+				"; give that a lateness for the same time, or read its sources")
+		case g.Lateness == 0 && !d.Queue && t.IsMaterialized() && t.Derived.Generations()[0].TTL > 0:
+			d.warnings = append(d.warnings, "rows that expire from "+t.QualifiedName()+" also leave this view, unless it has a lateness")
 		}
 	}
 	if g.Lateness > 0 && d.old != nil && d.old.Kind != catalog.Stream && d.table.Options.History == 0 {

@@ -1,0 +1,101 @@
+package query
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/testkit/seed"
+)
+
+// gapSessions has the start of each session as ts.
+const gapSessions = `SELECT k, opens AS ts, max(t) AS closes, count(*) AS n
+	FROM (SELECT k, ts AS t, max(ts) FILTER (WHERE near IS NOT TRUE) OVER (PARTITION BY k ORDER BY ts) AS opens
+		FROM (SELECT *, ts <= lag(ts) OVER (PARTITION BY k ORDER BY ts) + INTERVAL '1 minute' AS near FROM e)) GROUP BY k, opens`
+
+// Each source revises rows that are much older than the lateness and the idle timeout of its reader.
+func TestReaderKeepsWhatItsSourceAccepts(t *testing.T) {
+	const late, windows = "WITH (lateness = '2m', budget = 40) AS ", "SELECT time_bucket(INTERVAL '3 minutes', e.ts) AS ts, count(*) AS n FROM e GROUP BY 1"
+	closing := []string{
+		late + windows,
+		late + gapSessions,
+		late + "SELECT max(ts) AS ts, count(*) AS n FROM e GROUP BY time_bucket(INTERVAL '3 minutes', e.ts)",
+		late + "SELECT ts, count(*) OVER (ORDER BY ts) AS n FROM e",
+		late + "SELECT e.ts, f.v AS n FROM e JOIN f ON e.k = f.k AND f.ts BETWEEN e.ts AND e.ts + INTERVAL '3 minutes'",
+		late + "SELECT e.ts, f.v AS n FROM e LEFT JOIN f ON e.k = f.k AND f.ts BETWEEN e.ts AND e.ts + INTERVAL '3 minutes'",
+	}
+	open := []string{"AS " + windows, "AS SELECT * FROM u0 WHERE n > 1", late + "SELECT ts, lead(v) OVER (PARTITION BY k ORDER BY ts) AS n FROM e"}
+	s, rng := openTimed(t), seed.Rand(t)
+	f := newViewFuzzer(s.stack, rng)
+	for i, source := range slices.Concat(closing, open) {
+		s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW u%d %s", i, source))
+		f.queries = append(f.queries, fmt.Sprintf("SELECT date_trunc('minute', ts) AS w, sum(n)::INT AS n FROM u%d GROUP BY 1", i))
+		created := s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW m%d WITH (lateness = '1ms', idle_timeout = '1s') AS %s", i, f.queries[i]))
+		if got := fmt.Sprint(created.summary.Warnings); strings.Contains(got, "frees no state") != (i >= len(closing)) {
+			t.Errorf("%s: the warnings are %s", source, got)
+		}
+	}
+	for minute := range 10 {
+		s.writeMinute(rng, minute)
+		s.pass(time.Minute)
+	}
+	for range 3 {
+		s.pass(time.Hour)
+		s.writeMinute(rng, 10)
+	}
+	f.compare()
+	s.expectRows("SELECT sum(late_events), count(*) FILTER (WHERE watermark > '2026-03-01 12:30') FROM system.materialized_views WHERE name LIKE 'm%'",
+		fmt.Sprintln("0 |", len(closing)))
+}
+
+func TestSessionsOfPastVisitorsLeaveNoState(t *testing.T) {
+	s, rng := openTimed(t), seed.Rand(t)
+	f := newViewFuzzer(s.stack, rng)
+	f.queries = []string{
+		gapSessions,
+		`SELECT k, opens, count(*) AS n FROM (SELECT *, max(CASE WHEN p IS NULL OR ts - p >= INTERVAL '1 minute' THEN ts END) OVER (PARTITION BY k ORDER BY ts) AS opens
+			FROM (SELECT *, lag(ts) OVER (PARTITION BY k ORDER BY ts) AS p FROM e)) GROUP BY ALL`,
+		// These need the previous session of a key.
+		strings.Replace(gapSessions, "near IS NOT TRUE", "NOT near", 1),
+		strings.Replace(gapSessions, "near IS NOT TRUE", "near IS NOT TRUE AND v > 0", 1),
+		strings.NewReplacer("count(*)", "count(near)", "ts AS t,", "ts AS t, near,").Replace(gapSessions),
+	}
+	for i, query := range f.queries {
+		s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW m%d WITH (lateness = '1m', budget = %s) AS %s", i, f.pick("7", "2000"), query))
+	}
+	for range 60 {
+		s.exec(fmt.Sprintf("INSERT INTO e (ts, k, v) SELECT now() - to_seconds(%d), %d, %d FROM range(%d)", 30*rng.IntN(3), rng.IntN(4), rng.IntN(2), 1+rng.IntN(3)))
+		s.pass(30 * time.Second)
+	}
+	for range 6 {
+		s.pass(6 * time.Hour)
+	}
+	f.compare()
+	f.checkStateCount()
+	s.expectRows("SELECT name FROM system.materialized_views WHERE state_entries = 0 ORDER BY 1", "m0\nm1\n")
+}
+
+func TestRollupKeepsRowsThatExpireFromAView(t *testing.T) {
+	s := openTimed(t)
+	const days = "CREATE OR REPLACE MATERIALIZED VIEW d WITH (lateness = '1m') AS SELECT date_trunc('day', w) AS d, sum(n) AS n%s FROM v GROUP BY 1"
+	s.exec("CREATE MATERIALIZED VIEW v WITH (lateness = '1m', ttl = '10m')" + hourlyCounts + "e GROUP BY 1, k HAVING count(*) < 3;" + fmt.Sprintf(days, ""))
+	s.expectRows("INSERT INTO e (ts, k) SELECT now(), range % 2 FROM range(4); SELECT n FROM d", "4\n")
+	s.pass(69 * time.Minute)
+	s.expectRows("INSERT INTO e (ts, k) VALUES ('2026-03-01 12:30', 0); SELECT n FROM d", "2\n") // a real deletion
+	s.pass(time.Minute)
+	s.expectRows("SELECT n, (SELECT count(*) FROM v) FROM d", "2 | 0\n")
+	s.expectRows("SELECT sum(late_events) FROM system.materialized_views", "0\n")
+	s.verifyAll()
+	s.expectRefusal("REFRESH MATERIALIZED VIEW d", "expired")
+	s.expectRows(fmt.Sprintf(days, ", max(n) AS m")+"; INSERT INTO e (ts) VALUES (now()); SELECT n FROM d", "3\n")
+}
+
+// The clock stands still, so the leader must not wait for a tick between its tasks.
+func TestStateOfABuildIsFreedAtOnce(t *testing.T) {
+	s := openTimed(t)
+	s.exec(`INSERT INTO e (ts, k) SELECT now() - to_hours(range), 0 FROM range(500);
+		CREATE QUEUE q WITH (start = 'now', lateness = '1m', event_time = 'ts', budget = 10) AS SELECT ts, name FROM e JOIN names USING (k)`)
+	s.awaitRows("SELECT state_entries FROM system.materialized_views", "2\n")
+}
