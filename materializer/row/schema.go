@@ -37,6 +37,7 @@ type Column struct {
 	Generated *Generation `json:"generated,omitempty"`
 
 	// Spelling is "varchar" or "bpchar" if a text was declared with that type in PostgreSQL's dialect.
+	// It is "numeric" for a decimal of a view that this dialect shows without trailing zeros.
 	Spelling string `json:"spelling,omitempty"`
 	// Trimmed marks a char(n) column in which no current value ends with a space.
 	Trimmed bool `json:"trimmed,omitempty"`

@@ -104,16 +104,38 @@ func (b *block) frame(w *window) {
 // rangeEnd returns the sort value at a distance from the current row.
 func (b *block) rangeEnd(w *window, end parse.FrameEnd) []expr.Node {
 	value := expr.Binary{Op: "-", L: w.sorted[0], R: b.bind(end.Distance)}
+	local := localEnd(value.L, value.R)
+	if local != nil {
+		value.R = local.Args[2]
+	}
 	if !b.isConstant(b.scalar(value.R)) {
 		refuse("the distance of RANGE is not a constant")
 	}
 	if w.term.Over.Frame.Ends[1].Direction != 0 && (w.op.Function != plan.Framed || hasMonths(value.R)) { // with months, the ends can move back
 		refuse("RANGE with a distance at its end needs an aggregate, and distances without months")
 	}
+	if local != nil {
+		return []expr.Node{*local}
+	}
 	if w.term.Over.Order[0].Desc == (end.Direction < 0) {
 		value.Op = "+"
 	}
 	return []expr.Node{value}
+}
+
+// localEnd returns the end of a frame from which PostgreSQL's dialect has computed a distance, or nil.
+func localEnd(sorted, distance expr.Node) *expr.Call {
+	choice, _ := distance.(expr.Case)
+	if len(choice.Whens) != 1 || !isSame(choice.Whens[0].Cond, callOf("isfinite", sorted)) {
+		return nil
+	}
+	elapsed, _ := choice.Whens[0].Then.(expr.Call)
+	for _, n := range elapsed.Args {
+		if end, _ := n.(expr.Call); end.Name == "pg_add_interval_in_zone" && isSame(end.Args[1], sorted) {
+			return &end
+		}
+	}
+	return nil
 }
 
 func hasMonths(distance expr.Node) bool {

@@ -79,10 +79,22 @@ func tableColumns(t *catalog.Table) (all []Column) {
 }
 
 func columnType(c *row.Column) pgvalue.Type {
+	if c.Spelling == "numeric" {
+		return pgvalue.Of(unscaled(c.Type))
+	}
 	t := pgvalue.Of(c.Type)
 	if c.Spelling != "" {
 		t.OID = pgvalue.Named(when(t.IsArray(), "_") + c.Spelling).OID
 	}
+	return t
+}
+
+// unscaled marks the decimals in t as having no declared scale.
+func unscaled(t datum.Type) datum.Type {
+	if t.Elem != nil {
+		return datum.ListType(unscaled(*t.Elem))
+	}
+	t.Width = 1
 	return t
 }
 

@@ -8,6 +8,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -92,6 +93,11 @@ func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
 		q.targets[i].name = name
 	}
 	a.out.Chars = a.charColumns(q)
+	for i, t := range q.targets {
+		if held := t.Type.Held.Base(); a.materializes && held.Kind == datum.Decimal && held.Width != 0 {
+			a.out.Unscaled = append(a.out.Unscaled, i)
+		}
+	}
 	labels := q.labels()
 	for i, t := range q.targets {
 		a.check(-1, pgfunc.CheckStorable(t.Type))

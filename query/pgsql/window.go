@@ -61,10 +61,28 @@ func (a *analyzer) frame(w *pg.WindowDef, order []pgfunc.Sort, s *scope) (frame,
 	bound := func(end parse.FrameEnd, offset *pg.Node) *sqltree.Node {
 		distance := sqltree.Word.With("UNBOUNDED")
 		if offset != nil {
-			distance = a.coerce(a.expr(offset, s), unit, pgfunc.Implicit, location(offset)).Node
+			d := a.coerce(a.expr(offset, s), unit, pgfunc.Implicit, location(offset))
+			distance = d.Node
+			if unit.OID == pgvalue.Interval && order[0].Type.OID == pgvalue.TimestampTZ {
+				distance = a.localDistance(order[0], d, end.Direction)
+			}
 		}
 		return []*sqltree.Node{sqltree.Preceding.Of(distance), sqltree.Word.With("CURRENT ROW"), sqltree.Following.Of(distance)}[end.Direction+1]
 	}
 	frame = sqltree.Frame.With(f.Unit, bound(f.Ends[0], w.StartOffset), bound(f.Ends[1], w.EndOffset))
 	return frame, when(f.Exclude != "", sqltree.Exclude.With(f.Exclude))
+}
+
+// localDistance returns the distance to the end of a RANGE, whose days have their lengths in the session's
+// time zone. Package bind recognizes this form.
+func (a *analyzer) localDistance(by pgfunc.Sort, distance typed, direction int) *sqltree.Node {
+	op, elapsed := "-", "pg_time_diff($1, $2)"
+	if by.Desc == (direction < 0) {
+		op, elapsed = "+", "pg_time_diff($2, $1)"
+	}
+	end := a.must(-1)(a.env.Operator(op, by.Expr, distance))
+	if !end.Node.IsCall("pg_add_interval_in_zone") {
+		return distance.Node
+	}
+	return sqltree.Fill("(CASE WHEN isfinite($1) THEN "+elapsed+" ELSE $3 END)", by.Node, end.Node, distance.Node)
 }

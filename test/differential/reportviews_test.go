@@ -2,6 +2,7 @@ package differential
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
@@ -66,4 +67,27 @@ func TestClockInSessionZone(t *testing.T) {
 		}
 	}
 	v.compare()
+}
+
+// TestLocalDaysAndPlainNumerics compares the exact texts of queries and their views.
+func TestLocalDaysAndPlainNumerics(t *testing.T) {
+	t.Parallel()
+	v := startViewOracle(t)
+	v.both("SET TIME ZONE 'America/New_York'")
+	v.both("CREATE TABLE t (id int PRIMARY KEY, ts timestamptz, k numeric)")
+	v.both(`INSERT INTO t VALUES (1, '2024-11-02 12:00', 1.5), (2, '2024-11-03 12:00', 2), (3, '2024-03-09 12:00', 0.25),
+		(4, '2024-03-10 12:30', NULL), (5, NULL, 10), (6, 'infinity', 0)`)
+	for i, items := range []string{
+		"k, k * k AS square, k::numeric(6,3) AS fixed, ARRAY[k] AS l",
+		"count(*) OVER (ORDER BY ts RANGE interval '1 day' PRECEDING) AS n, count(*) OVER (ORDER BY ts DESC RANGE '1 day' PRECEDING) AS m",
+		"sum(id) OVER (ORDER BY ts RANGE BETWEEN '24 hours' PRECEDING AND '1 day' FOLLOWING) AS n",
+	} {
+		query := "SELECT id, " + items + " FROM t"
+		v.both(fmt.Sprintf("CREATE MATERIALIZED VIEW v%d AS %s", i, query))
+		for _, sql := range []string{query, fmt.Sprintf("SELECT *, row_to_json(v) FROM v%d v", i)} {
+			if got, want := sortedCells(v.kalam.MustExec(sql)), sortedCells(v.postgres.MustExec(sql)); !reflect.DeepEqual(got, want) {
+				t.Errorf("%s\n got %q\nwant %q", sql, got, want)
+			}
+		}
+	}
 }

@@ -190,6 +190,8 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		}
 		if char, ok := d.CharColumns()[place]; ok { // without the length, which its source may outgrow
 			c.Spelling, c.Trimmed = "bpchar", char.Trimmed
+		} else if slices.Contains(d.Unscaled, place) && c.Type.Base().Kind == datum.Decimal && d.Writer.Has(feature.Pipelines) {
+			c.Spelling = "numeric"
 		}
 		c.Hidden = c.Name == catalog.UserColumn
 		c.NotNull = c.Hidden
