@@ -165,6 +165,10 @@ func inFunction(s *source, name string) origin {
 			return origin{}
 		}
 		return origin{presence: present}
+	case "jsonb_each", "jsonb_each_text":
+		if slices.Index([]string{"key", "value"}, name) >= len(s.names) {
+			return origin{presence: present, scalar: name == "key" || s.kind == "jsonb_each_text"}
+		}
 	case "json_each", "json_tree":
 		columns := []string{"key", "value", "type", "atom", "id", "parent", "fullkey", "path", "json", "root", "rowid"}
 		switch place := slices.Index(columns, name); {
