@@ -202,7 +202,8 @@ func TestReplacementsSurviveRestarts(t *testing.T) {
 func TestReplacementInheritsOptions(t *testing.T) {
 	s := openTimed(t)
 	const windows, records = hourlyCounts + "e GROUP BY 1", " AS SELECT key FROM kafka.t"
-	s.exec("CREATE TOPIC t; CREATE QUEUE q WITH (decode = 'value')" + records +
+	s.must(s.CreateTopic(as("root"), catalog.TopicChange{Name: "t", Topic: catalog.Topic{Partitions: 1}}))
+	s.exec("CREATE QUEUE q WITH (decode = 'value')" + records +
 		"; CREATE MATERIALIZED VIEW v WITH (lateness = '1m', ttl = '9h', event_time = 'ts', idle_timeout = '1h')" + windows)
 	options := func() string {
 		active := func(name string) *catalog.Generation {

@@ -50,8 +50,9 @@ func TestRefusalsHideViewsOfOthers(t *testing.T) {
 	_, err := s.runAs(ann, "CREATE TABLE a.t (id INT PRIMARY KEY, n INT); CREATE VIEW a.p AS SELECT id FROM a.t")
 	s.must(err)
 	s.exec("CREATE VIEW secret.v AS SELECT *, _offset AS o FROM a.t; CREATE MATERIALIZED VIEW secret.m AS SELECT * FROM a.p")
-	s.exec("CREATE TOPIC x; ALTER TABLE kafka.x OWNER TO ann; CREATE VIEW secret.x AS SELECT key FROM kafka.x")
-	if err := s.DropTopic(identity.NewContext(t.Context(), ann), "x"); !strings.Contains(fmt.Sprint(err), catalog.HiddenDependent) {
+	s.must(s.CreateTopic(as("root"), catalog.TopicChange{Name: "x", Topic: catalog.Topic{Partitions: 1}}))
+	s.exec("ALTER TABLE kafka.x OWNER TO ann; CREATE VIEW secret.x AS SELECT key FROM kafka.x")
+	if err := s.DropTopic(as("ann"), "x"); !strings.Contains(fmt.Sprint(err), catalog.HiddenDependent) {
 		t.Error(err)
 	}
 	for _, sql := range []string{

@@ -235,7 +235,7 @@ func TestRollupWaitsForTheWindowsOfItsSource(t *testing.T) {
 		s := openGroups(t, groups)
 		s.exec(`CREATE TABLE fast (ts TIMESTAMPTZ) WITH (type = 'stream'); CREATE TABLE slow (ts TIMESTAMPTZ) WITH (type = 'stream');
 			CREATE TABLE one (k INT PRIMARY KEY); INSERT INTO one VALUES (1);
-			CREATE MATERIALIZED VIEW r WITH (lateness = '10m') AS SELECT ` + hourly + ` AS h, count(*) AS n FROM (FROM fast UNION ALL FROM slow) GROUP BY 1;
+			CREATE MATERIALIZED VIEW r WITH (lateness = '10m') AS SELECT ` + hourly + ` AS h, count(*) AS n FROM (SELECT * FROM fast UNION ALL SELECT * FROM slow) GROUP BY 1;
 			CREATE MATERIALIZED VIEW d WITH (lateness = '1m', budget = 2) AS SELECT date_trunc('day', h) AS d, sum(n) AS n FROM one, r GROUP BY 1`)
 		for i, event := range []string{"slow 01:00", "fast 09:00", "slow 02:05", "slow 01:58", "fast 12:00", "slow 11:30"} {
 			s.exec(fmt.Sprintf("INSERT INTO %s VALUES ('2020-01-01%s:00Z')", event[:4], event[4:]))
@@ -334,7 +334,7 @@ func TestFinalRowsOutlastAnyWindowedQuery(t *testing.T) {
 	} {
 		timed := openTimed(t)
 		s := rollupStack{timed.stack, rand.New(rand.NewPCG(1, 2))}
-		s.exec("DROP TABLE e; CREATE TABLE e (ts TIMESTAMPTZ, k INT, v INT) WITH (type = 'stream', partitions = 1, ttl = '9 days'); CREATE MATERIALIZED VIEW whole AS FROM e")
+		s.exec("DROP TABLE e; CREATE TABLE e (ts TIMESTAMPTZ, k INT, v INT) WITH (type = 'stream', partitions = 1, ttl = '9 days'); CREATE MATERIALIZED VIEW whole AS SELECT * FROM e")
 		with := func(added, source string) string {
 			return strings.NewReplacer("@o", "lateness = '1m', budget = 9", "@x", added, "@e", source).Replace("CREATE OR REPLACE MATERIALIZED " + query)
 		}

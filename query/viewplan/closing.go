@@ -46,7 +46,7 @@ func (e expirer) reach(r *relation) (longest int64, _ bool) {
 		}
 		below, ok := e.reach(in)
 		switch expires := r.Expires != nil && r.Expires[side].Column != ""; {
-		case ok && r.rowwise() && r.Op != dataflow.Temporal && r.Op != dataflow.Tick:
+		case ok && r.rowwise() && !r.followsClock():
 		case ok && expires && r.Op != dataflow.AsOf && (r.isJoin() || r.Session == "" && slices.Contains(r.Keys, r.Expires[side].Column)):
 			below += e.delay(in, r.Expires[side])
 		default:
