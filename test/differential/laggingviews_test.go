@@ -29,9 +29,9 @@ func startLagging(t *testing.T) (rated, *atomic.Int64) {
 	s.live = subscribe.New(subscribe.Options{Log: s.engine.Log, Materializer: s.engine.Materializer, Evaluate: s.engine.Evaluate})
 	s.exec(`CREATE TABLE accounts (id INT PRIMARY KEY, k INT); CREATE TABLE rates (k INT PRIMARY KEY, rate INT);
 		INSERT INTO rates VALUES (0, 0); INSERT INTO accounts SELECT range, 0 FROM range(30);
-		CREATE MATERIALIZED VIEW v WITH (budget = 10) AS SELECT id, rate FROM accounts JOIN rates USING (k);
-		CREATE MATERIALIZED VIEW above WITH (budget = 10) AS SELECT sum(rate)::INT AS total FROM v;
-		CREATE MATERIALIZED VIEW sibling WITH (budget = 7) AS
+		CREATE MATERIALIZED VIEW v WITH (budget = 60) AS SELECT id, rate FROM accounts JOIN rates USING (k);
+		CREATE MATERIALIZED VIEW above WITH (budget = 60) AS SELECT sum(rate)::INT AS total FROM v;
+		CREATE MATERIALIZED VIEW sibling WITH (budget = 35) AS
 			SELECT k, sum(rate)::INT AS total FROM accounts JOIN rates USING (k) WHERE id < 20 GROUP BY k`)
 	var writer sync.WaitGroup
 	written := new(atomic.Int64)

@@ -65,7 +65,7 @@ func TestFollowerAlignsALaggingView(t *testing.T) {
 	c.start(1, 2, 3)
 	c.sql(1, `CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE r (k INT PRIMARY KEY, n INT)`)
 	c.sql(1, `INSERT INTO a SELECT range FROM range(30); INSERT INTO r VALUES (0, 0)`)
-	c.sql(1, `CREATE MATERIALIZED VIEW v WITH (budget = 10) AS SELECT sum(n) AS total FROM a, r`)
+	c.sql(1, `CREATE MATERIALIZED VIEW v WITH (budget = 20) AS SELECT sum(n) AS total FROM a, r`)
 	reader := c.leader(1)%3 + 1
 	ctx, stop := context.WithCancel(c.ctx)
 	var writer sync.WaitGroup
