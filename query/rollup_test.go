@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -232,7 +234,8 @@ func TestTopKeepsExpiredRows(t *testing.T) {
 // The stream slow holds the hourly windows open for much longer than either lateness.
 func TestRollupWaitsForTheWindowsOfItsSource(t *testing.T) {
 	for _, groups := range []int{1, 3} {
-		s := openGroups(t, groups)
+		manual := clock.NewManual(fixedClock{}.Now())
+		s := (&stack{TB: t, dir: t.TempDir(), version: feature.Latest, sharedClock: manual}).start(groups)
 		s.exec(`CREATE TABLE fast (ts TIMESTAMPTZ) WITH (type = 'stream'); CREATE TABLE slow (ts TIMESTAMPTZ) WITH (type = 'stream');
 			CREATE TABLE one (k INT PRIMARY KEY); INSERT INTO one VALUES (1);
 			CREATE MATERIALIZED VIEW r WITH (lateness = '10m') AS SELECT ` + hourly + ` AS h, count(*) AS n FROM (SELECT * FROM fast UNION ALL SELECT * FROM slow) GROUP BY 1;
@@ -241,7 +244,8 @@ func TestRollupWaitsForTheWindowsOfItsSource(t *testing.T) {
 			s.exec(fmt.Sprintf("INSERT INTO %s VALUES ('2020-01-01%s:00Z')", event[:4], event[4:]))
 			s.expectRows("SELECT n FROM d", fmt.Sprintln(i+1))
 		}
-		s.expectRows("SELECT late_events, strftime(watermark, '%H:%M') FROM system.materialized_views WHERE name = 'd'", "0 | 10:19\n")
+		manual.Move(time.Minute) // the grace period for a table in another group
+		s.awaitRows("SELECT late_events, strftime(watermark, '%H:%M') FROM system.materialized_views WHERE name = 'd'", "0 | 10:19\n")
 		c := s.state.Catalog()
 		d := c.TableNamed(catalog.DefaultNamespace, "d")
 		for _, in := range matview.Inputs(c, d, d.Derived.Active) {
