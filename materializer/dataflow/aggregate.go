@@ -15,6 +15,9 @@ import (
 // first is the function behind min, max, arg_min and arg_max.
 const first = "first"
 
+// WideSum is the type of a sum of integers that may exceed a BIGINT.
+var WideSum = datum.Type{Kind: datum.Decimal, Precision: 38}
+
 // aggregator is a compiled Aggregate.
 type aggregator struct {
 	spec     Aggregate
@@ -85,6 +88,9 @@ func (c *compiler) aggregator(spec Aggregate, in []datum.Field) aggregator {
 	result, err := AggregateType(spec.Func, arg.Type)
 	if !a.ordered {
 		a.function, err = aggregate.New(spec.Func, arg.Type, spec.Distinct)
+	}
+	if spec.Wide {
+		result = WideSum
 	}
 	a.result, c.err = result, cmp.Or(c.err, err)
 	return a

@@ -53,12 +53,13 @@ func (p *pass) evict(f *windowFunction, c *carry, end []byte, limit int) bool {
 
 // pickAgain searches a frame that has lost its chosen row, and reports whether it has finished.
 func (p *pass) pickAgain(f *windowFunction, c *carry, end []byte) bool {
+	firstWins := f.Func == FirstValue || f.isMovingExtreme() && c.sorted >= c.rows
 	for len(c.unseen) > 0 {
 		if bytes.Compare(c.unseen, c.tail) < 0 {
 			c.unseen = c.tail
 		}
 		limit := p.run.pageSize()
-		if f.Func == FirstValue {
+		if firstWins {
 			limit = 1
 		}
 		page := p.run.scan(c.unseen, end, limit)
@@ -68,7 +69,7 @@ func (p *pass) pickAgain(f *windowFunction, c *carry, end []byte) bool {
 				f.pick(c, e.Key, d.Values)
 			}
 		}
-		if len(page) < limit || f.Func == FirstValue && len(c.values) > 0 {
+		if len(page) < limit || firstWins && len(c.values) > 0 {
 			c.unseen = nil
 		} else if p.run.budget <= 0 {
 			return false

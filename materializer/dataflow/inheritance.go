@@ -184,7 +184,8 @@ func (s *succession) matchAggregates() error {
 
 // continues reports whether a can use the state of old.
 func (a *aggregator) continues(old *aggregator) bool {
-	return a.spec.Func == old.spec.Func && a.spec.Distinct == old.spec.Distinct && a.result.Equal(old.result) && a.function.Of.Equal(old.function.Of) &&
+	sameType := a.result.Equal(old.result) || a.spec.Wide != old.spec.Wide
+	return a.spec.Func == old.spec.Func && a.spec.Distinct == old.spec.Distinct && sameType && a.function.Of.Equal(old.function.Of) &&
 		slices.EqualFunc(a.order, old.order, func(x, y sortColumn) bool {
 			return x.Desc == y.Desc && x.NullsFirst == y.NullsFirst && x.typ.Equal(y.typ)
 		})
@@ -220,6 +221,9 @@ func (s *succession) matchClosed() error {
 	for i := 0; same && i < len(old); i++ {
 		same = !slices.Contains(positions(s.old.outputs(old[i]), s.next.outputs(next[i])), -1)
 		s.Timed = append(s.Timed, positions(s.next.outputs(next[i]), s.old.outputs(old[i])))
+		for to, from := range s.Timed[i] { // a sum has the same term if it is Wide
+			same = same && (from < 0 || old[i].fields[from].Type.Kind == next[i].fields[to].Type.Kind)
+		}
 		if slices.ContainsFunc(old[i].Bounds, func(b Bound) bool { return b.Leaves }) {
 			break // it also stores the rows that it has passed on
 		}

@@ -116,6 +116,7 @@ type Aggregate struct {
 	Arg      string  `json:"arg,omitempty"` // empty for count(*)
 	Order    []Order `json:"order,omitempty"`
 	Distinct bool    `json:"distinct,omitempty"`
+	Wide     bool    `json:"wide,omitempty"` // a sum of integers has the type WideSum, and the same state
 
 	// When is a column. If it is given, exactly the rows in which it is NULL are ignored.
 	When      string `json:"when,omitempty"`

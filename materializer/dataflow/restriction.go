@@ -30,9 +30,29 @@ func (p *Program) FoundByPartners(source int) bool {
 	if op == nil || op.lookup == nil || p.lateness != nil {
 		return false
 	}
-	j := op.lookup.join
-	cannotFail := op.parent == j.operator || op.parent.parent == j.operator && op.parent.onlyWidens()
-	return j.Op == InnerJoin && cannotFail && j.inputs[1-op.lookup.side].isSelective()
+	j, side := op.lookup.join, op.lookup.side
+	for op = op.parent; op != j.operator; op = op.parent {
+		if !op.onlyWidens() && !op.onlyCompares() { // a row without a partner could fail
+			return false
+		}
+	}
+	// One input must be read. If both are selective, that is the one whose key the other refers to.
+	return j.Op == InnerJoin && j.inputs[1-side].isSelective() && (!j.inputs[side].isSelective() || j.Identity-1 == side)
+}
+
+// onlyCompares reports whether op is a filter that compares columns with constants, and cannot fail.
+func (op *operator) onlyCompares() bool {
+	if op.Op != Filter {
+		return false
+	}
+	where, _ := expr.Decode(op.Where)
+	return !slices.ContainsFunc(expr.Conjuncts(expr.Unmarked(where)), func(n expr.Node) bool {
+		b, _ := n.(expr.Binary)
+		cast, converts := b.L.(expr.Cast)
+		place := op.keyColumn(b.L)
+		return !slices.Contains([]string{"=", "<>", "<", "<=", ">", ">="}, b.Op) || converts && cast.Type.Kind != datum.BigInt ||
+			place < 0 || limitOf(where, b.R, op.fields[place].Type.Kind).IsNull()
+	})
 }
 
 // onlyWidens reports whether op is a projection that copies columns, or casts integers to BIGINT.

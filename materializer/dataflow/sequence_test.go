@@ -44,6 +44,8 @@ func TestWindowWorkFollowsChangedRows(t *testing.T) {
 		"max at the start": {windowOf(false, Call{Func: Max, Arg: "n0", Other: "n0"}), -1, 1},
 		"moving sum":       {windowOf(false, Call{Func: "sum", Arg: "n0", Moving: true, Rows: 3}), -1, 4},
 		"long moving sum":  {windowOf(false, Call{Func: "sum", Arg: "n0", Moving: true, Rows: 2000}), end, 1},
+		"long moving min":  {windowOf(false, Call{Func: Min, Arg: "n0", Other: "n0", Moving: true, Rows: 1000}), end, 1},
+		"early moving min": {windowOf(false, Call{Func: Min, Arg: "n0", Other: "n0", Moving: true, Rows: 3}), -1, 4},
 		"lag":              {windowOf(false, Call{Func: Lag, Arg: "n0", Rows: 1}), -1, 2},
 		"lead":             {windowOf(true, Call{Func: Lag, Arg: "n0", Rows: 1}), end, 2},
 		"limited rank":     {windowOf(false, Call{Func: Rank, Limit: 3}), -1, 3},

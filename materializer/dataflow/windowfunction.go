@@ -18,6 +18,7 @@ type Call struct {
 	Other string `json:"other,omitempty"` // the default of Lag, or the column that Min and Max compare
 	Rows  int64  `json:"rows,omitempty"`
 	Limit int64  `json:"limit,omitempty"` // rows with a greater number or rank are omitted
+	Wide  bool   `json:"wide,omitempty"`  // as in Aggregate
 
 	// A frame starts with the partition. With Moving, it starts at the first row that does not sort
 	// before the columns Start, or else Rows before the current one.
@@ -63,6 +64,11 @@ type carry struct {
 
 	tail   []byte // a moving frame starts at this key
 	unseen []byte // the search for a new chosen row continues at this key
+
+	// For a moving Min or Max: none of the last sorted rows is better than an earlier one of them, and last
+	// is the latest compared value. If they fill the frame, its first value is the best.
+	sorted int64
+	last   datum.Value
 }
 
 func (c *compiler) windowFunction(s *sequence, call Call) windowFunction {
@@ -86,7 +92,7 @@ func (c *compiler) windowFunction(s *sequence, call Call) windowFunction {
 	case Preceding:
 		f.result = datum.ListType(f.result)
 	default:
-		f.tally = new(c.aggregator(Aggregate{Func: call.Func, Arg: call.Arg}, s.fields))
+		f.tally = new(c.aggregator(Aggregate{Func: call.Func, Arg: call.Arg, Wide: call.Wide}, s.fields))
 		f.result = f.tally.result
 	}
 	return f
@@ -126,8 +132,31 @@ func (f *windowFunction) next(c *carry, key []byte, values []datum.Value) (datum
 	if f.Moving {
 		c.rows++
 	}
+	if f.isMovingExtreme() {
+		f.countSorted(c, values)
+	}
 	f.add(c, key, values, 1)
 	return f.framed(*c, values)
+}
+
+func (f *windowFunction) isMovingExtreme() bool { return f.Moving && f.other >= 0 }
+
+// countSorted updates c.sorted for a new row. It retains nothing of the rows before the frame.
+func (f *windowFunction) countSorted(c *carry, values []datum.Value) {
+	c.sorted = min(c.sorted+1, c.rows)
+	if len(c.values) == 0 {
+		c.last = datum.Value{}
+	}
+	v := values[f.other]
+	if v.IsNull() || values[f.arg].IsNull() {
+		return
+	}
+	if !c.last.IsNull() {
+		if order := f.compare(v, c.last); order != 0 && order > 0 == (f.Func == Max) {
+			c.sorted = 1
+		}
+	}
+	c.last = v
 }
 
 func (c *carry) chosen() datum.Value {
@@ -218,6 +247,9 @@ func (f *windowFunction) encode(dst []byte, c *carry) []byte {
 	if f.Moving {
 		dst = codec.AppendBytes(codec.AppendBytes(dst, c.tail), c.unseen)
 	}
+	if f.isMovingExtreme() {
+		dst = datum.AppendValue(binary.AppendVarint(dst, c.sorted), c.last)
+	}
 	if f.tally != nil {
 		return f.tally.encode(dst, &c.total)
 	}
@@ -228,6 +260,9 @@ func (f *windowFunction) decode(in *codec.Decoder, c *carry) {
 	c.rows = in.Varint()
 	if f.Moving {
 		c.tail, c.unseen = in.Bytes(), in.Bytes()
+	}
+	if f.isMovingExtreme() {
+		c.sorted, c.last = in.Varint(), readValue(in)
 	}
 	if f.tally != nil {
 		f.tally.decode(in, &c.total)

@@ -21,7 +21,10 @@ func (u *update) start() error {
 		s.Role = Waiting
 	}
 	for i, in := range u.generation.inputs {
-		s.Cursors[i].Done = in.path != nil && hasShortKeys(in.Table) && u.generation.program.FoundByPartners(i)
+		if in.path != nil && hasShortKeys(in.Table) && u.generation.program.FoundByPartners(i) {
+			_, own := in.selections(u.generation.program)
+			s.Cursors[i].Done = own.score == 0
+		}
 		if !in.Direct || in.Table.Kind != catalog.Stream {
 			continue
 		}

@@ -52,7 +52,7 @@ func (b *block) resolve(n expr.Node) expr.Node {
 		}
 	case expr.Column:
 		if i, ok := parse.TermOf(x); ok {
-			return b.term(i)
+			return b.uncastTerm(i)
 		}
 		if b.current != nil && x.Name == parse.ElementName {
 			return b.current
@@ -64,6 +64,10 @@ func (b *block) resolve(n expr.Node) expr.Node {
 	case expr.Call:
 		return b.call(x)
 	case expr.Cast:
+		if i, ok := parse.TermOf(x.X); ok && b.Stored && x.Type.Precision == 38 && x.Type.Scale == 0 {
+			x.X = b.term(i)
+			return x
+		}
 		if name := x.Type.BaseEnum(); name != nil && !b.Standing {
 			e := b.Catalog.Enum(cmp.Or(name.Namespace, b.scope.namespace), name.Name)
 			if e == nil {
@@ -182,6 +186,15 @@ func listOf(t datum.Type) datum.Type {
 		refuse("it needs a list of %s", t)
 	}
 	return datum.Type{Kind: datum.List, Elem: &t}
+}
+
+// uncastTerm is like term, but adds a sum to NarrowSums.
+func (b *block) uncastTerm(i int) expr.Node {
+	n := b.term(i)
+	if b.Stored && b.Terms[i].Name == "sum" {
+		b.NarrowSums = b.NarrowSums.Union(b.scalar(n).Reads)
+	}
+	return n
 }
 
 func (b *block) term(i int) expr.Node {

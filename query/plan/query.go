@@ -29,6 +29,9 @@ type Query struct {
 	Used Set
 	// Inlined has the indexes of the parameters for whose values alone the plan is valid.
 	Inlined []int
+
+	// NarrowSums are the sums that a stored query reads other than through a cast to DECIMAL(38,0).
+	NarrowSums Set
 }
 
 // Output is a column of the result. Name is empty if the query gives it none.

@@ -109,8 +109,23 @@ func (tr *translator) aggregate(r *relation, of *plan.Aggregate) (*relation, dat
 		a.Func, a.Distinct, a.Separator = dataflow.StringAgg, of.Distinct, []byte(tr.constantArgument(r, of, 1).Str())
 		r = tr.sortAggregate(r, of, &a)
 	}
-	a.Name = tr.define(of.Result)
+	a.Name, a.Wide = tr.symbols.add(tr.resultType(of)), tr.isWide(of)
+	tr.columns[of.Result] = a.Name
 	return r, a
+}
+
+// isWide reports whether a function is a sum of BIGINTs that is only read as a DECIMAL, as in PostgreSQL's
+// sum, avg and stddev.
+func (tr *translator) isWide(of *plan.Aggregate) bool {
+	return tr.symbols.version > dataflow.FirstVersion && of.Name == "sum" && !tr.query.NarrowSums.Has(of.Result) &&
+		tr.query.Fields[of.Args[0]].Type.Kind == datum.BigInt
+}
+
+func (tr *translator) resultType(of *plan.Aggregate) datum.Type {
+	if tr.isWide(of) {
+		return dataflow.WideSum
+	}
+	return tr.query.Fields[of.Result].Type
 }
 
 // sortAggregate gives a the ORDER BY of its call, in which NULL is a value like any other.

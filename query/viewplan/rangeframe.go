@@ -14,6 +14,10 @@ func (w *windows) probed(op *plan.Window, c dataflow.Call, t datum.Type) string 
 	over := w.over(op)
 	by := over.Order[0]
 	value, end := ref(by.Column), ref(w.translator.symbolOf(w.input, op.End[0]))
+	var ties []dataflow.Order
+	if isLocalShift(w.input.definitionOf(end)) {
+		end, ties = w.farthest(over, end), over.Order
+	}
 	w.input = w.symbols.repeated(w.input, integer(2))
 	number := w.input.Name
 	isProbe, arg := binary(ref(number), "=", integer(2)), boolean(true)
@@ -29,9 +33,29 @@ func (w *windows) probed(op *plan.Window, c dataflow.Call, t datum.Type) string 
 		place, by.NullsFirst = w.symbols.cast(place, common), true
 	}
 	by.Column = w.column(place)
-	over.Order, over.Calls = []dataflow.Order{by, {Column: number}}, []dataflow.Call{c}
+	over.Order, over.Calls = append([]dataflow.Order{by, {Column: number}}, ties...), []dataflow.Call{c}
 	r := above(w.input, over)
 	r.symbols = union(r.symbols, c.Name)
 	w.input = w.translator.rewriter.filter(r, isProbe)
 	return c.Name
+}
+
+// isLocalShift reports whether r adds an interval to a local time, which can change the order of two rows.
+func isLocalShift(r *relation) bool {
+	c, _ := r.value.(expr.Call)
+	return c.Name == "pg_add_interval_in_zone"
+}
+
+// farthest returns the farthest end of the frames up to the current row. As in PostgreSQL, an end never
+// moves back.
+func (w *windows) farthest(over dataflow.Node, end expr.Node) expr.Node {
+	own := w.column(end)
+	c := dataflow.Call{Name: w.symbols.add(w.symbols.typeOf(end)), Func: dataflow.Max, Arg: own, Other: own}
+	if over.Order[0].Desc {
+		c.Func = dataflow.Min
+	}
+	over.Calls = []dataflow.Call{c}
+	w.input = above(w.input, over)
+	w.input.symbols = union(w.input.symbols, c.Name)
+	return onlyIf(expr.Unary{Op: "NOT", X: isNull(end)}, ref(c.Name))
 }

@@ -2,6 +2,7 @@ package viewplan
 
 import (
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -16,8 +17,8 @@ func (rw rewriter) ticking(r *relation, n expr.Node) (*relation, expr.Node) {
 	if !usesClock(n) || symbolsIn(n) != nil {
 		return r, nil
 	}
-	if c, unit := dateField(n); unit != "" {
-		t := &c.Args[len(c.Args)-1]
+	if c, place, unit := dateField(n); unit != "" {
+		t := &c.Args[place]
 		start := call("date_trunc", text(unit), *t)
 		if strings.HasSuffix(c.Name, "_in_zone") {
 			start = call("pg_date_trunc_in_zone", c.Args[0], *t, text(unit))
@@ -48,9 +49,12 @@ func (rw rewriter) withTick(r *relation, clock *dataflow.Clock) (*relation, stri
 	return r, r.Name
 }
 
-// dateField returns a copy of n and the period in which it is constant, if it extracts a field of the date
-// from its last argument.
-func dateField(n expr.Node) (c expr.Call, unit string) {
+// dateFormat matches formats of to_char that show no time of day.
+var dateFormat = regexp.MustCompile(`^(?i:FM|IYYY|YY|MM|MONTH|MON|DD|DAY|DY|IW|WW|Q|[-/., ])+$`)
+
+// dateField returns a copy of n and the period in which it is constant, if it extracts fields of the date
+// from the argument at a place.
+func dateField(n expr.Node) (c expr.Call, place int, unit string) {
 	c, _ = n.(expr.Call)
 	field := strings.TrimPrefix(strings.TrimSuffix(c.Name, "_in_zone"), "pg_")
 	if field == "extract" || field == "date_part" {
@@ -59,9 +63,13 @@ func dateField(n expr.Node) (c expr.Call, unit string) {
 	c.Args = slices.Clone(c.Args)
 	switch field {
 	case "year", "quarter", "month", "week":
-		return c, field
+		return c, len(c.Args) - 1, field
 	case "day", "dow", "isodow", "doy", "isoyear", "dayofweek", "dayofmonth", "dayofyear":
-		return c, "day"
+		return c, len(c.Args) - 1, "day"
+	case "time_to_char":
+		if format, err := expr.Constant(c.Args[len(c.Args)-1]); err == nil && !format.IsNull() && dateFormat.MatchString(format.Str()) {
+			return c, len(c.Args) - 2, "day"
+		}
 	}
-	return c, ""
+	return c, 0, ""
 }

@@ -92,7 +92,7 @@ func (w *windows) add(over dataflow.Node, c dataflow.Call, t datum.Type) string 
 
 // function adds the calls that compute a window function, and returns its result.
 func (w *windows) function(op *plan.Window) expr.Node {
-	c, t := dataflow.Call{Func: op.Call.Name}, w.translator.query.Fields[op.Call.Result].Type
+	c, t := dataflow.Call{Func: op.Call.Name}, w.translator.resultType(op.Call)
 	w.input, c.Arg = w.translator.argument(w.input, op.Call)
 	switch op.Function {
 	case plan.RowNumber, plan.Rank, plan.DenseRank:
@@ -128,7 +128,7 @@ func (w *windows) shifted(op *plan.Window, arg string, t datum.Type) string {
 }
 
 func (w *windows) framedAggregate(of *plan.Aggregate, arg string) dataflow.Call {
-	c := dataflow.Call{Func: tallyOf(of), Arg: arg}
+	c := dataflow.Call{Func: tallyOf(of), Arg: arg, Wide: w.translator.isWide(of)}
 	switch {
 	case of.Function == plan.Min:
 		c.Func, c.Other = dataflow.Min, w.translator.symbolOf(w.input, of.Args[len(of.Args)-1])

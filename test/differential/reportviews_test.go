@@ -61,6 +61,7 @@ func TestClockInSessionZone(t *testing.T) {
 		"ts >= current_date", "ts::date = current_date - 1", "ts >= current_date - interval '1 month 1 day'", "current_date - ts::date < 9",
 		"date_trunc('week', ts) = date_trunc('week', now())", "ts::timestamp < localtimestamp", "now() - ts < interval '1 month'",
 		"extract(year FROM ts) = extract(year FROM now())", "extract(dow FROM now()) = id", "now() BETWEEN ts AND coalesce(nullif(ts, ts), now())",
+		"to_char(ts, 'YYYY-MM') = to_char(now(), 'YYYY-MM')", "to_char(ts, 'Dy') = to_char(localtimestamp - interval '1 day', 'Dy')",
 	} {
 		if err := v.define("postgres", 2000, "SELECT id FROM t WHERE "+condition); err != nil {
 			t.Errorf("%s: %v", condition, err)
@@ -90,4 +91,32 @@ func TestLocalDaysAndPlainNumerics(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestFrameEndsAndLargeSums has rows around both changes of summer time, and the end of February.
+func TestFrameEndsAndLargeSums(t *testing.T) {
+	t.Parallel()
+	v := startViewOracle(t)
+	v.both("SET TIME ZONE 'Europe/Berlin'")
+	v.both("CREATE TABLE t (id int PRIMARY KEY, ts timestamptz, b bigint DEFAULT 1790000000000000000)")
+	v.both(`INSERT INTO t (id, ts) SELECT 1000 - d * 10 - i, timestamptz '2026-01-01 00:00Z' + (d * 48 + i) * interval '30 minutes'
+		FROM unnest(ARRAY[58, 86, 87, 88, 89, 296, 297, 298]) d, generate_series(0, 4) i UNION ALL SELECT 1, NULL`)
+	queries := []string{
+		"SELECT id % 2 AS odd, sum(b) AS s, avg(b) AS a, stddev(b / 2) AS d FROM t GROUP BY ROLLUP (1) HAVING sum(b) > 0",
+		"SELECT id, sum(b) OVER (ORDER BY ts) AS s, (SELECT sum(b) FROM t u WHERE u.id < t.id) AS c FROM t",
+	}
+	for _, frame := range []string{
+		"RANGE '1 month' PRECEDING", "RANGE '1 day' PRECEDING", "RANGE BETWEEN CURRENT ROW AND '1 day' FOLLOWING",
+		"RANGE BETWEEN '2 days' PRECEDING AND '1 day' PRECEDING", "DESC RANGE BETWEEN '1 day' PRECEDING AND '1 day' FOLLOWING",
+	} {
+		queries = append(queries, "SELECT id, count(*) OVER w AS n, max(id) OVER w AS m FROM t WINDOW w AS (ORDER BY ts "+frame+")")
+	}
+	for i, query := range queries {
+		if err := v.define("postgres", []int{10, 2000}[i%2], query); err != nil {
+			t.Errorf("%s: %v", query, err)
+		}
+	}
+	v.compare()
+	v.both("UPDATE t SET ts = ts + interval '40 minutes' WHERE id % 3 = 0")
+	v.compare()
 }
