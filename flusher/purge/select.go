@@ -156,7 +156,7 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest) (r *r
 		err = pg.setScope(ctx, r, t, gaps)
 	}
 	if err == nil {
-		err = pg.checkFormerReaders(ctx, r)
+		err = pg.checkLineage(ctx, r)
 	}
 	if err == nil && deletions {
 		warnings, err = pg.warnOfOtherKeys(ctx, t, r.Changes, counterparts)

@@ -38,10 +38,14 @@ func checkPurgeable(v *materializer.View, t *catalog.Table) error {
 	return nil
 }
 
-// checkFormerReaders is checkPurgeable for the views that keep the rows of a replaced query on the table.
-func (pg *Purger) checkFormerReaders(ctx context.Context, r *record) error {
+// checkLineage is checkPurgeable for the views that keep the rows of a replaced query on the table, or
+// rows that are final. The job cannot repeat it, because its own deletions are late changes.
+func (pg *Purger) checkLineage(ctx context.Context, r *record) error {
 	c := pg.options.Cluster.Catalog()
-	if r.KeepViews || !slices.ContainsFunc(c.DerivedTables(), (*catalog.Table).KeepsEarlierRows) {
+	keeps := func(d *catalog.Table) bool {
+		return d.KeepsEarlierRows() || d.IsMaterialized() && d.Derived.Generations()[0].Lateness > 0
+	}
+	if r.KeepViews || !slices.ContainsFunc(c.DerivedTables(), keeps) {
 		return nil
 	}
 	l, err := pg.readLineage(ctx, c, r.table)
@@ -49,18 +53,41 @@ func (pg *Purger) checkFormerReaders(ctx context.Context, r *record) error {
 		return err
 	}
 	for _, d := range l.tables() {
-		if d.KeepsEarlierRows() {
-			return errKeepsRows(d, earlierResults)
+		if !keeps(d) {
+			continue
+		}
+		check := func(v *materializer.View, d *catalog.Table) (any, error) { return nil, checkFinalRows(v, d) }
+		if _, err := host.ReadTable(pg.node, d.ID, check); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-const earlierResults = "it has kept the results of an earlier query"
+// checkFinalRows returns an error if a rebuild of d would change more than the purged rows.
+func checkFinalRows(v *materializer.View, d *catalog.Table) error {
+	if d.KeepsEarlierRows() {
+		return errKeepsRows(d, earlierResults)
+	}
+	f, err := matview.ReadFinality(v.Catalog(), d, v.ViewStatus)
+	if err != nil || f.Diverges == "" {
+		return err
+	}
+	p := d.AsView().Prevents("must be rebuilt for the purge, which would change other final rows, because %s", f.Diverges)
+	if dataflow.Freezes(d.Derived.Active.Plan) {
+		return p.WithHint(dropHint, "MATERIALIZED VIEW")
+	}
+	return p.WithHint("if another purge is running, wait for it; otherwise accept the change with CREATE OR REPLACE ... WITH (force = true), or "+
+		dropHint, "MATERIALIZED VIEW")
+}
+
+const (
+	earlierResults = "it has kept the results of an earlier query"
+	dropHint       = "copy the results that may stay with CREATE TABLE ... AS SELECT, run DROP %s ... CASCADE, and create it again after the purge"
+)
 
 func errKeepsRows(d *catalog.Table, why string) error {
-	return d.AsView().Prevents("would keep purged rows, because %s", why).
-		WithHint("copy the results that may stay with CREATE TABLE ... AS SELECT, run DROP %s ... CASCADE, and create it again after the purge", strings.ToUpper(d.Noun()))
+	return d.AsView().Prevents("would keep purged rows, because %s", why).WithHint(dropHint, strings.ToUpper(d.Noun()))
 }
 
 // checkDerived returns an error if d would keep rows that are purged from t.
@@ -79,7 +106,7 @@ func checkDerived(v *materializer.View, d, t *catalog.Table) error {
 	case !missesRemovals(g, t):
 		return nil
 	case d.IsQueue() && s.State+s.Errors > 0:
-		return errKeepsRows(d, "its query stores rows of a stream")
+		return errKeepsRows(d, whyStored(g))
 	case d.IsQueue():
 		return nil
 	case authorize.CheckReplaceable(v.Catalog(), d) != nil:
@@ -90,6 +117,14 @@ func checkDerived(v *materializer.View, d, t *catalog.Table) error {
 		return errKeepsRows(d, "it cannot be rebuilt after rows of its sources have expired")
 	}
 	return err
+}
+
+// whyStored tells why purged rows would stay in the state of a queue.
+func whyStored(g *catalog.Generation) string {
+	if g.Lateness > 0 {
+		return "its lateness makes it ignore the deletion of old rows, and a queue cannot be rebuilt"
+	}
+	return "its query stores rows of a stream"
 }
 
 // missesRemovals reports whether g can miss deletions when rows of t are purged.
@@ -197,7 +232,7 @@ func (p *purge) settle(ctx context.Context, d, t *catalog.Table) error {
 		case !missesRemovals(g, t) || int64(g.Number) > p.mark(d, int64(d.Derived.Last)):
 			return nil, nil
 		}
-		return ddl.Edit(v.Catalog()).ReplaceTable(ddl.WithNext(d, g), p.node.Now()).Result()
+		return p.rebuild(v, d)
 	})
 	if err != nil || len(rebuild) == 0 {
 		return err
@@ -206,6 +241,19 @@ func (p *purge) settle(ctx context.Context, d, t *catalog.Table) error {
 		return err
 	}
 	return errBuilding(d)
+}
+
+// rebuild returns the mutations that compute d again.
+func (p *purge) rebuild(v *materializer.View, d *catalog.Table) ([]mutation.Mutation, error) {
+	g := *d.Derived.Active
+	f, err := matview.ReadFinality(v.Catalog(), d, v.ViewStatus)
+	if err == nil {
+		err = f.KeepWatermark(&g)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return ddl.Edit(v.Catalog()).ReplaceTable(ddl.WithNext(d, &g), p.node.Now()).Result()
 }
 
 // mark returns the value of its first call for d: the last generation of a view, or the last job of a

@@ -231,3 +231,16 @@ func (k *Checker) PoliciesFor(t *catalog.Table, a identity.Access) (mine []*righ
 func (k *Checker) ShowsAllRows(t *catalog.Table) bool {
 	return (t.Kind != catalog.User || k.caller.AllRows) && !k.HasPoliciesFor(t) && (k.caller.AllRows || !k.deniesDeadLetters(t))
 }
+
+// VisibleNames returns the names of derived tables, with one placeholder for all that are hidden.
+func (k *Checker) VisibleNames(tables []*catalog.Table) (names []string) {
+	for _, t := range tables {
+		if k.Sees(t) {
+			names = append(names, t.QualifiedName())
+		}
+	}
+	if len(names) < len(tables) {
+		names = append(names, catalog.HiddenDependent)
+	}
+	return names
+}

@@ -74,6 +74,12 @@ func Diverges(plan []byte, progress *Progress) string {
 	return p.Diverges(progress)
 }
 
+// Freezes reports whether a stored plan joins a table under a lateness. It Diverges even after a rebuild.
+func Freezes(plan []byte) bool {
+	p, err := Compile(plan)
+	return err == nil && p.firstOf(Freeze) != nil
+}
+
 // WithLatenessOf returns the stored plan old with the Lateness of next, or nil unless both have the
 // same operators. The result can continue with the state of old.
 func WithLatenessOf(old, next []byte) []byte {

@@ -32,3 +32,22 @@ func (r *Run) retains(key []byte) bool {
 	r.Rows += oneIf(stays)
 	return stays
 }
+
+// StartAt changes next so that its watermark starts at w, if it has the same event times as old. Both
+// must have a lateness.
+func StartAt(w *Watermark, old, next *catalog.Generation) error {
+	var times [2]meaning
+	for i, g := range []*catalog.Generation{old, next} {
+		a, err := analyze(g)
+		if err != nil {
+			return err
+		}
+		for _, op := range a.allOf(Admit) {
+			times[i].rows = append(times[i].rows, a.input(op).columns[op.Bounds[0].Column])
+		}
+	}
+	if !times[0].rowSet().equals(times[1].rowSet()) {
+		return nil
+	}
+	return editPlan(next, func(p *Plan) { p.Lateness.Start = int64(w.at) })
+}

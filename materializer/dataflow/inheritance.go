@@ -131,10 +131,14 @@ func Inherit(old, next *catalog.Generation, key []int) (_ *Inheritance, err erro
 }
 
 func (h *Inheritance) addTo(g *catalog.Generation) error {
+	return editPlan(g, func(p *Plan) { p.Inherits = h })
+}
+
+func editPlan(g *catalog.Generation, edit func(*Plan)) error {
 	var plan Plan
 	err := json.Unmarshal(g.Plan, &plan)
 	if err == nil {
-		plan.Inherits = h
+		edit(&plan)
 		g.Plan, err = json.Marshal(plan)
 	}
 	return err

@@ -14,6 +14,8 @@ type Lateness struct {
 	Bound  int64 `json:"bound"`  // by which the watermark trails the slowest lane
 	Idle   int64 `json:"idle"`   // after which a lane without events no longer counts
 	Silent int64 `json:"silent"` // without any events, after which the watermark follows the clock
+
+	Start int64 `json:"start,omitempty"` // the least watermark after the build, as a stored event time
 }
 
 // Watermark is the part of Progress that belongs to a plan with Lateness.
@@ -125,7 +127,7 @@ func (r *Run) advanceWatermark() {
 		reached = w.extrapolate(r.Now-cmp.Or(w.checked, r.Now), limits.Silent, now)
 	}
 	reached = r.withinHorizons(r.afterGrace(reached, interleaved))
-	w.at, w.checked = max(w.at, min(reached, now).plus(-limits.Bound)), r.Now
+	w.at, w.checked = max(w.at, instant(limits.Start), min(reached, now).plus(-limits.Bound)), r.Now
 }
 
 // slowestLane returns the time that all lanes have reached, except for idle ones.

@@ -72,30 +72,17 @@ func (e *Engine) ExplainPurge(ctx context.Context, st call.Statement, x parse.Pu
 		out.Add("no longer matching", "%d, such as %s", report.Unmatched, strings.Join(report.UnmatchedKeys, ", "))
 	}
 	k := authorize.For(e.Materializer.Catalog(), st.Caller)
-	for _, name := range visibleNames(k, report.Truncated) {
+	for _, name := range k.VisibleNames(report.Truncated) {
 		out.Add("loses all history", "%s", name)
 	}
 	for _, text := range slices.Concat(warnings, report.Warnings) {
 		out.Add("warning", "%s", text)
 	}
-	for _, name := range visibleNames(k, report.Keyless) {
+	for _, name := range k.VisibleNames(report.Keyless) {
 		out.Add("warning", "%s lacks the table's key, so its rows with equal values also lose their past versions, and AS OF will not "+
 			"reach before the purge; the job waits until its consumer groups have read their deletions", name)
 	}
 	return nil
-}
-
-// visibleNames returns the names of derived tables, with one placeholder for all that are hidden.
-func visibleNames(k *authorize.Checker, tables []*catalog.Table) (names []string) {
-	for _, t := range tables {
-		if k.Sees(t) {
-			names = append(names, t.QualifiedName())
-		}
-	}
-	if len(names) < len(tables) {
-		names = append(names, catalog.HiddenDependent)
-	}
-	return names
 }
 
 // purgeRequest checks that the caller can run a purge, and compiles its condition.

@@ -43,6 +43,7 @@ type Options struct {
 	Namespace string
 	ViewQuery func(*catalog.StoredView) string // returns the text of a plain view
 	Order     []int                            // the position in the select list for each column of the result
+	Omitted   int                              // the number of columns at the end of Order that the plan leaves out
 	Queue     bool                             // each new row ID becomes a job
 	Exact     bool                             // the cluster has feature.Safeguards
 	Version   int                              // of the plan: the highest that all nodes can run
@@ -72,6 +73,7 @@ func planned(q *plan.Query, o Options) (result Result) {
 	keys, times := keyFinder{symbols, o.Queue}, timeFinder{symbols}
 	rw := rewriter{symbols, keys, sources}
 	r, outputs := translate(q, o.Order, rw)
+	outputs = outputs[:len(outputs)-o.Omitted]
 	for _, symbol := range outputs {
 		result.Types = append(result.Types, symbols.typeOf(ref(symbol)).Plain())
 	}

@@ -63,6 +63,28 @@ func TestPurgeReachesRowsBehindTheWatermark(t *testing.T) {
 	s.wantAnswer(`SELECT DISTINCT name FROM CHANGES(v)`, `[["bob"]]`)
 }
 
+func TestPurgeChangesNoOtherFinalRows(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	const sums = ` WITH (lateness = '1m', force = true) AS SELECT date_trunc('hour', x.ts) AS ts, sum(n) AS n FROM `
+	const tiers = `CREATE OR REPLACE MATERIALIZED VIEW v` + sums + `t x GROUP BY 1; CREATE OR REPLACE MATERIALIZED VIEW w` + sums + `v x GROUP BY 1;`
+	s.sql(`CREATE TABLE t (n INT PRIMARY KEY, ts TIMESTAMPTZ); CREATE TABLE u (id INT PRIMARY KEY); INSERT INTO u VALUES (0), (1);
+		INSERT INTO t VALUES (1, '2020-01-01 01:00'), (2, '2020-01-01 01:00'), (4, '2020-01-01 01:00'), (8, '2020-01-01 05:00');` + tiers +
+		`CREATE MATERIALIZED VIEW j` + sums + `t x JOIN u ON id = n % 2 GROUP BY 1; CREATE QUEUE q` + sums + `v x GROUP BY 1`)
+	const purge = `PURGE FROM t WHERE n IN (1, 8)`
+	s.want(s.statement(`PURGE FROM u WHERE id = 0`), "earlier versions of a table")
+	s.want(s.statement(purge), "its lateness")
+	s.sql(`DROP QUEUE q; DROP MATERIALIZED VIEW j; DELETE FROM t WHERE n = 2`)
+	for _, sql := range []string{purge, "EXPLAIN " + purge} {
+		s.want(s.statement(sql), "default.v must be rebuilt")
+	}
+	s.sql(tiers)
+	s.purge(purge)
+	s.sql(`INSERT INTO t VALUES (16, '2020-01-01 02:00')`) // is late, although the newest event is gone
+	s.wantAnswer(`SELECT n::INT FROM v UNION ALL SELECT n::INT FROM w`, `[[4],[4]]`)
+}
+
 func TestPurgeWaitsForDeletionsThatItCannotKeep(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()

@@ -36,6 +36,7 @@ type derivation struct {
 	queue     catalog.Queue
 	orderedBy []string
 	columns   []row.Column // of the query, with _user first
+	order     []int        // their positions in SELECT, if the statement has an incremental query
 	planned   viewplan.Result
 
 	table      *catalog.Table // without the new generation
@@ -176,6 +177,7 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		g.UserColumn = order[0]
 	}
 	if g.Refresh == 0 {
+		d.order = order
 		if d.planned, err = d.planWithExpiry(d.planOptions(order)); err != nil {
 			return d.explainRefusal(problem.As(err))
 		}

@@ -3,14 +3,12 @@
 package derived
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
@@ -145,16 +143,11 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 			return nil, problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
 				WithHint("CREATE OR REPLACE MATERIALIZED VIEW changes the query for its later rows")
 		}
-		if err := cmp.Or(checkReplaceable(c, t), s.checkReproducible(t)); err != nil {
+		g, err := s.repeated(c, t)
+		if err != nil {
 			return nil, err
 		}
-		g := *t.Derived.Active
-		if g.Plan != nil && s.Writer.Has(feature.Pipelines) {
-			if g.Plan, err = dataflow.Upgrade(g.Plan); err != nil {
-				return nil, err
-			}
-		}
-		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, &g), s.Now).Result()
+		return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, g), s.Now).Result()
 	})
 	if err != nil || st.Cancel {
 		return sum, err

@@ -25,6 +25,15 @@ func (d *derivation) replaceOld(ctx context.Context) error {
 	if err := cmp.Or(checkReplaceable(d.catalog, d.old), d.fitOld()); err != nil {
 		return err
 	}
+	f, err := matview.ReadFinality(d.catalog, d.old, d.Materializer.ViewStatus)
+	if err != nil {
+		return err
+	}
+	if d.force {
+		d.warnOfReaders(f)
+	} else if err := d.checkOptions(f); err != nil {
+		return err
+	}
 	if d.old.AppendsResults() {
 		if d.keepState() {
 			return nil
@@ -34,14 +43,19 @@ func (d *derivation) replaceOld(ctx context.Context) error {
 	if d.force || d.old.Derived.Active == nil {
 		return nil
 	}
-	loss := d.checkReproducible(d.old)
+	return cmp.Or(d.preserveRows(f), f.KeepWatermark(&d.generation))
+}
+
+// preserveRows makes a view keep the rows that a build from scratch would lose, or must not change.
+func (d *derivation) preserveRows(f *matview.Finality) error {
+	loss := cmp.Or(d.checkReproducible(d.old, f), d.checkReaders(f))
 	if !problem.Is(loss, problem.InvalidDefinition) || !d.Writer.Has(feature.Pipelines) {
 		return loss
 	}
 	if d.keepState() {
 		return nil
 	}
-	return d.inherit(problem.As(loss))
+	return d.inherit(&f.Status, problem.As(loss))
 }
 
 // keepState reports whether the statement changes only options of a running query. If so, it makes the
@@ -107,18 +121,31 @@ func (s *Definer) checkLossless(t *catalog.Table) error {
 }
 
 // checkReproducible returns an error unless a rebuild of a view's query would give the rows that it has.
-func (s *Definer) checkReproducible(t *catalog.Table) error {
+func (s *Definer) checkReproducible(t *catalog.Table, f *matview.Finality) error {
 	if err := s.checkLossless(t); err != nil {
 		return err
 	}
 	if t.KeepsEarlierRows() {
 		return unforced(t, "rebuilding %s would lose the results of its earlier query", t.QualifiedName())
 	}
-	status, err := s.Materializer.ViewStatus(t, t.Derived.Active)
-	if why := dataflow.Diverges(t.Derived.Active.Plan, &status.Progress); why != "" {
-		return unforced(t, "rebuilding %s would change its final rows, because %s", t.QualifiedName(), why)
+	if f.Diverges != "" {
+		return unforced(t, "rebuilding %s would change its final rows, because %s", t.QualifiedName(), f.Diverges)
 	}
-	return err
+	return nil
+}
+
+// repeated returns the generation that computes the rows of a view again, if they would stay the same.
+func (s *Definer) repeated(c *catalog.Catalog, t *catalog.Table) (*catalog.Generation, error) {
+	f, err := matview.ReadFinality(c, t, s.Materializer.ViewStatus)
+	if err != nil {
+		return nil, err
+	}
+	g := *t.Derived.Active
+	err = cmp.Or(checkReplaceable(c, t), s.checkReproducible(t, f), f.KeepWatermark(&g))
+	if err == nil && g.Plan != nil && s.Writer.Has(feature.Pipelines) {
+		g.Plan, err = dataflow.Upgrade(g.Plan)
+	}
+	return &g, err
 }
 
 // continueAppending makes a stream or a queue keep its rows, and get further ones from the new query.
@@ -166,11 +193,10 @@ func (d *derivation) continueAppending() error {
 }
 
 // inherit makes a view keep the rows that it cannot compute again. loss is the error otherwise.
-func (d *derivation) inherit(loss *problem.Error) error {
+func (d *derivation) inherit(status *matview.Status, loss *problem.Error) error {
 	t := d.old
-	status, err := d.Materializer.ViewStatus(t, t.Derived.Active)
-	if err != nil || status.Stopped {
-		return cmp.Or[error](err, loss)
+	if status.Stopped {
+		return loss
 	}
 	key, err := d.places(visibleKey(t.Schema()))
 	if err != nil {
@@ -178,7 +204,7 @@ func (d *derivation) inherit(loss *problem.Error) error {
 	}
 	warning, err := succeed(t.Derived.Active, &d.generation, d.withUser(key))
 	if err != nil {
-		return d.keepFinalRows(&status, loss, err)
+		return d.keepFinalRows(status, loss, err)
 	}
 	d.generation.Start, d.warnings = catalog.FromPrevious, append(d.warnings, warning)
 	return nil
