@@ -65,6 +65,7 @@ type Materializer struct {
 	*groupState
 	groups []*groupState // by log.GroupID, from the first
 
+	clock      clock.Clock
 	logger     *slog.Logger
 	features   *feature.State
 	steps      int64 // Options.ExpressionSteps
@@ -104,7 +105,10 @@ func New(o Options) (*Materializer, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
-	m := &Materializer{outdated: map[log.TableID]bool{}, logger: o.Logger, features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom}
+	m := &Materializer{
+		outdated: map[log.TableID]bool{}, clock: o.Clock, logger: o.Logger,
+		features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom,
+	}
 	m.revisions = revision.NewGate(len(o.Others) + 1)
 	m.kafka = kafkastate.Reader{Backend: m.backendOf, Start: m.RowsStart}
 	metrics := newMetrics(o.Registerer, m, o.Clock)

@@ -2,7 +2,7 @@
 // views of these sources.
 //
 // The reader checks its snapshot, and that alone makes the result right. Under steady writes, a view may
-// lag in every snapshot. The reader then pauses the writers of the sources until it has one without lag.
+// lag in every snapshot. The reader then pauses the writers of the shared sources until one has no lag.
 // It waits for the existing backlog first, so the pause covers only what was written during that wait.
 //
 // Reading the sources at the view's older position would delay nobody. But a view merges its pending

@@ -106,7 +106,7 @@ func (r *Reader) Read(ctx context.Context, open func() error) error {
 }
 
 func (r *Reader) readPaused(ctx context.Context, open func() error) error {
-	paused, resume := r.state.Locks().Pause(ctx, r.upstream())
+	paused, resume := r.state.PauseSources(ctx, cmp.Or(r.lagging, r.edges[0].view), r.upstream())
 	defer resume()
 	err := ErrLags
 	for errors.Is(err, ErrLags) && paused.Err() == nil {
@@ -121,14 +121,13 @@ func (r *Reader) readPaused(ctx context.Context, open func() error) error {
 	return nil
 }
 
-// upstream returns the tables whose writes give the views more work.
+// upstream returns the tables whose writes can separate the tables. The other sources of a view do not:
+// it may stay behind them.
 func (r *Reader) upstream() []log.TableID {
 	c := r.state.Catalog()
 	var sources []log.TableID
 	for _, e := range r.edges {
-		if view := c.TableByID(e.view); view != nil {
-			sources = append(sources, sourcesOf(c, view)...)
-		}
+		sources = append(sources, e.source)
 	}
 	return closure(c, causesOf, sources...)
 }
@@ -155,7 +154,7 @@ func (r *Reader) await(ctx context.Context) error {
 	return ErrLags
 }
 
-// checkNow is Check for the present. It also fails if a view has stopped.
+// checkNow is Check for the present. It also fails if a view has stopped or has a partial result.
 func (r *Reader) checkNow() error {
 	v, err := r.state.View()
 	if err != nil {
@@ -166,6 +165,10 @@ func (r *Reader) checkNow() error {
 		if p := r.state.ViewFailure(v.Catalog().TableByID(id)); p != nil {
 			return p
 		}
+	}
+	if i := slices.IndexFunc(r.edges, func(e edge) bool { return !v.IsWhole(e.view) }); i >= 0 {
+		r.lagging = r.edges[i].view
+		return ErrLags
 	}
 	return r.Check(v)
 }

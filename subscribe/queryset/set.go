@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/subscribe/event"
@@ -34,6 +35,7 @@ type Options struct {
 // are at the same position. The payload of every other event names its query by index.
 type Set struct {
 	options  Options
+	caller   identity.Caller // is logged with a long pause
 	cancel   context.CancelFunc
 	closed   <-chan struct{}
 	steps    chan step // has room for one step of each member
@@ -55,6 +57,7 @@ type Set struct {
 func New(ctx context.Context, queries []Query, o Options) *Set {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &Set{options: o, endOffer: func() {}, cancel: cancel, closed: ctx.Done(), steps: make(chan step, len(queries)), size: len(queries)}
+	s.caller, _ = identity.FromContext(ctx)
 	for i, q := range queries {
 		lifetime, end := context.WithCancel(ctx)
 		m := &member{index: i, joined: q.Resumes, end: end}

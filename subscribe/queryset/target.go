@@ -3,6 +3,7 @@ package queryset
 import (
 	"context"
 
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/align"
 )
@@ -57,7 +58,7 @@ func (s *Set) requestOffer(reader *align.Reader) {
 	if s.offering.Swap(true) {
 		return
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(identity.NewContext(context.Background(), s.caller))
 	s.endOffer = cancel
 	s.running.Go(func() {
 		defer s.offering.Store(false)
