@@ -16,12 +16,12 @@ import (
 )
 
 // hasPast reports whether a REPEATABLE READ transaction reads t as of its position. System tables have
-// no history, and a derived table may have lagged behind its sources then.
-func hasPast(t *catalog.Table) bool { return t.ID >= catalog.FirstUserTable && t.Derived == nil }
+// no history, and a queue may have lagged behind its sources then. For views, see alignSnapshot.
+func hasPast(t *catalog.Table) bool { return t.ID >= catalog.FirstUserTable && !t.IsQueue() }
 
-// rewinds is like hasPast, but includes views for the target of a set.
+// rewinds is like hasPast, but the target of a set needs spans to find a whole result of a view.
 func (p *planner) rewinds(t *catalog.Table) bool {
-	return hasPast(t) || p.repeatable != nil && p.repeatable.OfSet && t.HasSpans()
+	return hasPast(t) && (t.Derived == nil || t.HasSpans() || p.repeatable != nil && !p.repeatable.OfSet)
 }
 
 func errNotRepeatable(name string) error {
@@ -90,15 +90,23 @@ func (e *Engine) checkUnchanged(p *Plan, snap *snapshot, since log.Position) err
 		}
 	}
 	for _, t := range tables {
-		ends, err := e.Log.EndsAt(t.ID, t.Partitions, since)
-		if err != nil {
-			return err
-		}
-		for i, end := range ends {
-			if now, err := e.Materializer.End(log.Partition{Table: t.ID, ID: log.PartitionID(i)}); err != nil || now != end {
-				return cmp.Or(err, errNotRepeatable("a materialized view, a system table or a table that a policy reads"))
-			}
+		if same, err := e.isUnchanged(t, since); !same {
+			return cmp.Or(err, errNotRepeatable("a queue, a system table or a table that a policy reads"))
 		}
 	}
 	return nil
+}
+
+// isUnchanged reports whether t has no change after a position. It is false after an error.
+func (e *Engine) isUnchanged(t *catalog.Table, since log.Position) (bool, error) {
+	ends, err := e.Log.EndsAt(t.ID, t.Partitions, since)
+	if err != nil {
+		return false, err
+	}
+	for i, end := range ends {
+		if now, err := e.Materializer.End(log.Partition{Table: t.ID, ID: log.PartitionID(i)}); err != nil || now != end {
+			return false, err
+		}
+	}
+	return true, nil
 }

@@ -158,6 +158,9 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 	if err := e.awaitViews(ctx, p, changes); err != nil {
 		return err
 	}
+	if err := e.alignSnapshot(ctx, st.Snapshot, p); err != nil {
+		return err
+	}
 	out = e.warnOfOmissions(st.Call, p, out)
 	err := e.answer(ctx, st, e.aligned(st.Call, p), changes, out)
 	if errors.Is(err, align.ErrLags) {

@@ -105,6 +105,9 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, o
 		}
 	}
 	c.Definitions, c.Snapshot = b.tx, b.snapshot
+	if s := b.snapshot; s != nil && s.Movable && !c.Describe {
+		defer func() { s.Movable = false }()
+	}
 	defer func() { b.tx.EndStatement() }()
 	return b.manager.Run(ctx, &c, piece, b.tx.Terms(&c), out)
 }
@@ -118,7 +121,7 @@ func (b *Block) takeSnapshot() error {
 	if err != nil {
 		return err
 	}
-	b.snapshot = call.NewSnapshot(v)
+	b.snapshot = call.NewTransactionSnapshot(v)
 	return nil
 }
 

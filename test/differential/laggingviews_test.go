@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/subscribe"
 	"kalamlog.dev/kalam/subscribe/event"
 )
@@ -65,6 +66,30 @@ func TestSelectAlignsLaggingViews(t *testing.T) {
 				if row := s.exec(sql).rows[0]; row[0].Int() != row[1].Int() || row[0].Int() < least {
 					t.Errorf("got %v after the rate %d", row, least)
 				}
+			}
+		})
+	}
+}
+
+func TestRepeatableReadAlignsLaggingViews(t *testing.T) {
+	t.Parallel()
+	for _, sql := range balancedQueries[:2] {
+		t.Run(sql, func(t *testing.T) {
+			s, written := startLagging(t)
+			session := s.engine.OpenSession()
+			defer session.Close(s.ctx)
+			run := func(sql string) *table {
+				out := new(table)
+				s.must(session.Run(s.ctx, query.Request{SQL: sql}, out))
+				return out
+			}
+			run("BEGIN ISOLATION LEVEL REPEATABLE READ")
+			s.awaitLag()
+			least := written.Load()
+			first := run(sql).rows[0]
+			s.awaitLag()
+			if again := run(sql).rows[0]; first[0].Int() != first[1].Int() || first[0].Int() < least || again[1].Int() != first[1].Int() {
+				t.Errorf("got %v, then %v, after the rate %d", first, again, least)
 			}
 		})
 	}
