@@ -27,6 +27,15 @@ func (s *step) Mutate(t *catalog.Table, m *mutation.Raw) (*problem.Error, error)
 
 // Derive implements apply.Step.
 func (s *step) Derive(t *catalog.Table, p log.PartitionID, key, raw []byte, out log.Appender) error {
+	return s.derive(t, p, key, raw, false, out)
+}
+
+// Retract implements apply.Step.
+func (s *step) Retract(t *catalog.Table, p log.PartitionID, key []byte, out log.Appender) error {
+	return s.derive(t, p, key, nil, true, out)
+}
+
+func (s *step) derive(t *catalog.Table, p log.PartitionID, key, raw []byte, retracted bool, out log.Appender) error {
 	m := mutation.Raw{Partition: log.Partition{Table: t.ID, ID: p}, Key: key}
 	at, cur, err := s.row(t, noPlace, &m)
 	if err != nil || bytes.Equal(cur.Raw, raw) {
@@ -40,6 +49,7 @@ func (s *step) Derive(t *catalog.Table, p log.PartitionID, key, raw []byte, out 
 	}
 	d := &s.derived
 	*d = s.draft(s.entry, t, at, cur, &m, e)
+	d.change.Retracted = retracted
 	if d.state != nil {
 		if !cur.Exists {
 			s.keys.Add(at.keys, key)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 )
 
@@ -85,6 +87,9 @@ func TestRollupKeepsRowsThatExpireFromAView(t *testing.T) {
 	s.pass(69 * time.Minute)
 	s.expectRows("INSERT INTO e (ts, k) VALUES ('2026-03-01 12:30', 0); SELECT n FROM d", "2\n") // a real deletion
 	s.pass(time.Minute)
+	s.expectRows("SELECT count(*) FROM v", "1\n") // its window is still open
+	s.exec("INSERT INTO e (ts, k) SELECT now(), 9 FROM range(3)")
+	s.pass(0)
 	s.expectRows("SELECT n, (SELECT count(*) FROM v) FROM d", "2 | 0\n")
 	s.expectRows("SELECT sum(late_events) FROM system.materialized_views", "0\n")
 	s.verifyAll()
@@ -98,4 +103,54 @@ func TestStateOfABuildIsFreedAtOnce(t *testing.T) {
 	s.exec(`INSERT INTO e (ts, k) SELECT now() - to_hours(range), 0 FROM range(500);
 		CREATE QUEUE q WITH (start = 'now', lateness = '1m', event_time = 'ts', budget = 10) AS SELECT ts, name FROM e JOIN names USING (k)`)
 	s.awaitRows("SELECT state_entries FROM system.materialized_views", "2\n")
+}
+
+// All events are older than the ttl of v. The third of an hour and key really deletes its row.
+func TestReplayPassesAViewWithATTL(t *testing.T) {
+	for groups, budget := range map[int]int{1: 2000, 2: 3, 3: 40} {
+		manual, rng := clock.NewManual(fixedClock{}.Now()), seed.Rand(t)
+		s := timedStack{(&stack{TB: t, dir: t.TempDir(), version: feature.Latest, sharedClock: manual}).start(groups), manual}
+		const hours = "SELECT date_trunc('hour', ts) AS w, k, count(*) AS n FROM e GROUP BY 1, 2 HAVING count(*) <> 3"
+		s.exec(fmt.Sprintf(`CREATE TABLE e (ts TIMESTAMPTZ, k INT) WITH (type = 'stream'); CREATE TABLE one (i INT PRIMARY KEY); INSERT INTO one VALUES (1);
+			CREATE MATERIALIZED VIEW v WITH (lateness = '1m', ttl = '10m', budget = %d) AS %s;
+			CREATE MATERIALIZED VIEW d WITH (lateness = '1m') AS SELECT date_trunc('day', w) AS d, sum(n) AS n FROM one, v GROUP BY 1`, budget, hours))
+		for i := range 24 {
+			s.exec(fmt.Sprintf("INSERT INTO e SELECT TIMESTAMPTZ '2026-02-01 22:00:00Z' + to_minutes(%d), range FROM range(%d)", 15*i, 1+rng.IntN(6)))
+			if i == 13 {
+				s.exec("FROM d; CREATE OR REPLACE MATERIALIZED VIEW v WITH (ttl = '5m') AS " + hours)
+			}
+		}
+		s.awaitRows("SELECT DISTINCT hour(w) FROM v", "3\n")
+		want := s.exec("SELECT date_trunc('day', w), sum(n) FROM (" + hours + ") GROUP BY 1 ORDER BY 1").lines()
+		s.expectRows("FROM d ORDER BY 1", want)
+		s.expectRows("SELECT sum(late_events) FROM system.materialized_views", "0\n")
+		s.verifyAll()
+		s.exec("DROP MATERIALIZED VIEW d")
+		s.awaitRows("SELECT count(*) FROM v", "0\n")
+	}
+}
+
+// The sessions are freed by many tasks, none of which changes a row.
+func TestReadersFollowASilentSource(t *testing.T) {
+	s := openTimed(t)
+	s.exec("CREATE MATERIALIZED VIEW u WITH (lateness = '1m', budget = 5) AS " + gapSessions + `;
+		CREATE MATERIALIZED VIEW m WITH (lateness = '1m') AS SELECT date_trunc('minute', ts) AS w, sum(n) AS n FROM u GROUP BY 1;
+		CREATE MATERIALIZED VIEW h WITH (lateness = '1m') AS SELECT date_trunc('hour', w) AS h, sum(n) AS n FROM m GROUP BY 1;
+		INSERT INTO e (ts, k) SELECT now() - to_hours(range), range FROM range(20)`)
+	for range 5 {
+		s.pass(6 * time.Hour)
+	}
+	s.awaitRows("SELECT count(*) FROM system.materialized_views WHERE watermark > '2026-03-01 13:00' AND state_entries = 0", "3\n")
+	s.expectRows("SELECT sum(n) FROM h", "20\n")
+}
+
+func TestReaderOfAJoinWithAnotherTimeIsWarned(t *testing.T) {
+	s := openTimed(t)
+	for i, option := range []string{"", ", event_time = 'ts'"} {
+		s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW u%d WITH (lateness = '10m'%s) AS SELECT ts, name FROM e JOIN names USING (k)", i, option))
+		created := s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW m%d WITH (lateness = '1s')%su%[1]d GROUP BY 1", i, hourlyCounts))
+		if got := fmt.Sprint(created.summary.Warnings); strings.Contains(got, "can be late") != (option == "") {
+			t.Errorf("%q: the warnings are %s", option, got)
+		}
+	}
 }

@@ -85,6 +85,9 @@ type Step interface {
 	// does nothing if the row is unchanged. It retains key. Only Feature.Accept may call it.
 	Derive(t *catalog.Table, p log.PartitionID, key, raw []byte, out log.Appender) error
 
+	// Retract deletes a row like Derive, and sets row.Change.Retracted.
+	Retract(t *catalog.Table, p log.PartitionID, key []byte, out log.Appender) error
+
 	// Claiming reports whether the step is a preview that collects the locks that its mutations need.
 	Claiming() bool
 

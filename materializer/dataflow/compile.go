@@ -24,6 +24,7 @@ type Program struct {
 	lateness *Lateness   // nil: there is no watermark
 	lanes    []*operator // the Admit of each
 	timers   *operator   // whose state has them
+	ttl      *ttl        // or nil
 
 	cut   *catalog.Cut
 	stays func(r *Run, key []byte) bool // see compiler.departure

@@ -96,5 +96,5 @@ func (c *compiler) departure(all []Departure) func(r *Run, key []byte) bool {
 // deleteClosed deletes the row for which departure has stored an entry with an ID.
 func (r *Run) deleteClosed(id []byte) {
 	r.Rows--
-	r.stageSorted(id[1:], Delta{Weight: deleted})
+	r.stageSorted(id[1:], Delta{Weight: lapsed})
 }

@@ -34,6 +34,13 @@ func (p *Program) Horizon(progress *Progress, lag int64) Horizon {
 	return max(AllOpen, Horizon(at.plus(-lag)))
 }
 
+// Trails reports whether a source has a later horizon than in the last transaction that has started.
+func (p *Program) Trails(progress *Progress, horizons []Horizon) bool {
+	return len(horizons) > 0 && slices.ContainsFunc(p.lanes, func(admit *operator) bool {
+		return horizons[admit.firstSource()] > max(AllOpen, Horizon(progress.slots[admit.number].matches))
+	})
+}
+
 // follows reports whether the source of an Admit has a horizon, which then replaces its lanes.
 func (r *Run) follows(admit *operator) bool { return Horizon(*r.horizon(admit)) >= AllOpen }
 

@@ -15,8 +15,8 @@ type Sink interface {
 	Key(id []byte, values []datum.Value) ([]byte, error)
 	// Put writes a row. entered reports that the previous result lacked its key.
 	Put(key []byte, values []datum.Value, entered bool)
-	// Delete deletes a row.
-	Delete(key []byte)
+	// Delete deletes a row. retracted tells the readers of a Followed view that the ttl is not the cause.
+	Delete(key []byte, retracted bool)
 	// Keys returns the first keys in the table that are not less than from. The first publication
 	// deletes those that the result lacks.
 	Keys(from []byte, limit int) [][]byte
@@ -127,7 +127,7 @@ func (r *Run) sweep() {
 	keys := r.sink.Keys(r.cursor, r.pageSize())
 	for _, key := range keys {
 		if r.cursor = successor(key); r.get(append(r.stagedPrefix(), key...)) == nil {
-			r.sink.Delete(key)
+			r.sink.Delete(key, false)
 		}
 	}
 	if len(keys) == 0 {
@@ -157,7 +157,7 @@ func (r *Run) publish(key []byte, rows []Delta) {
 	if i := slices.IndexFunc(rows, func(d Delta) bool { return d.Weight > 0 }); i >= 0 {
 		r.sink.Put(key, rows[i].Values, len(rows) == 1)
 	} else if len(rows) > 0 {
-		r.sink.Delete(key)
+		r.sink.Delete(key, false)
 	}
 }
 

@@ -82,6 +82,9 @@ type Node struct {
 	Session string  `json:"session,omitempty"`
 	Lanes   int     `json:"lanes,omitempty"` // partitions whose event times advance separately
 
+	// Final marks the Temporal of a ttl. A row is final once its column trails the watermark by more.
+	Final *int64 `json:"final,omitempty"`
+
 	// Forgets tells that a session, or a partition of a Window, is not needed once all its rows have expired.
 	Forgets bool `json:"forgets,omitempty"`
 

@@ -62,7 +62,7 @@ type Progress struct {
 // slot is the progress of one operator.
 type slot struct {
 	head, tail int64 // the stored chunks of its queue
-	due        int64 // no row enters or leaves before this time; 0: never
+	due        int64 // no row enters or leaves before this time; 0: never; negative: see ttl.suspend
 
 	// Stored from version 2:
 	state   int64 // its part of State
@@ -106,7 +106,7 @@ func (p *Progress) Torn() bool { return p.phase == sweeping || p.phase == publis
 // Due returns the next time at which the result or the state may change without input, or 0.
 func (p *Progress) Due() (due int64) {
 	for _, s := range p.slots {
-		due = earliest(due, s.due)
+		due = earliest(due, max(0, s.due))
 	}
 	return earliest(due, p.Watermark.wake)
 }

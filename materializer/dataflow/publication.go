@@ -8,12 +8,16 @@ const resultSlot = 0
 
 // The weights of a net change.
 const (
+	lapsed   = -2 // deleted by the ttl
 	deleted  = -1
 	inserted = 1
 	updated  = 2
 )
 
 func (r *Run) stageSorted(key []byte, d Delta) {
+	if r.lapsing {
+		d.Weight = lapsed
+	}
 	changes, _ := r.sortersOf(resultSlot)
 	changes.add(sortedRow{key: key, values: d.Values, weight: d.Weight})
 	if d.Weight < 0 {
@@ -89,7 +93,7 @@ func netChange(rows []sortedRow) sortedRow {
 			return row
 		}
 	}
-	return sortedRow{key: rows[0].key, weight: deleted}
+	return sortedRow{key: rows[0].key, weight: rows[0].weight}
 }
 
 // publishSorted writes changes to the sink, and reports whether it has written all.
@@ -98,8 +102,8 @@ func (r *Run) publishSorted() bool {
 	for _, from := range [...]*sorter{net, changes} {
 		for rows := range from.take(r) {
 			r.budget -= 3
-			if row := netChange(rows); row.weight == deleted {
-				r.sink.Delete(row.key)
+			if row := netChange(rows); row.weight < 0 {
+				r.sink.Delete(row.key, r.Followed && r.Published > 0 && row.weight == deleted)
 			} else {
 				r.sink.Put(row.key, row.delta(r).Values, row.weight == inserted || r.Published == 0)
 			}

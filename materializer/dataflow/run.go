@@ -36,6 +36,9 @@ type Run struct {
 	*Progress
 	Merges bool // pending transactions may be published together
 
+	// Followed tells that a reader keeps the rows that the ttl removes, so it must get their final values.
+	Followed bool
+
 	// ForInput is the part of the budget that pays for the submitted deltas. Work forgoes it once an
 	// operator multiplies rows, because it would delay all writers and still not suffice.
 	ForInput int64
@@ -48,6 +51,7 @@ type Run struct {
 
 	turn    int64 // the budget of one turn
 	final   bool  // the current operator gets no further input in this transaction
+	lapsing bool  // the ttl emits a retraction
 	sorters []*[2]sorter
 
 	budget int64 // remaining units of work
@@ -135,6 +139,7 @@ func (r *Run) Work(budget, atomic int64) (err error) {
 		err = cmp.Or(r.store.Err(), r.Predecessor.readError(), err)
 	}()
 	r.turn = min(max(budget/max(1, r.program.turns), min(budget, minTurn)), maxTurn)
+	r.program.ttl.resume(r)
 	for r.budget = budget; r.budget > 0 && r.Busy(); {
 		if r.extended {
 			r.proceed(atomic)
@@ -149,6 +154,7 @@ func (r *Run) Work(budget, atomic int64) (err error) {
 	r.saveStaged()
 	r.saveSorters()
 	r.expire(budget)
+	r.program.ttl.suspend(r)
 	return nil
 }
 

@@ -52,8 +52,8 @@ func (s *scheduled) Put(key []byte, values []datum.Value, entered bool) {
 	s.puts++
 }
 
-func (s *scheduled) Delete(key []byte)       { delete(s.rows, string(key)) }
-func (*scheduled) Keys([]byte, int) [][]byte { return nil }
+func (s *scheduled) Delete(key []byte, _ bool) { delete(s.rows, string(key)) }
+func (*scheduled) Keys([]byte, int) [][]byte   { return nil }
 
 func (*scheduled) Values([]byte) []datum.Value { return nil }
 

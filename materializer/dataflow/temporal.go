@@ -19,6 +19,10 @@ type temporal struct {
 }
 
 func (c *compiler) temporal(op *operator) {
+	if op.Final != nil {
+		c.timeToLive(op)
+		return
+	}
 	t := &temporal{timed: &timed{operator: op}, endless: c.Version > FirstVersion}
 	for _, b := range op.Bounds {
 		i, _ := c.column(op.fields, b.Column)
@@ -105,7 +109,7 @@ type timed struct{ *operator }
 func (t *timed) handle(change func(*Run, Delta), revise func(r *Run, d Delta, due int64)) {
 	t.appendOnly = false
 	t.drain = func(r *Run) bool {
-		if !t.advance(r, revise) {
+		if !t.advance(r, t.clock(r), revise) {
 			return false
 		}
 		for d := range r.input(t.operator) {
@@ -113,6 +117,14 @@ func (t *timed) handle(change func(*Run, Delta), revise func(r *Run, d Delta, du
 		}
 		return r.drained(t.operator)
 	}
+}
+
+// clock returns the time up to which rows are due.
+func (t *timed) clock(r *Run) int64 {
+	if t.Final == nil {
+		return r.Now
+	}
+	return min(r.Now, r.program.ttl.limit(r))
 }
 
 func (t *timed) keyAt(time int64, id []byte) []byte {
@@ -128,14 +140,14 @@ func (t *timed) schedule(r *Run, next int64, d Delta) {
 }
 
 // advance handles the rows whose time has come, and reports whether it has finished.
-func (t *timed) advance(r *Run, revise func(r *Run, d Delta, due int64)) bool {
+func (t *timed) advance(r *Run, now int64, revise func(r *Run, d Delta, due int64)) bool {
 	due, prefix := &r.slots[t.number].due, t.key(0, nil, nil)
-	for *due != 0 && *due <= r.Now {
+	for *due != 0 && *due <= now {
 		if r.budget <= 0 {
 			return false
 		}
 		from := t.keyAt(*due, r.cursor)
-		page := r.scan(from, t.keyAt(r.Now+1, nil), r.pageSize())
+		page := r.scan(from, t.keyAt(now+1, nil), r.pageSize())
 		if len(page) == 0 {
 			*due, r.cursor = 0, nil
 			for _, e := range r.scan(from, storage.After(prefix), 1) {

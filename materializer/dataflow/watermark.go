@@ -189,6 +189,8 @@ func (p *Program) Diverges(progress *Progress) string {
 		return "it includes rows that have expired from a source"
 	case w.at > 0 && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Freeze }):
 		return "its older events are joined with earlier versions of a table"
+	case p.ttl.isOverdue(progress):
+		return "it keeps rows beyond their ttl until they are final"
 	}
 	return ""
 }

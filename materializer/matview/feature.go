@@ -45,6 +45,8 @@ type generation struct {
 	state   storage.PartitionName
 	program *dataflow.Program
 	inputs  []Input
+
+	followed bool // see IsFollowed
 }
 
 // New returns the plugin that maintains the derived tables in step. It calls wake for a table whose
@@ -138,6 +140,7 @@ func (f *feature) prepare(t *catalog.Table) (*view, error) {
 	f.views[t.ID] = v
 	for _, g := range t.Derived.Generations() {
 		prepared := &generation{Generation: g, state: statekey.Feature(t.ID, g.Number), program: new(dataflow.Program), inputs: Inputs(f.catalog, t, g)}
+		prepared.followed = IsFollowed(f.catalog, t, g)
 		if g.Plan != nil {
 			var err error
 			if prepared.program, err = dataflow.Compile(g.Plan); err != nil {

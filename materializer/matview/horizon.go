@@ -1,7 +1,10 @@
 package matview
 
 import (
+	"slices"
+
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 )
@@ -10,6 +13,15 @@ import (
 func FollowsHorizon(t *catalog.Table, e catalog.EventTime) bool {
 	return e.Timed && e.Column != catalog.SourceTimestamp && t.IsMaterialized() && t.Derived.Active != nil
 }
+
+// IsFollowed reports whether the generation g of t has a ttl, and a reader that keeps the expired rows.
+func IsFollowed(c *catalog.Catalog, t *catalog.Table, g *catalog.Generation) bool {
+	return g.TTL > 0 && slices.ContainsFunc(c.Readers(t.ID), func(reader *catalog.Table) bool {
+		return slices.ContainsFunc(reader.Sources(), func(s catalog.Source) bool { return s.Table == t.ID && FollowsHorizon(t, s.Events) })
+	})
+}
+
+func (u *update) isFollowed() bool { return u.generation.followed || u.status.Followed }
 
 // NeverCloses reports whether the view t can change rows with any event time, however old. stateless
 // describes its plan.
@@ -74,6 +86,19 @@ func (u *update) horizons() (all []dataflow.Horizon, _ error) {
 		all[i] = h
 	}
 	return all, nil
+}
+
+// followHorizons handles a batch without a task or deltas, in which a source may have closed windows.
+func (u *update) followHorizons(out log.Appender) error {
+	all, err := u.horizons()
+	if err != nil {
+		return err
+	}
+	u.trails = u.status.Serves() && u.generation.program.Trails(&u.status.Progress, all)
+	if !u.trails && u.status.Current() {
+		return nil
+	}
+	return u.advance(nil, out)
 }
 
 // horizon returns the horizon of source i. A direct one has already been updated for this batch.

@@ -115,7 +115,7 @@ func (in *Input) AppendChange(dst []dataflow.Delta, c *row.Change, cursor *Curso
 		}
 		d := in.Delta(Origin{c.Partition.ID, side.offset, c.Timestamp, c.Key}, &in.memory.row)
 		d.Weight = side.weight
-		if len(c.New) == 0 && in.hasExpired(&in.memory.row, c.Timestamp) {
+		if len(c.New) == 0 && !c.Retracted && in.hasExpired(&in.memory.row, c.Timestamp) {
 			d = dataflow.Delta{Port: in.port}
 		}
 		dst = append(dst, d)

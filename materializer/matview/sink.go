@@ -60,8 +60,12 @@ func must(encoded []byte, err error) []byte {
 }
 
 // Delete implements dataflow.Sink.
-func (s *sink) Delete(key []byte) {
-	if p, stored := SplitKey(key); !s.appends() && !s.muted {
+func (s *sink) Delete(key []byte, retracted bool) {
+	switch p, stored := SplitKey(key); {
+	case s.appends() || s.muted:
+	case retracted:
+		s.err = cmp.Or(s.err, s.step.Retract(s.table, p, stored, s.out))
+	default:
 		s.err = cmp.Or(s.err, s.step.Derive(s.table, p, stored, nil, s.out))
 	}
 }

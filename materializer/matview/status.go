@@ -25,6 +25,8 @@ type Status struct {
 	LastJob int64    // the highest job number of a queue
 	Role    Role
 
+	Followed bool // IsFollowed according to the leader, which also knows the readers in other Raft groups
+
 	Sequence  int64  // number of applied tasks other than Work
 	Feeding   bool   // the last of them had More
 	FedAt     string // its Position
@@ -95,7 +97,7 @@ func ReadStatus(store *apply.Ordered) (s Status, _ error) {
 	s.Scanned, s.Sequence, s.Refreshed, s.WholeAt = d.Varint(), d.Varint(), d.Varint(), log.Index(d.Varint())
 	s.LastJob = d.Varint()
 	bits := d.Byte()
-	s.Feeding, s.Role, s.Stopped = bits&1 != 0, Role(bits>>1), d.Byte() != 0
+	s.Feeding, s.Role, s.Followed, s.Stopped = bits&1 != 0, Role(bits>>1&3), bits&8 != 0, d.Byte() != 0
 	s.FedAt, s.Message = string(d.Bytes()), string(d.Bytes())
 	if d.Bad {
 		return s, fmt.Errorf("status of a materialized view: %w", row.ErrDamaged)
@@ -106,7 +108,7 @@ func ReadStatus(store *apply.Ordered) (s Status, _ error) {
 func (s *Status) write(store *apply.Ordered) {
 	raw := appendCursors(s.Append(make([]byte, 0, 256)), s.Cursors)
 	raw = appendNumbers(raw, s.Scanned, s.Sequence, s.Refreshed, int64(s.WholeAt), s.LastJob)
-	raw = append(raw, flag(s.Feeding)|byte(s.Role)<<1, flag(s.Stopped))
+	raw = append(raw, flag(s.Feeding)|byte(s.Role)<<1|flag(s.Followed)<<3, flag(s.Stopped))
 	store.Set(statusKey, codec.AppendBytes(codec.AppendBytes(raw, s.FedAt), s.Message))
 }
 

@@ -27,6 +27,8 @@ const (
 	Fail
 	// Stop ends the maintenance with a Message.
 	Stop
+	// Follow inverts Status.Followed.
+	Follow
 )
 
 // Task is the payload of an Advance mutation.
@@ -67,7 +69,7 @@ func decodeTask(m *mutation.Raw) (*Task, error) {
 		Cursors: readCursors(&d), Position: string(d.Bytes()), Message: string(d.Bytes()),
 	}
 	var ok bool
-	if k.deltas, ok = dataflow.DecodeDeltas(d.Src); !ok || d.Bad || k.Kind > Stop {
+	if k.deltas, ok = dataflow.DecodeDeltas(d.Src); !ok || d.Bad || k.Kind > Follow {
 		return nil, fmt.Errorf("task of a materialized view: %w", mutation.ErrBatch)
 	}
 	return k, nil

@@ -34,6 +34,7 @@ type update struct {
 	store      *apply.Ordered
 	status     Status
 	deltas     []dataflow.Delta
+	trails     bool // a new horizon needs a transaction
 }
 
 func (u *update) run(out log.Appender) (err error) {
@@ -54,6 +55,9 @@ func (u *update) run(out log.Appender) (err error) {
 	if err := u.collect(); err != nil {
 		return err
 	}
+	if task == nil && len(u.deltas) == 0 {
+		return u.followHorizons(out)
+	}
 	return u.advance(task, out)
 }
 
@@ -61,9 +65,6 @@ func (u *update) run(out log.Appender) (err error) {
 func (u *update) advance(task *Task, out log.Appender) error {
 	f, s := u.feature, &u.status
 	wasCurrent, wasTorn, wasWhole, due := s.Current(), s.Torn(), s.Whole(), s.Due()
-	if task == nil && len(u.deltas) == 0 && wasCurrent {
-		return nil
-	}
 	if err := u.work(task, out); errors.Is(err, dataflow.ErrFailed) {
 		u.stop(err.Error())
 	} else if err != nil {
@@ -78,7 +79,7 @@ func (u *update) advance(task *Task, out log.Appender) error {
 	if err := u.recordSpan(wasWhole); err != nil {
 		return err
 	}
-	if task == nil && wasCurrent && s.Current() && s.Due() == due {
+	if task == nil && !u.trails && wasCurrent && s.Current() && s.Due() == due {
 		return nil
 	}
 	f.wake(u.view.ID, s.Stopped)
@@ -132,7 +133,7 @@ func (u *update) collect() (err error) {
 func (u *update) work(task *Task, out log.Appender) error {
 	g, s, entry := u.generation, &u.status, u.feature.step.Entry()
 	to := &sink{Output: u.view.output, step: u.feature.step, out: out, lastJob: &s.LastJob, muted: s.Role == Waiting}
-	run, budget, submit := g.program.Begin(&s.Progress, u.store, to), g.Budget, false
+	run, budget, submit := g.program.Begin(&s.Progress, u.store, to), g.Budget, u.trails
 	defer run.Release()
 	run.Merges = !u.view.IsQueue() // a row that is in the result only briefly is a job too
 	run.Predecessor = u.predecessor()
@@ -164,6 +165,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 		total := min(budget+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)
 		run.ForInput, budget = total-budget, total
 	}
+	run.Followed = u.isFollowed()
 	err = run.Work(budget, g.Budget*atomicPerBudget)
 	return cmp.Or(to.err, err)
 }
@@ -226,6 +228,8 @@ func (u *update) applyTask(k *Task, run *dataflow.Run) (submit bool, err error) 
 			s.Rows, s.Refreshed, s.Message, s.FedAt = k.Rows, now, "", k.Position
 		}
 		return !k.More, nil
+	case Follow:
+		s.Followed = !s.Followed
 	case Fail:
 		s.Refreshed, s.Message = now, k.Message
 	case Stop:

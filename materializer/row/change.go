@@ -33,6 +33,7 @@ type Change struct {
 	OldSchema   uint32     // schema version of Old
 	Previous    log.Offset // offset of the key's previous change, valid if HasPrevious
 	HasPrevious bool
+	Retracted   bool   // a view has deleted the row because of its query, although its ttl may have passed
 	Key         []byte // encoded key; empty for streams without key
 	Old         []byte // encoded row before, nil for an insert
 	New         []byte // encoded row after, nil for a delete
@@ -45,6 +46,7 @@ const changeFormat = 1
 const (
 	changeOpBits   = 0x03
 	bitHasPrevious = 0x04
+	bitRetracted   = 0x08
 )
 
 // AppendChange appends the encoding of c to dst. It omits the fields that the log record already
@@ -53,6 +55,9 @@ func AppendChange(dst []byte, c *Change) []byte {
 	head := byte(c.Op)
 	if c.HasPrevious {
 		head |= bitHasPrevious
+	}
+	if c.Retracted {
+		head |= bitRetracted
 	}
 	dst = append(dst, changeFormat, head)
 	dst = binary.AppendUvarint(dst, uint64(c.Batch))
@@ -94,6 +99,8 @@ func (c *Change) Decode(r *log.Record) error {
 	}
 	if c.Op != Deleted {
 		c.New, d.Src = d.Src, nil
+	} else {
+		c.Retracted, head = head&bitRetracted != 0, head&^bitRetracted
 	}
 	if d.Bad || len(d.Src) > 0 || head&^(changeOpBits|bitHasPrevious) != 0 || !c.decodeVersions() {
 		*c = Change{}

@@ -141,6 +141,7 @@ func (f *feeder) setHorizon(in *matview.Input, c *matview.Cursor, ends []log.Off
 	if err != nil {
 		return err
 	}
+	f.delayed = f.delayed || t.Derived.Active.TTL > 0 && !s.Followed && !s.Stopped // its ttl has yet to wait for this reader
 	c.Horizon = s.Horizon(t, program, e)
 	all, err := f.view.Ends(t)
 	if !slices.Equal(all, ends) { // a handover holds changes back

@@ -99,6 +99,15 @@ func (r *round) run(ctx context.Context) (err error) {
 	if r.lacksSpans() {
 		return r.enableSpans(ctx)
 	}
+	return r.advance(ctx)
+}
+
+// advance proposes the tasks of a running generation.
+func (r *round) advance(ctx context.Context) error {
+	g, s := r.generation, &r.status
+	if s.Followed != matview.IsFollowed(r.view.Catalog(), r.table, g) {
+		return r.propose(ctx, matview.Task{Kind: matview.Follow, More: s.Feeding})
+	}
 	needed, err := r.needsWork()
 	if err == nil && needed {
 		err = r.work(ctx)

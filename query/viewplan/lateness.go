@@ -113,7 +113,7 @@ func (e expirer) withTTL(r *relation, f frontier) *relation {
 	}
 	end := dataflow.Bound{Offset: micros(e.options.TTL) - e.times.timeOf(r, ref(window.Column)).least, Leaves: true}
 	r, end.Column = e.symbols.extend(r, e.symbols.cast(ref(window.Column), timestampTZ))
-	return above(r, dataflow.Node{Op: dataflow.Temporal, Bounds: []dataflow.Bound{end}})
+	return above(r, dataflow.Node{Op: dataflow.Temporal, Bounds: []dataflow.Bound{end}, Final: &window.Offset})
 }
 
 // closest returns the column that tells the event time most precisely, and its lag.

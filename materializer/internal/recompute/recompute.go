@@ -115,7 +115,7 @@ func (r *recomputation) Put(key []byte, values []datum.Value, _ bool) {
 }
 
 // Delete implements dataflow.Sink. A first publication deletes nothing.
-func (*recomputation) Delete([]byte) {}
+func (*recomputation) Delete([]byte, bool) {}
 
 // Keys implements dataflow.Sink.
 func (*recomputation) Keys([]byte, int) [][]byte { return nil }

@@ -93,6 +93,8 @@ func (d *derivation) warnOfExpiry() {
 		case matview.FollowsHorizon(t, s.Events) && matview.NeverCloses(t, s.Events, dataflow.IsStateless(t.Derived.Active.Plan)):
 			d.warnings = append(d.warnings, "the lateness frees no state, because rows of any age can change in "+t.QualifiedName()+
 				"; give that a lateness for the same time, or read its sources")
+		case revisesEvents(t, s.Events):
+			d.warnings = append(d.warnings, "a change of a table that "+t.QualifiedName()+" joins can be late here; name the same time in the event_time of "+t.QualifiedName())
 		case g.Lateness == 0 && !d.Queue && t.IsMaterialized() && t.Derived.Generations()[0].TTL > 0:
 			d.warnings = append(d.warnings, "rows that expire from "+t.QualifiedName()+" also leave this view, unless it has a lateness")
 		}
@@ -100,6 +102,16 @@ func (d *derivation) warnOfExpiry() {
 	if g.Lateness > 0 && d.old != nil && d.old.Kind != catalog.Stream && d.table.Options.History == 0 {
 		d.warnings = append(d.warnings, "replaced and deleted rows stay on disk until you set the option history")
 	}
+}
+
+// revisesEvents reports whether t joins its events with tables, and has no horizon for their time.
+func revisesEvents(t *catalog.Table, e catalog.EventTime) bool {
+	if !matview.FollowsHorizon(t, e) {
+		return false
+	}
+	g := t.Derived.Active
+	_, bounded := g.Frontier.LagOf(t, e)
+	return !bounded && g.Lateness > 0 && slices.ContainsFunc(g.Sources, func(s catalog.Source) bool { return !s.Events.Timed })
 }
 
 // kafkaPartitions returns the number of partitions of topics whose records reach t, and whether t

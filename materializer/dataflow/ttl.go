@@ -1,0 +1,75 @@
+package dataflow
+
+import "math"
+
+// ttl is the Temporal that removes old rows. If the view is Followed, it keeps each row until that is
+// final and published, however long ago its time has passed.
+type ttl struct {
+	timed
+	place int // of its Bound
+}
+
+func (c *compiler) timeToLive(op *operator) {
+	place, _ := c.column(op.fields, op.Bounds[0].Column)
+	c.ttl = &ttl{timed{op}, place}
+	c.ttl.handle(c.ttl.change, c.ttl.remove)
+}
+
+// limit returns the latest time of a row that may leave. The watermark moves only with a publication,
+// so the rows behind it are published. A build has none, and must not bring expired rows back.
+func (t *ttl) limit(r *Run) int64 {
+	if !r.Followed || r.Published == 0 && r.Watermark.at == 0 {
+		return math.MaxInt64
+	}
+	return int64(r.Watermark.at-unixEpoch) - *t.Final - 1 + t.Bounds[0].Offset
+}
+
+func (t *ttl) change(r *Run, d Delta) {
+	v := d.Values[t.place]
+	if v.IsNull() {
+		return
+	}
+	due := max(1, min(max(v.Int(), -far), far)+t.Bounds[0].Offset) // stored times are positive
+	switch {
+	case v.Int() >= far:
+		due = math.MaxInt64
+	case d.Weight > 0 && due <= t.clock(r), d.Weight < 0 && due <= r.Now && r.get(t.keyAt(due, d.ID)) == nil:
+		return
+	}
+	r.cursor = nil // of an advance that a new reader has cut short
+	r.emit(t.operator, d)
+	t.schedule(r, due, d)
+}
+
+func (t *ttl) remove(r *Run, d Delta, _ int64) {
+	if len(d.Values) == 0 {
+		r.deleteClosed(d.ID)
+		return
+	}
+	d.Weight, r.lapsing = -1, r.Followed && r.Published > 0
+	r.emit(t.operator, d)
+	r.lapsing = false
+}
+
+// suspend negates the time of the first row between Runs while that waits for the watermark, so that
+// the view is not Due. t may be nil, also in the following methods.
+func (t *ttl) suspend(r *Run) {
+	if t != nil && r.slots[t.number].due > t.limit(r) {
+		r.slots[t.number].due *= -1
+	}
+}
+
+func (t *ttl) resume(r *Run) {
+	if t != nil && r.slots[t.number].due < 0 {
+		r.slots[t.number].due *= -1
+	}
+}
+
+// isOverdue reports whether the result may have rows whose time has passed.
+func (t *ttl) isOverdue(p *Progress) bool {
+	if t == nil || p.Published == 0 {
+		return false
+	}
+	due := p.slots[t.number].due
+	return due < 0 && -due <= p.Now || due > 0 && due <= p.Now && !p.Busy()
+}
