@@ -86,18 +86,18 @@ func TestFilterNarrowsTheBuildOfAJoin(t *testing.T) {
 
 func TestBuildReadsOneOfTwoFilteredTables(t *testing.T) {
 	f := newViewFuzzer(openOn(t, 1, vfs.NewCrashableMem()), seed.Rand(t))
-	f.exec(`CREATE TABLE c (id INT PRIMARY KEY, name TEXT); CREATE TABLE o (id INT PRIMARY KEY, c INT, state TEXT, n INT);
-		CREATE INDEX o_c ON o (c); INSERT INTO c SELECT range, 'c' || range FROM range(10);
+	f.exec(`CREATE TABLE cu (id INT PRIMARY KEY, name TEXT); CREATE TABLE o (id INT PRIMARY KEY, c INT, state TEXT, n INT);
+		CREATE INDEX o_c ON o (c); INSERT INTO cu SELECT range, 'c' || range FROM range(10);
 		INSERT INTO o SELECT range, range % 10, 's' || range % 3, range FROM range(200)`)
 	for i, c := range []struct {
 		condition string
 		read      int
 	}{{"n > 50", 10}, {"state = 's1'", 10}, {"o.id = 17", 11}, {"n * n > 50", 210}} {
-		f.define("SELECT o.id FROM o JOIN c ON c.id = o.c WHERE name = 'c7' AND "+c.condition, 0)
+		f.define("SELECT o.id FROM o JOIN cu ON cu.id = o.c WHERE name = 'c7' AND "+c.condition, 0)
 		f.expectRows(fmt.Sprintf("SELECT backfilled FROM system.materialized_views WHERE name = 'm%d'", i), fmt.Sprintln(c.read))
 	}
 	f.compare()
-	f.exec("UPDATE o SET n = 200 - n, state = 's1' WHERE id < 90; UPDATE c SET name = 'c7' WHERE id = 2")
+	f.exec("UPDATE o SET n = 200 - n, state = 's1' WHERE id < 90; UPDATE cu SET name = 'c7' WHERE id = 2")
 	f.compare()
 }
 
