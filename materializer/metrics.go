@@ -26,7 +26,7 @@ func newMetrics(r prometheus.Registerer, m *Materializer, now clock.Clock) *metr
 		replayed: f.Counter("batches_replayed_total", "Batches that were answered from the idempotency memory."),
 		changes:  f.Counter("changes_total", "Changes of rows."),
 		index:    f.Gauges("applied_index", "Raft index of the last entry applied, by group.", "group"),
-		paused:   metric.New(r, "kalam_view_").Counters("pause_seconds_total", "Time for which readers of the view have paused writes to its sources.", "view"),
+		paused:   metric.New(r, "kalam_view_").Counters("pause_seconds_total", "Time for which readers of the view have asked to pause writes to its sources.", "view"),
 	}
 }
 

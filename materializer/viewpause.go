@@ -25,7 +25,7 @@ func (m *Materializer) PauseSources(ctx context.Context, view log.TableID, sourc
 		m.metrics.paused.WithLabelValues(t.QualifiedName()).Add(took.Seconds())
 		if took >= longPause {
 			reader, _ := identity.FromContext(ctx)
-			m.logger.Warn("writes were paused for the reader of a lagging view", "view", t.QualifiedName(), "user", reader.Name, "duration", took)
+			m.logger.Warn("writes were paused for the reader of a lagging view", "view", t.QualifiedName(), "user", reader.Name, "waited", took)
 		}
 	}
 }

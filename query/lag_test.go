@@ -25,6 +25,7 @@ const (
 // openStalled returns a stack whose view v stays behind after raiseRate, until catchUpView is called.
 func openStalled(t *testing.T) *stack {
 	s := openStack(t)
+	s.state.Locks().SetMaxStall(time.Hour)
 	s.exec(`CREATE TABLE accounts (id INT PRIMARY KEY, k INT); CREATE TABLE rates (k INT PRIMARY KEY, rate INT);
 		INSERT INTO rates VALUES (0, 0); INSERT INTO accounts SELECT range, 0 FROM range(100);
 		CREATE MATERIALIZED VIEW v WITH (budget = 60) AS SELECT id, rate FROM accounts JOIN rates USING (k)`)

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -29,6 +30,7 @@ func withinPause(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // Pause asks all nodes to delay new writes to some tables until the returned context ends: by resume,
 // after maxPause, or halfway to the deadline of ctx. It returns at once, and some writes may still pass.
+// Each node obeys only within the allowance of the tables.
 func (m *Manager) Pause(ctx context.Context, tables []log.TableID) (_ context.Context, resume context.CancelFunc) {
 	ctx, resume = withinPause(ctx)
 	o := m.options.Load()
@@ -62,6 +64,13 @@ func (m *Manager) keepPaused(ctx context.Context, node log.NodeID, tables []log.
 		clock.Sleep(ctx, pauseLease/4)
 	}
 	send(0)
+}
+
+// SetMaxStall replaces maxStall on this node, for tests whose results must not depend on their speed.
+func (m *Manager) SetMaxStall(d time.Duration) {
+	m.pauses.mu.Lock()
+	defer m.pauses.mu.Unlock()
+	m.pauses.stall = d
 }
 
 // IsPaused reports whether this node should delay the changes of a table.
@@ -105,6 +114,8 @@ type pauses struct {
 
 	mu      sync.RWMutex
 	byOwner map[int64]*pause
+	byTable map[log.TableID]*allowance
+	stall   time.Duration // 0: maxStall
 }
 
 type pause struct {
@@ -117,15 +128,35 @@ type pause struct {
 func (s *pauses) set(owner int64, tables []log.TableID, lease time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.byOwner == nil {
+		s.byOwner, s.byTable = map[int64]*pause{}, map[log.TableID]*allowance{}
+	}
+	lease = min(lease, s.account(tables, 0))
 	if p := s.byOwner[owner]; p != nil {
 		p.lease.Reset(lease)
 		return
 	}
-	if s.byOwner == nil {
-		s.byOwner = map[int64]*pause{}
+	if lease <= 0 {
+		return
 	}
+	s.account(tables, 1)
 	s.byOwner[owner] = &pause{tables: tables, lease: time.AfterFunc(lease, func() { s.end(owner) }), ended: make(chan struct{})}
 	s.count.Add(1)
+}
+
+// account adds holders to the allowances of some tables, and returns the least time that one has left.
+// The caller holds mu.
+func (s *pauses) account(tables []log.TableID, holders int) time.Duration {
+	now, limit := clock.System{}.Now(), cmp.Or(s.stall, maxStall)
+	left := limit
+	for _, t := range tables {
+		if s.byTable[t] == nil {
+			s.byTable[t] = new(allowance)
+		}
+		left = min(left, s.byTable[t].update(now, limit))
+		s.byTable[t].holders += holders
+	}
+	return left
 }
 
 func (s *pauses) end(owner int64) {
@@ -133,6 +164,7 @@ func (s *pauses) end(owner int64) {
 	defer s.mu.Unlock()
 	if p := s.byOwner[owner]; p != nil {
 		p.lease.Stop()
+		s.account(p.tables, -1)
 		close(p.ended)
 		delete(s.byOwner, owner)
 		s.count.Add(-1)

@@ -10,6 +10,33 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
+func TestPausesLeaveWritersMostOfTheTime(t *testing.T) {
+	t.Parallel()
+	const table, tick, total = 1001, 10 * time.Millisecond, time.Minute
+	for _, lease := range []time.Duration{5 * tick, pauseLease} {
+		synctest.Test(t, func(t *testing.T) {
+			var m Manager
+			var sum, stall, longest time.Duration
+			for i := range int64(total / tick) {
+				if i%10 == 0 { // another reader
+					m.pauses.set(i, []log.TableID{table}, lease)
+				}
+				synctest.Wait()
+				if m.IsPaused(table) {
+					sum, stall = sum+tick, stall+tick
+				} else {
+					stall = 0
+				}
+				longest = max(longest, stall)
+				time.Sleep(tick)
+			}
+			if longest != lease || sum < total/6 || sum > total/5+maxStall {
+				t.Errorf("leases of %s pause the table for %s, and for %s at once", lease, sum, longest)
+			}
+		})
+	}
+}
+
 func TestPauseDelaysWritesOnOtherNodes(t *testing.T) {
 	t.Parallel()
 	const paused, other, never = 1001, 1002, time.Hour
@@ -24,6 +51,7 @@ func TestPauseDelaysWritesOnOtherNodes(t *testing.T) {
 		"the write has a deadline": {paused, never, never, 4 * time.Second, 2 * time.Second},
 	} {
 		inCluster(t, func(c *cluster) {
+			c.managers[3].SetMaxStall(never)
 			_, resume := c.managers[2].Pause(c.Context(), []log.TableID{paused})
 			defer resume()
 			defer time.AfterFunc(test.resume, resume).Stop()

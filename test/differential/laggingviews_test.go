@@ -26,6 +26,7 @@ var balancedQueries = []string{
 // startLagging starts a writer that keeps three views behind. It returns the last rate that was written.
 func startLagging(t *testing.T) (rated, *atomic.Int64) {
 	s := rated{startServerAt(t, feature.Latest)}
+	s.engine.Materializer.Locks().SetMaxStall(patience)
 	s.must(s.live.Close())
 	s.live = subscribe.New(subscribe.Options{Log: s.engine.Log, Materializer: s.engine.Materializer, Evaluate: s.engine.Evaluate})
 	s.exec(`CREATE TABLE accounts (id INT PRIMARY KEY, k INT); CREATE TABLE rates (k INT PRIMARY KEY, rate INT);
