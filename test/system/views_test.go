@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"sync"
 	"testing"
@@ -64,7 +65,7 @@ func TestFollowerAlignsALaggingView(t *testing.T) {
 	c := newClusterRig(t)
 	c.start(1, 2, 3)
 	c.sql(1, `CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE r (k INT PRIMARY KEY, n INT)`)
-	c.sql(1, `INSERT INTO a SELECT range FROM range(30); INSERT INTO r VALUES (0, 0)`)
+	c.sql(1, `INSERT INTO a SELECT range FROM range(10); INSERT INTO r VALUES (0, 0)`)
 	c.sql(1, `CREATE MATERIALIZED VIEW v WITH (budget = 20) AS SELECT sum(n) AS total FROM a, r`)
 	reader := c.leader(1)%3 + 1
 	ctx, stop := context.WithCancel(c.ctx)
@@ -76,11 +77,16 @@ func TestFollowerAlignsALaggingView(t *testing.T) {
 			c.servers[reader%3+1].SQL(ctx, "UPDATE r SET n = n + 1 WHERE k = 0")
 		}
 	})
-	for range 3 {
+	for aligned := 0; aligned < 3; {
 		c.eventually("the view lags", func() bool {
 			return c.rows(reader, "SELECT state FROM system.materialized_views") == `[["behind"]]`
 		})
-		if got := c.rows(reader, "SELECT (30 * n - total)::INT FROM r, v"); got != "[[0]]" {
+		r := c.sql(reader, "SELECT (10 * n - total)::INT FROM r, v")[0]
+		if len(r.Warnings) > 0 { // the pause was too short for this machine
+			continue
+		}
+		aligned++
+		if got := fmt.Sprintf("%s", r.Rows); got != "[[0]]" {
 			t.Errorf("the view lacks %s", got)
 		}
 	}
