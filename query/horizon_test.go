@@ -154,3 +154,21 @@ func TestReaderOfAJoinWithAnotherTimeIsWarned(t *testing.T) {
 		}
 	}
 }
+
+// The replacement computes the open window again, although its ttl has passed.
+func TestReplacementKeepsAnOverdueWindowForReaders(t *testing.T) {
+	s := openTimed(t)
+	const leaders = `CREATE OR REPLACE MATERIALIZED VIEW v WITH (lateness = '1m', ttl = '10m') AS
+		SELECT date_trunc('hour', ts) AS w, k, count(*) AS n %s FROM e GROUP BY 1, 2 QUALIFY row_number() OVER (PARTITION BY w ORDER BY k) = 1`
+	write := func(times ...string) {
+		for _, at := range times {
+			s.exec("INSERT INTO e (ts, k) VALUES ('2026-02-01 " + at + ":00Z', 1)")
+		}
+	}
+	s.exec(fmt.Sprintf(leaders, ""))
+	s.exec("CREATE MATERIALIZED VIEW d WITH (lateness = '1m') AS SELECT date_trunc('day', w) AS d, sum(n) AS n FROM v GROUP BY 1")
+	write("09:10", "10:10", "10:20")
+	s.exec(fmt.Sprintf(leaders, ", 1 AS x"))
+	write("10:30", "11:10")
+	s.expectRows("SELECT n FROM d", "5\n")
+}
