@@ -16,12 +16,14 @@ func (c *compiler) timeToLive(op *operator) {
 }
 
 // limit returns the latest time of a row that may leave. The watermark moves only with a publication,
-// so the rows behind it are published. A build has none, and must not bring expired rows back.
+// so the rows behind it are published. A rebuild uses that of the view. Any other build has none, and
+// must not bring expired rows back.
 func (t *ttl) limit(r *Run) int64 {
-	if !r.Followed || r.Published == 0 && r.Watermark.at == 0 {
+	at := max(r.Watermark.at, instant(r.program.lateness.Start))
+	if !r.Followed || r.Published == 0 && at == 0 {
 		return math.MaxInt64
 	}
-	return int64(r.Watermark.at-unixEpoch) - *t.Final - 1 + t.Bounds[0].Offset
+	return int64(at-unixEpoch) - *t.Final - 1 + t.Bounds[0].Offset
 }
 
 func (t *ttl) change(r *Run, d Delta) {
