@@ -1,6 +1,7 @@
 // Tests of live results as lists of rows.
 
 import { Client } from '../index.js';
+import { RowList } from '../rowlist.js';
 import { gateway, tokenOf } from './faults.js';
 import { eager, equal, failure, newTable } from './suite.js';
 
@@ -251,6 +252,26 @@ export const tests = {
       client.setToken(null);
       await until(good, () => ids(good) === '2,3');
     });
+  },
+
+  async 'an update that keeps its index moves no other row'() {
+    const list = new RowList({ sql: '' }, undefined);
+    /** @type {(event: string, ...all: object[]) => void} */
+    const apply = (event, ...all) => list.advance(all.map((data) => ({ event, id: '', data })), '1:1');
+    apply('row', ...[1, 2, 3].map((n, index) => ({ index, row: { n } })));
+    const before = list.rows;
+    const { splice } = Array.prototype;
+    Reflect.set(Array.prototype, 'splice', () => {
+      throw new Error('the later rows are moved');
+    });
+    try { // is synchronous, so no other test sees the replacement
+      apply('update', { index: 0, new: { n: 4 } }, { index: 1, old_index: 1, new: { n: 5 } });
+    } finally {
+      Reflect.set(Array.prototype, 'splice', splice);
+    }
+    const updated = list.rows;
+    apply('update', { index: 2, old_index: 0, new: { n: 6 } });
+    equal([before, updated, list.rows].map((rows) => rows.map(({ n }) => n).join()), ['1,2,3', '4,5,3', '5,3,6'], 'the rows');
   },
 
   async 'the dialect of a live query decides how integers divide'({ shared }) {
