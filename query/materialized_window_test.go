@@ -191,6 +191,16 @@ func TestNewMaximumChangesFewRows(t *testing.T) {
 	}
 }
 
+func TestMalformedLocalFrameIsRefused(t *testing.T) {
+	s := openStack(t)
+	s.exec("CREATE TABLE m (ts TIMESTAMPTZ PRIMARY KEY)")
+	for _, args := range []string{"'UTC'", "'UTC', ts"} {
+		distance := "CASE WHEN isfinite(ts) THEN pg_time_diff(ts, pg_add_interval_in_zone(" + args + ")) END"
+		s.expectRefusal("CREATE MATERIALIZED VIEW v AS SELECT count(*) OVER (ORDER BY ts RANGE ("+distance+") PRECEDING) AS n FROM m",
+			"pg_add_interval_in_zone")
+	}
+}
+
 func TestViewsFilterFirst(t *testing.T) {
 	s := openStack(t)
 	f := newViewFuzzer(s, seed.Rand(t))

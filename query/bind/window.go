@@ -131,7 +131,7 @@ func localEnd(sorted, distance expr.Node) *expr.Call {
 	}
 	elapsed, _ := choice.Whens[0].Then.(expr.Call)
 	for _, n := range elapsed.Args {
-		if end, _ := n.(expr.Call); end.Name == "pg_add_interval_in_zone" && isSame(end.Args[1], sorted) {
+		if end, _ := n.(expr.Call); end.Name == "pg_add_interval_in_zone" && len(end.Args) == 3 && isSame(end.Args[1], sorted) {
 			return &end
 		}
 	}
