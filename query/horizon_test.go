@@ -172,3 +172,64 @@ func TestReplacementKeepsAnOverdueWindowForReaders(t *testing.T) {
 	write("10:30", "11:10")
 	s.expectRows("SELECT n FROM d", "5\n")
 }
+
+// The reader must not take the deletion for an expiry, or it counts the window twice when that returns.
+func TestReplacementRetractsAnOverdueWindow(t *testing.T) {
+	s := openTimed(t)
+	const hours = "CREATE OR REPLACE MATERIALIZED VIEW v WITH (lateness = '1m', ttl = '10m')" + hourlyCounts + "e GROUP BY 1"
+	s.exec(hours)
+	s.exec("CREATE MATERIALIZED VIEW d WITH (lateness = '1m') AS SELECT date_trunc('day', w) AS d, sum(n) AS n FROM v GROUP BY 1")
+	s.exec("INSERT INTO e (ts) VALUES ('2026-02-01 09:30:00Z'), ('2026-02-01 10:30:00Z'), ('2026-02-01 10:31:00Z')")
+	s.pass(0)
+	s.exec(hours + " HAVING count(*) <> 2")
+	s.expectRows("SELECT n FROM d", "1\n")
+	s.expectRows("INSERT INTO e (ts) VALUES ('2026-02-01 10:39:00Z'); SELECT n FROM d", "4\n")
+}
+
+// A statement that followed each of the 2^36 paths to the stream would not end.
+func TestCreationVisitsEachSourceViewOnce(t *testing.T) {
+	s := openTimed(t)
+	s.exec("CREATE MATERIALIZED VIEW u0 AS SELECT ts FROM e")
+	for i := range 36 {
+		s.exec(fmt.Sprintf("CREATE MATERIALIZED VIEW u%d AS SELECT ts FROM u%d UNION ALL SELECT ts FROM u%[2]d", i+1, i))
+	}
+	s.exec("CREATE MATERIALIZED VIEW v WITH (lateness = '1m')" + hourlyCounts + "u36 GROUP BY 1")
+}
+
+func TestUnusedColumnOfAPlainViewRebuildsNoReaderOfRelayedEvents(t *testing.T) {
+	s := openTimed(t)
+	s.exec("CREATE MATERIALIZED VIEW u" + hourlyCounts + `e GROUP BY 1;
+		CREATE MATERIALIZED VIEW v AS SELECT * FROM u WHERE n > 0; CREATE VIEW p AS SELECT w, n FROM v;
+		CREATE MATERIALIZED VIEW d WITH (lateness = '1m') AS SELECT date_trunc('day', w) AS d, sum(n) AS n FROM p GROUP BY 1`)
+	before := s.state.Catalog()
+	s.exec("CREATE OR REPLACE VIEW p AS SELECT w, n, 1 AS x FROM v")
+	for _, view := range s.state.Catalog().DerivedTables() {
+		if view.Derived.Last != before.TableByID(view.ID).Derived.Last {
+			t.Errorf("%s was rebuilt", view.Name)
+		}
+	}
+}
+
+// Each schema is in another Raft group. The first task with work reads all of e.
+func TestRebuildKeepsAnOverdueWindowForAnotherGroup(t *testing.T) {
+	s := (&stack{TB: t, dir: t.TempDir(), version: feature.Latest, sharedClock: clock.NewManual(fixedClock{}.Now())}).start(3)
+	s.exec("CREATE TABLE one (i INT PRIMARY KEY); INSERT INTO one VALUES (1)")
+	schemas := []string{"a", "b", "c"}
+	for _, schema := range schemas {
+		s.exec("CREATE SCHEMA " + schema + "; CREATE TABLE " + schema + ".e (k INT PRIMARY KEY, ts TIMESTAMPTZ)")
+	}
+	const hours = `CREATE OR REPLACE MATERIALIZED VIEW @.v WITH (lateness = '1m', ttl = '10m') AS
+		SELECT date_trunc('hour', ts) AS w, count(*) AS n %s FROM @.e GROUP BY 1 QUALIFY row_number() OVER (PARTITION BY w ORDER BY n) = 1`
+	for _, schema := range schemas {
+		in := strings.NewReplacer("@", schema).Replace
+		s.exec(in(fmt.Sprintf(hours, "")))
+		s.exec(in(`CREATE MATERIALIZED VIEW @.d WITH (lateness = '1m', event_time = 'w') AS
+			SELECT date_trunc('day', w) AS d, sum(n) AS n FROM one, @.v GROUP BY 1`))
+		s.exec(in("INSERT INTO @.e VALUES (1, '2026-02-01 10:30:00Z'), (2, '2026-02-01 10:31:00Z')"))
+		s.awaitRows(in("SELECT n FROM @.d"), "2\n")
+		s.exec(in(fmt.Sprintf(hours, ", max(k) AS m")))
+		s.expectRows(in("SELECT n FROM @.v"), "2\n")
+		s.exec(in("INSERT INTO @.e VALUES (3, '2026-02-01 10:40:00Z')"))
+		s.awaitRows(in("SELECT n FROM @.d"), "3\n")
+	}
+}

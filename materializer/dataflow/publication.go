@@ -52,7 +52,7 @@ func (r *Run) listOldKeys(atomic int64) {
 	for _, key := range keys {
 		r.budget -= 1 + int64(len(key))/bytesPerUnit
 		if !r.retains(key) {
-			r.stageSorted(key, Delta{Weight: deleted})
+			r.stageSorted(key, Delta{Weight: r.program.ttl.removalOf(r, key)})
 		}
 	}
 	r.cursor = successor(keys[len(keys)-1])
@@ -103,7 +103,7 @@ func (r *Run) publishSorted() bool {
 		for rows := range from.take(r) {
 			r.budget -= 3
 			if row := netChange(rows); row.weight < 0 {
-				r.sink.Delete(row.key, r.Followed && r.Published > 0 && row.weight == deleted)
+				r.sink.Delete(row.key, r.Followed && row.weight == deleted)
 			} else {
 				r.sink.Put(row.key, row.delta(r).Values, row.weight == inserted || r.Published == 0)
 			}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/slab"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -38,6 +39,7 @@ type Run struct {
 
 	// Followed tells that a reader keeps the rows that the ttl removes, so it must get their final values.
 	Followed bool
+	Frontier *catalog.Frontier // of the generation; required with Followed
 
 	// ForInput is the part of the budget that pays for the submitted deltas. Work forgoes it once an
 	// operator multiplies rows, because it would delay all writers and still not suffice.

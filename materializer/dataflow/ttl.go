@@ -67,6 +67,24 @@ func (t *ttl) resume(r *Run) {
 	}
 }
 
+// removalOf returns the weight with which the first publication deletes a row of an earlier generation.
+// A rebuild keeps open rows beyond their ttl, so only its query can have removed one.
+func (t *ttl) removalOf(r *Run, key []byte) int64 {
+	if !r.Followed {
+		return deleted
+	}
+	if t == nil || r.program.lateness.Start == 0 {
+		return lapsed
+	}
+	for _, c := range r.Frontier.Times {
+		isWindow := c.Leaves != nil && *c.Leaves == t.Bounds[0].Offset && c.Lag == *t.Final
+		if isWindow && !IsPast(r.sink.Values(key)[c.Column], *c.Leaves, t.limit(r)) {
+			return deleted
+		}
+	}
+	return lapsed
+}
+
 // isOverdue reports whether the result may have rows whose time has passed.
 func (t *ttl) isOverdue(p *Progress) bool {
 	if t == nil || p.Published == 0 {

@@ -165,7 +165,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 		total := min(budget+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)
 		run.ForInput, budget = total-budget, total
 	}
-	run.Followed = u.isFollowed()
+	run.Followed, run.Frontier = u.isFollowed(), g.Frontier
 	err = run.Work(budget, g.Budget*atomicPerBudget)
 	return cmp.Or(to.err, err)
 }

@@ -25,6 +25,9 @@ func (r *round) start(ctx context.Context) error {
 			return errSourceUnbuilt
 		}
 	}
+	if matview.IsFollowed(c, r.table, r.generation) { // before the backfill passes any row to the ttl
+		return r.propose(ctx, matview.Task{Kind: matview.Follow})
+	}
 	return r.work(ctx)
 }
 

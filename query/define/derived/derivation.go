@@ -275,7 +275,7 @@ func (d *derivation) shapeView() (err error) {
 		return problem.New(problem.InvalidDefinition, "the query needs a view of type %s, not %s", kind, t.Kind).WithHint("remove the option type")
 	}
 	if kind == catalog.Stream && d.Writer.Has(feature.Pipelines) { // each partition of a topic keeps its order of times
-		t.Partitions = cmp.Or(t.Partitions, lanesOf(d.catalog, &d.generation))
+		t.Partitions = cmp.Or(t.Partitions, lanesOf(d.catalog, &d.generation, map[log.TableID]bool{}))
 	}
 	t.Partitions = cmp.Or(t.Partitions, d.TableOptions.Partitions)
 	t.Kind, t.Versions = kind, []*row.Schema{s}

@@ -2,11 +2,13 @@ package derived
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/matview"
@@ -66,22 +68,23 @@ func (d *derivation) describeEvents() {
 	g.Frontier, g.Interleaved = d.planned.Frontier, false
 	for i, s := range g.Sources {
 		if t := d.catalog.TableByID(s.Table); s.Events.Timed {
-			_, mixed := kafkaPartitions(d.catalog, t)
-			g.Interleaved, g.Sources[i].Events.Relayed = g.Interleaved || mixed, relays(d.catalog, t)
+			g.Interleaved = g.Interleaved || kafkaPartitions(d.catalog, t, map[log.TableID]int{}) == mixed
+			g.Sources[i].Events.Relayed = relays(d.catalog, t, map[log.TableID]bool{})
 		}
 	}
 }
 
 // relays returns catalog.EventTime.Relayed for the source t.
-func relays(c *catalog.Catalog, t *catalog.Table) bool {
-	if !t.IsMaterialized() {
+func relays(c *catalog.Catalog, t *catalog.Table, seen map[log.TableID]bool) bool {
+	if !t.IsMaterialized() || seen[t.ID] {
 		return false
 	}
+	seen[t.ID] = true
 	g := t.Derived.Generations()[0]
 	return slices.ContainsFunc(g.Sources, func(s catalog.Source) bool {
 		from := c.TableByID(s.Table)
 		return (s.Events.Timed || g.Lateness == 0) && from.IsMaterialized() &&
-			(!dataflow.IsStateless(from.Derived.Generations()[0].Plan) || relays(c, from))
+			(!dataflow.IsStateless(from.Derived.Generations()[0].Plan) || relays(c, from, seen))
 	})
 }
 
@@ -114,27 +117,38 @@ func revisesEvents(t *catalog.Table, e catalog.EventTime) bool {
 	return !bounded && g.Lateness > 0 && slices.ContainsFunc(g.Sources, func(s catalog.Source) bool { return !s.Events.Timed })
 }
 
-// kafkaPartitions returns the number of partitions of topics whose records reach t, and whether t
+// mixed exceeds the partitions of any table.
+const mixed = math.MaxInt32
+
+// kafkaPartitions returns the number of partitions of topics whose records reach t, or mixed if t
 // loses the order that each of them has.
-func kafkaPartitions(c *catalog.Catalog, t *catalog.Table) (n int, mixed bool) {
+func kafkaPartitions(c *catalog.Catalog, t *catalog.Table, known map[log.TableID]int) int {
+	n, ok := known[t.ID]
+	if ok {
+		return n
+	}
 	if t.Topic != nil {
 		n = t.Topic.Partitions
 	} else if t.Derived != nil {
 		for _, s := range t.Derived.Generations()[0].Sources {
-			more, before := kafkaPartitions(c, c.TableByID(s.Table))
-			n, mixed = n+more, mixed || before
+			n += kafkaPartitions(c, c.TableByID(s.Table), known)
 		}
 	}
-	return n, mixed || n > 1 && (t.Kind != catalog.Stream || n > t.Partitions)
+	if n > 1 && (t.Kind != catalog.Stream || n > t.Partitions) {
+		n = mixed
+	}
+	known[t.ID] = n
+	return n
 }
 
 // lanesOf returns the most partitions of a topic that g reads, directly or through streams, or 0.
-func lanesOf(c *catalog.Catalog, g *catalog.Generation) (lanes int) {
+func lanesOf(c *catalog.Catalog, g *catalog.Generation, seen map[log.TableID]bool) (lanes int) {
 	for _, s := range g.Sources {
 		if t := c.TableByID(s.Table); t.Topic != nil {
 			lanes = max(lanes, t.Partitions)
-		} else if t.Derived != nil && t.Kind == catalog.Stream {
-			lanes = max(lanes, lanesOf(c, t.Derived.Generations()[0]))
+		} else if t.Derived != nil && t.Kind == catalog.Stream && !seen[t.ID] {
+			seen[t.ID] = true
+			lanes = max(lanes, lanesOf(c, t.Derived.Generations()[0], seen))
 		}
 	}
 	return lanes

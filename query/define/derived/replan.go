@@ -102,10 +102,10 @@ func (s *Definer) replan(ctx context.Context, before *catalog.Catalog, edit *ddl
 	if d.planned, err = d.planStored(c); err != nil {
 		return nil, err
 	}
-	d.storePlan()
 	if d.isUnchanged(before) {
 		return nil, nil
 	}
+	d.storePlan() // it adds to the sources that isUnchanged compares
 	for i := range d.columns {
 		d.columns[i].Type = d.planned.Types[i]
 	}
