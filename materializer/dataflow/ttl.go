@@ -73,7 +73,7 @@ func (t *ttl) removalOf(r *Run, key []byte) int64 {
 	if !r.Followed {
 		return deleted
 	}
-	if t == nil || r.program.lateness.Start == 0 {
+	if t == nil || r.Frontier == nil || r.program.lateness.Start == 0 {
 		return lapsed
 	}
 	for _, c := range r.Frontier.Times {
