@@ -21,8 +21,9 @@ type rollupStack struct {
 	rng *rand.Rand
 }
 
-func openRollups(t *testing.T) rollupStack {
-	s := openStack(t)
+func openRollups(t *testing.T) rollupStack { return withRollups(openStack(t)) }
+
+func withRollups(s *stack) rollupStack {
 	s.exec(`CREATE TABLE e (ts TIMESTAMPTZ, k INT, v INT) WITH (type = 'stream', partitions = 1, ttl = '100 days');
 		CREATE MATERIALIZED VIEW whole AS SELECT * FROM e;
 		CREATE TABLE names (k INT PRIMARY KEY, name TEXT); INSERT INTO names VALUES (0, 'a'), (1, 'b')`)
@@ -351,7 +352,7 @@ func TestFinalRowsOutlastAnyWindowedQuery(t *testing.T) {
 		s.exec(with("", "e"))
 		write(4)
 		s.expire()
-		s.expectRefusal(with(", 1 AS x", "e"), "open windows may need")
+		s.expectRefusal(with(", 1 AS x", "(SELECT * FROM e WHERE k < 9)"), "open windows may need")
 		write(10)
 		for _, added := range []string{", 1 AS x", ", 2 AS x"} {
 			s.exec(with(added, "e"))

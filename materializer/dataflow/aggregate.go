@@ -27,6 +27,7 @@ type aggregator struct {
 	when     int  // it ignores the rows in which this column is NULL; -1: none
 	ordered  bool // the function is first, or collects
 	collects bool
+	added    bool // by an Extension
 	variance bool // or a standard deviation
 	order    ordering
 	function aggregate.Func // unless ordered
@@ -37,6 +38,7 @@ type aggregator struct {
 // accumulator is the state of one aggregate in one group.
 type accumulator struct {
 	aggregate.Tally
+	gaps gaps
 
 	first     datum.Value // NULL if there are no rows
 	key       []byte      // the sort key of first
@@ -63,6 +65,7 @@ func AggregateType(function string, of datum.Type) (datum.Type, error) {
 func (c *compiler) aggregate(op *operator, i int, in []datum.Field) aggregator {
 	a := c.aggregator(op.Aggregates[i], in)
 	a.op, a.part, a.retracts = op, i+1, !op.appendOnly
+	a.added = op.isAdded(len(op.Keys) + i)
 	return a
 }
 
@@ -102,7 +105,9 @@ func (a *aggregator) add(r *Run, group []byte, acc *accumulator, d *Delta, sortK
 		v = d.Values[a.arg]
 	}
 	switch {
-	case a.when >= 0 && d.Values[a.when].IsNull():
+	case acc.gaps.earlier != 0, a.when >= 0 && d.Values[a.when].IsNull():
+	case a.misses(d):
+		acc.gaps.rows += d.Weight
 	case a.collects:
 		a.addElement(r, group, acc, d, sortKey)
 	case a.ordered:
@@ -151,7 +156,7 @@ func (a *aggregator) settle(r *Run, group []byte, acc *accumulator) {
 		return
 	}
 	prefix, from := a.op.key(a.part, group, nil), a.op.key(a.part, group, acc.key)
-	*acc = accumulator{}
+	*acc = accumulator{gaps: acc.gaps}
 	for _, e := range r.scan(from, storage.After(prefix), 1) {
 		in := codec.Decoder{Src: e.Value}
 		acc.first, acc.key = readValue(&in), e.Key[len(prefix):]
@@ -161,6 +166,8 @@ func (a *aggregator) settle(r *Run, group []byte, acc *accumulator) {
 
 func (a *aggregator) value(acc *accumulator) (datum.Value, error) {
 	switch {
+	case acc.gaps.exist():
+		return unknownValue, nil
 	case a.collects:
 		return acc.listVersion()
 	case a.ordered:
@@ -176,6 +183,9 @@ func (a *aggregator) value(acc *accumulator) (datum.Value, error) {
 }
 
 func (a *aggregator) encode(dst []byte, acc *accumulator) []byte {
+	if a.added {
+		dst = appendNumbers(dst, acc.gaps.numbers())
+	}
 	switch {
 	case a.collects:
 		return binary.AppendVarint(binary.AppendVarint(dst, acc.size), acc.changed)
@@ -191,6 +201,9 @@ func (a *aggregator) encode(dst []byte, acc *accumulator) []byte {
 }
 
 func (a *aggregator) decode(in *codec.Decoder, acc *accumulator) {
+	if a.added {
+		readNumbers(in, acc.gaps.numbers())
+	}
 	var err error
 	switch {
 	case a.collects:

@@ -94,7 +94,7 @@ func (l *collector) build(r *Run, p *pending) bool {
 		if d.Weight > 0 {
 			values := slices.Clone(d.Values)
 			for i, a := range l.group.Aggregates {
-				if v := &values[len(l.group.Keys)+i]; a.Collects() && !v.IsNull() {
+				if v := &values[len(l.group.Keys)+i]; a.Collects() && !v.IsNull() && !isUnknown(*v) {
 					*v = a.combine(r.elementsOf(l.group.key(i+1, d.ID, nil)))
 				}
 			}

@@ -16,6 +16,7 @@ import (
 // the rows that are passed to Run.Stage.
 type Program struct {
 	operators []*operator // inputs before their consumers
+	labeled   []*operator // by their labels
 	sources   map[int]*operator
 
 	turns      int64 // in a round
@@ -30,6 +31,9 @@ type Program struct {
 	stays func(r *Run, key []byte) bool // see compiler.departure
 	heir  *heir                         // nil without Plan.Inherits
 
+	extension       Extension // or nil
+	inheritsLeaders bool
+
 	Version       int  // of the plan
 	UsesRichTypes bool // see expr.Program.UsesRichTypes
 }
@@ -37,7 +41,9 @@ type Program struct {
 // operator is a compiled Node. It has either push or drain, unless it is a source.
 type operator struct {
 	*Node
-	number     int // from 1; its queue has the same number
+	number     int       // from 1; its queue has the same number
+	label      int       // identifies it in the state; it is the number, unless an Extension keeps an earlier one
+	ancestor   *Ancestor // nil without an Extension
 	inputs     []*operator
 	parent     *operator
 	port       int // which input of parent it is
@@ -49,6 +55,7 @@ type operator struct {
 
 	lookup   *lookup   // of a source whose rows a join can read from its table
 	grouping *grouping // of a Group
+	sequence *sequence // of a Window or an AsOf
 	top      *top
 
 	restrictions []Restriction // of a filter
@@ -77,6 +84,9 @@ func Compile(raw []byte) (*Program, error) {
 	}
 	c := &compiler{Program: Program{Version: plan.Version, sources: map[int]*operator{}}}
 	c.lateness, c.sequential = plan.Lateness, plan.Lateness != nil
+	if plan.Inherits != nil {
+		c.extension = plan.Inherits.Extension
+	}
 	c.node(plan.Root)
 	c.inherit(plan.Inherits)
 	c.schedule()
@@ -123,8 +133,8 @@ func (c *compiler) node(n *Node) *operator {
 	if c.err != nil {
 		return op
 	}
-	c.operators = append(c.operators, op)
-	op.number, op.inputs = len(c.operators), inputs
+	op.inputs = inputs
+	c.register(op)
 	switch n.Op {
 	case Source:
 		c.sources[n.Source] = op
@@ -162,6 +172,20 @@ func (c *compiler) node(n *Node) *operator {
 		c.err = fmt.Errorf("unknown operator %q", n.Op)
 	}
 	return op
+}
+
+// register gives op its number and its label.
+func (c *compiler) register(op *operator) {
+	c.operators = append(c.operators, op)
+	op.number, op.label = len(c.operators), len(c.operators)
+	if op.number <= len(c.extension) {
+		op.ancestor = &c.extension[op.number-1]
+		op.label = op.ancestor.Label
+	}
+	for len(c.labeled) <= op.label {
+		c.labeled = append(c.labeled, nil)
+	}
+	c.labeled[op.label] = op
 }
 
 // expression compiles an encoded expression. It returns nil if there is none or it is invalid.

@@ -27,7 +27,7 @@ type RowError struct {
 
 // reject lists a row for which op has failed. Its retraction fails too, which clears the entry.
 func (r *Run) reject(op *operator, d *Delta, cause error) {
-	key := append(binary.AppendUvarint([]byte{keyError}, uint64(op.number)), d.ID...)
+	key := append(binary.AppendUvarint([]byte{keyError}, uint64(op.label)), d.ID...)
 	r.Errors += d.Weight
 	r.budget--
 	switch {
@@ -40,7 +40,7 @@ func (r *Run) reject(op *operator, d *Delta, cause error) {
 			message = p.Message
 		}
 		raw := binary.AppendVarint(binary.AppendVarint(nil, int64(op.origin)), r.Now)
-		raw = codec.AppendBytes(raw, truncate(string(datum.AppendJSON(nil, datum.ListOf(d.Values)))))
+		raw = codec.AppendBytes(raw, truncate(string(datum.AppendJSON(nil, datum.ListOf(unknownAsNull(d.Values))))))
 		r.store.Set(key, codec.AppendBytes(raw, truncate(message)))
 		r.listed++
 	}

@@ -58,7 +58,7 @@ func (c *compiler) sequenceExpiry(s *sequence) expiry {
 	switch {
 	case s.Expires == nil:
 		return expiry{}
-	case s.Op == Window && slices.Contains(s.Keys, s.Expires[0].Column):
+	case s.freesPartitions():
 		return c.groupExpiry(s.operator, s.keys[left])
 	case s.Reverse != s.Order[0].Desc:
 		return s.forgetting(expiry{subject: func(d *Delta) []byte { return inverted(s.storedKey(d)) }, free: s.freeLast})
@@ -67,6 +67,19 @@ func (c *compiler) sequenceExpiry(s *sequence) expiry {
 	}
 	return s.forgetting(expiry{subject: s.storedKey, free: s.freeFirst})
 }
+
+// freesFirst reports whether the first stored row of a partition may have had others before it.
+func (s *sequence) freesFirst() bool {
+	return s.Expires != nil && !s.freesPartitions() && s.Reverse == s.Order[0].Desc
+}
+
+func (s *sequence) freesPartitions() bool {
+	return s.Op == Window && slices.Contains(s.Keys, s.Expires[0].Column)
+}
+
+// marksEnd reports whether a partition has an end marker even if its carry is empty. Otherwise a
+// function that an Extension adds could not tell that it has had rows.
+func (s *sequence) marksEnd() bool { return s.Op == Window && s.freesFirst() && !s.Forgets }
 
 func inverted(key []byte) []byte {
 	key = bytes.Clone(key)
@@ -118,7 +131,11 @@ func (s *sequence) freeEvicted(r *Run, key []byte) bool {
 		return false
 	}
 	pair := r.scan(key, storage.After(s.partitionOf(key)), 2)
-	return r.freeRange(s.frameStart(&pair[0]), s.frameStart(&pair[1]))
+	from, to := s.frameStart(&pair[0]), s.frameStart(&pair[1])
+	if bytes.Compare(to, key) > 0 { // no frame has the row itself; it goes last, because a retry reads it
+		return r.freeRange(from, key) && s.freeFirst(r, key)
+	}
+	return r.freeRange(from, to)
 }
 
 // frameStart returns the first key that the carry of an entry may have to read.

@@ -9,6 +9,11 @@ import (
 // moveFrame removes the rows from a carry that precede the frame of the row with a key, and reports
 // whether it has finished. It reads them from the part of the partition that the pass has finished.
 func (p *pass) moveFrame(f *windowFunction, c *carry, key []byte, values []datum.Value) bool {
+	if f.start.anyUnknown(values) {
+		*c = f.unknownCarry()
+		c.tail = key
+		return true
+	}
 	if len(c.tail) == 0 {
 		c.tail = key
 	}
@@ -42,9 +47,9 @@ func (p *pass) evict(f *windowFunction, c *carry, end []byte, limit int) bool {
 			continue
 		}
 		c.rows--
-		if f.tally != nil {
-			f.add(c, e.Key, d.Values, -1)
-		} else if bytes.Equal(e.Key, c.key) {
+		c.gaps.earlier = 0 // these rows have left before this one
+		f.add(c, e.Key, d.Values, -1)
+		if bytes.Equal(e.Key, c.key) {
 			c.values, c.key, c.unseen = nil, nil, c.tail
 		}
 	}

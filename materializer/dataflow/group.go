@@ -31,11 +31,11 @@ type group struct {
 	failedBefore error
 }
 
-// inputErrors is added to the number of an operator that lists two kinds of errors.
+// inputErrors is added to the label of an operator that lists two kinds of errors.
 const inputErrors = 1 << 20
 
 func (c *compiler) group(op *operator) {
-	g, in := &grouping{operator: op, failing: &operator{number: op.number + inputErrors, origin: op.origin}}, op.fields
+	g, in := &grouping{operator: op, failing: &operator{label: op.label + inputErrors, origin: op.origin}}, op.fields
 	g.keys, op.fields = c.columns(in, op.Keys)
 	for i, spec := range op.Aggregates {
 		a := c.aggregate(op, i, in)
@@ -101,7 +101,7 @@ func (g *grouping) drainGroups(r *Run) bool {
 // sortKeys computes all that can fail for a row, before any aggregate counts it.
 func (g *grouping) sortKeys(d *Delta, keys [][]byte) (err error) {
 	for i := range g.aggregates {
-		if a := &g.aggregates[i]; a.ordered && err == nil {
+		if a := &g.aggregates[i]; a.ordered && err == nil && !a.misses(d) {
 			keys[i], err = a.order.key(keys[i][:0], d)
 		}
 	}
@@ -165,6 +165,9 @@ func (g *grouping) result(r *Run, one *group) ([]datum.Value, error) {
 func (g *grouping) write(r *Run, one *group) {
 	raw := binary.AppendVarint(r.scratch.entry[:0], one.rows)
 	for i := range g.aggregates {
+		if one.rows == 0 { // a Group without keys still has a result
+			one.accumulators[i].gaps = gaps{}
+		}
 		g.aggregates[i].settle(r, one.id, &one.accumulators[i])
 		raw = g.aggregates[i].encode(raw, &one.accumulators[i])
 	}

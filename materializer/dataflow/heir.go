@@ -33,8 +33,12 @@ const (
 )
 
 // Succeed continues from a plan that has processed the same changes. Neither may be Busy. If the plan
-// has an Inheritance, the runs up to its first publication need Run.Predecessor.
+// has an Inheritance, the runs up to its first publication, or while it is Adopting, need Run.Predecessor.
 func (p *Program) Succeed(next, old *Progress) {
+	if p.extension != nil {
+		p.extension.succeed(next, old)
+		return
+	}
 	w := &next.Watermark
 	next.inheriting, w.at, w.Late = firstPass, max(w.at, old.Watermark.at), old.Watermark.Late
 	for len(w.lanes) < len(p.lanes) { // all events have expired; a watermark without lanes is not stored
@@ -55,10 +59,11 @@ func (c *compiler) inherit(spec *Inheritance) {
 		return
 	}
 	c.cut, c.stays = spec.Cut, c.departure(spec.Departures)
-	if spec.Cut != nil {
+	if spec.Cut != nil || spec.Extension != nil {
 		return
 	}
 	if spec.Leaders != nil {
+		c.inheritsLeaders = true
 		c.firstOf(Top).top.inherit(spec.Leaders)
 		return
 	}
@@ -78,7 +83,7 @@ type statePass struct {
 
 // statePrefix begins all results of op.key.
 func (op *operator) statePrefix() []byte {
-	return binary.AppendUvarint([]byte{keyOperator}, uint64(op.number))
+	return binary.AppendUvarint([]byte{keyOperator}, uint64(op.label))
 }
 
 // splitKey is the inverse of operator.key.

@@ -27,6 +27,9 @@ type Inheritance struct {
 	// Cut is set, at most with Departures, if the plan inherits only rows of the table.
 	Cut *catalog.Cut `json:"cut,omitempty"`
 
+	// Extension is set, at most with the Cut of the earlier plan, if all operators inherit.
+	Extension Extension `json:"extension,omitempty"`
+
 	// Leaders is set alone if a Top inherits instead. It has the old position of each field of its input.
 	Leaders []int `json:"leaders,omitempty"`
 }
@@ -61,7 +64,7 @@ func rollupOf(g *catalog.Generation) (*rollup, error) {
 		return nil, err
 	}
 	r := &rollup{analysis: a, group: a.firstOf(Group)}
-	if r.group == nil || a.input(r.group).opaque {
+	if r.group == nil || a.extension != nil || a.input(r.group).opaque {
 		return nil, errNoRollup
 	}
 	for op := r.group.parent; op != nil; op = op.parent {

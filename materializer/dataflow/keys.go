@@ -35,7 +35,7 @@ func (r *Run) briefKey(op *operator, part int, group, rest []byte) []byte {
 
 func (op *operator) appendKey(dst []byte, part int, group, rest []byte) []byte {
 	key := append(dst, keyOperator)
-	key = binary.AppendUvarint(binary.AppendUvarint(key, uint64(op.number)), uint64(part))
+	key = binary.AppendUvarint(binary.AppendUvarint(key, uint64(op.label)), uint64(part))
 	return append(append(binary.AppendUvarint(key, uint64(len(group))), group...), rest...)
 }
 

@@ -37,6 +37,9 @@ func (r *Run) stagedPrefix() []byte {
 }
 
 func (r *Run) output(root *operator, d Delta) {
+	if r.program.extension != nil {
+		d.Values = unknownAsNull(d.Values)
+	}
 	if r.program.precedesCut(d.Values) {
 		return
 	}

@@ -94,11 +94,11 @@ func (p *pass) step(changes *pending, key []byte, d *Delta) bool {
 		if p.change(key, *d, old != nil && bytes.Equal(key, old.Key)) {
 			changes.pop()
 		}
-	case len(p.changed) == 0 && bytes.Equal(p.incoming, p.carryOf(old)):
+	case len(p.changed) == 0 && bytes.Equal(p.incoming, p.carryOf(old)) && (old != nil || !p.marksEnd()):
 		return true
 	case old == nil || old.Key[len(p.partition)] == sequenceEnd:
 		var raw []byte
-		if !bytes.Equal(p.incoming, p.noCarry) {
+		if !bytes.Equal(p.incoming, p.noCarry) || p.marksEnd() {
 			raw = codec.AppendBytes(nil, p.incoming)
 		}
 		p.run.set(append(p.partition, sequenceEnd), old != nil, raw)
@@ -176,6 +176,7 @@ func (p *pass) exhausted() int {
 
 // compute adds a row to the carries and sets its results. It returns false if it must be repeated.
 func (p *pass) compute(key []byte, d *Delta) bool {
+	before := d.Values
 	if d.Port == left {
 		d.Values, d.Error = slices.Clip(d.Values[:p.width]), ""
 	}
@@ -190,15 +191,19 @@ func (p *pass) compute(key []byte, d *Delta) bool {
 		}
 	}
 	if d.Port == left {
-		p.addResults(key, d)
+		p.addResults(key, d, before[p.width:])
 	}
 	return true
 }
 
-func (p *pass) addResults(key []byte, d *Delta) {
+// addResults appends the results to d. One that was unknown before stays so, because the row may be final.
+func (p *pass) addResults(key []byte, d *Delta, before []datum.Value) {
 	d.Values = append(make([]datum.Value, 0, len(p.fields)), d.Values...)
 	for i := range p.functions {
 		v, err := p.functions[i].next(&p.carries[i], key, d.Values)
+		if p.functions[i].added && (p.carries[i].gaps.exist() || i < len(before) && isUnknown(before[i])) {
+			v, err = unknownValue, nil
+		}
 		if cause := problem.As(err); cause != nil {
 			d.Error = cause.Message
 		} else if err != nil {

@@ -15,6 +15,7 @@ const (
 	publishing // staged rows are published in pieces
 	listing    // version 2: the deletion of an earlier result is staged
 	merging    // version 2: opposite changes of the result cancel
+	adopting   // version 2: an Extension copies the state of its predecessor, before any transaction
 )
 
 // extendedPhase is added to the stored phase if the numbers of version 2 follow.
@@ -96,6 +97,9 @@ func (p *Progress) StateOf(number int) (n int64, known bool) {
 
 // Busy reports whether a Run has work to do without new input.
 func (p *Progress) Busy() bool { return p.phase != idle || p.started < p.Received }
+
+// Adopting reports whether an Extension still reads the state of its predecessor.
+func (p *Progress) Adopting() bool { return p.phase == adopting }
 
 // Current reports whether a result is published and includes all transactions.
 func (p *Progress) Current() bool { return p.Published > 0 && p.Published == p.Received }

@@ -92,6 +92,9 @@ func (r *Run) Release() { r.values.Release() }
 
 // Submit appends a transaction to the inbox. It retains the deltas until Work returns.
 func (r *Run) Submit(t Transaction) {
+	if r.awaitsState() {
+		t.Deltas = nil
+	}
 	if r.Received == r.Published {
 		r.Index, r.Since = t.Index, t.Time
 	}
@@ -186,7 +189,7 @@ func (r *Run) start() {
 	r.Now, r.remaining = max(r.Now, h.Values[0].Int()), h.Weight
 	r.partial, r.more = oneIf(h.Values[2].Bool()), oneIf(len(h.Values) > 3 && h.Values[3].Bool())
 	r.setHorizons(h.Values[min(4, len(h.Values)):])
-	if r.started++; r.started == 1 {
+	if r.started++; r.started == 1 && !r.awaitsState() {
 		r.emitEmptyGroups()
 	}
 	r.phase = reading
@@ -300,9 +303,9 @@ func (r *Run) set(key []byte, existed bool, value []byte) {
 		return
 	}
 	added := oneIf(value != nil) - oneIf(existed)
-	op, _ := binary.Uvarint(key[1:])
+	label, _ := binary.Uvarint(key[1:])
 	r.State += added
-	r.slots[op].state += added
+	r.slots[r.program.labeled[label].number].state += added
 	r.budget--
 	r.store.Set(key, value)
 }

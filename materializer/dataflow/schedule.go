@@ -38,6 +38,8 @@ func (r *Run) proceed(atomic int64) {
 		if r.round() {
 			r.conclude(atomic)
 		}
+	case adopting:
+		r.adopt()
 	case listing:
 		r.listOldKeys(atomic)
 	case merging:

@@ -44,6 +44,7 @@ func (c *compiler) sequence(op *operator) *sequence {
 	s := &sequence{operator: op, width: len(op.fields)}
 	s.keys[left], _ = c.columns(op.fields, op.Keys)
 	s.order[left], op.appendOnly = c.ordering(op.fields, op.Order), false
+	op.sequence = s
 	return s
 }
 
@@ -67,7 +68,7 @@ func (c *compiler) asOf(op *operator, others []datum.Field) {
 	s.order[right], s.ties = order[:1], order[1:]
 	for i, field := range others {
 		if op.Only == "" || op.Only == field.Name {
-			s.functions = append(s.functions, windowFunction{Call: Call{Func: nearest}, arg: i})
+			s.functions = append(s.functions, windowFunction{Call: Call{Func: nearest}, arg: i, added: op.isAdded(len(op.fields))})
 			op.fields = append(slices.Clip(op.fields), field)
 		}
 	}
@@ -95,7 +96,7 @@ func (s *sequence) absorb(r *Run, p *pending, d *Delta) {
 		key, err = s.rowKey(peers, d)
 	}
 	if err != nil {
-		r.reject(&operator{number: s.number + d.Port*inputErrors, origin: s.origin}, d, err)
+		r.reject(&operator{label: s.label + d.Port*inputErrors, origin: s.origin}, d, err)
 		return
 	}
 	if s.hasRanks {

@@ -32,7 +32,7 @@ func (g *grouping) countTimer(r *Run, subject []byte) bool {
 		since = readInstant(stored)
 		fired, _ = binary.Varint(stored[instantBytes:])
 	}
-	name := codec.AppendBytes(binary.AppendUvarint(since.append(nil), uint64(g.number)), id)
+	name := codec.AppendBytes(binary.AppendUvarint(since.append(nil), uint64(g.label)), id)
 	if rows, _ := binary.Varint(r.get(g.key(0, id, nil))); fired+1 < rows {
 		r.set(counter, stored != nil, binary.AppendVarint(since.append(nil), fired+1))
 		if stored == nil {

@@ -49,8 +49,12 @@ func (r *Run) match(op *operator, where *expr.Program, d *Delta) bool {
 func (c *compiler) project(op *operator) {
 	n, in := len(op.Columns), op.fields
 	places, programs := make([]int, n), make([]*expr.Program, n)
+	added, reads := make([]bool, n), make([][]int, n)
 	op.fields = make([]datum.Field, n)
 	for i, column := range op.Columns {
+		if op.isAdded(i) {
+			added[i], reads[i] = true, op.reads(i)
+		}
 		if programs[i] = c.expression(column.Expr, in); programs[i] != nil {
 			op.fields[i] = datum.Field{Name: column.Name, Type: programs[i].Type()}
 		} else {
@@ -63,6 +67,8 @@ func (c *compiler) project(op *operator) {
 		for i, p := range programs {
 			if p == nil {
 				values[i] = input[places[i]]
+			} else if added[i] {
+				values[i] = r.evalAdded(p, input, reads[i])
 			} else if values[i], err = r.eval(p, input); err != nil {
 				return nil, false, err
 			}

@@ -34,7 +34,7 @@ func (c *compiler) withTimers(op *operator, e expiry) {
 		op.inputs[port].setTimer = func(r *Run, d Delta) {
 			if subject := e.subject(&d); subject != nil {
 				at := max(timeOf(&d), r.Watermark.at) // so that it does not fire before op has stored the row
-				name := append(binary.AppendUvarint(at.append(make([]byte, 0, 2*instantBytes+len(subject))), uint64(op.number)), subject...)
+				name := append(binary.AppendUvarint(at.append(make([]byte, 0, 2*instantBytes+len(subject))), uint64(op.label)), subject...)
 				r.setTimer(name, d.Weight, e.shared)
 			}
 		}
@@ -71,7 +71,7 @@ func (w *Watermark) hasDueTimer() bool {
 
 // expire ends a Run. It has a budget of its own, so that it neither delays a result nor starves.
 func (r *Run) expire(budget int64) {
-	if r.program.lateness == nil {
+	if r.program.lateness == nil || r.Adopting() {
 		return
 	}
 	for r.budget = budget; r.budget > 0 && r.Watermark.hasDueTimer(); {
@@ -90,7 +90,7 @@ func (r *Run) fireTimers() bool {
 	for _, e := range page {
 		w.firstTimer = e.Key[len(prefix):]
 		in := codec.Decoder{Src: w.firstTimer[instantBytes:]}
-		op := r.program.operators[in.Uvarint()-1]
+		op := r.program.labeled[in.Uvarint()]
 		if r.budget <= 0 || !w.hasDueTimer() || !op.free(r, in.Src) {
 			return false
 		}

@@ -16,7 +16,7 @@ type ranked struct {
 // rankedOf returns nil for any other plan.
 func rankedOf(g *catalog.Generation) *ranked {
 	a, err := analyze(g)
-	if err != nil || a.lateness != nil {
+	if err != nil || a.lateness != nil || a.extension != nil {
 		return nil
 	}
 	op := a.firstOf(Top)

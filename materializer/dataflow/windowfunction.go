@@ -53,6 +53,7 @@ type windowFunction struct {
 	compare           func(a, b datum.Value) int // for other
 	tally             *aggregator                // nil for the functions above
 	result            datum.Type
+	added             bool // by an Extension
 }
 
 // carry is what a function retains of the rows that it has seen.
@@ -61,6 +62,7 @@ type carry struct {
 	values []datum.Value // the last arguments, or those of the chosen row
 	key    []byte        // of the chosen row
 	total  accumulator
+	gaps   gaps
 
 	tail   []byte // a moving frame starts at this key
 	unseen []byte // the search for a new chosen row continues at this key
@@ -82,6 +84,7 @@ func (c *compiler) windowFunction(s *sequence, call Call) windowFunction {
 	other, compared := optional(call.Other)
 	f := windowFunction{Call: call, other: other, compare: compared.Comparer(), order: s.order[left]}
 	f.arg, f.result = optional(call.Arg)
+	f.added = s.isAdded(len(s.fields))
 	f.ahead, _ = optional(call.Ahead)
 	for i, name := range call.Start {
 		f.start = append(f.start, f.order[i])
@@ -122,7 +125,9 @@ func (f *windowFunction) next(c *carry, key []byte, values []datum.Value) (datum
 		return f.shift(c, values), nil
 	case FirstPeer:
 		peers, err := f.order.key(nil, &Delta{Values: values})
-		if len(c.values) == 0 || !bytes.Equal(peers, c.key) {
+		if c.gaps.exist() { // it has not seen whether the previous row is a peer
+			*c = carry{key: peers, values: []datum.Value{unknownValue}}
+		} else if len(c.values) == 0 || !bytes.Equal(peers, c.key) {
 			c.key, c.values = peers, values[f.arg:][:1]
 		}
 		return c.chosen(), err
@@ -148,7 +153,7 @@ func (f *windowFunction) countSorted(c *carry, values []datum.Value) {
 		c.last = datum.Value{}
 	}
 	v := values[f.other]
-	if v.IsNull() || values[f.arg].IsNull() {
+	if v.IsNull() || values[f.arg].IsNull() || f.misses(values) {
 		return
 	}
 	if !c.last.IsNull() {
@@ -169,6 +174,8 @@ func (c *carry) chosen() datum.Value {
 func (f *windowFunction) shift(c *carry, values []datum.Value) (v datum.Value) {
 	full := int64(len(c.values)) == f.Rows
 	switch {
+	case f.Func == Preceding && f.added && slices.ContainsFunc(c.values, isUnknown):
+		v = unknownValue
 	case f.Func == Preceding:
 		v = datum.ListOf(slices.Clip(c.values))
 	case full:
@@ -183,9 +190,11 @@ func (f *windowFunction) shift(c *carry, values []datum.Value) (v datum.Value) {
 	return v
 }
 
-// add adds a row to a frame. Only a tally can remove one.
+// add adds a row to a frame. Only a tally and the gaps can remove one.
 func (f *windowFunction) add(c *carry, key []byte, values []datum.Value, weight int64) {
-	if f.tally != nil {
+	if f.misses(values) {
+		c.gaps.rows += weight
+	} else if f.tally != nil {
 		f.tally.add(nil, nil, &c.total, &Delta{Values: values, Weight: weight}, nil)
 	} else if weight > 0 {
 		f.pick(c, key, values)
@@ -194,6 +203,9 @@ func (f *windowFunction) add(c *carry, key []byte, values []datum.Value, weight 
 
 // framed returns the result for the rows in c and those ahead.
 func (f *windowFunction) framed(c carry, values []datum.Value) (datum.Value, error) {
+	if anyUnknown(values, f.ahead) {
+		return unknownValue, nil
+	}
 	if f.ahead >= 0 {
 		later := slices.Clone(values)
 		extend := func(weight int64) {
@@ -203,6 +215,9 @@ func (f *windowFunction) framed(c carry, values []datum.Value) (datum.Value, err
 		}
 		extend(1)
 		defer extend(-1) // copies of a sum of floats share memory
+	}
+	if c.gaps.exist() {
+		return unknownValue, nil
 	}
 	if f.tally != nil {
 		return f.tally.value(&c.total)
@@ -226,7 +241,7 @@ func (f *windowFunction) pick(c *carry, key []byte, values []datum.Value) {
 
 func (f *windowFunction) prefers(c *carry, values []datum.Value) bool {
 	switch {
-	case f.SkipsNulls && values[f.arg].IsNull():
+	case f.misses(values), f.SkipsNulls && values[f.arg].IsNull():
 		return false
 	case f.other < 0:
 		return len(c.values) == 0 || f.Func == LastValue
@@ -244,6 +259,9 @@ func (f *windowFunction) prefers(c *carry, values []datum.Value) bool {
 
 func (f *windowFunction) encode(dst []byte, c *carry) []byte {
 	dst = binary.AppendVarint(dst, c.rows)
+	if f.added {
+		dst = appendNumbers(dst, c.gaps.numbers())
+	}
 	if f.Moving {
 		dst = codec.AppendBytes(codec.AppendBytes(dst, c.tail), c.unseen)
 	}
@@ -258,6 +276,9 @@ func (f *windowFunction) encode(dst []byte, c *carry) []byte {
 
 func (f *windowFunction) decode(in *codec.Decoder, c *carry) {
 	c.rows = in.Varint()
+	if f.added {
+		readNumbers(in, c.gaps.numbers())
+	}
 	if f.Moving {
 		c.tail, c.unseen = in.Bytes(), in.Bytes()
 	}

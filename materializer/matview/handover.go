@@ -32,7 +32,7 @@ func (s *Status) publishes(t *catalog.Table, g *catalog.Generation) bool {
 }
 
 // Serves reports whether the table has had a result of this generation.
-func (s *Status) Serves() bool { return s.Published > 0 && s.Role != Waiting }
+func (s *Status) Serves() bool { return s.Published > 0 && s.Role != Waiting && !s.Adopting() }
 
 // handover makes the active generation of a view its writer. Both it and the previous one must have
 // processed exactly the same changes, so that each takes effect once.

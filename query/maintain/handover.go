@@ -33,7 +33,8 @@ func (r *round) start(ctx context.Context) error {
 
 // skipsHistory reports whether the existing rows of streams cannot affect what the generation writes.
 func (r *round) skipsHistory() bool {
-	return r.generation.Start != catalog.FromScratch && dataflow.IsStateless(r.generation.Plan)
+	g := r.generation
+	return g.Start != catalog.FromScratch && (dataflow.IsStateless(g.Plan) || dataflow.IsExtension(g.Plan))
 }
 
 // discardsFirstResult reports whether a stream or a queue is still passing its existing rows to a muted

@@ -163,18 +163,26 @@ func (d *derivation) continueAppending() error {
 	if status.Stopped {
 		g.Start = catalog.FromNow
 	}
-	if status.Errors > 0 {
-		d.warnings = append(d.warnings, fmt.Sprintf("the rows that the old query has left out because of errors (%d) are not added, "+
-			"and system.view_errors no longer lists them", status.Errors))
-	}
 	switch {
 	case status.Role == matview.Waiting:
 		return errBeingBuilt(t)
 	case err != nil || d.force:
-		return err
 	case status.Stopped:
 		return unforced(t, "%s has stopped, and would lack the rows since then", t.QualifiedName())
-	case d.Queue && status.Watermark.Late > 0 && !dataflow.IsStateless(g.Plan):
+	default:
+		err = d.orExtend(d.checkResumable(&status))
+	}
+	if status.Errors > 0 && !dataflow.IsExtension(g.Plan) {
+		d.warnings = append(d.warnings, fmt.Sprintf("the rows that the old query has left out because of errors (%d) are not added, "+
+			"and system.view_errors no longer lists them", status.Errors))
+	}
+	return err
+}
+
+// checkResumable returns an error unless the sources suffice to compute the state of a stream or a queue.
+func (d *derivation) checkResumable(status *matview.Status) error {
+	t, g := d.old, &d.generation
+	if d.Queue && status.Watermark.Late > 0 && !dataflow.IsStateless(g.Plan) {
 		return unforced(t, "the new query would count the late events that %s has dropped, and could skip jobs of open windows", t.QualifiedName())
 	}
 	if same, err := dataflow.SameSchedule(t.Derived.Active, g); err != nil || !same {
@@ -183,7 +191,8 @@ func (d *derivation) continueAppending() error {
 	if dataflow.IsStateless(g.Plan) {
 		return nil
 	}
-	if err = d.checkLossless(t); problem.Is(err, problem.InvalidDefinition) && dataflow.IsPerEvent(g) {
+	err := d.checkLossless(t)
+	if problem.Is(err, problem.InvalidDefinition) && dataflow.IsPerEvent(g) {
 		d.warnings, err = append(d.warnings, "changes of a joined table no longer affect the events that have expired"), nil
 	}
 	if at, ok := status.Watermark.Time(); ok && problem.Is(err, problem.InvalidDefinition) && d.planned.Closing != nil {
@@ -204,9 +213,23 @@ func (d *derivation) inherit(status *matview.Status, loss *problem.Error) error 
 	}
 	warning, err := succeed(t.Derived.Active, &d.generation, d.withUser(key))
 	if err != nil {
-		return d.keepFinalRows(status, loss, err)
+		return d.orExtend(d.keepFinalRows(status, loss, err))
 	}
 	d.generation.Start, d.warnings = catalog.FromPrevious, append(d.warnings, warning)
+	return nil
+}
+
+// orExtend overcomes a refusal if the new query only adds columns, and can take over all state. It is the
+// last resort, because it computes no new value from the rows that the sources still have.
+func (d *derivation) orExtend(refusal error) error {
+	if !problem.Is(refusal, problem.InvalidDefinition) {
+		return refusal
+	}
+	if err := dataflow.Extend(d.old.Derived.Active, &d.generation); err != nil {
+		return unforced(d.old, "%s. Nor can it only gain columns: %s", problem.As(refusal).Message, err)
+	}
+	d.generation.Start = catalog.FromPrevious
+	d.warnings = append(d.warnings, "new columns are NULL in existing rows, in values that depend on earlier events, and where their expressions fail")
 	return nil
 }
 
