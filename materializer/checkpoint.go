@@ -26,6 +26,9 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 			s.batch.Put(statekey.Meta, statekey.End(id), binary.AppendUvarint(nil, uint64(end)))
 		}
 	}
+	if err := m.recordViews(s, next); err != nil {
+		return fmt.Errorf("commit entry %d: %w", c.Index, err)
+	}
 	before, err := m.publish(s, next, ends)
 	if err != nil {
 		s.views = viewcache.Cache{}

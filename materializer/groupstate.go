@@ -29,6 +29,8 @@ type groupState struct {
 	step    *step
 	dedup   *dedup
 
+	histories viewHistories
+
 	captures captures
 
 	// of the first group: the catalog; of others: copies of the definitions of their tables

@@ -25,7 +25,7 @@ func pluginsOf(s *step) []apply.Plugin {
 		s.constraints.Plugin(),
 		eventstream.New(s),
 		queue.New(s),
-		matview.New(s, func(id log.TableID, stopped bool) { s.woken, s.stopped = append(s.woken, id), s.stopped || stopped }),
+		matview.New(s, s.wakeView),
 		kafkastate.New(s, func(b kafkastate.Bound) { s.bounds = append(s.bounds, b) }),
 		{Feature: &captureFeature{step: s}, Op: mutation.Check},
 		{Feature: &versionFeature{state: s.m.all.features}, Watches: isClusterTable},

@@ -42,6 +42,7 @@ type step struct {
 	ordered map[storage.PartitionName]*apply.Ordered
 	sorted  map[storage.PartitionName]*sortedPart
 	woken   []log.TableID      // derived tables to signal when the step is committed
+	samples []viewSample       // of their statuses
 	stopped bool               // one of them has stopped
 	markers []string           // keys of the captures to take when the step is committed
 	bounds  []kafkastate.Bound // cached offsets to invalidate when the step is committed
@@ -143,6 +144,7 @@ func (s *step) begin() {
 	s.recent = recent{}
 	clear(s.ordered)
 	s.watched, s.woken, s.stopped = nil, s.woken[:0], false
+	s.samples = s.samples[:0]
 	clear(s.sorted)
 	s.bounds = s.bounds[:0]
 	s.overlay.reset() // a step that failed was not committed

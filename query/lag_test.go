@@ -2,15 +2,16 @@ package query
 
 import (
 	"context"
-	"fmt"
-	"strings"
+	"errors"
 	"sync"
 	"testing"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/maintain"
 	"kalamlog.dev/kalam/query/parse"
@@ -54,53 +55,74 @@ func (c waitHook) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
-// outrunReader plans bothRates. While it waits for v, v catches up and falls behind again.
-func (s *stack) outrunReader(left time.Duration) (context.Context, call.Statement, *read.Plan) {
+// outrunReader plans a query. While it waits for v, v catches up, and then a transaction runs.
+func (s *stack) outrunReader(sql, transaction string) (context.Context, call.Statement, *read.Plan) {
 	c := &call.Call{Caller: identity.Root, Namespace: catalog.DefaultNamespace, Types: s.state}
-	p, err := s.reads.Plan(as("root"), c, s.state.Catalog(), parse.Select{Text: bothRates})
+	p, err := s.reads.Plan(as("root"), c, s.state.Catalog(), parse.Select{Text: sql})
 	s.must(err)
 	s.exec(raiseRate)
 	outrun := sync.OnceFunc(func() {
 		s.catchUpView()
-		s.exec(raiseRate)
+		s.exec(transaction)
 	})
-	return waitHook{as("root"), outrun, left}, call.Statement{Call: c, Text: bothRates}, p
+	return waitHook{as("root"), outrun, time.Hour}, call.Statement{Call: c, Text: sql}, p
 }
 
-func TestLagOutlastsPause(t *testing.T) {
+func TestLagRewindsOtherTables(t *testing.T) {
+	t.Parallel()
+	const change = "BEGIN; " + raiseRate + `; DELETE FROM t WHERE id < 2; UPDATE t SET n = 9 - n WHERE id < 4; INSERT INTO t VALUES (7, 1); COMMIT;
+		INSERT INTO t VALUES (0, 2); UPDATE t SET n = 3 WHERE id IN (2, 7)`
+	s := openStalled(t)
+	s.exec("CREATE TABLE t (id INT PRIMARY KEY, n INT); CREATE INDEX ON t (n)")
+	for _, sql := range []string{
+		"SELECT t.id, n FROM t, v WHERE v.id = 7 AND n >= 0 ORDER BY n LIMIT 4",
+		"SELECT t.id, median(n) FROM t JOIN v USING (id) GROUP BY ALL ORDER BY 1",
+		"SELECT n, t._offset, t._timestamp, t._op FROM t JOIN v USING (id) ORDER BY n",
+	} {
+		s.exec("DELETE FROM t; INSERT INTO t SELECT range, range FROM range(5)")
+		s.catchUpView()
+		var out collect
+		want := s.exec(sql).lines()
+		ctx, st, p := s.outrunReader(sql, change)
+		s.must(s.reads.Run(ctx, st, p, nil, &out))
+		if got := out.results[0].lines(); got != want {
+			t.Errorf("%s: got\n%swant\n%s", sql, got, want)
+		}
+	}
+}
+
+func TestLagMakesALiveJoinRunAgain(t *testing.T) {
 	t.Parallel()
 	s := openStalled(t)
 	var out collect
-	ctx, st, p := s.outrunReader(100 * time.Millisecond)
-	s.must(s.reads.Run(ctx, st, p, nil, &out))
-	if r := out.results[0]; r.lines() != "2 | 1\n" || !strings.Contains(fmt.Sprint(r.summary.Warnings), "stays behind") {
-		t.Errorf("SELECT returns %q with the warnings %q", r.lines(), r.summary.Warnings)
-	}
-	ctx, st, p = s.outrunReader(100 * time.Millisecond)
-	if _, err := s.reads.Evaluate(ctx, st, p, read.Moment{}, &out); !problem.Is(err, problem.Overloaded) || problem.As(err).Hint != "subscribe again" {
-		t.Errorf("a live join gets %v", err)
+	ctx, st, p := s.outrunReader(bothRates, raiseRate)
+	ev, err := s.reads.Evaluate(ctx, st, p, read.Moment{}, &out)
+	s.must(err)
+	if got := out.results[0].lines(); got != "1 | 1\n" || !ev.Basis.IsStale() {
+		t.Errorf("got %q, stale: %v", got, ev.Basis.IsStale())
 	}
 }
 
-func TestLagPausesOnlySharedSources(t *testing.T) {
+func TestLagPausesOnlyOtherTables(t *testing.T) {
 	t.Parallel()
 	s := openStalled(t)
-	isPaused := func(name string) bool {
-		return s.state.Locks().IsPaused(s.state.Catalog().TableNamed(catalog.DefaultNamespace, name).ID)
+	id := func(name string) log.TableID { return s.state.Catalog().TableNamed(catalog.DefaultNamespace, name).ID }
+	reader := align.New(s.log, s.state, []log.TableID{id("v"), id("rates")})
+	await := func(ctx context.Context) error {
+		return reader.Read(ctx, func() error { return reader.Check(ctx, s.state.Position()) })
 	}
-	var out collect
-	ctx, st, p := s.outrunReader(time.Hour)
+	s.exec(raiseRate)
+	if err := await(waitHook{as("root"), func() {}, time.Millisecond}); !errors.Is(err, align.ErrLags) {
+		t.Errorf("a pause that is too short gives %v", err)
+	}
 	done := make(chan error, 1)
-	go func() { done <- s.reads.Run(ctx, st, p, nil, &out) }()
-	s.eventually(func() bool { return isPaused("rates") })
-	if isPaused("accounts") {
+	go func() { done <- await(as("root")) }()
+	s.eventually(func() bool { return s.state.Locks().IsPaused(id("rates")) })
+	if s.state.Locks().IsPaused(id("accounts")) {
 		t.Error("a table that only the view reads is paused")
 	}
 	s.catchUpView()
 	s.must(<-done)
-	if got := out.results[0].lines(); got != "2 | 2\n" {
-		t.Errorf("got %q", got)
-	}
 }
 
 func TestLagInRepeatableRead(t *testing.T) {

@@ -20,8 +20,10 @@ const (
 )
 
 // withinPause limits a wait to maxPause, and to half of the time that ctx has left.
-func withinPause(ctx context.Context) (context.Context, context.CancelFunc) {
-	limit := maxPause
+func (m *Manager) withinPause(ctx context.Context) (context.Context, context.CancelFunc) {
+	m.pauses.mu.RLock()
+	limit := max(maxPause, m.pauses.stall)
+	m.pauses.mu.RUnlock()
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
 	}
@@ -32,7 +34,7 @@ func withinPause(ctx context.Context) (context.Context, context.CancelFunc) {
 // after maxPause, or halfway to the deadline of ctx. It returns at once, and some writes may still pass.
 // Each node obeys only within the allowance of the tables.
 func (m *Manager) Pause(ctx context.Context, tables []log.TableID) (_ context.Context, resume context.CancelFunc) {
-	ctx, resume = withinPause(ctx)
+	ctx, resume = m.withinPause(ctx)
 	o := m.options.Load()
 	if o == nil {
 		return ctx, resume
@@ -67,6 +69,7 @@ func (m *Manager) keepPaused(ctx context.Context, node log.NodeID, tables []log.
 }
 
 // SetMaxStall replaces maxStall on this node, for tests whose results must not depend on their speed.
+// It also raises maxPause to d.
 func (m *Manager) SetMaxStall(d time.Duration) {
 	m.pauses.mu.Lock()
 	defer m.pauses.mu.Unlock()
@@ -88,7 +91,7 @@ func (m *Manager) AwaitResume(ctx context.Context, batches []*mutation.Batch) bo
 	if p == nil {
 		return false
 	}
-	ctx, cancel := withinPause(ctx)
+	ctx, cancel := m.withinPause(ctx)
 	defer cancel()
 	for ; p != nil && ctx.Err() == nil; p = m.pauses.find(writes) {
 		select {
@@ -101,7 +104,7 @@ func (m *Manager) AwaitResume(ctx context.Context, batches []*mutation.Batch) bo
 
 func writesRows(b *mutation.Batch, t log.TableID) bool {
 	for i := range b.Mutations {
-		if m := &b.Mutations[i]; m.Partition.Table == t && m.Op.IsRowOp() && m.Op != mutation.Check {
+		if m := &b.Mutations[i]; m.Partition.Table == t && (m.Op.IsRowOp() && m.Op != mutation.Check || m.Op == mutation.Publish) {
 			return true
 		}
 	}

@@ -21,7 +21,7 @@ import (
 type feature struct {
 	apply.Base
 	step apply.Step
-	wake func(_ log.TableID, stopped bool)
+	wake func(*catalog.Table, *catalog.Generation, *Status)
 
 	catalog *catalog.Catalog // for which views were prepared
 	views   map[log.TableID]*view
@@ -51,7 +51,7 @@ type generation struct {
 
 // New returns the plugin that maintains the derived tables in step. It calls wake for a table whose
 // new status may concern the leader or a waiting reader.
-func New(step apply.Step, wake func(_ log.TableID, stopped bool)) apply.Plugin {
+func New(step apply.Step, wake func(*catalog.Table, *catalog.Generation, *Status)) apply.Plugin {
 	return apply.Plugin{
 		Feature: &feature{step: step, wake: wake}, Op: mutation.Advance, Guards: (*catalog.Table).IsMaterialized,
 		Watches: func(t *catalog.Table) bool { return len(step.Catalog().Readers(t.ID)) > 0 },

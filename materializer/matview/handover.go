@@ -72,7 +72,7 @@ func (f *feature) handOver(v *view, out log.Appender) (err error) {
 		h.complete()
 	}
 	h.next.status.write(h.next.store)
-	f.wake(v.ID, h.next.status.Stopped)
+	f.wake(v.Table, h.next.generation.Generation, &h.next.status)
 	return cmp.Or(h.next.recordSpan(false), f.schedule(f.step.Catalog().Readers(v.ID)...))
 }
 

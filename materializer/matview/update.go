@@ -82,7 +82,7 @@ func (u *update) advance(task *Task, out log.Appender) error {
 	if task == nil && !u.trails && wasCurrent && s.Current() && s.Due() == due {
 		return nil
 	}
-	f.wake(u.view.ID, s.Stopped)
+	f.wake(u.view.Table, u.generation.Generation, s)
 	return f.schedule(f.step.Catalog().Readers(u.view.ID)...) // they may have waited for this view
 }
 

@@ -59,6 +59,14 @@ func (p *Pending) Add(mutations []mutation.Mutation) {
 	p.operands += operandMemory(mutations)
 }
 
+// Overlay shows a change to readers, unless its key already has one. It is never committed.
+func (p *Pending) Overlay(c *row.Change) {
+	if at := (mutation.Address{Partition: c.Partition, Key: string(c.Key)}); !p.Changed(at) {
+		p.count(c.Partition.Table)
+		p.tables[c.Partition.Table].add(at, c)
+	}
+}
+
 // Catalog returns the newest catalog with the definitions that the transaction has changed.
 func (p *Pending) Catalog() *catalog.Catalog { return p.preview.Catalog() }
 

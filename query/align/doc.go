@@ -1,14 +1,14 @@
-// Package align lets a reader see materialized views at the same position as their sources, and as other
-// views of these sources.
+// Package align lets a reader of a lagging materialized view see each transaction in all its tables or
+// in none.
 //
-// The reader checks its snapshot, and that alone makes the result right. Under steady writes, a view may
-// lag in every snapshot. The reader then pauses the writers of the shared sources until one has no lag.
-// It waits for the existing backlog first, so the pause covers only what was written during that wait.
+// The rows of a view include the changes of its sources up to known moments (matview.History). A table is
+// ahead if it shows a transaction whose changes another table lacks. Transactions do not span Raft
+// groups, so only moments of the same group are compared.
 //
-// Reading the sources at the view's older position would delay nobody. But a view merges its pending
-// transactions, so two views may never publish the same position, and a set of live queries needs a
-// position of the log from which all of them can resume.
+// A query rewinds the tables that are ahead: it hides their later changes, and takes the replaced rows
+// from the log. The cost follows these changes, and no writer waits. It never goes back beyond its start.
 //
-// The lag behind a topic or another Raft group does not count. It follows every write, so every read
-// would need a pause.
+// A view merges its pending transactions, so two lagging views may have no moment in common. A set of live
+// queries and a REPEATABLE READ transaction cannot rewind, because they need one position of the log.
+// These readers pause the writers until the tables agree.
 package align

@@ -15,87 +15,84 @@ import (
 // ErrLags reports that a view lacks a transaction that another table of the reader may show.
 var ErrLags = errors.New("align: a materialized view is behind")
 
-// Reader aligns one read of several tables. It is not safe for concurrent use. A nil *Reader accepts
-// every snapshot.
+// Reader aligns one read of several tables. It is safe for concurrent use. A nil *Reader accepts
+// every state.
 type Reader struct {
 	log    *log.Log
 	state  *materializer.Materializer
 	tables []log.TableID
-	edges  []edge
+	views  []log.TableID // among the tables
+	gaps   *gaps
 
-	lagging log.TableID // the view for which Check has last failed
+	rewinds bool
+	start   log.Position // if it rewinds
 }
 
 // New returns the Reader of some tables, or nil if no lag can separate them.
 func New(l *log.Log, state *materializer.Materializer, tables []log.TableID) *Reader {
 	c := state.Catalog()
-	if len(tables) < 2 || !slices.ContainsFunc(tables, func(id log.TableID) bool { return isView(c, id) }) {
+	if !slices.ContainsFunc(tables, func(id log.TableID) bool { return isView(c.TableByID(id)) }) {
 		return nil
 	}
-	tables = slices.Compact(slices.Sorted(slices.Values(tables)))
-	edges := sharedEdges(c, tables)
-	if len(edges) == 0 {
-		return nil
-	}
-	return &Reader{log: l, state: state, tables: tables, edges: edges}
-}
-
-// Check returns ErrLags unless the tables are aligned in v.
-func (r *Reader) Check(v *materializer.View) error {
-	if r == nil {
-		return nil
-	}
-	for _, e := range r.edges {
-		if err := r.checkEdge(v, e); err != nil {
-			r.lagging = e.view
-			return err
+	r := &Reader{log: l, state: state, gaps: new(gaps)}
+	for _, id := range tables {
+		if t := c.TableByID(id); Covers(t) && !slices.Contains(r.tables, id) {
+			r.tables = append(r.tables, id)
+			if isView(t) {
+				r.views = append(r.views, id)
+			}
 		}
 	}
-	return nil
-}
-
-// checkEdge returns ErrLags if the source has changed since the published result of the view.
-func (r *Reader) checkEdge(v *materializer.View, e edge) error {
-	c := v.Catalog()
-	view, source := c.TableByID(e.view), c.TableByID(e.source)
-	if source == nil || !isView(c, e.view) {
+	if len(r.tables) < 2 {
 		return nil
 	}
-	s, err := v.ViewStatus(view, view.Derived.Active)
-	if err != nil || s.Current() && s.Serves() {
-		return err
-	}
-	now, err := v.Ends(source)
-	if err != nil {
-		return err
-	}
-	published := log.PositionOf(log.Part{Group: r.groupOf(e), Index: log.Index(max(s.Index, 1) - 1)})
-	if then, err := r.log.EndsAt(source.ID, source.Partitions, published); err != nil || !slices.Equal(then, now) {
-		return ErrLags
-	}
-	return nil
+	return r
 }
 
-func (r *Reader) groupOf(e edge) log.GroupID { return r.log.GroupOf(log.Partition{Table: e.view}) }
+// Succeed lets a new Reader reuse what an earlier one has found in the log. Both may be nil.
+func (r *Reader) Succeed(earlier *Reader) {
+	if r != nil && earlier != nil {
+		r.gaps = earlier.gaps
+	}
+}
 
-// CheckEnd is like Check for a position that has just been the end of the log. known is false if the state
-// has passed it.
-func (r *Reader) CheckEnd(end log.Position) (known bool, _ error) {
+// Rewinding returns a Reader that may rewind tables as far as the present state. The caller waits for the
+// views afterward.
+func (r *Reader) Rewinding() *Reader {
 	if r == nil {
-		return true, nil
+		return nil
 	}
-	v, err := r.state.View()
-	if err != nil {
-		return false, err
-	}
-	defer v.Close()
-	at := v.Position()
-	passed := func(e edge) bool { return at.Part(r.groupOf(e)).Index > end.Part(r.groupOf(e)).Index }
-	return !slices.ContainsFunc(r.edges, passed), r.Check(v)
+	q := *r
+	q.rewinds, q.start = true, r.state.Position()
+	return &q
 }
 
-// Read calls open, which takes a snapshot and calls Check. While that returns ErrLags, Read pauses the
-// writers, waits for the views, and calls it again. It returns ErrLags if the pause expires first.
+// Align returns the tables to rewind in the state at a recent position, or ErrLags if that does not help.
+func (r *Reader) Align(ctx context.Context, at log.Position) ([]Rewind, error) {
+	if r == nil {
+		return nil, nil
+	}
+	s := search{Reader: r, catalog: r.state.Catalog(), position: at}
+	if err := s.run(ctx); err != nil {
+		return nil, err
+	}
+	return s.outcome(ctx)
+}
+
+// Check returns ErrLags unless the tables agree at a recent position. A view with a partial result counts
+// with its last complete one.
+func (r *Reader) Check(ctx context.Context, at log.Position) error {
+	if r == nil {
+		return nil
+	}
+	exact := *r
+	exact.rewinds = false
+	_, err := exact.Align(ctx, at)
+	return err
+}
+
+// Read calls open, which takes a snapshot and calls Align or Check. While that returns ErrLags, Read pauses
+// the writers, waits for the views, and calls it again. It returns ErrLags if the pause expires first.
 //
 // The caller has waited for the views with AwaitView. open must not wait for a client.
 func (r *Reader) Read(ctx context.Context, open func() error) error {
@@ -105,13 +102,18 @@ func (r *Reader) Read(ctx context.Context, open func() error) error {
 	return r.readPaused(ctx, open)
 }
 
+// recheckInterval is how often a reader looks at its views during a pause.
+const recheckInterval = 5 * time.Millisecond
+
 func (r *Reader) readPaused(ctx context.Context, open func() error) error {
-	paused, resume := r.state.PauseSources(ctx, cmp.Or(r.lagging, r.edges[0].view), r.upstream())
+	// A single view only has to pass the last change of the other tables.
+	others := slices.DeleteFunc(slices.Clone(r.tables), func(id log.TableID) bool { return len(r.views) == 1 && id == r.views[0] })
+	paused, resume := r.state.PauseSources(ctx, r.laggingView(), upstream(r.state.Catalog(), others))
 	defer resume()
 	err := ErrLags
 	for errors.Is(err, ErrLags) && paused.Err() == nil {
-		err = r.await(paused)
-		if err == nil {
+		clock.Sleep(paused, recheckInterval)
+		if err = r.checkNow(ctx); err == nil {
 			err = open()
 		}
 	}
@@ -121,70 +123,48 @@ func (r *Reader) readPaused(ctx context.Context, open func() error) error {
 	return nil
 }
 
-// upstream returns the tables whose writes can separate the tables. The other sources of a view do not:
-// it may stay behind them.
-func (r *Reader) upstream() []log.TableID {
-	c := r.state.Catalog()
-	var sources []log.TableID
-	for _, e := range r.edges {
-		sources = append(sources, e.source)
-	}
-	return closure(c, causesOf, sources...)
-}
-
-// recheckInterval covers the changes that ViewChanged does not signal.
-const recheckInterval = 100 * time.Millisecond
-
-// await waits until the tables are aligned. It returns ErrLags if ctx ends first.
-func (r *Reader) await(ctx context.Context) error {
-	for ctx.Err() == nil {
-		watched := r.lagging
-		changed := r.state.ViewChanged(watched)
-		if err := r.checkNow(); !errors.Is(err, ErrLags) {
-			return err
-		}
-		if r.lagging == watched {
-			select {
-			case <-changed:
-			case <-time.After(recheckInterval):
-			case <-ctx.Done():
+// laggingView returns the view to which a pause is attributed.
+func (r *Reader) laggingView() log.TableID {
+	for _, id := range r.views {
+		if t := r.state.Catalog().TableByID(id); isView(t) {
+			if s, err := r.state.ViewStatus(t, t.Derived.Active); err == nil && !s.Current() {
+				return id
 			}
 		}
 	}
-	return ErrLags
+	return r.views[0]
 }
 
-// checkNow is Check for the present. It also fails if a view has stopped or has a partial result.
-func (r *Reader) checkNow() error {
-	v, err := r.state.View()
-	if err != nil {
-		return err
-	}
-	defer v.Close()
-	for _, id := range r.tables {
-		if p := r.state.ViewFailure(v.Catalog().TableByID(id)); p != nil {
+// checkNow returns the error of Align for the present. It also fails if a view has stopped or has a partial
+// result.
+func (r *Reader) checkNow(ctx context.Context) error {
+	at, whole := r.state.Position(), true
+	for _, id := range r.views {
+		t := r.state.Catalog().TableByID(id)
+		if p := r.state.ViewFailure(t); p != nil {
 			return p
 		}
+		whole = whole && (t == nil || r.state.IsWhole(t, at))
 	}
-	if i := slices.IndexFunc(r.edges, func(e edge) bool { return !v.IsWhole(e.view) }); i >= 0 {
-		r.lagging = r.edges[i].view
+	if !whole {
 		return ErrLags
 	}
-	return r.Check(v)
+	_, err := r.Align(ctx, at)
+	return err
 }
 
-// Offer aligns the tables for a reader that polls CheckEnd, and that ends ctx when it has succeeded. They
+// Offer aligns the tables for a reader that polls Check, and that ends ctx when it has succeeded. They
 // stay aligned for at most a given time.
 func (r *Reader) Offer(ctx context.Context, limit time.Duration) error {
-	for _, id := range r.tables {
-		if c := r.state.Catalog(); isView(c, id) {
-			if err := r.state.AwaitView(ctx, c.TableByID(id)); err != nil {
+	for _, id := range r.views {
+		if t := r.state.Catalog().TableByID(id); t != nil {
+			if err := r.state.AwaitView(ctx, t); err != nil {
 				return err
 			}
 		}
 	}
 	return r.readPaused(ctx, func() error { // without a pause, the poll could miss each aligned moment
 		clock.Sleep(ctx, limit)
-		return r.checkNow()
+		return r.checkNow(ctx)
 	})
 }

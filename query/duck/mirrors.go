@@ -73,6 +73,8 @@ type Snapshot struct {
 	cell            *cell            // cell that Conn belongs to, nil if Conn belongs to db
 	hostKey         string           // in hosts
 
+	rewound map[log.TableID][]log.Offset // see Rewind
+
 	abandoned <-chan queried // the query that QueryInTime has left running, or nil
 	meter     *meter         // may be nil
 }
@@ -120,8 +122,6 @@ type Read struct {
 	Now      *int64 // microseconds: the time that queries are told, nil if they do not ask
 
 	Host func(context.Context) Host // may be nil
-	// Check, unless it is nil, can reject the state that the read would show.
-	Check func(*materializer.View) error
 
 	private *catalog.Catalog // see UsePrivate
 }

@@ -156,11 +156,6 @@ func (o *opening) view() (*materializer.View, error) {
 	if !o.fits(v.Catalog()) {
 		return nil, errors.Join(ErrCatalogChanged, v.Close())
 	}
-	if o.Check != nil {
-		if err := o.Check(v); err != nil {
-			return nil, errors.Join(err, v.Close())
-		}
-	}
 	return v, nil
 }
 

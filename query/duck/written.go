@@ -39,29 +39,40 @@ func writtenView(name string) string { return "temp.main.written_" + name }
 
 func (s *Snapshot) show(ctx context.Context, t *catalog.Table, names map[bool]string, changes iter.Seq[row.Change]) error {
 	table := "written_" + fmt.Sprint(t.ID)
-	if err := s.Exec(ctx, "CREATE TEMP TABLE "+table+" ("+tailColumns(t.Schema())+", "+previousColumn+" BIGINT)"); err != nil {
-		return err
-	}
-	if err := fillChanges(s.Conn, table, t, changes); err != nil {
+	if err := s.storeChanges(ctx, table, t, changes); err != nil {
 		return err
 	}
 	source, err := s.committedRows(ctx, t, table)
 	if err != nil {
 		return err
 	}
-	own := ""
-	if t.Kind == catalog.User {
-		own = " AND " + ownRows(catalog.UserColumn)
-	}
+	source = s.rewoundRows(t, source)
 	for full, columns := range map[bool][]string{false: VisibleColumns(t), true: FullColumns(t)} {
 		list := sqlquote.Idents(columns)
 		sql := "CREATE TEMP VIEW " + strings.TrimPrefix(names[full], "temp.main.") + " AS SELECT " + list + " FROM " + source + " b" + sameKey(t, table) +
-			" UNION ALL SELECT " + heldColumns(t, columns) + " FROM temp.main." + table + " WHERE _op <> 'delete'" + own
+			" UNION ALL " + storedRows(t, columns, table)
 		if err := s.Exec(ctx, sql); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// storeChanges creates a temporary table of changes.
+func (s *Snapshot) storeChanges(ctx context.Context, name string, t *catalog.Table, changes iter.Seq[row.Change]) error {
+	if err := s.Exec(ctx, "CREATE TEMP TABLE "+name+" ("+tailColumns(t.Schema())+", "+previousColumn+" BIGINT)"); err != nil {
+		return err
+	}
+	return fillChanges(s.Conn, name, t, changes)
+}
+
+// storedRows returns a query for the caller's rows in a table of changes.
+func storedRows(t *catalog.Table, columns []string, changes string) string {
+	sql := "SELECT " + heldColumns(t, columns) + " FROM temp.main." + changes + " WHERE _op <> 'delete'"
+	if t.Kind == catalog.User {
+		sql += " AND " + ownRows(catalog.UserColumn)
+	}
+	return sql
 }
 
 // sameKey returns a join that leaves out the rows whose keys are in a table of changes. It is empty

@@ -38,10 +38,6 @@ type stopError string
 func (e stopError) Error() string { return string(e) }
 
 func (r *round) feed(ctx context.Context) error {
-	if !r.status.Feeding && r.Materializer.Locks().IsPaused(r.table.ID) { // a view of this one has to catch up
-		r.delayed = true
-		return nil
-	}
 	f := &feeder{round: r, cursors: slices.Clone(r.status.Cursors)}
 	err := f.run(ctx)
 	r.delayed = r.delayed || f.meeting

@@ -21,12 +21,13 @@ type Basis struct {
 	version  uint64             // of the catalog
 
 	removals, purges log.Offset
+	rewound          bool // the result omits changes that a lagging view lacked
 }
 
 func (x *evaluator) basis(removals, purges log.Offset) *Basis {
 	b := &Basis{
 		engine: x.engine, plan: x.plan, tables: slices.Clone(x.plan.Tables),
-		version: x.catalog.Version(), removals: removals, purges: purges,
+		version: x.catalog.Version(), removals: removals, purges: purges, rewound: x.rewound,
 	}
 	for _, r := range x.PolicyReads {
 		b.tables = append(b.tables, x.catalog.TableByID(r.Table.ID))
@@ -77,9 +78,9 @@ func (b *Basis) HoldsIn(c *catalog.Catalog, caller identity.Caller) bool {
 }
 
 // IsStale reports whether the result may have changed although no table has: rows of a stream may have
-// been removed, or a materialized view has stopped.
+// been removed, or a materialized view has stopped or may have caught up.
 func (b *Basis) IsStale() bool {
-	return b.engine.removals(b.plan) != b.removals ||
+	return b.rewound || b.engine.removals(b.plan) != b.removals ||
 		slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return b.engine.Materializer.ViewFailure(t) != nil })
 }
 

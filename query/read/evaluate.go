@@ -14,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/internal/system/cputime"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/exec"
@@ -63,19 +62,16 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 	if err := cmp.Or(e.checkRequest(st, p), p.checkLive()); err != nil {
 		return ev, err
 	}
-	p = e.aligned(st.Call, p)
-	if s := at.Snapshot; s == nil || !e.canRead(s, p) {
+	p = e.aligned(p)
+	if s := at.Snapshot; s == nil || !e.canRead(ctx, s, p) {
 		at = Moment{}
-		if err := e.awaitViews(ctx, p, nil); err != nil {
+		if p, err = e.awaitAligned(ctx, st.Call, p, nil); err != nil {
 			return ev, err
 		}
 	}
 	x := evaluator{engine: e, statement: st, plan: p, out: out}
 	removals, purges := e.removals(p), e.changesOf(catalog.SystemPurges)
-	if err = x.run(ctx, at); errors.Is(err, align.ErrLags) {
-		err = errViewLags
-	}
-	if err == nil {
+	if err = explainLag(x.run(ctx, at)); err == nil {
 		x.Ordered, x.Basis = p.planner.Ordered, x.basis(removals, purges)
 	}
 	return x.Evaluation, err
@@ -108,6 +104,7 @@ type evaluator struct {
 	plan      *Plan
 	out       result.Sink
 	catalog   *catalog.Catalog // with which the query was planned and authorized
+	rewound   bool             // see Basis
 }
 
 // run executes the query, and measures its cost.
@@ -158,6 +155,7 @@ func (x *evaluator) fromState(ctx context.Context, at Moment) (err error) {
 	if err := r.runOnView(ctx, x.plan); err != nil {
 		return x.statement.Locate(err)
 	}
+	x.rewound = r.rewound
 	columns, err := e.columnsOf(ctx, x.statement, x.plan, r.variant)
 	if err != nil {
 		return fallback("DuckDB rejects it")
@@ -201,7 +199,7 @@ func (x *evaluator) fromDuckDB(ctx context.Context, at Moment) error {
 			if at.TimeTravel {
 				began, position = at.Snapshot.Position, at.Snapshot.Position
 			}
-			x.Reads = x.plan.candidates(st.Call, snap)
+			x.Reads, x.rewound = x.plan.candidates(st.Call, snap), slices.ContainsFunc(p.Tables, snap.IsRewound)
 			return x.begin(ctx, began, position, slices.Collect(maps.Values(snap.policies)))
 		})
 	})

@@ -9,23 +9,43 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
 )
 
-// If a view does not catch up in time, a SELECT gets the warning, and a live query the error.
-const lagWarning = "a materialized view stays behind the other tables of the query"
+// explainLag replaces align.ErrLags with an error for the user.
+func explainLag(err error) error {
+	if !errors.Is(err, align.ErrLags) {
+		return err
+	}
+	return problem.New(problem.Overloaded, "the materialized views of the query are behind, and reach no common position with its other tables").
+		WithHint("try again, or raise the budget of the views")
+}
 
-var errViewLags = problem.New(problem.Overloaded, lagWarning).WithHint("subscribe again")
+// awaitAligned waits for the views of p, and returns the plan for one execution that sees the same
+// transactions in all tables. In a REPEATABLE READ transaction, alignSnapshot ensures that.
+func (e *Engine) awaitAligned(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*Plan, error) {
+	if c.Snapshot != nil {
+		return p, e.awaitViews(ctx, p, changes)
+	}
+	q := e.aligned(p)
+	if q.align != nil && slices.ContainsFunc(p.Tables, (*catalog.Table).IsQueue) { // rewinding must keep the awaited jobs
+		if err := e.awaitViews(ctx, p, changes); err != nil {
+			return nil, err
+		}
+		q = e.aligned(p)
+	}
+	return q, e.awaitViews(ctx, p, changes)
+}
 
-// aligned returns the plan for one execution that sees its views at the position of their sources. In a
-// REPEATABLE READ transaction, alignSnapshot does that.
-func (e *Engine) aligned(c *call.Call, p *Plan) *Plan {
-	if len(p.Tables) < 2 || c.Snapshot != nil || !slices.ContainsFunc(p.Tables, (*catalog.Table).IsMaterialized) {
+// aligned returns the plan for an execution that starts now.
+func (e *Engine) aligned(p *Plan) *Plan {
+	if len(p.Tables) < 2 || !slices.ContainsFunc(p.Tables, (*catalog.Table).IsMaterialized) {
 		return p
 	}
 	q := *p
-	q.align = align.New(e.Log, e.Materializer, p.appendCurrent(nil))
+	q.align = align.New(e.Log, e.Materializer, p.appendCurrent(nil)).Rewinding()
 	return &q
 }
 
@@ -69,7 +89,7 @@ func (e *Engine) moveSnapshot(ctx context.Context, s *call.Snapshot, p *Plan) er
 		if err != nil {
 			return err
 		}
-		if err := reader.Check(v); err != nil || v.Catalog().Version() != s.Catalog.Version() {
+		if err := reader.Check(ctx, v.Position()); err != nil || v.Catalog().Version() != s.Catalog.Version() {
 			v.Close()
 			return err
 		}
@@ -104,11 +124,9 @@ func (p *Plan) appendCurrent(ids []log.TableID) []log.TableID {
 }
 
 // canRead reports whether a live query can read the snapshot of a set instead of the present.
-func (e *Engine) canRead(s *call.Snapshot, p *Plan) bool {
-	v := s.Hold()
-	defer s.Unhold()
+func (e *Engine) canRead(ctx context.Context, s *call.Snapshot, p *Plan) bool {
 	unusable := func(t *catalog.Table) bool {
 		return e.Materializer.ViewFailure(t) != nil || !e.Materializer.WasWhole(t.ID, s.Position)
 	}
-	return s.Catalog.Version() == p.catalog && !slices.ContainsFunc(p.Tables, unusable) && (v == nil || p.align.Check(v) == nil)
+	return s.Catalog.Version() == p.catalog && !slices.ContainsFunc(p.Tables, unusable) && p.align.Check(ctx, s.Position) == nil
 }

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
 )
 
@@ -84,7 +85,10 @@ func (e *Engine) openWhole(ctx context.Context, c *call.Call, p *Plan, changes *
 			snap, err = e.open(ctx, c, p, changes)
 			return err
 		})
-		if err != nil || !slices.ContainsFunc(p.currentViews(), func(t *catalog.Table) bool { return !e.Materializer.IsWhole(t, snap.Position) }) {
+		isTorn := func(t *catalog.Table) bool {
+			return (p.align == nil || !align.Covers(t)) && !e.Materializer.IsWhole(t, snap.Position)
+		}
+		if err != nil || !slices.ContainsFunc(p.currentViews(), isTorn) {
 			return snap, err
 		}
 		snap.Close()

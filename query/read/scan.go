@@ -132,7 +132,7 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 			var err error
 			if s.past {
 				source = "" // it has no files of its own
-			} else if changes.Has(s.table) || s.table.IsPrivate() {
+			} else if changes.Has(s.table) || s.table.IsPrivate() || snap.IsRewound(s.table) {
 				if source, err = p.showChanges(ctx, c, snap, s, changes); err != nil {
 					return nil, nil, err
 				}

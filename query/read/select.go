@@ -2,7 +2,6 @@ package read
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -10,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -155,18 +153,15 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 			return err
 		}
 	}
-	if err := e.awaitViews(ctx, p, changes); err != nil {
+	p, err := e.awaitAligned(ctx, st.Call, p, changes)
+	if err != nil {
 		return err
 	}
 	if err := e.alignSnapshot(ctx, st.Snapshot, p); err != nil {
 		return err
 	}
 	out = e.warnOfOmissions(st.Call, p, out)
-	err := e.answer(ctx, st, e.aligned(st.Call, p), changes, out)
-	if errors.Is(err, align.ErrLags) {
-		return e.answer(ctx, st, p, changes, warned{out, lagWarning})
-	}
-	return err
+	return explainLag(e.answer(ctx, st, p, changes, out))
 }
 
 // answer runs a query on keys and indexes, or else in DuckDB.
@@ -278,18 +273,18 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 	if s := p.planner.repeatable; s != nil {
 		r.ComputeFrom(s.Catalog)
 	}
-	if p.align != nil {
-		r.Check = p.align.Check
-	}
 	if p.clock {
 		r.Now = &c.Now
 	}
 	snap, err := e.openWithPolicies(ctx, c, p, changes, func() (*duck.Snapshot, error) { return p.reader.mirrors.Open(ctx, r) })
-	if err != nil || len(p.pivots) == 0 {
-		return snap, err
+	if err != nil {
+		return nil, err
 	}
-	snap.shared = true
-	if err := p.makeEnums(ctx, c, snap, changes); err != nil {
+	if err = p.rewind(ctx, snap); err == nil && len(p.pivots) > 0 {
+		snap.shared = true
+		err = p.makeEnums(ctx, c, snap, changes)
+	}
+	if err != nil {
 		snap.Close()
 		return nil, err
 	}

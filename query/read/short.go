@@ -25,6 +25,7 @@ type shortRead struct {
 	*variant
 	env      exec.Env
 	policies []*policy.Bound
+	rewound  bool
 	exec.Result
 }
 
@@ -87,12 +88,10 @@ func (r *shortRead) runNow(ctx context.Context, p *Plan) (err error) {
 	return r.runOnView(ctx, p)
 }
 
-// runOnView runs the query on env.View. It checks for lag last, so that a query that needs DuckDB does
-// not pause writers twice.
+// runOnView runs the query on env.View.
 func (r *shortRead) runOnView(ctx context.Context, p *Plan) (err error) {
-	r.Result, err = r.program.Run(ctx, r.env)
-	if err == nil {
-		err = p.align.Check(r.env.View)
+	if err = r.rewind(ctx, p); err == nil {
+		r.Result, err = r.program.Run(ctx, r.env)
 	}
 	if errors.Is(err, storage.ErrStale) {
 		return errNoSnapshot

@@ -50,6 +50,7 @@ type Set struct {
 	out     event.Batch
 
 	tables   []log.TableID // scratch space of seekTarget
+	reader   *align.Reader // of its last call
 	endOffer context.CancelFunc
 }
 

@@ -21,10 +21,11 @@ func (s *Set) seekTarget() {
 		}
 	}
 	reader := s.options.Align(s.tables)
+	reader.Succeed(s.reader)
+	s.reader = reader
 	var err error
 	s.options.AtEnd(func(end log.Position) {
-		var known bool
-		if known, err = reader.CheckEnd(end); known && err == nil {
+		if err = reader.Check(context.Background(), end); err == nil { // it does not wait at a position of the log
 			s.retarget(end)
 		}
 	})

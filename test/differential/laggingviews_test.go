@@ -19,9 +19,12 @@ import (
 var balancedQueries = []string{
 	"SELECT r.rate AS a, v.rate AS b FROM rates r, v WHERE r.k = 0 AND v.id = 7",
 	"SELECT (SELECT median(rate)::INT * 30 FROM rates) AS a, (SELECT sum(rate)::INT FROM v) AS b",
+	"SELECT n AS a, v.rate AS b FROM unrelated, v WHERE v.id = 7",
 	"SELECT v.rate * 20 AS a, total AS b FROM v, sibling WHERE v.id = 7 AND sibling.k = 0",
 	"SELECT r.rate * 30 AS a, total AS b FROM rates r, above WHERE r.k = 0",
 }
+
+const raiseAll = `BEGIN; UPDATE rates SET rate = rate + 1 WHERE k = 0; UPDATE unrelated SET n = n + 1 WHERE k = 0; COMMIT`
 
 // startLagging starts a writer that keeps three views behind. It returns the last rate that was written.
 func startLagging(t *testing.T) (rated, *atomic.Int64) {
@@ -31,6 +34,7 @@ func startLagging(t *testing.T) (rated, *atomic.Int64) {
 	s.live = subscribe.New(subscribe.Options{Log: s.engine.Log, Materializer: s.engine.Materializer, Evaluate: s.engine.Evaluate})
 	s.exec(`CREATE TABLE accounts (id INT PRIMARY KEY, k INT); CREATE TABLE rates (k INT PRIMARY KEY, rate INT);
 		INSERT INTO rates VALUES (0, 0); INSERT INTO accounts SELECT range, 0 FROM range(30);
+		CREATE TABLE unrelated (k INT PRIMARY KEY, n INT); INSERT INTO unrelated VALUES (0, 0);
 		CREATE MATERIALIZED VIEW v WITH (budget = 60) AS SELECT id, rate FROM accounts JOIN rates USING (k);
 		CREATE MATERIALIZED VIEW above WITH (budget = 60) AS SELECT sum(rate)::INT AS total FROM v;
 		CREATE MATERIALIZED VIEW sibling WITH (budget = 35) AS
@@ -39,7 +43,7 @@ func startLagging(t *testing.T) (rated, *atomic.Int64) {
 	written := new(atomic.Int64)
 	writer.Go(func() {
 		for ; s.ctx.Err() == nil; written.Add(1) {
-			if _, err := s.run("UPDATE rates SET rate = rate + 1 WHERE k = 0"); err != nil && s.ctx.Err() == nil {
+			if _, err := s.run(raiseAll); err != nil && s.ctx.Err() == nil {
 				t.Error(err)
 				return
 			}
@@ -74,7 +78,7 @@ func TestSelectAlignsLaggingViews(t *testing.T) {
 
 func TestRepeatableReadAlignsLaggingViews(t *testing.T) {
 	t.Parallel()
-	for _, sql := range balancedQueries[:2] {
+	for _, sql := range balancedQueries[:3] {
 		t.Run(sql, func(t *testing.T) {
 			s, written := startLagging(t)
 			session := s.engine.OpenSession()
@@ -98,7 +102,7 @@ func TestRepeatableReadAlignsLaggingViews(t *testing.T) {
 
 func TestLiveJoinsAlignLaggingViews(t *testing.T) {
 	t.Parallel()
-	for _, sql := range balancedQueries[:2] {
+	for _, sql := range balancedQueries[:3] {
 		t.Run(sql, func(t *testing.T) {
 			s, _ := startLagging(t)
 			s.awaitLag()
@@ -112,10 +116,11 @@ func TestLiveJoinsAlignLaggingViews(t *testing.T) {
 func TestSetsAlignLaggingViews(t *testing.T) {
 	t.Parallel()
 	for name, queries := range map[string][]string{
-		"source":  {"SELECT k, rate AS a FROM rates", "SELECT max(rate) AS b FROM v"},
-		"sibling": {"SELECT k, total AS a FROM sibling", "SELECT sum(rate) AS b FROM v WHERE id < 20"},
-		"join":    {"SELECT k, rate AS a FROM rates", "SELECT rate AS b FROM v JOIN accounts USING (id) WHERE v.id = 7"},
-		"DuckDB":  {"SELECT k, rate AS a FROM rates", "SELECT median(rate)::INT AS b FROM v, accounts"},
+		"source":    {"SELECT k, rate AS a FROM rates", "SELECT max(rate) AS b FROM v"},
+		"unrelated": {"SELECT k, n AS a FROM unrelated", "SELECT max(rate) AS b FROM v"},
+		"sibling":   {"SELECT k, total AS a FROM sibling", "SELECT sum(rate) AS b FROM v WHERE id < 20"},
+		"join":      {"SELECT k, rate AS a FROM rates", "SELECT rate AS b FROM v JOIN accounts USING (id) WHERE v.id = 7"},
+		"DuckDB":    {"SELECT k, rate AS a FROM rates", "SELECT median(rate)::INT AS b FROM v, accounts"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _ := startLagging(t)

@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
@@ -77,19 +78,59 @@ func TestFollowerAlignsALaggingView(t *testing.T) {
 			c.servers[reader%3+1].SQL(ctx, "UPDATE r SET n = n + 1 WHERE k = 0")
 		}
 	})
-	for aligned := 0; aligned < 3; {
+	for range 3 {
 		c.eventually("the view lags", func() bool {
 			return c.rows(reader, "SELECT state FROM system.materialized_views") == `[["behind"]]`
 		})
 		r := c.sql(reader, "SELECT (10 * n - total)::INT FROM r, v")[0]
-		if len(r.Warnings) > 0 { // the pause was too short for this machine
-			continue
-		}
-		aligned++
 		if got := fmt.Sprintf("%s", r.Rows); got != "[[0]]" {
 			t.Errorf("the view lacks %s", got)
 		}
 	}
+}
+
+// Each Kafka transaction writes to a topic and to a table.
+func TestViewOfATopicIsAligned(t *testing.T) {
+	t.Parallel()
+	c := newClusterRig(t)
+	c.start(1, 2, 3)
+	c.sql(1, `CREATE TOPIC ticks WITH (partitions = 2); CREATE TABLE journal (n INT) WITH (type = 'stream')`)
+	c.sql(1, `CREATE MATERIALIZED VIEW v AS SELECT count(*) AS total FROM kafka.ticks`)
+	ctx, stop := context.WithCancel(c.ctx)
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	defer stop()
+	for _, id := range []string{"a", "b", "c"} {
+		writers.Go(func() {
+			if err := produceTicks(ctx, c.kafka[1], id); ctx.Err() == nil {
+				t.Error(err)
+			}
+		})
+	}
+	c.eventually("records arrive", func() bool { return c.rows(1, "SELECT total > 9 FROM v") == "[[true]]" })
+	for i := range 12 {
+		for _, other := range []string{"kafka.ticks", "journal"} {
+			if got := c.rows(i%3+1, "SELECT ((SELECT count(*) FROM "+other+") - total)::INT FROM v"); got != "[[0]]" {
+				t.Errorf("the view lacks %s rows of %s", got, other)
+			}
+		}
+	}
+}
+
+func produceTicks(ctx context.Context, broker, id string) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.TransactionalID(id), kgo.ProducerLinger(0))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	for value := []byte(`{"n": 1}`); err == nil; {
+		err = errors.Join(client.BeginTransaction(),
+			client.ProduceSync(ctx, &kgo.Record{Topic: "ticks", Value: value}, &kgo.Record{Topic: "default.journal", Value: value}).FirstErr())
+		if err == nil {
+			err = client.EndTransaction(ctx, kgo.TryCommit)
+		}
+	}
+	return err
 }
 
 func TestUpgradeFromDerivedTables(t *testing.T) {
