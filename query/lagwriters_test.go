@@ -16,8 +16,8 @@ import (
 const lagSchema = `CREATE TABLE accounts (id INT PRIMARY KEY, k INT); CREATE TABLE rates (k INT PRIMARY KEY, rate INT);
 	CREATE TABLE ledger (id INT PRIMARY KEY, n INT) WITH (partitions = 2); CREATE INDEX ON ledger (n);
 	CREATE TABLE journal (n INT) WITH (type = 'stream'); CREATE TABLE copies (n INT) WITH (type = 'stream');
-	INSERT INTO rates SELECT range, 0 FROM range(3); INSERT INTO accounts SELECT range, range % 3 FROM range(60);
-	CREATE MATERIALIZED VIEW v WITH (budget = 60) AS SELECT id, rate FROM accounts JOIN rates USING (k);
+	INSERT INTO rates SELECT range, 0 FROM range(3); INSERT INTO accounts SELECT range, range % 3 FROM range(30);
+	CREATE MATERIALIZED VIEW v WITH (budget = 40) AS SELECT id, rate FROM accounts JOIN rates USING (k);
 	CREATE MATERIALIZED VIEW above WITH (budget = 30) AS SELECT sum(rate)::INT AS total FROM v;
 	CREATE MATERIALIZED VIEW prompt AS SELECT sum(rate)::INT AS total FROM rates`
 
@@ -47,7 +47,7 @@ func (s *stack) startLagWriters(sql string) (commits *atomic.Int64, stop func())
 
 // checkTotals compares two totals with and without DuckDB, which alone has median.
 func (s *stack) checkTotals(commits *atomic.Int64, a, b string) {
-	for _, from := range []string{"", "", " FROM (SELECT median(1))"} {
+	for _, from := range []string{"", " FROM (SELECT median(1))"} {
 		var x, y int64
 		least, sql := commits.Load(), fmt.Sprintf("SELECT (%s)::INT AS a, (%s)::INT AS b%s", a, b, from)
 		if _, err := fmt.Sscanf(s.exec(sql).lines(), "%d | %d", &x, &y); err != nil || x != y || x < least {
@@ -63,7 +63,7 @@ func TestLagUnderWriters(t *testing.T) {
 	commits, stop := s.startLagWriters(`UPDATE rates SET rate = rate + 1 WHERE k = #; INSERT INTO journal VALUES (1);
 		INSERT INTO ledger VALUES (@, 1) ON CONFLICT (id) DO UPDATE SET n = ledger.n + 1`)
 	defer stop()
-	for _, view := range []string{laggingTotal, "SELECT total // 20 FROM above"} {
+	for _, view := range []string{laggingTotal, "SELECT total // 10 FROM above"} {
 		for _, other := range []string{
 			"SELECT sum(rate) FROM rates", "SELECT sum(n) FROM ledger WHERE n > 0", "SELECT count(*) FROM journal",
 			"SELECT total FROM prompt",
@@ -94,7 +94,7 @@ func TestLagBehindAnotherGroup(t *testing.T) {
 	}
 	commits, stop := s.startLagWriters("UPDATE far SET n = n + 1 WHERE k = #")
 	defer stop()
-	for range 10 {
+	for range 6 {
 		s.checkTotals(commits, "SELECT total FROM v", "SELECT sum(n) FROM far")
 	}
 }

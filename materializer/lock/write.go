@@ -52,11 +52,12 @@ func (m *Manager) Admit(ctx context.Context, batches []*mutation.Batch, claims f
 	for _, c := range also {
 		open = open && p.enter(m.gate.slot(c.Partition.Table, false))
 	}
-	if open {
+	r, retried := ctx.Value(scopeKey{}).(*Retries)
+	if open && (!retried || !r.eager) {
 		return p, nil
 	}
 	p.Done(ctx)
-	if r, ok := ctx.Value(scopeKey{}).(*Retries); ok {
+	if retried {
 		return Pass{}, r.Lock(ctx, m, batches[0].Caller, claims)
 	}
 	p = Pass{owner: m.NewOwner(batches[0].Caller, Write)}
@@ -118,6 +119,14 @@ type Retries struct {
 	owner      *Owner
 	outer      *Retries // holds the locks instead, if it is not nil
 	beforeWait func()
+	eager      bool
+}
+
+// MakeEager lets the writes of the Retries in ctx, if any, lock their rows even if nobody else holds locks.
+func MakeEager(ctx context.Context) {
+	if r, ok := ctx.Value(scopeKey{}).(*Retries); ok {
+		r.eager = true
+	}
 }
 
 // NewRetries returns a context whose writes add their locks to the Retries. beforeWait is called before

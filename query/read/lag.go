@@ -39,9 +39,14 @@ func (e *Engine) awaitAligned(ctx context.Context, c *call.Call, p *Plan, change
 	return q, e.awaitViews(ctx, p, changes)
 }
 
+// MayRewind reports whether a lagging view can make p read rows that were replaced during its execution.
+func (p *Plan) MayRewind() bool {
+	return len(p.Tables) > 1 && slices.ContainsFunc(p.Tables, (*catalog.Table).IsMaterialized)
+}
+
 // aligned returns the plan for an execution that starts now.
 func (e *Engine) aligned(p *Plan) *Plan {
-	if len(p.Tables) < 2 || !slices.ContainsFunc(p.Tables, (*catalog.Table).IsMaterialized) {
+	if !p.MayRewind() {
 		return p
 	}
 	q := *p

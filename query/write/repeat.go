@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -33,6 +34,9 @@ func (s *statement) repeat(ctx context.Context, t *catalog.Table, attempt func(c
 		return err
 	}
 	return s.retries.Repeat(ctx, t.ID, func(ctx context.Context) (bool, error) {
+		if slices.ContainsFunc(s.sources, (*read.Plan).MayRewind) { // it would read outdated rows each time
+			lock.MakeEager(ctx)
+		}
 		err := attempt(ctx)
 		return problem.Is(err, problem.VersionConflict), err
 	})
