@@ -95,7 +95,7 @@ func (h *purgeHost) EraseHere(ctx context.Context, e purge.Erasure, dataFiles fu
 
 // eraseOnce calls erase, unless an earlier call has covered a position.
 func (h *purgeHost) eraseOnce(erased *log.Position, at log.Position, erase func() error) (err error) {
-	if now := h.Position(); !erased.Covers(at) {
+	if now := h.Log.Position(); !erased.Covers(at) {
 		if err = erase(); err == nil {
 			*erased = now
 		}
