@@ -79,7 +79,7 @@ func (u *update) advance(task *Task, out log.Appender) error {
 	if err := u.recordSpan(wasWhole); err != nil {
 		return err
 	}
-	if task == nil && !u.trails && wasCurrent && s.Current() && s.Due() == due {
+	if task == nil && !u.trails && wasCurrent && s.Current() && s.Whole() == wasWhole && s.Due() == due {
 		return nil
 	}
 	f.wake(u.view.Table, u.generation.Generation, s)
