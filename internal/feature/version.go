@@ -19,6 +19,7 @@ const (
 	Transactions                 // locks, unique and foreign keys, sequences and further column types
 	Safeguards                   // history and default privileges, purges of past versions, and exact values
 	Pipelines                    // version 2 of view plans, and changes to running views and queues
+	Recovery                     // transactions of any size, serializable commits, and dropped objects that can be restored
 	next
 )
 
