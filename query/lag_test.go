@@ -56,7 +56,7 @@ func (c waitHook) Done() <-chan struct{} {
 }
 
 // outrunReader plans a query. While it waits for v, v catches up, and then a transaction runs.
-func (s *stack) outrunReader(sql, transaction string) (context.Context, call.Statement, *read.Plan) {
+func (s *stack) outrunReader(sql, transaction string) (waitHook, call.Statement, *read.Plan) {
 	c := &call.Call{Caller: identity.Root, Namespace: catalog.DefaultNamespace, Types: s.state}
 	p, err := s.reads.Plan(as("root"), c, s.state.Catalog(), parse.Select{Text: sql})
 	s.must(err)
@@ -87,6 +87,24 @@ func TestLagRewindsOtherTables(t *testing.T) {
 		s.must(s.reads.Run(ctx, st, p, nil, &out))
 		if got := out.results[0].lines(); got != want {
 			t.Errorf("%s: got\n%swant\n%s", sql, got, want)
+		}
+	}
+}
+
+// A transaction redacts a row and admits a reader, who must never see the earlier text.
+func TestLagDoesNotRewindPastAMembership(t *testing.T) {
+	t.Parallel()
+	for _, column := range []string{"body", "mode(body)"} {
+		s := openStalled(t)
+		s.exec(`CREATE TABLE members (name TEXT PRIMARY KEY); CREATE TABLE docs (id INT PRIMARY KEY, body TEXT);
+			INSERT INTO docs VALUES (7, 'secret');
+			CREATE POLICY member ON docs USING (EXISTS (SELECT 1 FROM members WHERE name = current_user_id()))`)
+		ctx, st, p := s.outrunReader("SELECT "+column+" FROM docs JOIN v USING (id) WHERE id = 7",
+			"BEGIN; "+raiseRate+"; UPDATE docs SET body = 'redacted'; INSERT INTO members VALUES ('ann'); COMMIT")
+		st.Caller, ctx.left = identity.Caller{Name: "ann"}, 100*time.Millisecond
+		var out collect
+		if err := s.reads.Run(ctx, st, p, nil, &out); !problem.Is(err, problem.Overloaded) { // v never catches up
+			t.Errorf("%s: got %v, error %v", column, out.results, err)
 		}
 	}
 }

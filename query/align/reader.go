@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // ErrLags reports that a view lacks a transaction that another table of the reader may show.
@@ -77,6 +78,16 @@ func (r *Reader) Align(ctx context.Context, at log.Position) ([]Rewind, error) {
 		return nil, err
 	}
 	return s.outcome(ctx)
+}
+
+// CheckUnchanged returns ErrLags if t has changed since the start of a Reader that has rewound tables.
+func (r *Reader) CheckUnchanged(ctx context.Context, t *catalog.Table) error {
+	s := search{Reader: r, position: r.state.Position()}
+	then, now, err := s.offsetsSince(ctx, s.pointAt(t, r.start))
+	if err == nil && !slices.Equal(then, now) {
+		return ErrLags
+	}
+	return err
 }
 
 // Check returns ErrLags unless the tables agree at a recent position. A view with a partial result counts

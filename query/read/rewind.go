@@ -2,12 +2,15 @@ package read
 
 import (
 	"context"
+	"iter"
+	"maps"
 	"regexp"
 	"slices"
 
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 // maxUndone is the number of changes of a table that a query on keys and indexes may undo in memory.
@@ -17,6 +20,9 @@ const maxUndone = 50_000
 func (r *shortRead) rewind(ctx context.Context, p *Plan) error {
 	rewinds, err := p.align.Align(ctx, r.env.View.Position())
 	if err != nil || len(rewinds) == 0 {
+		return err
+	}
+	if err := p.checkPolicyTables(ctx, slices.Values(r.policies)); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(p.Tables, r.env.Changes.Has) || p.planner.catalog.IsPrivate() {
@@ -40,6 +46,9 @@ func (r *shortRead) rewind(ctx context.Context, p *Plan) error {
 // rewind hides the changes in snap that a lagging view of p lacks.
 func (p *Plan) rewind(ctx context.Context, snap *snapshot) error {
 	rewinds, err := p.align.Align(ctx, snap.Position)
+	if len(rewinds) > 0 {
+		err = p.checkPolicyTables(ctx, maps.Values(snap.policies))
+	}
 	for _, w := range rewinds {
 		for _, t := range p.Tables { // they have the definitions of the transaction
 			if err == nil && t.ID == w.Table.ID {
@@ -48,6 +57,19 @@ func (p *Plan) rewind(ctx context.Context, snap *snapshot) error {
 		}
 	}
 	return err
+}
+
+// checkPolicyTables forbids rewinding if a table that the policies read has changed during the query. A
+// new membership would otherwise reveal rows that were replaced before it began.
+func (p *Plan) checkPolicyTables(ctx context.Context, policies iter.Seq[*policy.Bound]) error {
+	for b := range policies {
+		for _, s := range b.Sets {
+			if err := p.align.CheckUnchanged(ctx, s.Table); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 var metadataColumn = regexp.MustCompile(`(?i)\b_(timestamp|op)\b`)
