@@ -1,0 +1,57 @@
+// Package large commits transactions that do not fit in one log entry. A Committer fences their
+// tables, stages their changes in the replicated state, decides them with one entry, and applies them
+// in steps. Feature is the part that runs during apply. See DESIGN.md.
+package large
+
+import (
+	"context"
+	"iter"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// Transaction is a transaction whose changes have been evaluated, and satisfy all constraints.
+type Transaction struct {
+	// Header has the idempotency key, the fingerprint, the caller and Authorize. Its Mutations are
+	// evaluated by the decision, after Checks.
+	Header mutation.Batch
+
+	// Checks returns the preconditions of the decision, and may be nil. It is called when the tables
+	// are fenced, and must fail if the transaction has lost a lock.
+	Checks func(context.Context) ([]mutation.Mutation, error)
+
+	// Tables has each table that the Journal writes, and each table whose rows must stay the same: the
+	// children of removed parent keys, and both sides of a foreign key that was added or validated.
+	// Other parents need not be listed. All must be in one Raft group.
+	Tables []Table
+
+	// Journal yields the changes in their order, in slices of any size that are not retained. The
+	// Insert, Upsert and Remove mutations of user tables are stored without evaluation. Mutations of
+	// constraints are ignored, because the commit builds all new keys. The decision evaluates the rest,
+	// such as definitions.
+	Journal iter.Seq2[[]mutation.Mutation, error]
+
+	// Volume is the size of the keys, old rows and new rows of all changes, in bytes.
+	Volume int64
+
+	// Progress receives the number of changes that are staged and that are applied. It may be nil.
+	Progress func(staged, applied int64)
+
+	// ChunkRows is the maximum number of rows in one step. The default is 1024.
+	ChunkRows int
+}
+
+// Table is what a Transaction assumes of a table.
+type Table struct {
+	ID      log.TableID
+	Written bool
+
+	// Definition is the committed one that the evaluation used, or nil if the transaction creates it.
+	Definition *catalog.Table
+
+	// Ends has the committed end of each partition during the evaluation. If it is nil, only the
+	// locks of the transaction protect the table until it is fenced.
+	Ends []log.Offset
+}
