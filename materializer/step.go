@@ -360,7 +360,7 @@ const maxVolume = 128 << 20
 
 func errVolume(t *catalog.Table) *problem.Error {
 	return problem.New(problem.NotAtomic, "more than %d MiB of rows of %s would change at once", maxVolume>>20, t.QualifiedName()).
-		WithHint("change fewer rows at a time")
+		WithReason(problem.Oversized).WithHint("change fewer rows at a time")
 }
 
 // draft returns the change that is the effect of m, and overlays the state with it.

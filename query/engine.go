@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,7 @@ import (
 	"kalamlog.dev/kalam/query/prepare"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/topic"
 	"kalamlog.dev/kalam/query/txbudget"
 	"kalamlog.dev/kalam/query/write"
@@ -84,6 +86,9 @@ type Options struct {
 	MaxTransactions int
 	// TransactionMemory is the budget of all interactive transactions; default no limit.
 	TransactionMemory size.Bytes
+	// SpillRows is the number of rows above which a transaction moves to disk; default only if it does
+	// not fit into one log entry or into memory.
+	SpillRows int
 	// IdleTransaction is the time after which an idle transaction is rolled back; default never.
 	IdleTransaction time.Duration
 	// LockPeers reaches the other nodes; nil: there are none.
@@ -198,7 +203,8 @@ func New(o Options) (*Engine, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	if err := os.RemoveAll(duck.TempDir(o.DataDir)); err != nil {
+	disk := spool.Disk{Dir: filepath.Join(o.DataDir, "tmp", "transactions"), Room: o.Room}
+	if err := errors.Join(os.RemoveAll(duck.TempDir(o.DataDir)), os.RemoveAll(disk.Dir)); err != nil {
 		return nil, fmt.Errorf("clear temporary files: %w", err)
 	}
 	e := &Engine{Options: o, sessions: cache.NewSessions(o.MaxRegistrations, o.RegistrationTTL), policies: policy.New(o.Materializer, o.Log, o.Clock)}
@@ -228,7 +234,10 @@ func New(o Options) (*Engine, error) {
 	e.stopLocks = o.Materializer.StartLocks(o.Log, o.Writer, o.LockPeers)
 	e.sequences = sequence.New(sequence.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Clock: o.Clock, Peers: o.SequencePeers})
 	o.IDs.Counters, o.IDs.Keys = e.sequences, o.Materializer
-	e.writes = write.New(write.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Policies: e.policies, Statements: e.statements, Sequences: e.sequences, Budget: e.budget})
+	e.writes = write.New(write.Options{
+		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Policies: e.policies, Statements: e.statements,
+		Sequences: e.sequences, Budget: e.budget, Disk: disk, SpillRows: o.SpillRows,
+	})
 	e.descriptions = &describe.Engine{Log: o.Log, Sequences: e.sequences, Materializer: o.Materializer, Reads: e.reads}
 	e.definitions = define.New(define.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,

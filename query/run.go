@@ -74,7 +74,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 		client := activity.Client{Owner: activity.OwnerOf(&caller), Interface: cmp.Or(r.Interface, "internal"), Address: caller.Login.Address, ProcessID: c.Local.ProcessID}
 		tracked = b.Tracking()
 		tracked.Start(e.activity, client, pieces, now, cancel, out)
-		c.Usage, out = &tracked.Usage, tracked
+		c.Usage, c.Progress, out = &tracked.Usage, &tracked.Progress, tracked
 		defer func() { err = tracked.Finish(err) }()
 	}
 	if err := e.Log.Reach(ctx, r.AtLeast); err != nil {

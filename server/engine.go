@@ -35,6 +35,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		StatementTimeout:  s.config.Limits.Statement,
 		SlowStatement:     s.config.Log.SlowStatement,
 		MaxTransactions:   s.config.Limits.Transactions,
+		SpillRows:         s.config.Limits.SpillRows,
 		TransactionMemory: s.config.Limits.Memory / 4,
 		IdleTransaction:   s.config.Limits.IdleTransaction,
 		SequencePeers:     s.cluster.SequencePeers(),

@@ -191,6 +191,7 @@ type Limits struct {
 	TotalConnections   int           `koanf:"address_total_connections" doc:"Maximum number of concurrent WebSockets, event streams, and Kafka and PostgreSQL connections from each address, whether authenticated or not. 0: no limit."`
 	Statement          time.Duration `koanf:"statement" doc:"Maximum total time for the statements of one request. A request can specify a lower limit. 0: no limit."`
 	Transactions       int           `koanf:"transactions" doc:"Maximum number of open interactive transactions of each user on a node. 0: no limit."`
+	SpillRows          int           `koanf:"transaction_spill_rows" doc:"Number of rows above which a transaction locks its tables and moves to disk. A low value is useful for tests. 0: only if it does not fit into one log entry or into memory."`
 	IdleTransaction    time.Duration `koanf:"idle_transaction" doc:"Time without a request after which an open transaction is rolled back and loses its locks. 0: no limit."`
 	ExpressionSteps    int           `koanf:"expression_steps" doc:"Number of evaluation steps that the expressions of one write may use in addition to a per-row allowance. A step takes about a nanosecond. The total for a write is limited to 32 times this value."`
 	Memory             size.Bytes    `koanf:"memory" doc:"Target for the server's total memory use. A value below 4GiB lowers the defaults of query_memory, subscribers and storage.undo_bytes. 0: the container's memory limit, or the machine's memory."`

@@ -23,6 +23,9 @@ const (
 	Incomplete     Reason = "incomplete" // it was written, but a later step has not finished
 )
 
+// Oversized is the reason of a NotAtomic for a write that exceeds what one log entry may do.
+const Oversized Reason = "oversized"
+
 // The reasons of errors in statements and values.
 const (
 	UnexpectedToken  Reason = "unexpected token" // Subject is the token

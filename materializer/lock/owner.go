@@ -97,7 +97,8 @@ func (o *Owner) take(ctx context.Context, op string, claims []Claim) error {
 			bytes += claimBytes + len(claims[n].Key)
 		}
 		if o.bytes+bytes > maxBytes {
-			return problem.New(problem.NotAtomic, "the locks of the transaction need more than %d MiB", maxBytes>>20).WithHint("split it into several")
+			return problem.New(problem.NotAtomic, "the locks of the transaction need more than %d MiB", maxBytes>>20).
+				WithReason(problem.Oversized).WithHint("split it into several")
 		}
 		if err := o.request(ctx, op, claims[:n]); err != nil {
 			return err

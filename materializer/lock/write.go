@@ -53,7 +53,7 @@ func (m *Manager) Admit(ctx context.Context, batches []*mutation.Batch, claims f
 		open = open && p.enter(m.gate.slot(c.Partition.Table, false))
 	}
 	r, retried := ctx.Value(scopeKey{}).(*Retries)
-	if open && (!retried || !r.eager) {
+	if open && (r == nil || !r.eager) {
 		return p, nil
 	}
 	p.Done(ctx)

@@ -23,7 +23,8 @@ type Client struct {
 // of the request calls its methods.
 type Request struct {
 	result.Sink
-	Usage call.Usage // of the current statement
+	Usage    call.Usage    // of the current statement
+	Progress call.Progress // likewise
 
 	tracker *Tracker
 	cancel  context.CancelFunc
@@ -44,7 +45,7 @@ type Request struct {
 func (r *Request) Start(t *Tracker, c Client, pieces []parse.Piece, now time.Time, cancel context.CancelFunc, out result.Sink) {
 	id := newID()
 	s := &t.running[id%shards]
-	r.Sink, r.tracker, r.cancel, r.shard, r.pieces, r.running = out, t, cancel, s, pieces, Running{c, id, now, &pieces[0]}
+	r.Sink, r.tracker, r.cancel, r.shard, r.pieces, r.running = out, t, cancel, s, pieces, Running{Client: c, ID: id, Started: now, Piece: &pieces[0]}
 	s.Lock()
 	r.place, s.requests = len(s.requests), append(s.requests, r)
 	s.Unlock()
@@ -68,6 +69,7 @@ func (r *Request) Advance(i int) {
 	}
 	now := r.record("")
 	r.current, r.rows, r.Usage = i, 0, call.Usage{}
+	r.Progress.Reset()
 	r.shard.Lock()
 	r.running.ID, r.running.Started, r.running.Piece = newID(), now, &r.pieces[i]
 	r.shard.Unlock()

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -59,6 +60,7 @@ type Running struct {
 	ID      int64
 	Started time.Time
 	Piece   *parse.Piece
+	Step    call.Step
 }
 
 // Text returns the beginning of the statement. It omits the values of those that can contain secrets.
@@ -87,6 +89,7 @@ func (t *Tracker) Running(c *identity.Caller) (all []Running) {
 	t.each(func(r *Request) {
 		if r.running.Owner.Allows(c) {
 			all = append(all, r.running)
+			all[len(all)-1].Step = r.Progress.Step()
 		}
 	})
 	slices.SortFunc(all, func(a, b Running) int { return a.Started.Compare(b.Started) })

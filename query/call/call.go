@@ -64,6 +64,8 @@ type Call struct {
 	Defaults row.LocalDefaults // nil in Kalam's dialect
 
 	Usage *Usage // of the running statement; may be nil
+	// Progress is that of the running statement. It may be nil.
+	Progress *Progress
 }
 
 // Statement is one statement of a call. It is immutable, small and passed by value.

@@ -15,7 +15,7 @@ func (s *System) statementTables() []*duck.Computed {
 	return []*duck.Computed{
 		{Namespace: "system", Name: "running_statements", Live: true, Private: true, RowsFor: s.runningStatements, Columns: fields(
 			"id", number, "pid", datum.Integer, "user", text, "interface", text, "address", text, "started", datum.TimestampTZ, "elapsed_ms", millis,
-			"query_id", number, "query", text)},
+			"query_id", number, "query", text, "phase", text, "rows", number)},
 		{Namespace: "system", Name: "statement_statistics", Live: true, Private: true, RowsFor: s.statementStatistics, Columns: fields(
 			"user", text, "query_id", number, "query", text, "calls", number, "errors", number, "total_ms", millis, "mean_ms", millis, "max_ms", millis,
 			"rows", number, "rows_read", number, "access_path", text, "scan_reason", text, "missing_index", text)},
@@ -25,9 +25,14 @@ func (s *System) statementTables() []*duck.Computed {
 func (s *System) runningStatements(caller identity.Caller) (rows [][]datum.Value) {
 	for _, r := range s.Activity.Running(&caller) {
 		elapsed := float64(s.Clock.Now().Sub(r.Started)) / float64(time.Millisecond)
+		var done datum.Value
+		if r.Step.Phase != "" {
+			done = bigint(r.Step.Rows)
+		}
 		rows = append(rows, []datum.Value{
 			bigint(r.ID), integer(int(r.ProcessID)), datum.TextOf(r.Owner.Name), datum.TextOf(r.Interface), nonEmpty(r.Address),
 			datum.IntOf(datum.TimestampTZ, r.Started.UnixMicro()), double(elapsed), bigint(int64(r.Piece.ShapeID())), datum.TextOf(r.Text()),
+			nonEmpty(r.Step.Phase), done,
 		})
 	}
 	return rows

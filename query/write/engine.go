@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/retry"
+	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/txbudget"
 )
 
@@ -33,6 +34,8 @@ type Options struct {
 	Policies     *policy.Engine
 	Sequences    *sequence.Service
 	Budget       *txbudget.Budget
+	Disk         spool.Disk             // for large transactions
+	SpillRows    int                    // see query.Options; may be 0
 	Statements   *prometheus.CounterVec // counts the batches that were written
 }
 

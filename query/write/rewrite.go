@@ -74,3 +74,15 @@ func (x *Interactive) Write(ctx context.Context, all []mutation.Mutation) (err e
 	}
 	return err
 }
+
+// Stream is Write for any number of mutations, which produce passes to emit. It returns their number.
+func (x *Interactive) Stream(ctx context.Context, produce func(emit func(mutation.Mutation) error) error) (int64, error) {
+	var all []mutation.Mutation
+	if err := produce(func(m mutation.Mutation) error {
+		all = append(all, m)
+		return nil
+	}); err != nil {
+		return 0, err
+	}
+	return int64(len(all)), x.Write(ctx, all)
+}

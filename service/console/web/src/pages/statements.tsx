@@ -16,6 +16,8 @@ interface Running {
   interface: string;
   elapsed_ms: number;
   query: string;
+  phase: string | null;
+  rows: bigint | null;
 }
 
 interface Total {
@@ -69,6 +71,7 @@ function RunningStatements(): ReactNode {
               Statement: (s) => <code>{s.query}</code>,
               User: (s) => s.user,
               Interface: (s) => s.interface,
+              Progress: (s) => (s.rows === null ? '–' : `${s.phase}, ${count(s.rows)} rows`),
               Duration: (s) => milliseconds(s.elapsed_ms),
             }}
             actions={(s) => <Button onClick={() => stop(s)}>Stop</Button>}
