@@ -91,6 +91,9 @@ func (s *step) dropPartitions(t *catalog.Table) {
 	for _, name := range s.m.namesOf(t) {
 		s.batch.DropPartition(name)
 	}
+	if s.spans.Has(t.ID) {
+		s.setSpans(t.ID, s.spans.Without(t.ID))
+	}
 	for _, id := range t.LogPartitions() {
 		s.keys.End(id)
 		s.batch.Delete(statekey.Meta, statekey.End(id))

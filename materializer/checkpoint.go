@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/internal/viewcache"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/tablespan"
 )
 
 // commit writes a step's rows, its checkpoint and the end offsets in one batch, and publishes them:
@@ -50,9 +51,10 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]log.Offset) (before *catalog.Catalog, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := s.batch.Commit(); err != nil {
+	if err := errors.Join(m.keepEarlierLocked(s), s.batch.Commit()); err != nil {
 		return nil, err
 	}
+	m.spans.Store(s.spans)
 	maps.Copy(m.ends, ends)
 	m.bounds.forget(s.bounds)
 	before = m.catalog.Load()
@@ -117,11 +119,13 @@ func (m *groupState) load() error {
 	if err != nil {
 		return err
 	}
-	if err := m.dedup.open(m.backend); err != nil {
+	spans, err := tablespan.Load(m.backend)
+	if err := errors.Join(err, m.releaseEarlier(), m.dedup.open(m.backend)); err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.spans.Store(spans)
 	m.checkpoint = cp
 	m.remembered = m.dedup.remembered()
 	m.ends = map[log.Partition]log.Offset{}

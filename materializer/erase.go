@@ -2,6 +2,7 @@ package materializer
 
 import (
 	"context"
+	"errors"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -18,7 +19,7 @@ func (m *Materializer) EraseStore(ctx context.Context) error {
 	for _, g := range m.groups {
 		e, err := g.eraser()
 		if err == nil {
-			err = e.Erase(ctx)
+			err = errors.Join(g.releaseEarlier(), e.Erase(ctx))
 		}
 		if err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/tablespan"
 )
 
 // groupState is the state of one Raft group, and its log.Fold: the rows of the tables that live in
@@ -36,6 +37,8 @@ type groupState struct {
 	// of the first group: the catalog; of others: copies of the definitions of their tables
 	catalog atomic.Pointer[catalog.Catalog]
 
+	spans atomic.Pointer[tablespan.Set] // is replaced with mu held, before the catalog
+
 	// mu is held for writing while a step is committed and published, which takes milliseconds at
 	// most, and for reading by those who need parts of the state that belong together.
 	mu sync.RWMutex
@@ -46,11 +49,13 @@ type groupState struct {
 	remembered IdempotencyStats
 	ends       map[log.Partition]log.Offset // those asked for or written since Open
 	bounds     topicBounds
+	earlier    tablespan.Earlier
 }
 
 func newGroupState(all *Materializer, id log.GroupID, groups int, open Opener, metrics *metrics) *groupState {
 	g := &groupState{all: all, id: id, groups: groups, open: open, metrics: metrics, dedup: &dedup{}, ends: map[log.Partition]log.Offset{}}
 	g.catalog.Store(g.emptyCatalog())
+	g.spans.Store(new(tablespan.Set))
 	g.step = newStep(g)
 	return g
 }
@@ -171,7 +176,7 @@ func (m *groupState) Close() error {
 	if m.backend == nil {
 		return nil
 	}
-	if err := m.backend.Close(); err != nil {
+	if err := errors.Join(m.releaseEarlier(), m.backend.Close()); err != nil {
 		return fmt.Errorf("close state: %w", err)
 	}
 	return nil

@@ -44,7 +44,11 @@ func (v *View) Run(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r sto
 		return storage.Run{}, nil
 	}
 	g := v.groupOf(log.Partition{Table: t.ID, ID: p})
-	run, err := storage.ReadRun(g.snapshot, entriesOf(t, ix, p), r, n)
+	rows, err := g.rowsOf(t)
+	if err != nil {
+		return storage.Run{}, err
+	}
+	run, err := storage.ReadRun(rows, entriesOf(t, ix, p), r, n)
 	if err != nil && !g.catalog.AwaitsDefinition(t, err) {
 		return storage.Run{}, explain(t, err)
 	}

@@ -15,10 +15,11 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// verifyKeys checks the unique constraints and foreign keys of the whole table against its rows.
+// verifyKeys checks the unique constraints and foreign keys of the whole table against its rows. They
+// need not hold within a large transaction.
 func (w *verifier) verifyKeys() error {
 	for _, k := range w.t.Keys {
-		if k.Guard != nil || w.t.KeysLag() {
+		if k.Guard != nil || w.t.KeysLag() || w.v.IsCommitting(w.t.ID) || k.References != nil && w.v.IsCommitting(k.References.Table) {
 			continue
 		}
 		v := keyVerifier{verifier: w, key: k, applier: &applier{programs: newPrograms()}}

@@ -137,7 +137,7 @@ func (m *Materializer) groupOf(p log.Partition) *groupState {
 // Catalog returns the newest catalog that is applied here.
 func (m *Materializer) Catalog() *catalog.Catalog { return m.joined.Load() }
 
-// End returns the end offset of p as of the newest rows that readers see.
+// End returns the end offset of p in the stored state. See also VisibleEnd.
 func (m *Materializer) End(p log.Partition) (log.Offset, error) { return m.groupOf(p).End(p) }
 
 // Exists reports whether the table's Raft group knows it. A group learns of a new or a dropped

@@ -71,6 +71,7 @@ func (m *groupState) checkStore(ctx context.Context) error {
 //
 // It needs no memory for rows, only a bit per change: DESIGN.md says how.
 func Verify(ctx context.Context, v *View, h History, progress io.Writer) (rows int64, diffs []Difference, err error) {
+	v = v.Physical()
 	for _, t := range v.Catalog().AllTables() {
 		before := rows
 		for p := range t.Partitions {

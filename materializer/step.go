@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/tablespan"
 )
 
 // step implements log.Step. Each groupState has one, which is used again for every Raft update.
@@ -30,6 +31,7 @@ type step struct {
 	m       *groupState
 	batch   storage.Batch
 	catalog *catalog.Catalog // with this step's changes
+	spans   *tablespan.Set   // likewise
 
 	// tables that are others in catalog than before the step, sorted, and maybe more
 	changed []log.TableID
@@ -140,6 +142,7 @@ func newStep(m *groupState) *step {
 func (s *step) begin() {
 	s.batch = s.m.backend.NewBatch()
 	s.catalog, s.changed, s.markers = s.m.Catalog(), nil, nil
+	s.spans = s.m.spans.Load()
 	clear(s.parts)
 	s.recent = recent{}
 	clear(s.ordered)

@@ -12,13 +12,16 @@ import (
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/tablespan"
 )
 
 // View is the state at one position. It must be closed; an open View keeps old versions of rows on
-// disk. Safe for concurrent use.
+// disk. It never shows a part of a large transaction; see committing.go. Safe for concurrent use.
 type View struct {
 	groups  []*groupView // from the first
 	catalog *catalog.Catalog
+	base    *View // of a Physical view
+	cursor  bool  // it does not own groupView.earlier
 	once    sync.Once
 	closed  error
 }
@@ -29,6 +32,9 @@ type groupView struct {
 	snapshot storage.Snapshot
 	catalog  *catalog.Catalog // the group's own
 	at       checkpoint
+	spans    *tablespan.Set
+	earlier  tablespan.Earlier
+	physical bool // see View.Physical
 }
 
 // KeyedRow is a current row. Its bytes are the caller's to keep.
@@ -52,6 +58,7 @@ func (m *Materializer) View() (*View, error) {
 		if err != nil {
 			return nil, errors.Join(err, v.Close())
 		}
+		one.earlier = g.earlier.Share()
 		v.groups = append(v.groups, one)
 	}
 	return v, nil
@@ -65,7 +72,7 @@ func (m *groupState) viewLocked() (*groupView, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
 	}
-	return &groupView{state: m, snapshot: snapshot, catalog: m.Catalog(), at: m.checkpoint}, nil
+	return &groupView{state: m, snapshot: snapshot, catalog: m.Catalog(), at: m.checkpoint, spans: m.spans.Load()}, nil
 }
 
 func (m *groupState) readableLocked() error {
@@ -93,14 +100,24 @@ func (v *View) Position() log.Position {
 	return log.PositionOf(parts...)
 }
 
-// End returns the end offset of p at the view's position.
-func (v *View) End(p log.Partition) (log.Offset, error) { return readEnd(v.groupOf(p).snapshot, p) }
+// End returns the end offset of p at the view's position, or before the open span of its table.
+func (v *View) End(p log.Partition) (log.Offset, error) {
+	g := v.groupOf(p)
+	if end, ok := endBeforeSpan(g.spans, p); ok && !g.physical {
+		return end, nil
+	}
+	return readEnd(g.snapshot, p)
+}
 
 // Row returns the row of t with an encoded key, or a *problem.Error KeyNotFound. t is a table of
 // the view's catalog, and no stream.
 func (v *View) Row(t *catalog.Table, p log.PartitionID, key []byte) (KeyedRow, error) {
 	g := v.groupOf(log.Partition{Table: t.ID, ID: p})
-	return rowIn(g.snapshot, g.catalog, t, p, key)
+	rows, err := g.rowsOf(t)
+	if err != nil {
+		return KeyedRow{}, err
+	}
+	return rowIn(rows, g.catalog, t, p, key)
 }
 
 // Row returns the newest row of t with an encoded key, as View.Row does, and the position that it
@@ -113,6 +130,9 @@ func (m *Materializer) Row(t *catalog.Table, p log.PartitionID, key []byte) (Key
 	for range attempts {
 		if err != nil {
 			return KeyedRow{}, log.Position{}, err
+		}
+		if g.spans.Load().OpenOf(t.ID) != nil {
+			break
 		}
 		row, failed := rowIn(backend, g.Catalog(), t, p, key)
 		var next checkpoint
@@ -163,7 +183,12 @@ func (v *groupView) scan(t *catalog.Table, name storage.PartitionName, r storage
 		if t.IsNew() {
 			return
 		}
-		for e, err := range v.snapshot.Scan(name, r) {
+		rows, err := v.rowsOf(t)
+		if err != nil {
+			yield(storage.Entry{}, err)
+			return
+		}
+		for e, err := range rows.Scan(name, r) {
 			if v.catalog.AwaitsDefinition(t, err) || !yield(e, err) {
 				return
 			}
@@ -221,7 +246,7 @@ func (v *View) Scan(t *catalog.Table, p log.PartitionID, r storage.Range) iter.S
 // Cursor returns the same state for many small reads by one goroutine. It must be closed soon, and
 // before v.
 func (v *View) Cursor() *View {
-	c := &View{catalog: v.catalog, groups: make([]*groupView, len(v.groups))}
+	c := &View{catalog: v.catalog, groups: make([]*groupView, len(v.groups)), cursor: true}
 	for i, g := range v.groups {
 		c.groups[i] = new(*g)
 		c.groups[i].snapshot = storage.CursorOf(g.snapshot)
@@ -231,9 +256,15 @@ func (v *View) Cursor() *View {
 
 // Close releases the view. It is idempotent.
 func (v *View) Close() error {
+	if v.base != nil {
+		return v.base.Close()
+	}
 	v.once.Do(func() {
 		for _, g := range v.groups {
 			v.closed = errors.Join(v.closed, g.snapshot.Close())
+			if !v.cursor {
+				v.closed = errors.Join(v.closed, g.earlier.Release())
+			}
 		}
 	})
 	return v.closed

@@ -69,7 +69,7 @@ func (m *Materializer) backlogOf(c *catalog.Catalog, t *catalog.Table, g *catalo
 		if in.Table == nil || in.Direct || in.Table.Topic != nil {
 			continue
 		}
-		if ends, err := endsOf(in.Table, m.End); err == nil {
+		if ends, err := endsOf(in.Table, m.VisibleEnd); err == nil {
 			n += unfed(&s, i, ends)
 		}
 	}

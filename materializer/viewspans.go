@@ -7,26 +7,31 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/matview"
 )
 
-// FirstSpan is matview.Spans.First for any table. Only a materialized view has spans.
+// HasSpans reports whether t records spans as a view, or has one of a large transaction.
+func (m *Materializer) HasSpans(t *catalog.Table) bool {
+	return t.HasSpans() || m.spansOf(t.ID).Has(t.ID)
+}
+
+// FirstSpan is matview.Spans.First for any table.
 func (m *Materializer) FirstSpan(id log.TableID, matches func(matview.Span) bool) (matview.Span, error) {
-	store := new(apply.Ordered)
-	if t := m.Catalog().TableByID(id); t != nil && t.HasSpans() {
-		backend, _, err := m.groupOf(log.Partition{Table: id}).now()
-		if err != nil {
-			return matview.Span{}, err
-		}
-		store = apply.NewOrdered(backend, statekey.Feature(id, 0))
+	if t := m.Catalog().TableByID(id); t == nil || !t.HasSpans() {
+		return m.spansOf(id).First(id, matches), nil
 	}
-	return matview.Spans{Store: store}.First(matches)
+	backend, _, err := m.groupOf(log.Partition{Table: id}).now()
+	if err != nil {
+		return matview.Span{}, err
+	}
+	return matview.Spans{Store: apply.NewOrdered(backend, statekey.Feature(id, 0))}.First(matches)
 }
 
 // spanAt returns the span within which a position lies, if there is one.
 func (m *Materializer) spanAt(id log.TableID, at log.Position) (_ matview.Span, within bool, _ error) {
-	if t := m.Catalog().TableByID(id); t == nil || !t.HasSpans() {
+	if t := m.Catalog().TableByID(id); t == nil || !m.HasSpans(t) {
 		return matview.Span{}, false, nil
 	}
 	p := at.Part(m.groupOf(log.Partition{Table: id}).id)
@@ -54,6 +59,21 @@ func (m *Materializer) LastWhole(id log.TableID, at log.Position) (log.Position,
 	return at, err
 }
 
+// Committed returns the position up to which a View at another position shows the changes of a table.
+// Unlike LastWhole, it ignores the spans of views, and keeps the parts of other groups.
+func (m *Materializer) Committed(id log.TableID, at log.Position) log.Position {
+	if !m.spansOf(id).Has(id) {
+		return at
+	}
+	s, within, _ := m.spanAt(id, at) // it reads only memory
+	if !within {
+		return at
+	}
+	group := m.groupOf(log.Partition{Table: id}).id
+	others := slices.DeleteFunc(slices.Clone(at.Parts()), func(p log.Part) bool { return p.Group == group })
+	return m.entryOf(id, s.From-1).Max(log.PositionOf(others...)).WithTag(at.Tag())
+}
+
 // NextWhole returns at, or waits for the end of the span within which it lies and returns that.
 func (m *Materializer) NextWhole(ctx context.Context, id log.TableID, at log.Position) (log.Position, error) {
 	for {
@@ -70,7 +90,7 @@ func (m *Materializer) NextWhole(ctx context.Context, id log.TableID, at log.Pos
 	}
 }
 
-// WholeView is like View, but waits until each of the tables has a complete result.
+// WholeView is like View, but waits until IsWhole holds for each of the tables.
 func (m *Materializer) WholeView(ctx context.Context, tables ...log.TableID) (*View, error) {
 	var changed <-chan struct{} // of the table watched, from before the snapshot
 	for watched := -1; ; {
@@ -92,11 +112,11 @@ func (m *Materializer) WholeView(ctx context.Context, tables ...log.TableID) (*V
 	}
 }
 
-// IsWhole reports whether a table has a complete result in v.
+// IsWhole reports whether the position of v lies outside the spans of a table.
 func (v *View) IsWhole(id log.TableID) bool {
 	t := v.catalog.TableByID(id)
 	if t == nil || !t.IsMaterialized() || t.Derived.Active == nil {
-		return true
+		return !v.IsCommitting(id)
 	}
 	s, err := v.ViewStatus(t, t.Derived.Active)
 	return err == nil && s.Whole()

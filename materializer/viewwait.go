@@ -2,9 +2,11 @@ package materializer
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
@@ -32,6 +34,8 @@ type viewWait struct {
 	m     *Materializer
 	named *catalog.Table
 	done  map[log.TableID]bool
+
+	tables []log.TableID // the sources that are not views
 }
 
 func (w *viewWait) await(ctx context.Context, id log.TableID) error {
@@ -39,7 +43,8 @@ func (w *viewWait) await(ctx context.Context, id log.TableID) error {
 		c := w.m.Catalog()
 		t := c.TableByID(id)
 		if t == nil || !t.IsMaterialized() && id != w.named.ID {
-			return nil
+			w.tables = append(w.tables, id)
+			return w.m.AwaitRedefinition(ctx, id)
 		}
 		if t.Derived.Active == nil {
 			return errUnavailable(w.named, problem.UnknownTable, "is still being built")
@@ -51,7 +56,7 @@ func (w *viewWait) await(ctx context.Context, id log.TableID) error {
 			}
 			err := w.await(ctx, in.Table.ID)
 			if err == nil && !in.Direct {
-				ends[i], err = endsOf(in.Table, w.m.End)
+				ends[i], err = endsOf(in.Table, w.m.VisibleEnd)
 			}
 			if err != nil {
 				return err
@@ -84,7 +89,7 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		if fed && target == 0 {
 			target = max(1, s.Received)
 		}
-		if w.done[t.ID] = target > 0 && s.Published >= target && s.Whole(); w.done[t.ID] {
+		if w.done[t.ID] = target > 0 && (s.Published >= target || w.lacksOnlySpans(t, &s)) && s.Whole(); w.done[t.ID] {
 			return nil
 		}
 		if timeout == nil {
@@ -94,11 +99,33 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		case <-changed:
 		case <-time.After(time.Second):
 		case <-timeout:
-			return errUnavailable(w.named, problem.Overloaded, "is too far behind its sources")
+			if !slices.ContainsFunc(w.tables, w.m.hasRecentSpan) {
+				return errUnavailable(w.named, problem.Overloaded, "is too far behind its sources")
+			}
+			timeout = nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// lacksOnlySpans reports whether all unpublished changes of t belong to open spans of its sources.
+func (w *viewWait) lacksOnlySpans(t *catalog.Table, s *matview.Status) bool {
+	g := w.m.groupOf(log.Partition{Table: t.ID})
+	sources := t.Derived.Active.Sources
+	return len(sources) > 0 && !slices.ContainsFunc(sources, func(source catalog.Source) bool {
+		o := g.spans.Load().OpenOf(source.Table)
+		return o == nil || log.Index(s.Index) <= o.From
+	})
+}
+
+// catchUpFactor is the time that views get to process a large transaction, relative to its span.
+const catchUpFactor = 20
+
+// hasRecentSpan reports whether a large transaction of a table explains the lag of its views.
+func (m *Materializer) hasRecentSpan(id log.TableID) bool {
+	s := m.spansOf(id).Last(id)
+	return s.Exists() && (s.IsOpen() || clock.Micros(m.clock)-s.Ended < catchUpFactor*(s.Ended-s.Began))
 }
 
 // IsWhole reports whether t had a complete result at a position that this node has just read. A

@@ -118,7 +118,11 @@ func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.
 		if err != nil {
 			return Row{}, err
 		}
-		row, err := e.row(t, may, key, &seen)
+		var row Row
+		err = e.Materializer.RetryAfterCommit(ctx, func() (err error) {
+			row, err = e.row(t, may, key, &seen)
+			return err
+		})
 		if err != nil && !problem.Is(err, problem.KeyNotFound) || e.policies.Current(&seen) || ctx.Err() != nil {
 			return row, err
 		}

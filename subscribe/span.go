@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// isWhole reports whether p may be announced, which a position within a span of a view may not.
+// isWhole reports whether p may be announced, which a position within a span may not.
 func (s *rowSource) isWhole(p log.Position) bool {
 	return s.options.Materializer.WasWhole(s.query.Table.ID, p)
 }
@@ -42,4 +42,12 @@ func (s *rowSource) finishSpan(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// includeOpenCommit moves the position of a SELECT or a write out of the span of a large transaction.
+// A subscriber with such a position has none of its changes.
+func (r *Registry) includeOpenCommit(q *Request, table log.TableID) {
+	if q.From != nil && q.Since == nil && q.From.Tag() == 0 && q.From.Part(r.log.TableGroup(table)).Seen == 0 {
+		q.From = new(r.options.Materializer.Committed(table, *q.From))
+	}
 }

@@ -85,6 +85,7 @@ func (s *tableQuery) open(ctx context.Context, caller identity.Caller, statement
 	if s.guard, err = r.visibility.NewGuard(ctx, c, caller, t, statement, s.life); err != nil {
 		return err
 	}
+	r.includeOpenCommit(s.request, t.ID)
 	readsHistory, err := r.authorizeStart(s.request, caller, t)
 	if err != nil {
 		return err
@@ -251,7 +252,7 @@ func (s *tableQuery) ResumePosition(sent log.Position) log.Position {
 
 func (s *tableQuery) Covers(p log.Position) bool {
 	at := s.ResumePosition(s.entry.Sent())
-	return at.Covers(s.TablePart(p)) && s.IsWhole(at)
+	return at.Covers(s.TablePart(s.registry.options.Materializer.Committed(s.guard.Table(), p))) && s.IsWhole(at)
 }
 
 func (s *tableQuery) IsWhole(p log.Position) bool {

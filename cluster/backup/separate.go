@@ -77,7 +77,7 @@ func (r *restore) trimToEnd(p log.Partition, now int64) (_ *mutation.Batch, err 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
-	end, err := v.End(p)
+	end, err := v.Physical().End(p)
 	if err != nil {
 		return nil, err
 	}

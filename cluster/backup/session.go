@@ -118,7 +118,7 @@ func (s *session) addLog(t *catalog.Table) error {
 		if err != nil {
 			return err
 		}
-		end, err := s.view.End(id)
+		end, err := s.view.Physical().End(id)
 		if err != nil {
 			return err
 		}

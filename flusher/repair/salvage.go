@@ -202,7 +202,7 @@ func (s *salvage) eachSurvivor(ctx context.Context, p log.PartitionID, visit fun
 		}
 	}
 	changes := s.cursor(p, host.ChunkBytes)
-	end, err := s.view.End(changes.partition)
+	end, err := s.view.Physical().End(changes.partition)
 	for at := s.LogStarts[p]; at < end; at++ {
 		c, err := changes.at(ctx, at)
 		if err != nil {

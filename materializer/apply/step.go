@@ -88,6 +88,16 @@ type Step interface {
 	// Retract deletes a row like Derive, and sets row.Change.Retracted.
 	Retract(t *catalog.Table, p log.PartitionID, key []byte, out log.Appender) error
 
+	// OpenSpan hides the following changes of some tables from all readers, until CloseSpan. The current
+	// batch must not change their rows. Only Feature.Accept may call it.
+	OpenSpan(tables []log.TableID) error
+
+	// CloseSpan makes these changes visible after the current entry. Only Feature.Accept may call it.
+	CloseSpan(tables []log.TableID) error
+
+	// IsCommitting reports whether a table has an open span. Only Feature.Accept may call it.
+	IsCommitting(id log.TableID) bool
+
 	// Claiming reports whether the step is a preview that collects the locks that its mutations need.
 	Claiming() bool
 

@@ -73,6 +73,9 @@ func (g *generation) backfillOrder() (order []int) {
 
 // backfill adds the next rows of local keyed tables to the deltas, unless there is enough work.
 func (u *update) backfill(budget int64) (err error) {
+	if u.isSuspended() {
+		return nil
+	}
 	budget -= u.status.Backlog
 	for _, i := range u.generation.backfillOrder() {
 		in, c := &u.generation.inputs[i], &u.status.Cursors[i]

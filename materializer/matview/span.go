@@ -12,8 +12,9 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// Span is a range of log entries in which a view has published one result. The view is whole before
-// the entry From and after the entry To, but nowhere in between. Spans do not share entries.
+// Span is a range of log entries in which a view has published one result, or a large transaction has
+// written a table. The table is whole before the entry From and after the entry To, but nowhere in
+// between. Its spans do not share entries.
 type Span struct {
 	From, To     log.Index
 	Began, Ended int64 // the times of these entries
@@ -21,6 +22,19 @@ type Span struct {
 
 // never is the index and the time of an entry that does not exist yet.
 const never = math.MaxInt64
+
+// NoSpan returns a span that begins after any entry.
+func NoSpan() Span { return Span{never, never, never, never} }
+
+// Append appends the stored form of s.
+func (s Span) Append(dst []byte) []byte {
+	return appendNumbers(dst, int64(s.From), int64(s.To), s.Began, s.Ended)
+}
+
+// DecodeSpan is the inverse of Span.Append.
+func DecodeSpan(d *codec.Decoder) Span {
+	return Span{From: log.Index(d.Varint()), To: log.Index(d.Varint()), Began: d.Varint(), Ended: d.Varint()}
+}
 
 // Exists reports whether the span has begun.
 func (s Span) Exists() bool { return s.From != never }
@@ -49,7 +63,7 @@ func (l Spans) read(number uint64) (Span, error) {
 	if d.Src == nil { // it precedes all that are kept
 		return Span{}, l.Store.Err()
 	}
-	s := Span{From: log.Index(d.Varint()), To: log.Index(d.Varint()), Began: d.Varint(), Ended: d.Varint()}
+	s := DecodeSpan(&d)
 	if d.Bad {
 		return s, fmt.Errorf("span of a materialized view: %w", row.ErrDamaged)
 	}
@@ -59,7 +73,7 @@ func (l Spans) read(number uint64) (Span, error) {
 // First returns the first span for which matches is true, which it must then be for all later ones.
 // If there is none, the result begins after any entry.
 func (l Spans) First(matches func(Span) bool) (Span, error) {
-	found, high := Span{never, never, never, never}, l.last()
+	found, high := NoSpan(), l.last()
 	for low, i := high-min(high, keptSpans), high; low < high; i = (low + high + 1) / 2 {
 		switch s, err := l.read(i); {
 		case err != nil:
@@ -91,7 +105,7 @@ func (l Spans) record(entry log.EntryMeta, torn bool) error {
 			l.Store.Set(spanKey(number-keptSpans), nil)
 		}
 	}
-	l.Store.Set(spanKey(number), appendNumbers(nil, int64(s.From), int64(s.To), s.Began, s.Ended))
+	l.Store.Set(spanKey(number), s.Append(nil))
 	return nil
 }
 

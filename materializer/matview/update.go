@@ -147,9 +147,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 	} else if s.Busy() {
 		budget = 0 // a writer pays for its own changes, and the leader for the backlog
 	}
-	more, err := s.Incomplete(g.Generation, g.inputs, func(t *catalog.Table) (Status, error) {
-		return ReadStatus(u.feature.step.Ordered(statekey.Feature(t.ID, t.Derived.Active.Number)))
-	})
+	more, err := s.Incomplete(g.Generation, g.inputs, u.feature.step.IsCommitting, u.feature.activeStatus)
 	if err != nil {
 		return err
 	}
@@ -161,13 +159,31 @@ func (u *update) work(task *Task, out log.Appender) error {
 		}
 		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held, More: more, Horizons: horizons})
 	}
-	if budget > 0 || len(u.deltas) >= deltasPerBudget || !s.Extended() { // less is not worth resuming the work
-		total := min(budget+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)
-		run.ForInput, budget = total-budget, total
-	}
+	budget, run.ForInput = u.budget(budget)
 	run.Followed, run.Frontier = u.isFollowed(), g.Frontier
 	err = run.Work(budget, g.Budget*atomicPerBudget)
 	return cmp.Or(to.err, err)
+}
+
+// budget returns the units of work for this batch, and the part of them that its deltas add to base.
+func (u *update) budget(base int64) (total, forInput int64) {
+	if u.isSuspended() {
+		return 0, 0
+	}
+	if base <= 0 && len(u.deltas) < deltasPerBudget && u.status.Extended() { // not worth resuming the work
+		return base, 0
+	}
+	g := u.generation
+	total = min(base+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)
+	return total, total - base
+}
+
+func (u *update) isSuspended() bool {
+	return Committing(u.feature.step.IsCommitting).Suspends(&u.status, u.generation.Generation, u.generation.inputs)
+}
+
+func (f *feature) activeStatus(t *catalog.Table) (Status, error) {
+	return ReadStatus(f.step.Ordered(statekey.Feature(t.ID, t.Derived.Active.Number)))
 }
 
 // Unfinished reports whether a generation of t needs another transaction once its inputs are complete.
@@ -177,8 +193,8 @@ func (s *Status) Unfinished(t *catalog.Table, g *catalog.Generation) bool {
 
 // Incomplete reports whether the inputs of a generation do not show one moment, so that it must not
 // publish. statusOf returns the status of the active generation of another view.
-func (s *Status) Incomplete(g *catalog.Generation, inputs []Input, statusOf func(*catalog.Table) (Status, error)) (bool, error) {
-	if s.Feeding || !s.Filled(g) {
+func (s *Status) Incomplete(g *catalog.Generation, inputs []Input, committing Committing, statusOf func(*catalog.Table) (Status, error)) (bool, error) {
+	if s.Feeding || !s.Filled(g) || committing.Holds(inputs) {
 		return true, nil
 	}
 	for _, in := range inputs {

@@ -107,7 +107,14 @@ func (r *Reader) Check(ctx context.Context, at log.Position) error {
 //
 // The caller has waited for the views with AwaitView. open must not wait for a client.
 func (r *Reader) Read(ctx context.Context, open func() error) error {
-	if err := open(); !errors.Is(err, ErrLags) {
+	err := open()
+	if errors.Is(err, errLargeTransaction) {
+		if err := r.awaitViews(ctx); err != nil {
+			return err
+		}
+		err = open()
+	}
+	if !errors.Is(err, ErrLags) {
 		return err
 	}
 	return r.readPaused(ctx, open)
@@ -167,6 +174,16 @@ func (r *Reader) checkNow(ctx context.Context) error {
 // Offer aligns the tables for a reader that polls Check, and that ends ctx when it has succeeded. They
 // stay aligned for at most a given time.
 func (r *Reader) Offer(ctx context.Context, limit time.Duration) error {
+	if err := r.awaitViews(ctx); err != nil {
+		return err
+	}
+	return r.readPaused(ctx, func() error { // without a pause, the poll could miss each aligned moment
+		clock.Sleep(ctx, limit)
+		return r.checkNow(ctx)
+	})
+}
+
+func (r *Reader) awaitViews(ctx context.Context) error {
 	for _, id := range r.views {
 		if t := r.state.Catalog().TableByID(id); t != nil {
 			if err := r.state.AwaitView(ctx, t); err != nil {
@@ -174,8 +191,5 @@ func (r *Reader) Offer(ctx context.Context, limit time.Duration) error {
 			}
 		}
 	}
-	return r.readPaused(ctx, func() error { // without a pause, the poll could miss each aligned moment
-		clock.Sleep(ctx, limit)
-		return r.checkNow(ctx)
-	})
+	return nil
 }

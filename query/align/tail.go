@@ -3,6 +3,7 @@ package align
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -23,7 +24,10 @@ func (s *search) tailOf(ctx context.Context, p point) (t tail, err error) {
 		return known, nil
 	}
 	completed := log.PositionOf(log.Part{Group: s.groupOf(p.table), Index: p.at.Completed()})
-	if t.offsets, err = s.endsAt(ctx, p.table, completed); err != nil {
+	if err := s.checkSpans(p); err != nil {
+		return t, err
+	}
+	if t.offsets, err = s.endsAt(ctx, p.table, s.state.Committed(p.table.ID, completed)); err != nil {
 		return t, err
 	}
 	if t.first, err = s.skip(p, t.offsets); err != nil {
@@ -34,6 +38,21 @@ func (s *search) tailOf(ctx context.Context, p point) (t tail, err error) {
 	}
 	s.tails[p] = t
 	return t, nil
+}
+
+// errLargeTransaction reports a lag that is too long to rewind, or to pause writers for.
+var errLargeTransaction = fmt.Errorf("%w a large transaction", ErrLags)
+
+// checkSpans fails if a large transaction of a table has ended between p and the position.
+func (s *search) checkSpans(p point) error {
+	if p.table.IsMaterialized() {
+		return nil
+	}
+	span, err := s.state.FirstSpan(p.table.ID, func(span matview.Span) bool { return span.To > p.at.Completed() })
+	if err == nil && span.To <= s.position.Part(s.groupOf(p.table)).Index {
+		return errLargeTransaction
+	}
+	return err
 }
 
 // offsetsSince returns the ends of a table at p and at the position. Both are nil after an error.
@@ -60,13 +79,18 @@ func (s *search) endsAt(ctx context.Context, t *catalog.Table, at log.Position) 
 // skip advances offsets over the changes before p, and returns tail.first.
 func (s *search) skip(p point, offsets []log.Offset) (matview.Moment, error) {
 	first := s.pointAt(p.table, s.position).at
+	visible := s.pointAt(p.table, s.state.Committed(p.table.ID, s.position)).at
 	for i, from := range offsets {
 		partition := partitionOf(p.table, i)
 		for c, err := range changes(s.log, partition, from, s.log.End(partition)) {
 			if err != nil {
 				return 0, err
 			}
-			if at := matview.Before(c.Index, c.Batch); at >= p.at {
+			at := matview.Before(c.Index, c.Batch)
+			if at >= visible && visible < s.pointAt(p.table, s.position).at { // in an open span
+				break
+			}
+			if at >= p.at {
 				first = min(first, at)
 				break
 			}

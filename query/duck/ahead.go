@@ -149,6 +149,9 @@ func (a *ahead) readBusyTables(ctx context.Context) error {
 		if t.Derived != nil && !a.hasCache(t.ID) {
 			continue // reading would slow the view, whose rows no query has requested
 		}
+		if v.IsCommitting(t.ID) {
+			continue // no query can use these changes yet
+		}
 		now := a.log.WrittenTo(t.ID)
 		if last := before[t.ID]; now-last < aheadChanges {
 			now = last

@@ -42,7 +42,7 @@ func (p *past) showChanges(ctx context.Context, s *Snapshot) (err error) {
 	return p.conn.Exec(ctx, p.changesDefinition(since))
 }
 
-// endAtPresent selects all changes, except those of a result that a materialized view is still publishing.
+// endAtPresent selects all changes, except those of an open span.
 func (p *past) endAtPresent() error {
 	whole, err := p.state.LastWhole(p.Table.ID, p.view.Position())
 	if err != nil {

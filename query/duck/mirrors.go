@@ -20,6 +20,7 @@ import (
 // State returns views of the tables.
 type State interface {
 	View() (*materializer.View, error)
+	AwaitRedefinition(ctx context.Context, id log.TableID) error
 	LastWhole(id log.TableID, at log.Position) (log.Position, error)
 }
 

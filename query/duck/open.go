@@ -31,6 +31,11 @@ type opening struct {
 // The snapshot shows everything that was written before the call. Reads wait for each other only if
 // a mirror has to be moved: then one read moves it, and the others wait and use it.
 func (m *Mirrors) Open(ctx context.Context, r Read) (*Snapshot, error) {
+	for _, t := range r.Tables {
+		if err := m.state.AwaitRedefinition(ctx, t.ID); err != nil {
+			return nil, err
+		}
+	}
 	pass, err := m.db.admit(ctx, &r)
 	if err != nil {
 		return nil, err
@@ -153,7 +158,7 @@ func (o *opening) view() (*materializer.View, error) {
 	if err != nil {
 		return nil, fmt.Errorf("take view: %w", err)
 	}
-	if !o.fits(v.Catalog()) {
+	if !o.fits(v.Catalog()) || slices.ContainsFunc(o.tables, func(t *catalog.Table) bool { return v.IsRedefining(t.ID) }) {
 		return nil, errors.Join(ErrCatalogChanged, v.Close())
 	}
 	return v, nil

@@ -2,8 +2,10 @@ package maintain
 
 import (
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/materializer/matview"
 )
 
 // lacksSpans reports whether a view from an earlier feature version can start to record spans.
@@ -17,4 +19,13 @@ func (r *round) enableSpans(ctx context.Context) error {
 	t.Derived = new(*t.Derived)
 	t.Derived.Spans = true
 	return r.redefine(ctx, &t)
+}
+
+// awaitsCommit reports whether the generation has nothing to do until a large transaction has ended. It
+// does not start within one, which may be the transaction that has defined it.
+func (r *round) awaitsCommit() bool {
+	blocks := func(in matview.Input) bool {
+		return in.Table != nil && r.view.IsCommitting(in.Table.ID) && (!r.status.Started || !in.Direct && r.view.CheckReadable(in.Table) != nil)
+	}
+	return slices.ContainsFunc(r.inputs, blocks) || matview.Committing(r.view.IsCommitting).Suspends(&r.status, r.generation, r.inputs)
 }

@@ -87,6 +87,9 @@ func (r *round) run(ctx context.Context) (err error) {
 	}
 	r.pursue(s)
 	r.inputs = matview.Inputs(r.view.Catalog(), r.table, g)
+	if r.awaitsCommit() {
+		return nil
+	}
 	if !s.Started {
 		return r.start(ctx)
 	}
@@ -138,7 +141,7 @@ func (r *round) needsWork() (bool, error) {
 			return true, nil
 		}
 	}
-	more, err := s.Incomplete(r.generation, r.inputs, r.statusOf)
+	more, err := s.Incomplete(r.generation, r.inputs, r.view.IsCommitting, r.statusOf)
 	return s.Busy() || !more && s.Unfinished(r.table, r.generation) || s.Due() != 0 && r.due() <= r.now(), err
 }
 
@@ -162,11 +165,13 @@ func (r *round) due() int64 {
 // wait blocks until the status changes, a fed source grows, or some time has passed.
 func (r *round) wait(ctx context.Context, changed <-chan struct{}) {
 	pause, grown := time.Second, make(chan struct{}, 1)
-	if due := r.due(); due != 0 && !r.status.Stopped {
+	if r.awaitsCommit() {
+		r.inputs = nil
+	} else if due := r.due(); due != 0 && !r.status.Stopped {
 		pause = time.Duration(min(due-r.now(), pause.Microseconds())) * time.Microsecond
 	}
 	for i, in := range r.inputs {
-		if in.Direct || in.Table == nil {
+		if in.Direct || in.Table == nil || r.view.IsCommitting(in.Table.ID) {
 			continue
 		}
 		if next := r.status.Cursors[i].Next; r.delayed || len(next) == 0 {

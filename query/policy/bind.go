@@ -37,9 +37,9 @@ type binding struct {
 // bind works out what the policies of a table leave to a caller, as of one moment. old is what they
 // left earlier, or nil.
 func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.TableID, a identity.Access, old *Bound) (*Bound, error) {
-	b, err := e.tryBind(ctx, caller, table, a, old)
+	b, err := e.bindCommitted(ctx, caller, table, a, old)
 	if errors.Is(err, errNeedsValues) {
-		if b, err = e.Complete().tryBind(ctx, caller, table, a, nil); err == nil {
+		if b, err = e.Complete().bindCommitted(ctx, caller, table, a, nil); err == nil {
 			b.needsValues = true
 		}
 	}

@@ -113,6 +113,9 @@ func placeOf(t *catalog.Table, n expr.Node) int {
 
 // ends returns where the partitions of a table end in the view.
 func (b *binding) ends(t *catalog.Table) ([]log.Offset, error) {
+	if err := b.view.CheckReadable(t); err != nil {
+		return nil, err
+	}
 	ends := make([]log.Offset, t.Partitions)
 	for i := range ends {
 		var err error

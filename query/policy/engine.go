@@ -112,7 +112,7 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 		defer release()
 	}
 	old := e.remembered(c.Version(), key)
-	if old != nil && e.Current(old) {
+	if old != nil && e.Current(old) && !e.readsCommitting(old) {
 		return *old, nil
 	}
 	mine := caller // which stays on the heap, while most calls end above
@@ -152,7 +152,7 @@ func (e *Engine) subject(caller *identity.Caller) identity.Caller {
 func (e *Engine) Current(b *Bound) bool {
 	for _, s := range b.Sets {
 		for i, end := range s.ends {
-			if now, err := e.state.End(log.Partition{Table: s.Table.ID, ID: log.PartitionID(i)}); err != nil || now != end {
+			if now, err := e.state.VisibleEnd(log.Partition{Table: s.Table.ID, ID: log.PartitionID(i)}); err != nil || now != end {
 				return false
 			}
 		}

@@ -59,6 +59,9 @@ func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *mutation.
 			return nil, err
 		}
 	}
+	if err := e.awaitCommits(ctx, b); err != nil {
+		return nil, err
+	}
 	var out *Guarded
 	var refused error
 	err := Repeat(ctx, func() bool {

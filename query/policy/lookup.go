@@ -126,6 +126,9 @@ func (l *lookup) Contains(tuple []datum.Value) (bool, error) {
 		return false, err
 	}
 	defer v.Close()
+	if v.CheckReadable(l.since.of) != nil { // catchUp subtracts the changes of the span too
+		v = v.Physical()
+	}
 	t := v.Catalog().TableByID(l.since.of.ID) // with the indexes that the view has
 	if t == nil || t.Schema().Version != l.since.of.Schema().Version || !l.catchUp(v) {
 		return false, problem.New(problem.Serialization, "%s was changed while a policy was reading it", l.since.of.QualifiedName()).

@@ -102,7 +102,7 @@ func (e *Engine) evaluatePast(ctx context.Context, c *call.Call, r pastRead) (du
 	return duck.Past{Table: r.table, Moment: *m}, nil
 }
 
-// makeWhole moves a moment within a span of a materialized view to before that span. m may be nil.
+// makeWhole moves a moment within a span to before that span. m may be nil.
 func (e *Engine) makeWhole(t *catalog.Table, m *duck.Moment) (err error) {
 	if m == nil {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/bind"
@@ -38,7 +39,9 @@ var errNoSnapshot = fallback("the state does not have the snapshot of the transa
 func (e *Engine) FromState(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) (path string, err error) {
 	var r shortRead
 	defer r.Release()
-	err = p.align.Read(ctx, func() error { return e.runShort(ctx, st.Call, p, changes, &r) })
+	err = p.align.Read(ctx, func() error {
+		return e.Materializer.RetryAfterCommit(ctx, func() error { return e.runShort(ctx, st.Call, p, changes, &r) })
+	})
 	st.Usage.Read(r.Path, int64(r.Read))
 	if why, ok := errors.AsType[*exec.Fallback](err); ok {
 		if st.Usage != nil {
@@ -107,7 +110,10 @@ func (r *shortRead) runAt(ctx context.Context, s *call.Snapshot, p *Plan) error 
 		slices.ContainsFunc(r.policies, func(b *policy.Bound) bool { return len(b.Sets) > 0 }) || s.Catalog.Version() != p.catalog {
 		return errNoSnapshot
 	}
-	return r.runOnView(ctx, p)
+	if err := r.runOnView(ctx, p); !materializer.IsCommittingError(err) {
+		return err
+	}
+	return errNoSnapshot
 }
 
 // prepareShort binds the query and the caller's policies.

@@ -152,7 +152,7 @@ func (c *changer) view(ctx context.Context) (v *materializer.View, err error) {
 		if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select); err != nil {
 			return true
 		}
-		if v, err = c.Materializer.View(); err != nil || c.Policies.Valid(ctx, c.seen.Sets) {
+		if v, err = c.Materializer.WholeView(ctx, c.table.ID); err != nil || c.Policies.Valid(ctx, c.seen.Sets) {
 			return true
 		}
 		v.Close()

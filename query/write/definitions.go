@@ -101,7 +101,7 @@ func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog
 	}
 	for i := range log.PartitionID(t.Partitions) {
 		p := log.Partition{Table: t.ID, ID: i}
-		end, err := x.engine.Materializer.End(p)
+		end, err := x.engine.Materializer.VisibleEnd(p)
 		if err != nil {
 			return err
 		}

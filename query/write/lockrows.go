@@ -156,9 +156,12 @@ func (l *rowLocker) find(ctx context.Context, limit int) (columns []result.Colum
 }
 
 func (l *rowLocker) observe(ctx context.Context, t *lockedTable) (err error) {
+	if err := l.Materializer.AwaitCommit(ctx, t.table.ID); err != nil {
+		return err
+	}
 	t.ends = make([]log.Offset, t.table.Partitions)
 	for p := range t.ends {
-		if t.ends[p], err = l.Materializer.End(log.Partition{Table: t.table.ID, ID: log.PartitionID(p)}); err != nil {
+		if t.ends[p], err = l.Materializer.VisibleEnd(log.Partition{Table: t.table.ID, ID: log.PartitionID(p)}); err != nil {
 			return err
 		}
 	}

@@ -30,7 +30,7 @@ func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutatio
 	if err := x.engine.Log.NewCatchUp().Wait(ctx); err != nil {
 		return err
 	}
-	v, err := x.engine.Materializer.View()
+	v, err := x.engine.Materializer.WholeView(ctx, t.ID)
 	if err != nil {
 		return err
 	}

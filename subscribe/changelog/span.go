@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 )
 
-// spanGate is the state of a Reader that treats each span of a materialized view as one entry.
+// spanGate is the state of a Reader that treats each span as one entry.
 type spanGate struct {
 	state  *materializer.Materializer // nil: spans are ignored
 	spans  []matview.Span             // of the pending changes
@@ -19,11 +19,7 @@ type spanGate struct {
 
 // ReadWhole makes Fill and Poll wait for the end of a span before they return any of its changes. Their
 // cursors then lie within an entry, like those of a transaction.
-func (r *Reader) ReadWhole(state *materializer.Materializer) {
-	if r.table.IsMaterialized() {
-		r.gate.state = state
-	}
-}
+func (r *Reader) ReadWhole(state *materializer.Materializer) { r.gate.state = state }
 
 // readThroughGate calls read, which sets r.Pending, unless changes are held.
 func (r *Reader) readThroughGate(ctx context.Context, read func() error) error {
@@ -54,6 +50,9 @@ func (r *Reader) release(ctx context.Context) error {
 
 // findSpans lists the spans of the pending changes, and holds the changes of one that has not ended.
 func (r *Reader) findSpans() (err error) {
+	if !r.table.IsMaterialized() && !r.gate.state.HasSpans(r.table) {
+		return nil
+	}
 	g, span, applied := &r.gate, matview.Span{}, r.log.Position().Part(r.group).Index
 	g.spans = g.spans[:0]
 	for i := range r.Pending {

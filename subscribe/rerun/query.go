@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/subscribe/watch"
 )
@@ -196,11 +197,21 @@ var errPoliciesChanged = problem.New(problem.Serialization, "the tables that the
 // run executes the query, and starts to watch its reads.
 func (q *query) run(ctx context.Context, d *demand) (*version, error) {
 	node, out := q.node, collector{limit: q.node.options.ResultBytes}
-	ev, err := q.evaluate(ctx, d, &out)
+	var ev read.Evaluation
+	err := node.options.Materializer.RetryAfterCommit(ctx, func() (err error) {
+		ev, err = q.evaluate(ctx, d, &out)
+		if materializer.IsCommittingError(err) {
+			d.moment = read.Moment{}
+		}
+		return err
+	})
 	if err == nil {
 		err = node.options.Log.Wait(ctx, ev.Position.Max(ev.BoundBy)) // the state can be ahead of the log
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := node.awaitCommits(ctx, &ev); err != nil {
 		return nil, err
 	}
 	if node.options.Watches.Affects(ctx, ev.PolicyReads, ev.BoundAfter, ev.BoundBy) {
@@ -212,6 +223,23 @@ func (q *query) run(ctx context.Context, d *demand) (*version, error) {
 	}
 	v.watch, err = node.options.Watches.Watch(ctx, reads, v.at, q.notify)
 	return v, err
+}
+
+var errLargeTransaction = problem.New(problem.Serialization, "large transactions keep changing the tables of the query").WithHint("subscribe again")
+
+// awaitCommits rejects an execution within the span of a large transaction, once that has ended. Its
+// result lacks changes that precede its position, which no watch would notice.
+func (qs *Queries) awaitCommits(ctx context.Context, ev *read.Evaluation) error {
+	m := qs.options.Materializer
+	for _, r := range slices.Concat(ev.Reads, ev.PolicyReads) {
+		for _, at := range []log.Position{ev.BoundAfter, ev.Position} {
+			if !m.Committed(r.Table.ID, at).Covers(at) {
+				end, err := m.NextWhole(ctx, r.Table.ID, at)
+				return cmp.Or(err, qs.options.Log.Wait(ctx, end), error(errLargeTransaction))
+			}
+		}
+	}
+	return nil
 }
 
 // evaluate executes the query within the budget of its user.

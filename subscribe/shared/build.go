@@ -99,7 +99,7 @@ func (r *liveResult) startBuildAt(from log.Position) error {
 	}
 	view, err := r.options.Materializer.View()
 	if err == nil {
-		err = r.buildFrom(view)
+		err = r.buildFrom(view.Physical())
 	}
 	if err != nil {
 		changed.Close()

@@ -28,7 +28,7 @@ type liveResult struct {
 	tail    *log.Tail // of the changes after `at`; nil: not open
 	reserve int       // see result.Result.Reset
 	skipped bool      // the last step may have skipped positions with a different result
-	torn    bool      // `at` lies within a span of a view, so output is not yet a result
+	torn    bool      // `at` lies within a span, so output is not yet a result
 	misses  int       // steps that have read changes since the last matching row
 	awaited bool      // a subscriber waits for a position, so the result must not sleep
 
@@ -113,10 +113,13 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 	severalEntries := len(records) > 0 && records[0].Index != records[len(records)-1].Index
 	r.skipped = (severalEntries || r.torn) && r.output.Touched()
 	r.torn = !whole.Covers(to)
-	if r.torn {
-		return nil, r.checkMemory()
+	switch {
+	case !r.torn:
+		return r.changes()
+	case r.checkMemory() != nil: // the result at the end of the span may be smaller
+		return nil, result.ErrRebuild
 	}
-	return r.changes()
+	return nil, nil
 }
 
 // read fills r.unapplied. It waits for changes only if the position has not moved.

@@ -4,6 +4,7 @@
 package visibility
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -93,13 +94,7 @@ func (e *Evaluator) evaluate(ctx context.Context, caller identity.Caller, t *cat
 	for {
 		cat := e.Materializer.Catalog()
 		vs.rules, _ = authorize.For(cat, caller).PoliciesFor(t, identity.Select)
-		if len(vs.watches) > 0 {
-			vs.checked = e.Log.Position()
-		}
-		bound, err := vs.engine.For(ctx, caller, t, identity.Select)
-		if err == nil && len(vs.watches) > 0 {
-			vs.readBy, err = e.awaitState(ctx)
-		}
+		bound, err := vs.bind(ctx, t)
 		if err != nil {
 			if !inherits {
 				vs.Close()
@@ -127,6 +122,36 @@ func (e *Evaluator) evaluate(ctx context.Context, caller identity.Caller, t *cat
 		if err := vs.watch(bound.Sets, alarm); err != nil {
 			vs.Close()
 			return nil, err
+		}
+	}
+}
+
+// bind binds the policies of t, and notes between which positions it has read the watched sets.
+func (vs *State) bind(ctx context.Context, t *catalog.Table) (bound policy.Bound, err error) {
+	if len(vs.watches) > 0 {
+		if vs.checked, err = vs.awaitCommits(ctx); err != nil {
+			return bound, err
+		}
+	}
+	bound, err = vs.engine.For(ctx, vs.caller, t, identity.Select)
+	if err == nil && len(vs.watches) > 0 {
+		vs.readBy, err = vs.node.awaitState(ctx)
+	}
+	return bound, err
+}
+
+// awaitCommits returns an end of the log at which no large transaction is writing a watched table. At
+// another one, the sets would lack changes that precede it.
+func (vs *State) awaitCommits(ctx context.Context) (log.Position, error) {
+	for m, l := vs.node.Materializer, vs.node.Log; ; {
+		at := l.Position()
+		i := slices.IndexFunc(vs.sets, func(s policy.Set) bool { return !m.Committed(s.Table.ID, at).Covers(at) })
+		if i < 0 {
+			return at, nil
+		}
+		end, err := m.NextWhole(ctx, vs.sets[i].Table.ID, at)
+		if err := cmp.Or(err, l.Wait(ctx, end)); err != nil {
+			return at, err
 		}
 	}
 }

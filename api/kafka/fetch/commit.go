@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// commitHeader marks the last record that a log entry, or a span of a view, has in a partition. Its
+// commitHeader marks the last record that a log entry or a span has in a partition. Its
 // value is the position at which these changes are complete or, in data files, the time.
 const commitHeader = "kalam.commit"
 
@@ -19,15 +19,13 @@ const commitHeader = "kalam.commit"
 func (f *fetcher) passChange(p *fetchPartition, c *row.Change) (_ []recordbatch.RecordHeader, err error) {
 	p.scan.left = p.scan.left[1:]
 	commit := c.Index
-	if p.topic.Table.HasSpans() {
-		if index := c.Index; p.span.To < index {
-			if p.span, err = f.s.o.Materializer.FirstSpan(c.Partition.Table, func(s matview.Span) bool { return s.To >= index }); err != nil {
-				return nil, err
-			}
+	if index := c.Index; p.span.To < index {
+		if p.span, err = f.s.o.Materializer.FirstSpan(c.Partition.Table, func(s matview.Span) bool { return s.To >= index }); err != nil {
+			return nil, err
 		}
-		if p.span.From <= commit {
-			commit = p.span.To
-		}
+	}
+	if p.span.From <= commit {
+		commit = p.span.To
 	}
 	if c.Offset+1 < p.stable {
 		if next, err := p.scan.from(f, c.Partition, c.Offset+1); err != nil || next[0].Index <= commit {
@@ -68,7 +66,7 @@ func (f *fetcher) commitTimes(p *fetchPartition, files *archive.Table, changes [
 
 // completedAt returns the time at which all spans that include a time have ended.
 func (f *fetcher) completedAt(p *fetchPartition, at int64) (int64, error) {
-	for p.topic.Table.HasSpans() { // a span can begin at the time at which another has ended
+	for f.s.o.Materializer.HasSpans(p.topic.Table) { // a span can begin at the time at which another has ended
 		s, err := f.s.o.Materializer.FirstSpan(p.topic.Table.ID, func(s matview.Span) bool { return s.IsOpen() || f.s.o.Log.Corrected(s.Ended) > at })
 		if err != nil || s.IsOpen() || s.Began > at {
 			return at, err

@@ -34,6 +34,7 @@ type Materializer interface {
 	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
+	HasSpans(t *catalog.Table) bool
 	FirstSpan(id log.TableID, matches func(matview.Span) bool) (matview.Span, error)
 	StableEnd(p log.Partition) (log.Offset, error)
 	Deleted(p log.Partition) (log.Offset, error)
@@ -74,10 +75,10 @@ func (s *Service) Start(t *topic.Topic, at log.Partition) log.Offset {
 	return max(start, deleted)
 }
 
-// End returns the high watermark. That of a materialized view stays before a span until it has ended.
+// End returns the high watermark. It stays before a span until it has ended.
 func (s *Service) End(t *topic.Topic, at log.Partition) (log.Offset, error) {
-	if !t.Table.HasSpans() {
-		return s.o.Log.End(at), nil
+	if end := s.o.Log.End(at); !s.o.Materializer.HasSpans(t.Table) { // a span is known before its changes
+		return end, nil
 	}
 	applied := s.o.Log.Position().Part(s.o.Materializer.Catalog().GroupOf(at)).Index // before the end, which then includes it
 	end := s.o.Log.End(at)

@@ -48,6 +48,7 @@ func Key(t log.TableID, key uint32) storage.PartitionName {
 const (
 	MetaCheckpoint = 'c'
 	MetaEnd        = 'e' // + table, partition
+	MetaSpans      = 's' // + table: the spans of large transactions
 	MetaReplies    = 'd' // counters of the idempotency keys
 	MetaReply      = 'i' // + idempotency key
 	MetaReplyOrder = 'o' // + sequence number

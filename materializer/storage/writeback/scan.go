@@ -369,3 +369,6 @@ func (s *snapshot) Close() error {
 	}
 	return nil
 }
+
+// MayBecomeStale marks a snapshot whose reads can fail with storage.ErrStale.
+func (*snapshot) MayBecomeStale() {}

@@ -1,0 +1,128 @@
+package materializer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/tablespan"
+)
+
+// A table is committing while a large transaction has an open span in it. A View then shows the rows and
+// end offsets from before the span. If this node lacks these rows, reading them fails.
+
+// committingError is the cause of that failure.
+type committingError log.TableID
+
+func (committingError) Error() string { return "materializer: the table has an open span" }
+
+// IsCommittingError reports whether a read has failed because its table is committing.
+func IsCommittingError(err error) bool {
+	_, is := errors.AsType[committingError](err)
+	return is
+}
+
+// RetryAfterCommit calls read, and again after the commit whenever IsCommittingError holds.
+func (m *Materializer) RetryAfterCommit(ctx context.Context, read func() error) error {
+	for {
+		err := read()
+		table, waits := errors.AsType[committingError](err)
+		if !waits {
+			return err
+		}
+		if err := cmp.Or(m.AwaitCommit(ctx, log.TableID(table)), context.Cause(ctx)); err != nil {
+			return err
+		}
+	}
+}
+
+func (m *Materializer) spansOf(id log.TableID) *tablespan.Set {
+	return m.groupOf(log.Partition{Table: id}).spans.Load()
+}
+
+// AwaitCommit waits for the end of the open span of a table, if it has one.
+func (m *Materializer) AwaitCommit(ctx context.Context, id log.TableID) (err error) {
+	if o := m.spansOf(id).OpenOf(id); o != nil {
+		_, err = m.NextWhole(ctx, id, m.entryOf(id, o.From))
+	}
+	return err
+}
+
+// AwaitRedefinition is like AwaitCommit, but waits only while View.IsRedefining holds.
+func (m *Materializer) AwaitRedefinition(ctx context.Context, id log.TableID) error {
+	if o := m.spansOf(id).OpenOf(id); o == nil || !o.Redefines {
+		return nil
+	}
+	return m.AwaitCommit(ctx, id)
+}
+
+// VisibleEnd returns View.End for the newest state.
+func (m *Materializer) VisibleEnd(p log.Partition) (log.Offset, error) {
+	g := m.groupOf(p)
+	for {
+		spans := g.spans.Load()
+		if end, ok := endBeforeSpan(spans, p); ok {
+			return end, nil
+		}
+		if end, err := g.End(p); spans == g.spans.Load() {
+			return end, err
+		}
+	}
+}
+
+func endBeforeSpan(s *tablespan.Set, p log.Partition) (_ log.Offset, ok bool) {
+	if o := s.OpenOf(p.Table); o != nil && int(p.ID) < len(o.Ends) {
+		return o.Ends[p.ID], true
+	}
+	return 0, false
+}
+
+// IsCommitting reports whether a large transaction has an open span in a table.
+func (m *Materializer) IsCommitting(id log.TableID) bool { return m.spansOf(id).OpenOf(id) != nil }
+
+// IsCommitting reports whether a large transaction has an open span in a table.
+func (v *View) IsCommitting(id log.TableID) bool { return v.openSpan(id) != nil }
+
+// IsRedefining reports whether a table is committing for a transaction whose definitions are already in
+// the catalog. Its earlier rows must then not be taken from the log or from data files either.
+func (v *View) IsRedefining(id log.TableID) bool {
+	o := v.openSpan(id)
+	return o != nil && o.Redefines
+}
+
+func (v *View) openSpan(id log.TableID) *tablespan.Open {
+	return v.groupOf(log.Partition{Table: id}).spans.OpenOf(id)
+}
+
+// CheckReadable returns the error with which all reads of t fail, if any. See IsCommittingError.
+func (v *View) CheckReadable(t *catalog.Table) error {
+	_, err := v.groupOf(log.Partition{Table: t.ID}).rowsOf(t)
+	return err
+}
+
+// rowsOf returns the state that has the visible rows, indexes and keys of t.
+func (v *groupView) rowsOf(t *catalog.Table) (storage.Reader, error) {
+	if v.physical || v.spans.OpenOf(t.ID) == nil {
+		return v.snapshot, nil
+	}
+	if r := v.earlier.Rows(t.ID); r != nil {
+		return r, nil
+	}
+	return nil, problem.New(problem.Overloaded, "a large transaction is being committed to %s", t.QualifiedName()).
+		WithHint("try again").Because(committingError(t.ID))
+}
+
+// Physical returns the same state with the rows and end offsets that are stored, even within a span. It
+// matches the log up to its position. Closing it closes v.
+func (v *View) Physical() *View {
+	p := &View{catalog: v.catalog, groups: make([]*groupView, len(v.groups)), base: v}
+	for i, g := range v.groups {
+		p.groups[i] = new(*g)
+		p.groups[i].physical = true
+	}
+	return p
+}
