@@ -10,7 +10,8 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
-// errStale is the result of a batch whose revision is too old. The Writer never returns it.
+// errStale is the result of a batch whose revision is too old, or is joined with a large.FencedError.
+// The Writer never returns it.
 var errStale = errors.New("materializer: the batch was authorized before a revocation")
 
 // ChecksRevisions reports whether batches carry revisions. Otherwise a write of another node can be
@@ -20,7 +21,7 @@ func (m *Materializer) ChecksRevisions() bool { return m.features.Active() >= fe
 // authorized calls b.Authorize and then propose, and repeats both while propose returns errStale.
 func (w *Writer) authorized(ctx context.Context, group log.GroupID, b *mutation.Batch, propose func(revision log.Index) error) error {
 	if b.Authorize == nil {
-		return propose(0)
+		return w.pastFences(ctx, b, func() error { return propose(0) }, func() {})
 	}
 	attempt := func(revision log.Index) error {
 		if err := b.Authorize(ctx); err != nil {
@@ -34,7 +35,8 @@ func (w *Writer) authorized(ctx context.Context, group log.GroupID, b *mutation.
 	ticket, revision := b.Order.Join(w.revisions)
 	defer b.Order.Leave(ticket)
 	for {
-		if err := attempt(revision); !errors.Is(err, errStale) {
+		err := w.pastFences(ctx, b, func() error { return attempt(revision) }, func() { b.Order.AwaitEarlier(ticket) })
+		if !errors.Is(err, errStale) {
 			return err
 		}
 		b.Order.AwaitEarlier(ticket)

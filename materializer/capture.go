@@ -79,7 +79,7 @@ func (s *step) noteMarker(key []byte) {
 }
 
 // EndsHere implements log.SplitStep.
-func (s *step) EndsHere() bool { return len(s.markers) > 0 }
+func (s *step) EndsHere() bool { return len(s.markers) > 0 || s.large.HasWorked() }
 
 // takeCaptures takes the captures whose markers are in the step that was just committed.
 func (m *groupState) takeCaptures(markers []string) {

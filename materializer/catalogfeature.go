@@ -34,6 +34,7 @@ func (f *catalogFeature) Check(_ *catalog.Table, c *row.Change) (*problem.Error,
 	s.candidate, s.watched = next, nil
 	if changed != 0 {
 		s.touched = append(s.touched, changed)
+		return s.large.AdmitDefinition(changed), nil
 	}
 	return nil, nil
 }

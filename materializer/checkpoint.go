@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/internal/viewcache"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/tablespan"
@@ -67,6 +68,7 @@ func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]lo
 	m.checkpoint = next
 	m.remembered = m.dedup.remembered()
 	m.noteIndex(next.Index)
+	m.publishLargeLocked(s.large.Records())
 	return before, nil
 }
 
@@ -120,7 +122,8 @@ func (m *groupState) load() error {
 		return err
 	}
 	spans, err := tablespan.Load(m.backend)
-	if err := errors.Join(err, m.releaseEarlier(), m.dedup.open(m.backend)); err != nil {
+	unfinished, errLarge := large.Load(m.backend, m.id)
+	if err := errors.Join(err, errLarge, m.releaseEarlier(), m.dedup.open(m.backend)); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -132,6 +135,7 @@ func (m *groupState) load() error {
 	m.bounds.forgetAll()
 	m.all.replace(m, catalog)
 	m.noteIndex(cp.Index)
+	m.publishLargeLocked(unfinished)
 	return nil
 }
 

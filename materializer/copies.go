@@ -145,11 +145,11 @@ func (w *Writer) copyTo(ctx context.Context, group log.GroupID, freesSpace bool)
 	if err != nil || len(ms) == 0 {
 		return err
 	}
-	batch := mutation.EncodeBatch(&mutation.Batch{Caller: identity.Root.Name, Mutations: ms})
-	receipt, err := w.send(ctx, group, batch, log.ProposeOptions{FreesSpace: freesSpace})
-	if err == nil {
-		_, err = decodeResult(receipt.Result)
-	}
+	b := &mutation.Batch{Caller: identity.Root.Name, Mutations: ms}
+	err = w.authorized(ctx, group, b, func(log.Index) error {
+		_, err := decodeReceipt(w.send(ctx, group, mutation.EncodeBatch(b), log.ProposeOptions{FreesSpace: freesSpace}))
+		return err
+	})
 	if problem.Is(err, problem.Timeout) { // of the copy, which does no harm; nothing else was sent
 		return problem.New(problem.Overloaded, "Raft group %d does not answer", group).NothingWritten().WithHint("retry").Because(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -14,8 +15,12 @@ func (m *Materializer) CheckErasable() error {
 	return err
 }
 
-// EraseStore removes all deleted and replaced data from the files of this node's state stores.
+// EraseStore removes all deleted and replaced data from the files of this node's state stores. It
+// first waits for the current large transactions, whose chunks are copies of rows.
 func (m *Materializer) EraseStore(ctx context.Context) error {
+	if _, err := m.board.Await(ctx, func(*large.Record) bool { return true }); err != nil {
+		return err
+	}
 	for _, g := range m.groups {
 		e, err := g.eraser()
 		if err == nil {

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/tablespan"
@@ -46,6 +47,7 @@ type groupState struct {
 	checkpoint checkpoint
 	index      prometheus.Gauge // of the checkpoint; nil until it is first set
 	restoring  bool             // the state is being replaced
+	unfinished large.Records
 	remembered IdempotencyStats
 	ends       map[log.Partition]log.Offset // those asked for or written since Open
 	bounds     topicBounds
@@ -118,6 +120,7 @@ func (m *groupState) Open(beforeDurable func() error) (log.Checkpoint, error) {
 // Begin implements log.Fold.
 func (m *groupState) Begin() log.Step {
 	m.step.begin()
+	m.step.large.Reset(m.unfinished)
 	return m.step
 }
 

@@ -45,15 +45,23 @@ func (w *Writer) awaitLocks(ctx context.Context, batches ...*mutation.Batch) (lo
 		}
 		return all
 	}, defining...)
-	if err != nil || !guarded && !paused {
+	if err != nil {
 		return pass, err
 	}
-	if isRedefined(before, w.locking.Catalog(), batches) {
+	fenced, err := w.awaitUnfenced(ctx, batches)
+	if err == nil && (guarded || paused || fenced) && isRedefined(before, w.locking.Catalog(), batches) {
+		err = errRedefined()
+	}
+	if err != nil {
 		pass.Done(ctx)
-		return lock.Pass{}, problem.New(problem.Overloaded, "the table was altered before the write got its locks").NothingWritten().
-			WithHint("try again").Because(ErrRedefined)
+		return lock.Pass{}, err
 	}
 	return pass, nil
+}
+
+func errRedefined() error {
+	return problem.New(problem.Overloaded, "the table was altered before the write got its locks").NothingWritten().
+		WithHint("try again").Because(ErrRedefined)
 }
 
 // ErrRedefined is the cause of the error of a write that must be planned again. A migration may have

@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/revision"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -37,6 +39,9 @@ type Options struct {
 	// BudgetFrom has, for some groups, the first entry from which on batches without a budget get
 	// the default one. Earlier releases wrote such batches, and they have no limit otherwise.
 	BudgetFrom map[log.GroupID]log.Index
+
+	// BeforeLargeStep is large.Committer.BeforeStep, with which tests hold a commit.
+	BeforeLargeStep func(ctx context.Context, done, total int)
 }
 
 func (o *Options) setDefaults() error {
@@ -86,6 +91,9 @@ type Materializer struct {
 
 	viewSignals viewSignals
 
+	board           *large.Board
+	beforeLargeStep func(ctx context.Context, done, total int)
+
 	notifying sync.Mutex // held while listeners are called
 	notified  *catalog.Catalog
 	listeners []func(*catalog.Catalog)
@@ -108,6 +116,7 @@ func New(o Options) (*Materializer, error) {
 	m := &Materializer{
 		outdated: map[log.TableID]bool{}, clock: o.Clock, logger: o.Logger,
 		features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom,
+		board: large.NewBoard(o.Registerer), beforeLargeStep: o.BeforeLargeStep,
 	}
 	m.revisions = revision.NewGate(len(o.Others) + 1)
 	m.kafka = kafkastate.Reader{Backend: m.backendOf, Start: m.RowsStart}

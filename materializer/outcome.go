@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
@@ -25,6 +26,7 @@ const (
 	resultReplayed = 2
 	resultRefused  = 3
 	resultStale    = 4
+	resultFenced   = 5
 )
 
 // maxConflictKey bounds what a refusal says of the key that it is about, in bytes.
@@ -222,9 +224,11 @@ func decodeResult(raw []byte) (result, error) {
 	case resultApplied:
 		out.group = log.GroupID(d.Uvarint())
 		out.Index = log.Index(d.Uvarint())
-		out.Applied = decodeApplied(&d)
+		out.decodeReply(&d)
 	case resultStale:
 		return result{}, errStale
+	case resultFenced:
+		return result{}, errors.Join(errStale, large.FencedError{By: large.ID(d.Uvarint())})
 	case resultRefused:
 		p := &problem.Error{Code: problem.Code(d.Bytes()), Message: string(d.Bytes()), Hint: string(d.Bytes())}
 		r := &rejection.Refusal{Mutation: int(d.UpTo(math.MaxInt32)), Key: string(d.Bytes()), Version: d.Varint()}
@@ -256,4 +260,19 @@ type Outcome struct {
 
 	Index   log.Index          // of the entry that holds the changes: of the first time, if Replayed
 	Applied []mutation.Applied // one for each mutation, in order
+
+	Large bool  // the batch has decided a large transaction, whose changes are not in Applied
+	Rows  int64 // large.Transaction.Rows
 }
+
+// decodeReply reads the part of a result that is stored with an idempotency key.
+func (o *Outcome) decodeReply(d *codec.Decoder) {
+	o.Applied = decodeApplied(d)
+	if len(d.Src) > 1 && d.Src[0] == largeMark {
+		d.Byte()
+		o.Large, o.Rows = true, d.Varint()
+	}
+}
+
+// largeMark precedes Outcome.Rows.
+const largeMark = 'l'

@@ -25,6 +25,7 @@ func pluginsOf(s *step) []apply.Plugin {
 		s.constraints.Plugin(),
 		eventstream.New(s),
 		queue.New(s),
+		s.large.Plugin(),
 		matview.New(s, s.wakeView),
 		kafkastate.New(s, func(b kafkastate.Bound) { s.bounds = append(s.bounds, b) }),
 		{Feature: &captureFeature{step: s}, Op: mutation.Check},

@@ -44,7 +44,7 @@ func (p *prefetch) load(s *step, from *mutation.BatchReader) error {
 		if t == nil || t.Kind == catalog.Stream || int(m.Partition.ID) >= t.Partitions || len(m.Key) == 0 {
 			continue
 		}
-		if len(t.Keys) > 0 && (m.Op == mutation.Insert || m.Op == mutation.Upsert) {
+		if len(t.Keys) > 0 && (m.Op == mutation.Insert || m.Op == mutation.Upsert) && from == &s.reader { // a staged chunk has no checks
 			constraint.Lookups(s.catalog, t, m.Row, s.store.want)
 		}
 		at, err := s.partOf(t, m.Partition)

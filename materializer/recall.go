@@ -31,7 +31,7 @@ type Remembered struct {
 
 // HasChanges reports whether the batch has changed anything.
 func (r *Remembered) HasChanges() bool {
-	return slices.ContainsFunc(r.Applied, func(a mutation.Applied) bool { return a.Done })
+	return r.Large || slices.ContainsFunc(r.Applied, func(a mutation.Applied) bool { return a.Done })
 }
 
 // notFinal are the errors that do not tell a client that its write has had no effect.
@@ -74,7 +74,10 @@ func (w *Writer) ReplayElsewhere(ctx context.Context, catchUp *log.CatchUp, b *m
 	if found && r.Fingerprint != b.Fingerprint {
 		return WriteReceipt{}, errOtherRequest()
 	}
-	return r.WriteReceipt, err
+	if err != nil {
+		return WriteReceipt{}, err
+	}
+	return w.awaitApplied(ctx, r.WriteReceipt)
 }
 
 func errOtherRequest() *problem.Error {
@@ -98,8 +101,9 @@ func (m *Materializer) recallExcept(skip *groupState, key string, now int64, age
 		d := codec.Decoder{Src: r.applied}
 		receipt := WriteReceipt{
 			Position: log.PositionOf(log.Part{Group: r.group, Index: r.index}),
-			Outcome:  Outcome{Replayed: true, Index: r.index, Applied: decodeApplied(&d)},
+			Outcome:  Outcome{Replayed: true, Index: r.index},
 		}
+		receipt.decodeReply(&d)
 		if d.Bad {
 			return Remembered{}, false, fmt.Errorf("remembered reply: %w", row.ErrDamaged)
 		}

@@ -82,6 +82,9 @@ func (v *groupView) save(w io.Writer, stop <-chan struct{}) error {
 // partitions returns the storage partitions that the group's catalog implies.
 func (v *groupView) partitions() []storage.PartitionName {
 	names := []storage.PartitionName{statekey.Meta}
+	for _, r := range v.large {
+		names = append(names, r.Storage())
+	}
 	for _, t := range v.catalog.AllTables() {
 		names = append(names, v.state.namesOf(t)...)
 		if t.Topic == nil && t.ID >= catalog.FirstUserTable && v.state.holds(log.Partition{Table: t.ID}) && kafkastate.Exists(v.snapshot, t.ID) {

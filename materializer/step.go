@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/internal/viewcache"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
@@ -56,6 +58,7 @@ type step struct {
 	watched  *catalog.Table  // the last table that watchersOf was asked for
 	watchers []apply.Feature // of that table
 
+	large       *large.Feature
 	constraints *constraint.Enforcer
 	preview     *Preview // nil in the step of a group
 
@@ -134,6 +137,7 @@ func newStep(m *groupState) *step {
 		applier: &applier{programs: newPrograms()}, sorted: map[storage.PartitionName]*sortedPart{},
 	}
 	s.constraints = constraint.New(constraintStep{s})
+	s.large = large.New(largeStep{s})
 	s.plugins = pluginsOf(s)
 	return s
 }
@@ -173,6 +177,9 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 		return nil, explainUnknown(err)
 	}
 	s.m.all.pacer.charge(s.reader.Caller, s.applier.meter().Worked()-ordinarySteps*int64(len(s.applied)+ordinaryRows), meta.Timestamp)
+	if by := s.large.Blocker(); by != 0 {
+		return binary.AppendUvarint([]byte{resultFormat, resultFenced}, uint64(by)), nil
+	}
 	if refused != nil {
 		s.m.metrics.refused.Inc()
 		return refused, nil
@@ -251,7 +258,7 @@ func (s *step) refusal(place int, m *mutation.Raw) (*rejection.Refusal, error) {
 			r.Version = v.RefusalVersion()
 		}
 	}
-	if t == nil || len(m.Key) == 0 {
+	if m.Op == mutation.Large || t == nil || len(m.Key) == 0 {
 		return r, nil
 	}
 	_, cur, err := s.row(t, place, m)
@@ -288,6 +295,9 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *mutation.Raw) (*problem.
 	}
 	if !s.m.holds(m.Partition) {
 		return problem.New(problem.BadRequest, "partition %d of %s does not live in Raft group %d", m.Partition.ID, t.QualifiedName(), s.m.id), nil
+	}
+	if refused := s.large.Admit(m.Op, t.ID); refused != nil {
+		return refused, nil
 	}
 	if s.constraints.Wants(m.Op) {
 		if refused, err := s.constraints.Plan(t, m); refused != nil || err != nil {
@@ -332,6 +342,9 @@ func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *mut
 	}
 	s.applied = append(s.applied, mutation.Applied{Done: true, Partition: at.ID, Offset: at.Next})
 	s.drafts = append(s.drafts, s.draft(meta, t, at, cur, m, e))
+	if refused := s.large.AdmitChange(t, &s.drafts[len(s.drafts)-1].change); refused != nil {
+		return refused, nil
+	}
 	for _, f := range s.watchersOf(t) {
 		if refused, err := f.Check(t, &s.drafts[len(s.drafts)-1].change); refused != nil || err != nil {
 			return refused, err

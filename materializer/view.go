@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/tablespan"
@@ -35,6 +36,7 @@ type groupView struct {
 	spans    *tablespan.Set
 	earlier  tablespan.Earlier
 	physical bool // see View.Physical
+	large    large.Records
 }
 
 // KeyedRow is a current row. Its bytes are the caller's to keep.
@@ -72,7 +74,7 @@ func (m *groupState) viewLocked() (*groupView, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
 	}
-	return &groupView{state: m, snapshot: snapshot, catalog: m.Catalog(), at: m.checkpoint, spans: m.spans.Load()}, nil
+	return &groupView{state: m, snapshot: snapshot, catalog: m.Catalog(), at: m.checkpoint, spans: m.spans.Load(), large: m.unfinished}, nil
 }
 
 func (m *groupState) readableLocked() error {

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/backpressure"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/revision"
@@ -48,7 +49,8 @@ type Writer struct {
 	pacer             *pacer
 	throttle          *backpressure.Throttle // nil during a restore, when nothing maintains views
 	revisions         *revision.Gate
-	progress          Progress // nil during a restore, whose batches have no revisions
+	progress          Progress   // nil during a restore, whose batches have no revisions
+	host              large.Host // likewise
 	features          *feature.State
 	keeping           chan struct{}             // one token, held in keepTopic
 	isEmpty           func(*catalog.Table) bool // set with catalog
@@ -75,6 +77,7 @@ func (m *Materializer) Writer(p GroupProposer) *Writer {
 	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, steps: m.steps, catalog: m.Catalog, locking: m, pacer: &m.pacer, features: m.features}
 	w.keeping, w.isEmpty, w.revisions = make(chan struct{}, 1), m.isEmpty, m.revisions
 	w.progress, _ = p.(Progress)
+	w.host, _ = p.(large.Host)
 	if w.progress != nil {
 		w.throttle = &backpressure.Throttle{Backlog: m.viewBacklog}
 	}
@@ -113,7 +116,7 @@ type WriteReceipt struct {
 // unknown; with an idempotency key the write may be repeated.
 func (w *Writer) Write(ctx context.Context, b *mutation.Batch) (WriteReceipt, error) {
 	if hasLongKey(b) {
-		return WriteReceipt{}, problem.New(problem.BadRequest, "the idempotency key is longer than %d bytes", MaxIdempotencyKey)
+		return WriteReceipt{}, errLongKey()
 	}
 	if err := b.CheckExpressions(); err != nil {
 		return WriteReceipt{}, err
@@ -161,7 +164,7 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 		out.Applied = out.Applied[:len(b.Mutations)]
 	}
 	w.copyDefinitions(ctx, b)
-	return out, nil
+	return w.awaitApplied(ctx, out)
 }
 
 // admit waits until the caller may propose b, and returns its group.
@@ -255,10 +258,14 @@ func (w *Writer) writeStale(ctx context.Context, group log.GroupID, batches []*m
 		b, out := batches[spans[i].batch], &all[spans[i].batch]
 		out.Receipt, out.Err = decodeReceipt(w.settle(ctx, group, b, encoded[i], again, a))
 		if errors.Is(out.Err, errStale) {
-			stale = errStale
+			stale = out.Err
 		}
 	}
 	return stale
+}
+
+func errLongKey() error {
+	return problem.New(problem.BadRequest, "the idempotency key is longer than %d bytes", MaxIdempotencyKey)
 }
 
 func hasLongKey(b *mutation.Batch) bool {

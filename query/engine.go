@@ -190,6 +190,7 @@ type Engine struct {
 	budget       *txbudget.Budget
 	activity     *activity.Tracker
 	stopLocks    func()
+	stopLarge    func()
 	stopViews    func()
 	sequences    *sequence.Service
 	draining     atomic.Bool
@@ -231,6 +232,7 @@ func New(o Options) (*Engine, error) {
 		return nil, err
 	}
 	e.register(f)
+	e.stopLarge = o.Writer.WatchLarge()
 	e.stopLocks = o.Materializer.StartLocks(o.Log, o.Writer, o.LockPeers)
 	e.sequences = sequence.New(sequence.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Clock: o.Clock, Peers: o.SequencePeers})
 	o.IDs.Counters, o.IDs.Keys = e.sequences, o.Materializer
@@ -311,6 +313,7 @@ func (e *Engine) Close() error {
 	e.closing.Do(func() {
 		e.sequences.Close()
 		e.stopLocks()
+		e.stopLarge()
 		e.stopViews()
 		e.definitions.Close()
 		e.closed = e.reads.Close()

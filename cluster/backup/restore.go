@@ -197,12 +197,16 @@ func (r *restore) beginCluster(ctx context.Context, l *log.Restoring, gaps []log
 		}
 		at = at.Max(receipt.Position)
 	}
+	settled, err := w.SettleLarge(ctx)
+	if err != nil {
+		return at, err
+	}
 	reconciled, err := r.reconcile(ctx, l)
 	if err != nil {
 		return at, err
 	}
 	separated, err := r.separate(ctx, l)
-	return at.Max(reconciled).Max(separated), err
+	return at.Max(settled).Max(reconciled).Max(separated), err
 }
 
 // load takes up the log and the state of one group.

@@ -99,22 +99,22 @@ func (f *feature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error
 			row.FormatKey(t.Schema(), m.Key), t.QualifiedName(), last).
 			WithHint("read the stream again and append version %d, or omit the version to append at the end", last+1), nil
 	}
-	return nil, f.reserve(t, m)
+	return nil, Reserve(f.step, t, m)
 }
 
-// reserve advances the counter to the version of m.
-func (f *feature) reserve(t *catalog.Table, m *mutation.Raw) error {
-	counters, err := countersOf(f.step, t)
+// Reserve advances the counter to the version of m.
+func Reserve(step apply.Step, t *catalog.Table, m *mutation.Raw) error {
+	counters, err := countersOf(step, t)
 	if err != nil {
 		return err
 	}
-	rows, err := f.step.Partition(t, m.Partition)
+	rows, err := step.Partition(t, m.Partition)
 	if err != nil {
 		return err
 	}
 	_, stream, version := Counter(t.ID, m.Key)
-	f.step.Stage(counters, stream, bytes.Clone(version))
-	f.step.Stage(rows, m.Key, nil) // the counter proves that the key is free
+	step.Stage(counters, stream, bytes.Clone(version))
+	step.Stage(rows, m.Key, nil) // the counter proves that the key is free
 	return nil
 }
 

@@ -6,6 +6,7 @@ package large
 import (
 	"context"
 	"iter"
+	"slices"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -15,12 +16,16 @@ import (
 // Transaction is a transaction whose changes have been evaluated, and satisfy all constraints.
 type Transaction struct {
 	// Header has the idempotency key, the fingerprint, the caller and Authorize. Its Mutations are
-	// evaluated by the decision, after Checks.
+	// evaluated by the decision, after the checks of Decide.
 	Header mutation.Batch
 
-	// Checks returns the preconditions of the decision, and may be nil. It is called when the tables
-	// are fenced, and must fail if the transaction has lost a lock.
-	Checks func(context.Context) ([]mutation.Mutation, error)
+	// Decide is called when the tables are fenced and the changes are staged. It must confirm the locks
+	// of the transaction, and then call try with the preconditions of the decision. It may repeat a
+	// refused try. If it is nil, there are no preconditions.
+	Decide func(ctx context.Context, try func(ctx context.Context, checks []mutation.Mutation) error) error
+
+	// Rows is stored with the idempotency key, and is returned in each receipt.
+	Rows int64
 
 	// Tables has each table that the Journal writes, and each table whose rows must stay the same: the
 	// children of removed parent keys, and both sides of a foreign key that was added or validated.
@@ -41,6 +46,20 @@ type Transaction struct {
 
 	// ChunkRows is the maximum number of rows in one step. The default is 1024.
 	ChunkRows int
+}
+
+// Outline returns a batch with one mutation for each table of tx. It must not be proposed.
+func (tx *Transaction) Outline() *mutation.Batch {
+	b := tx.Header
+	b.Mutations = slices.Clip(b.Mutations)
+	for _, t := range tx.Tables {
+		m := mutation.Mutation{Op: mutation.Check, Partition: log.Partition{Table: t.ID}}
+		if t.Written {
+			m.Op = mutation.Upsert
+		}
+		b.Mutations = append(b.Mutations, m)
+	}
+	return &b
 }
 
 // Table is what a Transaction assumes of a table.

@@ -113,7 +113,7 @@ func appendMutation(dst []byte, m, last *Mutation) []byte {
 	dst = codec.AppendBytes(dst, m.Key)
 	//exhaustive:enforce
 	switch m.Op {
-	case Insert, Upsert, FillIndex, Advance, Take, EndStatement, Arbitrate, BuildKey:
+	case Insert, Upsert, FillIndex, Advance, Take, EndStatement, Arbitrate, BuildKey, Large:
 		dst = codec.AppendBytes(dst, m.Row)
 	case Publish:
 		dst = binary.AppendUvarint(dst, uint64(len(m.Row)+len(m.Records)))
@@ -292,7 +292,7 @@ func (r *BatchReader) read() {
 	m.Key = d.Bytes()
 	m.Row, m.Set, m.Where = nil, m.Set[:0], nil
 	switch m.Op {
-	case Insert, Upsert, FillIndex, Publish, Advance, Take, EndStatement, Arbitrate, BuildKey:
+	case Insert, Upsert, FillIndex, Publish, Advance, Take, EndStatement, Arbitrate, BuildKey, Large:
 		m.Row = d.Bytes()
 	case Patch:
 		for range d.Count(2) {

@@ -46,6 +46,9 @@ const (
 	// dropped columns. It causes no change, and the row keeps its version. It requires feature.Safeguards,
 	// and a batch without other operations.
 	Reencode
+	// Large is a command of a transaction that takes several entries; see package large. It requires
+	// feature.Recovery.
+	Large
 )
 
 // IsRowOp reports whether a mutation with this operation addresses a single row.

@@ -18,6 +18,7 @@ type Order struct {
 	active   []Ticket  // ascending
 	last     Ticket
 	revision log.Index
+	retrying bool // one of active was rejected
 }
 
 // Ticket is the place of a write in an Order.
@@ -34,11 +35,11 @@ func (o *Order) Join(g *Gate) (Ticket, log.Index) {
 	if o.left.L == nil {
 		o.left.L = &o.mu
 	}
-	for len(o.active) > 0 && g.isStale(o.revision) {
+	for len(o.active) > 0 && (o.retrying || g.isStale(o.revision)) {
 		o.left.Wait()
 	}
 	if len(o.active) == 0 {
-		o.revision = g.Applied()
+		o.revision, o.retrying = g.Applied(), false
 	}
 	o.last++
 	o.active = append(o.active, o.last)
@@ -52,6 +53,7 @@ func (o *Order) AwaitEarlier(t Ticket) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.retrying = true
 	for o.active[0] != t {
 		o.left.Wait()
 	}

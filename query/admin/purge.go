@@ -31,6 +31,9 @@ import (
 // Purge starts a purge and answers with the ID of its job.
 func (e *Engine) Purge(ctx context.Context, st call.Statement, once write.Once, x parse.Purge) (none result.Table, sum result.Summary, err error) {
 	q, warnings, err := e.purgeRequest(ctx, st, x)
+	if err == nil {
+		err = e.Materializer.AwaitLarge(ctx, q.Table.ID)
+	}
 	if err != nil {
 		return none, sum, err
 	}

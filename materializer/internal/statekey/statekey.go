@@ -44,11 +44,17 @@ func Key(t log.TableID, key uint32) storage.PartitionName {
 	return storage.PartitionName("u/" + strconv.FormatUint(uint64(t), 10) + "/" + strconv.FormatUint(uint64(key), 10))
 }
 
+// Staged returns the name of the storage partition for the chunks of a large transaction.
+func Staged(began log.Index, id uint64) storage.PartitionName {
+	return storage.PartitionName("l/" + strconv.FormatUint(uint64(began), 10) + "/" + strconv.FormatUint(id, 10))
+}
+
 // The first bytes of keys in Meta.
 const (
 	MetaCheckpoint = 'c'
 	MetaEnd        = 'e' // + table, partition
 	MetaSpans      = 's' // + table: the spans of large transactions
+	MetaLarge      = 'l' // the unfinished large transactions
 	MetaReplies    = 'd' // counters of the idempotency keys
 	MetaReply      = 'i' // + idempotency key
 	MetaReplyOrder = 'o' // + sequence number

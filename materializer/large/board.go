@@ -1,0 +1,84 @@
+package large
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"kalamlog.dev/kalam/internal/system/metric"
+	"kalamlog.dev/kalam/log"
+)
+
+// Board shows the unfinished transactions of all Raft groups, as far as this node has applied them.
+// It is safe for concurrent use.
+type Board struct {
+	mu      sync.Mutex // serializes Publish
+	current atomic.Pointer[posting]
+	driven  sync.Map // the IDs that a goroutine of this node is committing or settling
+
+	ended *prometheus.CounterVec
+	waits prometheus.Counter
+}
+
+type posting struct {
+	records  Records
+	replaced chan struct{}
+}
+
+// NewBoard returns an empty Board. It registers its metrics unless r is nil.
+func NewBoard(r prometheus.Registerer) *Board {
+	f := metric.New(r, "kalam_large_")
+	b := &Board{
+		ended: f.Counters("commits_total", "Large commits that this node has run (committed, failed) or taken over (finished, discarded).", "outcome"),
+		waits: f.Counter("waits_total", "Times that a request has waited for the fence of a large transaction."),
+	}
+	b.current.Store(&posting{replaced: make(chan struct{})})
+	f.GaugeFunc("transactions", "Large transactions that are being staged or applied.", func() float64 { return float64(len(b.Records())) })
+	f.GaugeFunc("pending_chunks", "Chunks of large transactions that are staged but not applied.", func() (n float64) {
+		for _, r := range b.Records() {
+			n += float64(r.Chunks - r.Chunk)
+		}
+		return n
+	})
+	return b
+}
+
+// Records returns the unfinished transactions.
+func (b *Board) Records() Records { return b.current.Load().records }
+
+// Publish replaces the records of a group.
+func (b *Board) Publish(group log.GroupID, records Records) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	all := append(b.Records().without(func(r *Record) bool { return r.Group == group }), records...)
+	close(b.current.Swap(&posting{all, make(chan struct{})}).replaced)
+}
+
+// Await waits for the end of the transactions that match now, and reports whether there were any.
+func (b *Board) Await(ctx context.Context, matches func(*Record) bool) (waited bool, _ error) {
+	for _, r := range b.Records() {
+		if !matches(r) {
+			continue
+		}
+		waited = true
+		if err := b.AwaitEnd(ctx, r.ID); err != nil {
+			return true, err
+		}
+	}
+	return waited, nil
+}
+
+// AwaitEnd waits until a transaction is applied or discarded.
+func (b *Board) AwaitEnd(ctx context.Context, id ID) error {
+	b.waits.Inc()
+	for p := b.current.Load(); p.records.find(id) != nil; p = b.current.Load() {
+		select {
+		case <-p.replaced:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}

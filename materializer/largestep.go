@@ -1,0 +1,63 @@
+package materializer
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// largeStep implements large.Step.
+type largeStep struct{ *step }
+
+func (s largeStep) Prefetch(r *mutation.BatchReader) error {
+	s.reserve(r.Remaining)
+	return s.prefetch.load(s.step, r)
+}
+
+func (s largeStep) Store(t *catalog.Table, place int, m *mutation.Raw) (*row.Change, error) {
+	if int(m.Partition.ID) >= t.Partitions {
+		return nil, fmt.Errorf("partition %d of %s: %w", m.Partition.ID, t.QualifiedName(), row.ErrDamaged)
+	}
+	if t.Kind == catalog.Events && m.Op != mutation.Remove {
+		if err := eventstream.Reserve(s, t, m); err != nil {
+			return nil, err
+		}
+	}
+	at, cur, err := s.row(t, place, m)
+	e := effect{op: row.Inserted, row: m.Row}
+	switch {
+	case err != nil, !cur.Exists && (m.Op == mutation.Remove || t.IsQueue()): // a queue's query can withdraw a job
+		return nil, err
+	case m.Op == mutation.Remove:
+		e.op = row.Deleted
+	case cur.Exists:
+		e.op = row.Updated
+	}
+	s.drafts = append(s.drafts, s.draft(s.entry, t, at, cur, m, e))
+	return &s.drafts[len(s.drafts)-1].change, nil
+}
+
+func (s largeStep) Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (datum.Value, error) {
+	s.applier.begin(meter.Allowance{}, nil)
+	return s.applier.keyPart(t, encoded, r)
+}
+
+func (s largeStep) ReportRows(rows int64) {
+	s.outcomes = binary.AppendVarint(append(s.outcomes, largeMark), rows)
+}
+
+// publishLargeLocked makes the records of a commit visible to writers.
+func (m *groupState) publishLargeLocked(records large.Records) {
+	if !slices.Equal(m.unfinished, records) {
+		m.unfinished = records
+		m.all.board.Publish(m.id, records)
+	}
+}

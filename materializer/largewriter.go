@@ -1,0 +1,160 @@
+package materializer
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"sync"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// WriteLarge commits a transaction of any size, and returns when all its changes are visible. It takes
+// no locks. ctx can cancel it until the decision. After any error except Timeout, nothing was written.
+// Applied and refusals count the mutations that the decision evaluates.
+func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out WriteReceipt, _ error) {
+	outline := tx.Outline()
+	group, err := w.admitLarge(ctx, outline)
+	if err != nil {
+		return out, err
+	}
+	b, guarded := tx.Header, w.needsAccessFences(outline)
+	b.IdempotencyKey = cmp.Or(b.IdempotencyKey, "large "+rand.Text()) // settles an unknown outcome
+	err = w.committer().Commit(ctx, group, tx, func(ctx context.Context, ms []mutation.Mutation) (err error) {
+		b.Mutations = ms
+		if guarded = guarded || w.needsAccessFences(&b); guarded {
+			err = w.fenceBefore(ctx, group)
+		}
+		if err == nil {
+			out, err = w.decide(ctx, group, &b)
+		}
+		return err
+	})
+	if err == nil {
+		out, err = w.awaitApplied(ctx, out)
+	}
+	if err == nil && guarded {
+		err = w.fenceAfter(ctx, group)
+	}
+	return out, err
+}
+
+func (w *Writer) admitLarge(ctx context.Context, outline *mutation.Batch) (log.GroupID, error) {
+	if hasLongKey(outline) {
+		return 0, errLongKey()
+	}
+	if err := w.Require(ctx, feature.Recovery, "a transaction of this size"); err != nil {
+		return 0, err
+	}
+	return w.prepare(ctx, outline)
+}
+
+// decide writes the decision of a large transaction.
+func (w *Writer) decide(ctx context.Context, group log.GroupID, b *mutation.Batch) (out WriteReceipt, _ error) {
+	if _, err := w.admit(ctx, b); err != nil {
+		return out, err
+	}
+	if err := w.checkKnown(ctx, b); err != nil {
+		return out, err
+	}
+	err := w.authorized(ctx, group, b, func(at log.Index) (err error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), large.Patience)
+		defer cancel()
+		if out, err = decodeReceipt(w.propose(ctx, group, b, at)); err == nil {
+			w.copyDefinitions(ctx, b)
+		}
+		return err
+	})
+	return out, err
+}
+
+// awaitApplied completes the receipt of a decision with a position after the last step.
+func (w *Writer) awaitApplied(ctx context.Context, r WriteReceipt) (WriteReceipt, error) {
+	if !r.Large || w.locking == nil {
+		return r, nil
+	}
+	group := r.Position.Parts()[0].Group
+	if r.Replayed {
+		if _, err := w.locking.board.Await(ctx, func(open *large.Record) bool { return open.Group == group && open.Decided == r.Index }); err != nil {
+			return r, err
+		}
+	}
+	r.Position = log.PositionOf(w.locking.position().Part(group))
+	return r, nil
+}
+
+func (w *Writer) committer() *large.Committer {
+	return &large.Committer{
+		Board: w.locking.board, Host: w.host, Catalog: w.catalog, BeforeStep: w.locking.beforeLargeStep,
+		Propose: func(ctx context.Context, group log.GroupID, b *mutation.Batch) error {
+			_, err := decodeReceipt(w.propose(ctx, group, b, 0))
+			if p := problem.As(err); problem.Is(err, problem.Serialization) { // its Refusal is about no mutation of the caller
+				return &problem.Error{Code: p.Code, Message: p.Message, Hint: p.Hint}
+			}
+			return err
+		},
+	}
+}
+
+// WatchLarge finishes or discards abandoned large transactions in the background.
+func (w *Writer) WatchLarge() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var done sync.WaitGroup
+	if w.host != nil {
+		done.Go(func() { w.committer().Watch(ctx, w.locking.logger) })
+	}
+	return func() {
+		cancel()
+		done.Wait()
+	}
+}
+
+// SettleLarge finishes or discards all large transactions, as a restore must. It returns the position
+// of the state.
+func (w *Writer) SettleLarge(ctx context.Context) (log.Position, error) {
+	err := w.committer().Settle(ctx)
+	return w.locking.position(), err
+}
+
+// AwaitLarge waits for the large transactions that are being committed to some tables. They can
+// outlast their locks.
+func (m *Materializer) AwaitLarge(ctx context.Context, tables ...log.TableID) error {
+	_, err := m.board.Await(ctx, func(r *large.Record) bool { return slices.ContainsFunc(tables, r.Writes) })
+	return err
+}
+
+// awaitUnfenced waits for the large transactions that are known to reject some batches.
+func (w *Writer) awaitUnfenced(ctx context.Context, batches []*mutation.Batch) (waited bool, _ error) {
+	return w.locking.board.Await(ctx, func(r *large.Record) bool {
+		return slices.ContainsFunc(batches, func(b *mutation.Batch) bool {
+			return slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return r.Blocks(m.Op, m.Partition.Table) })
+		})
+	})
+}
+
+// pastFences calls attempt, which proposes b, until no fence of a large transaction rejects it.
+func (w *Writer) pastFences(ctx context.Context, b *mutation.Batch, attempt func() error, beforeRetry func()) error {
+	if w.locking == nil {
+		return attempt()
+	}
+	for before := w.catalog(); ; {
+		err := attempt()
+		fenced, ok := errors.AsType[large.FencedError](err)
+		if !ok {
+			return err
+		}
+		beforeRetry()
+		if err := w.locking.board.AwaitEnd(ctx, fenced.By); err != nil {
+			return err
+		}
+		if isRedefined(before, w.catalog(), []*mutation.Batch{b}) {
+			return errRedefined()
+		}
+	}
+}
