@@ -134,7 +134,7 @@ func describeFiles(t Tables, files []file) string {
 	var tables []string
 	for _, f := range files {
 		id, _ := manifest.ParsePath(f.Path)
-		if table := t.Catalog().TableByID(id); table != nil {
+		if table := t.Catalog().StoredTable(id); table != nil {
 			tables = append(tables, table.QualifiedName())
 		}
 	}
@@ -155,7 +155,7 @@ func CheckStored(ctx context.Context, t Tables, check func(context.Context, log.
 	if err := t.CheckStore(ctx); err != nil {
 		return err
 	}
-	tables, progress := t.Catalog().AllTables(), time.NewTicker(progressEvery)
+	tables, progress := t.Catalog().StoredTables(), time.NewTicker(progressEvery)
 	defer progress.Stop()
 	for i, table := range tables {
 		for _, p := range table.LogPartitions() {

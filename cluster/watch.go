@@ -103,3 +103,9 @@ func (c *Cluster) states(ctx context.Context, nodes []Node) map[log.NodeID]State
 	states[c.o.Identity.Node] = c.state()
 	return states
 }
+
+// AnyDiskFull reports whether a node had a full disk at the last look.
+func (c *Cluster) AnyDiskFull() bool {
+	answered := c.answered.Load()
+	return answered != nil && slices.ContainsFunc(slices.Collect(maps.Values(*answered)), func(st State) bool { return st.DiskFull })
+}

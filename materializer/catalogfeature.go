@@ -71,7 +71,7 @@ func (s *step) listRedefinitions() {
 	slices.Sort(s.touched)
 	s.touched, s.redefined = slices.Compact(s.touched), nil
 	for _, id := range s.touched {
-		s.redefined = append(s.redefined, apply.Redefinition{Before: s.catalog.TableByID(id), After: s.candidate.TableByID(id)})
+		s.redefined = append(s.redefined, apply.Redefinition{Before: s.catalog.StoredTable(id), After: s.candidate.StoredTable(id)})
 	}
 }
 

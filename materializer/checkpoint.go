@@ -24,7 +24,7 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 	next := checkpoint{Checkpoint: c, group: m.id, catalog: s.catalog.Version()}
 	s.batch.Put(statekey.Meta, []byte{statekey.MetaCheckpoint}, appendCheckpoint(nil, next))
 	for id, end := range ends {
-		if s.catalog.TableByID(id.Table) != nil {
+		if s.catalog.StoredTable(id.Table) != nil {
 			s.batch.Put(statekey.Meta, statekey.End(id), binary.AppendUvarint(nil, uint64(end)))
 		}
 	}
@@ -75,7 +75,7 @@ func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]lo
 // forgetEnds drops the ends of tables that s has dropped. The caller holds mu.
 func (m *groupState) forgetEnds(s *step) {
 	for _, id := range s.changed {
-		if s.catalog.TableByID(id) != nil {
+		if s.catalog.StoredTable(id) != nil {
 			continue
 		}
 		// neither catalog may have the definition: the step can have made the table too

@@ -37,7 +37,7 @@ func (m *Materializer) missing(group log.GroupID) ([]mutation.Mutation, error) {
 	copies := g.Catalog()
 	var all []mutation.Mutation
 	for _, id := range m.uncopied(group) {
-		defined, t := end, cat.TableByID(id)
+		defined, t := end, cat.StoredTable(id)
 		switch {
 		case t != nil && copies.HasCopy(t), t == nil && !cat.IsStaleCopy(id, copies):
 			continue // told meanwhile
@@ -119,7 +119,9 @@ func (m *Materializer) notAtomic(a, b log.TableID) error {
 // is answered. If that fails the catalog has changed all the same: the first write to the table
 // makes up for it, or the next change of the catalog, or the next start.
 func (w *Writer) copyDefinitions(ctx context.Context, b *mutation.Batch) {
-	if w.state == nil || !slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return m.Partition.Table == catalog.SystemTables }) {
+	if w.state == nil || !slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool {
+		return m.Partition.Table == catalog.SystemTables || m.Partition.Table == catalog.SystemDroppedTables
+	}) {
 		return
 	}
 	_ = w.copyToAll(ctx, b.Propose.FreesSpace)

@@ -112,7 +112,8 @@ func sourceClaims(c *catalog.Catalog, v *catalog.StoredView) (claims []lock.Clai
 // catalog comes last, so that it stays free while b waits for the writers of a table.
 func (w *Writer) definitionClaims(ctx context.Context, b *mutation.Batch) []lock.Claim {
 	for i := range b.Mutations {
-		if !catalogstore.ChangesDefinition(&b.Mutations[i]) {
+		// No transaction depends on a dropped table, so none may delay its deletion.
+		if m := &b.Mutations[i]; !catalogstore.ChangesDefinition(m) || m.Partition.Table == catalog.SystemDroppedTables {
 			continue
 		}
 		c := w.locking.Catalog()

@@ -141,7 +141,7 @@ func (m *groupState) End(p log.Partition) (log.Offset, error) {
 	if err != nil {
 		return 0, err
 	}
-	if m.Catalog().TableByID(p.Table) != nil {
+	if m.Catalog().StoredTable(p.Table) != nil {
 		m.ends[p] = end
 	}
 	return end, nil

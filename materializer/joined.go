@@ -24,9 +24,9 @@ func (m *Materializer) replace(g *groupState, c *catalog.Catalog) {
 	m.joining.Lock()
 	defer m.joining.Unlock()
 	g.catalog.Store(c)
-	known := m.joined.Load().AllTables()
+	known := m.joined.Load().StoredTables()
 	for _, other := range m.groups {
-		known = append(known, other.Catalog().AllTables()...)
+		known = append(known, other.Catalog().StoredTables()...)
 	}
 	m.joinLocked(idsOf(known))
 }
@@ -61,7 +61,7 @@ func idsOf(tables []*catalog.Table) (ids []log.TableID) {
 // caller holds joining.
 func (m *Materializer) noteCopy(id log.TableID) {
 	g, first := m.groupOf(log.Partition{Table: id}), m.groups[0].Catalog()
-	if t := first.TableByID(id); id >= catalog.FirstUserTable && g.id > 1 && (t != nil && !g.Catalog().HasCopy(t) || first.IsStaleCopy(id, g.Catalog())) {
+	if t := first.StoredTable(id); id >= catalog.FirstUserTable && g.id > 1 && (t != nil && !g.Catalog().HasCopy(t) || first.IsStaleCopy(id, g.Catalog())) {
 		m.outdated[id] = true
 	} else {
 		delete(m.outdated, id)

@@ -80,6 +80,9 @@ func (w *keyVerifier) checkRow(p log.PartitionID, r *KeyedRow) error {
 }
 
 func (w *keyVerifier) satisfies(v catalog.KeyValue, own storage.Entry) (bool, error) {
+	if w.t.Dropped != nil && !w.key.IsStrict() { // a restore checks it again
+		return true, nil
+	}
 	if w.key.IsUnique() {
 		entries := w.entries(w.t, w.key)
 		found := entries.Scan(v.Prefix, storage.After(v.Prefix), 2)

@@ -16,7 +16,7 @@ import (
 func (v *View) LaggingTables() (all []catalog.LaggingTable) {
 	for _, t := range v.catalog.AllTables() {
 		if copies := v.groupOf(log.Partition{Table: t.ID}).catalog; t.ID >= catalog.FirstUserTable && !copies.HasCopy(t) {
-			all = append(all, catalog.LaggingTable{Table: t, Copied: copies.TableByID(t.ID)})
+			all = append(all, catalog.LaggingTable{Table: t, Copied: copies.StoredTable(t.ID)})
 		}
 	}
 	return all
@@ -25,8 +25,8 @@ func (v *View) LaggingTables() (all []catalog.LaggingTable) {
 // PendingDrops returns the tables that the catalog has dropped and that their group still has.
 func (v *View) PendingDrops() (all []*catalog.Table) {
 	for _, g := range v.groups[1:] {
-		for _, t := range g.catalog.AllTables() {
-			if v.groups[0].catalog.IsStaleCopy(t.ID, g.catalog) {
+		for _, t := range g.catalog.StoredTables() {
+			if v.groups[0].catalog.IsStaleCopy(t.ID, g.catalog) || v.lagsBehindDrop(t) {
 				all = append(all, t)
 			}
 		}
@@ -34,8 +34,14 @@ func (v *View) PendingDrops() (all []*catalog.Table) {
 	return all
 }
 
-// InvalidateLagging returns the mutations that apply LaggingTable.Invalidate to all such tables.
-// now is in microseconds.
+// lagsBehindDrop reports whether t is restorable, but its group has not applied the drop.
+func (v *View) lagsBehindDrop(t *catalog.Table) bool {
+	dropped := v.groups[0].catalog.DroppedTable(t.ID)
+	return dropped != nil && !v.groupOf(log.Partition{Table: t.ID}).catalog.HasCopy(dropped)
+}
+
+// InvalidateLagging returns the mutations that apply LaggingTable.Invalidate to all such tables,
+// and delete the dropped tables that may be incomplete. now is in microseconds.
 func (v *View) InvalidateLagging(now int64) (all []mutation.Mutation, _ error) {
 	for _, one := range v.LaggingTables() {
 		t, changes := one.Invalidate()
@@ -48,7 +54,7 @@ func (v *View) InvalidateLagging(now int64) (all []mutation.Mutation, _ error) {
 		}
 		all = append(all, ms...)
 	}
-	return all, nil
+	return ddl.Edit(v.groups[0].catalog).Add(all, nil).ClearDropped(v.lagsBehindDrop).Result()
 }
 
 // NewerCopies returns the changes of tables that the catalog has not applied yet, ordered by ID.
@@ -74,7 +80,7 @@ func (m *Materializer) ResetCopy(id log.TableID) (mutation.Mutation, error) {
 	if err != nil {
 		return mutation.Mutation{}, err
 	}
-	t := c.TableByID(id)
+	t := c.StoredTable(id)
 	if t != nil {
 		defined = t.DefinedAt()
 	}

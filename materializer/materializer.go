@@ -152,7 +152,7 @@ func (m *Materializer) End(p log.Partition) (log.Offset, error) { return m.group
 // Exists reports whether the table's Raft group knows it. A group learns of a new or a dropped
 // table a little after the catalog.
 func (m *Materializer) Exists(t log.TableID) bool {
-	return m.groupOf(log.Partition{Table: t}).Catalog().TableByID(t) != nil
+	return m.groupOf(log.Partition{Table: t}).Catalog().StoredTable(t) != nil
 }
 
 // IdempotencyStats returns what is known of idempotency keys as of the last commit, over all
@@ -211,7 +211,7 @@ func (m *Materializer) notifyDropped(g *groupState, before *catalog.Catalog, cha
 	defer m.notifying.Unlock()
 	after := g.Catalog()
 	for _, id := range changed {
-		if before.TableByID(id) == nil || after.TableByID(id) != nil || !g.holds(log.Partition{Table: id}) {
+		if before.StoredTable(id) == nil || after.StoredTable(id) != nil || !g.holds(log.Partition{Table: id}) {
 			continue
 		}
 		for _, f := range m.droppers {

@@ -41,7 +41,7 @@ func (p *prefetch) load(s *step, from *mutation.BatchReader) error {
 		}
 		p.values, p.known = append(p.values, nil), append(p.known, false)
 		t := s.table(m.Partition.Table)
-		if t == nil || t.Kind == catalog.Stream || int(m.Partition.ID) >= t.Partitions || len(m.Key) == 0 {
+		if t == nil || t.Dropped != nil || t.Kind == catalog.Stream || int(m.Partition.ID) >= t.Partitions || len(m.Key) == 0 {
 			continue
 		}
 		if len(t.Keys) > 0 && (m.Op == mutation.Insert || m.Op == mutation.Upsert) && from == &s.reader { // a staged chunk has no checks

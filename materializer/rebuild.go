@@ -72,7 +72,7 @@ func (m *groupState) checkStore(ctx context.Context) error {
 // It needs no memory for rows, only a bit per change: DESIGN.md says how.
 func Verify(ctx context.Context, v *View, h History, progress io.Writer) (rows int64, diffs []Difference, err error) {
 	v = v.Physical()
-	for _, t := range v.Catalog().AllTables() {
+	for _, t := range v.Catalog().StoredTables() {
 		before := rows
 		for p := range t.Partitions {
 			w := verifier{ctx: ctx, v: v, h: h, t: t, p: log.PartitionID(p)}
@@ -83,6 +83,9 @@ func Verify(ctx context.Context, v *View, h History, progress io.Writer) (rows i
 			diffs = append(diffs, w.diffs...)
 		}
 		note := ""
+		if t.Dropped != nil {
+			note = " (dropped)"
+		}
 		if t.IsMaterialized() {
 			var more []Difference
 			if note, more, err = verifyView(ctx, v, h, t); err != nil {

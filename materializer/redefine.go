@@ -57,7 +57,7 @@ func (s *step) installDefinitions() {
 		}
 	}
 	s.touched, s.replaced = s.touched[:0], nil
-	dropped := func(d draft) bool { return s.catalog.TableByID(d.part.ID.Table) == nil }
+	dropped := func(d draft) bool { return s.catalog.StoredTable(d.part.ID.Table) == nil }
 	for _, d := range slices.Backward(s.drafts) {
 		if dropped(d) {
 			d.part.Next = d.change.Offset
@@ -70,9 +70,9 @@ func (s *step) installDefinitions() {
 // table does not have.
 func (s *step) discardInterimPartitions(id log.TableID) {
 	var previous *catalog.Table
-	final := s.candidate.TableByID(id)
+	final := s.candidate.StoredTable(id)
 	for _, c := range s.replaced {
-		t := c.TableByID(id)
+		t := c.StoredTable(id)
 		if t == nil || t == previous {
 			continue
 		}

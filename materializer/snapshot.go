@@ -85,7 +85,7 @@ func (v *groupView) partitions() []storage.PartitionName {
 	for _, r := range v.large {
 		names = append(names, r.Storage())
 	}
-	for _, t := range v.catalog.AllTables() {
+	for _, t := range v.catalog.StoredTables() {
 		names = append(names, v.state.namesOf(t)...)
 		if t.Topic == nil && t.ID >= catalog.FirstUserTable && v.state.holds(log.Partition{Table: t.ID}) && kafkastate.Exists(v.snapshot, t.ID) {
 			names = append(names, statekey.Producers(t.ID))
@@ -195,7 +195,7 @@ func (m *groupState) Restore(r io.Reader, stop <-chan struct{}) (log.Checkpoint,
 		return log.Checkpoint{}, fmt.Errorf("restore: %w", err)
 	}
 	m.setRestoring(false)
-	m.all.notifyDropped(m, before, idsOf(before.AllTables()))
+	m.all.notifyDropped(m, before, idsOf(before.StoredTables()))
 	m.all.notifyAgain()
 	return m.checkpoint.Checkpoint, nil
 }

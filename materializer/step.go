@@ -113,10 +113,10 @@ type recent struct {
 	in    *catalog.Catalog
 }
 
-// table returns a table of the step's catalog, or nil.
+// table returns a table of the step's catalog, which may be dropped, or nil.
 func (s *step) table(id log.TableID) *catalog.Table {
 	if r := &s.recent; r.in != s.catalog || r.table == nil || r.table.ID != id {
-		r.table, r.in = s.catalog.TableByID(id), s.catalog
+		r.table, r.in = s.catalog.StoredTable(id), s.catalog
 	}
 	return s.recent.table
 }
@@ -290,7 +290,7 @@ func (s *step) rollback() {
 // mutate drafts the mutation at place, or refuses it.
 func (s *step) mutate(meta log.EntryMeta, place int, m *mutation.Raw) (*problem.Error, error) {
 	t := s.table(m.Partition.Table)
-	if t == nil {
+	if t == nil || t.Dropped != nil {
 		return errNoTable(m.Partition.Table), nil
 	}
 	if !s.m.holds(m.Partition) {
@@ -431,7 +431,7 @@ func (s *step) partOf(t *catalog.Table, id log.Partition) (*part, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &part{Partition: apply.Partition{ID: id, Next: next, New: t.IsNew() || s.m.Catalog().TableByID(t.ID) == nil}}
+	p := &part{Partition: apply.Partition{ID: id, Next: next, New: t.IsNew() || s.m.Catalog().StoredTable(t.ID) == nil}}
 	if id.ID >= log.FirstBatches {
 		p.Name = statekey.Producers(t.ID)
 	} else {

@@ -251,7 +251,7 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*mutat
 	if got := v.Position().String(); got != r.backup.Position {
 		return nil, &DamagedError{Path: r.from, Err: fmt.Errorf("its state is at position %s instead of %s", got, r.backup.Position)}
 	}
-	for _, t := range v.Catalog().AllTables() {
+	for _, t := range v.Catalog().StoredTables() {
 		for _, p := range t.LogPartitions() {
 			if err := l.Check(p); err != nil {
 				return nil, fmt.Errorf("check %s: %w", t.QualifiedName(), err)

@@ -97,7 +97,7 @@ func (s *session) pin(ctx context.Context, allowStale bool) (err error) {
 	if err := s.options.Log.Wait(ctx, s.view.Position()); err != nil {
 		return fmt.Errorf("wait for the view's position: %w", err)
 	}
-	for _, t := range s.view.Catalog().AllTables() {
+	for _, t := range s.view.Catalog().StoredTables() {
 		if err := s.addLog(t); err != nil {
 			return err
 		}

@@ -59,15 +59,23 @@ func (b Builder) AssignID(id log.TableID) {
 // PutTable adds or replaces a table, and takes ownership of t. See Table.DefinedAt for defined.
 func (b Builder) PutTable(t *Table, defined log.Offset) {
 	t.private, t.isNew = b.c.IsPrivate(), b.c.IsPrivate() && b.c.committed.TableByID(t.ID) == nil
-	b.PutCopy(t, defined)
+	b.put(t, defined)
 	b.AssignID(t.ID)
 }
 
 // RemoveTable removes a table if it exists.
 func (b Builder) RemoveTable(id log.TableID) { b.c.tables.remove(id) }
 
+// RemoveDropped removes an element of Catalog.DroppedTables if it exists.
+func (b Builder) RemoveDropped(id log.TableID) { b.c.tables.restorable.Delete(id) }
+
 // PutCopy is PutTable for the copy of a definition; see NewCopies.
 func (b Builder) PutCopy(t *Table, defined log.Offset) {
+	b.c.tables.forget(t.ID)
+	b.put(t, defined)
+}
+
+func (b Builder) put(t *Table, defined log.Offset) {
 	t.defined = defined
 	t.Prepare()
 	b.c.tables.put(t)
@@ -75,7 +83,7 @@ func (b Builder) PutCopy(t *Table, defined log.Offset) {
 
 // RemoveCopy removes the copy of a definition, and records that the table was dropped.
 func (b Builder) RemoveCopy(id log.TableID) {
-	b.RemoveTable(id)
+	b.c.tables.forget(id)
 	b.c.dropped.Set(id, true)
 }
 

@@ -119,8 +119,10 @@ func (c *Catalog) TableByID(id log.TableID) *Table {
 	return t
 }
 
-// WasDropped reports whether a table with the given ID has existed and no longer does.
-func (c *Catalog) WasDropped(id log.TableID) bool { return c.WasAssigned(id) && c.TableByID(id) == nil }
+// WasDropped reports whether a table with the given ID has existed and cannot be restored.
+func (c *Catalog) WasDropped(id log.TableID) bool {
+	return c.WasAssigned(id) && c.StoredTable(id) == nil
+}
 
 // HasTable reports whether Table would find the name. For a missing name it is cheaper than Table,
 // which searches for a similar name to suggest.

@@ -15,21 +15,21 @@ func (c *Catalog) HasDropped(id log.TableID) bool {
 
 // HasCopy reports whether c has a copy of t that is at least as new, or knows that t was dropped.
 func (c *Catalog) HasCopy(t *Table) bool {
-	mine := c.TableByID(t.ID)
+	mine := c.StoredTable(t.ID)
 	return mine != nil && mine.defined >= t.defined || c.HasDropped(t.ID)
 }
 
 // IsStaleCopy reports whether copies has a table that c has dropped, as opposed to one whose
 // creation this node has not applied yet.
 func (c *Catalog) IsStaleCopy(id log.TableID, copies *Catalog) bool {
-	return copies.TableByID(id) != nil && c.WasDropped(id)
+	return copies.StoredTable(id) != nil && c.WasDropped(id)
 }
 
 // AwaitsDefinition reports whether err, an error from reading t, means only that t has never been
 // written to. c is the catalog of the table's group, which receives the definition no later than
 // the first write.
 func (c *Catalog) AwaitsDefinition(t *Table, err error) bool {
-	return errors.Is(err, storage.ErrNoPartition) && c.copies && c.TableByID(t.ID) == nil && !c.HasDropped(t.ID)
+	return errors.Is(err, storage.ErrNoPartition) && c.copies && c.StoredTable(t.ID) == nil && !c.HasDropped(t.ID)
 }
 
 // NewCopies returns the initial catalog of a Raft group other than the first. Such a catalog holds
@@ -52,7 +52,7 @@ func (c *Catalog) Join(copies []*Catalog, previous *Catalog, changed []log.Table
 		all.version += other.version // so that it increases with every change
 	}
 	for _, id := range changed {
-		all.tables.remove(id)
+		all.tables.forget(id)
 		if t := c.newest(copies, id); t != nil {
 			all.tables.put(t)
 		}
@@ -63,17 +63,17 @@ func (c *Catalog) Join(copies []*Catalog, previous *Catalog, changed []log.Table
 // newest returns the newest definition of a table of c that any group has, or nil if the table was
 // dropped.
 func (c *Catalog) newest(copies []*Catalog, id log.TableID) *Table {
-	t := c.TableByID(id)
+	t := c.StoredTable(id)
 	for _, other := range copies {
 		if other.HasDropped(id) {
 			return nil
 		}
-		if mine := other.TableByID(id); t != nil && mine != nil && mine.defined > t.defined {
+		if mine := other.StoredTable(id); t != nil && mine != nil && mine.defined > t.defined {
 			t = mine
 		}
 	}
 	if group := log.GroupOf(log.Partition{Table: id}, len(copies)+1); t != nil && group > 1 {
-		return t.markLagging(copies[group-2].TableByID(id))
+		return t.markLagging(copies[group-2].StoredTable(id))
 	}
 	return t
 }
@@ -86,13 +86,13 @@ type NewerCopy struct {
 
 // NewerCopies returns the changes in copies that c, the catalog of the first group, lacks.
 func (c *Catalog) NewerCopies(copies *Catalog) (all []NewerCopy) {
-	for _, t := range copies.AllTables() {
-		if old := c.TableByID(t.ID); !c.WasAssigned(t.ID) || old != nil && old.defined < t.defined {
+	for _, t := range copies.StoredTables() {
+		if old := c.StoredTable(t.ID); !c.WasAssigned(t.ID) || old != nil && old.defined < t.defined {
 			all = append(all, NewerCopy{t.ID, t})
 		}
 	}
 	for _, id := range copies.dropped.Keys() {
-		if !c.WasAssigned(id) || c.TableByID(id) != nil {
+		if !c.WasAssigned(id) || c.StoredTable(id) != nil {
 			all = append(all, NewerCopy{ID: id})
 		}
 	}

@@ -61,7 +61,7 @@ func parseFenceName(name string) (f Fence, ok bool) {
 // ChangesAccess reports whether m is a catalog change that can affect who reads existing tables.
 func ChangesAccess(m *mutation.Mutation) bool {
 	switch t := m.Partition.Table; t {
-	case SystemNamespaces, SystemTables, SystemSchemaHistory:
+	case SystemNamespaces, SystemTables, SystemSchemaHistory, SystemDroppedTables:
 		return m.Op != mutation.Insert
 	default:
 		return IsCatalogTable(t) || t == SystemCredentials

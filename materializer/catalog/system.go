@@ -96,6 +96,9 @@ const (
 	// SystemTypes holds the enums. Each column has a copy of its enum, so apply needs only the
 	// definition of the table. ALTER TYPE replaces all copies in one batch.
 	SystemTypes log.TableID = 43
+
+	// SystemDroppedTables holds the definitions of the tables that can be restored; see Drop.
+	SystemDroppedTables log.TableID = 50
 )
 
 // ClusterProperty is the row of system.cluster that holds the cluster's ID.
@@ -230,11 +233,12 @@ func systemDefinitions() []*Table {
 			col("updated", instant)),
 		systemTable(SystemTypes, "types", 2, col("namespace", text), col("name", text), col("labels", datum.Type{Kind: datum.List, Elem: &text}),
 			col("definition", jsn)),
+		systemTable(SystemDroppedTables, "dropped_tables", 1, col("table_id", bigint), col("definition", jsn)),
 	}
 }
 
 // isPrivate reports whether a table is inaccessible by name, in SQL and in every other interface.
-func isPrivate(t log.TableID) bool { return t == SystemCredentials }
+func isPrivate(t log.TableID) bool { return t == SystemCredentials || t == SystemDroppedTables }
 
 func col(name string, t datum.Type) row.Column { return row.Column{Name: name, Type: t} }
 
@@ -288,7 +292,8 @@ func partitionOfProperty(name string) log.PartitionID {
 
 // IsCatalogTable reports whether t is one of the system tables that store the catalog.
 func IsCatalogTable(t log.TableID) bool {
-	return t == SystemNamespaces || t == SystemTables || t == SystemSchemaHistory || t == SystemViews || t == SystemSequences || t == SystemTypes || IsRightsTable(t)
+	return t == SystemNamespaces || t == SystemTables || t == SystemSchemaHistory || t == SystemViews || t == SystemSequences || t == SystemTypes ||
+		t == SystemDroppedTables || IsRightsTable(t)
 }
 
 // RightsTables are the system tables from which Catalog.Rights is built.

@@ -74,6 +74,8 @@ type Table struct {
 	// visible.
 	FilledBy log.NodeID `json:"filler,omitempty"`
 
+	Dropped *Drop `json:"dropped,omitempty"` // nil unless it is among Catalog.DroppedTables
+
 	Group log.GroupID `json:"-"` // in which to create the table, or 0 for any
 
 	prepared   *tablePlan // nil until Prepare is called

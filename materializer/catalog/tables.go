@@ -24,6 +24,8 @@ type tables struct {
 	derived    cow.Map[log.TableID, *Table]
 	readers    cow.Map[uint64, *Table] // derived tables, by the readerKey of each source
 	children   cow.Map[uint64, *Table] // by the readerKey of each table that they reference
+
+	restorable cow.Map[log.TableID, *Table] // dropped tables, which are in no other map
 }
 
 // nameKey returns a key that sorts by namespace, then by name. Neither contains a control
@@ -37,12 +39,16 @@ func (t *Table) nameKey() string {
 func (s *tables) clone() tables {
 	return tables{
 		byID: s.byID.Clone(), byName: s.byName.Clone(), byIndex: s.byIndex.Clone(), unfinished: s.unfinished.Clone(),
-		derived: s.derived.Clone(), readers: s.readers.Clone(), children: s.children.Clone(),
+		derived: s.derived.Clone(), readers: s.readers.Clone(), children: s.children.Clone(), restorable: s.restorable.Clone(),
 	}
 }
 
 // put adds t, replacing any older definition.
 func (s *tables) put(t *Table) {
+	if t.Dropped != nil {
+		s.restorable.Set(t.ID, t)
+		return
+	}
 	s.remove(t.ID)
 	s.byID.Set(t.ID, t)
 	s.byName.Set(t.nameKey(), t)
@@ -61,6 +67,12 @@ func (s *tables) put(t *Table) {
 	if t.isUnfinished() {
 		s.unfinished.Set(t.ID, t)
 	}
+}
+
+// forget removes a table, even if it is restorable.
+func (s *tables) forget(id log.TableID) {
+	s.remove(id)
+	s.restorable.Delete(id)
 }
 
 // remove removes a table if it exists.

@@ -36,6 +36,9 @@ func Apply(c *catalog.Catalog, change *row.Change) (_ *catalog.Catalog, changed 
 		err = applyNamespace(b, key, change.New)
 	case catalog.SystemTables:
 		changed, err = applyTable(b, key, change)
+	case catalog.SystemDroppedTables:
+		changed = log.TableID(key[0].Int())
+		err = applyDropped(b, changed, change.New)
 	case catalog.SystemSchemaHistory:
 		b.AssignID(log.TableID(key[0].Int()))
 	case catalog.SystemViews:
@@ -110,8 +113,8 @@ func applyTable(b catalog.Builder, key []datum.Value, change *row.Change) (log.T
 	if err != nil {
 		return 0, problem.New(problem.InvalidDefinition, "a definition that does not decode").Because(err)
 	}
-	if same := c.TableByID(t.ID); old == nil && same != nil && t.Revision == same.Revision+1 {
-		old = same // a rename; the row with the old name is removed next
+	if same := c.StoredTable(t.ID); old == nil && same != nil && t.Revision == same.Revision+1 {
+		old = same // a rename or a restore; the former row is removed next
 	}
 	if err := checkTable(c, old, t); err != nil {
 		return 0, err
@@ -169,7 +172,7 @@ func decodeDefinition(system *catalog.Table, raw []byte) (*catalog.Table, error)
 	if err != nil {
 		return nil, err
 	}
-	if t.Namespace != r.Column(0).Str() || t.Name != r.Column(1).Str() || int64(t.ID) != r.Column(2).Int() {
+	if t.Namespace != r.Column(0).Str() || t.Name != r.Column(1).Str() || int64(t.ID) != r.Column(2).Int() || t.Dropped != nil {
 		return nil, fmt.Errorf("definition in system.tables belongs to another row: %w", row.ErrDamaged)
 	}
 	return t, nil

@@ -21,7 +21,7 @@ func applyEnum(b catalog.Builder, key []datum.Value, raw []byte) error {
 	if err != nil {
 		return err
 	}
-	if old := c.Enum(e.Namespace, e.Name); old != nil && (len(old.Labels) == len(e.Labels) || !extends(e, old)) {
+	if old := c.Enum(e.Namespace, e.Name); old != nil && (len(old.Labels) == len(e.Labels) || !Extends(e, old)) {
 		return validate.ConcurrentChange("type %s was changed at the same time", e)
 	}
 	b.PutEnum(e)
@@ -54,15 +54,15 @@ func decodeEnum(c *catalog.Catalog, raw []byte) (*datum.Enum, error) {
 // checkEnumsOf verifies that the enums of t exist, and that its copies lack no label.
 func checkEnumsOf(c *catalog.Catalog, t *catalog.Table) error {
 	for _, own := range t.EnumCopies() {
-		if e := c.Enum(own.Namespace, own.Name); e == nil || !extends(own, e) {
+		if e := c.Enum(own.Namespace, own.Name); e == nil || !Extends(own, e) {
 			return validate.ConcurrentChange("type %s was changed at the same time", own)
 		}
 	}
 	return nil
 }
 
-// extends reports whether e has all labels of old, with the same ranks.
-func extends(e, old *datum.Enum) bool {
+// Extends reports whether e has all labels of old, with the same ranks.
+func Extends(e, old *datum.Enum) bool {
 	for i, rank := range old.Ranks {
 		if at, ok := slices.BinarySearch(e.Ranks, rank); !ok || e.Labels[at] != old.Labels[i] {
 			return false

@@ -15,7 +15,7 @@ func SourcePartitions() []log.Partition {
 	for _, t := range append(first, catalog.RightsTables...) {
 		all = append(all, log.Partition{Table: t})
 	}
-	return append(all, log.Partition{Table: catalog.SystemTypes})
+	return append(all, log.Partition{Table: catalog.SystemTypes}, log.Partition{Table: catalog.SystemDroppedTables})
 }
 
 // Loader builds a Catalog from the stored rows of its system tables.
@@ -45,6 +45,9 @@ func (l Loader) Add(table log.TableID, encodedKey []byte, r row.Stored) error {
 		return applyNamespace(b, key, r.Raw)
 	case catalog.SystemDefinitions:
 		_, err := applyCopy(b, r.Raw)
+		return err
+	case catalog.SystemDroppedTables:
+		_, err := putDropped(b, log.TableID(key[0].Int()), r.Raw)
 		return err
 	case catalog.SystemTypes:
 		e, err := decodeEnum(c, r.Raw)

@@ -29,7 +29,9 @@ type Adoption struct {
 // Adopt plans the Adoption of copies, which are ordered by ID. now is in microseconds.
 func Adopt(c *catalog.Catalog, copies []catalog.NewerCopy, now int64) (*Adoption, error) {
 	a := &Adoption{edit: Edit(c), now: now}
-	gone := func(n catalog.NewerCopy) bool { return n.Table == nil || n.Table.FilledBy != 0 }
+	gone := func(n catalog.NewerCopy) bool {
+		return n.Table == nil || n.Table.FilledBy != 0 || n.Table.Dropped != nil
+	}
 	for _, n := range copies { // first, because other tables may have taken their names
 		if old := a.edit.Catalog.TableByID(n.ID); old != nil && gone(n) {
 			a.report("%s is removed, because its Raft group has dropped it; a copy of its rows in a lagging group is lost too", old.QualifiedName())
@@ -45,6 +47,10 @@ func Adopt(c *catalog.Catalog, copies []catalog.NewerCopy, now int64) (*Adoption
 			err = a.edit.DropTable(old, true).Apply()
 		case old != nil:
 			err = a.alter(old, *n.Table)
+		case c.DroppedTable(n.ID) != nil && gone(n):
+			err = a.edit.removeDropped(n.ID).Apply()
+		case c.DroppedTable(n.ID) != nil:
+			err = a.create(*n.Table)
 		case c.WasAssigned(n.ID): // dropped above
 		case gone(n):
 			err = a.reserve(n.ID)
@@ -103,6 +109,10 @@ func (a *Adoption) create(t catalog.Table) error {
 	}
 	a.resolveNames(&t)
 	a.report("%s is recovered without its owner, grants and policies", t.QualifiedName())
+	if a.edit.Catalog.DroppedTable(t.ID) != nil {
+		_, err := a.edit.RestoreTable(&t, a.now)
+		return err
+	}
 	return a.edit.putTable(mutation.Insert, &t, t.Versions, a.now).Apply()
 }
 
@@ -201,9 +211,9 @@ func samePolicyInputs(old, t *catalog.Table) bool {
 // removePolicies removes the policies of t. If they were in effect, it closes the table.
 func (a *Adoption) removePolicies(t catalog.Table, inEffect bool) error {
 	for _, p := range a.edit.Catalog.Rights().Policies(t.ID) {
-		a.report("the policy %q of %s may be outdated and is removed: %s", p.Name, t.QualifiedName(), policyClauses(p))
+		a.report("the policy %q of %s may be outdated and is removed: %s", p.Name, t.QualifiedName(), PolicyClauses(p))
 	}
-	if err := a.edit.removePolicies(t.ID).Apply(); err != nil || !inEffect {
+	if err := a.edit.RemovePolicies(t.ID).Apply(); err != nil || !inEffect {
 		return err
 	}
 	a.report("%s shows no rows to restricted users until you create its policies again", t.QualifiedName())
@@ -215,8 +225,8 @@ func (a *Adoption) removePolicies(t catalog.Table, inEffect bool) error {
 	return a.edit.ReplaceTable(&t, a.now).Apply()
 }
 
-// policyClauses returns the part of CREATE POLICY that follows the name of the table.
-func policyClauses(p *rights.Policy) string {
+// PolicyClauses returns the part of CREATE POLICY that follows the name of the table.
+func PolicyClauses(p *rights.Policy) string {
 	kind, command := "PERMISSIVE", strings.ToUpper(p.For.String())
 	if p.Restrictive {
 		kind = "RESTRICTIVE"

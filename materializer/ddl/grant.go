@@ -93,10 +93,11 @@ func (e *Editor) removeGrants(all ...*rights.Grant) *Editor {
 // of a table.
 func (e *Editor) removeRightsOn(o rights.Object) *Editor {
 	r := e.Catalog.Rights()
-	return e.removeGrants(r.GrantsOn(o)...).removeGrants(r.DefaultsIn(o)...).removePolicies(o.Table)
+	return e.removeGrants(r.GrantsOn(o)...).removeGrants(r.DefaultsIn(o)...).RemovePolicies(o.Table)
 }
 
-func (e *Editor) removePolicies(table log.TableID) *Editor {
+// RemovePolicies removes all policies of a table.
+func (e *Editor) RemovePolicies(table log.TableID) *Editor {
 	for _, p := range e.Catalog.Rights().Policies(table) {
 		e.remove(catalog.SystemPolicies, datum.IntOf(datum.BigInt, int64(table)), datum.TextOf(p.Name))
 	}

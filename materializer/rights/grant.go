@@ -8,14 +8,14 @@ import (
 
 // Grant gives a role rights on a table, a column, a view, or a schema and all that is in it.
 type Grant struct {
-	Role    string
-	Schema  string
-	Table   log.TableID // 0: no table. A table keeps its grants when it is renamed.
-	View    string      // a view of the schema; empty: none
-	Column  uint32      // see Object
-	Access  identity.Access
-	By      string // who granted it last
-	Created int64  // microseconds
+	Role    string          `json:"role,omitempty"`
+	Schema  string          `json:"schema,omitempty"`
+	Table   log.TableID     `json:"table,omitempty"`  // 0: no table. A table keeps its grants when it is renamed.
+	View    string          `json:"view,omitempty"`   // a view of the schema; empty: none
+	Column  uint32          `json:"column,omitempty"` // see Object
+	Access  identity.Access `json:"access,omitempty"`
+	By      string          `json:"by,omitempty"`      // who granted it last
+	Created int64           `json:"created,omitempty"` // microseconds
 }
 
 // Row returns the row of system.grants.

@@ -11,15 +11,15 @@ import (
 // Policy is a row policy, which CREATE POLICY makes. Its expressions are kept as SQL text and are
 // compiled when they are used.
 type Policy struct {
-	Table       log.TableID
-	Name        string
-	Restrictive bool            // all of these must hold, beside one that is permissive
-	For         identity.Access // Select, Insert, Update, Delete, or all four
-	To          []string        // roles; empty: everybody
-	Using       string          // about rows that exist; empty: the policy has no effect on them
-	Check       string          // about new rows; empty: Using
-	Schema      string          // of names without one in the expressions
-	Created     int64           // when a condition was last stated, in microseconds
+	Table       log.TableID     `json:"table,omitempty"`
+	Name        string          `json:"name,omitempty"`
+	Restrictive bool            `json:"restrictive,omitempty"` // all of these must hold, beside one that is permissive
+	For         identity.Access `json:"for,omitempty"`         // Select, Insert, Update, Delete, or all four
+	To          []string        `json:"to,omitempty"`          // roles; empty: everybody
+	Using       string          `json:"using,omitempty"`       // about rows that exist; empty: the policy has no effect on them
+	Check       string          `json:"check,omitempty"`       // about new rows; empty: Using
+	Schema      string          `json:"schema,omitempty"`      // of names without one in the expressions
+	Created     int64           `json:"created,omitempty"`     // when a condition was last stated, in microseconds
 }
 
 // Row returns the row of system.policies.

@@ -55,6 +55,11 @@ func (w *sweeper) removals(s *Service) (all []mutation.Mutation) {
 	for _, q := range v.Catalog().Sequences() {
 		defined[q.Counter.ID] = true
 	}
+	for _, t := range v.Catalog().DroppedTables() {
+		for _, q := range t.Dropped.Sequences {
+			defined[q.Counter.ID] = true
+		}
+	}
 	w.orphans = map[string]log.Offset{}
 	t := v.Catalog().TableByID(catalog.SystemSequenceCounters)
 	for r, err := range v.Scan(t, 0, storage.Range{}) {

@@ -1,0 +1,64 @@
+package catalog
+
+import (
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// Drop has what DROP TABLE has removed together with a table that can still be restored. Such a table
+// keeps its partitions, segments and data files, but only the lookups in this file find it.
+type Drop struct {
+	At int64 `json:"at"` // microseconds
+
+	// Defined is the DefinedAt of the dropped definition. It lies between those of the table before
+	// the drop and after a restore, which orders their copies.
+	Defined log.Offset `json:"defined"`
+
+	WithSchema bool `json:"with_schema,omitempty"` // the statement has also dropped the schema
+	Unchecked  bool `json:"unchecked,omitempty"`   // checks of deferred constraints may have been pending
+
+	Sequences []*Sequence     `json:"sequences,omitempty"`
+	Referrers []Referrer      `json:"referrers,omitempty"`
+	Grants    []*rights.Grant `json:"grants,omitempty"` // on the table, its sequences and its schema
+
+	Policies     []*rights.Policy `json:"policies,omitempty"`
+	PolicyInputs []PolicyInput    `json:"policy_inputs,omitempty"`
+
+	// Roles has the creation time of each role in Grants and Policies, because names can be reused.
+	Roles map[string]int64 `json:"roles,omitempty"`
+	// Restricted is a digest of the roles that are limited to some columns, including all members.
+	Restricted []byte `json:"restricted,omitempty"`
+}
+
+// Referrer is a foreign key of another table that referenced a dropped table.
+type Referrer struct {
+	Table log.TableID `json:"table"`
+	Key   *Key        `json:"key"`
+}
+
+// PolicyInput is the table or column to which a name in a policy resolves.
+type PolicyInput struct {
+	Table  log.TableID `json:"table"`
+	Column uint32      `json:"column,omitempty"` // ID
+	Type   string      `json:"type,omitempty"`
+}
+
+// DroppedTable returns a table that can be restored, or nil.
+func (c *Catalog) DroppedTable(id log.TableID) *Table {
+	t, _ := c.tables.restorable.Get(id)
+	return t
+}
+
+// DroppedTables returns the tables that can be restored, ordered by ID.
+func (c *Catalog) DroppedTables() []*Table { return c.tables.restorable.Values() }
+
+// StoredTable is like TableByID, but also finds a dropped table that still has its data.
+func (c *Catalog) StoredTable(id log.TableID) *Table {
+	if t := c.TableByID(id); t != nil {
+		return t
+	}
+	return c.DroppedTable(id)
+}
+
+// StoredTables returns AllTables and DroppedTables.
+func (c *Catalog) StoredTables() []*Table { return append(c.AllTables(), c.DroppedTables()...) }

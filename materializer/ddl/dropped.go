@@ -1,0 +1,77 @@
+package ddl
+
+import (
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// KeepTable makes t restorable. Later mutations of the batch must drop it. It requires feature.Recovery.
+func (e *Editor) KeepTable(t *catalog.Table, d catalog.Drop) *Editor {
+	kept := t.Copy()
+	d.Defined, kept.Dropped = e.Catalog.Committed().TableByID(t.ID).DefinedAt()+1, &d
+	return e.put(mutation.Insert, catalog.SystemDroppedTables, datum.IntOf(datum.BigInt, int64(t.ID)), e.encode(kept))
+}
+
+// ClearDropped deletes the data of the dropped tables for which unwanted returns true. It skips those
+// that are restored first.
+func (e *Editor) ClearDropped(unwanted func(*catalog.Table) bool) *Editor {
+	for _, t := range e.Catalog.DroppedTables() {
+		if unwanted(t) {
+			e.removeDropped(t.ID).ifExists()
+		}
+	}
+	return e
+}
+
+func (e *Editor) removeDropped(id log.TableID) *Editor {
+	return e.remove(catalog.SystemDroppedTables, datum.IntOf(datum.BigInt, int64(id)))
+}
+
+// RestoreTable makes t the definition of the dropped table with its ID. Its enums must exist, and may
+// have gained labels. It removes the defaults whose sequences are gone, and returns their columns.
+func (e *Editor) RestoreTable(t *catalog.Table, now int64) (lost []string, _ error) {
+	c, old, a := e.Catalog, e.Catalog.DroppedTable(t.ID), Alter(t)
+	if c.HasName(t.Namespace, t.Name) {
+		return nil, problem.New(problem.DuplicateTable, "%s already exists", t.QualifiedName()).
+			WithHint("restore the table under another name with UNDROP TABLE ... AS name")
+	}
+	lost = dropDefaults(a.schema, func(id string) bool { return c.SequenceByID(id) == nil })
+	a.columns = lost != nil
+	next := a.Table()
+	for _, own := range t.Enums() {
+		switch enum := c.Enum(own.Namespace, own.Name); {
+		case enum == nil:
+		case !catalogstore.Extends(enum, own):
+			return nil, problem.New(problem.DuplicateObject, "type %s is no longer the one that %s used", own, old.QualifiedName()).
+				WithHint("drop the type; UNDROP then creates the former one")
+		case len(enum.Labels) > len(own.Labels):
+			next = withEnum(next, own, enum)
+		}
+	}
+	// The table had no name while it was dropped, so Kafka offsets from that time are not its own.
+	nameless := catalog.Table{FormerNames: namesUntil(old, old.Dropped.At)}
+	next.Dropped, next.Revision, next.FormerNames = nil, old.Revision+1, namesUntil(&nameless, now)
+	return lost, e.putTable(mutation.Insert, next, next.Versions[len(old.Versions):], now).removeDropped(t.ID).Apply()
+}
+
+// PutGrant stores a grant, in place of any other of its role on its object.
+func (e *Editor) PutGrant(g *rights.Grant) *Editor {
+	return e.putEntity(mutation.Upsert, catalog.SystemGrants, g)
+}
+
+// PutPolicy stores a new policy without checking its conditions.
+func (e *Editor) PutPolicy(p *rights.Policy) *Editor {
+	return e.putEntity(mutation.Insert, catalog.SystemPolicies, p)
+}
+
+// ExpectRole makes the batch fail if r has been dropped, even if another role has taken its name.
+func (e *Editor) ExpectRole(r *rights.Role) *Editor {
+	m := e.remove(catalog.SystemRoles, datum.TextOf(r.Name)).last()
+	m.Op, m.Miss, m.Where = mutation.Check, mutation.Refuse, columnEquals("created", datum.IntOf(datum.TimestampTZ, r.Created))
+	return e
+}

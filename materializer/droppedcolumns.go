@@ -1,0 +1,50 @@
+package materializer
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
+)
+
+// DroppedColumn is a column that was dropped, or replaced by a conversion. Each row keeps its value
+// until it is next changed, and the log then has the value in the old row of that change.
+type DroppedColumn struct {
+	row.Column
+	Version uint32 // the last schema version that has it
+	At      int64  // microseconds
+}
+
+// DroppedColumns returns the columns that t has lost after a time in microseconds, the latest first.
+// It returns none for a table whose rows cannot be updated.
+func (v *View) DroppedColumns(t *catalog.Table, since int64) (all []DroppedColumn, _ error) {
+	const createdColumn = 3
+	if len(t.Versions) == 1 || validate.Keyable(t) != nil || identity.IsTemporary(t.Namespace) {
+		return nil, nil
+	}
+	for i, s := range slices.Backward(t.Versions[:len(t.Versions)-1]) {
+		next := t.Versions[i+1]
+		for _, c := range s.Columns {
+			if next.ColumnByID(c.ID) >= 0 {
+				continue
+			}
+			key, err := row.EncodeKey(nil, []datum.Value{datum.IntOf(datum.BigInt, int64(t.ID)), datum.IntOf(datum.Integer, int64(next.Version))})
+			if err != nil {
+				return nil, err
+			}
+			r, err := v.Row(v.catalog.TableByID(catalog.SystemSchemaHistory), 0, key)
+			if problem.Is(err, problem.KeyNotFound) { // the table's Raft group is ahead of the catalog
+				continue
+			}
+			if err != nil || r.Timestamp <= since {
+				return all, err
+			}
+			all = append(all, DroppedColumn{c, s.Version, min(r.Timestamp, r.Row.Column(createdColumn).Int())})
+		}
+	}
+	return all, nil
+}
