@@ -85,6 +85,10 @@ type Options struct {
 	// RetentionInterval is the longest pause between two looks for changes to remove. Default 1
 	// min.
 	RetentionInterval time.Duration
+	// UndoPeriod is how long dropped tables and columns stay restorable. Default 0.
+	UndoPeriod time.Duration
+	// AnyDiskFull reports whether a node has a full disk, which ends that period. Default: none has.
+	AnyDiskFull func() bool
 	// AuditAge and AuditRows limit what stays in system.audit_log. The rows count separately for what
 	// was done and for what was refused. Default 90 days and 100,000.
 	AuditAge  limit.Duration
@@ -111,6 +115,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Held == nil {
 		o.Held = func(int64) bool { return false }
+	}
+	if o.AnyDiskFull == nil {
+		o.AnyDiskFull = func() bool { return false }
 	}
 	if o.Room == nil {
 		o.Room = func() error { return nil }

@@ -113,7 +113,7 @@ func (s *scheduler) hasRecovered() bool {
 
 // tick starts what is due.
 func (s *scheduler) tick(life context.Context) {
-	if err := errors.Join(s.pruner.ExpireSnapshots(life), s.check(life), s.flusher.jobs.Redo(life)); err != nil && life.Err() == nil {
+	if err := errors.Join(s.pruner.ExpireSnapshots(life), s.retention.ExpireDropped(life), s.check(life), s.flusher.jobs.Redo(life)); err != nil && life.Err() == nil {
 		s.node.Logger.Error("check for tables to flush failed", "error", err)
 	}
 }

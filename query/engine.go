@@ -33,6 +33,7 @@ import (
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/define"
+	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/maintain"
@@ -120,6 +121,8 @@ type Options struct {
 	DefaultPartitions int
 	// PlaceBySchema puts the new tables of a schema into one Raft group. Otherwise they are spread.
 	PlaceBySchema bool
+	// Undo configures UNDROP. By default, drops are final.
+	Undo undo.Options
 	// DefaultHistory is the history of new tables; default unlimited.
 	DefaultHistory limit.Duration
 	// DefaultRetention is the age limit of tables that have none of their own.
@@ -245,7 +248,7 @@ func New(o Options) (*Engine, error) {
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
 		Partitions: o.DefaultPartitions, History: o.DefaultHistory, Retention: o.DefaultRetention,
 		CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
-		PlaceBySchema: o.PlaceBySchema,
+		PlaceBySchema: o.PlaceBySchema, Undo: o.Undo,
 	})
 	e.connect()
 	e.stopViews = maintain.Start(maintain.Options{

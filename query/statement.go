@@ -112,6 +112,14 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.AlterTable(ctx, st, once, x)
 	case parse.DropSeveral:
 		sum, err = e.definitions.DropSeveral(ctx, st, once, x)
+	case parse.UndropTables:
+		sum, err = e.definitions.Undoer(st, once).Tables(ctx, x)
+	case parse.UndropColumn:
+		sum, err = e.definitions.Undoer(st, once).Column(ctx, x)
+	case parse.UndropRows:
+		sum, err = e.definitions.Undoer(st, once).Rows(ctx, x)
+	case parse.ClearDropped:
+		sum, err = e.definitions.Undoer(st, once).Clear(ctx, x)
 	case parse.CreateIndex:
 		sum, err = e.definitions.CreateIndex(ctx, st, once, x)
 	case parse.DropIndex:
@@ -208,6 +216,9 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 func (e *Engine) show(ctx context.Context, st call.Statement, x parse.Show, terms write.Terms) (result.Table, error) {
 	if x.What == "consumer groups" {
 		return e.topics.ShowGroups(ctx, st)
+	}
+	if x.What == "dropped" {
+		return e.definitions.Undoer(st, terms.Once).Show()
 	}
 	return e.descriptions.Show(ctx, st, x, terms.Changes())
 }

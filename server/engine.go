@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/subscribe"
 )
 
@@ -48,6 +49,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		Storages:          s.storages,
 		Remote:            s.store,
 		Subscriptions:     s.subscriptions,
+		Undo:              undo.Options{Period: s.config.Storage.UndropPeriod, Archive: s.archive},
 		DefaultHistory:    s.config.Compaction.History,
 		DefaultRetention:  s.config.Retention.Age,
 		DefaultPartitions: s.config.Storage.DefaultPartitions,

@@ -40,6 +40,8 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Interval:        s.config.Flush.Interval,
 		Bandwidth:       s.config.Compaction.Bandwidth,
 		Retention:       s.config.Retention,
+		UndoPeriod:      s.config.Storage.UndropPeriod,
+		AnyDiskFull:     s.cluster.AnyDiskFull,
 		AuditAge:        s.config.Audit.Age,
 		AuditRows:       s.config.Audit.Rows,
 	})
@@ -80,7 +82,7 @@ func (h *purgeHost) EraseHere(ctx context.Context, e purge.Erasure, dataFiles fu
 	if err := errors.Join(h.CheckErasable(), h.eraseSegments(ctx, e)); err != nil {
 		return err
 	}
-	affected := func(id log.TableID) bool { return e.Before[id] != nil || h.Catalog().TableByID(id) == nil }
+	affected := func(id log.TableID) bool { return e.Before[id] != nil || h.Catalog().StoredTable(id) == nil }
 	if err := h.server.engine.Erase(ctx, affected); err != nil {
 		return err
 	}
@@ -107,7 +109,7 @@ func (h *purgeHost) eraseSegments(ctx context.Context, e purge.Erasure) error {
 	before := map[log.Partition]log.Offset{}
 	for id, offsets := range e.Before {
 		for p, offset := range offsets {
-			if h.Catalog().TableByID(id) != nil {
+			if h.Catalog().StoredTable(id) != nil {
 				before[log.Partition{Table: id, ID: p}] = offset
 			}
 		}

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/flusher/host"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -152,7 +154,7 @@ func orphansAmong(v *materializer.View, paths []string) (orphans []string, err e
 	}
 	for _, p := range paths {
 		id, _ := manifest.ParsePath(p)
-		created := v.Catalog().TableByID(id) != nil || v.Catalog().WasDropped(id)
+		created := v.Catalog().StoredTable(id) != nil || v.Catalog().WasDropped(id)
 		if _, ok := named[p]; !ok && created && manifest.IsDataFile(p) {
 			orphans = append(orphans, p)
 		}
@@ -163,7 +165,7 @@ func orphansAmong(v *materializer.View, paths []string) (orphans []string, err e
 // fence makes commits fail that were built before it.
 func (g *Collector) fence(ctx context.Context, id log.TableID) error {
 	b, err := host.Read(g.node, func(v *materializer.View) (b *mutation.Batch, err error) {
-		if t := v.Catalog().TableByID(id); t != nil && id >= catalog.FirstUserTable {
+		if t := v.Catalog().StoredTable(id); t != nil && id >= catalog.FirstUserTable {
 			b, err = manifest.Fence(v, t)
 		}
 		return b, err
@@ -173,6 +175,22 @@ func (g *Collector) fence(ctx context.Context, id log.TableID) error {
 	}
 	if _, err := g.node.Writer.Write(ctx, b); err != nil {
 		return fmt.Errorf("fence manifest of table %d: %w", id, err)
+	}
+	return nil
+}
+
+// ClearDropped makes the drops of the unwanted tables final.
+func (g *Collector) ClearDropped(ctx context.Context, unwanted func(*catalog.Table) bool) error {
+	all, err := ddl.Edit(g.node.State.Catalog()).ClearDropped(unwanted).Result()
+	if err != nil {
+		return err
+	}
+	const perBatch = 500
+	for some := range slices.Chunk(all, perBatch) {
+		if err := g.node.Attempt(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: some, Propose: log.ProposeOptions{FreesSpace: true}}); err != nil {
+			return fmt.Errorf("delete dropped tables: %w", err)
+		}
+		g.node.Logger.Info("dropped tables were deleted and can no longer be restored", "tables", len(some))
 	}
 	return nil
 }

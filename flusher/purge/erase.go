@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -30,6 +31,9 @@ type Erasure struct {
 // eraseNodes is the last step. A node answers with a VersionConflict if a file that it has to erase is
 // still in use. Segments end at different offsets on each node, so the leader cannot foresee that.
 func (p *purge) eraseNodes(ctx context.Context) error {
+	if err := p.options.Garbage.ClearDropped(ctx, func(t *catalog.Table) bool { return t.ID == p.table }); err != nil {
+		return err
+	}
 	if err := p.options.Garbage.ForgetDropped(ctx); err != nil {
 		return err
 	}
@@ -163,7 +167,7 @@ func (e *Erasure) unusedOf(v *materializer.View, paths []string) ([]string, erro
 	return slices.DeleteFunc(paths, func(path string) bool {
 		id, number := manifest.ParsePath(path)
 		_, used := listed[path]
-		dropped := v.Catalog().TableByID(id) == nil
+		dropped := v.Catalog().StoredTable(id) == nil
 		own := manifest.IsDataFile(path) || e.Before[id] != nil && firstReleaseFile.MatchString(path)
 		return used || !own || !dropped && (e.Before[id] == nil || number > numbers[id])
 	}), err

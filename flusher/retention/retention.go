@@ -32,6 +32,8 @@ type Options struct {
 
 	Retention         limit.Retention
 	RetentionInterval time.Duration
+	UndoPeriod        time.Duration
+	AnyDiskFull       func() bool
 }
 
 // Enforcer removes flushed changes from the log when they are too old or take too much space. It
@@ -240,7 +242,7 @@ func (r *Enforcer) moveStarts(v *materializer.View, t *catalog.Table) (*mutation
 	if err := r.applyLimits(t, logs, r.limits(t)); err != nil {
 		return nil, nil, gone(err)
 	}
-	if err := r.keepOpenSpan(v, t, logs); err != nil {
+	if err := cmp.Or(r.keepOpenSpan(v, t, logs), r.keepDroppedColumns(v, t, logs)); err != nil {
 		return nil, nil, gone(err)
 	}
 	starts := map[log.PartitionID]log.Start{}

@@ -230,6 +230,8 @@ type Storage struct {
 	BudgetFrom        []string   `koanf:"budget_from" doc:"Log entries, each as \"group:index\", starting at which writes from earlier releases are rejected if they exceed the default expression budget. Set this if the server cannot replay such a write. The server logs the value to use."`
 	DefaultPartitions int        `koanf:"default_partitions" doc:"Number of partitions for a table that is created without WITH (partitions = n)."`
 	SmallTableRows    int        `koanf:"small_table_rows" doc:"Number of rows up to which a query scans a table without DuckDB. 0: DuckDB runs all scans."`
+
+	UndropPeriod time.Duration `koanf:"undrop_period" doc:"How long UNDROP can restore a dropped table or column. PURGE and a full disk end the period early. 0: DROP TABLE deletes the data immediately."`
 }
 
 // BudgetEntries returns the indexes in BudgetFrom by Raft group, or an error if one is malformed.
@@ -280,7 +282,7 @@ func Default() Config {
 			AddressRequests: 100, AddressConnections: 100, AddressLiveQueries: 200, QueryMemory: 1 << 30,
 			Subscriber: 1 << 20, Subscribers: 256 << 20, LiveResult: 16 << 20, UserLiveCPU: 25, MinFree: 256 << 20, IdempotencyMax: 1_000_000, IdempotencyAge: 24 * time.Hour,
 		},
-		Storage: Storage{Backend: BackendPebble, RedisPrefix: "kalam", Cache: 64 << 20, UndoBytes: 128 << 20, SegmentBytes: 64 << 20, DefaultPartitions: 4, SmallTableRows: 2000},
+		Storage: Storage{Backend: BackendPebble, RedisPrefix: "kalam", Cache: 64 << 20, UndoBytes: 128 << 20, SegmentBytes: 64 << 20, DefaultPartitions: 4, SmallTableRows: 2000, UndropPeriod: 24 * time.Hour},
 		Log:     Log{Level: "info", Format: "text", SlowStatement: time.Second},
 	}
 }

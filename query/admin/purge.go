@@ -112,6 +112,9 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 	if t.Kind == catalog.User && !st.Caller.AllRows {
 		warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
 	}
+	if len(c.DroppedTables()) > 0 {
+		warnings = append(warnings, "the purge also erases all dropped tables; UNDROP cannot restore them afterwards")
+	}
 	for _, place := range convertedColumns(t, x.Where) {
 		name := t.Schema().Columns[place].Name
 		q.Match = withoutNulls(q.Match, name, place)

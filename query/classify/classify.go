@@ -27,7 +27,7 @@ func ReadsOnly(p parse.Piece) bool {
 
 // IsDDL reports whether a statement begins like a change of the catalog.
 func IsDDL(p parse.Piece) bool {
-	return slices.Contains([]string{"create", "alter", "drop", "grant", "revoke", "comment", "refresh"}, p.FirstWord()) ||
+	return slices.Contains([]string{"create", "alter", "drop", "undrop", "grant", "revoke", "comment", "refresh"}, p.FirstWord()) ||
 		p.FirstWord() == "truncate" && parse.Locate(p.Text(), "restart") > 0
 }
 
@@ -37,7 +37,8 @@ func IsTransactionalDDL(st parse.Statement) bool {
 	case parse.CreateSchema, parse.DropSchema, parse.CreateTable, parse.CreateTableAs, parse.AlterTable, parse.DropTable, parse.DropSeveral,
 		parse.CreateIndex, parse.DropIndex, parse.CreateView, parse.DropView, parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy,
 		parse.Grant, parse.DefaultPrivileges, parse.SetOwner, parse.CreateType, parse.AlterType, parse.DropType,
-		parse.CreateSequence, parse.AlterSequence, parse.DropSequence, parse.Comment, parse.CreateDerived, parse.Rebuild:
+		parse.CreateSequence, parse.AlterSequence, parse.DropSequence, parse.Comment, parse.CreateDerived, parse.Rebuild,
+		parse.UndropColumn, parse.UndropRows:
 		return true
 	}
 	return false

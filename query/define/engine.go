@@ -1,6 +1,7 @@
 package define
 
 import (
+	"context"
 	"log/slog"
 
 	"kalamlog.dev/kalam/internal/config/limit"
@@ -16,7 +17,10 @@ import (
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/define/security"
 	"kalamlog.dev/kalam/query/define/topicname"
+	"kalamlog.dev/kalam/query/define/undo"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -35,6 +39,8 @@ type Options struct {
 	Partitions int
 	// PlaceBySchema puts the new tables of a schema into one Raft group.
 	PlaceBySchema bool
+	// Undo configures UNDROP. By default, drops are final.
+	Undo undo.Options
 	// History is the default history of new tables.
 	History limit.Duration
 	// Retention is the age limit of tables that have none of their own.
@@ -97,6 +103,14 @@ func (e *Engine) Views(of call.Statement, once write.Once) *plainview.Definer {
 func (e *Engine) Security(of call.Statement, once write.Once) *security.Definer {
 	s := e.begin(of, once)
 	return &security.Definer{Definition: s.Definition, CheckOwnPassword: e.CheckOwnPassword, CreateTopicSchema: s.createTopicSchema}
+}
+
+// Undoer returns the definer for a statement about dropped tables, columns or rows.
+func (e *Engine) Undoer(of call.Statement, once write.Once) *undo.Undoer {
+	alter := func(ctx context.Context, text string, st parse.AlterTable) (result.Summary, error) {
+		return e.AlterTable(ctx, call.Statement{Call: of.Call, Text: text}, write.Once{}, st)
+	}
+	return &undo.Undoer{Definition: e.proposer.Begin(of, once), Options: e.Undo, AlterTable: alter}
 }
 
 func (s *statement) derived() *derived.Definer {

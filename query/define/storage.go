@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -78,8 +79,7 @@ func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.
 	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		old, err := c.Storage(st.Name)
 		if dropped := droppedStorage(c, st.Name); st.Force && dropped != nil {
-			ms, err := ddl.Edit(c).ForgetStorage(dropped).Result()
-			return ms, cmp.Or(err, s.checkMovesDone(dropped))
+			return ddl.Edit(c).Add(s.vacate(c, dropped)).ForgetStorage(dropped).Result()
 		}
 		if st.Force && old != nil {
 			return nil, problem.New(problem.InvalidDefinition, "FORCE applies only to a storage that is already dropped")
@@ -87,15 +87,12 @@ func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.
 		if old == nil && st.IfExists {
 			return nil, nil
 		}
-		if err == nil {
-			err = s.checkMovesDone(old)
-		}
 		if err != nil {
 			return nil, err
 		}
 		def := *old
 		def.Dropped = s.Now
-		return ddl.Edit(c).PutStorage(def).Result()
+		return ddl.Edit(c).Add(s.vacate(c, old)).PutStorage(def).Result()
 	})
 }
 
@@ -109,23 +106,26 @@ func droppedStorage(c *catalog.Catalog, name string) *catalog.Storage {
 	return nil
 }
 
-// checkMovesDone fails if a table that has left a storage still has files there. Apply checks the
+// vacate returns the mutations that delete the dropped tables with files in a storage.
+// It fails if a table that has left a storage still has files there. Apply checks the
 // tables that have not left it.
-func (s *statement) checkMovesDone(def *catalog.Storage) error {
+func (s *statement) vacate(c *catalog.Catalog, def *catalog.Storage) ([]mutation.Mutation, error) {
 	v, err := s.Materializer.View()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer v.Close()
 	files, err := manifest.FilesIn(v, def)
+	users := map[log.TableID]bool{}
 	for i := range files {
 		id, _ := manifest.ParsePath(files[i].Path)
+		users[id] = true
 		if t := v.Catalog().TableByID(id); t != nil && (t.Options.Storage != def.Name || def.Dropped != 0) {
-			return problem.New(problem.DependentObjects, "%s still has files in storage %q", t.QualifiedName(), def.Name).
+			return nil, problem.New(problem.DependentObjects, "%s still has files in storage %q", t.QualifiedName(), def.Name).
 				WithHint("wait for the compaction that moves them, which system.jobs shows")
 		}
 	}
-	return err
+	return ddl.Edit(c).Add(nil, err).ClearDropped(func(t *catalog.Table) bool { return users[t.ID] || t.Options.Storage == def.Name && def.Dropped == 0 }).Result()
 }
 
 var (

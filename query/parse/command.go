@@ -37,6 +37,9 @@ func CommandOf(text string) Command {
 			c.Tag += " " + strings.ToUpper(words.next().Text)
 		}
 	}
+	if c.Tag == "CLEAR DROPPED" || c.Tag == "UNDROP ROWS" {
+		words.next()
+	}
 	words.skip("concurrently", "if", "not", "exists")
 	c.Object = words.qualifiedName().part().Of(text)
 	return c

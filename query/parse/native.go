@@ -18,7 +18,7 @@ func (ts tokens) isNative() bool {
 	}
 	rest := ts[1:]
 	switch word := first.Name(); word {
-	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "repair", "storage", "clear", "merge", "take", "refresh", "decode":
+	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "repair", "storage", "clear", "merge", "take", "refresh", "decode", "undrop":
 		return true
 	case "execute", "set", "reset", "prepare", "deallocate":
 		return true
@@ -102,7 +102,12 @@ func (n *native) statement(word string) Statement {
 		return n.finish(CheckStorage{Name: n.identifier()})
 	case "kill":
 		return n.kill()
+	case "undrop":
+		return n.finish(n.undrop())
 	case "clear":
+		if n.accept("dropped") {
+			return n.finish(n.clearDropped())
+		}
 		if n.accept("statistics") {
 			return n.finish(ClearStatistics{})
 		}

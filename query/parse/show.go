@@ -3,7 +3,7 @@ package parse
 // Show is SHOW What [FROM Namespace] if What is "tables" or "schemas". If it is "indexes", "stats"
 // "policies" or "schema history", Show is SHOW INDEXES FROM, SHOW STATS FOR TABLE, SHOW POLICIES FROM
 // or SHOW SCHEMA HISTORY FOR Table. If it is "users", "roles" or "grants", Show is SHOW USERS, SHOW
-// ROLES or SHOW GRANTS [FOR Role]. "consumer groups" has no arguments.
+// ROLES or SHOW GRANTS [FOR Role]. "consumer groups" and "dropped" have no arguments.
 type Show struct {
 	What, Namespace string
 	Table           TableName
@@ -51,6 +51,8 @@ func (n *native) show() Statement {
 	case n.accept("consumer"):
 		n.expect("groups")
 		return n.finish(Show{What: "consumer groups"})
+	case n.accept("dropped"):
+		return n.finish(Show{What: "dropped"})
 	case n.accept("users"):
 		return n.finish(Show{What: "users"})
 	case n.accept("roles"):

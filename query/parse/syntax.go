@@ -179,6 +179,7 @@ func foreignSyntaxes() []foreignSyntax {
 		{"set _ ^ _", "write SET column = value, ..."},
 		{"compact ^ _", "write COMPACT TABLE table"},
 		{"repair ^ _", "write REPAIR TABLE table [ACCEPT DATA LOSS]"},
+		{"undrop ^ _", "write UNDROP TABLE table, UNDROP SCHEMA schema, UNDROP COLUMN column FROM table or UNDROP ROWS FROM table SINCE time"},
 		{"flush ^ _", "write FLUSH TABLE table"},
 		{"kill ^ _", "write KILL QUERY id, KILL JOB 'id' or KILL LIVE QUERY 'id'"},
 		{"^ replace into", "write INSERT OR REPLACE INTO"},

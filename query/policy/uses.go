@@ -57,6 +57,29 @@ func (c planned) uses(p *rights.Policy) (out []use) {
 	return out
 }
 
+// Inputs returns what the names in the policies of t resolve to, in a fixed order. A condition that does
+// not resolve has one zero element.
+func Inputs(c *catalog.Catalog, t *catalog.Table) (all []catalog.PolicyInput) {
+	byName := func(a, b *rights.Policy) int { return strings.Compare(a.Name, b.Name) }
+	for _, p := range slices.SortedFunc(slices.Values(c.Rights().Policies(t.ID)), byName) {
+		for _, sql := range slices.DeleteFunc([]string{p.Using, p.Check}, func(sql string) bool { return sql == "" }) {
+			read, err := planOf(c, t, p.Schema, sql, true)
+			if err != nil {
+				all = append(all, catalog.PolicyInput{})
+				continue
+			}
+			for _, u := range read.uses(p) {
+				input, s := catalog.PolicyInput{Table: u.table}, c.TableByID(u.table).Schema()
+				if place, ok := s.Column(u.column); ok {
+					input.Column, input.Type = s.Columns[place].ID, s.Columns[place].Type.String()
+				}
+				all = append(all, input)
+			}
+		}
+	}
+	return all
+}
+
 // CheckColumn returns an error if a policy forbids that a column of t is dropped or gets another
 // name or type, or, with added, that t gets it.
 func CheckColumn(c *catalog.Catalog, t *catalog.Table, column string, added bool) error {

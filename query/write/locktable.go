@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/duck"
@@ -34,3 +35,10 @@ func (x *Interactive) Blocked(ctx context.Context) context.Context {
 
 // ExpectEpoch makes Commit fail if the locks that were confirmed with an epoch may have been lost.
 func (x *Interactive) ExpectEpoch(epoch string) { x.epoch = epoch }
+
+// Requires makes Commit fail if the caller loses one of the privileges in a on t.
+func (x *Interactive) Requires(t *catalog.Table, a identity.Access) {
+	if p := x.engine.Policies.Permit(x.Catalog(), x.tx.caller, t, a); p != nil {
+		x.tx.permits = append(x.tx.permits, p)
+	}
+}

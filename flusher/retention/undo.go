@@ -1,0 +1,41 @@
+package retention
+
+import (
+	"context"
+	"math"
+
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// undoStart returns the time in microseconds after which drops can still be undone.
+func (r *Enforcer) undoStart() int64 {
+	if r.options.UndoPeriod == 0 || r.node.Full() || r.options.AnyDiskFull() {
+		return math.MaxInt64
+	}
+	return r.node.Now() - r.options.UndoPeriod.Microseconds()
+}
+
+// ExpireDropped deletes the dropped tables whose period has ended, and all of them if a disk is full.
+func (r *Enforcer) ExpireDropped(ctx context.Context) error {
+	start := r.undoStart()
+	return r.options.Garbage.ClearDropped(ctx, func(t *catalog.Table) bool {
+		return start == math.MaxInt64 || r.node.Log.Corrected(t.Dropped.At) <= start && !r.node.Held(t.Created)
+	})
+}
+
+// keepDroppedColumns keeps the changes in the log whose old rows UNDROP COLUMN may need.
+func (r *Enforcer) keepDroppedColumns(v *materializer.View, t *catalog.Table, logs []*partitionLog) error {
+	columns, err := v.DroppedColumns(t, r.undoStart())
+	if err != nil || len(columns) == 0 {
+		return err
+	}
+	for _, l := range logs {
+		first, _, err := r.node.Log.OffsetAtTime(l.id, columns[len(columns)-1].At)
+		if err != nil {
+			return err
+		}
+		l.to = min(l.to, first)
+	}
+	return nil
+}

@@ -1,0 +1,197 @@
+package undo
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+)
+
+// droppedColumns returns the columns of t that the caller can restore, the latest first.
+func (s *Undoer) droppedColumns(v *materializer.View, t *catalog.Table) ([]materializer.DroppedColumn, error) {
+	if s.Period == 0 || !s.ownsAllRows(v.Catalog(), t) {
+		return nil, nil
+	}
+	return v.DroppedColumns(t, s.Now-s.Period.Microseconds())
+}
+
+// Column runs UNDROP COLUMN.
+func (s *Undoer) Column(ctx context.Context, st parse.UndropColumn) (none result.Summary, _ error) {
+	t, err := s.lock(ctx, st.Table)
+	if err != nil {
+		return none, err
+	}
+	v, err := s.Materializer.View()
+	if err != nil {
+		return none, err
+	}
+	defer v.Close()
+	all, err := s.droppedColumns(v, t)
+	if err = cmp.Or(err, checkNoPurge(v, t)); err != nil {
+		return none, err
+	}
+	i := slices.IndexFunc(all, func(c materializer.DroppedColumn) bool {
+		return strings.EqualFold(c.Name, st.Name) && (st.ID == 0 || c.ID == st.ID)
+	})
+	if i < 0 {
+		return none, problem.New(problem.UnknownColumn, "%s has no dropped column %q", t.QualifiedName(), st.Name).WithHint(listHint)
+	}
+	st.Target = cmp.Or(st.Target, all[i].Name)
+	if !st.Into {
+		if err := s.addColumn(ctx, t, st, &all[i].Column); err != nil {
+			return none, err
+		}
+	}
+	rows, err := s.fill(ctx, v, s.Transaction().Catalog().TableByID(t.ID), &all[i], st.Target)
+	return result.Summary{RowCount: rows}, rejection.WithDetail(s.Transaction().Catalog(), s.Caller, err)
+}
+
+// addColumn adds a column with the type and default of old, which is NULL in the existing rows.
+func (s *Undoer) addColumn(ctx context.Context, t *catalog.Table, st parse.UndropColumn, old *row.Column) error {
+	if _, exists := t.Schema().Column(st.Target); exists {
+		return problem.New(problem.DuplicateColumn, "column %q of %s already exists", st.Target, t.QualifiedName()).
+			WithHint("add AS name for a new column, or INTO name to overwrite an existing one")
+	}
+	x := s.Transaction()
+	if c := x.Catalog(); c.GroupOf(log.Partition{Table: t.ID}) != c.GroupOf(log.Partition{Table: catalog.SystemTables}) {
+		return materializer.ErrOutsideCatalogGroup.WithHint("add a column of type %s first, and name it after INTO", old.Type)
+	}
+	add := parse.Alteration{Kind: parse.AddColumn, Name: st.Target, Column: parse.ColumnDef{Name: st.Target, Type: old.Type}}
+	if _, err := s.AlterTable(ctx, s.Text, parse.AlterTable{Table: st.Table, Actions: []parse.Alteration{add}}); err != nil {
+		return err
+	}
+	return proposal.AddTo(ctx, x, proposal.Edited(func(d *ddl.Editor) (err error) {
+		a := ddl.Alter(d.Catalog.TableByID(t.ID))
+		a.SetSpelling(st.Target, old.Spelling, old.Trimmed)
+		if old.Default != nil && old.Sequence() == "" {
+			err = a.SetDefault(st.Target, old.Default)
+		}
+		return cmp.Or(err, d.ReplaceTable(a.Table(), s.Now).Err())
+	}))
+}
+
+// fill sets a column to the value of old in each row that has existed since old was dropped.
+func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Table, old *materializer.DroppedColumn, name string) (int64, error) {
+	schema := t.Schema()
+	place, ok := schema.Column(name)
+	if !ok || schema.IsKey(place) || schema.Columns[place].Generated != nil {
+		return 0, problem.New(problem.UnknownColumn, "%s has no column %q that is neither generated nor part of its key", t.QualifiedName(), name)
+	}
+	former := &catalog.Table{Versions: t.Versions[:old.Version]}
+	decoder, from := row.NewDecoder(former.Versions), former.Schema().ColumnByID(old.ID)
+	return s.Transaction().Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
+		m := mutation.Mutation{Op: mutation.Patch, Schema: schema.Version, Version: mutation.AnyVersion}
+		patch := func(key, raw []byte) error {
+			r, err := decoder.Decode(former, bytes.Clone(raw))
+			if err != nil {
+				return err
+			}
+			value, err := drafting.AssignColumn(schema.Columns[place], r.Column(from))
+			if err != nil {
+				return err
+			}
+			m.Key, m.Set = bytes.Clone(key), []mutation.Assignment{{Column: place, Expr: expr.Literal{Value: value}}}
+			return emit(m)
+		}
+		for p := 0; err == nil && p < t.Partitions; p++ {
+			m.Partition = log.Partition{Table: t.ID, ID: log.PartitionID(p)}
+			err = s.formerRows(ctx, v, t, m.Partition, old.Version, patch)
+		}
+		if problem.Is(err, problem.Trimmed) {
+			return errErased
+		}
+		return err
+	})
+}
+
+var errErased = problem.New(problem.Trimmed, "the values of the column have been deleted by a purge, or to free a full disk").
+	WithHint("restore a backup")
+
+// formerRows visits, for each current row of a partition, its last version that was written with a schema
+// up to last. It skips the rows that were inserted later.
+func (s *Undoer) formerRows(ctx context.Context, v *materializer.View, t *catalog.Table, p log.Partition, last uint32, visit func(key, raw []byte) error) error {
+	newer := roaring64.New()
+	for r, err := range v.Scan(t, p.ID, storage.Range{}) {
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if !writtenUpTo(r.Raw, last) {
+			newer.Add(uint64(r.Version))
+		} else if err := visit(r.Key, r.Raw); err != nil {
+			return err
+		}
+	}
+	for !newer.IsEmpty() {
+		if err := s.traceBack(ctx, p, newer, last, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// traceWindow is the number of changes that traceBack reads at a time.
+const traceWindow = 4096
+
+// traceBack replaces the highest offsets in newer with those of their previous changes, until it reaches
+// an insertion or a row for visit. Going backward needs only one bit per row.
+func (s *Undoer) traceBack(ctx context.Context, p log.Partition, newer *roaring64.Bitmap, last uint32, visit func(key, raw []byte) error) error {
+	type link struct {
+		previous               log.Offset
+		updates, wasOld, isOld bool
+	}
+	end := log.Offset(newer.Maximum()) + 1
+	from := max(end-min(end, traceWindow), s.Log.Start(p))
+	var links []link
+	err := s.eachChange(ctx, p, from, end, func(c *row.Change) error {
+		links = append(links, link{c.Previous, c.Op == row.Updated, writtenUpTo(c.Old, last), writtenUpTo(c.New, last)})
+		return nil
+	})
+	if err != nil || len(links) == 0 {
+		return cmp.Or[error](err, errErased)
+	}
+	found := make([]bool, len(links))
+	for i, l := range slices.Backward(links) {
+		switch {
+		case !newer.CheckedRemove(uint64(from) + uint64(i)):
+		case l.isOld: // a purge has rewritten the row without a change
+			return errErased
+		case l.wasOld:
+			found[i] = true
+		case l.updates:
+			newer.Add(uint64(l.previous))
+		}
+	}
+	return s.eachChange(ctx, p, from, end, func(c *row.Change) error {
+		if !found[c.Offset-from] {
+			return nil
+		}
+		return visit(c.Key, c.Old)
+	})
+}
+
+// writtenUpTo reports whether raw is a row with a schema version up to last.
+func writtenUpTo(raw []byte, last uint32) bool {
+	if len(raw) == 0 {
+		return false
+	}
+	version, err := row.SchemaVersion(raw)
+	return err == nil && version <= last
+}

@@ -1,0 +1,77 @@
+package undo
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// Keeping returns a change that is like drop, but keeps the dropped tables restorable.
+func (s *Undoer) Keeping(drop proposal.Change) proposal.Change {
+	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		all, err := drop(c)
+		if err != nil || s.Period == 0 || !s.Writer.Has(feature.Recovery) || s.Log.Room() != nil {
+			return all, err
+		}
+		return s.keep(c, all)
+	}
+}
+
+func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation.Mutation, error) {
+	d, after, kept := ddl.Edit(c), ddl.Edit(c).Add(drops, nil), map[int64]bool{}
+	for i := range drops {
+		t := catalogstore.RedefinedBy(c, &drops[i])
+		if t == nil || drops[i].Op != mutation.Remove || !isKept(t) {
+			continue
+		}
+		if err := after.Apply(); err != nil {
+			return nil, err
+		}
+		d.KeepTable(t, s.record(c, after.Catalog, t))
+		kept[int64(t.ID)] = true
+	}
+	// The statement may alter a table before it drops it. The kept definition lacks that schema version.
+	return d.Add(slices.DeleteFunc(drops, func(m mutation.Mutation) bool {
+		if m.Partition.Table != catalog.SystemSchemaHistory {
+			return false
+		}
+		key, err := row.DecodeKey(c.TableByID(m.Partition.Table).Schema(), m.Key)
+		return err == nil && kept[key[0].Int()]
+	}), nil).Result()
+}
+
+func isKept(t *catalog.Table) bool {
+	return t.IsVisible() && !t.IsNew() && t.Topic == nil && t.Derived == nil && !identity.IsTemporary(t.Namespace)
+}
+
+// record returns what belongs to t in c, the catalog before the drop.
+func (s *Undoer) record(c, after *catalog.Catalog, t *catalog.Table) catalog.Drop {
+	r, schema := c.Rights(), rights.Object{Schema: t.Namespace}
+	d := catalog.Drop{
+		At: s.Now, WithSchema: !after.HasNamespace(t.Namespace), Unchecked: s.Transaction() != nil,
+		Grants:   slices.Concat(r.GrantsOn(t.Object()), r.GrantsOn(schema)),
+		Policies: r.Policies(t.ID), PolicyInputs: policy.Inputs(c, t), Restricted: restrictedRoles(r, t),
+	}
+	for _, q := range c.Sequences() {
+		used := slices.ContainsFunc(t.Schema().Columns, func(column row.Column) bool { return column.Sequence() == q.ID })
+		if q.Table == t.ID || used && q.Table == 0 && q.Namespace == t.Namespace && d.WithSchema {
+			d.Sequences, d.Grants = append(d.Sequences, q), append(d.Grants, r.GrantsOn(q.Object())...)
+		}
+	}
+	for _, by := range c.OtherReferrers(t.ID) {
+		if by.Key.Guard == nil {
+			d.Referrers = append(d.Referrers, catalog.Referrer{Table: by.Table.ID, Key: by.Key})
+		}
+	}
+	d.Roles = rolesIn(r, &d)
+	return d
+}
