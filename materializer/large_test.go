@@ -234,5 +234,18 @@ func TestLargeFences(t *testing.T) {
 	if err := <-removed; !problem.Is(err, problem.ForeignKey) {
 		t.Errorf("the removal of the parent was retried with the result %v", err)
 	}
+
+	s = r.script()
+	s.ok(s.add(s.upsert("plain", 60, "parent", 0)))
+	tx = s.transaction()
+	tx.Decide = func(ctx context.Context, try tryDecision) error {
+		r.ok(r.try(s.upsert("doomed", 2, "while staging", 50)))
+		r.ok(try(ctx, nil))
+		if err := r.try(s.upsert("doomed", 3, "new reference", 60)); !errors.As(err, new(large.FencedError)) {
+			t.Errorf("a child has read its parent within the span: %v", err)
+		}
+		return r.try(s.upsert("doomed", 2, "same reference", 50))
+	}
+	r.commit(tx)
 	r.verify()
 }

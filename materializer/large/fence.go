@@ -31,9 +31,21 @@ func (f *Feature) Admit(op mutation.Op, id log.TableID) *problem.Error {
 	return f.fence(func(r *Record) bool { return r.Blocks(op, id) })
 }
 
-// AdmitChange rejects a change that removes a value which a fenced table may reference.
+// AdmitChange rejects a change that removes a value which a fenced table may reference, or that
+// references a table whose rows are being applied.
 func (f *Feature) AdmitChange(t *catalog.Table, c *row.Change) *problem.Error {
-	if len(f.open) == 0 || c.Op == row.Inserted {
+	if len(f.open) == 0 {
+		return nil
+	}
+	for _, k := range t.Keys {
+		if k.IsUnique() || c.Op == row.Deleted {
+			continue
+		}
+		if p := f.fence(func(r *Record) bool { return r.Blocks(mutation.Check, k.References.Table) && !f.keepsValue(t, k, c) }); p != nil {
+			return p
+		}
+	}
+	if c.Op == row.Inserted {
 		return nil
 	}
 	for _, child := range f.step.Candidate().Referrers(t.ID) {
