@@ -75,6 +75,9 @@ func (a *applier) change(t *catalog.Table, cur row.Stored, m *mutation.Raw) (eff
 	if len(m.Key) == 0 {
 		return refuse(problem.New(problem.BadRequest, "a row of %s without a key", t.QualifiedName()))
 	}
+	if t.IsSealed() {
+		return refuse(problem.New(problem.Overloaded, "the primary key of %s is being changed", t.QualifiedName()).WithHint("try again"))
+	}
 	why, refused, err := a.check(t, cur, m)
 	switch {
 	case refused != nil || err != nil:

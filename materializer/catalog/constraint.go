@@ -37,6 +37,19 @@ type Guard struct {
 	// These fields belong to the constraint that the guard represents.
 	Name    string `json:"name"`
 	NotNull string `json:"not_null,omitempty"`
+
+	// Seals makes apply reject every write, including deletes. It needs feature.Recovery.
+	Seals bool `json:"seals,omitempty"`
+}
+
+// IsSealed reports whether t has a guard that rejects every write.
+func (t *Table) IsSealed() bool {
+	for i := range t.Checks {
+		if g := t.Checks[i].Guard; g != nil && g.Seals {
+			return true
+		}
+	}
+	return false
 }
 
 // unlimited is the budget for expressions that are already stored. They must keep their meaning,

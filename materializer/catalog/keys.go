@@ -154,7 +154,7 @@ func (t *Table) KeyByID(id uint32) *Key {
 		return nil
 	}
 	if id == 0 {
-		k := &Key{Name: t.PrimaryKeyName()}
+		k := &Key{Name: t.PrimaryKeyName(), Comment: t.KeyComment}
 		for _, place := range t.Schema().Key {
 			k.Parts = append(k.Parts, KeyPart{Column: t.Schema().Columns[place].ID})
 		}
@@ -332,7 +332,7 @@ func (c *Catalog) OtherReferrers(id log.TableID) []TableKey {
 // IsPrimary reports whether SQL shows k as the primary key.
 func (k *Key) IsPrimary() bool { return k.ID == 0 || k.Primary }
 
-// AddedPrimaryKey returns the key from ADD PRIMARY KEY, or nil. Rows remain stored by their hidden key.
+// AddedPrimaryKey returns the primary key of a table whose rows are stored by a hidden key, or nil.
 func (t *Table) AddedPrimaryKey() *Key {
 	return t.findKey(func(k *Key) bool { return k.Primary && k.Guard == nil })
 }

@@ -24,7 +24,7 @@ func (t *Table) AwaitsRows() bool { return t.awaitsRows }
 func (t *Table) markLagging(copied *Table) *Table {
 	lags := func(ix *Index) bool { return ix.Ready && !copied.hasBuilt(ix) }
 	// Without a copy, any earlier revision may have been the hidden one.
-	wasHidden := copied == nil && t.Revision > 0 || copied != nil && copied.FilledBy != 0
+	wasHidden := copied == nil && t.Revision > 0 || copied != nil && copied.FilledBy != 0 && !copied.IsSealed()
 	awaitsRows := wasHidden && t.FilledBy == 0 && t.Topic == nil
 	keysLag := slices.ContainsFunc(t.Keys, copied.lacksKey)
 	if !awaitsRows && !keysLag && !slices.ContainsFunc(t.Indexes, lags) {

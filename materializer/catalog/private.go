@@ -45,7 +45,7 @@ func (t *Table) OnlyIndexesBuiltSince(old *Table) bool {
 // and comments. Those can change while transactions use the table.
 func (t *Table) PresentsRowsAs(old *Table) bool {
 	essence := func(t Table) Table {
-		t.Indexes, t.LastIndex, t.Keys, t.Checks, t.Comments = nil, 0, nil, nil, nil
+		t.Indexes, t.LastIndex, t.Keys, t.Checks, t.Comments, t.KeyComment = nil, 0, nil, nil, nil, ""
 		t.Versions = []*row.Schema{{Version: t.Schema().Version, Columns: t.Schema().Columns}}
 		t.Revision, t.prepared, t.defined, t.keysLag = 0, nil, 0, false
 		return t

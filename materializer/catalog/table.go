@@ -53,6 +53,10 @@ type Table struct {
 	Keys    []*Key `json:"keys,omitempty"`     // other than the primary key
 	KeyName string `json:"key_name,omitempty"` // see PrimaryKeyName
 
+	// These describe a stored primary key, and need feature.Recovery.
+	KeyComment string `json:"key_comment,omitempty"`
+	KeyAdded   bool   `json:"key_added,omitempty"` // it has replaced a hidden key, so both dialects can drop it
+
 	RowSecurity RowSecurity `json:"row_security,omitempty"`
 	// Policies that were created at or after this time, in microseconds, apply row security in
 	// their subqueries. Earlier ones, and all if it is 0, were stored by a release that did not.

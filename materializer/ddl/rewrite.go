@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
@@ -27,29 +26,6 @@ func (e *Editor) ReplaceColumn(t *catalog.Table, place int, typ datum.Type, now 
 			q.Column = to.Column
 		}
 	})
-}
-
-// ReplaceWithHiddenKey replaces a shared table that no foreign key references with an empty one that
-// has no primary key. The hidden key is its first column.
-func (e *Editor) ReplaceWithHiddenKey(old *catalog.Table, now int64) error {
-	c, def, s := e.Catalog, *old, catalog.WithHiddenKey(old.Schema())
-	s.Version, s.Columns[0].ID = 1, Alter(old).nextColumnID()
-	def.Versions, def.KeyName, def.Revision, def.Group = []*row.Schema{s}, "", 0, c.GroupOf(log.Partition{Table: old.ID})
-	if err := e.DetachViews(old.QualifiedName()); err != nil {
-		return err
-	}
-	if err := e.removeTable(old).Apply(); err != nil {
-		return err
-	}
-	t, _, err := e.CreateTable(&def, now)
-	if err != nil {
-		return err
-	}
-	e.copyGrants(c.Rights().GrantsOn(old.Object()), t.Object())
-	if err := e.changeSequencesOf(old, func(q *catalog.Sequence) { q.Table = t.ID }); err != nil {
-		return err
-	}
-	return e.PutViews(c.ViewsOn(old.QualifiedName()))
 }
 
 func (a *Alteration) replaceColumn(place int, typ datum.Type) error {

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/define/option"
@@ -33,6 +34,14 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 		return s.renameRelation(ctx, st)
 	}
 	c := s.Catalog(s.Materializer)
+	if t, err := s.OwnTable(c, st.Table); err == nil && validate.Keyable(t) == nil {
+		return s.alterKeyed(ctx, c, t, st)
+	}
+	return s.applyActions(ctx, c, st)
+}
+
+// applyActions chooses how the actions are applied.
+func (s *statement) applyActions(ctx context.Context, c *catalog.Catalog, st parse.AlterTable) (result.Summary, error) {
 	switch t := c.TableNamed(s.NamespaceOf(st.Table), st.Table.Name); {
 	case s.needsSteps(c, st):
 		return s.alterInSteps(ctx, c, st)

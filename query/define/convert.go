@@ -19,7 +19,6 @@ import (
 	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/result"
 )
 
 // widens reports whether a type change keeps all values, and all entries of keys and indexes.
@@ -104,7 +103,7 @@ func (p *stepper) convert(ctx context.Context, a parse.Alteration) error {
 	if !t.Schema().IsKey(place) {
 		return p.rewriteColumn(ctx, place, a)
 	}
-	if !p.Translated {
+	if !p.mayHideKey(t) {
 		return problem.New(problem.Unsupported, "column %q is part of the primary key and cannot be converted", a.Name)
 	}
 	if err := p.hideKey(ctx); err != nil {
@@ -139,7 +138,12 @@ func (p *stepper) checkUnchanged(ctx context.Context, t *catalog.Table, place in
 func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alteration) error {
 	t := p.table()
 	old := t.Schema().Columns[place]
-	patches, err := p.patches(ctx, t, place, a)
+	patches := p.x.NewSpool() // the new definition cannot read the old values
+	defer patches.Close()
+	value, err := p.converter(t, a)
+	if err == nil {
+		err = p.patchRows(ctx, t, place, value, patches.Add)
+	}
 	if err != nil {
 		return err
 	}
@@ -155,10 +159,12 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 		return err
 	}
 	next := p.table().Schema()
-	for i := range patches {
-		patches[i].Schema = next.Version
-	}
-	if err := p.x.Write(ctx, patches); err != nil {
+	if _, err := p.x.Stream(ctx, func(emit func(mutation.Mutation) error) error {
+		return patches.Each(func(m mutation.Mutation) error {
+			m.Schema = next.Version
+			return emit(m)
+		})
+	}); err != nil {
 		return err
 	}
 	for i, k := range keys {
@@ -168,19 +174,4 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 	}
 	p.converted = append(p.converted, old.Name)
 	return p.restoreKeys(ctx, t, keys)
-}
-
-func (p *stepper) patches(ctx context.Context, t *catalog.Table, place int, a parse.Alteration) ([]mutation.Mutation, error) {
-	value, err := p.converter(t, a)
-	if err != nil {
-		return nil, err
-	}
-	return p.x.ForRows(ctx, nil, t, func(m mutation.Mutation, r *row.Row) (mutation.Mutation, error) {
-		v, err := value(r)
-		kept, failed := result.Keep([]datum.Value{v})
-		if failed == nil {
-			m.Set = []mutation.Assignment{{Column: place, Expr: expr.Literal{Value: kept[0]}}}
-		}
-		return m, cmp.Or(err, failed)
-	})
 }

@@ -48,9 +48,8 @@ func (p *proofs) settleKeys(c *catalog.Catalog, t *catalog.Table, a *alteration)
 		keys, guardable = append(keys, k), guardable && validate.SameEntries(k, t.Schema(), a.Schema()) == nil
 		all = append(all, wholeBuild(t, k)...)
 	}
-	withCatalog := c.GroupOf(log.Partition{Table: t.ID}) == c.GroupOf(log.Partition{Table: catalog.SystemTables})
 	switch {
-	case len(keys) == 0 || p.dependsOnTransaction(c, t, keys) || withCatalog && (!guardable || p.proven || p.isSmall(t)):
+	case len(keys) == 0 || p.dependsOnTransaction(c, t, keys) || c.SharesGroupWith(t) && (!guardable || p.proven || p.isSmall(t)):
 		return all, nil
 	case !guardable:
 		return nil, problem.New(problem.Unsupported, "one statement cannot both change a column of %s and add a key on it", t.QualifiedName()).

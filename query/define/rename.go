@@ -55,7 +55,7 @@ func (s *statement) renameTable(ctx context.Context, d *ddl.Editor, t *catalog.T
 	if err := policy.CheckRename(d.Catalog, t); err != nil {
 		return err
 	}
-	if s.Translated && t.HasStoredPrimaryKey() && validate.Keyable(t) == nil && s.Writer.Has(feature.Transactions) {
+	if (s.Translated || t.KeyAdded) && t.HasStoredPrimaryKey() && validate.Keyable(t) == nil && s.Writer.Has(feature.Transactions) {
 		a := ddl.Alter(t)
 		a.NamePrimaryKey(t.PrimaryKeyName())
 		t = a.Table()

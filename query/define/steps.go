@@ -1,11 +1,11 @@
 package define
 
 import (
-	"bytes"
 	"context"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -24,7 +24,7 @@ import (
 )
 
 // An ALTER TABLE that must write rows runs as several steps of a transaction, which holds the lock of
-// the table. In Kalam's dialect, only USING writes rows.
+// the table. In Kalam's dialect, only USING and the removal of an added primary key do so.
 
 // stepper runs such a statement.
 type stepper struct {
@@ -44,7 +44,8 @@ func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 				return true
 			}
 		}
-		return a.Using != nil || s.Translated && (addsComputed(t, a) || dropsStoredKey(t, a) || a.Kind == parse.SetType && (!s.widens(c, t, a) || s.mustTrim(t.Schema(), a)))
+		return a.Using != nil || s.mayHideKey(t) && dropsStoredKey(t, a) ||
+			s.Translated && (addsComputed(t, a) || a.Kind == parse.SetType && (!s.widens(c, t, a) || s.mustTrim(t.Schema(), a)))
 	})
 }
 
@@ -67,7 +68,8 @@ func (s *statement) alterInSteps(ctx context.Context, c *catalog.Catalog, st par
 		return none, write.ErrNeedsTransaction
 	}
 	t, err := s.OwnTable(c, st.Table)
-	if err == nil && !authorize.For(c, s.Caller).ShowsAllRows(t) {
+	rewrites := func(a parse.Alteration) bool { return a.Kind == parse.SetType || addsComputed(t, a) }
+	if err == nil && slices.ContainsFunc(st.Actions, rewrites) && !authorize.For(c, s.Caller).ShowsAllRows(t) {
 		err = problem.New(problem.Forbidden, "%s holds the rows of other users too: only administrators may rewrite them", t.QualifiedName())
 	}
 	if err == nil {
@@ -103,7 +105,7 @@ func (p *stepper) apply(ctx context.Context, a parse.Alteration) (err error) {
 	case a.Kind == parse.SetType:
 		err = p.convert(ctx, a)
 		a.Using = nil
-	case p.Translated && dropsStoredKey(t, a):
+	case p.mayHideKey(t) && dropsStoredKey(t, a):
 		err = p.hideKey(ctx)
 	}
 	if t := p.table(); err == nil && a.Kind == parse.DropColumn && a.Cascade {
@@ -143,24 +145,24 @@ func (p *stepper) fillColumn(ctx context.Context, c parse.ColumnDef) error {
 		return p.engine.Writes.Update(ctx, p.Statement, p.x.Terms(p.Call), fill, new(result.Buffer))
 	}
 	t, numbers := p.table(), drafting.Numbers{IDs: p.IDs, Catalog: p.x.Catalog(), Drawn: p.Drawn}
-	patches, err := p.inKeyOrder(ctx, t)
-	if err != nil {
-		return err
-	}
 	place, _ := t.Schema().Column(c.Name)
-	for i := range patches {
-		v, err := numbers.Next(t.Schema().Columns[place].Sequence())
+	next := func(*row.Row) (datum.Value, error) { return numbers.Next(t.Schema().Columns[place].Sequence()) }
+	_, err := p.x.Stream(ctx, func(emit func(mutation.Mutation) error) error { return p.patchRows(ctx, t, place, next, emit) })
+	return err
+}
+
+// patchRows emits a patch of one column for each row of t, in the order of their keys.
+func (p *stepper) patchRows(ctx context.Context, t *catalog.Table, place int, value converter, emit func(mutation.Mutation) error) error {
+	return p.x.Scan(ctx, t, func(m mutation.Mutation, r *row.Row) error {
+		v, err := value(r)
 		if err != nil {
 			return err
 		}
-		patches[i].Set = []mutation.Assignment{{Column: place, Expr: expr.Literal{Value: v}}}
-	}
-	return p.x.Write(ctx, patches)
-}
-
-// inKeyOrder returns an empty patch for each row of t.
-func (p *stepper) inKeyOrder(ctx context.Context, t *catalog.Table) ([]mutation.Mutation, error) {
-	patches, err := p.x.ForRows(ctx, nil, t, func(m mutation.Mutation, _ *row.Row) (mutation.Mutation, error) { return m, nil })
-	slices.SortFunc(patches, func(a, b mutation.Mutation) int { return bytes.Compare(a.Key, b.Key) })
-	return patches, err
+		kept, err := result.Keep([]datum.Value{v})
+		if err != nil {
+			return err
+		}
+		m.Set = []mutation.Assignment{{Column: place, Expr: expr.Literal{Value: kept[0]}}}
+		return emit(m)
+	})
 }

@@ -1,6 +1,7 @@
 package dump
 
 import (
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
@@ -90,6 +91,10 @@ func (s *Script) keys(t *catalog.Table, unique bool) {
 
 // Key adds an element of t.Keys.
 func (s *Script) Key(t *catalog.Table, k *catalog.Key) {
+	if place, _ := t.Schema().Column(catalog.KeyColumn); k.Primary && s.Catalog.UsesHiddenKey(t) && !k.Mentions(t.Schema(), place) {
+		k = new(*k) // the statement must keep the hidden key for later definitions
+		k.Include = append(slices.Clip(k.Include), t.Schema().Columns[place].ID)
+	}
 	if k.IsIndex {
 		s.addf("CREATE UNIQUE INDEX %s ON %s %s", sqlquote.Ident(k.Name), nameOf(t), indexDefinition(t, k, t.ShownParts(k)))
 	} else {

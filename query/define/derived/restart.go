@@ -1,0 +1,53 @@
+package derived
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+)
+
+// CanRestart reports whether the caller may create the derived table t again, and would get the same rows.
+func (s *Definer) CanRestart(c *catalog.Catalog, t *catalog.Table) bool {
+	all := t.Derived.Generations()
+	g := all[0]
+	switch {
+	case !s.Writer.Has(feature.Recovery), authorize.For(c, s.Caller).RequireOwner(t.Object()) != nil:
+		return false
+	case len(all) > 1, t.AppendsResults(), t.KeepsEarlierRows(), g.Outdated != nil, g.Lateness > 0, g.TTL > 0:
+		return false
+	case t.Kind == catalog.User && g.Refresh == 0 && g.Views == nil: // it lacks Generation.UserColumn
+		return false
+	}
+	return checkReplaceable(c, t) == nil && (t.Derived.Active == nil || s.checkLossless(t) == nil)
+}
+
+// Restart implements ddl.Restart for a view that CanRestart accepts. The view keeps its key.
+func (s *Definer) Restart(c *catalog.Catalog, t *catalog.Table) (_ *catalog.Table, err error) {
+	d := s.restate(c, t)
+	d.table = ddl.Renewed(t)
+	d.table.Derived = &catalog.Derivation{Spans: true, Salt: t.Derived.Salt}
+	if d.generation.Refresh == 0 {
+		if d.planned, err = d.planStored(c); err != nil {
+			return nil, err
+		}
+		d.storePlan()
+		for i := range d.columns {
+			d.columns[i].Type = d.planned.Types[i]
+		}
+	}
+	err = d.fitOld()
+	return ddl.WithNext(d.table, &d.generation), err
+}
+
+// AwaitRestarts waits for the views that depend on t. It skips those that another statement replaces.
+func (s *Definer) AwaitRestarts(ctx context.Context, t *catalog.Table) (warnings []string) {
+	for _, view := range s.Materializer.Catalog().DerivedFrom(t) {
+		if more := s.awaitAll(ctx, []*catalog.Table{view}); len(more) > 0 && s.Materializer.Catalog().TableByID(view.ID) != nil {
+			return more // the others may depend on it
+		}
+	}
+	return nil
+}

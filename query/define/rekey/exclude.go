@@ -1,0 +1,120 @@
+package rekey
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/duck"
+)
+
+// This file keeps writers out of a table that is copied outside a transaction. They wait for a lock.
+// Locks can be lost, so the log also verifies that nothing was written.
+
+func (r *Change) runAlone(ctx context.Context) (none log.Position, _ error) {
+	if err := r.step(ctx, r.create); err != nil { // first, or it would keep the lock of the catalog
+		return none, err
+	}
+	locked, locks := lock.NewRetries(ctx, func() {})
+	defer locks.Release(ctx)
+	if r.Caller.Admin {
+		locked = lock.WithPriority(locked)
+	}
+	claims := func() []lock.Claim { return []lock.Claim{lock.OnTable(r.Old.ID, lock.Update)} }
+	if err := locks.Lock(locked, r.Materializer.Locks(), r.Caller.Name, claims); err != nil {
+		return none, err
+	}
+	err := r.catchUp(ctx)
+	if err == nil {
+		r.ends, err = r.currentEnds()
+	}
+	if err == nil {
+		err = r.checkHistory(ctx)
+	}
+	if err == nil {
+		err = r.copyAlone(ctx)
+	}
+	if err != nil {
+		return none, err
+	}
+	return r.finish(locked)
+}
+
+// catchUp waits until each Raft group has its definitions, and this node has applied all writes.
+func (r *Change) catchUp(ctx context.Context) error {
+	if err := r.Writer.CopyDefinitions(ctx); err != nil {
+		return err
+	}
+	return r.Log.NewCatchUp().Wait(ctx)
+}
+
+func (r *Change) currentEnds() ([]log.Offset, error) {
+	v, err := r.view()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	return v.Ends(r.Old)
+}
+
+// checkUnwritten makes the statement start again if the table was written in spite of the lock.
+func (r *Change) checkUnwritten() error {
+	if r.ends == nil {
+		return nil
+	}
+	now, err := r.currentEnds()
+	if err == nil && !slices.Equal(now, r.ends) {
+		return duck.ErrCatalogChanged
+	}
+	return err
+}
+
+// expecting makes apply reject a change if the table is altered or written after it was planned.
+func (r *Change) expecting(change proposal.Change) proposal.Change {
+	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		all, err := change(c)
+		if err != nil || r.ends == nil {
+			return all, err
+		}
+		d := ddl.Edit(c).ExpectUnchanged(c.TableByID(r.Old.ID))
+		for i := 0; c.SharesGroupWith(r.Old) && i < len(r.ends); i++ {
+			d.Add([]mutation.Mutation{catalog.ExpectEnd(log.Partition{Table: r.Old.ID, ID: log.PartitionID(i)}, r.ends[i])}, nil)
+		}
+		return d.Add(all, nil).Result()
+	}
+}
+
+// seal makes a Raft group other than the catalog's reject writes to the table, because the change of
+// the catalog cannot expect its offsets. The seal of the copy tells readers that it has all rows.
+func (r *Change) seal(ctx context.Context) error {
+	if r.Transaction() != nil || r.Materializer.Catalog().SharesGroupWith(r.Old) {
+		return nil
+	}
+	seal := catalog.Constraint{
+		Name: r.Name, Expr: expr.Encode(expr.Literal{Value: datum.BoolOf(true)}), Unproven: true,
+		Guard: &catalog.Guard{Node: r.Log.Node(), Statement: r.Name, Seals: true},
+	}
+	var sealed *catalog.Table
+	if err := r.step(ctx, func(d *ddl.Editor) error {
+		for _, id := range []log.TableID{r.Old.ID, r.hidden.ID} {
+			if t := d.Catalog.TableByID(id); t != nil {
+				a := ddl.Alter(t)
+				d.Add(nil, a.AddCheck(seal)).ReplaceTable(a.Table(), r.Now)
+			}
+		}
+		err := d.Apply()
+		sealed = d.Catalog.TableByID(r.Old.ID)
+		return err
+	}); err != nil {
+		return err
+	}
+	r.Old = sealed
+	return r.catchUp(ctx)
+}
