@@ -80,20 +80,3 @@ func (e *Editor) RenameView(v *catalog.StoredView, name string) error {
 	}
 	return e.CreateView(&next, true, v.Created).copyGrants(e.Catalog.Rights().GrantsOn(v.Object()), next.Object()).DropView(v, false).Apply()
 }
-
-// DetachViews makes the plain views forget that they read a table or view, so that its name can be
-// removed. The same batch must restore them with PutViews.
-func (e *Editor) DetachViews(qualified string) error {
-	for _, v := range e.Catalog.DependentViews(qualified, nil) {
-		if v.Table != nil {
-			return v.Prevents("uses %s", qualified).
-				WithHint("drop the view first, and create it again with the new name")
-		}
-	}
-	views := e.Catalog.ViewsOn(qualified)
-	for i, v := range views {
-		views[i] = new(*v)
-		views[i].Uses = slices.DeleteFunc(slices.Clone(v.Uses), func(u catalog.ViewUse) bool { return u.String() == qualified })
-	}
-	return e.PutViews(views)
-}

@@ -29,10 +29,10 @@ func (e *Engine) Comment(ctx context.Context, of call.Statement, once write.Once
 	if err := s.Writer.Require(ctx, feature.Transactions, "COMMENT ON"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.Edit(s.admitWriters(ctx), func(d *ddl.Editor) error { return call.At(s.comment(d, st), st.Name.Position) })
+	return s.Edit(s.admitWriters(ctx), func(d *ddl.Editor) error { return call.At(s.comment(ctx, d, st), st.Name.Position) })
 }
 
-func (s *statement) comment(d *ddl.Editor, st parse.Comment) error {
+func (s *statement) comment(ctx context.Context, d *ddl.Editor, st parse.Comment) error {
 	c, namespace := d.Catalog, s.NamespaceOf(st.Name)
 	switch v := c.StoredView(namespace, st.Name.Name); {
 	case st.Noun == "sequence":
@@ -44,8 +44,9 @@ func (s *statement) comment(d *ddl.Editor, st parse.Comment) error {
 		q.Comment = st.Text
 		return d.PutSequence(q)
 	case st.Noun == "index":
-		t, ix := c.Index(namespace, st.Name.Name)
-		if ix == nil && t.KeyNamed(st.Name.Name) == nil || !authorize.For(c, s.Caller).Sees(t) {
+		t := c.IndexedTable(namespace, st.Name.Name)
+		if t == nil || t.Index(st.Name.Name) == nil && t.KeyNamed(st.Name.Name) == nil && t.PrimaryKeyName() != st.Name.Name ||
+			!authorize.For(c, s.Caller).Sees(t) {
 			return problem.New(problem.UnknownTable, "index %q does not exist in schema %q", st.Name.Name, namespace)
 		}
 		st.Part, st.Name.Name = st.Name.Name, t.Name
@@ -57,13 +58,25 @@ func (s *statement) comment(d *ddl.Editor, st parse.Comment) error {
 		return problem.New(problem.Unsupported, "%s is a view, which only accepts COMMENT ON VIEW", st.Name)
 	}
 	t, err := s.OwnTable(c, st.Name)
-	if err == nil {
+	switch {
+	case err != nil:
+	case namesStoredKey(t, st):
+		t = t.Copy()
+		t.KeyComment, err = st.Text, s.Writer.Require(ctx, feature.Recovery, "a comment on a primary key")
+	default:
 		t, err = withComment(t, st)
 	}
 	if err != nil {
 		return err
 	}
 	return d.ReplaceTable(t, s.Now).Apply()
+}
+
+// namesStoredKey reports whether st is about the primary key by which the rows of t are stored.
+func namesStoredKey(t *catalog.Table, st parse.Comment) bool {
+	_, noCheck := ddl.Alter(t).FindCheck(st.Part)
+	return t.HasStoredPrimaryKey() && st.Part == t.PrimaryKeyName() && t.KeyNamed(st.Part) == nil &&
+		(st.Noun == "constraint" && noCheck != nil || st.Noun == "index" && t.Index(st.Part) == nil)
 }
 
 // withComment returns t with a comment on itself or on one of its parts.
@@ -79,9 +92,6 @@ func withComment(old *catalog.Table, st parse.Comment) (*catalog.Table, error) {
 	switch st.Noun {
 	case "constraint":
 		k, err := a.FindCheck(st.Part)
-		if err != nil && st.Part == t.PrimaryKeyName() {
-			return nil, problem.New(problem.Unsupported, "the primary key cannot have a comment")
-		}
 		if err == nil {
 			k.Comment = st.Text
 		}

@@ -47,7 +47,7 @@ func tableComments(t *catalog.Table) (all []Comment) {
 	for _, k := range t.Checks {
 		add("constraint", k.Name, k.Comment)
 	}
-	for _, k := range t.Keys {
+	for _, k := range t.DeclaredKeys() {
 		add(cmp.Or(when(k.IsIndex, "index"), "constraint"), k.Name, k.Comment)
 	}
 	for _, ix := range t.Indexes {
