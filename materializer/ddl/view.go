@@ -61,16 +61,6 @@ func (e *Editor) DropColumnReaders(t *catalog.Table, column string) *Editor {
 	return e.dropViews(all...)
 }
 
-// PutViews replaces the definitions of views.
-func (e *Editor) PutViews(views []*catalog.StoredView) error {
-	for _, v := range views {
-		if err := e.CreateView(v, true, v.Created).Apply(); err != nil {
-			return err
-		}
-	}
-	return e.Apply()
-}
-
 // RenameView renames a view on which no other depends.
 func (e *Editor) RenameView(v *catalog.StoredView, name string) error {
 	next := *v

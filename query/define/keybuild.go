@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -16,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // The batch that defines a key also adds the rows of a small table to it. A larger table first gets
@@ -49,6 +51,8 @@ func (p *proofs) settleKeys(c *catalog.Catalog, t *catalog.Table, a *alteration)
 		all = append(all, wholeBuild(t, k)...)
 	}
 	switch {
+	case !guardable && p.Transaction() == nil && c.SharesGroupWith(t) && p.Writer.Has(feature.Recovery) && !p.isSmall(t):
+		return nil, write.ErrNeedsTransaction // which builds a key of any size
 	case len(keys) == 0 || p.dependsOnTransaction(c, t, keys) || c.SharesGroupWith(t) && (!guardable || p.proven || p.isSmall(t)):
 		return all, nil
 	case !guardable:

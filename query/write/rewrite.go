@@ -25,7 +25,7 @@ var ErrNeedsTransaction = problem.New(problem.Unsupported, "this statement canno
 // NeedsTransaction reports whether err is derived from ErrNeedsTransaction.
 func NeedsTransaction(err error) bool { return errors.Is(err, errSteps) }
 
-// Scan calls f with each row of t and an empty Patch of it. It checks no privileges.
+// Scan calls f with each row of t, in key order, and an empty Patch of it. It checks no privileges.
 func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutation.Mutation, *row.Row) error) error {
 	if err := x.engine.Log.NewCatchUp().Wait(ctx); err != nil {
 		return err
@@ -36,7 +36,7 @@ func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutatio
 	}
 	defer v.Close()
 	m := mutation.Mutation{Op: mutation.Patch, Schema: t.Schema().Version, Version: mutation.AnyVersion}
-	for r, err := range x.Changes().Rows(access.To(predicate.Filtered(t, nil, ""), nil), v, false) {
+	for r, err := range x.Changes().Rows(access.To(predicate.Filtered(t, nil, ""), nil), v, true) {
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}

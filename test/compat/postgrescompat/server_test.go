@@ -62,9 +62,11 @@ func newServer(t *testing.T, address string) *server {
 	return s
 }
 
-func startKalam(t *testing.T) *server {
+func startKalam(t *testing.T) *server { return startKalamWith(t) }
+
+func startKalamWith(t *testing.T, env ...string) *server {
 	p, err := process.Start(fixture.Within(t, fixture.Patience), process.Options{
-		Binary: fixture.Binary(t), Data: t.TempDir(), Env: []string{"KALAM_AUTH_ROOT_PASSWORD=" + password},
+		Binary: fixture.Binary(t), Data: t.TempDir(), Env: append(env, "KALAM_AUTH_ROOT_PASSWORD="+password),
 	})
 	must(t, err)
 	t.Cleanup(func() {

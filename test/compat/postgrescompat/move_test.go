@@ -1,0 +1,79 @@
+package postgrescompat
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/test/manual/page"
+)
+
+// smallSpill makes every filled table of move/shop.sql need a large transaction.
+const smallSpill = "KALAM_LIMITS_TRANSACTION_SPILL_ROWS=100"
+
+// checksums describes the rows, constraints and sequences of move/shop.sql.
+func (s *server) checksums() (all string) {
+	const separator = "end of table"
+	tables := []string{"customers", "visits", "sales.orders", "sales.lines", "sales.refunds", "sales.priced", "sales.totals", "sales.notes"}
+	script := "SET timezone = 'UTC';"
+	for _, table := range tables {
+		script += "COPY (SELECT * FROM " + table + ") TO STDOUT;\n\\echo " + separator + "\n"
+	}
+	parts := strings.Split(s.psql(script+`SELECT last_value FROM customers_id_seq; SELECT last_value FROM sales.orders_id_seq;
+		SELECT conname, contype, obj_description(oid, 'pg_constraint') FROM pg_constraint WHERE conrelid >= 16384 AND contype <> 'n' ORDER BY 1;
+		SELECT indexname FROM pg_indexes WHERE schemaname IN ('public', 'sales') ORDER BY 1; SELECT policyname FROM pg_policies`), separator)
+	for i, table := range tables {
+		rows := slices.Sorted(strings.Lines(parts[i]))
+		all += fmt.Sprintf("%s %d %x\n", table, len(rows), sha256.Sum256([]byte(strings.Join(rows, ""))))
+	}
+	return all + parts[len(tables)]
+}
+
+// runWithSource runs a command of the guide whose target is s.
+func (s *server) runWithSource(source *server, command string) {
+	s.t.Helper()
+	s.run("env", "SOURCE="+source.url(), "TARGET="+s.url(), "bash", "-euo", "pipefail", "-c", command)
+}
+
+func (s *server) wantStoredKeys(tables ...string) {
+	s.t.Helper()
+	for _, table := range tables {
+		if got := s.native("SELECT _key FROM " + table + " LIMIT 1"); !strings.Contains(got, "unknown_column") {
+			s.t.Errorf("%s has a hidden key: %s", table, got)
+		}
+	}
+}
+
+func TestMoveFromPostgreSQL(t *testing.T) {
+	t.Parallel()
+	original, returned := startPostgres(t), startPostgres(t)
+	original.psql(`\i move/shop.sql`)
+	want, guide := original.checksums(), page.RunBy(t, root, "docs/guides/move-from-postgresql.md")
+	piped, parallel := guide[0].Text, guide[1].Text
+	for name, command := range map[string]string{"psql": piped, "psql -1": strings.Replace(piped, "psql", "psql -1", 1), "pg_restore -j": parallel} {
+		for _, groups := range []string{"1", "3"} {
+			returned.step(name+" with groups="+groups, func(returned *server) {
+				s := startKalamWith(returned.t, smallSpill, "KALAM_CLUSTER_GROUPS="+groups)
+				s.runWithSource(original, command)
+				s.equal(s.checksums(), want)
+				s.runWithSource(original, guide[2].Text)
+				s.wantStoredKeys("customers", "sales.orders", "sales.lines", "sales.refunds")
+				returned.psql("DROP SCHEMA IF EXISTS sales CASCADE; DROP TABLE IF EXISTS customers, visits")
+				returned.runWithSource(s, command)
+				s.equal(returned.checksums(), want)
+			})
+		}
+	}
+}
+
+func TestLargeRewrites(t *testing.T) {
+	t.Parallel()
+	original, s := startPostgres(t), startKalamWith(t, smallSpill)
+	original.psql(`\i move/shop.sql`)
+	s.psql(original.run("pg_dump", "-O"))
+	s.equal(s.psql(`\i move/rewrite.sql`), original.psql(`\i move/rewrite.sql`))
+	s.equal(s.checksums(), original.checksums())
+	s.wantStoredKeys("visits", "copied")
+}
