@@ -37,7 +37,8 @@ type peers struct {
 	// checkClock runs before the first proposal. It is nil in the offline tools.
 	checkClock func(context.Context, *log.Log) error
 
-	notReady *readiness.Reasons // nil in the offline tools
+	largeStep func(context.Context, int, int) // see Options.BeforeLargeStep
+	notReady  *readiness.Reasons              // nil in the offline tools
 }
 
 func (s *Server) openPeers(ctx context.Context) (err error) {

@@ -51,6 +51,7 @@ type Server struct {
 	logger      *slog.Logger
 	version     string
 	fileCommand []string
+	largeStep   func(context.Context, int, int)
 	metrics     *prometheus.Registry
 	notReady    readiness.Reasons
 	certified   certificates
@@ -94,7 +95,7 @@ type Server struct {
 func Start(ctx context.Context, o Options) (*Server, error) {
 	s := &Server{
 		config: o.Config, clock: o.Clock, logger: o.Logger, version: o.Version, fileCommand: o.FileCommand, strategies: o.Strategies, metrics: prometheus.NewRegistry(),
-		listeners: listeners{http: o.HTTP, kafka: o.Kafka}, failed: make(chan error, 4), done: make(chan struct{}),
+		listeners: listeners{http: o.HTTP, kafka: o.Kafka}, failed: make(chan error, 4), done: make(chan struct{}), largeStep: o.BeforeLargeStep,
 	}
 	began := s.clock.Now()
 	ctx, s.stop = context.WithCancel(ctx)
@@ -328,6 +329,9 @@ type Options struct {
 	// FileCommand is the command that reads Parquet and Arrow files for the server. See FileProgram
 	// in package api/http.
 	FileCommand []string
+
+	// BeforeLargeStep is materializer.Options.BeforeLargeStep.
+	BeforeLargeStep func(ctx context.Context, done, total int)
 }
 
 // withAbsoluteData returns c with the data directory as an absolute path. The query engine requires

@@ -115,9 +115,9 @@ func inOrderOfKeys(events []string) string {
 	return strings.Join(events, "\n")
 }
 
-func (w *world) kafka() *kgo.Client {
-	c, err := kgo.NewClient(kgo.SeedBrokers(w.KafkaAddr().String()), kgo.SASL(plain.Auth{User: "token", Pass: w.token}.AsMechanism()),
-		kgo.MaxVersions(kversion.V2_8_0()), kgo.DisableIdempotentWrite(), kgo.DisableClientMetrics(), kgo.ProducerLinger(0))
+func (w *world) kafka(options ...kgo.Opt) *kgo.Client {
+	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(w.KafkaAddr().String()), kgo.SASL(plain.Auth{User: "token", Pass: w.token}.AsMechanism()),
+		kgo.MaxVersions(kversion.V2_8_0()), kgo.DisableIdempotentWrite(), kgo.DisableClientMetrics(), kgo.ProducerLinger(0))...)
 	must(w.t, err)
 	return c
 }

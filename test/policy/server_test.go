@@ -57,19 +57,29 @@ func startNode(t *testing.T) *node {
 
 func startNodeWith(t *testing.T, smallTableRows string) *node {
 	t.Helper()
-	c, err := config.Load(config.Sources{Flags: map[string]any{
-		"server.data": t.TempDir(), "server.http": "127.0.0.1:0", "server.kafka": "127.0.0.1:0", "server.postgres": "127.0.0.1:0",
+	n := launch(t, map[string]any{"server.data": t.TempDir(), "storage.small_table_rows": smallTableRows}, nil)
+	n.admin("CREATE ROLE editor; CREATE ROLE other; CREATE SCHEMA own; GRANT CREATE ON SCHEMA own TO editor")
+	return n
+}
+
+// launch starts a node without creating its roles.
+func launch(t *testing.T, flags map[string]any, beforeLargeStep func(context.Context, int, int)) *node {
+	t.Helper()
+	maps.Copy(flags, map[string]any{
+		"server.http": "127.0.0.1:0", "server.kafka": "127.0.0.1:0", "server.postgres": "127.0.0.1:0",
 		"auth.root_password": rootPassword, "auth.test.secret": secret, "auth.test.role_claim": "role",
 		"auth.x.issuer": "x", "auth.x.secret": secret, "auth.x.role_claim": "role",
 		"auth.y.issuer": "y", "auth.y.secret": secret, "auth.y.role_claim": "role",
 		"storage.default_partitions": "2", "limits.query_threads": "1", "server.trusted_proxies": "127.0.0.1",
-		"storage.small_table_rows": smallTableRows, "limits.user_live_cpu": "100",
-	}})
+		"limits.user_live_cpu": "100",
+	})
+	c, err := config.Load(config.Sources{Flags: flags})
 	must(t, err)
 	strategies, err := shard.NewRegistry(c.Sharding.HashShards)
 	must(t, err)
 	s, err := server.Start(context.Background(), server.Options{
 		Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test",
+		BeforeLargeStep: beforeLargeStep,
 	})
 	must(t, err)
 	n := &node{Server: s, address: s.HTTPAddr().String(), t: t, client: &http.Client{Transport: &http.Transport{}}}
@@ -77,7 +87,6 @@ func startNodeWith(t *testing.T, smallTableRows string) *node {
 		n.client.CloseIdleConnections()
 		must(t, s.Close())
 	})
-	n.admin("CREATE ROLE editor; CREATE ROLE other; CREATE SCHEMA own; GRANT CREATE ON SCHEMA own TO editor")
 	return n
 }
 

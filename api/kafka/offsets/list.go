@@ -99,18 +99,17 @@ func (s *Service) AtTime(t *topic.Topic, at log.Partition, millis int64, committ
 }
 
 // loggedAt looks up a time in the log of a table.
-func (s *Service) loggedAt(at log.Partition, micros int64) (offset, timestamp int64, err error) {
+func (s *Service) loggedAt(at log.Partition, end log.Offset, micros int64) (offset, timestamp int64, err error) {
 	found, micros, err := s.o.Log.OffsetAtTime(at, micros)
-	if err != nil || found >= s.o.Log.End(at) {
+	if err != nil || found >= end {
 		return -1, -1, err
 	}
 	return int64(found), protocol.Millis(micros), nil
 }
 
 // newest is the last record: timestamps never go back, so none is later.
-func (s *Service) newest(at log.Partition) (offset, timestamp int64, err error) {
-	end := s.o.Log.End(at)
-	if end == s.o.Log.Start(at) {
+func (s *Service) newest(at log.Partition, end log.Offset) (offset, timestamp int64, err error) {
+	if end <= s.o.Log.Start(at) {
 		return -1, -1, nil
 	}
 	records, err := s.o.Log.Read(at, end-1, 1)
@@ -127,12 +126,16 @@ func (s *Service) newest(at log.Partition) (offset, timestamp int64, err error) 
 // tableOffsetAt implements AtTime for a time or timeMax in the topic of a table. It searches the log
 // first, because retention moves changes only from there to the files.
 func (s *Service) tableOffsetAt(ctx context.Context, t *topic.Topic, at log.Partition, millis int64) (offset, timestamp int64, err error) {
+	end, err := s.End(t, at)
+	if err != nil {
+		return -1, -1, err
+	}
 	micros := int64(math.MaxInt64)
 	if millis == timeMax {
-		offset, timestamp, err = s.newest(at)
+		offset, timestamp, err = s.newest(at, end)
 	} else {
 		micros = millis * 1000
-		offset, timestamp, err = s.loggedAt(at, micros)
+		offset, timestamp, err = s.loggedAt(at, end, micros)
 	}
 	start := s.o.Log.Start(at)
 	if err != nil || !s.InFiles(t, int32(at.ID), 0) || offset > int64(start) || millis == timeMax && offset >= 0 {
