@@ -87,6 +87,7 @@ func (g *group) requestSnapshot(compactTo Index) error {
 		g.replica.Logged.Clear()
 		return nil
 	}
+	g.noteKept()
 	g.snapshotting.Store(true)
 	defer g.snapshotting.Store(false)
 	// dragonboat takes no further request while one it was not waited for is under way.

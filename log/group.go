@@ -54,7 +54,8 @@ type group struct {
 	forwarded      forwardedProposals // delayed while this node resigns
 	silentTicks    atomic.Int64       // maintenance ticks since the last message from a leader
 
-	saved      savedLog    // tracks the contents of the Raft log
+	saved      savedLog // tracks the contents of the Raft log
+	kept       keptEntries
 	rolledBack atomic.Bool // the Raft log lacks acknowledged entries
 
 	checkpointing chan struct{} // holds a token while a checkpoint is made

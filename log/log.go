@@ -75,6 +75,10 @@ type Options struct {
 	CheckpointBytes    int64
 	CheckpointInterval time.Duration
 
+	// KeepBytes, if positive, makes the Raft logs keep their entries for Log.Entries, also across
+	// restarts, until Log.KeepFrom releases them or they exceed Log.KeepLimit.
+	KeepBytes int64
+
 	// MinFreeBytes is the free disk space below which writes are refused. Default 256 MiB.
 	MinFreeBytes uint64
 	// PeersFull reports that a write would wait for nodes whose disks are full: writes are then

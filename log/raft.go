@@ -191,7 +191,7 @@ func (l *Log) startRaft() (err error) {
 // raftGroup describes g to the Raft store. It must be called before Raft starts.
 func (g *group) raftGroup() raftstore.Group {
 	spooler := g.replica.Spooler
-	return raftstore.Group{
+	described := raftstore.Group{
 		Dir:       g.dir,
 		MinIndex:  uint64(max(g.replica.MinIndex(), g.replica.Checkpoint().Index)),
 		Applied:   func() uint64 { return uint64(g.replica.Checkpoint().Index) },
@@ -200,6 +200,10 @@ func (g *group) raftGroup() raftstore.Group {
 		Compacted: func(index uint64) { spooler.CompactedTo(Index(index)) },
 		Expand:    spooler.ExpandCommand,
 	}
+	if g.log.options.KeepBytes > 0 {
+		described.Removable = g.removable
+	}
+	return described
 }
 
 // CheckRaftLog verifies the checksums of the records in the Raft logs. It may run concurrently with

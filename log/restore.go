@@ -8,6 +8,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log/datadir"
@@ -70,8 +71,31 @@ func (r *Restoring) Load(id GroupID, stream io.Reader) (Gap, error) {
 			return Gap{}, err
 		}
 	}
+	return r.skipAhead(id)
+}
+
+// Replay applies entries of the original log that follow those of a loaded group. It returns the gap
+// that replaces the one from Load.
+func (r *Restoring) Replay(id GroupID, entries []Entry) (Gap, error) {
+	g := r.log.groups[id-1]
+	if _, err := g.replica.Apply(entries); err != nil {
+		return Gap{}, err
+	}
+	if g.replica.Backlog.Bytes.Load() >= r.log.options.CheckpointBytes { // retention must free the disk
+		if err := g.replica.Sync(); err != nil {
+			return Gap{}, err
+		}
+		if err := g.replica.Cleaner.RemovePrefixes(g.replica.Durable(), fileio.NewRemovalBudget(r.log.options.Clock, time.Minute)); err != nil {
+			return Gap{}, err
+		}
+	}
+	return r.skipAhead(id)
+}
+
+// skipAhead places the gap of a group after its last entry.
+func (r *Restoring) skipAhead(id GroupID) (_ Gap, err error) {
 	g := &r.groups[id-1]
-	last := replica.Checkpoint().Index
+	last := r.log.groups[id-1].replica.Checkpoint().Index
 	if g.next, err = afterRestore(last); err != nil {
 		return Gap{}, err
 	}

@@ -23,7 +23,7 @@ import (
 // the allowed ones, and an address for nodes that other machines could reach without a certificate
 // although Server.Insecure is not set.
 func (c Config) Validate() error {
-	return errors.Join(slices.Concat(c.addresses(), c.Server.clients(), c.TLS.faults(), c.Cluster.faults(), c.ranges(), c.choices(), c.issuers())...)
+	return errors.Join(slices.Concat(c.addresses(), c.Server.clients(), c.TLS.faults(), c.Cluster.faults(), c.Archive.faults(), c.ranges(), c.choices(), c.issuers())...)
 }
 
 // Exposed returns the settings whose addresses other machines can reach, each as "name = address".
@@ -279,7 +279,7 @@ func (c Config) CheckPublic(configFile string) error {
 		return fmt.Errorf("server.public: %s is not a directory", public)
 	}
 	private := map[string]string{
-		"the data directory": c.Server.Data, "the configuration file": configFile,
+		"the data directory": c.Server.Data, "the configuration file": configFile, "archive.url": c.Archive.directory(),
 		"tls.key": c.TLS.Key, "tls.peer_key": c.TLS.PeerKey, "auth.root_password_file": c.Auth.RootPasswordFile,
 	}
 	for name, issuer := range c.Issuers {

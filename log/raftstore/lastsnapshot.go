@@ -1,8 +1,6 @@
 package raftstore
 
-import (
-	"github.com/lni/dragonboat/v4/raftpb"
-)
+import "github.com/lni/dragonboat/v4/raftpb"
 
 // After a restart, dragonboat's log begins after the last snapshot known to tan, even if older
 // entries still exist. In a rolling restart, the next leader would then lack the few entries that a
@@ -60,14 +58,17 @@ func (l *logDB) GetSnapshot(group, node uint64) (raftpb.Snapshot, error) {
 }
 
 // RemoveEntriesTo implements raftio.ILogDB. It keeps the entries with which the log would begin
-// after a restart.
+// after a restart, and those that an archive needs.
 func (l *logDB) RemoveEntriesTo(group, node, index uint64) error {
-	if l.store.options.Peers {
+	if l.store.options.Peers || l.store.keeps(group) {
 		s, err := l.ILogDB.GetSnapshot(group, node)
 		if err != nil {
 			return err
 		}
 		index = min(index, s.Index)
+		if l.store.keeps(group) && s.Dummy { // entries before a received snapshot may be uncommitted
+			index = l.store.group(group).Removable(index)
+		}
 	}
 	if index == 0 {
 		return nil

@@ -31,6 +31,7 @@ func (f logDBFactory) Create(c config.NodeHostConfig, cb config.LogDBCallback, d
 	if s.options.Groups != nil {
 		wrapped.ILogDB = spooledLog{ILogDB: db, groups: s.options.Groups, peers: s.options.Peers}
 	}
+	s.wrapped = wrapped
 	return wrapped, nil
 }
 
@@ -46,7 +47,7 @@ type logDB struct {
 	mu        sync.Mutex
 	postponed map[uint64]raftpb.Update  // by group: the last snapshot, not yet reported to tan
 	saved     map[uint64]raftpb.State   // by group: the last term, vote and commit index
-	recent    map[uint64]*recentEntries // by group, if there are peers
+	recent    map[uint64]*recentEntries // by group, if there are peers or an archive
 	readDisk  map[uint64]bool           // by group: its current step has read entries from tan
 }
 
@@ -136,14 +137,14 @@ func (l *logDB) SaveRaftState(updates []raftpb.Update, worker uint64) error {
 	if err := l.ILogDB.SaveRaftState(updates, worker); err != nil {
 		return err
 	}
-	if !l.store.options.Peers {
-		return nil
-	}
 	for i := range updates {
+		if !l.store.options.Peers && !l.store.keeps(updates[i].ShardID) {
+			continue
+		}
 		recent := l.recentOf(updates[i].ShardID)
 		recent.removeTo(updates[i].Snapshot.Index) // the snapshot replaces these entries
 		recent.add(updates[i].EntriesToSave)
-		if g := l.store.group(updates[i].ShardID); g != nil {
+		if g := l.store.group(updates[i].ShardID); g != nil && l.store.options.Peers {
 			g.Saved(&updates[i])
 		}
 	}

@@ -30,8 +30,8 @@ type Replica struct {
 	InitialMembers map[uint64]string
 }
 
-// Group connects the Raft log of one group to the state that is derived from it. All fields are
-// required. The functions may be called from dragonboat's goroutines.
+// Group connects the Raft log of one group to the state that is derived from it. All fields but
+// Removable are required. The functions may be called from dragonboat's goroutines.
 type Group struct {
 	// Dir is the directory of the group's state, which appears in error messages.
 	Dir string
@@ -50,6 +50,9 @@ type Group struct {
 
 	// Compacted is called after the entries up to index have been removed from the log.
 	Compacted func(index uint64)
+
+	// Removable lowers the index up to which entries are about to be removed.
+	Removable func(index uint64) uint64
 
 	// Expand returns nil if command is not a stub. Otherwise it returns a new slice that has
 	// headroom unused bytes followed by the complete command.

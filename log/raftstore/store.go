@@ -24,6 +24,7 @@ type Store struct {
 	options Options
 	fs      *raftFS
 	db      *reopenableLog // tan, once it is open
+	wrapped *logDB         // around db
 
 	// unchecked has the MinIndex of each group that has not passed the startup check yet.
 	unchecked map[uint64]uint64

@@ -181,6 +181,20 @@ func decodeFile(r row.Row) (File, error) {
 	return f, nil
 }
 
+// AddedFile returns the file that a change of system.data_files adds or rewrites, or nil.
+func AddedFile(c *catalog.Catalog, r log.Record) (*File, error) {
+	change, err := row.DecodeChange(r)
+	if err != nil || change.New == nil {
+		return nil, err
+	}
+	added, err := c.TableByID(catalog.SystemDataFiles).DecodeRow(change.New)
+	if err != nil {
+		return nil, err
+	}
+	f, err := decodeFile(added)
+	return &f, err
+}
+
 // own copies a text out of the row, whose memory is only lent.
 func own(r row.Row, column int) string { return string([]byte(r.Column(column).Str())) }
 

@@ -260,6 +260,7 @@ type holds struct {
 	mu      sync.Mutex
 	count   int
 	pending map[string]struct{} // objects whose deletion is deferred
+	delayed map[string]struct{} // nil without DelayDeletions
 }
 
 // Hold defers all deletions until release is called, which then performs them. If the process exits
@@ -294,11 +295,15 @@ func (d *Dir) release() error {
 	return errors.Join(errs...)
 }
 
-// putOff defers the deletion of name if a hold is active, and reports whether it did. The deletion
+// putOff defers the deletion of name during a hold or a delay, and reports whether it did. The deletion
 // of uncommitted objects is never deferred.
 func (d *Dir) putOff(name string) bool {
 	d.holds.mu.Lock()
 	defer d.holds.mu.Unlock()
+	if d.holds.delayed != nil && !strings.HasSuffix(name, leftover) {
+		d.holds.delayed[name] = struct{}{}
+		return true
+	}
 	if d.holds.count == 0 || strings.HasSuffix(name, leftover) {
 		return false
 	}
@@ -315,4 +320,5 @@ func (d *Dir) cancelDeletion(name string) {
 	d.holds.mu.Lock()
 	defer d.holds.mu.Unlock()
 	delete(d.holds.pending, name)
+	delete(d.holds.delayed, name)
 }

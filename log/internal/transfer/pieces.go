@@ -7,12 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"math/rand/v2"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/zstd"
 
+	"kalamlog.dev/kalam/internal/format/chunking"
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
@@ -35,62 +34,21 @@ func (p piece) valid() bool {
 	return err == nil && len(sum) == sha256.Size && p.Bytes > 0 && p.Bytes <= maxPieceBytes
 }
 
-// chunker splits a stream into pieces by content-defined chunking: a boundary depends only on the
-// preceding 64 bytes (a gear hash, as in FastCDC). The streams of two leaders therefore have the
-// same pieces where their states are equal, even after a part that differs in length.
-type chunker struct {
-	minSize int // in bytes; the average is twice this size, and the maximum four times
-	gear    [256]uint64
-	hash    uint64
-	buf     []byte
-	count   int // pieces so far
-
-	wants   func(position int) bool // other pieces are not compressed
-	emit    func(compressed []byte) error
-	encoder *zstd.Encoder
-}
-
-func newChunker(segmentBytes int64, wants func(int) bool, emit func([]byte) error) (*chunker, error) {
+// newChunker splits a state into pieces, which the states of two leaders share where they are equal.
+// It compresses and emits only the pieces at the positions that wants selects.
+func newChunker(segmentBytes int64, wants func(position int) bool, emit func(compressed []byte) error) (*chunking.Writer, error) {
 	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return nil, err
 	}
-	c := &chunker{minSize: int(min(max(segmentBytes/64, 128), 1<<20)), wants: wants, emit: emit, encoder: encoder}
-	fixed := rand.NewPCG(1, 1)
-	for i := range c.gear {
-		c.gear[i] = fixed.Uint64()
-	}
-	return c, nil
-}
-
-// Write implements io.Writer.
-func (c *chunker) Write(data []byte) (int, error) {
-	threshold, from := math.MaxUint64/uint64(c.minSize), 0
-	for i, b := range data {
-		c.hash = c.hash<<1 + c.gear[b]
-		if n := len(c.buf) + i + 1 - from; n < c.minSize || c.hash >= threshold && n < 4*c.minSize {
-			continue
+	position := -1
+	return chunking.NewWriter(int(min(max(segmentBytes/64, 128), 1<<20)), func(piece []byte) error {
+		position++
+		if !wants(position) {
+			return nil
 		}
-		c.buf, from = append(c.buf, data[from:i+1]...), i+1
-		if err := c.cut(); err != nil {
-			return from, err
-		}
-	}
-	c.buf = append(c.buf, data[from:]...)
-	return len(data), nil
-}
-
-// cut ends the current piece, unless it is empty.
-func (c *chunker) cut() (err error) {
-	if len(c.buf) == 0 {
-		return nil
-	}
-	if c.wants(c.count) {
-		err = c.emit(c.encoder.EncodeAll(c.buf, nil))
-	}
-	c.buf = c.buf[:0]
-	c.count++
-	return err
+		return emit(encoder.EncodeAll(piece, nil))
+	}), nil
 }
 
 // pieceReader reassembles the stream from the pieces in a directory.

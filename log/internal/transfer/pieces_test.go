@@ -21,7 +21,7 @@ func cutUp(t *testing.T, stream []byte, size int) (pieces []piece, data map[piec
 	for ; err == nil && len(stream) > 0; stream = stream[min(size, len(stream)):] {
 		_, err = c.Write(stream[:min(size, len(stream))])
 	}
-	if err = errors.Join(err, c.cut()); err != nil {
+	if err = errors.Join(err, c.Cut()); err != nil {
 		t.Fatal(err)
 	}
 	return pieces, data

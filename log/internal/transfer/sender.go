@@ -213,7 +213,7 @@ func (t *outgoing) cutState(ctx context.Context, wants func(int) bool, emit func
 	if err := t.Replica.SaveState(t.view, c, ctx.Done()); err != nil {
 		return err
 	}
-	return c.cut()
+	return c.Cut()
 }
 
 // attempt sends the offer and then what the follower lacks.
