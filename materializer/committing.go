@@ -54,7 +54,7 @@ func (m *Materializer) AwaitCommit(ctx context.Context, id log.TableID) (err err
 
 // AwaitRedefinition is like AwaitCommit, but waits only while View.IsRedefining holds.
 func (m *Materializer) AwaitRedefinition(ctx context.Context, id log.TableID) error {
-	if o := m.spansOf(id).OpenOf(id); o == nil || !o.Redefines {
+	if !m.spansOf(id).Redefines(id) {
 		return nil
 	}
 	return m.AwaitCommit(ctx, id)
@@ -85,17 +85,14 @@ func endBeforeSpan(s *tablespan.Set, p log.Partition) (_ log.Offset, ok bool) {
 func (m *Materializer) IsCommitting(id log.TableID) bool { return m.spansOf(id).OpenOf(id) != nil }
 
 // IsCommitting reports whether a large transaction has an open span in a table.
-func (v *View) IsCommitting(id log.TableID) bool { return v.openSpan(id) != nil }
+func (v *View) IsCommitting(id log.TableID) bool { return v.spansOf(id).OpenOf(id) != nil }
 
 // IsRedefining reports whether a table is committing for a transaction whose definitions are already in
 // the catalog. Its earlier rows must then not be taken from the log or from data files either.
-func (v *View) IsRedefining(id log.TableID) bool {
-	o := v.openSpan(id)
-	return o != nil && o.Redefines
-}
+func (v *View) IsRedefining(id log.TableID) bool { return v.spansOf(id).Redefines(id) }
 
-func (v *View) openSpan(id log.TableID) *tablespan.Open {
-	return v.groupOf(log.Partition{Table: id}).spans.OpenOf(id)
+func (v *View) spansOf(id log.TableID) *tablespan.Set {
+	return v.groupOf(log.Partition{Table: id}).spans
 }
 
 // CheckReadable returns the error with which all reads of t fail, if any. See IsCommittingError.

@@ -39,6 +39,9 @@ func (s *step) CloseSpan(tables []log.TableID) error {
 // IsCommitting implements apply.Step.
 func (s *step) IsCommitting(id log.TableID) bool { return s.spans.OpenOf(id) != nil }
 
+// IsRedefining implements apply.Step.
+func (s *step) IsRedefining(id log.TableID) bool { return s.spans.Redefines(id) }
+
 // end returns the end offset of p with the changes of the step.
 func (s *step) end(p log.Partition) (log.Offset, error) {
 	if at := s.parts[p]; at != nil {

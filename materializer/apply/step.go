@@ -95,8 +95,8 @@ type Step interface {
 	// CloseSpan makes these changes visible after the current entry. Only Feature.Accept may call it.
 	CloseSpan(tables []log.TableID) error
 
-	// IsCommitting reports whether a table has an open span. Only Feature.Accept may call it.
-	IsCommitting(id log.TableID) bool
+	// Spans may be used only by Feature.Accept.
+	Spans
 
 	// Claiming reports whether the step is a preview that collects the locks that its mutations need.
 	Claiming() bool
@@ -109,6 +109,15 @@ type Step interface {
 
 	// Applied returns the outcomes of the mutations of the current batch so far.
 	Applied() []mutation.Applied
+}
+
+// Spans tells which tables large transactions are writing.
+type Spans interface {
+	// IsCommitting reports whether a table has an open span.
+	IsCommitting(id log.TableID) bool
+
+	// IsRedefining reports whether it has one of a transaction that has also changed the catalog.
+	IsRedefining(id log.TableID) bool
 }
 
 // Partition is a partition that a step has accessed. It is valid until the step is committed.

@@ -3,22 +3,17 @@ package matview
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/apply"
 )
 
-// Committing reports whether a large transaction has an open span in a table.
-type Committing func(log.TableID) bool
-
-// Holds reports whether a generation may have received a part of a large transaction, so that it must
+// isHeld reports whether a generation may have received a part of a large transaction, so that it must
 // not publish. The leader feeds only complete ones.
-func (is Committing) Holds(inputs []Input) bool {
-	return slices.ContainsFunc(inputs, func(in Input) bool { return in.Direct && is(in.Table.ID) })
+func isHeld(spans apply.Spans, inputs []Input) bool {
+	return slices.ContainsFunc(inputs, func(in Input) bool { return in.Direct && spans.IsCommitting(in.Table.ID) })
 }
 
-// Suspends reports whether a generation must only collect its input. Joins and backfills find rows
-// through unique and foreign keys, whose entries can be incomplete within a span.
-func (is Committing) Suspends(s *Status, g *catalog.Generation, inputs []Input) bool {
-	return slices.ContainsFunc(inputs, func(in Input) bool { return in.Direct && len(in.Table.Keys) > 0 && is(in.Table.ID) }) &&
-		(len(inputs) > 1 || !s.Filled(g))
+// IsSuspended reports whether a generation must only collect its input. Joins and backfills find rows
+// through unique and foreign keys, and a large transaction builds those that it adds last.
+func IsSuspended(spans apply.Spans, inputs []Input) bool {
+	return slices.ContainsFunc(inputs, func(in Input) bool { return in.Direct && len(in.Table.Keys) > 0 && spans.IsRedefining(in.Table.ID) })
 }

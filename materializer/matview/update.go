@@ -147,7 +147,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 	} else if s.Busy() {
 		budget = 0 // a writer pays for its own changes, and the leader for the backlog
 	}
-	more, err := s.Incomplete(g.Generation, g.inputs, u.feature.step.IsCommitting, u.feature.activeStatus)
+	more, err := s.Incomplete(g.Generation, g.inputs, u.feature.step, u.feature.activeStatus)
 	if err != nil {
 		return err
 	}
@@ -178,9 +178,7 @@ func (u *update) budget(base int64) (total, forInput int64) {
 	return total, total - base
 }
 
-func (u *update) isSuspended() bool {
-	return Committing(u.feature.step.IsCommitting).Suspends(&u.status, u.generation.Generation, u.generation.inputs)
-}
+func (u *update) isSuspended() bool { return IsSuspended(u.feature.step, u.generation.inputs) }
 
 func (f *feature) activeStatus(t *catalog.Table) (Status, error) {
 	return ReadStatus(f.step.Ordered(statekey.Feature(t.ID, t.Derived.Active.Number)))
@@ -193,8 +191,8 @@ func (s *Status) Unfinished(t *catalog.Table, g *catalog.Generation) bool {
 
 // Incomplete reports whether the inputs of a generation do not show one moment, so that it must not
 // publish. statusOf returns the status of the active generation of another view.
-func (s *Status) Incomplete(g *catalog.Generation, inputs []Input, committing Committing, statusOf func(*catalog.Table) (Status, error)) (bool, error) {
-	if s.Feeding || !s.Filled(g) || committing.Holds(inputs) {
+func (s *Status) Incomplete(g *catalog.Generation, inputs []Input, spans apply.Spans, statusOf func(*catalog.Table) (Status, error)) (bool, error) {
+	if s.Feeding || !s.Filled(g) || isHeld(spans, inputs) {
 		return true, nil
 	}
 	for _, in := range inputs {

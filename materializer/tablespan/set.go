@@ -34,6 +34,9 @@ func (s *Set) Has(id log.TableID) bool { return len(s.spans[id]) > 0 }
 // OpenOf returns the open span of a table, or nil.
 func (s *Set) OpenOf(id log.TableID) *Open { return s.open[id] }
 
+// Redefines reports whether a table has an open span with Open.Redefines.
+func (s *Set) Redefines(id log.TableID) bool { return s.open[id] != nil && s.open[id].Redefines }
+
 // First is like matview.Spans.First.
 func (s *Set) First(id log.TableID, matches func(matview.Span) bool) matview.Span {
 	all := s.spans[id]

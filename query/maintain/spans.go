@@ -27,5 +27,5 @@ func (r *round) awaitsCommit() bool {
 	blocks := func(in matview.Input) bool {
 		return in.Table != nil && r.view.IsCommitting(in.Table.ID) && (!r.status.Started || !in.Direct && r.view.CheckReadable(in.Table) != nil)
 	}
-	return slices.ContainsFunc(r.inputs, blocks) || matview.Committing(r.view.IsCommitting).Suspends(&r.status, r.generation, r.inputs)
+	return slices.ContainsFunc(r.inputs, blocks) || matview.IsSuspended(r.view, r.inputs)
 }

@@ -141,7 +141,7 @@ func (r *round) needsWork() (bool, error) {
 			return true, nil
 		}
 	}
-	more, err := s.Incomplete(r.generation, r.inputs, r.view.IsCommitting, r.statusOf)
+	more, err := s.Incomplete(r.generation, r.inputs, r.view, r.statusOf)
 	return s.Busy() || !more && s.Unfinished(r.table, r.generation) || s.Due() != 0 && r.due() <= r.now(), err
 }
 

@@ -18,22 +18,22 @@ import (
 // The schema far is in another Raft group, and so is the view that starts with its table.
 const largeSchema = `
 	CREATE TABLE a (id INT PRIMARY KEY, n INT, u INT UNIQUE); CREATE INDEX ON a (n);
-	CREATE TABLE b (id INT PRIMARY KEY, n INT); CREATE TABLE docs (id INT PRIMARY KEY);
-	INSERT INTO a SELECT range, 0, range FROM range(1500); INSERT INTO b SELECT range, 0 FROM range(1500);
+	CREATE TABLE b (id INT PRIMARY KEY, n INT, u INT); CREATE TABLE docs (id INT PRIMARY KEY);
+	INSERT INTO a SELECT range, 0, range FROM range(1500); INSERT INTO b SELECT range, 0, range FROM range(1500);
 	INSERT INTO docs SELECT range * 50 FROM range(30);
 	CREATE POLICY p ON docs USING (id = 0 OR id IN (SELECT id FROM a WHERE n = 0));
 	CREATE TABLE other (u INT PRIMARY KEY);
 	CREATE SCHEMA far; CREATE TABLE far.rates (n INT PRIMARY KEY); INSERT INTO far.rates VALUES (0), (1);
 	CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS n FROM a;
 	CREATE MATERIALIZED VIEW pairs AS SELECT a.n AS x, b.n AS y, count(*) AS c FROM a JOIN b USING (id) GROUP BY 1, 2;
-	CREATE MATERIALIZED VIEW matched AS SELECT count(*) AS c, sum(a.id) AS s FROM other JOIN a USING (u);
+	CREATE MATERIALIZED VIEW matched AS SELECT count(*) AS c, sum(b.id) AS s FROM other JOIN b USING (u);
 	CREATE MATERIALIZED VIEW far.fed AS SELECT r.n, count(*) AS c FROM far.rates r JOIN a USING (n) GROUP BY 1;
 	CREATE QUEUE jobs AS SELECT id FROM a WHERE n = 1 AND id % 100 = 0;
 	GRANT SELECT, SUBSCRIBE ON a, b, docs, total, pairs, far.fed, jobs TO editor`
 
 // largeWrites has more rows than spillRows, and each other statement has fewer.
 const (
-	largeWrites = "UPDATE a SET n = 1, u = u + 1; UPDATE b SET n = -1"
+	largeWrites = "UPDATE a SET n = 1, u = -u; UPDATE b SET n = -1, u = u + 1"
 	spillRows   = "1600"
 	otherWrite  = "INSERT INTO other SELECT range FROM range(1500)"
 )
@@ -87,7 +87,7 @@ func (h *heldCommit) start(t *testing.T) {
 
 // begin returns when some but not all steps of the transaction are applied.
 func (h *heldCommit) begin(definitions string) {
-	h.clients.Go(func() { h.admin("BEGIN; " + definitions + largeWrites + "; COMMIT") })
+	h.clients.Go(func() { h.admin("BEGIN; " + largeWrites + definitions + "; COMMIT") })
 	select {
 	case <-h.held:
 	case <-time.After(fixture.Patience):
@@ -198,7 +198,7 @@ func TestReadersAfterARestartWithinALargeCommit(t *testing.T) {
 func TestReadersWaitForALargeMigration(t *testing.T) {
 	t.Parallel()
 	h := startHeld(t)
-	h.begin("CREATE TABLE added (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW built AS SELECT sum(n) AS n FROM b; ")
+	h.begin("; ALTER TABLE b ADD UNIQUE (u); CREATE MATERIALIZED VIEW built AS SELECT sum(n) AS n FROM b")
 	for _, sql := range largeQueries {
 		h.clients.Go(func() {
 			if !h.check(sql, h.selected(sql)) {
