@@ -2,8 +2,8 @@ package constraint
 
 import (
 	"errors"
-	"maps"
 	"slices"
+	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -12,17 +12,16 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/spill"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// maxCascaded bounds the rows that the actions of one batch change.
-const maxCascaded = 100_000
-
 // HasActions reports whether any referential action may be due.
-func (f *Enforcer) HasActions() bool { return f.inserted != nil && f.acted < len(f.open) }
+func (f *Enforcer) HasActions() bool { return f.inserted != nil && f.open.count > 0 && !f.Partial }
 
 // Act runs the actions of the last mutation, which belongs to no statement. Its checks remain open.
 func (f *Enforcer) Act() (*problem.Error, error) {
-	f.parents = nil
+	f.parents = spill.Map{}
 	return f.result(f.runActions(new(Outcome)))
 }
 
@@ -30,132 +29,153 @@ func (f *Enforcer) Act() (*problem.Error, error) {
 // events. It adds the affected rows to o.
 func (f *Enforcer) runActions(o *Outcome) error {
 	for f.reuses = false; f.HasActions(); {
-		round := f.open[f.acted:]
-		f.acted = len(f.open)
-		merge(round)
-		var keys []keyID
-		for i := range round {
-			if e := &round[i]; e.kind != added && !slices.Contains(keys, e.key) {
-				keys = append(keys, e.key)
-			}
+		round, err := f.merge(f.open)
+		if err != nil {
+			return err
 		}
-		for _, id := range keys {
-			if err := f.runPass(id, round, o); err != nil {
-				return err
-			}
+		f.open = eventList{}
+		f.acted.extend(f.file, &round)
+		passes, err := f.passesOf(&round)
+		for i := 0; err == nil && i < len(passes); i++ {
+			err = f.runPass(&passes[i], o)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// arrival is the insertion of a child whose primary key an action has changed.
-type arrival struct {
-	child
-	row []byte
+// keyPass is the part of a round that runs the actions of one key.
+type keyPass struct {
+	at    catalog.TableKey
+	id    keyID
+	round *eventList
+
+	writes  bool // an event has an action
+	merged  bool // such an event is merged
+	updates bool // an event is an update
+}
+
+// acts reports whether the pass changes the children of e.
+func (p *keyPass) acts(e *event) bool { return e.key == p.id && e.action(p.at.Key).Writes() }
+
+// passesOf returns the passes of a round, in the order of their first events.
+func (f *Enforcer) passesOf(round *eventList) (all []keyPass, err error) {
+	err = round.each(f.file, func(e *event) error {
+		if e.kind == added {
+			return nil
+		}
+		i := slices.IndexFunc(all, func(p keyPass) bool { return p.id == e.key })
+		if i < 0 {
+			i, all = len(all), append(all, keyPass{at: f.resolve(e.key), id: e.key, round: round})
+		}
+		p := &all[i]
+		p.updates = p.updates || e.kind == updated
+		if p.acts(e) {
+			p.writes, p.merged = true, p.merged || e.merged
+		}
+		return nil
+	})
+	return all, err
 }
 
 // runPass runs the actions of one key. It inserts the moved children last, because one may get the
 // former primary key of another.
-func (f *Enforcer) runPass(id keyID, round []event, o *Outcome) error {
-	f.pass, f.arrivals = f.pass+1, nil
-	at := f.resolve(id)
-	children, err := f.children(id, round)
-	for i := 0; err == nil && i < len(children); i++ {
-		err = f.act(at, children[i], o)
+func (f *Enforcer) runPass(p *keyPass, o *Outcome) error {
+	f.pass, f.arrivals = f.pass+1, childList{}
+	if !p.writes {
+		return nil
 	}
-	for i := 0; err == nil && i < len(f.arrivals); i++ {
-		a := f.arrivals[i]
-		f.cause = a.cause
-		err = f.endAction(at, a.child, f.write(at.Table, mutation.Insert, a.Address, a.row))
+	if err := f.checkReuse(p); err != nil {
+		return err
 	}
-	return err
-}
-
-// merge combines the events of a row that several actions have changed in one round, because its
-// children still have the first value.
-func merge(round []event) {
-	type value struct {
-		key    keyID
-		prefix string
+	f.use(p.at.Table, UseWrite)
+	children, err := f.children(p)
+	if err == nil {
+		err = children.each(f.file, func(c *child) error { return f.act(p.at, *c, o) })
 	}
-	holders, latest, pass := map[value]*event{}, map[value]*event{}, 0
-	for i := range round {
-		e := &round[i]
-		if e.pass == 0 || e.kind == added {
-			continue
-		}
-		if e.pass != pass { // the events of one pass belong to different rows
-			maps.Copy(holders, latest)
-			clear(latest)
-			pass = e.pass
-		}
-		old := value{e.key, string(e.value.Prefix)}
-		if first := holders[old]; first != nil {
-			delete(holders, old)
-			first.kind, first.next, first.nextPrefix, e.merged = e.kind, e.next, e.nextPrefix, true
-			e = first
-		}
-		latest[value{e.key, string(e.nextPrefix)}] = e
+	if err != nil {
+		return err
 	}
+	return f.arrivals.each(f.file, func(c *child) error {
+		f.cause = c.cause
+		return f.endAction(p.at, *c, f.write(p.at.Table, mutation.Insert, c.Address, c.row))
+	})
 }
 
 // child is a row to which the action of an event applies.
 type child struct {
 	mutation.Address
 	cause *event
+	row   []byte // to be inserted, after the action has changed the primary key
 }
 
 // children lists the rows before any of them is changed, so that parents can exchange their values.
 // It omits the rows that were written after the deletion of their parent.
-func (f *Enforcer) children(id keyID, round []event) (all []child, err error) {
-	at, written := f.resolve(id), map[string]int{}
-	if err := f.checkReuse(at, round); err != nil {
-		return nil, err
-	}
-	for i := range round {
-		if e := &round[i]; e.key == id && e.kind == added {
-			written[string(e.entry)] = e.place
+func (f *Enforcer) children(p *keyPass) (all childList, err error) {
+	var written spill.Map
+	err = p.round.each(f.file, func(e *event) error {
+		if e.key == p.id && e.kind == added {
+			written.Set(f.file, string(e.entry), strconv.Itoa(e.place))
 		}
+		return nil
+	})
+	if err != nil {
+		return all, err
 	}
-	for i := range round {
-		e := &round[i]
-		if e.key != id || !e.action(at.Key).Writes() {
-			continue
+	err = p.round.each(f.file, func(e *event) error {
+		if !p.acts(e) {
+			return nil
 		}
-		for _, entry := range f.entries(at, e.value, maxCascaded+1) {
-			if f.cascaded++; f.cascaded > maxCascaded {
-				return nil, problem.New(problem.NotAtomic, "foreign keys would change more than %d rows at once", maxCascaded).
-					WithHint("change the referencing rows of %s first", at.Table.QualifiedName())
+		for entry := range f.store(p.at).All(e.value.Prefix, storage.After(e.value.Prefix)) {
+			f.cascaded++
+			if err := f.checkSize(p.at.Table); err != nil {
+				return err
 			}
-			if place, moved := written[string(entry.Key)]; (moved || !e.merged) && (e.kind == updated || place <= e.place) {
-				all = append(all, child{at.Table.Holder(entry.Value), e})
+			if place, moved := numberIn(written.Get(f.file, string(entry.Key))); (moved || !e.merged) && (e.kind == updated || place <= e.place) {
+				all.push(f.file, child{Address: p.at.Table.Holder(entry.Value), cause: e})
 			}
 		}
+		return nil
+	})
+	return all, err
+}
+
+// noteReuse sets reuses if a parent gets a value whose children the pass changes.
+func (f *Enforcer) noteReuse(p *keyPass) error {
+	if f.reuses || !p.updates {
+		return nil
 	}
-	return all, nil
+	var vacated spill.Map
+	err := p.round.each(f.file, func(e *event) error {
+		if p.acts(e) {
+			vacated.Set(f.file, string(e.value.Prefix), present)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return p.round.each(f.file, func(e *event) error {
+		f.reuses = f.reuses || e.key == p.id && e.kind == updated && vacated.Get(f.file, string(e.nextPrefix)) != ""
+		return nil
+	})
 }
 
 // checkReuse refuses an ambiguous action. Children are found by the former values of their parents. If
 // parents take each other's values, that works only where one step of one key changes each column.
-func (f *Enforcer) checkReuse(at catalog.TableKey, round []event) error {
-	vacated, merged := map[string]bool{}, false
-	for i := range round {
-		if e := &round[i]; e.kind != added && e.action(at.Key).Writes() && e.key == idOf(at) {
-			vacated[string(e.value.Prefix)], merged = true, merged || e.merged
-		}
+func (f *Enforcer) checkReuse(p *keyPass) error {
+	if err := f.noteReuse(p); err != nil {
+		return err
 	}
-	if len(vacated) == 0 {
-		return nil
-	}
-	f.reuses = f.reuses || slices.ContainsFunc(round, func(e event) bool {
-		return e.key == idOf(at) && e.kind == updated && vacated[string(e.nextPrefix)]
-	})
+	at := p.at
 	overlaps := func(k *catalog.Key) bool {
 		return k.ID != at.Key.ID && k.References != nil && k.References.OnUpdate.Writes() && slices.ContainsFunc(k.Parts, func(p catalog.KeyPart) bool {
 			return slices.ContainsFunc(at.Key.Parts, func(own catalog.KeyPart) bool { return own.Column == p.Column })
 		})
 	}
-	if f.reuses && (merged || slices.ContainsFunc(at.Table.Keys, overlaps)) {
+	if f.reuses && (p.merged || slices.ContainsFunc(at.Table.Keys, overlaps)) {
 		return problem.New(problem.Unsupported, "the foreign keys of %s cannot follow rows that take each other's keys", at.Table.QualifiedName()).
 			WithHint("change the keys to unused values first")
 	}
@@ -181,6 +201,9 @@ func (f *Enforcer) act(at catalog.TableKey, c child, o *Outcome) error {
 // endAction ends the action on a child, and returns its error without the values of the row.
 func (f *Enforcer) endAction(at catalog.TableKey, c child, err error) error {
 	f.cause = nil
+	if err == nil {
+		return f.relieve()
+	}
 	p := problem.As(err)
 	if _, described := errors.AsType[*rejection.Refusal](err); p == nil || described {
 		return err
@@ -191,7 +214,7 @@ func (f *Enforcer) endAction(at catalog.TableKey, c child, err error) error {
 	if violated {
 		hidden.Reason = p.Reason
 	}
-	return hidden.Because(&rejection.Refusal{Mutation: c.cause.place, Table: at.Table.ID, Detail: p.Message, Evidence: evidence})
+	return hidden.Because(&rejection.Refusal{Mutation: f.blame(c.cause.place), Table: at.Table.ID, Detail: p.Message, Evidence: evidence})
 }
 
 // rewrite sets the referencing columns of a child, which may change its primary key.
@@ -210,7 +233,8 @@ func (f *Enforcer) rewrite(at catalog.TableKey, c child, raw []byte) error {
 	}
 	m, err := t.RowMutation(mutation.Upsert, values)
 	if err == nil && m.Address() != c.Address {
-		f.arrivals, f.movingTo = append(f.arrivals, arrival{child{m.Address(), c.cause}, m.Row}), m.Row
+		f.arrivals.push(f.file, child{m.Address(), c.cause, m.Row})
+		f.movingTo = m.Row
 		err = f.write(t, mutation.Remove, c.Address, nil)
 		f.movingTo = nil
 		return err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -38,7 +39,8 @@ const (
 )
 
 func (f *Enforcer) newEvent(at catalog.TableKey, kind eventKind, v catalog.KeyValue) event {
-	e := event{key: idOf(at), kind: kind, value: v, place: f.step.Place()}
+	e := event{key: idOf(at), kind: kind, value: v, place: f.place()}
+	f.noted, f.deferrable = cmp.Or(f.noted, f.step.Candidate()), f.deferrable || at.Key.Deferrable || at.Key.Deferred
 	if f.cause != nil {
 		e.place, e.pass = f.cause.place, f.pass
 	}
@@ -59,8 +61,8 @@ func (e *event) action(k *catalog.Key) catalog.Action {
 
 // Check implements apply.Feature.
 func (f *Enforcer) Check(t *catalog.Table, c *row.Change) (*problem.Error, error) {
-	if f.upserted != nil && f.cause == nil && f.step.Place() < f.upsertEnd {
-		f.upserted[mutation.Address{Partition: c.Partition, Key: string(c.Key)}] = true
+	if f.cause == nil && f.place() < f.upsertEnd {
+		f.upserted.Set(f.file, RowName(mutation.Address{Partition: c.Partition, Key: string(c.Key)}), present)
 	}
 	before, err := decode(t, c.Old)
 	if err != nil {
@@ -69,7 +71,7 @@ func (f *Enforcer) Check(t *catalog.Table, c *row.Change) (*problem.Error, error
 	after, err := decode(t, c.New)
 	if err == nil && before != nil {
 		err = f.noteReferenced(t, c, before)
-	} else if len(f.open) > 0 && f.inserted != nil {
+	} else if f.inserted != nil && f.workspace == nil {
 		f.inserted[f.step.Place()] = c.New
 	}
 	for _, k := range t.Keys {
@@ -103,7 +105,7 @@ func (f *Enforcer) update(at catalog.TableKey, c *row.Change, before, after *row
 	if v.Prefix == nil {
 		return nil
 	}
-	if err := f.add(at, v, at.Key.Entry(v, c.Partition.ID, c.Key)); err != nil {
+	if err := f.add(at, v, at.Key.Entry(v, c.Partition.ID, c.Key), f.note); err != nil {
 		f.claimValue(at, v, lock.KeyShare) // waits for a transaction that removes the value
 		return err
 	}
@@ -117,14 +119,17 @@ func (f *Enforcer) isTaken(at catalog.TableKey, entry storage.Entry) bool {
 	return holder != nil && !bytes.Equal(holder, entry.Value)
 }
 
-// add stages an entry. A strict key is checked at once, and any other gets an event.
-func (f *Enforcer) add(at catalog.TableKey, v catalog.KeyValue, entry storage.Entry) error {
+func (f *Enforcer) note(e event) { f.open.push(f.file, e) }
+
+// add stages an entry. A strict key is checked at once. For any other, note receives an event.
+func (f *Enforcer) add(at catalog.TableKey, v catalog.KeyValue, entry storage.Entry, note func(event)) error {
 	s, e := f.store(at), f.newEvent(at, added, v)
 	if e.entry = entry.Key; !at.Key.IsStrict() {
-		f.open = append(f.open, e)
+		note(e)
 	} else if f.isTaken(at, entry) {
 		if at.Table.Options.DeadLetters { // the holder may be a record that is rejected itself
-			return cmp.Or[error](f.checkAll(f.open), f.violation(at, &e))
+			all := f.takeEvents()
+			return cmp.Or[error](f.checkAll(&all), f.violation(at, &e))
 		}
 		return f.violation(at, &e)
 	}
@@ -155,7 +160,8 @@ func (f *Enforcer) noteReferenced(t *catalog.Table, c *row.Change, before *row.R
 			if err := f.noteParent(t, mutation.Address{Partition: c.Partition, Key: string(c.Key)}); err != nil {
 				return err
 			}
-			if f.open = append(f.open, e); f.inserted == nil {
+			f.note(e)
+			if f.inserted == nil {
 				f.inserted = map[int][]byte{}
 			}
 		}
@@ -169,13 +175,11 @@ func (f *Enforcer) noteParent(t *catalog.Table, at mutation.Address) error {
 	if f.step.Claim(lock.Claim{Address: at, Mode: lock.Update}); f.cause != nil {
 		return nil
 	}
-	if place, again := f.parents[at]; again && place != f.step.Place() {
+	name := RowName(at)
+	if place, again := numberIn(f.parents.Get(f.file, name)); again && place != f.place() {
 		return problem.New(problem.Cardinality, "the statement changes a referenced row of %s twice", t.QualifiedName())
 	}
-	if f.parents == nil {
-		f.parents = map[mutation.Address]int{}
-	}
-	f.parents[at] = f.step.Place()
+	f.parents.Set(f.file, name, strconv.Itoa(f.place()))
 	return nil
 }
 
@@ -234,13 +238,11 @@ func (f *Enforcer) arbitrate(t *catalog.Table, d *codec.Decoder) (o Outcome, err
 
 // beginUpsert rejects ON CONFLICT DO UPDATE of a row that its statement has already written.
 func (f *Enforcer) beginUpsert(t *catalog.Table) error {
-	if f.upserted[f.arbiter.holder] {
+	if f.upserted.Get(f.file, RowName(f.arbiter.holder)) != "" {
 		return problem.New(problem.Cardinality, "ON CONFLICT DO UPDATE cannot change a row of %s twice", t.QualifiedName()).
 			WithHint("remove the duplicates from the proposed rows")
 	}
-	if f.upsertEnd = f.step.Place() + 1 + f.arbiter.followers; f.upserted == nil {
-		f.upserted = map[mutation.Address]bool{}
-	}
+	f.upsertEnd = f.place() + 1 + f.arbiter.followers
 	return nil
 }
 
@@ -256,40 +258,46 @@ func (f *Enforcer) follow(m *mutation.Raw) {
 	}
 }
 
-// maxBuilt bounds the rows that one batch adds to keys, because all other writes wait for it.
-const maxBuilt = 1_000_000
-
 // build evaluates a Build.
 func (f *Enforcer) build(b Build) error {
 	at := f.resolve(keyID{b.Partition.Table, b.Key})
 	if at.Key == nil || int(b.Partition.ID) >= at.Table.Partitions {
 		return problem.New(problem.UnknownConstraint, "the constraint was dropped while it was being added")
 	}
-	rows, from := f.step.Rows(at.Table, b.Partition.ID), len(f.open)
+	f.use(at.Table, UseBuild)
+	if !at.Key.IsUnique() {
+		f.use(f.step.Candidate().Target(at.Table, at.Key).Table, UseBuild)
+	}
+	rows := f.step.Rows(at.Table, b.Partition.ID)
 	for {
 		page := rows.Scan(b.From, b.To, 1024)
 		if err := rows.Err(); err != nil || len(page) == 0 {
 			return err
 		}
-		if f.built += len(page); f.built > maxBuilt {
-			return problem.New(problem.NotAtomic, "%s has too many rows to be checked in one step", at.Table.QualifiedName()).
-				WithHint("add the constraint with a separate statement, outside of a transaction")
+		if err := f.buildPage(at, b, page); err != nil {
+			return err
 		}
-		for _, e := range page {
-			if err := f.buildRow(at, b, e); err != nil {
-				return err
-			}
-		}
-		if b.Validate {
-			if err := f.checkAll(f.open[from:]); err != nil {
-				return err
-			}
-		}
-		f.open, b.From = f.open[:from], append(page[len(page)-1].Key, 0)
+		b.From = append(page[len(page)-1].Key, 0)
 	}
 }
 
-func (f *Enforcer) buildRow(at catalog.TableKey, b Build, e storage.Entry) error {
+func (f *Enforcer) buildPage(at catalog.TableKey, b Build, page []storage.Entry) error {
+	var events eventList
+	f.built += len(page)
+	err := f.checkSize(at.Table)
+	for i := 0; err == nil && i < len(page); i++ {
+		err = f.buildRow(at, b, page[i], func(e event) { events.push(nil, e) })
+	}
+	if err == nil && b.Validate {
+		err = f.checkAll(&events)
+	}
+	if err != nil {
+		return err
+	}
+	return f.relieve()
+}
+
+func (f *Enforcer) buildRow(at catalog.TableKey, b Build, e storage.Entry, note func(event)) error {
 	stored, _, err := row.DecodeStored(e.Value)
 	if err != nil {
 		return err
@@ -307,8 +315,8 @@ func (f *Enforcer) buildRow(at catalog.TableKey, b Build, e storage.Entry) error
 	}
 	if c := f.step.Candidate(); c.IsPrivate() && c.Committed().TableByID(at.Table.ID).KeyByID(b.Key) != nil {
 		// A preview validates a key that has its entries. A staged copy would hide concurrent deletions.
-		f.open = append(f.open, f.newEvent(at, added, v))
+		note(f.newEvent(at, added, v))
 		return nil
 	}
-	return f.add(at, v, at.Key.Entry(v, b.Partition.ID, e.Key))
+	return f.add(at, v, at.Key.Entry(v, b.Partition.ID, e.Key), note)
 }

@@ -12,108 +12,158 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/spill"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // end runs the actions of a statement, and then the checks that are not deferred.
 func (f *Enforcer) end(end End) (o Outcome, err error) {
+	if f.Partial {
+		return o, nil
+	}
 	if err := f.link(end.Moves); err != nil {
 		return o, err
 	}
 	if err := f.runActions(&o); err != nil {
 		return o, err
 	}
-	f.upserted, f.upsertEnd = nil, 0
-	events := f.open
-	if f.open, f.inserted, f.parents, f.acted = nil, nil, nil, 0; end.Recheck {
-		events, f.deferred = slices.Concat(f.deferred, events), nil
+	f.upserted, f.upsertEnd, f.inserted, f.parents = spill.Map{}, 0, nil, spill.Map{}
+	events := f.takeEvents()
+	if end.Recheck {
+		f.deferred.extend(f.file, &events)
+		events, f.deferred = f.deferred, eventList{}
 	}
-	due := events[:0]
-	for _, e := range events {
+	due, err := f.postpone(end, &events)
+	if err != nil {
+		return o, err
+	}
+	return o, f.checkAll(&due)
+}
+
+// takeEvents removes and returns the events of the current statement.
+func (f *Enforcer) takeEvents() eventList {
+	all := f.acted
+	all.extend(f.file, &f.open)
+	f.acted, f.open = eventList{}, eventList{}
+	return all
+}
+
+// postpone keeps the events that end defers, and returns the others.
+func (f *Enforcer) postpone(end End, events *eventList) (due eventList, err error) {
+	if !f.deferrable && !end.Recheck && f.step.Candidate() == f.noted {
+		return *events, nil
+	}
+	err = events.each(f.file, func(original *event) error {
+		e := *original
 		if at := f.resolve(e.key); at.Key != nil && end.defers(at) && e.action(at.Key) == catalog.NoAction {
-			f.deferred = append(f.deferred, e)
-			continue
+			f.deferred.push(f.file, e)
+			return nil
 		}
 		if end.Recheck {
-			e.place = f.step.Place()
+			e.place = f.place()
 		}
-		due = append(due, e)
-	}
-	return o, f.checkAll(due)
+		due.push(f.file, e)
+		return nil
+	})
+	return due, err
 }
 
 // link turns the deletions of moved rows into updates.
 func (f *Enforcer) link(moves []Move) error {
-	if len(moves) == 0 {
+	if len(moves) == 0 || f.workspace != nil {
 		return nil
 	}
 	here, successors := f.step.Place(), make(map[int][]byte, len(moves))
 	for _, m := range moves {
 		successors[here-m.Remove] = f.inserted[here-m.Insert]
 	}
-	for i := range f.open {
-		e := &f.open[i]
+	for i := range f.open.items {
+		e := &f.open.items[i]
 		if at := f.resolve(e.key); e.kind == deleted && at.Key != nil && successors[e.place] != nil {
 			if err := e.replaceBy(f.step.Candidate().Target(at.Table, at.Key), successors[e.place]); err != nil {
 				return err
 			}
 		}
 	}
-	f.open = slices.DeleteFunc(f.open, func(e event) bool { return e.value.Prefix == nil })
+	f.open.items = slices.DeleteFunc(f.open.items, func(e event) bool { return e.value.Prefix == nil })
+	f.open.count = len(f.open.items)
 	return nil
 }
 
-// checkAll checks each value of the events once.
-func (f *Enforcer) checkAll(events []event) error {
+// maxSeenBytes bounds the memory with which checkAll avoids checking a value twice.
+const maxSeenBytes = 8 << 20
+
+// checkAll checks the values of the events.
+func (f *Enforcer) checkAll(events *eventList) error {
 	type subject struct {
 		key   keyID
 		kind  eventKind
 		value string
 	}
-	seen := map[subject]bool{}
-	for i := range events {
-		e := &events[i]
-		at, s := f.resolve(e.key), subject{e.key, e.kind, string(e.value.Prefix)}
-		if at.Key == nil || seen[s] {
-			continue
+	const perSubject = 64
+	seen, size := map[subject]bool{}, 0
+	return events.each(f.file, func(e *event) error {
+		if seen[subject{e.key, e.kind, string(e.value.Prefix)}] {
+			return nil
 		}
-		seen[s] = true
-		if ok, err := f.holds(at, e); err != nil {
+		at := f.resolve(e.key)
+		if at.Key == nil {
+			return nil
+		}
+		if size += len(e.value.Prefix) + perSubject; size > maxSeenBytes {
+			clear(seen)
+			size = 0
+		}
+		seen[subject{e.key, e.kind, string(e.value.Prefix)}] = true
+		if ok, err := f.holds(at, e); ok || err != nil {
 			return err
-		} else if !ok {
-			return f.violation(at, f.culprit(at, e, events))
 		}
-	}
-	return nil
+		culprit, err := f.culprit(at, e, events)
+		if err != nil {
+			return err
+		}
+		return f.violation(at, culprit)
+	})
 }
 
 // culprit returns the event to blame for the violation that e has found: the last one of its value,
 // unless e has removed a parent that already had children.
-func (f *Enforcer) culprit(at catalog.TableKey, e *event, events []event) *event {
-	last, adds := e, 0
-	for i := range events {
-		if other := &events[i]; other.key == e.key && bytes.Equal(other.value.Prefix, e.value.Prefix) {
-			if last = other; other.kind == added {
-				adds++
-			}
+func (f *Enforcer) culprit(at catalog.TableKey, e *event, events *eventList) (*event, error) {
+	last, adds := *e, 0
+	err := events.each(f.file, func(other *event) error {
+		if other.key == e.key && bytes.Equal(other.value.Prefix, e.value.Prefix) {
+			last, adds = *other, adds+flag(other.kind == added)
+		}
+		return nil
+	})
+	if e.action(at.Key) == catalog.Restrict || e.kind != added && f.hasMoreThan(at, e.value, adds) {
+		return e, err
+	}
+	return &last, err
+}
+
+// hasMoreThan reports whether more than n rows have a value.
+func (f *Enforcer) hasMoreThan(at catalog.TableKey, v catalog.KeyValue, n int) bool {
+	for range f.store(at).All(v.Prefix, storage.After(v.Prefix)) {
+		if n--; n < 0 {
+			return true
 		}
 	}
-	if e.action(at.Key) == catalog.Restrict || e.kind != added && len(f.entries(at, e.value, adds+1)) > adds {
-		return e
-	}
-	return last
+	return false
 }
 
 // holds reports whether the current rows with the value of e satisfy its key.
 func (f *Enforcer) holds(at catalog.TableKey, e *event) (bool, error) {
 	if at.Key.IsUnique() {
-		return len(f.entries(at, e.value, 2)) < 2, nil
+		return !f.hasMoreThan(at, e.value, 1), nil
 	}
 	if e.action(at.Key) != catalog.Restrict {
 		if found, err := f.hasParent(at, e.value); found || err != nil {
 			return found, err
 		}
 	}
-	children := f.entries(at, e.value, 1)
+	f.use(at.Table, UseChildren)
+	children := f.store(at).Scan(e.value.Prefix, storage.After(e.value.Prefix), 1)
 	for _, child := range children { // waits for a transaction that changes the child
 		f.step.Claim(lock.Claim{Address: at.Table.Holder(child.Value), Mode: lock.Share})
 	}
@@ -125,6 +175,7 @@ func (f *Enforcer) hasParent(at catalog.TableKey, v catalog.KeyValue) (bool, err
 	if to.Key == nil {
 		return false, nil
 	}
+	f.use(to.Table, UseParent)
 	parent, ok := Parent(to, v, func(key []byte) []byte { return f.store(to).Get(key) })
 	if !ok {
 		return false, nil
@@ -167,7 +218,7 @@ func (f *Enforcer) valueOf(at catalog.TableKey, r *row.Row) (catalog.KeyValue, e
 	}
 	p := problem.As(err)
 	return v, problem.New(p.Code, "index %q of %s cannot be computed for a row", at.Key.Label(), at.Table.QualifiedName()).
-		WithState(p.State).Because(&rejection.Refusal{Mutation: f.newEvent(at, added, v).place, Table: at.Table.ID, Detail: p.Message})
+		WithState(p.State).Because(&rejection.Refusal{Mutation: f.blame(f.newEvent(at, added, v).place), Table: at.Table.ID, Detail: p.Message})
 }
 
 // violation returns the error for e. Only its Refusal has values.
@@ -203,11 +254,11 @@ func (f *Enforcer) violation(at catalog.TableKey, e *event) *problem.Error {
 	}
 	detail := "(" + strings.Join(quoted.Table.PartNames(quoted.Key, places), ", ") + ") = (" + strings.Join(values, ", ") + ")"
 	evidence := rejection.KeyEvidence(quoted.Table, quoted.Key, places, e.value.Parts)
-	if at.Table.Kind == catalog.User && p.Reason == problem.MissingParent && e.entry != nil {
+	if at.Table.Kind == catalog.User && p.Reason == problem.MissingParent && len(e.entry) > 0 {
 		evidence.Owner = f.ownerOf(at, e.entry) // a reference to a shared table does not include the user
 	}
 	p.Object = rejection.ConstraintObject(at.Table, name)
-	return p.Because(&rejection.Refusal{Mutation: e.place, Table: quoted.Table.ID, Detail: detail, Evidence: evidence})
+	return p.Because(&rejection.Refusal{Mutation: f.blame(e.place), Table: quoted.Table.ID, Detail: detail, Evidence: evidence})
 }
 
 // ownerOf returns the user whose row of a user table has an entry, or "".

@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/spill"
 )
 
 // Step is what an Enforcer needs of the step.
@@ -34,6 +34,7 @@ type Step interface {
 // Enforcer is the apply.Feature for keys. Internally, a *problem.Error rejects the batch.
 type Enforcer struct {
 	apply.Base
+	mode
 	step Step
 	eval catalog.Evaluator
 
@@ -42,22 +43,26 @@ type Enforcer struct {
 
 	undo     []apply.Undo
 	stores   map[keyID]*apply.Ordered // used since Keep or Rollback
-	open     []event                  // of the current statement
+	acted    eventList                // the events of the current statement whose actions have run
+	open     eventList                // its other events
 	inserted map[int][]byte           // the rows that it has inserted after an event, by position
-	acted    int                      // the events in open whose actions have run
-	parents  map[mutation.Address]int // the rows that it has given an event, with their positions
-	deferred []event                  // of earlier statements
-	kept     []event                  // deferred, as of Keep
+	parents  spill.Map                // the rows that it has given an event, with their positions
+	deferred eventList                // of earlier statements
+	kept     eventList                // deferred, as of Keep
+
+	base       int              // see place
+	noted      *catalog.Catalog // at the first event
+	deferrable bool             // the key of an event was deferrable
 
 	arbiter  Outcome // while it has followers
 	cause    *event  // whose action is running, or nil
 	movingTo []byte  // the new row while an action removes the old one
 
 	pass     int       // counts the passes, each of which runs the actions of one key
-	arrivals []arrival // of the current pass
+	arrivals childList // of the current pass
 
-	upserted  map[mutation.Address]bool // the rows that the statement's ON CONFLICT DO UPDATE has written
-	upsertEnd int                       // the position after the followers of its latest Arbiter
+	upserted  spill.Map // the rows that the statement's ON CONFLICT DO UPDATE has written
+	upsertEnd int       // the position after the followers of its latest Arbiter
 
 	reuses bool // the running actions give a parent the former value of another
 
@@ -113,21 +118,25 @@ func (f *Enforcer) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, erro
 
 // Finish ends the last statement. If the transaction ends too, it runs the deferred checks.
 func (f *Enforcer) Finish(commits bool) (*problem.Error, error) {
-	if len(f.open)+len(f.deferred) == 0 {
+	if f.acted.count+f.open.count+f.deferred.count == 0 {
 		return nil, nil
 	}
 	_, err := f.end(End{})
 	if err == nil && commits {
-		err, f.deferred = f.checkAll(f.deferred), nil
+		err = f.checkAll(&f.deferred)
+		f.deferred = eventList{}
 	}
 	return f.result(err)
 }
 
 // Deferred returns the number of postponed checks.
-func (f *Enforcer) Deferred() int { return len(f.deferred) }
+func (f *Enforcer) Deferred() int { return f.deferred.count }
 
 // result separates rejections from failures. A failed read invalidates any other result.
 func (f *Enforcer) result(err error) (*problem.Error, error) {
+	if err := f.file.Err(); err != nil {
+		return nil, err
+	}
 	for _, s := range f.stores {
 		if err := s.Err(); err != nil {
 			return nil, err
@@ -144,7 +153,8 @@ func (f *Enforcer) result(err error) (*problem.Error, error) {
 
 // Keep makes the effects so far permanent: Rollback undoes only later ones.
 func (f *Enforcer) Keep() {
-	*f = Enforcer{step: f.step, eval: f.eval, deferred: f.deferred, kept: f.deferred}
+	f.keptCascaded, f.keptBuilt = f.keptCascaded+f.cascaded, f.keptBuilt+f.built
+	*f = Enforcer{mode: f.mode, step: f.step, eval: f.eval, deferred: f.deferred, kept: f.deferred}
 }
 
 // Rollback implements apply.Feature.
@@ -152,7 +162,7 @@ func (f *Enforcer) Rollback() {
 	for _, u := range slices.Backward(f.undo) {
 		u.Run()
 	}
-	f.deferred = f.kept
+	f.deferred, f.cascaded, f.built = f.kept, 0, 0
 	f.Keep()
 }
 
@@ -185,11 +195,6 @@ func (f *Enforcer) store(at catalog.TableKey) *apply.Ordered {
 		f.stores[idOf(at)] = s
 	}
 	return s
-}
-
-// entries returns up to limit entries of the rows with a value.
-func (f *Enforcer) entries(at catalog.TableKey, v catalog.KeyValue, limit int) []storage.Entry {
-	return f.store(at).Scan(v.Prefix, storage.After(v.Prefix), limit)
 }
 
 // read returns the encoded row at an address, or nil.

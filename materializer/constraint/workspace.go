@@ -1,0 +1,138 @@
+package constraint
+
+import (
+	"errors"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/spill"
+)
+
+// Use is a way in which a statement depends on a table.
+type Use uint8
+
+// The uses of a table.
+const (
+	UseWrite    Use = iota // its rows are changed
+	UseParent              // the referenced values that it has must remain
+	UseChildren            // it must get no references to removed values
+	UseBuild               // it is on either side of a key that is being built
+)
+
+// Workspace is a transaction on disk, whose statements consist of several batches and have no size
+// limit. Its methods record their errors in its file.
+type Workspace interface {
+	// Use precedes each use of a table.
+	Use(table log.TableID, use Use)
+	// Relieve moves the writes of the step to disk if they are many. It calls Enforcer.Stored then.
+	Relieve()
+}
+
+// mode is the part of an Enforcer that outlasts a batch.
+type mode struct {
+	// Limit, unless it is 0, is the number of rows that all kept batches together may cascade to or add
+	// to keys. They must also fit into one batch. Otherwise the error is ErrLimit.
+	Limit int
+
+	// Partial omits all actions, and all checks that follow a statement.
+	Partial bool
+
+	workspace Workspace   // nil in memory
+	file      *spill.File // likewise
+
+	keptCascaded, keptBuilt int
+}
+
+// ErrLimit reports that Enforcer.Limit is exceeded.
+var ErrLimit = errors.New("constraint: too many rows for a transaction in memory")
+
+// Postponed holds the deferred checks of a Workspace.
+type Postponed struct{ events eventList }
+
+// Postponed returns the checks that Keep has kept.
+func (f *Enforcer) Postponed() Postponed { return Postponed{f.kept} }
+
+// Len returns the number of checks.
+func (p *Postponed) Len() int { return p.events.count }
+
+// Attach makes a new Enforcer keep its events in the file of w. It cannot be used after a Rollback.
+func (f *Enforcer) Attach(w Workspace, file *spill.File, p Postponed) {
+	f.workspace, f.file, f.deferred, f.kept = w, file, p.events, p.events
+}
+
+// Stored reports that the Workspace has taken over the staged entries.
+func (f *Enforcer) Stored() { f.undo, f.Outcomes = f.undo[:0], nil }
+
+// Continue ends a batch of some mutations, but not its statement.
+func (f *Enforcer) Continue(mutations int) { f.base += mutations }
+
+// Moving announces the row that replaces the one that the next mutation removes, or nil. A Workspace
+// uses it instead of End.Moves.
+func (f *Enforcer) Moving(successor []byte) { f.movingTo = successor }
+
+// Successors returns the arguments of Moving for the End.Moves in a batch, by position.
+func Successors(batch []mutation.Mutation) map[int][]byte {
+	rows := map[int][]byte{}
+	for i := range batch {
+		if batch[i].Op != mutation.EndStatement {
+			continue
+		}
+		for _, m := range decodeEnd(&codec.Decoder{Src: batch[i].Row}).Moves {
+			rows[i-m.Remove] = batch[i-m.Insert].Row
+		}
+	}
+	return rows
+}
+
+// place returns the position of the current mutation, counting the batches that Continue has ended.
+func (f *Enforcer) place() int { return f.base + f.step.Place() }
+
+// blame converts a result of place to a position in the batch. The current mutation stands for those of
+// other batches.
+func (f *Enforcer) blame(place int) int {
+	if f.workspace != nil && (place < f.base || place > f.place()) {
+		return f.step.Place()
+	}
+	return place - f.base
+}
+
+func (f *Enforcer) use(t *catalog.Table, use Use) {
+	if f.workspace != nil && t != nil {
+		f.workspace.Use(t.ID, use)
+	}
+}
+
+func (f *Enforcer) relieve() error {
+	if f.workspace != nil {
+		f.workspace.Relieve()
+	}
+	return f.file.Err()
+}
+
+// The number of rows that one batch may change through actions, and add to keys. All other writes wait
+// for it.
+const (
+	maxCascaded = 100_000
+	maxBuilt    = 1_000_000
+)
+
+// checkSize follows an increase of cascaded or built by rows of t.
+func (f *Enforcer) checkSize(t *catalog.Table) error {
+	cascaded, built := f.keptCascaded+f.cascaded, f.keptBuilt+f.built
+	switch {
+	case f.workspace != nil:
+		return f.file.Err()
+	case f.Limit > 0 && (cascaded+built > f.Limit || cascaded > maxCascaded || built > maxBuilt):
+		return ErrLimit
+	case f.cascaded > maxCascaded:
+		return problem.New(problem.NotAtomic, "foreign keys would change more than %d rows at once", maxCascaded).
+			WithReason(problem.Oversized).WithHint("change the referencing rows of %s first", t.QualifiedName())
+	case f.built > maxBuilt:
+		return problem.New(problem.NotAtomic, "%s has too many rows to be checked in one step", t.QualifiedName()).
+			WithReason(problem.Oversized).WithHint("add the constraint with a separate statement, outside of a transaction")
+	}
+	return nil
+}
