@@ -91,7 +91,12 @@ func (p *Preview) PinOutcome(ms []mutation.Mutation, mutation int) {
 }
 
 // HasDeferred reports whether the mutations leave constraints to be checked at the commit.
-func (p *Preview) HasDeferred() bool { return p.step != nil && p.step.constraints.Deferred() > 0 }
+func (p *Preview) HasDeferred() bool {
+	if p.workspace != nil {
+		return p.workspace.settled.postponed.Len() > 0
+	}
+	return p.step != nil && p.step.constraints.Deferred() > 0
+}
 
 // recordKeys is the part of record for constraints. It precedes the rest.
 func (p *Preview) recordKeys(s *step) {

@@ -51,7 +51,7 @@ func (p *prefetch) load(s *step, from *mutation.BatchReader) error {
 		if err != nil {
 			return err
 		}
-		if at.New || at.keys.IsNew(m.Key) {
+		if at.New && !s.isOnDisk() || at.keys.IsNew(m.Key) {
 			p.known[i] = true
 			continue
 		}
@@ -65,7 +65,7 @@ func (p *prefetch) read(s *step, rows lookups) {
 	for _, all := range rows {
 		slices.SortFunc(all, compareLookups)
 	}
-	lookUp(s.m.backend, rows, s.store.sorted())
+	lookUp(s.withWorkspace(s.m.backend), rows, s.store.sorted())
 	for _, all := range rows {
 		for _, l := range all {
 			p.values[l.place], p.known[l.place] = l.value, l.known
@@ -121,7 +121,7 @@ func (p *keyPrefetch) Value(name storage.PartitionName, key []byte) ([]byte, err
 
 // storeReader returns the reader of the committed state.
 func (s *step) storeReader() *keyPrefetch {
-	s.reads.Backend, s.store.Reader = s.m.backend, &s.reads
+	s.reads.Backend, s.store.Reader = s.m.backend, s.withWorkspace(&s.reads)
 	return &s.store
 }
 

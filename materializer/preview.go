@@ -37,6 +37,12 @@ type Preview struct {
 	// Commits makes Add check the deferred constraints too.
 	Commits bool
 
+	// Limit, unless it is 0, is the number of rows that all mutations together may cascade to or add to
+	// keys. Beyond it, or beyond what one batch may do, Add and Try stop with ErrOutgrown before Admit.
+	Limit int
+
+	workspace *Workspace // that has the changes, or nil
+
 	state   *Materializer
 	private privateCatalog
 	now     int64
@@ -66,6 +72,9 @@ type previewed struct {
 func (m *Materializer) NewPreview(now int64) *Preview {
 	return &Preview{state: m, now: now, last: map[mutation.Address]previewed{}}
 }
+
+// Inherit gives p the Admit and the Limit of the Preview that it replaces.
+func (p *Preview) Inherit(old *Preview) { p.Admit, p.Limit = old.Admit, old.Limit }
 
 // Preview works out b without proposing it. It is NewPreview followed by Add.
 func (m *Materializer) Preview(b *mutation.Batch, now int64) (*Preview, error) {
@@ -98,12 +107,17 @@ func (p *Preview) Add(b *mutation.Batch) error {
 }
 
 // Try works out what Add would, but leaves p as it is. The result has the mutations of b alone, and
-// a Refusal counts from the first of them. Its Row method also returns the rows of p.
+// a Refusal counts from the first of them. Its Row method also returns the rows of p. In a
+// Workspace, Try omits the actions and checks that follow a statement.
 func (p *Preview) Try(b *mutation.Batch) (*Preview, error) {
 	tried := p.state.NewPreview(p.now)
 	tried.parent = p
 	if len(b.Mutations) == 0 {
 		return tried, nil
+	}
+	if p.workspace != nil { // its step may be within a statement
+		p = new(*p)
+		p.step, p.Admit = nil, nil
 	}
 	defer p.trim()
 	if err := p.fold(b); err != nil {
@@ -114,8 +128,8 @@ func (p *Preview) Try(b *mutation.Batch) (*Preview, error) {
 	return tried, nil
 }
 
-// fold leaves the drafts of b in the step.
-func (p *Preview) fold(b *mutation.Batch) error {
+// prepare gives b and its catalog to the step.
+func (p *Preview) prepare(b *mutation.Batch) error {
 	if err := b.CheckExpressions(); err != nil {
 		return err
 	}
@@ -129,9 +143,16 @@ func (p *Preview) fold(b *mutation.Batch) error {
 	if p.state.features.Active() < feature.Safeguards {
 		dropExactValues(s.catalog, b)
 	}
-	if err := s.reader.Reset(mutation.EncodeBatch(b)); err != nil {
+	s.watched = nil // the catalog may have changed
+	return s.reader.Reset(mutation.EncodeBatch(b))
+}
+
+// fold leaves the drafts of b in the step.
+func (p *Preview) fold(b *mutation.Batch) error {
+	if err := p.prepare(b); err != nil {
 		return err
 	}
+	s := p.step
 	if err := p.load(b); err != nil {
 		s.overlay.rollback()
 		return err
@@ -140,9 +161,12 @@ func (p *Preview) fold(b *mutation.Batch) error {
 		s.applier.visible = func(row []byte) (bool, error) { return p.Visible(s.place, row) }
 		defer func() { s.applier.visible = nil }()
 	}
-	s.watched = nil // the catalog may have changed
+	s.constraints.Limit, s.constraints.Partial = p.Limit, p.workspace != nil
 	s.claiming, s.claims = p.Admit != nil, s.claims[:0]
 	refused, err := s.fold(log.EntryMeta{Timestamp: p.now})
+	if errors.Is(err, constraint.ErrLimit) || p.Limit > 0 && p.volume+s.volume > maxVolume {
+		err = ErrOutgrown
+	}
 	if err == nil && s.claiming {
 		err = p.Admit(s.claims)
 	}
@@ -161,6 +185,9 @@ func (p *Preview) fold(b *mutation.Batch) error {
 
 // begin makes the step if there is none, and refuses mutations of another Raft group.
 func (p *Preview) begin(b *mutation.Batch) error {
+	if len(b.Mutations) == 0 {
+		return nil
+	}
 	group, err := p.state.groupOfBatch(b)
 	if err != nil {
 		return err
@@ -265,6 +292,9 @@ func (p *Preview) Changes() []*row.Change { return p.changes }
 // Row returns the row that the mutations would leave under a key. changed is false if they would
 // not touch the key. A row that they would delete has no Raw.
 func (p *Preview) Row(t *catalog.Table, partition log.PartitionID, key []byte) (r KeyedRow, changed bool, err error) {
+	if p.workspace != nil {
+		return p.workspace.row(t, partition, key)
+	}
 	last, changed := p.last[mutation.Address{Partition: log.Partition{Table: t.ID, ID: partition}, Key: string(key)}]
 	if !changed {
 		if p.parent != nil {

@@ -196,13 +196,7 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 // fold works out the drafts of the batch. If it is refused, what it returns is the result and
 // everything is as before.
 func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
-	s.entry = meta
-	s.candidate, s.touched, s.replaced = s.catalog, s.touched[:0], nil
-	clear(s.drafts)
-	s.drafts, s.applied, s.volume = s.drafts[:0], s.applied[:0], 0
-	s.cascaded, s.statementEnd = false, 0
-	s.reserve(min(s.reader.Remaining, maxReserved))
-	s.beginBudget(meta)
+	s.beginFold(meta)
 	defer s.store.reset()
 	if err := s.prefetch.load(s, &s.reader); err != nil {
 		return nil, err
@@ -224,12 +218,7 @@ func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
 			return nil, err
 		}
 		if refused != nil {
-			s.rollback()
-			r, err := s.refusal(i, m)
-			if err != nil {
-				return nil, err
-			}
-			return appendRefused(nil, refused, r), nil
+			return s.refuse(i, m, refused)
 		}
 		if s.constraints.HasActions() && !s.inStatement() {
 			if result, err := s.refuseForKeys(s.constraints.Act()); result != nil || err != nil {
@@ -237,6 +226,26 @@ func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
 			}
 		}
 	}
+}
+
+func (s *step) beginFold(meta log.EntryMeta) {
+	s.entry = meta
+	s.candidate, s.touched, s.replaced = s.catalog, s.touched[:0], nil
+	clear(s.drafts)
+	s.drafts, s.applied, s.volume = s.drafts[:0], s.applied[:0], 0
+	s.cascaded, s.statementEnd = false, 0
+	s.reserve(min(s.reader.Remaining, maxReserved))
+	s.beginBudget(meta)
+}
+
+// refuse undoes the batch, and returns its result if the mutation at place is refused.
+func (s *step) refuse(place int, m *mutation.Raw, refused *problem.Error) ([]byte, error) {
+	s.rollback()
+	r, err := s.refusal(place, m)
+	if err != nil {
+		return nil, err
+	}
+	return appendRefused(nil, refused, r), nil
 }
 
 // maxReserved bounds the memory that a batch gets in advance, in mutations.
@@ -474,7 +483,7 @@ func (s *step) stored(at *part, key []byte) ([]byte, error) {
 			return r.state, nil
 		}
 	}
-	if at.New || at.keys.IsNew(key) {
+	if at.New && !s.isOnDisk() || at.keys.IsNew(key) {
 		return nil, nil
 	}
 	v, err := s.storeReader().Value(at.Name, key)

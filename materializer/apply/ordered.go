@@ -97,6 +97,18 @@ func (u Undo) Run() {
 // Discard forgets the uncommitted writes.
 func (o *Ordered) Discard() { o.writes.Clear() }
 
+// Drain passes the uncommitted writes to store in order, and forgets them. The key is reused.
+func (o *Ordered) Drain(store func(key, value []byte)) {
+	var key []byte
+	o.writes.Scan(func(k string, value []byte) bool {
+		key = append(key[:0], k...)
+		store(key, value)
+		return true
+	})
+	o.writes.Clear()
+	o.staged = 0
+}
+
 // Scan returns up to limit entries, starting at from and ending before to. A nil to is no limit.
 func (o *Ordered) Scan(from, to []byte, limit int) (found []storage.Entry) {
 	var chunk []byte

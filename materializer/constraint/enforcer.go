@@ -129,8 +129,8 @@ func (f *Enforcer) Finish(commits bool) (*problem.Error, error) {
 	return f.result(err)
 }
 
-// Deferred returns the number of postponed checks.
-func (f *Enforcer) Deferred() int { return f.deferred.count }
+// Deferred returns the number of postponed checks that are in memory.
+func (f *Enforcer) Deferred() int { return len(f.deferred.items) }
 
 // result separates rejections from failures. A failed read invalidates any other result.
 func (f *Enforcer) result(err error) (*problem.Error, error) {

@@ -58,7 +58,7 @@ func (f *Enforcer) Postponed() Postponed { return Postponed{f.kept} }
 // Len returns the number of checks.
 func (p *Postponed) Len() int { return p.events.count }
 
-// Attach makes a new Enforcer keep its events in the file of w. It cannot be used after a Rollback.
+// Attach begins a statement whose events are in the file of w. f cannot be used after a Rollback.
 func (f *Enforcer) Attach(w Workspace, file *spill.File, p Postponed) {
 	f.workspace, f.file, f.deferred, f.kept = w, file, p.events, p.events
 }

@@ -1,6 +1,8 @@
 package access
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"iter"
 	"maps"
@@ -28,8 +30,9 @@ type Pending struct {
 	Memo  map[any]any // what readers have derived from the changes, under keys of their own types
 
 	state   *materializer.Materializer
-	preview *materializer.Preview // of the mutations that are settled
-	refused error                 // why the others cannot be settled
+	preview *materializer.Preview   // of the mutations that are settled
+	disk    *materializer.Workspace // nil unless Spilled
+	refused error                   // why the others cannot be settled
 	tables  map[log.TableID]*written
 	pins    map[mutation.Address]int64 // expected versions, problem.NoVersion for no row
 
@@ -74,15 +77,22 @@ func (p *Pending) Catalog() *catalog.Catalog { return p.preview.Catalog() }
 func (p *Pending) Has(t *catalog.Table) bool { return p.Count(t) > 0 }
 
 // Count returns the number of the transaction's mutations of a table.
-func (p *Pending) Count(t *catalog.Table) int {
-	if p == nil || p.tables[t.ID] == nil {
-		return 0
+func (p *Pending) Count(t *catalog.Table) (n int) {
+	if p.Spilled() {
+		n = p.disk.Mark().Count(t)
 	}
-	return p.tables[t.ID].mutations
+	if p != nil && p.tables[t.ID] != nil {
+		n += p.tables[t.ID].mutations
+	}
+	return n
 }
 
 // Changed reports whether a settled mutation has changed the row at an address.
 func (p *Pending) Changed(at mutation.Address) bool {
+	if p.Spilled() {
+		_, found := p.disk.Mark().Find(p.Catalog().TableByID(at.Partition.Table), at.Partition.ID, []byte(at.Key))
+		return found
+	}
 	return p != nil && p.tables[at.Partition.Table] != nil && p.tables[at.Partition.Table].rows[at] != nil
 }
 
@@ -95,7 +105,7 @@ func (p *Pending) Settle() error {
 	if p == nil {
 		return nil
 	}
-	if err := p.preview.CheckCatalog(); err != nil {
+	if err := cmp.Or(p.preview.CheckCatalog(), p.Err()); err != nil || p.Spilled() {
 		return err
 	}
 	from := len(p.preview.Applied)
@@ -166,6 +176,7 @@ func (p *Pending) Pin(m *mutation.Mutation) {
 	case m.Op.IsKeyOp():
 	case p.Changed(at):
 		m.Version = mutation.AnyVersion
+	case p.Spilled(): // the commit checks whole tables
 	case m.Op == mutation.Insert:
 		p.pins[at] = problem.NoVersion
 	default:
@@ -179,7 +190,7 @@ func (p *Pending) Pins() iter.Seq[mutation.Address] { return maps.Keys(p.pins) }
 // Lost reports whether err refuses the batch at a pinned row that another client has changed.
 func (p *Pending) Lost(err error) (at mutation.Address, lost bool) {
 	refusal, ok := errors.AsType[*rejection.Refusal](err)
-	if !ok || refusal.Table != 0 || refusal.Mutation >= len(p.Batch.Mutations) {
+	if !ok || p.Spilled() || refusal.Table != 0 || refusal.Mutation >= len(p.Batch.Mutations) {
 		return at, false
 	}
 	at = p.Batch.Mutations[refusal.Mutation].Address()
@@ -210,6 +221,9 @@ func (p *Pending) Admit(f func([]lock.Claim) error) { p.preview.Admit = f }
 // Evaluate adds and settles mutations, or changes nothing if it fails. All earlier mutations must be
 // settled.
 func (p *Pending) Evaluate(mutations []mutation.Mutation) error {
+	if p.Spilled() {
+		return p.Write(context.Background(), materializer.Chunk{Mutations: mutations})
+	}
 	from, added := len(p.Batch.Mutations), *p.Batch
 	added.Mutations = mutations
 	if err := p.preview.Add(&added); err != nil {
@@ -227,24 +241,39 @@ func (p *Pending) Expect(checks ...mutation.Mutation) { p.expected = append(p.ex
 func (p *Pending) Expected() []mutation.Mutation { return slices.Clip(p.expected) }
 
 // Mark is a state of a Pending. The zero value is the empty one.
-type Mark struct{ mutations, expected int }
+type Mark struct {
+	mutations, expected int
+	disk                *materializer.WorkspaceMark
+}
 
 // Mark returns the current state.
-func (p *Pending) Mark() Mark { return Mark{len(p.Batch.Mutations), len(p.expected)} }
+func (p *Pending) Mark() Mark {
+	m := Mark{mutations: len(p.Batch.Mutations), expected: len(p.expected)}
+	if p.Spilled() {
+		m.disk = p.disk.Mark()
+	}
+	return m
+}
 
-// Truncate returns to an earlier state. If that removes mutations, it evaluates the others again, and
-// fails if another client has changed one of their rows.
+// Truncate returns to an earlier state. If that is in memory and has fewer mutations, it evaluates them
+// again, and fails if another client has changed one of their rows.
 func (p *Pending) Truncate(m Mark) (err error) {
 	expected := p.expected
 	if m.expected < len(expected) {
 		expected = slices.Clone(expected[:m.expected])
 	}
-	if m.mutations < len(p.Batch.Mutations) {
-		kept, admit := p.Batch.Mutations[:m.mutations], p.preview.Admit
+	if m.disk != nil {
+		if m.disk != p.disk.Mark() {
+			p.Memo = map[any]any{}
+		}
+		p.disk.Restore(m.disk)
+	} else if m.mutations < len(p.Batch.Mutations) || p.Spilled() {
+		p.Close()
+		kept, old := p.Batch.Mutations[:m.mutations], p.preview
 		p.Batch.Mutations = nil
 		*p = *NewPending(p.Batch, p.state, p.now)
 		err = p.Evaluate(kept)
-		p.Admit(admit)
+		p.preview.Inherit(old)
 	}
 	p.expected = expected
 	return err
@@ -292,20 +321,23 @@ func (p *Pending) AdoptKeys() error {
 		p.keysOf = now
 		return nil
 	}
+	if p.Spilled() {
+		return materializer.ErrDefinitionsChanged
+	}
 	batch := *p.Batch
 	batch.Mutations = nil
 	again := NewPending(&batch, p.state, p.now)
 	if err := again.Evaluate(p.Batch.Mutations); err != nil {
 		return err
 	}
-	again.Admit(p.preview.Admit)
+	again.preview.Inherit(p.preview)
 	again.expected = p.expected
 	*p = *again
 	return nil
 }
 
 func (p *Pending) lacksKeys(now *catalog.Catalog) bool {
-	for id := range p.tables {
+	for _, id := range p.Tables() {
 		isNew := func(k *catalog.Key) bool { return p.keysOf.TableByID(id).KeyByID(k.ID) == nil }
 		if t := now.TableByID(id); t != nil && slices.ContainsFunc(t.Keys, isNew) {
 			return true
@@ -324,6 +356,9 @@ func (p *Pending) Memory() int {
 		perSorted   = 170
 	)
 	n := p.preview.Memory() + (cap(p.Batch.Mutations)+cap(p.expected))*perMutation + len(p.pins)*perPin + p.operands
+	if p.Spilled() {
+		n += p.disk.Memory()
+	}
 	for _, w := range p.tables {
 		n += len(w.all) * perRow
 		for _, o := range w.orders {
@@ -335,6 +370,9 @@ func (p *Pending) Memory() int {
 
 // Seal frees what only statements need, to make room for the commit. Batch, Catalog and Lost remain valid.
 func (p *Pending) Seal() {
+	if p.Spilled() {
+		return
+	}
 	p.preview.Release()
 	p.tables, p.Memo = nil, nil
 }

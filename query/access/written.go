@@ -16,6 +16,14 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
+// changedRows are the rows that a transaction has changed, in memory or on disk.
+type changedRows interface {
+	// last returns the last change of the row with an encoded key, or nil.
+	last(t *catalog.Table, p log.PartitionID, key []byte) (*row.Change, error)
+	// current yields the rows in a range of a path that exist after the transaction.
+	current(path *Path, r storage.Range) Rows
+}
+
 // written has the rows of one table that a transaction has changed.
 type written struct {
 	mutations int
@@ -132,14 +140,17 @@ func (o *writtenOrder) within(r storage.Range) iter.Seq2[string, *placed] {
 	}
 }
 
-// current yields the rows of a range that exist after the transaction.
-func (o *writtenOrder) current(t *catalog.Table, r storage.Range) Rows {
+func (w *written) current(path *Path, r storage.Range) Rows {
+	o, err := w.order(path)
+	if err != nil {
+		return failed(err)
+	}
 	return func(yield func(Row, error) bool) {
 		for entry, p := range o.within(r) {
 			if entry != p.after {
 				continue
 			}
-			row, err := p.row(t)
+			row, err := rowAfter(path.Table, p.last)
 			row.Entry, row.Cut = []byte(entry), p.cut
 			if !yield(row, err) {
 				return
@@ -148,8 +159,7 @@ func (o *writtenOrder) current(t *catalog.Table, r storage.Range) Rows {
 	}
 }
 
-func (w *writtenRow) row(t *catalog.Table) (out Row, err error) {
-	c := w.last
+func rowAfter(t *catalog.Table, c *row.Change) (out Row, err error) {
 	out.Partition, out.Key, out.Raw, out.Version, out.Timestamp = c.Partition.ID, c.Key, c.New, c.Offset, c.Timestamp
 	out.Row, err = t.DecodeRow(c.New)
 	return out, err
@@ -160,28 +170,34 @@ func (w *written) find(t *catalog.Table, p log.PartitionID, key []byte) *written
 	return w.rows[mutation.Address{Partition: log.Partition{Table: t.ID, ID: p}, Key: string(key)}]
 }
 
+func (w *written) last(t *catalog.Table, p log.PartitionID, key []byte) (*row.Change, error) {
+	if r := w.find(t, p, key); r != nil {
+		return r.last, nil
+	}
+	return nil, nil
+}
+
 // Rows yields what path.Rows does, but as the transaction has left the table. The cost does not
 // depend on the changes outside of the path.
 func (p *Pending) Rows(path *Path, v *materializer.View, sorted bool) Rows {
 	if !p.Has(path.Table) {
 		return path.Rows(v, sorted)
 	}
-	w := p.tables[path.Table.ID]
+	var w changedRows = p.tables[path.Table.ID]
+	if p.Spilled() {
+		w = stored{p.disk.Mark().Version}
+	}
 	if err := p.Settle(); err != nil {
 		return failed(err)
 	}
 	if path.Keys != nil {
-		return w.byKey(path, v)
-	}
-	o, err := w.order(path)
-	if err != nil {
-		return failed(err)
+		return changedByKey(w, path, v)
 	}
 	return func(yield func(Row, error) bool) {
 		for i, r := range path.Ranges {
 			one := *path
 			one.Ranges = path.Ranges[i : i+1]
-			if !interleave(w.unchanged(&one, v, sorted), o.current(path.Table, r), r.Reverse, yield) {
+			if !interleave(unchanged(w, &one, v, sorted), w.current(path, r), r.Reverse, yield) {
 				return
 			}
 		}
@@ -208,10 +224,10 @@ func (p *Pending) RowsOnAny(paths []*Path, v *materializer.View) Rows {
 
 func failed(err error) Rows { return func(yield func(Row, error) bool) { yield(Row{}, err) } }
 
-func (w *written) byKey(path *Path, v *materializer.View) Rows {
+func changedByKey(w changedRows, path *Path, v *materializer.View) Rows {
 	return func(yield func(Row, error) bool) {
 		for _, key := range path.Keys {
-			row, err := w.read(path.Table, v, key)
+			row, err := read(w, path.Table, v, key)
 			if !problem.Is(err, problem.KeyNotFound) && (!yield(row, err) || err != nil) {
 				return
 			}
@@ -220,28 +236,34 @@ func (w *written) byKey(path *Path, v *materializer.View) Rows {
 }
 
 // read returns the row with a key, or a *problem.Error KeyNotFound.
-func (w *written) read(t *catalog.Table, v *materializer.View, key []datum.Value) (r Row, err error) {
+func read(w changedRows, t *catalog.Table, v *materializer.View, key []datum.Value) (r Row, err error) {
 	partition, raw, err := AddressOf(t, key)
 	if err != nil {
 		return r, err
 	}
-	switch changed := w.find(t, partition, raw); {
+	switch changed, err := w.last(t, partition, raw); {
+	case err != nil:
+		return r, err
 	case changed == nil:
 		r.Partition = partition
 		r.KeyedRow, err = v.Row(t, partition, raw)
 		return r, err
-	case changed.last.Op == row.Deleted:
+	case changed.Op == row.Deleted:
 		return r, materializer.NoSuchKey(t, raw)
 	default:
-		return changed.row(t)
+		return rowAfter(t, changed)
 	}
 }
 
 // unchanged yields the committed rows of a path that the transaction has not changed.
-func (w *written) unchanged(path *Path, v *materializer.View, sorted bool) Rows {
+func unchanged(w changedRows, path *Path, v *materializer.View, sorted bool) Rows {
 	return func(yield func(Row, error) bool) {
-		for row, err := range path.Rows(v, sorted) {
-			if (err != nil || w.find(path.Table, row.Partition, row.Key) == nil) && !yield(row, err) {
+		for found, err := range path.Rows(v, sorted) {
+			var changed *row.Change
+			if err == nil {
+				changed, err = w.last(path.Table, found.Partition, found.Key)
+			}
+			if changed == nil && !yield(found, err) {
 				return
 			}
 		}
@@ -255,7 +277,7 @@ func interleave(a, b Rows, reverse bool, yield func(Row, error) bool) bool {
 	defer stop()
 	head, headErr, more := next()
 	for row, err := range a {
-		for ; err == nil && more && (bytes.Compare(head.Entry, row.Entry) > 0) == reverse; head, headErr, more = next() {
+		for ; err == nil && more && (headErr != nil || (bytes.Compare(head.Entry, row.Entry) > 0) == reverse); head, headErr, more = next() {
 			if !yield(head, headErr) || headErr != nil {
 				return false
 			}
@@ -273,13 +295,17 @@ func interleave(a, b Rows, reverse bool, yield func(Row, error) bool) bool {
 }
 
 // Changes returns the last change of each row of t that the transaction has changed and that lies
-// on one of the paths, before or after the change. Of a stream it returns all changes.
+// on one of the paths, before or after the change. Of a stream it returns all changes. On disk it may
+// return more rows; see also Err.
 func (p *Pending) Changes(t *catalog.Table, paths []*Path) (iter.Seq[row.Change], error) {
 	if err := p.Settle(); err != nil {
 		return nil, err
 	}
 	if !p.Has(t) {
 		return func(func(row.Change) bool) {}, nil
+	}
+	if p.Spilled() {
+		return stored{p.disk.Mark().Version}.changes(p.state, t, paths)
 	}
 	rows, err := p.tables[t.ID].on(paths)
 	return func(yield func(row.Change) bool) {

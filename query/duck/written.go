@@ -63,7 +63,7 @@ func (s *Snapshot) storeChanges(ctx context.Context, name string, t *catalog.Tab
 	if err := s.Exec(ctx, "CREATE TEMP TABLE "+name+" ("+tailColumns(t.Schema())+", "+previousColumn+" BIGINT)"); err != nil {
 		return err
 	}
-	return fillChanges(s.Conn, name, t, changes)
+	return fillChanges(ctx, s.Conn, name, t, changes)
 }
 
 // storedRows returns a query for the caller's rows in a table of changes.
@@ -90,7 +90,7 @@ func sameKey(t *catalog.Table, changes string) string {
 }
 
 // fillChanges appends changes to a temporary table.
-func fillChanges(c *Conn, name string, t *catalog.Table, changes iter.Seq[row.Change]) error {
+func fillChanges(ctx context.Context, c *Conn, name string, t *catalog.Table, changes iter.Seq[row.Change]) error {
 	types := append(tailTypes(t.Schema()), datum.Type{Kind: datum.BigInt})
 	app, err := newAppenderIn(c, "temp", "main", name, types)
 	if err != nil {
@@ -98,7 +98,7 @@ func fillChanges(c *Conn, name string, t *catalog.Table, changes iter.Seq[row.Ch
 	}
 	w := &tailWriter{table: t, app: app, values: make([]datum.Value, len(types)), replaced: offsets{}, history: true}
 	for change := range changes {
-		if err = w.addHistory(change); err != nil {
+		if err = cmp.Or(ctx.Err(), w.addHistory(change)); err != nil {
 			break
 		}
 	}

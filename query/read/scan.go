@@ -197,7 +197,7 @@ func (p *Plan) condition(c *call.Call, s scan) expr.Node {
 // showChanges returns the view that shows the table of a scan with the changes of a transaction. It
 // leaves out the changes of rows that the conditions of all scans of the table rule out.
 func (p *Plan) showChanges(ctx context.Context, c *call.Call, snap *snapshot, of scan, changes *access.Pending) (string, error) {
-	return snap.Show(ctx, of.table, of.full, func() (iter.Seq[row.Change], error) {
+	view, err := snap.Show(ctx, of.table, of.full, func() (iter.Seq[row.Change], error) {
 		var paths []*access.Path
 		for _, e := range p.edits {
 			for _, s := range e.scans {
@@ -213,6 +213,7 @@ func (p *Plan) showChanges(ctx context.Context, c *call.Call, snap *snapshot, of
 		}
 		return changes.Changes(of.table, paths)
 	})
+	return view, cmp.Or(err, changes.Err())
 }
 
 // hidesTime reports whether a condition has a function such as current_date, whose name a column of

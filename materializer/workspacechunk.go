@@ -1,0 +1,267 @@
+package materializer
+
+import (
+	"cmp"
+	"maps"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/spill"
+	"kalamlog.dev/kalam/materializer/workspace"
+)
+
+// chunkEvaluator runs the first pass for one statement of a Workspace, and moves the writes of the step
+// to disk whenever they fill its buffers. It implements constraint.Workspace.
+type chunkEvaluator struct {
+	preview *Preview
+	store   *workspace.Store
+	step    *step         // nil before the first chunk
+	next    WorkspaceMark // the state that the statement will leave
+	used    map[tableUse]bool
+	seen    spill.Map // see Workspace.Repeats
+
+	chunk    Chunk
+	recorded int         // the number of the step's drafts that store has
+	written  log.TableID // of the last of them
+	defined  []row.Change
+}
+
+type tableUse struct {
+	table log.TableID
+	use   Use
+}
+
+func (e *chunkEvaluator) evaluate(c Chunk) error {
+	if e.next.first == nil && len(c.Mutations) == 0 {
+		return nil
+	}
+	e.chunk, e.defined = c, nil
+	if err := e.begin(); err != nil {
+		return err
+	}
+	s, successors := e.step, constraint.Successors(c.Mutations)
+	maps.Copy(successors, c.Successors)
+	for i := range c.Mutations {
+		s.constraints.Moving(successors[i])
+		if err := e.mutate(i); err != nil {
+			return err
+		}
+	}
+	s.constraints.Moving(nil)
+	if !c.More {
+		if err := errorOf(s.finishKeys()); err != nil {
+			return err
+		}
+	}
+	s.constraints.Continue(len(c.Mutations))
+	e.flush()
+	if d := &e.preview.private; len(s.replaced) > 0 {
+		d.catalog, d.changes = s.candidate, append(d.changes, e.defined...)
+	}
+	return nil
+}
+
+// errorOf converts the results of step.fold.
+func errorOf(refused []byte, err error) error {
+	if refused != nil {
+		_, err = decodeResult(refused)
+	}
+	return err
+}
+
+// begin locks the tables of the chunk, and prepares the step.
+func (e *chunkEvaluator) begin() error {
+	p, b := e.preview, &mutation.Batch{Mutations: e.chunk.Mutations}
+	if e.next.first == nil {
+		e.next.first = new(b.Mutations[0].Partition)
+	}
+	if err := p.begin(&mutation.Batch{Mutations: []mutation.Mutation{{Partition: *e.next.first}}}); err != nil {
+		return err
+	}
+	if e.step == nil {
+		e.step = p.step
+		e.step.constraints.Attach(e, e.store.File, e.next.postponed)
+	}
+	if err := p.prepare(b); err != nil {
+		return err
+	}
+	s := e.step
+	s.beginFold(log.EntryMeta{Timestamp: p.now})
+	s.place = 0
+	for i := range b.Mutations {
+		if m := &b.Mutations[i]; m.Op.IsRowOp() && m.Op != mutation.Check {
+			e.Use(m.Partition.Table, UseWrite)
+		}
+	}
+	return cmp.Or(e.store.File.Err(), s.prefetch.load(s, &s.reader))
+}
+
+// mutate evaluates the mutation at place.
+func (e *chunkEvaluator) mutate(place int) error {
+	s, drafts := e.step, len(e.step.drafts)
+	m, err := s.reader.Next()
+	if err != nil {
+		return err
+	}
+	s.place = place
+	if len(s.replaced) > 0 && m.Op.IsRowOp() { // the chunk may have created the table
+		e.Use(m.Partition.Table, UseWrite)
+	}
+	refused, err := s.mutate(s.entry, place, m)
+	if err != nil {
+		return err
+	}
+	if refused != nil {
+		return errorOf(s.refuse(place, m, refused))
+	}
+	switch {
+	case m.Op.IsKeyOp():
+	case !m.Op.IsRowOp():
+		e.next.definitions = append(e.next.definitions, e.chunk.Mutations[place])
+	case len(s.drafts) > drafts:
+		err = e.report(place, &s.drafts[drafts].change)
+	}
+	e.Relieve()
+	return cmp.Or(err, e.store.File.Err())
+}
+
+// report handles the change that the mutation at place has made itself.
+func (e *chunkEvaluator) report(place int, c *row.Change) error {
+	if c.Partition.Table < catalog.FirstUserTable {
+		e.define(e.chunk.Mutations[place], c)
+	}
+	if e.chunk.Changed == nil {
+		return nil
+	}
+	c.Timestamp = e.preview.now
+	return e.chunk.Changed(place, c)
+}
+
+// define keeps a mutation of a system table. The first one of a row expects it as it is now.
+func (e *chunkEvaluator) define(m mutation.Mutation, c *row.Change) {
+	t := e.step.table(m.Partition.Table)
+	if changesCatalog(t) {
+		e.defined = append(e.defined, *c)
+	}
+	e.store.Flush()
+	switch _, again := e.store.Find(t, m.Partition.ID, m.Key); {
+	case again:
+	case c.HasPrevious:
+		m.Miss, m.Version = mutation.Refuse, int64(c.Previous)
+	default:
+		m.Miss, m.Op = mutation.Refuse, mutation.Insert
+	}
+	e.next.definitions = append(e.next.definitions, m)
+}
+
+// Use implements constraint.Workspace.
+func (e *chunkEvaluator) Use(id log.TableID, use Use) {
+	if e.used[tableUse{id, use}] {
+		return
+	}
+	s, file := e.step, e.store.File
+	t := s.candidate.TableByID(id)
+	if t == nil || id < catalog.FirstUserTable || file.Err() != nil {
+		return
+	}
+	e.used[tableUse{id, use}] = true
+	if e.chunk.Lock != nil && use != constraint.UseBuild {
+		file.Fail(e.chunk.Lock(id, use))
+		e.forgetLookups()
+	}
+	if _, known := e.next.tables[id]; !known && use != UseParent {
+		e.next.tables[id] = large.Table{ID: id, Definition: s.candidate.Committed().TableByID(id)}
+	}
+	if use == UseWrite {
+		file.Fail(e.beginWrites(t))
+	}
+}
+
+// beginWrites notes where t ends before its first change, and continues its offsets from there.
+func (e *chunkEvaluator) beginWrites(t *catalog.Table) error {
+	s, assumed := e.step, e.next.tables[t.ID]
+	if !assumed.Written {
+		assumed.Ends = make([]log.Offset, t.Partitions)
+	}
+	for i := range assumed.Ends {
+		id := log.Partition{Table: t.ID, ID: log.PartitionID(i)}
+		at, err := s.partOf(t, id)
+		if err == nil && !assumed.Written {
+			assumed.Ends[i], err = s.m.End(id)
+		}
+		if err != nil {
+			return err
+		}
+		at.Next = assumed.Ends[i] + log.Offset(e.store.CountIn(id))
+	}
+	e.next.tables[t.ID] = assumed
+	return nil
+}
+
+// Relieve implements constraint.Workspace.
+func (e *chunkEvaluator) Relieve() {
+	const perDraft, buffers = 400, 4
+	e.record()
+	size := e.step.volume + len(e.step.drafts)*perDraft
+	for _, o := range e.step.ordered {
+		size += o.Memory()
+	}
+	if size > buffers*e.store.File.BufferBytes() {
+		e.flush()
+	}
+}
+
+// record passes the new drafts to the store.
+func (e *chunkEvaluator) record() {
+	for s := e.step; e.recorded < len(s.drafts); e.recorded++ {
+		c := &s.drafts[e.recorded].change
+		c.Timestamp = e.preview.now
+		id := c.Partition.Table
+		e.store.Record(s.table(id), c)
+		if id != e.written && id >= catalog.FirstUserTable {
+			t := e.next.tables[id]
+			t.Written = true
+			e.next.tables[id], e.written = t, id
+		}
+	}
+}
+
+// flush moves all writes of the step to disk.
+func (e *chunkEvaluator) flush() {
+	s := e.step
+	for name, o := range s.ordered {
+		o.Drain(func(key, value []byte) { e.store.Set(name, key, value) })
+	}
+	e.store.Flush()
+	s.constraints.Stored()
+	s.overlay.rollback()
+	s.overlay.arena = arena{} // definitions and results refer to the rows
+	clear(s.drafts)
+	s.drafts, s.volume, e.recorded = s.drafts[:0], 0, 0
+	s.beginBudget(s.entry)
+	e.forgetLookups()
+}
+
+func (e *chunkEvaluator) forgetLookups() {
+	clear(e.step.prefetch.known)
+	clear(e.step.prefetch.values)
+	e.step.store.reset()
+}
+
+// end returns the state after the last chunk.
+func (e *chunkEvaluator) end() *WorkspaceMark {
+	m := e.next
+	if s := e.step; s != nil {
+		s.constraints.Keep()
+		m.postponed = s.constraints.Postponed()
+		clear(s.ordered)
+		e.preview.trim()
+	}
+	m.Version, m.private = e.store.Snapshot(), e.preview.private
+	*e = chunkEvaluator{} // the Enforcer still refers to it
+	return &m
+}

@@ -1,0 +1,99 @@
+package access
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/spill"
+)
+
+// Limit sets materializer.Preview.Limit for all evaluations in memory.
+func (p *Pending) Limit(rows int) { p.preview.Limit = rows }
+
+// Spilled reports whether the changes are on disk.
+func (p *Pending) Spilled() bool { return p != nil && p.disk != nil }
+
+// Spill moves the changes to disk, between two statements. The transaction must have locked its Tables.
+// Batch then keeps only the earlier mutations, for Truncate. If Spill fails, p is unchanged.
+func (p *Pending) Spill(ctx context.Context, o spill.Options) error {
+	if err := p.Settle(); err != nil || p.Spilled() {
+		return err
+	}
+	disk, err := p.state.NewWorkspace(p.now, o)
+	if err != nil {
+		return err
+	}
+	if err := disk.Write(ctx, materializer.Chunk{Mutations: p.Batch.Mutations}); err != nil {
+		disk.Close()
+		return err
+	}
+	disk.Preview.Inherit(p.preview)
+	p.disk, p.preview, p.pins = disk, disk.Preview, nil
+	for _, w := range p.tables {
+		*w = written{mutations: w.mutations} // Count must not repeat a value
+	}
+	return nil
+}
+
+// Close frees the disk space. It is idempotent.
+func (p *Pending) Close() {
+	if p.Spilled() {
+		p.disk.Close()
+	}
+}
+
+// Write is materializer.Workspace.Write, and requires Spilled. Readers see a statement after its last chunk.
+func (p *Pending) Write(ctx context.Context, c materializer.Chunk) error { return p.disk.Write(ctx, c) }
+
+// Abandon undoes a statement whose last chunk will not be written.
+func (p *Pending) Abandon() {
+	if p.Spilled() {
+		p.disk.Restore(p.disk.Mark())
+	}
+}
+
+// Repeats is materializer.Workspace.Repeats, and requires Spilled.
+func (p *Pending) Repeats(at mutation.Address) (bool, error) { return p.disk.Repeats(at) }
+
+// Finish is materializer.Workspace.Finish, and requires Spilled.
+func (p *Pending) Finish(ctx context.Context, lock func(log.TableID, materializer.Use) error) (*large.Transaction, error) {
+	return p.disk.Finish(ctx, lock)
+}
+
+// IsEmpty reports whether the transaction has no mutations, or on disk no changes.
+func (p *Pending) IsEmpty() bool {
+	if p.Spilled() {
+		return p.disk.Mark().IsEmpty()
+	}
+	return len(p.Batch.Mutations) == 0
+}
+
+// Partition returns a partition in the Raft group of a transaction that is not empty.
+func (p *Pending) Partition() log.Partition {
+	if p.Spilled() {
+		return p.disk.Mark().Partition()
+	}
+	return p.Batch.Mutations[0].Partition
+}
+
+// Tables returns the user tables that the transaction may have changed, in order.
+func (p *Pending) Tables() []log.TableID {
+	if p.Spilled() {
+		return p.disk.Mark().Tables()
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.tables)), func(id log.TableID) bool { return id < catalog.FirstUserTable })
+}
+
+// Err returns the error of a read from disk. It must be checked after the iteration of Changes.
+func (p *Pending) Err() error {
+	if p.Spilled() {
+		return p.disk.Mark().File.Err()
+	}
+	return nil
+}
