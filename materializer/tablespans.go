@@ -13,7 +13,7 @@ import (
 func (s *step) OpenSpan(tables []log.TableID) error {
 	redefines := slices.ContainsFunc(s.drafts, func(d draft) bool { return changesCatalog(s.table(d.part.ID.Table)) })
 	for _, id := range tables {
-		t := s.candidate.TableByID(id)
+		t := s.candidate.StoredTable(id)
 		if t == nil || s.IsCommitting(id) {
 			continue
 		}

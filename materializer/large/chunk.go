@@ -45,7 +45,7 @@ func (f *Feature) applyRows(rest *mutation.BatchReader) error {
 			return err
 		}
 		if t == nil || t.ID != m.Partition.Table {
-			if t = f.step.Catalog().TableByID(m.Partition.Table); t == nil { // the transaction has dropped it
+			if t = f.step.Catalog().StoredTable(m.Partition.Table); t == nil { // the transaction has dropped it
 				continue
 			}
 			keys = f.keysOf(t, false)

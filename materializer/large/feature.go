@@ -179,7 +179,7 @@ func (f *Feature) acceptDecision() error {
 	f.Redefine()
 	r := f.next
 	r.Decided = f.step.Entry().Index
-	r.Written = slices.DeleteFunc(slices.Clone(r.Written), func(id log.TableID) bool { return f.step.Candidate().TableByID(id) == nil })
+	r.Written = slices.DeleteFunc(slices.Clone(r.Written), func(id log.TableID) bool { return f.step.Candidate().StoredTable(id) == nil })
 	f.step.ReportRows(f.command.Rows)
 	return f.step.OpenSpan(r.Written)
 }

@@ -98,7 +98,7 @@ func (f *Feature) buildKeys() error {
 	if len(r.Builds) == 0 {
 		return nil
 	}
-	t := f.step.Catalog().TableByID(r.Builds[0].Table)
+	t := f.step.Catalog().StoredTable(r.Builds[0].Table)
 	keys, rows := f.keysOf(t, true), f.step.Entries(t, nil, r.Partition)
 	count, size := 0, 0
 	for e := range rows.All(r.From, nil) {

@@ -13,7 +13,7 @@ import (
 // The statements that begin with these words are left to Kalam's own parser. Some contain secrets,
 // which an error of PostgreSQL's grammar could quote.
 var (
-	ownStatements = strings.Fields("flush compact repair storage kill clear describe desc take decode purge subscribe show set reset")
+	ownStatements = strings.Fields("flush compact repair storage kill clear describe desc take decode purge undrop subscribe show set reset")
 	ownObjects    = strings.Fields("user role token storage topic consumer queue")
 	ownExplained  = strings.Fields("purge materialized queue")
 	// These have additional forms in Kalam.

@@ -299,7 +299,7 @@ func testSharedCopy(t *testing.T, r *remoteRig) {
 	follower := nodes[leader%3]
 	var b wire.Backup
 	must(t, json.Unmarshal([]byte(follower.body(http.MethodPost, "/v1/backup", "")), &b))
-	s.sql(`DROP TABLE r`)
+	s.sql(`DROP TABLE r; CLEAR DROPPED TABLE r`)
 	s.await(remoteFiles, "0")
 	nodes[leader-1].awaitMetric(`operation="delete",outcome="deferred"`)
 	must(t, os.RemoveAll(follower.settings["server.data"]+"/cache"))
@@ -321,7 +321,7 @@ func testSharedCopy(t *testing.T, r *remoteRig) {
 	s.want(s.sql(remoteSum), "1 7")
 	s.await(`SELECT max(flush) FROM system.flushed`, "2")
 	r.awaitObjects(s, 2)
-	s.sql(`DROP TABLE r`)
+	s.sql(`DROP TABLE r; CLEAR DROPPED TABLE r`)
 	r.awaitObjects(s, 1)
 }
 

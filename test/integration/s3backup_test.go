@@ -50,7 +50,7 @@ func TestBackupToBucket(t *testing.T) {
 	s.want(s.exits(1, "backup", "remove", first), "writing the backup second")
 	s.exits(0, "backup", second, "--url", s.url)
 	s.exits(0, "backup", "remove", first)
-	s.sql(`DROP TABLE r`)
+	s.sql(`DROP TABLE r; CLEAR DROPPED TABLE r`)
 	r.awaitObjects(s, 0)
 
 	c.Server.Data = t.TempDir()

@@ -279,6 +279,9 @@ func tableSettings(*testing.T) []setting {
 			}
 			s.want(s.body(http.MethodGet, "/metrics", ""), "kalam_materializer_idempotency_keys 3\n")
 		}},
+		{"storage.undrop_period", `"0s"`, func(s *served) {
+			s.wantAnswer(`CREATE TABLE final (n INT); DROP TABLE final; UNDROP TABLE final`, "unknown_table")
+		}},
 		{"storage.small_table_rows", "1", func(s *served) {
 			s.sql(`CREATE TABLE small (n INT); INSERT INTO small VALUES (1)`)
 			s.want(s.sql(`EXPLAIN SELECT * FROM small`), "if the table is small")

@@ -22,9 +22,9 @@ func TestDropRemovesFiles(t *testing.T) {
 	if len(before) < 3 {
 		t.Fatalf("segments of %v before the drop", before)
 	}
-	k.sql(`DROP TABLE gone.a`)
+	k.sql(`DROP TABLE gone.a; CLEAR DROPPED TABLE gone.a`)
 	k.eventually("the segments of one table are removed", func() bool { return len(k.userTables()) == 2 })
-	k.sql(`DROP TABLE gone.b`)
+	k.sql(`DROP TABLE gone.b; CLEAR DROPPED TABLE gone.b`)
 	k.server.Kill()
 	k.start()
 	k.eventually("the segments of both are removed", func() bool { return len(k.userTables()) == 1 })
@@ -50,7 +50,7 @@ func TestVerifyAfterADrop(t *testing.T) {
 	// Periodic checkpoints and the flusher's checks are 5 s apart. This pause lets a checkpoint cover
 	// the flush, and puts the next check before the checkpoint that would cover the drop.
 	<-time.After(7 * time.Second)
-	c.sql(1, "DROP TABLE app.m")
+	c.sql(1, "DROP TABLE app.m; CLEAR DROPPED TABLE app.m")
 	c.eventually("all nodes have removed the file", func() bool { return !has(1) && !has(2) && !has(3) })
 	for node := 1; node <= 3; node++ {
 		c.kill(node)

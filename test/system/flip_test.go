@@ -88,7 +88,7 @@ func newFlipImage(t *testing.T) *flipImage {
 	f.stop(s)
 	s = f.start(live) // subsequent writes are durable only in the Raft log
 	f.sql(s, `UPDATE t SET n = n + 1 WHERE id < 50; CREATE TABLE later (id BIGINT PRIMARY KEY, s TEXT); INSERT INTO later VALUES (1, 'one')`)
-	f.sql(s, `DELETE FROM t WHERE id = 60; INSERT INTO later VALUES (2, 'two'); DROP TABLE gone`)
+	f.sql(s, `DELETE FROM t WHERE id = 60; INSERT INTO later VALUES (2, 'two'); DROP TABLE gone; CLEAR DROPPED TABLE gone`)
 	s.Kill()
 	f.dir = filepath.Join(t.TempDir(), "image")
 	copyTree(t, live, f.dir)

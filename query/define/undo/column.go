@@ -10,6 +10,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -75,6 +76,9 @@ func (s *Undoer) addColumn(ctx context.Context, t *catalog.Table, st parse.Undro
 		return materializer.ErrOutsideCatalogGroup.WithHint("add a column of type %s first, and name it after INTO", old.Type)
 	}
 	add := parse.Alteration{Kind: parse.AddColumn, Name: st.Target, Column: parse.ColumnDef{Name: st.Target, Type: old.Type}}
+	if e := old.Type.BaseEnum(); e != nil { // it may have gained labels
+		add.Column.Type = old.Type.WithEnum(&datum.Enum{Namespace: e.Namespace, Name: e.Name})
+	}
 	if _, err := s.AlterTable(ctx, s.Text, parse.AlterTable{Table: st.Table, Actions: []parse.Alteration{add}}); err != nil {
 		return err
 	}

@@ -114,6 +114,7 @@ func (n *Node) start(ctx context.Context) error {
 func (n *Node) environment() (env []string) {
 	if !n.Setup.Previous { // scans must check the data files
 		env = append(env, "KALAM_STORAGE_SMALL_TABLE_ROWS=0")
+		env = append(env, "KALAM_STORAGE_UNDROP_PERIOD=0s") // the tables of earlier rounds must not fill the disk
 	}
 	if n.clock != 0 {
 		env = append(env, "KALAM_CLOCK_OFFSET="+n.clock.String())
