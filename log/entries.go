@@ -83,6 +83,9 @@ func (g *group) removable(index uint64) uint64 {
 		bytes += s.bytes
 	}
 	if bytes > g.log.KeepLimit()/int64(len(g.log.groups)) || g.log.space.Full() {
+		if bytes > 0 {
+			g.log.options.Logger.Warn("removing log entries that the archive lacks, to save disk space", "group", g.id, "bytes", bytes)
+		}
 		k.spans = nil
 		return index
 	}

@@ -2,13 +2,16 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 
 	"kalamlog.dev/kalam/api/http/admin"
+	"kalamlog.dev/kalam/cluster/archiving"
 	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/objstore/bucket"
 )
 
 func (s *Server) openBackups(context.Context) error {
@@ -28,6 +31,34 @@ func (s *Server) openBackups(context.Context) error {
 	return nil
 }
 
+func (s *Server) openArchiver(context.Context) error {
+	defer func() { archiving.RegisterMetrics(s.metrics, s.archiver) }()
+	settings := s.config.Archive
+	if settings.URL == "" {
+		return nil
+	}
+	if err := s.config.CheckArchive(); err != nil {
+		return err
+	}
+	origin, err := s.cluster.Origin()
+	if err != nil {
+		return err
+	}
+	a, err := archiving.Open(settings.URL, bucket.Options{Timeout: s.config.S3.Timeout, MetadataLookup: s.config.S3.MetadataLookup})
+	if err != nil {
+		return fmt.Errorf("archive.url: %w", err)
+	}
+	s.archiver = archiving.Start(archiving.Options{
+		Archive: a, Log: s.core.log, State: s.core.materializer, Features: s.peers.features, Backups: s.backups,
+		Files: s.store, Ensure: s.cluster.Files().Ensure, Lost: s.repairs.Report, Held: s.timekeeper.Holds,
+		Cluster: s.cluster.ID(), Origin: origin,
+		Interval: settings.Interval, BackupInterval: settings.BackupInterval, Retention: settings.Retention,
+		Clock: s.clock, Logger: s.logger.With("part", "archive"),
+	})
+	s.stores.add(s.archiver.Close)
+	return nil
+}
+
 // httpBackups implements admin.Backups.
 type httpBackups struct{ *backup.Server }
 
@@ -35,20 +66,19 @@ func (b httpBackups) Part(ctx context.Context, id, name string) (admin.BackupPar
 	return b.Server.Part(ctx, id, name)
 }
 
-// Restore restores the backup in dir to the data directory of c, which must be empty. A server can
-// then be started on that directory. Restore updates progress as it runs. For asCopy, see
-// backup.Target.
-func Restore(ctx context.Context, dir string, c config.Config, asCopy bool, logger *slog.Logger, progress *backup.Progress) (backup.Restored, error) {
+// RestoreTarget describes the node of c as the target of a restore, after which a server can be
+// started with c. For asCopy, see backup.Target.
+func RestoreTarget(c config.Config, asCopy bool, logger *slog.Logger, progress *backup.Progress) (backup.Target, error) {
 	c, err := withAbsoluteData(c)
 	if err != nil {
-		return backup.Restored{}, err
+		return backup.Target{}, err
 	}
 	features, err := openFeatures(c)
 	if err != nil {
-		return backup.Restored{}, err
+		return backup.Target{}, err
 	}
 	node := log.NodeID(c.Cluster.NodeID)
-	return backup.Restore(ctx, dir, backup.Target{
+	return backup.Target{
 		Dir:  c.Server.Data,
 		Node: node,
 		State: func(groups int) materializer.Options {
@@ -61,5 +91,5 @@ func Restore(ctx context.Context, dir string, c config.Config, asCopy bool, logg
 		Progress:     progress,
 		MaxFeature:   features.Range().Max,
 		Copy:         asCopy,
-	})
+	}, nil
 }

@@ -15,6 +15,9 @@ import (
 
 func (s *Server) openCluster(ctx context.Context) (err error) {
 	s.local = objstore.NewDir(vfs.Default, s.config.Server.Data)
+	if s.config.Archive.URL != "" {
+		s.local.DelayDeletions()
+	}
 	s.cluster, err = cluster.Open(ctx, cluster.Options{
 		Dir:       s.config.Server.Data,
 		Identity:  s.peers.identity,

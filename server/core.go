@@ -82,6 +82,9 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		Compacted:    compacted(m),
 		QueueBytes:   int(settings.Limits.Share(16, 64<<20)),
 	}
+	if settings.Archive.URL != "" {
+		o.KeepBytes = int64(settings.Archive.MaxBacklog)
+	}
 	if p.net != nil {
 		o.Network, o.PeersFull = p.net, p.full.Load
 		m.OnCatalogChange(recall(m, p, logger))

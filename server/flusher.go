@@ -76,6 +76,9 @@ func (h *purgeHost) EraseHere(ctx context.Context, e purge.Erasure, dataFiles fu
 	if err != nil {
 		return err
 	}
+	if h.server.archiver != nil {
+		h.server.archiver.Purging()
+	}
 	if _, err := h.Barrier(ctx); err != nil {
 		return err
 	}

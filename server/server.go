@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/api/postgres"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/cluster"
+	"kalamlog.dev/kalam/cluster/archiving"
 	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/cluster/timekeeper"
 	"kalamlog.dev/kalam/flusher"
@@ -63,6 +64,7 @@ type Server struct {
 	store       *filestore.Store // all data files
 	archive     *archive.Archive
 	backups     *backup.Server
+	archiver    *archiving.Archiver // nil without archive.url
 	cluster     *cluster.Cluster
 	ids         *drafting.IDs
 	engine      *query.Engine
@@ -163,8 +165,8 @@ func (s *Server) open(ctx context.Context) (err error) {
 	s.listeners.http = s.httpPort
 	defer s.answerWhileStarting()()
 	err = inOrder(ctx,
-		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openStore, s.openSchemas, s.openEngine, s.openFlusher, s.openSubscriptions,
-		s.openBackups, s.openAuth, s.openHTTP, s.openKafka, s.openPostgres, s.closeStoreFirst,
+		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openStore, s.openBackups, s.openArchiver, s.openSchemas, s.openEngine,
+		s.openFlusher, s.openSubscriptions, s.openAuth, s.openHTTP, s.openKafka, s.openPostgres, s.closeStoreFirst,
 	)
 	if err != nil {
 		return err
@@ -291,6 +293,9 @@ func (s *Server) stopServing() {
 	others.Go(func() {
 		if err := s.registry.Close(); err != nil {
 			s.logger.Warn("end subscriptions", "error", err)
+		}
+		if s.archiver != nil {
+			s.archiver.Interrupt()
 		}
 		if err := s.backups.Close(); err != nil {
 			s.logger.Warn("end backups", "error", err)

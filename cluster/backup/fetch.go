@@ -39,7 +39,7 @@ type Client struct {
 // in both. It is an error if dir has a finished backup. dir may be an s3:// URL.
 func (c *Client) Fetch(ctx context.Context, dir string) (wire.Backup, error) {
 	fetch := c.fetchToDirectory
-	if inBucket(dir) {
+	if InBucket(dir) {
 		fetch = c.fetchToBucket
 	}
 	repaired := map[log.TableID]int{}

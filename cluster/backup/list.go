@@ -27,7 +27,7 @@ const stateUnfinished = "unfinished"
 // List returns the backups in a directory or under an s3:// prefix, oldest first. It reads only their
 // descriptions.
 func List(ctx context.Context, location string, m *Progress) (all []Listed, err error) {
-	if inBucket(location) {
+	if InBucket(location) {
 		all, err = listBucket(ctx, location, m)
 		parent, name := path.Split(strings.TrimSuffix(location, "/"))
 		if len(all) == 0 && err == nil && parent != "s3://" { // the location may be a backup itself

@@ -37,8 +37,9 @@ type repository struct {
 // retryFor is how long a command waits for a store that is unavailable.
 const retryFor = 5 * time.Minute
 
-// inBucket is also true for mistyped and unsupported URLs, so that they never name a directory.
-func inBucket(location string) bool {
+// InBucket reports whether a location is a URL. That includes mistyped and unsupported ones, so that
+// they never name a directory.
+func InBucket(location string) bool {
 	return strings.HasPrefix(strings.ToLower(location), "s3:") || strings.Contains(location, "://")
 }
 
@@ -47,18 +48,28 @@ var backupURL = regexp.MustCompile(`^s3://([a-z0-9._-]+)((?:/\w[\w.:=-]*)*)/(\w[
 // partKey excludes other objects below the folder of the parts, such as another repository.
 var partKey = regexp.MustCompile(`^` + partsFolder + `/[0-9a-f]{64}$`)
 
-// openRepository takes the endpoint, region and credentials from the environment.
-func openRepository(url string, m *Progress) (*repository, error) {
+// OpenBucket opens the folder that contains url, and returns the last element of url. It takes the
+// endpoint, region and credentials from the environment, and the other options from o.
+func OpenBucket(url string, o bucket.Options) (_ *bucket.Bucket, name string, _ error) {
 	parts := backupURL.FindStringSubmatch(url)
 	if parts == nil {
-		return nil, errors.New("the URL of a backup must have the form s3://bucket/name or s3://bucket/prefix/name, with letters, digits and _ . : = -")
+		return nil, "", errors.New("the URL of a backup must have the form s3://bucket/name or s3://bucket/prefix/name, with letters, digits and _ . : = -")
 	}
-	b, err := bucket.New(bucket.Options{
-		Name: parts[1], Prefix: strings.TrimPrefix(parts[2], "/"), MetadataLookup: true, RetryFor: retryFor, Retrying: m.print,
-		Endpoint: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")),
-		Region:   cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-	})
-	return &repository{Bucket: b, url: url, name: parts[3], renewal: markerRenewal}, err
+	o.Name, o.Prefix = parts[1], strings.TrimPrefix(parts[2], "/")
+	o.Endpoint = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	o.Region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	b, err := bucket.New(o)
+	return b, parts[3], err
+}
+
+// CommandOptions returns the options with which a command accesses a bucket.
+func CommandOptions(m *Progress) bucket.Options {
+	return bucket.Options{MetadataLookup: true, RetryFor: retryFor, Retrying: m.print}
+}
+
+func openRepository(url string, m *Progress) (*repository, error) {
+	b, name, err := OpenBucket(url, CommandOptions(m))
+	return &repository{Bucket: b, url: url, name: name, renewal: markerRenewal}, err
 }
 
 // names returns the names of the objects in a folder.

@@ -59,17 +59,21 @@ type Restored struct {
 // only one of a new cluster. A restore that was cut off is started again by the same call; until it
 // is done nothing else opens the directory.
 func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
-	t.Logger = cmp.Or(t.Logger, slog.New(slog.DiscardHandler))
 	s, err := openSource(ctx, dir, t.Progress)
 	if err != nil {
 		return Restored{}, err
 	}
 	defer s.close()
-	b := s.about
+	return restoreFrom(ctx, s, t)
+}
+
+func restoreFrom(ctx context.Context, s *source, t Target) (Restored, error) {
+	t.Logger = cmp.Or(t.Logger, slog.New(slog.DiscardHandler))
+	b, dir := s.about, s.dir
 	if has := feature.Version(b.FeatureVersion); has > t.MaxFeature {
 		return Restored{}, &feature.TooNewError{What: "the backup in " + dir, Has: has, Supported: t.MaxFeature}
 	}
-	if s.bucket == nil { // parts in a bucket are downloaded only once
+	if s.inDirectory() { // other parts are downloaded only once
 		if err := s.verify(ctx); err != nil {
 			return Restored{}, err
 		}
@@ -85,7 +89,11 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 		return Restored{}, err
 	}
 	defer lock.Close()
-	if err := checkRestoreTarget(t.Dir, b.Parts); err != nil {
+	replaceable, err := s.replaceable(ctx, t.Dir)
+	if err != nil {
+		return Restored{}, err
+	}
+	if err := checkRestoreTarget(t.Dir, replaceable); err != nil {
 		return Restored{}, err
 	}
 	if err := datadir.PrepareRestore(t.Dir); err != nil {
@@ -102,7 +110,7 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 
 // run fills the prepared directory.
 func (r *restore) run(ctx context.Context) (Restored, error) {
-	t, b := r.target, r.backup
+	t, b := r.target, &r.backup
 	t.Progress.begin("restoring", b.Parts)
 	if err := r.copyFiles(ctx); err != nil {
 		return Restored{}, err
@@ -119,7 +127,7 @@ func (r *restore) run(ctx context.Context) (Restored, error) {
 		return Restored{}, err
 	}
 	t.Progress.end()
-	return Restored{Backup: b, Cluster: r.identity.Cluster, At: at, Warnings: r.warnings}, nil
+	return Restored{Backup: *b, Cluster: r.identity.Cluster, At: at, Warnings: r.warnings}, nil
 }
 
 // restore is one under way.
@@ -175,6 +183,11 @@ func (r *restore) makeLog(ctx context.Context) (at log.Position, err error) {
 	for i := range gaps {
 		if gaps[i], err = r.load(ctx, l, log.GroupID(i+1)); err != nil {
 			return at, fmt.Errorf("restore the log and the state: %w", err)
+		}
+	}
+	if r.source.archived != nil {
+		if err := r.replay(ctx, l, gaps); err != nil {
+			return at, err
 		}
 	}
 	if at, err = r.beginCluster(ctx, l, gaps); err != nil {

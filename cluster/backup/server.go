@@ -106,6 +106,19 @@ func (b *Server) Begin(ctx context.Context, allowStale bool) (wire.Backup, error
 	return s.about, nil
 }
 
+// Position returns the position that a backup would have if it began now. It also works after Close.
+func (b *Server) Position(ctx context.Context) (log.Position, error) {
+	if err := b.o.Log.NewCatchUp().Wait(ctx); err != nil || b.o.Log.Groups() == 1 {
+		return b.o.Log.Position(), err
+	}
+	v, _, err := consistentView(ctx, b.o.State, false)
+	if err != nil {
+		return log.Position{}, err
+	}
+	defer v.Close()
+	return v.Position(), b.o.Log.Wait(ctx, v.Position())
+}
+
 func (b *Server) catchUp(ctx context.Context, allowStale bool) (stale bool, err error) {
 	err = b.o.Log.NewCatchUp().Wait(ctx)
 	switch {

@@ -329,23 +329,31 @@ func neededFiles(v *materializer.View, t log.TableID) ([]manifest.File, error) {
 	return manifest.Files(v, t)
 }
 
+// allFiles returns the data files that any table needs.
+func allFiles(v *materializer.View) (all []manifest.File, _ error) {
+	tables, err := manifest.Tables(v)
+	for _, t := range tables {
+		files, err := neededFiles(v, t)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, files...)
+	}
+	return all, err
+}
+
+func partOf(f manifest.File) wire.BackupPart {
+	return wire.BackupPart{Name: f.Path, Bytes: f.Bytes, Sha256: hex.EncodeToString(f.Checksum)}
+}
+
 // addFiles adds the data files of all tables.
 func (s *session) addFiles() error {
-	tables, err := manifest.Tables(s.view)
-	if err != nil {
-		return err
+	files, err := allFiles(s.view)
+	for _, f := range files {
+		s.files[f.Path] = f
+		s.about.Parts = append(s.about.Parts, partOf(f))
 	}
-	for _, t := range tables {
-		files, err := neededFiles(s.view, t)
-		if err != nil {
-			return err
-		}
-		for _, f := range files {
-			s.files[f.Path] = f
-			s.about.Parts = append(s.about.Parts, wire.BackupPart{Name: f.Path, Bytes: f.Bytes, Sha256: hex.EncodeToString(f.Checksum)})
-		}
-	}
-	return nil
+	return err
 }
 
 // repairAndAbandon handles a missing or damaged data file. If the file is repaired or no table needs it

@@ -15,18 +15,19 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
-// source is a finished backup in a directory or a bucket, opened for reading.
+// source is a finished backup in a directory, a bucket or an archive, opened for reading.
 type source struct {
 	about    wire.Backup
 	dir      string
-	bucket   *repository // nil for a directory
+	bucket   *repository // nil unless the backup is in a bucket
+	archived Archived    // nil unless it is in an archive
 	progress *Progress
 }
 
 // openSource reads the description of a backup. The caller closes the source.
 func openSource(ctx context.Context, location string, m *Progress) (_ *source, err error) {
 	s := &source{dir: location, progress: m}
-	if !inBucket(location) {
+	if !InBucket(location) {
 		s.about, err = readDescription(location)
 		return s, err
 	}
@@ -45,12 +46,18 @@ func (s *source) close() {
 	}
 }
 
+func (s *source) inDirectory() bool { return s.bucket == nil && s.archived == nil }
+
 func (s *source) open(ctx context.Context, p wire.BackupPart) (io.ReadCloser, error) {
-	if s.bucket == nil {
+	if s.inDirectory() {
 		return os.Open(partPath(s.dir, p.Name))
 	}
 	out, in := io.Pipe()
 	go func() { // ends when out is closed
+		if s.archived != nil {
+			in.CloseWithError(s.archived.Copy(ctx, in, p))
+			return
+		}
 		in.CloseWithError(s.bucket.Get(ctx, partsFolder+"/"+p.Sha256, in))
 	}()
 	return out, nil
@@ -99,7 +106,7 @@ func (r *partReader) Read(p []byte) (n int, _ error) {
 			r.parts, r.err = r.parts[1:], comparePart(r.source.pathOf(part), part, r.bytes, hex.EncodeToString(r.sum.Sum(nil)))
 		case errors.Is(r.err, fs.ErrNotExist):
 			r.err = &DamagedError{Path: r.source.pathOf(part), Err: errors.New("it is missing")}
-		case r.err != nil:
+		case r.err != nil && !errors.As(r.err, new(*DamagedError)):
 			r.err = fmt.Errorf("read %s: %w", r.source.pathOf(part), r.err)
 		}
 	}

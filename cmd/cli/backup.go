@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"text/tabwriter"
 	"time"
@@ -35,15 +37,21 @@ parts are uploaded. The variables AWS_ENDPOINT_URL and AWS_REGION select the sto
 	cmd.Flags().Bool("stale", false, "if the node has no majority, copy what it has, which may lack acknowledged writes")
 	cmd.AddCommand(backupListCommand(), &cobra.Command{
 		Use:   "verify DIR",
-		Short: "Check every file of a backup against its checksum",
+		Short: "Check every file of a backup or an archive against its checksum",
 		Args:  cobra.ExactArgs(1),
 		RunE:  runBackupVerify,
-	}, &cobra.Command{
+	}, backupRemoveCommand())
+	return cmd
+}
+
+func backupRemoveCommand() *cobra.Command {
+	cmd := &cobra.Command{
 		Use:   "remove URL",
 		Short: "Delete a backup from a bucket, with the parts that no other backup needs",
 		Args:  cobra.ExactArgs(1),
 		RunE:  runBackupRemove,
-	})
+	}
+	cmd.Flags().String("cluster", "", "delete all data of the cluster with this ID from the archive at URL, which may be a directory")
 	return cmd
 }
 
@@ -72,9 +80,17 @@ func runBackup(cmd *cobra.Command, args []string) error {
 func runBackupVerify(cmd *cobra.Command, args []string) error {
 	ctx, stop := interruptible(cmd)
 	defer stop()
-	b, err := backup.Verify(ctx, args[0], progress(cmd))
+	a, err := findArchive(ctx, cmd, args[0])
 	if err != nil {
 		return err
+	}
+	defer a.Close()
+	if a.exists() {
+		return a.verify(ctx, cmd.OutOrStdout())
+	}
+	b, err := backup.Verify(ctx, args[0], progress(cmd))
+	if err != nil {
+		return errors.Join(err, a.err)
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "the backup of cluster %s at position %s is whole: %d parts\n", b.Cluster, b.Position, len(b.Parts))
 	printAge(cmd, b)
@@ -84,6 +100,14 @@ func runBackupVerify(cmd *cobra.Command, args []string) error {
 func runBackupRemove(cmd *cobra.Command, args []string) error {
 	ctx, stop := interruptible(cmd)
 	defer stop()
+	a, err := findArchive(ctx, cmd, args[0])
+	if err != nil {
+		return err
+	}
+	defer a.Close()
+	if cluster := cmd.Flag("cluster"); a.exists() || cluster.Changed {
+		return a.remove(ctx, cmd.OutOrStdout(), cluster.Value.String())
+	}
 	parts, err := backup.Remove(ctx, args[0], progress(cmd))
 	if err == nil {
 		fmt.Fprintf(cmd.OutOrStdout(), "removed %s and %d unused parts\n", args[0], parts)
@@ -102,27 +126,53 @@ func printAge(cmd *cobra.Command, b wire.Backup) {
 }
 
 func backupListCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "List the backups in a directory or under s3://BUCKET/PREFIX",
-		Long: `Lists the backups in DIR, by default the current directory, oldest first. DIR may be
-s3://BUCKET/PREFIX. Only their descriptions are read; "kalam backup verify" checks their contents.`,
+		Long: `Lists the backups in DIR, oldest first, and the ranges of time that an archive in DIR can restore.
+DIR may be s3://BUCKET/PREFIX. The default is archive.url, or else the current directory.
+Only their descriptions are read; "kalam backup verify" checks their contents.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: runBackupList,
 	}
+	cmd.Flags().String("config", "", "TOML file with the setting archive.url (or "+config.EnvConfig+")")
+	return cmd
 }
 
 func runBackupList(cmd *cobra.Command, args []string) error {
 	ctx, stop := interruptible(cmd)
 	defer stop()
-	location := "."
-	if len(args) > 0 {
-		location = args[0]
+	location, err := listedLocation(cmd, args)
+	if err != nil {
+		return err
 	}
 	all, err := backup.List(ctx, location, progress(cmd))
 	if err != nil {
 		return err
 	}
+	a, err := findArchive(ctx, cmd, location)
+	if err != nil {
+		return err
+	}
+	defer a.Close()
+	if a.exists() {
+		if err := a.print(cmd.OutOrStdout()); err != nil || len(all) == 0 {
+			return err
+		}
+		fmt.Fprintln(cmd.OutOrStdout())
+	}
+	return errors.Join(printBackups(cmd, all), a.err)
+}
+
+func listedLocation(cmd *cobra.Command, args []string) (string, error) {
+	if len(args) > 0 {
+		return args[0], nil
+	}
+	c, err := loadConfig(cmd)
+	return cmp.Or(c.Archive.URL, "."), err
+}
+
+func printBackups(cmd *cobra.Command, all []backup.Listed) error {
 	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tSTATE\tSTARTED\tBYTES\tPOSITION\tCLUSTER")
 	for _, b := range all {
@@ -142,19 +192,24 @@ func runBackupList(cmd *cobra.Command, args []string) error {
 
 func restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "restore DIR",
-		Short: "Make a data directory from a backup",
+		Use:   "restore [DIR]",
+		Short: "Make a data directory from a backup or an archive",
 		Long: `Writes the data of the backup in DIR to --data, which must be empty. Every checksum is
 verified. Start the node with "kalam serve": it is the only one of a new cluster, to which
 "kalam cluster add" adds others. What was written after the backup is not there, and the server
 refuses positions from that time.
 
+DIR may be the archive of a server, and defaults to archive.url. The latest moment is restored,
+unless --to selects another. "kalam backup list" shows the available ranges.
+
 The new cluster signs tokens with a new key. By default it replaces the original: it accepts the
 original's tokens, and uploads tables to the same storages. Use --copy for staging and tests.`,
-		Args: cobra.ExactArgs(1),
+		Args: cobra.MaximumNArgs(1),
 		RunE: runRestore,
 	}
 	addQuietConfigFlags(cmd)
+	cmd.Flags().String("to", "latest", `the moment of an archive: a time ("2027-01-31 14:05", in UTC unless it has an offset), an age ("10 minutes ago") or a position`)
+	cmd.Flags().String("source", "", "the cluster or range to restore, if the archive has several databases")
 	cmd.Flags().Bool("copy", false, "revoke the original's tokens and sessions, and keep all tables on the local disk instead of in its storages")
 	cmd.Flags().Int("node-id", config.Default().Cluster.NodeID, "the number of the node, as cluster.node_id in its configuration")
 	return cmd
@@ -167,8 +222,19 @@ func runRestore(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	location := c.Archive.URL
+	if len(args) > 0 {
+		location = args[0]
+	}
+	if location == "" {
+		return errors.New("name the backup or archive to restore, or set archive.url")
+	}
 	asCopy := boolFlag(cmd, "copy")
-	done, err := server.Restore(ctx, args[0], c, asCopy, c.Log.Logger(cmd.ErrOrStderr()), progress(cmd))
+	node, err := server.RestoreTarget(c, asCopy, c.Log.Logger(cmd.ErrOrStderr()), progress(cmd))
+	if err != nil {
+		return err
+	}
+	done, err := restoreFrom(ctx, cmd, location, node)
 	if err != nil {
 		return err
 	}
@@ -177,7 +243,6 @@ func runRestore(cmd *cobra.Command, args []string) error {
 	if asCopy {
 		fmt.Fprintln(cmd.ErrOrStderr(), "This is a copy without the original's tokens, sessions and storages. Passwords are unchanged.")
 	}
-	printAge(cmd, done.Backup)
 	printWarnings(cmd, done.Warnings)
 	return nil
 }

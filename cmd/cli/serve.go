@@ -46,6 +46,7 @@ lists them.`,
 	cmd.Flags().String("kafka", d.Server.Kafka, "where Kafka clients connect: host:port; empty for no Kafka listener")
 	cmd.Flags().String("postgres", d.Server.Postgres, "where PostgreSQL clients connect: host:port; empty for no PostgreSQL listener")
 	cmd.Flags().String("public", "", "directory with the files of a web application to serve at /")
+	cmd.Flags().String("archive", "", "directory or s3://BUCKET/PREFIX to archive to continuously, for \"kalam restore --to\"")
 	cmd.Flags().Bool("insecure", false, "let everybody who reaches the server do everything, from other machines too, as long as root has no password")
 	return cmd
 }

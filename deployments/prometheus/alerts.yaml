@@ -95,3 +95,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the clock of {{ $labels.instance }} disagrees with other nodes or the log: its log says how"
+      - alert: KalamArchiveLags
+        expr: kalam_archive_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the archive lacks recent writes of {{ $labels.instance }}: the leader's log says why"
+      - alert: KalamArchiveFails
+        expr: increase(kalam_archive_failures_total[75m]) > 0
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "uploads, base backups or expiry keep failing on {{ $labels.instance }}: its log says why"

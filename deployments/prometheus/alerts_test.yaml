@@ -173,3 +173,22 @@ tests:
             exp_annotations: {summary: "the clock of behind disagrees with other nodes or the log: its log says how"}
           - exp_labels: {severity: warning, job: kalam, instance: frozen}
             exp_annotations: {summary: "the clock of frozen disagrees with other nodes or the log: its log says how"}
+
+  - name: archive
+    interval: 1m
+    input_series:
+      - {series: 'kalam_archive_lag_seconds{job="kalam", instance="a"}', values: "0+60x10"}
+      - {series: 'kalam_archive_lag_seconds{job="kalam", instance="b"}', values: "2x10"}
+      - {series: 'kalam_archive_failures_total{job="kalam", instance="a"}', values: "0+1x200"}
+      - {series: 'kalam_archive_failures_total{job="kalam", instance="b"}', values: "0 1x200"}
+    alert_rule_test:
+      - alertname: KalamArchiveLags
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kalam, instance: a}
+            exp_annotations: {summary: "the archive lacks recent writes of a: the leader's log says why"}
+      - alertname: KalamArchiveFails
+        eval_time: 190m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kalam, instance: a}
+            exp_annotations: {summary: "uploads, base backups or expiry keep failing on a: its log says why"}

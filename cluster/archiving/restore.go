@@ -1,0 +1,128 @@
+package archiving
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"math"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/cluster/backup"
+	"kalamlog.dev/kalam/log"
+)
+
+// Restore makes a data directory with the database of one moment, as backup.Restore does for a backup.
+// In the result, Backup has the position and the time of that moment.
+func (a *Archive) Restore(ctx context.Context, to Target, node backup.Target) (done backup.Restored, _ error) {
+	runs, err := a.runs(ctx, "")
+	if err != nil {
+		return done, err
+	}
+	route, warnings, err := to.choose(historiesOf(runs))
+	if err != nil {
+		return done, err
+	}
+	r := &replay{archive: a, route: route, target: to}
+	if err := a.readJSON(ctx, route[0].baseKey(), &r.base); err != nil {
+		return done, err
+	}
+	about := r.base.About
+	about.Term = max(about.Term, route.last().Term)
+	for _, one := range route {
+		about.FeatureVersion = max(about.FeatureVersion, uint32(one.Features))
+		if to.isReachedBy(one.To) {
+			break
+		}
+	}
+	done, err = backup.RestoreArchived(ctx, a.location, about, r, node)
+	done.Warnings = append(done.Warnings, warnings...)
+	return done, err
+}
+
+// replay implements backup.Archived.
+type replay struct {
+	archive *Archive
+	route   history
+	target  Target
+	base    base
+	newest  int64 // the time of the base backup or of the newest replayed entry
+}
+
+func (r *replay) Copy(ctx context.Context, w io.Writer, p wire.BackupPart) error {
+	chunks, ok := r.base.Chunks[p.Name]
+	if !ok {
+		return r.archive.copyFile(ctx, w, r.route[0], p.Sha256)
+	}
+	keys := make([]string, len(chunks))
+	for i, name := range chunks {
+		keys[i] = r.route[0].partKey(name)
+	}
+	return r.archive.readEach(ctx, keys, func(content []byte) error {
+		_, err := w.Write(content)
+		return err
+	})
+}
+
+func (r *replay) HasFile(ctx context.Context, sum string) (bool, error) {
+	return r.archive.has(ctx, r.route[0].partKey(sum))
+}
+
+// Replay takes the groups that a position does not name to the time of its last entry.
+func (r *replay) Replay(ctx context.Context, apply backup.Apply) (int64, error) {
+	r.newest = r.route[0].Base.Time
+	for part := range r.target.Position.All() {
+		if err := r.replayGroup(ctx, part, math.MaxInt64, apply); err != nil {
+			return 0, err
+		}
+	}
+	end, until := r.route.last().To, r.newest
+	if r.target.isLatest() {
+		until = math.MaxInt64
+	} else if !r.target.Time.IsZero() {
+		until = r.target.Time.UnixMicro()
+	}
+	for part := range end.position().All() {
+		if r.target.Position.Part(part.Group).Index > 0 {
+			continue
+		}
+		if err := r.replayGroup(ctx, part, until, apply); err != nil {
+			return 0, err
+		}
+	}
+	return min(until, end.Time), nil
+}
+
+var errReached = errors.New("the target time is reached")
+
+// replayGroup applies the entries up to end, but stops before the first one that is later than until.
+func (r *replay) replayGroup(ctx context.Context, end log.Part, until int64, apply backup.Apply) error {
+	g, after := end.Group, r.route[0].Base.Indexes[end.Group-1]
+	for _, one := range r.route {
+		to := min(one.To.Indexes[g-1], end.Index)
+		err := r.archive.readEntries(ctx, one, g, after, to, func(entries []log.Entry) error {
+			due, err := r.due(entries, until)
+			return cmp.Or(apply(g, due), err)
+		})
+		if errors.Is(err, errReached) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		after = max(after, to)
+	}
+	return nil
+}
+
+// due returns the entries up to a time, and errReached if there are others.
+func (r *replay) due(entries []log.Entry, until int64) ([]log.Entry, error) {
+	for i, e := range entries {
+		at, err := log.TimeOf(e)
+		if err != nil || at > until {
+			return entries[:i], cmp.Or(err, errReached)
+		}
+		r.newest = max(r.newest, at)
+	}
+	return entries, nil
+}

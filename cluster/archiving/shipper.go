@@ -1,0 +1,232 @@
+package archiving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/logstart"
+	"kalamlog.dev/kalam/materializer/manifest"
+)
+
+var (
+	// errUnreadable marks a failed read of local data, which causes a gap if it persists.
+	errUnreadable = errors.New("this node cannot read what the archive lacks")
+	// errBroken reports that a run cannot be continued.
+	errBroken = errors.New("the archive cannot be continued")
+)
+
+// shipper appends to a run. It is not safe for concurrent use.
+type shipper struct {
+	*Options
+	run  run         // as it is stored
+	sent []log.Index // by Raft group: the uploaded entries, which may exceed run.To
+}
+
+// present returns the current point of the cluster.
+func (o *Options) present(ctx context.Context) (point, error) {
+	now := clock.Micros(o.Clock)
+	at, err := o.Backups.Position(ctx)
+	return pointOf(at, o.Log.Groups(), now), err
+}
+
+// resume starts a run that continues this cluster's archive if possible.
+func (o *Options) resume(ctx context.Context) (*shipper, error) {
+	runs, err := o.Archive.runs(ctx, o.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.Log.NewCatchUp().Wait(ctx); err != nil {
+		return nil, err
+	}
+	for _, h := range historiesOf(runs) {
+		if last := h.last(); o.canContinue(last) {
+			if len(h.bases()) == 0 {
+				last.BaseTime = 0
+			}
+			return o.startAfter(ctx, last)
+		}
+	}
+	return o.startAnew(ctx)
+}
+
+// canContinue reports whether r ends with entries of this node's log. A copy of the data directory
+// has the same cluster ID, but other entries.
+func (o *Options) canContinue(r run) bool {
+	if r.damage != nil || r.TimeReset != o.Log.ResetAt() || !o.Log.Covers(r.To.position()) {
+		return false
+	}
+	for i, sum := range r.LastEntries {
+		if sum != "" && sum != o.entrySum(log.GroupID(i+1), r.To.Indexes[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+// entrySum returns the checksum of an entry, or "" if it cannot be read.
+func (o *Options) entrySum(g log.GroupID, index log.Index) string {
+	if index > 0 {
+		if entries, _, _ := o.Log.Entries(g, index-1, index); len(entries) > 0 {
+			return checksum(entries[0].Data)
+		}
+	}
+	return ""
+}
+
+// startAnew starts a run without a parent.
+func (o *Options) startAnew(ctx context.Context) (*shipper, error) {
+	now, err := o.present(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r := run{Cluster: o.Cluster, Origin: o.Origin, To: now, TimeReset: o.Log.ResetAt()}
+	for i, index := range now.Indexes {
+		r.LastEntries = append(r.LastEntries, o.entrySum(log.GroupID(i+1), index))
+	}
+	return o.startAfter(ctx, r)
+}
+
+// startAfter starts a run at the end of r.
+func (o *Options) startAfter(ctx context.Context, r run) (*shipper, error) {
+	id, err := uuid.NewV7()
+	if err != nil {
+		return nil, err
+	}
+	r.ID, r.Parent, r.From, r.Base = id.String(), r.ID, r.To, nil
+	r.Node, r.Started = o.Log.Node(), max(clock.Micros(o.Clock), r.To.Time)
+	if err := o.Archive.writeJSON(ctx, r.key(), r); err != nil {
+		return nil, err
+	}
+	return &shipper{Options: o, run: r, sent: slices.Clone(r.To.Indexes)}, nil
+}
+
+// ship extends the run to the present, and records a base backup unless it is nil. Without new entries,
+// it does nothing if the run was extended within the time idle.
+func (s *shipper) ship(ctx context.Context, based *point, idle time.Duration) error {
+	if based == nil && s.run.To.position().Covers(s.Log.Position()) && !clock.Elapsed(time.UnixMicro(s.run.To.Time), s.Clock.Now(), idle) {
+		return nil
+	}
+	to, err := s.present(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.checkRun(ctx); err != nil {
+		return err
+	}
+	for part := range to.position().All() {
+		for s.sent[part.Group-1] < part.Index {
+			if err := s.shipObject(ctx, part.Group, part.Index); err != nil {
+				return err
+			}
+		}
+	}
+	return s.commit(ctx, to, based)
+}
+
+func (s *shipper) checkRun(ctx context.Context) error {
+	if s.run.TimeReset != s.Log.ResetAt() {
+		return fmt.Errorf("%w: the time of the log was reset", errBroken)
+	}
+	var stored run
+	err := s.Archive.readJSON(ctx, s.run.key(), &stored)
+	if isDamaged(err) || stored.Expired {
+		return fmt.Errorf("%w: %s was deleted or damaged", errBroken, s.Archive.pathOf(s.run.key()))
+	}
+	return err
+}
+
+// shipObject uploads the next entries of a group, and their data files.
+func (s *shipper) shipObject(ctx context.Context, g log.GroupID, to log.Index) error {
+	var content []byte
+	after := s.sent[g-1]
+	last := after
+	for last < to && len(content) < logObjectBytes {
+		entries, read, err := s.Log.Entries(g, last, to)
+		if err != nil {
+			return fmt.Errorf("%w: %w", errUnreadable, err)
+		}
+		for _, e := range entries {
+			content = appendEntry(content, e)
+		}
+		last = read
+	}
+	if err := s.shipFiles(ctx, g, after, last); err != nil {
+		return err
+	}
+	if err := s.Archive.write(ctx, s.run.logKey(g, after+1, last), content); err != nil {
+		return err
+	}
+	s.sent[g-1] = last
+	return nil
+}
+
+// shipFiles uploads the data files that a range of entries adds.
+func (s *shipper) shipFiles(ctx context.Context, g log.GroupID, after, last log.Index) error {
+	changes, err := s.fileChanges(g, after, last)
+	if err != nil {
+		return fmt.Errorf("%w: system.data_files: %w", errUnreadable, err)
+	}
+	for _, c := range changes {
+		f, err := manifest.AddedFile(s.State.Catalog(), c)
+		if err == nil && f != nil {
+			err = s.uploadFile(ctx, s.run, f, log.Part{Group: g, Index: c.Index})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fileChanges returns the changes that a range of entries has made to system.data_files.
+func (s *shipper) fileChanges(g log.GroupID, after, last log.Index) (all []log.Record, _ error) {
+	p := log.Partition{Table: catalog.SystemDataFiles, ID: log.PartitionID(g - 1)}
+	from, errFrom := s.Log.OffsetBehind(p, after)
+	end, errEnd := s.Log.OffsetBehind(p, last)
+	start, err := manifest.InView(s.State, func(v *materializer.View) (logstart.Record, error) { return v.Start(p) })
+	if err := errors.Join(errFrom, errEnd, err); err != nil {
+		return nil, err
+	}
+	if start.Index > after {
+		return nil, errors.New("retention has removed its changes")
+	}
+	for from < end {
+		records, err := s.Log.Read(p, from, logObjectBytes)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, records[:min(len(records), int(end-from))]...)
+		from += log.Offset(len(records))
+	}
+	return all, nil
+}
+
+// commit rewrites the description of the run, which makes the uploaded entries part of the archive.
+func (s *shipper) commit(ctx context.Context, to point, based *point) error {
+	r := s.run
+	r.To, r.Features, r.LastEntries = to, s.Features.Active(), slices.Clone(r.LastEntries)
+	if based != nil {
+		r.Base, r.BaseTime = based, based.Time
+	}
+	r.To.Time = max(to.Time, s.run.To.Time, r.BaseTime)
+	for i, l := range s.Log.Leaders() {
+		r.Term = max(r.Term, l.Term)
+		if to.Indexes[i] != s.run.To.Indexes[i] {
+			r.LastEntries[i] = s.entrySum(log.GroupID(i+1), to.Indexes[i])
+		}
+	}
+	if err := s.Archive.writeJSON(ctx, r.key(), r); err != nil {
+		return err
+	}
+	s.run = r
+	return nil
+}

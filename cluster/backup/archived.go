@@ -1,0 +1,110 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
+)
+
+// Apply applies consecutive entries to a Raft group.
+type Apply func(log.GroupID, []log.Entry) error
+
+// Archived is a backup together with the entries and data files that follow it.
+type Archived interface {
+	// Copy writes a part of the backup, or a later data file, to w.
+	Copy(ctx context.Context, w io.Writer, p wire.BackupPart) error
+	// HasFile reports whether the archive has a data file with this SHA-256.
+	HasFile(ctx context.Context, sum string) (bool, error)
+	// Replay applies the entries, and returns the time that they lead to, in microseconds.
+	Replay(ctx context.Context, apply Apply) (int64, error)
+}
+
+// RestoreArchived is Restore for the backup b in an archive.
+func RestoreArchived(ctx context.Context, location string, b wire.Backup, a Archived, t Target) (Restored, error) {
+	if err := checkDescription(b); err != nil {
+		return Restored{}, &DamagedError{Path: location, Err: err}
+	}
+	// Which data files are needed is known only after the replay.
+	b.Parts = slices.DeleteFunc(slices.Clone(b.Parts), func(p wire.BackupPart) bool { return strings.HasPrefix(p.Name, manifest.DataFolder+"/") })
+	return restoreFrom(ctx, &source{about: b, dir: location, archived: a, progress: t.Progress}, t)
+}
+
+// replay applies the archived entries, moves the gaps after them, and copies the data files of the
+// resulting state.
+func (r *restore) replay(ctx context.Context, l *log.Restoring, gaps []log.Gap) (err error) {
+	r.backup.Created, err = r.source.archived.Replay(ctx, func(g log.GroupID, entries []log.Entry) (err error) {
+		for _, e := range entries {
+			r.target.Progress.add(int64(len(e.Data)))
+		}
+		if len(entries) > 0 {
+			gaps[g-1], err = l.Replay(g, entries)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("replay the log: %w", err)
+	}
+	files, err := manifest.InView(r.state, func(v *materializer.View) ([]manifest.File, error) {
+		r.backup.Position = v.Position().String()
+		return allFiles(v)
+	})
+	if err != nil {
+		return err
+	}
+	r.backup.Parts = nil
+	for _, f := range files {
+		r.backup.Parts = append(r.backup.Parts, partOf(f))
+	}
+	if len(files) > 0 {
+		r.target.Progress.end()
+		r.target.Progress.begin("restoring data files", r.backup.Parts)
+	}
+	return r.copyFiles(ctx)
+}
+
+// replaceable returns the parts that an interrupted restore in dir may have copied from s.
+func (s *source) replaceable(ctx context.Context, dir string) (parts []wire.BackupPart, _ error) {
+	if interrupted, err := datadir.IsRestoring(dir); err != nil || !interrupted || s.archived == nil {
+		return s.about.Parts, err
+	}
+	names, err := objstore.NewDir(vfs.Default, dir).List(manifest.DataFolder)
+	for _, name := range names {
+		final, known := strings.CutSuffix(name, unfinished)
+		if !known {
+			if known, err = s.hasCopyOf(ctx, partPath(dir, name)); err != nil {
+				return nil, err
+			}
+		}
+		if known && manifest.IsDataFile(name) {
+			parts = append(parts, wire.BackupPart{Name: final})
+		}
+	}
+	return parts, err
+}
+
+func (s *source) hasCopyOf(ctx context.Context, file string) (bool, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	h := sha256.New()
+	if _, err := io.Copy(h, f); err != nil {
+		return false, err
+	}
+	return s.archived.HasFile(ctx, hex.EncodeToString(h.Sum(nil)))
+}
