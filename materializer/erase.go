@@ -21,6 +21,7 @@ func (m *Materializer) EraseStore(ctx context.Context) error {
 	if _, err := m.board.Await(ctx, func(*large.Record) bool { return true }); err != nil {
 		return err
 	}
+	defer m.leases.limit(eraseGrace)()
 	for _, g := range m.groups {
 		e, err := g.eraser()
 		if err == nil {

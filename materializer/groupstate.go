@@ -176,6 +176,7 @@ func (m *groupState) Sync() error {
 
 // Close implements log.Fold.
 func (m *groupState) Close() error {
+	defer m.all.leases.limit(0)()
 	if m.backend == nil {
 		return nil
 	}

@@ -75,6 +75,7 @@ type Materializer struct {
 	features   *feature.State
 	steps      int64 // Options.ExpressionSteps
 	budgetFrom map[log.GroupID]log.Index
+	leases     leases
 
 	joined  atomic.Pointer[catalog.Catalog]
 	joining sync.Mutex // guards what joined is made of, and outdated

@@ -34,6 +34,9 @@ type Preview struct {
 	// it returns false, so does the condition. mutation is an index in the batch of Add or Try.
 	Visible func(mutation int, row []byte) (bool, error)
 
+	// Meets, if set, is called after each row operation. If it fails, so does the evaluation.
+	Meets func(Contact) error
+
 	// Commits makes Add check the deferred constraints too.
 	Commits bool
 

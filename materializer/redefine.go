@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rangecheck"
 )
 
 // This file applies batches that mix definitions and rows. The first pass switches to the candidate
@@ -32,6 +33,11 @@ func (f *redefineFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Erro
 	at, err := s.partOf(t, m.Partition)
 	if err != nil || at.Next == log.Offset(m.Version) {
 		return nil, err
+	}
+	if len(m.Key) > 0 && len(s.drafts) == 0 {
+		if holds, err := rangecheck.Holds(s, t, m); holds || err != nil {
+			return nil, err
+		}
 	}
 	return problem.New(problem.VersionConflict, "%s was written to after its rows were checked", t.QualifiedName()), nil
 }

@@ -267,7 +267,7 @@ func (s *step) refusal(place int, m *mutation.Raw) (*rejection.Refusal, error) {
 			r.Version = v.RefusalVersion()
 		}
 	}
-	if m.Op == mutation.Large || t == nil || len(m.Key) == 0 {
+	if m.Op == mutation.Large || m.Op == mutation.Redefine || t == nil || len(m.Key) == 0 {
 		return r, nil
 	}
 	_, cur, err := s.row(t, place, m)
@@ -335,6 +335,9 @@ func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *mut
 	e, err := s.applier.apply(t, cur, m)
 	if e.refused != nil && e.refused.Code == problem.Internal {
 		s.m.all.logger.Error("a write was refused because of a bug", "group", meta.Group, "index", meta.Index, "cause", e.refused.Unwrap())
+	}
+	if err == nil && s.preview != nil && s.preview.Meets != nil {
+		err = s.meet(t, m, cur.Exists, e)
 	}
 	if s.claiming {
 		s.claimRow(t, m, e)

@@ -25,6 +25,7 @@ type View struct {
 	cursor  bool  // it does not own groupView.earlier
 	once    sync.Once
 	closed  error
+	lease   *Lease // that owns the snapshots, or nil
 }
 
 // groupView is what a View has of one group.
@@ -262,6 +263,10 @@ func (v *View) Close() error {
 		return v.base.Close()
 	}
 	v.once.Do(func() {
+		if v.lease != nil {
+			v.lease.release()
+			return
+		}
 		for _, g := range v.groups {
 			v.closed = errors.Join(v.closed, g.snapshot.Close())
 			if !v.cursor {

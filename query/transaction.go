@@ -2,12 +2,16 @@ package query
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
+	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/classify"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -115,6 +119,24 @@ func (e *Engine) runIn(ctx context.Context, x transaction, tx *write.Transaction
 // transactLocking runs a complete transaction, or a single statement, as an interactive transaction.
 // It holds the results until the commit has succeeded.
 func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
+	const attempts, maxDelay = 100, 50 * time.Millisecond
+	err := e.attemptLocking(ctx, x)
+	for i := 1; i < attempts && isolation.IsConflict(err) && x.canRepeat() && ctx.Err() == nil; i++ {
+		clock.Sleep(ctx, rand.N(min(time.Duration(i)*time.Millisecond, maxDelay)))
+		err = e.attemptLocking(ctx, x)
+	}
+	return err
+}
+
+// canRepeat reports whether x can run again after a conflict. A rollback neither undoes PREPARE nor returns
+// the input of COPY.
+func (x transaction) canRepeat() bool {
+	return !slices.ContainsFunc(x.pieces[x.first:x.last+1], func(p parse.Piece) bool {
+		return slices.Contains([]string{"prepare", "deallocate", "copy"}, p.FirstWord())
+	})
+}
+
+func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 	b, held := e.sqlSessions.NewBlock(x.call.Local), new(result.Buffer)
 	defer b.End(ctx)
 	err := e.refuseRepeated(ctx, x)

@@ -246,6 +246,9 @@ func (f *Enforcer) beginUpsert(t *catalog.Table) error {
 	return nil
 }
 
+// Conflicting returns the row that the last Arbiter has found, or the zero Address.
+func (f *Enforcer) Conflicting() mutation.Address { return f.arbiter.holder }
+
 // follow adjusts a mutation that an Arbiter controls.
 func (f *Enforcer) follow(m *mutation.Raw) {
 	f.arbiter.followers--

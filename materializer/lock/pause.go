@@ -81,14 +81,21 @@ func (m *Manager) IsPaused(t log.TableID) bool {
 	return m.pauses.find(func(paused log.TableID) bool { return paused == t }) != nil
 }
 
+type unpausedKey struct{}
+
+// Unpaused returns a context whose writes ignore all pauses.
+func Unpaused(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unpausedKey{}, true)
+}
+
 // AwaitResume waits while a table of the batches is paused, with the time limits of Pause. It reports
-// whether it has waited.
+// whether it has waited without the locks of a transaction.
 func (m *Manager) AwaitResume(ctx context.Context, batches []*mutation.Batch) bool {
 	writes := func(t log.TableID) bool {
 		return slices.ContainsFunc(batches, func(b *mutation.Batch) bool { return writesRows(b, t) })
 	}
 	p := m.pauses.find(writes)
-	if p == nil {
+	if p == nil || ctx.Value(unpausedKey{}) != nil {
 		return false
 	}
 	ctx, cancel := m.withinPause(ctx)
@@ -99,7 +106,8 @@ func (m *Manager) AwaitResume(ctx context.Context, batches []*mutation.Batch) bo
 		case <-ctx.Done():
 		}
 	}
-	return true
+	r, scoped := ctx.Value(scopeKey{}).(*Retries)
+	return !scoped || r != nil
 }
 
 func writesRows(b *mutation.Batch, t log.TableID) bool {

@@ -126,7 +126,7 @@ const recheckInterval = 5 * time.Millisecond
 func (r *Reader) readPaused(ctx context.Context, open func() error) error {
 	// A single view only has to pass the last change of the other tables.
 	others := slices.DeleteFunc(slices.Clone(r.tables), func(id log.TableID) bool { return len(r.views) == 1 && id == r.views[0] })
-	paused, resume := r.state.PauseSources(ctx, r.laggingView(), upstream(r.state.Catalog(), others))
+	paused, resume := r.state.PauseSources(ctx, r.laggingView(), Upstream(r.state.Catalog(), others))
 	defer resume()
 	err := ErrLags
 	for errors.Is(err, ErrLags) && paused.Err() == nil {

@@ -1,6 +1,8 @@
 package align
 
 import (
+	"cmp"
+	"context"
 	"iter"
 
 	"kalamlog.dev/kalam/log"
@@ -17,6 +19,16 @@ type Rewind struct {
 	present []log.Offset
 }
 
+// Between returns the Rewind of a table from a recent position to earlier ends. The error is ErrLags if these
+// are unknown.
+func Between(ctx context.Context, l *log.Log, t *catalog.Table, ends []log.Offset, at log.Position) (Rewind, error) {
+	if err := l.Wait(ctx, at); err != nil || ends == nil {
+		return Rewind{}, cmp.Or(err, ErrLags)
+	}
+	present, err := l.EndsAt(t.ID, t.Partitions, at)
+	return Rewind{Table: t, Ends: ends, log: l, present: present}, lagsIfTrimmed(err)
+}
+
 // Len returns the number of changes to hide.
 func (r *Rewind) Len() (n int) {
 	for i, end := range r.Ends {
@@ -30,7 +42,7 @@ func (r *Rewind) Len() (n int) {
 func (r *Rewind) Undo(originals bool) iter.Seq2[row.Change, error] {
 	return func(yield func(row.Change, error) bool) {
 		for i, end := range r.Ends {
-			for c, err := range changes(r.log, partitionOf(r.Table, i), end, r.present[i]) {
+			for c, err := range Changes(r.log, partitionOf(r.Table, i), end, r.present[i]) {
 				if c.Op != row.Inserted && c.Previous >= end && err == nil {
 					continue
 				}
@@ -50,7 +62,7 @@ func (r *Rewind) inverse(c row.Change, original bool) (row.Change, error) {
 	case c.Op == row.Inserted:
 		c.Op, c.Old, c.New = row.Deleted, c.New, nil
 	case original:
-		for previous, err := range changes(r.log, c.Partition, c.Previous, c.Previous+1) {
+		for previous, err := range Changes(r.log, c.Partition, c.Previous, c.Previous+1) {
 			return previous, err
 		}
 		return c, ErrLags

@@ -70,7 +70,7 @@ func (s *search) findShared(ctx context.Context, p point, other *catalog.Table) 
 func (s *search) eachChange(ctx context.Context, p point, visit func(matview.Moment)) error {
 	from, until, err := s.offsetsSince(ctx, p)
 	for i := range from {
-		for c, err := range changes(s.log, partitionOf(p.table, i), from[i], until[i]) {
+		for c, err := range Changes(s.log, partitionOf(p.table, i), from[i], until[i]) {
 			if err := cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}

@@ -17,8 +17,8 @@ func Covers(t *catalog.Table) bool {
 	return t != nil && t.ID >= catalog.FirstUserTable && (!t.IsMaterialized() || isView(t))
 }
 
-// upstream returns the tables, and all whose writes can change them, each once.
-func upstream(c *catalog.Catalog, tables []log.TableID) (all []log.TableID) {
+// Upstream returns the tables, and all whose writes can change them, each once.
+func Upstream(c *catalog.Catalog, tables []log.TableID) (all []log.TableID) {
 	for todo := slices.Clone(tables); len(todo) > 0; todo = todo[1:] {
 		if t := c.TableByID(todo[0]); t != nil && !slices.Contains(all, t.ID) {
 			all, todo = append(all, t.ID), append(todo, causesOf(t)...)

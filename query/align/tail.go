@@ -82,7 +82,7 @@ func (s *search) skip(p point, offsets []log.Offset) (matview.Moment, error) {
 	visible := s.pointAt(p.table, s.state.Committed(p.table.ID, s.position)).at
 	for i, from := range offsets {
 		partition := partitionOf(p.table, i)
-		for c, err := range changes(s.log, partition, from, s.log.End(partition)) {
+		for c, err := range Changes(s.log, partition, from, s.log.End(partition)) {
 			if err != nil {
 				return 0, err
 			}
@@ -136,8 +136,8 @@ func partitionOf(t *catalog.Table, i int) log.Partition {
 
 const readBytes = 256 << 10
 
-// changes yields the changes between two offsets. An error ends it.
-func changes(l *log.Log, p log.Partition, from, end log.Offset) iter.Seq2[row.Change, error] {
+// Changes yields the changes between two offsets. An error ends it, which is ErrLags if the log lacks them.
+func Changes(l *log.Log, p log.Partition, from, end log.Offset) iter.Seq2[row.Change, error] {
 	return func(yield func(row.Change, error) bool) {
 		for next, size := from, 1; next < end; size = readBytes { // most callers need only the first
 			records, err := l.Read(p, next, size)

@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -36,7 +37,9 @@ type Call struct {
 	CatchUp   *log.CatchUp    // a write waits for it before it reads any table
 	// Definitions is the interactive transaction of the call, or nil.
 	Definitions Definitions
-	// Snapshot is nil at the isolation level READ COMMITTED.
+	// Isolation is nil at the isolation level READ COMMITTED.
+	Isolation *isolation.Transaction
+	// Snapshot is nil unless DuckDB reads all tables by time travel.
 	Snapshot *Snapshot
 	// Types has the committed enums that casts may name. It may be nil.
 	Types Definitions

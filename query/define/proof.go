@@ -239,7 +239,7 @@ var errBroken = errors.New("a row breaks the constraint")
 // fail where the product overflows.
 func (s *statement) breaks(ctx context.Context, t *catalog.Table, c catalog.Constraint) (bool, error) {
 	all := *s.Call
-	all.Caller = identity.Root
+	all.Caller, all.Isolation = identity.Root, nil // the newest rows must satisfy it
 	all.Caller.Login.Temporary = s.Caller.Login.Temporary
 	st := call.Statement{Call: &all, Text: s.Text}
 	text, program, err := proofQuery(t, c)

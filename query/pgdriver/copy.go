@@ -13,7 +13,6 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -91,8 +90,6 @@ func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out
 		return t.Failure
 	case p.Local.Settings.Modes().ReadOnly:
 		return problem.New(problem.ReadOnlyTransaction, "cannot execute COPY FROM in a read-only transaction")
-	case p.Local.Settings.Modes().Repeatable():
-		return session.ErrRepeatableWrite
 	case t.Steps && p.terms.Transaction != nil:
 		return problem.New(problem.WrongState, "COPY with ATOMIC false cannot run inside a transaction block").WithState("25001")
 	}

@@ -25,12 +25,13 @@ import (
 // session returns the session of the statement, or nil.
 func (p *processor) session() *session.Session { return session.Of(p.Local) }
 
-// visibleCatalog returns the catalog of the transaction's snapshot, or else the newest.
+// visibleCatalog returns the catalog of the transaction's snapshot, unless it has changed definitions.
 func (p *processor) visibleCatalog() *catalog.Catalog {
-	if p.Snapshot != nil {
-		return p.Snapshot.Catalog
+	c := p.Catalog(p.driver.Materializer)
+	if p.Isolation != nil && !c.IsPrivate() {
+		return p.Isolation.Catalog
 	}
-	return p.Catalog(p.driver.Materializer)
+	return c
 }
 
 // view returns c as the session sees it.

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
@@ -119,6 +120,9 @@ func (p *processor) translations(c *catalog.Catalog) *translations {
 
 func (p *processor) translateText(piece parse.Piece, text string) (t *translation, err error) {
 	c := p.visibleCatalog()
+	if p.Isolation != nil && (classify.IsDDL(piece) || piece.FirstWord() == "insert") {
+		c = p.Catalog(p.driver.Materializer)
+	}
 	cache := p.translations(c)
 	style := *cmp.Or(p.LiteralStyle, new(p.style()))
 	if t = cache.byText[text]; t != nil && t.style == style && t.fits(p) {

@@ -57,7 +57,7 @@ func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log
 	if c := e.newestCatalog(); c.IsPrivate() {
 		b.catalog = c
 	}
-	if e.past != nil {
+	if e.past != nil && e.isolation == nil {
 		b.catalog = b.catalog.WithRights(e.past.Rights)
 	}
 	t := b.catalog.TableByID(table)

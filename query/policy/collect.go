@@ -29,6 +29,9 @@ func (b *binding) collect(t *catalog.Table, q *subquery) error {
 		return err
 	}
 	b.sets = append(b.sets, Set{Table: q.of, Columns: q.columns, Where: q.whereOrNil(), read: q, ends: ends, changes: b.changes.Count(q.of)})
+	if b.past != nil && b.isolation != nil {
+		return b.rewindToSnapshot(q, ends)
+	}
 	if b.past != nil {
 		return b.rewind(q, ends)
 	}

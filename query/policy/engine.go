@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/retry"
 )
 
@@ -26,6 +27,8 @@ type Engine struct {
 	past    *Past           // of Earlier; nil: subqueries read the present rows
 	// owner is set by Through. Its roles choose the policies instead of the caller's.
 	owner *identity.Caller
+
+	isolation *isolation.Transaction // see Under
 
 	complete    bool      // see Complete
 	live        bool      // set by Among
@@ -100,6 +103,9 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 	}
 	if s := caller.Login.Scope; s != nil {
 		key.privileges, key.schemas = s.Access, strings.Join(s.Schemas, "\x00")
+	}
+	if e.changes != nil && e.isolation != nil {
+		return e.inSnapshot(ctx, caller, t, key)
 	}
 	if e.changes != nil {
 		return e.inTransaction(ctx, caller, t, key)

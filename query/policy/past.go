@@ -39,14 +39,19 @@ func (b *binding) rewind(q *subquery, ends []log.Offset) error {
 	if err != nil {
 		return err
 	}
+	if !b.undo(q, starts, ends) {
+		return problem.New(problem.Trimmed, "the earlier rows of %s are no longer known", q.of.QualifiedName())
+	}
+	return nil
+}
+
+// undo removes the changes between two sets of offsets from q, and reports whether that succeeded.
+func (b *binding) undo(q *subquery, starts, ends []log.Offset) bool {
 	q.found.fork()
 	undo := func(c row.Change) bool { return c.Timestamp < b.past.Time || q.change(c.Old, 1) && q.change(c.New, -1) }
 	known := true
 	for i, end := range ends {
 		known = known && starts[i] <= end && b.eachChange(log.Partition{Table: q.of.ID, ID: log.PartitionID(i)}, starts[i], end, undo)
 	}
-	if !known || !q.found.isValid() {
-		return problem.New(problem.Trimmed, "the earlier rows of %s are no longer known", q.of.QualifiedName())
-	}
-	return nil
+	return known && q.found.isValid()
 }

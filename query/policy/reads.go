@@ -15,9 +15,7 @@ func (b *Bound) Restrict(r *readset.Read) { restrict(r, b.Using, b.using) }
 func (b *Bound) Trace() (all []*readset.Read, err error) {
 	using := b.Using
 	for _, s := range b.Sets {
-		r, traced := &readset.Read{Table: s.Table, Columns: []int{}}, false
-		addColumns(r, expr.Array{Elems: s.Columns})
-		restrict(r, s.Where, s.read.filter)
+		r, traced := s.newRead(), false
 		if l := s.read.lookup; l != nil {
 			using = expr.Rewrite(using, func(n expr.Node) expr.Node {
 				if probe, ok := n.(expr.Probe); ok && probe.Set == expr.ProbeSet(l) {
@@ -36,6 +34,14 @@ func (b *Bound) Trace() (all []*readset.Read, err error) {
 		b.using, err = expr.CompileWhere(using, b.table.Fields())
 	}
 	return all, err
+}
+
+// newRead returns the read of a subquery, without its spans.
+func (s *Set) newRead() *readset.Read {
+	r := &readset.Read{Table: s.Table, Columns: []int{}}
+	addColumns(r, expr.Array{Elems: s.Columns})
+	restrict(r, s.Where, s.read.filter)
+	return r
 }
 
 // tracedLookup records the tuples that a lookup is asked for.

@@ -45,7 +45,7 @@ func (e *Engine) bindPolicies(ctx context.Context, c *call.Call, p *Plan, change
 		}
 		return err
 	}
-	policies := e.Policies.In(changes).Complete()
+	policies := e.Policies.In(changes).Under(c.Isolation).Complete()
 	for _, t := range p.Tables {
 		if err := bind(policies, t, ""); err != nil {
 			return nil, err
@@ -110,7 +110,7 @@ func (e *Engine) openWithPolicies(ctx context.Context, c *call.Call, p *Plan, ch
 		if err != nil {
 			return nil, err
 		}
-		if e.isCurrent(s) {
+		if c.Isolation != nil || e.isCurrent(s) {
 			return &snapshot{Snapshot: snap, policies: s, catalog: c.Catalog(e.Materializer)}, nil
 		}
 		if attempt == maxReopens {

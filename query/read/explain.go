@@ -109,7 +109,7 @@ func (e *Engine) explainShort(ctx context.Context, st call.Statement, p *Plan, c
 
 // analyzeShort runs a query, and describes its number of rows.
 func (e *Engine) analyzeShort(ctx context.Context, st call.Statement, p *Plan, r *shortRead, seesAll bool) (_ string, err error) {
-	if seesAll && st.Snapshot == nil {
+	if seesAll && st.Isolation == nil {
 		r.Result, err = r.program.Attempt(ctx, r.env)
 		return fmt.Sprintf("%d, of %d looked at", r.rows(), r.Read), err
 	}

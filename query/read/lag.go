@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/isolation"
 )
 
 // explainLag replaces align.ErrLags with an error for the user.
@@ -26,7 +27,7 @@ func explainLag(err error) error {
 // awaitAligned waits for the views of p, and returns the plan for one execution that sees the same
 // transactions in all tables. In a REPEATABLE READ transaction, alignSnapshot ensures that.
 func (e *Engine) awaitAligned(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*Plan, error) {
-	if c.Snapshot != nil {
+	if c.Isolation != nil {
 		return p, e.awaitViews(ctx, p, changes)
 	}
 	q := e.aligned(p)
@@ -54,22 +55,24 @@ func (e *Engine) aligned(p *Plan) *Plan {
 	return &q
 }
 
-var errSnapshotLags error = problem.New(problem.Serialization, "a materialized view was behind its sources in the snapshot of the transaction").
+var errSnapshotLags error = isolation.Conflict("a materialized view was behind its sources in the snapshot of the transaction").
 	WithHint("run the transaction again; if the view stays behind, read it and the other tables in the first query")
 
 // alignSnapshot ensures that p can read the snapshot of its transaction, which may be nil. The first
 // query moves the snapshot past its wait for views. A query of further tables fails if one of its views,
 // or one of the first query, lacks a change in the snapshot.
-func (e *Engine) alignSnapshot(ctx context.Context, s *call.Snapshot, p *Plan) error {
+func (e *Engine) alignSnapshot(ctx context.Context, s *isolation.Transaction, p *Plan) error {
 	if s == nil || len(p.Tables) == 0 {
 		return nil
 	}
 	tables := p.appendCurrent(nil)
 	if s.Movable {
-		s.Movable = false
 		if err := e.moveSnapshot(ctx, s, p); err != nil && !errors.Is(err, align.ErrLags) {
 			return err
 		}
+	}
+	if err := s.Use(ctx, tables...); err != nil {
+		return err
 	}
 	if !slices.ContainsFunc(tables, func(id log.TableID) bool { return !slices.Contains(s.Aligned, id) }) {
 		return nil
@@ -83,8 +86,8 @@ func (e *Engine) alignSnapshot(ctx context.Context, s *call.Snapshot, p *Plan) e
 }
 
 // moveSnapshot moves s to the state that p would read outside a transaction, if p reads a view.
-func (e *Engine) moveSnapshot(ctx context.Context, s *call.Snapshot, p *Plan) error {
-	if len(p.currentViews()) == 0 || p.planner.repeatable != nil { // such a plan contains the position
+func (e *Engine) moveSnapshot(ctx context.Context, s *isolation.Transaction, p *Plan) error {
+	if len(p.currentViews()) == 0 {
 		return nil
 	}
 	tables := p.appendCurrent(nil)
@@ -98,13 +101,13 @@ func (e *Engine) moveSnapshot(ctx context.Context, s *call.Snapshot, p *Plan) er
 			v.Close()
 			return err
 		}
-		s.Move(v, tables)
-		return nil
+		s.Aligned = tables
+		return s.Move(ctx, v)
 	})
 }
 
 // checkCaughtUp fails for a view that lags in s, unless catching up has left its rows unchanged.
-func (e *Engine) checkCaughtUp(ctx context.Context, s *call.Snapshot, id log.TableID) error {
+func (e *Engine) checkCaughtUp(ctx context.Context, s *isolation.Transaction, id log.TableID) error {
 	t := s.Catalog.TableByID(id)
 	if t == nil || !t.IsMaterialized() || slices.Contains(s.Current, id) {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/align"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -42,7 +43,8 @@ type Plan struct {
 	enums        []*datum.Enum         // that casts name
 	unknownType  bool                  // a cast names a type that the caller does not see, so the plan is not cached
 
-	align *align.Reader // nil except in the copy for one execution; see Engine.aligned
+	align     *align.Reader          // nil except in the copy for one execution; see Engine.aligned
+	isolation *isolation.Transaction // likewise; see Engine.asOfSnapshot
 }
 
 // edit replaces Text[at:end] by with.

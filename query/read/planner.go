@@ -30,7 +30,8 @@ type planner struct {
 	past *moment // when a view's tables are read, nil for now
 	plan *Plan
 
-	repeatable *call.Snapshot // of the transaction, or nil
+	repeatable *call.Snapshot // of the call, or nil
+	isolated   bool           // the call has an Isolation
 
 	internal []int               // see parse.Select
 	bytes    parse.ResultColumns // likewise
@@ -183,7 +184,7 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 			return "", nil, errNoChanges(namespace, name)
 		}
 		whole := authorize.Watches(p.caller) && !c.Private && c.Hosted == nil
-		return c.Source(whole && !p.catalog.IsPrivate() && p.repeatable == nil), nil, p.need(reading{computed: c, whole: whole})
+		return c.Source(whole && !p.catalog.IsPrivate() && p.repeatable == nil && !p.isolated), nil, p.need(reading{computed: c, whole: whole})
 	}
 	if v := p.catalog.StoredView(namespace, name); v != nil {
 		if err := p.need(reading{view: v, past: at != nil}); err != nil {

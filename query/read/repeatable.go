@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -21,11 +22,11 @@ func hasPast(t *catalog.Table) bool { return t.ID >= catalog.FirstUserTable && !
 
 // rewinds is like hasPast, but the target of a set needs spans to find a whole result of a view.
 func (p *planner) rewinds(t *catalog.Table) bool {
-	return hasPast(t) && (t.Derived == nil || t.HasSpans() || p.repeatable != nil && !p.repeatable.OfSet)
+	return hasPast(t) && (t.Derived == nil || t.HasSpans() || p.isolated)
 }
 
 func errNotRepeatable(name string) error {
-	return problem.New(problem.Serialization, "%s has changed since the snapshot of the transaction", name).WithHint("run the transaction again")
+	return isolation.Conflict(name + " has changed since the snapshot of the transaction")
 }
 
 // snapshotMoment returns the moment at which t is read without AS OF, or nil for now.
@@ -38,15 +39,31 @@ func (p *planner) snapshotMoment(t *catalog.Table) *moment {
 
 // asOfSnapshot returns the plan with which DuckDB reads the snapshot of a call. A cached plan reads the
 // current rows.
-func (e *Engine) asOfSnapshot(ctx context.Context, c *call.Call, p *Plan) (*Plan, error) {
-	if c.Snapshot == nil || p.planner.repeatable != nil {
-		return p, nil
+func (e *Engine) asOfSnapshot(ctx context.Context, c *call.Call, p *Plan) (_ *Plan, err error) {
+	if c.Snapshot != p.planner.repeatable || c.Isolation != nil && !p.planner.isolated && len(p.computed(true)) > 0 {
+		p, err = e.Plan(ctx, c, c.Catalog(e.Materializer), parse.Select{Text: p.source, Internal: p.planner.internal, Bytes: p.planner.bytes})
 	}
-	return e.Plan(ctx, c, c.Catalog(e.Materializer), parse.Select{Text: p.source})
+	if err == nil && c.Isolation != nil {
+		p = new(*p)
+		p.isolation = c.Isolation
+	}
+	return p, err
+}
+
+// withoutSnapshot returns the call for which a plan can be cached.
+func withoutSnapshot(c *call.Call) *call.Call {
+	if c.Isolation != nil || c.Snapshot != nil {
+		c = new(*c)
+		c.Isolation, c.Snapshot = nil, nil
+	}
+	return c
 }
 
 // openRepeatable is openWhole for a call that may have a Snapshot.
 func (e *Engine) openRepeatable(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*snapshot, error) {
+	if c.Isolation != nil {
+		return e.openIsolated(ctx, c, p, changes)
+	}
 	if c.Snapshot == nil {
 		return e.openWhole(ctx, c, p, changes)
 	}
@@ -68,13 +85,12 @@ func (e *Engine) openRepeatable(ctx context.Context, c *call.Call, p *Plan, chan
 // checkDefinitions fails unless the tables, policies and views of p are those of an earlier catalog.
 func (p *Plan) checkDefinitions(then *catalog.Catalog) error {
 	for _, t := range p.Tables {
-		old := then.TableByID(t.ID)
-		if old == nil || !t.PresentsRowsAs(old) || !slices.Equal(then.Rights().Policies(t.ID), p.planner.catalog.Rights().Policies(t.ID)) {
-			return errNotRepeatable("the definition of a table")
+		if err := isolation.CheckDefinition(then, p.planner.catalog, t); err != nil {
+			return err
 		}
 	}
 	for _, v := range p.Views {
-		if then.StoredView(v.Namespace, v.Name) != v {
+		if then.StoredView(v.Namespace, v.Name) != p.planner.catalog.Committed().StoredView(v.Namespace, v.Name) {
 			return errNotRepeatable("the definition of a view")
 		}
 	}

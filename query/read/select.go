@@ -2,6 +2,7 @@ package read
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -50,11 +52,7 @@ func (e *Engine) Prepare(ctx context.Context, c *call.Call, piece parse.Piece) (
 		}
 		return p, false, nil
 	}
-	if c.Snapshot != nil { // see asOfSnapshot
-		c = new(*c)
-		c.Snapshot = nil
-	}
-	if p.Query, err = e.Plan(ctx, c, catalog, sel); err != nil {
+	if p.Query, err = e.Plan(ctx, withoutSnapshot(c), catalog, sel); err != nil {
 		return nil, false, call.Statement{Text: parsed.Text}.Inner(err, sel.Text)
 	}
 	p.current(c.Tables(catalog)) // called because it registers the tables with the session
@@ -95,7 +93,7 @@ func (e *Engine) PlanSearch(ctx context.Context, c *call.Call, sel parse.Select)
 	cat := c.Catalog(e.Materializer)
 	key := planKey{
 		text: sel.Text, namespace: c.Namespace, user: c.Caller.Name, watches: authorize.Watches(c.Caller), reader: r,
-		private: cat.IsPrivate() || c.Snapshot != nil, composed: fmt.Sprint(sel.Internal, sel.Bytes),
+		private: cat.IsPrivate(), composed: fmt.Sprint(sel.Internal, sel.Bytes),
 	}
 	if p, ok := e.Plans.find(key, c, cat); ok {
 		plan := *p.Query
@@ -103,7 +101,7 @@ func (e *Engine) PlanSearch(ctx context.Context, c *call.Call, sel parse.Select)
 		return &plan, nil
 	}
 	p := new(Prepared)
-	if p.Query, err = e.Plan(ctx, c, cat, sel); err == nil && p.fits(parse.NormalForm{}) {
+	if p.Query, err = e.Plan(ctx, withoutSnapshot(c), cat, sel); err == nil && p.fits(parse.NormalForm{}) {
 		e.Plans.keep(key, p)
 	}
 	return p.Query, err
@@ -126,7 +124,7 @@ func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 	p := &planner{reader: r, catalog: catalog, caller: c.Caller, within: within, namespace: c.Namespace, Shape: sh, internal: sel.Internal, bytes: sel.Bytes}
 	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile}
 	p.repeatable, p.short, p.plan.short = c.Snapshot, new(shortPlans), new(shortText)
-	p.plan.source = sel.Text
+	p.plan.source, p.isolated = sel.Text, c.Isolation != nil
 	p.numberParameters()
 	if err := e.planPivots(ctx, c, p); err != nil {
 		return nil, err
@@ -157,7 +155,7 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 	if err != nil {
 		return err
 	}
-	if err := e.alignSnapshot(ctx, st.Snapshot, p); err != nil {
+	if err := e.alignSnapshot(ctx, st.Isolation, p); err != nil {
 		return err
 	}
 	out = e.warnOfOmissions(st.Call, p, out)
@@ -195,9 +193,13 @@ func (e *Engine) checkRequest(st call.Statement, p *Plan) error {
 // FromDuckDB answers a query with DuckDB. If the query fails because others have left it too little
 // memory, FromDuckDB runs it again.
 func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
-	return e.inDuckDB(ctx, st, p, out, func(st call.Statement, p *Plan, out result.Sink) error {
+	err := e.inDuckDB(ctx, st, p, out, func(st call.Statement, p *Plan, out result.Sink) error {
 		return e.overSnapshot(ctx, st, p, changes, out, func(*snapshot) error { return nil })
 	})
+	if st.Isolation != nil && errors.Is(err, align.ErrLags) {
+		return e.travel(ctx, st, p, changes, out)
+	}
+	return err
 }
 
 // inDuckDB calls run for each attempt of FromDuckDB.
@@ -269,8 +271,9 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 		if err := r.UsePrivate(p.planner.catalog); err != nil {
 			return nil, err
 		}
-	}
-	if s := p.planner.repeatable; s != nil {
+	} else if c.Isolation != nil {
+		r.ComputeFrom(c.Isolation.Catalog)
+	} else if s := p.planner.repeatable; s != nil {
 		r.ComputeFrom(s.Catalog)
 	}
 	if p.clock {
@@ -280,7 +283,12 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 	if err != nil {
 		return nil, err
 	}
-	if err = p.rewind(ctx, snap); err == nil && len(p.pivots) > 0 {
+	if p.isolation != nil {
+		err = e.rewindToSnapshot(ctx, p.isolation, p, snap, changes)
+	} else {
+		err = p.rewind(ctx, snap)
+	}
+	if err == nil && len(p.pivots) > 0 {
 		snap.shared = true
 		err = p.makeEnums(ctx, c, snap, changes)
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/bind"
@@ -66,8 +65,8 @@ func (e *Engine) FromState(ctx context.Context, st call.Statement, p *Plan, chan
 func (e *Engine) runShort(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending, r *shortRead) error {
 	for range maxReopens {
 		err := e.prepareShort(ctx, c, p, changes, r)
-		if err == nil && c.Snapshot != nil {
-			return r.runAt(ctx, c.Snapshot, p)
+		if err == nil && c.Isolation != nil {
+			return r.runIsolated(ctx, c, p)
 		} else if err == nil {
 			err = r.runNow(ctx, p)
 		}
@@ -102,20 +101,6 @@ func (r *shortRead) runOnView(ctx context.Context, p *Plan) (err error) {
 	return err
 }
 
-// runAt runs the query in a REPEATABLE READ transaction.
-func (r *shortRead) runAt(ctx context.Context, s *call.Snapshot, p *Plan) error {
-	r.env.View = s.Hold()
-	defer s.Unhold()
-	if r.env.View == nil && len(p.Tables) > 0 || slices.ContainsFunc(r.Scans, func(s *plan.Scan) bool { return !hasPast(s.Table) }) ||
-		slices.ContainsFunc(r.policies, func(b *policy.Bound) bool { return len(b.Sets) > 0 }) || s.Catalog.Version() != p.catalog {
-		return errNoSnapshot
-	}
-	if err := r.runOnView(ctx, p); !materializer.IsCommittingError(err) {
-		return err
-	}
-	return errNoSnapshot
-}
-
 // prepareShort binds the query and the caller's policies.
 func (e *Engine) prepareShort(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending, r *shortRead) (err error) {
 	if e.OnlyDuckDB || c.Local != nil && !c.Local.Settings.UsesIndexes() {
@@ -129,7 +114,7 @@ func (e *Engine) prepareShort(ctx context.Context, c *call.Call, p *Plan, change
 	if slices.ContainsFunc(r.Inputs, func(in plan.Input) bool { return in.Call != nil }) {
 		r.env.Session = c.Functions()
 	}
-	policies := e.Policies.In(changes)
+	policies := e.Policies.In(changes).Under(c.Isolation)
 	for _, s := range r.Scans {
 		if err = r.guard(ctx, policies, c, s); err == nil && s.Within != nil {
 			err = r.guard(ctx, policies.Through(s.Within), c, s)

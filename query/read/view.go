@@ -31,7 +31,7 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	if err != nil {
 		return "", nil, inView(err, v)
 	}
-	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewOwner(p.catalog, v), within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable}
+	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewOwner(p.catalog, v), within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable, isolated: p.isolated}
 	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, Views: append(p.plan.Views, v), past: p.plan.past}
 	if err := in.rewrite(ctx); problem.Is(err, problem.Forbidden) {
 		return "", nil, ownerDenied(v, err)

@@ -23,6 +23,7 @@ type Read struct {
 	Table   *catalog.Table
 	Columns []int       // on which the result depends; nil: all, including the system columns
 	Filter  expr.Filter // the result does not depend on other rows; it reads no table
+	Where   expr.Filter // like Filter, but evaluated only on the rows that pass it
 	User    string      // nor on the rows of other users in a user table, unless it is empty
 	Spaces  []Space
 }
@@ -139,6 +140,9 @@ func (r *Read) Admits(x *row.Row) bool {
 		return false
 	}
 	ok, err := r.Filter.Match(x)
+	if ok && err == nil {
+		ok, err = r.Where.Match(x)
+	}
 	return ok || err != nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/classify"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/setting"
@@ -33,7 +34,6 @@ type Block struct {
 	now        int64
 	began      atomic.Int64 // now during a transaction, else 0; other sessions read it
 	savepoints []savepoint
-	snapshot   *call.Snapshot
 }
 
 type savepoint struct {
@@ -100,29 +100,25 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, o
 		return err
 	}
 	if !classify.IsSessionCommand(piece) {
-		if err := b.takeSnapshot(); err != nil {
+		if err := b.takeSnapshot(ctx); err != nil {
 			return err
 		}
 	}
-	c.Definitions, c.Snapshot = b.tx, b.snapshot
-	if s := b.snapshot; s != nil && s.Movable && !c.Describe {
+	c.Definitions, c.Isolation = b.tx, b.tx.Isolation
+	if s := c.Isolation; s != nil && s.Movable && !c.Describe && !classify.IsDDL(piece) {
 		defer func() { s.Movable = false }()
 	}
 	defer func() { b.tx.EndStatement() }()
-	return b.manager.Run(ctx, &c, piece, b.tx.Terms(&c), out)
+	return c.Isolation.Explain(ctx, b.manager.Run(ctx, &c, piece, b.tx.Terms(&c), out))
 }
 
 // takeSnapshot precedes each query. It fixes the isolation level, and the snapshot if that needs one.
-func (b *Block) takeSnapshot() error {
-	if b.local.Settings.FixIsolation(); b.snapshot != nil || !b.local.Settings.Modes().Repeatable() {
-		return nil
+func (b *Block) takeSnapshot(ctx context.Context) (err error) {
+	b.local.Settings.FixIsolation()
+	if m := b.local.Settings.Modes(); b.tx.Isolation == nil && m.Repeatable() {
+		b.tx.Isolation, err = isolation.Begin(ctx, b.manager.Log, b.manager.Materializer, m.Serializable())
 	}
-	v, err := b.manager.Materializer.View()
-	if err != nil {
-		return err
-	}
-	b.snapshot = call.NewTransactionSnapshot(v)
-	return nil
+	return err
 }
 
 func (b *Block) control(ctx context.Context, c *call.Call, x parse.Transaction, once write.Once, sum *result.Summary) error {
@@ -301,8 +297,8 @@ func (b *Block) abort(ctx context.Context, cause error) {
 		b.uncount()
 		b.local.Settings.End(false)
 		b.local.Advisory.ReleaseFrom(ctx, 0)
-		b.snapshot.Close()
-		b.local.DropAtCommit, b.snapshot = nil, nil
+		b.tx.Isolation.Close()
+		b.local.DropAtCommit = nil
 	}
 	b.tx, b.savepoints, b.failed = nil, nil, cause
 	b.began.Store(0)

@@ -70,16 +70,8 @@ func Show(s *setting.State, name string, c *setting.Context) (result.Table, erro
 
 // CheckWritable refuses a change in a read-only transaction. A translation is checked instead of its source.
 func CheckWritable(c *call.Call, piece parse.Piece) error {
-	m := c.Local.Settings.Modes()
-	switch {
-	case !m.ReadOnly && !m.Repeatable(), c.Describe, c.Postgres, piece.UsesSession(), classify.ReadsOnly(piece):
+	if !c.Local.Settings.Modes().ReadOnly || c.Describe || c.Postgres || piece.UsesSession() || classify.ReadsOnly(piece) {
 		return nil
-	case m.ReadOnly:
-		return problem.New(problem.ReadOnlyTransaction, "a read-only transaction can neither change nor lock anything")
 	}
-	return ErrRepeatableWrite
+	return problem.New(problem.ReadOnlyTransaction, "a read-only transaction can neither change nor lock anything")
 }
-
-// ErrRepeatableWrite refuses a write at an isolation level above READ COMMITTED.
-var ErrRepeatableWrite = problem.New(problem.Unsupported, "the isolation levels REPEATABLE READ and SERIALIZABLE are supported only for reading").
-	WithHint("use READ COMMITTED with SELECT ... FOR UPDATE")

@@ -50,8 +50,11 @@ type Modes struct {
 
 // Repeatable reports whether all statements read one snapshot.
 func (m Modes) Repeatable() bool {
-	return m.Isolation == "repeatable read" || m.Isolation == "serializable"
+	return m.Isolation == "repeatable read" || m.Serializable()
 }
+
+// Serializable reports whether the commit validates the reads.
+func (m Modes) Serializable() bool { return m.Isolation == "serializable" }
 
 // With returns the modes after a BEGIN or SET TRANSACTION.
 func (m Modes) With(x parse.Transaction) Modes {

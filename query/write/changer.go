@@ -20,7 +20,6 @@ import (
 	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/predicate"
-	"kalamlog.dev/kalam/query/read"
 )
 
 // maxExpressionBytes bounds the encoded expressions of a batch while it is built, because each
@@ -58,7 +57,7 @@ func (c *changer) run(ctx context.Context) error {
 	if c.expect.given && len(keys) == 0 && c.table.IsQueue() { // such as _job = NULL
 		return checkLeaseFree(c.table, c.Text)
 	}
-	if fixed {
+	if fixed && (c.Isolation == nil || c.expect.given || len(keys) == 0) {
 		c.Usage.Read("key", int64(len(keys)))
 		return c.byKey(ctx, keys, left.NeedsRecheck())
 	}
@@ -72,6 +71,7 @@ func (c *changer) run(ctx context.Context) error {
 
 // byKey proposes the mutations of all keys at once, without reading the rows.
 func (c *changer) byKey(ctx context.Context, keys [][]datum.Value, evaluate bool) error {
+	c.blind = true
 	for _, key := range keys {
 		m, err := c.table.KeyMutation(mutation.Patch, key)
 		if err != nil {
@@ -127,7 +127,7 @@ func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 	}
 	w := &writing{statement: c.statement, table: c.table, returning: c.returning}
 	c.search, c.batch.found = meter.NewBudget(searchAllowance()), true
-	paths, before := read.PathsTo(ctx, c.Catalog(v), left, c.where), c.looked
+	paths, before := c.pathsTo(ctx, c.Catalog(v), left), c.looked
 	defer func() { recordSearch(c.Usage, paths[0], left, int64(c.looked-before)) }()
 	for row, err := range c.Changes().RowsOnAny(paths, v) {
 		if err != nil {
@@ -148,6 +148,9 @@ func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 
 // view returns a view of the state, and sets c.seen to the rows that the caller sees in it.
 func (c *changer) view(ctx context.Context) (v *materializer.View, err error) {
+	if c.Isolation != nil {
+		return c.snapshot(ctx)
+	}
 	if changing := policy.Repeat(ctx, func() bool {
 		if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select); err != nil {
 			return true
@@ -228,6 +231,8 @@ func (c *changer) finish(ctx context.Context, w *writing) error {
 func recordSearch(u *call.Usage, path *access.Path, where *predicate.Rows, rows int64) {
 	switch {
 	case u == nil:
+	case path.Keys != nil:
+		u.Read("key", rows)
 	case path.Index != nil:
 		u.Read("index", rows)
 	case path.Limited():

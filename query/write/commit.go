@@ -24,19 +24,13 @@ const commitTimeout = 30 * time.Second
 var errOvertaken = problem.New(problem.Serialization, "a row of the transaction was changed while its lock was not in effect; nothing was committed").
 	WithHint("run the transaction again")
 
-// Commit writes the changes as one log entry and releases the locks. It is not canceled with ctx,
-// because the locks must outlast the entry. Only the code Timeout leaves the outcome unknown.
+// Commit writes the changes as one log entry and releases the locks. The entry is not canceled with
+// ctx, because the locks must outlast it. Only the code Timeout leaves the outcome unknown.
 func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (receipt materializer.WriteReceipt, err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
-	defer cancel()
 	defer x.Rollback(ctx)
 	changes := x.tx.changes
 	if p, err := changes.Preview(); err != nil || len(p.Changes()) == 0 {
-		return receipt, err
-	}
-	checks, err := x.preconditions(ctx)
-	if err != nil {
-		return receipt, err
+		return receipt, cmp.Or(err, x.Isolation.Finish(ctx))
 	}
 	if once.Key == "" && c.CatchUp != nil { // so that the Writer can settle an unknown outcome
 		once.User, once.Key = c.Caller.Name, rand.Text()
@@ -45,11 +39,16 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 	defines := x.Catalog().IsPrivate()
 	b.Authorize = func(ctx context.Context) error { return x.authorize(ctx, defines) }
 	changes.Seal()
-	b.Mutations = slices.Concat(checks, changes.Batch.Mutations)
-	changes.Batch.Mutations = b.Mutations[len(checks):] // frees the other copy
-	receipt, err = x.engine.Writer.Write(lock.Exempt(ctx), &b)
+	err = x.decide(ctx, changes.Batch.Mutations[0].Partition, func(ctx context.Context, checks []mutation.Mutation) (err error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
+		defer cancel()
+		b.Mutations = slices.Concat(checks, changes.Batch.Mutations)
+		changes.Batch.Mutations = b.Mutations[len(checks):] // frees the other copy
+		receipt, err = x.engine.Writer.Write(lock.Exempt(ctx), &b)
+		return err
+	})
 	if once.Note(receipt); err != nil {
-		return receipt, x.explain(ctx, err, len(checks))
+		return receipt, x.explain(ctx, err, len(b.Mutations)-len(changes.Batch.Mutations))
 	}
 	x.engine.Statements.WithLabelValues("write").Inc()
 	return receipt, nil

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
@@ -120,6 +121,7 @@ type statement struct {
 	out     result.Sink
 	permit  *policy.Permit // set by writable
 	sources []*read.Plan   // the queries that supply its rows
+	blind   bool           // it changes rows by key without having read them
 }
 
 func (e *Engine) start(st call.Statement, terms Terms, out result.Sink) *statement {
@@ -141,7 +143,7 @@ type proposal struct {
 }
 
 // policies returns the row policies as they are after the earlier statements of the transaction.
-func (s *statement) policies() *policy.Engine { return s.Policies.In(s.Changes()) }
+func (s *statement) policies() *policy.Engine { return s.Policies.In(s.Changes()).Under(s.Isolation) }
 
 // batch returns a new, empty batch of the statement.
 func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.Call)} }
@@ -151,6 +153,9 @@ func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.C
 func (s *statement) writable(name parse.TableName, st parse.Statement) (*catalog.Table, *authorize.ColumnRights, error) {
 	catalog, needs := s.Catalog(s.Materializer), Needs(st)
 	t, may, err := s.Writable(catalog, name, needs)
+	if err == nil && s.Isolation != nil {
+		err = isolation.CheckDefinition(s.Isolation.Catalog, catalog, t)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -37,6 +37,9 @@ func (s *statement) currentRow(t *catalog.Table, at *mutation.Mutation) (materia
 			return row, err
 		}
 	}
+	if s.Isolation != nil {
+		return s.Isolation.Row(t, at.Address())
+	}
 	row, _, err := s.Materializer.Row(t, at.Partition.ID, at.Key)
 	return row, err
 }

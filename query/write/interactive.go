@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/txbudget"
 )
@@ -35,6 +36,8 @@ const (
 // again, so it locks what it changes. It is not safe for concurrent use.
 type Interactive struct {
 	Revokes bool // a statement may have withdrawn privileges, so Writer.Revoke must follow Commit
+
+	Isolation *isolation.Transaction // nil at READ COMMITTED
 
 	engine  *Engine
 	tx      *Transaction
@@ -174,6 +177,7 @@ func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal
 
 // evaluate adds the mutations of b, which it does not modify, or nothing if it fails.
 func (x *Interactive) evaluate(ctx context.Context, s *statement, b proposal, returning, searched bool) error {
+	defer x.detectConflicts(s)()
 	b.Mutations = slices.Clone(b.Mutations)
 	if err := x.tx.guard(ctx, s, &b, returning, searched); err != nil {
 		return err

@@ -263,7 +263,7 @@ func (l *rowLocker) excluded(c candidate) bool {
 		}
 		row, err := l.currentRow(r.of.table, &r.Mutation)
 		if err != nil {
-			return true
+			return l.Isolation == nil // otherwise checkSnapshot fails
 		}
 		shown, err := r.of.may.Shows(&row.Row)
 		return err != nil || !shown
@@ -278,6 +278,9 @@ func (l *rowLocker) pin(locked []candidate) (current bool, err error) {
 		for _, r := range c.rows {
 			if l.Changes().Changed(r.Address()) {
 				continue
+			}
+			if err := l.checkSnapshot(&r); err != nil {
+				return false, err
 			}
 			if r.Version, err = l.Materializer.VersionAt(r.Address()); err != nil || r.Version == problem.NoVersion {
 				l.held = false // the row may have got another key

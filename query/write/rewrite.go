@@ -35,6 +35,9 @@ func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutatio
 		return err
 	}
 	defer v.Close()
+	if err := x.Isolation.Rewrite(ctx, t); err != nil {
+		return err
+	}
 	m := mutation.Mutation{Op: mutation.Patch, Schema: t.Schema().Version, Version: mutation.AnyVersion}
 	for r, err := range x.Changes().Rows(access.To(predicate.Filtered(t, nil, ""), nil), v, true) {
 		if err = cmp.Or(err, ctx.Err()); err != nil {

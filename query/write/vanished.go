@@ -23,7 +23,7 @@ const maxSearches = 8
 
 // awaitFound waits for the transactions that are deleting the found rows.
 func (c *changer) awaitFound(ctx context.Context, w *writing) error {
-	if w.sum.Batches > 0 || c.searches == maxSearches {
+	if w.sum.Batches > 0 || c.searches == maxSearches || c.Isolation != nil {
 		return nil
 	}
 	if waited, err := c.awaitRows(ctx); !waited || err != nil {

@@ -32,7 +32,6 @@ func (s *snapshots) acquire(end log.Position) *pin {
 		s.last = &pin{at: end}
 		if v, err := s.state.View(); err == nil {
 			s.last.snapshot = call.NewSnapshot(v)
-			s.last.snapshot.OfSet = true
 		}
 	}
 	s.last.references++

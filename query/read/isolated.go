@@ -1,0 +1,162 @@
+package read
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/align"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/readset"
+	"kalamlog.dev/kalam/query/result"
+)
+
+// This file reads the snapshot of a transaction. Keys and indexes are read from its view of the state. DuckDB
+// reads the present tables, rewinds them, and adds the changes of the transaction.
+
+// runIsolated runs the query on keys and indexes.
+func (r *shortRead) runIsolated(ctx context.Context, c *call.Call, p *Plan) (err error) {
+	x := c.Isolation
+	if err := p.checkDefinitions(x.Catalog); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(r.Scans, func(s *plan.Scan) bool { return !hasPast(s.Table) || !x.HasIndexes(s.Table) }) {
+		return errNoSnapshot
+	}
+	if len(r.Scans) > 0 {
+		if r.env.View, err = x.View(); err != nil {
+			return errNoSnapshot
+		}
+		defer r.env.View.Close()
+	}
+	r.env.Catalog = x.Catalog.Version()
+	var reads []*readset.Read
+	if x.IsSerializable() && !c.Describe {
+		reads = r.recordReads()
+	}
+	if err := r.runOnView(ctx, p); err != nil {
+		return err
+	}
+	for _, read := range reads {
+		for _, s := range p.scansOf(read.Table) { // it belongs to one of them
+			narrowed := *read
+			narrowed.Filter = slices.Concat(read.Filter, p.comparisons(c, s))
+			x.Record(&narrowed)
+		}
+	}
+	return nil
+}
+
+// scansOf returns the uses of a table, or one without a condition if they are unknown.
+func (p *Plan) scansOf(t *catalog.Table) []scan {
+	scans := slices.DeleteFunc(p.scans(false), func(s scan) bool { return s.barrier != nil || s.table.ID != t.ID })
+	if len(scans) == 0 || len(p.pivots) > 0 {
+		return []scan{{table: t, reads: new(columnReads)}}
+	}
+	return scans
+}
+
+// comparisons returns the conditions of a scan that compare a column with constants.
+func (p *Plan) comparisons(c *call.Call, s scan) (filter expr.Filter) {
+	budget := meter.DefaultBudget()
+	for _, n := range expr.Conjuncts(p.condition(c, s)) {
+		if program, err := expr.CompileFilterWithin(budget, n, s.table.Fields()); err == nil && program.Limit() != nil {
+			filter = append(filter, program)
+		}
+	}
+	return filter
+}
+
+// openIsolated opens the snapshot in DuckDB. The error is align.ErrLags if only time travel can read it.
+func (e *Engine) openIsolated(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*snapshot, error) {
+	x := c.Isolation
+	if err := p.checkDefinitions(x.Catalog); err != nil {
+		return nil, err
+	}
+	snap, err := e.open(ctx, c, p, changes)
+	if c.Snapshot != nil && problem.Is(err, problem.Trimmed) {
+		return nil, isolation.ErrExpired
+	}
+	if err == nil && x.IsSerializable() && !c.Describe {
+		p.recordScans(c, snap)
+	}
+	return snap, err
+}
+
+// rewindToSnapshot hides the changes in snap that follow the snapshot of the transaction.
+func (e *Engine) rewindToSnapshot(ctx context.Context, x *isolation.Transaction, p *Plan, snap *snapshot, changes *access.Pending) error {
+	for _, t := range p.Tables {
+		switch {
+		case !p.readsCurrent(t):
+		case mayHaveLostRows(x, t) && p.canTravel(changes):
+			return align.ErrLags
+		case x.IsUnchanged(t):
+		case !hasPast(t):
+			return errNotRepeatable("a queue or a system table")
+		default:
+			ends, _ := x.Ends(t) // nil after an error
+			w, err := align.Between(ctx, e.Log, t, ends, e.Materializer.Committed(t.ID, snap.Position))
+			if err == nil {
+				err = snap.Rewind(ctx, t, ends, w.Undo(p.mayReadMetadata()))
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// mayHaveLostRows reports whether retention or a purge may have removed rows of a stream, which is no change.
+func mayHaveLostRows(x *isolation.Transaction, t *catalog.Table) bool {
+	changed := func(id log.TableID) bool { return !x.IsUnchanged(x.Catalog.TableByID(id)) }
+	return t.Kind == catalog.Stream && hasPast(t) && (changed(catalog.SystemLogStarts) || changed(catalog.SystemRemoved))
+}
+
+// canTravel reports whether time travel can read the tables of p. It does not show a transaction's own changes.
+func (p *Plan) canTravel(changes *access.Pending) bool {
+	return !slices.ContainsFunc(p.Tables, func(t *catalog.Table) bool { return changes.Has(t) || t.IsPrivate() })
+}
+
+// travel is FromDuckDB for a transaction whose tables cannot be rewound.
+func (e *Engine) travel(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
+	if st.Snapshot != nil || !p.canTravel(changes) {
+		return isolation.ErrExpired
+	}
+	st.Call = new(*st.Call)
+	st.Snapshot = &call.Snapshot{Catalog: st.Isolation.Catalog, Position: st.Isolation.Position}
+	return e.FromDuckDB(ctx, st, p, changes, out)
+}
+
+// recordScans records the rows that DuckDB may read: those that the policies and the comparisons leave.
+func (p *Plan) recordScans(c *call.Call, snap *snapshot) {
+	for _, t := range p.Tables {
+		for _, s := range p.scansOf(t) {
+			r := &readset.Read{Table: t, User: c.Restricted()}
+			keys := []policyKey{{table: t.ID}}
+			if v := s.reads.within; v != nil {
+				keys = append(keys, policyKey{t.ID, v.Owner})
+			}
+			for _, key := range keys {
+				if b := snap.policies[key]; b != nil {
+					b.Restrict(r)
+				}
+			}
+			r.Filter = append(r.Filter, p.comparisons(c, s)...)
+			if t.Kind == catalog.Stream {
+				r.AddAll()
+			} else {
+				r.AddPath(access.To(predicate.Filtered(t, r.Filter, r.User), nil), nil)
+			}
+			c.Isolation.Record(r)
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package write
+
+import (
+	"cmp"
+	"context"
+
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/readset"
+)
+
+// This file has what writes do differently above READ COMMITTED.
+
+// detectConflicts makes the evaluation of s fail at a row that differs from the snapshot, until end is called.
+func (x *Interactive) detectConflicts(s *statement) (end func()) {
+	if x.Isolation == nil {
+		return func() {}
+	}
+	p, _ := x.Changes().Preview() // the evaluation reports the error
+	p.Meets = func(c materializer.Contact) error { return x.Isolation.Meet(c, s.blind) }
+	return func() { p.Meets = nil }
+}
+
+// snapshot is view for the snapshot of the transaction.
+func (c *changer) snapshot(ctx context.Context) (_ *materializer.View, err error) {
+	if err := c.Isolation.Use(ctx, c.table.ID); err != nil {
+		return nil, err
+	}
+	if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select); err != nil {
+		return nil, err
+	}
+	return c.Isolation.View()
+}
+
+// pathsTo returns the paths to the rows of the statement, and records them if the transaction is serializable.
+func (c *changer) pathsTo(ctx context.Context, in *catalog.Catalog, rows *predicate.Rows) []*access.Path {
+	paths := read.PathsTo(ctx, in, rows, c.where)
+	if c.Isolation != nil && !c.Isolation.HasIndexes(c.table) {
+		paths = []*access.Path{access.Through(nil, rows, nil)}
+	}
+	if c.Isolation.IsSerializable() {
+		r := &readset.Read{Table: c.table, User: c.Restricted()}
+		c.seen.Restrict(r)
+		r.Where = c.filter
+		for _, p := range paths {
+			r.AddPath(p, nil)
+		}
+		c.Isolation.Record(r)
+	}
+	return paths
+}
+
+// checkSnapshot fails if a row has had a change since the snapshot that its lock would have prevented.
+func (l *rowLocker) checkSnapshot(r *lockedRow) error {
+	if l.Isolation == nil {
+		return nil
+	}
+	t := r.of.table
+	if r.claim.Mode != lock.KeyShare && !r.of.may.Limited {
+		return l.Isolation.CheckRow(t, r.Address())
+	}
+	then, err := l.Isolation.Row(t, r.Address())
+	if err != nil {
+		return err
+	}
+	if gone, err := l.deletedSince(r.Address(), then.Version+1); gone {
+		return cmp.Or[error](err, isolation.ErrUpdated)
+	}
+	if r.claim.Mode == lock.KeyShare {
+		return nil
+	}
+	return l.Isolation.CheckRow(t, r.Address())
+}
+
+// decide calls propose with the checks that must precede the changes. A serializable transaction may need
+// several calls. in is a partition of the changes.
+func (x *Interactive) decide(ctx context.Context, in log.Partition, propose isolation.Propose) error {
+	group := x.engine.Log.GroupOf(in)
+	if claims := x.Isolation.Claims(group); len(claims) > 0 {
+		if err := x.Lock(ctx, claims...); err != nil {
+			return err
+		}
+		x.relies = true
+	}
+	checks, err := x.preconditions(ctx)
+	if err != nil {
+		return err
+	}
+	return x.Isolation.Commit(ctx, group, func(ctx context.Context, guards []mutation.Mutation) error {
+		return propose(ctx, append(guards, checks...))
+	})
+}
