@@ -28,6 +28,7 @@ const (
 	forStatement // Exec and Query
 	forRows      // Insert, Upsert, Patch and Delete
 	forRead
+	forTransaction // always together with forStatement
 
 	forAll = forClient | forSubscribe | forStatement | forRows | forRead
 )
@@ -38,7 +39,7 @@ func (u use) String() string {
 		return "a client"
 	case forSubscribe:
 		return "a subscription"
-	case forStatement:
+	case forStatement, forStatement | forTransaction:
 		return "a statement"
 	case forRead:
 		return "a read by key"
@@ -60,6 +61,7 @@ type settings struct {
 	ownWrites bool
 	timeout   time.Duration // an attempt without an answer for so long is given up
 	unordered bool
+	isolation IsolationLevel
 	session   *session
 
 	namespace string

@@ -22,6 +22,28 @@ var (
 	ErrCommitUnknown = errors.New("link: the outcome of the commit is unknown")
 )
 
+// IsolationLevel determines what a transaction sees of concurrent ones.
+type IsolationLevel string
+
+// The isolation levels. The default is ReadCommitted.
+const (
+	ReadCommitted  IsolationLevel = "read committed"
+	RepeatableRead IsolationLevel = "repeatable read"
+	Serializable   IsolationLevel = "serializable"
+)
+
+// Isolation sets the level of Client.Transaction. After an error with the code serialization_failure,
+// the caller should run the transaction again.
+func Isolation(level IsolationLevel) Option {
+	return Option{name: "Isolation", uses: forTransaction, set: func(s *settings) error {
+		if level != ReadCommitted && level != RepeatableRead && level != Serializable {
+			return fmt.Errorf("unknown level %q", level)
+		}
+		s.isolation = level
+		return nil
+	}}
+}
+
 // Tx is an open transaction. It runs one statement at a time.
 type Tx struct {
 	client *Client
@@ -37,13 +59,17 @@ type Tx struct {
 // All requests must reach the same node. The options apply to every statement, and IdempotencyKey is
 // ignored. Unless the error is ErrCommitUnknown, a failed transaction has changed nothing.
 func (c *Client) Transaction(ctx context.Context, f func(tx *Tx) error, options ...Option) error {
-	s, err := c.settingsFor(forStatement, options)
+	s, err := c.settingsFor(forStatement|forTransaction, options)
 	if err != nil {
 		return err
 	}
 	tx := &Tx{client: c, base: s, session: wire.NewSession}
 	defer tx.close(ctx)
-	if _, err := tx.Exec(ctx, "BEGIN"); err != nil {
+	begin := "BEGIN"
+	if s.isolation != "" {
+		begin += " ISOLATION LEVEL " + string(s.isolation)
+	}
+	if _, err := tx.Exec(ctx, begin); err != nil {
 		return err
 	}
 	if err := f(tx); err != nil {

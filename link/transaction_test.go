@@ -91,3 +91,20 @@ func TestTransactionThroughRestart(t *testing.T) {
 	}))
 	wantRefusal(t, c.Transaction(ctx, insert), "duplicate_key")
 }
+
+func TestTransactionIsolation(t *testing.T) {
+	t.Parallel()
+	c, ctx := shared(t), within(t)
+	name := newTable(t, c, "(id INT)")
+	insert := "INSERT INTO " + name + " SELECT count(*) FROM " + name
+	skew := func(tx *Tx) error {
+		must(t, statements(t, insert)(tx))
+		_, err := c.Exec(ctx, insert)
+		return err
+	}
+	must(t, c.Transaction(ctx, skew, Isolation(RepeatableRead)))
+	wantRefusal(t, c.Transaction(ctx, skew, Isolation(Serializable)), "serialization_failure")
+	if _, err := c.Exec(ctx, insert, Isolation(Serializable)); err == nil {
+		t.Error("a statement has ignored the option")
+	}
+}

@@ -125,6 +125,8 @@ export interface StatementOptions extends RequestOptions {
 
 /** These apply to every statement of a transaction. */
 export interface TransactionOptions extends RequestOptions {
+  /** The default is 'read committed'. After `serialization_failure`, run the transaction again. */
+  isolation?: 'read committed' | 'repeatable read' | 'serializable';
   namespace?: string;
 }
 

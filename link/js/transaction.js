@@ -125,10 +125,14 @@ let savepoints = 0;
  * @returns {Promise<T>}
  */
 export async function transact(client, run, options) {
-  checkOptions('transaction', options, ['namespace', 'signal']);
-  const session = new SqlSession(client, options);
+  checkOptions('transaction', options, ['namespace', 'signal', 'isolation']);
+  const { isolation, ...common } = options;
+  if (isolation !== undefined && !['read committed', 'repeatable read', 'serializable'].includes(isolation)) {
+    throw new TypeError(`unknown isolation level ${isolation}`);
+  }
+  const session = new SqlSession(client, common);
   try {
-    await session.exec('BEGIN');
+    await session.exec(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : 'BEGIN');
     const value = await within(session, run);
     await session.commit();
     return value;

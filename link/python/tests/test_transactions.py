@@ -72,3 +72,16 @@ def test_unknown_outcome(root: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(root._transport, "_patience", 0)
     with pytest.raises(KalamError, match="commit_unknown"):
         run(root)
+
+
+def test_isolation(root: Client, table: MakeTable) -> None:
+    name = table("(id INT)")
+    insert = f"INSERT INTO {name} SELECT count(*) FROM {name}"
+
+    def skew() -> None:
+        with root.transaction(isolation="serializable") as tx:
+            tx.exec(insert)
+            root.exec(insert)
+
+    with pytest.raises(KalamError, match="could not serialize"):
+        skew()

@@ -25,7 +25,7 @@ from .order import is_ordered, is_query
 from .session import Session
 from .subscription import Subscription
 from .threads import Caller, Pool, blocking
-from .transaction import Transaction
+from .transaction import Isolation, Transaction
 from .transport import Transport
 from .worker import Effect
 
@@ -195,9 +195,9 @@ class AsyncClient(_Wrapper[Client]):
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    def transaction(self) -> AsyncTransaction:
+    def transaction(self, *, isolation: Isolation | None = None) -> AsyncTransaction:
         """Return a transaction, like Client.transaction. Use async with."""
-        return AsyncTransaction(self._sync.transaction(), self._runner)
+        return AsyncTransaction(self._sync.transaction(isolation=isolation), self._runner)
 
     def table(self, name: str) -> AsyncTable:
         """Return the table with the name "namespace.table". The first dot ends the namespace."""

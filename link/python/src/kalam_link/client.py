@@ -24,7 +24,7 @@ from .order import is_ordered
 from .result import Column, Result, Written, read_result, single
 from .subscription import Subscription
 from .table import Table
-from .transaction import SqlSession, Transaction
+from .transaction import Isolation, SqlSession, Transaction
 from .transport import SQL, Request, Transport
 from .values import encode, parameters
 from .worker import Effect, Worker
@@ -175,12 +175,12 @@ class Client:
         statement = self._statement(sql, params, at_least)
         return self._results(lambda: self._transport.post(SQL, statement, idempotency_key, writes=is_ordered(sql)))
 
-    def transaction(self) -> Transaction:
+    def transaction(self, *, isolation: Isolation | None = None) -> Transaction:
         """Return a transaction for a with statement. All its requests must reach the same node.
 
         A failed transaction has changed nothing, unless the error has the code commit_unknown.
         """
-        return Transaction(SqlSession(self))
+        return Transaction(SqlSession(self), isolation=isolation)
 
     def _results(self, send: Callable[[], Any]) -> list[Result]:
         try:

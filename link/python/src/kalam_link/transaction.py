@@ -7,7 +7,7 @@ import secrets
 import threading
 from collections.abc import Iterable
 from email.message import Message
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 from .error import KalamError, may_pass
 from .result import Result, single
@@ -16,6 +16,8 @@ from .values import decode, encode
 
 if TYPE_CHECKING:
     from .client import Client
+
+Isolation = Literal["read committed", "repeatable read", "serializable"]
 
 _ENDED = "the transaction has ended"
 
@@ -79,7 +81,10 @@ class SqlSession:
 class Transaction:
     """A with block that commits at its end, or rolls back if it raises an exception."""
 
-    def __init__(self, session: SqlSession, savepoint: str = "") -> None:
+    def __init__(self, session: SqlSession, savepoint: str = "", isolation: Isolation | None = None) -> None:
+        if isolation is not None and isolation not in get_args(Isolation):
+            raise ValueError(f"unknown isolation level {isolation!r}")
+        self._begin = f"BEGIN ISOLATION LEVEL {isolation}" if isolation else "BEGIN"
         self._session, self._savepoint = session, savepoint
         self._open = False
 
@@ -87,7 +92,7 @@ class Transaction:
         if self._open:
             raise RuntimeError("the transaction is already open: use its method transaction to nest another")
         try:
-            self._session.exec(f"SAVEPOINT {self._savepoint}" if self._savepoint else "BEGIN")
+            self._session.exec(f"SAVEPOINT {self._savepoint}" if self._savepoint else self._begin)
         except BaseException:
             if not self._savepoint:
                 self._session.close()
