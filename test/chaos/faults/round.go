@@ -144,7 +144,7 @@ func (x *round) runCheckers(e *end) {
 	v := slices.Concat(
 		check.Log(history.Events, ops, logs[history.Events]), check.Log(history.Registers, ops, logs[history.Registers]),
 		check.Counters(ops, logs[history.Counters]), check.Registers(ops, logs[history.Registers]), check.Appends(ops, logs[history.Events]),
-		check.Groups(ops), check.Views(ops, e.views), check.Liveness(ops, x.window, x.run.times().limits, load.Tables()...),
+		check.Groups(ops), check.Serializable(ops), check.Views(ops, e.views), check.Liveness(ops, x.window, x.run.times().limits, load.Tables()...),
 	)
 	for node := range e.rows {
 		v = slices.Concat(v, check.Jobs(ops, node+1, e.tasks[node]), check.Ledger(ops, node+1, e.ledgers[node]))

@@ -75,6 +75,8 @@ type Op struct {
 	Latest bool   `json:"latest,omitempty"` // uses at_least=latest instead of a position
 	Count  int    `json:"count,omitempty"`  // number of records in a transaction
 
+	Lists []ListStep `json:"lists,omitempty"`
+
 	Invoke   int64   `json:"invoke"`
 	Return   int64   `json:"return,omitempty"`
 	Outcome  Outcome `json:"outcome,omitempty"`

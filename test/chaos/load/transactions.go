@@ -35,6 +35,9 @@ func (l *Load) startTransactions(ctx context.Context) error {
 	if _, err := l.await(ctx, l.targets[0], createLedger, func([]wire.Result) bool { return true }); err != nil {
 		return fmt.Errorf("create ledger: %w", err)
 	}
+	if err := l.startLists(ctx); err != nil {
+		return err
+	}
 	writing, _ := l.contexts(ctx)
 	for _, n := range []string{"1", "2", "3"} {
 		l.writers.Go(func() { l.newWriter("payer"+n).repeat(writing, (*writer).pay) })
