@@ -79,12 +79,36 @@ func TestDefinitionLocks(t *testing.T) {
 	compareSchedule(t, "testdata/definitionlocks.txt", true)
 }
 
-func compareSchedule(t *testing.T, file string, postgres bool) {
+func TestAnomaliesAtEachLevel(t *testing.T) {
+	suite.Needs(t, "PostgreSQL")
+	t.Parallel()
+	scenarios := strings.ReplaceAll(readSchedule(t, "testdata/anomalies.txt"), "\n== ", "a: ROLLBACK\nb: ROLLBACK\nc: ROLLBACK; SELECT * FROM t\n== ")
+	var text string
+	for _, level := range []string{"read committed", "repeatable read", "serializable"} {
+		for _, name := range sessionNames {
+			text += fmt.Sprintf("%c: SET default_transaction_isolation = '%s'\n", name, level)
+		}
+		text += scenarios + "a: DROP TABLE fresh CASCADE\n"
+	}
+	compareLines(t, text, true)
+}
+
+func readSchedule(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(text)
+}
+
+func compareSchedule(t *testing.T, file string, postgres bool) {
+	t.Helper()
+	compareLines(t, readSchedule(t, file), postgres)
+}
+
+func compareLines(t *testing.T, text string, postgres bool) {
+	t.Helper()
 	server, pg := startServer(t), pgtest.Start(t)
 	ours := newSchedule(func() session { return server.sessionIn(t, postgres) }, "SELECT count(*) FROM system.lock_waits")
 	theirs := newSchedule(func() session {
@@ -92,7 +116,7 @@ func compareSchedule(t *testing.T, file string, postgres bool) {
 		s("SET deadlock_timeout = '1h'")
 		return s
 	}, postgresWaits)
-	for i, line := range strings.Split(string(text), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		if strings.HasPrefix(line, "== ") {
 			line = "a: DELETE FROM t; INSERT INTO t VALUES (1, 100), (2, 200)"
 		} else if line == "" || line[0] == '#' {

@@ -65,6 +65,8 @@ export const tests = {
     };
     const client = new Client(shared, { ...eager, fetch: lossy });
     equal(await failure(client.transaction((tx) => tx.exec(`${insert} (1)`).then(() => Promise.reject(7)))), 7, 'the reason');
+    const level = await client.transaction((tx) => tx.query('SHOW transaction_isolation'), { isolation: 'serializable' });
+    equal(level.rows, [{ transaction_isolation: 'serializable' }], 'the level');
     const leaked = await client.transaction(async (tx) => {
       await Promise.all([1, 2].map((id) => tx.query(`${insert} ($1)`, { params: [id] })));
       equal((await failure(tx.transaction((inner) => inner.exec(`${insert} (3); ${insert} (1)`)))).code, 'duplicate_key', 'the savepoint');

@@ -1,0 +1,226 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+const (
+	beginSerializable = "BEGIN ISOLATION LEVEL SERIALIZABLE; "
+	beginRepeatable   = "BEGIN ISOLATION LEVEL REPEATABLE READ; "
+	inDuckDB          = "SET LOCAL enable_indexscan = off; "
+	notSerializable   = string(problem.Serialization)
+)
+
+// overtaker lets a test write between the validation of a commit and its place in the log.
+type overtaker struct {
+	*log.Log
+	before  atomic.Pointer[func()] // is called once, before the next batch with guards
+	guarded atomic.Int64           // counts such batches
+}
+
+func (o *overtaker) ProposeTo(ctx context.Context, g log.GroupID, batch []byte, options log.ProposeOptions) (log.Receipt, error) {
+	if b, err := mutation.DecodeBatch(batch); err == nil && len(b.Mutations) > 0 && b.Mutations[0].Op == mutation.Redefine {
+		o.guarded.Add(1)
+		if f := o.before.Swap(nil); f != nil {
+			(*f)()
+		}
+	}
+	return o.Log.ProposeTo(ctx, g, batch, options)
+}
+
+const resetItems = "DELETE FROM t; INSERT INTO t SELECT range, range, range, range, 0 FROM range(10, 60, 10)"
+
+func openOvertaken(t *testing.T, v feature.Version) (*stack, *overtaker) {
+	s := openAt(t, 1, nil, v)
+	o := &overtaker{Log: s.log}
+	s.must(s.Close())
+	s.writer, s.small = s.state.Writer(o), true
+	s.openEngine()
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, ix INT, uq INT UNIQUE, plain INT, v INT); CREATE INDEX ON t (ix);
+		CREATE TABLE marks (n INT); CREATE VIEW low AS SELECT id, v FROM t WHERE plain < 25;` + resetItems)
+	return s, o
+}
+
+func addItem(n int) string {
+	return fmt.Sprintf("INSERT INTO t VALUES (%[1]d, %[1]d, %[1]d, %[1]d, 0);", n)
+}
+
+func touchItem(id int) string { return fmt.Sprintf("UPDATE t SET v = v + 1 WHERE id = %d;", id) }
+
+// readCase has a write that must not conflict with a read, and some that must.
+type readCase struct {
+	read, disjoint string
+	conflicting    []string
+	ranged         bool // apply itself can tell that the write is disjoint
+}
+
+func readCases() []readCase {
+	const remove = "DELETE FROM t WHERE id = 20;"
+	outside, inside := addItem(14)+addItem(26)+touchItem(30), []string{addItem(25), touchItem(20), remove, remove + addItem(21)}
+	return []readCase{
+		{"SELECT v FROM t WHERE id IN (20, 25)", outside + addItem(21), inside, true},
+		{"SELECT v FROM t WHERE id BETWEEN 15 AND 25", outside, inside, true},
+		{"SELECT v FROM t WHERE ix BETWEEN 15 AND 25", outside, append(inside, "UPDATE t SET ix = 15 WHERE id = 50"), true},
+		{"SELECT v FROM t WHERE uq IN (20, 25)", outside, inside, true},
+		{"SELECT v FROM t WHERE plain BETWEEN 15 AND 25", outside, inside, false},
+		{inDuckDB + "SELECT sum(v) FROM t WHERE ix BETWEEN 15 AND 25", outside, inside[:2], true},
+		{"SELECT v FROM t ORDER BY id LIMIT 2", addItem(21), []string{addItem(19)}, true},
+		{"SELECT plain FROM t WHERE id = 20", touchItem(20), []string{remove}, false},
+		{"SELECT b.v FROM t a JOIN t b ON b.id = a.ix + 10 WHERE a.id = 10", outside, inside[1:3], true},
+		{"SELECT sum(v) FROM low", touchItem(30), inside[1:2], false},
+		{"SELECT n FROM totals WHERE plain = 20", outside, inside[1:2], false},
+		{"UPDATE t SET v = 9 WHERE id = 25", outside, inside[:1], true},
+		{"DELETE FROM t WHERE plain % 10 = 5", outside, inside[:1], false},
+		{"INSERT INTO t (id) VALUES (20) ON CONFLICT (id) DO NOTHING", outside, []string{remove}, true},
+	}
+}
+
+func TestSerializableConflictsAreExact(t *testing.T) {
+	t.Parallel()
+	s, o := openOvertaken(t, feature.Latest)
+	s.exec("CREATE MATERIALIZED VIEW totals AS SELECT plain, sum(v) AS n FROM t GROUP BY plain")
+	run := s.dialog("root")
+	commit := func(read, write string, late bool) string {
+		s.exec(resetItems)
+		failed := run(beginSerializable + read + "; INSERT INTO marks VALUES (1)")
+		o.guarded.Store(0)
+		if late {
+			o.before.Store(new(func() { s.exec(write) }))
+		} else {
+			s.exec(write)
+		}
+		return failed + run("COMMIT")
+	}
+	for _, c := range readCases() {
+		for _, late := range []bool{false, true} {
+			if got := commit(c.read, c.disjoint, late); got != "" || c.ranged && o.guarded.Load() != 1 {
+				t.Errorf("%s with %s (late: %t): %q after %d proposals", c.read, c.disjoint, late, got, o.guarded.Load())
+			}
+			for _, write := range c.conflicting {
+				if got := commit(c.read, write, late); got != notSerializable {
+					t.Errorf("%s with %s (late: %t): %q", c.read, write, late, got)
+				}
+			}
+		}
+	}
+	if got := run("SELECT count(*) FROM marks"); got != fmt.Sprintln(2*len(readCases())) {
+		t.Errorf("%s transactions were committed", got)
+	}
+}
+
+// A cluster that is being upgraded guards whole partitions, even for a read by key.
+func TestSerializableCommitPausesABusyTable(t *testing.T) {
+	t.Parallel()
+	s, o := openOvertaken(t, feature.Recovery-1)
+	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
+	s.must(err)
+	var overtake func()
+	overtake = func() {
+		if !s.state.Locks().IsPaused(table.ID) {
+			s.exec(touchItem(30))
+		}
+		o.before.Store(&overtake)
+	}
+	o.before.Store(&overtake)
+	if got := s.dialog("root")(beginSerializable + touchItem(20) + "COMMIT"); got != "" || o.guarded.Load() < 3 {
+		t.Errorf("got %q after %d proposals", got, o.guarded.Load())
+	}
+}
+
+func TestSerializableWritersOfDisjointRanges(t *testing.T) {
+	t.Parallel()
+	s, _ := openOvertaken(t, feature.Latest)
+	var writers sync.WaitGroup
+	for i, column := range []string{"id", "id", "ix", "ix", "uq", "plain"} {
+		run, first := s.dialog("root"), 100*(i+1)
+		writers.Go(func() {
+			for n := range 15 {
+				got := run(fmt.Sprintf("%sSELECT count(*) FROM t WHERE %s BETWEEN %d AND %d", beginSerializable, column, first, first+99))
+				if got += run(addItem(first+n) + touchItem(first) + "COMMIT"); got != fmt.Sprintln(n) {
+					t.Errorf("transaction %d by %s: %q", n, column, got)
+				}
+			}
+		})
+	}
+	writers.Wait()
+}
+
+// Each request inserts the number of rows in both tables. In a serial order, these numbers differ.
+func TestSerializableRequestsAreRepeated(t *testing.T) {
+	t.Parallel()
+	for _, groups := range []int{1, 3} {
+		s := openGroups(t, groups)
+		s.exec("CREATE TABLE t0 (n BIGINT); CREATE TABLE t1 (n BIGINT)")
+		var writers sync.WaitGroup
+		for i := range 4 {
+			insert := fmt.Sprintf("INSERT INTO t%d SELECT (SELECT count(*) FROM t0) + (SELECT count(*) FROM t1);", i%2)
+			sql := []string{beginSerializable + insert + "COMMIT", "SET default_transaction_isolation = serializable;" + insert}[i/2]
+			writers.Go(func() {
+				for range 8 {
+					if _, err := s.run(sql); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		writers.Wait()
+		if got := s.exec("SELECT count(DISTINCT n), max(n) FROM (FROM t0 UNION ALL FROM t1)").lines(); got != "32 | 31\n" {
+			t.Errorf("%d groups: %s", groups, got)
+		}
+	}
+}
+
+func TestIsolationUnderPolicies(t *testing.T) {
+	t.Parallel()
+	s, _ := openOvertaken(t, feature.Latest)
+	s.exec(`CREATE TABLE members (name TEXT, item INT, PRIMARY KEY (name, item));
+		CREATE POLICY p ON t USING (plain IN (SELECT item FROM members WHERE name = current_user))`)
+	const admit, write = "INSERT INTO members VALUES ('ann', 20);", "UPDATE t SET v = 7; DELETE FROM t WHERE id = 20; SELECT id, v FROM t"
+	run := s.dialog("ann")
+	for _, c := range []struct{ begin, other, want string }{
+		{beginSerializable, touchItem(20) + addItem(11) + "INSERT INTO members VALUES ('bob', 20)", "10 | 7\n"},
+		{beginSerializable, admit, "10 | 7\n" + notSerializable},
+		{beginRepeatable, touchItem(20) + admit, "10 | 7\n"},
+		{beginRepeatable, "DELETE FROM members", notSerializable + string(problem.FailedTransaction)},
+	} {
+		for _, first := range []string{"SELECT 1", "SELECT * FROM t", inDuckDB + "SELECT * FROM t"} {
+			s.exec(resetItems + "; DELETE FROM members; INSERT INTO members VALUES ('ann', 10)")
+			run(c.begin + first)
+			s.exec(c.other)
+			if got := run(write) + run("COMMIT"); got != c.want {
+				t.Errorf("%s%s with %s: %q", c.begin, first, c.other, got)
+			}
+		}
+	}
+}
+
+func TestSnapshotKeepsItsIndexesUntilAPurge(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s, _ := openOvertaken(t, feature.Latest)
+	run := s.dialog("root")
+	const query = "SELECT id, v FROM t WHERE ix IN (10, 20, 25) ORDER BY id"
+	run(beginRepeatable + touchItem(10))
+	s.exec(touchItem(20) + addItem(25) + "CREATE TABLE unrelated (id INT)")
+	for _, path := range []string{"index", "duckdb"} {
+		s.statements.Reset()
+		if got := run(query); got != "10 | 1\n20 | 0\n" || !s.statements.DeleteLabelValues(path) {
+			t.Errorf("got %q, or not by %s", got, path)
+		}
+		s.must(s.state.EraseStore(t.Context()))
+	}
+	if got := run(touchItem(30)); got != notSerializable {
+		t.Errorf("a search without the snapshot: %q", got)
+	}
+}
