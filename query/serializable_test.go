@@ -184,6 +184,7 @@ func TestSerializableRequestsAreRepeated(t *testing.T) {
 func TestIsolationUnderPolicies(t *testing.T) {
 	t.Parallel()
 	s, _ := openOvertaken(t, feature.Latest)
+	s.dialog("ann")("SELECT id, v FROM t") // the cached plan is older than the policy
 	s.exec(`CREATE TABLE members (name TEXT, item INT, PRIMARY KEY (name, item));
 		CREATE POLICY p ON t USING (plain IN (SELECT item FROM members WHERE name = current_user))`)
 	const admit, write = "INSERT INTO members VALUES ('ann', 20);", "UPDATE t SET v = 7; DELETE FROM t WHERE id = 20; SELECT id, v FROM t"

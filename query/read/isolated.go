@@ -25,7 +25,7 @@ import (
 // runIsolated runs the query on keys and indexes.
 func (r *shortRead) runIsolated(ctx context.Context, c *call.Call, p *Plan) (err error) {
 	x := c.Isolation
-	if err := p.checkDefinitions(x.Catalog); err != nil {
+	if err := p.checkDefinitions(x.Catalog, c.Catalog(r.env.State)); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(r.Scans, func(s *plan.Scan) bool { return !hasPast(s.Table) || !x.HasIndexes(s.Table) }) {
@@ -78,7 +78,7 @@ func (p *Plan) comparisons(c *call.Call, s scan) (filter expr.Filter) {
 // openIsolated opens the snapshot in DuckDB. The error is align.ErrLags if only time travel can read it.
 func (e *Engine) openIsolated(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*snapshot, error) {
 	x := c.Isolation
-	if err := p.checkDefinitions(x.Catalog); err != nil {
+	if err := p.checkDefinitions(x.Catalog, c.Catalog(e.Materializer)); err != nil {
 		return nil, err
 	}
 	snap, err := e.open(ctx, c, p, changes)

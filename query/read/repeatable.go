@@ -67,7 +67,7 @@ func (e *Engine) openRepeatable(ctx context.Context, c *call.Call, p *Plan, chan
 	if c.Snapshot == nil {
 		return e.openWhole(ctx, c, p, changes)
 	}
-	if err := cmp.Or(p.checkDefinitions(c.Snapshot.Catalog), e.Log.Reach(ctx, c.Snapshot.Position)); err != nil {
+	if err := cmp.Or(p.checkDefinitions(c.Snapshot.Catalog, p.planner.catalog), e.Log.Reach(ctx, c.Snapshot.Position)); err != nil {
 		return nil, err
 	}
 	snap, err := e.openWhole(ctx, c, p, changes)
@@ -83,14 +83,14 @@ func (e *Engine) openRepeatable(ctx context.Context, c *call.Call, p *Plan, chan
 }
 
 // checkDefinitions fails unless the tables, policies and views of p are those of an earlier catalog.
-func (p *Plan) checkDefinitions(then *catalog.Catalog) error {
+func (p *Plan) checkDefinitions(then, now *catalog.Catalog) error {
 	for _, t := range p.Tables {
-		if err := isolation.CheckDefinition(then, p.planner.catalog, t); err != nil {
+		if err := isolation.CheckDefinition(then, now, t); err != nil {
 			return err
 		}
 	}
 	for _, v := range p.Views {
-		if then.StoredView(v.Namespace, v.Name) != p.planner.catalog.Committed().StoredView(v.Namespace, v.Name) {
+		if then.StoredView(v.Namespace, v.Name) != now.Committed().StoredView(v.Namespace, v.Name) {
 			return errNotRepeatable("the definition of a view")
 		}
 	}
