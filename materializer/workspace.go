@@ -137,14 +137,6 @@ func (w *Workspace) statement() *chunkEvaluator {
 	return w.open
 }
 
-// Repeats reports whether the current statement has called it with the same address before.
-func (w *Workspace) Repeats(at mutation.Address) (bool, error) {
-	seen, file, name := &w.statement().seen, w.store.File, constraint.RowName(at)
-	repeats := seen.Get(file, name) != ""
-	seen.Set(file, name, "1")
-	return repeats, file.Err()
-}
-
 // Finish runs the deferred checks, and returns the transaction without its Header. It is valid until w
 // changes. lock is as in Chunk.
 func (w *Workspace) Finish(ctx context.Context, lock func(log.TableID, Use) error) (*large.Transaction, error) {

@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/spill"
 	"kalamlog.dev/kalam/materializer/workspace"
 )
 
@@ -22,7 +21,6 @@ type chunkEvaluator struct {
 	step    *step         // nil before the first chunk
 	next    WorkspaceMark // the state that the statement will leave
 	used    map[tableUse]bool
-	seen    spill.Map // see Workspace.Repeats
 
 	chunk    Chunk
 	recorded int         // the number of the step's drafts that store has

@@ -62,7 +62,7 @@ func (e *event) action(k *catalog.Key) catalog.Action {
 // Check implements apply.Feature.
 func (f *Enforcer) Check(t *catalog.Table, c *row.Change) (*problem.Error, error) {
 	if f.cause == nil && f.place() < f.upsertEnd {
-		f.upserted.Set(f.file, RowName(mutation.Address{Partition: c.Partition, Key: string(c.Key)}), present)
+		f.upserted.Set(f.file, rowName(mutation.Address{Partition: c.Partition, Key: string(c.Key)}), present)
 	}
 	before, err := decode(t, c.Old)
 	if err != nil {
@@ -175,7 +175,7 @@ func (f *Enforcer) noteParent(t *catalog.Table, at mutation.Address) error {
 	if f.step.Claim(lock.Claim{Address: at, Mode: lock.Update}); f.cause != nil {
 		return nil
 	}
-	name := RowName(at)
+	name := rowName(at)
 	if place, again := numberIn(f.parents.Get(f.file, name)); again && place != f.place() {
 		return problem.New(problem.Cardinality, "the statement changes a referenced row of %s twice", t.QualifiedName())
 	}
@@ -238,7 +238,7 @@ func (f *Enforcer) arbitrate(t *catalog.Table, d *codec.Decoder) (o Outcome, err
 
 // beginUpsert rejects ON CONFLICT DO UPDATE of a row that its statement has already written.
 func (f *Enforcer) beginUpsert(t *catalog.Table) error {
-	if f.upserted.Get(f.file, RowName(f.arbiter.holder)) != "" {
+	if f.upserted.Get(f.file, rowName(f.arbiter.holder)) != "" {
 		return problem.New(problem.Cardinality, "ON CONFLICT DO UPDATE cannot change a row of %s twice", t.QualifiedName()).
 			WithHint("remove the duplicates from the proposed rows")
 	}

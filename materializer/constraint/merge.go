@@ -88,8 +88,8 @@ func (id keyID) with(prefix []byte) string {
 	return string(appendNumbers(make([]byte, 0, 16), int(id.table), int(id.key))) + string(prefix)
 }
 
-// RowName identifies a row in a spill.Map. It omits the partition, which follows from the key, so that
+// rowName identifies a row in a spill.Map. It omits the partition, which follows from the key, so that
 // ascending keys have ascending names.
-func RowName(at mutation.Address) string {
+func rowName(at mutation.Address) string {
 	return string(appendNumbers(make([]byte, 0, 8), int(at.Partition.Table))) + at.Key
 }

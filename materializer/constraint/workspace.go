@@ -124,7 +124,7 @@ func (f *Enforcer) checkSize(t *catalog.Table) error {
 	cascaded, built := f.keptCascaded+f.cascaded, f.keptBuilt+f.built
 	switch {
 	case f.workspace != nil:
-		return f.file.Err()
+		return f.file.Poll()
 	case f.Limit > 0 && (cascaded+built > f.Limit || cascaded > maxCascaded || built > maxBuilt):
 		return ErrLimit
 	case f.cascaded > maxCascaded:

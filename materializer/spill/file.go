@@ -139,11 +139,12 @@ func (f *File) Rewind(size int64) {
 	f.Pin()
 }
 
-func (f *File) isUsable() bool {
+// Poll calls Interrupt, and then returns Err.
+func (f *File) Poll() error {
 	if f.Interrupt != nil {
 		f.Fail(f.Interrupt())
 	}
-	return f.err == nil
+	return f.err
 }
 
 func (f *File) write(data []byte) extent {
@@ -152,7 +153,7 @@ func (f *File) write(data []byte) extent {
 	if c := f.slot(e); c.offset == e.offset {
 		*c = cached{}
 	}
-	if f.isUsable() {
+	if f.Poll() == nil {
 		_, err := f.file.WriteAt(data, e.offset)
 		f.Fail(explain(err))
 	}
@@ -190,7 +191,7 @@ func (f *File) read(e extent) []byte {
 	if c.extent == e && f.err == nil {
 		return c.data
 	}
-	if !f.isUsable() {
+	if f.Poll() != nil {
 		return nil
 	}
 	data := make([]byte, e.size)

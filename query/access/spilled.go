@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/large"
-	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/spill"
 )
 
@@ -57,9 +56,6 @@ func (p *Pending) Abandon() {
 		p.disk.Restore(p.disk.Mark())
 	}
 }
-
-// Repeats is materializer.Workspace.Repeats, and requires Spilled.
-func (p *Pending) Repeats(at mutation.Address) (bool, error) { return p.disk.Repeats(at) }
 
 // Finish is materializer.Workspace.Finish, and requires Spilled.
 func (p *Pending) Finish(ctx context.Context, lock func(log.TableID, materializer.Use) error) (*large.Transaction, error) {
