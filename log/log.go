@@ -252,6 +252,9 @@ func (l *Log) Room() error { return l.space.Check() }
 // HasRoom reports whether this node can write the given number of bytes before its disk counts as full.
 func (l *Log) HasRoom(bytes int64) bool { return l.space.HasRoom(bytes) }
 
+// LacksSpace reports whether writes are refused for lack of space, even if only the larger ones.
+func (l *Log) LacksSpace() bool { return l.space.Scarce() }
+
 // Spare returns how many bytes may be written in order to free more, even on a full disk. That
 // leaves room for batches with ProposeOptions.FreesSpace.
 func (l *Log) Spare() int64 { return l.space.Spare() }

@@ -20,6 +20,7 @@ func newMetrics(r prometheus.Registerer, m *Materializer, now clock.Clock) *metr
 	f := metric.New(r, "kalam_materializer_")
 	f.Register(newViewCollector(m, now))
 	addIdempotencyMetrics(f, m, now)
+	f.GaugeFunc("dropped_tables", "Dropped tables that keep their data for UNDROP.", func() float64 { return float64(len(m.Catalog().DroppedTables())) })
 	return &metrics{
 		applied:  f.Counter("batches_applied_total", "Batches that were applied."),
 		refused:  f.Counter("batches_refused_total", "Batches that were refused because of a conflict or a bad value."),

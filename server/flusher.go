@@ -41,7 +41,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Bandwidth:       s.config.Compaction.Bandwidth,
 		Retention:       s.config.Retention,
 		UndoPeriod:      s.config.Storage.UndropPeriod,
-		AnyDiskFull:     s.cluster.AnyDiskFull,
+		AnyDiskFull:     func() bool { return s.core.log.LacksSpace() || s.cluster.AnyDiskFull() },
 		AuditAge:        s.config.Audit.Age,
 		AuditRows:       s.config.Audit.Rows,
 	})

@@ -10,7 +10,7 @@ import (
 
 // undoStart returns the time in microseconds after which drops can still be undone.
 func (r *Enforcer) undoStart() int64 {
-	if r.options.UndoPeriod == 0 || r.node.Full() || r.options.AnyDiskFull() {
+	if r.options.UndoPeriod == 0 || r.options.AnyDiskFull() {
 		return math.MaxInt64
 	}
 	return r.node.Now() - r.options.UndoPeriod.Microseconds()

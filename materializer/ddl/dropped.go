@@ -12,6 +12,11 @@ import (
 
 // KeepTable makes t restorable. Later mutations of the batch must drop it. It requires feature.Recovery.
 func (e *Editor) KeepTable(t *catalog.Table, d catalog.Drop) *Editor {
+	for _, g := range d.Grants { // a concurrent REVOKE must not be undone
+		if d.WithSchema || g.On() != (rights.Object{Schema: t.Namespace}) {
+			e.removeGrants(g).expect("privileges", datum.TextOf(g.Access.String()))
+		}
+	}
 	kept := t.Copy()
 	d.Defined, kept.Dropped = e.Catalog.Committed().TableByID(t.ID).DefinedAt()+1, &d
 	return e.put(mutation.Insert, catalog.SystemDroppedTables, datum.IntOf(datum.BigInt, int64(t.ID)), e.encode(kept))
@@ -71,7 +76,12 @@ func (e *Editor) PutPolicy(p *rights.Policy) *Editor {
 
 // ExpectRole makes the batch fail if r has been dropped, even if another role has taken its name.
 func (e *Editor) ExpectRole(r *rights.Role) *Editor {
-	m := e.remove(catalog.SystemRoles, datum.TextOf(r.Name)).last()
-	m.Op, m.Miss, m.Where = mutation.Check, mutation.Refuse, columnEquals("created", datum.IntOf(datum.TimestampTZ, r.Created))
+	return e.remove(catalog.SystemRoles, datum.TextOf(r.Name)).expect("created", datum.IntOf(datum.TimestampTZ, r.Created))
+}
+
+// expect turns the latest removal into a check that its row exists and has a value.
+func (e *Editor) expect(column string, v datum.Value) *Editor {
+	m := e.last()
+	m.Op, m.Miss, m.Where = mutation.Check, mutation.Refuse, columnEquals(column, v)
 	return e
 }

@@ -29,7 +29,7 @@ func (e *Engine) Drop(ctx context.Context, of call.Statement, once write.Once, s
 		}
 	}
 	s := e.begin(of, once)
-	return s.Drop(ctx, e.Undoer(of, once).Keeping(func(c *catalog.Catalog) ([]mutation.Mutation, error) { return s.dropOne(c, st, false) }))
+	return e.Undoer(of, once).DropAndKeep(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) { return s.dropOne(c, st, false) })
 }
 
 // dropTable refuses to drop a table that views or live queries read, except with CASCADE, which
@@ -82,7 +82,7 @@ func some(names []string) string {
 // DropSeveral runs a DROP with several names. Dependencies among them need no CASCADE.
 func (e *Engine) DropSeveral(ctx context.Context, of call.Statement, once write.Once, st parse.DropSeveral) (result.Summary, error) {
 	s := e.begin(of, once)
-	return s.Drop(ctx, e.Undoer(of, once).Keeping(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	return e.Undoer(of, once).DropAndKeep(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		var tables []*catalog.Table
 		for _, one := range st.Drops {
 			if _, err := s.dropOne(c, one, false); err != nil && !problem.Is(err, problem.DependentObjects) {
@@ -100,7 +100,7 @@ func (e *Engine) DropSeveral(ctx context.Context, of call.Statement, once write.
 			open, err = s.dropIndependent(d, open)
 		}
 		return d.Result()
-	}))
+	})
 }
 
 func keysAmong(c *catalog.Catalog, tables []*catalog.Table) (keys []catalog.TableKey) {

@@ -117,7 +117,7 @@ func (s *Service) wasUsed(id string) (bool, error) {
 		return true, err
 	}
 	defer view.Close()
-	for _, t := range s.materializer.Catalog().Tables() {
+	for _, t := range s.materializer.Catalog().StoredTables() {
 		if t.Kind != catalog.User {
 			continue
 		}

@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -161,4 +162,25 @@ func TestUndropPeriodInACluster(t *testing.T) {
 	nodes[1].sql(`UNDROP TABLE late; UNDROP COLUMN v FROM t`)
 	nodes[2].wantAnswer(`SELECT late.n, v FROM late, t`, `[[2,3]]`)
 	s.exits(0, "verify", "--url", s.url)
+}
+
+func TestUndropOnAllInterfaces(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	c.Server.Postgres = "127.0.0.1:0"
+	s := start(t, c)
+	const query, path = `SELECT * FROM t`, "/v1/tables/default/t/rows"
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, v TEXT) WITH (partitions = 1); INSERT INTO t VALUES (1, 'one')`)
+	_, position := s.poll(query, "")
+	s.runOverPostgres("CREATE TEMP TABLE brief (n INT)\nDROP TABLE brief, t\nSHOW DROPPED")
+	s.awaitMetric("kalam_materializer_dropped_tables 1")
+	s.want(s.body(http.MethodPost, path, `{"id": 2}`), "unknown_table")
+	s.script("Fetch v12 Topic=t FetchOffset=0 -> Error=UNKNOWN_TOPIC_OR_PARTITION")
+	s.runOverPostgres("UNDROP TABLE public.t")
+	s.body(http.MethodPost, path, `{"id": 2, "v": "two"}`)
+	s.script("Fetch v12 Topic=t FetchOffset=1 -> Offsets=[1]")
+	events, _ := s.poll(query, position)
+	s.want(events, "two")
+	s.runOverPostgres("ALTER TABLE t DROP v\nUNDROP COLUMN v FROM t\nTRUNCATE t\nUNDROP ROWS FROM t SINCE now() - INTERVAL '1 hour'")
+	s.want(s.body(http.MethodGet, path+"/1", ""), "one")
 }

@@ -321,6 +321,7 @@ func TestFullDisk(t *testing.T) {
 	stop := r.load(4)
 	r.await("writes", func() bool { return r.ackedCount() > 100 })
 
+	r.sql(`CREATE TABLE app.dropped (n INT); DROP TABLE app.dropped`)
 	fill(t, r.disk, 70<<20)
 	// If the server has measured the disk while it was being filled, it refuses only some writes at first.
 	r.await("the metric shows a full disk", func() bool { return r.metric("kalam_log_disk_full") == "1" })
@@ -338,6 +339,7 @@ func TestFullDisk(t *testing.T) {
 	r.sql(`DROP TABLE app.ballast`) // releases space
 	checkpoints := r.metric("kalam_log_checkpoints_total")
 	r.await("a checkpoint of what came before", func() bool { return r.metric("kalam_log_checkpoints_total") != checkpoints })
+	r.await("no dropped table is kept", func() bool { return r.metric("kalam_materializer_dropped_tables") == "0" })
 	if now := r.ackedCount(); now > before+4 {
 		t.Errorf("%d writes were taken while the disk was full", now-before)
 	}

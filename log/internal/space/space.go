@@ -43,6 +43,7 @@ type Space struct {
 	written   atomic.Int64 // bytes written since the last refresh
 	inFlight  atomic.Int64 // bytes of batches that are admitted but not answered
 	unapplied atomic.Int64 // bytes of entries from leaders that are not applied yet
+	refused   atomic.Int64 // room that the last refused batch needed
 	lacking   atomic.Bool  // the last refresh found less than the reserve
 }
 
@@ -127,6 +128,14 @@ func (s *Space) Free() int64 { return s.free.Load() }
 // Check returns the error with which a write would be refused now, or nil.
 func (s *Space) Check() error { return s.refuse(s.free.Load() - s.written.Load()) }
 
+// Scarce reports whether the disk is full, or still lacks the room for the last batch that was refused.
+func (s *Space) Scarce() bool {
+	if s.HasRoom(s.refused.Load()) {
+		s.refused.Store(0)
+	}
+	return s.refused.Load() > 0 || s.Check() != nil
+}
+
 // FitsReplica reports whether a replica may be received. A small one may use the reserve, because it
 // replaces this node's Raft log, which may be larger.
 func (s *Space) FitsReplica(bytes int64) bool {
@@ -209,6 +218,7 @@ func (s *Space) Admit(n int, frees bool) error {
 	}
 	if err != nil {
 		s.inFlight.Add(-int64(n))
+		s.refused.Store(writeAmplification * under)
 		s.metrics.RefusedFull.Inc()
 	}
 	return err

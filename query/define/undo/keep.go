@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"context"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
@@ -13,17 +14,20 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/result"
 )
 
-// Keeping returns a change that is like drop, but keeps the dropped tables restorable.
-func (s *Undoer) Keeping(drop proposal.Change) proposal.Change {
-	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+// DropAndKeep proposes a change, and keeps the tables that it drops restorable.
+func (s *Undoer) DropAndKeep(ctx context.Context, drop proposal.Change) (result.Summary, error) {
+	sum, err := s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		all, err := drop(c)
-		if err != nil || s.Period == 0 || !s.Writer.Has(feature.Recovery) || s.Log.Room() != nil {
+		if err != nil || s.Period == 0 || !s.Writer.Has(feature.Recovery) {
 			return all, err
 		}
 		return s.keep(c, all)
-	}
+	})
+	sum.Warnings = s.warnings
+	return sum, err
 }
 
 func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation.Mutation, error) {
@@ -32,6 +36,10 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 		t := catalogstore.RedefinedBy(c, &drops[i])
 		if t == nil || drops[i].Op != mutation.Remove || !isKept(t) {
 			continue
+		}
+		if s.Log.LacksSpace() {
+			s.warnf("the disk is full, so this DROP cannot be undone")
+			return drops, nil
 		}
 		if err := after.Apply(); err != nil {
 			return nil, err

@@ -16,7 +16,9 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // rolesIn returns the value of d.Roles.
@@ -127,6 +129,23 @@ func (r *restore) checkSchemaGrants(t target) error {
 	return nil
 }
 
+// checkNewUsers fails if t has rows under the name of a user who was created after the drop.
+func (r *restore) checkNewUsers(t target) error {
+	if t.Kind != catalog.User {
+		return nil
+	}
+	for _, role := range r.before.Rights().Roles() {
+		if role.Created < t.Dropped.At {
+			continue
+		}
+		for _, err := range access.To(predicate.Of(t.Table, nil, role.Name), nil).Rows(r.view, false) {
+			return cmp.Or[error](err, problem.New(problem.DependentObjects, "a new user would get the rows of a former one in %s", t.QualifiedName()).
+				WithHint("drop the users that were created again since, restore the table, and then create them"))
+		}
+	}
+	return nil
+}
+
 // regrant restores the grants on an object of t, and on its columns.
 func (r *restore) regrant(t target, from, to rights.Object) {
 	for _, g := range t.Dropped.Grants {
@@ -166,7 +185,7 @@ func (r *restore) policies(t target) error {
 		p := *old
 		p.To = slices.DeleteFunc(slices.Clone(p.To), func(role string) bool { return !survives(r.before, t.Table, role) })
 		if p.Restrictive && len(p.To) < len(old.To) { // the former members of the role are unknown
-			p.To = nil
+			p.To, r.narrowed = nil, append(r.narrowed, t.ID)
 			r.warnf("policy %q of %s now restricts everybody, because one of its roles was dropped", p.Name, t.QualifiedName())
 		} else if len(p.To) == 0 && len(old.To) > 0 { // an empty list would mean everybody
 			p.To = []string{rights.Root}
@@ -186,7 +205,9 @@ func (r *restore) closeOutdated() error {
 		for _, t := range r.targets {
 			inputs, policies := t.Dropped.PolicyInputs, c.Rights().Policies(t.ID)
 			if closed[t.ID] || slices.Equal(inputs, policy.Inputs(c, r.current(t))) &&
-				!slices.ContainsFunc(inputs, func(in catalog.PolicyInput) bool { return closed[in.Table] }) &&
+				!slices.ContainsFunc(inputs, func(in catalog.PolicyInput) bool {
+					return closed[in.Table] || in.Table != t.ID && slices.Contains(r.narrowed, in.Table)
+				}) &&
 				!slices.ContainsFunc(policies, func(p *rights.Policy) bool { return policy.CheckRecursion(c, p) != nil }) {
 				continue
 			}

@@ -1,8 +1,10 @@
 package undo
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"math"
 	"slices"
@@ -70,15 +72,11 @@ func (s *Undoer) timeOf(n expr.Node) (int64, error) {
 	return v.Int(), nil
 }
 
-// reinsert emits an insert for each row of t that was deleted in a period and whose key is free. If a key
-// was deleted more than once, the first row is restored.
+// reinsert emits an insert for each row of t that was deleted in a period and whose key is free.
 func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.Table, in period, emit func(mutation.Mutation) error) error {
 	err, taken := cmp.Or(checkNoPurge(v, t), s.checkHistory(v, t, in.since)), 0
 	for p := log.PartitionID(0); err == nil && int(p) < t.Partitions; p++ {
-		err = s.eachInPeriod(ctx, log.Partition{Table: t.ID, ID: p}, in, func(c *row.Change) error {
-			if c.Op != row.Deleted || len(c.Old) == 0 { // a purge may have erased the row
-				return nil
-			}
+		err = s.lastDeletions(ctx, log.Partition{Table: t.ID, ID: p}, in, func(c *row.Change) error {
 			if _, err := v.Row(t, p, c.Key); !problem.Is(err, problem.KeyNotFound) {
 				taken++
 				return err
@@ -109,9 +107,7 @@ func insertOf(t *catalog.Table, raw []byte) (m mutation.Mutation, err error) {
 			}
 		}
 	}
-	m, err = t.RowMutation(mutation.Insert, values)
-	m.Miss = mutation.Skip
-	return m, err
+	return t.RowMutation(mutation.Insert, values)
 }
 
 // checkHistory fails if rows that were deleted since a time may have left the history.
@@ -132,11 +128,47 @@ func (s *Undoer) checkHistory(v *materializer.View, t *catalog.Table, since int6
 	return cmp.Or(err, failed)
 }
 
-// eachInPeriod visits the changes of a partition in a period, with their old rows.
-func (s *Undoer) eachInPeriod(ctx context.Context, p log.Partition, in period, visit func(*row.Change) error) error {
+// lastDeletions visits the last deletion of each key in a period. It holds 16 bytes for each deletion.
+func (s *Undoer) lastDeletions(ctx context.Context, p log.Partition, in period, visit func(*row.Change) error) error {
+	type deletion struct {
+		digest [12]byte // of the key
+		number uint32
+	}
+	var all []deletion
+	if err := s.eachDeletion(ctx, p, in, func(c *row.Change) error {
+		sum := sha256.Sum256(c.Key)
+		all = append(all, deletion{[12]byte(sum[:]), uint32(len(all))})
+		return nil
+	}); err != nil {
+		return err
+	}
+	slices.SortFunc(all, func(a, b deletion) int {
+		return cmp.Or(bytes.Compare(a.digest[:], b.digest[:]), cmp.Compare(a.number, b.number))
+	})
+	last, seen := make([]bool, len(all)), 0
+	for i, d := range all {
+		last[d.number] = i == len(all)-1 || all[i+1].digest != d.digest
+	}
+	err := s.eachDeletion(ctx, p, in, func(c *row.Change) error {
+		if seen++; seen > len(last) || !last[seen-1] {
+			return nil
+		}
+		return visit(c)
+	})
+	if err == nil && seen != len(last) {
+		return problem.New(problem.Trimmed, "the history changed while it was read").WithHint("repeat the statement")
+	}
+	return err
+}
+
+// eachDeletion visits the deletions of a partition in a period, with their old rows.
+func (s *Undoer) eachDeletion(ctx context.Context, p log.Partition, in period, visit func(*row.Change) error) error {
 	within := func(c *row.Change) error {
 		if s.Log.Corrected(c.Timestamp) > in.until {
 			return errPeriodEnded
+		}
+		if c.Op != row.Deleted || len(c.Old) == 0 { // a purge may have erased the row
+			return nil
 		}
 		return visit(c)
 	}

@@ -27,11 +27,12 @@ type target struct {
 // restore is one attempt to plan UNDROP TABLE.
 type restore struct {
 	*Undoer
-	view    *materializer.View
-	edit    *ddl.Editor
-	before  *catalog.Catalog
-	targets []target
-	checks  []string // the ALTER TABLE statements that follow, because they read rows
+	view     *materializer.View
+	edit     *ddl.Editor
+	before   *catalog.Catalog
+	targets  []target
+	narrowed []log.TableID // whose policies now hide rows from further users
+	checks   []string      // the ALTER TABLE statements that follow, because they read rows
 }
 
 // Tables runs UNDROP TABLE and UNDROP SCHEMA.
@@ -122,7 +123,7 @@ func (r *restore) admit(t target) error {
 	if identity.IsTemporary(t.namespace) || t.namespace == catalog.TopicNamespace && t.namespace != t.Namespace {
 		return problem.New(problem.InvalidDefinition, "a table cannot be moved to schema %q", t.namespace)
 	}
-	return checkNoPurge(r.view, t.Table)
+	return cmp.Or(checkNoPurge(r.view, t.Table), r.checkNewUsers(t))
 }
 
 // enums creates the types of t that have been dropped.

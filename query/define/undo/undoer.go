@@ -87,8 +87,10 @@ func (s *Undoer) lock(ctx context.Context, name parse.TableName) (*catalog.Table
 	if err := x.LockTable(ctx, t, lock.Update, false); err != nil {
 		return nil, err
 	}
-	_, err = s.Log.Barrier(ctx)
-	return t, err
+	if _, err := s.Log.Barrier(ctx); err != nil {
+		return nil, err
+	}
+	return t, s.Materializer.AwaitLarge(ctx, t.ID)
 }
 
 // checkNoPurge fails while a purge of t is unfinished, because a restore could revive what it erases.
