@@ -244,8 +244,8 @@ func IdempotencyKey(key string) Option {
 }
 
 // Atomic says whether a write is all or nothing. The default is false for rows: many rows are
-// stored in several steps. It is true for UPDATE and DELETE, which are refused if they change too
-// many rows for one step.
+// stored in several steps. It is true for statements, which lock their table if they change very
+// many rows.
 func Atomic(on bool) Option {
 	return option("Atomic", forStatement|forRows, func(s *settings) { s.atomic = &on })
 }

@@ -27,10 +27,9 @@ func TestStatementsHaveABudget(t *testing.T) {
 		"UPDATE t SET body = 'y' WHERE " + times(50, "body = "+large, " AND "):                    problem.TooExpensive,
 		"UPDATE t SET body = 'x' WHERE id = 1 RETURNING " + times(50, large, ", "):                problem.TooExpensive,
 		"UPDATE t SET tags = '[' || repeat(',', 5000000) || ']' WHERE id = 1":                     problem.TooExpensive,
-		"UPDATE t SET body = concat(" + times(5000, "body", ", ") + ")":                           problem.NotAtomic,
 		"INSERT INTO t (id, tags) VALUES (-1, '[' || repeat(',', 5000000) || ']')":                problem.TooExpensive,
 		"INSERT INTO t (id, body) VALUES " + times(50, "(-1, "+large+")", ", "):                   problem.TooExpensive,
-		"BEGIN; " + times(50, "INSERT INTO t (id, body) VALUES (-1, "+large+")", ";") + ";COMMIT": problem.NotAtomic,
+		"BEGIN; " + times(50, "INSERT INTO t (id, body) VALUES (-1, "+large+")", ";") + ";COMMIT": problem.DuplicateKey,
 		"CREATE TABLE c (a TEXT, " + times(50, "CHECK (a <> "+large+")", ", ") + ")":              problem.TooExpensive,
 		"CREATE TABLE d (a INT DEFAULT len(string_split(" + large + ", '')))":                     problem.TooExpensive,
 	} {

@@ -13,7 +13,6 @@ import (
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -85,7 +84,7 @@ func needsLocks(p parse.Piece) bool {
 	return parse.TransactionWord(p) != "" || p.Locks() || classify.IsDDL(p)
 }
 
-// transact runs the statements of a transaction. They are one entry of the log, all or nothing.
+// transact runs the statements of a transaction. They are one entry of the log if they fit.
 // They run again if another client changes a row that the transaction has changed or searched for.
 func (e *Engine) transact(ctx context.Context, x transaction) error {
 	if begin := controlOf(x.pieces[x.first]); x.usesSettings() || begin.ReadOnly != nil || x.call.Local.Settings.Modes().With(begin).Repeatable() ||
@@ -137,7 +136,8 @@ func (x transaction) canRepeat() bool {
 }
 
 func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
-	b, held := e.sqlSessions.NewBlock(x.call.Local), new(result.Buffer)
+	b, held := e.sqlSessions.NewBlock(x.call.Local), e.writes.Disk.NewResults()
+	defer held.Close()
 	defer b.End(ctx)
 	err := e.refuseRepeated(ctx, x)
 	if err == nil && x.first == x.last {
@@ -158,15 +158,13 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 		err = b.Commit(ctx, x.call, x.once, new(Summary))
 	}
 	if replayed { // the results may be those of another execution
-		err = errRepeated
+		err = write.ErrRepeated
 	}
 	if err != nil {
 		return x.blame(ctx, x.last, err)
 	}
 	return held.Send(x.out, e.Log.Position())
 }
-
-var errRepeated = problem.New(problem.AlreadyApplied, "the transaction with this idempotency key was committed, but its results are not kept")
 
 // refuseRepeated fails if an earlier request has committed x.
 func (e *Engine) refuseRepeated(ctx context.Context, x transaction) error {
@@ -182,7 +180,7 @@ func (e *Engine) refuseRepeated(ctx context.Context, x transaction) error {
 	}
 	x.once.Note(r.WriteReceipt)
 	x.once.Pass()
-	return errRepeated
+	return write.ErrRepeated
 }
 
 // checkInTransaction returns an error if a statement cannot run in its transaction, if it has one.

@@ -90,11 +90,16 @@ func TestQueriesGetTheChangesWithinTheirConditions(t *testing.T) {
 func TestTransactionsEqualTheirStatements(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
-	s, random := openStack(t), seed.Rand(t)
+	t.Run("memory", func(t *testing.T) { compareWithStatements(t, openStack(t), 8) })
+	t.Run("disk", func(t *testing.T) { compareWithStatements(t, openStack(t).spillAt(3), 3) })
+}
+
+func compareWithStatements(t *testing.T, s *stack, rounds int) {
+	random := seed.Rand(t)
 	for _, name := range []string{"together", "apart"} {
 		s.exec("CREATE TABLE " + name + " (id INT PRIMARY KEY, v INT); CREATE INDEX ON " + name + " (v)")
 	}
-	for range seed.Count(t, 8) {
+	for range seed.Count(t, rounds) {
 		var statements []string
 		for range 40 {
 			statements = append(statements, randomOwnStatement(random))

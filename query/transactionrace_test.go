@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/internal/testkit/suite"
@@ -32,8 +33,9 @@ func (h *hookedLog) ProposeTo(ctx context.Context, g log.GroupID, batch []byte, 
 }
 
 // openHooked opens a stack whose engine proposes through a hookedLog.
-func openHooked(t testing.TB) (*stack, *hookedLog) {
-	s := openStack(t)
+func openHooked(t testing.TB) (*stack, *hookedLog) { return openStack(t).hooked() }
+
+func (s *stack) hooked() (*stack, *hookedLog) {
 	h := &hookedLog{Log: s.log}
 	s.must(s.Close())
 	s.writer = s.state.Writer(h)
@@ -186,11 +188,12 @@ func TestTransactionsNumberRowsUnderContention(t *testing.T) {
 	}
 }
 
-// TRUNCATE is one batch as long as the rows fit into one. Beyond that its error says what is gone.
+// Before feature.Recovery, TRUNCATE is atomic as long as the rows fit into one batch. Beyond that
+// its error says what is gone.
 func TestTruncateIsAtomicUpToTheLimitOfABatch(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
-	s, hook := openHooked(t)
+	s, hook := openAt(t, 1, nil, feature.Recovery-1).hooked()
 	s.exec("CREATE TABLE few (PRIMARY KEY (id)) AS SELECT range AS id FROM range(2500)")
 	if sum := s.exec("TRUNCATE few").summary; sum.Batches != 1 || sum.RowCount != 2500 {
 		t.Errorf("TRUNCATE of 2500 rows: %+v", sum)

@@ -51,6 +51,23 @@ func TestTranscripts(t *testing.T) {
 	}
 }
 
+// The answers are also the same if every write of several rows is a large transaction.
+func TestTranscriptsOnDisk(t *testing.T) {
+	suite.Long(t)
+	if rewriting() {
+		t.Skip("TestTranscripts writes the files")
+	}
+	for _, name := range []string{"dml", "writes", "policies", "hiddenrows", "events", "queues", "user", "sequences", "transaction", "migrations", "tableas", "columns", "richtypes"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := openStack(t).spillAt(1)
+			session := s.OpenSession()
+			defer session.Close(t.Context())
+			datadriven.RunTest(t, "testdata/"+name+".txt", func(t *testing.T, d *datadriven.TestData) string { return s.transcript(t, d, session) })
+		})
+	}
+}
+
 // rewriting reports whether files of expected answers are written anew.
 func rewriting() bool {
 	f := flag.Lookup("rewrite")

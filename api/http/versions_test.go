@@ -244,8 +244,11 @@ func TestAtomicStatements(t *testing.T) {
 	if got := first(s.sql(`SELECT count(*) FROM app.t WHERE n = 2`)); got != "4999" {
 		t.Errorf("a refused statement was applied in part: %s rows are left", got)
 	}
-	for _, statement := range []string{`UPDATE app.t SET n = 3`, `DELETE FROM app.t`, `INSERT INTO app.t SELECT i, 1, 'x' FROM range(200000, 320000) r(i)`} {
-		if got := code(s.try(statement)); got != string(problem.NotAtomic) {
+	for statement, want := range map[string]problem.Code{
+		`UPDATE app.t SET n = nullif(id, 119999)`:                        problem.NotNull,
+		`INSERT INTO app.t SELECT i, 1, 'x' FROM range(-110000, 1) r(i)`: problem.DuplicateKey,
+	} {
+		if got := code(s.try(statement)); got != string(want) {
 			t.Errorf("%s: %s", statement, got)
 		}
 	}
@@ -272,7 +275,7 @@ func TestAtomicStatements(t *testing.T) {
 	for i := range 17 {
 		values = strings.Replace(values, "(1000000,", fmt.Sprintf("(%d,", 2_000_000+i), 1)
 	}
-	if got := code(s.try(`INSERT INTO app.t VALUES ` + values)); got != string(problem.NotAtomic) {
+	if got := code(s.try(`INSERT INTO app.t VALUES ` + values)); got != "" {
 		t.Errorf("17 MiB of VALUES: %s", got)
 	}
 }

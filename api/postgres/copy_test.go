@@ -149,7 +149,7 @@ func TestCopyInTransactionsAndSteps(t *testing.T) {
 	mustExec(t, c, "ROLLBACK TO s")
 	wantText(t, copyFrom(t, c, "COPY t FROM STDIN (FREEZE on)", numbers(1, 100_011)), "COPY 100011")
 	mustExec(t, c, "COMMIT")
-	wantText(t, copyFrom(t, c, "COPY t FROM STDIN", numbers(1e6, 250_001)), "54000 COPY t")
+	wantText(t, copyFrom(t, c, "COPY t FROM STDIN", numbers(1e6, 5000)+numbers(1, 250_000)), "23505 COPY t, line 5001")
 	wantText(t, copyFrom(t, c, "COPY t FROM STDIN (ATOMIC false)", numbers(-20_005, 20_010)), "23505 COPY t, line 20007; the first 20000 rows were committed")
 	wantText(t, copyFrom(t, c, "COPY t FROM STDIN (ATOMIC false)", numbers(0, 10_001)+"x\n"), "23505 COPY t, line 2")
 	wantText(t, count(), "120011\n")
@@ -195,4 +195,18 @@ func TestDemotionStopsACopy(t *testing.T) {
 		t.Errorf("COPY ends with %+v", reply)
 	}
 	returns(t, root, "SELECT count(*) FROM t", "0")
+}
+
+func TestLargeCopy(t *testing.T) {
+	t.Parallel()
+	c := start(t, "limits.transaction_spill_rows", "2").connect(t)
+	mustExec(t, c, "CREATE TABLE t (n serial, id int PRIMARY KEY, next int REFERENCES t)")
+	const load, chain = "COPY t (id, next) FROM STDIN (FORMAT csv)", "1,2\n2,3\n3,4\n4,5\n5,6\n6,7\n"
+	wantText(t, copyFrom(t, c, load, chain+"3,1\n7,1\n"), "23505 COPY t, line 7")
+	wantText(t, copyFrom(t, c, load, chain), "23503 COPY t")
+	wantText(t, copyFrom(t, c, load, chain+"7,1\n"), "COPY 7")
+	mustExec(t, c, "BEGIN; TRUNCATE t RESTART IDENTITY")
+	wantText(t, copyFrom(t, c, load, chain+"7,1\n8,1\n"), "COPY 8")
+	mustExec(t, c, "COMMIT")
+	wantText(t, copyTo(t, c, "COPY (SELECT count(*) FROM t WHERE n = id) TO STDOUT"), "8\n")
 }

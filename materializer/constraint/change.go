@@ -157,6 +157,7 @@ func (f *Enforcer) noteReferenced(t *catalog.Table, c *row.Change, before *row.R
 			return err
 		}
 		if e.value.Prefix != nil {
+			f.step.Claim(lock.RemovingKeys(t.ID))
 			if err := f.noteParent(t, mutation.Address{Partition: c.Partition, Key: string(c.Key)}); err != nil {
 				return err
 			}

@@ -36,11 +36,29 @@ const (
 	tablePartition = log.FirstBatches + iota
 	valuePartition
 	advisoryPartition
+	keysPartition
 )
 
 // OnTable returns a claim on a table. Writers hold it in the mode KeyShare.
 func OnTable(t log.TableID, m Mode) Claim {
 	return Claim{mutation.Address{Partition: log.Partition{Table: t, ID: tablePartition}}, m}
+}
+
+// RemovingKeys returns the claim of a write that removes values of t which foreign keys can reference.
+func RemovingKeys(t log.TableID) Claim {
+	return Claim{mutation.Address{Partition: log.Partition{Table: t, ID: keysPartition}}, KeyShare}
+}
+
+// KeepingKeys returns a claim that conflicts only with RemovingKeys. It replaces the locks on any number
+// of referenced rows. Its owner must lock the whole table before it removes values itself.
+func KeepingKeys(t log.TableID) Claim { return Claim{RemovingKeys(t).Address, Share} }
+
+// excludes reports whether c conflicts with a lock of the same address.
+func (c Claim) excludes(other Mode) bool {
+	if c.Partition.ID == keysPartition {
+		return c.Mode != other
+	}
+	return c.Mode.conflicts(other)
 }
 
 // OnValue returns a claim on a value that is unique in a table.
@@ -56,7 +74,7 @@ func OnKey(key string, m Mode) Claim {
 // Object returns what c locks: "table", "value", "advisory" or "row".
 func (c Claim) Object() string {
 	switch c.Partition.ID {
-	case tablePartition:
+	case tablePartition, keysPartition:
 		return "table"
 	case valuePartition:
 		return "value"

@@ -96,7 +96,7 @@ func (o *Owner) take(ctx context.Context, op string, claims []Claim) error {
 		for ; n < len(claims) && bytes < requestBytes; n++ {
 			bytes += claimBytes + len(claims[n].Key)
 		}
-		if o.bytes+bytes > maxBytes {
+		if o.bytes+bytes > maxBytes && slices.ContainsFunc(claims[:n], func(c Claim) bool { return c.Key != "" }) {
 			return problem.New(problem.NotAtomic, "the locks of the transaction need more than %d MiB", maxBytes>>20).
 				WithReason(problem.Oversized).WithHint("split it into several")
 		}
@@ -174,7 +174,9 @@ func (o *Owner) ReleaseFrom(ctx context.Context, mark int) {
 	_, err := m.askOnce(ctx, Request{Op: opRelease, Owner: o.identity, Mark: mark, At: Position{m.options.Load().Log.Position()}})
 	if mark == 0 {
 		m.setLive(o.ID(), false) // if the request has failed, the next renewal releases the locks
+		admin := o.Admin
 		*o = *m.NewOwner(o.identity.User, o.identity.Kind)
+		o.Admin = admin
 		return
 	}
 	o.lost, o.requests = o.lost || err != nil, mark // a delayed request would release later locks

@@ -58,7 +58,7 @@ func (g *grant) conflicts(other *grant) bool {
 	if g.holder.awaited != nil || other.holder.awaited != nil {
 		return g.holder.awaited[other.holder]
 	}
-	return g.holder != other.holder && g.Mode.conflicts(other.Mode) && (g.holder.Kind != Write || other.holder.Kind != Write)
+	return g.holder != other.holder && g.excludes(other.Mode) && (g.holder.Kind != Write || other.holder.Kind != Write)
 }
 
 // blockers yields what g must wait for. A holder that strengthens its lock bypasses the queue.

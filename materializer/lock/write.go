@@ -129,6 +129,15 @@ func MakeEager(ctx context.Context) {
 	}
 }
 
+// LeaveRetries releases what the Retries in ctx hold, if any. It precedes the waits of a write that
+// continues as a transaction, and would otherwise wait for itself.
+func LeaveRetries(ctx context.Context) {
+	for r, _ := ctx.Value(scopeKey{}).(*Retries); r != nil; r = r.outer {
+		r.beforeWait()
+		r.Release(ctx)
+	}
+}
+
 // NewRetries returns a context whose writes add their locks to the Retries. beforeWait is called before
 // locks are requested. The caller must call Release.
 func NewRetries(ctx context.Context, beforeWait func()) (context.Context, *Retries) {

@@ -41,6 +41,27 @@ type Kind struct {
 
 	// CatchUp is that of the request. Guard waits for it before it reads any table.
 	CatchUp *log.CatchUp
+
+	Frozen *Frozen // if the batch is one of several of a statement
+}
+
+// Frozen holds the policies of a table as they were bound when a statement began, so that they do not
+// depend on its earlier batches.
+type Frozen struct {
+	table  log.TableID
+	bounds bounds
+}
+
+// Freeze binds the policies of t for all batches of a statement in a transaction.
+func (e *Engine) Freeze(ctx context.Context, caller identity.Caller, t *catalog.Table, kind Kind) *Frozen {
+	if !authorize.For(e.newestCatalog(), caller).HasPoliciesFor(t) {
+		return nil
+	}
+	g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*catalog.Table]*bounds{}}
+	for _, bind := range []func(*catalog.Table) (*Bound, error){g.inserts, g.updates, g.removes} {
+		_, _ = bind(t) // Guard reports the errors of those that the statement needs
+	}
+	return &Frozen{t.ID, *g.boundsOf(t)}
 }
 
 // Guard returns the mutations of a batch as the policies allow them. Rows that the caller does not
@@ -173,6 +194,9 @@ func (g *guard) boundsOf(t *catalog.Table) *bounds {
 	b := g.tables[t]
 	if b == nil {
 		b = new(bounds)
+		if f := g.kind.Frozen; f != nil && f.table == t.ID {
+			*b = f.bounds
+		}
 		g.tables[t] = b
 	}
 	return b

@@ -35,6 +35,9 @@ func (e *Engine) Permit(c *catalog.Catalog, caller identity.Caller, t *catalog.T
 	return &Permit{engine: e, catalog: c, caller: caller, table: t, access: a, revisions: e.state.ChecksRevisions()}
 }
 
+// Equal reports whether two permits, which are not nil, record the same.
+func (p *Permit) Equal(other *Permit) bool { return *p == *other }
+
 // Outdated reports whether the write must be planned again, because the table's definition, grants or
 // policies, or the caller's rights on it, have changed. A grant that was revoked and restored counts.
 func (p *Permit) Outdated() bool {

@@ -72,8 +72,11 @@ func (r *Results) Send(out result.Sink, committed log.Position) error {
 	})
 }
 
-// Close discards the results.
-func (r *Results) Close() { r.calls.Close() }
+// Close discards the results. The sink can be used again.
+func (r *Results) Close() {
+	r.calls.Close()
+	r.columns, r.summaries = nil, nil
+}
 
 // AppendValues appends the encoding of a row to dst.
 func AppendValues(dst []byte, values []datum.Value) []byte {

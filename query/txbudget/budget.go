@@ -1,7 +1,7 @@
 // Package txbudget limits the memory of the open transactions of a node and of each user.
 //
-// A transaction that does not fit fails instead of waiting, because it may hold locks that the others
-// need in order to end.
+// A transaction that does not fit moves to disk or fails. It does not wait, because it may hold locks
+// that the others need in order to end.
 package txbudget
 
 import (
@@ -20,22 +20,29 @@ const (
 )
 
 // pool is the memory of a set of transactions.
-type pool struct{ small, large size.Bytes }
+type pool struct{ small, large, disk size.Bytes }
 
-// add counts a transaction of n bytes if sign is 1, and removes it if sign is -1.
-func (p *pool) add(n, sign size.Bytes) {
-	if n <= small {
+// add counts an account if sign is 1, and removes it if sign is -1.
+func (p *pool) add(a *Account, sign size.Bytes) {
+	if n := a.bytes; a.onDisk {
+		p.disk += sign * n
+	} else if n <= small {
 		p.small += sign * n
 	} else {
 		p.large += sign * n
 	}
 }
 
-func (p pool) total() size.Bytes { return p.small + p.large }
+func (p pool) total() size.Bytes { return p.small + p.large + p.disk }
 
-// admits reports whether p, which includes a transaction of n bytes, is within a limit. A single large
-// transaction may exceed it, since it could otherwise never run. Small ones then have a reserve.
-func (p pool) admits(n, limit size.Bytes) bool {
+// admits reports whether p, which includes an account, is within a limit. A single large
+// transaction may exceed it, since it could otherwise never run. Small ones then have a reserve. The
+// buffers of transactions on disk have the limit for themselves, so that there is room to move there.
+func (p pool) admits(a *Account, limit size.Bytes) bool {
+	n := a.bytes
+	if a.onDisk {
+		return limit == 0 || p.disk <= limit || p.disk == n
+	}
 	return limit == 0 || p.total() <= limit || p.small <= limit/4 && (n <= small || p.large == n)
 }
 
@@ -62,10 +69,13 @@ func (b *Budget) Used() size.Bytes {
 type Account struct {
 	// UserLimit is a strict limit for all transactions of the user, or 0.
 	UserLimit size.Bytes
+	// Exempt marks the transaction of a single statement, which is counted but never refused.
+	Exempt bool
 
 	budget *Budget
 	user   string
 	admin  bool
+	onDisk bool
 	held   size.Bytes // as of Set
 	bytes  size.Bytes // including the reservation
 }
@@ -81,6 +91,14 @@ func (a *Account) Set(n int) {
 	defer a.budget.mu.Unlock()
 	a.held = size.Bytes(n)
 	a.resizeLocked(a.held)
+}
+
+// MoveToDisk records whether the transaction is on disk. A change empties the account.
+func (a *Account) MoveToDisk(onDisk bool) {
+	if a.onDisk != onDisk {
+		a.Set(0)
+		a.onDisk = onDisk
+	}
 }
 
 // Held returns the argument of the last Set.
@@ -106,11 +124,12 @@ func (a *Account) resizeLocked(n size.Bytes) {
 	n = (n + unit - 1) / unit * unit
 	b := a.budget
 	user := b.users[a.user]
-	for _, p := range []*pool{&b.node, &user} {
-		p.add(a.bytes, -1)
-		p.add(n, 1)
-	}
-	a.bytes, b.users[a.user] = n, user
+	b.node.add(a, -1)
+	user.add(a, -1)
+	a.bytes = n
+	b.node.add(a, 1)
+	user.add(a, 1)
+	b.users[a.user] = user
 	if user.total() == 0 {
 		delete(b.users, a.user)
 	}
@@ -123,11 +142,12 @@ func (a *Account) checkLocked() error {
 	)
 	b := a.budget
 	switch user := b.users[a.user]; {
+	case a.Exempt:
 	case a.UserLimit > 0 && user.total() > a.UserLimit:
 		return problem.New(problem.OutOfMemory, ofUser, a.user, a.UserLimit).WithHint(hint, "query_memory of the user or token")
-	case !a.admin && !user.admits(a.bytes, b.limit/2):
+	case !a.admin && !user.admits(a, b.limit/2):
 		return problem.New(problem.OutOfMemory, ofUser, a.user, b.limit/2).WithHint(hint, "limits.memory")
-	case !b.node.admits(a.bytes, b.limit):
+	case !b.node.admits(a, b.limit):
 		return problem.New(problem.OutOfMemory, "the open transactions of this node need more than %s of memory", b.limit).WithHint(hint, "limits.memory")
 	}
 	return nil

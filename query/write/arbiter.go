@@ -164,45 +164,45 @@ func (in *inserter) keepsKey(set parse.Set) bool {
 		drafting.CheckAssignable(&in.schema.Columns[place]) == nil
 }
 
-// proposedKeys has the values of the conflict target in the rows of an INSERT.
-type proposedKeys struct {
-	seen     map[string]bool
-	programs map[string]*expr.Program
-}
+// keyPrograms has the compiled expressions of a conflict target.
+type keyPrograms map[string]*expr.Program
+
+var errConflictTwice = problem.New(problem.Cardinality, "ON CONFLICT DO UPDATE cannot change a row twice").WithHint("remove the duplicates from the inserted rows")
 
 // checkOnce refuses, in PostgreSQL's dialect, a second row of DO UPDATE with the same conflict target.
 func (in *inserter) checkOnce(insert *mutation.Mutation) error {
 	if !in.Translated || len(in.Rows) == 1 {
 		return nil
 	}
-	p, key := &in.proposed, insert.Key
-	if p.seen == nil {
-		*p = proposedKeys{map[string]bool{}, map[string]*expr.Program{}}
+	key := insert.Key
+	if in.targets == nil {
+		in.targets, in.programs = map[string]bool{}, keyPrograms{}
 	}
+	in.batch.targets, in.batch.twice = in.targets, errConflictTwice
 	if len(in.arbiter.Keys) > 0 {
 		r, err := in.table.DecodeRow(insert.Row)
 		if err != nil {
 			return err
 		}
-		v, err := in.table.ValueOf(in.table.KeyByID(in.arbiter.Keys[0]), &r, p.evaluate)
+		v, err := in.table.ValueOf(in.table.KeyByID(in.arbiter.Keys[0]), &r, in.programs.evaluate)
 		if key = v.Prefix; key == nil {
 			return err
 		}
 	}
-	if p.seen[string(key)] {
-		return problem.New(problem.Cardinality, "ON CONFLICT DO UPDATE cannot change a row twice").WithHint("remove the duplicates from the inserted rows")
+	if in.targets[string(key)] {
+		return errConflictTwice
 	}
-	p.seen[string(key)] = true
+	in.targets[string(key)] = true
 	return nil
 }
 
-func (p *proposedKeys) evaluate(t *catalog.Table, encoded []byte, r *row.Row) (_ datum.Value, err error) {
-	program := p.programs[string(encoded)]
+func (p keyPrograms) evaluate(t *catalog.Table, encoded []byte, r *row.Row) (_ datum.Value, err error) {
+	program := p[string(encoded)]
 	if program == nil {
 		if program, err = expr.CompileStored(t.PartNode(catalog.KeyPart{Expr: encoded}), t.Fields()); err != nil {
 			return datum.Value{}, err
 		}
-		p.programs[string(encoded)] = program
+		p[string(encoded)] = program
 	}
 	return program.Eval(r)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -44,6 +43,8 @@ type changer struct {
 	search      *meter.Budget // of filter, for all rows
 	versions    []log.Offset  // of the found rows in batch
 	searches    int           // that have ended with errVanished
+	stepwise    bool          // the found rows are written in several steps
+	ends        []log.Offset  // of the table when a large statement searched it
 	looked      int           // number of rows that were searched
 }
 
@@ -63,10 +64,16 @@ func (c *changer) run(ctx context.Context) error {
 	}
 	err := c.bySearch(ctx, left)
 	for errors.Is(err, errVanished) {
-		c.batch, c.versions, c.bytes, c.expressions = c.statement.batch(), nil, 0, 0
+		c.discard()
+		c.reset()
 		err = c.bySearch(ctx, left)
 	}
 	return err
+}
+
+// reset begins the next batch.
+func (c *changer) reset() {
+	c.batch, c.versions, c.bytes, c.expressions = c.statement.batch(), nil, 0, 0
 }
 
 // byKey proposes the mutations of all keys at once, without reading the rows.
@@ -78,6 +85,9 @@ func (c *changer) byKey(ctx context.Context, keys [][]datum.Value, evaluate bool
 			return err
 		}
 		if err := c.add(m, evaluate); err != nil {
+			return err
+		}
+		if err := c.makeRoom(false); err != nil {
 			return err
 		}
 	}
@@ -95,10 +105,18 @@ func (c *changer) add(address mutation.Mutation, evaluate bool) error {
 	}
 	c.batch.Mutations = append(c.batch.Mutations, c.expect.expect(m))
 	c.bytes += len(m.Key) + 64
-	if c.expressions += m.ExpressionSize(); c.expressions > maxExpressionBytes {
-		return c.tooMany()
+	c.expressions += m.ExpressionSize()
+	return nil
+}
+
+// makeRoom sets the batch aside if it is full.
+func (c *changer) makeRoom(oversized bool) error {
+	full, err := c.isFull(len(c.batch.Mutations), c.bytes/2, oversized || c.expressions > maxExpressionBytes) // bytes counts each row twice
+	if !full {
+		return err
 	}
-	return c.Interactive().reserve(len(c.batch.Mutations), c.bytes/2) // bytes counts each row twice
+	defer c.reset()
+	return c.setAside(c.batch, nil)
 }
 
 // searchAllowance returns the budget of a search. It can be cancelled, so the number of rows has no
@@ -117,6 +135,25 @@ func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 	if err := c.Changes().Settle(); err != nil {
 		return err
 	}
+	w := &writing{statement: c.statement, table: c.table, returning: c.returning}
+	c.stepwise = c.Steps && c.Once.Key == "" && c.Transaction == nil
+	if err := c.scan(ctx, left, w); err != nil {
+		return err
+	}
+	if err := c.awaitFound(ctx, w); err != nil {
+		return err
+	}
+	if w.sum.Batches == 0 {
+		return c.propose(ctx, c.table, c.batch, c.returning)
+	}
+	if err := c.flush(ctx, w); err != nil {
+		return err
+	}
+	return w.end(ctx)
+}
+
+// scan passes the rows that may match to found.
+func (c *changer) scan(ctx context.Context, left *predicate.Rows, w *writing) error {
 	v, err := c.view(ctx)
 	if err != nil {
 		return err
@@ -125,7 +162,6 @@ func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 	if c.permit.Outdated() || altered(c.Catalog(v), c.table) {
 		return duck.ErrCatalogChanged
 	}
-	w := &writing{statement: c.statement, table: c.table, returning: c.returning}
 	c.search, c.batch.found = meter.NewBudget(searchAllowance()), true
 	paths, before := c.pathsTo(ctx, c.Catalog(v), left), c.looked
 	defer func() { recordSearch(c.Usage, paths[0], left, int64(c.looked-before)) }()
@@ -137,13 +173,10 @@ func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 			return err
 		}
 	}
-	if err := c.awaitFound(ctx, w); err != nil {
-		return err
+	if c.isLarge() {
+		c.ends, err = endsOf(c.table, v.End)
 	}
-	if c.Transaction != nil {
-		return c.propose(ctx, c.table, c.batch, c.returning)
-	}
-	return c.finish(ctx, w)
+	return err
 }
 
 // view returns a view of the state, and sets c.seen to the rows that the caller sees in it.
@@ -185,11 +218,8 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 	}
 	c.versions = append(c.versions, row.Version)
 	c.bytes += 2 * row.Row.Size()
-	if !c.Steps || c.Once.Key != "" {
-		if len(c.batch.Mutations) > maxAtomicRows || c.bytes > maxAtomicBytes {
-			return c.tooMany()
-		}
-		return nil
+	if !c.stepwise {
+		return c.makeRoom(len(c.batch.Mutations) > maxAtomicRows || c.bytes > maxAtomicBytes)
 	}
 	if len(c.batch.Mutations) < maxStepRows && c.bytes+c.expressions < maxStepBytes {
 		return nil
@@ -197,34 +227,13 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 	return c.flush(ctx, w)
 }
 
-// tooMany returns the error for a statement that does not fit into one batch.
-func (c *changer) tooMany() *problem.Error {
-	if c.Steps {
-		return problem.New(problem.NotAtomic, "the statement concerns too many rows for an idempotency key, which is for one step").
-			WithHint("narrow it to at most %d rows and %d MiB, or leave the key out", maxAtomicRows, maxAtomicBytes>>20)
-	}
-	return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
-		WithHint("%s", c.narrowHint())
-}
-
+// flush writes the batch as a step, unless it is empty.
 func (c *changer) flush(ctx context.Context, w *writing) error {
-	err := w.step(ctx, c.batch)
-	c.batch, c.versions, c.bytes, c.expressions = c.statement.batch(), nil, 0, 0
-	if p := problem.As(err); p != nil && (p.Code == problem.BodyTooLarge || p.Code == problem.NotAtomic) && w.sum.Batches == 0 {
-		return c.tooMany().Because(p)
+	if len(c.batch.Mutations) == 0 {
+		return nil
 	}
-	return err
-}
-
-// finish writes the remaining mutations. With an idempotency key it writes a batch even if there
-// are none, so that the request is remembered.
-func (c *changer) finish(ctx context.Context, w *writing) error {
-	if len(c.batch.Mutations) > 0 || c.Once.Key != "" {
-		if err := c.flush(ctx, w); err != nil {
-			return err
-		}
-	}
-	return w.end(ctx)
+	defer c.reset()
+	return w.step(ctx, c.batch)
 }
 
 // recordSearch records how UPDATE or DELETE has found its rows.

@@ -24,12 +24,12 @@ const commitTimeout = 30 * time.Second
 var errOvertaken = problem.New(problem.Serialization, "a row of the transaction was changed while its lock was not in effect; nothing was committed").
 	WithHint("run the transaction again")
 
-// Commit writes the changes as one log entry and releases the locks. The entry is not canceled with
+// Commit writes the changes and releases the locks. The deciding log entry is not canceled with
 // ctx, because the locks must outlast it. Only the code Timeout leaves the outcome unknown.
 func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (receipt materializer.WriteReceipt, err error) {
 	defer x.Rollback(ctx)
 	changes := x.tx.changes
-	if p, err := changes.Preview(); err != nil || len(p.Changes()) == 0 {
+	if p, err := changes.Preview(); err != nil || changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 {
 		return receipt, cmp.Or(err, x.Isolation.Finish(ctx))
 	}
 	if once.Key == "" && c.CatchUp != nil { // so that the Writer can settle an unknown outcome
@@ -38,6 +38,21 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 	b := once.Batch(c)
 	defines := x.Catalog().IsPrivate()
 	b.Authorize = func(ctx context.Context) error { return x.authorize(ctx, defines) }
+	write := x.writeEntry
+	x.progress = c.Progress
+	if x.isLarge() {
+		write = x.writeStaged
+	}
+	receipt, err = write(ctx, b)
+	if once.Note(receipt); err == nil {
+		x.engine.Statements.WithLabelValues("write").Inc()
+	}
+	return receipt, err
+}
+
+// writeEntry commits a transaction in memory as the batch b.
+func (x *Interactive) writeEntry(ctx context.Context, b mutation.Batch) (receipt materializer.WriteReceipt, err error) {
+	changes := x.tx.changes
 	changes.Seal()
 	err = x.decide(ctx, changes.Batch.Mutations[0].Partition, func(ctx context.Context, checks []mutation.Mutation) (err error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
@@ -47,11 +62,43 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 		receipt, err = x.engine.Writer.Write(lock.Exempt(ctx), &b)
 		return err
 	})
-	if once.Note(receipt); err != nil {
+	if err != nil {
 		return receipt, x.explain(ctx, err, len(b.Mutations)-len(changes.Batch.Mutations))
 	}
-	x.engine.Statements.WithLabelValues("write").Inc()
 	return receipt, nil
+}
+
+// writeStaged commits a transaction on disk.
+func (x *Interactive) writeStaged(ctx context.Context, header mutation.Batch) (receipt materializer.WriteReceipt, err error) {
+	in, checks := x.tx.changes.Partition(), 0
+	tx, err := x.tx.changes.Finish(ctx, x.tableLocker(ctx))
+	if err == nil { // deadlock detection would not see a wait behind the fences
+		err = x.Lock(ctx, x.Isolation.Claims(x.engine.Log.GroupOf(in))...)
+	}
+	if err != nil {
+		return receipt, rejection.Redact(x.Catalog(), x.tx.caller, &header, err)
+	}
+	tx.Header, tx.Rows = header, x.rows
+	if rows := x.engine.chunkRows(); rows < maxChunkRows {
+		tx.ChunkRows = rows
+	}
+	tx.Progress = func(staged, _ int64) { x.progress.Report(phaseStaging, staged) }
+	tx.Decide = func(ctx context.Context, try func(context.Context, []mutation.Mutation) error) error {
+		tx.Progress = func(_, applied int64) { x.progress.Report(phaseApplying, applied) }
+		return x.decide(ctx, in, func(ctx context.Context, preconditions []mutation.Mutation) error {
+			checks = len(preconditions)
+			return try(ctx, preconditions)
+		})
+	}
+	receipt, err = x.engine.Writer.WriteLarge(lock.Exempt(ctx), tx)
+	refusal, refused := errors.AsType[*rejection.Refusal](err)
+	switch {
+	case !refused || problem.Is(err, problem.IdempotencyMismatch):
+		return receipt, err
+	case refusal.Mutation < checks:
+		return receipt, errOvertaken
+	}
+	return receipt, materializer.ErrDefinitionsChanged // the decision evaluates nothing else
 }
 
 // authorize checks that the privileges and policies of the writes still apply.
@@ -80,7 +127,7 @@ func (x *Interactive) preconditions(ctx context.Context) ([]mutation.Mutation, e
 		return checks, nil
 	}
 	c := x.engine.Materializer.Catalog()
-	m, err := catalog.LockEpoch(c, mutation.Check, c.GroupOf(x.tx.changes.Batch.Mutations[0].Partition), epoch)
+	m, err := catalog.LockEpoch(c, mutation.Check, c.GroupOf(x.tx.changes.Partition()), epoch)
 	return append(checks, m), err
 }
 
@@ -97,5 +144,5 @@ func (x *Interactive) explain(ctx context.Context, err error, checks int) error 
 			return errOvertaken
 		}
 	}
-	return x.tx.Blame(ctx, tooLarge(err, "the transaction is too large to be applied all or nothing; nothing was changed"))
+	return x.tx.Blame(ctx, tooLarge(err))
 }

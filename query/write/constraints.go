@@ -1,7 +1,6 @@
 package write
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -40,12 +39,15 @@ func (s *statement) markEnd(ctx context.Context, t *catalog.Table, b *proposal) 
 
 // links pairs the removals at the start of a statement's mutations with their inserts.
 func (m *mover) links(all []mutation.Mutation) (links []constraint.Move) {
-	inserts := map[mutation.Address]int{}
+	inserts := map[mutation.Address][]int{} // several rows may get one key, which apply refuses
 	for i := len(m.left); i < len(all); i++ {
-		inserts[all[i].Address()] = i
+		if at := all[i].Address(); all[i].Op == mutation.Insert {
+			inserts[at] = append(inserts[at], i)
+		}
 	}
 	for i := range m.left {
-		links = append(links, constraint.Move{Remove: len(all) - i, Insert: len(all) - inserts[m.targets[all[i].Address()]]})
+		at := m.targets[all[i].Address()]
+		links, inserts[at] = append(links, constraint.Move{Remove: len(all) - i, Insert: len(all) - inserts[at][0]}), inserts[at][1:]
 	}
 	return links
 }
@@ -80,11 +82,11 @@ func (x *Interactive) SetConstraints(ctx context.Context, c *call.Call, names []
 func (x *Interactive) recheck(ctx context.Context, c *call.Call) error {
 	all := x.Catalog()
 	m := constraint.End{Modes: x.modes, Recheck: true}.Mutation(catalog.SystemCluster) // a table in every group
-	m.Partition.ID = log.PartitionID(all.GroupOf(x.tx.changes.Batch.Mutations[0].Partition) - 1)
+	m.Partition.ID = log.PartitionID(all.GroupOf(x.tx.changes.Partition()) - 1)
 	err := x.engine.Log.NewCatchUp().Wait(ctx)
 	for ; err == nil; err = x.Lock(ctx, x.missing...) {
-		if err := x.tx.changes.Evaluate([]mutation.Mutation{m}); !errors.Is(err, errUnlocked) {
-			return cmp.Or(rejection.WithDetail(all, c.Caller, err), x.count(m))
+		if err := x.apply(ctx, m); !errors.Is(err, errUnlocked) {
+			return rejection.WithDetail(all, c.Caller, err)
 		}
 	}
 	return err

@@ -41,8 +41,7 @@ func (e *CopyError) Unwrap() error { return e.Err }
 type copier struct {
 	*inserter
 	written *writing
-	lines   []int64 // of the rows in the batch
-	line    int64   // of the row that has failed
+	line    int64 // of the row that has failed
 
 	sending   sync.WaitGroup // the step that is being committed, which owns written and failure
 	sentLines []int64
@@ -52,6 +51,7 @@ type copier struct {
 // Copy is Insert for the rows of a Source, which it opens after it has checked the privileges.
 func (e *Engine) Copy(ctx context.Context, st call.Statement, terms Terms, insert parse.Insert, open func() (Source, error), out result.Sink) error {
 	s := e.start(st, terms, out)
+	defer s.close(ctx)
 	t, _, err := s.writable(insert.Table, insert)
 	if err != nil {
 		return err
@@ -86,21 +86,21 @@ func (c *copier) load(ctx context.Context, source Source) error {
 			c.line = line
 			return err
 		}
-		c.lines = append(c.lines, line)
-		switch n := len(c.lines); {
-		case c.Steps && (n == copyStepRows || c.bytes > copyStepBytes):
-			if err := c.flush(ctx); err != nil {
-				return err
-			}
-		case n > maxInteractiveRows || c.bytes+n*mutationOverhead > maxInteractiveBytes:
-			return problem.New(problem.NotAtomic, "an atomic COPY can write at most %d rows and %d MiB", maxInteractiveRows, maxInteractiveBytes>>20)
+		c.batch.lines = append(c.batch.lines, line)
+		if n := len(c.batch.lines); !c.Steps {
+			err = c.makeRoom(n > maxInteractiveRows || c.bytes+n*mutationOverhead > maxInteractiveBytes)
+		} else if n == copyStepRows || c.bytes > copyStepBytes {
+			err = c.flush(ctx)
+		}
+		if err != nil {
+			return err
 		}
 	}
 }
 
 // flush begins to commit a step once the previous one has succeeded. The next is read meanwhile.
 func (c *copier) flush(ctx context.Context) error {
-	if err := c.wait(); err != nil || len(c.lines) == 0 {
+	if err := c.wait(); err != nil || len(c.batch.lines) == 0 {
 		return err
 	}
 	c.endRecords()
@@ -113,7 +113,7 @@ func (c *copier) flush(ctx context.Context) error {
 		}()
 		c.failure = c.written.write(ctx, b)
 	})
-	c.batch, c.bytes, c.lines, c.sentLines = c.statement.batch(), 0, c.sentLines[:0], c.lines
+	c.batch, c.bytes, c.sentLines = c.statement.batch(), 0, b.lines
 	c.batch.Mutations = make([]mutation.Mutation, 0, len(c.sentLines)+1)
 	return nil
 }
@@ -121,7 +121,7 @@ func (c *copier) flush(ctx context.Context) error {
 // wait returns the error of the last step, whose rows precede those of any other error.
 func (c *copier) wait() error {
 	if c.sending.Wait(); c.failure != nil {
-		c.lines, c.line = c.sentLines, 0
+		c.batch.lines, c.line = c.sentLines, 0
 	}
 	return c.failure
 }
@@ -141,10 +141,10 @@ func (c *copier) explain(err error) error {
 	switch refusal, ok := errors.AsType[*rejection.Refusal](err); {
 	case errors.Is(err, duck.ErrCatalogChanged):
 		err = problem.New(problem.Serialization, "the privileges, policies or definition of the table changed during COPY").WithHint("run it again")
-	case problem.Is(err, problem.NotAtomic) && !c.Steps:
+	case problem.HasReason(err, problem.Oversized) && !c.Steps:
 		err = problem.As(err).WithHint("outside a transaction, COPY ... WITH (ATOMIC false) commits any number of rows in steps")
-	case ok && c.records == nil && refusal.Mutation >= 0 && refusal.Mutation < len(c.lines):
-		c.line = c.lines[refusal.Mutation]
+	case ok && c.records == nil && refusal.Mutation >= 0 && refusal.Mutation < len(c.batch.lines):
+		c.line = c.batch.lines[refusal.Mutation]
 	}
 	return &CopyError{Err: err, Line: c.line, Kept: c.written.sum.RowCount}
 }

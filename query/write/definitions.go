@@ -54,15 +54,12 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 		if err := x.lockDefinitions(ctx, c, claims...); err != nil {
 			return err
 		}
-		err = x.tx.changes.Evaluate(mutations)
+		err = x.apply(ctx, mutations...)
 	}
 	if _, refused := errors.AsType[*rejection.Refusal](err); refused && !x.Catalog().OnlyTemporarySince(c.Version()) {
 		return duck.ErrCatalogChanged
 	}
-	if err != nil {
-		return err
-	}
-	return x.count(mutations...)
+	return err
 }
 
 // lockDefinitions takes the locks of a statement that was planned with c. It fails if c was outdated
@@ -112,15 +109,18 @@ func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog
 
 // fill is Engine.Fill in a transaction.
 func (x *Interactive) fill(ctx context.Context, st call.Statement, t *catalog.Table, insert parse.Insert) (result.Summary, error) {
-	s := x.engine.start(st, Terms{Transaction: x.tx}, new(result.Buffer))
+	out := x.engine.Disk.NewResults()
+	defer out.Close()
+	s := x.engine.start(st, Terms{Transaction: x.tx}, out)
+	defer s.close(ctx)
 	in, err := newInserter(s, x.Catalog().TableByID(t.ID), insert)
 	if err == nil {
 		err = in.draft(ctx)
 	}
-	if err != nil {
-		return result.Summary{}, err
+	if err == nil {
+		err = s.propose(ctx, in.table, in.batch, nil)
 	}
-	return result.Summary{RowCount: int64(len(in.batch.Mutations))}, s.propose(ctx, in.table, in.batch, nil)
+	return result.Summary{RowCount: out.RowCount()}, err
 }
 
 // Attempt calls run. If that must be planned again, it undoes its changes but keeps its locks.

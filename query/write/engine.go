@@ -113,7 +113,7 @@ func (o Once) Batch(c *call.Call) mutation.Batch {
 	return mutation.Batch{Caller: c.Caller.Name, IdempotencyKey: o.key(), Fingerprint: o.Fingerprint}
 }
 
-// statement is a running statement. It is immutable once its table is resolved.
+// statement is a running statement.
 type statement struct {
 	*Engine
 	call.Statement
@@ -122,6 +122,10 @@ type statement struct {
 	permit  *policy.Permit // set by writable
 	sources []*read.Plan   // the queries that supply its rows
 	blind   bool           // it changes rows by key without having read them
+
+	planned  *catalog.Catalog // set by writable
+	aside    *Spool           // the mutations so far, if it is large
+	implicit bool             // it has begun its Transaction, and ends it
 }
 
 func (e *Engine) start(st call.Statement, terms Terms, out result.Sink) *statement {
@@ -138,6 +142,14 @@ type proposal struct {
 	probes bool // ON CONFLICT names the key, which counts as reading the new rows
 
 	links []constraint.Move // if moves
+
+	searched bool            // a query has found the rows: each occurs once, in key order, with the version that was read
+	twice    error           // see Spool
+	targets  map[string]bool // the conflict targets that must not recur
+	lines    []int64         // of the mutations of COPY
+
+	chunk  *chunk         // if it is a part of a large statement
+	bounds *policy.Frozen // likewise
 
 	records int // of a topic, of which a mutation has many; 0: each mutation is a row
 }
@@ -159,6 +171,7 @@ func (s *statement) writable(name parse.TableName, st parse.Statement) (*catalog
 	if err != nil {
 		return nil, nil, err
 	}
+	s.planned = catalog
 	if s.permit = s.Policies.Permit(catalog, s.Caller, t, needs); s.permit != nil && s.Transaction != nil && s.Interactive() == nil {
 		s.Transaction.permits = append(s.Transaction.permits, s.permit)
 	}

@@ -15,9 +15,9 @@ const maxCarriedNodes = 500
 // nodeBytes is the size of a constant that counts as one more node.
 const nodeBytes = 64
 
-// isLarge reports whether n exceeds maxCarriedNodes. Large constants are tolerated in steps, which a
+// isBulky reports whether n exceeds maxCarriedNodes. Large constants are tolerated in steps, which a
 // query cannot take.
-func (s *statement) isLarge(n expr.Node) bool {
+func (s *statement) isBulky(n expr.Node) bool {
 	nodes := 0
 	expr.Rewrite(n, func(n expr.Node) expr.Node {
 		if l, ok := n.(expr.Literal); ok && !s.Steps {
@@ -31,7 +31,7 @@ func (s *statement) isLarge(n expr.Node) bool {
 
 // isHeavy reports whether many mutations would carry a large condition, such as a list of thousands of keys.
 func (s *statement) isHeavy(t *catalog.Table, where expr.Node, e expectation) bool {
-	if e.given || !s.isLarge(where) {
+	if e.given || !s.isBulky(where) {
 		return false
 	}
 	rows := predicate.Of(t, where, s.Restricted())
@@ -49,7 +49,7 @@ func (s *statement) isHeavyValue(n expr.Node) bool {
 		}
 		return n
 	})
-	return branches > many && s.isLarge(n)
+	return branches > many && s.isBulky(n)
 }
 
 func (p *patcher) hasHeavyValues() bool {

@@ -37,7 +37,8 @@ type inserter struct {
 	batch    *proposal
 	update   *patcher // makes the changes of ON CONFLICT DO UPDATE, else nil
 	arbiter  constraint.Arbiter
-	proposed proposedKeys
+	targets  map[string]bool // the values of the conflict target that are not set aside
+	programs keyPrograms
 	refused  error                // why a row of the query cannot be inserted
 	bytes    int                  // size of the batch's rows
 	records  *kafkarecord.Drafter // of a topic, else nil
@@ -58,10 +59,12 @@ func newInserter(s *statement, t *catalog.Table, st parse.Insert) (*inserter, er
 	return in, in.resolve()
 }
 
-// Insert runs INSERT as one batch, so that it inserts all rows or none. If the terms allow steps,
+// Insert runs INSERT so that it inserts all rows or none. If the terms allow steps,
 // the rows of a query take several batches.
 func (e *Engine) Insert(ctx context.Context, st call.Statement, terms Terms, insert parse.Insert, out result.Sink) error {
-	err := e.start(st, terms, out).insert(ctx, insert)
+	s := e.start(st, terms, out)
+	defer s.close(ctx)
+	err := s.insert(ctx, insert)
 	if problem.Is(err, problem.DuplicateKey) && !insert.Replace {
 		return problem.As(err).WithHint("INSERT ... ON CONFLICT DO UPDATE changes the row that is there")
 	}
@@ -232,9 +235,8 @@ func (in *inserter) draft(ctx context.Context) error {
 	}
 	row, budget := make([]datum.Value, len(in.places)), meter.DefaultBudget()
 	for i, nodes := range in.Rows {
-		if in.bytes > maxAtomicBytes {
-			return problem.New(problem.NotAtomic, "the statement is too large to be applied all or nothing; nothing was changed").
-				WithHint("split it into several")
+		if err := in.makeRoom(in.bytes > maxAtomicBytes); err != nil {
+			return err
 		}
 		budget.Over(nil)
 		clear(in.set)
@@ -245,7 +247,8 @@ func (in *inserter) draft(ctx context.Context) error {
 			v, err := in.constant(ctx, budget, n, in.schema.Columns[in.places[j]].Type)
 			if needsQuery(err) {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
-				clear(in.proposed.seen)
+				clear(in.targets)
+				in.discard()
 				if in.records != nil {
 					in.records = kafkarecord.NewDrafter(in.table, in.Now)
 				}
@@ -313,7 +316,24 @@ func (in *inserter) add(row []datum.Value) error {
 	}
 	in.batch.Mutations = append(in.batch.Mutations, m)
 	in.bytes += len(m.Key) + len(m.Row)
-	return in.Interactive().reserve(len(in.batch.Mutations), in.bytes)
+	return nil
+}
+
+// makeRoom sets the batch aside if it is full.
+func (in *inserter) makeRoom(oversized bool) error {
+	if in.records != nil && oversized {
+		return errTopicSize
+	}
+	if in.steps != nil {
+		return nil
+	}
+	if full, err := in.isFull(len(in.batch.Mutations), in.bytes, oversized); !full {
+		return err
+	}
+	b := in.batch
+	in.batch, in.bytes, in.targets = in.statement.batch(), 0, nil
+	in.batch.Mutations = make([]mutation.Mutation, 0, in.chunkRows())
+	return in.setAside(b, nil)
 }
 
 // draftQuery adds the mutations of the rows that a query returns.
@@ -381,14 +401,10 @@ func (in *inserter) take(values []datum.Value) error {
 	if in.records != nil {
 		n = in.records.Rows()
 	}
-	switch {
-	case in.steps != nil && (n >= maxStepRows || in.bytes > maxStepBytes):
+	if in.steps != nil && (n >= maxStepRows || in.bytes > maxStepBytes) {
 		return in.step()
-	case n > maxAtomicRows || in.bytes > maxAtomicBytes:
-		return problem.New(problem.NotAtomic, "the query returns too many rows to be inserted all or nothing; nothing was inserted").
-			WithHint("%s", in.narrowHint())
 	}
-	return nil
+	return in.makeRoom(n > maxAtomicRows || in.bytes > maxAtomicBytes)
 }
 
 // End implements result.Sink.

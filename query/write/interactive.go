@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
@@ -20,11 +21,12 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/txbudget"
 )
 
-// maxInteractiveBytes bounds the mutations of an Interactive, so that they fit into one log entry.
+// maxInteractiveBytes bounds the mutations of an Interactive in memory, which must fit into one log entry.
 // mutationOverhead estimates what Mutation.Size omits.
 const (
 	maxInteractiveRows  = 250_000
@@ -53,10 +55,10 @@ type Interactive struct {
 
 	account        *txbudget.Account
 	savepointBytes int
-}
 
-var errTransactionSize = problem.New(problem.NotAtomic, "a transaction can write at most %d rows and %d MiB", maxInteractiveRows, maxInteractiveBytes>>20).
-	WithHint("split it into several")
+	progress *call.Progress // of the current statement
+	rows     int64          // the count with which a repetition of its only statement is answered
+}
 
 // errUnlocked stops an evaluation that needs more locks.
 var errUnlocked = errors.New("write: locks are missing")
@@ -69,7 +71,10 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 	x := &Interactive{engine: e, tx: e.begin(Script{Call: c}), owner: e.Materializer.Locks().NewOwner(c.Caller.Name, lock.Transaction)}
 	x.tx.interactive, x.owner.Admin = x, c.Caller.Admin
 	x.account = e.Budget.Open(&c.Caller)
-	x.account.UserLimit = c.UserMemory
+	x.account.UserLimit, x.progress = c.UserMemory, c.Progress
+	if e.canSpill() {
+		x.tx.changes.Limit(cmp.Or(e.SpillRows, math.MaxInt32))
+	}
 	x.tx.changes.Admit(func(claims []lock.Claim) error {
 		if x.missing = slices.DeleteFunc(x.owner.Missing(claims), func(c lock.Claim) bool { return x.awaited[c] }); len(x.missing) > 0 {
 			return errUnlocked
@@ -82,9 +87,9 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 // Terms returns the terms of the next statement.
 func (x *Interactive) Terms(c *call.Call) Terms {
 	now := x.tx.state.Catalog().Rights() // before the check, so that the next one sees a concurrent revocation
-	x.demoted = len(x.tx.changes.Batch.Mutations) > 0 && x.isDemoted(&c.Caller, x.Catalog().IsPrivate())
+	x.demoted = !x.tx.changes.IsEmpty() && x.isDemoted(&c.Caller, x.Catalog().IsPrivate())
 	x.rights, x.account.UserLimit = now, c.UserMemory
-	x.tx.caller, x.tx.catchUp = c.Caller, c.CatchUp
+	x.tx.caller, x.tx.catchUp, x.progress = c.Caller, c.CatchUp, c.Progress
 	return Terms{Transaction: x.tx}
 }
 
@@ -107,7 +112,16 @@ func (t Terms) Interactive() *Interactive {
 
 // Lock waits for locks. It fails if the caller was signed out meanwhile.
 func (x *Interactive) Lock(ctx context.Context, claims ...lock.Claim) error {
+	var tables []log.TableID
+	for _, c := range claims {
+		if c == lock.OnTable(c.Partition.Table, c.Mode) && !x.owner.Holds(c) {
+			tables = append(tables, c.Partition.Table)
+		}
+	}
 	if err := x.owner.Acquire(ctx, claims...); err != nil {
+		return err
+	}
+	if err := x.engine.Materializer.AwaitLarge(ctx, tables...); err != nil { // a failover has released their locks
 		return err
 	}
 	return x.engine.Policies.Confirm(&x.tx.caller, x.tx.actor)
@@ -115,9 +129,35 @@ func (x *Interactive) Lock(ctx context.Context, claims ...lock.Claim) error {
 
 // add evaluates the mutations of a statement under their locks, and sends its result.
 func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
-	if err := cmp.Or(ret.checkUncommitted(), checkReadersStarted(x.Catalog(), t, b), x.reserveFor(b.Mutations)); err != nil {
+	if err := cmp.Or(ret.checkUncommitted(), checkReadersStarted(x.Catalog(), t, b)); err != nil {
 		return err
 	}
+	from, mutations := len(x.tx.changes.Batch.Mutations), b.Mutations
+	fits, err := x.inMemory(ctx, len(mutations), sizeOf(mutations), func() error {
+		s.markEnd(ctx, t, b)
+		return x.lockAndEvaluate(ctx, s, t, b, ret, searched)
+	})
+	if err != nil {
+		return err
+	}
+	if !fits {
+		b.Mutations = mutations
+		return s.writeLarge(ctx, t, b, ret, searched)
+	}
+	x.permit(s.permit)
+	return x.answer(ctx, s, heldResult{table: t, returning: ret, from: from, to: from + len(b.Mutations), silent: b.silent})
+}
+
+// permit makes the commit depend on p, which may be nil.
+func (x *Interactive) permit(p *policy.Permit) {
+	const recent = 32
+	if p != nil && !slices.ContainsFunc(x.tx.permits[max(0, len(x.tx.permits)-recent):], p.Equal) {
+		x.tx.permits = append(x.tx.permits, p)
+	}
+}
+
+// lockAndEvaluate adds the mutations of b to a transaction in memory.
+func (x *Interactive) lockAndEvaluate(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
 	from := len(x.tx.changes.Batch.Mutations)
 	claims := []lock.Claim{lock.OnTable(t.ID, lock.KeyShare)}
 	for i := 0; searched && i < len(b.Mutations); i++ { // all at once, or the search might never win
@@ -145,10 +185,7 @@ func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b
 		}
 		return rejection.Redact(s.Catalog(s.Materializer), s.Caller, &b.Batch, s.policies().Hide(ctx, s.Caller, &b.Batch, err))
 	}
-	if s.permit != nil {
-		x.tx.permits = append(x.tx.permits, s.permit)
-	}
-	return x.answer(ctx, s, heldResult{table: t, returning: ret, from: from, to: from + len(b.Mutations), silent: b.silent})
+	return nil
 }
 
 // lockFor takes the claims of b. It only waits for the rows that ON CONFLICT leaves unchanged.
@@ -182,6 +219,9 @@ func (x *Interactive) evaluate(ctx context.Context, s *statement, b proposal, re
 	if err := x.tx.guard(ctx, s, &b, returning, searched); err != nil {
 		return err
 	}
+	if b.chunk != nil {
+		return x.writeChunk(ctx, b.chunk, b.Mutations)
+	}
 	if err := x.tx.changes.Evaluate(b.Mutations); err != nil {
 		return err
 	}
@@ -190,12 +230,10 @@ func (x *Interactive) evaluate(ctx context.Context, s *statement, b proposal, re
 
 // count adds mutations to the size of the transaction.
 func (x *Interactive) count(mutations ...mutation.Mutation) error {
-	for i := range mutations {
-		x.tx.written += mutations[i].Size() + mutationOverhead
-	}
+	x.tx.written += sizeOf(mutations) + len(mutations)*mutationOverhead
 	p, err := x.tx.changes.Preview()
-	if x.tx.written > maxInteractiveBytes || len(p.Changes()) > maxInteractiveRows {
-		return errTransactionSize
+	if n := len(p.Changes()); !x.isLarge() && (x.tx.written > maxInteractiveBytes || n > maxInteractiveRows || x.engine.exceedsSpillRows(n)) {
+		return errOversized
 	}
 	return cmp.Or(err, x.account.Reserve(x.memory()))
 }
@@ -239,5 +277,6 @@ func (x *Interactive) RollbackTo(ctx context.Context, s Savepoint) error {
 // Rollback releases the locks and the memory. It does nothing after Commit.
 func (x *Interactive) Rollback(ctx context.Context) {
 	x.account.Set(0)
+	x.tx.changes.Close()
 	x.owner.Release(ctx)
 }

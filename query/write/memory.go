@@ -26,13 +26,12 @@ func (x *Interactive) reserve(rows, bytes int) error {
 	return x.account.Reserve(x.account.Held() + rows*perRow + bytes*copies)
 }
 
-// reserveFor is reserve for complete mutations.
-func (x *Interactive) reserveFor(mutations []mutation.Mutation) error {
-	bytes := 0
+// sizeOf returns the approximate size of the encoding of some mutations.
+func sizeOf(mutations []mutation.Mutation) (bytes int) {
 	for i := range mutations {
 		bytes += mutations[i].Size()
 	}
-	return x.reserve(len(mutations), bytes)
+	return bytes
 }
 
 // ReserveSavepoints sets the memory that the caller needs for all savepoints.
@@ -48,6 +47,7 @@ func (x *Interactive) ReserveSavepoints(bytes int) error {
 func (x *Interactive) EndStatement() {
 	if x != nil {
 		x.missing = nil
+		x.account.MoveToDisk(x.isLarge())
 		x.account.Set(x.memory())
 	}
 }

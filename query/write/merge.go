@@ -44,9 +44,11 @@ type merger struct {
 	update, remove policy.Bound // which rows the caller may change
 }
 
-// Merge runs MERGE as one batch, all or nothing.
+// Merge runs MERGE atomically.
 func (e *Engine) Merge(ctx context.Context, st call.Statement, terms Terms, merge parse.Merge, out result.Sink) error {
-	return e.start(st, terms, out).merge(ctx, merge)
+	s := e.start(st, terms, out)
+	defer s.close(ctx)
+	return s.merge(ctx, merge)
 }
 
 func (s *statement) merge(ctx context.Context, st parse.Merge) error {
@@ -61,8 +63,9 @@ func (s *statement) merge(ctx context.Context, st parse.Merge) error {
 		n := len(t.Schema().Columns)
 		m := &merger{
 			statement: s, Merge: st, table: t, schema: t.Schema(), drafter: s.newDrafter(t),
-			row: make([]datum.Value, n), set: make([]bool, n), batch: s.batch(), seen: map[string]bool{},
+			row: make([]datum.Value, n), set: make([]bool, n),
 		}
+		m.reset()
 		return m.run(ctx)
 	})
 }
@@ -117,12 +120,8 @@ func (m *merger) run(ctx context.Context) error {
 	if m.refused != nil {
 		return m.refused
 	}
-	m.batch.found = true
 	if len(m.schema.Key) > 0 { // hidden rows affect the order of the join, and must not affect that of changes
 		slices.SortStableFunc(m.batch.Mutations, compareKeys)
-	}
-	if m.Transaction != nil {
-		return m.Transaction.add(ctx, m.statement, m.table, m.batch, nil, true)
 	}
 	return m.propose(ctx, m.table, m.batch, nil)
 }
@@ -245,16 +244,25 @@ func (m *merger) take(values []datum.Value) error {
 	}
 	at := strconv.Itoa(int(drafted.Partition.ID)) + "/" + string(drafted.Key)
 	if m.seen[at] {
-		return problem.New(problem.Cardinality, "MERGE would change a row of %s twice", m.table.QualifiedName()).
-			WithHint("at most one row of the source may match each row")
+		return m.batch.twice
 	}
 	m.seen[at] = true
 	m.batch.Mutations = append(m.batch.Mutations, drafted)
-	if m.bytes += len(drafted.Key) + len(drafted.Row) + 64; len(m.batch.Mutations) > maxAtomicRows || m.bytes > maxAtomicBytes {
-		return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
-			WithHint("narrow it to at most %d rows and %d MiB", maxAtomicRows, maxAtomicBytes>>20)
+	m.bytes += len(drafted.Key) + len(drafted.Row) + 64
+	n := len(m.batch.Mutations)
+	if full, err := m.isFull(n, m.bytes, n > maxAtomicRows || m.bytes > maxAtomicBytes); !full {
+		return err
 	}
-	return m.Interactive().reserve(len(m.batch.Mutations), m.bytes)
+	defer m.reset()
+	return m.setAside(m.batch, nil)
+}
+
+// reset begins the next batch.
+func (m *merger) reset() {
+	m.batch, m.bytes, m.seen = m.statement.batch(), 0, map[string]bool{}
+	m.batch.found, m.batch.searched = true, true
+	m.batch.twice = problem.New(problem.Cardinality, "MERGE would change a row of %s twice", m.table.QualifiedName()).
+		WithHint("at most one row of the source may match each row")
 }
 
 // draft returns the mutation for one row of the query. values begins with the values of the action

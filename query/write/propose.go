@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -27,16 +28,28 @@ type writing struct {
 // propose writes the only batch of a statement and sends the result. In a transaction it adds the
 // batch to that instead.
 func (s *statement) propose(ctx context.Context, t *catalog.Table, b *proposal, ret *returning) error {
+	if s.isLarge() {
+		return s.writeLarge(ctx, t, b, ret, b.searched)
+	}
 	if s.Transaction != nil {
-		return s.Transaction.add(ctx, s, t, b, ret, false)
+		return s.Transaction.add(ctx, s, t, b, ret, b.searched)
 	}
-	w := &writing{statement: s, table: t, returning: ret}
-	if len(b.Mutations) > 0 || b.IdempotencyKey != "" {
-		if err := w.write(ctx, b); err != nil {
-			return tooLarge(err, "the statement is too large to be applied all or nothing; nothing was changed")
-		}
+	w, mutations := &writing{statement: s, table: t, returning: ret}, b.Mutations
+	if len(mutations) == 0 && b.IdempotencyKey == "" {
+		return w.end(ctx)
 	}
-	return w.end(ctx)
+	switch err := w.write(ctx, b); {
+	case err == nil:
+		return w.end(ctx)
+	case w.sum.Batches > 0 || !isOversized(err):
+		return err
+	case t.Topic != nil:
+		return errTopicSize
+	case !s.canSpill():
+		return tooLarge(err)
+	}
+	b.Mutations = mutations
+	return s.writeLarge(ctx, t, b, ret, b.searched)
 }
 
 // checkOwner returns an error if the caller may not change the rows of owner. The queries that find
@@ -49,11 +62,10 @@ func (s *statement) checkOwner(t *catalog.Table, owner datum.Value) error {
 	return problem.New(problem.Forbidden, "these are the rows of another user")
 }
 
-// tooLarge replaces the error for a batch that does not fit into an entry of the log by one with
-// message. It returns other errors unchanged.
-func tooLarge(err error, message string) error {
+// tooLarge replaces the error for a batch that does not fit into an entry of the log.
+func tooLarge(err error) error {
 	if problem.Is(err, problem.BodyTooLarge) {
-		return problem.New(problem.NotAtomic, "%s", message).WithHint("split it into several").Because(err)
+		return errOversized.Because(err)
 	}
 	return err
 }
@@ -65,11 +77,23 @@ func (w *writing) write(ctx context.Context, b *proposal) error {
 		return err
 	}
 	w.Statements.WithLabelValues("write").Inc()
+	return w.receive(ctx, b, receipt)
+}
+
+// receive adds the outcome of b to the result.
+func (w *writing) receive(ctx context.Context, b *proposal, receipt materializer.WriteReceipt) error {
 	if receipt.Replayed {
 		w.replayed = true
 	}
 	w.sum.Batches++
 	w.sum.Position = w.sum.Position.Max(receipt.Position)
+	if receipt.Large {
+		if w.returning != nil {
+			return ErrRepeated
+		}
+		w.sum.RowCount, w.sum.Position = receipt.Rows, w.sum.Position.Max(w.Log.Position()) // after its last step
+		return nil
+	}
 	if b.records > 0 {
 		w.sum.RowCount += int64(b.records)
 		return nil

@@ -3,11 +3,15 @@ package write
 import (
 	"context"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
+
+// ErrRepeated answers the repetition of a request whose results cannot be reconstructed.
+var ErrRepeated = problem.New(problem.AlreadyApplied, "the transaction with this idempotency key was committed, but its results are not kept")
 
 // Progress records how far a request with an idempotency key has come.
 type Progress struct {
@@ -54,6 +58,9 @@ func (e *Engine) FirstAnswer(ctx context.Context, c *call.Call, o Once, st parse
 	if err != nil || !found || e.Log.Reach(ctx, r.Position) != nil {
 		return result.Summary{}, false
 	}
+	if r.Large {
+		r.Applied = nil
+	}
 	_, inserts := st.(parse.Insert)
 	_, updates := st.(parse.Update)
 	w, catalog := &writing{statement: &statement{Engine: e}}, e.Materializer.Catalog()
@@ -62,7 +69,7 @@ func (e *Engine) FirstAnswer(ctx context.Context, c *call.Call, o Once, st parse
 			return result.Summary{}, false
 		}
 	}
-	sum := result.Summary{Batches: 1, Position: r.Position, PlanCache: "miss"}
+	sum := result.Summary{RowCount: r.Rows, Batches: 1, Position: r.Position, PlanCache: "miss"}
 	for _, a := range r.Applied {
 		if !a.Done {
 			continue

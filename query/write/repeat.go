@@ -26,20 +26,27 @@ func (s *statement) repeat(ctx context.Context, t *catalog.Table, attempt func(c
 	if err := s.CatchUp.Wait(ctx); err != nil {
 		return err
 	}
-	if s.Transaction != nil {
-		err := attempt(ctx) // Transact repeats a whole script, but an Interactive now holds the locks
-		for i := 0; i < maxLockedAttempts && s.Interactive() != nil && problem.Is(err, problem.VersionConflict); i++ {
-			err = attempt(ctx)
-		}
-		return err
+	fresh := func(ctx context.Context) error {
+		s.discard()
+		return attempt(ctx)
 	}
-	return s.retries.Repeat(ctx, t.ID, func(ctx context.Context) (bool, error) {
-		if slices.ContainsFunc(s.sources, (*read.Plan).MayRewind) { // it would read outdated rows each time
-			lock.MakeEager(ctx)
-		}
-		err := attempt(ctx)
-		return problem.Is(err, problem.VersionConflict), err
-	})
+	var err error
+	if s.Transaction != nil {
+		err = fresh(ctx)
+	} else {
+		err = s.retries.Repeat(ctx, t.ID, func(ctx context.Context) (bool, error) {
+			if slices.ContainsFunc(s.sources, (*read.Plan).MayRewind) { // it would read outdated rows each time
+				lock.MakeEager(ctx)
+			}
+			err := fresh(ctx)
+			return problem.Is(err, problem.VersionConflict) && !s.implicit, err
+		})
+	}
+	// Transact repeats a whole script, but an Interactive now holds the locks.
+	for i := 0; i < maxLockedAttempts && s.Interactive() != nil && problem.Is(err, problem.VersionConflict); i++ {
+		err = fresh(ctx)
+	}
+	return err
 }
 
 // Script is the part of a request from BEGIN to COMMIT or ROLLBACK.
@@ -53,11 +60,20 @@ type Script struct {
 }
 
 // Transact runs a script and sends its results to out. If another client changes a row that the
-// transaction has pinned, Transact runs the script again.
+// transaction has pinned, Transact runs the script again. The error is ErrNeedsTransaction if the script
+// does not fit into one log entry.
 func (e *Engine) Transact(ctx context.Context, s Script, out result.Sink) error {
 	x, err := e.attempt(ctx, s)
 	if x.lost != nil {
 		x, err = e.retry(ctx, s, x)
+	}
+	if x.receipt.Large {
+		s.Once.Note(x.receipt)
+		s.Once.Pass()
+		return ErrRepeated
+	}
+	if isOversized(err) && e.canSpill() {
+		return ErrNeedsTransaction
 	}
 	if err != nil {
 		return err
@@ -162,7 +178,7 @@ func (e *Engine) commit(ctx context.Context, s Script, x *Transaction) (*Transac
 		return x, withheld
 	}
 	if err != nil {
-		return x, x.Blame(ctx, tooLarge(err, "the transaction is too large to be applied all or nothing; nothing was changed"))
+		return x, x.Blame(ctx, tooLarge(err))
 	}
 	e.Statements.WithLabelValues("write").Inc()
 	isQuery := func(r heldResult) bool { return r.columns != nil }

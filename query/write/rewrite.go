@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -51,41 +50,57 @@ func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutatio
 	return nil
 }
 
-// ForRows is a Scan that appends the results of f to all, up to the limits of a transaction.
-func (x *Interactive) ForRows(ctx context.Context, all []mutation.Mutation, t *catalog.Table, f func(mutation.Mutation, *row.Row) (mutation.Mutation, error)) ([]mutation.Mutation, error) {
-	size := 0
-	err := x.Scan(ctx, t, func(m mutation.Mutation, r *row.Row) error {
-		m, err := f(m, r)
-		if all, size = append(all, m), size+m.Size(); len(all) > maxInteractiveRows || size > maxInteractiveBytes {
-			return errTransactionSize.WithHint("this statement writes every row of %s", t.QualifiedName())
+// Write is Stream for a slice.
+func (x *Interactive) Write(ctx context.Context, all []mutation.Mutation) error {
+	_, err := x.Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
+		for i := 0; err == nil && i < len(all); i++ {
+			err = emit(all[i])
 		}
-		return cmp.Or(err, x.reserve(len(all), size))
+		return err
 	})
-	return all, err
+	return err
 }
 
-// Write adds mutations of locked tables as one statement. It checks no privileges.
-func (x *Interactive) Write(ctx context.Context, all []mutation.Mutation) (err error) {
-	if len(all) == 0 {
-		return nil
+// Stream adds any number of mutations of locked tables as one statement, and returns their number. They
+// are evaluated after produce has passed all of them to emit. Stream checks no privileges.
+func (x *Interactive) Stream(ctx context.Context, produce func(emit func(mutation.Mutation) error) error) (int64, error) {
+	all, bytes := x.NewSpool(), 0
+	defer all.Close()
+	err := produce(func(m mutation.Mutation) error {
+		if bytes += m.Size(); bytes > maxInteractiveBytes && !x.engine.canSpill() {
+			return errOversized
+		}
+		if all.rows%maxChunkRows == 0 {
+			x.progress.Report(phaseCollecting, all.rows)
+		}
+		return cmp.Or(ctx.Err(), all.Add(m))
+	})
+	if err != nil || all.rows == 0 {
+		return 0, err
 	}
-	all = append(slices.Clip(all), constraint.End{Modes: x.modes}.Mutation(all[0].Partition.Table))
+	if fits, err := x.inMemory(ctx, int(all.rows), bytes, func() error { return x.writeInMemory(ctx, all) }); fits || err != nil {
+		return all.rows, err
+	}
+	if err := x.spill(ctx); err != nil {
+		return 0, err
+	}
+	return all.rows, x.inChunks(ctx, all, func() {}, func(c *chunk) error { return x.writeChunk(ctx, c, c.mutations) })
+}
+
+func (x *Interactive) writeInMemory(ctx context.Context, from *Spool) error {
+	if from.rows > maxInteractiveRows {
+		return errOversized
+	}
+	all := make([]mutation.Mutation, 0, from.rows+1)
+	err := from.Each(func(m mutation.Mutation) error {
+		all = append(all, m)
+		return nil
+	})
+	all = append(all, constraint.End{Modes: x.modes}.Mutation(from.table))
 	for ; err == nil; err = x.Lock(ctx, x.missing...) {
 		if err := x.tx.changes.Evaluate(all); !errors.Is(err, errUnlocked) {
 			return cmp.Or(err, x.count(all...))
 		}
 	}
 	return err
-}
-
-// Stream is Write for any number of mutations, which produce passes to emit. It returns their number.
-func (x *Interactive) Stream(ctx context.Context, produce func(emit func(mutation.Mutation) error) error) (int64, error) {
-	var all []mutation.Mutation
-	if err := produce(func(m mutation.Mutation) error {
-		all = append(all, m)
-		return nil
-	}); err != nil {
-		return 0, err
-	}
-	return int64(len(all)), x.Write(ctx, all)
 }

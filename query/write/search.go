@@ -57,6 +57,7 @@ type searcher struct {
 	quotients quotients
 	expects   bool // finding no row is a version conflict
 
+	matched bool
 	rows    []foundRow
 	bytes   int
 	seen    map[string]bool // rows found so far: one that matches several others is changed once
@@ -80,7 +81,7 @@ func (s *statement) search(ctx context.Context, t *catalog.Table, st search) err
 		last = &searcher{statement: s, search: st, table: t, expects: e.given, seen: map[string]bool{}}
 		return last.run(ctx)
 	})
-	if err == nil && e.given && len(last.rows) == 0 {
+	if err == nil && e.given && !last.matched {
 		return last.conflict(ctx, key, e)
 	}
 	return err
@@ -118,14 +119,10 @@ func (s *searcher) run(ctx context.Context) error {
 	if s.refused != nil {
 		return s.refused
 	}
-	if s.expects && len(s.rows) == 0 {
+	if s.expects && !s.matched {
 		return nil
 	}
-	b := s.batch()
-	if s.Transaction != nil {
-		return s.Transaction.add(ctx, s.statement, s.table, b, s.result, true)
-	}
-	return s.propose(ctx, s.table, b, s.result)
+	return s.propose(ctx, s.table, s.batch(), s.result)
 }
 
 // explainAggregate rewords the error of a search whose SET clause has an aggregate. DuckDB
@@ -143,7 +140,7 @@ func explainAggregate(err error) error {
 func (s *searcher) batch() *proposal {
 	slices.SortFunc(s.rows, func(a, b foundRow) int { return compareKeys(a.Mutation, b.Mutation) })
 	b := s.statement.batch()
-	b.found = true
+	b.found, b.searched = true, true
 	if s.mover != nil {
 		b.Mutations, b.silent, b.moves = s.mover.leaving(), len(s.mover.left), true
 	}
@@ -264,10 +261,10 @@ func (s *searcher) found(values []datum.Value) error {
 	if s.seen[at] {
 		return nil
 	}
-	s.seen[at] = true
 	if hidden, err := s.isHidden(s.table, &m, version.Int(), &s.may); hidden || err != nil {
 		return err
 	}
+	s.seen[at] = true
 	m.Version, m.Miss = version.Int(), mutation.Refuse
 	if s.mover != nil {
 		if m, err = s.moved(m, key, values); err != nil {
@@ -293,12 +290,21 @@ func (s *searcher) found(values []datum.Value) error {
 			return err
 		}
 	}
-	s.rows = append(s.rows, row)
-	if s.bytes += len(m.Key) + len(m.Row) + 64; len(s.rows) > maxAtomicRows || s.bytes > maxAtomicBytes {
-		return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
-			WithHint("narrow it to at most %d rows and %d MiB", maxAtomicRows, maxAtomicBytes>>20)
+	s.rows, s.bytes, s.matched = append(s.rows, row), s.bytes+len(m.Key)+len(m.Row)+64, true
+	return s.makeRoom()
+}
+
+// makeRoom sets the found rows aside if they fill a batch.
+func (s *searcher) makeRoom() error {
+	if full, err := s.isFull(len(s.rows), s.bytes, len(s.rows) > maxAtomicRows || s.bytes > maxAtomicBytes); !full {
+		return err
 	}
-	return s.Interactive().reserve(len(s.rows), s.bytes)
+	b := s.batch()
+	s.rows, s.bytes, s.seen = nil, 0, map[string]bool{}
+	if s.mover != nil {
+		s.mover.left, s.mover.targets = nil, map[mutation.Address]mutation.Address{}
+	}
+	return s.setAside(b, s.result)
 }
 
 func (s *searcher) computedValue(c row.Column, v datum.Value) (datum.Value, error) {

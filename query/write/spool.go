@@ -2,11 +2,13 @@ package write
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/spool"
 )
@@ -15,7 +17,9 @@ import (
 type Spool struct {
 	records *spool.Spool
 	rows    int64
-	twice   error // for a row that is named twice; if nil, only its first mutation counts
+	table   log.TableID // of a mutation
+	probes  bool        // as in proposal
+	twice   error       // for a row that is named twice; if nil, only its first mutation counts
 
 	key, value []byte // buffers
 }
@@ -24,6 +28,7 @@ type Spool struct {
 type spooled struct {
 	mutation.Mutation
 	section   byte
+	size      int           // of its record
 	line      int64         // of COPY, else 0
 	successor []byte        // the new row, in sectionLeaving
 	others    []datum.Value // as in returning
@@ -42,6 +47,7 @@ func (x *Interactive) NewSpool() *Spool { return &Spool{records: x.engine.Disk.N
 
 // Add appends a copy of m.
 func (s *Spool) Add(m mutation.Mutation) error {
+	s.rows++
 	return s.put(&spooled{Mutation: m, section: sectionRows}, nil)
 }
 
@@ -57,18 +63,66 @@ func (s *Spool) Close() {
 	}
 }
 
-// put adds r. If origin is not nil, r is sorted by the address of that mutation.
-func (s *Spool) put(r *spooled, origin *mutation.Mutation) error {
-	s.key = append(s.key[:0], r.section)
+// addProposal adds the mutations of b, which has no End. others are as in returning.
+func (s *Spool) addProposal(b *proposal, others [][]datum.Value) error {
+	s.twice, s.probes = cmp.Or(b.twice, s.twice), s.probes || b.probes
+	for target := range b.targets {
+		if err := s.records.Add(append([]byte{sectionTargets}, target...), nil); err != nil {
+			return err
+		}
+	}
+	all, removals := b.Mutations, map[int]*mutation.Mutation{}
+	for _, link := range b.links {
+		removals[len(all)-link.Insert] = &all[len(all)-link.Remove]
+	}
+	for i := b.silent; i < len(all); i++ {
+		r := spooled{Mutation: all[i], section: sectionRows}
+		if b.lines != nil {
+			r.line = b.lines[i]
+		}
+		if others != nil {
+			r.others = others[i-b.silent]
+		}
+		if !continuesRow(all[:i], &all[i]) {
+			s.rows++
+		}
+		if err := s.addRow(b, &r, removals[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addRow adds a mutation of b, with the removal from the old key if the row gets another.
+func (s *Spool) addRow(b *proposal, r *spooled, removal *mutation.Mutation) error {
+	switch {
+	case removal != nil:
+		return cmp.Or(s.put(&spooled{Mutation: *removal, section: sectionLeaving, successor: r.Row}, removal), s.put(r, removal))
+	case b.moves: // a later match of the row must not remove it
+		return cmp.Or(s.records.Add(s.keyOf(sectionLeaving, &r.Mutation), nil), s.put(r, &r.Mutation))
+	case b.searched:
+		return s.put(r, &r.Mutation)
+	}
+	return s.put(r, nil)
+}
+
+func (s *Spool) keyOf(section byte, origin *mutation.Mutation) []byte {
+	s.key = append(s.key[:0], section)
 	if origin != nil && len(origin.Key) > 0 {
 		s.key = append(binary.BigEndian.AppendUint16(s.key, uint16(origin.Partition.ID)), origin.Key...)
 	}
+	return s.key
+}
+
+// put adds r. If origin is not nil, r is sorted by the address of that mutation.
+func (s *Spool) put(r *spooled, origin *mutation.Mutation) error {
+	s.table = r.Partition.Table
 	others := spool.AppendValues(nil, r.others)
 	v := binary.AppendUvarint(s.value[:0], uint64(r.line))
 	v = append(binary.AppendUvarint(v, uint64(len(r.successor))), r.successor...)
 	v = append(binary.AppendUvarint(v, uint64(len(others))), others...)
 	s.value = mutation.AppendBatch(v, &mutation.Batch{Mutations: []mutation.Mutation{r.Mutation}})
-	return s.records.Add(s.key, s.value)
+	return s.records.Add(s.keyOf(r.section, origin), s.value)
 }
 
 // each calls f with the mutations in their order. The pointer is valid during the call.
@@ -80,7 +134,7 @@ func (s *Spool) each(f func(*spooled) error) error {
 			return s.twice
 		}
 		last = append(last[:0], key...)
-		if key[0] == sectionTargets {
+		if len(value) == 0 {
 			return nil
 		}
 		if err := d.decode(key[0], bytes.Clone(value)); err != nil {
@@ -115,6 +169,7 @@ func (d *spoolDecoder) decode(section byte, value []byte) error {
 		return f
 	}
 	r := &d.row
+	r.size = len(value)
 	r.section, r.line, r.successor = section, int64(number()), field()
 	r.others, d.err = spool.DecodeValues(nil, field())
 	if err := d.reader.Reset(value); err != nil {

@@ -5,6 +5,9 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 )
 
+var errTopicSize = problem.New(problem.NotAtomic, "too many records to be appended to a topic all or nothing; nothing was changed").
+	WithHint(`split the statement, or let it take steps with "atomic": false or COPY ... WITH (ATOMIC false)`)
+
 // checkTopic returns an error if the records of an INSERT cannot be written as the statement says.
 func (in *inserter) checkTopic() error {
 	name := in.table.QualifiedName()

@@ -55,7 +55,7 @@ func (e *Engine) begin(s Script) *Transaction {
 // CatchUp precedes a read in the transaction, which may be nil. That read evaluates the earlier
 // changes, so the node must have applied what others have acknowledged.
 func (x *Transaction) CatchUp(ctx context.Context) error {
-	if x == nil || len(x.changes.Batch.Mutations) == 0 {
+	if x == nil || x.changes.IsEmpty() {
 		return nil
 	}
 	return x.catchUp.Wait(ctx)
@@ -97,7 +97,7 @@ func (x *Transaction) Row(values []datum.Value) error {
 	}
 	if x.held > maxHeldBytes {
 		return problem.New(problem.NotAtomic, "the queries of a transaction return more than %d MiB, which are held until COMMIT", maxHeldBytes>>20).
-			WithHint("run large queries outside of the transaction")
+			WithReason(problem.Oversized).WithHint("run large queries outside of the transaction")
 	}
 	r := &x.results[len(x.results)-1]
 	r.rows = append(r.rows, row)
@@ -113,16 +113,12 @@ func (x *Transaction) End(s result.Summary) error {
 // add adds the changes of a statement as the row policies allow them. searched says that they
 // expect the versions that a query has read.
 func (x *Transaction) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
-	s.markEnd(ctx, t, b)
 	if x.interactive != nil {
 		return x.interactive.add(ctx, s, t, b, ret, searched)
 	}
-	for i := range b.Mutations {
-		x.written += b.Mutations[i].Size()
-	}
-	if x.written > maxAtomicBytes {
-		return problem.New(problem.NotAtomic, "the transaction is too large to be applied all or nothing; nothing was changed").
-			WithHint("split it into several")
+	s.markEnd(ctx, t, b)
+	if x.written += sizeOf(b.Mutations); x.written > maxAtomicBytes || s.exceedsSpillRows(len(x.changes.Batch.Mutations)+len(b.Mutations)) {
+		return errOversized
 	}
 	if !x.receipt.Replayed {
 		if err := x.guard(ctx, s, b, ret != nil, searched); err != nil {
@@ -147,7 +143,7 @@ func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, retu
 			x.changes.Pin(m)
 		}
 	}
-	kind := policy.Kind{Reads: returning || b.probes, Moves: b.moves, CatchUp: s.CatchUp}
+	kind := policy.Kind{Reads: returning || b.probes, Moves: b.moves, CatchUp: s.CatchUp, Frozen: b.bounds}
 	guarded, err := s.policies().Guard(ctx, s.Caller, &b.Batch, kind, s.Now)
 	if problem.Is(err, problem.Timeout) {
 		return err
@@ -159,7 +155,7 @@ func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, retu
 		if earlier := x.changes.Settle(); earlier != nil {
 			return earlier
 		}
-		if refusal, ok := errors.AsType[*rejection.Refusal](err); ok {
+		if refusal, ok := errors.AsType[*rejection.Refusal](err); ok && b.chunk == nil {
 			refusal.Mutation += len(x.changes.Batch.Mutations)
 		}
 		return err

@@ -20,10 +20,11 @@ import (
 )
 
 // Truncate runs TRUNCATE. It deletes each row by a change of its own, which live queries and
-// consumers see. If the rows fit into one batch it is all or nothing. More rows take several steps,
-// except in a transaction, with an idempotency key or in PostgreSQL's dialect.
+// consumers see. It is all or nothing. Below feature.Recovery, rows that do not fit into one batch take
+// several steps, except in a transaction, with an idempotency key or in PostgreSQL's dialect.
 func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, truncate parse.Truncate, out result.Sink) error {
 	s := e.start(st, terms, out)
+	defer s.close(ctx)
 	tables, _, err := s.truncated(truncate)
 	if err != nil {
 		return err
@@ -33,10 +34,7 @@ func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, t
 	}
 	t := tables[0]
 	err = s.removeAll(ctx, t)
-	if problem.Is(err, problem.NotAtomic) && !terms.Steps {
-		if terms.Transaction != nil || terms.Once.Key != "" {
-			return problem.As(err).WithHint("outside of a transaction and without an idempotency key, TRUNCATE deletes more than %d rows in several steps", maxAtomicRows)
-		}
+	if isOversized(err) && !e.canSpill() && !terms.Steps && terms.Transaction == nil && terms.Once.Key == "" {
 		s.Steps = true
 		err = s.removeAll(ctx, t)
 	}
@@ -117,18 +115,18 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 	if err != nil || !slices.Equal(now, tables) {
 		return cmp.Or(err, duck.ErrCatalogChanged)
 	}
-	var all []mutation.Mutation
-	for _, t := range tables {
-		if all, err = x.ForRows(ctx, all, t, func(m mutation.Mutation, _ *row.Row) (mutation.Mutation, error) {
-			m.Op = mutation.Remove
-			return m, nil
-		}); err != nil {
-			return err
+	rows, err := x.Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
+		for i := 0; err == nil && i < len(tables); i++ {
+			err = x.Scan(ctx, tables[i], func(m mutation.Mutation, _ *row.Row) error {
+				m.Op = mutation.Remove
+				return emit(m)
+			})
 		}
-	}
-	if err := x.Write(ctx, all); err != nil {
+		return err
+	})
+	if err != nil {
 		return rejection.WithDetail(x.Catalog(), s.Caller, err)
 	}
 	x.tx.permits = append(x.tx.permits, permits...)
-	return result.Table{}.Send(s.out, result.Summary{RowCount: int64(len(all)), Batches: 1, Position: s.Log.Position(), PlanCache: s.PlanCache})
+	return result.Table{}.Send(s.out, result.Summary{RowCount: rows, Batches: 1, Position: s.Log.Position(), PlanCache: s.PlanCache})
 }

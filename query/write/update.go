@@ -2,7 +2,6 @@ package write
 
 import (
 	"context"
-	"strconv"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -12,9 +11,8 @@ import (
 	"kalamlog.dev/kalam/query/result"
 )
 
-// These are the largest batches of a statement that searches for its rows. A statement is one
-// atomic batch, and fails if it is larger than that. If the request says that it need not be
-// atomic, it takes several smaller steps.
+// These are the largest batches of a statement that searches for its rows. A larger statement moves to
+// disk. If the request says that it need not be atomic, it takes several smaller steps.
 const (
 	maxAtomicRows  = 100_000
 	maxAtomicBytes = 64 << 20 // size of the keys, and of the rows before and after
@@ -22,12 +20,14 @@ const (
 	maxStepBytes   = 8 << 20
 )
 
-// Update runs UPDATE as one batch, all or nothing. If the condition names the keys, Update does not
+// Update runs UPDATE atomically. If the condition names the keys, Update does not
 // read the rows first. Otherwise it finds them in the state, and the condition is evaluated again
 // when the batch is applied: a row that no longer fulfils it is not changed. If the terms allow
 // steps, many rows take several batches.
 func (e *Engine) Update(ctx context.Context, st call.Statement, terms Terms, update parse.Update, out result.Sink) error {
-	return e.start(st, terms, out).update(ctx, update)
+	s := e.start(st, terms, out)
+	defer s.close(ctx)
+	return s.update(ctx, update)
 }
 
 func (s *statement) update(ctx context.Context, st parse.Update) error {
@@ -62,7 +62,9 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 
 // Delete runs DELETE. It finds and changes rows as Update does.
 func (e *Engine) Delete(ctx context.Context, st call.Statement, terms Terms, remove parse.Delete, out result.Sink) error {
-	return e.start(st, terms, out).delete(ctx, remove)
+	s := e.start(st, terms, out)
+	defer s.close(ctx)
+	return s.delete(ctx, remove)
 }
 
 func (s *statement) delete(ctx context.Context, st parse.Delete) error {
@@ -104,13 +106,4 @@ func (s *statement) expectedIn(t *catalog.Table, where expr.Node) (expr.Node, ex
 		return where, expectation{}, nil
 	}
 	return s.expected(s.Widen(where, changeFields(t.Schema())))
-}
-
-// narrowHint returns the hint for a statement that has too many rows and could take steps.
-func (s *statement) narrowHint() string {
-	hint := "narrow it to at most " + strconv.Itoa(maxAtomicRows) + " rows and " + strconv.Itoa(maxAtomicBytes>>20) + " MiB"
-	if s.Transaction != nil || s.Once.Key != "" || s.Translated {
-		return hint
-	}
-	return hint + `, or send the request with "atomic": false: it is then applied in several steps`
 }

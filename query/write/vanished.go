@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -26,7 +27,13 @@ func (c *changer) awaitFound(ctx context.Context, w *writing) error {
 	if w.sum.Batches > 0 || c.searches == maxSearches || c.Isolation != nil {
 		return nil
 	}
-	if waited, err := c.awaitRows(ctx); !waited || err != nil {
+	x := c.Interactive()
+	if c.isLarge() || x != nil && x.outgrows(x.checkFits(len(c.batch.Mutations), sizeOf(c.batch.Mutations))) {
+		return c.awaitTable(ctx)
+	}
+	if waited, err := c.awaitRows(ctx); x != nil && x.outgrows(err) {
+		return c.awaitTable(ctx)
+	} else if !waited || err != nil {
 		return err
 	}
 	if now := c.Catalog(c.Materializer).TableByID(c.table.ID); now == nil || !now.OnlyIndexesBuiltSince(c.table) {
@@ -43,6 +50,30 @@ func (c *changer) awaitFound(ctx context.Context, w *writing) error {
 		}
 	}
 	return nil
+}
+
+// awaitTable is awaitFound for a large statement. It repeats the search if the table has changed at all.
+func (c *changer) awaitTable(ctx context.Context) error {
+	if c.aside == nil && len(c.batch.Mutations) == 0 {
+		return nil
+	}
+	if err := c.escalate(ctx, c.table); err != nil {
+		return err
+	}
+	if now, err := endsOf(c.table, c.Materializer.End); err != nil || slices.Equal(now, c.ends) {
+		return err
+	}
+	c.searches = maxSearches // nobody else can write now
+	return errVanished
+}
+
+// endsOf returns the end offsets of the committed partitions of t.
+func endsOf(t *catalog.Table, end func(log.Partition) (log.Offset, error)) (ends []log.Offset, err error) {
+	ends = make([]log.Offset, t.Partitions)
+	for i := 0; err == nil && i < len(ends) && !t.IsNew(); i++ {
+		ends[i], err = end(log.Partition{Table: t.ID, ID: log.PartitionID(i)})
+	}
+	return ends, err
 }
 
 // deletedSince reports whether the row at an address was deleted at an offset or later, even if

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/query"
 )
 
 // schemaRules generates definitions and statements. @ is a table, and ^ the one that it refers to.
@@ -87,8 +89,17 @@ func (s *randomSchema) transaction() {
 
 func TestRandomConstraints(t *testing.T) {
 	t.Parallel()
-	rng, server, pg := seed.Rand(t), startServer(t), pgtest.Start(t)
-	for round := range seed.Count(t, 12) {
+	compareConstraints(t, startServer(t), 12)
+}
+
+func TestRandomConstraintsInLargeTransactions(t *testing.T) {
+	t.Parallel()
+	compareConstraints(t, startServerAt(t, feature.Latest, func(o *query.Options) { o.SpillRows = 1 }), 5)
+}
+
+func compareConstraints(t *testing.T, server *server, rounds int) {
+	rng, pg := seed.Rand(t), pgtest.Start(t)
+	for round := range seed.Count(t, rounds) {
 		t.Run(strconv.Itoa(round), func(t *testing.T) {
 			s := &randomSchema{T: t, Rand: rng, ours: server.session(t), theirs: postgresSession(t, pg), prefix: fmt.Sprintf("t%d_", round)}
 			for table := range s.parents {

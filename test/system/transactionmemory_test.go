@@ -41,7 +41,7 @@ func capMemory(t *testing.T, s *process.Server, bytes int) error {
 	return os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(s.PID())), 0o644)
 }
 
-// Together, the transactions would need twice the memory that the server has.
+// Together, the transactions would need twice the memory that the server has, unless they move to disk.
 func TestTransactionsUnderMemoryCap(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
@@ -58,9 +58,6 @@ func TestTransactionsUnderMemoryCap(t *testing.T) {
 	connect := func() *pgtest.Conn {
 		return pgtest.ConnectTo(t, "postgres://root@"+s.Postgres+"/kalam?sslmode=disable")
 	}
-	insert := func(n int) string {
-		return fmt.Sprintf("INSERT INTO t (id) SELECT generate_series(%d, %d);", n*rows, (n+1)*rows-1)
-	}
 	run := func(conn *pgtest.Conn, sql string) {
 		t.Helper()
 		if _, err := conn.Exec(sql); err != nil {
@@ -69,11 +66,15 @@ func TestTransactionsUnderMemoryCap(t *testing.T) {
 	}
 
 	var all sync.WaitGroup
-	admitted := make(chan *pgtest.Conn, sessions)
+	var open []*pgtest.Conn
 	for n := range sessions {
-		conn := connect()
+		c.sql(1, fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY, a int, b text, c numeric(8,2), d bool)", n))
+		open = append(open, connect())
+	}
+	admitted := make(chan *pgtest.Conn, sessions)
+	for n, conn := range open {
 		all.Go(func() {
-			if _, err := conn.Exec("BEGIN;" + insert(n)); err == nil {
+			if _, err := conn.Exec(fmt.Sprintf("BEGIN; INSERT INTO t%d (id) SELECT generate_series(1, %d)", n, rows)); err == nil {
 				admitted <- conn
 			} else if pgtest.SQLState(err) != "53200" {
 				t.Errorf("session %d: %v", n, err)
@@ -81,13 +82,14 @@ func TestTransactionsUnderMemoryCap(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if len(admitted) != 1 {
-		t.Fatalf("%d transactions were admitted, want 1", len(admitted))
+	if len(admitted) < 3 {
+		t.Fatalf("%d transactions were admitted, want several on disk", len(admitted))
 	}
-	large := <-admitted
-	run(large, insert(sessions)) // alone, it may exceed the budget
 	run(connect(), "BEGIN; INSERT INTO t (id) VALUES (-1); COMMIT")
-	run(large, "COMMIT")
+	run(<-admitted, "COMMIT")
+	for _, conn := range open {
+		run(conn, "ROLLBACK")
+	}
 	if got := (&diskRig{t: t, server: s}).metric("kalam_query_transaction_bytes"); got != "0" {
 		t.Errorf("the transactions have ended, but hold %s bytes", got)
 	}

@@ -1,0 +1,119 @@
+package write
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/spill"
+)
+
+// isLarge reports whether the transaction is on disk, and locks tables instead of rows. x may be nil.
+func (x *Interactive) isLarge() bool { return x != nil && x.tx.changes.Spilled() }
+
+// outgrows reports whether err would not have occurred on disk.
+func (x *Interactive) outgrows(err error) bool {
+	return (isOversized(err) || problem.Is(err, problem.OutOfMemory)) && !x.isLarge() && x.engine.canSpill()
+}
+
+// spill locks the tables that the transaction has written and some more, and moves it to disk. It keeps
+// its row locks, because a savepoint may return it to memory.
+func (x *Interactive) spill(ctx context.Context, tables ...log.TableID) error {
+	if !x.isLarge() {
+		tables = append(tables, x.tx.changes.Tables()...)
+	}
+	slices.Sort(tables)
+	for _, id := range tables {
+		if err := x.tableLocker(ctx)(id, materializer.UseWrite); err != nil {
+			return err
+		}
+	}
+	if x.isLarge() {
+		return nil
+	}
+	err := x.tx.changes.Spill(ctx, spill.Options{Dir: x.engine.Disk.Dir, Room: x.engine.Disk.Room})
+	if _, refused := errors.AsType[*rejection.Refusal](err); refused {
+		return errOvertaken
+	} else if err != nil {
+		return err
+	}
+	x.tx.preview = nil
+	x.account.MoveToDisk(true)
+	return x.account.Reserve(x.memory())
+}
+
+// tableLocker returns the materializer.Chunk.Lock of the transaction.
+func (x *Interactive) tableLocker(ctx context.Context) func(log.TableID, materializer.Use) error {
+	return func(id log.TableID, use materializer.Use) error {
+		if t := x.Catalog().TableByID(id); t == nil || t.IsNew() || id < catalog.FirstUserTable {
+			return nil
+		}
+		x.relies = true
+		if use == materializer.UseParent {
+			return x.Lock(ctx, lock.OnTable(id, lock.KeyShare), lock.KeepingKeys(id))
+		}
+		return x.Lock(ctx, lock.OnTable(id, lock.Update))
+	}
+}
+
+// apply adds the last or only mutations of a statement, which fit into memory although their effects may
+// not. The error can be errUnlocked.
+func (x *Interactive) apply(ctx context.Context, mutations ...mutation.Mutation) error {
+	if !x.isLarge() {
+		err := x.tx.changes.Evaluate(mutations)
+		if err == nil {
+			return x.grow(ctx, mutations...)
+		}
+		if !x.outgrows(err) {
+			return err
+		}
+		if err := x.spill(ctx); err != nil {
+			return err
+		}
+	}
+	if err := x.tx.changes.Write(ctx, materializer.Chunk{Mutations: mutations, Lock: x.tableLocker(ctx)}); err != nil {
+		return err
+	}
+	return x.account.Reserve(x.memory())
+}
+
+// grow is count for a transaction that can move to disk afterwards.
+func (x *Interactive) grow(ctx context.Context, mutations ...mutation.Mutation) error {
+	err := x.count(mutations...)
+	if x.outgrows(err) {
+		return x.spill(ctx)
+	}
+	return err
+}
+
+// inMemory calls add for a statement that seems to fit into memory. It reports false, and leaves the
+// transaction as it was, if the statement must be evaluated on disk.
+func (x *Interactive) inMemory(ctx context.Context, mutations, bytes int, add func() error) (bool, error) {
+	if x.isLarge() {
+		return false, nil
+	}
+	before := x.Savepoint()
+	err := x.checkFits(mutations, bytes)
+	if err == nil {
+		err = add()
+	}
+	if !x.outgrows(err) {
+		return true, err
+	}
+	return false, x.RollbackTo(ctx, before) // two statements that kept their weaker locks would deadlock
+}
+
+// checkFits reserves memory for more mutations, or fails if the transaction would outgrow one log entry.
+func (x *Interactive) checkFits(mutations, bytes int) error {
+	if x.tx.written+bytes+mutations*mutationOverhead > maxInteractiveBytes || x.engine.exceedsSpillRows(mutations) {
+		return errOversized
+	}
+	return x.reserve(mutations, bytes)
+}
