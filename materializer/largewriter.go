@@ -122,6 +122,9 @@ func (w *Writer) SettleLarge(ctx context.Context) (log.Position, error) {
 	return w.locking.position(), err
 }
 
+// UnfinishedLarge returns the large transactions that are being staged or applied.
+func (m *Materializer) UnfinishedLarge() large.Records { return m.board.Records() }
+
 // AwaitLarge waits for the large transactions that are being committed to some tables. They can
 // outlast their locks.
 func (m *Materializer) AwaitLarge(ctx context.Context, tables ...log.TableID) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 
@@ -19,34 +20,65 @@ func (a *Archive) Restore(ctx context.Context, to Target, node backup.Target) (d
 	if err != nil {
 		return done, err
 	}
-	route, warnings, err := to.choose(historiesOf(runs))
-	if err != nil {
+	r := &replay{archive: a, histories: historiesOf(runs), target: to}
+	if r.route, r.warnings, err = to.choose(r.histories); err != nil {
 		return done, err
 	}
-	r := &replay{archive: a, route: route, target: to}
-	if err := a.readJSON(ctx, route[0].baseKey(), &r.base); err != nil {
-		return done, err
-	}
-	about := r.base.About
-	about.Term = max(about.Term, route.last().Term)
-	for _, one := range route {
-		about.FeatureVersion = max(about.FeatureVersion, uint32(one.Features))
-		if to.isReachedBy(one.To) {
-			break
+	for {
+		if done, err = r.restore(ctx, node); !errors.Is(err, errRewound) {
+			done.Warnings = append(done.Warnings, r.warnings...)
+			return done, err
 		}
 	}
-	done, err = backup.RestoreArchived(ctx, a.location, about, r, node)
-	done.Warnings = append(done.Warnings, warnings...)
-	return done, err
 }
 
 // replay implements backup.Archived.
 type replay struct {
-	archive *Archive
-	route   history
-	target  Target
-	base    base
-	newest  int64 // the time of the base backup or of the newest replayed entry
+	archive   *Archive
+	histories []history
+	route     history
+	target    Target
+	base      base
+	newest    int64 // the time of the base backup or of the newest replayed entry
+	warnings  []string
+}
+
+func (r *replay) restore(ctx context.Context, node backup.Target) (backup.Restored, error) {
+	r.base = base{}
+	if err := r.archive.readJSON(ctx, r.route[0].baseKey(), &r.base); err != nil {
+		return backup.Restored{}, err
+	}
+	about := r.base.About
+	about.Term = max(about.Term, r.route.last().Term)
+	for _, one := range r.route {
+		about.FeatureVersion = max(about.FeatureVersion, uint32(one.Features))
+		if r.target.isReachedBy(one.To) {
+			break
+		}
+	}
+	return backup.RestoreArchived(ctx, r.archive.location, about, r, node)
+}
+
+var errRewound = errors.New("the restore must start again with an earlier target")
+
+// maxRewinds bounds how many overlapping commits a restore goes back over.
+const maxRewinds = 8
+
+// EndsInCommit moves the target before the decision, because no reader had seen the transaction yet.
+func (r *replay) EndsInCommit(decision log.Part) error {
+	if r.target.isLatest() {
+		return nil
+	}
+	decision.Index--
+	earlier := Target{Position: log.PositionOf(decision), Source: r.route.last().ID}
+	within := r.target.String() + " lies within the commit of a large transaction"
+	if route, _, err := earlier.choose(r.histories); err == nil && len(r.warnings) < maxRewinds {
+		r.warnings = append(r.warnings, fmt.Sprintf("%s; it is omitted, and so are all other writes after %s", within, earlier))
+		r.route, r.target = route, earlier
+		return errRewound
+	}
+	r.warnings = append(r.warnings, within+", which was completed")
+	return nil
 }
 
 func (r *replay) Copy(ctx context.Context, w io.Writer, p wire.BackupPart) error {

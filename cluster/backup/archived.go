@@ -31,6 +31,9 @@ type Archived interface {
 	HasFile(ctx context.Context, sum string) (bool, error)
 	// Replay applies the entries, and returns the time that they lead to, in microseconds.
 	Replay(ctx context.Context, apply Apply) (int64, error)
+	// EndsInCommit is called with the decision of each large transaction that the replay has left
+	// incomplete. The restore completes the transaction, unless the call returns an error.
+	EndsInCommit(decision log.Part) error
 }
 
 // RestoreArchived is Restore for the backup b in an archive.
@@ -58,6 +61,19 @@ func (r *restore) replay(ctx context.Context, l *log.Restoring, gaps []log.Gap) 
 	if err != nil {
 		return fmt.Errorf("replay the log: %w", err)
 	}
+	for _, tx := range r.state.UnfinishedLarge() {
+		if tx.Decided == 0 {
+			continue
+		}
+		if err := r.source.archived.EndsInCommit(log.Part{Group: tx.Group, Index: tx.Decided}); err != nil {
+			return err
+		}
+	}
+	return r.copyCurrentFiles(ctx)
+}
+
+// copyCurrentFiles makes r.backup describe the state, and copies its data files.
+func (r *restore) copyCurrentFiles(ctx context.Context) error {
 	files, err := manifest.InView(r.state, func(v *materializer.View) ([]manifest.File, error) {
 		r.backup.Position = v.Position().String()
 		return allFiles(v)

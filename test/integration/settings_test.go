@@ -89,7 +89,7 @@ func TestSettings(t *testing.T) {
 				s.want(s.statement(`SELECT count(*) FROM range(1000000000000) AS r(i) WHERE i % 7 = 3`), `"code":"timeout"`)
 			}},
 		},
-		"transactions": transactionSettings(), "idle": idleSettings(),
+		"transactions": transactionSettings(), "idle": idleSettings(), "expiry": expirySettings(t), "backlog": backlogSettings(t),
 
 		"init": initSettings(t), "read replica": readReplicaSettings(t),
 		"patience": append(patienceSettings(), diskSettings(t)...),

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/s3test"
 	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/test/process"
 )
 
@@ -319,4 +320,19 @@ func (r *archiveRig) checkDamage() {
 		r.fails("is missing", "backup", "verify", r.url)
 		os.WriteFile(name, intact, 0o600)
 	}
+}
+
+// The transaction has dozens of steps, so five entries before its end it is decided but incomplete.
+func TestArchiveWithinLargeTransaction(t *testing.T) {
+	r := newArchiveRig(t, t.TempDir(), 1, []int{1})
+	r.run("CREATE TABLE big (id INT PRIMARY KEY, body TEXT)")
+	const count = "SELECT count(*) FROM big"
+	before := r.note(count)
+	end, err := log.ParsePosition(r.sql(1, "INSERT INTO big SELECT range, repeat('x', 10000) FROM range(2000)")[0].Position)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.awaitArchived()
+	r.lose()
+	r.check(moment{fmt.Sprint("1:", end.Part(1).Index-5), before.read}, moment{end.String(), map[string]string{count: "[[2000]]"}})
 }

@@ -1,0 +1,75 @@
+package integration
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// archivedRanges returns the fields of the restorable ranges.
+func (s *served) archivedRanges(dir string) (all [][]string) {
+	for line := range strings.Lines(s.exits(0, "backup", "list", dir)) {
+		if strings.HasPrefix(line, "restorable") {
+			all = append(all, strings.Fields(line))
+		}
+	}
+	return all
+}
+
+func expirySettings(t *testing.T) []setting {
+	dir := t.TempDir()
+	var chunks []string
+	return []setting{
+		{"archive.url", strconv.Quote(dir), func(s *served) {
+			s.until("there is a range", func() bool { return len(s.archivedRanges(dir)) == 1 })
+			chunks, _ = filepath.Glob(dir + "/*/*/parts/*-z")
+		}},
+		{"archive.interval", `"20ms"`, func(s *served) { // by default, an idle range grows in steps of 5 s
+			var last time.Time
+			s.until("the range grows in a small step", func() bool {
+				end, _ := time.Parse(time.RFC3339, s.archivedRanges(dir)[0][2])
+				step := end.Sub(last)
+				last = end
+				return step > 0 && step < time.Second
+			})
+		}},
+		{"archive.backup_interval", `"1s"`, func(s *served) {
+			s.sql(`CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1); FLUSH TABLE t`)
+			s.until("there are several backups", func() bool { return s.archivedRanges(dir)[0][5] != "1" })
+		}},
+		{"archive.retention", `"1s"`, func(s *served) {
+			s.until("the first state has expired", func() bool {
+				return slices.ContainsFunc(chunks, func(name string) bool { _, err := os.Stat(name); return err != nil })
+			})
+			s.exits(0, "backup", "verify", dir)
+		}},
+	}
+}
+
+func backlogSettings(t *testing.T) []setting {
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "archive")
+	point := func(to string) {
+		if err := errors.Join(os.Symlink(to, link+".new"), os.Rename(link+".new", link)); err != nil {
+			t.Error(err)
+		}
+	}
+	point(dir)
+	return []setting{
+		{"archive.url", strconv.Quote(link), nil},
+		{"archive.interval", `"20ms"`, nil},
+		{"archive.max_backlog", `"1MiB"`, func(s *served) {
+			s.until("there is a range", func() bool { return len(s.archivedRanges(dir)) == 1 })
+			point(link) // every access fails
+			s.sql(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT); INSERT INTO t SELECT range, repeat('x', 100000) FROM range(20); INSERT INTO t (id) VALUES (-1)`)
+			s.until("the entries are removed", func() bool { return strings.Contains(s.output.String(), "entries that the archive lacks") })
+			s.sql(`INSERT INTO t (id) VALUES (-2)`) // Raft commits it after the removal
+			point(dir)
+			s.until("a range follows the gap", func() bool { return len(s.archivedRanges(dir)) == 2 })
+		}},
+	}
+}
