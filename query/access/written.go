@@ -210,13 +210,12 @@ func (p *Pending) RowsOnAny(paths []*Path, v *materializer.View) Rows {
 		return p.Rows(paths[0], v, false)
 	}
 	return func(yield func(Row, error) bool) {
-		seen := map[string]bool{}
-		for _, path := range paths {
+		d := distinct{paths: paths, seen: map[string]bool{}}
+		for i, path := range paths {
 			for row, err := range p.Rows(path, v, false) {
-				if (err != nil || !seen[string(row.Key)]) && !yield(row, err) || err != nil {
+				if (err != nil || d.isFirst(i, &row)) && !yield(row, err) || err != nil {
 					return
 				}
-				seen[string(row.Key)] = true
 			}
 		}
 	}
