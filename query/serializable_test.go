@@ -3,6 +3,10 @@ package query
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,12 +29,14 @@ const (
 // overtaker lets a test write between the validation of a commit and its place in the log.
 type overtaker struct {
 	*log.Log
+	table   log.TableID
 	before  atomic.Pointer[func()] // is called once, before the next batch with guards
 	guarded atomic.Int64           // counts such batches
 }
 
 func (o *overtaker) ProposeTo(ctx context.Context, g log.GroupID, batch []byte, options log.ProposeOptions) (log.Receipt, error) {
-	if b, err := mutation.DecodeBatch(batch); err == nil && len(b.Mutations) > 0 && b.Mutations[0].Op == mutation.Redefine {
+	isGuard := func(m mutation.Mutation) bool { return m.Op == mutation.Redefine && m.Partition.Table == o.table }
+	if b, err := mutation.DecodeBatch(batch); err == nil && slices.ContainsFunc(b.Mutations, isGuard) {
 		o.guarded.Add(1)
 		if f := o.before.Swap(nil); f != nil {
 			(*f)()
@@ -49,6 +55,9 @@ func openOvertaken(t *testing.T, v feature.Version) (*stack, *overtaker) {
 	s.openEngine()
 	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, ix INT, uq INT UNIQUE, plain INT, v INT); CREATE INDEX ON t (ix);
 		CREATE TABLE marks (n INT); CREATE VIEW low AS SELECT id, v FROM t WHERE plain < 25;` + resetItems)
+	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
+	s.must(err)
+	o.table = table.ID
 	return s, o
 }
 
@@ -123,11 +132,9 @@ func TestSerializableConflictsAreExact(t *testing.T) {
 func TestSerializableCommitPausesABusyTable(t *testing.T) {
 	t.Parallel()
 	s, o := openOvertaken(t, feature.Recovery-1)
-	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
-	s.must(err)
 	var overtake func()
 	overtake = func() {
-		if !s.state.Locks().IsPaused(table.ID) {
+		if !s.state.Locks().IsPaused(o.table) {
 			s.exec(touchItem(30))
 		}
 		o.before.Store(&overtake)
@@ -223,5 +230,68 @@ func TestSnapshotKeepsItsIndexesUntilAPurge(t *testing.T) {
 	}
 	if got := run(touchItem(30)); got != notSerializable {
 		t.Errorf("a search without the snapshot: %q", got)
+	}
+}
+
+func TestSerializableLargeTransaction(t *testing.T) {
+	t.Parallel()
+	s, o := openOvertaken(t, feature.Latest)
+	s.writes.SpillRows = 3
+	run := s.dialog("root")
+	for _, column := range []string{"ix", "plain"} {
+		for id, want := range map[int]string{20: notSerializable + "0\n", 30: "10\n"} {
+			s.exec("DELETE FROM marks")
+			run(beginSerializable + "INSERT INTO marks SELECT v FROM t, range(10) WHERE " + column + " = 20")
+			o.before.Store(new(func() { s.exec(touchItem(id)) }))
+			if got := run("COMMIT") + run("SELECT count(*) FROM marks"); got != want {
+				t.Errorf("a read by %s and a write of %d: %q", column, id, got)
+			}
+		}
+	}
+	for _, write := range []string{"UPDATE t SET v = 0", "UPDATE t SET id = -id", "DELETE FROM t", "TRUNCATE t", "ALTER TABLE t ALTER v TYPE TEXT"} {
+		run(beginRepeatable + "SELECT 1")
+		s.exec(touchItem(50))
+		if got := run(write) + run("ROLLBACK"); got != notSerializable {
+			t.Errorf("%s: %q", write, got)
+		}
+	}
+}
+
+// A transaction must behave as it does alone on a copy of its table, while others change the odd keys.
+func TestSnapshotAgainstACopy(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s, _ := openOvertaken(t, feature.Latest)
+	s.exec("CREATE TABLE alone (id INT PRIMARY KEY, ix INT, uq INT, plain INT, v INT)")
+	run, oracle, rnd := s.dialog("root"), s.dialog("root"), rand.New(rand.NewPCG(1, 2))
+	writes := []string{
+		"INSERT INTO t (id, ix, v) VALUES ($1, $2, 1) ON CONFLICT (id) DO UPDATE SET ix = excluded.ix RETURNING v",
+		"UPDATE t SET v = v + 1, ix = $2 WHERE id = $1 RETURNING v",
+		"DELETE FROM t WHERE ix = $2 AND id % 4 = $1 % 4",
+		"UPDATE t SET v = (SELECT count(*) FROM t WHERE ix < $2) WHERE id % 2 = $1 % 2",
+	}
+	steps := slices.Concat(writes, []string{"SAVEPOINT s", "ROLLBACK TO s", inDuckDB, "SET LOCAL enable_indexscan = on"})
+	reads := []string{"SELECT * FROM t WHERE ix >= $2 ORDER BY ix, id LIMIT 9", "SELECT * FROM t WHERE id <= $1 ORDER BY id"}
+	pick := func(from []string, parity int) string {
+		return strings.NewReplacer("$1", strconv.Itoa(2*rnd.IntN(12)+parity), "$2", strconv.Itoa(rnd.IntN(5))).Replace(from[rnd.IntN(len(from))])
+	}
+	for _, spillRows := range []int{0, 3, 0, 3} {
+		s.writes.SpillRows = spillRows
+		s.exec("DELETE FROM t; DELETE FROM alone; INSERT INTO t (id, ix, v) SELECT range, range % 5, 0 FROM range(16); INSERT INTO alone FROM t")
+		run(beginRepeatable + "SELECT 1; SAVEPOINT s")
+		oracle("BEGIN; SAVEPOINT s")
+		for range 8 {
+			s.exec(pick(writes, 1))
+		}
+		for range 20 {
+			for _, sql := range []string{pick(steps, 0), pick(reads, 0)} {
+				if got, want := run(sql), oracle(strings.ReplaceAll(sql, " t ", " alone ")); got != want {
+					t.Fatalf("%s, on disk above %d rows:\n%s\nwant\n%s", sql, spillRows, got, want)
+				}
+			}
+		}
+		if got := run("COMMIT") + oracle("COMMIT") + run("(FROM t EXCEPT FROM alone) INTERSECT (FROM t WHERE id % 2 = 0)"); got != "" {
+			t.Errorf("after the commit: %s", got)
+		}
 	}
 }

@@ -116,11 +116,12 @@ func (e *Engine) runIn(ctx context.Context, x transaction, tx *write.Transaction
 }
 
 // transactLocking runs a complete transaction, or a single statement, as an interactive transaction.
-// It holds the results until the commit has succeeded.
+// It holds the results until the commit has succeeded, and begins again after a conflict.
 func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
-	const attempts, maxDelay = 100, 50 * time.Millisecond
+	const attempts, maxDelay, patience = 100, 50 * time.Millisecond, 30 * time.Second
+	began := e.Clock.Now()
 	err := e.attemptLocking(ctx, x)
-	for i := 1; i < attempts && isolation.IsConflict(err) && x.canRepeat() && ctx.Err() == nil; i++ {
+	for i := 1; i < attempts && isolation.IsConflict(err) && x.canRepeat() && ctx.Err() == nil && e.Clock.Now().Sub(began) < patience; i++ {
 		clock.Sleep(ctx, rand.N(min(time.Duration(i)*time.Millisecond, maxDelay)))
 		err = e.attemptLocking(ctx, x)
 	}

@@ -29,7 +29,7 @@ func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, t
 	if err != nil {
 		return err
 	}
-	if len(tables) > 1 || s.Translated {
+	if len(tables) > 1 || s.Translated || s.Isolation != nil && authorize.For(s.Catalog(s.Materializer), s.Caller).ShowsAllRows(tables[0]) {
 		return s.truncateAll(ctx, truncate, tables)
 	}
 	t := tables[0]
