@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,6 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/system/durable"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -23,6 +26,9 @@ const (
 	clockFile   = "CLOCK" // cluster/timekeeper
 	stateFolder = "state" // the storage backend
 	tempFolder  = "tmp"   // the server's temporary files
+
+	backendFile    = "BACKEND"  // in stateFolder
+	redisClaimFile = "IDENTITY" // in stateFolder
 )
 
 // isRestored reports whether a restore creates an entry with this name in a data directory before
@@ -57,6 +63,30 @@ func checkRestoreTarget(dir string, parts []wire.BackupPart) error {
 		}
 		return e.IsDir() || e.Type().IsRegular() && (top != manifest.DataFolder || restored[strings.TrimSuffix(name, ".tmp")])
 	})
+}
+
+// emptyTarget is datadir.PrepareRestore, but keeps the directory's claim to the keys that an earlier
+// attempt has written to Redis, so that the next one can replace them.
+func emptyTarget(dir string) error {
+	claims := map[string][]byte{}
+	for i := range datadir.MaxGroups {
+		name := filepath.Join(datadir.GroupDir(vfs.Default, dir, log.GroupID(i+1)), stateFolder)
+		if claim, err := os.ReadFile(filepath.Join(name, redisClaimFile)); err == nil {
+			claims[filepath.Join(name, redisClaimFile)] = claim
+			if claims[filepath.Join(name, backendFile)], err = os.ReadFile(filepath.Join(name, backendFile)); err != nil {
+				return err
+			}
+		}
+	}
+	if err := datadir.PrepareRestore(dir); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(claims)) {
+		if err := errors.Join(durable.MkdirAll(vfs.Default, filepath.Dir(name), 0o700), writeFile(name, claims[name])); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // runOrState matches the results of runName and statePartOf.

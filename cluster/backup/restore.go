@@ -96,14 +96,14 @@ func restoreFrom(ctx context.Context, s *source, t Target) (Restored, error) {
 	if err := checkRestoreTarget(t.Dir, replaceable); err != nil {
 		return Restored{}, err
 	}
-	if err := datadir.PrepareRestore(t.Dir); err != nil {
+	if err := emptyTarget(t.Dir); err != nil {
 		return Restored{}, err
 	}
 	r := &restore{from: dir, source: s, target: t, backup: b, identity: datadir.FirstIdentity(t.Node, t.Node)}
 	r.identity.Cluster, r.identity.Groups = uuid.NewString(), b.Groups
 	done, err := r.run(ctx)
 	if errors.As(err, new(*DamagedError)) { // empties the directory for another backup
-		err = errors.Join(err, datadir.PrepareRestore(t.Dir))
+		err = errors.Join(err, emptyTarget(t.Dir))
 	}
 	return done, err
 }

@@ -73,3 +73,20 @@ func backlogSettings(t *testing.T) []setting {
 		}},
 	}
 }
+
+func archiveFlags(t *testing.T) map[string]flagCase {
+	dir, data := t.TempDir(), t.TempDir()
+	s := startWith(t, []setting{{"archive.url", strconv.Quote(dir), nil}, {"archive.interval", `"20ms"`, nil}})
+	s.until("there is a range", func() bool { return len(s.archivedRanges(dir)) == 1 })
+	s.stop()
+	first := s.archivedRanges(dir)[0][1]
+	return map[string]flagCase{
+		"kalam restore --to":            {[]string{"restore", dir, "--data", t.TempDir(), "--to", first}, "as of " + first},
+		"kalam restore --source":        {[]string{"restore", dir, "--data", t.TempDir(), "--source", "other"}, "is not in other"},
+		"kalam backup list --config":    {[]string{"backup", "list", "--config", sqlFile(t, "archive.url = "+strconv.Quote(dir))}, first},
+		"kalam backup remove --cluster": {[]string{"backup", "remove", t.TempDir(), "--cluster", "other"}, "nothing was deleted"},
+		"kalam serve --archive": {
+			[]string{"serve", "--data", data, "--http", "127.0.0.1:0", "--kafka=", "--postgres=", "--archive", data + "/a"}, "lost together with the data",
+		},
+	}
+}

@@ -58,6 +58,7 @@ func TestFlags(t *testing.T) {
 	}
 	s.sql(`INSERT INTO app.t VALUES (-1)`, "--idempotency-key", "once")
 	maps.Copy(cases, clusterFlags(t))
+	maps.Copy(cases, archiveFlags(t))
 	maps.Copy(cases, certFlagCases(t))
 	maps.Copy(cases, accountFlags(s))
 	maps.Copy(cases, subscribeFlags(s))
