@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -209,4 +212,24 @@ func TestReadersWaitForALargeMigration(t *testing.T) {
 	h.wantWait("SELECT median(n) FROM b")
 	h.finish()
 	h.wantRow("SELECT * FROM built", "[-1500]")
+}
+
+// A large transaction has its place in the serial order at its decision, although its rows come later.
+func TestSerializableDuringALargeCommit(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	h := startHeld(t)
+	const read = "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT n FROM b WHERE id = 1499; "
+	begun := h.send(t.Context(), "", http.MethodPost, "/v1/sql", h.body(read+"INSERT INTO docs VALUES (1)", map[string]any{"session": "new"}))
+	_, err := io.ReadAll(begun.Body)
+	must(t, errors.Join(err, begun.Body.Close()))
+	h.begin("")
+	h.clients.Go(func() {
+		_, reply := h.request("", http.MethodPost, "/v1/sql", h.body("COMMIT", map[string]any{"session": begun.Header.Get(wire.SessionHeader)}))
+		if !bytes.Contains(reply, []byte("serialization_failure")) {
+			t.Errorf("COMMIT: %s", reply)
+		}
+	})
+	h.wantWait(read + "COMMIT")
+	h.finish()
 }

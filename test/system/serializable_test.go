@@ -1,0 +1,54 @@
+package system
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/test/fixture"
+)
+
+// Each transaction inserts the number of rows in two tables. In a serial order, these numbers differ.
+func TestSerializableCluster(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	c := newClusterRig(t)
+	c.groups = 2
+	c.start(1, 2, 3)
+	for _, name := range []string{"a", "b", "c", "d"} { // the groups alternate
+		c.sql(1, "CREATE TABLE "+name+" (id INT PRIMARY KEY, n BIGINT)")
+	}
+	for round, tables := range [][2]string{{"a", "c"}, {"c", "d"}} {
+		first := 1000 * round
+		both := fmt.Sprintf("(SELECT n FROM %s WHERE id >= %[3]d UNION ALL SELECT n FROM %[2]s WHERE id >= %[3]d) x", tables[0], tables[1], first)
+		var writers sync.WaitGroup
+		for w := range 6 {
+			conn := pgtest.ConnectTo(t, "postgres://root@"+c.servers[1+w%3].Postgres+"/kalam?sslmode=disable")
+			writers.Go(func() {
+				for i := range 5 {
+					commitSerializable(t, conn, fmt.Sprintf("INSERT INTO %s SELECT %d, count(*) FROM %s", tables[w%2], first+10*w+i, both))
+				}
+			})
+		}
+		writers.Wait()
+		got := c.sql(1, "BEGIN READ ONLY; SELECT count(DISTINCT n) FROM "+both+"; COMMIT")[1]
+		if n := string(got.Rows[0][0]); n != "30" {
+			t.Errorf("30 transactions on %s saw %s different counts", tables, n)
+		}
+	}
+}
+
+func commitSerializable(t *testing.T, conn *pgtest.Conn, sql string) {
+	for ctx := fixture.Within(t, fixture.Patience); ; {
+		_, err := conn.Exec("ROLLBACK; BEGIN ISOLATION LEVEL SERIALIZABLE; " + sql + "; COMMIT")
+		if err == nil {
+			return
+		}
+		if pgtest.SQLState(err) != "40001" || ctx.Err() != nil {
+			t.Errorf("%s: %v", sql, err)
+			return
+		}
+	}
+}
