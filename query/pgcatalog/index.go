@@ -49,11 +49,17 @@ func (ix *index) methodOID() int {
 
 // allParts includes the columns of INCLUDE.
 func (ix *index) allParts() []catalog.KeyPart {
-	return slices.Concat(ix.parts, columnParts(ix.declared.Include))
+	return slices.Concat(ix.parts, includedParts(ix.of.table, ix.declared))
+}
+
+// includedParts returns the columns of INCLUDE, except hidden ones, which pg_attribute lacks.
+func includedParts(t *catalog.Table, k *catalog.Key) []catalog.KeyPart {
+	return slices.DeleteFunc(columnParts(k.Include), func(p catalog.KeyPart) bool { return t.ColumnOf(p).Hidden })
 }
 
 func includeClause(t *catalog.Table, k *catalog.Key) string {
-	return when(len(k.Include) > 0, " INCLUDE "+identifierList(partNames(t, columnParts(k.Include))))
+	parts := includedParts(t, k)
+	return when(len(parts) > 0, " INCLUDE "+identifierList(partNames(t, parts)))
 }
 
 func (ix *index) classOID(a Column) uint32 {

@@ -77,3 +77,18 @@ func TestLargeRewrites(t *testing.T) {
 	s.equal(s.checksums(), original.checksums())
 	s.wantStoredKeys("visits", "copied")
 }
+
+func TestDumpsOfATableThatKeepsItsHiddenKey(t *testing.T) {
+	t.Parallel()
+	s := startKalam(t)
+	s.psql("CREATE TABLE t (id int); ALTER TABLE t ADD PRIMARY KEY (id) INCLUDE (_key)")
+	if dump := s.dump(); !strings.Contains(dump, "PRIMARY KEY (id);") {
+		t.Error(dump)
+	}
+	if dump := s.native(`CREATE TABLE u (id INT); CREATE VIEW v AS SELECT _key AS k FROM u; ALTER TABLE u ADD PRIMARY KEY (id);
+		SHOW CREATE TABLE u`); !strings.Contains(dump, "INCLUDE") {
+		t.Error(dump)
+	}
+	s.psql("DROP VIEW v; ALTER TABLE u DROP COLUMN _key")
+	s.wantStoredKeys("u")
+}
