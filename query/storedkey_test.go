@@ -26,10 +26,10 @@ func (s *stack) hasHiddenKey(name string) bool {
 
 // tableWithDependents has a placeholder for the primary key of t.
 const tableWithDependents = `CREATE USER ann; CREATE TABLE parent (id INT PRIMARY KEY); INSERT INTO parent VALUES (0), (1), (2);
-	CREATE TABLE t (gone INT, id SERIAL %s, code INT UNIQUE, up INT REFERENCES t (code) ON DELETE SET NULL,
+	CREATE TABLE t (id SERIAL %s, code INT UNIQUE, up INT REFERENCES t (code) ON DELETE SET NULL,
 		p INT REFERENCES parent ON UPDATE CASCADE, twice INT GENERATED ALWAYS AS (code * 2) STORED) WITH (partitions = 3, history = '9 days');
 	INSERT INTO t (code, up, p) SELECT i, (i + 1) %% 40, i %% 3 FROM range(40) r(i) ORDER BY i;
-	ALTER TABLE t DROP gone, ADD note TEXT DEFAULT 'old', ALTER note SET DEFAULT 'new', ADD CONSTRAINT high CHECK (code > 5) NOT VALID;
+	ALTER TABLE t ADD note TEXT DEFAULT 'old', ALTER note SET DEFAULT 'new', ADD CONSTRAINT high CHECK (code > 5) NOT VALID;
 	CREATE INDEX by_p ON t (p); COMMENT ON TABLE t IS 'table'; COMMENT ON COLUMN t.code IS 'column'; COMMENT ON INDEX by_p IS 'index';
 	CREATE TABLE child (code INT PRIMARY KEY REFERENCES t (code) ON DELETE CASCADE); INSERT INTO child SELECT code FROM t;
 	CREATE VIEW plain AS SELECT id, p FROM t; CREATE MATERIALIZED VIEW sums AS SELECT p, sum(id) AS total FROM plain GROUP BY p;
@@ -90,6 +90,7 @@ func TestAddedKeyLosesNothing(t *testing.T) {
 		converts             bool
 	}{
 		{"DELETE FROM @ WHERE id = 2", "(id)", "history", true},
+		{"ALTER TABLE @ DROP name", "(id)", "dropped", true},
 		{"CREATE VIEW @v AS SELECT _key AS k FROM @", "(id)", "uses _key", false},
 		{"CREATE POLICY p ON @ USING (_key IS NOT NULL)", "(id)", "uses _key", false},
 		{"CREATE QUEUE @q AS SELECT id FROM @", "(id)", "queue", false},
@@ -153,7 +154,7 @@ func TestAddedKeyWithConcurrentWriters(t *testing.T) {
 	t.Parallel()
 	for _, groups := range []int{1, 3} {
 		s := openGroups(t, groups)
-		s.exec("CREATE TABLE t (id INT); INSERT INTO t SELECT -1 - i FROM range(9000) r(i)")
+		s.exec("CREATE TABLE t (id INT) WITH (partitions = 1); INSERT INTO t SELECT -1 - i FROM range(9000) r(i)")
 		var clients sync.WaitGroup
 		for client := range 3 {
 			clients.Go(func() {

@@ -52,7 +52,10 @@ func (r *Change) catchUp(ctx context.Context) error {
 	if err := r.Writer.CopyDefinitions(ctx); err != nil {
 		return err
 	}
-	return r.Log.NewCatchUp().Wait(ctx)
+	if err := r.Log.NewCatchUp().Wait(ctx); err != nil {
+		return err
+	}
+	return r.Materializer.AwaitLarge(ctx, r.Old.ID)
 }
 
 func (r *Change) currentEnds() ([]log.Offset, error) {

@@ -1,6 +1,7 @@
 package rekey
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -126,24 +128,32 @@ func (r *Change) checkHistory(ctx context.Context) error {
 	if !r.Lossless || r.Old.IsNew() {
 		return nil
 	}
-	v, err := r.view()
-	if err != nil {
+	ends, err := r.currentEnds()
+	switch {
+	case err != nil || slices.Max(ends) == 0:
 		return err
+	case r.Now-r.Old.Created > loadTime.Microseconds():
+		return Obstacle("it has more than a day of history")
+	case hasFormerColumns(r.Old):
+		return Obstacle("its history has a dropped or converted column")
 	}
-	defer v.Close()
-	ends, err := v.Ends(r.Old)
 	for p, changes := range ends {
-		if changes > 0 && r.Now-r.Old.Created > loadTime.Microseconds() {
-			return Obstacle("it has more than a day of history")
-		}
-		for _, err := range v.Keys(r.Old, log.PartitionID(p), nil) {
-			if changes--; err != nil || ctx.Err() != nil {
-				return errors.Join(err, context.Cause(ctx))
+		for from := []byte{}; from != nil; {
+			rows, next, err := r.countPage(log.PartitionID(p), from)
+			if err := cmp.Or(err, context.Cause(ctx)); err != nil {
+				return err
 			}
+			changes, from = changes-rows, next
 		}
 		if changes > 0 {
 			return Obstacle("it has a history of updates or deletes")
 		}
 	}
-	return err
+	return nil
+}
+
+func hasFormerColumns(t *catalog.Table) bool {
+	return slices.ContainsFunc(t.Versions, func(s *row.Schema) bool {
+		return slices.ContainsFunc(s.Columns, func(c row.Column) bool { return t.Schema().ColumnByID(c.ID) < 0 })
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -58,6 +59,22 @@ func (r *Change) readPage(from []byte, f func(*row.Row) error) (next []byte, _ e
 	return nil, nil
 }
 
+// countPage is like readPage, but only counts the rows of one partition.
+func (r *Change) countPage(p log.PartitionID, from []byte) (rows log.Offset, next []byte, _ error) {
+	v, err := r.view()
+	if err != nil {
+		return 0, nil, err
+	}
+	defer v.Close()
+	for e, err := range v.Keys(r.Old, p, from) {
+		if err != nil || rows == pageRows {
+			return rows, slices.Clone(e.Key), err
+		}
+		rows++
+	}
+	return rows, nil, nil
+}
+
 // inserter returns a function that emits the insertion of an old row into the hidden table.
 func (r *Change) inserter(emit func(mutation.Mutation) error) func(*row.Row) error {
 	var places []int
@@ -94,7 +111,10 @@ func (r *Change) copyAlone(ctx context.Context) error {
 	pages := make(chan []mutation.Mutation)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
+		rows := 0
 		for page := range pages {
+			r.Progress.Report("copying", int64(rows))
+			rows += len(page)
 			if _, err := r.Writer.Write(ctx, &mutation.Batch{Caller: r.Caller.Name, Mutations: page}); err != nil {
 				return err
 			}
