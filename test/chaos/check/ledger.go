@@ -17,7 +17,7 @@ func Ledger(ops []history.Op, node int, final history.Ledger) []Violation {
 		switch op := &ops[i]; {
 		case op.Kind == history.Inspect && op.Node == node && op.Value != "":
 			f.add("constraints", "%s found violations", name(op))
-		case op.Kind != history.Pay:
+		case op.Kind != history.Pay && op.Kind != history.Deliver:
 		case op.Outcome == history.OK && !slices.Contains(final.Payments, op.Value):
 			f.add("durability", "node %d lacks %s", node, name(op))
 		case op.Outcome == history.Fail && slices.Contains(final.Payments, op.Value):

@@ -112,9 +112,12 @@ func (n *Node) start(ctx context.Context) error {
 }
 
 func (n *Node) environment() (env []string) {
-	if !n.Setup.Previous { // scans must check the data files
-		env = append(env, "KALAM_STORAGE_SMALL_TABLE_ROWS=0")
-		env = append(env, "KALAM_STORAGE_UNDROP_PERIOD=0s") // the tables of earlier rounds must not fill the disk
+	if !n.Setup.Previous {
+		env = append(env,
+			"KALAM_STORAGE_SMALL_TABLE_ROWS=0",       // scans must check the data files
+			"KALAM_STORAGE_UNDROP_PERIOD=0s",         // the tables of earlier rounds must not fill the disk
+			"KALAM_LIMITS_TRANSACTION_SPILL_ROWS=50", // a few rows make a large transaction
+		)
 	}
 	if n.clock != 0 {
 		env = append(env, "KALAM_CLOCK_OFFSET="+n.clock.String())

@@ -113,11 +113,11 @@ func TestReport(t *testing.T) {
 	}
 	want := `Nodes: 3. Seed: 7.
 
-| fault | operations | ok | failed | unknown | changes | transfers | view reads | jobs | transactions | longest pause of writes | first after its end | violations |
-|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
-| during | 6 | 4 | 1 | 1 | 3 | 0 | 1 | 0 | 0 | 2.8s | 0s | 0 |
-| after | 6 | 4 | 1 | 1 | 3 | 0 | 1 | 0 | 0 | 500ms | 1.5s | 1 |
-| (the end) | | | | | | | | | | | | 0 |
+| fault | operations | ok | failed | unknown | changes | transfers | view reads | jobs | transactions | large | longest pause of writes | first after its end | violations |
+|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+| during | 6 | 4 | 1 | 1 | 3 | 0 | 1 | 0 | 0 | 0 | 2.8s | 0s | 0 |
+| after | 6 | 4 | 1 | 1 | 3 | 0 | 1 | 0 | 0 | 0 | 500ms | 1.5s | 1 |
+| (the end) | | | | | | | | | | | | | 0 |
 
 - after: rule: it broke 2 times`
 	if b.String() != want || r.Violations() != 1 {

@@ -27,19 +27,29 @@ func killLeader(ctx context.Context, s *scene) (func(context.Context) error, err
 	if err != nil {
 		return nil, err
 	}
-	s.markStart()
+	s.startInLargeCommit(ctx)
 	n.Kill()
 	return s.start, nil
 }
 
-func killMajority(_ context.Context, s *scene) (func(context.Context) error, error) {
+// startInLargeCommit delays the start of a fault until a random moment in the commit of a large transaction.
+func (s *scene) startInLargeCommit(ctx context.Context) {
+	if fraction := s.rnd.Float64(); s.load.AwaitLargeCommit(ctx, fraction) {
+		s.note("about %.0f%% into the commit of a large transaction", 100*fraction)
+	}
+	s.markStart()
+}
+
+func killMajority(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	s.startInLargeCommit(ctx)
 	for _, n := range s.majority() {
 		n.Kill()
 	}
 	return s.start, nil
 }
 
-func killAll(_ context.Context, s *scene) (func(context.Context) error, error) {
+func killAll(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	s.startInLargeCommit(ctx)
 	return s.start, cluster.Each(s.Nodes(), func(n *cluster.Node) error {
 		n.Kill()
 		return nil

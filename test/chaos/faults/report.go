@@ -117,17 +117,17 @@ func (r *Report) Violations() (n int) {
 func (r *Report) WriteMarkdown(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Nodes: %d. Seed: %d.\n\n", r.Nodes, r.Seed)
-	b.WriteString("| fault | operations | ok | failed | unknown | changes | transfers | view reads | jobs | transactions | longest pause of writes | first after its end | violations |\n")
-	b.WriteString("|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|\n")
+	b.WriteString("| fault | operations | ok | failed | unknown | changes | transfers | view reads | jobs | transactions | large | longest pause of writes | first after its end | violations |\n")
+	b.WriteString("|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|\n")
 	for i := range r.Results {
 		x := &r.Results[i]
 		if x.Ops == 0 {
-			fmt.Fprintf(&b, "| %s | | | | | | | | | | | | %d |\n", x.Fault, len(x.Violations))
+			fmt.Fprintf(&b, "| %s | | | | | | | | | | | | | %d |\n", x.Fault, len(x.Violations))
 			continue
 		}
-		fmt.Fprintf(&b, "| %s | %d | %d | %d | %d | %d | %d | %d | %d | %d | %s | %s | %d |\n", x.Fault, x.Ops, x.Outcomes[history.OK], x.Outcomes[history.Fail],
+		fmt.Fprintf(&b, "| %s | %d | %d | %d | %d | %d | %d | %d | %d | %d | %d | %s | %s | %d |\n", x.Fault, x.Ops, x.Outcomes[history.OK], x.Outcomes[history.Fail],
 			x.Outcomes[history.Info], x.Changes, x.Succeeded[history.Transfer], x.Succeeded[history.Audit], x.Succeeded[history.Complete], x.Succeeded[history.Pay],
-			duration(x.Paused), duration(x.Healed), len(x.Violations))
+			x.Succeeded[history.Deliver], duration(x.Paused), duration(x.Healed), len(x.Violations))
 	}
 	for i := range r.Results {
 		for _, v := range r.Results[i].Violations {

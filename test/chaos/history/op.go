@@ -25,6 +25,7 @@ const (
 	Complete Kind = "complete" // acknowledge the job Value and append its result
 
 	Pay     Kind = "pay"     // record the payment Value in an interactive transaction
+	Deliver Kind = "deliver" // record the delivery Value in a large transaction
 	Race    Kind = "race"    // run the statement Value, which competes for a unique or foreign key
 	Inspect Kind = "inspect" // read the names of the broken invariants (Value)
 )

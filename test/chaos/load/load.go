@@ -59,6 +59,9 @@ type Load struct {
 	hasViews                  bool
 	writeContext, readContext context.Context
 
+	largeCommits    chan time.Duration // offers largeCommitTime when a large transaction begins its commit
+	largeCommitTime time.Duration      // of the last successful one; only the supplier uses it
+
 	stopWriters context.CancelFunc
 	stopReaders context.CancelFunc
 	writers     sync.WaitGroup
@@ -81,7 +84,7 @@ const silence = 45 * time.Second
 
 // New returns clients that have not sent anything yet.
 func New(o Options) *Load {
-	l := &Load{options: o, where: map[string]int32{}, calm: make(chan struct{})}
+	l := &Load{options: o, where: map[string]int32{}, calm: make(chan struct{}), largeCommits: make(chan time.Duration)}
 	for _, t := range o.Targets {
 		l.targets = append(l.targets, newTarget(t))
 	}

@@ -19,7 +19,7 @@ const (
 		CREATE TABLE IF NOT EXISTS teams (id SERIAL PRIMARY KEY, name TEXT UNIQUE) WITH (partitions = 2);
 		CREATE TABLE IF NOT EXISTS players (id SERIAL PRIMARY KEY, team TEXT REFERENCES teams (name) ON DELETE CASCADE)
 			WITH (partitions = 2);
-		INSERT INTO wallets SELECT range, 0 FROM range(5) ON CONFLICT DO NOTHING`
+		INSERT INTO wallets SELECT range, 0 FROM range(5) ON CONFLICT DO NOTHING;` + createInventory
 
 	// brokenInvariants returns the names of those that do not hold.
 	brokenInvariants = `SELECT 'constant sum' FROM wallets HAVING sum(balance) <> 0
@@ -27,7 +27,8 @@ const (
 			WHERE balance <> (SELECT coalesce(sum(if(payee = id, amount, 0) - if(payer = id, amount, 0)), 0) FROM payments)
 		UNION SELECT 'sequence numbers differ' FROM payments GROUP BY number HAVING count(*) > 1
 		UNION SELECT 'no duplicate' FROM teams GROUP BY name HAVING count(*) > 1
-		UNION SELECT 'no orphan' FROM players WHERE team NOT IN (SELECT name FROM teams)`
+		UNION SELECT 'no orphan' FROM players WHERE team NOT IN (SELECT name FROM teams)
+		UNION ` + partialDelivery
 )
 
 // startTransactions starts the clients of interactive transactions and constraints.
@@ -43,6 +44,7 @@ func (l *Load) startTransactions(ctx context.Context) error {
 		l.writers.Go(func() { l.newWriter("payer"+n).repeat(writing, (*writer).pay) })
 		l.writers.Go(func() { l.newWriter("coach"+n).repeat(writing, (*writer).race) })
 	}
+	l.writers.Go(func() { l.newWriter("supplier").repeat(writing, (*writer).deliver) })
 	l.writers.Go(func() { l.newWriter("inspector").repeat(writing, (*writer).inspect) })
 	return nil
 }
@@ -122,12 +124,12 @@ func (w *writer) inspect(ctx context.Context) {
 	pause(ctx, 3*viewPause)
 }
 
-// ReadLedger returns the payments and the broken invariants of one node. It must follow Quiesce.
+// ReadLedger returns the payments, the deliveries and the broken invariants of one node. It must follow Quiesce.
 func (l *Load) ReadLedger(ctx context.Context, node int) (ledger history.Ledger, _ error) {
 	if !l.hasViews {
 		return ledger, nil
 	}
-	r, err := l.await(ctx, l.targets[node], "SELECT name FROM payments;"+brokenInvariants, func([]wire.Result) bool { return true })
+	r, err := l.await(ctx, l.targets[node], "SELECT name FROM payments UNION ALL SELECT name FROM deliveries;"+brokenInvariants, func([]wire.Result) bool { return true })
 	if err != nil {
 		return ledger, fmt.Errorf("read ledger at node %d: %w", l.targets[node].ID, err)
 	}
