@@ -124,7 +124,7 @@ type Retries struct {
 
 // MakeEager lets the writes of the Retries in ctx, if any, lock their rows even if nobody else holds locks.
 func MakeEager(ctx context.Context) {
-	if r, ok := ctx.Value(scopeKey{}).(*Retries); ok {
+	if r, _ := ctx.Value(scopeKey{}).(*Retries); r != nil {
 		r.eager = true
 	}
 }
