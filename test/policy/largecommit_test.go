@@ -34,11 +34,12 @@ const largeSchema = `
 	CREATE QUEUE jobs AS SELECT id FROM a WHERE n = 1 AND id % 100 = 0;
 	GRANT SELECT, SUBSCRIBE ON a, b, docs, total, pairs, far.fed, jobs TO editor`
 
-// largeWrites has more rows than spillRows, and each other statement has fewer.
+// largeWrites has more rows than spillRows, and each statement of otherWrite has fewer.
 const (
 	largeWrites = "UPDATE a SET n = 1, u = -u; UPDATE b SET n = -1, u = u + 1"
-	spillRows   = "1600"
-	otherWrite  = "INSERT INTO other SELECT range FROM range(1500)"
+	spillRows   = "500"
+	otherWrite  = `INSERT INTO other SELECT range FROM range(400); INSERT INTO other SELECT range FROM range(400, 800);
+		INSERT INTO other SELECT range FROM range(800, 1200); INSERT INTO other SELECT range FROM range(1200, 1500)`
 )
 
 // heldCommit is a server that stops in the middle of a large transaction.
@@ -48,6 +49,7 @@ type heldCommit struct {
 	held          chan struct{}
 	resumed       chan struct{}
 	resume        func()
+	armed         atomic.Bool
 	abandons      atomic.Bool       // resume ends the goroutines that apply the transaction
 	before, after map[string]string // the answers of a server that commits it in one entry
 	clients       sync.WaitGroup
@@ -74,8 +76,8 @@ func (h *heldCommit) start(t *testing.T) {
 	h.held, h.resumed, h.resume = held, resumed, sync.OnceFunc(func() { close(resumed) })
 	hold := sync.OnceFunc(func() { close(held) })
 	flags := map[string]any{"server.data": h.data, "cluster.groups": "2", "limits.transaction_spill_rows": spillRows}
-	h.world = &world{token: token(""), node: launch(t, flags, func(_ context.Context, done, total int) {
-		if 3*done < total {
+	h.world = &world{token: token(""), node: launch(t, flags, func(_ context.Context, done, _ int) {
+		if done == 0 || !h.armed.Load() {
 			return
 		}
 		hold()
@@ -90,6 +92,7 @@ func (h *heldCommit) start(t *testing.T) {
 
 // begin returns when some but not all steps of the transaction are applied.
 func (h *heldCommit) begin(definitions string) {
+	h.armed.Store(true)
 	h.clients.Go(func() { h.admin("BEGIN; " + largeWrites + definitions + "; COMMIT") })
 	select {
 	case <-h.held:
