@@ -141,7 +141,7 @@ func (c Config) ranges() []error {
 		within("query_cache.max_plans", c.QueryCache.MaxPlans, 1, 1e7),
 		within("sharding.hash_shards", c.Sharding.HashShards, 1, 1024),
 		within("compaction.history", time.Duration(limit.Setting(c.Compaction.History)), 0, 100*365*24*time.Hour),
-		within("storage.undrop_period", c.Storage.UndropPeriod, 0, 365*24*time.Hour),
+		within("storage.undrop_period", c.Storage.UndropPeriod, 0, 100*365*24*time.Hour),
 		within("lake.snapshot_age", c.Lake.SnapshotAge, time.Second, 24*time.Hour),
 		within("s3.timeout", c.S3.Timeout, 100*time.Millisecond, time.Hour),
 		within("flush.rows", limit.Setting(c.Flush.Rows), 0, large),
