@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/spill"
 )
 
@@ -159,6 +160,16 @@ func TestWorkspaceAssumesWhatFollowsItsLock(t *testing.T) {
 		if rows := s.rows(s.table("tree")); problem.Is(err, problem.Serialization) != overtaken || len(rows) != want {
 			t.Errorf("overtaken %v: %v, %v", overtaken, rows, err)
 		}
+	}
+}
+
+func TestWorkspaceReportsNoUndoneVersion(t *testing.T) {
+	s := newTree(t)
+	w := s.workspace(spill.Options{})
+	s.ok(w.Write(t.Context(), Chunk{Mutations: []mutation.Mutation{s.upsert("tree", 0, "renamed", 0)}, More: true}))
+	err := w.Write(t.Context(), s.children(-9, 1))
+	if r, ok := errors.AsType[*rejection.Refusal](err); !ok || r.Version != 0 || r.Mutation != 9 {
+		t.Errorf("got %v, %+v", err, r)
 	}
 }
 

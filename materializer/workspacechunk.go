@@ -110,10 +110,12 @@ func (e *chunkEvaluator) mutate(place int) error {
 		e.Use(m.Partition.Table, UseWrite)
 	}
 	refused, err := s.mutate(s.entry, place, m)
-	if err != nil {
+	if err = cmp.Or(err, e.store.File.Err()); err != nil {
 		return err
 	}
 	if refused != nil {
+		e.store.Restore(e.next.Version) // the error describes the row as it is without the statement
+		e.forgetLookups()
 		return errorOf(s.refuse(place, m, refused))
 	}
 	switch {

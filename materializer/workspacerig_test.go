@@ -35,7 +35,7 @@ func (r *largeRig) workspace(o spill.Options) *Workspace {
 
 func errorWithDetail(err error) string {
 	if r, ok := errors.AsType[*rejection.Refusal](err); ok {
-		return fmt.Sprint(err, " ", r.Detail, " ", r.Version)
+		return fmt.Sprint(err, " ", r.Detail)
 	}
 	return fmt.Sprint(err)
 }
@@ -56,7 +56,7 @@ func (x *twin) run(ms []mutation.Mutation, unit int) error {
 		}
 	})
 	if errorWithDetail(err) != errorWithDetail(wantErr) || err == nil && !slices.Equal(got, want) {
-		x.t.Fatalf("on disk: %v, %s\nin memory: %v, %s", got, errorWithDetail(err), want, errorWithDetail(wantErr))
+		x.t.Fatalf("on disk: %s, %v\nin memory: %s, %v", errorWithDetail(err), got, errorWithDetail(wantErr), want)
 	}
 	if err == nil {
 		x.kept = append(x.kept, ms)
