@@ -31,12 +31,13 @@ func (r *shortRead) runIsolated(ctx context.Context, c *call.Call, p *Plan) (err
 	if slices.ContainsFunc(r.Scans, func(s *plan.Scan) bool { return !hasPast(s.Table) || !x.HasIndexes(s.Table) }) {
 		return errNoSnapshot
 	}
-	if len(r.Scans) > 0 {
-		if r.env.View, err = x.View(); err != nil {
-			return errNoSnapshot
-		}
-		defer r.env.View.Close()
+	if len(r.Scans) == 0 {
+		return r.runNow(ctx, p)
 	}
+	if r.env.View, err = x.View(); err != nil {
+		return errNoSnapshot
+	}
+	defer r.env.View.Close()
 	r.env.Catalog = x.Catalog.Version()
 	var reads []*readset.Read
 	if x.IsSerializable() && !c.Describe {
