@@ -26,9 +26,6 @@ const (
 	clockFile   = "CLOCK" // cluster/timekeeper
 	stateFolder = "state" // the storage backend
 	tempFolder  = "tmp"   // the server's temporary files
-
-	backendFile    = "BACKEND"  // in stateFolder
-	redisClaimFile = "IDENTITY" // in stateFolder
 )
 
 // isRestored reports whether a restore creates an entry with this name in a data directory before
@@ -70,12 +67,13 @@ func checkRestoreTarget(dir string, parts []wire.BackupPart) error {
 func emptyTarget(dir string) error {
 	claims := map[string][]byte{}
 	for i := range datadir.MaxGroups {
-		name := filepath.Join(datadir.GroupDir(vfs.Default, dir, log.GroupID(i+1)), stateFolder)
-		if claim, err := os.ReadFile(filepath.Join(name, redisClaimFile)); err == nil {
-			claims[filepath.Join(name, redisClaimFile)] = claim
-			if claims[filepath.Join(name, backendFile)], err = os.ReadFile(filepath.Join(name, backendFile)); err != nil {
-				return err
+		folder := filepath.Join(datadir.GroupDir(vfs.Default, dir, log.GroupID(i+1)), stateFolder)
+		for _, name := range []string{"IDENTITY", "BACKEND", "FLOOR"} { // only Redis has the first
+			content, err := os.ReadFile(filepath.Join(folder, name))
+			if err != nil {
+				break
 			}
+			claims[filepath.Join(folder, name)] = content
 		}
 	}
 	if err := datadir.PrepareRestore(dir); err != nil {

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/s3test"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 	"kalamlog.dev/kalam/test/process"
 )
 
@@ -148,6 +149,12 @@ func (r *archiveRig) note(queries ...string) moment {
 	return m
 }
 
+func (r *archiveRig) halt() {
+	if err := r.servers[r.node].Stop(r.ctx); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
 // lose kills all nodes and deletes their data.
 func (r *archiveRig) lose() {
 	for node := range r.servers {
@@ -253,9 +260,7 @@ func TestArchiveOutage(t *testing.T) {
 	r.run("ALTER TABLE people ADD COLUMN n INT")
 	r.complete("COMPACT TABLE people") // the next start deletes the replaced file
 	r.eventually("the metrics show the outage", func() bool { return r.metric("failures_total") > 0 && r.metric("lag_seconds") > 0 })
-	if err := r.servers[1].Stop(r.ctx); err != nil {
-		t.Fatal(err)
-	}
+	r.halt()
 	r.start(1)
 	r.complete("FLUSH TABLE marks")
 	proxy.Set(s3test.None)
@@ -271,9 +276,7 @@ func TestArchiveOutage(t *testing.T) {
 	r.awaitArchived()
 	r.wantRanges(2)
 	last := r.note("SELECT * FROM people")
-	if err := r.servers[1].Stop(r.ctx); err != nil { // it archives the last write
-		t.Fatal(err)
-	}
+	r.halt() // archives the last write
 	r.lose()
 	r.check(during, moment{"latest", last.read})
 	r.fails("is not in any range", "restore", "--to", inGap.to)
@@ -287,6 +290,7 @@ func TestArchiveOfSeveralClusters(t *testing.T) {
 	r.complete("FLUSH TABLE marks")
 	undone := r.note()
 	r.awaitArchived()
+	r.halt()
 	r.lose()
 	r.checkDamage()
 
@@ -334,5 +338,13 @@ func TestArchiveWithinLargeTransaction(t *testing.T) {
 	}
 	r.awaitArchived()
 	r.lose()
-	r.check(moment{fmt.Sprint("1:", end.Part(1).Index-5), before.read}, moment{end.String(), map[string]string{count: "[[2000]]"}})
+	within := fmt.Sprint("1:", end.Part(1).Index-5)
+	r.check(moment{within, before.read}, moment{end.String(), map[string]string{count: "[[2000]]"}})
+	t.Run("redis", func(t *testing.T) { // the restore loads its state twice
+		k := newKillRig(t, "KALAM_STORAGE_BACKEND=redis", "KALAM_STORAGE_REDIS="+redistest.Start(t, redistest.Durable...).URL())
+		if out := k.mustKalam("restore", r.url, "--to", within, "--data", k.options.Data); !strings.Contains(out, "it is omitted") {
+			t.Errorf("no warning in %s", out)
+		}
+		k.verify()
+	})
 }
