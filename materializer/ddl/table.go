@@ -129,7 +129,9 @@ func (e *Editor) ExpectUnchanged(t *catalog.Table) *Editor {
 func (e *Editor) ReplaceTable(t *catalog.Table, now int64) *Editor {
 	c := e.Catalog
 	old, err := c.Table(t.Namespace, t.Name)
-	if err != nil {
+	if hidden := c.TableByID(t.ID); t.FilledBy != 0 && hidden != nil {
+		old = hidden
+	} else if err != nil {
 		return e.check(err)
 	}
 	t = t.Copy()

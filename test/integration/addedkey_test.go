@@ -30,7 +30,7 @@ func TestAddedKeyOnEveryInterface(t *testing.T) {
 	}
 	s.want(strings.Join(keys, " "), "1 2 1 2")
 	s.want(s.body(http.MethodGet, "/v1/tables/default/d/rows/1", ""), `{"id":1,"name":"c"}`)
-	s.want(s.body(http.MethodGet, "/v1/subscribe?poll=0&sql=SELECT+*+FROM+d", ""), `"key":[1]`)
+	s.want(s.body(http.MethodGet, "/v1/subscribe?poll=0&sql=SELECT+*+FROM+d", ""), `"row":{"id":1,"name":"c"}`)
 	s.sql("FLUSH TABLE d")
 	if lake := s.body(http.MethodGet, "/iceberg/v1/namespaces/default/tables/d", ""); strings.Contains(lake, `"_key"`) || !strings.Contains(lake, `"name":"id"`) {
 		t.Error(lake)
