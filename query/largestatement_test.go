@@ -215,6 +215,28 @@ func TestLargeAndSmallWritersQueue(t *testing.T) {
 	s.wantResult("SELECT sum(v) FROM t", "280\n")
 }
 
+// Both scripts hold a weak lock on the table when they become large.
+func TestLargeScriptsSurviveTheirDeadlock(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s := openStack(t).spillAt(5)
+	s.exec("CREATE TABLE t (id INT PRIMARY KEY, v INT); CREATE TABLE gate (id INT PRIMARY KEY); INSERT INTO t SELECT range, 0 FROM range(10)")
+	gate := s.dialog("root")
+	gate("BEGIN; INSERT INTO gate VALUES (0), (1)")
+	var scripts sync.WaitGroup
+	for i := range 2 {
+		scripts.Go(func() {
+			if _, err := s.run(fmt.Sprintf("BEGIN; DELETE FROM t WHERE id = %d; INSERT INTO gate VALUES (%[1]d); UPDATE t SET v = v + 1; COMMIT", i)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	s.awaitResult("SELECT count(*) FROM system.lock_waits", "2\n")
+	gate("ROLLBACK")
+	scripts.Wait()
+	s.wantResult("SELECT sum(v) FROM t", "16\n")
+}
+
 // The first chunks remove the row that gives access to the others.
 func TestPoliciesDoNotSeeTheirLargeStatement(t *testing.T) {
 	t.Parallel()

@@ -64,6 +64,7 @@ type transaction struct {
 	first, last int           // places of BEGIN and of the end
 	out         Sink
 	tracked     *activity.Request // may be nil
+	script      bool              // it has not asked for locks, so a deadlock must not end it
 }
 
 // lastOf returns the place of the COMMIT or ROLLBACK that ends the transaction begun at first.
@@ -98,6 +99,7 @@ func (e *Engine) transact(ctx context.Context, x transaction) error {
 	}
 	err := e.writes.Transact(ctx, script, x.out)
 	if write.NeedsTransaction(err) {
+		x.script = true
 		return e.transactLocking(ctx, x)
 	}
 	return parse.InStatement(call.AsProblem(ctx, err), x.last+1)
@@ -121,7 +123,8 @@ func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
 	const attempts, maxDelay, patience = 100, 50 * time.Millisecond, 30 * time.Second
 	began := e.Clock.Now()
 	err := e.attemptLocking(ctx, x)
-	for i := 1; i < attempts && isolation.IsConflict(err) && x.canRepeat() && ctx.Err() == nil && e.Clock.Now().Sub(began) < patience; i++ {
+	lost := func() bool { return isolation.IsConflict(err) || x.script && problem.Is(err, problem.Deadlock) }
+	for i := 1; i < attempts && lost() && x.canRepeat() && ctx.Err() == nil && e.Clock.Now().Sub(began) < patience; i++ {
 		clock.Sleep(ctx, rand.N(min(time.Duration(i)*time.Millisecond, maxDelay)))
 		err = e.attemptLocking(ctx, x)
 	}

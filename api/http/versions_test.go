@@ -216,7 +216,7 @@ func TestAtomicBodies(t *testing.T) {
 	}
 }
 
-// TestAtomicStatements checks that a statement affecting many rows is atomic or rejected, unless
+// TestAtomicStatements checks that a statement affecting many rows is atomic, unless
 // the request allows it to run in steps.
 func TestAtomicStatements(t *testing.T) {
 	suite.Long(t)

@@ -48,8 +48,9 @@ func TestUserMemoryCoversAllSessions(t *testing.T) {
 		return err
 	}
 	mustExec(t, a, "BEGIN; INSERT INTO t SELECT generate_series(1, 10000)")
-	hasState(t, load(), "53200")
-	mustExec(t, a, "COMMIT")
+	mustExec(t, b, "SET lock_timeout = 1")
+	hasState(t, load(), "55P03") // it must move to disk, and so needs the whole table
+	mustExec(t, a, "COMMIT; BEGIN; INSERT INTO t VALUES (10001)")
 	noError(t, load())
 }
 

@@ -45,8 +45,8 @@ type Kind struct {
 	Frozen *Frozen // if the batch is one of several of a statement
 }
 
-// Frozen holds the policies of a table as they were bound when a statement began, so that they do not
-// depend on its earlier batches.
+// Frozen holds the policies of a table as they were bound when a statement began, so that the same
+// apply to all its batches.
 type Frozen struct {
 	table  log.TableID
 	bounds bounds

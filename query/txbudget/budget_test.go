@@ -46,6 +46,16 @@ func TestBudget(t *testing.T) {
 	begin("root", 1, false)
 	end()
 
+	begin("ann", 100, true)
+	for i := range 3 { // those on disk have their own budget
+		a := begin("root", 0, true)
+		a.MoveToDisk(true)
+		if err := a.Reserve(7 << 20); (err == nil) != (i < 2) {
+			t.Errorf("transaction %d on disk: %v", i, err)
+		}
+	}
+	end()
+
 	a := begin("root", 2, true)
 	a.UserLimit = 3 << 20
 	if err := a.Reserve(4 << 20); !problem.Is(err, problem.OutOfMemory) {

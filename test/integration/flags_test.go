@@ -34,6 +34,7 @@ func TestFlags(t *testing.T) {
 	t.Parallel()
 	s := startWith(t, nil)
 	s.sql(`CREATE SCHEMA app; CREATE TABLE app.t (id BIGINT PRIMARY KEY); CREATE USER ann`)
+	s.sql(`CREATE TABLE chain (id BIGINT PRIMARY KEY, last BIGINT REFERENCES chain)`) // a step cannot refer to a later one
 	backup := filepath.Join(t.TempDir(), "backup")
 	cases := map[string]flagCase{
 		"kalam backup --url":          {[]string{"backup", backup, "--url", s.url}, "backup of cluster"},
@@ -53,7 +54,7 @@ func TestFlags(t *testing.T) {
 		"kalam sql --timeout":         {sqlArgs(s, `SELECT count(*) FROM range(1000000000000) AS r(i) WHERE i % 7 = 3`, "--timeout", "100ms"), "[timeout"},
 		"kalam sql --memory-limit":    {sqlArgs(s, `SELECT length(string_agg(repeat('x', 1000), '')) FROM range(50000)`, "--memory-limit", "16MiB"), "out_of_memory"},
 		"kalam sql --threads":         {sqlArgs(s, `SELECT 1`, "--threads", "-1"), "no number of threads"},
-		"kalam sql --atomic":          {sqlArgs(s, `INSERT INTO app.t SELECT i FROM range(1, 100002) AS r(i)`, "--atomic=false"), "(100001 rows"},
+		"kalam sql --atomic":          {sqlArgs(s, `INSERT INTO chain SELECT i, 2000 FROM range(2001) AS r(i)`, "--atomic=false"), "foreign key"},
 		"kalam sql --idempotency-key": {sqlArgs(s, `INSERT INTO app.t VALUES (-1)`, "--idempotency-key", "once"), "(1 row"},
 	}
 	s.sql(`INSERT INTO app.t VALUES (-1)`, "--idempotency-key", "once")

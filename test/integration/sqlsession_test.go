@@ -32,6 +32,9 @@ func transactionSettings() []setting {
 		inSession(s, "new", `BEGIN`)
 		_, body := inSession(s, "new", `BEGIN`)
 		s.want(body, "already has 1 open transactions")
+	}}, {"limits.transaction_spill_rows", `10`, func(s *served) {
+		s.sql(`CREATE TABLE spilled (id INT PRIMARY KEY); INSERT INTO spilled SELECT * FROM range(10) RETURNING _offset`)
+		s.want(s.statement(`INSERT INTO spilled SELECT * FROM range(10, 21) RETURNING _offset`), "not known before the transaction commits")
 	}}}
 }
 
