@@ -169,7 +169,7 @@ func (f *Enforcer) Rollback() {
 // Accept implements apply.Feature. The step commits the staged entries.
 func (f *Enforcer) Accept(log.Appender) error {
 	for id, s := range f.stores {
-		if f.resolve(id).Key == nil { // if the batch has also created it, it never gets a partition
+		if f.step.Candidate().StoredTable(id.table).KeyByID(id.key) == nil { // if the batch has also created it, it never gets a partition
 			s.Discard()
 		}
 	}
