@@ -31,7 +31,7 @@ type Erasure struct {
 // eraseNodes is the last step. A node answers with a VersionConflict if a file that it has to erase is
 // still in use. Segments end at different offsets on each node, so the leader cannot foresee that.
 func (p *purge) eraseNodes(ctx context.Context) error {
-	if err := p.options.Garbage.ClearDropped(ctx, func(t *catalog.Table) bool { return t.ID == p.table }); err != nil {
+	if err := p.clearIfDropped(ctx); err != nil {
 		return err
 	}
 	if err := p.options.Garbage.ForgetDropped(ctx); err != nil {
@@ -50,6 +50,11 @@ func (p *purge) eraseNodes(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// clearIfDropped makes a drop of the purged table final, because the other steps skip such a table.
+func (p *purge) clearIfDropped(ctx context.Context) error {
+	return p.options.Garbage.ClearDropped(ctx, func(t *catalog.Table) bool { return t.ID == p.table })
 }
 
 // erasures runs the erasures of a node one at a time. They outlast the leader's requests.

@@ -254,7 +254,7 @@ func (p *purge) flushTo(ctx context.Context, t *catalog.Table, ends map[log.Part
 }
 
 // rewriteFiles replaces the data files that contain removed changes, or the values of a dropped or
-// converted column. It then gives up all dropped tables, which may hold copies of the rows.
+// converted column.
 func (p *purge) rewriteFiles(ctx context.Context) error {
 	for id := range p.Before {
 		// The first compaction may have begun before the removal. The second cannot have.
@@ -271,7 +271,7 @@ func (p *purge) rewriteFiles(ctx context.Context) error {
 			return err
 		}
 	}
-	return p.options.Garbage.ClearDropped(ctx, func(*catalog.Table) bool { return true })
+	return p.clearIfDropped(ctx) // before the position of the erasure is taken
 }
 
 func holdErased(t *history.Table) bool {

@@ -17,11 +17,13 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
@@ -112,8 +114,8 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 	if t.Kind == catalog.User && !st.Caller.AllRows {
 		warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
 	}
-	if len(c.DroppedTables()) > 0 {
-		warnings = append(warnings, "the purge also erases all dropped tables; UNDROP cannot restore them afterwards")
+	if slices.ContainsFunc(c.DroppedTables(), ownedBy(c, st)) {
+		warnings = append(warnings, "the purge also erases all dropped tables that you could restore")
 	}
 	for _, place := range convertedColumns(t, x.Where) {
 		name := t.Schema().Columns[place].Name
@@ -185,6 +187,11 @@ func (e *Engine) checkUnreferenced(ctx context.Context, st call.Statement, t *ca
 	return nil
 }
 
+// ownedBy selects the dropped tables that a purge erases, because they may hold copies of its rows.
+func ownedBy(c *catalog.Catalog, st call.Statement) func(*catalog.Table) bool {
+	return func(t *catalog.Table) bool { return undo.Owns(c, &st.Caller, t) }
+}
+
 // commitPurge writes the job with an entry of the audit log, which omits the condition.
 func (e *Engine) commitPurge(
 	ctx context.Context, st call.Statement, once write.Once, q manifest.PurgeRequest, job []mutation.Mutation,
@@ -200,7 +207,10 @@ func (e *Engine) commitPurge(
 		return receipt, err
 	}
 	b := once.Batch(st.Call)
-	b.Mutations = append(job, audited)
+	c := e.Materializer.Catalog()
+	if b.Mutations, err = ddl.Edit(c).Add(append(job, audited), nil).ClearDropped(ownedBy(c, st)).Result(); err != nil {
+		return receipt, err
+	}
 	if receipt, err = e.Writer.Write(ctx, &b); err == nil {
 		once.Note(receipt)
 	}

@@ -326,7 +326,7 @@ func forWatchers() []string {
 func (m *matrix) testSystemTables() {
 	tables := inSource(m.t, "query/describe", `Namespace: "(\w+)", Name: "(\w+)"`)
 	for _, name := range inSource(m.t, "materializer/catalog", `systemTable\(System\w+, "(\w+)"`) {
-		if name != "credentials" && name != "definitions" { // nobody can name them, one group has no definitions
+		if name != "credentials" && name != "dropped_tables" && name != "definitions" { // nobody can name them, one group has no definitions
 			tables = append(tables, "system."+name)
 		}
 	}

@@ -140,28 +140,22 @@ func TestUndropPeriodInACluster(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	nodes := newClockedCluster(t)
-	for _, n := range nodes {
-		n.settings["storage.undrop_period"] = "3h"
-	}
 	openAll(t, nodes, 0, 0, 0)
-	advance := func(d time.Duration) {
-		for _, n := range nodes {
-			n.offset.Store(int64(d))
-		}
-	}
 	s := &nodes[0].served
-	s.sql(`CREATE TABLE early AS SELECT 1 AS n; CREATE TABLE late AS SELECT 2 AS n; DROP TABLE early`)
-	advance(2 * time.Hour)
-	s.sql(`DROP TABLE late; CREATE TABLE t (id INT PRIMARY KEY, v INT, n INT) WITH (retention = '1 minute', partitions = 1);
-		INSERT INTO t VALUES (1, 3, 0)`)
-	s.sql(`ALTER TABLE t DROP v; UPDATE t SET n = 1`)
-	s.flush("t", 1)
-	advance(4 * time.Hour)
-	s.until("the first table expires", func() bool { return !strings.Contains(s.answer(`SHOW DROPPED`), "early") })
+	s.sql(`CREATE TABLE a AS SELECT 1 AS n; CREATE TABLE b AS SELECT 2 AS n; DROP TABLE a, b;
+		CREATE TABLE t (id INT PRIMARY KEY, v INT) WITH (retention = '1 second', partitions = 1); INSERT INTO t VALUES (1, 3)`)
+	s.sql(`ALTER TABLE t DROP v, ADD n INT; UPDATE t SET n = 1`)
 	s.trimLog("t", "1") // only the insert
-	nodes[1].sql(`UNDROP TABLE late; UNDROP COLUMN v FROM t`)
-	nodes[2].wantAnswer(`SELECT late.n, v FROM late, t`, `[[2,3]]`)
+	nodes[1].sql(`UNDROP TABLE a, b; UNDROP COLUMN v FROM t INTO n`)
+	nodes[2].await(`SELECT n FROM t`, "3")
+	nodes[2].wantAnswer(`INSERT INTO a VALUES (0); INSERT INTO b VALUES (0); SELECT max(a.n), max(b.n) FROM a, b`, `[[1,2]]`)
+	s.sql(`DROP TABLE a, b`)
 	s.exits(0, "verify", "--url", s.url)
+	s.awaitMetric("kalam_materializer_dropped_tables 2")
+	for _, n := range nodes {
+		n.offset.Store(int64(25 * time.Hour))
+	}
+	s.awaitMetric("kalam_materializer_dropped_tables 0")
 }
 
 func TestUndropOnAllInterfaces(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 
 // owned returns the dropped tables of the caller, the latest first.
 func (s *Undoer) owned(c *catalog.Catalog) []*catalog.Table {
-	all := slices.DeleteFunc(c.DroppedTables(), func(t *catalog.Table) bool { return !s.owns(c, t) })
+	all := slices.DeleteFunc(c.DroppedTables(), func(t *catalog.Table) bool { return !Owns(c, &s.Caller, t) })
 	slices.SortFunc(all, func(a, b *catalog.Table) int {
 		return cmp.Or(cmp.Compare(b.Dropped.At, a.Dropped.At), cmp.Compare(b.DefinedAt(), a.DefinedAt()))
 	})
@@ -49,7 +49,7 @@ func (s *Undoer) Clear(ctx context.Context, st parse.ClearDropped) (result.Summa
 			}
 			named = append(named, found...)
 		}
-		return ddl.Edit(c).ClearDropped(func(t *catalog.Table) bool { return named == nil && s.owns(c, t) || slices.Contains(named, t) }).Result()
+		return ddl.Edit(c).ClearDropped(func(t *catalog.Table) bool { return named == nil && Owns(c, &s.Caller, t) || slices.Contains(named, t) }).Result()
 	})
 }
 

@@ -67,15 +67,15 @@ func restrictedRoles(r *rights.Rights, t *catalog.Table) []byte {
 	return sum[:]
 }
 
-// owns reports whether the caller may see, restore and clear a dropped table. The owner of its schema
+// Owns reports whether a caller may see, restore and clear a dropped table. The owner of its schema
 // must have been that at the drop, and still be it.
-func (s *Undoer) owns(c *catalog.Catalog, t *catalog.Table) bool {
-	if scope := s.Caller.Login.Scope; !scope.Covers(t.Namespace) || scope != nil && scope.Access != 0 && scope.Access&identity.Own == 0 {
+func Owns(c *catalog.Catalog, caller *identity.Caller, t *catalog.Table) bool {
+	if scope := caller.Login.Scope; !scope.Covers(t.Namespace) || scope != nil && scope.Access != 0 && scope.Access&identity.Own == 0 {
 		return false
 	}
 	schema := rights.Object{Schema: t.Namespace}
-	return s.Caller.Admin || slices.ContainsFunc(t.Dropped.Grants, func(g *rights.Grant) bool {
-		return g.Access&identity.Own != 0 && survives(c, t, g.Role) && c.Rights().IsMember(&s.Caller, g.Role) &&
+	return caller.Admin || slices.ContainsFunc(t.Dropped.Grants, func(g *rights.Grant) bool {
+		return g.Access&identity.Own != 0 && survives(c, t, g.Role) && c.Rights().IsMember(caller, g.Role) &&
 			(g.On() == t.Object() || g.On() == schema && (t.Dropped.WithSchema || c.OwnerOf(schema) == g.Role))
 	})
 }

@@ -115,7 +115,7 @@ func (r *restore) admit(t target) error {
 		}
 	}
 	for _, id := range needed {
-		if other := r.before.DroppedTable(id); other != nil && !r.includes(id) && r.owns(r.before, other) {
+		if other := r.before.DroppedTable(id); other != nil && !r.includes(id) && Owns(r.before, &r.Caller, other) {
 			return problem.New(problem.DependentObjects, "%s depends on the dropped table %s", t.QualifiedName(), other.QualifiedName()).
 				WithHint("name both tables in one UNDROP TABLE")
 		}

@@ -31,7 +31,8 @@ function Drop({ table }: { table: Relation }): ReactNode {
   return (
     <FormDialog title={`Drop the ${table.kind}?`} action="Drop" danger run={drop}>
       <p>
-        <strong>{table.name}</strong> and its history are deleted. This cannot be undone.
+        <strong>{table.name}</strong> and its history are deleted. Only a table can be restored, with UNDROP TABLE and
+        for a limited time.
       </p>
       <Input label="Type its name to confirm" name="name" required />
     </FormDialog>
