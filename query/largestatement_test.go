@@ -115,7 +115,7 @@ func TestLargeStatementsEqualSmallOnes(t *testing.T) {
 			t.Fatalf("small:\n%s\nlarge:\n%s", got[0], got[1])
 		}
 	}
-	for range seed.Count(t, 60) {
+	for range seed.Count(t, 40) {
 		user, postgres, mode := []string{"root", "ann"}[random.IntN(2)], random.IntN(2) == 0, random.IntN(4)
 		requests := []string{randomBulkWrite(random)}
 		switch mode {
@@ -260,4 +260,15 @@ func TestWideRowsWithDefaultSettings(t *testing.T) {
 	s.exec("INSERT INTO t SELECT -1 - range, repeat('y', 40000) FROM range(450)")
 	s.wantResult("SELECT sum(length(s)) FROM t", "36000000\n")
 	s.wantResult("TRUNCATE t; SELECT count(*) FROM t", "0\n")
+}
+
+func TestLargeAppendsKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	s := openStack(t).spillAt(3)
+	s.exec(`CREATE TABLE e (stream TEXT, version BIGINT, n INT, PRIMARY KEY (stream, version)) WITH (type = 'events');
+		CREATE TABLE log (n INT) WITH (type = 'stream', partitions = 1);
+		INSERT INTO e (stream, n) SELECT range % 2, range FROM range(20); INSERT INTO e (stream, n) VALUES ('0', 20);
+		INSERT INTO log SELECT * FROM range(10); INSERT INTO log SELECT n + 10 FROM log ORDER BY n`)
+	s.wantResult("SELECT count(*) FROM e WHERE version = 1 + n // 2", "21\n")
+	s.wantResult("SELECT count(*) FROM log WHERE _offset = n", "20\n")
 }

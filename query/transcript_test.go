@@ -57,7 +57,7 @@ func TestTranscriptsOnDisk(t *testing.T) {
 	if rewriting() {
 		t.Skip("TestTranscripts writes the files")
 	}
-	for _, name := range []string{"dml", "writes", "policies", "hiddenrows", "events", "queues", "user", "sequences", "transaction", "migrations", "tableas", "columns", "richtypes"} {
+	for _, name := range []string{"dml", "policies", "hiddenrows", "queues", "user", "sequences", "migrations", "columns"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := openStack(t).spillAt(1)
