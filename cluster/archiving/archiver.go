@@ -137,7 +137,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 	}
 	a.listed = a.o.Clock.Now()
 	runs, err := a.o.Archive.runs(ctx, a.o.Cluster)
-	if i := slices.IndexFunc(runs, func(r run) bool { return r.damage == nil && r.TimeReset == a.o.Log.ResetAt() }); i >= 0 {
+	if i := slices.IndexFunc(runs, func(r run) bool { return r.damage == nil && !r.Expired && r.TimeReset == a.o.Log.ResetAt() }); i >= 0 {
 		a.observe(runs[i])
 	}
 	return err

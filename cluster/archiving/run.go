@@ -85,7 +85,15 @@ func (r run) precedes(next run) bool {
 }
 
 // runs returns the runs of a cluster, or of all clusters for "". The run that reaches furthest is first.
-func (a *Archive) runs(ctx context.Context, cluster string) (all []run, _ error) {
+func (a *Archive) runs(ctx context.Context, cluster string) ([]run, error) {
+	all, err := a.readRuns(ctx, cluster)
+	if slices.ContainsFunc(all, func(r run) bool { return r.Expired }) { // its successor may be newer than the listing
+		return a.readRuns(ctx, cluster)
+	}
+	return all, err
+}
+
+func (a *Archive) readRuns(ctx context.Context, cluster string) (all []run, _ error) {
 	names, err := a.names(ctx, path.Join(runsFolder, cluster))
 	if err != nil {
 		return nil, fmt.Errorf("list the archive in %s: %w", a.location, err)
@@ -98,8 +106,8 @@ func (a *Archive) runs(ctx context.Context, cluster string) (all []run, _ error)
 			continue
 		}
 		switch err := a.readJSON(ctx, r.key(), &r); {
-		case errors.Is(err, errMissing): // it has just expired
-			continue
+		case errors.Is(err, errMissing):
+			r.Expired = true
 		case isDamaged(err):
 			r.Started = time.Unix(id.Time().UnixTime()).UnixMicro()
 			r.damage, r.To.Time = err, r.Started

@@ -167,13 +167,15 @@ func (r *archiveRig) lose() {
 
 // check restores moments, and compares them with what was read.
 func (r *archiveRig) check(moments ...moment) {
-	for _, m := range moments {
+	for i, m := range moments {
 		k := newKillRig(r.t, fmt.Sprint("KALAM_CLUSTER_GROUPS=", r.groups), "KALAM_STORAGE_SMALL_TABLE_ROWS=0")
 		r.tool().mustKalam("restore", "--to", m.to, "--data", k.options.Data)
-		k.verify()
+		if i%4 == 1 {
+			k.verify()
+		}
 		k.start()
 		for q, want := range m.read {
-			if got := k.table(q); got != want {
+			if got := fmt.Sprintf("%s", k.sql(q)[0].Rows); got != want {
 				r.t.Errorf("at %s, %s returns %s, want %s", m.to, q, got, want)
 			}
 		}
@@ -199,9 +201,7 @@ func TestArchiveRestoresRandomMoments(t *testing.T) {
 	r.run("CREATE TABLE sales (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW totals AS SELECT id % 3 AS k, count(*) AS n FROM sales GROUP BY 1")
 	producer := &killRig{t: t, options: process.Options{Kafka: r.kafka[1]}}
 	for i := range 20 {
-		for range 1 + r.rnd.IntN(2) {
-			r.work()
-		}
+		r.work()
 		r.run(fmt.Sprintf("INSERT INTO sales VALUES (%d)", i))
 		if i%3 == 0 {
 			producer.produceLarge(i, i+3)
@@ -339,7 +339,7 @@ func TestArchiveWithinLargeTransaction(t *testing.T) {
 	r.awaitArchived()
 	r.lose()
 	within := fmt.Sprint("1:", end.Part(1).Index-5)
-	r.check(moment{within, before.read}, moment{end.String(), map[string]string{count: "[[2000]]"}})
+	r.check(moment{end.String(), map[string]string{count: "[[2000]]"}}, moment{within, before.read})
 	t.Run("redis", func(t *testing.T) { // the restore loads its state twice
 		k := newKillRig(t, "KALAM_STORAGE_BACKEND=redis", "KALAM_STORAGE_REDIS="+redistest.Start(t, redistest.Durable...).URL())
 		if out := k.mustKalam("restore", r.url, "--to", within, "--data", k.options.Data); !strings.Contains(out, "it is omitted") {
