@@ -32,7 +32,7 @@ const largeSchema = `
 	CREATE MATERIALIZED VIEW matched AS SELECT count(*) AS c, sum(b.id) AS s FROM other JOIN b USING (u);
 	CREATE MATERIALIZED VIEW far.fed AS SELECT r.n, count(*) AS c FROM far.rates r JOIN a USING (n) GROUP BY 1;
 	CREATE QUEUE jobs AS SELECT id FROM a WHERE n = 1 AND id % 100 = 0;
-	GRANT SELECT, SUBSCRIBE ON a, b, docs, total, pairs, far.fed, jobs TO editor`
+	GRANT SELECT, SUBSCRIBE ON a, b, docs, total, pairs, far.fed, jobs TO editor; GRANT CONSUME ON a TO editor`
 
 // largeWrites has more rows than spillRows, and each statement of otherWrite has fewer.
 const (
