@@ -74,6 +74,7 @@ func TestLargeRewrites(t *testing.T) {
 	original.psql(`\i move/shop.sql`)
 	s.psql(original.run("pg_dump", "-O"))
 	s.equal(s.psql(`\i move/rewrite.sql`), original.psql(`\i move/rewrite.sql`))
+	original.psql("REFRESH MATERIALIZED VIEW sales.totals; REFRESH MATERIALIZED VIEW sales.notes")
 	s.equal(s.checksums(), original.checksums())
 	s.wantStoredKeys("visits", "copied")
 }
