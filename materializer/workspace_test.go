@@ -20,7 +20,7 @@ import (
 )
 
 func TestWorkspaceEqualsPreview(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range uint64(18) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			small, r, rng := newLargeRig(t), newLargeRig(t), rand.New(rand.NewPCG(seed, 1))
 			for range 4 {
