@@ -248,7 +248,7 @@ func TestSerializableLargeTransaction(t *testing.T) {
 			}
 		}
 	}
-	for _, write := range []string{"UPDATE t SET v = 0", "UPDATE t SET id = -id", "DELETE FROM t", "TRUNCATE t", "ALTER TABLE t ALTER v TYPE TEXT"} {
+	for _, write := range []string{"UPDATE t SET v = 0", "UPDATE t SET id = -id", "DELETE FROM t", "TRUNCATE t", "ALTER TABLE t ALTER v TYPE SMALLINT USING v + 1"} {
 		run(beginRepeatable + "SELECT 1")
 		s.exec(touchItem(50))
 		if got := run(write) + run("ROLLBACK"); got != notSerializable {

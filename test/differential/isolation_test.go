@@ -82,7 +82,7 @@ func TestDefinitionLocks(t *testing.T) {
 func TestAnomaliesAtEachLevel(t *testing.T) {
 	suite.Needs(t, "PostgreSQL")
 	t.Parallel()
-	scenarios := strings.ReplaceAll(readSchedule(t, "testdata/anomalies.txt"), "\n== ", "a: ROLLBACK\nb: ROLLBACK\nc: ROLLBACK; SELECT * FROM t\n== ")
+	scenarios := strings.ReplaceAll(readSchedule(t, "testdata/anomalies.txt"), "\n== ", "\na: ROLLBACK\nb: ROLLBACK\nc: ROLLBACK; SELECT * FROM t\n== ")
 	var text string
 	for _, level := range []string{"read committed", "repeatable read", "serializable"} {
 		for _, name := range sessionNames {
