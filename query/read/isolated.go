@@ -9,9 +9,11 @@ import (
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/predicate"
@@ -39,21 +41,32 @@ func (r *shortRead) runIsolated(ctx context.Context, c *call.Call, p *Plan) (err
 	}
 	defer r.env.View.Close()
 	r.env.Catalog = x.Catalog.Version()
-	var reads []*readset.Read
-	if x.IsSerializable() && !c.Describe {
-		reads = r.recordReads()
+	if !x.IsSerializable() || c.Describe {
+		return r.runOnView(ctx, p)
 	}
-	if err := r.runOnView(ctx, p); err != nil {
-		return err
-	}
-	for _, read := range reads {
-		for _, s := range p.scansOf(read.Table) { // it belongs to one of them
-			narrowed := *read
-			narrowed.Filter = slices.Concat(read.Filter, p.comparisons(c, s))
-			x.Record(&narrowed)
+	reads := r.recordReads()
+	for scan, s := range r.program.Selections(ctx, r.env) {
+		if read := r.env.Reads[scan]; read != nil {
+			read.Where = s.Admits
 		}
 	}
-	return nil
+	if err = r.runOnView(ctx, p); err == nil {
+		x.Record(reads...)
+	}
+	return err
+}
+
+// selections returns those of the scans of each table, or nil if package bind does not support the query.
+func (p *Plan) selections(ctx context.Context, c *call.Call) map[log.TableID][]*exec.Selection {
+	v, params, err := p.variantFor(c)
+	if err != nil {
+		return nil
+	}
+	all, byTable := v.program.Selections(ctx, exec.Env{Params: params, Session: c.Functions()}), map[log.TableID][]*exec.Selection{}
+	for _, s := range v.Scans {
+		byTable[s.Table.ID] = append(byTable[s.Table.ID], all[s])
+	}
+	return byTable
 }
 
 // scansOf returns the uses of a table, or one without a condition if they are unknown.
@@ -87,7 +100,7 @@ func (e *Engine) openIsolated(ctx context.Context, c *call.Call, p *Plan, change
 		return nil, isolation.ErrExpired
 	}
 	if err == nil && x.IsSerializable() && !c.Describe {
-		p.recordScans(c, snap)
+		p.recordScans(ctx, c, snap)
 	}
 	return snap, err
 }
@@ -137,11 +150,17 @@ func (e *Engine) travel(ctx context.Context, st call.Statement, p *Plan, changes
 	return e.FromDuckDB(ctx, st, p, changes, out)
 }
 
-// recordScans records the rows that DuckDB may read: those that the policies and the comparisons leave.
-func (p *Plan) recordScans(c *call.Call, snap *snapshot) {
+// recordScans records the rows that DuckDB may read: those that the policies and the conditions leave.
+func (p *Plan) recordScans(ctx context.Context, c *call.Call, snap *snapshot) {
+	selections := p.selections(ctx, c)
 	for _, t := range p.Tables {
 		for _, s := range p.scansOf(t) {
 			r := &readset.Read{Table: t, User: c.Restricted()}
+			if uses := selections[t.ID]; uses != nil {
+				r.Where = func(x *row.Row) bool {
+					return slices.ContainsFunc(uses, func(s *exec.Selection) bool { return s.Admits(x) })
+				}
+			}
 			keys := []policyKey{{table: t.ID}}
 			if v := s.reads.within; v != nil {
 				keys = append(keys, policyKey{t.ID, v.Owner})

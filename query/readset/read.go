@@ -21,10 +21,10 @@ import (
 // Read describes one reference to a table. The methods that add to it accept a nil *Read.
 type Read struct {
 	Table   *catalog.Table
-	Columns []int       // on which the result depends; nil: all, including the system columns
-	Filter  expr.Filter // the result does not depend on other rows; it reads no table
-	Where   expr.Filter // like Filter, but evaluated only on the rows that pass it
-	User    string      // nor on the rows of other users in a user table, unless it is empty
+	Columns []int               // on which the result depends; nil: all, including the system columns
+	Filter  expr.Filter         // the result does not depend on other rows; it reads no table
+	Where   func(*row.Row) bool // nil, or like Filter, but evaluated only on the rows that pass it
+	User    string              // nor on the rows of other users in a user table, unless it is empty
 	Spaces  []Space
 }
 
@@ -140,10 +140,7 @@ func (r *Read) Admits(x *row.Row) bool {
 		return false
 	}
 	ok, err := r.Filter.Match(x)
-	if ok && err == nil {
-		ok, err = r.Where.Match(x)
-	}
-	return ok || err != nil
+	return err != nil || ok && (r.Where == nil || r.Where(x))
 }
 
 // Distinguishes reports whether two versions of a row differ in Columns.

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/predicate"
@@ -49,7 +50,11 @@ func (c *changer) pathsTo(ctx context.Context, in *catalog.Catalog, rows *predic
 	if c.Isolation.IsSerializable() {
 		r := &readset.Read{Table: c.table, User: c.Restricted()}
 		c.seen.Restrict(r)
-		r.Where = c.filter
+		filter := c.filter // the read outlives c
+		r.Where = func(x *row.Row) bool {
+			ok, err := filter.Match(x)
+			return ok || err != nil
+		}
 		for _, p := range paths {
 			r.AddPath(p, nil)
 		}
