@@ -29,7 +29,7 @@ func (p *Program) Selections(ctx context.Context, e Env) map[*plan.Scan]*Selecti
 	}
 	s := selector{inputs: map[plan.Column]datum.Value{}, found: map[*plan.Scan]*Selection{}}
 	for _, in := range p.query.Inputs {
-		s.inputs[in.Column] = x.frame[in.Column]
+		s.inputs[in.Column] = x.frame[in.Column].Clone()
 	}
 	s.visit(p.query.Root, nil)
 	for _, lazy := range p.query.Lazy {

@@ -69,9 +69,9 @@ func (x *Transaction) Memory() int {
 }
 
 func (t *tableReads) add(r *readset.Read) {
-	const perRead, perCondition, perSpan = 600, 400, 80
+	const perRead, perCondition, perSpan = 300, 400, 80
 	r.Compact()
-	t.bytes += perRead + perCondition*len(r.Filter)
+	t.bytes += perRead + r.Retained + perCondition*len(r.Filter)
 	for _, space := range r.Spaces {
 		part := rangeRead{Read: r}
 		for _, s := range space.Spans {

@@ -47,13 +47,22 @@ func (r *shortRead) runIsolated(ctx context.Context, c *call.Call, p *Plan) (err
 	reads := r.recordReads()
 	for scan, s := range r.program.Selections(ctx, r.env) {
 		if read := r.env.Reads[scan]; read != nil {
-			read.Where = s.Admits
+			read.Where, read.Retained = s.Admits, p.retained(c)
 		}
 	}
 	if err = r.runOnView(ctx, p); err == nil {
 		x.Record(reads...)
 	}
 	return err
+}
+
+// retained estimates the bytes of the constants in the conditions of p.
+func (p *Plan) retained(c *call.Call) int {
+	n := len(p.Text)
+	for _, v := range c.Params {
+		n += v.Size()
+	}
+	return n
 }
 
 // selections returns those of the scans of each table, or nil if package bind does not support the query.
@@ -155,7 +164,7 @@ func (p *Plan) recordScans(ctx context.Context, c *call.Call, snap *snapshot) {
 	selections := p.selections(ctx, c)
 	for _, t := range p.Tables {
 		for _, s := range p.scansOf(t) {
-			r := &readset.Read{Table: t, User: c.Restricted()}
+			r := &readset.Read{Table: t, User: c.Restricted(), Retained: p.retained(c)}
 			if uses := selections[t.ID]; uses != nil {
 				r.Where = func(x *row.Row) bool {
 					return slices.ContainsFunc(uses, func(s *exec.Selection) bool { return s.Admits(x) })

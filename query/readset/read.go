@@ -26,6 +26,8 @@ type Read struct {
 	Where   func(*row.Row) bool // nil, or like Filter, but evaluated only on the rows that pass it
 	User    string              // nor on the rows of other users in a user table, unless it is empty
 	Spaces  []Space
+
+	Retained int // the estimated bytes that Where keeps in memory
 }
 
 // Space holds the ranges that were read of the primary key or of an index.

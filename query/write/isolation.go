@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -48,7 +49,7 @@ func (c *changer) pathsTo(ctx context.Context, in *catalog.Catalog, rows *predic
 		paths = []*access.Path{access.Through(nil, rows, nil)}
 	}
 	if c.Isolation.IsSerializable() {
-		r := &readset.Read{Table: c.table, User: c.Restricted()}
+		r := &readset.Read{Table: c.table, User: c.Restricted(), Retained: expr.Size(c.where)}
 		c.seen.Restrict(r)
 		filter := c.filter // the read outlives c
 		r.Where = func(x *row.Row) bool {
