@@ -27,9 +27,12 @@ func TestUndropTable(t *testing.T) {
 			INSERT INTO app.p (name) VALUES ('ann'), ('bo'); INSERT INTO app.c VALUES (1, 1), (2, 2); FLUSH TABLE app.p`)
 		s.await(`SELECT count(*) FROM system.jobs WHERE state = 'completed'`, "1")
 		s.sql(`UPDATE app.p SET m = 'ok'`)
-		state := func() string {
-			return s.sql(`SHOW CREATE TABLE app.p; SHOW CREATE TABLE app.c; SHOW GRANTS; SHOW POLICIES FROM app.c; SELECT * FROM app.e;
-				SELECT * FROM CHANGES(app.p) ORDER BY ALL; SELECT id FROM app.c WHERE p = 2`, "--format", "csv")
+		state := func() (all string) {
+			for sql := range strings.SplitSeq(`SHOW CREATE TABLE app.p; SHOW CREATE TABLE app.c; SHOW GRANTS; SHOW POLICIES FROM app.c;
+				SELECT * FROM app.e; SELECT * FROM CHANGES(app.p) ORDER BY ALL; SELECT id FROM app.c WHERE p = 2`, ";") {
+				all += s.sql(sql, "--format", "csv")
+			}
+			return all
 		}
 		before := state()
 		for _, sql := range []string{
@@ -94,6 +97,7 @@ func TestUndropAfterChanges(t *testing.T) {
 
 // TestUndropColumnAndRows applies the same random writes to a table and to a copy without the mistakes.
 func TestUndropColumnAndRows(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, spillRows := range []int{0, 500} {
 		c := testConfig(t.TempDir())
