@@ -274,8 +274,12 @@ func TestPolicyWithManyParents(t *testing.T) {
 	c.leave("ann", "r2")
 	c.say(3, "r2", "hidden")
 	c.say(3, "r2", "late")
+	written := c.log.Position()
 	c.join("ann", "r2")
 	want(all, "late", "insert late")
+	for !all.entry.Sent().Covers(written) { // a late alarm can separate the row from its position
+		next(t, all)
+	}
 
 	at := all.entry.Sent()
 	c.restart()
