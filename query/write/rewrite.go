@@ -50,17 +50,6 @@ func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutatio
 	return nil
 }
 
-// Write is Stream for a slice.
-func (x *Interactive) Write(ctx context.Context, all []mutation.Mutation) error {
-	_, err := x.Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
-		for i := 0; err == nil && i < len(all); i++ {
-			err = emit(all[i])
-		}
-		return err
-	})
-	return err
-}
-
 // Stream adds any number of mutations of locked tables as one statement, and returns their number. They
 // are evaluated after produce has passed all of them to emit. Stream checks no privileges.
 func (x *Interactive) Stream(ctx context.Context, produce func(emit func(mutation.Mutation) error) error) (int64, error) {
