@@ -88,7 +88,7 @@ func readCases() []readCase {
 		{"SELECT v FROM t WHERE id > 0 AND plain % 10 = 5", outside, inside[:1], false},
 		{"SELECT a.id FROM t a LEFT JOIN t b ON b.id = a.ix + 15 WHERE a.id = 10 AND b.v IS NULL", outside, inside[:1], true},
 		{"SELECT a.v FROM t a LEFT JOIN t b ON b.id = a.ix AND a.v < 0 WHERE a.id = 20", outside, inside[1:2], true},
-		{"SELECT v FROM (FROM t ORDER BY id LIMIT 2) WHERE plain = 20", addItem(21), []string{addItem(19)}, true},
+		{"SELECT v FROM (SELECT * FROM t ORDER BY id LIMIT 2) x WHERE plain = 20", addItem(21), []string{addItem(19)}, true},
 		{"SELECT v FROM t ORDER BY id LIMIT 2", addItem(21), []string{addItem(19)}, true},
 		{"SELECT plain FROM t WHERE id = 20", touchItem(20), []string{remove}, false},
 		{"SELECT b.v FROM t a JOIN t b ON b.id = a.ix + 10 WHERE a.id = 10", outside, inside[1:3], true},
