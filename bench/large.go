@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -80,11 +81,11 @@ func (b *bench) runLarge(ctx context.Context, url string, pid int, report func(s
 	if s.conn, err = pgconn.Connect(ctx, url); err != nil {
 		return err
 	}
-	defer s.conn.Close(ctx)
+	defer func() { err = errors.Join(err, s.conn.Close(ctx)) }()
 	if s.writer, err = pgconn.Connect(ctx, url); err != nil {
 		return err
 	}
-	defer s.writer.Close(ctx)
+	defer func() { err = errors.Join(err, s.writer.Close(ctx)) }()
 	if pid == 0 {
 		s.pid = int(s.conn.PID())
 	}
@@ -94,7 +95,7 @@ func (b *bench) runLarge(ctx context.Context, url string, pid int, report func(s
 	for _, st := range largeStatements {
 		cost, err := s.measure(ctx, func() error { return s.run(ctx, st.sql, b.rows) })
 		if err == nil {
-			err = s.check(ctx, strings.ReplaceAll(st.check, "#", fmt.Sprint(b.rows)))
+			err = s.check(ctx, strings.ReplaceAll(st.check, "#", strconv.Itoa(b.rows)))
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", st.name, err)
@@ -134,7 +135,7 @@ func (s *largeSystem) run(ctx context.Context, sql string, rows int) error {
 		return s.conn.Exec(ctx, sql).Close()
 	}
 	r, w := io.Pipe()
-	defer r.Close()
+	defer r.CloseWithError(nil)
 	go func() {
 		out := bufio.NewWriterSize(w, 64<<10)
 		for id := range rows {

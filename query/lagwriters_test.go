@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,7 +34,7 @@ func (s *stack) startLagWriters(sql string) (commits *atomic.Int64, stop func())
 	for k := range 3 {
 		writers.Go(func() {
 			for ; ctx.Err() == nil; commits.Add(1) {
-				text := strings.NewReplacer("#", fmt.Sprint(k), "@", fmt.Sprint(3*rand.IntN(20)+k)).Replace(sql)
+				text := strings.NewReplacer("#", strconv.Itoa(k), "@", strconv.Itoa(3*rand.IntN(20)+k)).Replace(sql)
 				if err := s.Run(as("root"), Request{SQL: "BEGIN; " + text + "; COMMIT"}, new(collect)); err != nil {
 					s.Error(err)
 					return

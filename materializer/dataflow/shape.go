@@ -58,7 +58,7 @@ func (s *shape) describeStage(op *operator) {
 // describeFunctions adds the aggregates and calls of op to the columns of its input.
 func (m *meaning) describeFunctions(op *operator) {
 	for _, a := range op.Aggregates {
-		m.columns[a.Name] = termOf(fmt.Sprint(a.Func, a.Distinct, a.Separator), append(m.terms(a.Arg, a.When), m.order(a.Order))...)
+		m.columns[a.Name] = termOf(fmt.Sprint(a.Func, a.Distinct, string(a.Separator)), append(m.terms(a.Arg, a.When), m.order(a.Order))...)
 	}
 	for _, c := range op.Calls {
 		args := append(m.terms(c.Arg, c.Other, c.Ahead), m.terms(c.Start...)...)

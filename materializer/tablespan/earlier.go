@@ -79,7 +79,7 @@ func lastingSnapshot(b storage.Backend) storage.Snapshot {
 		return nil
 	}
 	if _, expires := s.(interface{ MayBecomeStale() }); expires {
-		s.Close()
+		_ = s.Close()
 		return nil
 	}
 	return s

@@ -33,7 +33,7 @@ func (x *Transaction) Claims(group log.GroupID) (claims []lock.Claim) {
 	if !x.IsSerializable() || x.log.Groups() == 1 {
 		return nil
 	}
-	modes := map[log.GroupID]lock.Mode{}
+	modes := make(map[log.GroupID]lock.Mode)
 	for _, id := range slices.Concat(x.tables(), x.sources()) {
 		modes[x.groupOf(id)] = lock.Update
 	}

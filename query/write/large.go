@@ -97,7 +97,7 @@ func (s *statement) close(ctx context.Context) {
 // escalate locks t and moves the transaction to disk. It begins one if the statement has none.
 func (s *statement) escalate(ctx context.Context, t *catalog.Table) error {
 	if s.Transaction == nil {
-		x, err := s.Engine.Begin(ctx, s.Call)
+		x, err := s.Begin(ctx, s.Call)
 		if err != nil {
 			return err
 		}

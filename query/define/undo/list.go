@@ -57,8 +57,12 @@ func (s *Undoer) Clear(ctx context.Context, st parse.ClearDropped) (result.Summa
 func (s *Undoer) Show() (out result.Table, _ error) {
 	text, instant := datum.Text.String(), datum.TimestampTZ.String()
 	out.Columns = []result.Column{
-		{Name: "namespace", Type: text}, {Name: "table", Type: text}, {Name: "column", Type: text}, {Name: "id", Type: datum.BigInt.String()},
-		{Name: "dropped", Type: instant}, {Name: "expires", Type: instant},
+		{Name: "namespace", Type: text},
+		{Name: "table", Type: text},
+		{Name: "column", Type: text},
+		{Name: "id", Type: datum.BigInt.String()},
+		{Name: "dropped", Type: instant},
+		{Name: "expires", Type: instant},
 	}
 	add := func(t *catalog.Table, column datum.Value, id, at int64) {
 		at = s.Log.Corrected(at)
