@@ -44,7 +44,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		MemoryLimit:       fmt.Sprintf("%dKiB", s.config.Limits.QueryMemory>>10),
 		PerQuery:          query.Quota{Memory: s.config.Limits.MemoryPerQuery, Threads: s.config.Limits.ThreadsPerQuery},
 		SpillLimit:        spillLimit(s.config.Limits.QuerySpill),
-		Room:              s.core.log.Room,
+		Room:              s.checkTemporaryRoom,
 		Settings:          settingsOf(s.config),
 		Storages:          s.storages,
 		Remote:            s.store,

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 
 	"golang.org/x/sync/errgroup"
 
@@ -23,6 +24,10 @@ const (
 	chunkBytes     = 256 << 10
 	chunksInFlight = 4
 )
+
+// DiskMargin is the space that a large transaction leaves above the level at which the disk counts as
+// full. A full node rejects all writes and deletes its dropped tables.
+const DiskMargin = 32 << 20
 
 // staging is one call of Commit.
 type staging struct {
@@ -62,11 +67,13 @@ func (s *staging) run(ctx context.Context) error {
 // checkRoom estimates the space for the changes in the log, and for rows and indexes in the state.
 func (s *staging) checkRoom() error {
 	const perChange = 64
-	need := 2*max(s.tx.Volume, s.bytes) + perChange*s.staged
+	need := 2*max(s.tx.Volume, s.bytes) + perChange*s.staged + DiskMargin
 	if s.Host.HasRoom(need) {
 		return nil
 	}
-	return problem.New(problem.DiskFull, "the transaction needs about %d MiB of free disk space; nothing was committed", need>>20+1).
+	need += 2 * max(0, s.tx.Volume-s.bytes) // the remaining chunks, in the Raft log and in the state
+	missing := 1 + sort.Search(int(need>>20), func(mib int) bool { return s.Host.HasRoom(need - int64(mib+1)<<20) })
+	return problem.New(problem.DiskFull, "the transaction needs about %d MiB more free disk space; nothing was committed", missing).
 		WithHint("free some space in the data directory, or change fewer rows at a time")
 }
 
@@ -105,7 +112,7 @@ func (t Table) assumption(current *catalog.Table) assumption {
 
 func (s *staging) stageAll(ctx context.Context, sends *errgroup.Group) error {
 	for ms, err := range s.tx.Journal {
-		if err := cmp.Or(err, ctx.Err()); err != nil {
+		if err := cmp.Or(err, ctx.Err(), s.checkRoom()); err != nil {
 			return err
 		}
 		for i := range ms {

@@ -142,3 +142,22 @@ func (r *diskRig) flush(table string) {
 		return r.sql(`SELECT count(*) FROM system.jobs WHERE state IN ('created', 'running')`) == "[0];"
 	})
 }
+
+// The temporary files of the first statement fit on the disk, but its commit does not.
+func TestLargeStatementLeavesDiskWritable(t *testing.T) {
+	r := newDiskRig(t, 480, 0)
+	r.start()
+	r.sql("CREATE TABLE wide (id INT PRIMARY KEY, body TEXT); CREATE TABLE dropped (id INT PRIMARY KEY)")
+	r.sql("DROP TABLE dropped")
+	fill(t, r.disk, 190<<20)
+	for _, rows := range []int{14_000, 100_000} {
+		_, err := r.server.SQL(t.Context(), fmt.Sprintf("INSERT INTO wide SELECT range, repeat(md5(range::TEXT), 60) FROM range(%d)", rows))
+		if err == nil || !strings.Contains(err.Error(), "disk space") {
+			t.Errorf("%d rows: %v, want a lack of disk space", rows, err)
+		}
+	}
+	r.sql("UNDROP TABLE dropped")
+	if out := r.server.Output(); strings.Contains(out, "crossed the limit") {
+		t.Errorf("the disk was full:\n%s", out)
+	}
+}

@@ -1,0 +1,23 @@
+package large
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+type hostWithRoom struct {
+	Host
+	mib int64
+}
+
+func (h hostWithRoom) HasRoom(bytes int64) bool { return bytes <= h.mib<<20 }
+
+func TestCheckRoomReportsShortfall(t *testing.T) {
+	for room, want := range map[int64]string{52: "<nil>", 51: "about 1 MiB more", 21: "about 31 MiB more"} {
+		s := staging{Committer: &Committer{Host: hostWithRoom{mib: room}}, tx: &Transaction{Volume: 10 << 20}, bytes: 10 << 20}
+		if got := fmt.Sprint(s.checkRoom()); !strings.Contains(got, want) {
+			t.Errorf("with %d MiB: %s, want %s", room, got, want)
+		}
+	}
+}
