@@ -175,6 +175,15 @@ func (c *Cluster) Origin() (string, error) {
 	return c.ID(), nil
 }
 
+// Lineage returns an ID that a cluster shares with those that replace it, but not with its copies.
+func (c *Cluster) Lineage() (string, error) {
+	copied, err := c.property(catalog.CopyProperty)
+	if err != nil || copied != "" {
+		return copied, err
+	}
+	return c.Origin()
+}
+
 // Files returns the Files of this node.
 func (c *Cluster) Files() *Files { return c.files }
 

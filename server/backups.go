@@ -40,7 +40,7 @@ func (s *Server) openArchiver(context.Context) error {
 	if err := s.config.CheckArchive(); err != nil {
 		return err
 	}
-	origin, err := s.cluster.Origin()
+	lineage, err := s.cluster.Lineage()
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (s *Server) openArchiver(context.Context) error {
 	s.archiver = archiving.Start(archiving.Options{
 		Archive: a, Log: s.core.log, State: s.core.materializer, Features: s.peers.features, Backups: s.backups,
 		Files: s.store, Ensure: s.cluster.Files().Ensure, Lost: s.repairs.Report, Held: s.timekeeper.Holds,
-		Cluster: s.cluster.ID(), Origin: origin,
+		Cluster: s.cluster.ID(), Lineage: lineage, Dir: s.config.Server.Data,
 		Interval: settings.Interval, BackupInterval: settings.BackupInterval, Retention: settings.Retention,
 		Clock: s.clock, Logger: s.logger.With("part", "archive"),
 	})

@@ -31,7 +31,8 @@ type Options struct {
 	Lost     func(path string)                            // requests the repair of a data file
 	Held     func(created int64) bool                     // reports that the clock is too uncertain for expiry
 
-	Cluster, Origin                     string        // see cluster.Cluster
+	Dir                                 string        // the data directory
+	Cluster, Lineage                    string        // see cluster.Cluster
 	Interval, BackupInterval, Retention time.Duration // see config.Archive
 
 	Clock  clock.Clock
@@ -63,6 +64,8 @@ type Archiver struct {
 	// These fields belong to the goroutine that calls step.
 	writer         writer
 	listed, warned time.Time
+
+	saved []byte // the content of statusFile; belongs to keepStatus while that runs
 }
 
 // Start starts an Archiver. It does not wait for the store.
@@ -73,6 +76,9 @@ func Start(o Options) *Archiver {
 	started := point{Time: clock.Micros(o.Clock)}
 	a.newest.Store(&run{To: started})
 	a.restorable.Store(&started)
+	a.loadStatus()
+	a.saveStatus()
+	a.owned.Go(func() { a.keepStatus(ctx) })
 	a.owned.Go(func() { leader.Loop{Step: a.step, Interval: o.Interval, RetryInterval: o.heartbeat()}.Run(ctx) })
 	a.owned.Go(func() { a.release(ctx) })
 	return a
@@ -91,8 +97,11 @@ func (a *Archiver) Close() error {
 		defer cancel()
 		if err := a.writer.step(ctx, 0); err != nil {
 			a.o.Logger.Warn("the last writes are not archived yet", "error", err)
+		} else {
+			a.observe(a.writer.shipper.run)
 		}
 	}
+	a.saveStatus()
 	a.writer.reset()
 	a.o.Archive.Close()
 	return nil

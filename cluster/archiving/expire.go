@@ -37,8 +37,12 @@ func (a *Archive) expire(ctx context.Context, current run, retention time.Durati
 	return a.deleteExcept(ctx, runs, neededSince(runs, current.To.Time-retention.Microseconds()))
 }
 
-// Remove deletes everything that a cluster has archived.
-func (a *Archive) Remove(ctx context.Context, cluster string) error {
+// runningWithin is how long after its last upload a cluster is assumed to be running.
+const runningWithin = time.Minute
+
+// Remove deletes everything that a cluster has archived. Without force, it refuses if the cluster seems
+// to be running at the time now.
+func (a *Archive) Remove(ctx context.Context, cluster string, now time.Time, force bool) error {
 	runs, err := a.runs(ctx, "")
 	if err != nil {
 		return err
@@ -46,6 +50,10 @@ func (a *Archive) Remove(ctx context.Context, cluster string) error {
 	own := slices.DeleteFunc(slices.Clone(runs), func(r run) bool { return r.Cluster != cluster })
 	if len(own) == 0 {
 		return fmt.Errorf("nothing was deleted: select a cluster of the archive with --cluster%s", listing(historiesOf(runs)))
+	}
+	if end := time.UnixMicro(own[0].To.Time).UTC(); !force && now.Sub(end) < runningWithin {
+		return fmt.Errorf("nothing was deleted: cluster %s seems to be running, because its archive ends at %s; "+
+			"stop it and wait a minute, or use --force", cluster, end.Format(TimeLayout))
 	}
 	return a.deleteExcept(ctx, own, nil)
 }

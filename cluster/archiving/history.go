@@ -72,7 +72,7 @@ func (h history) replaces(other history) bool {
 
 // Range is a period without gaps in the archive of one cluster.
 type Range struct {
-	Name    string // of its last run
+	Name    string // see history.name
 	Cluster string
 	Backups int   // the number of base backups; without one, nothing can be restored
 	Damage  error // why the range cannot be described, or nil
@@ -81,13 +81,23 @@ type Range struct {
 	First, Last log.Position
 }
 
-func (h history) describe() Range {
+// name returns the ID of the oldest run that no other history has, so that new runs do not change it.
+func (h history) name(all []history) string {
+	for _, r := range h {
+		if !slices.ContainsFunc(all, func(other history) bool { return other.last().ID != h.last().ID && other.has(r.ID) }) {
+			return r.ID
+		}
+	}
+	return h.last().ID
+}
+
+func (h history) describe(all []history) Range {
 	last, bases, first := h.last(), h.bases(), h[0].From
 	if len(bases) > 0 {
 		first = bases[0]
 	}
 	return Range{
-		Name: last.ID, Cluster: last.Cluster, Backups: len(bases), Damage: last.damage,
+		Name: h.name(all), Cluster: last.Cluster, Backups: len(bases), Damage: last.damage,
 		From: time.UnixMicro(first.Time).UTC(), To: time.UnixMicro(last.To.Time).UTC(), First: first.position(), Last: last.To.position(),
 	}
 }
@@ -107,8 +117,9 @@ func (r Range) String() string {
 // Ranges returns the ranges of the archive, ordered by their ends. A location that is no archive has none.
 func (a *Archive) Ranges(ctx context.Context) (all []Range, _ error) {
 	runs, err := a.runs(ctx, "")
-	for _, h := range slices.Backward(historiesOf(runs)) {
-		all = append(all, h.describe())
+	histories := historiesOf(runs)
+	for _, h := range slices.Backward(histories) {
+		all = append(all, h.describe(histories))
 	}
 	return all, err
 }

@@ -47,6 +47,7 @@ func TestChoose(t *testing.T) {
 		"former leader":       {deposed, at(18), "[a-15 b-40]"},
 		"copy":                {copied, Target{}, "ambiguous"},
 		"before the copy":     {copied, at(14), "[a-15 b-40]"},
+		"name of a range":     {chain, Target{Source: "a"}, "[c-40]"},
 		"selected":            {copied, Target{Source: "a"}, "[a-20]"},
 	} {
 		route, warnings, err := c.to.choose(historiesOf(c.runs))

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
+	"time"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cluster/backup"
@@ -20,7 +22,7 @@ func (a *Archive) Restore(ctx context.Context, to Target, node backup.Target) (d
 	if err != nil {
 		return done, err
 	}
-	r := &replay{archive: a, histories: historiesOf(runs), target: to}
+	r := &replay{archive: a, histories: historiesOf(runs), target: to, progress: node.Progress}
 	if r.route, r.warnings, err = to.choose(r.histories); err != nil {
 		return done, err
 	}
@@ -41,6 +43,7 @@ type replay struct {
 	base      base
 	newest    int64 // the time of the base backup or of the newest replayed entry
 	warnings  []string
+	progress  *backup.Progress
 }
 
 func (r *replay) restore(ctx context.Context, node backup.Target) (backup.Restored, error) {
@@ -134,7 +137,7 @@ func (r *replay) replayGroup(ctx context.Context, end log.Part, until int64, app
 		to := min(one.To.Indexes[g-1], end.Index)
 		err := r.archive.readEntries(ctx, one, g, after, to, func(entries []log.Entry) error {
 			due, err := r.due(entries, until)
-			return cmp.Or(apply(g, due), err)
+			return cmp.Or(r.applyInSteps(end, due, apply), err)
 		})
 		if errors.Is(err, errReached) {
 			return nil
@@ -143,6 +146,26 @@ func (r *replay) replayGroup(ctx context.Context, end log.Part, until int64, app
 			return err
 		}
 		after = max(after, to)
+	}
+	return nil
+}
+
+// stepEntries is small, because each entry of a large transaction changes many rows.
+const stepEntries = 64
+
+// applyInSteps applies entries of the group of end, and reports the progress.
+func (r *replay) applyInSteps(end log.Part, entries []log.Entry, apply backup.Apply) error {
+	goal := r.target
+	if goal.isLatest() {
+		goal.Position = log.PositionOf(end)
+	}
+	for step := range slices.Chunk(entries, stepEntries) {
+		last := step[len(step)-1]
+		at, err := log.TimeOf(last)
+		if err := cmp.Or(err, apply(end.Group, step)); err != nil {
+			return err
+		}
+		r.progress.Reportf("replaying the log up to %s: at position %d:%d, %s", goal, end.Group, last.Index, time.UnixMicro(at).UTC().Format(TimeLayout))
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ type run struct {
 	ID      string     `json:"id"`
 	Parent  string     `json:"parent,omitempty"` // the run that has the entries up to From
 	Cluster string     `json:"cluster"`
-	Origin  string     `json:"origin"` // the first of the clusters that restores connect
+	Origin  string     `json:"origin"` // Options.Lineage
 	Node    log.NodeID `json:"node"`
 	Started int64      `json:"started"`
 

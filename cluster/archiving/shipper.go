@@ -88,7 +88,7 @@ func (o *Options) startAnew(ctx context.Context) (*shipper, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := run{Cluster: o.Cluster, Origin: o.Origin, To: now, TimeReset: o.Log.ResetAt()}
+	r := run{Cluster: o.Cluster, Origin: o.Lineage, To: now, TimeReset: o.Log.ResetAt()}
 	for i, index := range now.Indexes {
 		r.LastEntries = append(r.LastEntries, o.entrySum(log.GroupID(i+1), index))
 	}

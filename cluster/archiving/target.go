@@ -119,12 +119,12 @@ func (t Target) choose(all []history) (route history, warnings []string, _ error
 	var chosen history
 	for _, h := range all {
 		switch last := h.last(); {
-		case t.Source != "" && t.Source != last.Cluster && t.Source != last.ID:
+		case t.Source != "" && t.Source != last.Cluster && t.Source != last.ID && t.Source != h.name(all):
 		case chosen == nil && t.isLatest() && last.damage != nil:
 			return nil, nil, fmt.Errorf("the end of the archive is damaged: select an earlier moment with --to%s", listing(all))
 		case t.route(h) == nil:
 			if chosen == nil && t.isLatest() {
-				warnings = append(warnings, "later writes cannot be restored: "+h.describe().String())
+				warnings = append(warnings, "later writes cannot be restored: "+h.describe(all).String())
 			}
 		case chosen == nil:
 			chosen = h
@@ -147,7 +147,7 @@ func (t Target) prefers(newer, older history) bool {
 func listing(all []history) string {
 	var b strings.Builder
 	for _, h := range slices.Backward(all) {
-		b.WriteString("\n  " + h.describe().String())
+		b.WriteString("\n  " + h.describe(all).String())
 	}
 	return b.String()
 }

@@ -20,7 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// Apply applies consecutive entries to a Raft group.
+// Apply applies one or more consecutive entries to a Raft group.
 type Apply func(log.GroupID, []log.Entry) error
 
 // Archived is a backup together with the entries and data files that follow it.
@@ -50,12 +50,7 @@ func RestoreArchived(ctx context.Context, location string, b wire.Backup, a Arch
 // resulting state.
 func (r *restore) replay(ctx context.Context, l *log.Restoring, gaps []log.Gap) (err error) {
 	r.backup.Created, err = r.source.archived.Replay(ctx, func(g log.GroupID, entries []log.Entry) (err error) {
-		for _, e := range entries {
-			r.target.Progress.add(int64(len(e.Data)))
-		}
-		if len(entries) > 0 {
-			gaps[g-1], err = l.Replay(g, entries)
-		}
+		gaps[g-1], err = l.Replay(g, entries)
 		return err
 	})
 	if err != nil {

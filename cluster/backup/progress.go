@@ -47,10 +47,26 @@ func (m *Progress) add(n int64) {
 		return
 	}
 	m.bytes += n
-	if now := m.clock.Now(); now.Sub(m.told) >= tellEvery {
-		m.told = now
+	if m.startLine() {
 		m.tell()
 	}
+}
+
+// Reportf writes a line, unless the previous one is too recent.
+func (m *Progress) Reportf(format string, args ...any) {
+	if m != nil && m.startLine() {
+		m.print(fmt.Sprintf(format, args...))
+	}
+}
+
+// startLine reports whether a line is due, and if so starts the next interval.
+func (m *Progress) startLine() bool {
+	now := m.clock.Now()
+	due := now.Sub(m.told) >= tellEvery
+	if due {
+		m.told = now
+	}
+	return due
 }
 
 func (m *Progress) part() {

@@ -331,6 +331,13 @@ func (r *restore) rename(v *materializer.View) ([]mutation.Mutation, error) {
 	}
 	origin.Miss = mutation.Skip // an earlier restore has noted it
 	all := []mutation.Mutation{m, origin}
+	if r.target.Copy {
+		copied, err := settings.RowMutation(mutation.Upsert, []datum.Value{datum.TextOf(catalog.CopyProperty), datum.TextOf(r.identity.Cluster)})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, copied)
+	}
 	nodes := v.Catalog().TableByID(catalog.SystemNodes)
 	for row, err := range v.Scan(nodes, 0, storage.Range{}) {
 		if err != nil {

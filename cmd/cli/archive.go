@@ -62,8 +62,8 @@ func (a foundArchive) verify(ctx context.Context, out io.Writer) error {
 	return a.print(out)
 }
 
-func (a foundArchive) remove(ctx context.Context, out io.Writer, cluster string) error {
-	err := a.Remove(ctx, cluster)
+func (a foundArchive) remove(ctx context.Context, out io.Writer, cluster string, force bool) error {
+	err := a.Remove(ctx, cluster, time.Now(), force)
 	if err == nil {
 		fmt.Fprintln(out, "removed the archive of cluster", cluster)
 	}

@@ -52,6 +52,7 @@ func backupRemoveCommand() *cobra.Command {
 		RunE:  runBackupRemove,
 	}
 	cmd.Flags().String("cluster", "", "delete all data of the cluster with this ID from the archive at URL, which may be a directory")
+	cmd.Flags().Bool("force", false, "with --cluster, delete the data even if the cluster has archived within the last minute")
 	return cmd
 }
 
@@ -106,7 +107,7 @@ func runBackupRemove(cmd *cobra.Command, args []string) error {
 	}
 	defer a.Close()
 	if cluster := cmd.Flag("cluster"); a.exists() || cluster.Changed {
-		return a.remove(ctx, cmd.OutOrStdout(), cluster.Value.String())
+		return a.remove(ctx, cmd.OutOrStdout(), cluster.Value.String(), boolFlag(cmd, "force"))
 	}
 	parts, err := backup.Remove(ctx, args[0], progress(cmd))
 	if err == nil {

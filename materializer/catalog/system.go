@@ -108,6 +108,9 @@ const ClusterProperty = "cluster_id"
 // in which the tables were created, from which the IDs of Kafka topics are derived.
 const OriginProperty = "origin"
 
+// CopyProperty is the row of system.cluster that holds the ID of the last cluster restored as a copy.
+const CopyProperty = "copy"
+
 // KeepsLog reports whether all changes of a table are retained, either in the log or in data files.
 // This is true for user tables and the catalog's tables. The other system tables change constantly
 // and are not flushed. Retention removes their old changes, and their rows exist only in the state.

@@ -80,7 +80,12 @@ func archiveFlags(t *testing.T) map[string]flagCase {
 	s.until("there is a range", func() bool { return len(s.archivedRanges(dir)) == 1 })
 	s.stop()
 	first := s.archivedRanges(dir)[0][1]
+	removed, cluster := t.TempDir(), s.archivedRanges(dir)[0][6]
+	if err := os.CopyFS(removed, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
 	return map[string]flagCase{
+		"kalam backup remove --force":   {[]string{"backup", "remove", removed, "--cluster", cluster, "--force"}, "removed the archive"},
 		"kalam restore --to":            {[]string{"restore", dir, "--data", t.TempDir(), "--to", first}, "as of " + first},
 		"kalam restore --source":        {[]string{"restore", dir, "--data", t.TempDir(), "--source", "other"}, "is not in other"},
 		"kalam backup list --config":    {[]string{"backup", "list", "--config", sqlFile(t, "archive.url = "+strconv.Quote(dir))}, first},

@@ -253,6 +253,7 @@ func TestArchiveSurvivesFailover(t *testing.T) {
 // An outage with a restart causes no gap. A purge during an outage does.
 func TestArchiveOutage(t *testing.T) {
 	r, proxy := newBucketRig(t, 1, []int{1})
+	name := r.ranges()[0][7]
 	proxy.Set(s3test.Denied)
 	r.run("CREATE TABLE people (id INT PRIMARY KEY, email TEXT); INSERT INTO people VALUES (1, 'MARK')")
 	r.complete("FLUSH TABLE people")
@@ -260,12 +261,19 @@ func TestArchiveOutage(t *testing.T) {
 	r.run("ALTER TABLE people ADD COLUMN n INT")
 	r.complete("COMPACT TABLE people") // the next start deletes the replaced file
 	r.eventually("the metrics show the outage", func() bool { return r.metric("failures_total") > 0 && r.metric("lag_seconds") > 0 })
+	unarchived := time.Now()
 	r.halt()
 	r.start(1)
+	if age, lag := time.Since(unarchived).Seconds(), r.metric("lag_seconds"); lag < age || r.metric("backup_timestamp_seconds") == 0 {
+		t.Errorf("after a restart, the lag is %f, want at least %f and a base backup", lag, age)
+	}
 	r.complete("FLUSH TABLE marks")
 	proxy.Set(s3test.None)
 	r.awaitArchived()
 	r.wantRanges(1)
+	if got := r.ranges()[0][7]; got != name {
+		t.Errorf("range %s is now named %s", name, got)
+	}
 
 	proxy.Set(s3test.Denied)
 	r.work()
@@ -282,7 +290,7 @@ func TestArchiveOutage(t *testing.T) {
 	r.fails("is not in any range", "restore", "--to", inGap.to)
 }
 
-// A restored server and an empty one archive beside the original.
+// A restored server, an empty one and a copy archive beside the original.
 func TestArchiveOfSeveralClusters(t *testing.T) {
 	r := newArchiveRig(t, t.TempDir(), 1, []int{1})
 	before := r.note()
@@ -300,12 +308,19 @@ func TestArchiveOfSeveralClusters(t *testing.T) {
 	r.awaitArchived()
 	r.lose()
 
-	r.start(1)
-	r.awaitArchived()
-	r.wantRanges(3)
-	r.lose()
-	r.fails("ambiguous", "restore")
-	r.tool().mustKalam("backup", "remove", r.url, "--cluster", r.ranges()[2][6])
+	for _, asCopy := range []bool{false, true} {
+		if asCopy {
+			r.tool().mustKalam("restore", "--copy", "--data", r.data(1))
+		}
+		r.start(1)
+		r.awaitArchived()
+		r.wantRanges(3)
+		other := r.ranges()[2][6]
+		r.fails("seems to be running", "backup", "remove", r.url, "--cluster", other)
+		r.lose()
+		r.fails("ambiguous", "restore")
+		r.tool().mustKalam("backup", "remove", r.url, "--cluster", other, "--force")
+	}
 	r.check(undone, moment{"latest", replaced.read})
 }
 
