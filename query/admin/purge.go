@@ -23,7 +23,6 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
@@ -43,16 +42,18 @@ func (e *Engine) Purge(ctx context.Context, st call.Statement, once write.Once, 
 	if err != nil {
 		return none, sum, err
 	}
+	dropped := watchMatches(st, x, &q)
+	before := e.Materializer.Catalog()
 	var receipt materializer.WriteReceipt
 	q.Commit = func(ms []mutation.Mutation) (err error) {
-		receipt, err = e.commitPurge(ctx, st, once, q, ms)
+		receipt, err = e.commitPurge(ctx, st, once, q, ms, dropped)
 		return err
 	}
 	report, err := jobs.Purge(ctx, q)
 	if err == nil && receipt.Replayed {
 		report.Job, err = e.replayedPurge(receipt.Applied[0])
 	}
-	sum.Warnings = slices.Concat(warnings, report.Warnings)
+	sum.Warnings = slices.Concat(warnings, dropped.warnings(before), report.Warnings)
 	return JobResult(report.Job), sum, err
 }
 
@@ -66,6 +67,7 @@ func (e *Engine) ExplainPurge(ctx context.Context, st call.Statement, x parse.Pu
 	if err != nil {
 		return err
 	}
+	dropped := watchMatches(st, x, &q)
 	report, err := jobs.Purge(ctx, q)
 	if err != nil {
 		return err
@@ -80,7 +82,7 @@ func (e *Engine) ExplainPurge(ctx context.Context, st call.Statement, x parse.Pu
 	for _, name := range k.VisibleNames(report.Truncated) {
 		out.Add("loses all history", "%s", name)
 	}
-	for _, text := range slices.Concat(warnings, report.Warnings) {
+	for _, text := range slices.Concat(warnings, dropped.warnings(e.Materializer.Catalog()), report.Warnings) {
 		out.Add("warning", "%s", text)
 	}
 	for _, name := range k.VisibleNames(report.Keyless) {
@@ -113,9 +115,6 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 	}
 	if t.Kind == catalog.User && !st.Caller.AllRows {
 		warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
-	}
-	if slices.ContainsFunc(c.DroppedTables(), ownedBy(c, st)) {
-		warnings = append(warnings, "the purge also erases all dropped tables that you could restore")
 	}
 	for _, place := range convertedColumns(t, x.Where) {
 		name := t.Schema().Columns[place].Name
@@ -187,14 +186,9 @@ func (e *Engine) checkUnreferenced(ctx context.Context, st call.Statement, t *ca
 	return nil
 }
 
-// ownedBy selects the dropped tables that a purge erases, because they may hold copies of its rows.
-func ownedBy(c *catalog.Catalog, st call.Statement) func(*catalog.Table) bool {
-	return func(t *catalog.Table) bool { return undo.Owns(c, &st.Caller, t) }
-}
-
 // commitPurge writes the job with an entry of the audit log, which omits the condition.
 func (e *Engine) commitPurge(
-	ctx context.Context, st call.Statement, once write.Once, q manifest.PurgeRequest, job []mutation.Mutation,
+	ctx context.Context, st call.Statement, once write.Once, q manifest.PurgeRequest, job []mutation.Mutation, dropped *droppedCopies,
 ) (receipt materializer.WriteReceipt, err error) {
 	action := "PURGE FROM"
 	if q.PastOnly {
@@ -208,7 +202,8 @@ func (e *Engine) commitPurge(
 	}
 	b := once.Batch(st.Call)
 	c := e.Materializer.Catalog()
-	if b.Mutations, err = ddl.Edit(c).Add(append(job, audited), nil).ClearDropped(ownedBy(c, st)).Result(); err != nil {
+	erased := func(t *catalog.Table) bool { return dropped.includes(c, t) }
+	if b.Mutations, err = ddl.Edit(c).Add(append(job, audited), nil).ClearDropped(erased).Result(); err != nil {
 		return receipt, err
 	}
 	if receipt, err = e.Writer.Write(ctx, &b); err == nil {
