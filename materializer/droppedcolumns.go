@@ -32,11 +32,7 @@ func (v *View) DroppedColumns(t *catalog.Table, since int64) (all []DroppedColum
 			if next.ColumnByID(c.ID) >= 0 {
 				continue
 			}
-			key, err := row.EncodeKey(nil, []datum.Value{datum.IntOf(datum.BigInt, int64(t.ID)), datum.IntOf(datum.Integer, int64(next.Version))})
-			if err != nil {
-				return nil, err
-			}
-			r, err := v.Row(v.catalog.TableByID(catalog.SystemSchemaHistory), 0, key)
+			r, err := v.schemaRecord(t, next.Version)
 			if problem.Is(err, problem.KeyNotFound) { // the table's Raft group is ahead of the catalog
 				continue
 			}
@@ -47,4 +43,21 @@ func (v *View) DroppedColumns(t *catalog.Table, since int64) (all []DroppedColum
 		}
 	}
 	return all, nil
+}
+
+// SchemaTime returns when a schema version of t was committed, in microseconds.
+func (v *View) SchemaTime(t *catalog.Table, version uint32) (int64, error) {
+	r, err := v.schemaRecord(t, version)
+	if err != nil {
+		return 0, err
+	}
+	return r.Timestamp, nil
+}
+
+func (v *View) schemaRecord(t *catalog.Table, version uint32) (none KeyedRow, _ error) {
+	key, err := row.EncodeKey(nil, []datum.Value{datum.IntOf(datum.BigInt, int64(t.ID)), datum.IntOf(datum.Integer, int64(version))})
+	if err != nil {
+		return none, err
+	}
+	return v.Row(v.catalog.TableByID(catalog.SystemSchemaHistory), 0, key)
 }

@@ -87,7 +87,7 @@ func TestUndropAfterChanges(t *testing.T) {
 	}
 	s.sql(`CREATE TABLE purged (n INT); CREATE TABLE copied AS SELECT 1 AS n; DROP TABLE copied;
 		ALTER TABLE purged ADD secret INT; INSERT INTO purged VALUES (1, 1), (2, 2); ALTER TABLE purged DROP secret`)
-	s.want(s.purge(`PURGE FROM purged WHERE n = 1`), "all dropped tables")
+	s.want(s.purge(`PURGE FROM purged WHERE n = 1`), "erases these dropped tables: default.copied")
 	s.wantAnswer(`UNDROP TABLE copied`, "unknown_table")
 	s.wantAnswer(`UNDROP COLUMN secret FROM purged`, "trimmed")
 	s.wantAnswer(`UNDROP ROWS FROM purged SINCE '2001-01-01'; SELECT * FROM purged`, `[[2]]`)
@@ -181,4 +181,21 @@ func TestUndropOnAllInterfaces(t *testing.T) {
 	s.want(events, "two")
 	s.runOverPostgres("ALTER TABLE t DROP v\nUNDROP COLUMN v FROM t\nTRUNCATE t\nUNDROP ROWS FROM t SINCE now() - INTERVAL '1 hour'")
 	s.want(s.body(http.MethodGet, path+"/1", ""), "one")
+}
+
+func TestUndropRowsInATimeZone(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	c.Server.Postgres = "127.0.0.1:0"
+	s := start(t, c)
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1), (2)`)
+	s.sql(`DELETE FROM t WHERE id = 1`)
+	now := s.cell(`SELECT now()`)
+	for zone, hours := range map[string]int{"America/Phoenix": -7, "Asia/Tokyo": 9} {
+		local := s.cell(fmt.Sprintf(`SELECT ('%s'::TIMESTAMPTZ::TIMESTAMP + INTERVAL '%d hours')::TEXT`, now, hours))
+		for _, since := range []string{"'" + now + "'", "'" + local + "'", "TIMESTAMP '" + local + "'", "'" + local + "'::timestamptz"} {
+			s.runOverPostgres("SET timezone = '" + zone + "'\nDELETE FROM t\nUNDROP ROWS FROM t SINCE " + since + " UNTIL localtimestamp + INTERVAL '1 hour'")
+			s.wantAnswer(`SELECT id FROM t`, `[[2]]`)
+		}
+	}
 }

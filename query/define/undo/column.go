@@ -62,7 +62,7 @@ func (s *Undoer) Column(ctx context.Context, st parse.UndropColumn) (none result
 		}
 	}
 	rows, err := s.fill(ctx, v, s.Transaction().Catalog().TableByID(t.ID), &all[i], st.Target)
-	return result.Summary{RowCount: rows}, rejection.WithDetail(s.Transaction().Catalog(), s.Caller, err)
+	return result.Summary{RowCount: rows, Warnings: s.warnings}, rejection.WithDetail(s.Transaction().Catalog(), s.Caller, err)
 }
 
 // addColumn adds a column with the type and default of old, which is NULL in the existing rows.
@@ -77,6 +77,9 @@ func (s *Undoer) addColumn(ctx context.Context, t *catalog.Table, st parse.Undro
 	}
 	add := parse.Alteration{Kind: parse.AddColumn, Name: st.Target, Column: parse.ColumnDef{Name: st.Target, Type: old.Type}}
 	if e := old.Type.BaseEnum(); e != nil { // it may have gained labels
+		if err := proposal.AddTo(ctx, x, proposal.Edited(func(d *ddl.Editor) error { return s.restoreEnum(d, e) })); err != nil {
+			return err
+		}
 		add.Column.Type = old.Type.WithEnum(&datum.Enum{Namespace: e.Namespace, Name: e.Name})
 	}
 	if _, err := s.AlterTable(ctx, s.Text, parse.AlterTable{Table: st.Table, Actions: []parse.Alteration{add}}); err != nil {
@@ -181,6 +184,8 @@ func (s *Undoer) traceBack(ctx context.Context, p log.Partition, newer *roaring6
 			found[i] = true
 		case l.updates:
 			newer.Add(uint64(l.previous))
+		default:
+			s.warnf("rows that were inserted after the drop got no value; if UNDROP ROWS inserted them, delete them and repeat it with UNTIL")
 		}
 	}
 	return s.eachChange(ctx, p, from, end, func(c *row.Change) error {

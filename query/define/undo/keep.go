@@ -32,6 +32,7 @@ func (s *Undoer) DropAndKeep(ctx context.Context, drop proposal.Change) (result.
 
 func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation.Mutation, error) {
 	d, after, kept := ddl.Edit(c), ddl.Edit(c).Add(drops, nil), map[int64]bool{}
+	schemas := map[string]bool{}
 	for i := range drops {
 		t := catalogstore.RedefinedBy(c, &drops[i])
 		if t == nil || drops[i].Op != mutation.Remove || !isKept(t) {
@@ -44,8 +45,8 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 		if err := after.Apply(); err != nil {
 			return nil, err
 		}
-		d.KeepTable(t, s.record(c, after.Catalog, t))
-		kept[int64(t.ID)] = true
+		d.KeepTable(t, s.record(c, after.Catalog, t, !schemas[t.Namespace]))
+		kept[int64(t.ID)], schemas[t.Namespace] = true, true
 	}
 	// The statement may alter a table before it drops it. The kept definition lacks that schema version.
 	return d.Add(slices.DeleteFunc(drops, func(m mutation.Mutation) bool {
@@ -61,8 +62,9 @@ func isKept(t *catalog.Table) bool {
 	return t.IsVisible() && !t.IsNew() && t.Topic == nil && t.Derived == nil && !identity.IsTemporary(t.Namespace)
 }
 
-// record returns what belongs to t in c, the catalog before the drop.
-func (s *Undoer) record(c, after *catalog.Catalog, t *catalog.Table) catalog.Drop {
+// record returns what belongs to t in c, the catalog before the drop. The first table of a dropped
+// schema also keeps the sequences that belong to no table.
+func (s *Undoer) record(c, after *catalog.Catalog, t *catalog.Table, first bool) catalog.Drop {
 	r, schema := c.Rights(), rights.Object{Schema: t.Namespace}
 	d := catalog.Drop{
 		At: s.Now, WithSchema: !after.HasNamespace(t.Namespace), Unchecked: s.Transaction() != nil,
@@ -71,7 +73,7 @@ func (s *Undoer) record(c, after *catalog.Catalog, t *catalog.Table) catalog.Dro
 	}
 	for _, q := range c.Sequences() {
 		used := slices.ContainsFunc(t.Schema().Columns, func(column row.Column) bool { return column.Sequence() == q.ID })
-		if q.Table == t.ID || used && q.Table == 0 && q.Namespace == t.Namespace && d.WithSchema {
+		if q.Table == t.ID || (used || first) && q.Table == 0 && q.Namespace == t.Namespace && d.WithSchema {
 			d.Sequences, d.Grants = append(d.Sequences, q), append(d.Grants, r.GrantsOn(q.Object())...)
 		}
 	}

@@ -6,12 +6,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"math"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
@@ -25,15 +22,11 @@ import (
 	"kalamlog.dev/kalam/query/result"
 )
 
-// period is a closed range of times in microseconds.
-type period struct{ since, until int64 }
-
 // Rows runs UNDROP ROWS. All tables are written as one statement, so their order does not matter to
 // foreign keys.
 func (s *Undoer) Rows(ctx context.Context, st parse.UndropRows) (none result.Summary, _ error) {
-	since, err := s.timeOf(st.Since)
-	until, failed := s.timeOf(st.Until)
-	if err = cmp.Or(err, failed); err != nil {
+	in, err := s.periodOf(st)
+	if err != nil {
 		return none, err
 	}
 	var tables []*catalog.Table
@@ -53,35 +46,37 @@ func (s *Undoer) Rows(ctx context.Context, st parse.UndropRows) (none result.Sum
 	defer v.Close()
 	rows, err := s.Transaction().Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
 		for i := 0; err == nil && i < len(tables); i++ {
-			err = s.reinsert(ctx, v, tables[i], period{since, until}, emit)
+			err = s.reinsert(ctx, v, tables[i], in, emit)
 		}
 		return err
 	})
+	if rows == 0 {
+		s.warnf("no rows were restored")
+	}
 	return result.Summary{RowCount: rows, Warnings: s.warnings}, rejection.WithDetail(s.Transaction().Catalog(), s.Caller, err)
 }
 
-// timeOf evaluates a bound. A missing one is later than any time.
-func (s *Undoer) timeOf(n expr.Node) (int64, error) {
-	if n == nil {
-		return math.MaxInt64, nil
+// warnOfClearedReferences warns if deletions from t may have updated other rows.
+func (s *Undoer) warnOfClearedReferences(c *catalog.Catalog, t *catalog.Table) {
+	for _, by := range c.Referrers(t.ID) {
+		if action := by.Key.References.OnDelete; action == catalog.SetNull || action == catalog.SetDefault {
+			s.warnf("references to %s that ON DELETE %s has changed are not restored", t.QualifiedName(), action)
+		}
 	}
-	v, err := s.Constant(expr.Cast{X: n, Type: datum.Type{Kind: datum.TimestampTZ}})
-	if err != nil || v.IsNull() {
-		return 0, cmp.Or[error](err, problem.New(problem.InvalidValue, "the moment is NULL"))
-	}
-	return v.Int(), nil
 }
 
 // reinsert emits an insert for each row of t that was deleted in a period and whose key is free.
 func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.Table, in period, emit func(mutation.Mutation) error) error {
-	err, taken := cmp.Or(checkNoPurge(v, t), s.checkHistory(v, t, in.since)), 0
+	s.warnOfClearedReferences(v.Catalog(), t)
+	former, err := lineages(v, t)
+	err, taken := cmp.Or(err, checkNoPurge(v, t), s.checkHistory(v, t, in.since)), 0
 	for p := log.PartitionID(0); err == nil && int(p) < t.Partitions; p++ {
 		err = s.lastDeletions(ctx, log.Partition{Table: t.ID, ID: p}, in, func(c *row.Change) error {
 			if _, err := v.Row(t, p, c.Key); !problem.Is(err, problem.KeyNotFound) {
 				taken++
 				return err
 			}
-			m, err := insertOf(t, c.Old)
+			m, err := s.insertOf(t, former, c)
 			if err != nil {
 				return err
 			}
@@ -94,17 +89,20 @@ func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.
 	return err
 }
 
-func insertOf(t *catalog.Table, raw []byte) (m mutation.Mutation, err error) {
-	r, err := t.DecodeRow(raw)
+func (s *Undoer) insertOf(t *catalog.Table, former [][]predecessor, deletion *row.Change) (m mutation.Mutation, err error) {
+	r, err := t.DecodeRow(deletion.Old)
 	if err != nil {
 		return m, err
 	}
 	values := r.Values()
-	for i, column := range t.Schema().Columns { // it may have become shorter since
-		if column.Type.Width > 0 && !values[i].IsNull() {
-			if values[i], err = drafting.AssignColumn(column, values[i]); err != nil {
-				return m, err
-			}
+	for i, column := range t.Schema().Columns {
+		if p := predecessorAt(former[i], deletion); p != nil {
+			err = s.inherit(t, column, p, deletion.Old, &values[i])
+		} else if column.Type.Width > 0 && !values[i].IsNull() { // it may have become shorter since
+			values[i], err = drafting.AssignColumn(column, values[i])
+		}
+		if err != nil {
+			return m, err
 		}
 	}
 	return t.RowMutation(mutation.Insert, values)
@@ -119,13 +117,7 @@ func (s *Undoer) checkHistory(v *materializer.View, t *catalog.Table, since int6
 				WithHint("system.history_starts shows where it begins; earlier rows need a backup")
 		}
 	}
-	dropped, failed := v.DroppedColumns(t, since)
-	for _, c := range dropped {
-		if _, replaced := t.Schema().Column(c.Name); replaced {
-			s.warnf("column %q of %s was converted or replaced; rows that were deleted before that lack its values", c.Name, t.QualifiedName())
-		}
-	}
-	return cmp.Or(err, failed)
+	return err
 }
 
 // lastDeletions visits the last deletion of each key in a period. It holds 16 bytes for each deletion.

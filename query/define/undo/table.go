@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -53,6 +54,9 @@ func (s *Undoer) Tables(ctx context.Context, st parse.UndropTables) (result.Summ
 		return sum, err
 	}
 	sum.Position = sum.Position.Max(r.checkKeys(ctx))
+	if st.Schema != "" {
+		s.warnf("any views, queues, topics and unused types of schema %q are not restored", st.Schema)
+	}
 	sum.Warnings = s.warnings
 	return sum, nil
 }
@@ -129,13 +133,19 @@ func (r *restore) admit(t target) error {
 // enums creates the types of t that have been dropped.
 func (r *restore) enums(t target) error {
 	for _, e := range t.Enums() {
-		if c := r.edit.Catalog; c.Enum(e.Namespace, e.Name) == nil {
-			if err := cmp.Or(r.MayCreateIn(c, e.Namespace), r.edit.PutEnum(e, r.Now).Apply()); err != nil {
-				return err
-			}
+		if err := r.restoreEnum(r.edit, e); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// restoreEnum creates e unless a type has its name.
+func (s *Undoer) restoreEnum(d *ddl.Editor, e *datum.Enum) error {
+	if d.Catalog.Enum(e.Namespace, e.Name) != nil {
+		return nil
+	}
+	return cmp.Or(s.MayCreateIn(d.Catalog, e.Namespace), d.PutEnum(e, s.Now).Apply())
 }
 
 func (r *restore) sequences(t target) error {

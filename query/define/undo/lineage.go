@@ -1,0 +1,94 @@
+package undo
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// predecessor is a column that was converted into another, or dropped and added again.
+type predecessor struct {
+	table     *catalog.Table // has only the schema versions up to the last one with the column
+	decoder   row.Decoder
+	place     int
+	converted bool
+	until     int64 // when its successor was added, in microseconds
+}
+
+// lineages returns the predecessors of each column of t, the latest first.
+func lineages(v *materializer.View, t *catalog.Table) ([][]predecessor, error) {
+	all := make([][]predecessor, len(t.Schema().Columns))
+	for i, c := range t.Schema().Columns {
+		for !t.Schema().IsKey(i) && !c.Hidden && c.Generated == nil {
+			first := slices.IndexFunc(t.Versions, func(s *row.Schema) bool { return s.ColumnByID(c.ID) >= 0 })
+			p := predecessorOf(t.Versions[:first], t.Versions[first], c.ID)
+			if p.table == nil {
+				break
+			}
+			var err error
+			if p.until, err = v.SchemaTime(t, t.Versions[first].Version); err != nil {
+				return nil, err
+			}
+			all[i], c = append(all[i], p), p.table.Schema().Columns[p.place]
+		}
+	}
+	return all, nil
+}
+
+// predecessorOf returns the predecessor of a column that is new in next, or the zero value.
+func predecessorOf(earlier []*row.Schema, next *row.Schema, id uint32) predecessor {
+	c := next.Columns[next.ColumnByID(id)]
+	for i, s := range slices.Backward(earlier) {
+		for place, old := range s.Columns {
+			converted := old.Number() == c.Number()
+			if converted || old.Name == c.Name && old.Type.Kind == c.Type.Kind && next.ColumnByID(old.ID) < 0 && isLast(earlier[i+1:], old.ID) {
+				versions := earlier[:i+1]
+				return predecessor{table: &catalog.Table{Versions: versions}, decoder: row.NewDecoder(versions), place: place, converted: converted}
+			}
+		}
+	}
+	return predecessor{}
+}
+
+// isLast reports whether a column is missing from the later schema versions.
+func isLast(later []*row.Schema, id uint32) bool {
+	return len(later) == 0 || later[0].ColumnByID(id) < 0
+}
+
+// predecessorAt returns the predecessor that held a column's value at a deletion, or nil.
+func predecessorAt(lineage []predecessor, deletion *row.Change) (found *predecessor) {
+	for i, p := range lineage {
+		// A conversion rewrites all rows, so an older one was deleted before it, even at the same time.
+		if deletion.Timestamp >= p.until && (!p.converted || !writtenUpTo(deletion.Old, p.table.Schema().Version)) {
+			break
+		}
+		found = &lineage[i]
+	}
+	return found
+}
+
+// inherit sets the value of a column of t to the one that p has in the row raw.
+func (s *Undoer) inherit(t *catalog.Table, column row.Column, p *predecessor, raw []byte, value *datum.Value) error {
+	if !writtenUpTo(raw, p.table.Schema().Version) {
+		s.warnf("column %q of %s was converted or replaced, and some restored rows lack its values", column.Name, t.QualifiedName())
+		return nil
+	}
+	r, err := p.decoder.Decode(p.table, raw)
+	if err != nil {
+		return err
+	}
+	s.warnf("column %q of %s was converted or replaced after the deletion; its former values were cast, without any USING", column.Name, t.QualifiedName())
+	v, err := inZone(r.Column(p.place), column.Type.Kind, s.zone())
+	if err == nil && (!v.IsNull() || !column.NotNull) {
+		*value, err = drafting.AssignColumn(column, v)
+	}
+	if failed := problem.As(err); failed != nil {
+		return failed.WithHint("change column %q back to type %s, restore the rows, and convert it again", column.Name, p.table.Schema().Columns[p.place].Type)
+	}
+	return err
+}
