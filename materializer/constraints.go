@@ -73,6 +73,7 @@ func (s *step) refuseForKeys(refused *problem.Error, err error) ([]byte, error) 
 	if refused == nil || err != nil {
 		return nil, err
 	}
+	s.preview.noteMissing(refused)
 	s.rollback()
 	return appendRefused(nil, refused, &rejection.Refusal{Mutation: s.place, Version: problem.NoVersion}), nil
 }

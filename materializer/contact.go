@@ -1,8 +1,11 @@
 package materializer
 
 import (
+	"errors"
+
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // Contact describes how a Preview has evaluated a mutation or a referential action on a row.
@@ -28,4 +31,23 @@ func (s *step) meet(t *catalog.Table, m *mutation.Raw, exists bool, e effect) er
 		return nil
 	}
 	return s.preview.Meets(c)
+}
+
+// noteMissing keeps the part of a refusal that its encoding omits. p may be nil.
+func (p *Preview) noteMissing(refused error) {
+	if r, ok := errors.AsType[*rejection.Refusal](refused); ok && p != nil {
+		p.missing = r.Parent
+	}
+}
+
+// errorOf converts the results of fold in a Preview.
+func (s *step) errorOf(refused []byte, err error) error {
+	if refused == nil {
+		return err
+	}
+	_, err = decodeResult(refused)
+	if r, ok := errors.AsType[*rejection.Refusal](err); ok {
+		r.Parent, s.preview.missing = s.preview.missing, nil
+	}
+	return err
 }

@@ -131,9 +131,25 @@ func (m *Materializer) HasKey(of catalog.TableKey, value catalog.KeyValue) (foun
 		return false, err
 	}
 	defer v.Close()
+	return v.HasKey(of, value)
+}
+
+// HasKey reports whether a row has a value of a primary or unique key.
+func (v *View) HasKey(of catalog.TableKey, value catalog.KeyValue) (found bool, _ error) {
 	t := v.Catalog().TableByID(of.Table.ID)
-	if t.KeyByID(of.Key.ID) == nil { // a transaction has yet to commit it
+	if t == nil || t.KeyByID(of.Key.ID) == nil { // a transaction has yet to commit it
 		return false, nil
+	}
+	if of.Key.ID == 0 {
+		at, ok := constraint.Parent(of, value, nil)
+		if !ok || int(at.Partition.ID) >= t.Partitions {
+			return false, nil
+		}
+		_, err := v.Row(t, at.Partition.ID, []byte(at.Key))
+		if problem.Is(err, problem.KeyNotFound) {
+			return false, nil
+		}
+		return err == nil, err
 	}
 	entries := storage.Range{Start: value.Prefix, End: storage.After(value.Prefix)}
 	run, err := v.Run(t, &catalog.Index{ID: of.Key.ID}, 0, entries, 1)

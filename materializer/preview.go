@@ -63,6 +63,7 @@ type Preview struct {
 	ignoresKeys bool
 	cascades    map[int][]row.Change       // by the mutation that they follow
 	outcomes    map[int]constraint.Outcome // by mutation
+	missing     *rejection.Parent          // of the refusal that is being returned
 }
 
 // previewed is a row as a Preview leaves it.
@@ -174,8 +175,7 @@ func (p *Preview) fold(b *mutation.Batch) error {
 		err = p.Admit(s.claims)
 	}
 	if refused != nil {
-		_, refusal := decodeResult(refused)
-		return cmp.Or(err, refusal)
+		return cmp.Or(err, s.errorOf(refused, nil))
 	}
 	if err == nil && p.volume+s.volume > maxVolume {
 		err = errVolume(s.catalog.TableByID(s.drafts[0].part.ID.Table))

@@ -240,6 +240,7 @@ func (s *step) beginFold(meta log.EntryMeta) {
 
 // refuse undoes the batch, and returns its result if the mutation at place is refused.
 func (s *step) refuse(place int, m *mutation.Raw, refused *problem.Error) ([]byte, error) {
+	s.preview.noteMissing(refused)
 	s.rollback()
 	r, err := s.refusal(place, m)
 	if err != nil {

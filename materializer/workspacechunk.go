@@ -51,7 +51,7 @@ func (e *chunkEvaluator) evaluate(c Chunk) error {
 	}
 	s.constraints.Moving(nil)
 	if !c.More {
-		if err := errorOf(s.finishKeys()); err != nil {
+		if err := s.errorOf(s.finishKeys()); err != nil {
 			return err
 		}
 	}
@@ -61,14 +61,6 @@ func (e *chunkEvaluator) evaluate(c Chunk) error {
 		d.catalog, d.changes = s.candidate, append(d.changes, e.defined...)
 	}
 	return nil
-}
-
-// errorOf converts the results of step.fold.
-func errorOf(refused []byte, err error) error {
-	if refused != nil {
-		_, err = decodeResult(refused)
-	}
-	return err
 }
 
 // begin locks the tables of the chunk, and prepares the step.
@@ -116,7 +108,7 @@ func (e *chunkEvaluator) mutate(place int) error {
 	if refused != nil {
 		e.store.Restore(e.next.Version) // the error describes the row as it is without the statement
 		e.forgetLookups()
-		return errorOf(s.refuse(place, m, refused))
+		return s.errorOf(s.refuse(place, m, refused))
 	}
 	switch {
 	case m.Op.IsKeyOp():

@@ -239,11 +239,14 @@ func (f *Enforcer) violation(at catalog.TableKey, e *event) *problem.Error {
 		p = problem.New(problem.ForeignKey, "foreign key %q of %s still references the row", name, table)
 		p.Reason = problem.StillReferenced
 	}
+	var parent *rejection.Parent
 	if !at.Key.IsUnique() {
 		if to := f.step.Candidate().Target(at.Table, at.Key); to.Key != nil {
 			p.Subject = to.Table.Name
 			if e.kind != added {
 				quoted = to
+			} else if e.value.Prefix != nil {
+				parent = &rejection.Parent{Of: to, Value: e.value}
 			}
 		}
 	}
@@ -258,7 +261,7 @@ func (f *Enforcer) violation(at catalog.TableKey, e *event) *problem.Error {
 		evidence.Owner = f.ownerOf(at, e.entry) // a reference to a shared table does not include the user
 	}
 	p.Object = rejection.ConstraintObject(at.Table, name)
-	return p.Because(&rejection.Refusal{Mutation: f.blame(e.place), Table: quoted.Table.ID, Detail: detail, Evidence: evidence})
+	return p.Because(&rejection.Refusal{Mutation: f.blame(e.place), Table: quoted.Table.ID, Detail: detail, Evidence: evidence, Parent: parent})
 }
 
 // ownerOf returns the user whose row of a user table has an entry, or "".

@@ -26,6 +26,13 @@ type Refusal struct {
 	Detail string
 
 	Evidence *Evidence // nil unless a constraint is violated
+	Parent   *Parent   // nil unless a foreign key lacks it; not encoded
+}
+
+// Parent is a value of a referenced key.
+type Parent struct {
+	Of    catalog.TableKey
+	Value catalog.KeyValue
 }
 
 func (r *Refusal) Error() string { return fmt.Sprintf("mutation %d, key %s", r.Mutation, r.Key) }

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/readset"
 )
@@ -84,6 +85,25 @@ func (x *Transaction) Rewrite(ctx context.Context, t *catalog.Table) error {
 	return x.renew(ctx, ErrUpdated, t.ID)
 }
 
+// hasLostParent reports whether a violation is about a referenced row that the snapshot has, and that another
+// transaction has removed.
+func (x *Transaction) hasLostParent(violation error) bool {
+	r, ok := errors.AsType[*rejection.Refusal](violation)
+	if !ok || r.Parent == nil || r.Parent.Of.Table.IsNew() {
+		return false
+	}
+	v, err := x.View()
+	if err != nil {
+		return false
+	}
+	defer v.Close()
+	if had, err := v.HasKey(r.Parent.Of, r.Parent.Value); err != nil || !had {
+		return false
+	}
+	has, err := x.state.HasKey(r.Parent.Of, r.Parent.Value)
+	return err == nil && !has
+}
+
 // Explain converts the error of a statement, which may be nil. A constraint is checked against the newest rows,
 // so its violation may contradict what a serializable transaction has read.
 func (x *Transaction) Explain(ctx context.Context, err error) error {
@@ -91,6 +111,8 @@ func (x *Transaction) Explain(ctx context.Context, err error) error {
 	case x == nil:
 	case errors.Is(err, storage.ErrStale):
 		return ErrExpired
+	case x.hasLostParent(err):
+		return ErrUpdated
 	case x.IsSerializable() && (problem.Is(err, problem.DuplicateKey) || problem.Is(err, problem.ForeignKey)):
 		if conflict := x.validateUntil(ctx, x.state.Position()); IsConflict(conflict) {
 			return conflict
