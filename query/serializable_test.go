@@ -92,6 +92,9 @@ func readCases() []readCase {
 		{"SELECT v FROM t ORDER BY id LIMIT 2", addItem(21), []string{addItem(19)}, true},
 		{"SELECT plain FROM t WHERE id = 20", touchItem(20), []string{remove}, false},
 		{"SELECT b.v FROM t a JOIN t b ON b.id = a.ix + 10 WHERE a.id = 10", outside, inside[1:3], true},
+		{inDuckDB + "SELECT count(*) FROM t", touchItem(20), []string{remove, addItem(25)}, false},
+		{inDuckDB + "SELECT count(*) FROM t a JOIN t b ON a.plain = b.v", "UPDATE t SET ix = 1", inside[1:2], false},
+		{inDuckDB + "SELECT max(_offset) FROM t WHERE id = 20", outside, inside[1:2], false},
 		{"SELECT sum(v) FROM low", touchItem(30), inside[1:2], false},
 		{"SELECT n FROM totals WHERE plain = 20", outside, inside[1:2], false},
 		{"UPDATE t SET v = 9 WHERE id = 25", outside, inside[:1], true},
@@ -130,6 +133,49 @@ func TestSerializableConflictsAreExact(t *testing.T) {
 	}
 	if got := run("SELECT count(*) FROM marks"); got != fmt.Sprintln(2*len(readCases())) {
 		t.Errorf("%s transactions were committed", got)
+	}
+}
+
+// Each statement reads row 20, and not row 11000.
+func TestSerializableReadsOfALargeTable(t *testing.T) {
+	t.Parallel()
+	s, _ := openOvertaken(t, feature.Latest)
+	s.exec(`CREATE TABLE big (id BIGINT PRIMARY KEY, x DECIMAL(8, 2) UNIQUE, f DOUBLE, n TEXT, d DATE, v INT);
+		INSERT INTO big SELECT range, range, range, 'n' || range, DATE '2020-01-01' + range::INT, 0 FROM range(11001)`)
+	run := s.dialog("root")
+	const sum = "SELECT sum(v) FROM big WHERE "
+	for _, read := range []string{
+		sum + "id IN (SELECT id FROM big WHERE id < 9000)",
+		"UPDATE big SET v = 0 WHERE id IN (SELECT id FROM big WHERE id < 3000) AND (v < 0 OR f = 1)",
+		"SELECT sum(b.v) FROM big a JOIN big b ON b.id = a.id + 1 WHERE a.id < 10500",
+		sum + "x = 20", sum + "x <= 20", sum + "id = 20.0", sum + "f = 20",
+		sum + "n = 'n20' OR n IS NULL", sum + "d = DATE '2020-01-01' + 20",
+	} {
+		for id, want := range map[int]string{20: notSerializable, 11000: ""} {
+			s.exec("UPDATE big SET v = 0 WHERE id IN (20, 11000)")
+			failed := run(beginSerializable + read + "; INSERT INTO marks VALUES (1)")
+			s.exec(fmt.Sprintf("UPDATE big SET v = -1 WHERE id = %d", id))
+			if got := run("COMMIT"); failed != "" || got != want {
+				t.Errorf("%s with a write of %d: %q, then %q", read, id, failed, got)
+			}
+		}
+	}
+}
+
+func TestSnapshotLosesAParent(t *testing.T) {
+	t.Parallel()
+	s, _ := openOvertaken(t, feature.Latest)
+	s.exec("CREATE TABLE child (id INT REFERENCES t, uq INT REFERENCES t (uq))")
+	run, violation := s.dialog("root"), string(problem.ForeignKey)
+	for _, column := range []string{"id", "uq"} {
+		for parent, want := range map[int]string{10: "", 20: notSerializable, 25: violation, 30: violation} {
+			s.exec(resetItems)
+			run(beginRepeatable + "DELETE FROM t WHERE id = 30")
+			s.exec(touchItem(10) + "DELETE FROM t WHERE id = 20")
+			if got := run(fmt.Sprintf("INSERT INTO child (%s) VALUES (%d)", column, parent)) + run("ROLLBACK"); got != want {
+				t.Errorf("a reference to %s %d: %q", column, parent, got)
+			}
+		}
 	}
 }
 

@@ -263,7 +263,9 @@ func (b *binder) membership(s *plan.Scalar) *plan.Membership {
 	if err != nil || !equalsOnlyItself(value.Type().Kind) {
 		return nil
 	}
-	if among := b.boundOf(value.Type(), in.Op, []expr.Node{in.R}); among != nil && b.hasConstantValues(among) {
+	l := b.LazyOf(in.R)
+	uncorrelated := l != nil && l.Kind == plan.List && len(l.Reads.Columns()) == 0
+	if among := b.boundOf(value.Type(), in.Op, []expr.Node{in.R}); among != nil && (uncorrelated || b.hasConstantValues(among)) {
 		return &plan.Membership{Value: value, Among: among}
 	}
 	return nil

@@ -30,6 +30,9 @@ func keyOf(e *Env, params []datum.Value) uint64 {
 	if e.Reads != nil { // a live query has other limits
 		key = append(key, 0xff)
 	}
+	if e.Serializable {
+		key = append(key, 0xfe)
+	}
 	for _, v := range params {
 		key = datum.AppendValue(key, v)
 	}

@@ -132,28 +132,35 @@ func (r *region) extend(p prefix, i int) prefix {
 
 // filter applies conditions to the rows of e. Those with subqueries come last.
 func (p *planner) filter(e *estimate, conditions []*plan.Condition) {
-	var plain, nested []*plan.Scalar
+	var plain []*plan.Scalar
+	var nested []*plan.Condition
 	for _, c := range conditions {
-		s := c.Scalar
 		var own, probe estimate
-		p.evaluates(&own, s)
+		p.evaluates(&own, c.Scalar)
 		if c.Probe != nil && !e.lazy.Has(c.List) {
 			p.evaluates(&probe, c.Probe)
 			if probe.scans == 0 && probe.compare(&own) < 0 {
-				s = c.Probe
+				c = &plan.Condition{Scalar: c.Probe}
 			}
 		}
 		switch {
 		case len(own.lazy) > 0:
-			nested = append(nested, s)
+			nested = append(nested, c)
 		case c.Membership != nil:
-			e.op = &membership{e.op, c.Membership}
+			e.op = &membership{in: e.op, Membership: c.Membership}
 		default:
-			plain = append(plain, s)
+			plain = append(plain, c.Scalar)
 		}
 	}
-	if len(plain)+len(nested) > 0 {
-		e.op = &filter{e.op, append(plain, nested...)}
-		p.evaluates(e, nested...)
+	if len(plain) > 0 {
+		e.op = &filter{e.op, plain}
+	}
+	for _, c := range nested {
+		if c.Membership != nil {
+			e.op = &membership{in: e.op, Membership: c.Membership, lazy: true}
+		} else {
+			e.op = &filter{e.op, []*plan.Scalar{c.Scalar}}
+		}
+		p.evaluates(e, c.Scalar)
 	}
 }

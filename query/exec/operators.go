@@ -191,23 +191,39 @@ func (c *counter) add(x *run, columns []plan.Column, n int) (int, error) {
 type membership struct {
 	in operator
 	*plan.Membership
+	lazy bool // it has a subquery, which only runs if there is a row
 }
 
 func (m *membership) describe() (string, []operator) { return "", []operator{m.in} }
 
-func (m *membership) run(x *run, emit func() error) (err error) {
-	values, known := x.lists[m]
-	if !known {
-		if values, err = x.valuesOf(m.Among); err != nil {
+// values returns the sorted list.
+func (m *membership) values(x *run) ([]datum.Value, error) {
+	if values, known := x.lists[m]; known {
+		return values, nil
+	}
+	values, err := x.valuesOf(m.Among)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(values, compareKeys)
+	if x.lists == nil {
+		x.lists = map[*membership][]datum.Value{}
+	}
+	x.lists[m] = values
+	return values, nil
+}
+
+func (m *membership) run(x *run, emit func() error) error {
+	if !m.lazy {
+		if _, err := m.values(x); err != nil {
 			return err
 		}
-		slices.SortFunc(values, compareKeys)
-		if x.lists == nil {
-			x.lists = map[*membership][]datum.Value{}
-		}
-		x.lists[m] = values
 	}
 	return m.in.run(x, func() error {
+		values, err := m.values(x)
+		if err != nil {
+			return err
+		}
 		v, err := x.eval(m.Value)
 		if v.IsNull() {
 			return err

@@ -46,6 +46,8 @@ type Env struct {
 	SmallTable int // the number of rows up to which a table needs no index
 	Room       int // the bytes that the result may take
 
+	Serializable bool // it may read more, because DuckDB cannot report which keys it has read
+
 	refuted []int        // the indexes of the premises that do not hold
 	byGuard []*plan.Scan // these take the paths of a guard
 	hidden  int          // the rows that guards have rejected in wide scans

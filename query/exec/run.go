@@ -23,6 +23,8 @@ const (
 
 	stepsPerOutput = 10           // allowed in addition, because a large result is also slow in DuckDB
 	liveSteps      = 5 * maxSteps // for a live query, which would otherwise run again after any write to its tables
+
+	serializableFactor = 10 // multiplies the rows and steps for Env.Serializable
 )
 
 var (
@@ -156,12 +158,20 @@ func (x *run) holds(conditions ...*plan.Scalar) (bool, error) {
 	return true, nil
 }
 
+// scaled returns a limit of rows or steps for this execution.
+func (x *run) scaled(most int) int {
+	if x.Serializable {
+		return serializableFactor * most
+	}
+	return most
+}
+
 func (x *run) step(n int) error {
 	const checkEvery = 64
 	before := x.steps
 	x.steps += n
 	switch {
-	case x.steps > maxSteps+x.extraSteps && (x.Reads == nil || x.steps > liveSteps+x.extraSteps):
+	case x.steps > x.scaled(maxSteps)+x.extraSteps && (x.Reads == nil || x.steps > liveSteps+x.extraSteps):
 		return errSteps
 	case x.steps/checkEvery != before/checkEvery:
 		return x.canceled()

@@ -174,7 +174,7 @@ func (s *scan) yield(x *run, path *access.Path, row *access.Row, emit func() err
 // admit counts a row, and reports whether the caller may see it. No other code may examine it before.
 func (s *scan) admit(x *run, row *access.Row) (bool, error) {
 	x.result.Read++
-	if x.result.Read > maxRows {
+	if x.result.Read > x.scaled(maxRows) {
 		return false, errRows
 	}
 	if err := cmp.Or(x.step(1), x.reserve(len(row.Raw))); err != nil {

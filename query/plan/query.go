@@ -94,7 +94,7 @@ type Condition struct {
 	// For IN or NOT IN with a subquery, List is the subquery, and Probe is an equivalent with EXISTS.
 	Probe *Scalar
 	List  Column
-	// Membership is an equivalent of = ANY with a constant list, or nil.
+	// Membership is an equivalent of = ANY with a constant list or an uncorrelated subquery, or nil.
 	Membership *Membership
 }
 

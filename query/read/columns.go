@@ -74,6 +74,17 @@ func (p *planner) allColumnNames(namespace, name string) []string {
 	return nil
 }
 
+// places returns the positions of the columns in t. The result is not nil.
+func (r *columnReads) places(t *catalog.Table) []int {
+	places := []int{}
+	for place, c := range t.Schema().Columns {
+		if slices.Contains(r.named, c.Name) || slices.Contains(r.internal, c.Name) {
+			places = append(places, place)
+		}
+	}
+	return places
+}
+
 // check returns an error if the caller may not read the columns of t.
 func (r *columnReads) check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table) error {
 	may, err := authorize.For(c, caller).RequireSome(identity.Select, t)

@@ -163,18 +163,26 @@ func (x *evaluator) fromState(ctx context.Context, at Moment) (err error) {
 	return r.send(columns, x.out, "")
 }
 
+// placesOf returns readset.Read.Columns for a scan.
+func (v *variant) placesOf(s *plan.Scan) []int {
+	places := []int{}
+	for place, c := range s.Columns {
+		if !v.Used.Has(c) {
+			continue
+		}
+		if place >= len(s.Table.Schema().Columns) {
+			return nil
+		}
+		places = append(places, place)
+	}
+	return places
+}
+
 // recordReads returns the reads that the next execution fills.
 func (r *shortRead) recordReads() (all []*readset.Read) {
 	r.env.Reads = make(map[*plan.Scan]*readset.Read, len(r.Scans))
 	for _, s := range r.Scans {
-		read, stored := &readset.Read{Table: s.Table, Columns: []int{}, User: r.env.User}, len(s.Table.Schema().Columns)
-		for place, c := range s.Columns {
-			if r.Used.Has(c) && place < stored {
-				read.Columns = append(read.Columns, place)
-			} else if r.Used.Has(c) {
-				read.Columns = nil
-			}
-		}
+		read := &readset.Read{Table: s.Table, Columns: r.placesOf(s), User: r.env.User}
 		for _, g := range r.env.Guards[s] {
 			if b, ok := g.(*policy.Bound); ok {
 				b.Restrict(read)

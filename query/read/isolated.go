@@ -44,6 +44,7 @@ func (r *shortRead) runIsolated(ctx context.Context, c *call.Call, p *Plan) (err
 	if !x.IsSerializable() || c.Describe {
 		return r.runOnView(ctx, p)
 	}
+	r.env.Serializable = true
 	reads := r.recordReads()
 	for scan, s := range r.program.Selections(ctx, r.env) {
 		if read := r.env.Reads[scan]; read != nil {
@@ -74,6 +75,23 @@ func (p *Plan) selections(ctx context.Context, c *call.Call) map[log.TableID][]*
 	all, byTable := v.program.Selections(ctx, exec.Env{Params: params, Session: c.Functions()}), map[log.TableID][]*exec.Selection{}
 	for _, s := range v.Scans {
 		byTable[s.Table.ID] = append(byTable[s.Table.ID], all[s])
+	}
+	return byTable
+}
+
+// usedColumns returns readset.Read.Columns for each table. Only the binder is certain to find all of them.
+func (p *Plan) usedColumns(c *call.Call) map[log.TableID][]int {
+	v, _, err := p.variantFor(c)
+	if err != nil {
+		return nil
+	}
+	byTable := map[log.TableID][]int{}
+	for _, s := range v.Scans {
+		places := v.placesOf(s)
+		if places == nil {
+			return nil
+		}
+		byTable[s.Table.ID] = append(places, byTable[s.Table.ID]...)
 	}
 	return byTable
 }
@@ -161,10 +179,13 @@ func (e *Engine) travel(ctx context.Context, st call.Statement, p *Plan, changes
 
 // recordScans records the rows that DuckDB may read: those that the policies and the conditions leave.
 func (p *Plan) recordScans(ctx context.Context, c *call.Call, snap *snapshot) {
-	selections := p.selections(ctx, c)
+	selections, columns := p.selections(ctx, c), p.usedColumns(c)
 	for _, t := range p.Tables {
 		for _, s := range p.scansOf(t) {
 			r := &readset.Read{Table: t, User: c.Restricted(), Retained: p.retained(c)}
+			if used := columns[t.ID]; used != nil {
+				r.Columns = append(s.reads.places(t), used...)
+			}
 			if uses := selections[t.ID]; uses != nil {
 				r.Where = func(x *row.Row) bool {
 					return slices.ContainsFunc(uses, func(s *exec.Selection) bool { return s.Admits(x) })
