@@ -169,9 +169,9 @@ type keyPrograms map[string]*expr.Program
 
 var errConflictTwice = problem.New(problem.Cardinality, "ON CONFLICT DO UPDATE cannot change a row twice").WithHint("remove the duplicates from the inserted rows")
 
-// checkOnce refuses, in PostgreSQL's dialect, a second row of DO UPDATE with the same conflict target.
+// checkOnce refuses, in PostgreSQL's dialect or if rows move, a second row of DO UPDATE with the same conflict target.
 func (in *inserter) checkOnce(insert *mutation.Mutation) error {
-	if !in.Translated || len(in.Rows) == 1 {
+	if !in.Translated && in.mover == nil || len(in.Rows) == 1 {
 		return nil
 	}
 	key := insert.Key

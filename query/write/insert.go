@@ -36,6 +36,7 @@ type inserter struct {
 	set      []bool
 	batch    *proposal
 	update   *patcher // makes the changes of ON CONFLICT DO UPDATE, else nil
+	mover    *mover   // not nil if update sets the key
 	arbiter  constraint.Arbiter
 	targets  map[string]bool // the values of the conflict target that are not set aside
 	programs keyPrograms
@@ -84,6 +85,9 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 	ret, err := s.returning(t, st.Returning)
 	if err != nil {
 		return err
+	}
+	if in.mayMoveRows() {
+		return in.runMoving(ctx, func() (*inserter, error) { return newInserter(s, t, st) }, ret)
 	}
 	if s.Steps && s.Once.Key == "" && s.Transaction == nil && !in.Select.Empty() {
 		w := &writing{statement: s, table: t, returning: ret}
@@ -196,6 +200,9 @@ func (in *inserter) resolveConflict() error {
 	if in.OnConflict == parse.ConflictUpdate {
 		var err error
 		in.update, err = newPatcher(in.statement, in.table, slices.DeleteFunc(slices.Clone(in.Update), in.keepsKey), in.UpdateWhere, true)
+		if err == nil && slices.ContainsFunc(slices.Concat(in.update.places, in.update.computed), in.schema.IsKey) {
+			in.mover = newMover(in.statement, in.table)
+		}
 		return parse.ExplainSelectOnly(expr.InConflict, in.Text, err)
 	}
 	return nil
@@ -248,6 +255,7 @@ func (in *inserter) draft(ctx context.Context) error {
 			if needsQuery(err) {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
 				clear(in.targets)
+				in.mover.reset()
 				in.discard()
 				if in.records != nil {
 					in.records = kafkarecord.NewDrafter(in.table, in.Now)
@@ -294,6 +302,14 @@ func (in *inserter) add(row []datum.Value) error {
 	if err != nil {
 		return err
 	}
+	if in.mover != nil {
+		return in.addMoving(m, complete)
+	}
+	return in.addDrafted(m, complete)
+}
+
+// addDrafted adds an insertion, with the mutations for ON CONFLICT. complete has all its values.
+func (in *inserter) addDrafted(m mutation.Mutation, complete []datum.Value) error {
 	// A sequence that is behind the keys must not replace their rows.
 	generated := slices.ContainsFunc(in.serial, func(place int) bool { return !in.set[place] })
 	if in.OnConflict != parse.ConflictError && !generated {
@@ -330,7 +346,7 @@ func (in *inserter) makeRoom(oversized bool) error {
 	if full, err := in.isFull(len(in.batch.Mutations), in.bytes, oversized); !full {
 		return err
 	}
-	b := in.batch
+	b := in.mover.complete(in.batch)
 	in.batch, in.bytes, in.targets = in.statement.batch(), 0, nil
 	in.batch.Mutations = make([]mutation.Mutation, 0, in.chunkRows())
 	return in.setAside(b, nil)

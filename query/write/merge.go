@@ -39,6 +39,7 @@ type merger struct {
 	bytes   int
 	seen    map[string]bool
 	refused error
+	mover   *mover // nil if the rows keep their keys
 
 	quotients      quotients
 	update, remove policy.Bound // which rows the caller may change
@@ -123,7 +124,7 @@ func (m *merger) run(ctx context.Context) error {
 	if len(m.schema.Key) > 0 { // hidden rows affect the order of the join, and must not affect that of changes
 		slices.SortStableFunc(m.batch.Mutations, compareKeys)
 	}
-	return m.propose(ctx, m.table, m.batch, nil)
+	return m.propose(ctx, m.table, m.mover.complete(m.batch), nil)
 }
 
 // resolve returns the indexes of the columns that an action sets.
@@ -140,8 +141,11 @@ func (m *merger) resolve(a parse.MergeAction) ([]int, error) {
 		}
 		return visible[:len(a.Sets)], nil
 	}
-	p := &patcher{statement: m.statement, table: m.table, keys: a.Do == parse.MergeInsert}
+	p := &patcher{statement: m.statement, table: m.table}
 	for _, set := range a.Sets {
+		if p.keys = a.Do == parse.MergeInsert; !p.keys && m.mayMove(m.table, set.Column) {
+			p.keys, m.mover = true, newMover(m.statement, m.table)
+		}
 		place, err := p.place(parse.Set{Column: set.Column, Position: set.Position})
 		if err != nil {
 			return nil, err
@@ -247,6 +251,9 @@ func (m *merger) take(values []datum.Value) error {
 		return m.batch.twice
 	}
 	m.seen[at] = true
+	if drafted, err = m.moved(drafted); err != nil {
+		return err
+	}
 	m.batch.Mutations = append(m.batch.Mutations, drafted)
 	m.bytes += len(drafted.Key) + len(drafted.Row) + 64
 	n := len(m.batch.Mutations)
@@ -254,7 +261,7 @@ func (m *merger) take(values []datum.Value) error {
 		return err
 	}
 	defer m.reset()
-	return m.setAside(m.batch, nil)
+	return m.setAside(m.mover.complete(m.batch), nil)
 }
 
 // reset begins the next batch.
