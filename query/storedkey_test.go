@@ -136,6 +136,54 @@ func TestAddedKeyOfAnOldTableOrCluster(t *testing.T) {
 	}
 }
 
+// The oracle is a table whose primary key is only a constraint.
+func TestUpsertAndMergeSetAnAddedKey(t *testing.T) {
+	t.Parallel()
+	const setup = `CREATE TABLE t (id INT, code INT UNIQUE, twice INT GENERATED ALWAYS AS (id * 2) STORED);
+		INSERT INTO t SELECT i, i FROM range(1, 7) r(i); ALTER TABLE t ADD PRIMARY KEY (id) %s;
+		CREATE TABLE child (n INT PRIMARY KEY, id INT REFERENCES t ON UPDATE CASCADE ON DELETE CASCADE); INSERT INTO child SELECT id, id FROM t`
+	for _, mode := range []string{"alone", "transaction", "large"} {
+		stored, hidden := openStack(t), openStack(t)
+		stored.exec(fmt.Sprintf(setup, ""))
+		hidden.exec(fmt.Sprintf(setup, "INCLUDE (_key)"))
+		if mode == "large" {
+			stored.spillAt(2)
+		}
+		a, b := stored.dialog("root"), hidden.dialog("root")
+		if mode == "transaction" {
+			a("BEGIN")
+		}
+		for _, sql := range []string{
+			"INSERT INTO t VALUES (1, 0) ON CONFLICT (id) DO UPDATE SET id = 9 RETURNING id, code",
+			"INSERT INTO t VALUES (9, 0), (2, 0), (3, 0), (7, 7) ON CONFLICT (id) DO UPDATE SET id = t.id + 10 WHERE t.code < 3",
+			"INSERT INTO t VALUES (21, 1), (3, 3), (24, 4), (8, 8) ON CONFLICT (code) DO UPDATE SET id = excluded.id",
+			"MERGE INTO t USING range(30) r(x) ON id = x WHEN MATCHED THEN UPDATE SET id = x",
+			`MERGE INTO t USING range(4, 13) r(x) ON id = x WHEN MATCHED AND x = 5 THEN DELETE
+				WHEN MATCHED THEN UPDATE SET id = x + 100 WHEN NOT MATCHED THEN INSERT (id, code) VALUES (x, -x)`,
+		} {
+			const rows = "SELECT t.id, code, twice, n FROM t FULL JOIN child ON child.id = t.id ORDER BY ALL"
+			if got, want := a(sql)+a(rows), hidden.exec(sql).lines()+b(rows); got != want {
+				t.Errorf("%s: %s gives\n%s\nwant\n%s", mode, sql, got, want)
+			}
+		}
+		if got := a("COMMIT"); mode == "transaction" && got != "" {
+			t.Error(got)
+		}
+	}
+}
+
+func TestViewOutlivesTheKeyOfItsSource(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (id INT, v INT); ALTER TABLE t ADD PRIMARY KEY (id); INSERT INTO t VALUES (1, 1);
+		CREATE MATERIALIZED VIEW m AS SELECT id, v FROM t; CREATE INDEX by_v ON m (v); CREATE MATERIALIZED VIEW upper AS SELECT id FROM m`)
+	s.exec("BEGIN; ALTER TABLE t DROP CONSTRAINT t_pkey; ALTER TABLE t ADD PRIMARY KEY (id, v); COMMIT")
+	s.exec("INSERT INTO t VALUES (1, 2)")
+	if got := s.exec("SELECT * FROM m WHERE v = 2").lines() + s.exec("SELECT * FROM upper").lines(); got != "1 | 2\n1\n1\n" {
+		t.Error(got)
+	}
+}
+
 func TestAddedKeyOfAUserTable(t *testing.T) {
 	t.Parallel()
 	s := openStack(t)

@@ -53,3 +53,34 @@ func TestAddedKeySparesAConsumerGroup(t *testing.T) {
 	s.want(s.statement("ALTER TABLE d ADD PRIMARY KEY (id)"), "consumer group")
 	s.want(s.statement("ALTER TABLE d DROP COLUMN _key"), "no longer has _key")
 }
+
+func TestAddedKeySparesAConsumerWithoutAGroup(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql("CREATE TABLE d (id INT); INSERT INTO d VALUES (1)")
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.ConsumeTopics("d"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := client.PollFetches(fixture.Within(t, fixture.Patience)).Err(); err != nil {
+		t.Fatal(err)
+	}
+	s.want(s.statement("ALTER TABLE d ADD PRIMARY KEY (id)"), "a Kafka consumer has read it")
+}
+
+func TestChangeOfKeyEndsStoredLiveQueries(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	subscribe := func() { s.body(http.MethodGet, "/v1/subscribe?poll=0&name=n&sql=SELECT+*+FROM+d", "") }
+	const count = "SELECT 'stored ' || count(*) FROM system.live_queries"
+	s.sql("CREATE TABLE d (id INT)")
+	subscribe()
+	s.want(s.statement("ALTER TABLE d ADD PRIMARY KEY (id)"), "live query")
+	s.want(s.statement("ALTER TABLE d DROP COLUMN _key"), "no longer has _key")
+	s.want(s.statement(count), "stored 0")
+	subscribe()
+	s.want(s.statement(count), "stored 1")
+	s.sql("ALTER TABLE d DROP CONSTRAINT d_pkey")
+	s.want(s.statement(count), "stored 0")
+}

@@ -113,6 +113,7 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 	if t.HoldsBatches() {
 		p.batch = &packedBatches{next: log.Offset(r.FetchOffset)}
 	} else {
+		f.s.o.Materializer.NoteFetch(t.Table)
 		p.batch = newRowBatches(log.Offset(r.FetchOffset), &f.s.shared)
 	}
 	return p

@@ -40,6 +40,7 @@ type Materializer interface {
 	OnCatalogChange(f func(*catalog.Catalog))
 	AccessFence(caller *identity.Caller) (log.Position, bool)
 	AwaitAccess(ctx context.Context, l materializer.Progress, caller *identity.Caller) error
+	NoteFetch(t *catalog.Table)
 	HasSpans(t *catalog.Table) bool
 	FirstSpan(id log.TableID, matches func(matview.Span) bool) (matview.Span, error)
 	StableEnd(p log.Partition) (log.Offset, error)

@@ -289,10 +289,15 @@ func (d *derivation) shapeView() (err error) {
 	case usable >= 0:
 		s.Key = d.withUser(d.keys()[usable])
 	default:
-		s.Columns = slices.Insert(s.Columns, len(user), row.Column{Name: catalog.KeyColumn, Type: datum.Type{Kind: datum.UUID}, NotNull: true, Hidden: true})
-		s.Key, t.Derived.Salt = append(user, len(user)), []byte(rand.Text())
+		d.addHiddenKey(s)
 	}
 	return err
+}
+
+func (d *derivation) addHiddenKey(s *row.Schema) {
+	user := d.withUser(nil)
+	s.Columns = slices.Insert(s.Columns, len(user), row.Column{Name: catalog.KeyColumn, Type: datum.Type{Kind: datum.UUID}, NotNull: true, Hidden: true})
+	s.Key, d.table.Derived.Salt = append(user, len(user)), []byte(rand.Text())
 }
 
 // fitOld checks that the query can fill the existing table. As in PostgreSQL, it may only add

@@ -24,7 +24,7 @@ func (s *Definer) CanRestart(c *catalog.Catalog, t *catalog.Table) bool {
 	return checkReplaceable(c, t) == nil && (t.Derived.Active == nil || s.checkLossless(t) == nil)
 }
 
-// Restart implements ddl.Restart for a view that CanRestart accepts. The view keeps its key.
+// Restart implements ddl.Restart for a view that CanRestart accepts. The view keeps its key if that is still unique.
 func (s *Definer) Restart(c *catalog.Catalog, t *catalog.Table) (_ *catalog.Table, err error) {
 	d := s.restate(c, t)
 	d.table = ddl.Renewed(t)
@@ -38,8 +38,22 @@ func (s *Definer) Restart(c *catalog.Catalog, t *catalog.Table) (_ *catalog.Tabl
 			d.columns[i].Type = d.planned.Types[i]
 		}
 	}
+	if key := visibleKey(t.Schema()); key != nil {
+		if _, lost := d.declaredKey(key); lost != nil {
+			d.hideKey()
+		}
+	}
 	err = d.fitOld()
 	return ddl.WithNext(d.table, &d.generation), err
+}
+
+// hideKey gives a renewed view a hidden key.
+func (d *derivation) hideKey() {
+	s := d.table.Schema()
+	d.addHiddenKey(s)
+	s.Columns[len(s.Key)-1].ID = uint32(len(s.Columns))
+	d.old = d.old.Copy()
+	d.old.Versions = d.table.Versions
 }
 
 // AwaitRestarts waits for the views that depend on t. It skips those that another statement replaces.

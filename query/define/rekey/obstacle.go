@@ -87,19 +87,22 @@ func (r *Change) checkDependents(c *catalog.Catalog) error {
 
 // checkReaders looks for the clients that have a position in the log of t.
 func (r *Change) checkReaders(c *catalog.Catalog, t *catalog.Table) error {
-	if t.IsNew() {
+	if t.IsNew() || !r.Lossless {
 		return nil
 	}
 	stored, err := r.LiveQueriesOf(t)
 	switch {
 	case len(stored) > 0:
 		return Obstacle("a stored live query depends on it")
-	case err != nil || !r.Lossless:
+	case err != nil:
 		return err
 	case c.StagingOf(t) != nil:
 		return Obstacle("Kafka transactions write to it")
 	}
-	return r.checkConsumers(t)
+	if err := r.checkConsumers(t); err != nil || !r.Materializer.WasFetched(t) {
+		return err
+	}
+	return Obstacle("a Kafka consumer has read it")
 }
 
 func (r *Change) checkConsumers(t *catalog.Table) error {

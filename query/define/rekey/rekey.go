@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -189,12 +190,37 @@ func (r *Change) finish(ctx context.Context) (none log.Position, _ error) {
 		if err := d.Add(nil, r.checkDependents(d.Catalog)).Add(nil, r.checkUnwritten()).Err(); err != nil {
 			return err
 		}
-		return asObstacle(r.substitute(d))
+		replaced := append(d.Catalog.DerivedFrom(r.Old), r.Old)
+		if err := r.substitute(d); err != nil {
+			return asObstacle(err)
+		}
+		return r.endLiveQueries(d, replaced)
 	})
 	if r.Whole {
 		once, change = r.Once, r.Audited(change)
 	}
 	return r.Propose(ctx, once, log.ProposeOptions{}, r.expecting(change))
+}
+
+// endLiveQueries removes the stored live queries whose positions the change makes void.
+func (r *Change) endLiveQueries(d *ddl.Editor, replaced []*catalog.Table) error {
+	for _, t := range replaced {
+		ids, err := r.LiveQueriesOf(t)
+		if err != nil {
+			return err
+		}
+		d.Add(proposal.RemoveLiveQueries(d.Catalog, ids))
+	}
+	return d.Err()
+}
+
+// restart names the view in a refusal. The caller owns it.
+func (r *Change) restart(c *catalog.Catalog, view *catalog.Table) (*catalog.Table, error) {
+	def, err := r.Restart(c, view)
+	if p := problem.As(err); p != nil {
+		err = problem.New(p.Code, "materialized view %s cannot be created again: %s", view.QualifiedName(), p.Message)
+	}
+	return def, err
 }
 
 func (r *Change) substitute(d *ddl.Editor) error {
@@ -203,5 +229,5 @@ func (r *Change) substitute(d *ddl.Editor) error {
 		return duck.ErrCatalogChanged
 	}
 	next.ID, next.Name, next.Revision, next.Created, next.FormerNames = hidden.ID, hidden.Name, hidden.Revision, hidden.Created, nil
-	return d.Substitute(r.Old, next, r.Restart, clock.Micros(r.Clock)) // offsets that were committed until now are void
+	return d.Substitute(r.Old, next, r.restart, clock.Micros(r.Clock)) // offsets that were committed until now are void
 }
