@@ -184,5 +184,8 @@ func (s *statement) tryBatch(b *mutation.Batch) (*materializer.Preview, error) {
 	if err != nil {
 		return nil, err
 	}
+	admit := earlier.Admit
+	earlier.Admit = nil // the write takes the locks
+	defer func() { earlier.Admit = admit }()
 	return earlier.Try(b)
 }
