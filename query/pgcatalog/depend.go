@@ -1,5 +1,7 @@
 package pgcatalog
 
+import "slices"
+
 // address identifies an object or a column in pg_depend.
 type address struct {
 	catalog string
@@ -54,6 +56,9 @@ func (s *snapshot) classDependencies(r *rows, c *class) {
 		for _, source := range s.sources(c) {
 			r.depends(rule, source.address(0), "n")
 		}
+		for _, k := range s.neededKeys(c) {
+			r.depends(rule, address{"pg_constraint", k.oid, 0}, "n")
+		}
 	}
 	if q := c.sequence; q != nil && q.Table != 0 {
 		if owner, ok := s.objects[firstUserOID+uint32(q.Table)].(*class); ok {
@@ -63,6 +68,22 @@ func (s *snapshot) classDependencies(r *rows, c *class) {
 	if t := c.table; t != nil && (t.Topic != nil || t.IsQueue()) {
 		r.depends(c.address(0), address{"pg_extension", extensionOID, 0}, "e")
 	}
+}
+
+// neededKeys returns the primary keys that a dump must create before the query of c.
+func (s *snapshot) neededKeys(c *class) (all []*constraint) {
+	if !s.owns(c.object) {
+		return nil
+	}
+	for _, u := range s.GroupedKeys(c.query.Query) {
+		table := s.classIn(u.Namespace, u.Name)
+		for _, k := range s.constraints {
+			if k.of == table && k.kind == "p" && !slices.Contains(all, k) {
+				all = append(all, k)
+			}
+		}
+	}
+	return all
 }
 
 func (s *snapshot) columnDependencies(r *rows, c *class) {

@@ -23,6 +23,7 @@ func (p *processor) host(ctx context.Context) duck.Host {
 			query, _, err := p.driver.Reads.Restate(ctx, o.Catalog.Catalog, stored)
 			return query, err
 		},
-		Restate: func(d pgcatalog.Definition) string { return pgsql.Restate(d, o) },
+		GroupedKeys: func(query string) []catalog.ViewUse { return pgsql.GroupedKeys(query, o) },
+		Restate:     func(d pgcatalog.Definition) string { return pgsql.Restate(d, o) },
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -84,6 +85,7 @@ func (a *analyzer) checkDatabase(r *pg.RangeVar) {
 func (a *analyzer) table(r *pg.RangeVar) from {
 	rel := a.relation(r)
 	src := a.newSource(r.Relname, r.Alias)
+	src.relation = catalog.ViewUse{Namespace: rel.Namespace, Name: rel.Name}
 	if r.Alias == nil {
 		src.namespace = rel.Namespace
 	}

@@ -167,7 +167,7 @@ func (a *analyzer) groupBy(st *pg.SelectStmt, q *query, s *scope) {
 	for _, c := range s.used {
 		if len(q.group) > 0 && c.of != nil && len(c.of.key) > 0 && !has(q.group, c.node) &&
 			!slices.ContainsFunc(c.of.key, func(k *column) bool { return !has(q.group, k.node) }) {
-			q.group = append(q.group, c.value())
+			q.group, a.groupedKeys = append(q.group, c.value()), append(a.groupedKeys, c.of.relation)
 		}
 	}
 }

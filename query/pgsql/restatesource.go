@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -97,6 +98,20 @@ func (r *restater) recordedQuery() string {
 	tree := r.begin(source)
 	require(r.translateQuery(tree, nil) == r.translateQuery(tree, r.columnNames()))
 	return r.printQuery(tree, sql)
+}
+
+// GroupedKeys returns the tables whose primary keys let a stored query omit columns from GROUP BY.
+func GroupedKeys(stored string, o Options) (tables []catalog.ViewUse) {
+	_, quoted := cutSource(stored)
+	if source, err := strconv.Unquote(quoted); err == nil && strings.Contains(source, "GROUP BY") {
+		succeeds(func() {
+			r := &restater{Options: o}
+			tree := r.begin(source)
+			r.a.stored(tree, nil)
+			tables = r.a.groupedKeys
+		})
+	}
+	return tables
 }
 
 // verbatimFunction quotes SQL in Kalam's dialect. It is the operand of a cast, or the whole query of a view.

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
@@ -41,6 +42,8 @@ type from struct {
 
 // source is an item of FROM that has a name.
 type source struct {
+	relation catalog.ViewUse // the name of a table or view
+
 	name      string
 	namespace string        // of a relation without an alias
 	alias     *sqltree.Node // in the translation

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -98,6 +99,8 @@ type analyzer struct {
 	defines   bool                         // the statement is a definition
 	stores    bool                         // the query belongs to a new relation
 	intercept func(*pg.Node, *scope) typed // replaces expr for a restater
+
+	groupedKeys []catalog.ViewUse // see GroupedKeys
 
 	materializes bool // the statement creates a materialized view
 	readsPadded  bool // a relation has a char(n) column that may hold trailing spaces

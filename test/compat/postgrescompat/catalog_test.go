@@ -59,6 +59,20 @@ func TestDumpRestores(t *testing.T) {
 	}
 }
 
+func TestDumpPutsAKeyBeforeTheViewThatNeedsIt(t *testing.T) {
+	t.Parallel()
+	original, restored := startKalam(t), startKalam(t)
+	original.psql(`CREATE TABLE p (id int PRIMARY KEY, s text); INSERT INTO p VALUES (1, 'a');
+		CREATE VIEW needs AS SELECT id, s, count(*) FROM p GROUP BY 1;
+		CREATE VIEW free AS SELECT id, s FROM p GROUP BY id, s;`)
+	dump := original.dump("--inserts")
+	if _, after, _ := strings.Cut(dump, "PRIMARY KEY"); !strings.Contains(after, "VIEW public.needs") || strings.Contains(after, "public.free") {
+		t.Error(dump)
+	}
+	restored.psql(dump)
+	restored.equal(restored.psql("TABLE needs"), "1|a|1")
+}
+
 func TestCatalogFollowsTheSession(t *testing.T) {
 	t.Parallel()
 	s := startKalam(t)
