@@ -70,8 +70,10 @@ func (r *Change) checkDependents(c *catalog.Catalog) error {
 	case slices.ContainsFunc(r.Next.Checks, func(k catalog.Constraint) bool { return k.Guard != nil }),
 		slices.ContainsFunc(r.Next.Keys, func(k *catalog.Key) bool { return k.Guard != nil }):
 		return Obstacle("another statement is altering it")
+	case slices.ContainsFunc(views, (*catalog.Table).IsQueue):
+		return Obstacle("a queue reads it, which must be dropped first")
 	case slices.ContainsFunc(views, func(t *catalog.Table) bool { return !r.CanRestart(c, t) }):
-		return Obstacle("it has a queue, or a materialized view that you cannot create again with the same rows")
+		return Obstacle("it has a materialized view that you cannot create again with the same rows")
 	case r.Old.HasHiddenKey() && c.UsesHiddenKey(r.Old):
 		return Obstacle("a constraint, index, view or policy uses _key")
 	case r.Lossless && r.Transaction() != nil && slices.ContainsFunc(views, func(t *catalog.Table) bool { return !t.IsNew() }):
