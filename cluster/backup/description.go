@@ -39,6 +39,11 @@ type envelope struct {
 	Backup json.RawMessage `json:"backup"` // wire.Backup; every part has its size and checksum
 }
 
+// MissingError reports a location without a backup.
+type MissingError string
+
+func (e MissingError) Error() string { return string(e) }
+
 // DamagedError reports a file of a backup that is not as it was written.
 type DamagedError struct {
 	Path string
@@ -85,7 +90,7 @@ func readDescription(dir string) (wire.Backup, error) {
 		if _, err := os.Stat(filepath.Join(dir, journalFile)); err == nil {
 			return wire.Backup{}, fmt.Errorf("the backup in %s is not finished: run \"kalam backup %s\" again to go on", dir, dir)
 		}
-		return wire.Backup{}, fmt.Errorf("%s is no backup: it has no %s", dir, descriptionFile)
+		return wire.Backup{}, MissingError(dir + " is no backup: it has no " + descriptionFile)
 	}
 	if err != nil {
 		return wire.Backup{}, fmt.Errorf("read description: %w", err)

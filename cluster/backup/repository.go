@@ -98,7 +98,7 @@ func (r *repository) describe(ctx context.Context, name string) (wire.Backup, er
 	var raw bytes.Buffer
 	err := r.Get(ctx, finishedFolder+"/"+name, &raw)
 	if errors.Is(err, fs.ErrNotExist) {
-		return wire.Backup{}, fmt.Errorf("there is no finished backup %s", name)
+		return wire.Backup{}, MissingError("there is no finished backup " + name)
 	}
 	if err != nil {
 		return wire.Backup{}, fmt.Errorf("read description: %w", err)

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,23 +76,26 @@ func restoreFrom(ctx context.Context, cmd *cobra.Command, location string, node 
 		return done, fmt.Errorf("--to: %w", err)
 	}
 	to.Source = cmd.Flag("source").Value.String()
+	notFound := fmt.Errorf("%s has no archive: --to and --source need the location in a server's archive.url", location)
+	if !cmd.Flag("to").Changed && to.Source == "" { // a backup comes first, because it needs no listing
+		if done, err = backup.Restore(ctx, location, node); err == nil {
+			printAge(cmd, done.Backup)
+		}
+		if !errors.As(err, new(backup.MissingError)) {
+			return done, err
+		}
+		notFound = err
+	}
 	a, err := findArchive(ctx, cmd, location)
 	if err != nil {
 		return done, err
 	}
 	defer a.Close()
-	switch {
-	case a.exists():
-		if done, err = a.Restore(ctx, to, node); err == nil {
-			fmt.Fprintf(cmd.ErrOrStderr(), "This is the database as of %s.\n", time.UnixMicro(done.Backup.Created).UTC().Format(archiving.TimeLayout))
-		}
-	case cmd.Flag("to").Changed || to.Source != "":
-		err = cmp.Or(a.err, fmt.Errorf("%s has no archive: --to and --source need the location in a server's archive.url", location))
-	default:
-		if done, err = backup.Restore(ctx, location, node); err != nil {
-			return done, errors.Join(err, a.err)
-		}
-		printAge(cmd, done.Backup)
+	if !a.exists() {
+		return done, errors.Join(a.err, notFound)
+	}
+	if done, err = a.Restore(ctx, to, node); err == nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "This is the database as of %s.\n", time.UnixMicro(done.Backup.Created).UTC().Format(archiving.TimeLayout))
 	}
 	return done, err
 }
