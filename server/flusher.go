@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -41,7 +42,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Bandwidth:       s.config.Compaction.Bandwidth,
 		Retention:       s.config.Retention,
 		UndoPeriod:      s.config.Storage.UndropPeriod,
-		AnyDiskFull:     func() bool { return s.core.log.LacksSpace() || s.cluster.AnyDiskFull() },
+		AnyDiskFull:     func() bool { return large.IsDiskExhausted(s.core.log) || s.cluster.AnyDiskFull() },
 		AuditAge:        s.config.Audit.Age,
 		AuditRows:       s.config.Audit.Rows,
 	})

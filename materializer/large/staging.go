@@ -25,10 +25,6 @@ const (
 	chunksInFlight = 4
 )
 
-// DiskMargin is the space that a large transaction leaves above the level at which the disk counts as
-// full. A full node rejects all writes and deletes its dropped tables.
-const DiskMargin = 32 << 20
-
 // staging is one call of Commit.
 type staging struct {
 	*Committer

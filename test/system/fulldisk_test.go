@@ -143,7 +143,7 @@ func (r *diskRig) flush(table string) {
 	})
 }
 
-// The temporary files of the first statement fit on the disk, but its commit does not.
+// The first statement is one batch, which the log rejects. The second needs temporary files.
 func TestLargeStatementLeavesDiskWritable(t *testing.T) {
 	r := newDiskRig(t, 480, 0)
 	r.start()
@@ -152,11 +152,13 @@ func TestLargeStatementLeavesDiskWritable(t *testing.T) {
 	fill(t, r.disk, 190<<20)
 	for _, rows := range []int{14_000, 100_000} {
 		_, err := r.server.SQL(t.Context(), fmt.Sprintf("INSERT INTO wide SELECT range, repeat(md5(range::TEXT), 60) FROM range(%d)", rows))
-		if err == nil || !strings.Contains(err.Error(), "disk space") {
+		if err == nil || !strings.Contains(err.Error(), "disk_full") {
 			t.Errorf("%d rows: %v, want a lack of disk space", rows, err)
 		}
 	}
 	r.sql("UNDROP TABLE dropped")
+	r.sql("DROP TABLE wide")
+	r.sql("UNDROP TABLE wide")
 	if out := r.server.Output(); strings.Contains(out, "crossed the limit") {
 		t.Errorf("the disk was full:\n%s", out)
 	}

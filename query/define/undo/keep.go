@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
@@ -38,7 +39,7 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 		if t == nil || drops[i].Op != mutation.Remove || !isKept(t) {
 			continue
 		}
-		if s.Log.LacksSpace() {
+		if large.IsDiskExhausted(s.Log) {
 			s.warnf("the disk is full, so this DROP cannot be undone")
 			return drops, nil
 		}
