@@ -21,6 +21,16 @@ func (s *served) archivedRanges(dir string) (all [][]string) {
 	return all
 }
 
+// awaitRange returns the first range. A listing is empty if all its runs expire while it is read.
+func (s *served) awaitRange(dir string) []string {
+	var all [][]string
+	s.until("there is a range", func() bool {
+		all = s.archivedRanges(dir)
+		return len(all) > 0
+	})
+	return all[0]
+}
+
 func expirySettings(t *testing.T) []setting {
 	dir := t.TempDir()
 	var chunks []string
@@ -32,7 +42,7 @@ func expirySettings(t *testing.T) []setting {
 		{"archive.interval", `"20ms"`, func(s *served) { // by default, an idle range grows in steps of 5 s
 			var last time.Time
 			s.until("the range grows in a small step", func() bool {
-				end, _ := time.Parse(time.RFC3339, s.archivedRanges(dir)[0][2])
+				end, _ := time.Parse(time.RFC3339, s.awaitRange(dir)[2])
 				step := end.Sub(last)
 				last = end
 				return step > 0 && step < time.Second
@@ -40,7 +50,7 @@ func expirySettings(t *testing.T) []setting {
 		}},
 		{"archive.backup_interval", `"1s"`, func(s *served) {
 			s.sql(`CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1); FLUSH TABLE t`)
-			s.until("there are several backups", func() bool { return s.archivedRanges(dir)[0][5] != "1" })
+			s.until("there are several backups", func() bool { return s.awaitRange(dir)[5] != "1" })
 		}},
 		{"archive.retention", `"1s"`, func(s *served) {
 			s.until("the first state has expired", func() bool {

@@ -75,7 +75,7 @@ func (h *heldCommit) start(t *testing.T) {
 	held, resumed := make(chan struct{}), make(chan struct{})
 	h.held, h.resumed, h.resume = held, resumed, sync.OnceFunc(func() { close(resumed) })
 	hold := sync.OnceFunc(func() { close(held) })
-	flags := map[string]any{"server.data": h.data, "cluster.groups": "2", "limits.transaction_spill_rows": spillRows}
+	flags := map[string]any{"server.data": h.data, "cluster.groups": "2", "limits.transaction_spill_rows": spillRows, "limits.idle_transaction": "1h"}
 	h.world = &world{token: token(""), node: launch(t, flags, func(_ context.Context, done, _ int) {
 		if done == 0 || !h.armed.Load() {
 			return

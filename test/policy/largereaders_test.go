@@ -3,6 +3,7 @@ package policy
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -95,7 +96,8 @@ func (n *node) icebergPosition() string {
 // repeatableRead begins a transaction, and returns a function that checks that it lacks largeWrites.
 func (n *node) repeatableRead() (check func()) {
 	begun := n.send(n.t.Context(), "", http.MethodPost, "/v1/sql", n.body("BEGIN ISOLATION LEVEL REPEATABLE READ", map[string]any{"session": "new"}))
-	must(n.t, begun.Body.Close())
+	_, err := io.ReadAll(begun.Body) // an early Close can cancel the request
+	must(n.t, errors.Join(err, begun.Body.Close()))
 	const sql = "SELECT n FROM a WHERE id = 0; SELECT median(n)::INT + sum(n) FROM a; SELECT sum(n) FROM b"
 	return func() {
 		_, reply := n.request("", http.MethodPost, "/v1/sql", n.body(sql, map[string]any{"session": begun.Header.Get(wire.SessionHeader)}))

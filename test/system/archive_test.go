@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"kalamlog.dev/kalam/cluster/archiving"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/s3test"
@@ -167,22 +169,31 @@ func (r *archiveRig) lose() {
 
 // check restores moments, and compares them with what was read.
 func (r *archiveRig) check(moments ...moment) {
+	var restores errgroup.Group
+	restores.SetLimit(2) // one computes while the other waits for the disk
 	for i, m := range moments {
-		k := newKillRig(r.t, fmt.Sprint("KALAM_CLUSTER_GROUPS=", r.groups), "KALAM_STORAGE_SMALL_TABLE_ROWS=0")
-		r.tool().mustKalam("restore", "--to", m.to, "--data", k.options.Data)
-		if i%4 == 1 {
-			k.verify()
-		}
-		k.start()
-		for q, want := range m.read {
-			if got := fmt.Sprintf("%s", k.sql(q)[0].Rows); got != want {
-				r.t.Errorf("at %s, %s returns %s, want %s", m.to, q, got, want)
-			}
-		}
-		k.sql("INSERT INTO marks VALUES (-1)")
-		k.server.Kill()
-		os.RemoveAll(k.options.Data)
+		restores.Go(func() error {
+			r.t.Run(fmt.Sprint("moment ", i), func(t *testing.T) { r.checkMoment(t, m, i%4 == 1) })
+			return nil
+		})
 	}
+	must(r.t, restores.Wait())
+}
+
+func (r *archiveRig) checkMoment(t *testing.T, m moment, verify bool) {
+	k, tool := newKillRig(t, fmt.Sprint("KALAM_CLUSTER_GROUPS=", r.groups), "KALAM_STORAGE_SMALL_TABLE_ROWS=0"), r.tool()
+	tool.t = t
+	tool.mustKalam("restore", "--to", m.to, "--data", k.options.Data)
+	if verify {
+		k.verify()
+	}
+	k.start()
+	for q, want := range m.read {
+		if got := fmt.Sprintf("%s", k.sql(q)[0].Rows); got != want {
+			t.Errorf("at %s, %s returns %s, want %s", m.to, q, got, want)
+		}
+	}
+	k.sql("INSERT INTO marks VALUES (-1)")
 }
 
 func (r *archiveRig) fails(want string, args ...string) {

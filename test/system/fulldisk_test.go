@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os/exec"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -150,6 +151,10 @@ func TestLargeStatementLeavesDiskWritable(t *testing.T) {
 	r.sql("CREATE TABLE wide (id INT PRIMARY KEY, body TEXT); CREATE TABLE dropped (id INT PRIMARY KEY)")
 	r.sql("DROP TABLE dropped")
 	fill(t, r.disk, 190<<20)
+	r.await("the server has measured the disk", func() bool {
+		free, err := strconv.ParseFloat(r.metric("kalam_log_disk_free_bytes"), 64)
+		return err == nil && free < 195<<20
+	})
 	for _, rows := range []int{14_000, 100_000} {
 		_, err := r.server.SQL(t.Context(), fmt.Sprintf("INSERT INTO wide SELECT range, repeat(md5(range::TEXT), 60) FROM range(%d)", rows))
 		if err == nil || !strings.Contains(err.Error(), "disk_full") {

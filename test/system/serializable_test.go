@@ -33,8 +33,7 @@ func TestSerializableCluster(t *testing.T) {
 			})
 		}
 		writers.Wait()
-		got := c.sql(1, "BEGIN READ ONLY; SELECT count(DISTINCT n) FROM "+both+"; COMMIT")[1]
-		if n := string(got.Rows[0][0]); n != "30" {
+		if n := c.rows(1, "SELECT count(DISTINCT n)::INT FROM "+both); n != "[[30]]" {
 			t.Errorf("30 transactions on %s saw %s different counts", tables, n)
 		}
 	}
