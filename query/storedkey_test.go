@@ -104,7 +104,7 @@ func TestAddedKeyLosesNothing(t *testing.T) {
 		s.exec(named("CREATE TABLE @ (id INT, name TEXT, twice INT GENERATED ALWAYS AS (id * 2) STORED); INSERT INTO @ VALUES (1, 'a'), (2, 'b');" + c.before))
 		rows := named("SELECT _key, _offset FROM @ ORDER BY id")
 		before, warned := s.exec(rows).lines(), strings.Join(s.exec(named("ALTER TABLE @ ADD PRIMARY KEY "+c.key)).summary.Warnings, "")
-		if !strings.Contains(warned, c.warning) || s.exec(rows).lines() != before {
+		if !strings.Contains(warned, c.warning) || c.warning == "" && warned != "" || s.exec(rows).lines() != before {
 			t.Errorf("%v: the rows have changed, or the warning is %q", c, warned)
 		}
 		if _, err := s.run(named("ALTER TABLE @ DROP COLUMN _key")); s.hasHiddenKey(name) == c.converts || problem.Is(err, problem.Unsupported) == c.converts {
@@ -112,6 +112,19 @@ func TestAddedKeyLosesNothing(t *testing.T) {
 		}
 	}
 	s.eventually(func() bool { return len(s.state.Catalog().Unfinished()) == 0 })
+}
+
+func TestAddedKeyKeepsDeferredChecks(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec(`CREATE TABLE p (id INT UNIQUE); CREATE TABLE t (id INT, v INT);
+		ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES p (id) DEFERRABLE INITIALLY DEFERRED NOT VALID`)
+	for _, table := range []string{"t", "p"} {
+		_, err := s.run("BEGIN; INSERT INTO t VALUES (1, 99); ALTER TABLE " + table + " ADD PRIMARY KEY (id); COMMIT")
+		if !problem.Is(err, problem.ForeignKey) {
+			t.Errorf("%s: an orphan gives %v", table, err)
+		}
+	}
 }
 
 func TestAddedKeyOfAnOldTableOrCluster(t *testing.T) {

@@ -92,7 +92,7 @@ func (b *indexBuilder) step(ctx context.Context) (ok bool) {
 	default:
 		return false
 	}
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && !materializer.IsCommittingError(err) {
 		b.Logger.Warn("an index is not built yet", "index", ix.Name, "table", t.QualifiedName(), "error", err)
 	}
 	return err == nil

@@ -68,7 +68,9 @@ func (s *statement) alterInSteps(ctx context.Context, c *catalog.Catalog, st par
 		return none, write.ErrNeedsTransaction
 	}
 	t, err := s.OwnTable(c, st.Table)
-	rewrites := func(a parse.Alteration) bool { return a.Kind == parse.SetType || addsComputed(t, a) }
+	rewrites := func(a parse.Alteration) bool {
+		return a.Kind == parse.SetType || addsComputed(t, a) || !t.KeyAdded && dropsStoredKey(t, a)
+	}
 	if err == nil && slices.ContainsFunc(st.Actions, rewrites) && !authorize.For(c, s.Caller).ShowsAllRows(t) {
 		err = problem.New(problem.Forbidden, "%s holds the rows of other users too: only administrators may rewrite them", t.QualifiedName())
 	}

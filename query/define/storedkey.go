@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -148,7 +149,8 @@ func (p *stepper) hideKey(ctx context.Context) error {
 // catalog. No transaction can do that, so the table is copied first, if the actions are valid.
 func (s *statement) applyAnywhere(ctx context.Context, c *catalog.Catalog, t *catalog.Table, st parse.AlterTable) (none result.Summary, _ error) {
 	drops := slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool { return dropsStoredKey(t, a) })
-	if !drops || !s.mayHideKey(t) || s.Transaction() != nil || c.SharesGroupWith(t) {
+	permitted := t.KeyAdded || s.Translated && authorize.For(c, s.Caller).ShowsAllRows(t)
+	if !drops || !permitted || s.Transaction() != nil || c.SharesGroupWith(t) {
 		return s.applyActions(ctx, c, st)
 	}
 	r := rekey.Change{Old: t, Next: ddl.StoredByHiddenKey(t)}

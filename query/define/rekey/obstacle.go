@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // Obstacle is the reason why a table cannot be replaced. It quotes no row, and names no object that
@@ -161,4 +162,18 @@ func hasFormerColumns(t *catalog.Table) bool {
 	return slices.ContainsFunc(t.Versions, func(s *row.Schema) bool {
 		return slices.ContainsFunc(s.Columns, func(c row.Column) bool { return t.Schema().ColumnByID(c.ID) < 0 })
 	})
+}
+
+// checkDeferred keeps a hidden key while checks may be pending that name the table, and that the copy
+// would not repeat.
+func (r *Change) checkDeferred(c *catalog.Catalog, x *write.Interactive) error {
+	p, err := x.Changes().Preview()
+	if err != nil || !p.HasDeferred() || !r.Old.HasHiddenKey() {
+		return err
+	}
+	if slices.ContainsFunc(r.Old.Keys, func(k *catalog.Key) bool { return k.Deferrable && k.Unproven }) ||
+		slices.ContainsFunc(c.OtherReferrers(r.Old.ID), func(by catalog.TableKey) bool { return by.Key.Deferrable }) {
+		return Obstacle("the checks of a deferred foreign key are pending")
+	}
+	return nil
 }

@@ -11,6 +11,7 @@
 package rekey
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -101,7 +102,7 @@ func (r *Change) runIn(ctx context.Context, c *catalog.Catalog, x *write.Interac
 	if err := x.Freeze(ctx, c, r.Old); err != nil {
 		return err
 	}
-	if err := r.checkHistory(ctx); err != nil {
+	if err := cmp.Or(r.checkHistory(ctx), r.checkDeferred(c, x)); err != nil {
 		return err
 	}
 	before := x.Savepoint()

@@ -36,7 +36,11 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 	schemas := map[string]bool{}
 	for i := range drops {
 		t := catalogstore.RedefinedBy(c, &drops[i])
-		if t == nil || drops[i].Op != mutation.Remove || !isKept(t) {
+		if t == nil || drops[i].Op != mutation.Remove {
+			continue
+		}
+		if !isKept(t) {
+			s.warnOfCopy(c, t)
 			continue
 		}
 		if large.IsDiskExhausted(s.Log) {
@@ -57,6 +61,16 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 		key, err := row.DecodeKey(c.TableByID(m.Partition.Table).Schema(), m.Key)
 		return err == nil && kept[key[0].Int()]
 	}), nil).Result()
+}
+
+// warnOfCopy warns if the transaction has replaced a committed table with t to change its key.
+func (s *Undoer) warnOfCopy(c *catalog.Catalog, t *catalog.Table) {
+	if !t.IsNew() {
+		return
+	}
+	if old := c.Committed().TableNamed(t.Namespace, t.Name); old != nil && isKept(old) && c.StoredTable(old.ID) == nil {
+		s.warnf("the transaction has changed the primary key of %s, so this DROP cannot be undone", t.QualifiedName())
+	}
 }
 
 func isKept(t *catalog.Table) bool {
