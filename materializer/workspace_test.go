@@ -102,7 +102,7 @@ func TestWorkspaceCascadesInBoundedMemory(t *testing.T) {
 		s.ok(w.Write(t.Context(), c))
 	}
 	s.ok(w.Write(t.Context(), s.uproot()))
-	if n := w.Mark().Count(s.table("tree")); n != 2*rows+1 || peak == 0 || peak > 24<<20 {
+	if n := w.Mark().Count(s.table("tree")); n != 2*rows+1 || calls < 8 || peak > 24<<20 {
 		t.Errorf("%d changes took %d KiB", n, peak>>10)
 	}
 }
