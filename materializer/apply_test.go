@@ -13,6 +13,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
+	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
@@ -194,7 +196,7 @@ func TestSeesOwnWrites(t *testing.T) {
 	results := s.entry(first, refused, second)
 	s.entry(second)
 	s.commit()
-	if _, err := decodeResult(results[1]); !problem.Is(err, problem.DuplicateKey) {
+	if _, err := outcome.Decode(results[1]); !problem.Is(err, problem.DuplicateKey) {
 		t.Errorf("second batch: %v", err)
 	}
 	if got, want := l.rows(users), []string{"[1 ann 4]@7", "[2 bea 5]@5"}; !slices.Equal(got, want) {
@@ -394,10 +396,10 @@ func TestCheck(t *testing.T) {
 }
 
 func TestAPanicRefusesItsWrite(t *testing.T) {
-	var a applier
+	var a rowop.Applier
 	withoutSchema := &catalog.Table{Partitions: 1}
-	e, err := a.apply(withoutSchema, row.Stored{}, &mutation.Raw{Op: mutation.Patch, Key: []byte{1}})
-	if err != nil || e.refused == nil || e.refused.Code != problem.Internal {
+	e, err := a.Apply(withoutSchema, row.Stored{}, &mutation.Raw{Op: mutation.Patch, Key: []byte{1}})
+	if err != nil || e.Refused == nil || e.Refused.Code != problem.Internal {
 		t.Errorf("got %+v, %v", e, err)
 	}
 }

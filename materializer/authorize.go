@@ -7,12 +7,9 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
-
-// errStale is the result of a batch whose revision is too old, or is joined with a large.FencedError.
-// The Writer never returns it.
-var errStale = errors.New("materializer: the batch was authorized before a revocation")
 
 // ChecksRevisions reports whether batches carry revisions. Otherwise a write of another node can be
 // applied after the acknowledgment of a revocation.
@@ -36,7 +33,7 @@ func (w *Writer) authorized(ctx context.Context, group log.GroupID, b *mutation.
 	defer b.Order.Leave(ticket)
 	for {
 		err := w.pastFences(ctx, b, func() error { return attempt(revision) }, func() { b.Order.AwaitEarlier(ticket) })
-		if !errors.Is(err, errStale) {
+		if !errors.Is(err, outcome.ErrStale) {
 			return err
 		}
 		b.Order.AwaitEarlier(ticket)

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -32,7 +33,7 @@ func TestReplicasRejectTheSameRevisions(t *testing.T) {
 	}
 	second.index, second.now = first.index, first.now
 	for _, l := range []*ledger{first, second} {
-		if _, err := write(l, "new", old); !errors.Is(err, errStale) {
+		if _, err := write(l, "new", old); !errors.Is(err, outcome.ErrStale) {
 			t.Errorf("a stale batch: %v", err)
 		}
 		if r, err := write(l, "applied", old); err != nil || !r.Replayed {

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -98,7 +99,7 @@ func (r *benchRig) applyRaw(raw []byte) {
 	if err != nil {
 		r.b.Fatal(err)
 	}
-	if _, err := decodeResult(result); err != nil {
+	if _, err := outcome.Decode(result); err != nil {
 		r.b.Fatal(err)
 	}
 	if err := step.Commit(log.Checkpoint{Index: r.index, Timestamp: int64(r.index)}, r.ends); err != nil {

@@ -7,21 +7,12 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
 )
-
-// unlimited is the budget for what earlier releases have stored, which must keep its meaning.
-var unlimited *meter.Budget
 
 // fallback is the allowance of a batch that has none. Replicas must agree on it, so it is fixed.
 var fallback = meter.Allowance{Steps: 1 << 26, MaxSteps: 1 << 31, Bytes: 32 << 20}
-
-// checkShare divides the size of a CHECK where it counts as input of a row. It counts less than an
-// expression of the mutation, because the batch does not grow with it.
-const checkShare = 16
 
 // allowance returns the budget of a batch. A time limit on the caller's statements lowers it,
 // because apply cannot be interrupted: all steps then take about an eighth of that time.
@@ -48,46 +39,20 @@ func (w *Writer) statementLimit(ctx context.Context) time.Duration {
 // learns which entry it is if the server does not survive it.
 func (s *step) beginBudget(meta log.EntryMeta) {
 	if s.reader.Budget != (meter.Allowance{}) {
-		s.applier.begin(s.reader.Budget, nil)
+		s.applier.Begin(s.reader.Budget, nil)
 		return
 	}
 	if preview := meta.Index == 0; preview {
-		s.applier.begin(meter.AllowanceOf(s.m.all.steps), nil)
+		s.applier.Begin(meter.AllowanceOf(s.m.all.steps), nil)
 		return
 	}
 	if from, ok := s.m.all.budgetFrom[s.m.id]; ok && meta.Index >= from {
-		s.applier.begin(fallback, nil)
+		s.applier.Begin(fallback, nil)
 		return
 	}
-	s.applier.begin(fallback, func() {
+	s.applier.Begin(fallback, func() {
 		s.m.all.logger.Warn("applying an expensive write of an earlier release without a limit; "+
 			"if the server does not get past it, set storage.budget_from on every node",
 			"budget_from", fmt.Sprintf("%d:%d", s.m.id, meta.Index), "user", string(s.reader.Caller))
 	})
-}
-
-// begin starts a batch.
-func (a *applier) begin(allowance meter.Allowance, overdrawn func()) {
-	a.allowance, a.overdrawn = allowance, overdrawn
-	a.budget.Reset(allowance)
-	a.programs.paid, a.programs.paidBytes = nil, 0
-}
-
-// meter returns the budget of the batch.
-func (a *applier) meter() *meter.Budget {
-	if a.allowance == (meter.Allowance{}) {
-		return unlimited
-	}
-	return &a.budget
-}
-
-// compile returns the program of an encoded expression and charges the current row for it. input is
-// the number of bytes that the expression adds to the row's allowance.
-func (a *applier) compile(t *catalog.Table, encoded []byte, input int) (*expr.Program, error) {
-	program, cost, err := a.programs.compile(t, encoded, a.allowance)
-	if err != nil {
-		return nil, err
-	}
-	a.meter().Grant(input)
-	return program, a.meter().Spend(cost)
 }

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -128,7 +129,7 @@ func TestDropTable(t *testing.T) {
 	results := append(s.entry(late, drop, late), s.entry(create)...)
 	s.commit()
 	for i, want := range []problem.Code{"", "", problem.UnknownTable, ""} {
-		if _, err := decodeResult(results[i]); want == "" && err != nil || want != "" && !problem.Is(err, want) {
+		if _, err := outcome.Decode(results[i]); want == "" && err != nil || want != "" && !problem.Is(err, want) {
 			t.Errorf("batch %d: %v, want %q", i, err, want)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -29,7 +30,7 @@ func (f *catalogFeature) Check(_ *catalog.Table, c *row.Change) (*problem.Error,
 	s := f.step
 	next, changed, err := catalogstore.Apply(s.candidate, c)
 	if err != nil {
-		return refusalOf(err)
+		return rowop.RefusalOf(err)
 	}
 	s.candidate, s.watched = next, nil
 	if changed != 0 {

@@ -66,7 +66,7 @@ func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]lo
 		m.bounds.forgetAll()
 	}
 	m.checkpoint = next
-	m.remembered = m.dedup.remembered()
+	m.remembered = m.dedup.Stats()
 	m.noteIndex(next.Index)
 	m.publishLargeLocked(s.large.Records())
 	return before, nil
@@ -123,14 +123,14 @@ func (m *groupState) load() error {
 	}
 	spans, err := tablespan.Load(m.backend)
 	unfinished, errLarge := large.Load(m.backend, m.id)
-	if err := errors.Join(err, errLarge, m.releaseEarlier(), m.dedup.open(m.backend)); err != nil {
+	if err := errors.Join(err, errLarge, m.releaseEarlier(), m.dedup.Open(m.backend)); err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.spans.Store(spans)
 	m.checkpoint = cp
-	m.remembered = m.dedup.remembered()
+	m.remembered = m.dedup.Stats()
 	m.ends = map[log.Partition]log.Offset{}
 	m.bounds.forgetAll()
 	m.all.replace(m, catalog)

@@ -3,9 +3,9 @@ package materializer
 import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/operand"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
@@ -24,7 +24,7 @@ func (s constraintStep) Redirected() {
 }
 
 func (s constraintStep) Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (datum.Value, error) {
-	return s.applier.keyPart(t, encoded, r)
+	return s.applier.KeyPart(t, encoded, r)
 }
 
 func (s constraintStep) Cascade(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
@@ -34,16 +34,6 @@ func (s constraintStep) Cascade(t *catalog.Table, m *mutation.Raw) (*problem.Err
 		s.drafts[drafts].follows, s.cascaded = int32(applied), true
 	}
 	return refused, err
-}
-
-// keyPart is a catalog.Evaluator.
-func (a *applier) keyPart(t *catalog.Table, encoded []byte, r *row.Row) (v datum.Value, err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			err = operand.Panicked(value)
-		}
-	}()
-	return a.holds(t, catalog.Constraint{Expr: encoded}, a.meter().Over(r))
 }
 
 // finishKeys runs the checks that follow the last mutation. Its results are those of fold.
@@ -75,7 +65,7 @@ func (s *step) refuseForKeys(refused *problem.Error, err error) ([]byte, error) 
 	}
 	s.preview.noteMissing(refused)
 	s.rollback()
-	return appendRefused(nil, refused, &rejection.Refusal{Mutation: s.place, Version: problem.NoVersion}), nil
+	return outcome.AppendRefused(nil, refused, &rejection.Refusal{Mutation: s.place, Version: problem.NoVersion}), nil
 }
 
 // IgnoreKeys turns off unique constraints and foreign keys, for mutations that are only a part of

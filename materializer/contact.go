@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
+	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 )
@@ -19,10 +21,10 @@ type Contact struct {
 }
 
 // meet calls Preview.Meets.
-func (s *step) meet(t *catalog.Table, m *mutation.Raw, exists bool, e effect) error {
+func (s *step) meet(t *catalog.Table, m *mutation.Raw, exists bool, e rowop.Effect) error {
 	c := Contact{
 		Address: mutation.Address{Partition: m.Partition, Key: string(m.Key)}, Table: t, Op: m.Op, Miss: m.Miss,
-		Exists: exists, Changes: e.op != 0, Refused: e.refused != nil,
+		Exists: exists, Changes: e.Op != 0, Refused: e.Refused != nil,
 	}
 	if m.Op == mutation.Check {
 		c.Address, c.Exists = s.constraints.Conflicting(), true
@@ -45,7 +47,7 @@ func (s *step) errorOf(refused []byte, err error) error {
 	if refused == nil {
 		return err
 	}
-	_, err = decodeResult(refused)
+	_, err = outcome.Decode(refused)
 	if r, ok := errors.AsType[*rejection.Refusal](err); ok {
 		r.Parent, s.preview.missing = s.preview.missing, nil
 	}

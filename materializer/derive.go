@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -41,11 +42,11 @@ func (s *step) derive(t *catalog.Table, p log.PartitionID, key, raw []byte, retr
 	if err != nil || bytes.Equal(cur.Raw, raw) {
 		return err
 	}
-	e := effect{op: row.Inserted, row: raw, scratch: true}
+	e := rowop.Effect{Op: row.Inserted, Row: raw, Scratch: true}
 	if raw == nil {
-		e.op = row.Deleted
+		e.Op = row.Deleted
 	} else if cur.Exists {
-		e.op = row.Updated
+		e.Op = row.Updated
 	}
 	d := &s.derived
 	*d = s.draft(s.entry, t, at, cur, &m, e)
@@ -103,7 +104,7 @@ func (s *step) Rows(t *catalog.Table, p log.PartitionID) *apply.Ordered {
 			}
 		}
 	}
-	for key, value := range s.overlay.in(log.Partition{Table: t.ID, ID: p}) {
+	for key, value := range s.overlay.In(log.Partition{Table: t.ID, ID: p}) {
 		o.Set(key, value)
 	}
 	return o
@@ -145,9 +146,9 @@ func (s *step) Entries(t *catalog.Table, ix *catalog.Index, id log.PartitionID) 
 	if p.entries == nil {
 		p.entries = apply.NewOrdered(s.storeReader(), name)
 	}
-	for ; ix == nil && p.overlaid < len(s.overlay.writes); p.overlaid++ {
-		if w := &s.overlay.writes[p.overlaid]; w.partition == (log.Partition{Table: t.ID, ID: id}) {
-			p.entries.Set(w.key, w.value)
+	for ; ix == nil && p.overlaid < len(s.overlay.Writes()); p.overlaid++ {
+		if w := &s.overlay.Writes()[p.overlaid]; w.Partition == (log.Partition{Table: t.ID, ID: id}) {
+			p.entries.Set(w.Key, w.Value)
 		}
 	}
 	for d := (codec.Decoder{Src: p.unsorted}); len(d.Src) > 0; {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -58,7 +59,7 @@ func (w *Writer) needsAccessFences(b *mutation.Batch) bool {
 func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID) error {
 	err := w.fences.CatchUp(ctx)
 	if err == nil {
-		err = w.writeFence(ctx, catalog.AccessFence, group, w.state.position())
+		err = w.writeFence(ctx, catalog.AccessFence, group, w.state.Position())
 	}
 	if problem.Is(err, problem.Timeout) {
 		return problem.New(problem.Overloaded, "this change needs all Raft groups, and one does not respond").NothingWritten().
@@ -70,7 +71,7 @@ func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID) error {
 // fenceAfter makes the next entries of the other groups depend on the writes to a group, so that a
 // revocation hides the rows that are written after it.
 func (w *Writer) fenceAfter(ctx context.Context, group log.GroupID) error {
-	return w.fenceAll(ctx, catalog.AccessFence, w.state.position().Part(group))
+	return w.fenceAll(ctx, catalog.AccessFence, w.state.Position().Part(group))
 }
 
 // fenceAll writes a fence for an applied change to each group.
@@ -108,7 +109,7 @@ func (w *Writer) writeFence(ctx context.Context, kind catalog.FenceKind, group l
 		receipt, err = w.send(ctx, group, batch, o)
 	}
 	if err == nil {
-		_, err = decodeResult(receipt.Result)
+		_, err = outcome.Decode(receipt.Result)
 	}
 	return err
 }
@@ -118,7 +119,7 @@ func (w *Writer) withCommitFence(b *mutation.Batch, group log.GroupID) (*mutatio
 	if w.fences == nil || !b.Commits {
 		return b, nil
 	}
-	ms, err := w.fenceMutations(catalog.CommitFence, group, w.state.position())
+	ms, err := w.fenceMutations(catalog.CommitFence, group, w.state.Position())
 	fenced := *b
 	fenced.Mutations = slices.Concat(b.Mutations, ms)
 	return &fenced, err
@@ -136,15 +137,4 @@ func (w *Writer) fenceMutations(kind catalog.FenceKind, group log.GroupID, needs
 		all = append(all, m)
 	}
 	return all, nil
-}
-
-// position returns the position of the last commit of each group.
-func (m *Materializer) position() log.Position {
-	parts := make([]log.Part, len(m.groups))
-	for i, g := range m.groups {
-		g.mu.RLock()
-		parts[i] = log.Part{Group: g.id, Index: g.checkpoint.Index}
-		g.mu.RUnlock()
-	}
-	return log.PositionOf(parts...)
 }

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/internal/rowtest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
@@ -49,10 +50,9 @@ func TestFormats(t *testing.T) {
 	add("change", row.AppendChange(nil, &row.Change{Op: row.Updated, Offset: 9, Previous: 4, HasPrevious: true, Batch: 3, Key: []byte("key"), Old: []byte("old"), New: []byte("new")}))
 	add("state", row.AppendStored(nil, 5, -6, []byte("row")))
 	add("checkpoint", appendCheckpoint(nil, checkpoint{Checkpoint: log.Checkpoint{Index: 7, Timestamp: 8}, group: 1, catalog: 9}))
-	applied := appendApplied(nil, []mutation.Applied{{Done: true, Partition: log.Partition{Table: 1000, ID: 2}, Offset: 300}, {}})
-	add("reply", appendReply(nil, reply{number: 1, group: 1, index: 2, timestamp: 3, fingerprint: 4, applied: applied}))
-	add("bounds", appendBounds(nil, bounds{head: 300, next: 301, dropped: 7, droppedByAge: 8, droppedByCount: 292}))
-	add("refusal", appendRefused(nil, problem.New(problem.NotNull, "m").WithHint("h"), &rejection.Refusal{Mutation: 1, Key: "(1)", Version: mutation.AnyVersion}))
+	applied := outcome.AppendApplied(nil, []mutation.Applied{{Done: true, Partition: log.Partition{Table: 1000, ID: 2}, Offset: 300}, {}})
+	add("applied", applied)
+	add("refusal", outcome.AppendRefused(nil, problem.New(problem.NotNull, "m").WithHint("h"), &rejection.Refusal{Mutation: 1, Key: "(1)", Version: mutation.AnyVersion}))
 
 	path := filepath.Join("testdata", "formats.txt")
 	if *rewrite {
@@ -79,9 +79,6 @@ func TestOlderFormats(t *testing.T) {
 	want.IdempotencyLimits = mutation.IdempotencyLimits{}.OrDefault()
 	if got, err := mutation.DecodeBatch(raw); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("batch %+v, %v", got, err)
-	}
-	if got, err := decodeBounds([]byte{3, 5}); err != nil || got != (bounds{head: 3, next: 5}) {
-		t.Errorf("bounds %+v, %v", got, err)
 	}
 }
 

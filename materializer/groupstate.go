@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/large"
@@ -29,7 +30,7 @@ type groupState struct {
 	metrics *metrics
 	backend storage.Backend
 	step    *step
-	dedup   *dedup
+	dedup   *idempotency.Memory
 
 	histories viewHistories
 
@@ -48,14 +49,14 @@ type groupState struct {
 	index      prometheus.Gauge // of the checkpoint; nil until it is first set
 	restoring  bool             // the state is being replaced
 	unfinished large.Records
-	remembered IdempotencyStats
+	remembered idempotency.Stats
 	ends       map[log.Partition]log.Offset // those asked for or written since Open
 	bounds     topicBounds
 	earlier    tablespan.Earlier
 }
 
 func newGroupState(all *Materializer, id log.GroupID, groups int, open Opener, metrics *metrics) *groupState {
-	g := &groupState{all: all, id: id, groups: groups, open: open, metrics: metrics, dedup: &dedup{}, ends: map[log.Partition]log.Offset{}}
+	g := &groupState{all: all, id: id, groups: groups, open: open, metrics: metrics, dedup: &idempotency.Memory{}, ends: map[log.Partition]log.Offset{}}
 	g.catalog.Store(g.emptyCatalog())
 	g.spans.Store(new(tablespan.Set))
 	g.step = newStep(g)
@@ -93,7 +94,7 @@ func (m *groupState) emptyCatalog() *catalog.Catalog {
 // Catalog returns the newest catalog that the group has applied.
 func (m *groupState) Catalog() *catalog.Catalog { return m.catalog.Load() }
 
-func (m *groupState) remembers() IdempotencyStats {
+func (m *groupState) remembers() idempotency.Stats {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.remembered

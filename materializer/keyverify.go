@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -22,7 +23,7 @@ func (w *verifier) verifyKeys() error {
 		if k.Guard != nil || w.t.KeysLag() || w.v.IsCommitting(w.t.ID) || k.References != nil && w.v.IsCommitting(k.References.Table) {
 			continue
 		}
-		v := keyVerifier{verifier: w, key: k, applier: &applier{programs: newPrograms()}}
+		v := keyVerifier{verifier: w, key: k, applier: rowop.NewApplier()}
 		if err := v.compareEntries(); err != nil {
 			return fmt.Errorf("constraint %s: %w", k.Name, err)
 		}
@@ -34,7 +35,7 @@ func (w *verifier) verifyKeys() error {
 type keyVerifier struct {
 	*verifier
 	key       *catalog.Key
-	applier   *applier
+	applier   *rowop.Applier
 	due, held entrySum
 }
 
@@ -66,7 +67,7 @@ func (w *keyVerifier) compareEntries() error {
 }
 
 func (w *keyVerifier) checkRow(p log.PartitionID, r *KeyedRow) error {
-	v, err := w.t.ValueOf(w.key, &r.Row, w.applier.keyPart)
+	v, err := w.t.ValueOf(w.key, &r.Row, w.applier.KeyPart)
 	if err != nil || v.Prefix == nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -57,7 +58,7 @@ func (r *largeRig) ProposeTo(ctx context.Context, _ log.GroupID, batch []byte, _
 		propose()
 	}
 	receipt, err := propose()
-	if receipt.Result[1] == resultFenced {
+	if receipt.Result[1] == outcome.KindFenced {
 		r.fenced <- struct{}{}
 	}
 	return receipt, err

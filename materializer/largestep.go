@@ -1,7 +1,6 @@
 package materializer
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -9,6 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
+	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -32,26 +33,26 @@ func (s largeStep) Store(t *catalog.Table, place int, m *mutation.Raw) (*row.Cha
 		}
 	}
 	at, cur, err := s.row(t, place, m)
-	e := effect{op: row.Inserted, row: m.Row}
+	e := rowop.Effect{Op: row.Inserted, Row: m.Row}
 	switch {
 	case err != nil, !cur.Exists && (m.Op == mutation.Remove || t.IsQueue()): // a queue's query can withdraw a job
 		return nil, err
 	case m.Op == mutation.Remove:
-		e.op = row.Deleted
+		e.Op = row.Deleted
 	case cur.Exists:
-		e.op = row.Updated
+		e.Op = row.Updated
 	}
 	s.drafts = append(s.drafts, s.draft(s.entry, t, at, cur, m, e))
 	return &s.drafts[len(s.drafts)-1].change, nil
 }
 
 func (s largeStep) Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (datum.Value, error) {
-	s.applier.begin(meter.Allowance{}, nil)
-	return s.applier.keyPart(t, encoded, r)
+	s.applier.Begin(meter.Allowance{}, nil)
+	return s.applier.KeyPart(t, encoded, r)
 }
 
 func (s largeStep) ReportRows(rows int64) {
-	s.outcomes = binary.AppendVarint(append(s.outcomes, largeMark), rows)
+	s.outcomes = outcome.AppendRows(s.outcomes, rows)
 }
 
 // publishLargeLocked makes the records of a commit visible to writers.

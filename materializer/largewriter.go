@@ -85,7 +85,7 @@ func (w *Writer) awaitApplied(ctx context.Context, r WriteReceipt) (WriteReceipt
 			return r, err
 		}
 	}
-	r.Position = log.PositionOf(w.locking.position().Part(group))
+	r.Position = log.PositionOf(w.locking.Position().Part(group))
 	return r, nil
 }
 
@@ -119,7 +119,7 @@ func (w *Writer) WatchLarge() (stop func()) {
 // of the state.
 func (w *Writer) SettleLarge(ctx context.Context) (log.Position, error) {
 	err := w.committer().Settle(ctx)
-	return w.locking.position(), err
+	return w.locking.Position(), err
 }
 
 // UnfinishedLarge returns the large transactions that are being staged or applied.

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -145,12 +146,12 @@ func (s *step) Claim(c lock.Claim) {
 
 // claimRow claims the row on which the effect of m depends. As in PostgreSQL, a row that does not
 // match is not locked.
-func (s *step) claimRow(t *catalog.Table, m *mutation.Raw, e effect) {
+func (s *step) claimRow(t *catalog.Table, m *mutation.Raw, e rowop.Effect) {
 	c, ok := RowClaim(t, m.Op, mutation.Address{Partition: m.Partition, Key: string(m.Key)})
-	if m.Op == mutation.Insert && e.op == 0 {
+	if m.Op == mutation.Insert && e.Op == 0 {
 		c.Mode = lock.KeyShare // waits for a deletion of the existing row
 	}
-	if ok && (e.op != 0 || e.refused != nil || m.Op == mutation.Insert) {
+	if ok && (e.Op != 0 || e.Refused != nil || m.Op == mutation.Insert) {
 		s.Claim(c)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -149,6 +150,16 @@ func (m *Materializer) groupOf(p log.Partition) *groupState {
 // Catalog returns the newest catalog that is applied here.
 func (m *Materializer) Catalog() *catalog.Catalog { return m.joined.Load() }
 
+// Position returns the position of the newest state.
+func (m *Materializer) Position() log.Position {
+	parts := make([]log.Part, len(m.groups))
+	for i, g := range m.groups {
+		_, at, _ := g.now() // the next read reports the error
+		parts[i] = at.part()
+	}
+	return log.PositionOf(parts...)
+}
+
 // End returns the end offset of p in the stored state. See also VisibleEnd.
 func (m *Materializer) End(p log.Partition) (log.Offset, error) { return m.groupOf(p).End(p) }
 
@@ -160,10 +171,10 @@ func (m *Materializer) Exists(t log.TableID) bool {
 
 // IdempotencyStats returns what is known of idempotency keys as of the last commit, over all
 // groups.
-func (m *Materializer) IdempotencyStats() IdempotencyStats {
-	var all IdempotencyStats
+func (m *Materializer) IdempotencyStats() idempotency.Stats {
+	var all idempotency.Stats
 	for _, g := range m.groups {
-		all = all.with(g.remembers())
+		all = all.With(g.remembers())
 	}
 	return all
 }

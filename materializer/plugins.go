@@ -110,7 +110,7 @@ func (s *step) Read(p *apply.Partition, key []byte) ([]byte, error) {
 // Scan implements apply.Step. It takes a key from the overlay if this step has written it, and
 // otherwise from the store. Replicas group entries into steps differently, but the union is the same.
 func (s *step) Scan(p *apply.Partition, r storage.Range, f func(key, value []byte) error) error {
-	for key, value := range s.overlay.in(p.ID) {
+	for key, value := range s.overlay.In(p.ID) {
 		if value == nil || bytes.Compare(key, r.Start) < 0 || r.End != nil && bytes.Compare(key, r.End) >= 0 {
 			continue
 		}
@@ -125,7 +125,7 @@ func (s *step) Scan(p *apply.Partition, r storage.Range, f func(key, value []byt
 		if err != nil {
 			return err
 		}
-		if _, written := s.overlay.lookup(p.ID, e.Key); written {
+		if _, written := s.overlay.Lookup(p.ID, e.Key); written {
 			continue
 		}
 		if err := f(e.Key, e.Value); err != nil {
@@ -136,7 +136,7 @@ func (s *step) Scan(p *apply.Partition, r storage.Range, f func(key, value []byt
 }
 
 // Stage implements apply.Step.
-func (s *step) Stage(p *apply.Partition, key, value []byte) { s.overlay.set(p.ID, key, value) }
+func (s *step) Stage(p *apply.Partition, key, value []byte) { s.overlay.Set(p.ID, key, value) }
 
 // Batch implements apply.Step.
 func (s *step) Batch() storage.Batch { return s.batch }

@@ -105,7 +105,7 @@ func (p *Preview) Add(b *mutation.Batch) error {
 	}
 	p.private.record(p.step)
 	p.record(p.step)
-	p.step.overlay.rollback()
+	p.step.overlay.Rollback()
 	p.step.constraints.Keep()
 	return nil
 }
@@ -158,12 +158,12 @@ func (p *Preview) fold(b *mutation.Batch) error {
 	}
 	s := p.step
 	if err := p.load(b); err != nil {
-		s.overlay.rollback()
+		s.overlay.Rollback()
 		return err
 	}
 	if p.Visible != nil {
-		s.applier.visible = func(row []byte) (bool, error) { return p.Visible(s.place, row) }
-		defer func() { s.applier.visible = nil }()
+		s.applier.Visible = func(row []byte) (bool, error) { return p.Visible(s.place, row) }
+		defer func() { s.applier.Visible = nil }()
 	}
 	s.constraints.Limit, s.constraints.Partial = p.Limit, p.workspace != nil
 	s.claiming, s.claims = p.Admit != nil, s.claims[:0]
@@ -225,11 +225,11 @@ func (p *Preview) load(b *mutation.Batch) error {
 		named[at]++
 		if id, stream, _ := eventstream.Counter(at.Partition.Table, m.Key); p.hasEvents {
 			if counter, ok := p.last[mutation.Address{Partition: id, Key: string(stream)}]; ok {
-				s.overlay.set(id, stream, counter.state)
+				s.overlay.Set(id, stream, counter.state)
 			}
 		}
 		if row, changed := p.last[at]; changed && named[at] == 1 {
-			s.overlay.set(m.Partition, m.Key, row.state)
+			s.overlay.Set(m.Partition, m.Key, row.state)
 		} else if !changed && named[at] == 2 {
 			if err := p.loadStored(m); err != nil {
 				return err
@@ -250,7 +250,7 @@ func (p *Preview) loadStored(m *mutation.Mutation) error {
 		return err
 	}
 	state, err := s.stored(at, m.Key)
-	s.overlay.set(m.Partition, m.Key, state)
+	s.overlay.Set(m.Partition, m.Key, state)
 	return err
 }
 
@@ -403,7 +403,7 @@ func (p *Preview) trim() {
 	s.reader = mutation.BatchReader{}
 	if cap(s.drafts) > maxIdlePreviewWrites {
 		s.drafts, s.applied, s.prefetch = nil, nil, prefetch{}
-		s.overlay.writes, s.overlay.newest = nil, nil
+		s.overlay.Free()
 	}
 	clear(s.drafts)
 	s.claims = nil
@@ -429,7 +429,7 @@ func (p *Preview) Memory() int {
 	}
 	n := len(p.Applied)*perMutation + len(p.changes)*perChange + len(p.last)*perRow + len(p.outcomes)*perOutcome +
 		s.constraints.Deferred()*perCheck + len(p.private.changes)*perDefinition +
-		p.volume + p.keyBytes*keyCopies + int(s.applier.programs.bytes)
+		p.volume + p.keyBytes*keyCopies + s.applier.ProgramBytes()
 	for _, o := range s.ordered {
 		n += o.Memory()
 	}

@@ -1,9 +1,7 @@
 package materializer
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,11 +10,11 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/internal/codec"
-	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // A repeated request is checked against the present definitions and privileges before it reaches the
@@ -95,19 +93,19 @@ func (m *Materializer) recallExcept(skip *groupState, key string, now int64, age
 		if err != nil {
 			return Remembered{}, false, fmt.Errorf("look up an idempotency key: %w", err)
 		}
-		if !found || now-r.timestamp > age.Microseconds() {
+		if !found || now-r.Timestamp > age.Microseconds() {
 			continue
 		}
-		d := codec.Decoder{Src: r.applied}
+		d := codec.Decoder{Src: r.Applied}
 		receipt := WriteReceipt{
-			Position: log.PositionOf(log.Part{Group: r.group, Index: r.index}),
-			Outcome:  Outcome{Replayed: true, Index: r.index},
+			Position: log.PositionOf(log.Part{Group: r.Group, Index: r.Index}),
+			Outcome:  outcome.Outcome{Replayed: true, Index: r.Index},
 		}
-		receipt.decodeReply(&d)
+		receipt.DecodeReply(&d)
 		if d.Bad {
 			return Remembered{}, false, fmt.Errorf("remembered reply: %w", row.ErrDamaged)
 		}
-		return Remembered{WriteReceipt: receipt, Fingerprint: r.fingerprint, Timestamp: r.timestamp}, true, nil
+		return Remembered{WriteReceipt: receipt, Fingerprint: r.Fingerprint, Timestamp: r.Timestamp}, true, nil
 	}
 	return Remembered{}, false, nil
 }
@@ -126,32 +124,14 @@ func (m *Materializer) groupOfKey(key string, home *groupState) *groupState {
 	return home
 }
 
-// recall does what step.remembered and step.sharesClaims do, outside of apply.
-func (m *groupState) recall(key []byte) (r reply, found bool, err error) {
+// recall looks up an idempotency key outside of apply.
+func (m *groupState) recall(key []byte) (r idempotency.Reply, found bool, err error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if err := m.readableLocked(); err != nil {
 		return r, false, err
 	}
-	stored, claims := splitKey(key)
-	raw, err := m.backend.Value(statekey.Meta, replyKey(stored))
-	if base, _, scoped := bytes.Cut(key, []byte(scopeMark)); scoped && errors.Is(err, storage.ErrNotFound) {
-		raw, err = m.backend.Value(statekey.Meta, replyKey(base))
-	}
-	if errors.Is(err, storage.ErrNotFound) {
-		return r, false, nil
-	}
-	if err != nil {
-		return r, false, err
-	}
-	if r, err = decodeReply(raw); err != nil || claims == nil {
-		return r, err == nil, err
-	}
-	if raw, err = m.backend.Value(statekey.Meta, replyOrderKey(r.number)); err != nil {
-		return r, false, err
-	}
-	found, err = orderHasClaim(raw, claims)
-	return r, found, err
+	return idempotency.Recall(m.backend, key)
 }
 
 // ChangedSince reports whether a table was altered, renamed or dropped at or after a time of the log.

@@ -46,7 +46,7 @@ func (f *redefineFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Erro
 func (f *redefineFeature) Rollback() {
 	if s := f.step; len(s.replaced) > 0 {
 		s.catalog, s.watched, s.replaced = s.replaced[0], nil, nil
-		s.applier.programs = newPrograms() // the table IDs and schema versions in its keys will be reused
+		s.applier.ForgetPrograms() // the table IDs and schema versions in its keys will be reused
 	}
 }
 

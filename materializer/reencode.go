@@ -5,6 +5,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -43,7 +44,7 @@ func (f *reencodeFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Erro
 	}
 	raw, err := row.Encode(nil, t.Schema(), r.Values())
 	if err != nil {
-		return refusalOf(err)
+		return rowop.RefusalOf(err)
 	}
 	value = row.AppendStored(nil, stored.Version, timestamp, raw)
 	f.step.Stage(at, m.Key, value)

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/concurrent/parallel"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/keyfilter"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 )
 
 // rowWrite is a draft whose row goes to the state.
@@ -62,9 +63,9 @@ func (s *step) filterKeys() {
 
 func (s *step) encodeOutcomes() {
 	if s.cascaded {
-		s.outcomes = appendScattered(nil, s.applied)
+		s.outcomes = outcome.AppendScattered(nil, s.applied)
 	} else {
-		s.outcomes = appendApplied(nil, s.applied)
+		s.outcomes = outcome.AppendApplied(nil, s.applied)
 	}
 }
 

@@ -1,7 +1,6 @@
 package materializer
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +15,9 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/internal/keyfilter"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
+	"kalamlog.dev/kalam/materializer/internal/overlay"
+	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/internal/viewcache"
 	"kalamlog.dev/kalam/materializer/kafkastate"
@@ -41,7 +43,7 @@ type step struct {
 	parts   map[log.Partition]*part
 	recent  recent
 	meta    *part
-	overlay overlay
+	overlay overlay.Overlay
 	store   keyPrefetch // see storeReader
 	ordered map[storage.PartitionName]*apply.Ordered
 	sorted  map[storage.PartitionName]*sortedPart
@@ -93,7 +95,7 @@ type step struct {
 	keys keyfilter.Set[log.Partition] // of the group's own step, which alone sees all writes
 	_    cpu.CacheLinePad
 
-	applier *applier
+	applier *rowop.Applier
 	change  []byte
 	derived draft // of Derive
 }
@@ -134,7 +136,7 @@ type draft struct {
 func newStep(m *groupState) *step {
 	s := &step{
 		m: m, parts: map[log.Partition]*part{}, meta: &part{Partition: apply.Partition{Name: statekey.Meta}},
-		applier: &applier{programs: newPrograms()}, sorted: map[storage.PartitionName]*sortedPart{},
+		applier: rowop.NewApplier(), sorted: map[storage.PartitionName]*sortedPart{},
 	}
 	s.constraints = constraint.New(constraintStep{s})
 	s.large = large.New(largeStep{s})
@@ -154,7 +156,7 @@ func (s *step) begin() {
 	s.samples = s.samples[:0]
 	clear(s.sorted)
 	s.bounds = s.bounds[:0]
-	s.overlay.reset() // a step that failed was not committed
+	s.overlay.Reset() // a step that failed was not committed
 }
 
 // Apply implements log.Step.
@@ -170,15 +172,15 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	}
 	// This follows the replay of idempotency keys, because a stale batch may repeat one that was applied.
 	if r := s.reader.Revision; r != 0 && r < s.m.all.revisions.Required(s.m.id) {
-		return []byte{resultFormat, resultStale}, nil
+		return outcome.Stale(), nil
 	}
 	refused, err := s.fold(meta)
 	if err != nil {
 		return nil, explainUnknown(err)
 	}
-	s.m.all.pacer.charge(s.reader.Caller, s.applier.meter().Worked()-ordinarySteps*int64(len(s.applied)+ordinaryRows), meta.Timestamp)
+	s.m.all.pacer.charge(s.reader.Caller, s.applier.Meter().Worked()-ordinarySteps*int64(len(s.applied)+ordinaryRows), meta.Timestamp)
 	if by := s.large.Blocker(); by != 0 {
-		return binary.AppendUvarint([]byte{resultFormat, resultFenced}, uint64(by)), nil
+		return outcome.FencedBy(by), nil
 	}
 	if refused != nil {
 		s.m.metrics.refused.Inc()
@@ -187,10 +189,10 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	if err := s.accept(out); err != nil {
 		return nil, err
 	}
-	s.overlay.mark()
+	s.overlay.Mark()
 	s.m.metrics.applied.Inc()
 	s.m.metrics.changes.Add(float64(len(s.drafts)))
-	return appendResult(nil, resultApplied, meta.Group, meta.Index, s.outcomes), nil
+	return outcome.Append(nil, outcome.KindApplied, meta.Group, meta.Index, s.outcomes), nil
 }
 
 // fold works out the drafts of the batch. If it is refused, what it returns is the result and
@@ -246,7 +248,7 @@ func (s *step) refuse(place int, m *mutation.Raw, refused *problem.Error) ([]byt
 	if err != nil {
 		return nil, err
 	}
-	return appendRefused(nil, refused, r), nil
+	return outcome.AppendRefused(nil, refused, r), nil
 }
 
 // maxReserved bounds the memory that a batch gets in advance, in mutations.
@@ -256,7 +258,7 @@ const maxReserved = 1 << 18
 func (s *step) reserve(n int) {
 	s.drafts, s.applied = slices.Grow(s.drafts, n), slices.Grow(s.applied, n)
 	s.prefetch.values, s.prefetch.known = slices.Grow(s.prefetch.values[:0], n), slices.Grow(s.prefetch.known[:0], n)
-	s.overlay.reserve(n)
+	s.overlay.Reserve(n)
 }
 
 // refusal describes the row that a refused batch's mutation met, as it is without the batch.
@@ -279,7 +281,7 @@ func (s *step) refusal(place int, m *mutation.Raw) (*rejection.Refusal, error) {
 		r.Version = int64(cur.Version)
 	}
 	if t.ID >= catalog.FirstUserTable {
-		r.Key = conflictKey(t.Schema(), m.Key)
+		r.Key = outcome.ConflictKey(t.Schema(), m.Key)
 	}
 	if t.Kind == catalog.Events && m.Op == mutation.Insert {
 		r.Version, err = eventstream.Version(s, t, m.Key)
@@ -288,7 +290,7 @@ func (s *step) refusal(place int, m *mutation.Raw) (*rejection.Refusal, error) {
 }
 
 func (s *step) rollback() {
-	s.overlay.rollback()
+	s.overlay.Rollback()
 	for i := range s.plugins {
 		s.plugins[i].Rollback()
 	}
@@ -333,9 +335,9 @@ func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *mut
 	if err != nil {
 		return nil, err
 	}
-	e, err := s.applier.apply(t, cur, m)
-	if e.refused != nil && e.refused.Code == problem.Internal {
-		s.m.all.logger.Error("a write was refused because of a bug", "group", meta.Group, "index", meta.Index, "cause", e.refused.Unwrap())
+	e, err := s.applier.Apply(t, cur, m)
+	if e.Refused != nil && e.Refused.Code == problem.Internal {
+		s.m.all.logger.Error("a write was refused because of a bug", "group", meta.Group, "index", meta.Index, "cause", e.Refused.Unwrap())
 	}
 	if err == nil && s.preview != nil && s.preview.Meets != nil {
 		err = s.meet(t, m, cur.Exists, e)
@@ -343,14 +345,14 @@ func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *mut
 	if s.claiming {
 		s.claimRow(t, m, e)
 	}
-	if err != nil || e.refused != nil {
-		return e.refused, err
+	if err != nil || e.Refused != nil {
+		return e.Refused, err
 	}
-	if e.op == 0 {
+	if e.Op == 0 {
 		s.applied = append(s.applied, mutation.Applied{})
 		return nil, nil
 	}
-	if s.volume += len(cur.Raw) + len(e.row); s.volume > maxVolume {
+	if s.volume += len(cur.Raw) + len(e.Row); s.volume > maxVolume {
 		return errVolume(t), nil
 	}
 	s.applied = append(s.applied, mutation.Applied{Done: true, Partition: at.ID, Offset: at.Next})
@@ -393,21 +395,21 @@ func errVolume(t *catalog.Table) *problem.Error {
 }
 
 // draft returns the change that is the effect of m, and overlays the state with it.
-func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Stored, m *mutation.Raw, e effect) draft {
+func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Stored, m *mutation.Raw, e rowop.Effect) draft {
 	d := draft{part: at, stream: t.Kind == catalog.Stream, change: row.Change{
-		Op: e.op, Partition: at.ID, Offset: at.Next, Batch: uint32(meta.Batch), Key: m.Key, Old: cur.Raw,
-		Previous: cur.Version, HasPrevious: cur.Exists, New: e.row,
+		Op: e.Op, Partition: at.ID, Offset: at.Next, Batch: uint32(meta.Batch), Key: m.Key, Old: cur.Raw,
+		Previous: cur.Version, HasPrevious: cur.Exists, New: e.Row,
 	}}
 	at.Next++
-	if e.scratch && d.stream {
-		d.change.New = s.overlay.arena.copy(e.row)
+	if e.Scratch && d.stream {
+		d.change.New = s.overlay.Arena.Copy(e.Row)
 	}
 	if !d.stream {
-		if e.op != row.Deleted {
-			d.state = row.AppendStored(s.overlay.arena.bytes(row.MaxStoredHeader + len(e.row))[:0], d.change.Offset, meta.Timestamp, e.row)
-			d.change.New = d.state[len(d.state)-len(e.row):]
+		if e.Op != row.Deleted {
+			d.state = row.AppendStored(s.overlay.Arena.Bytes(row.MaxStoredHeader + len(e.Row))[:0], d.change.Offset, meta.Timestamp, e.Row)
+			d.change.New = d.state[len(d.state)-len(e.Row):]
 		}
-		s.overlay.set(at.ID, m.Key, d.state)
+		s.overlay.Set(at.ID, m.Key, d.state)
 	}
 	return d
 }
@@ -456,7 +458,7 @@ func (s *step) partOf(t *catalog.Table, id log.Partition) (*part, error) {
 
 // current returns the row under key for the mutation at place, with the step's own writes.
 func (s *step) current(at *part, place int, key []byte) (row.Stored, error) {
-	raw, ok := s.overlay.lookup(at.ID, key)
+	raw, ok := s.overlay.Lookup(at.ID, key)
 	if !ok {
 		raw, ok = s.prefetch.value(place)
 	}
@@ -473,7 +475,7 @@ func (s *step) current(at *part, place int, key []byte) (row.Stored, error) {
 
 // read returns the value of key with the step's own writes, nil if there is none.
 func (s *step) read(at *part, key []byte) ([]byte, error) {
-	if v, ok := s.overlay.lookup(at.ID, key); ok {
+	if v, ok := s.overlay.Lookup(at.ID, key); ok {
 		return v, nil
 	}
 	return s.stored(at, key)
@@ -500,18 +502,6 @@ func (s *step) stored(at *part, key []byte) ([]byte, error) {
 	return v, nil
 }
 
-// write sets a value of a partition that has no drafts. It keeps value.
-func (s *step) write(at *part, key, value []byte) {
-	s.overlay.set(at.ID, key, value)
-	s.batch.Put(at.Name, key, value)
-}
-
-// remove deletes a key of a partition that has no drafts.
-func (s *step) remove(at *part, key []byte) {
-	s.overlay.set(at.ID, key, nil)
-	s.batch.Delete(at.Name, key)
-}
-
 // Commit implements log.Step.
 func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error {
 	for id, end := range ends {
@@ -530,19 +520,17 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 
 // releaseMemory frees the memory of an unusually large step, so that an idle node does not keep it.
 func (s *step) releaseMemory() {
-	s.overlay.reset()
+	s.overlay.Reset()
 	clear(s.ordered)
 	clear(s.sorted)
 	s.reader = mutation.BatchReader{} // it points into the entry
 	s.outcomes, s.redefined, s.derived = nil, nil, draft{}
-	s.applier.begin(meter.Allowance{}, nil)
-	if cap(s.drafts) > maxIdleWrites {
+	s.applier.Begin(meter.Allowance{}, nil)
+	if cap(s.drafts) > overlay.MaxIdleWrites {
 		s.drafts, s.writes, s.applied, s.prefetch = nil, nil, nil, prefetch{}
 	}
-	if cap(s.change) > arenaChunk {
+	if cap(s.change) > overlay.ArenaChunk {
 		s.change = nil
 	}
-	if cap(s.applier.row) > arenaChunk {
-		s.applier.row = nil
-	}
+	s.applier.Trim(overlay.ArenaChunk)
 }

@@ -90,13 +90,3 @@ func (m *Materializer) ViewResult(t *catalog.Table, at matview.Moment) (matview.
 	}
 	return history.At(at), err
 }
-
-// Position returns the position of the newest state.
-func (m *Materializer) Position() log.Position {
-	parts := make([]log.Part, len(m.groups))
-	for i, g := range m.groups {
-		_, at, _ := g.now() // the next read reports the error
-		parts[i] = at.part()
-	}
-	return log.PositionOf(parts...)
-}

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/internal/overlay"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -230,8 +231,8 @@ func (e *chunkEvaluator) flush() {
 	}
 	e.store.Flush()
 	s.constraints.Stored()
-	s.overlay.rollback()
-	s.overlay.arena = arena{} // definitions and results refer to the rows
+	s.overlay.Rollback()
+	s.overlay.Arena = overlay.Arena{} // definitions and results refer to the rows
 	clear(s.drafts)
 	s.drafts, s.volume, e.recorded = s.drafts[:0], 0, 0
 	s.beginBudget(s.entry)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,7 +13,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/internal/backpressure"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -102,7 +103,7 @@ func (w *Writer) IdempotencyLimits() mutation.IdempotencyLimits {
 // WriteReceipt says what was applied, and the position that readers have to wait for to see it.
 type WriteReceipt struct {
 	Position log.Position
-	Outcome
+	outcome.Outcome
 }
 
 // Write proposes b, whose mutations belong to tables of one Raft group: others are refused with
@@ -218,11 +219,11 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 		return all
 	}
 	for i := range all {
-		all[i].Err = errStale
+		all[i].Err = outcome.ErrStale
 	}
 	err = w.authorized(ctx, group, batches[0], func(at log.Index) error { return w.writeStale(ctx, group, batches, o, at, all) })
 	for i := range all {
-		if errors.Is(all[i].Err, errStale) {
+		if errors.Is(all[i].Err, outcome.ErrStale) {
 			all[i].Err = err
 		}
 	}
@@ -243,7 +244,7 @@ func (w *Writer) writeStale(ctx context.Context, group log.GroupID, batches []*m
 	type span struct{ batch, end int }
 	spans := make([]span, 0, len(batches))
 	for i, b := range batches {
-		if errors.Is(all[i].Err, errStale) {
+		if errors.Is(all[i].Err, outcome.ErrStale) {
 			*buffer = w.appendBounded(ctx, *buffer, b, at)
 			spans = append(spans, span{i, len(*buffer)})
 		}
@@ -257,7 +258,7 @@ func (w *Writer) writeStale(ctx context.Context, group log.GroupID, batches []*m
 	for i, a := range w.sendAll(ctx, group, encoded, o) {
 		b, out := batches[spans[i].batch], &all[spans[i].batch]
 		out.Receipt, out.Err = decodeReceipt(w.settle(ctx, group, b, encoded[i], again, a))
-		if errors.Is(out.Err, errStale) {
+		if errors.Is(out.Err, outcome.ErrStale) {
 			stale = out.Err
 		}
 	}
@@ -269,7 +270,7 @@ func errLongKey() error {
 }
 
 func hasLongKey(b *mutation.Batch) bool {
-	key, _, _ := strings.Cut(b.IdempotencyKey, scopeMark)
+	key := idempotency.WithoutScope(b.IdempotencyKey)
 	return len(key) > MaxIdempotencyKey
 }
 
@@ -278,7 +279,7 @@ func decodeReceipt(receipt log.Receipt, err error) (WriteReceipt, error) {
 	if err != nil {
 		return WriteReceipt{}, err
 	}
-	r, err := decodeResult(receipt.Result)
+	r, err := outcome.Decode(receipt.Result)
 	if err != nil {
 		if problem.As(err) != nil {
 			return WriteReceipt{}, err
@@ -287,7 +288,7 @@ func decodeReceipt(receipt log.Receipt, err error) (WriteReceipt, error) {
 	}
 	out := WriteReceipt{Position: receipt.Position, Outcome: r.Outcome}
 	if r.Replayed {
-		out.Position = log.PositionOf(log.Part{Group: r.group, Index: r.Index})
+		out.Position = log.PositionOf(log.Part{Group: r.Group, Index: r.Index})
 	}
 	return out, nil
 }

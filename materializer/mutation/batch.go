@@ -14,7 +14,7 @@ import (
 // Batch is a list of mutations that one writer proposes together. It is applied atomically.
 type Batch struct {
 	// IdempotencyKey starts with the protocol and the caller, so that clients cannot share a key.
-	// It may end with a materializer.KeyScope. Empty means none.
+	// It may end with an idempotency.KeyScope. Empty means none.
 	IdempotencyKey string
 
 	// Fingerprint is a hash of the request. A batch that reuses a key with a different fingerprint

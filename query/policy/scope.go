@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/builtin"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -37,7 +37,7 @@ func (e *Engine) KeyScope(c *identity.Caller, key, sql string) string {
 	case c.Name == rights.Root || c.Login.Since == 0:
 		return ""
 	default: // a later user of the same name is somebody else
-		return materializer.KeyScope(strconv.FormatInt(c.Login.Since, 36))
+		return idempotency.KeyScope(strconv.FormatInt(c.Login.Since, 36))
 	}
 	catalog := e.state.Catalog()
 	var own claimPaths
@@ -76,7 +76,7 @@ func visitorScope(c *identity.Caller, key string) string {
 	if randomKey.MatchString(key) {
 		return ""
 	}
-	return materializer.KeyScope(digest(remote.Network(c.Login.Address)))
+	return idempotency.KeyScope(digest(remote.Network(c.Login.Address)))
 }
 
 func scopeOf(l *identity.Login, stored, own claimPaths) string {
@@ -84,10 +84,10 @@ func scopeOf(l *identity.Login, stored, own claimPaths) string {
 	issuer, _ := l.Claim("iss")
 	owner, all := digest(l.By.Name, issuer), digest(roles, l.StableClaims(nil))
 	if stored.all || own.all {
-		return materializer.KeyScope(owner, all)
+		return idempotency.KeyScope(owner, all)
 	}
 	read := l.StableClaims(slices.Concat([]string{"iss"}, stored.paths, own.paths)) // nil would mean all
-	return materializer.KeyScope(owner, digest(roles, read), all)
+	return idempotency.KeyScope(owner, digest(roles, read), all)
 }
 
 // digest hashes texts, and lists and maps of texts. The result is stored, so a change makes the

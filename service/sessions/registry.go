@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/internal/concurrent/share"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -136,5 +136,5 @@ func (o *owner) is(other *owner) bool {
 	a, b := &o.Login, &other.Login
 	sameAccount := a.Since == b.Since && a.Epoch == b.Epoch || o.Name == identity.Root.Name
 	return o.Name == other.Name && a.Foreign == b.Foreign && sameAccount && a.Token == b.Token &&
-		reflect.DeepEqual(a.Scope, b.Scope) && materializer.SameKeyScope(o.claims, other.claims)
+		reflect.DeepEqual(a.Scope, b.Scope) && idempotency.SameKeyScope(o.claims, other.claims)
 }

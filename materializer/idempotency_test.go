@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/idempotency"
+	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -68,15 +68,15 @@ func TestScopesOfKeys(t *testing.T) {
 		key               string
 		replayed, refused bool
 	}{
-		{key: "k" + KeyScope("o", "a", "b")},
-		{key: "k" + KeyScope("o", "a", "c"), replayed: true},
-		{key: "k" + KeyScope("o", "c", "b"), replayed: true},
-		{key: "k" + KeyScope("o", "c", "c"), refused: true},
-		{key: "k" + KeyScope("p", "a", "b")},
+		{key: "k" + idempotency.KeyScope("o", "a", "b")},
+		{key: "k" + idempotency.KeyScope("o", "a", "c"), replayed: true},
+		{key: "k" + idempotency.KeyScope("o", "c", "b"), replayed: true},
+		{key: "k" + idempotency.KeyScope("o", "c", "c"), refused: true},
+		{key: "k" + idempotency.KeyScope("p", "a", "b")},
 		{key: "old"}, // as an earlier release has stored it
-		{key: "old" + KeyScope("o", "a", "b"), replayed: true},
+		{key: "old" + idempotency.KeyScope("o", "a", "b"), replayed: true},
 		{key: "k"},
-		{key: strings.Repeat("k", MaxIdempotencyKey) + KeyScope("o")},
+		{key: strings.Repeat("k", MaxIdempotencyKey) + idempotency.KeyScope("o")},
 	} {
 		r, err := l.writeOnce(c.key, 1, l.row(users, mutation.Insert, big(int64(i)), str("x"), big(1)))
 		if (err != nil) != c.refused || r.Replayed != c.replayed {
@@ -97,7 +97,7 @@ func TestReplayWithinStep(t *testing.T) {
 	results := append(s.entry(b, b), s.entry(b)...)
 	s.commit()
 	for i, raw := range results {
-		r, err := decodeResult(raw)
+		r, err := outcome.Decode(raw)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -226,19 +226,5 @@ func TestMemoryAges(t *testing.T) {
 	once("other")
 	if n := l.replies(); n != 1 {
 		t.Errorf("%d replies are remembered at last", n)
-	}
-}
-
-func TestAppliedCodec(t *testing.T) {
-	p := func(table log.TableID, id log.PartitionID, o log.Offset) mutation.Applied {
-		return mutation.Applied{Done: true, Partition: log.Partition{Table: table, ID: id}, Offset: o}
-	}
-	for _, applied := range [][]mutation.Applied{
-		nil, {{}}, {p(1, 0, 5)}, {p(1, 0, 5), p(1, 0, 6), {}, p(1, 1, 0), p(1, 0, 7), p(2, 0, 1), {}, {}},
-	} {
-		d := codec.Decoder{Src: appendApplied(nil, applied)}
-		if got := decodeApplied(&d); d.Bad || !slices.Equal(got, applied) {
-			t.Errorf("%v came back as %v", applied, got)
-		}
 	}
 }

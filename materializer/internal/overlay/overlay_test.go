@@ -1,4 +1,4 @@
-package materializer
+package overlay
 
 import (
 	"maps"
@@ -19,13 +19,13 @@ func TestOverlay(t *testing.T) {
 	r := seed.Rand(t)
 	// These have the same hash for the same key.
 	partitions := []log.Partition{{Table: 1000, ID: 16}, {Table: 1001, ID: 0}}
-	var o overlay
-	for _, writes := range []int{10, 3000, 3 * maxIdleWrites, 100} {
-		o.reset()
+	var o Overlay
+	for _, writes := range []int{10, 3000, 3 * MaxIdleWrites, 100} {
+		o.Reset()
 		final, all := map[address]string{}, map[address]string{}
 		for i := range writes {
 			at := address{partitions[r.IntN(2)], strconv.Itoa(r.IntN(writes / 2))}
-			got, ok := o.lookup(at.partition, []byte(at.key))
+			got, ok := o.Lookup(at.partition, []byte(at.key))
 			if want, has := all[at]; ok != has || string(got) != want {
 				t.Fatalf("write %d of %d: %v has %q, %v, want %q, %v", i, writes, at, got, ok, want, has)
 			}
@@ -33,20 +33,20 @@ func TestOverlay(t *testing.T) {
 			if r.IntN(5) > 0 {
 				value = []byte(strconv.Itoa(i))
 			}
-			o.set(at.partition, []byte(at.key), value)
+			o.Set(at.partition, []byte(at.key), value)
 			all[at] = string(value)
 			switch r.IntN(writes / 5) {
 			case 0:
-				o.mark()
+				o.Mark()
 				final = maps.Clone(all)
 			case 1:
-				o.rollback()
+				o.Rollback()
 				all = maps.Clone(final)
 			}
 		}
 		listed, n := map[address]string{}, 0
 		for _, p := range partitions {
-			for key, value := range o.in(p) {
+			for key, value := range o.In(p) {
 				listed[address{p, string(key)}] = string(value)
 				n++
 			}

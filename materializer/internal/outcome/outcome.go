@@ -1,4 +1,6 @@
-package materializer
+// Package outcome encodes the result that apply returns to the proposer of a batch. The replies to
+// idempotency keys store a part of it.
+package outcome
 
 import (
 	"encoding/binary"
@@ -22,18 +24,18 @@ const resultFormat = 1
 
 // The kinds of result.
 const (
-	resultApplied  = 1
-	resultReplayed = 2
-	resultRefused  = 3
-	resultStale    = 4
-	resultFenced   = 5
+	KindApplied   = 1
+	KindReplayed  = 2
+	resultRefused = 3
+	resultStale   = 4
+	KindFenced    = 5
 )
 
 // maxConflictKey bounds what a refusal says of the key that it is about, in bytes.
 const maxConflictKey = 4096
 
-// conflictKey shows an encoded key to programs: {"id":5}. It is "" for one that is too long.
-func conflictKey(s *row.Schema, key []byte) string {
+// ConflictKey shows an encoded key to programs: {"id":5}. It is "" for one that is too long.
+func ConflictKey(s *row.Schema, key []byte) string {
 	values, err := row.DecodeKey(s, key)
 	if err != nil {
 		return ""
@@ -52,7 +54,8 @@ func conflictKey(s *row.Schema, key []byte) string {
 	return string(append(out, '}'))
 }
 
-func appendRefused(dst []byte, p *problem.Error, r *rejection.Refusal) []byte {
+// AppendRefused encodes the result of a rejected batch.
+func AppendRefused(dst []byte, p *problem.Error, r *rejection.Refusal) []byte {
 	if own, ok := errors.AsType[*rejection.Refusal](p); ok { // from a constraint
 		r, own.Version = own, problem.NoVersion
 	}
@@ -82,17 +85,17 @@ func optionalFields(p *problem.Error, r *rejection.Refusal) []*string {
 	return []*string{&r.Detail, &p.State, &p.Schema, &p.Table, &p.Column, &p.Constraint, (*string)(&p.Reason), &p.Subject}
 }
 
-// appendResult encodes a batch that was applied, now or at an earlier time.
-func appendResult(dst []byte, kind byte, group log.GroupID, index log.Index, applied []byte) []byte {
+// Append encodes a batch that was applied, now or at an earlier time.
+func Append(dst []byte, kind byte, group log.GroupID, index log.Index, applied []byte) []byte {
 	dst = append(dst, resultFormat, kind)
 	dst = binary.AppendUvarint(dst, uint64(group))
 	dst = binary.AppendUvarint(dst, uint64(index))
 	return append(dst, applied...)
 }
 
-// appendApplied encodes the fate of a batch's mutations. As a batch's changes of one partition have
+// AppendApplied encodes the fate of a batch's mutations. As a batch's changes of one partition have
 // consecutive offsets, a partition's first offset and runs of mutations that went to it are enough.
-func appendApplied(dst []byte, applied []mutation.Applied) []byte {
+func AppendApplied(dst []byte, applied []mutation.Applied) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(applied)))
 	homes := homesOf(applied)
 	dst = binary.AppendUvarint(dst, uint64(len(homes)))
@@ -111,9 +114,9 @@ func appendApplied(dst []byte, applied []mutation.Applied) []byte {
 	return dst
 }
 
-// appendScattered is appendApplied for a batch in which cascades have taken offsets too. A partition
+// AppendScattered is appendApplied for a batch in which cascades have taken offsets too. A partition
 // is listed again after each gap.
-func appendScattered(dst []byte, applied []mutation.Applied) []byte {
+func AppendScattered(dst []byte, applied []mutation.Applied) []byte {
 	var homes, runs []byte
 	places, count := map[home]uint64{}, uint64(0)
 	for _, a := range applied {
@@ -204,31 +207,31 @@ func takeOffset(homes []home, place int) mutation.Applied {
 	return a
 }
 
-// result is a decoded answer of apply.
-type result struct {
+// Result is a decoded answer of apply.
+type Result struct {
 	Outcome
-	group log.GroupID // of Index
+	Group log.GroupID // of Index
 }
 
-// decodeResult reads an answer of apply. A refusal is the *problem.Error it returns.
-func decodeResult(raw []byte) (result, error) {
+// Decode reads an answer of apply. A refusal is the *problem.Error it returns.
+func Decode(raw []byte) (Result, error) {
 	d := codec.Decoder{Src: raw}
 	if d.Byte() != resultFormat {
 		d.Fail()
 	}
-	var out result
+	var out Result
 	switch d.Byte() {
-	case resultReplayed:
+	case KindReplayed:
 		out.Replayed = true
 		fallthrough
-	case resultApplied:
-		out.group = log.GroupID(d.Uvarint())
+	case KindApplied:
+		out.Group = log.GroupID(d.Uvarint())
 		out.Index = log.Index(d.Uvarint())
-		out.decodeReply(&d)
+		out.DecodeReply(&d)
 	case resultStale:
-		return result{}, errStale
-	case resultFenced:
-		return result{}, errors.Join(errStale, large.FencedError{By: large.ID(d.Uvarint())})
+		return Result{}, ErrStale
+	case KindFenced:
+		return Result{}, errors.Join(ErrStale, large.FencedError{By: large.ID(d.Uvarint())})
 	case resultRefused:
 		p := &problem.Error{Code: problem.Code(d.Bytes()), Message: string(d.Bytes()), Hint: string(d.Bytes())}
 		r := &rejection.Refusal{Mutation: int(d.UpTo(math.MaxInt32)), Key: string(d.Bytes()), Version: d.Varint()}
@@ -242,13 +245,13 @@ func decodeResult(raw []byte) (result, error) {
 			r.Evidence = rejection.DecodeEvidence(&d)
 		}
 		if !d.Bad {
-			return result{}, rejection.WithRefusal(p, r)
+			return Result{}, rejection.WithRefusal(p, r)
 		}
 	default:
 		d.Fail()
 	}
 	if d.Bad || len(d.Src) > 0 {
-		return result{}, fmt.Errorf("result of apply: %w", row.ErrDamaged)
+		return Result{}, fmt.Errorf("result of apply: %w", row.ErrDamaged)
 	}
 	return out, nil
 }
@@ -265,8 +268,8 @@ type Outcome struct {
 	Rows  int64 // large.Transaction.Rows
 }
 
-// decodeReply reads the part of a result that is stored with an idempotency key.
-func (o *Outcome) decodeReply(d *codec.Decoder) {
+// DecodeReply reads the part of a result that is stored with an idempotency key.
+func (o *Outcome) DecodeReply(d *codec.Decoder) {
 	o.Applied = decodeApplied(d)
 	if len(d.Src) > 1 && d.Src[0] == largeMark {
 		d.Byte()
@@ -276,3 +279,20 @@ func (o *Outcome) decodeReply(d *codec.Decoder) {
 
 // largeMark precedes Outcome.Rows.
 const largeMark = 'l'
+
+// AppendRows adds Outcome.Rows to the result of AppendApplied.
+func AppendRows(applied []byte, rows int64) []byte {
+	return binary.AppendVarint(append(applied, largeMark), rows)
+}
+
+// ErrStale is the result of a batch whose revision is too old, or is joined with a large.FencedError.
+// The Writer never returns it.
+var ErrStale = errors.New("materializer: the batch was authorized before a revocation")
+
+// Stale returns the result of a batch whose revision is too old.
+func Stale() []byte { return []byte{resultFormat, resultStale} }
+
+// FencedBy returns the result of a batch that a large transaction blocks.
+func FencedBy(id large.ID) []byte {
+	return binary.AppendUvarint([]byte{resultFormat, KindFenced}, uint64(id))
+}

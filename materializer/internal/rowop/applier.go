@@ -1,4 +1,6 @@
-package materializer
+// Package rowop evaluates a row operation on its current row: preconditions, SET expressions,
+// generated columns and CHECK constraints. It neither reads nor writes the state.
+package rowop
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
@@ -14,19 +16,19 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// effect is what a mutation does to its row.
-type effect struct {
-	op      row.ChangeOp // 0: nothing, the mutation is skipped
-	row     []byte       // the row after it, nil for row.Deleted
-	scratch bool         // row lies in the applier's buffer, valid until it is used again
-	refused *problem.Error
+// Effect is what a mutation does to its row.
+type Effect struct {
+	Op      row.ChangeOp // 0: nothing, the mutation is skipped
+	Row     []byte       // the row after it, nil for row.Deleted
+	Scratch bool         // row lies in the applier's buffer, valid until it is used again
+	Refused *problem.Error
 }
 
-func refuse(p *problem.Error) (effect, error) { return effect{refused: p}, nil }
+func refuse(p *problem.Error) (Effect, error) { return Effect{Refused: p}, nil }
 
-// applier decides what mutations do. What it answers depends on its arguments and on what the
+// Applier decides what mutations do. What it answers depends on its arguments and on what the
 // earlier mutations of the batch have left of its budget.
-type applier struct {
+type Applier struct {
 	programs *programs
 	values   []datum.Value
 	row      []byte
@@ -35,12 +37,15 @@ type applier struct {
 	budget    meter.Budget
 	overdrawn func() // not nil: the batch goes on without a limit if it exceeds its budget
 
-	visible func(row []byte) (bool, error) // see Preview.Visible; nil when the log is applied
+	Visible func(row []byte) (bool, error) // see Preview.Visible; nil when the log is applied
 }
 
-// apply folds m over the row it addresses. The error reports damage; what the user did wrong is
+// NewApplier returns an Applier without a limit.
+func NewApplier() *Applier { return &Applier{programs: newPrograms()} }
+
+// Apply folds m over the row it addresses. The error reports damage; what the user did wrong is
 // refused in the effect. So is a panic, which would otherwise end every replica at every start.
-func (a *applier) apply(t *catalog.Table, cur row.Stored, m *mutation.Raw) (e effect, err error) {
+func (a *Applier) Apply(t *catalog.Table, cur row.Stored, m *mutation.Raw) (e Effect, err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			e, err = refuse(operand.Panicked(value))
@@ -50,15 +55,15 @@ func (a *applier) apply(t *catalog.Table, cur row.Stored, m *mutation.Raw) (e ef
 	if err == nil {
 		e, err = a.checked(t, e)
 	}
-	if a.overdrawn != nil && e.refused != nil && e.refused.Code == problem.TooExpensive {
+	if a.overdrawn != nil && e.Refused != nil && e.Refused.Code == problem.TooExpensive {
 		a.overdrawn()
-		a.begin(meter.Allowance{}, nil)
-		return a.apply(t, cur, m)
+		a.Begin(meter.Allowance{}, nil)
+		return a.Apply(t, cur, m)
 	}
 	return e, err
 }
 
-func (a *applier) change(t *catalog.Table, cur row.Stored, m *mutation.Raw) (effect, error) {
+func (a *Applier) change(t *catalog.Table, cur row.Stored, m *mutation.Raw) (Effect, error) {
 	if int(m.Partition.ID) >= t.Partitions {
 		return refuse(problem.New(problem.BadRequest, "%s has no partition %d", t.QualifiedName(), m.Partition.ID))
 	}
@@ -81,24 +86,24 @@ func (a *applier) change(t *catalog.Table, cur row.Stored, m *mutation.Raw) (eff
 	why, refused, err := a.check(t, cur, m)
 	switch {
 	case refused != nil || err != nil:
-		return effect{refused: refused}, err
+		return Effect{Refused: refused}, err
 	case why == rejection.NoMismatch:
 		return a.matched(t, cur, m)
 	case m.Miss == mutation.Skip:
-		return effect{}, nil
+		return Effect{}, nil
 	}
 	return refuse(rejection.DescribeMismatch(why, t, cur, m))
 }
 
 // matched applies m, whose preconditions hold.
-func (a *applier) matched(t *catalog.Table, cur row.Stored, m *mutation.Raw) (effect, error) {
+func (a *Applier) matched(t *catalog.Table, cur row.Stored, m *mutation.Raw) (Effect, error) {
 	switch {
 	case m.Op == mutation.Patch:
 		return a.patch(t, cur, m)
 	case m.Op == mutation.Remove:
-		return effect{op: row.Deleted}, nil
+		return Effect{Op: row.Deleted}, nil
 	case m.Op == mutation.Check:
-		return effect{}, nil
+		return Effect{}, nil
 	case cur.Exists:
 		return a.put(t, row.Updated, m)
 	default:
@@ -108,7 +113,7 @@ func (a *applier) matched(t *catalog.Table, cur row.Stored, m *mutation.Raw) (ef
 
 // check compares m's preconditions with its row. An upsert of a key that does not exist has none
 // but an expected version.
-func (a *applier) check(t *catalog.Table, cur row.Stored, m *mutation.Raw) (rejection.Mismatch, *problem.Error, error) {
+func (a *Applier) check(t *catalog.Table, cur row.Stored, m *mutation.Raw) (rejection.Mismatch, *problem.Error, error) {
 	switch {
 	case m.Op == mutation.Insert && cur.Exists:
 		return rejection.KeyExists, nil, nil
@@ -127,10 +132,10 @@ func (a *applier) check(t *catalog.Table, cur row.Stored, m *mutation.Raw) (reje
 }
 
 // condition evaluates m.where over the current row.
-func (a *applier) condition(t *catalog.Table, cur row.Stored, m *mutation.Raw) (rejection.Mismatch, *problem.Error, error) {
-	if a.visible != nil {
-		if ok, err := a.visible(cur.Raw); err != nil {
-			p, err := refusalOf(err)
+func (a *Applier) condition(t *catalog.Table, cur row.Stored, m *mutation.Raw) (rejection.Mismatch, *problem.Error, error) {
+	if a.Visible != nil {
+		if ok, err := a.Visible(cur.Raw); err != nil {
+			p, err := RefusalOf(err)
 			return rejection.NoMismatch, p, err
 		} else if !ok {
 			return rejection.ConditionFalse, nil, nil
@@ -140,15 +145,15 @@ func (a *applier) condition(t *catalog.Table, cur row.Stored, m *mutation.Raw) (
 	if err != nil {
 		return rejection.NoMismatch, nil, err
 	}
-	over := a.meter().Over(&row)
+	over := a.Meter().Over(&row)
 	program, err := a.compile(t, m.Where, len(m.Where))
 	if err != nil {
-		p, err := refusalOf(err)
+		p, err := RefusalOf(err)
 		return rejection.NoMismatch, p, err
 	}
 	ok, err := program.Match(over)
 	if err != nil {
-		p, err := refusalOf(err)
+		p, err := RefusalOf(err)
 		return rejection.NoMismatch, p, err
 	}
 	if !ok {
@@ -157,9 +162,9 @@ func (a *applier) condition(t *catalog.Table, cur row.Stored, m *mutation.Raw) (
 	return rejection.NoMismatch, nil, nil
 }
 
-// refusalOf splits what an expression answered with: a *problem.Error is the user's, anything else
+// RefusalOf splits what an expression answered with: a *problem.Error is the user's, anything else
 // ours.
-func refusalOf(err error) (*problem.Error, error) {
+func RefusalOf(err error) (*problem.Error, error) {
 	if p := problem.As(err); p != nil {
 		return p, nil
 	}
@@ -167,14 +172,14 @@ func refusalOf(err error) (*problem.Error, error) {
 }
 
 // put is the effect of m's complete row, brought up to the newest schema.
-func (a *applier) put(t *catalog.Table, op row.ChangeOp, m *mutation.Raw) (effect, error) {
+func (a *Applier) put(t *catalog.Table, op row.ChangeOp, m *mutation.Raw) (Effect, error) {
 	row, err := t.DecodeRow(m.Row)
 	if err != nil {
 		return refuse(problem.New(problem.BadRequest, "a row that does not decode").Because(err))
 	}
 	// A release may add a column to a system table. Replaying an older entry must store the same bytes.
 	if row.IsNewest() && t.GeneratedColumns() == nil || t.ID < catalog.FirstUserTable {
-		return effect{op: op, row: m.Row}, nil
+		return Effect{Op: op, Row: m.Row}, nil
 	}
 	a.load(t, row)
 	for i, v := range a.values {
@@ -186,7 +191,7 @@ func (a *applier) put(t *catalog.Table, op row.ChangeOp, m *mutation.Raw) (effec
 }
 
 // load sets a.values to row's, through the newest schema.
-func (a *applier) load(t *catalog.Table, row row.Row) {
+func (a *Applier) load(t *catalog.Table, row row.Row) {
 	a.values = a.values[:0]
 	for i := range t.Schema().Columns {
 		a.values = append(a.values, row.Column(i))
@@ -194,33 +199,33 @@ func (a *applier) load(t *catalog.Table, row row.Row) {
 }
 
 // encode is the effect of the row a.values, whose generated columns it computes.
-func (a *applier) encode(t *catalog.Table, op row.ChangeOp) (effect, error) {
+func (a *Applier) encode(t *catalog.Table, op row.ChangeOp) (Effect, error) {
 	for _, place := range t.GeneratedColumns() {
 		c := t.Schema().Columns[place]
-		v, err := a.evaluate(t, a.meter().Over(datum.Values(a.values)), c, c.Generated.Expr)
+		v, err := a.evaluate(t, a.Meter().Over(datum.Values(a.values)), c, c.Generated.Expr)
 		if err != nil {
-			p, err := refusalOf(err)
-			return effect{refused: p}, err
+			p, err := RefusalOf(err)
+			return Effect{Refused: p}, err
 		}
 		a.values[place] = v
 	}
 	row, err := row.Encode(a.row[:0], t.Schema(), a.values)
 	if err != nil {
-		p, err := refusalOf(rejection.ExplainNull(t, err, a.values))
-		return effect{refused: p}, err
+		p, err := RefusalOf(rejection.ExplainNull(t, err, a.values))
+		return Effect{Refused: p}, err
 	}
 	a.row = row
-	return effect{op: op, row: row, scratch: true}, nil
+	return Effect{Op: op, Row: row, Scratch: true}, nil
 }
 
 // patch evaluates every assignment over the row as it was, then sets them all.
-func (a *applier) patch(t *catalog.Table, cur row.Stored, m *mutation.Raw) (effect, error) {
+func (a *Applier) patch(t *catalog.Table, cur row.Stored, m *mutation.Raw) (Effect, error) {
 	r, err := t.DecodeRow(cur.Raw)
 	if err != nil {
-		return effect{}, err
+		return Effect{}, err
 	}
 	a.load(t, r)
-	over := a.meter().Over(&r)
+	over := a.Meter().Over(&r)
 	for i := range m.Set {
 		place, refused := assigned(t, m.Schema, m.Set[i].Column)
 		if refused != nil {
@@ -228,14 +233,14 @@ func (a *applier) patch(t *catalog.Table, cur row.Stored, m *mutation.Raw) (effe
 		}
 		v, err := a.evaluate(t, over, t.Schema().Columns[place], m.Set[i].Expr)
 		if err != nil {
-			p, err := refusalOf(err)
-			return effect{refused: p}, err
+			p, err := RefusalOf(err)
+			return Effect{Refused: p}, err
 		}
 		a.values[place] = v
 	}
 	e, err := a.encode(t, row.Updated)
-	if p := e.refused; p != nil && p.Reason == problem.NullValue && assignsConstant(t, m, p.Column) {
-		e.refused = rejection.NullAssigned(t, p.Column, a.values) // the same error as if the proposer had found it
+	if p := e.Refused; p != nil && p.Reason == problem.NullValue && assignsConstant(t, m, p.Column) {
+		e.Refused = rejection.NullAssigned(t, p.Column, a.values) // the same error as if the proposer had found it
 	}
 	return e, err
 }
@@ -275,7 +280,7 @@ func assigned(t *catalog.Table, version uint32, column int) (int, *problem.Error
 	return place, nil
 }
 
-func (a *applier) evaluate(t *catalog.Table, row datum.Row, c row.Column, encoded []byte) (datum.Value, error) {
+func (a *Applier) evaluate(t *catalog.Table, row datum.Row, c row.Column, encoded []byte) (datum.Value, error) {
 	program, err := a.compile(t, encoded, len(encoded))
 	if err != nil {
 		return datum.Value{}, err
@@ -287,27 +292,27 @@ func (a *applier) evaluate(t *catalog.Table, row datum.Row, c row.Column, encode
 	if v.IsNull() || program.Type().Equal(c.Type) {
 		return c.Trim(v), nil
 	}
-	if err := a.meter().Spend(datum.CastCost(v, c.Type)); err != nil {
+	if err := a.Meter().Spend(datum.CastCost(v, c.Type)); err != nil {
 		return datum.Value{}, err
 	}
 	return drafting.AssignColumn(c, v)
 }
 
 // checked refuses the effect of a mutation whose new row breaks a constraint.
-func (a *applier) checked(t *catalog.Table, e effect) (effect, error) {
-	if len(t.Checks) == 0 || e.refused != nil || e.op == 0 || e.op == row.Deleted {
+func (a *Applier) checked(t *catalog.Table, e Effect) (Effect, error) {
+	if len(t.Checks) == 0 || e.Refused != nil || e.Op == 0 || e.Op == row.Deleted {
 		return e, nil //nolint:nilerr // a refusal is a result
 	}
-	row, err := t.DecodeRow(e.row)
+	row, err := t.DecodeRow(e.Row)
 	if err != nil {
-		return effect{}, err
+		return Effect{}, err
 	}
-	over := a.meter().Over(&row)
+	over := a.Meter().Over(&row)
 	for _, c := range t.Checks {
 		v, err := a.holds(t, c, over)
 		if err != nil {
-			p, err := refusalOf(err)
-			return effect{refused: p}, err
+			p, err := RefusalOf(err)
+			return Effect{Refused: p}, err
 		}
 		if v.Kind() == datum.Bool && !v.Bool() {
 			return refuse(rejection.CheckViolation(c, t, row.Values()))
@@ -317,10 +322,66 @@ func (a *applier) checked(t *catalog.Table, e effect) (effect, error) {
 }
 
 // holds evaluates a constraint: NULL if it is unknown.
-func (a *applier) holds(t *catalog.Table, c catalog.Constraint, row datum.Row) (datum.Value, error) {
+func (a *Applier) holds(t *catalog.Table, c catalog.Constraint, row datum.Row) (datum.Value, error) {
 	program, err := a.compile(t, c.Expr, len(c.Expr)/checkShare)
 	if err != nil {
 		return datum.Value{}, err
 	}
 	return program.Eval(row)
+}
+
+// unlimited is the budget for what earlier releases have stored, which must keep its meaning.
+var unlimited *meter.Budget
+
+// checkShare divides the size of a CHECK where it counts as input of a row. It counts less than an
+// expression of the mutation, because the batch does not grow with it.
+const checkShare = 16
+
+// Begin starts a batch.
+func (a *Applier) Begin(allowance meter.Allowance, overdrawn func()) {
+	a.allowance, a.overdrawn = allowance, overdrawn
+	a.budget.Reset(allowance)
+	a.programs.paid, a.programs.paidBytes = nil, 0
+}
+
+// Meter returns the budget of the batch.
+func (a *Applier) Meter() *meter.Budget {
+	if a.allowance == (meter.Allowance{}) {
+		return unlimited
+	}
+	return &a.budget
+}
+
+// compile returns the program of an encoded expression and charges the current row for it. input is
+// the number of bytes that the expression adds to the row's allowance.
+func (a *Applier) compile(t *catalog.Table, encoded []byte, input int) (*expr.Program, error) {
+	program, cost, err := a.programs.compile(t, encoded, a.allowance)
+	if err != nil {
+		return nil, err
+	}
+	a.Meter().Grant(input)
+	return program, a.Meter().Spend(cost)
+}
+
+// KeyPart is a catalog.Evaluator.
+func (a *Applier) KeyPart(t *catalog.Table, encoded []byte, r *row.Row) (v datum.Value, err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = operand.Panicked(value)
+		}
+	}()
+	return a.holds(t, catalog.Constraint{Expr: encoded}, a.Meter().Over(r))
+}
+
+// ForgetPrograms empties the cache of compiled expressions.
+func (a *Applier) ForgetPrograms() { a.programs = newPrograms() }
+
+// ProgramBytes returns the size of the cache of compiled expressions.
+func (a *Applier) ProgramBytes() int { return int(a.programs.bytes) }
+
+// Trim frees the row buffer if it is larger than limit bytes.
+func (a *Applier) Trim(limit int) {
+	if cap(a.row) > limit {
+		a.row = nil
+	}
 }

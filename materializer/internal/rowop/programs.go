@@ -1,4 +1,4 @@
-package materializer
+package rowop
 
 import (
 	"container/list"
