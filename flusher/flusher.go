@@ -6,6 +6,7 @@
 package flusher
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -80,7 +81,7 @@ func (f *Flusher) assemble(life context.Context) {
 	o := &f.options
 	f.node = &host.Node{
 		ID: o.Node, Log: o.Log, State: o.State, Writer: reserveWriter{o.Writer}, Store: o.Store, Clock: o.Clock, Logger: o.Logger,
-		Leads: o.Leads, Held: o.Held, Room: o.Room, Spare: o.Spare, Ensure: o.Ensure,
+		Spans: cmp.Or[host.Spans](o.Spans, o.State.Readiness()), Leads: o.Leads, Held: o.Held, Room: o.Room, Spare: o.Spare, Ensure: o.Ensure,
 	}
 	f.jobs = job.NewActor(life, f.node, job.Options{
 		Mailbox: o.Mailbox, Work: f.work, Ended: f.jobEnded,

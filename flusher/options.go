@@ -23,6 +23,7 @@ import (
 type Options struct {
 	Log        host.Log              // required
 	State      host.State            // required
+	Spans      host.Spans            // default State.Readiness
 	Writer     host.Writer           // required
 	Store      objstore.Store        // required: the data files
 	Strategies *shard.Registry       // required

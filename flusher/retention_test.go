@@ -359,7 +359,7 @@ func TestSystemTablesLeaveTheLog(t *testing.T) {
 
 // openSpan is a state in which all changes after a position belong to an unfinished result.
 type openSpan struct {
-	host.State
+	host.Spans
 	after *log.Position // nil: the span has ended
 }
 
@@ -371,7 +371,7 @@ func TestRetentionKeepsAnOpenSpan(t *testing.T) {
 	t.Parallel()
 	var span openSpan
 	r := newRetentionRig(t, func(o *Options) {
-		span.State, o.State, o.Retention.Age = o.State, &span, limit.Duration(time.Hour)
+		span.Spans, o.Spans, o.Retention.Age = o.State.Readiness(), &span, limit.Duration(time.Hour)
 	})
 	table, rng := r.createTable(people(2)), rand.New(rand.NewPCG(1, 2))
 	write := func() []log.Offset {

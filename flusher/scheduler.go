@@ -180,7 +180,7 @@ func (s *scheduler) due(v *materializer.View) (due []*catalog.Table, err error) 
 		if err != nil {
 			return nil, err
 		}
-		if whole := s.node.State.WasWhole(t.ID, v.Position()); yes && !whole {
+		if whole := s.node.Spans.WasWhole(t.ID, v.Position()); yes && !whole {
 			s.torn[t.ID] = true
 		} else if whole && s.torn[t.ID] {
 			yes = true

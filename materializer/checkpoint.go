@@ -37,9 +37,9 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 		return fmt.Errorf("commit entry %d: %w", c.Index, err)
 	}
 	m.takeCaptures(s.markers)
-	m.all.viewSignals.signal(s.woken)
+	m.all.readiness.Signal(s.woken)
 	if before != s.catalog {
-		m.all.viewSignals.signal(s.changed)
+		m.all.readiness.Signal(s.changed)
 		m.all.notifyDropped(m, before, s.changed)
 		m.all.notifyCatalog()
 	}

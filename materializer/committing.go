@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -34,30 +35,10 @@ func (m *Materializer) RetryAfterCommit(ctx context.Context, read func() error) 
 		if !waits {
 			return err
 		}
-		if err := cmp.Or(m.AwaitCommit(ctx, log.TableID(table)), context.Cause(ctx)); err != nil {
+		if err := cmp.Or(m.readiness.AwaitCommit(ctx, log.TableID(table)), context.Cause(ctx)); err != nil {
 			return err
 		}
 	}
-}
-
-func (m *Materializer) spansOf(id log.TableID) *tablespan.Set {
-	return m.groupOf(log.Partition{Table: id}).spans.Load()
-}
-
-// AwaitCommit waits for the end of the open span of a table, if it has one.
-func (m *Materializer) AwaitCommit(ctx context.Context, id log.TableID) (err error) {
-	if o := m.spansOf(id).OpenOf(id); o != nil {
-		_, err = m.NextWhole(ctx, id, m.entryOf(id, o.From))
-	}
-	return err
-}
-
-// AwaitRedefinition is like AwaitCommit, but waits only while View.IsRedefining holds.
-func (m *Materializer) AwaitRedefinition(ctx context.Context, id log.TableID) error {
-	if !m.spansOf(id).Redefines(id) {
-		return nil
-	}
-	return m.AwaitCommit(ctx, id)
 }
 
 // VisibleEnd returns View.End for the newest state.
@@ -80,9 +61,6 @@ func endBeforeSpan(s *tablespan.Set, p log.Partition) (_ log.Offset, ok bool) {
 	}
 	return 0, false
 }
-
-// IsCommitting reports whether a large transaction has an open span in a table.
-func (m *Materializer) IsCommitting(id log.TableID) bool { return m.spansOf(id).OpenOf(id) != nil }
 
 // IsCommitting reports whether a large transaction has an open span in a table.
 func (v *View) IsCommitting(id log.TableID) bool { return v.spansOf(id).OpenOf(id) != nil }
@@ -122,4 +100,36 @@ func (v *View) Physical() *View {
 		p.groups[i].physical = true
 	}
 	return p
+}
+
+// WholeView is like View, but waits until IsWhole holds for each of the tables.
+func (m *Materializer) WholeView(ctx context.Context, tables ...log.TableID) (*View, error) {
+	var changed <-chan struct{} // of the table watched, from before the snapshot
+	for watched := -1; ; {
+		v, err := m.View()
+		if err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(tables, func(id log.TableID) bool { return !v.IsWhole(id) })
+		if i < 0 {
+			return v, nil
+		}
+		if err = v.Close(); err == nil && i == watched {
+			err = m.readiness.AwaitChange(ctx, tables[i], changed)
+		}
+		if err != nil {
+			return nil, err
+		}
+		watched, changed = i, m.readiness.ViewChanged(tables[i])
+	}
+}
+
+// IsWhole reports whether the position of v lies outside the spans of a table.
+func (v *View) IsWhole(id log.TableID) bool {
+	t := v.catalog.TableByID(id)
+	if t == nil || !t.IsMaterialized() || t.Derived.Active == nil {
+		return !v.IsCommitting(id)
+	}
+	s, err := v.ViewStatus(t, t.Derived.Active)
+	return err == nil && s.Whole()
 }

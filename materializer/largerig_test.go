@@ -178,7 +178,7 @@ func (s *script) transaction() *large.Transaction {
 		if !slices.ContainsFunc(tx.Tables, func(t large.Table) bool { return t.ID == id }) {
 			t := large.Table{ID: id, Written: true, Definition: s.m.Catalog().TableByID(id)}
 			if t.Definition != nil {
-				t.Ends, _ = endsOf(t.Definition, s.m.End)
+				t.Ends, _ = t.Definition.Ends(s.m.End)
 			}
 			tx.Tables = append(tx.Tables, t)
 		}

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/readiness"
 	"kalamlog.dev/kalam/materializer/revision"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -93,7 +94,7 @@ type Materializer struct {
 	pacer pacer
 	kafka kafkastate.Reader
 
-	viewSignals viewSignals
+	readiness *readiness.Tracker
 
 	board           *large.Board
 	beforeLargeStep func(ctx context.Context, done, total int)
@@ -123,6 +124,7 @@ func New(o Options) (*Materializer, error) {
 		board: large.NewBoard(o.Registerer), beforeLargeStep: o.BeforeLargeStep,
 	}
 	m.revisions = revision.NewGate(len(o.Others) + 1)
+	m.readiness = readiness.New(trackedState{m}, o.Clock)
 	m.kafka = kafkastate.Reader{Backend: m.backendOf, Start: m.RowsStart}
 	metrics := newMetrics(o.Registerer, m, o.Clock)
 	for i, open := range append([]Opener{o.Backend}, o.Others...) {

@@ -163,12 +163,12 @@ func TestViewBacklogDelaysWrites(t *testing.T) {
 		s := l.begin()
 		s.entry(e...)
 		s.commit()
-		w := &Writer{catalog: l.m.Catalog, throttle: &backpressure.Throttle{Backlog: func(id log.TableID) int64 { return l.m.viewBacklog(id) * 1e12 }}}
+		w := &Writer{catalog: l.m.Catalog, throttle: &backpressure.Throttle{Backlog: func(id log.TableID) int64 { return l.m.readiness.Backlog(id) * 1e12 }}}
 		for _, table := range l.m.Catalog().Tables() {
 			write := func(op mutation.Op) error {
 				return w.awaitViews(ended, &mutation.Batch{Mutations: []mutation.Mutation{{Op: op, Partition: log.Partition{Table: table.ID}}}})
 			}
-			behind := l.m.viewBacklog(table.ID) > 0
+			behind := l.m.readiness.Backlog(table.ID) > 0
 			if problem.Is(write(mutation.Insert), problem.Overloaded) != behind || write(mutation.Advance) != nil {
 				t.Fatalf("%s: only rows must wait, and only for a backlog; it has one: %t", table.QualifiedName(), behind)
 			}

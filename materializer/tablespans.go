@@ -17,7 +17,7 @@ func (s *step) OpenSpan(tables []log.TableID) error {
 		if t == nil || s.IsCommitting(id) {
 			continue
 		}
-		ends, err := endsOf(t, s.end)
+		ends, err := t.Ends(s.end)
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (m *groupState) keepEarlierLocked(s *step) error {
 			return t == nil || next == nil || t.Revision != next.Revision
 		},
 		Precedes: func(id log.TableID, o *tablespan.Open) bool {
-			ends, err := endsOf(c.TableByID(id), func(p log.Partition) (log.Offset, error) { return readEnd(m.backend, p) })
+			ends, err := c.TableByID(id).Ends(func(p log.Partition) (log.Offset, error) { return readEnd(m.backend, p) })
 			return err == nil && slices.Equal(ends, o.Ends)
 		},
 	})

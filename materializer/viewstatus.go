@@ -2,7 +2,6 @@ package materializer
 
 import (
 	"cmp"
-	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -15,68 +14,6 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/queue"
 )
-
-// viewSignals wakes the goroutines that wait for derived tables.
-type viewSignals struct {
-	mu      sync.Mutex
-	waiting map[log.TableID]chan struct{}
-}
-
-func (s *viewSignals) signal(tables []log.TableID) {
-	for _, id := range tables {
-		s.mu.Lock()
-		if c := s.waiting[id]; c != nil {
-			close(c)
-			delete(s.waiting, id)
-		}
-		s.mu.Unlock()
-	}
-}
-
-// ViewChanged returns a channel that is closed when the definition of a derived table changes, or
-// its status does while it is behind. The installation of a snapshot does not close it.
-func (m *Materializer) ViewChanged(id log.TableID) <-chan struct{} {
-	s := &m.viewSignals
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.waiting == nil {
-		s.waiting = map[log.TableID]chan struct{}{}
-	}
-	if s.waiting[id] == nil {
-		s.waiting[id] = make(chan struct{})
-	}
-	return s.waiting[id]
-}
-
-// ViewStatus returns the newest status of a generation of t.
-func (m *Materializer) ViewStatus(t *catalog.Table, g *catalog.Generation) (matview.Status, error) {
-	backend, _, err := m.groupOf(log.Partition{Table: t.ID}).now()
-	if err != nil {
-		return matview.Status{}, err
-	}
-	return matview.ReadStatus(apply.NewOrdered(backend, statekey.Feature(t.ID, g.Number)))
-}
-
-// HasDueJob reports whether a job of the queue t can be taken at the time now.
-func (m *Materializer) HasDueJob(t *catalog.Table, now int64) (bool, error) {
-	backend, _, err := m.groupOf(log.Partition{Table: t.ID}).now()
-	if err != nil {
-		return false, err
-	}
-	return queue.HasDue(backend, t, now)
-}
-
-// IsRescheduling reports whether t is a queue whose new number of attempts does not apply to all jobs yet.
-func (m *Materializer) IsRescheduling(t *catalog.Table) (bool, error) {
-	if !t.IsQueue() || t.Derived.Queue.Revision == 0 {
-		return false, nil
-	}
-	backend, _, err := m.groupOf(log.Partition{Table: t.ID}).now()
-	if err != nil {
-		return false, err
-	}
-	return queue.IsRescheduling(backend, t)
-}
 
 // ViewState returns the operator state of a generation of t, for reading.
 func (v *View) ViewState(t *catalog.Table, g *catalog.Generation) *apply.Ordered {
@@ -94,26 +31,7 @@ func (v *View) ViewErrors(t *catalog.Table, g *catalog.Generation) ([]dataflow.R
 }
 
 // Ends returns the end offsets of the partitions of t.
-func (v *View) Ends(t *catalog.Table) ([]log.Offset, error) { return endsOf(t, v.End) }
-
-func endsOf(t *catalog.Table, end func(log.Partition) (log.Offset, error)) (ends []log.Offset, err error) {
-	ends = make([]log.Offset, t.Partitions)
-	for p := 0; p < len(ends) && err == nil; p++ {
-		ends[p], err = end(log.Partition{Table: t.ID, ID: log.PartitionID(p)})
-	}
-	return ends, err
-}
-
-// unfed returns the number of changes before ends that have not been fed to source i.
-func unfed(s *matview.Status, i int, ends []log.Offset) (n int64) {
-	for p, end := range ends {
-		if i < len(s.Cursors) && p < len(s.Cursors[i].Next) {
-			end -= min(end, s.Cursors[i].Next[p])
-		}
-		n += int64(end)
-	}
-	return n
-}
+func (v *View) Ends(t *catalog.Table) ([]log.Offset, error) { return t.Ends(v.End) }
 
 // ViewReport describes a generation to users and operators.
 type ViewReport struct {
@@ -147,7 +65,7 @@ func (v *View) ViewReport(t *catalog.Table, g *catalog.Generation) (ViewReport, 
 		if err == nil && in.Table != nil && !in.Direct {
 			var ends []log.Offset
 			ends, err = v.Ends(in.Table)
-			r.Pending += unfed(&s, i, ends)
+			r.Pending += s.Unfed(i, ends)
 		}
 	}
 	if err == nil && t.IsQueue() {

@@ -80,7 +80,7 @@ func (m *Materializer) Writer(p GroupProposer) *Writer {
 	w.progress, _ = p.(Progress)
 	w.host, _ = p.(large.Host)
 	if w.progress != nil {
-		w.throttle = &backpressure.Throttle{Backlog: m.viewBacklog}
+		w.throttle = &backpressure.Throttle{Backlog: m.readiness.Backlog}
 	}
 	if len(m.groups) > 1 {
 		w.state = m
@@ -365,4 +365,28 @@ func (w *Writer) settle(ctx context.Context, group log.GroupID, b *mutation.Batc
 // again reports whether a further proposal may succeed where this one failed.
 func again(err error) bool {
 	return problem.Is(err, problem.Timeout) || problem.Is(err, problem.Overloaded) || problem.Is(err, problem.DiskFull)
+}
+
+// awaitViews delays a batch that writes rows to tables whose views are far behind.
+func (w *Writer) awaitViews(ctx context.Context, b *mutation.Batch) error {
+	if w.throttle == nil {
+		return nil
+	}
+	rows := 0
+	for i := range b.Mutations {
+		m := &b.Mutations[i]
+		if m.Op.IsRowOp() && m.Op != mutation.Check {
+			rows++
+		}
+		if rows == 0 || i+1 < len(b.Mutations) && b.Mutations[i+1].Partition.Table == m.Partition.Table {
+			continue
+		}
+		if len(w.catalog().Readers(m.Partition.Table)) > 0 {
+			if err := w.throttle.Wait(ctx, m.Partition.Table, rows); err != nil {
+				return err
+			}
+		}
+		rows = 0
+	}
+	return nil
 }

@@ -154,7 +154,7 @@ func (s *stack) replaceAcrossLeaders(name, sql string, write func()) {
 	done := func() bool { return len(table().Derived.Generations()) == 1 }
 	for last := ""; !done(); {
 		t := table()
-		status, err := s.state.ViewStatus(t, t.Derived.Generation(t.Derived.Last))
+		status, err := s.state.Readiness().ViewStatus(t, t.Derived.Generation(t.Derived.Last))
 		s.must(err)
 		if stage := fmt.Sprint(t.Derived.Next == nil, status.Role, status.Published > 0); stage != last {
 			last = stage

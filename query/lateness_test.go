@@ -40,7 +40,7 @@ func (s timedStack) pass(d time.Duration) {
 	s.manual.Move(d)
 	for _, t := range s.state.Catalog().DerivedTables() {
 		for {
-			status, err := s.state.ViewStatus(t, t.Derived.Active)
+			status, err := s.state.Readiness().ViewStatus(t, t.Derived.Active)
 			s.must(err)
 			if !status.Busy() && (status.Due() == 0 || status.Due() > clock.Micros(s.manual)) {
 				break

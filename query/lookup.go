@@ -110,7 +110,7 @@ func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.
 	if key, err = completeKey(caller, t, key); err != nil {
 		return Row{}, err
 	}
-	if err := e.Materializer.AwaitView(ctx, t); err != nil {
+	if err := e.Materializer.Readiness().AwaitView(ctx, t); err != nil {
 		return Row{}, err
 	}
 	for {

@@ -89,7 +89,7 @@ func TestRebuildUpgradesAPlan(t *testing.T) {
 	s.must(s.features.Activate(feature.Latest))
 	s.expectRows("REFRESH MATERIALIZED VIEW refreshed; CREATE OR REPLACE MATERIALIZED VIEW replaced AS SELECT n FROM t; "+rows, before)
 	for _, view := range s.state.Catalog().DerivedTables() {
-		status, err := s.state.ViewStatus(view, view.Derived.Active)
+		status, err := s.state.Readiness().ViewStatus(view, view.Derived.Active)
 		if err != nil || status.Extended() != (view.Name != "kept") {
 			t.Errorf("%s has version 2: %t, %v", view.Name, status.Extended(), err)
 		}

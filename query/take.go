@@ -61,7 +61,7 @@ func takeWait(st call.Statement, x parse.Take) (time.Duration, error) {
 
 // awaitJob waits until ctx ends, and returns true earlier if a job may be due or the queue is gone.
 func (e *Engine) awaitJob(ctx context.Context, t *catalog.Table) (bool, error) {
-	if s, err := e.Materializer.ViewStatus(t, t.Derived.Generations()[0]); err != nil {
+	if s, err := e.Materializer.Readiness().ViewStatus(t, t.Derived.Generations()[0]); err != nil {
 		return false, err
 	} else if s.Stopped {
 		return false, problem.New(problem.InvalidDefinition, "queue %s no longer receives jobs", t.QualifiedName()).
@@ -69,7 +69,7 @@ func (e *Engine) awaitJob(ctx context.Context, t *catalog.Table) (bool, error) {
 	}
 	for jobs := (log.Partition{Table: t.ID}); ctx.Err() == nil && !e.draining.Load(); {
 		end := e.Log.End(jobs)
-		if due, err := e.Materializer.HasDueJob(t, max(clock.Micros(e.Clock), e.Log.Time())); due || err != nil {
+		if due, err := e.Materializer.Readiness().HasDueJob(t, max(clock.Micros(e.Clock), e.Log.Time())); due || err != nil {
 			return true, err
 		}
 		poll, cancel := context.WithTimeout(ctx, leasePoll)

@@ -85,7 +85,7 @@ func (c *Commits) withhold(e *event.Event) error {
 	if c.end.Covers(c.withheld) {
 		return nil
 	}
-	span, err := r.options.Materializer.FirstSpan(table, func(s matview.Span) bool { return s.To >= part.Index })
+	span, err := r.options.Materializer.Readiness().FirstSpan(table, func(s matview.Span) bool { return s.To >= part.Index })
 	if span.From <= part.Index && !span.IsOpen() {
 		part.Index = span.To
 	}

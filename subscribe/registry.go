@@ -179,7 +179,7 @@ func (r *Registry) prepare(ctx context.Context, q *Request, caller identity.Call
 	}
 	find := finder(caller, statement, q.Namespace)
 	if t, err := find(r.options.Materializer.Catalog()); err == nil {
-		if err := r.options.Materializer.AwaitView(ctx, t); err != nil {
+		if err := r.options.Materializer.Readiness().AwaitView(ctx, t); err != nil {
 			return nil, err
 		}
 	}

@@ -175,7 +175,7 @@ func (r *Registry) resolveStart(ctx context.Context, q *Request, find func(*cata
 		at, err = r.log.PositionSince(ctx, t, int64(*q.Since))
 	}
 	if err == nil && q.offset == nil && *q.Since != Earliest {
-		at, err = r.options.Materializer.LastWhole(t.ID, at)
+		at, err = r.options.Materializer.Readiness().LastWhole(t.ID, at)
 	}
 	q.From = &at
 	return err

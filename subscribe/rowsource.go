@@ -62,7 +62,7 @@ func (s *rowSource) start(ctx context.Context, compile func(*catalog.Catalog) (*
 	case q.Snapshot:
 		return s.openInitialRows(ctx, compile)
 	default:
-		if s.from, err = s.options.Materializer.LastWhole(s.guard.Table(), s.log.Position()); err != nil {
+		if s.from, err = s.options.Materializer.Readiness().LastWhole(s.guard.Table(), s.log.Position()); err != nil {
 			return err
 		}
 		s.guard.Check()

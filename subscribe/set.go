@@ -66,7 +66,7 @@ func (m setMember) WholeAt(p log.Position) (log.Position, bool) {
 	if whole := m.producer.IsWhole(p); whole || m.table == nil {
 		return p, whole
 	}
-	before, err := m.registry.options.Materializer.LastWhole(m.table.guard.Table(), p)
+	before, err := m.registry.options.Materializer.Readiness().LastWhole(m.table.guard.Table(), p)
 	group := m.registry.log.TableGroup(m.table.guard.Table())
 	others := slices.DeleteFunc(slices.Clone(p.Parts()), func(part log.Part) bool { return part.Group == group })
 	return before.Max(log.PositionOf(others...)), err == nil

@@ -11,13 +11,13 @@ import (
 
 // isWhole reports whether p may be announced, which a position within a span may not.
 func (s *rowSource) isWhole(p log.Position) bool {
-	return s.options.Materializer.WasWhole(s.query.Table.ID, p)
+	return s.options.Materializer.Readiness().WasWhole(s.query.Table.ID, p)
 }
 
 // finishSpan emits the next changes for a subscriber that resumes within a span. After the last one,
 // s.from is the end of the span.
 func (s *rowSource) finishSpan(ctx context.Context) error {
-	end, err := s.options.Materializer.NextWhole(ctx, s.query.Table.ID, s.from)
+	end, err := s.options.Materializer.Readiness().NextWhole(ctx, s.query.Table.ID, s.from)
 	if err != nil {
 		return err
 	}
@@ -48,6 +48,6 @@ func (s *rowSource) finishSpan(ctx context.Context) error {
 // A subscriber with such a position has none of its changes.
 func (r *Registry) includeOpenCommit(q *Request, table log.TableID) {
 	if q.From != nil && q.Since == nil && q.From.Tag() == 0 && q.From.Part(r.log.TableGroup(table)).Seen == 0 {
-		q.From = new(r.options.Materializer.Committed(table, *q.From))
+		q.From = new(r.options.Materializer.Readiness().Committed(table, *q.From))
 	}
 }

@@ -133,7 +133,7 @@ func (s *tableQuery) openResult(compile func(*catalog.Catalog) (*compiled.Query,
 	query, err := compile(r.options.Materializer.Catalog())
 	if err == nil && q.From != nil {
 		var from log.Position
-		from, err = r.options.Materializer.LastWhole(query.Table.ID, *q.From)
+		from, err = r.options.Materializer.Readiness().LastWhole(query.Table.ID, *q.From)
 		q.From = &from
 	}
 	if err != nil {
@@ -252,11 +252,11 @@ func (s *tableQuery) ResumePosition(sent log.Position) log.Position {
 
 func (s *tableQuery) Covers(p log.Position) bool {
 	at := s.ResumePosition(s.entry.Sent())
-	return at.Covers(s.TablePart(s.registry.options.Materializer.Committed(s.guard.Table(), p))) && s.IsWhole(at)
+	return at.Covers(s.TablePart(s.registry.options.Materializer.Readiness().Committed(s.guard.Table(), p))) && s.IsWhole(at)
 }
 
 func (s *tableQuery) IsWhole(p log.Position) bool {
-	return s.registry.options.Materializer.WasWhole(s.guard.Table(), p)
+	return s.registry.options.Materializer.Readiness().WasWhole(s.guard.Table(), p)
 }
 
 func (s *tableQuery) AppendTables(ids []log.TableID) []log.TableID {

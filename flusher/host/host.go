@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/readiness"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -65,10 +66,15 @@ type Log interface {
 	PrepareRemoval(ctx context.Context) error
 }
 
-// State gives views of the tables.
-type State interface {
+// Spans tells at which positions a table has a complete result. See readiness.Tracker.
+type Spans interface {
 	WasWhole(id log.TableID, at log.Position) bool
 	LastWhole(id log.TableID, at log.Position) (log.Position, error)
+}
+
+// State gives views of the tables.
+type State interface {
+	Readiness() *readiness.Tracker
 	Catalog() *catalog.Catalog
 	Locks() *lock.Manager
 	// Needed returns the first batch to which a retained row refers.
@@ -96,6 +102,7 @@ type Node struct {
 	ID     uint64
 	Log    Log
 	State  State
+	Spans  Spans
 	Writer Writer
 	Store  objstore.Store
 	Clock  clock.Clock

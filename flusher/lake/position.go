@@ -25,7 +25,7 @@ func (p *Publisher) positionOf(v *materializer.View, t *catalog.Table, flushed m
 		}
 		last, next = max(last, before), min(next, after)
 	}
-	span, err := p.options.State.FirstSpan(t.ID, func(s matview.Span) bool { return s.To >= last })
+	span, err := p.options.State.Readiness().FirstSpan(t.ID, func(s matview.Span) bool { return s.To >= last })
 	if err != nil {
 		return log.Position{}, err
 	}

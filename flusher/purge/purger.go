@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/readiness"
 )
 
 // Cluster is what purges need of the server and its cluster.
@@ -32,8 +33,7 @@ type Cluster interface {
 	// Lost returns an error if a restore or a recovery has lost a position.
 	Lost(at log.Position) error
 	Catalog() *catalog.Catalog
-	// AwaitView waits until a derived table includes all applied writes.
-	AwaitView(ctx context.Context, t *catalog.Table) error
+	Readiness() *readiness.Tracker
 	// EraseEverywhere calls Purger.Erase on every node. Its error names those that have not finished.
 	EraseEverywhere(ctx context.Context, e Erasure) error
 	// EraseHere erases this node's files. It calls dataFiles when queries no longer read old ones.

@@ -167,7 +167,7 @@ func (p *purge) awaitDerived(ctx context.Context, d *catalog.Table) error {
 		return errBuilding(d)
 	}
 	if d.Derived.Next == nil {
-		return p.options.Cluster.AwaitView(ctx, d)
+		return p.options.Cluster.Readiness().AwaitView(ctx, d)
 	}
 	stopped, _ := host.ReadTable(p.node, d.ID, func(v *materializer.View, _ *catalog.Table) (bool, error) {
 		s, err := v.ViewStatus(d, d.Derived.Next)

@@ -267,7 +267,7 @@ func (r *Enforcer) moveStarts(v *materializer.View, t *catalog.Table) (*mutation
 
 // keepOpenSpan keeps the changes of a view's unfinished result in the log, whose readers wait for its end.
 func (r *Enforcer) keepOpenSpan(v *materializer.View, t *catalog.Table, logs []*partitionLog) error {
-	whole, err := r.node.State.LastWhole(t.ID, v.Position())
+	whole, err := r.node.Spans.LastWhole(t.ID, v.Position())
 	if err != nil || whole.Covers(v.Position()) {
 		return err
 	}

@@ -372,3 +372,12 @@ func (t *Table) Copy() *Table {
 	next.prepared = nil
 	return &next
 }
+
+// Ends calls end for each partition of t, until it fails.
+func (t *Table) Ends(end func(log.Partition) (log.Offset, error)) (ends []log.Offset, err error) {
+	ends = make([]log.Offset, t.Partitions)
+	for p := 0; p < len(ends) && err == nil; p++ {
+		ends[p], err = end(log.Partition{Table: t.ID, ID: log.PartitionID(p)})
+	}
+	return ends, err
+}

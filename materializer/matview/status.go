@@ -163,3 +163,14 @@ func readCursors(d *codec.Decoder) []Cursor {
 	}
 	return cursors
 }
+
+// Unfed returns the number of changes before ends that have not been fed to source i.
+func (s *Status) Unfed(i int, ends []log.Offset) (n int64) {
+	for p, end := range ends {
+		if i < len(s.Cursors) && p < len(s.Cursors[i].Next) {
+			end -= min(end, s.Cursors[i].Next[p])
+		}
+		n += int64(end)
+	}
+	return n
+}

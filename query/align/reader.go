@@ -145,7 +145,7 @@ func (r *Reader) readPaused(ctx context.Context, open func() error) error {
 func (r *Reader) laggingView() log.TableID {
 	for _, id := range r.views {
 		if t := r.state.Catalog().TableByID(id); isView(t) {
-			if s, err := r.state.ViewStatus(t, t.Derived.Active); err == nil && !s.Current() {
+			if s, err := r.state.Readiness().ViewStatus(t, t.Derived.Active); err == nil && !s.Current() {
 				return id
 			}
 		}
@@ -159,10 +159,10 @@ func (r *Reader) checkNow(ctx context.Context) error {
 	at, whole := r.state.Position(), true
 	for _, id := range r.views {
 		t := r.state.Catalog().TableByID(id)
-		if p := r.state.ViewFailure(t); p != nil {
+		if p := r.state.Readiness().ViewFailure(t); p != nil {
 			return p
 		}
-		whole = whole && (t == nil || r.state.IsWhole(t, at))
+		whole = whole && (t == nil || r.state.Readiness().IsWhole(t, at))
 	}
 	if !whole {
 		return ErrLags
@@ -186,7 +186,7 @@ func (r *Reader) Offer(ctx context.Context, limit time.Duration) error {
 func (r *Reader) awaitViews(ctx context.Context) error {
 	for _, id := range r.views {
 		if t := r.state.Catalog().TableByID(id); t != nil {
-			if err := r.state.AwaitView(ctx, t); err != nil {
+			if err := r.state.Readiness().AwaitView(ctx, t); err != nil {
 				return err
 			}
 		}

@@ -27,7 +27,7 @@ func (s *search) tailOf(ctx context.Context, p point) (t tail, err error) {
 	if err := s.checkSpans(p); err != nil {
 		return t, err
 	}
-	if t.offsets, err = s.endsAt(ctx, p.table, s.state.Committed(p.table.ID, completed)); err != nil {
+	if t.offsets, err = s.endsAt(ctx, p.table, s.state.Readiness().Committed(p.table.ID, completed)); err != nil {
 		return t, err
 	}
 	if t.first, err = s.skip(p, t.offsets); err != nil {
@@ -48,7 +48,7 @@ func (s *search) checkSpans(p point) error {
 	if p.table.IsMaterialized() {
 		return nil
 	}
-	span, err := s.state.FirstSpan(p.table.ID, func(span matview.Span) bool { return span.To > p.at.Completed() })
+	span, err := s.state.Readiness().FirstSpan(p.table.ID, func(span matview.Span) bool { return span.To > p.at.Completed() })
 	if err == nil && span.To <= s.position.Part(s.groupOf(p.table)).Index {
 		return errLargeTransaction
 	}
@@ -79,7 +79,7 @@ func (s *search) endsAt(ctx context.Context, t *catalog.Table, at log.Position) 
 // skip advances offsets over the changes before p, and returns tail.first.
 func (s *search) skip(p point, offsets []log.Offset) (matview.Moment, error) {
 	first := s.pointAt(p.table, s.position).at
-	visible := s.pointAt(p.table, s.state.Committed(p.table.ID, s.position)).at
+	visible := s.pointAt(p.table, s.state.Readiness().Committed(p.table.ID, s.position)).at
 	for i, from := range offsets {
 		partition := partitionOf(p.table, i)
 		for c, err := range Changes(s.log, partition, from, s.log.End(partition)) {

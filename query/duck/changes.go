@@ -44,7 +44,7 @@ func (p *past) showChanges(ctx context.Context, s *Snapshot) (err error) {
 
 // endAtPresent selects all changes, except those of an open span.
 func (p *past) endAtPresent() error {
-	whole, err := p.state.LastWhole(p.Table.ID, p.view.Position())
+	whole, err := p.state.Readiness().LastWhole(p.Table.ID, p.view.Position())
 	if err != nil {
 		return err
 	}

@@ -15,13 +15,13 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/readiness"
 )
 
 // State returns views of the tables.
 type State interface {
 	View() (*materializer.View, error)
-	AwaitRedefinition(ctx context.Context, id log.TableID) error
-	LastWhole(id log.TableID, at log.Position) (log.Position, error)
+	Readiness() *readiness.Tracker
 }
 
 // Mirrors holds a mirror of each table that was read since the start. It is safe for concurrent

@@ -32,7 +32,7 @@ type opening struct {
 // a mirror has to be moved: then one read moves it, and the others wait and use it.
 func (m *Mirrors) Open(ctx context.Context, r Read) (*Snapshot, error) {
 	for _, t := range r.Tables {
-		if err := m.state.AwaitRedefinition(ctx, t.ID); err != nil {
+		if err := m.state.Readiness().AwaitRedefinition(ctx, t.ID); err != nil {
 			return nil, err
 		}
 	}

@@ -215,7 +215,7 @@ func (c *commit) awaitViews(ctx context.Context, g *guards) error {
 			err = errRedefined
 		case t.IsMaterialized():
 			if c.reads[id] != nil {
-				err = c.state.AwaitView(ctx, t)
+				err = c.state.Readiness().AwaitView(ctx, t)
 			}
 		case c.groupOf(id) == c.group:
 			var ends []log.Offset

@@ -123,7 +123,7 @@ func (x *Transaction) Use(ctx context.Context, tables ...log.TableID) error {
 // show later transactions.
 func (x *Transaction) isUnusable(id log.TableID) bool {
 	t := x.Catalog.TableByID(id)
-	if t == nil || t.IsMaterialized() || x.state.WasWhole(id, x.Position) {
+	if t == nil || t.IsMaterialized() || x.state.Readiness().WasWhole(id, x.Position) {
 		return false
 	}
 	v := x.lease.View()
@@ -183,7 +183,7 @@ func (x *Transaction) Ends(t *catalog.Table) (ends []log.Offset, err error) {
 		v.Close()
 	}
 	if ends == nil || err != nil {
-		ends, err = x.log.EndsAt(t.ID, t.Partitions, x.state.Committed(t.ID, x.Position))
+		ends, err = x.log.EndsAt(t.ID, t.Partitions, x.state.Readiness().Committed(t.ID, x.Position))
 	}
 	if err != nil {
 		return nil, ErrExpired

@@ -233,7 +233,7 @@ func (f *feeder) taskRows() int64 {
 func (f *feeder) send(ctx context.Context, more bool) error {
 	err := f.propose(ctx, matview.Task{Kind: matview.Feed, More: more, Deltas: f.deltas, Cursors: f.cursors, Position: f.at.String()})
 	for f.deltas, f.count = f.deltas[:0], 0; err == nil; err = f.work(ctx) {
-		s, err := f.Materializer.ViewStatus(f.table, f.generation)
+		s, err := f.Materializer.Readiness().ViewStatus(f.table, f.generation)
 		f.pursue(&s)
 		f.status.Backlog = s.Backlog
 		if err != nil || s.Backlog <= 10*f.generation.Budget {

@@ -46,7 +46,7 @@ func (w *worker) now() int64 { return max(clock.Micros(w.Clock), w.Log.Time()) }
 
 // step proposes what is due, or waits until something may be.
 func (w *worker) step(ctx context.Context) bool {
-	changed := w.Materializer.ViewChanged(w.id.table)
+	changed := w.Materializer.Readiness().ViewChanged(w.id.table)
 	v, err := w.Materializer.View()
 	if err != nil {
 		return false
@@ -133,7 +133,7 @@ func (r *round) statusOf(t *catalog.Table) (matview.Status, error) {
 // needsWork reports whether a Work task would make progress.
 func (r *round) needsWork() (bool, error) {
 	s := &r.status
-	if busy, err := r.Materializer.IsRescheduling(r.table); busy || err != nil {
+	if busy, err := r.Materializer.Readiness().IsRescheduling(r.table); busy || err != nil {
 		return busy, err
 	}
 	for i, in := range r.inputs {

@@ -21,13 +21,13 @@ func (e *Engine) bindCommitted(ctx context.Context, caller *identity.Caller, tab
 
 // readsCommitting reports whether a large transaction is writing a table that b has read.
 func (e *Engine) readsCommitting(b *Bound) bool {
-	return slices.ContainsFunc(b.Sets, func(s Set) bool { return e.state.IsCommitting(s.Table.ID) })
+	return slices.ContainsFunc(b.Sets, func(s Set) bool { return e.state.Readiness().IsCommitting(s.Table.ID) })
 }
 
 // awaitCommits waits for the large transactions in the tables of b, whose stored rows a guard examines.
 func (e *Engine) awaitCommits(ctx context.Context, b *mutation.Batch) (err error) {
 	for i := 0; i < len(b.Mutations) && err == nil; i++ {
-		err = e.state.AwaitCommit(ctx, b.Mutations[i].Partition.Table)
+		err = e.state.Readiness().AwaitCommit(ctx, b.Mutations[i].Partition.Table)
 	}
 	return err
 }

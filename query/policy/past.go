@@ -35,7 +35,7 @@ func (e *Engine) Earlier(ctx context.Context, caller identity.Caller, t *catalog
 // rewind removes the effect of the changes after b.past from what q has found. ends are those of
 // its table's partitions in the view.
 func (b *binding) rewind(q *subquery, ends []log.Offset) error {
-	starts, err := b.log.EndsAt(q.of.ID, q.of.Partitions, b.state.Committed(q.of.ID, b.past.Position))
+	starts, err := b.log.EndsAt(q.of.ID, q.of.Partitions, b.state.Readiness().Committed(q.of.ID, b.past.Position))
 	if err != nil {
 		return err
 	}

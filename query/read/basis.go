@@ -81,12 +81,12 @@ func (b *Basis) HoldsIn(c *catalog.Catalog, caller identity.Caller) bool {
 // been removed, or a materialized view has stopped or may have caught up.
 func (b *Basis) IsStale() bool {
 	return b.rewound || b.engine.removals(b.plan) != b.removals ||
-		slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return b.engine.Materializer.ViewFailure(t) != nil })
+		slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return b.engine.Materializer.Readiness().ViewFailure(t) != nil })
 }
 
 // IsWhole reports whether no materialized view of the query has a partial result at a position.
 func (b *Basis) IsWhole(at log.Position) bool {
-	return !slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return !b.engine.Materializer.WasWhole(t.ID, at) })
+	return !slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return !b.engine.Materializer.Readiness().WasWhole(t.ID, at) })
 }
 
 // AppendTables appends the tables of the query.

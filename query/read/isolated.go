@@ -144,7 +144,7 @@ func (e *Engine) rewindToSnapshot(ctx context.Context, x *isolation.Transaction,
 			return errNotRepeatable("a queue or a system table")
 		default:
 			ends, _ := x.Ends(t) // nil after an error
-			w, err := align.Between(ctx, e.Log, t, ends, e.Materializer.Committed(t.ID, snap.Position))
+			w, err := align.Between(ctx, e.Log, t, ends, e.Materializer.Readiness().Committed(t.ID, snap.Position))
 			if err == nil {
 				err = snap.Rewind(ctx, t, ends, w.Undo(p.mayReadMetadata()))
 			}

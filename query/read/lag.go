@@ -112,10 +112,10 @@ func (e *Engine) checkCaughtUp(ctx context.Context, s *isolation.Transaction, id
 	if t == nil || !t.IsMaterialized() || slices.Contains(s.Current, id) {
 		return nil
 	}
-	if err := cmp.Or(e.Materializer.AwaitView(ctx, t), e.Log.Reach(ctx, s.Position)); err != nil {
+	if err := cmp.Or(e.Materializer.Readiness().AwaitView(ctx, t), e.Log.Reach(ctx, s.Position)); err != nil {
 		return err
 	}
-	if same, _ := e.isUnchanged(t, s.Position); !same || !e.Materializer.WasWhole(id, s.Position) {
+	if same, _ := e.isUnchanged(t, s.Position); !same || !e.Materializer.Readiness().WasWhole(id, s.Position) {
 		return errSnapshotLags
 	}
 	return nil
@@ -134,7 +134,7 @@ func (p *Plan) appendCurrent(ids []log.TableID) []log.TableID {
 // canRead reports whether a live query can read the snapshot of a set instead of the present.
 func (e *Engine) canRead(ctx context.Context, s *call.Snapshot, p *Plan) bool {
 	unusable := func(t *catalog.Table) bool {
-		return e.Materializer.ViewFailure(t) != nil || !e.Materializer.WasWhole(t.ID, s.Position)
+		return e.Materializer.Readiness().ViewFailure(t) != nil || !e.Materializer.Readiness().WasWhole(t.ID, s.Position)
 	}
 	return s.Catalog.Version() == p.catalog && !slices.ContainsFunc(p.Tables, unusable) && p.align.Check(ctx, s.Position) == nil
 }

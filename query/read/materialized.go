@@ -43,7 +43,7 @@ func (e *Engine) awaitViews(ctx context.Context, p *Plan, changes *access.Pendin
 			return problem.New(problem.Unsupported, "a transaction cannot read the materialized view %s after writing to one of its sources", t.QualifiedName()).
 				WithHint("read the view after COMMIT, in the same request")
 		}
-		if err := e.Materializer.AwaitView(ctx, t); err != nil {
+		if err := e.Materializer.Readiness().AwaitView(ctx, t); err != nil {
 			return err
 		}
 	}
@@ -86,7 +86,7 @@ func (e *Engine) openWhole(ctx context.Context, c *call.Call, p *Plan, changes *
 			return err
 		})
 		isTorn := func(t *catalog.Table) bool {
-			return (p.align == nil || !align.Covers(t)) && !e.Materializer.IsWhole(t, snap.Position)
+			return (p.align == nil || !align.Covers(t)) && !e.Materializer.Readiness().IsWhole(t, snap.Position)
 		}
 		if err != nil || !slices.ContainsFunc(p.currentViews(), isTorn) {
 			return snap, err

@@ -24,7 +24,7 @@ func (e *Engine) warnOfOmissions(c *call.Call, p *Plan, out result.Sink) result.
 // failed row has no values that a policy could check, so no policy on its way may restrict the caller.
 func (e *Engine) showsOmissions(caller identity.Caller, t *catalog.Table) bool {
 	omits := false
-	for _, s := range e.Materializer.Upstream(t) {
+	for _, s := range e.Materializer.Readiness().Upstream(t) {
 		omits = omits || s.Errors > 0
 	}
 	if !omits {
@@ -36,7 +36,7 @@ func (e *Engine) showsOmissions(caller identity.Caller, t *catalog.Table) bool {
 		source := c.TableByID(s.Table)
 		return source == nil || !k.ShowsAllRows(source)
 	}
-	for view := range e.Materializer.Upstream(t) {
+	for view := range e.Materializer.Readiness().Upstream(t) {
 		if !k.ShowsAllRows(view) || slices.ContainsFunc(view.Derived.Active.Sources, restricts) {
 			return false
 		}

@@ -108,11 +108,11 @@ func (e *Engine) makeWhole(t *catalog.Table, m *duck.Moment) (err error) {
 		return nil
 	}
 	if !m.ByTime {
-		m.Position, err = e.Materializer.LastWhole(t.ID, m.Position)
+		m.Position, err = e.Materializer.Readiness().LastWhole(t.ID, m.Position)
 		return err
 	}
 	for { // a span can begin at the time at which another has ended
-		s, err := e.Materializer.FirstSpan(t.ID, func(s matview.Span) bool { return s.IsOpen() || e.Log.Corrected(s.Ended) > m.Time })
+		s, err := e.Materializer.Readiness().FirstSpan(t.ID, func(s matview.Span) bool { return s.IsOpen() || e.Log.Corrected(s.Ended) > m.Time })
 		if err != nil || s.Began > m.Time {
 			return err
 		}

@@ -174,7 +174,7 @@ func (c *changer) scan(ctx context.Context, left *predicate.Rows, w *writing) er
 		}
 	}
 	if c.isLarge() {
-		c.ends, err = endsOf(c.table, v.End)
+		c.ends, err = c.table.Ends(v.End)
 	}
 	return err
 }

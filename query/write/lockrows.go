@@ -156,7 +156,7 @@ func (l *rowLocker) find(ctx context.Context, limit int) (columns []result.Colum
 }
 
 func (l *rowLocker) observe(ctx context.Context, t *lockedTable) (err error) {
-	if err := l.Materializer.AwaitCommit(ctx, t.table.ID); err != nil {
+	if err := l.Materializer.Readiness().AwaitCommit(ctx, t.table.ID); err != nil {
 		return err
 	}
 	t.ends = make([]log.Offset, t.table.Partitions)

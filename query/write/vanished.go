@@ -60,20 +60,11 @@ func (c *changer) awaitTable(ctx context.Context) error {
 	if err := c.escalate(ctx, c.table); err != nil {
 		return err
 	}
-	if now, err := endsOf(c.table, c.Materializer.End); err != nil || slices.Equal(now, c.ends) {
+	if now, err := c.table.Ends(c.Materializer.End); err != nil || slices.Equal(now, c.ends) {
 		return err
 	}
 	c.searches = maxSearches // nobody else can write now
 	return errVanished
-}
-
-// endsOf returns the end offsets of the committed partitions of t.
-func endsOf(t *catalog.Table, end func(log.Partition) (log.Offset, error)) (ends []log.Offset, err error) {
-	ends = make([]log.Offset, t.Partitions)
-	for i := 0; err == nil && i < len(ends) && !t.IsNew(); i++ {
-		ends[i], err = end(log.Partition{Table: t.ID, ID: log.PartitionID(i)})
-	}
-	return ends, err
 }
 
 // deletedSince reports whether the row at an address was deleted at an offset or later, even if

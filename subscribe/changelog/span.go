@@ -38,7 +38,7 @@ func (r *Reader) readThroughGate(ctx context.Context, read func() error) error {
 
 // release waits until the log has the end of the held span.
 func (r *Reader) release(ctx context.Context) error {
-	end, err := r.gate.state.NextWhole(ctx, r.table.ID, r.endOf(r.gate.held[0].Index))
+	end, err := r.gate.state.Readiness().NextWhole(ctx, r.table.ID, r.endOf(r.gate.held[0].Index))
 	if err == nil {
 		err = r.log.Wait(ctx, end)
 	}
@@ -50,7 +50,7 @@ func (r *Reader) release(ctx context.Context) error {
 
 // findSpans lists the spans of the pending changes, and holds the changes of one that has not ended.
 func (r *Reader) findSpans() (err error) {
-	if !r.table.IsMaterialized() && !r.gate.state.HasSpans(r.table) {
+	if !r.table.IsMaterialized() && !r.gate.state.Readiness().HasSpans(r.table) {
 		return nil
 	}
 	g, span, applied := &r.gate, matview.Span{}, r.log.Position().Part(r.group).Index
@@ -58,7 +58,7 @@ func (r *Reader) findSpans() (err error) {
 	for i := range r.Pending {
 		index := r.Pending[i].Index
 		if span.To < index {
-			if span, err = g.state.FirstSpan(r.table.ID, func(s matview.Span) bool { return s.To >= index }); err != nil {
+			if span, err = g.state.Readiness().FirstSpan(r.table.ID, func(s matview.Span) bool { return s.To >= index }); err != nil {
 				return err
 			}
 			g.spans = append(g.spans, span)

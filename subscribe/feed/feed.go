@@ -258,7 +258,7 @@ const messageOverhead = 256
 // emitProgress sends the feed's position to the subscribers that have had no events since the
 // previous call.
 func (f *feed) emitProgress() {
-	whole := f.hub.options.Materializer.WasWhole(f.table.ID, f.changes.Position())
+	whole := f.hub.options.Materializer.Readiness().WasWhole(f.table.ID, f.changes.Position())
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.publishLocked(f.changes.Position())

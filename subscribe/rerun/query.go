@@ -233,8 +233,8 @@ func (qs *Queries) awaitCommits(ctx context.Context, ev *read.Evaluation) error 
 	m := qs.options.Materializer
 	for _, r := range slices.Concat(ev.Reads, ev.PolicyReads) {
 		for _, at := range []log.Position{ev.BoundAfter, ev.Position} {
-			if !m.Committed(r.Table.ID, at).Covers(at) {
-				end, err := m.NextWhole(ctx, r.Table.ID, at)
+			if !m.Readiness().Committed(r.Table.ID, at).Covers(at) {
+				end, err := m.Readiness().NextWhole(ctx, r.Table.ID, at)
 				return cmp.Or(err, qs.options.Log.Wait(ctx, end), error(errLargeTransaction))
 			}
 		}

@@ -91,7 +91,7 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 	if len(records) > 0 && r.nextStop != nil {
 		to = r.nextStop(r.at, to)
 	}
-	whole, err := r.options.Materializer.LastWhole(r.query.Table.ID, to)
+	whole, err := r.options.Materializer.Readiness().LastWhole(r.query.Table.ID, to)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (r *liveResult) read(ctx context.Context) (err error) {
 
 // awaitSpan waits until the log has the end of the current span.
 func (r *liveResult) awaitSpan(ctx context.Context) error {
-	end, err := r.options.Materializer.NextWhole(ctx, r.query.Table.ID, r.at)
+	end, err := r.options.Materializer.Readiness().NextWhole(ctx, r.query.Table.ID, r.at)
 	if err == nil {
 		err = r.options.Log.Wait(ctx, end)
 	}

@@ -237,7 +237,7 @@ func (g *Guard) CatchUp() {
 // stale if the table was altered or replaced.
 func (g *Guard) FollowCatalog(c *catalog.Catalog) {
 	table, vs := g.Table(), g.State()
-	switch failure := g.node.Materializer.ViewFailure(c.TableByID(table)); {
+	switch failure := g.node.Materializer.Readiness().ViewFailure(c.TableByID(table)); {
 	case g.isReplaced(c, table):
 		g.alarm()
 	case c.TableByID(table) == nil:

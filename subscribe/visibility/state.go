@@ -145,11 +145,11 @@ func (vs *State) bind(ctx context.Context, t *catalog.Table) (bound policy.Bound
 func (vs *State) awaitCommits(ctx context.Context) (log.Position, error) {
 	for m, l := vs.node.Materializer, vs.node.Log; ; {
 		at := l.Position()
-		i := slices.IndexFunc(vs.sets, func(s policy.Set) bool { return !m.Committed(s.Table.ID, at).Covers(at) })
+		i := slices.IndexFunc(vs.sets, func(s policy.Set) bool { return !m.Readiness().Committed(s.Table.ID, at).Covers(at) })
 		if i < 0 {
 			return at, nil
 		}
-		end, err := m.NextWhole(ctx, vs.sets[i].Table.ID, at)
+		end, err := m.Readiness().NextWhole(ctx, vs.sets[i].Table.ID, at)
 		if err := cmp.Or(err, l.Wait(ctx, end)); err != nil {
 			return at, err
 		}

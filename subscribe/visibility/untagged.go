@@ -66,7 +66,7 @@ func (vs *State) catalogChanged(id log.TableID, from log.Position, concerns func
 func (vs *State) setsChanged(from log.Position) bool {
 	return slices.ContainsFunc(vs.watches, func(rc *feed.Receiver) bool {
 		q := rc.Query()
-		return vs.node.Log.ChangedSince(q.Table, vs.node.Materializer.Committed(q.Table.ID, from), q.MayMatch)
+		return vs.node.Log.ChangedSince(q.Table, vs.node.Materializer.Readiness().Committed(q.Table.ID, from), q.MayMatch)
 	})
 }
 

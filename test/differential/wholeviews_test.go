@@ -57,14 +57,14 @@ func (s rated) view() *catalog.Table {
 }
 
 func (s rated) status() matview.Status {
-	status, err := s.engine.Materializer.ViewStatus(s.view(), s.view().Derived.Active)
+	status, err := s.engine.Materializer.Readiness().ViewStatus(s.view(), s.view().Derived.Active)
 	s.must(err)
 	return status
 }
 
 func (s rated) until(holds func() bool) {
 	for id, timeout := s.view().ID, time.After(patience); ; {
-		changed := s.engine.Materializer.ViewChanged(id)
+		changed := s.engine.Materializer.Readiness().ViewChanged(id)
 		if holds() {
 			return
 		}
@@ -115,7 +115,7 @@ func (s rated) follow(from eventSource, rates map[int64]int, last int64) error {
 
 // isUnfinished reports whether a position lies in a span that is still open.
 func (s rated) isUnfinished(p log.Position) bool {
-	open, err := s.engine.Materializer.FirstSpan(s.view().ID, matview.Span.IsOpen)
+	open, err := s.engine.Materializer.Readiness().FirstSpan(s.view().ID, matview.Span.IsOpen)
 	return err != nil || open.From <= p.Part(1).Index
 }
 
@@ -186,7 +186,7 @@ func TestSetAdvancesWithinASpan(t *testing.T) {
 	isWhole := func(e event.Event, member string) bool {
 		at, err := log.ParsePosition(gjson.GetBytes(e.Data, member).Str)
 		s.must(err)
-		return s.engine.Materializer.WasWhole(s.view().ID, at)
+		return s.engine.Materializer.Readiness().WasWhole(s.view().ID, at)
 	}
 	for rates, rate, id, within := map[int64]int{}, int64(0), 0, false; !within || rate < 3; id++ {
 		s.exec(fmt.Sprintf("INSERT INTO chat VALUES (%d)", id))

@@ -20,7 +20,7 @@ func (f *fetcher) passChange(p *fetchPartition, c *row.Change) (_ []recordbatch.
 	p.scan.left = p.scan.left[1:]
 	commit := c.Index
 	if index := c.Index; p.span.To < index {
-		if p.span, err = f.s.o.Materializer.FirstSpan(c.Partition.Table, func(s matview.Span) bool { return s.To >= index }); err != nil {
+		if p.span, err = f.s.o.Materializer.Readiness().FirstSpan(c.Partition.Table, func(s matview.Span) bool { return s.To >= index }); err != nil {
 			return nil, err
 		}
 	}
@@ -66,8 +66,8 @@ func (f *fetcher) commitTimes(p *fetchPartition, files *archive.Table, changes [
 
 // completedAt returns the time at which all spans that include a time have ended.
 func (f *fetcher) completedAt(p *fetchPartition, at int64) (int64, error) {
-	for f.s.o.Materializer.HasSpans(p.topic.Table) { // a span can begin at the time at which another has ended
-		s, err := f.s.o.Materializer.FirstSpan(p.topic.Table.ID, func(s matview.Span) bool { return s.IsOpen() || f.s.o.Log.Corrected(s.Ended) > at })
+	for f.s.o.Materializer.Readiness().HasSpans(p.topic.Table) { // a span can begin at the time at which another has ended
+		s, err := f.s.o.Materializer.Readiness().FirstSpan(p.topic.Table.ID, func(s matview.Span) bool { return s.IsOpen() || f.s.o.Log.Corrected(s.Ended) > at })
 		if err != nil || s.IsOpen() || s.Began > at {
 			return at, err
 		}

@@ -299,7 +299,7 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 	}
 	at := p.topic.Partition(p.request.Partition)
 	r.HighWatermark = int64(f.s.o.Log.End(at)) // read after the records: it never lies below them
-	if p.batch != nil && !p.topic.HoldsBatches() && f.s.o.Materializer.HasSpans(p.topic.Table) {
+	if p.batch != nil && !p.topic.HoldsBatches() && f.s.o.Materializer.Readiness().HasSpans(p.topic.Table) {
 		r.HighWatermark = int64(max(p.stable, p.batch.nextOffset()))
 	}
 	r.LastStableOffset = r.HighWatermark

@@ -21,7 +21,7 @@ import (
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
-	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/materializer/readiness"
 )
 
 // Log is the part of *log.Log that this package uses.
@@ -41,8 +41,7 @@ type Materializer interface {
 	AccessFence(caller *identity.Caller) (log.Position, bool)
 	AwaitAccess(ctx context.Context, l materializer.Progress, caller *identity.Caller) error
 	NoteFetch(t *catalog.Table)
-	HasSpans(t *catalog.Table) bool
-	FirstSpan(id log.TableID, matches func(matview.Span) bool) (matview.Span, error)
+	Readiness() *readiness.Tracker
 	StableEnd(p log.Partition) (log.Offset, error)
 	Aborted(p log.Partition, from log.Offset, f func(kafkastate.EndedTransaction)) error
 }

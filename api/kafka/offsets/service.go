@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/logstart"
 	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/materializer/readiness"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -34,8 +35,7 @@ type Materializer interface {
 	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
-	HasSpans(t *catalog.Table) bool
-	FirstSpan(id log.TableID, matches func(matview.Span) bool) (matview.Span, error)
+	Readiness() *readiness.Tracker
 	StableEnd(p log.Partition) (log.Offset, error)
 	Deleted(p log.Partition) (log.Offset, error)
 }
@@ -77,12 +77,12 @@ func (s *Service) Start(t *topic.Topic, at log.Partition) log.Offset {
 
 // End returns the high watermark. It stays before a span until it has ended.
 func (s *Service) End(t *topic.Topic, at log.Partition) (log.Offset, error) {
-	if end := s.o.Log.End(at); !s.o.Materializer.HasSpans(t.Table) { // a span is known before its changes
+	if end := s.o.Log.End(at); !s.o.Materializer.Readiness().HasSpans(t.Table) { // a span is known before its changes
 		return end, nil
 	}
 	applied := s.o.Log.Position().Part(s.o.Materializer.Catalog().GroupOf(at)).Index // before the end, which then includes it
 	end := s.o.Log.End(at)
-	span, err := s.o.Materializer.FirstSpan(at.Table, func(s matview.Span) bool { return s.To > applied })
+	span, err := s.o.Materializer.Readiness().FirstSpan(at.Table, func(s matview.Span) bool { return s.To > applied })
 	if err != nil || !span.Exists() {
 		return end, err
 	}

@@ -28,7 +28,7 @@ func errBuildCancelled(name any) error {
 // awaitView waits until done reports true for a derived table, or the table is dropped.
 func (s *Definer) awaitView(ctx context.Context, id log.TableID, done func(*catalog.Table) (bool, error)) error {
 	for {
-		changed := s.Materializer.ViewChanged(id)
+		changed := s.Materializer.Readiness().ViewChanged(id)
 		t := s.Materializer.Catalog().TableByID(id)
 		if t == nil {
 			return nil
@@ -88,10 +88,10 @@ func (s *Definer) awaitGeneration(ctx context.Context, t *catalog.Table) (warnin
 		if g == nil {
 			return true, nil
 		}
-		if status, err = s.Materializer.ViewStatus(t, g); err != nil || status.Stopped {
+		if status, err = s.Materializer.Readiness().ViewStatus(t, g); err != nil || status.Stopped {
 			return true, cmp.Or(err, s.buildFailure(t, g, &status))
 		}
-		busy, err := s.Materializer.IsRescheduling(t)
+		busy, err := s.Materializer.Readiness().IsRescheduling(t)
 		built = status.Serves() && t.Derived.Previous == nil && !busy
 		return built, err
 	})

@@ -104,7 +104,7 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 	}
 	err := d.mayMaintain(plan)
 	for i := 0; err == nil && i < len(plan.Tables); i++ {
-		err = d.Materializer.AwaitView(ctx, plan.Tables[i])
+		err = d.Materializer.Readiness().AwaitView(ctx, plan.Tables[i])
 	}
 	return err
 }

@@ -73,8 +73,8 @@ func (s *Definer) AlterQueue(ctx context.Context, id log.TableID, st parse.Alter
 		return sum, err
 	}
 	return sum, s.awaitView(ctx, id, func(t *catalog.Table) (bool, error) {
-		busy, err := s.Materializer.IsRescheduling(t)
-		status, unread := s.Materializer.ViewStatus(t, t.Derived.Generations()[0])
+		busy, err := s.Materializer.Readiness().IsRescheduling(t)
+		status, unread := s.Materializer.Readiness().ViewStatus(t, t.Derived.Generations()[0])
 		return !busy || status.Stopped, cmp.Or(err, unread)
 	})
 }

@@ -25,7 +25,7 @@ func (d *derivation) replaceOld(ctx context.Context) error {
 	if err := cmp.Or(checkReplaceable(d.catalog, d.old), d.fitOld()); err != nil {
 		return err
 	}
-	f, err := matview.ReadFinality(d.catalog, d.old, d.Materializer.ViewStatus)
+	f, err := matview.ReadFinality(d.catalog, d.old, d.Materializer.Readiness().ViewStatus)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (d *derivation) keepState() bool {
 	if !d.Replace || d.force || d.old.Derived.Next != nil || !d.Writer.Has(feature.Pipelines) {
 		return false
 	}
-	status, err := d.Materializer.ViewStatus(d.old, old)
+	status, err := d.Materializer.Readiness().ViewStatus(d.old, old)
 	plan := dataflow.WithLatenessOf(old.Plan, g.Plan)
 	d.inPlace = err == nil && status.Serves() && plan != nil && reflect.DeepEqual(old.Sources, g.Sources) && slices.Equal(old.Decoded, g.Decoded)
 	if d.inPlace {
@@ -136,7 +136,7 @@ func (s *Definer) checkReproducible(t *catalog.Table, f *matview.Finality) error
 
 // repeated returns the generation that computes the rows of a view again, if they would stay the same.
 func (s *Definer) repeated(c *catalog.Catalog, t *catalog.Table) (*catalog.Generation, error) {
-	f, err := matview.ReadFinality(c, t, s.Materializer.ViewStatus)
+	f, err := matview.ReadFinality(c, t, s.Materializer.Readiness().ViewStatus)
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func (d *derivation) continueAppending() error {
 	if t.Derived.Active == nil {
 		return nil
 	}
-	status, err := d.Materializer.ViewStatus(t, t.Derived.Active)
+	status, err := d.Materializer.Readiness().ViewStatus(t, t.Derived.Active)
 	g.Start = catalog.FromPrevious
 	if status.Stopped {
 		g.Start = catalog.FromNow

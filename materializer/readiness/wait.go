@@ -1,4 +1,4 @@
-package materializer
+package readiness
 
 import (
 	"context"
@@ -17,11 +17,11 @@ const viewTimeout = 30 * time.Second
 
 // AwaitView waits until a materialized view or a queue includes all writes that this node has
 // applied. It returns immediately for any other table.
-func (m *Materializer) AwaitView(ctx context.Context, t *catalog.Table) error {
+func (r *Tracker) AwaitView(ctx context.Context, t *catalog.Table) error {
 	if t.Derived == nil {
 		return nil
 	}
-	err := (&viewWait{m: m, named: t, done: map[log.TableID]bool{}}).await(ctx, t.ID)
+	err := (&viewWait{tracker: r, named: t, done: map[log.TableID]bool{}}).await(ctx, t.ID)
 	if t.IsQueue() && problem.Is(err, problem.InvalidDefinition) {
 		return nil // the jobs of a stopped queue remain valid
 	}
@@ -31,20 +31,20 @@ func (m *Materializer) AwaitView(ctx context.Context, t *catalog.Table) error {
 // viewWait waits for a view and for the views that it reads. Errors name only the former, because
 // the reader may not know the others.
 type viewWait struct {
-	m     *Materializer
-	named *catalog.Table
-	done  map[log.TableID]bool
+	tracker *Tracker
+	named   *catalog.Table
+	done    map[log.TableID]bool
 
 	tables []log.TableID // the sources that are not views
 }
 
 func (w *viewWait) await(ctx context.Context, id log.TableID) error {
 	for !w.done[id] {
-		c := w.m.Catalog()
+		c := w.tracker.state.Catalog()
 		t := c.TableByID(id)
 		if t == nil || !t.IsMaterialized() && id != w.named.ID {
 			w.tables = append(w.tables, id)
-			return w.m.AwaitRedefinition(ctx, id)
+			return w.tracker.AwaitRedefinition(ctx, id)
 		}
 		if t.Derived.Active == nil {
 			return errUnavailable(w.named, problem.UnknownTable, "is still being built")
@@ -56,7 +56,7 @@ func (w *viewWait) await(ctx context.Context, id log.TableID) error {
 			}
 			err := w.await(ctx, in.Table.ID)
 			if err == nil && !in.Direct {
-				ends[i], err = endsOf(in.Table, w.m.VisibleEnd)
+				ends[i], err = in.Table.Ends(w.tracker.state.VisibleEnd)
 			}
 			if err != nil {
 				return err
@@ -74,9 +74,9 @@ func (w *viewWait) await(ctx context.Context, id log.TableID) error {
 func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends map[int][]log.Offset) error {
 	var timeout <-chan time.Time
 	for g, target := t.Derived.Active, int64(0); ; {
-		changed := w.m.ViewChanged(t.ID)
-		s, err := w.m.ViewStatus(t, g)
-		if now := w.m.Catalog().TableByID(t.ID); err != nil || now == nil || now.Derived.Generation(g.Number) == nil {
+		changed := w.tracker.ViewChanged(t.ID)
+		s, err := w.tracker.ViewStatus(t, g)
+		if now := w.tracker.state.Catalog().TableByID(t.ID); err != nil || now == nil || now.Derived.Generation(g.Number) == nil {
 			return err
 		}
 		if s.Stopped {
@@ -84,7 +84,7 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		}
 		fed := true
 		for i, offsets := range ends {
-			fed = fed && unfed(&s, i, offsets) == 0
+			fed = fed && s.Unfed(i, offsets) == 0
 		}
 		if fed && target == 0 {
 			target = max(1, s.Received)
@@ -99,7 +99,7 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		case <-changed:
 		case <-time.After(time.Second):
 		case <-timeout:
-			if !slices.ContainsFunc(w.tables, w.m.hasRecentSpan) {
+			if !slices.ContainsFunc(w.tables, w.tracker.hasRecentSpan) {
 				return errUnavailable(w.named, problem.Overloaded, "is too far behind its sources")
 			}
 			timeout = nil
@@ -111,10 +111,9 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 
 // lacksOnlySpans reports whether all unpublished changes of t belong to open spans of its sources.
 func (w *viewWait) lacksOnlySpans(t *catalog.Table, s *matview.Status) bool {
-	g := w.m.groupOf(log.Partition{Table: t.ID})
 	sources := t.Derived.Active.Sources
 	return len(sources) > 0 && !slices.ContainsFunc(sources, func(source catalog.Source) bool {
-		o := g.spans.Load().OpenOf(source.Table)
+		o := w.tracker.state.Spans(t.ID).OpenOf(source.Table)
 		return o == nil || log.Index(s.Index) <= o.From
 	})
 }
@@ -123,21 +122,21 @@ func (w *viewWait) lacksOnlySpans(t *catalog.Table, s *matview.Status) bool {
 const catchUpFactor = 20
 
 // hasRecentSpan reports whether a large transaction of a table explains the lag of its views.
-func (m *Materializer) hasRecentSpan(id log.TableID) bool {
-	s := m.spansOf(id).Last(id)
-	return s.Exists() && (s.IsOpen() || clock.Micros(m.clock)-s.Ended < catchUpFactor*(s.Ended-s.Began))
+func (r *Tracker) hasRecentSpan(id log.TableID) bool {
+	s := r.state.Spans(id).Last(id)
+	return s.Exists() && (s.IsOpen() || clock.Micros(r.clock)-s.Ended < catchUpFactor*(s.Ended-s.Began))
 }
 
 // IsWhole reports whether t had a complete result at a position that this node has just read. A
 // materialized view publishes a large change in several entries.
-func (m *Materializer) IsWhole(t *catalog.Table, at log.Position) bool {
+func (r *Tracker) IsWhole(t *catalog.Table, at log.Position) bool {
 	if !t.IsMaterialized() {
 		return true
 	}
-	c := m.Catalog()
+	c := r.state.Catalog()
 	if t = c.TableByID(t.ID); t == nil || t.Derived.Active == nil {
 		return true
 	}
-	s, err := m.ViewStatus(t, t.Derived.Active)
+	s, err := r.ViewStatus(t, t.Derived.Active)
 	return err == nil && s.Whole() && s.WholeAt <= at.Part(c.GroupOf(log.Partition{Table: t.ID})).Index
 }

@@ -1,4 +1,4 @@
-package materializer
+package readiness
 
 import (
 	"iter"
@@ -12,15 +12,15 @@ import (
 
 // Upstream yields the materialized view t and the views that it reads, directly or not, each with the
 // status of its active generation. It omits a view whose status cannot be read.
-func (m *Materializer) Upstream(t *catalog.Table) iter.Seq2[*catalog.Table, matview.Status] {
+func (r *Tracker) Upstream(t *catalog.Table) iter.Seq2[*catalog.Table, matview.Status] {
 	return func(yield func(*catalog.Table, matview.Status) bool) {
-		c, ids := m.Catalog(), []log.TableID{t.ID}
+		c, ids := r.state.Catalog(), []log.TableID{t.ID}
 		for i := 0; i < len(ids); i++ { // ids grows
 			t := c.TableByID(ids[i])
 			if t == nil || !t.IsMaterialized() || t.Derived.Active == nil {
 				continue
 			}
-			if s, err := m.ViewStatus(t, t.Derived.Active); err == nil && !yield(t, s) {
+			if s, err := r.ViewStatus(t, t.Derived.Active); err == nil && !yield(t, s) {
 				return
 			}
 			for _, s := range t.Derived.Active.Sources {
@@ -34,11 +34,11 @@ func (m *Materializer) Upstream(t *catalog.Table) iter.Seq2[*catalog.Table, matv
 
 // ViewFailure returns the error of AwaitView if t is a materialized view that has stopped or that reads
 // one. t may be nil. The callbacks of OnCatalogChange are called when a view stops.
-func (m *Materializer) ViewFailure(t *catalog.Table) *problem.Error {
+func (r *Tracker) ViewFailure(t *catalog.Table) *problem.Error {
 	if t == nil || !t.IsMaterialized() {
 		return nil
 	}
-	for view, s := range m.Upstream(t) {
+	for view, s := range r.Upstream(t) {
 		if s.Stopped {
 			return errStopped(t, view)
 		}
