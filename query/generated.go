@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // Generated holds the values that the server assigns to new rows: the columns whose default is a
@@ -67,7 +67,7 @@ func (e *Engine) Generated(ctx context.Context, table log.TableID, written []mut
 	if err != nil {
 		return g, err
 	}
-	var changes write.ChangeReader
+	var changes returning.ChangeReader
 	for _, a := range written {
 		change, err := changes.Read(e.Log, a, len(written) > 1)
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/query/setting"
 	"kalamlog.dev/kalam/query/topic"
 	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/privilege"
 )
 
 // A new statement begins here: with a case in execute if it gives rows as they come or writes some,
@@ -41,7 +42,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 			return err
 		}
 	}
-	if write.Needs(p.Statement) != 0 {
+	if privilege.Needs(p.Statement) != 0 {
 		if err := e.policies.RefreshCatalog(ctx, &st.Caller); err != nil {
 			return err
 		}

@@ -155,3 +155,14 @@ type Char struct {
 	Width   uint32
 	Trimmed bool // no value ends with a space
 }
+
+// VisibleKeyNames returns the visible columns of the primary key.
+func VisibleKeyNames(s *Schema) []string {
+	var names []string
+	for _, k := range s.Key {
+		if c := s.Columns[k]; !c.Hidden {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}

@@ -27,6 +27,7 @@ import (
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // Purge starts a purge and answers with the ID of its job.
@@ -214,7 +215,7 @@ func (e *Engine) commitPurge(
 
 // replayedPurge returns the job that an earlier request has inserted into system.purges.
 func (e *Engine) replayedPurge(inserted mutation.Applied) (string, error) {
-	c, err := new(write.ChangeReader).Read(e.Log, inserted, false)
+	c, err := new(returning.ChangeReader).Read(e.Log, inserted, false)
 	if err != nil {
 		return "", err
 	}

@@ -273,3 +273,7 @@ type Parsed struct {
 
 	changes []change // what PostgreSQL's grammar read differently
 }
+
+// ExcludedPrefix is the prefix for columns of the row that could not be inserted, as in
+// excluded.name.
+const ExcludedPrefix = "excluded."

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/privilege"
 )
 
 const (
@@ -32,7 +32,7 @@ func (p Preparer) paramTypes(ctx context.Context, piece parse.Piece, statement p
 	}
 	types = append(append(types, declared...), make([]string, max(0, piece.Params()-len(declared)))...)
 	in := inference{Preparer: p, known: map[string]string{"": ""}}
-	if _, takes := statement.(parse.Take); write.Needs(statement) != 0 && !takes {
+	if _, takes := statement.(parse.Take); privilege.Needs(statement) != 0 && !takes {
 		if in.target, err = p.engine.Writes.TableOf(call.Statement{Call: p.Call, Text: piece.Text()}, statement); err != nil {
 			return nil, err
 		}

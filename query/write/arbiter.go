@@ -158,7 +158,7 @@ func (in *inserter) arbitrate(insert *mutation.Mutation) {
 // keepsKey reports whether an assignment of DO UPDATE gives a key column the value that it has.
 func (in *inserter) keepsKey(set parse.Set) bool {
 	value, _ := set.Value.(expr.Column)
-	name, excluded := strings.CutPrefix(value.Name, excludedPrefix)
+	name, excluded := strings.CutPrefix(value.Name, parse.ExcludedPrefix)
 	place, ok := in.schema.Column(set.Column)
 	return ok && strings.EqualFold(name, set.Column) && in.schema.IsKey(place) && (!excluded || len(in.arbiter.Keys) == 0) &&
 		drafting.CheckAssignable(&in.schema.Columns[place]) == nil

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // maxExpressionBytes bounds the encoded expressions of a batch while it is built, because each
@@ -32,7 +33,7 @@ type changer struct {
 	where     expr.Node   // part of the mutations, and evaluated again when they are applied
 	filter    expr.Filter // where in compiled form
 	expect    expectation
-	returning *returning
+	returning *returning.Clause
 	mutation  func(address mutation.Mutation) (mutation.Mutation, error)
 
 	batch *proposal

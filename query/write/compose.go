@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/write/quotient"
 )
 
 // composed is the text of a query that consists of parts of the user's statement and other text.
@@ -64,10 +65,10 @@ func (s *statement) operand(c parse.Clause) *sqltree.Node { return sqltree.Group
 
 // newValue returns the value for a column. What the query returns for it must go through
 // quotients.resolve.
-func (s *statement) newValue(c parse.Clause, column row.Column) (*sqltree.Node, quotient) {
-	exact, value := quotientOf(s.Text, c.Part, column), s.operand(c)
+func (s *statement) newValue(c parse.Clause, column row.Column) (*sqltree.Node, quotient.Formulas) {
+	exact, value := quotient.Of(s.Text, c.Part, column), s.operand(c)
 	if exact != nil {
-		value = sqltree.Group.Of(exact.lists(s, c.Part))
+		value = sqltree.Group.Of(exact.Lists(s.Text, c.Part))
 	}
 	return s.asBytes(value, column), exact
 }

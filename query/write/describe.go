@@ -13,6 +13,8 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/privilege"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // outline holds the parts of a write that determine its description.
@@ -47,7 +49,7 @@ func outlineOf(text string, of parse.Statement) (o outline) {
 			items = append(items, set.Text.Of(text))
 		}
 	}
-	if o.search.Beyond || usesColumns(where) {
+	if o.search.Beyond || privilege.UsesColumns(where) {
 		o.query = o.selecting(text, items...)
 	}
 	return o
@@ -93,11 +95,11 @@ func (e *Engine) Describe(ctx context.Context, st call.Statement, of parse.State
 	if err != nil {
 		return nil, err
 	}
-	ret, err := s.returningWith(t, o.returning, others)
+	ret, err := returning.Compile(s.Statement, t, o.returning, others)
 	if ret == nil {
 		return nil, err
 	}
-	return ret.columns, nil
+	return ret.Columns, nil
 }
 
 // otherFields returns the columns of other tables that RETURNING uses.

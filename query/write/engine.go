@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/query/retry"
 	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/txbudget"
+	"kalamlog.dev/kalam/query/write/privilege"
 )
 
 // Options configures an Engine. All fields are required.
@@ -163,7 +164,7 @@ func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.C
 // writable returns the table that a statement changes, or an error if the caller lacks one of the
 // rights that the statement needs on it or on its columns.
 func (s *statement) writable(name parse.TableName, st parse.Statement) (*catalog.Table, *authorize.ColumnRights, error) {
-	catalog, needs := s.Catalog(s.Materializer), Needs(st)
+	catalog, needs := s.Catalog(s.Materializer), privilege.Needs(st)
 	t, may, err := s.Writable(catalog, name, needs)
 	if err == nil && s.Isolation != nil {
 		err = isolation.CheckDefinition(s.Isolation.Catalog, catalog, t)
@@ -175,7 +176,7 @@ func (s *statement) writable(name parse.TableName, st parse.Statement) (*catalog
 	if s.permit = s.Policies.Permit(catalog, s.Caller, t, needs); s.permit != nil && s.Transaction != nil && s.Interactive() == nil {
 		s.Transaction.permits = append(s.Transaction.permits, s.permit)
 	}
-	return t, may, requireColumns(may, t.Schema(), st)
+	return t, may, privilege.RequireColumns(may, t.Schema(), st)
 }
 
 // keyedTable does what writable does, and returns an error if the table is a stream. verb is the

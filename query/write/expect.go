@@ -8,13 +8,11 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
 )
-
-// offsetColumn is the system column that holds a row's version: the offset of its last change.
-const offsetColumn = "_offset"
 
 // expectation is the version that a statement expects its row to have: WHERE key = ... AND _offset
 // = version.
@@ -39,7 +37,7 @@ func (s *statement) expected(where expr.Node) (rest expr.Node, e expectation, er
 		version, ok := versionIn(c)
 		switch {
 		case ok && e.given:
-			return nil, e, problem.New(problem.Unsupported, "%s is compared twice", offsetColumn)
+			return nil, e, problem.New(problem.Unsupported, "%s is compared twice", datafile.OffsetColumn)
 		case ok:
 			e = expectation{given: true, version: version}
 		case rest == nil:
@@ -49,8 +47,8 @@ func (s *statement) expected(where expr.Node) (rest expr.Node, e expectation, er
 		}
 	}
 	if mentionsOffset(rest) {
-		return nil, e, problem.New(problem.Unsupported, "in UPDATE and DELETE %s is compared with one constant by =, beside a condition for the key", offsetColumn).
-			WithHint("WHERE id = 5 AND %s = 17 expects that version of the row", offsetColumn)
+		return nil, e, problem.New(problem.Unsupported, "in UPDATE and DELETE %s is compared with one constant by =, beside a condition for the key", datafile.OffsetColumn).
+			WithHint("WHERE id = 5 AND %s = 17 expects that version of the row", datafile.OffsetColumn)
 	}
 	return rest, e, nil
 }
@@ -80,7 +78,7 @@ func versionIn(n expr.Node) (int64, bool) {
 
 func isOffset(n expr.Node) bool {
 	c, ok := n.(expr.Column)
-	return ok && strings.EqualFold(c.Name, offsetColumn)
+	return ok && strings.EqualFold(c.Name, datafile.OffsetColumn)
 }
 
 func mentionsOffset(n expr.Node) bool {
@@ -105,8 +103,8 @@ func (e expectation) check(oneKey bool) error {
 	if !e.given || oneKey {
 		return nil
 	}
-	return problem.New(problem.Unsupported, "an expected version (%s = ...) is for a statement whose condition names one key", offsetColumn).
-		WithHint("name every key column with =, as in WHERE id = 5 AND %s = 17", offsetColumn)
+	return problem.New(problem.Unsupported, "an expected version (%s = ...) is for a statement whose condition names one key", datafile.OffsetColumn).
+		WithHint("name every key column with =, as in WHERE id = 5 AND %s = 17", datafile.OffsetColumn)
 }
 
 // expectedBy returns the key of which a search expects a version, or nil. On a queue, it refuses any
@@ -130,9 +128,9 @@ func checkLeaseFree(t *catalog.Table, text string) error {
 		if !t.IsQueue() || token.Is("returning") {
 			break
 		}
-		if strings.EqualFold(token.Name(), offsetColumn) {
+		if strings.EqualFold(token.Name(), datafile.OffsetColumn) {
 			return problem.New(problem.Unsupported, "this statement cannot check the lease of a job").
-				WithHint("use UPDATE or DELETE with WHERE %s = $1 AND %s = $2, once for each job", catalog.JobColumn, offsetColumn)
+				WithHint("use UPDATE or DELETE with WHERE %s = $1 AND %s = $2, once for each job", catalog.JobColumn, datafile.OffsetColumn)
 		}
 	}
 	return nil

@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // inserter makes the mutations for the rows of an INSERT.
@@ -82,7 +83,7 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 		return err
 	}
 	in.may = may
-	ret, err := s.returning(t, st.Returning)
+	ret, err := returning.Compile(s.Statement, t, st.Returning, nil)
 	if err != nil {
 		return err
 	}
@@ -208,17 +209,6 @@ func (in *inserter) resolveConflict() error {
 	return nil
 }
 
-// keyNames returns the visible columns of the primary key.
-func keyNames(s *row.Schema) []string {
-	var names []string
-	for _, k := range s.Key {
-		if c := s.Columns[k]; !c.Hidden {
-			names = append(names, c.Name)
-		}
-	}
-	return names
-}
-
 // replaceGiven makes the statement an ON CONFLICT DO UPDATE that sets all columns that the
 // statement names to the new values.
 func (in *inserter) replaceGiven() {
@@ -226,7 +216,7 @@ func (in *inserter) replaceGiven() {
 	for _, place := range in.places {
 		if !slices.Contains(in.schema.Key, place) && in.schema.Columns[place].Generated == nil {
 			name := in.schema.Columns[place].Name
-			in.Update = append(in.Update, parse.Set{Column: name, Value: expr.Column{Name: excludedPrefix + name}})
+			in.Update = append(in.Update, parse.Set{Column: name, Value: expr.Column{Name: parse.ExcludedPrefix + name}})
 			in.OnConflict = parse.ConflictUpdate
 		}
 	}

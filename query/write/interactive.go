@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/txbudget"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // maxInteractiveBytes bounds the mutations of an Interactive in memory, which must fit into one log entry.
@@ -128,8 +129,8 @@ func (x *Interactive) Lock(ctx context.Context, claims ...lock.Claim) error {
 }
 
 // add evaluates the mutations of a statement under their locks, and sends its result.
-func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
-	if err := cmp.Or(ret.checkUncommitted(), checkReadersStarted(x.Catalog(), t, b)); err != nil {
+func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning.Clause, searched bool) error {
+	if err := cmp.Or(ret.CheckUncommitted(), checkReadersStarted(x.Catalog(), t, b)); err != nil {
 		return err
 	}
 	from, mutations := len(x.tx.changes.Batch.Mutations), b.Mutations
@@ -157,7 +158,7 @@ func (x *Interactive) permit(p *policy.Permit) {
 }
 
 // lockAndEvaluate adds the mutations of b to a transaction in memory.
-func (x *Interactive) lockAndEvaluate(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
+func (x *Interactive) lockAndEvaluate(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning.Clause, searched bool) error {
 	from := len(x.tx.changes.Batch.Mutations)
 	claims := []lock.Claim{lock.OnTable(t.ID, lock.KeyShare)}
 	for i := 0; searched && i < len(b.Mutations); i++ { // all at once, or the search might never win
@@ -213,10 +214,10 @@ func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal
 }
 
 // evaluate adds the mutations of b, which it does not modify, or nothing if it fails.
-func (x *Interactive) evaluate(ctx context.Context, s *statement, b proposal, returning, searched bool) error {
+func (x *Interactive) evaluate(ctx context.Context, s *statement, b proposal, returns, searched bool) error {
 	defer x.detectConflicts(s)()
 	b.Mutations = slices.Clone(b.Mutations)
-	if err := x.tx.guard(ctx, s, &b, returning, searched); err != nil {
+	if err := x.tx.guard(ctx, s, &b, returns, searched); err != nil {
 		return err
 	}
 	if b.chunk != nil {

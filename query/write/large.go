@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/spool"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // A statement that outgrows one log entry sets its mutations aside in a Spool. When it has found all
@@ -67,14 +68,14 @@ func (s *statement) isFull(mutations, bytes int, oversized bool) (bool, error) {
 
 // setAside copies the mutations of b to the spool. It takes the values of other tables from ret, which
 // may be nil.
-func (s *statement) setAside(b *proposal, ret *returning) error {
+func (s *statement) setAside(b *proposal, ret *returning.Clause) error {
 	if s.aside == nil {
 		s.aside = &Spool{records: s.Disk.New()}
 		s.Interactive().EndStatement() // returns the memory that was reserved for them
 	}
 	var others [][]datum.Value
 	if ret != nil {
-		others, ret.others = ret.others, nil
+		others, ret.Others = ret.Others, nil
 	}
 	err := s.aside.addProposal(b, others)
 	s.Progress.Report(phaseCollecting, s.aside.rows)
@@ -116,9 +117,9 @@ func (s *statement) escalate(ctx context.Context, t *catalog.Table) error {
 
 // writeLarge evaluates the mutations that were set aside and those of b, and sends the result. Outside a
 // transaction it also commits them.
-func (s *statement) writeLarge(ctx context.Context, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
+func (s *statement) writeLarge(ctx context.Context, t *catalog.Table, b *proposal, ret *returning.Clause, searched bool) error {
 	defer s.discard()
-	if err := cmp.Or(ret.checkUncommitted(), s.setAside(b, ret)); err != nil {
+	if err := cmp.Or(ret.CheckUncommitted(), s.setAside(b, ret)); err != nil {
 		return err
 	}
 	b.Mutations, b.lines = nil, nil
@@ -169,7 +170,7 @@ func (w *writing) evaluateAside(ctx context.Context, b *proposal, searched bool,
 func (w *writing) evaluateChunk(ctx context.Context, b *proposal, c *chunk, searched bool) error {
 	b.Mutations, b.lines, b.chunk = c.mutations, c.lines, c
 	if w.returning != nil {
-		w.returning.others = c.others
+		w.returning.Others = c.others
 	}
 	c.changed = func(i int, change *row.Change) error {
 		if _, leaves := c.successors[i]; leaves {

@@ -38,7 +38,5 @@ func (x *Interactive) ExpectEpoch(epoch string) { x.epoch = epoch }
 
 // Requires makes Commit fail if the caller loses one of the privileges in a on t.
 func (x *Interactive) Requires(t *catalog.Table, a identity.Access) {
-	if p := x.engine.Policies.Permit(x.Catalog(), x.tx.caller, t, a); p != nil {
-		x.tx.permits = append(x.tx.permits, p)
-	}
+	x.permit(x.engine.Policies.Permit(x.Catalog(), x.tx.caller, t, a))
 }

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -19,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/write/quotient"
 )
 
 // merger runs MERGE. A query joins the source with the table, and returns for each row which action
@@ -41,7 +43,7 @@ type merger struct {
 	refused error
 	mover   *mover // nil if the rows keep their keys
 
-	quotients      quotients
+	quotients      quotient.Columns
 	update, remove policy.Bound // which rows the caller may change
 }
 
@@ -162,7 +164,7 @@ const dueColumn = "merge_action_due"
 // finder returns the query. Its columns are the action, the version and the key of the table's row,
 // which are NULL if no row matches, and the values of all actions.
 func (m *merger) finder() *composed {
-	version := identifier(m.Name, offsetColumn)
+	version := identifier(m.Name, datafile.OffsetColumn)
 	due := m.due(version)
 	from := sqltree.On.Of(sqltree.Join.With("LEFT", m.excerpt(m.Source), m.target(m.table, m.Target)), m.operand(m.On))
 	// A name of the select list cannot stand for an expression with a subquery, one of FROM can.
@@ -191,7 +193,7 @@ func (m *merger) value(c parse.Clause, column row.Column, index int) *sqltree.No
 		return sqltree.Cast.With("JSON", m.excerpt(c))
 	}
 	value, exact := m.newValue(c, column)
-	m.quotients.note(index, exact, column)
+	m.quotients.Note(index, exact, column)
 	return value
 }
 
@@ -237,7 +239,7 @@ func (m *merger) take(values []datum.Value) error {
 	if due < 0 || m.Actions[due].Do == parse.MergeNothing {
 		return nil
 	}
-	values, err := m.quotients.resolve(values)
+	values, err := m.quotients.Resolve(values)
 	if err != nil {
 		return err
 	}

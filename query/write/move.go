@@ -53,7 +53,7 @@ func (m *mover) gives(place int) bool {
 // assign decides whether m or the query evaluates an assignment to the column at place. It returns
 // computed, with place added if the query does.
 func (m *mover) assign(computed []int, place int, set parse.Set) []int {
-	if !set.Beyond && set.Place == 0 && len(columnsIn(set.Value)) == 0 {
+	if !set.Beyond && set.Place == 0 && len(expr.ColumnsIn(set.Value)) == 0 {
 		if set.Value == nil {
 			m.given[place] = nil
 			return computed
@@ -162,7 +162,7 @@ func (s *statement) setsKey(t *catalog.Table, st *parse.Update) bool {
 	}
 	fixed := predicate.Of(t, where, "")
 	sets := slices.DeleteFunc(slices.Clone(st.Set), func(set parse.Set) bool {
-		if !isKey(set) || set.Value == nil || len(columnsIn(set.Value)) > 0 {
+		if !isKey(set) || set.Value == nil || len(expr.ColumnsIn(set.Value)) > 0 {
 			return false
 		}
 		place, _ := schema.Column(set.Column)

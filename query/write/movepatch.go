@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // MERGE and ON CONFLICT DO UPDATE can set an added primary key. Apply cannot patch a key, so the
@@ -106,7 +107,7 @@ func (in *inserter) mayMoveRows() bool {
 
 // runMoving runs an INSERT whose DO UPDATE sets the key. It tries again after a duplicate, which a
 // concurrent insertion may have caused.
-func (in *inserter) runMoving(ctx context.Context, fresh func() (*inserter, error), ret *returning) error {
+func (in *inserter) runMoving(ctx context.Context, fresh func() (*inserter, error), ret *returning.Clause) error {
 	attempt := func(ctx context.Context) error {
 		next, err := fresh()
 		if err != nil {

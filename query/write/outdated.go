@@ -61,9 +61,9 @@ func (w *writing) authorize(ctx context.Context) error {
 // withhold returns an error that replaces the outcome of a write if that may show rows which the
 // caller has lost the right to see, else nil. err is that of the write. Only a cluster below feature
 // version 6 needs it.
-func withhold(ctx context.Context, err error, returning bool, permits ...*policy.Permit) error {
+func withhold(ctx context.Context, err error, returns bool, permits ...*policy.Permit) error {
 	_, refused := errors.AsType[*rejection.Refusal](err)
-	if !refused && (err != nil || !returning) {
+	if !refused && (err != nil || !returns) {
 		return nil //nolint:nilerr // such an outcome shows no row, so it stays
 	}
 	for _, permit := range permits {

@@ -21,10 +21,6 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// excludedPrefix is the prefix for columns of the row that could not be inserted, as in
-// excluded.name.
-const excludedPrefix = "excluded."
-
 // patcher makes the Patch mutations for a SET clause.
 type patcher struct {
 	*statement
@@ -173,7 +169,7 @@ func fieldsOf(t *catalog.Table, excluded bool) []datum.Field {
 	fields := slices.Clip(t.Fields())
 	if excluded {
 		for _, c := range t.Fields() {
-			fields = append(fields, datum.Field{Name: excludedPrefix + c.Name, Type: c.Type})
+			fields = append(fields, datum.Field{Name: parse.ExcludedPrefix + c.Name, Type: c.Type})
 		}
 	}
 	return fields
@@ -247,7 +243,7 @@ func (p *patcher) replaceExcluded(n expr.Node, row []datum.Value) expr.Node {
 		if !ok {
 			return n
 		}
-		name, ok := strings.CutPrefix(c.Name, excludedPrefix)
+		name, ok := strings.CutPrefix(c.Name, parse.ExcludedPrefix)
 		if !ok {
 			return n
 		}

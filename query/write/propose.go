@@ -11,23 +11,24 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // writing is a statement that writes one or more batches and returns one result for all of them.
 type writing struct {
 	*statement
 	table     *catalog.Table
-	returning *returning
+	returning *returning.Clause
 	begun     bool
 	sum       result.Summary
-	changes   ChangeReader
+	changes   returning.ChangeReader
 	replayed  bool         // an earlier request has made the changes
 	beside    []heldResult // all results of a transaction that is replayed
 }
 
 // propose writes the only batch of a statement and sends the result. In a transaction it adds the
 // batch to that instead.
-func (s *statement) propose(ctx context.Context, t *catalog.Table, b *proposal, ret *returning) error {
+func (s *statement) propose(ctx context.Context, t *catalog.Table, b *proposal, ret *returning.Clause) error {
 	if s.isLarge() {
 		return s.writeLarge(ctx, t, b, ret, b.searched)
 	}
@@ -172,7 +173,7 @@ func (w *writing) changed(ctx context.Context, c row.Change, place int) error {
 	if err != nil {
 		return err
 	}
-	values, err := w.returning.values(changedRow{Row: row, columns: len(w.table.Schema().Columns), change: c}, place)
+	values, err := w.returning.Values(row, len(w.table.Schema().Columns), c, place)
 	if err != nil {
 		return err
 	}
@@ -187,7 +188,7 @@ func (w *writing) begin() error {
 	if w.returning == nil {
 		return w.out.Begin(nil)
 	}
-	return w.out.Begin(w.returning.columns)
+	return w.out.Begin(w.returning.Columns)
 }
 
 func (w *writing) end(ctx context.Context) error {

@@ -2,11 +2,9 @@ package write
 
 import (
 	"context"
-	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -14,18 +12,10 @@ import (
 	"kalamlog.dev/kalam/query/result"
 )
 
-// canFail reports whether the clause, which may be nil, has more than plain columns.
-func (r *returning) canFail() bool {
-	return r != nil && slices.ContainsFunc(r.items, func(item parse.SelectItem) bool {
-		_, plain := item.Expr.(expr.Column)
-		return !plain && !item.Star
-	})
-}
-
 // rehearse evaluates RETURNING on a preview, so that its errors prevent the write. The write itself
 // reports all other errors.
 func (w *writing) rehearse(ctx context.Context, b *proposal, kind policy.Kind) error {
-	if !w.returning.canFail() {
+	if !w.returning.CanFail() {
 		return nil
 	}
 	if err := w.CatchUp.Wait(ctx); err != nil {
@@ -48,7 +38,7 @@ func (w *writing) rehearse(ctx context.Context, b *proposal, kind policy.Kind) e
 // rehearseAll does the same for the statements of a script.
 func (e *Engine) rehearseAll(ctx context.Context, x *Transaction) error {
 	for i, r := range x.results {
-		if !r.returning.canFail() {
+		if !r.returning.CanFail() {
 			continue
 		}
 		if err := x.CatchUp(ctx); err != nil {

@@ -173,8 +173,8 @@ func (e *Engine) commit(ctx context.Context, s Script, x *Transaction) (*Transac
 		x.receipt, err = e.Writer.Write(ctx, b)
 	}
 	s.Once.Note(x.receipt)
-	returning := slices.ContainsFunc(x.results, func(r heldResult) bool { return r.returning != nil })
-	if withheld := withhold(ctx, err, returning, x.permits...); withheld != nil {
+	returns := slices.ContainsFunc(x.results, func(r heldResult) bool { return r.returning != nil })
+	if withheld := withhold(ctx, err, returns, x.permits...); withheld != nil {
 		return x, withheld
 	}
 	if err != nil {

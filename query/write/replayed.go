@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // withholds reports whether the row of a change that an earlier request has made is hidden from the
@@ -51,7 +52,7 @@ func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 // usesVersion reports whether a condition reads the version column of an event table.
 func usesVersion(t *catalog.Table, condition expr.Node) bool {
 	s := t.Schema()
-	return slices.ContainsFunc(columnsIn(condition), func(name string) bool {
+	return slices.ContainsFunc(expr.ColumnsIn(condition), func(name string) bool {
 		i, ok := s.Column(name)
 		return !ok || i == s.Key[len(s.Key)-1]
 	})
@@ -68,7 +69,7 @@ func (w *writing) checkReplayedColumns(c row.Change) error {
 		return nil
 	}
 	then := w.table.Versions[version-1]
-	if !slices.ContainsFunc(w.returning.items, func(item parse.SelectItem) bool { return meansOtherColumns(item, then, now) }) {
+	if !slices.ContainsFunc(w.returning.Items, func(item parse.SelectItem) bool { return meansOtherColumns(item, then, now) }) {
 		return nil
 	}
 	// A deleted row may be older than the schema under which it was deleted.
@@ -83,7 +84,7 @@ func meansOtherColumns(item parse.SelectItem, then, now *row.Schema) bool {
 	if item.Star {
 		return !slices.EqualFunc(then.Columns, now.Columns, func(a, b row.Column) bool { return a.ID == b.ID && a.Name == b.Name })
 	}
-	return slices.ContainsFunc(columnsIn(item.Expr), func(name string) bool {
+	return slices.ContainsFunc(expr.ColumnsIn(item.Expr), func(name string) bool {
 		if _, ok := now.Column(name); !ok {
 			name = name[strings.LastIndexByte(name, '.')+1:]
 		}
@@ -115,7 +116,7 @@ func (w *writing) movedBefore(ctx context.Context, applied []mutation.Applied) e
 // withoutRemovals drops the changes that remove the rows of an UPDATE from their old keys. They come
 // first. The repetition may find other rows, so only the log tells how many they are.
 func (w *writing) withoutRemovals(applied []mutation.Applied) ([]mutation.Applied, error) {
-	defer func() { w.changes = ChangeReader{} }()
+	defer func() { w.changes = returning.ChangeReader{} }()
 	for i, a := range applied {
 		if !a.Done {
 			continue

@@ -11,12 +11,15 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/quotient"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // search is an UPDATE or DELETE that needs a query to find its rows or their new values, because it
@@ -54,14 +57,14 @@ type searcher struct {
 	mover    *mover       // nil if the rows keep their keys
 	may      policy.Bound // which rows the caller may change
 
-	quotients quotients
+	quotients quotient.Columns
 	expects   bool // finding no row is a version conflict
 
 	matched bool
 	rows    []foundRow
 	bytes   int
 	seen    map[string]bool // rows found so far: one that matches several others is changed once
-	result  *returning
+	result  *returning.Clause
 	refused error
 }
 
@@ -128,7 +131,7 @@ func (s *searcher) run(ctx context.Context) error {
 // explainAggregate rewords the error of a search whose SET clause has an aggregate. DuckDB
 // complains about the first column of the query, which the user has not written.
 func explainAggregate(err error) error {
-	if p := problem.As(err); p != nil && p.Code == problem.Grouping && p.Position == 0 && strings.Contains(p.Subject, offsetColumn) {
+	if p := problem.As(err); p != nil && p.Code == problem.Grouping && p.Position == 0 && strings.Contains(p.Subject, datafile.OffsetColumn) {
 		return problem.New(problem.Grouping, "SET cannot contain aggregates").WithHint("use a subquery: SET a = (SELECT max(a) FROM ...)")
 	}
 	return err
@@ -147,7 +150,7 @@ func (s *searcher) batch() *proposal {
 	for _, r := range s.rows {
 		b.Mutations = append(b.Mutations, r.Mutation)
 		if r.others != nil {
-			s.result.others = append(s.result.others, r.others)
+			s.result.Others = append(s.result.Others, r.others)
 		}
 	}
 	if s.mover != nil {
@@ -170,7 +173,7 @@ func (s *searcher) assign(set parse.Set) error {
 		s.computed = s.mover.assign(s.computed, place, set)
 		return nil
 	}
-	if !set.Beyond && set.Place == 0 && (s.From.Empty() || len(columnsIn(set.Value)) == 0) {
+	if !set.Beyond && set.Place == 0 && (s.From.Empty() || len(expr.ColumnsIn(set.Value)) == 0) {
 		if err := s.patch.add(set, false); !needsQuery(err) && !s.patch.dropHeavyValue() {
 			return err
 		}
@@ -190,9 +193,9 @@ func (s *searcher) nameOthers() error {
 	if s.From.Empty() {
 		return nil
 	}
-	fields := changeFields(s.table.Schema())
+	fields := returning.Fields(s.table.Schema())
 	for _, item := range s.items {
-		for _, name := range columnsIn(item.Expr) {
+		for _, name := range expr.ColumnsIn(item.Expr) {
 			mine := slices.ContainsFunc(fields, func(f datum.Field) bool { return strings.EqualFold(f.Name, name) })
 			if !mine && !slices.Contains(s.others, name) {
 				s.others = append(s.others, name)
@@ -206,18 +209,6 @@ func (s *searcher) nameOthers() error {
 	return nil
 }
 
-// columnsIn returns the names of the columns that an expression uses.
-func columnsIn(n expr.Node) []string {
-	var names []string
-	expr.Rewrite(n, func(n expr.Node) expr.Node {
-		if c, ok := n.(expr.Column); ok {
-			names = append(names, c.Name)
-		}
-		return n
-	})
-	return names
-}
-
 // Begin implements result.Sink. The searcher is the sink for the rows of its query.
 func (s *searcher) Begin(columns []result.Column) error {
 	var others []datum.Field
@@ -229,13 +220,13 @@ func (s *searcher) Begin(columns []result.Column) error {
 		}
 		others = append(others, datum.Field{Name: name, Type: t})
 	}
-	s.result, s.refused = s.returningWith(s.table, s.items, others)
+	s.result, s.refused = returning.Compile(s.Statement, s.table, s.items, others)
 	return s.refused
 }
 
 // Row implements result.Sink.
 func (s *searcher) Row(values []datum.Value) error {
-	if values, s.refused = s.quotients.resolve(values); s.refused == nil {
+	if values, s.refused = s.quotients.Resolve(values); s.refused == nil {
 		s.refused = s.found(values)
 	}
 	return s.refused

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -13,7 +14,7 @@ import (
 // columns that kept returns, and those of other tables.
 func (s *searcher) finder() *composed {
 	schema := s.table.Schema()
-	items := append([]*sqltree.Node{identifier(s.Name, offsetColumn)}, internalColumns(s.Name, schema, schema.Key)...)
+	items := append([]*sqltree.Node{identifier(s.Name, datafile.OffsetColumn)}, internalColumns(s.Name, schema, schema.Key)...)
 	rows := map[int][]parse.Set{} // the columns that one subquery sets, by the first of their items
 	for i, set := range s.sets {
 		if !s.isComputed(set) {
@@ -21,7 +22,7 @@ func (s *searcher) finder() *composed {
 		}
 		if set.Of == 0 {
 			value, exact := s.newValue(set.Text, s.columnOf(set))
-			s.quotients.note(len(items), exact, s.columnOf(set))
+			s.quotients.Note(len(items), exact, s.columnOf(set))
 			items = append(items, value)
 			continue
 		}

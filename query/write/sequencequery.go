@@ -3,16 +3,19 @@ package write
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strconv"
 
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/sequencefunc"
 )
 
 // SelectSequences runs a query that calls sequence functions.
@@ -26,13 +29,11 @@ func (e *Engine) SelectSequences(ctx context.Context, st call.Statement, terms T
 	return held.Send(out, log.Position{})
 }
 
-// sequenceItem begins the names of the columns that sequenceSink replaces.
-const sequenceItem = "_kalam_sequence_"
-
 // queryWithSequences runs q without its uses of sequences. DuckDB returns a list of inputs in place of
 // each such item of the select list, from which a sink computes the value.
 func (s *statement) queryWithSequences(ctx context.Context, q *composed, uses []parse.SequenceUse, out result.Sink) error {
-	sink := &sequenceSink{Sink: out, ctx: ctx, sequencer: sequencer{s, new(s.numbers())}, uses: uses}
+	functions := s.sequencer(new(s.numbers()))
+	sink := functions.NewSink(ctx, uses, out)
 	inner, from := &composed{statement: q.String(), bytes: q.bytes}, 0
 	keep := func(end int) {
 		for _, at := range q.internal {
@@ -45,14 +46,14 @@ func (s *statement) queryWithSequences(ctx context.Context, q *composed, uses []
 	for i, u := range uses {
 		keep(u.Text.Start)
 		if from = u.Text.End; u.Name == "" {
-			n, err := sink.sequencer.resolve(ctx, u.Expr)
+			n, err := functions.Resolve(ctx, u.Expr)
 			if err != nil {
 				return err
 			}
 			inner.WriteString(" " + expr.SQL(n))
 			continue
 		}
-		if err := sink.sequencer.lockNamed(ctx, u.Expr); err != nil {
+		if err := functions.LockNamed(ctx, u.Expr); err != nil {
 			return err
 		}
 		inner.WriteString(" list_value(")
@@ -60,104 +61,47 @@ func (s *statement) queryWithSequences(ctx context.Context, q *composed, uses []
 			inner.clause("CAST((", input)
 			inner.WriteString(") AS VARCHAR), ")
 		}
-		inner.WriteString("'') AS " + sequenceItem + strconv.Itoa(i) + " ")
+		inner.WriteString("'') AS " + sequencefunc.ItemPrefix + strconv.Itoa(i) + " ")
 	}
 	keep(q.Len())
 	err := s.plainQuery(ctx, inner, sink)
-	return cmp.Or(sink.failed, err)
+	return cmp.Or(sink.Err(), err)
 }
 
-// sequenceSink evaluates the items with sequence functions for each row.
-type sequenceSink struct {
-	result.Sink
-	ctx       context.Context //nolint:containedctx // it lives as long as its query
-	sequencer sequencer
-	uses      []parse.SequenceUse
-	items     []expr.Node // by column; nil for those of DuckDB
-	failed    error
+func (s *statement) sequencer(source *drafting.Numbers) sequencefunc.Evaluator {
+	return sequencefunc.Evaluator{Call: s.Call, Materializer: s.Materializer, Sequences: s.Sequences, Locker: s, Source: source}
 }
 
-// Begin implements result.Sink.
-func (k *sequenceSink) Begin(columns []result.Column) error {
-	columns, k.items = slices.Clone(columns), make([]expr.Node, len(columns))
-	for i, u := range k.uses {
-		at := slices.IndexFunc(columns, func(c result.Column) bool { return c.Name == sequenceItem+strconv.Itoa(i) })
-		if at < 0 {
-			continue
-		}
-		n, err := k.sequencer.Fix(withoutSequences(u.Expr))
-		var p *expr.Program
-		if err == nil {
-			p, err = expr.Compile(n, nil)
-		}
-		if k.failed = err; err != nil {
-			return err
-		}
-		columns[at], k.items[at] = result.Column{Name: u.Name, Type: p.Type().String()}, u.Expr
+// numbers returns a source of sequence values for the statement.
+func (s *statement) numbers() drafting.Numbers {
+	return drafting.Numbers{IDs: s.IDs, Catalog: s.Catalog(s.Materializer), Drawn: s.Drawn}
+}
+
+func (s *statement) newDrafter(t *catalog.Table) *drafting.Drafter {
+	d := drafting.NewDrafter(t, s.Caller, s.Now, s.IDs)
+	d.Numbers, d.Defaults = s.numbers(), s.Defaults
+	return d
+}
+
+// defaultFor is defaultNode for one row: it takes the next value if the default is a sequence.
+func (s *statement) defaultFor(c row.Column, numbers *drafting.Numbers) (expr.Node, error) {
+	if local := s.Defaults.Of(&c); local != nil {
+		v, err := local()
+		return expr.Literal{Value: v}, err
 	}
-	return k.Sink.Begin(columns)
-}
-
-// withoutSequences replaces sequence functions with constants of their types.
-func withoutSequences(n expr.Node) expr.Node {
-	return expr.Replace(n, func(n expr.Node) expr.Node {
-		if f, ok := n.(expr.Call); ok && parse.IsSequenceFunction(f.Name) {
-			return sequenceResult(f.Name, datum.IntOf(datum.BigInt, 1))
-		}
-		return nil
-	})
-}
-
-// Row implements result.Sink.
-func (k *sequenceSink) Row(values []datum.Value) error {
-	values = slices.Clone(values)
-	for at, n := range k.items {
-		if n == nil {
-			continue
-		}
-		n = expr.Rewrite(n, func(n expr.Node) expr.Node {
-			if c, ok := n.(expr.Column); ok && values[at].Kind() == datum.List {
-				if i, err := strconv.Atoi(c.Name); err == nil && i < len(values[at].List()) {
-					return expr.Literal{Value: values[at].List()[i]}
-				}
-			}
-			return n
-		})
-		if n, k.failed = k.sequencer.resolve(k.ctx, n); k.failed == nil {
-			values[at], k.failed = k.sequencer.Constant(n)
-		}
-		if k.failed != nil {
-			return k.failed
-		}
+	if c.Sequence() == "" {
+		return defaultNode(c), nil
 	}
-	return k.Sink.Row(values)
+	v, err := numbers.Next(c.Sequence())
+	return expr.Literal{Value: v}, err
 }
 
-// constant evaluates a value of VALUES for a column of type t.
-func (in *inserter) constant(ctx context.Context, budget *meter.Budget, n expr.Node, t datum.Type) (datum.Value, error) {
-	if v, ok := in.PlainValue(n); ok && v.Kind() == t.Kind {
-		return v, nil
+// AwaitLock implements sequencefunc.Locker. Only a transaction keeps the lock.
+func (s *statement) AwaitLock(ctx context.Context, c lock.Claim) error {
+	if x := s.Interactive(); x != nil {
+		return x.Lock(ctx, c)
 	}
-	n, err := sequencer{in.statement, &in.drafter.Numbers}.resolve(ctx, n)
-	if err != nil {
-		return datum.Value{}, err
-	}
-	return in.ConstantWithin(budget, expr.ForColumn(n, t))
-}
-
-// needsDuckDB reports whether package expr lacks a function in VALUES. Finding that out while the rows
-// are drafted would waste the sequence values of the earlier rows.
-func (in *inserter) needsDuckDB() bool {
-	budget := meter.DefaultBudget()
-	return slices.ContainsFunc(in.Rows, func(values []expr.Node) bool {
-		budget.Over(nil)
-		return slices.ContainsFunc(values, func(n expr.Node) bool {
-			switch n.(type) {
-			case nil, expr.Literal, expr.Param:
-				return false
-			}
-			_, err := in.ConstantWithin(budget, withoutSequences(n))
-			return needsQuery(err)
-		})
-	})
+	pass, err := s.Materializer.Locks().Admit(ctx, []*mutation.Batch{{Caller: s.Caller.Name}}, func() []lock.Claim { return []lock.Claim{c} }, c)
+	pass.Done(ctx)
+	return err
 }

@@ -8,11 +8,14 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/queue"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/privilege"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // Take leases due jobs of a queue. Whenever there are none it calls wait, which reports whether to
@@ -51,13 +54,13 @@ func (e *Engine) DescribeTake(st call.Statement, take parse.Take) ([]result.Colu
 	if err != nil {
 		return nil, err
 	}
-	return w.returning.columns, nil
+	return w.returning.Columns, nil
 }
 
 // taking checks the privileges for one attempt.
 func (s *statement) taking(take parse.Take) (*writing, error) {
 	c := s.Catalog(s.Materializer)
-	t, err := s.Table(c, take.Queue, Needs(take))
+	t, err := s.Table(c, take.Queue, privilege.Needs(take))
 	switch {
 	case err != nil:
 		return nil, err
@@ -67,7 +70,7 @@ func (s *statement) taking(take parse.Take) (*writing, error) {
 	case !authorize.For(c, s.Caller).ShowsAllRows(t):
 		return nil, problem.New(problem.Forbidden, "TAKE is not possible for a user to whom the row security of %s applies", t.QualifiedName())
 	}
-	s.permit = s.Policies.Permit(c, s.Caller, t, Needs(take))
-	ret, err := s.returning(t, []parse.SelectItem{{Star: true}, {Expr: expr.Column{Name: offsetColumn}}})
+	s.permit = s.Policies.Permit(c, s.Caller, t, privilege.Needs(take))
+	ret, err := returning.Compile(s.Statement, t, []parse.SelectItem{{Star: true}, {Expr: expr.Column{Name: datafile.OffsetColumn}}}, nil)
 	return &writing{statement: s, table: t, returning: ret}, err
 }

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // Transaction collects the changes of the statements between BEGIN and COMMIT in one batch. It is
@@ -70,7 +71,7 @@ type heldResult struct {
 
 	write     bool
 	table     *catalog.Table
-	returning *returning
+	returning *returning.Clause
 	from, to  int  // range of its mutations in the batch
 	silent    int  // as in proposal
 	moves     bool // as in proposal
@@ -112,7 +113,7 @@ func (x *Transaction) End(s result.Summary) error {
 
 // add adds the changes of a statement as the row policies allow them. searched says that they
 // expect the versions that a query has read.
-func (x *Transaction) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
+func (x *Transaction) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning.Clause, searched bool) error {
 	if x.interactive != nil {
 		return x.interactive.add(ctx, s, t, b, ret, searched)
 	}
@@ -137,13 +138,13 @@ func (x *Transaction) add(ctx context.Context, s *statement, t *catalog.Table, b
 
 // guard applies the row policies to the mutations of b, and pins the rows that the statement or the
 // policies have read.
-func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, returning, searched bool) error {
+func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, returns, searched bool) error {
 	for i := range b.Mutations {
 		if m := &b.Mutations[i]; searched && m.Version != mutation.AnyVersion {
 			x.changes.Pin(m)
 		}
 	}
-	kind := policy.Kind{Reads: returning || b.probes, Moves: b.moves, CatchUp: s.CatchUp, Frozen: b.bounds}
+	kind := policy.Kind{Reads: returns || b.probes, Moves: b.moves, CatchUp: s.CatchUp, Frozen: b.bounds}
 	guarded, err := s.policies().Guard(ctx, s.Caller, &b.Batch, kind, s.Now)
 	if problem.Is(err, problem.Timeout) {
 		return err

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // These are the largest batches of a statement that searches for its rows. A larger statement moves to
@@ -51,7 +52,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 	if err != nil {
 		return err
 	}
-	ret, err := s.returning(t, st.Returning)
+	ret, err := returning.Compile(s.Statement, t, st.Returning, nil)
 	if err != nil {
 		return err
 	}
@@ -87,7 +88,7 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 	if err != nil {
 		return err
 	}
-	ret, err := s.returning(t, st.Returning)
+	ret, err := returning.Compile(s.Statement, t, st.Returning, nil)
 	if err != nil {
 		return err
 	}
@@ -105,5 +106,5 @@ func (s *statement) expectedIn(t *catalog.Table, where expr.Node) (expr.Node, ex
 	if !mentionsOffset(where) {
 		return where, expectation{}, nil
 	}
-	return s.expected(s.Widen(where, changeFields(t.Schema())))
+	return s.expected(s.Widen(where, returning.Fields(t.Schema())))
 }

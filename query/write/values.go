@@ -2,13 +2,18 @@ package write
 
 import (
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/write/privilege"
+	"kalamlog.dev/kalam/query/write/quotient"
+	"kalamlog.dev/kalam/query/write/sequencefunc"
 )
 
 // draftValues adds the mutations of VALUES of which only DuckDB can compute some. DuckDB would give
@@ -21,7 +26,7 @@ func (in *inserter) draftValues(ctx context.Context, rows [][]parse.Clause) erro
 	trees := sqltree.TreeOf(in.Select.Tree)
 	var asked []*sqltree.Node
 	var wanted []*datum.Value
-	var exact quotients
+	var exact quotient.Columns
 	values, budget := make([][]datum.Value, len(rows)), meter.DefaultBudget()
 	for i, row := range rows {
 		values[i] = make([]datum.Value, len(row))
@@ -34,7 +39,7 @@ func (in *inserter) draftValues(ctx context.Context, rows [][]parse.Clause) erro
 				continue
 			}
 			value, quotient := in.newValue(part, column)
-			exact.note(len(wanted), quotient, column)
+			exact.Note(len(wanted), quotient, column)
 			asked, wanted = append(asked, value), append(wanted, &values[i][j])
 		}
 	}
@@ -78,13 +83,13 @@ func (in *inserter) expression(value parse.Clause) (_ expr.Node, ok bool) {
 }
 
 // ask evaluates values with a query of one row, and stores them in wanted.
-func (in *inserter) ask(ctx context.Context, values []*sqltree.Node, exact quotients, wanted []*datum.Value) error {
+func (in *inserter) ask(ctx context.Context, values []*sqltree.Node, exact quotient.Columns, wanted []*datum.Value) error {
 	if len(wanted) == 0 {
 		return nil
 	}
 	q := in.compose(in.allRows(in.With, sqltree.Query.Of(sqltree.Values.Of(sqltree.Group.Of(values...)))))
 	return in.query(ctx, q, result.Rows(func(row []datum.Value) error {
-		row, err := exact.resolve(row)
+		row, err := exact.Resolve(row)
 		if err == nil {
 			row, err = result.Keep(row)
 		}
@@ -93,4 +98,56 @@ func (in *inserter) ask(ctx context.Context, values []*sqltree.Node, exact quoti
 		}
 		return err
 	}))
+}
+
+// mayWrite checks the columns of an INSERT whose query returns count columns. Without a list of
+// columns they are not known before.
+func (in *inserter) mayWrite(count int) error {
+	n := privilege.ColumnNeeds{Schema: in.schema}
+	for _, place := range in.places[:count] {
+		n.Inserted = append(n.Inserted, in.schema.Columns[place].Name)
+	}
+	if in.Replace {
+		n.Replaces(n.Inserted)
+	}
+	return n.Require(in.may)
+}
+
+// checkGenerated applies OVERRIDING to a value for a column with a sequence or an expression.
+func (in *inserter) checkGenerated(place int) error {
+	c := &in.schema.Columns[place]
+	if c.Identity() != "" && (in.OverridesUser || in.OverridesSystem) {
+		in.set[place] = in.OverridesSystem
+		return nil
+	}
+	return drafting.CheckAssignable(c)
+}
+
+// constant evaluates a value of VALUES for a column of type t.
+func (in *inserter) constant(ctx context.Context, budget *meter.Budget, n expr.Node, t datum.Type) (datum.Value, error) {
+	if v, ok := in.PlainValue(n); ok && v.Kind() == t.Kind {
+		return v, nil
+	}
+	n, err := in.sequencer(&in.drafter.Numbers).Resolve(ctx, n)
+	if err != nil {
+		return datum.Value{}, err
+	}
+	return in.ConstantWithin(budget, expr.ForColumn(n, t))
+}
+
+// needsDuckDB reports whether package expr lacks a function in VALUES. Finding that out while the rows
+// are drafted would waste the sequence values of the earlier rows.
+func (in *inserter) needsDuckDB() bool {
+	budget := meter.DefaultBudget()
+	return slices.ContainsFunc(in.Rows, func(values []expr.Node) bool {
+		budget.Over(nil)
+		return slices.ContainsFunc(values, func(n expr.Node) bool {
+			switch n.(type) {
+			case nil, expr.Literal, expr.Param:
+				return false
+			}
+			_, err := in.ConstantWithin(budget, sequencefunc.WithoutSequences(n))
+			return needsQuery(err)
+		})
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // errVanished reports that a row was deleted during a wait for its lock. It may have got another key,
@@ -75,7 +76,7 @@ func (e *Engine) deletedSince(at mutation.Address, since log.Offset) (bool, erro
 		return true, err
 	}
 	for offset := log.Offset(version); offset >= since; {
-		c, unread := new(ChangeReader).Read(e.Log, mutation.Applied{Partition: at.Partition, Offset: offset}, false)
+		c, unread := new(returning.ChangeReader).Read(e.Log, mutation.Applied{Partition: at.Partition, Offset: offset}, false)
 		if unread != nil || !c.HasPrevious {
 			return true, nil //nolint:nilerr // in doubt, the search is repeated
 		}

@@ -76,3 +76,15 @@ func Rename(n Node, name, to string) Node {
 		return n
 	})
 }
+
+// ColumnsIn returns the names of the columns that an expression uses.
+func ColumnsIn(n Node) []string {
+	var names []string
+	Rewrite(n, func(n Node) Node {
+		if c, ok := n.(Column); ok {
+			names = append(names, c.Name)
+		}
+		return n
+	})
+	return names
+}

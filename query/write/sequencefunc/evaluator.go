@@ -1,4 +1,6 @@
-package write
+// Package sequencefunc evaluates nextval and the other sequence functions, in values and in the rows
+// of a query.
+package sequencefunc
 
 import (
 	"context"
@@ -13,33 +15,28 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/lock"
-	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// numbers returns a source of sequence values for the statement.
-func (s *statement) numbers() drafting.Numbers {
-	return drafting.Numbers{IDs: s.IDs, Catalog: s.Catalog(s.Materializer), Drawn: s.Drawn}
+// Evaluator evaluates sequence functions.
+type Evaluator struct {
+	*call.Call
+	Materializer *materializer.Materializer
+	Sequences    *sequence.Service
+	Locker       Locker
+	Source       *drafting.Numbers
 }
 
-func (s *statement) newDrafter(t *catalog.Table) *drafting.Drafter {
-	d := drafting.NewDrafter(t, s.Caller, s.Now, s.IDs)
-	d.Numbers, d.Defaults = s.numbers(), s.Defaults
-	return d
+// Locker waits for the locks of a statement.
+type Locker interface {
+	AwaitLock(ctx context.Context, c lock.Claim) error
 }
 
-// sequencer evaluates sequence functions.
-type sequencer struct {
-	*statement
-	source *drafting.Numbers
-}
-
-// resolve returns n with the results of its sequence functions. It calls all of them, also those in a
+// Resolve returns n with the results of its sequence functions. It calls all of them, also those in a
 // branch that is not taken, so setval must be the whole expression.
-func (s sequencer) resolve(ctx context.Context, n expr.Node) (_ expr.Node, err error) {
+func (s Evaluator) Resolve(ctx context.Context, n expr.Node) (_ expr.Node, err error) {
 	switch n.(type) {
 	case expr.Literal, expr.Param:
 		return n, nil
@@ -77,7 +74,7 @@ func sequenceResult(function string, v datum.Value) expr.Node {
 	return expr.Cast{X: expr.Literal{Value: v}, Type: datum.Type{Kind: kind}}
 }
 
-func (s sequencer) arguments(f expr.Call) (args []datum.Value, err error) {
+func (s Evaluator) arguments(f expr.Call) (args []datum.Value, err error) {
 	kinds := []datum.Kind{datum.Text}
 	switch f.Name {
 	case "lastval":
@@ -101,7 +98,7 @@ func (s sequencer) arguments(f expr.Call) (args []datum.Value, err error) {
 	return args, err
 }
 
-func (s sequencer) evaluate(ctx context.Context, f expr.Call) (null datum.Value, err error) {
+func (s Evaluator) evaluate(ctx context.Context, f expr.Call) (null datum.Value, err error) {
 	args, err := s.arguments(f)
 	if err != nil || slices.ContainsFunc(args, func(v datum.Value) bool { return v.IsNull() }) {
 		return null, err
@@ -109,7 +106,7 @@ func (s sequencer) evaluate(ctx context.Context, f expr.Call) (null datum.Value,
 	var name parse.TableName
 	if len(args) > 0 {
 		name, err = parse.NameIn(args[0].Str())
-	} else if q := s.source.Catalog.SequenceByID(s.Drawn.Last); q != nil {
+	} else if q := s.Source.Catalog.SequenceByID(s.Drawn.Last); q != nil {
 		name = parse.TableName{Namespace: q.Namespace, Name: q.Name}
 	} else {
 		err = problem.New(problem.WrongState, "lastval is not yet defined in this session")
@@ -117,7 +114,7 @@ func (s sequencer) evaluate(ctx context.Context, f expr.Call) (null datum.Value,
 	if err != nil {
 		return null, err
 	}
-	if name.Namespace == "public" && !s.source.Catalog.HasNamespace(name.Namespace) { // as PostgreSQL's clients call it
+	if name.Namespace == "public" && !s.Source.Catalog.HasNamespace(name.Namespace) { // as PostgreSQL's clients call it
 		name.Namespace = catalog.DefaultNamespace
 	}
 	switch f.Name {
@@ -130,16 +127,16 @@ func (s sequencer) evaluate(ctx context.Context, f expr.Call) (null datum.Value,
 		if err != nil {
 			return null, err
 		}
-		return s.source.Next(q.ID)
+		return s.Source.Next(q.ID)
 	}
 	return s.current(name)
 }
 
-func (s sequencer) find(name parse.TableName, a identity.Access) (*catalog.Sequence, error) {
-	return authorize.For(s.source.Catalog, s.Caller).SequenceFor(a, s.NamespaceOf(name), name.Name)
+func (s Evaluator) find(name parse.TableName, a identity.Access) (*catalog.Sequence, error) {
+	return authorize.For(s.Source.Catalog, s.Caller).SequenceFor(a, s.NamespaceOf(name), name.Name)
 }
 
-func (s sequencer) current(name parse.TableName) (datum.Value, error) {
+func (s Evaluator) current(name parse.TableName) (datum.Value, error) {
 	q, err := s.find(name, identity.Select|identity.Insert)
 	if err != nil {
 		return datum.Value{}, err
@@ -151,13 +148,13 @@ func (s sequencer) current(name parse.TableName) (datum.Value, error) {
 	return datum.IntOf(datum.BigInt, v), err
 }
 
-func (s sequencer) set(ctx context.Context, name parse.TableName, p sequence.Position) error {
+func (s Evaluator) set(ctx context.Context, name parse.TableName, p sequence.Position) error {
 	q, err := s.findLocked(ctx, name, identity.Update)
 	if err == nil {
 		err = s.Drawn.CheckUsable(q, s.Materializer.Catalog())
 	}
 	if err == nil {
-		s.source.Forget()
+		s.Source.Forget()
 		err = s.Sequences.Set(ctx, q, p)
 	}
 	if err == nil && p.Called {
@@ -166,8 +163,8 @@ func (s sequencer) set(ctx context.Context, name parse.TableName, p sequence.Pos
 	return err
 }
 
-func (s sequencer) serialSequence(table parse.TableName, column string) (null datum.Value, err error) {
-	t, err := s.Known(s.source.Catalog, table)
+func (s Evaluator) serialSequence(table parse.TableName, column string) (null datum.Value, err error) {
+	t, err := s.Known(s.Source.Catalog, table)
 	if err != nil {
 		return null, err
 	}
@@ -175,7 +172,7 @@ func (s sequencer) serialSequence(table parse.TableName, column string) (null da
 	if !ok {
 		return null, call.UnknownColumn(t.Fields(), column, 0)
 	}
-	for _, q := range s.source.Catalog.SequencesOf(t) {
+	for _, q := range s.Source.Catalog.SequencesOf(t) {
 		if q.Column == t.Schema().Columns[place].ID {
 			return datum.TextOf(parse.QuotedName(q.Namespace, q.Name)), nil
 		}
@@ -183,56 +180,23 @@ func (s sequencer) serialSequence(table parse.TableName, column string) (null da
 	return null, nil
 }
 
-// checkGenerated applies OVERRIDING to a value for a column with a sequence or an expression.
-func (in *inserter) checkGenerated(place int) error {
-	c := &in.schema.Columns[place]
-	if c.Identity() != "" && (in.OverridesUser || in.OverridesSystem) {
-		in.set[place] = in.OverridesSystem
-		return nil
-	}
-	return drafting.CheckAssignable(c)
-}
-
-// defaultFor is defaultNode for one row: it takes the next value if the default is a sequence.
-func (s *statement) defaultFor(c row.Column, numbers *drafting.Numbers) (expr.Node, error) {
-	if local := s.Defaults.Of(&c); local != nil {
-		v, err := local()
-		return expr.Literal{Value: v}, err
-	}
-	if c.Sequence() == "" {
-		return defaultNode(c), nil
-	}
-	v, err := numbers.Next(c.Sequence())
-	return expr.Literal{Value: v}, err
-}
-
 // findLocked is like find, but first waits for a transaction that has altered the sequence.
-func (s sequencer) findLocked(ctx context.Context, name parse.TableName, a identity.Access) (*catalog.Sequence, error) {
+func (s Evaluator) findLocked(ctx context.Context, name parse.TableName, a identity.Access) (*catalog.Sequence, error) {
 	for {
 		q, err := s.find(name, a)
-		if err != nil || slices.Contains(s.source.Awaited, q.ID) {
+		if err != nil || slices.Contains(s.Source.Awaited, q.ID) {
 			return q, err
 		}
-		if err := s.await(ctx, materializer.SequenceClaim(q, lock.KeyShare)); err != nil {
+		if err := s.Locker.AwaitLock(ctx, materializer.SequenceClaim(q, lock.KeyShare)); err != nil {
 			return nil, err
 		}
-		s.source.Awaited, s.source.Catalog = append(s.source.Awaited, q.ID), s.Catalog(s.Materializer)
+		s.Source.Awaited, s.Source.Catalog = append(s.Source.Awaited, q.ID), s.Catalog(s.Materializer)
 	}
 }
 
-// await waits for a lock. Only a transaction keeps it.
-func (s sequencer) await(ctx context.Context, c lock.Claim) error {
-	if x := s.Interactive(); x != nil {
-		return x.Lock(ctx, c)
-	}
-	pass, err := s.Materializer.Locks().Admit(ctx, []*mutation.Batch{{Caller: s.Caller.Name}}, func() []lock.Claim { return []lock.Claim{c} }, c)
-	pass.Done(ctx)
-	return err
-}
-
-// lockNamed waits for the sequences that n changes and names with constants, so that its query does
+// LockNamed waits for the sequences that n changes and names with constants, so that its query does
 // not occupy DuckDB while it waits. The evaluation of n reports invalid names.
-func (s sequencer) lockNamed(ctx context.Context, n expr.Node) (err error) {
+func (s Evaluator) LockNamed(ctx context.Context, n expr.Node) (err error) {
 	expr.Rewrite(n, func(n expr.Node) expr.Node {
 		f, ok := n.(expr.Call)
 		if !ok || err != nil || len(f.Args) == 0 || f.Name != "nextval" && f.Name != "setval" {
@@ -247,7 +211,7 @@ func (s sequencer) lockNamed(ctx context.Context, n expr.Node) (err error) {
 }
 
 // constantName returns the name in n if that is a constant, and the caller may use its sequence.
-func (s sequencer) constantName(n expr.Node) (name parse.TableName, ok bool) {
+func (s Evaluator) constantName(n expr.Node) (name parse.TableName, ok bool) {
 	v, err := s.Constant(n)
 	if err != nil || v.Kind() != datum.Text {
 		return name, false

@@ -1,4 +1,5 @@
-package write
+// Package privilege derives from a parsed write the privileges that it needs on its table and columns.
+package privilege
 
 import (
 	"slices"
@@ -18,9 +19,9 @@ func Needs(st parse.Statement) identity.Access {
 	case parse.Insert:
 		return needsOfInsert(&st)
 	case parse.Update:
-		return identity.Update | reads(st.Search.Beyond || len(st.Returning) > 0 || usesColumns(st.Where) || setsFromColumns(st.Set))
+		return identity.Update | reads(st.Search.Beyond || len(st.Returning) > 0 || UsesColumns(st.Where) || setsFromColumns(st.Set))
 	case parse.Delete:
-		return identity.Delete | reads(st.Search.Beyond || len(st.Returning) > 0 || usesColumns(st.Where))
+		return identity.Delete | reads(st.Search.Beyond || len(st.Returning) > 0 || UsesColumns(st.Where))
 	case parse.Merge:
 		return needsOfMerge(&st)
 	case parse.Take:
@@ -44,7 +45,7 @@ func needsOfInsert(st *parse.Insert) identity.Access {
 		return needs | identity.Update
 	}
 	if st.OnConflict == parse.ConflictUpdate {
-		needs |= identity.Update | reads(usesColumns(st.UpdateWhere) || setsFromColumns(st.Update))
+		needs |= identity.Update | reads(UsesColumns(st.UpdateWhere) || setsFromColumns(st.Update))
 	}
 	return needs
 }
@@ -67,11 +68,11 @@ func needsOfMerge(st *parse.Merge) identity.Access {
 
 // setsFromColumns reports whether a SET clause reads columns of the table.
 func setsFromColumns(sets []parse.Set) bool {
-	return slices.ContainsFunc(sets, func(s parse.Set) bool { return s.Beyond || s.Of > 0 || usesColumns(s.Value) })
+	return slices.ContainsFunc(sets, func(s parse.Set) bool { return s.Beyond || s.Of > 0 || UsesColumns(s.Value) })
 }
 
-// usesColumns reports whether an expression reads columns of the table. The columns of excluded are
+// UsesColumns reports whether an expression reads columns of the table. The columns of excluded are
 // the client's own values.
-func usesColumns(n expr.Node) bool {
-	return slices.ContainsFunc(columnsIn(n), func(name string) bool { return !strings.HasPrefix(name, excludedPrefix) })
+func UsesColumns(n expr.Node) bool {
+	return slices.ContainsFunc(expr.ColumnsIn(n), func(name string) bool { return !strings.HasPrefix(name, parse.ExcludedPrefix) })
 }

@@ -1,4 +1,5 @@
-package write
+// Package quotient keeps a division exact when DuckDB computes the value for an exact column.
+package quotient
 
 import (
 	"slices"
@@ -16,11 +17,11 @@ import (
 // expr.ForColumn computes, the query returns such a value as a list of texts: the index of the formula
 // that applies, DuckDB's result, its type, and the operands, of which those that are floats are NULL.
 
-// quotient has the formulas of a value for a column. It is nil if the query returns the value itself.
-type quotient []*parse.Formula
+// Formulas has the formulas of a value for a column. It is nil if the query returns the value itself.
+type Formulas []*parse.Formula
 
-// quotientOf returns the formulas of a value if it divides and its column holds exact numbers.
-func quotientOf(text string, value parse.Part, column row.Column) quotient {
+// Of returns the formulas of a value if it divides and its column holds exact numbers.
+func Of(text string, value parse.Part, column row.Column) Formulas {
 	// Operands are repeated, which a parameter ? cannot be.
 	if written := value.Of(text); !expr.IsExactColumn(column.Type) || !strings.Contains(written, "/") || strings.Contains(written, "?") {
 		return nil
@@ -33,11 +34,11 @@ func quotientOf(text string, value parse.Part, column row.Column) quotient {
 	return all
 }
 
-// lists returns the value with a list in place of each formula.
-func (fs quotient) lists(s *statement, value parse.Part) *sqltree.Node {
+// Lists returns the value with a list in place of each formula.
+func (fs Formulas) Lists(text string, value parse.Part) *sqltree.Node {
 	var pieces []*sqltree.Node
 	around := func(before string, p parse.Part, after string) {
-		pieces = append(pieces, word(before), s.excerpt(parse.Clause{Part: p}), word(after))
+		pieces = append(pieces, sqltree.Word.With(before), sqltree.ExcerptOf(text, parse.Clause{Part: p}), sqltree.Word.With(after))
 	}
 	at := value.Start
 	for i, f := range fs {
@@ -53,14 +54,14 @@ func (fs quotient) lists(s *statement, value parse.Part) *sqltree.Node {
 			around(", CASE WHEN typeof((", operand, ")) NOT IN ('DOUBLE', 'FLOAT')")
 			around(" THEN (", operand, ")::VARCHAR END")
 		}
-		pieces, at = append(pieces, word("] END ")), f.Text.End
+		pieces, at = append(pieces, sqltree.Word.With("] END ")), f.Text.End
 	}
 	around("", parse.Part{Start: at, End: value.End}, "")
 	return sqltree.Joined.Of(pieces...)
 }
 
 // value returns the value for a column of type t, given what the query has returned for it.
-func (fs quotient) value(v datum.Value, t datum.Type) (datum.Value, error) {
+func (fs Formulas) value(v datum.Value, t datum.Type) (datum.Value, error) {
 	if v.Kind() != datum.List {
 		return v, nil
 	}
@@ -80,24 +81,24 @@ func (fs quotient) value(v datum.Value, t datum.Type) (datum.Value, error) {
 	return datum.Convert(inexact, datum.Type{Kind: datum.Double})
 }
 
-// quotients has those columns of a query that are lists in place of values.
-type quotients []quotientColumn
+// Columns has those columns of a query that are lists in place of values.
+type Columns []quotientColumn
 
 type quotientColumn struct {
-	quotient
+	Formulas
 	index  int
 	column row.Column
 }
 
-// note adds the column of the query with an index, unless it is the value itself.
-func (qs *quotients) note(index int, q quotient, column row.Column) {
+// Note adds the column of the query with an index, unless it is the value itself.
+func (qs *Columns) Note(index int, q Formulas, column row.Column) {
 	if q != nil {
 		*qs = append(*qs, quotientColumn{q, index, column})
 	}
 }
 
-// resolve returns a row of the query with values in place of the lists.
-func (qs *quotients) resolve(row []datum.Value) (_ []datum.Value, err error) {
+// Resolve returns a row of the query with values in place of the lists.
+func (qs *Columns) Resolve(row []datum.Value) (_ []datum.Value, err error) {
 	if len(*qs) > 0 {
 		row = slices.Clone(row)
 	}

@@ -1,4 +1,4 @@
-package write
+package returning
 
 import (
 	"kalamlog.dev/kalam/internal/problem"

@@ -1,6 +1,8 @@
-package write
+// Package returning evaluates RETURNING on the changes of a write, and reads them from the log.
+package returning
 
 import (
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/format/size"
@@ -9,36 +11,33 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
 
-// returning is a compiled RETURNING clause.
-type returning struct {
-	columns  []result.Column
+// Clause is a compiled RETURNING clause.
+type Clause struct {
+	Columns  []result.Column
 	programs []*expr.Program
 	budget   *meter.Budget // for compiling them, and then for each row
 	limit    int           // bytes of one row
 	fields   []datum.Field // columns that the clause may use
-	items    []parse.SelectItem
-	// others has, for each mutation of the batch, the values of other tables' columns. It is nil if
+	Items    []parse.SelectItem
+	// Others has, for each mutation of the batch, the values of other tables' columns. It is nil if
 	// the clause uses none.
-	others [][]datum.Value
+	Others [][]datum.Value
 }
 
-// returning compiles a RETURNING clause. It returns nil if there is none.
-func (s *statement) returning(t *catalog.Table, items []parse.SelectItem) (*returning, error) {
-	return s.returningWith(t, items, nil)
-}
-
-// returningWith compiles a RETURNING clause that may also use others, which are columns of other
-// tables.
-func (s *statement) returningWith(t *catalog.Table, items []parse.SelectItem, others []datum.Field) (*returning, error) {
+// Compile compiles a RETURNING clause that may also use others, which are columns of other
+// tables. It returns nil if there is no clause.
+func Compile(s call.Statement, t *catalog.Table, items []parse.SelectItem, others []datum.Field) (*Clause, error) {
 	if len(items) == 0 {
 		return nil, nil //nolint:nilnil // no clause is not an error
 	}
-	r := &returning{fields: append(changeFields(t.Schema()), others...), budget: meter.DefaultBudget(), limit: s.RowLimit(), items: items}
+	r := &Clause{fields: append(Fields(t.Schema()), others...), budget: meter.DefaultBudget(), limit: s.RowLimit(), Items: items}
 	for _, item := range items {
 		if !item.Star {
 			if err := r.add(s, item.Expr, item.Alias); err != nil {
@@ -58,7 +57,7 @@ func (s *statement) returningWith(t *catalog.Table, items []parse.SelectItem, ot
 	return r, nil
 }
 
-func (r *returning) add(s *statement, n expr.Node, alias string) error {
+func (r *Clause) add(s call.Statement, n expr.Node, alias string) error {
 	fixed, err := s.Fix(s.Widen(n, r.fields))
 	if err != nil {
 		return err
@@ -74,15 +73,15 @@ func (r *returning) add(s *statement, n expr.Node, alias string) error {
 		alias = nameOf(n)
 	}
 	r.programs = append(r.programs, program)
-	r.columns = append(r.columns, result.Column{Name: alias, Type: program.Type().Shown().String()})
+	r.Columns = append(r.Columns, result.Column{Name: alias, Type: program.Type().Shown().String()})
 	return nil
 }
 
-// checkUncommitted refuses the columns whose values are known only after the commit. r may be nil.
-func (r *returning) checkUncommitted() error {
-	for i := 0; r != nil && i < len(r.items); i++ {
-		for _, name := range columnsIn(r.items[i].Expr) {
-			if name == offsetColumn || name == "_timestamp" {
+// CheckUncommitted refuses the columns whose values are known only after the commit. r may be nil.
+func (r *Clause) CheckUncommitted() error {
+	for i := 0; r != nil && i < len(r.Items); i++ {
+		for _, name := range expr.ColumnsIn(r.Items[i].Expr) {
+			if name == datafile.OffsetColumn || name == "_timestamp" {
 				return problem.New(problem.Unsupported, "%s is not known before the transaction commits", name).WithHint("read it after COMMIT")
 			}
 		}
@@ -90,12 +89,12 @@ func (r *returning) checkUncommitted() error {
 	return nil
 }
 
-// changeFields returns the columns that RETURNING may use: those of the table, _partition, _offset
+// Fields returns the columns that RETURNING may use: those of the table, _partition, _offset
 // and _timestamp. _offset is the new version of the row.
-func changeFields(s *row.Schema) []datum.Field {
+func Fields(s *row.Schema) []datum.Field {
 	return append(s.Fields(),
 		datum.Field{Name: "_partition", Type: datum.Type{Kind: datum.Integer}},
-		datum.Field{Name: offsetColumn, Type: datum.Type{Kind: datum.BigInt}},
+		datum.Field{Name: datafile.OffsetColumn, Type: datum.Type{Kind: datum.BigInt}},
 		datum.Field{Name: "_timestamp", Type: datum.Type{Kind: datum.TimestampTZ}})
 }
 
@@ -135,11 +134,13 @@ func nameOf(n expr.Node) string {
 	return expr.SQL(n)
 }
 
-// values evaluates the clause for the row after a change. For a delete it uses the row before it.
-func (r *returning) values(changed changedRow, place int) (_ []datum.Value, err error) {
+// Values evaluates the clause for the row after a change. For a delete it uses the row before it.
+// columns is the width of that row, and place is that of its mutation.
+func (r *Clause) Values(of datum.Row, columns int, c row.Change, place int) (_ []datum.Value, err error) {
+	changed := changedRow{Row: of, columns: columns, change: c}
 	values := make([]datum.Value, len(r.programs))
-	if r.others != nil {
-		changed.others = r.others[place]
+	if r.Others != nil {
+		changed.others = r.Others[place]
 	}
 	r.budget.Reset(meter.AllowanceOf(meter.DefaultSteps))
 	over, room := r.budget.Over(&changed), r.limit
@@ -156,4 +157,12 @@ func (r *returning) values(changed changedRow, place int) (_ []datum.Value, err 
 		}
 	}
 	return values, nil
+}
+
+// CanFail reports whether the clause, which may be nil, has more than plain columns.
+func (r *Clause) CanFail() bool {
+	return r != nil && slices.ContainsFunc(r.Items, func(item parse.SelectItem) bool {
+		_, plain := item.Expr.(expr.Column)
+		return !plain && !item.Star
+	})
 }
