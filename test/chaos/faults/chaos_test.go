@@ -140,3 +140,22 @@ func TestRunNeedsSandbox(t *testing.T) {
 		t.Error("a fault that does not exist is run")
 	}
 }
+
+func TestCoverage(t *testing.T) {
+	t.Parallel()
+	var r Report
+	appends := []history.ListStep{{Appended: true}}
+	for i, ops := range [][]history.Op{
+		{{Kind: history.Deliver, Outcome: history.Info}, {Kind: history.Lists, Outcome: history.Fail, Lists: appends}, {Kind: history.Lists, Outcome: history.OK}},
+		{{Kind: history.Deliver, Outcome: history.OK}},
+		{{Kind: history.Lists, Outcome: history.OK, Lists: appends}},
+	} {
+		var round, last Result
+		round.measure(ops, check.Fault{}, nil)
+		r.add(round)
+		r.checkCoverage(&last)
+		if len(last.Violations) != 2-i || len(last.Notes) != i {
+			t.Errorf("after round %d: %s", i+1, last.details())
+		}
+	}
+}

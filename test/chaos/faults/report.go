@@ -49,7 +49,7 @@ func (r *Result) measure(ops []history.Op, window check.Fault, logs map[string]h
 	r.Succeeded = map[history.Kind]int{}
 	for i := range ops {
 		r.Outcomes[ops[i].Outcome]++
-		if ops[i].Outcome == history.OK {
+		if ops[i].Counts() {
 			r.Succeeded[ops[i].Kind]++
 		}
 		if ops[i].Retried != "" {

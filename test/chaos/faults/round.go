@@ -69,6 +69,7 @@ func (x *round) play(ctx context.Context) (err error) {
 		return err
 	}
 	x.settle(ctx, t.calm)
+	x.awaitRequired(ctx)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -94,10 +95,8 @@ func (x *round) play(ctx context.Context) (err error) {
 
 // startViews starts the clients of the views and the queue, unless a node awaits its upgrade.
 func (x *round) startViews(ctx context.Context) error {
-	for _, n := range x.run.cluster.Nodes() {
-		if n.Setup.Previous || n.Setup.FeatureVersion > 0 {
-			return nil
-		}
+	if !x.run.isUpgraded() {
+		return nil
 	}
 	return x.load.StartViews(ctx)
 }

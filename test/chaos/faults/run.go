@@ -167,6 +167,11 @@ func (r *run) all(ctx context.Context, chosen []*fault) error {
 	return r.finish(ctx, before)
 }
 
+// isUpgraded reports whether all nodes have the newest features.
+func (r *run) isUpgraded() bool {
+	return !slices.ContainsFunc(r.cluster.Nodes(), func(n *cluster.Node) bool { return n.Setup.Previous || n.Setup.FeatureVersion > 0 })
+}
+
 // keptRounds is the number of finished rounds, besides the first, whose tables are kept. Each table
 // adds files that every replacement of a node must copy, check and sync on the slow test disks.
 const keptRounds = 2
@@ -245,6 +250,7 @@ func (r *run) finish(ctx context.Context, before []check.Usage) error {
 		}
 		wait(ctx, time.Second)
 	}
+	r.report.checkCoverage(&result)
 	if err := r.cluster.Stop(ctx); err != nil {
 		result.violate("clean exit", "%v", err)
 	}

@@ -82,6 +82,13 @@ func (r *Recorder) AckedSince(moment int64, tables ...string) bool {
 	return true
 }
 
+// HasCommitted reports whether an operation of a kind has succeeded; see Op.Counts.
+func (r *Recorder) HasCommitted(kind Kind) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.ops, func(op *Op) bool { return op.Counts() && op.Kind == kind })
+}
+
 // Start records a new reader.
 func (r *Recorder) Start(t *Trail) {
 	r.mu.Lock()
