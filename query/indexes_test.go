@@ -249,3 +249,30 @@ func TestPoliciesUsePartialIndexes(t *testing.T) {
 		t.Errorf("without the condition of the index: got %q", got)
 	}
 }
+
+// EXPLAIN does not show this, because it keeps the literals that a cached plan has as parameters.
+func TestKeysServeValuesOfOtherTypes(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (x DECIMAL(8, 2) PRIMARY KEY, n INT UNIQUE, w DECIMAL(38, 18), r REAL, d DATE);
+		CREATE INDEX ON t (w); CREATE INDEX ON t (r); CREATE INDEX ON t (d);
+		INSERT INTO t SELECT i, i, i, i, DATE '2020-01-01' + i::INT FROM range(-5, 40) r(i)`)
+	conditions := []string{"d = timestamp '2020-01-21'", "d < timestamptz '2020-01-03 01:00'", "x = ANY (ARRAY[1.001, 2, 99999999999])", "x = (SELECT n FROM t WHERE n = 3)"}
+	for _, column := range []string{"x", "n", "w", "r"} {
+		for _, test := range []string{"= 20", "= 20.000", "= 20.001", "IN (0, 2.001, 3.0)", "< 2.001", "> 36.999", "BETWEEN -1.5 AND 1.999", "< 99999999999.001", "> -99999999999.001", "= 99999999999"} {
+			conditions = append(conditions, column+" "+test)
+		}
+	}
+	for _, condition := range conditions {
+		var c collect
+		s.statements.Reset()
+		s.must(s.Run(as("root"), Request{SQL: "SELECT n, d FROM t WHERE " + condition + " ORDER BY n + 0", Postgres: true}, &c))
+		if s.statements.DeleteLabelValues("scan") || s.statements.DeleteLabelValues("duckdb") {
+			t.Errorf("%s scans the table", condition)
+		}
+		s.must(s.Run(as("root"), Request{SQL: "SELECT n, d FROM t WHERE (" + condition + ")::int = 1 ORDER BY n", Postgres: true}, &c))
+		if got, want := c.results[0].lines(), c.results[1].lines(); got != want {
+			t.Errorf("%s:\n%swant\n%s", condition, got, want)
+		}
+	}
+}

@@ -81,6 +81,9 @@ func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.B
 	if l := s.Limit(); len(all) == 0 && l != nil {
 		all = []*plan.Bound{{Column: plan.Column(l.Column), Relation: plan.Constant, Limit: l}}
 	}
+	if !b.Standing && (len(all) == 0 || b.listsReals(all[0])) {
+		all = append(all, b.convertedBounds(s.Node)...)
+	}
 	return all, branches
 }
 
