@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -39,7 +38,7 @@ func (x *Transaction) Claims(group log.GroupID) (claims []lock.Claim) {
 	}
 	modes[group] = lock.KeyShare
 	for _, g := range slices.Sorted(maps.Keys(modes)) {
-		claims = append(claims, lock.OnKey(fmt.Sprintf("serializable/%d", g), modes[g]))
+		claims = append(claims, onGroup(g, modes[g]))
 	}
 	return claims
 }
@@ -76,15 +75,6 @@ func (x *Transaction) Commit(ctx context.Context, group log.GroupID, propose Pro
 		}
 	}
 	return Conflict("the tables that the transaction has read change too often to validate it")
-}
-
-// Finish ends a transaction that has written nothing. Its snapshot is a place in the serial order, unless it
-// has read several Raft groups of which one lagged on this node. x may be nil.
-func (x *Transaction) Finish(ctx context.Context) error {
-	if x == nil || len(x.reads) == 0 || len(x.Claims(x.groupOf(x.tables()[0]))) < 2 {
-		return nil
-	}
-	return x.validateUntil(ctx, x.settled)
 }
 
 // validateUntil fails if a change up to a position affects a read.
@@ -176,7 +166,7 @@ func (c *commit) validate(ctx context.Context) (_ []mutation.Mutation, err error
 
 func (c *commit) validateTable(ctx context.Context, g *guards, id log.TableID) error {
 	t, then := g.view.Catalog().TableByID(id), c.Catalog.TableByID(id)
-	if t == nil || then == nil || t.Schema().Version != then.Schema().Version {
+	if t == nil || then == nil || !c.reads[id].follow(t, then) {
 		return errRedefined
 	}
 	from, err := c.Ends(t)

@@ -16,5 +16,5 @@
 // dependencies as PostgreSQL does would fail fewer transactions, but every read would have to reach the leader.
 //
 // Raft groups have no common order. If there are several, a commit therefore holds a lock on its group, which
-// excludes the commits that have read this group and write to another.
+// excludes the commits that have read this group and write to another. NewView relies on the same locks.
 package isolation

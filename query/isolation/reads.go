@@ -22,11 +22,13 @@ const (
 
 // tableReads is what a transaction has read of one table.
 type tableReads struct {
-	table  *catalog.Table
-	whole  bool
-	keys   map[string][]*readset.Read
-	ranges []rangeRead
-	bytes  int
+	table   *catalog.Table
+	newest  *catalog.Table // see follow
+	altered bool           // a read has used a definition of the transaction's own
+	whole   bool
+	keys    map[string][]*readset.Read
+	ranges  []rangeRead
+	bytes   int
 }
 
 // rangeRead is the part of a read that is in one index.
@@ -71,6 +73,7 @@ func (x *Transaction) Memory() int {
 func (t *tableReads) add(r *readset.Read) {
 	const perRead, perCondition, perSpan = 300, 400, 80
 	r.Compact()
+	t.altered = t.altered || r.Table.IsPrivate()
 	t.bytes += perRead + r.Retained + perCondition*len(r.Filter)
 	for _, space := range r.Spaces {
 		part := rangeRead{Read: r}
@@ -103,20 +106,32 @@ func (r *rangeRead) extend(s readset.Span) {
 	}
 }
 
+// follow reports whether the reads can be tested against the rows of a definition that is later than the snapshot's.
+func (t *tableReads) follow(now, then *catalog.Table) bool {
+	if now.Schema().Version == then.Schema().Version {
+		return true
+	}
+	if t.altered || !onlyAddsColumns(now, then) {
+		return false
+	}
+	t.newest = now
+	return true
+}
+
 // isAffected reports whether a change may alter the result of a read.
 func (t *tableReads) isAffected(c *row.Change) bool {
 	for _, r := range t.keys[string(c.Key)] {
-		if affects(c, r, r.Admits) {
+		if t.affects(c, r, r.Admits) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(t.ranges, func(r rangeRead) bool {
-		return affects(c, r.Read, func(version *row.Row) bool { return r.contains(version, c.Key) && r.Admits(version) })
+		return t.affects(c, r.Read, func(version *row.Row) bool { return r.contains(version, c.Key) && r.Admits(version) })
 	})
 }
 
 // affects reports whether a change adds, removes or visibly updates one of the rows that a read selects.
-func affects(c *row.Change, r *readset.Read, selects func(*row.Row) bool) bool {
+func (t *tableReads) affects(c *row.Change, r *readset.Read, selects func(*row.Row) bool) bool {
 	var versions [2]row.Row
 	var selected [2]bool
 	for i, raw := range [][]byte{c.Old, c.New} {
@@ -124,7 +139,7 @@ func affects(c *row.Change, r *readset.Read, selects func(*row.Row) bool) bool {
 			continue
 		}
 		var err error
-		if versions[i], err = r.Table.DecodeRow(raw); err != nil { // it has a newer schema
+		if versions[i], err = cmp.Or(t.newest, r.Table).DecodeRow(raw); err != nil { // it has a newer schema
 			return true
 		}
 		selected[i] = selects(&versions[i])

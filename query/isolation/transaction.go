@@ -22,11 +22,14 @@ type Transaction struct {
 	Current []log.TableID // the materialized views without any lag
 	Aligned []log.TableID // the tables of the query that has moved it
 
-	log     *log.Log
-	state   *materializer.Materializer
-	lease   *materializer.Lease
-	ends    map[log.TableID][]log.Offset
-	settled log.Position // has all that any Raft group had committed at the time of the snapshot; see Finish
+	log   *log.Log
+	state *materializer.Materializer
+	lease *materializer.Lease
+	ends  map[log.TableID][]log.Offset
+	user  string
+
+	shared   *export // nil unless the snapshot was exported or imported
+	exportID string
 
 	reads map[log.TableID]*tableReads // nil unless it is serializable
 	bytes int                         // of reads
@@ -55,30 +58,30 @@ var (
 	errPartial   = Conflict("a large transaction was being committed at the time of the snapshot")
 )
 
-// Begin takes a snapshot. The caller must call Close, also after an error.
-func Begin(ctx context.Context, l *log.Log, state *materializer.Materializer, serializable bool) (*Transaction, error) {
-	v, err := state.View()
-	if err != nil {
-		return nil, err
-	}
-	x := &Transaction{log: l, state: state, Movable: true}
+func newTransaction(l *log.Log, state *materializer.Materializer, user string, serializable bool) *Transaction {
+	x := &Transaction{log: l, state: state, user: user, Movable: true}
 	if serializable {
 		x.reads = map[log.TableID]*tableReads{}
 	}
-	return x, x.Move(ctx, v)
+	return x
 }
 
-// Move replaces the snapshot with v, which it closes later.
-func (x *Transaction) Move(ctx context.Context, v *materializer.View) error {
+// Begin takes a snapshot. The caller must call Close once.
+func Begin(ctx context.Context, l *log.Log, state *materializer.Materializer, user string, serializable bool) (*Transaction, error) {
+	x := newTransaction(l, state, user, serializable)
+	v, err := x.NewView(ctx)
+	if err != nil {
+		return nil, err
+	}
+	x.Move(v)
+	return x, nil
+}
+
+// Move replaces the snapshot with a result of NewView, which it closes later.
+func (x *Transaction) Move(v *materializer.View) {
 	x.Close()
 	x.Catalog, x.Position, x.Current = v.Catalog(), v.Position(), currentViews(v)
 	x.lease, x.ends = x.state.Lease(v), map[log.TableID][]log.Offset{}
-	if !x.IsSerializable() || x.log.Groups() == 1 {
-		return nil
-	}
-	err := x.log.NewCatchUp().Wait(ctx)
-	x.settled = x.state.Position()
-	return err
 }
 
 func currentViews(v *materializer.View) (ids []log.TableID) {
@@ -93,7 +96,7 @@ func currentViews(v *materializer.View) (ids []log.TableID) {
 
 // Close releases the snapshot. x may be nil.
 func (x *Transaction) Close() {
-	if x != nil && x.lease != nil {
+	if x != nil && x.lease != nil && x.shared.leave(x.exportID) {
 		x.lease.End()
 	}
 }
@@ -136,7 +139,7 @@ func (x *Transaction) isUnusable(id log.TableID) bool {
 
 // renew takes a new snapshot in which some tables are whole. It returns failure if it is too late for that.
 func (x *Transaction) renew(ctx context.Context, failure error, tables ...log.TableID) error {
-	v, err := x.state.WholeView(ctx, tables...) // without the wait, the next attempt would fail too
+	v, err := x.NewView(ctx, tables...) // without the wait, the next attempt would fail too
 	if err != nil {
 		return err
 	}
@@ -144,19 +147,7 @@ func (x *Transaction) renew(ctx context.Context, failure error, tables ...log.Ta
 		v.Close()
 		return failure
 	}
-	return x.Move(ctx, v)
-}
-
-// CheckDefinition fails if another transaction has created or altered t, a table of c, since an earlier catalog.
-func CheckDefinition(earlier, c *catalog.Catalog, t *catalog.Table) error {
-	if t.IsNew() {
-		return nil
-	}
-	c = c.Committed()
-	now, then := c.TableByID(t.ID), earlier.TableByID(t.ID)
-	if now == nil || then == nil || !now.PresentsRowsAs(then) || !slices.Equal(earlier.Rights().Policies(t.ID), c.Rights().Policies(t.ID)) {
-		return errRedefined
-	}
+	x.Move(v)
 	return nil
 }
 

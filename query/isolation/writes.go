@@ -62,6 +62,10 @@ func (x *Transaction) Row(t *catalog.Table, at mutation.Address) (materializer.K
 
 // Meet implements materializer.Preview.Meets. expects says that the statement names the version of its row.
 func (x *Transaction) Meet(c materializer.Contact, expects bool) error {
+	if !c.Exists && c.Changes && c.Op != mutation.Upsert { // the key is free, whatever the snapshot has; an Upsert is an UPDATE
+		x.Movable = x.Movable && c.Table.IsNew()
+		return nil
+	}
 	err := x.CheckRow(c.Table, c.Address)
 	if c.Refused && c.Miss == mutation.Refuse && (expects || IsConflict(err) && c.Op == mutation.Insert) {
 		return nil // a duplicate key or an expected version has its own error, and the row may be hidden

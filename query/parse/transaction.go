@@ -1,10 +1,6 @@
 package parse
 
-import (
-	"slices"
-
-	"kalamlog.dev/kalam/internal/problem"
-)
+import "slices"
 
 // Transaction is a statement that controls a transaction.
 type Transaction struct {
@@ -12,8 +8,9 @@ type Transaction struct {
 	Savepoint  string
 	ReadOnly   *bool // nil unless an access mode is given
 	Deferrable *bool
-	Isolation  string // in lower case; empty unless it is given
-	Chain      bool   // AND CHAIN
+	Isolation  string  // in lower case; empty unless it is given
+	Chain      bool    // AND CHAIN
+	Snapshot   *string // of SET TRANSACTION SNAPSHOT
 
 	Constraints []TableName // of SET CONSTRAINTS; empty: ALL
 	Deferred    bool
@@ -69,6 +66,10 @@ func (n *native) control(word string) Statement {
 	} else if x.Word != SavepointWord && x.Word != ReleaseWord && !n.accept("transaction") {
 		n.accept("work")
 	}
+	if x.Word == SetModesWord && n.accept("snapshot") {
+		x.Snapshot = new(n.literal())
+		return n.finish(x)
+	}
 	switch x.Word {
 	case BeginWord, SetModesWord:
 		n.transactionModes(&x)
@@ -98,8 +99,6 @@ func (n *native) transactionModes(x *Transaction) {
 		case n.accept("read"):
 			x.ReadOnly = new(n.tok.Is("only"))
 			n.expectOne("only", "write")
-		case n.tok.Is("snapshot"):
-			n.fail(problem.New(problem.Unsupported, "transactions cannot share a snapshot"))
 		default:
 			x.Deferrable = new(!n.accept("not"))
 			n.expect("deferrable")

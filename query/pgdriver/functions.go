@@ -81,6 +81,8 @@ func effects(name string) []string {
 		return []string{currentSetting}
 	case "set_config":
 		return []string{"set_config(text, text, bool) text"}
+	case "pg_export_snapshot":
+		return []string{name + "() text"}
 	case "pg_sleep":
 		return []string{"pg_sleep(float8) void"}
 	case "pg_cancel_backend", "pg_terminate_backend":
@@ -138,6 +140,9 @@ func (p *processor) runEffect(ctx context.Context, name string, args []datum.Val
 			clock.Sleep(ctx, time.Duration(min(seconds, math.MaxInt32)*float64(time.Second)))
 		}
 		return void, nil
+	case "pg_export_snapshot":
+		id, err := p.driver.Sessions.Snapshots.Add(p.Isolation)
+		return datum.TextOf(id), err
 	case "pg_cancel_backend":
 		return p.signalBackend(args[0].Int(), nil)
 	case "pg_terminate_backend":

@@ -34,6 +34,26 @@ func (p *processor) visibleCatalog() *catalog.Catalog {
 	return c
 }
 
+// namesWiderTable reports whether a statement may name a table that has gained columns since the snapshot.
+func (p *processor) namesWiderTable(text string) bool {
+	then, now := p.visibleCatalog(), p.Catalog(p.driver.Materializer)
+	if then == now {
+		return false
+	}
+	wider := map[string]bool{}
+	for _, t := range now.Tables() {
+		if old := then.TableByID(t.ID); old != nil && len(t.Schema().Columns) > len(old.Schema().Columns) {
+			wider[t.Name] = true
+		}
+	}
+	for token := range parse.Tokens(text) {
+		if wider[token.Name()] {
+			return true
+		}
+	}
+	return false
+}
+
 // view returns c as the session sees it.
 func (p *processor) view(c *catalog.Catalog) *pgcatalog.View {
 	return &pgcatalog.View{

@@ -120,7 +120,7 @@ func (p *processor) translations(c *catalog.Catalog) *translations {
 
 func (p *processor) translateText(piece parse.Piece, text string) (t *translation, err error) {
 	c := p.visibleCatalog()
-	if p.Isolation != nil && (classify.IsDDL(piece) || piece.FirstWord() == "insert") {
+	if p.Isolation != nil && (classify.IsDDL(piece) || piece.FirstWord() == "insert" || p.namesWiderTable(text)) {
 		c = p.Catalog(p.driver.Materializer)
 	}
 	cache := p.translations(c)

@@ -30,7 +30,7 @@ func (r *shortRead) runIsolated(ctx context.Context, c *call.Call, p *Plan) (err
 	if err := p.checkDefinitions(x.Catalog, c.Catalog(r.env.State)); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(r.Scans, func(s *plan.Scan) bool { return !hasPast(s.Table) || !x.HasIndexes(s.Table) }) {
+	if slices.ContainsFunc(r.Scans, func(s *plan.Scan) bool { return s.Table.ID < catalog.FirstUserTable || !x.HasIndexes(s.Table) }) {
 		return errNoSnapshot
 	}
 	if len(r.Scans) == 0 {
@@ -46,6 +46,9 @@ func (r *shortRead) runIsolated(ctx context.Context, c *call.Call, p *Plan) (err
 	}
 	r.env.Serializable = true
 	reads := r.recordReads()
+	for i := 0; p.isOutline && i < len(reads); i++ {
+		reads[i].Columns = nil // its query may also use system columns
+	}
 	for scan, s := range r.program.Selections(ctx, r.env) {
 		if read := r.env.Reads[scan]; read != nil {
 			read.Where, read.Retained = s.Admits, p.retained(c)
@@ -122,12 +125,17 @@ func (e *Engine) openIsolated(ctx context.Context, c *call.Call, p *Plan, change
 	if err := p.checkDefinitions(x.Catalog, c.Catalog(e.Materializer)); err != nil {
 		return nil, err
 	}
+	var outline *Plan
+	records := x.IsSerializable() && !c.Describe
+	if records {
+		outline = e.outlineOf(ctx, c, p) // planning must not wait for DuckDB while snap holds a connection
+	}
 	snap, err := e.open(ctx, c, p, changes)
 	if c.Snapshot != nil && problem.Is(err, problem.Trimmed) {
 		return nil, isolation.ErrExpired
 	}
-	if err == nil && x.IsSerializable() && !c.Describe {
-		p.recordScans(ctx, c, snap)
+	if err == nil && records {
+		e.recordQuery(ctx, c, p, outline, snap, changes)
 	}
 	return snap, err
 }
@@ -140,8 +148,8 @@ func (e *Engine) rewindToSnapshot(ctx context.Context, x *isolation.Transaction,
 		case mayHaveLostRows(x, t) && p.canTravel(changes):
 			return align.ErrLags
 		case x.IsUnchanged(t):
-		case !hasPast(t):
-			return errNotRepeatable("a queue or a system table")
+		case t.ID < catalog.FirstUserTable:
+			return errNotRepeatable("a system table")
 		default:
 			ends, _ := x.Ends(t) // nil after an error
 			w, err := align.Between(ctx, e.Log, t, ends, e.Materializer.Readiness().Committed(t.ID, snap.Position))
@@ -178,8 +186,8 @@ func (e *Engine) travel(ctx context.Context, st call.Statement, p *Plan, changes
 }
 
 // recordScans records the rows that DuckDB may read: those that the policies and the conditions leave.
-func (p *Plan) recordScans(ctx context.Context, c *call.Call, snap *snapshot) {
-	selections, columns := p.selections(ctx, c), p.usedColumns(c)
+func (p *Plan) recordScans(ctx context.Context, c *call.Call, snap *snapshot, selections map[log.TableID][]*exec.Selection) {
+	columns := p.usedColumns(c)
 	for _, t := range p.Tables {
 		for _, s := range p.scansOf(t) {
 			r := &readset.Read{Table: t, User: c.Restricted(), Retained: p.retained(c)}

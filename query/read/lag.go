@@ -93,7 +93,7 @@ func (e *Engine) moveSnapshot(ctx context.Context, s *isolation.Transaction, p *
 	tables := p.appendCurrent(nil)
 	reader := align.New(e.Log, e.Materializer, tables)
 	return reader.Read(ctx, func() error {
-		v, err := e.Materializer.WholeView(ctx, tables...)
+		v, err := s.NewView(ctx, tables...)
 		if err != nil {
 			return err
 		}
@@ -102,7 +102,8 @@ func (e *Engine) moveSnapshot(ctx context.Context, s *isolation.Transaction, p *
 			return err
 		}
 		s.Aligned = tables
-		return s.Move(ctx, v)
+		s.Move(v)
+		return nil
 	})
 }
 

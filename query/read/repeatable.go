@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// hasPast reports whether a REPEATABLE READ transaction reads t as of its position. System tables have
+// hasPast reports whether time travel reads t as of the position of a snapshot. System tables have
 // no history, and a queue may have lagged behind its sources then. For views, see alignSnapshot.
 func hasPast(t *catalog.Table) bool { return t.ID >= catalog.FirstUserTable && !t.IsQueue() }
 

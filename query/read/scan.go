@@ -205,7 +205,7 @@ func (p *Plan) showChanges(ctx context.Context, c *call.Call, snap *snapshot, of
 					continue
 				}
 				where := p.condition(c, s)
-				if snap.shared {
+				if snap.shared || snap.IsRewound(s.table) { // an insert may replace a row that only the rewound table has
 					where = nil
 				}
 				paths = append(paths, access.To(predicate.Of(s.table, where, c.Restricted()), nil))

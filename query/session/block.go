@@ -116,8 +116,22 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, o
 func (b *Block) takeSnapshot(ctx context.Context) (err error) {
 	b.local.Settings.FixIsolation()
 	if m := b.local.Settings.Modes(); b.tx.Isolation == nil && m.Repeatable() {
-		b.tx.Isolation, err = isolation.Begin(ctx, b.manager.Log, b.manager.Materializer, m.Serializable())
+		b.tx.Isolation, err = isolation.Begin(ctx, b.manager.Log, b.manager.Materializer, b.user, m.Serializable())
 	}
+	return err
+}
+
+// importSnapshot runs SET TRANSACTION SNAPSHOT.
+func (b *Block) importSnapshot(id string) (err error) {
+	m := b.local.Settings.Modes()
+	if b.tx.Isolation != nil || len(b.savepoints) > 0 {
+		return problem.New(problem.WrongState, "the snapshot must be set before any query or savepoint").WithState("25001")
+	}
+	if !m.Repeatable() {
+		return problem.New(problem.Unsupported, "only a REPEATABLE READ or SERIALIZABLE transaction can import a snapshot")
+	}
+	b.local.Settings.FixIsolation()
+	b.tx.Isolation, err = b.manager.Snapshots.Import(id, b.user, m.Serializable())
 	return err
 }
 
@@ -126,7 +140,7 @@ func (b *Block) control(ctx context.Context, c *call.Call, x parse.Transaction, 
 	switch idle := b.Status() == Idle; {
 	case idle && x.Word == parse.BeginWord:
 		return b.Begin(ctx, c, b.local.Settings.Modes().With(x))
-	case idle && (ends && !x.Chain || x.Word == parse.SetConstraintsWord || c.Postgres && x.Word == parse.SetModesWord):
+	case idle && (ends && !x.Chain || x.Word == parse.SetConstraintsWord || c.Postgres && x.Word == parse.SetModesWord && x.Snapshot == nil):
 		sum.Warnings = []string{result.NoTransactionWarning}
 	case idle:
 		return problem.New(problem.NoTransaction, "this %s statement needs a transaction", strings.ToUpper(x.Word)).WithHint("run BEGIN first")
@@ -138,7 +152,9 @@ func (b *Block) control(ctx context.Context, c *call.Call, x parse.Transaction, 
 		sum.Warnings = []string{result.InTransactionWarning}
 		return b.adjust(ctx, x)
 	case x.Word == parse.SetConstraintsWord:
-		return b.tx.SetConstraints(ctx, c, x.Constraints, x.Deferred)
+		return b.tx.Isolation.Explain(ctx, b.tx.SetConstraints(ctx, c, x.Constraints, x.Deferred))
+	case x.Snapshot != nil:
+		return b.importSnapshot(*x.Snapshot)
 	default:
 		return b.adjust(ctx, x)
 	}
@@ -204,7 +220,7 @@ func (b *Block) prepareCommit(ctx context.Context, c *call.Call) error {
 	if a := b.local.Advisory; a.Active() {
 		ctx = lock.WithPartner(ctx, a.ID())
 	}
-	err := b.tx.SetConstraints(ctx, c, nil, false) // waits for the locks of deferred checks
+	err := b.tx.Isolation.Explain(ctx, b.tx.SetConstraints(ctx, c, nil, false)) // waits for the locks of deferred checks
 	if err == nil && len(b.local.DropAtCommit) > 0 {
 		c = new(*c)
 		c.Definitions = b.tx

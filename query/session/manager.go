@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -32,6 +33,8 @@ type Manager struct {
 
 	MaxTransactions int           // of each user; 0: no limit
 	IdleTransaction time.Duration // after which a transaction is rolled back; 0: never
+
+	Snapshots isolation.Exports
 
 	open     openTransactions
 	backends backends

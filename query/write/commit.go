@@ -30,7 +30,7 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 	defer x.Rollback(ctx)
 	changes := x.tx.changes
 	if p, err := changes.Preview(); err != nil || changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 {
-		return receipt, cmp.Or(err, x.Isolation.Finish(ctx))
+		return receipt, err
 	}
 	if once.Key == "" && c.CatchUp != nil { // so that the Writer can settle an unknown outcome
 		once.User, once.Key = c.Caller.Name, rand.Text()

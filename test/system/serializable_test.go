@@ -32,9 +32,24 @@ func TestSerializableCluster(t *testing.T) {
 				}
 			})
 		}
+		for node := 1; node <= 3; node++ {
+			conn := pgtest.ConnectTo(t, "postgres://root@"+c.servers[node].Postgres+"/kalam?sslmode=disable")
+			writers.Go(func() { readSerializable(t, conn, both) })
+		}
 		writers.Wait()
 		if n := c.rows(1, "SELECT count(DISTINCT n)::INT FROM "+both); n != "[[30]]" {
 			t.Errorf("30 transactions on %s saw %s different counts", tables, n)
+		}
+	}
+}
+
+// readSerializable checks that a transaction without writes commits, and sees no gap in the numbers.
+func readSerializable(t *testing.T, conn *pgtest.Conn, from string) {
+	query := "SELECT 1 / (count(*) = coalesce(max(n) + 1, 0))::int FROM " + from
+	for i := range 30 {
+		if _, err := conn.Exec("BEGIN ISOLATION LEVEL SERIALIZABLE " + []string{"", "READ ONLY"}[i%2] + "; " + query + "; COMMIT"); err != nil {
+			t.Errorf("%s: %v", query, err)
+			return
 		}
 	}
 }
