@@ -140,6 +140,8 @@ type ProposeOptions struct {
 	// FreesSpace says that the batch gives disk space back, as dropping a table does: a nearly full
 	// disk takes it out of the first half of its reserve.
 	FreesSpace bool
+	// UsesReserved says that Options.Reserved is for this batch.
+	UsesReserved bool
 
 	// Pipeline keeps the batch behind those that were queued in the same Pipeline before; nil: the
 	// batch needs no order.

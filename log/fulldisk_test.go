@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -114,3 +115,31 @@ func (d *smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 }
 
 const testReserve = 64 << 20
+
+func TestReservedSpace(t *testing.T) {
+	t.Parallel()
+	d := &smallDisk{FS: vfs.Default}
+	d.free.Store(10 * testReserve)
+	var reserved atomic.Int64
+	o := testOptions(t.TempDir())
+	o.FS, o.MinFreeBytes, o.Reserved = d, testReserve, reserved.Load
+	l := openTestLog(t, o)
+	propose := func(o ProposeOptions) error {
+		_, err := l.ProposeTo(testContext(t), firstGroup, batchOf(write{Partition{Table: 1, ID: 0}, "x"}), o)
+		return err
+	}
+	reserved.Store(10 * testReserve)
+	if err := propose(ProposeOptions{}); !errors.Is(err, ErrReserved) || !errors.Is(l.Room(), ErrReserved) {
+		t.Errorf("a write gets %v, and a data file %v", err, l.Room())
+	}
+	if l.DiskFull() || l.LacksSpace() {
+		t.Error("a reservation counts as a full disk")
+	}
+	if err := errors.Join(propose(ProposeOptions{UsesReserved: true}), propose(ProposeOptions{FreesSpace: true})); err != nil {
+		t.Error(err)
+	}
+	reserved.Store(testReserve)
+	if err := errors.Join(propose(ProposeOptions{}), l.Room()); err != nil {
+		t.Errorf("with a smaller reservation: %v", err)
+	}
+}

@@ -85,6 +85,10 @@ type Options struct {
 	// refused as on a full disk of this node's own. It is asked before each write. Default: no
 	// peer's disk is full.
 	PeersFull func() bool
+
+	// Reserved returns the bytes above MinFreeBytes that are kept for the batches with
+	// ProposeOptions.UsesReserved. It must not block. Default: none.
+	Reserved func() int64
 	// StoredBytes returns how much disk space the state of a group takes. A node that is sent a
 	// replica checks first that it has room for as much as the leader. Default 0.
 	StoredBytes func(GroupID) int64
@@ -238,7 +242,14 @@ func (l *Log) admit(size int, o ProposeOptions) error {
 	if l.options.Offline {
 		return problem.New(problem.Unsupported, "the log is open for reading alone")
 	}
-	return l.space.Admit(size, o.FreesSpace)
+	if err := l.space.Admit(size, o.FreesSpace); err != nil || o.FreesSpace || o.UsesReserved {
+		return err
+	}
+	err := l.checkReserved()
+	if err != nil {
+		l.space.Withdraw(size)
+	}
+	return err
 }
 
 // DiskFull reports whether this node refuses writes because its disk is nearly full. The other nodes
@@ -247,7 +258,7 @@ func (l *Log) DiskFull() bool { return l.space.Full() }
 
 // Room returns a *problem.Error DiskFull if this disk, or those of too many peers, are too full for
 // writes that can wait, such as data files, else nil.
-func (l *Log) Room() error { return l.space.Check() }
+func (l *Log) Room() error { return cmp.Or(l.space.Check(), l.checkReserved()) }
 
 // HasRoom reports whether this node can write the given number of bytes before its disk counts as full.
 func (l *Log) HasRoom(bytes int64) bool { return l.space.HasRoom(bytes) }

@@ -51,7 +51,19 @@ func otherBackends(t *testing.T, test func(t *testing.T, newStore func() backend
 // and in the end what Pebble has.
 func TestBackendsAgree(t *testing.T) {
 	suite.Needs(t, "redis-server")
-	entries := crashHistory(t, rand.New(rand.NewPCG(3, 3)))
+	testBackendsAgree(t, crashHistory(t, rand.New(rand.NewPCG(3, 3))), 60, 25)
+}
+
+// TestLargeOverBackends is TestBackendsAgree for the entries of a large transaction.
+func TestLargeOverBackends(t *testing.T) {
+	suite.Needs(t, "redis-server")
+	r := newLargeRig(t)
+	r.commit(r.migration(1).transaction())
+	testBackendsAgree(t, r.entries, 8, 4)
+}
+
+// testBackendsAgree restarts after up to about run entries, and syncs one in syncs.
+func testBackendsAgree(t *testing.T, entries [][][]byte, run, syncs int) {
 	states := [][]string{}
 	undisturbed := openRig(t, vfs.NewCrashableMem())
 	states = append(states, dumpState(t, undisturbed.m))
@@ -66,9 +78,9 @@ func TestBackendsAgree(t *testing.T) {
 			}
 			starts[r.index] = true
 			from := int(r.index)
-			until := min(len(entries), from+5+rng.IntN(60))
+			until := min(len(entries), from+5+rng.IntN(run))
 			r.run(entries[:until], from, func(now int) {
-				if rng.IntN(25) == 0 {
+				if rng.IntN(syncs) == 0 {
 					if err := r.m.Sync(); err != nil {
 						t.Fatal(err)
 					}

@@ -249,3 +249,56 @@ func TestLargeFences(t *testing.T) {
 	r.commit(tx)
 	r.verify()
 }
+
+func TestLargeUsesItsReservation(t *testing.T) {
+	r := newLargeRig(t)
+	tx := r.migration(1).transaction()
+	tx.Volume, r.tight = 1<<30, true
+	tx.Decide = func(ctx context.Context, try tryDecision) error {
+		staged := r.m.UnfinishedLarge().Reserved()
+		r.ok(try(ctx, nil))
+		if decided := r.m.UnfinishedLarge().Reserved(); min(staged, decided) < tx.Volume {
+			t.Errorf("%d bytes are reserved before the decision, and %d after it", staged, decided)
+		}
+		return nil
+	}
+	r.commit(tx)
+	r.ok(r.try(r.script().event(0)))
+}
+
+// Each replay ends at another entry of the commit. The model never had the transaction.
+func TestLargeIsOmittedFromAReplay(t *testing.T) {
+	r, model := newLargeRig(t), newLargeRig(t)
+	plan := func(s *script) *large.Transaction {
+		s.churn(rand.New(rand.NewPCG(2, 2)), "tree")
+		tx := s.transaction()
+		tx.Header.IdempotencyKey = "once"
+		return tx
+	}
+	s := r.populate(rand.New(rand.NewPCG(1, 1)))
+	model.populate(rand.New(rand.NewPCG(1, 1)))
+	tx, other := plan(s), s.upsert("plain", 70, "concurrent", 0)
+	model.ok(model.try(other))
+	var open *large.Record
+	tx.Decide = func(ctx context.Context, try tryDecision) error {
+		r.ok(try(ctx, nil))
+		open = r.m.UnfinishedLarge()[0]
+		if r.try(s.upsert("plain", 71, "rejected", 0), s.upsert("tree", 99, "fenced", 99)) == nil || open.Exposed {
+			t.Errorf("the transaction is exposed, or has no fence: %+v", open)
+		}
+		return r.try(other)
+	}
+	r.commit(tx)
+	for steps := range open.Chunks {
+		restored := newLargeRig(t)
+		restored.m.OmitLarge(open.ID)
+		for _, e := range r.entries[:int(open.Decided)+2+steps] {
+			restored.ProposeTo(t.Context(), 1, e[0], log.ProposeOptions{})
+		}
+		_, err := restored.w.SettleLarge(t.Context())
+		restored.ok(err)
+		expectSameContents(t, restored, model)
+		restored.commit(plan(restored.script())) // with the same idempotency key
+		expectSameContents(t, restored, r)
+	}
+}

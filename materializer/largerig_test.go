@@ -28,6 +28,7 @@ type largeRig struct {
 	w *Writer
 
 	full   bool
+	tight  bool          // all free space is reserved after a decision
 	fenced chan struct{} // receives for each batch that a fence rejects
 
 	mu      sync.Mutex
@@ -46,7 +47,10 @@ func (r *largeRig) Node() log.NodeID   { return 1 }
 func (r *largeRig) Leads() bool        { return true }
 func (r *largeRig) HasRoom(int64) bool { return !r.full }
 
-func (r *largeRig) ProposeTo(ctx context.Context, _ log.GroupID, batch []byte, _ log.ProposeOptions) (log.Receipt, error) {
+func (r *largeRig) ProposeTo(ctx context.Context, _ log.GroupID, batch []byte, o log.ProposeOptions) (log.Receipt, error) {
+	if open := r.m.UnfinishedLarge(); r.tight && open.Reserved() > 0 && open[0].Decided != 0 && !o.UsesReserved {
+		return log.Receipt{}, log.ErrReserved
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	batch = slices.Clone(batch)

@@ -55,6 +55,19 @@ func (s largeStep) ReportRows(rows int64) {
 	s.outcomes = outcome.AppendRows(s.outcomes, rows)
 }
 
+func (s largeStep) HasChanges() bool {
+	return slices.ContainsFunc(s.applied, func(a mutation.Applied) bool { return a.Done && a.Partition.Table != catalog.SystemAuditLog })
+}
+
+func (s largeStep) IdempotencyKey() []byte { return slices.Clone(s.reader.IdempotencyKey) }
+
+func (s largeStep) ForgetKey(key []byte) {
+	stored, _ := splitKey(key)
+	s.remove(s.meta, replyKey(stored))
+}
+
+func (s largeStep) Board() *large.Board { return s.m.all.board }
+
 // publishLargeLocked makes the records of a commit visible to writers.
 func (m *groupState) publishLargeLocked(records large.Records) {
 	if !slices.Equal(m.unfinished, records) {

@@ -125,6 +125,9 @@ func (w *Writer) SettleLarge(ctx context.Context) (log.Position, error) {
 // UnfinishedLarge returns the large transactions that are being staged or applied.
 func (m *Materializer) UnfinishedLarge() large.Records { return m.board.Records() }
 
+// OmitLarge is large.Board.Omit.
+func (m *Materializer) OmitLarge(id large.ID) { m.board.Omit(id) }
+
 // AwaitLarge waits for the large transactions that are being committed to some tables. They can
 // outlast their locks.
 func (m *Materializer) AwaitLarge(ctx context.Context, tables ...log.TableID) error {

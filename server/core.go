@@ -77,6 +77,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		Identity:     p.identity,
 		SegmentBytes: int64(settings.Storage.SegmentBytes),
 		MinFreeBytes: uint64(settings.Limits.MinFree),
+		Reserved:     func() int64 { return m.UnfinishedLarge().Reserved() },
 		StoredBytes:  storedBytes(settings.Server.Data),
 		DataFiles:    newDataFiles(settings.Server.Data, m),
 		Compacted:    compacted(m),

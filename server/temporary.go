@@ -13,8 +13,9 @@ func (s *Server) checkTemporaryRoom() error {
 	if err := s.core.log.Room(); err != nil {
 		return err
 	}
+	margin := max(large.DiskMargin, s.core.materializer.UnfinishedLarge().Reserved()+large.DiskMargin/2)
 	usage, err := vfs.Default.GetDiskUsage(s.config.Server.Data)
-	if err == nil && usage.TotalBytes > 0 && usage.AvailBytes < uint64(s.config.Limits.MinFree)+large.DiskMargin {
+	if err == nil && usage.TotalBytes > 0 && usage.AvailBytes < uint64(s.config.Limits.MinFree)+uint64(margin) {
 		return problem.New(problem.DiskFull, "not enough disk space for the temporary data of the statement").NothingWritten().
 			WithHint("free some space beyond limits.min_free, or process fewer rows at a time")
 	}

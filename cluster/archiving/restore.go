@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/large"
 )
 
 // Restore makes a data directory with the database of one moment, as backup.Restore does for a backup.
@@ -27,7 +28,7 @@ func (a *Archive) Restore(ctx context.Context, to Target, node backup.Target) (d
 		return done, err
 	}
 	for {
-		if done, err = r.restore(ctx, node); !errors.Is(err, errRewound) {
+		if done, err = r.restore(ctx, node); !errors.Is(err, errReplayAgain) {
 			done.Warnings = append(done.Warnings, r.warnings...)
 			return done, err
 		}
@@ -42,6 +43,7 @@ type replay struct {
 	target    Target
 	base      base
 	newest    int64 // the time of the base backup or of the newest replayed entry
+	omitted   []large.ID
 	warnings  []string
 	progress  *backup.Progress
 }
@@ -62,26 +64,40 @@ func (r *replay) restore(ctx context.Context, node backup.Target) (backup.Restor
 	return backup.RestoreArchived(ctx, r.archive.location, about, r, node)
 }
 
-var errRewound = errors.New("the restore must start again with an earlier target")
+var errReplayAgain = errors.New("the restore must start again without some large transactions")
 
-// maxRewinds bounds how many overlapping commits a restore goes back over.
-const maxRewinds = 8
+func (r *replay) Omitted() []large.ID { return r.omitted }
 
-// EndsInCommit moves the target before the decision, because no reader had seen the transaction yet.
-func (r *replay) EndsInCommit(decision log.Part) error {
-	if r.target.isLatest() {
+// EndsInCommit starts the restore again without the transactions that no reader had seen yet.
+func (r *replay) EndsInCommit(unfinished large.Records) error {
+	if r.target.isLatest() || r.omitted != nil { // at the end of the archive, they may have been acknowledged
 		return nil
 	}
-	decision.Index--
-	earlier := Target{Position: log.PositionOf(decision), Source: r.route.last().ID}
-	within := r.target.String() + " lies within the commit of a large transaction"
-	if route, _, err := earlier.choose(r.histories); err == nil && len(r.warnings) < maxRewinds {
-		r.warnings = append(r.warnings, fmt.Sprintf("%s; it is omitted, and so are all other writes after %s", within, earlier))
-		r.route, r.target = route, earlier
-		return errRewound
+	for _, tx := range unfinished {
+		if tx.Decided != 0 {
+			r.warnings = append(r.warnings, fmt.Sprintf("%s lies within the commit of a large transaction; %s", r.target, r.omit(tx)))
+		}
 	}
-	r.warnings = append(r.warnings, within+", which was completed")
+	if r.omitted != nil {
+		return errReplayAgain
+	}
 	return nil
+}
+
+// omit plans to leave out tx if that is possible, and describes the outcome.
+func (r *replay) omit(tx *large.Record) string {
+	before := Target{Position: log.PositionOf(log.Part{Group: tx.Group, Index: tx.Decided - 1}), Source: r.route.last().ID}
+	route, _, err := before.choose(r.histories)
+	switch {
+	case err != nil:
+		return "it was completed, because no base backup precedes it"
+	case tx.Exposed:
+		return fmt.Sprintf("it was completed, because its definitions or topic records were already visible (%s precedes it)", before)
+	case len(route) > len(r.route):
+		r.route = route
+	}
+	r.omitted = append(r.omitted, tx.ID)
+	return "it is omitted"
 }
 
 func (r *replay) Copy(ctx context.Context, w io.Writer, p wire.BackupPart) error {

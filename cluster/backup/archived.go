@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
@@ -31,9 +32,11 @@ type Archived interface {
 	HasFile(ctx context.Context, sum string) (bool, error)
 	// Replay applies the entries, and returns the time that they lead to, in microseconds.
 	Replay(ctx context.Context, apply Apply) (int64, error)
-	// EndsInCommit is called with the decision of each large transaction that the replay has left
-	// incomplete. The restore completes the transaction, unless the call returns an error.
-	EndsInCommit(decision log.Part) error
+	// Omitted returns the large transactions whose steps the replay must not apply.
+	Omitted() []large.ID
+	// EndsInCommit is called with the large transactions that the replay has left unfinished.
+	// The restore completes those that are decided and not omitted, unless the call fails.
+	EndsInCommit(large.Records) error
 }
 
 // RestoreArchived is Restore for the backup b in an archive.
@@ -49,6 +52,9 @@ func RestoreArchived(ctx context.Context, location string, b wire.Backup, a Arch
 // replay applies the archived entries, moves the gaps after them, and copies the data files of the
 // resulting state.
 func (r *restore) replay(ctx context.Context, l *log.Restoring, gaps []log.Gap) (err error) {
+	for _, id := range r.source.archived.Omitted() {
+		r.state.OmitLarge(id)
+	}
 	r.backup.Created, err = r.source.archived.Replay(ctx, func(g log.GroupID, entries []log.Entry) (err error) {
 		gaps[g-1], err = l.Replay(g, entries)
 		return err
@@ -56,13 +62,8 @@ func (r *restore) replay(ctx context.Context, l *log.Restoring, gaps []log.Gap) 
 	if err != nil {
 		return fmt.Errorf("replay the log: %w", err)
 	}
-	for _, tx := range r.state.UnfinishedLarge() {
-		if tx.Decided == 0 {
-			continue
-		}
-		if err := r.source.archived.EndsInCommit(log.Part{Group: tx.Group, Index: tx.Decided}); err != nil {
-			return err
-		}
+	if err := r.source.archived.EndsInCommit(r.state.UnfinishedLarge()); err != nil {
+		return err
 	}
 	return r.copyCurrentFiles(ctx)
 }

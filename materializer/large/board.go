@@ -17,6 +17,7 @@ type Board struct {
 	mu      sync.Mutex // serializes Publish
 	current atomic.Pointer[posting]
 	driven  sync.Map // the IDs that a goroutine of this node is committing or settling
+	omitted sync.Map // the arguments of Omit
 
 	ended *prometheus.CounterVec
 	waits prometheus.Counter
@@ -47,6 +48,11 @@ func NewBoard(r prometheus.Registerer) *Board {
 
 // Records returns the unfinished transactions.
 func (b *Board) Records() Records { return b.current.Load().records }
+
+// Omit makes apply ignore the steps of a transaction, and Settle revoke its decision. Only a restore
+// may call it, before it replays that decision, and only if the replay ends before the last step.
+// The transaction must not be Exposed.
+func (b *Board) Omit(id ID) { b.omitted.Store(id, nil) }
 
 // Publish replaces the records of a group.
 func (b *Board) Publish(group log.GroupID, records Records) {

@@ -20,6 +20,7 @@ const (
 	decide  kind = "decide"
 	advance kind = "advance"
 	discard kind = "discard"
+	revoke  kind = "revoke"
 )
 
 // command is the Key of a mutation.Large. All but decide are alone in their batch, and may be repeated.
@@ -31,6 +32,7 @@ type command struct {
 	Tables []assumption `json:"tables,omitempty"` // of begin
 	Chunk  int          `json:"chunk,omitempty"`  // of stage, its number; of decide, their count
 	Rows   int64        `json:"rows,omitempty"`   // of begin, Record.Rows; of decide, Transaction.Rows
+	Space  int64        `json:"space,omitempty"`  // of begin and decide, Record.Space
 
 	data []byte // of stage, the chunk
 }

@@ -112,6 +112,7 @@ func (c *Committer) sendOnce(ctx context.Context, group log.GroupID, cmd command
 		return err
 	}
 	return c.Propose(ctx, group, &mutation.Batch{
-		Mutations: []mutation.Mutation{cmd.mutation(group)}, Propose: log.ProposeOptions{FreesSpace: cmd.Kind == discard},
+		Mutations: []mutation.Mutation{cmd.mutation(group)},
+		Propose:   log.ProposeOptions{FreesSpace: cmd.Kind == discard, UsesReserved: cmd.Kind == advance},
 	})
 }

@@ -26,6 +26,14 @@ type Step interface {
 	Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (datum.Value, error)
 	// ReportRows marks the reply of an accepted batch as that of a decision.
 	ReportRows(rows int64)
+	// HasChanges reports whether the batch has changed anything but the audit log.
+	HasChanges() bool
+	// IdempotencyKey returns a copy of the key of the batch.
+	IdempotencyKey() []byte
+	// ForgetKey deletes the reply that is stored for an idempotency key.
+	ForgetKey(key []byte)
+	// Board returns the Board of the node.
+	Board() *Board
 }
 
 // Feature is the apply.Feature for mutation.Large.
@@ -74,7 +82,7 @@ func (f *Feature) Plan(_ *catalog.Table, m *mutation.Raw) (*problem.Error, error
 	if err := decode(m.Key, c); err != nil {
 		return nil, err
 	}
-	if r := f.open.find(c.ID); r != nil && (r.Decided != 0) == (c.Kind == advance) && c.Kind != begin {
+	if r := f.open.find(c.ID); r != nil && r.accepts(c.Kind) {
 		f.next = new(*r)
 	}
 	switch c.Kind {
@@ -89,7 +97,7 @@ func (f *Feature) Plan(_ *catalog.Table, m *mutation.Raw) (*problem.Error, error
 		if f.next != nil && f.next.Chunk < f.next.Chunks {
 			return nil, f.applyChunk()
 		}
-	case discard:
+	case discard, revoke:
 	default:
 		return nil, fmt.Errorf("command %q: %w", c.Kind, mutation.ErrBatch)
 	}
@@ -101,7 +109,7 @@ func (f *Feature) planBegin() (*problem.Error, error) {
 	if f.open.find(c.ID) != nil {
 		return nil, nil
 	}
-	f.next = &Record{ID: c.ID, Node: c.Node, Began: entry.Index, Rows: int(c.Rows), Group: entry.Group}
+	f.next = &Record{ID: c.ID, Node: c.Node, Began: entry.Index, Rows: int(c.Rows), Space: c.Space, Group: entry.Group}
 	for _, a := range c.Tables {
 		if p := f.fence(func(r *Record) bool { return r.Writes(a.ID) || a.Written && r.Fences(a.ID) }); p != nil {
 			return p, nil
@@ -161,6 +169,10 @@ func (f *Feature) Accept(log.Appender) (err error) {
 		err = f.acceptAdvance()
 	case discard:
 		f.remove()
+	case revoke:
+		f.remove()
+		f.step.ForgetKey(r.Key)
+		err = f.step.CloseSpan(r.Written)
 	}
 	f.open.store(f.step.Batch())
 	return err
@@ -178,7 +190,10 @@ func (f *Feature) acceptChunk() error {
 func (f *Feature) acceptDecision() error {
 	f.Redefine()
 	r := f.next
-	r.Decided = f.step.Entry().Index
+	r.Decided, r.Space, r.Exposed = f.step.Entry().Index, f.command.Space, f.step.HasChanges()
+	if _, omitted := f.step.Board().omitted.Load(r.ID); omitted {
+		r.Omitted, r.Key = true, f.step.IdempotencyKey()
+	}
 	r.Written = slices.DeleteFunc(slices.Clone(r.Written), func(id log.TableID) bool { return f.step.Candidate().StoredTable(id) == nil })
 	f.step.ReportRows(f.command.Rows)
 	return f.step.OpenSpan(r.Written)

@@ -26,6 +26,13 @@ type Record struct {
 
 	Chunks  int       `json:"chunks,omitempty"`  // staged so far
 	Decided log.Index `json:"decided,omitempty"` // the entry of its decision
+	Space   int64     `json:"space,omitempty"`   // the estimated bytes that all steps write
+
+	// Exposed tells that the decision has made changes that no span hides, such as definitions.
+	Exposed bool `json:"exposed,omitempty"`
+	// Omitted is set only during a restore; see Board.Omit. Key is then the idempotency key.
+	Omitted bool   `json:"omitted,omitempty"`
+	Key     []byte `json:"key,omitempty"`
 
 	Chunk   int   `json:"chunk,omitempty"`   // the next one to apply
 	Skip    int   `json:"skip,omitempty"`    // the applied mutations of that chunk
@@ -63,6 +70,17 @@ func (r *Record) Blocks(op mutation.Op, id log.TableID) bool {
 	default:
 		return r.Fences(id)
 	}
+}
+
+// accepts reports whether a command has an effect in the current phase.
+func (r *Record) accepts(k kind) bool {
+	switch {
+	case r.Omitted:
+		return k == revoke
+	case r.Decided != 0:
+		return k == advance
+	}
+	return k == stage || k == decide || k == discard
 }
 
 // Records is an immutable list of transactions, in the order in which they began.

@@ -60,10 +60,15 @@ func (s *staging) run(ctx context.Context) error {
 	return cmp.Or(context.Cause(ctx), err, s.checkRoom())
 }
 
-// checkRoom estimates the space for the changes in the log, and for rows and indexes in the state.
-func (s *staging) checkRoom() error {
+// space estimates the bytes for the changes in the log, and for rows and indexes in the state.
+func (s *staging) space() int64 {
 	const perChange = 64
-	need := 2*max(s.tx.Volume, s.bytes) + perChange*s.staged + DiskMargin
+	return 2*max(s.tx.Volume, s.bytes) + perChange*s.staged
+}
+
+// checkRoom fails unless the steps of this and all other transactions fit on the disk.
+func (s *staging) checkRoom() error {
+	need := s.space() + DiskMargin + s.Board.Records().without(func(r *Record) bool { return r.ID == s.id }).Reserved()
 	if s.Host.HasRoom(need) {
 		return nil
 	}
@@ -75,7 +80,7 @@ func (s *staging) checkRoom() error {
 
 func (s *staging) begin(ctx context.Context) error {
 	s.written = map[log.TableID]bool{}
-	cmd := command{Kind: begin, ID: s.id, Node: s.Host.Node(), Rows: int64(s.rows)}
+	cmd := command{Kind: begin, ID: s.id, Node: s.Host.Node(), Rows: int64(s.rows), Space: s.space()}
 	for _, t := range s.tx.Tables {
 		s.written[t.ID] = t.Written
 		cmd.Tables = append(cmd.Tables, t.assumption(s.Catalog().TableByID(t.ID)))
@@ -164,7 +169,7 @@ func (s *staging) report(applied int64) {
 }
 
 func (s *staging) decide(ctx context.Context, decider Decider) error {
-	first := command{Kind: decide, ID: s.id, Chunk: s.chunks, Rows: s.tx.Rows}.mutation(s.group)
+	first := command{Kind: decide, ID: s.id, Chunk: s.chunks, Rows: s.tx.Rows, Space: s.space()}.mutation(s.group)
 	try := func(ctx context.Context, checks []mutation.Mutation) error {
 		return renumber(decider(ctx, slices.Concat([]mutation.Mutation{first}, checks, s.tx.Header.Mutations, s.others)))
 	}

@@ -19,6 +19,9 @@ const (
 	undecidedTicks = 60
 )
 
+// stalledTicks is the time after which any node proposes steps, because the leader's disk may be full.
+const stalledTicks = 20
+
 // Watch settles abandoned transactions until ctx ends.
 func (c *Committer) Watch(ctx context.Context, logger *slog.Logger) {
 	var owned sync.WaitGroup
@@ -46,14 +49,15 @@ func (c *Committer) Watch(ctx context.Context, logger *slog.Logger) {
 // takesOver reports whether this node must settle r, and marks it as driven if so.
 func (c *Committer) takesOver(r *Record, idleTicks int) bool {
 	overdue := idleTicks > undecidedTicks || r.Decided != 0 && idleTicks > decidedTicks
-	if r.Node != c.Host.Node() && (!overdue || !c.Host.Leads()) {
+	stalled := r.Decided != 0 && idleTicks > stalledTicks
+	if r.Node != c.Host.Node() && !stalled && (!overdue || !c.Host.Leads()) {
 		return false
 	}
 	_, driven := c.Board.driven.LoadOrStore(r.ID, nil)
 	return !driven
 }
 
-// Settle finishes the decided transactions and discards the others, with one proposal at a time.
+// Settle discards the undecided and omitted transactions and finishes the others, with one proposal at a time.
 func (c *Committer) Settle(ctx context.Context) error {
 	for _, r := range c.Board.Records() {
 		if err := c.settle(ctx, r, 1); err != nil {
@@ -65,9 +69,12 @@ func (c *Committer) Settle(ctx context.Context) error {
 
 func (c *Committer) settle(ctx context.Context, r *Record, inFlight int) (err error) {
 	outcome := "finished"
-	if r.Decided == 0 {
+	switch {
+	case r.Omitted:
+		outcome, err = "discarded", c.send(ctx, r.Group, command{Kind: revoke, ID: r.ID})
+	case r.Decided == 0:
 		outcome, err = "discarded", c.send(ctx, r.Group, command{Kind: discard, ID: r.ID})
-	} else {
+	default:
 		err = c.finish(ctx, r.ID, inFlight, nil)
 	}
 	if err == nil {

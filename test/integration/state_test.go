@@ -15,18 +15,22 @@ import (
 	"kalamlog.dev/kalam/test/fixture"
 )
 
-// TestBackendsServe writes, restarts and verifies with each backend.
+// TestBackendsServe writes, restarts and verifies with each backend. The statements on big are large
+// transactions.
 func TestBackendsServe(t *testing.T) {
 	suite.Needs(t, "redis-server")
 	for _, backend := range config.Backends() {
 		t.Run(backend, func(t *testing.T) {
 			c := testConfig(filepath.Join(t.TempDir(), "data"))
-			c.Storage.Backend = backend
+			c.Storage.Backend, c.Limits.SpillRows = backend, 50
 			if backend == config.BackendRedis {
 				c.Storage.Redis = redistest.Start(t, redistest.Durable...).URL()
 			}
 			s := start(t, c)
 			s.sql(`CREATE TABLE items (id BIGINT PRIMARY KEY, name TEXT); INSERT INTO items VALUES (1, 'one'), (2, 'two'); UPDATE items SET name = 'new' WHERE id = 2`)
+			s.sql(`CREATE TABLE big (id INT PRIMARY KEY, n INT UNIQUE, v INT); CREATE INDEX ON big (n); INSERT INTO big SELECT range, range, 2 FROM range(200);
+				ALTER TABLE big ALTER v TYPE BIGINT USING v + 1; ALTER TABLE big DROP v; UPDATE big SET n = -n; UNDROP COLUMN v FROM big; TRUNCATE big;
+				UNDROP ROWS FROM big SINCE '2001-01-01'; DROP TABLE big`)
 			s.stop()
 			file := fileOf(t, "kalam.toml", fmt.Appendf(nil, "storage.backend = %q\nstorage.redis = %q\n", backend, c.Storage.Redis))
 			if out, errs, code := command(t, "", "verify", "--data", c.Server.Data, "--config", file); code != 0 || !strings.Contains(out, " 0 differences") {
@@ -36,6 +40,9 @@ func TestBackendsServe(t *testing.T) {
 			if got := s.sql(`SELECT id, name FROM items ORDER BY id`, "--format", "csv"); got != "id,name\n1,one\n2,new\n" {
 				t.Errorf("after the restart: %q", got)
 			}
+			s.wantAnswer(`UNDROP TABLE big; SELECT sum(n)::INT, sum(v)::INT FROM big`, `[[-19900,600]]`)
+			s.wantAnswer(`SELECT id FROM big WHERE n = -7`, `[[7]]`)
+			s.wantRefusal(`INSERT INTO big VALUES (-1, -7, 0)`, "big_n_key")
 			s.stop()
 		})
 	}

@@ -217,11 +217,21 @@ func (s *Space) Admit(n int, frees bool) error {
 			WithHint("enlarge the disk, remove other files from it, or restart the node with a lower limits.min_free")
 	}
 	if err != nil {
-		s.inFlight.Add(-int64(n))
+		s.Withdraw(n)
 		s.refused.Store(writeAmplification * under)
-		s.metrics.RefusedFull.Inc()
 	}
 	return err
+}
+
+// Withdraw replaces Done for a batch that is rejected for lack of space after all.
+func (s *Space) Withdraw(n int) {
+	s.inFlight.Add(-int64(n))
+	s.metrics.RefusedFull.Inc()
+}
+
+// Leaves is HasRoom for the time after the batches in flight are written.
+func (s *Space) Leaves(bytes int64) bool {
+	return s.HasRoom(bytes + writeAmplification*s.inFlight.Load())
 }
 
 // refuse returns the error for a write that would leave free bytes, or nil if it is allowed.
