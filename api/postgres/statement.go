@@ -162,7 +162,7 @@ func (st *statement) isUtility() bool {
 // standsAlone reports whether st does not begin the implicit transaction of a pipeline.
 func (st *statement) standsAlone() bool {
 	switch st.tag {
-	case "", "DECLARE CURSOR", "VACUUM", "DISCARD ALL", "SUBSCRIBE", "TAKE", "FLUSH", "COMPACT", "REPAIR", "UNDROP", "PURGE", "KILL", "CLEAR", "STORAGE", "CREATE TOKEN":
+	case "", "DECLARE CURSOR", "VACUUM", "DISCARD ALL", "SUBSCRIBE", "TAKE", "FLUSH", "COMPACT", "REPAIR", "UNDROP", "UNDROP ROWS", "PURGE", "KILL", "CLEAR", "STORAGE", "CREATE TOKEN":
 		return true
 	case "CREATE INDEX", "DROP INDEX":
 		return findOuter(st.sql, "concurrently").Is("concurrently")

@@ -35,6 +35,11 @@ func commandTag(sql string) string {
 			return word + " ROLE"
 		}
 		return word
+	case "UNDROP":
+		if parse.TokenAt(sql, first.End).Is("rows") {
+			return "UNDROP ROWS"
+		}
+		return word
 	case "SET":
 		if parse.TokenAt(sql, first.End).Is("constraints") {
 			return "SET CONSTRAINTS"
@@ -111,7 +116,7 @@ func findOuter(sql, text string) parse.Token {
 // hasCount reports whether a number of rows follows a tag.
 func hasCount(tag string) bool {
 	switch tag {
-	case "SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "FETCH", "MOVE", "COPY", "TAKE":
+	case "SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "FETCH", "MOVE", "COPY", "TAKE", "UNDROP ROWS":
 		return true
 	}
 	return false

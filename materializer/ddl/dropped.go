@@ -17,8 +17,11 @@ func (e *Editor) KeepTable(t *catalog.Table, d catalog.Drop) *Editor {
 			e.removeGrants(g).expect("privileges", datum.TextOf(g.Access.String()))
 		}
 	}
+	if old := e.Catalog.Committed().TableByID(t.ID); old != nil {
+		d.Defined = old.DefinedAt() + 1
+	}
 	kept := t.Copy()
-	d.Defined, kept.Dropped = e.Catalog.Committed().TableByID(t.ID).DefinedAt()+1, &d
+	kept.Dropped = &d
 	return e.put(mutation.Insert, catalog.SystemDroppedTables, datum.IntOf(datum.BigInt, int64(t.ID)), e.encode(kept))
 }
 

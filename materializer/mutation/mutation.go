@@ -71,6 +71,10 @@ const (
 // AnyVersion is the Version of a Mutation that has no expected version.
 const AnyVersion = -1
 
+// KeepEncoding is the Version of an Insert whose Row is stored in its earlier schema version, with the
+// values of dropped columns. It requires feature version 8.
+const KeepEncoding = 1<<63 - 4
+
 // Mutation is a requested change of one row. It is complete and deterministic: defaults are filled
 // in, and now() is replaced by a literal. Its columns are those of the schema version in Schema.
 type Mutation struct {

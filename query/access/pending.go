@@ -87,6 +87,17 @@ func (p *Pending) Count(t *catalog.Table) (n int) {
 	return n
 }
 
+// Effects is like Count, but omits the settled mutations that have changed nothing.
+func (p *Pending) Effects(t *catalog.Table) int {
+	if p.Spilled() {
+		return p.disk.Mark().Count(t)
+	}
+	if w := p.tables[t.ID]; w != nil {
+		return len(w.history)
+	}
+	return 0
+}
+
 // Changed reports whether a settled mutation has changed the row at an address.
 func (p *Pending) Changed(at mutation.Address) bool {
 	if p.Spilled() {

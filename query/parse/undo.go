@@ -26,10 +26,11 @@ type UndropColumn struct {
 	Into         bool
 }
 
-// UndropRows is UNDROP ROWS FROM Tables SINCE Since [UNTIL Until].
+// UndropRows is UNDROP ROWS FROM Tables SINCE Since [UNTIL Until] [ON CONFLICT DO NOTHING].
 type UndropRows struct {
-	Tables       []TableName
-	Since, Until expr.Node
+	Tables        []TableName
+	Since, Until  expr.Node
+	SkipConflicts bool
 }
 
 // ClearDropped is CLEAR DROPPED TABLE Tables, or CLEAR DROPPED TABLES if there are none.
@@ -78,12 +79,15 @@ func (n *native) undropRows() Statement {
 	if n.accept("until") {
 		s.Until = n.timeBound()
 	}
+	if s.SkipConflicts = n.accept("on"); s.SkipConflicts {
+		n.expect("conflict", "do", "nothing")
+	}
 	return s
 }
 
 func (n *native) timeBound() expr.Node {
 	at := n.position()
-	value, err := Expr(n.until("until").part().Of(n.text))
+	value, err := Expr(n.until("until", "on").part().Of(n.text))
 	if err != nil {
 		n.fail(shift(err, 1-at))
 	}

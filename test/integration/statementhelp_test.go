@@ -86,7 +86,7 @@ func (s *served) wantRefusal(sql, want string) {
 }
 
 // runOverPostgres sends each line of an example as a query of one connection.
-func (s *served) runOverPostgres(example string) {
+func (s *served) runOverPostgres(example string) (lastTag string) {
 	s.t.Helper()
 	address := regexp.MustCompile(`postgres=(127\.0\.0\.1:\d+)`).FindStringSubmatch(s.output.String())
 	if address == nil {
@@ -98,8 +98,13 @@ func (s *served) runOverPostgres(example string) {
 	}
 	defer conn.Close(s.t.Context())
 	for line := range strings.Lines(example) {
-		if _, err := conn.Exec(s.t.Context(), line).ReadAll(); err != nil {
+		results, err := conn.Exec(s.t.Context(), line).ReadAll()
+		if err != nil {
 			s.t.Fatalf("%s: %v", line, err)
 		}
+		for _, r := range results {
+			lastTag = r.CommandTag.String()
+		}
 	}
+	return lastTag
 }

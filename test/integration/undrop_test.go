@@ -69,7 +69,14 @@ func TestUndropTable(t *testing.T) {
 // and a part of its reply.
 func TestUndropAfterChanges(t *testing.T) {
 	t.Parallel()
+	for _, spillRows := range []int{0, 1} {
+		t.Run(fmt.Sprint("spill_rows=", spillRows), func(t *testing.T) { testUndropAfterChanges(t, spillRows) })
+	}
+}
+
+func testUndropAfterChanges(t *testing.T, spillRows int) {
 	c := testConfig(t.TempDir())
+	c.Limits.SpillRows = spillRows
 	s := start(t, c)
 	script, err := os.ReadFile("testdata/undrop.txt")
 	must(t, err)
@@ -179,7 +186,10 @@ func TestUndropOnAllInterfaces(t *testing.T) {
 	s.script("Fetch v12 Topic=t FetchOffset=1 -> Offsets=[1]")
 	events, _ := s.poll(query, position)
 	s.want(events, "two")
-	s.runOverPostgres("ALTER TABLE t DROP v\nUNDROP COLUMN v FROM t\nTRUNCATE t\nUNDROP ROWS FROM t SINCE now() - INTERVAL '1 hour'")
+	s.want(s.runOverPostgres("ALTER TABLE t DROP v\nTRUNCATE t\nUNDROP ROWS FROM t SINCE now() - INTERVAL '1 hour'"), "UNDROP ROWS 2")
+	s.flush("t", 1)
+	s.wantAnswer(`SELECT * FROM t ORDER BY id`, `[[1],[2]]`)
+	s.runOverPostgres("UNDROP COLUMN v FROM t")
 	s.want(s.body(http.MethodGet, path+"/1", ""), "one")
 }
 

@@ -3,6 +3,8 @@
 package rowop
 
 import (
+	"slices"
+
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -187,7 +189,12 @@ func (a *Applier) put(t *catalog.Table, op row.ChangeOp, m *mutation.Raw) (Effec
 			return refuse(problem.New(problem.InvalidValue, "the type of column %q has changed during the write", c.Name).WithHint("repeat the write"))
 		}
 	}
-	return a.encode(t, op)
+	e, err := a.encode(t, op)
+	if m.Op == mutation.Insert && m.Version == mutation.KeepEncoding && e.Op != 0 &&
+		!slices.ContainsFunc(t.GeneratedColumns(), func(place int) bool { return a.values[place] != row.Column(place) }) {
+		return Effect{Op: op, Row: m.Row}, nil
+	}
+	return e, err
 }
 
 // load sets a.values to row's, through the newest schema.

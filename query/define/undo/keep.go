@@ -36,11 +36,7 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 	schemas := map[string]bool{}
 	for i := range drops {
 		t := catalogstore.RedefinedBy(c, &drops[i])
-		if t == nil || drops[i].Op != mutation.Remove {
-			continue
-		}
-		if !isKept(t) {
-			s.warnOfCopy(c, t)
+		if t == nil || drops[i].Op != mutation.Remove || !isKept(t) || t.IsNew() && !hasReplacedTable(c) {
 			continue
 		}
 		if large.IsDiskExhausted(s.Log) {
@@ -63,18 +59,14 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 	}), nil).Result()
 }
 
-// warnOfCopy warns if the transaction has replaced a committed table with t to change its key.
-func (s *Undoer) warnOfCopy(c *catalog.Catalog, t *catalog.Table) {
-	if !t.IsNew() {
-		return
-	}
-	if old := c.Committed().TableNamed(t.Namespace, t.Name); old != nil && isKept(old) && c.StoredTable(old.ID) == nil {
-		s.warnf("the transaction has changed the primary key of %s, so this DROP cannot be undone", t.QualifiedName())
-	}
+// hasReplacedTable reports whether the transaction has replaced a committed table with a copy to change
+// its key. Any new table may be that copy, because it can be renamed.
+func hasReplacedTable(c *catalog.Catalog) bool {
+	return slices.ContainsFunc(c.Committed().AllTables(), func(old *catalog.Table) bool { return c.StoredTable(old.ID) == nil && isKept(old) })
 }
 
 func isKept(t *catalog.Table) bool {
-	return t.IsVisible() && !t.IsNew() && t.Topic == nil && t.Derived == nil && !identity.IsTemporary(t.Namespace)
+	return t.IsVisible() && t.Topic == nil && t.Derived == nil && !identity.IsTemporary(t.Namespace)
 }
 
 // record returns what belongs to t in c, the catalog before the drop. The first table of a dropped

@@ -1,10 +1,12 @@
 package undo
 
 import (
+	"context"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -72,9 +74,30 @@ func predecessorAt(lineage []predecessor, deletion *row.Change) (found *predeces
 	return found
 }
 
-// inherit sets the value of a column of t to the one that p has in the row raw.
-func (s *Undoer) inherit(t *catalog.Table, column row.Column, p *predecessor, raw []byte, value *datum.Value) error {
-	if !writtenUpTo(raw, p.table.Schema().Version) {
+// versionUpTo returns the last version of a deleted row that was written with a schema up to last. It
+// returns nil if the row is newer, or if the log no longer has that version.
+func (s *Undoer) versionUpTo(ctx context.Context, t *catalog.Table, c row.Change, last uint32) ([]byte, error) {
+	for p := (log.Partition{Table: t.ID, ID: c.Partition.ID}); !writtenUpTo(c.Old, last); {
+		if !c.HasPrevious || c.Previous < s.Log.Start(p) {
+			return nil, nil
+		}
+		if err := s.eachChange(ctx, p, c.Previous, c.Previous+1, func(previous *row.Change) error {
+			c = *previous
+			return nil
+		}); err != nil {
+			return nil, err
+		}
+	}
+	return c.Old, nil
+}
+
+// inherit sets the value of a column of t to the one that p had in a deleted row.
+func (s *Undoer) inherit(ctx context.Context, t *catalog.Table, column row.Column, p *predecessor, deletion *row.Change, value *datum.Value) error {
+	raw, err := s.versionUpTo(ctx, t, *deletion, p.table.Schema().Version)
+	if err != nil {
+		return err
+	}
+	if raw == nil {
 		s.warnf("column %q of %s was converted or replaced, and some restored rows lack its values", column.Name, t.QualifiedName())
 		return nil
 	}

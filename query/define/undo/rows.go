@@ -8,11 +8,13 @@ import (
 	"errors"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -44,16 +46,56 @@ func (s *Undoer) Rows(ctx context.Context, st parse.UndropRows) (none result.Sum
 		return none, err
 	}
 	defer v.Close()
-	rows, err := s.Transaction().Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
-		for i := 0; err == nil && i < len(tables); i++ {
-			err = s.reinsert(ctx, v, tables[i], in, emit)
-		}
-		return err
-	})
+	rows, err := s.insertAll(ctx, tables, st.SkipConflicts, func(t *catalog.Table, emit emitter) error { return s.reinsert(ctx, v, t, in, emit) })
 	if rows == 0 {
 		s.warnf("no rows were restored")
 	}
-	return result.Summary{RowCount: rows, Warnings: s.warnings}, rejection.WithDetail(s.Transaction().Catalog(), s.Caller, err)
+	err = rejection.WithDetail(s.Transaction().Catalog(), s.Caller, err)
+	if problem.Is(err, problem.DuplicateKey) && !st.SkipConflicts {
+		err = problem.As(err).WithHint("change the row that has this value, or add ON CONFLICT DO NOTHING to restore the other rows")
+	}
+	return result.Summary{RowCount: rows, Warnings: s.warnings}, err
+}
+
+type emitter = func(mutation.Mutation) error
+
+// insertAll writes the inserts of all tables, and returns the number of new rows.
+func (s *Undoer) insertAll(ctx context.Context, tables []*catalog.Table, skipConflicts bool, produce func(*catalog.Table, emitter) error) (rows int64, _ error) {
+	x, found := s.Transaction(), make([]int, len(tables))
+	_, err := x.Stream(ctx, func(emit emitter) (err error) {
+		for i := 0; err == nil && i < len(tables); i++ {
+			arbiter := arbiterOf(tables[i])
+			err = produce(tables[i], func(m mutation.Mutation) error {
+				found[i]++
+				if !skipConflicts || arbiter.Keys == nil {
+					return emit(m)
+				}
+				return cmp.Or(emit(arbiter.Mutation(&m)), emit(m))
+			})
+		}
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	for i, t := range tables {
+		inserted := x.Changes().Effects(t) // lock has refused a table with earlier changes
+		if inserted < found[i] {
+			s.warnf("%d of the rows of %s were not restored, because other rows have their unique values", found[i]-inserted, t.QualifiedName())
+		}
+		rows += int64(inserted)
+	}
+	return rows, nil
+}
+
+// arbiterOf returns the unique keys of t to which ON CONFLICT applies.
+func arbiterOf(t *catalog.Table) (a constraint.Arbiter) {
+	for _, k := range t.DeclaredKeys() {
+		if k.ID != 0 && k.IsUnique() && !k.Deferrable {
+			a.Keys = append(a.Keys, k.ID)
+		}
+	}
+	return a
 }
 
 // warnOfClearedReferences warns if deletions from t may have updated other rows.
@@ -66,7 +108,7 @@ func (s *Undoer) warnOfClearedReferences(c *catalog.Catalog, t *catalog.Table) {
 }
 
 // reinsert emits an insert for each row of t that was deleted in a period and whose key is free.
-func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.Table, in period, emit func(mutation.Mutation) error) error {
+func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.Table, in period, emit emitter) error {
 	s.warnOfClearedReferences(v.Catalog(), t)
 	former, err := lineages(v, t)
 	err, taken := cmp.Or(err, checkNoPurge(v, t), s.checkHistory(v, t, in.since)), 0
@@ -76,7 +118,7 @@ func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.
 				taken++
 				return err
 			}
-			m, err := s.insertOf(t, former, c)
+			m, err := s.insertOf(ctx, t, former, c)
 			if err != nil {
 				return err
 			}
@@ -89,23 +131,36 @@ func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.
 	return err
 }
 
-func (s *Undoer) insertOf(t *catalog.Table, former [][]predecessor, deletion *row.Change) (m mutation.Mutation, err error) {
+func (s *Undoer) insertOf(ctx context.Context, t *catalog.Table, former [][]predecessor, deletion *row.Change) (m mutation.Mutation, err error) {
 	r, err := t.DecodeRow(deletion.Old)
 	if err != nil {
 		return m, err
 	}
-	values := r.Values()
+	values, keeps := r.Values(), s.Period > 0 && s.Writer.Has(feature.Recovery) && hasDroppedColumn(t, deletion.Old)
 	for i, column := range t.Schema().Columns {
-		if p := predecessorAt(former[i], deletion); p != nil {
-			err = s.inherit(t, column, p, deletion.Old, &values[i])
+		stored, p := values[i], predecessorAt(former[i], deletion)
+		if p != nil {
+			err = s.inherit(ctx, t, column, p, deletion, &values[i])
 		} else if column.Type.Width > 0 && !values[i].IsNull() { // it may have become shorter since
 			values[i], err = drafting.AssignColumn(column, values[i])
 		}
 		if err != nil {
 			return m, err
 		}
+		keeps = keeps && p == nil && column.Trim(values[i]) == stored
 	}
-	return t.RowMutation(mutation.Insert, values)
+	m, err = t.RowMutation(mutation.Insert, values)
+	if keeps { // for a later UNDROP COLUMN
+		m.Row, m.Version = deletion.Old, mutation.KeepEncoding
+	}
+	return m, err
+}
+
+// hasDroppedColumn reports whether the row raw has a column that t has lost.
+func hasDroppedColumn(t *catalog.Table, raw []byte) bool {
+	version, err := row.SchemaVersion(raw)
+	return err == nil && version != t.Schema().Version &&
+		slices.ContainsFunc(t.SchemaAt(version).Columns, func(c row.Column) bool { return t.Schema().ColumnByID(c.ID) < 0 })
 }
 
 // checkHistory fails if rows that were deleted since a time may have left the history.
