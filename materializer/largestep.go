@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/internal/rowop"
 	"kalamlog.dev/kalam/materializer/large"
@@ -61,10 +62,7 @@ func (s largeStep) HasChanges() bool {
 
 func (s largeStep) IdempotencyKey() []byte { return slices.Clone(s.reader.IdempotencyKey) }
 
-func (s largeStep) ForgetKey(key []byte) {
-	stored, _ := splitKey(key)
-	s.remove(s.meta, replyKey(stored))
-}
+func (s largeStep) ForgetKey(key []byte) { idempotency.Revoke(&idempotencyFeature{step: s.step}, key) }
 
 func (s largeStep) Board() *large.Board { return s.m.all.board }
 

@@ -292,6 +292,12 @@ func (d *Memory) forgetReply(s Store, key []byte) error {
 	return nil
 }
 
+// Revoke deletes the reply to a key, so that its batch can be applied again.
+func Revoke(s Store, key []byte) {
+	stored, _ := splitKey(key)
+	s.Delete(replyKey(stored))
+}
+
 // Recall is Find and SharesClaims for the committed state, without an age limit.
 func Recall(state storage.Reader, key []byte) (r Reply, found bool, err error) {
 	stored, claims := splitKey(key)
