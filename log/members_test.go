@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lni/dragonboat/v4/raftpb"
+
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log/datadir"
@@ -201,26 +203,31 @@ func TestChangeRightAfterAnother(t *testing.T) {
 	closeNodes(t, logs...)
 }
 
-// A replica that is removed while it runs learns of it and ends.
+// A replica that is removed while it runs ends when it learns of the commit.
 func TestRemovedWhileRunning(t *testing.T) {
 	t.Parallel()
-	w := newNetwork(t, 3)
-	logs := openThree(t, w)
-	gone := (leaderOf(t, logs) + 1) % 3
-	stays := logs[(gone+2)%3]
-	// Raft does not notify a replica that lags behind its removal. One of two voters cannot lag.
-	for _, i := range []int{(gone + 1) % 3, gone} {
-		if err := stays.RemoveMember(testContext(t), membersOf(t, stays), ReplicaID(i+1)); err != nil {
-			t.Fatal(err)
-		}
+	w := newNetwork(t, 2)
+	const gone = 1
+	inbox, o := &inboxNetwork{Network: w.nets[2]}, w.options(t.TempDir(), datadir.FirstIdentity(2, 1, 2))
+	o.Network = inbox
+	logs := openNodes(t, w.options(t.TempDir(), datadir.FirstIdentity(1, 1, 2)), o)
+	stays := logs[0]
+	if err := stays.RemoveMember(testContext(t), membersOf(t, stays), 2); err != nil {
+		t.Fatal(err)
 	}
-	select {
-	case <-logs[gone].Failed():
-		if err := logs[gone].Err(); !errors.Is(err, ErrRemoved) {
-			t.Errorf("it ended with %v", err)
-		}
-	case <-testContext(t).Done():
-		t.Fatal("it does not know that it was removed")
+	// One of two voters has the entry of its removal. But dragonboat sends the commit index only once, and
+	// drops that message if the leader applies the entry first. A server then asks its peers instead.
+	commit := raftpb.Message{
+		Type: raftpb.Heartbeat, ShardID: uint64(firstGroup), From: 1, To: 2, Commit: membersOf(t, stays).groups[0].version,
+	}
+	waitFor(t, func() bool {
+		commit.Term = max(commit.Term+1, stays.Leader().Term) // it may be campaigning
+		inbox.deliver(commit)
+		return logs[gone].Err() != nil
+	})
+	<-logs[gone].Failed()
+	if err := logs[gone].Err(); !errors.Is(err, ErrRemoved) {
+		t.Errorf("it ended with %v", err)
 	}
 	if _, err := logs[gone].Propose(testContext(t), batchOf(write{Partition{Table: 1, ID: 0}, "x"})); err == nil {
 		t.Error("a removed node acknowledged a write")
