@@ -46,6 +46,7 @@ const (
 type heldCommit struct {
 	*world
 	data          string
+	archive       string // archive.url
 	held          chan struct{}
 	resumed       chan struct{}
 	resume        func()
@@ -55,8 +56,10 @@ type heldCommit struct {
 	clients       sync.WaitGroup
 }
 
-func startHeld(t *testing.T) *heldCommit {
-	h, oracle := &heldCommit{data: t.TempDir()}, &world{node: startNode(t), token: token("")}
+func startHeld(t *testing.T) *heldCommit { return startArchiving(t, "") }
+
+func startArchiving(t *testing.T, archive string) *heldCommit {
+	h, oracle := &heldCommit{data: t.TempDir(), archive: archive}, &world{node: startNode(t), token: token("")}
 	oracle.admin(largeSchema)
 	h.before = oracle.answers()
 	oracle.admin(otherWrite + "; BEGIN; " + largeWrites + "; COMMIT")
@@ -76,6 +79,7 @@ func (h *heldCommit) start(t *testing.T) {
 	h.held, h.resumed, h.resume = held, resumed, sync.OnceFunc(func() { close(resumed) })
 	hold := sync.OnceFunc(func() { close(held) })
 	flags := map[string]any{"server.data": h.data, "cluster.groups": "2", "limits.transaction_spill_rows": spillRows, "limits.idle_transaction": "1h"}
+	flags["archive.url"], flags["archive.interval"] = h.archive, "50ms"
 	h.world = &world{token: token(""), node: launch(t, flags, func(_ context.Context, done, _ int) {
 		if done == 0 || !h.armed.Load() {
 			return

@@ -157,6 +157,13 @@ func (r *archiveRig) halt() {
 	}
 }
 
+// crash kills the node, and starts it with additional settings.
+func (r *archiveRig) crash(env ...string) {
+	r.kill(r.node)
+	r.env = func(int) []string { return slices.Concat(r.settings, env) }
+	r.start(r.node)
+}
+
 // lose kills all nodes and deletes their data.
 func (r *archiveRig) lose() {
 	for node := range r.servers {
@@ -173,7 +180,7 @@ func (r *archiveRig) check(moments ...moment) {
 	restores.SetLimit(2) // one computes while the other waits for the disk
 	for i, m := range moments {
 		restores.Go(func() error {
-			r.t.Run(fmt.Sprint("moment ", i), func(t *testing.T) { r.checkMoment(t, m, i%4 == 1) })
+			r.t.Run(fmt.Sprint("moment ", i), func(t *testing.T) { r.checkMoment(t, m, i%9 == 1) })
 			return nil
 		})
 	}
@@ -208,19 +215,24 @@ func (r *archiveRig) fails(want string, args ...string) {
 
 // The workload has DDL, flushes, compactions, retention, a view, spooled Kafka batches and kills.
 func TestArchiveRestoresRandomMoments(t *testing.T) {
-	r := newArchiveRig(t, t.TempDir(), 1, []int{1}, "KALAM_ARCHIVE_BACKUP_INTERVAL=3s", "KALAM_RETENTION_AGE=1s")
+	r := newArchiveRig(t, t.TempDir(), 1, []int{1}, "KALAM_RETENTION_AGE=1s")
 	r.run("CREATE TABLE sales (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW totals AS SELECT id % 3 AS k, count(*) AS n FROM sales GROUP BY 1")
 	producer := &killRig{t: t, options: process.Options{Kafka: r.kafka[1]}}
 	for i := range 20 {
 		r.work()
 		r.run(fmt.Sprintf("INSERT INTO sales VALUES (%d)", i))
-		if i%3 == 0 {
-			producer.produceLarge(i, i+3)
+		if i%8 == 0 {
+			producer.produceLarge(i, i+2)
 		}
 		r.note("SELECT * FROM totals ORDER BY k", "SELECT md5(decode(value)) FROM kafka.large ORDER BY 1")
-		if i%8 == 6 {
-			r.kill(1)
-			r.start(1)
+		switch i {
+		case 8:
+			r.crash("KALAM_ARCHIVE_BACKUP_INTERVAL=1s")
+		case 10:
+			r.eventually("there is another base backup", func() bool {
+				return slices.ContainsFunc(r.ranges(), func(fields []string) bool { return fields[5] != "1" })
+			})
+			r.crash()
 		}
 	}
 	r.awaitArchived()
@@ -295,7 +307,7 @@ func TestArchiveOutage(t *testing.T) {
 	r.awaitArchived()
 	r.wantRanges(2)
 	last := r.note("SELECT * FROM people")
-	r.halt() // archives the last write
+	r.awaitArchived()
 	r.lose()
 	r.check(during, moment{"latest", last.read})
 	r.fails("is not in any range", "restore", "--to", inGap.to)

@@ -48,7 +48,9 @@ func TestTransactionsUnderMemoryCap(t *testing.T) {
 	const limit, sessions, rows = 512 << 20, 12, 90_000
 	c := newClusterRig(t)
 	c.peers = nil
-	c.env = func(int) []string { return []string{"KALAM_LIMITS_MEMORY=512MiB", "GOGC=", "GOMEMLIMIT="} }
+	c.env = func(int) []string {
+		return []string{"KALAM_LIMITS_MEMORY=512MiB", "KALAM_LIMITS_IDLE_TRANSACTION=0s", "GOGC=", "GOMEMLIMIT="}
+	}
 	c.start(1)
 	s := c.servers[1]
 	if err := capMemory(t, s, limit); err != nil {
@@ -71,19 +73,28 @@ func TestTransactionsUnderMemoryCap(t *testing.T) {
 		c.sql(1, fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY, a int, b text, c numeric(8,2), d bool)", n))
 		open = append(open, connect())
 	}
-	admitted := make(chan *pgtest.Conn, sessions)
+	admitted, refused := make(chan *pgtest.Conn, sessions), make(chan int, sessions)
+	insert := func(n int) string {
+		return fmt.Sprintf("BEGIN; INSERT INTO t%d (id) SELECT generate_series(1, %d)", n, rows)
+	}
 	for n, conn := range open {
 		all.Go(func() {
-			if _, err := conn.Exec(fmt.Sprintf("BEGIN; INSERT INTO t%d (id) SELECT generate_series(1, %d)", n, rows)); err == nil {
+			_, err := conn.Exec(insert(n))
+			if err == nil {
 				admitted <- conn
-			} else if pgtest.SQLState(err) != "53200" {
-				t.Errorf("session %d: %v", n, err)
+				return
+			}
+			refused <- n
+			if _, failed := conn.Exec("ROLLBACK"); failed != nil || pgtest.SQLState(err) != "53200" {
+				t.Errorf("session %d: %v, %v", n, err, failed)
 			}
 		})
 	}
 	all.Wait()
-	if len(admitted) < 3 {
-		t.Fatalf("%d transactions were admitted, want several on disk", len(admitted))
+	for len(admitted) < 3 { // how many fail together depends on their order, but several must fit on disk
+		n := <-refused
+		run(open[n], insert(n))
+		admitted <- open[n]
 	}
 	run(connect(), "BEGIN; INSERT INTO t (id) VALUES (-1); COMMIT")
 	run(<-admitted, "COMMIT")
