@@ -42,7 +42,7 @@ func main() {
 	before := flag.String("before", "", "`path` of another build, which takes its turns among the peers and the brokers; empty: none")
 	data := flag.String("dataset", "", "`directory` with the flights, as \"make data\" stores them; empty: a small sample")
 	flights := flag.Int("flights", 1_000_000, "`number` of flights to load")
-	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables, size-rows, scale, large and live-joins follow it")
+	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables, size-rows, scale, large, dump and live-joins follow it")
 	viewRows := flag.Int("view-rows", 10_000_000, "`number` of rows that views backfills, and of groups in its largest view")
 	viewPairs := flag.Int("view-pairs", 20_000_000, "`number` of joined rows that views builds and then updates")
 	viewJoin := flag.Int("view-join", 1_000_000, "`number` of those rows that one change joins")
@@ -168,6 +168,7 @@ func (b *bench) measurements() []measurement {
 		{"oltp-sysbench", "sysbench, read-only and read-write, beside PostgreSQL", b.oltpWork("sysbench", (*oltpRun).loadSysbench, (*oltpRun).sysbench)},
 		{"oltp-tpcc", "a mix of transactions like TPC-C, beside PostgreSQL", b.oltpWork("tpcc", (*oltpRun).loadSQL, (*oltpRun).tpcc)},
 		{"large", "statements that write a whole table: time, memory and another writer, beside PostgreSQL", b.large},
+		{"dump", "pg_restore and pg_dump, beside PostgreSQL", b.dump},
 		{"mixed", "latencies under writers, views, live queries, a dashboard and compaction at once", b.mixed},
 		{"scale", "time and memory of a table with views and constraints, as it grows tenfold", b.scale},
 		{"restart", "start after kill -9 with 300,000 and 3,000,000 rows", b.restart},
