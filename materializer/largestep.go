@@ -14,14 +14,15 @@ import (
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // largeStep implements large.Step.
 type largeStep struct{ *step }
 
-func (s largeStep) Prefetch(r *mutation.BatchReader) error {
+func (s largeStep) Prefetch(r *mutation.BatchReader, sweep *storage.Sweep) error {
 	s.reserve(r.Remaining)
-	return s.prefetch.load(s.step, r)
+	return s.prefetch.load(s.step, r, sweep)
 }
 
 func (s largeStep) Store(t *catalog.Table, place int, m *mutation.Raw) (*row.Change, error) {

@@ -24,8 +24,9 @@ type prefetch struct {
 	known  []bool
 }
 
-// load looks up the keys of all mutations that from has not read yet. It does not advance from.
-func (p *prefetch) load(s *step, from *mutation.BatchReader) error {
+// load looks up the keys of all mutations that from has not read yet. It does not advance from. Only a
+// large transaction has a sweep.
+func (p *prefetch) load(s *step, from *mutation.BatchReader, sweep *storage.Sweep) error {
 	p.values, p.known = p.values[:0], p.known[:0]
 	if from.Remaining < prefetchFrom {
 		return nil
@@ -57,8 +58,26 @@ func (p *prefetch) load(s *step, from *mutation.BatchReader) error {
 		}
 		rows[at.Name] = append(rows[at.Name], lookup{key: m.Key, place: i})
 	}
+	p.scan(s, rows, sweep)
 	p.read(s, rows)
 	return nil
+}
+
+// scan removes from rows the keys that a sweep has looked up.
+func (p *prefetch) scan(s *step, rows lookups, sweep *storage.Sweep) {
+	if sweep == nil {
+		return
+	}
+	size := 0
+	for name, all := range rows {
+		done := 0
+		_ = sweep.Values(s.withWorkspace(s.m.backend), name, keysOfLookups(all), func(i int, value []byte) { // a later read reports errors
+			if done, size = i+1, size+len(value); size <= maxPrefetched {
+				p.values[all[i].place], p.known[all[i].place] = bytes.Clone(value), true
+			}
+		})
+		rows[name] = all[done:]
+	}
 }
 
 func (p *prefetch) read(s *step, rows lookups) {
@@ -167,12 +186,16 @@ func lookUp(r storage.Reader, sets ...lookups) {
 	}
 }
 
-func readRun(r storage.Reader, name storage.PartitionName, run []lookup, size *atomic.Int64) {
+func keysOfLookups(run []lookup) [][]byte {
 	keys := make([][]byte, len(run))
 	for i := range run {
 		keys[i] = run[i].key
 	}
-	err := storage.Values(r, name, keys, func(i int, value []byte) {
+	return keys
+}
+
+func readRun(r storage.Reader, name storage.PartitionName, run []lookup, size *atomic.Int64) {
+	err := storage.Values(r, name, keysOfLookups(run), func(i int, value []byte) {
 		if value == nil || size.Add(int64(len(value))) <= maxPrefetched {
 			run[i].value, run[i].known = bytes.Clone(value), true
 		}

@@ -200,7 +200,7 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
 	s.beginFold(meta)
 	defer s.store.reset()
-	if err := s.prefetch.load(s, &s.reader); err != nil {
+	if err := s.prefetch.load(s, &s.reader, nil); err != nil {
 		return nil, err
 	}
 	for i := 0; ; i++ {

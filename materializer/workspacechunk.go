@@ -88,7 +88,7 @@ func (e *chunkEvaluator) begin() error {
 			e.Use(m.Partition.Table, UseWrite)
 		}
 	}
-	return cmp.Or(e.store.File.Err(), s.prefetch.load(s, &s.reader))
+	return cmp.Or(e.store.File.Err(), s.prefetch.load(s, &s.reader, &e.store.Sweep))
 }
 
 // mutate evaluates the mutation at place.

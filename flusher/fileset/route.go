@@ -108,7 +108,8 @@ func (r *sharder) text(v datum.Value) string {
 	case k.IsInteger():
 		return r.number(v.Int())
 	}
-	return v.String()
+	r.key = datum.AppendTextAs(r.key[:0], v, datum.Type{})
+	return unsafe.String(unsafe.SliceData(r.key), len(r.key))
 }
 
 // number spells i in a buffer that is used again: one allocation a row less.

@@ -21,7 +21,7 @@ func (f *Feature) applyChunk() error {
 		_, err = rest.Next()
 	}
 	if err == nil && r.Skip == 0 { // otherwise the rows are large, and each step would read all of them
-		err = f.step.Prefetch(&rest)
+		err = f.step.Prefetch(&rest, &f.sweep)
 	}
 	if err == nil {
 		err = f.applyRows(&rest)

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // Step is what a Feature needs of the step.
@@ -19,7 +20,7 @@ type Step interface {
 	apply.Step
 
 	// Prefetch looks up the rows of the unread mutations of r. Their places count from 0.
-	Prefetch(r *mutation.BatchReader) error
+	Prefetch(r *mutation.BatchReader, sweep *storage.Sweep) error
 	// Store drafts the change of m without any check. It returns nil if there is no change.
 	Store(t *catalog.Table, place int, m *mutation.Raw) (*row.Change, error)
 	// Evaluate is a catalog.Evaluator without a budget.
@@ -43,6 +44,7 @@ type Feature struct {
 
 	open   Records // with the accepted batches of the step
 	worked bool    // the step has advanced a transaction
+	sweep  storage.Sweep
 
 	// Of the current batch:
 	command command
@@ -215,6 +217,7 @@ func (f *Feature) acceptAdvance() error {
 // remove deletes the current transaction with its chunks and fences.
 func (f *Feature) remove() {
 	f.step.Ordered(f.next.Storage()).Discard()
+	f.sweep = storage.Sweep{}
 	f.step.Batch().DropPartition(f.next.Storage())
 	f.open = f.open.without(func(r *Record) bool { return r == f.next })
 }

@@ -20,6 +20,9 @@ import (
 type Store struct {
 	Version // the newest, without what awaits Flush
 
+	// Sweep is shared by the statements of the transaction.
+	Sweep storage.Sweep
+
 	buffered map[storage.PartitionName][]storage.Entry
 	chunk    []byte     // has the newest of buffered
 	value    []byte     // scratch
