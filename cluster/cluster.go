@@ -46,6 +46,7 @@ type Log interface {
 	Leaders() []log.Leader
 	Leads() bool
 	DiskFull() bool
+	IsShort() bool
 	Position() log.Position
 	End(p log.Partition) log.Offset
 	WaitEnd(ctx context.Context, p log.Partition, end log.Offset) error
@@ -84,7 +85,9 @@ type Options struct {
 	// FullPeers is kept true while no majority can be reached without a node whose disk is nearly
 	// full: log.Options.PeersFull. Required with Net.
 	FullPeers *atomic.Bool
-	NotReady  *readiness.Reasons // receives the reasons why /ready must fail; may be nil
+	// ShortPeers is the same for log.Options.PeersShort.
+	ShortPeers *atomic.Bool
+	NotReady   *readiness.Reasons // receives the reasons why /ready must fail; may be nil
 
 	Raft, HTTP, Kafka string // addresses that others reach this node at, "" for none
 }

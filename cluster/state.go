@@ -27,6 +27,7 @@ type State struct {
 	Position string `json:"position,omitempty"` // what it has applied
 	Version  string `json:"version,omitempty"`
 	DiskFull bool   `json:"disk_full,omitempty"` // it refuses writes
+	Short    bool   `json:"short,omitempty"`     // it lacks the space that large commits have reserved
 	Leaving  bool   `json:"leaving,omitempty"`   // it is partly removed and serves no clients
 	Waiting  string `json:"waiting,omitempty"`   // why /ready fails, such as the progress of a transfer
 

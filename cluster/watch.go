@@ -73,20 +73,26 @@ func (c *Cluster) rack(node log.NodeID) string {
 	return ""
 }
 
-// noteFull keeps FullPeers up to date: a majority cannot be reached without a node whose disk is
+// noteFull keeps FullPeers and ShortPeers up to date: a majority cannot be reached without a node whose disk is
 // nearly full. Such a node soon stores no more entries, and writes would time out. states are those
 // of the nodes that answer.
 func (c *Cluster) noteFull(nodes []Node, states map[log.NodeID]State) {
-	full := 0
-	for _, st := range states {
-		if st.DiskFull {
-			full++
-		}
-	}
-	tight := len(states)-full < len(nodes)/2+1 && full > 0
+	_, short := needsOneOf(nodes, states, func(st State) bool { return st.Short })
+	c.o.ShortPeers.Store(short)
+	full, tight := needsOneOf(nodes, states, func(st State) bool { return st.DiskFull })
 	if tight != c.o.FullPeers.Swap(tight) {
 		c.o.Logger.Warn("nodes of the cluster are short of disk space", "writes_refused", tight, "full", full, "nodes", len(nodes))
 	}
+}
+
+// needsOneOf counts the matching states, and reports whether every majority includes one of them.
+func needsOneOf(nodes []Node, states map[log.NodeID]State, matches func(State) bool) (n int, _ bool) {
+	for _, st := range states {
+		if matches(st) {
+			n++
+		}
+	}
+	return n, n > 0 && len(states)-n < len(nodes)/2+1
 }
 
 // states returns the states of the nodes that serve clients. The others are called too: an empty

@@ -121,8 +121,9 @@ func TestReservedSpace(t *testing.T) {
 	d := &smallDisk{FS: vfs.Default}
 	d.free.Store(10 * testReserve)
 	var reserved atomic.Int64
+	var peers atomic.Bool
 	o := testOptions(t.TempDir())
-	o.FS, o.MinFreeBytes, o.Reserved = d, testReserve, reserved.Load
+	o.FS, o.MinFreeBytes, o.Reserved, o.PeersShort = d, testReserve, reserved.Load, peers.Load
 	l := openTestLog(t, o)
 	propose := func(o ProposeOptions) error {
 		_, err := l.ProposeTo(testContext(t), firstGroup, batchOf(write{Partition{Table: 1, ID: 0}, "x"}), o)
@@ -141,5 +142,9 @@ func TestReservedSpace(t *testing.T) {
 	reserved.Store(testReserve)
 	if err := errors.Join(propose(ProposeOptions{}), l.Room()); err != nil {
 		t.Errorf("with a smaller reservation: %v", err)
+	}
+	peers.Store(true)
+	if err := propose(ProposeOptions{}); !errors.Is(err, ErrReserved) || l.IsShort() {
+		t.Errorf("if only the peers lack the space: %v", err)
 	}
 }

@@ -89,6 +89,8 @@ type Options struct {
 	// Reserved returns the bytes above MinFreeBytes that are kept for the batches with
 	// ProposeOptions.UsesReserved. It must not block. Default: none.
 	Reserved func() int64
+	// PeersShort reports that no majority has that space. It must not block. Default: never.
+	PeersShort func() bool
 	// StoredBytes returns how much disk space the state of a group takes. A node that is sent a
 	// replica checks first that it has room for as much as the leader. Default 0.
 	StoredBytes func(GroupID) int64

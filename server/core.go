@@ -87,7 +87,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		o.KeepBytes = int64(settings.Archive.MaxBacklog)
 	}
 	if p.net != nil {
-		o.Network, o.PeersFull = p.net, p.full.Load
+		o.Network, o.PeersFull, o.PeersShort = p.net, p.full.Load, p.short.Load
 		m.OnCatalogChange(recall(m, p, logger))
 	}
 	o.Offline = p.net == nil && (p.absent || len(p.identity.Members) != 1)

@@ -30,6 +30,7 @@ type peers struct {
 	net      *peer.Net         // nil on a single node
 	contacts *cluster.Contacts // nil if net is nil
 	full     atomic.Bool       // a majority of the nodes is low on disk space
+	short    atomic.Bool       // see log.Options.PeersShort
 	// absent is set if the node has peers although net is nil. The log is then opened offline,
 	// because no majority is reachable.
 	absent bool

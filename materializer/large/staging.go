@@ -57,13 +57,22 @@ func (s *staging) run(ctx context.Context) error {
 	if problem.Is(err, problem.Timeout) || errors.Is(err, context.DeadlineExceeded) { // the outcome is known all the same
 		err = errRetry("the log was unavailable during the commit")
 	}
+	if errors.Is(err, log.ErrReserved) { // perhaps by its own reservation
+		err = cmp.Or[error](s.checkRoom(), problem.New(problem.DiskFull, "too few nodes have the disk space for the transaction; nothing was committed"))
+	}
 	return cmp.Or(context.Cause(ctx), err, s.checkRoom())
 }
 
 // space estimates the bytes for the changes in the log, and for rows and indexes in the state.
 func (s *staging) space() int64 {
-	const perChange = 64
-	return 2*max(s.tx.Volume, s.bytes) + perChange*s.staged
+	const perChange, perEntry = 64, 32
+	entries := 0
+	for _, t := range s.tx.Tables {
+		if t.Written && t.Definition != nil {
+			entries = max(entries, len(t.Definition.Indexes)+len(t.Definition.Keys))
+		}
+	}
+	return 2*max(s.tx.Volume, s.bytes) + int64(perChange+perEntry*entries)*s.staged
 }
 
 // checkRoom fails unless the steps of this and all other transactions fit on the disk.
