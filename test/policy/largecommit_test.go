@@ -56,10 +56,10 @@ type heldCommit struct {
 	clients       sync.WaitGroup
 }
 
-func startHeld(t *testing.T) *heldCommit { return startArchiving(t, "") }
+func startHeld(t *testing.T) *heldCommit { return startHeldIn(t, t.TempDir(), "") }
 
-func startArchiving(t *testing.T, archive string) *heldCommit {
-	h, oracle := &heldCommit{data: t.TempDir(), archive: archive}, &world{node: startNode(t), token: token("")}
+func startHeldIn(t *testing.T, data, archive string) *heldCommit {
+	h, oracle := &heldCommit{data: data, archive: archive}, &world{node: startNode(t), token: token("")}
 	oracle.admin(largeSchema)
 	h.before = oracle.answers()
 	oracle.admin(otherWrite + "; BEGIN; " + largeWrites + "; COMMIT")

@@ -31,7 +31,7 @@ func archived(t *testing.T, a *archiving.Archive) time.Time {
 
 // restoreWithin replaces the server with its restore to a moment within the commit.
 func restoreWithin(t *testing.T, definitions, warning string) *heldCommit {
-	h := startArchiving(t, t.TempDir())
+	h := startHeldIn(t, t.TempDir(), t.TempDir())
 	a, err := archiving.Open(h.archive, bucket.Options{})
 	must(t, err)
 	defer a.Close()

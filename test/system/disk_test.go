@@ -22,25 +22,6 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// smallDisk mounts an in-memory file system for the duration of the test.
-func smallDisk(t *testing.T, mib int) string {
-	t.Helper()
-	dir := t.TempDir()
-	err := syscall.Mount("kalam-test", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", mib))
-	if errors.Is(err, syscall.EPERM) {
-		t.Skip("a full disk is tested on a tmpfs, which only root may mount, with CAP_SYS_ADMIN")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
-	})
-	return dir
-}
-
 // fill consumes disk space until free bytes remain. It ignores space that is released concurrently.
 func fill(t *testing.T, dir string, free int64) {
 	t.Helper()
@@ -108,7 +89,7 @@ type diskRig struct {
 
 func newDiskRig(t *testing.T, mib, rowSize int) *diskRig {
 	t.Helper()
-	return newRig(t, smallDisk(t, mib), rowSize)
+	return newRig(t, fixture.SmallDisk(t, mib), rowSize)
 }
 
 func newRig(t *testing.T, disk string, rowSize int) *diskRig {

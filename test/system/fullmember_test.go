@@ -6,12 +6,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 func TestMembersWithAFullDisk(t *testing.T) {
 	t.Parallel()
 	c, _ := newGrowingRig(t)
-	disk, env := smallDisk(t, 330), c.env
+	disk, env := fixture.SmallDisk(t, 330), c.env
 	must(t, os.Symlink(disk, c.data(2)))
 	c.env = func(node int) []string {
 		if node == 2 {
