@@ -87,6 +87,7 @@ type Mutation struct {
 	Where     expr.Node    // evaluated against the current row during apply; nil is true
 	Version   int64        // expected offset of the key's last change, or AnyVersion
 	Miss      OnMiss
+	Moved     bool // it is part of an update that sets the key; only for row policies, and not encoded
 
 	Records []byte // for Publish: the record batch, which is encoded after Row
 }

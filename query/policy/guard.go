@@ -37,7 +37,6 @@ func (g *Guarded) Lost(err error) bool {
 // Kind tells Guard what it cannot see in a batch.
 type Kind struct {
 	Reads bool // the statement reads the new rows, so the policies for SELECT must show them
-	Moves bool // rows that are removed and inserted are updated: they get other keys
 
 	// CatchUp is that of the request. Guard waits for it before it reads any table.
 	CatchUp *log.CatchUp
@@ -156,7 +155,7 @@ func (e *Engine) insertsRead(ctx context.Context, caller identity.Caller, b *mut
 	catalog := e.newestCatalog()
 	for i := range b.Mutations {
 		if t := catalog.TableByID(b.Mutations[i].Partition.Table); t != nil {
-			if _, err := g.inserts(t); err != nil || len(g.sets) > 0 {
+			if _, err := g.boundFor(t, &b.Mutations[i]); err != nil || len(g.sets) > 0 {
 				return true
 			}
 		}
@@ -204,10 +203,7 @@ func (g *guard) boundsOf(t *catalog.Table) *bounds {
 
 func (g *guard) inserts(t *catalog.Table) (*Bound, error) {
 	a := identity.Insert
-	switch {
-	case g.kind.Moves:
-		return g.updates(t)
-	case g.kind.Reads:
+	if g.kind.Reads {
 		a |= identity.Select
 	}
 	return g.bound(&g.boundsOf(t).insert, t, a)
@@ -218,10 +214,18 @@ func (g *guard) updates(t *catalog.Table) (*Bound, error) {
 }
 
 func (g *guard) removes(t *catalog.Table) (*Bound, error) {
-	if g.kind.Moves {
-		return g.updates(t)
-	}
 	return g.bound(&g.boundsOf(t).remove, t, identity.Delete|identity.Select)
+}
+
+// boundFor returns the policies for the kind of change that m is.
+func (g *guard) boundFor(t *catalog.Table, m *mutation.Mutation) (*Bound, error) {
+	switch {
+	case m.Moved || m.Op == mutation.Patch:
+		return g.updates(t)
+	case m.Op == mutation.Remove:
+		return g.removes(t)
+	}
+	return g.inserts(t)
 }
 
 // bound works out what the policies leave for a right, once.
@@ -248,7 +252,7 @@ func (g *guard) propose(c *catalog.Catalog, place int) error {
 	}
 	switch m.Op {
 	case mutation.Insert, mutation.Upsert:
-		b, err := g.inserts(t)
+		b, err := g.boundFor(t, m)
 		if err != nil || !b.Limited {
 			return err
 		}
@@ -268,14 +272,8 @@ func (g *guard) propose(c *catalog.Catalog, place int) error {
 				g.filter(place, t, seen)
 			}
 		}
-	case mutation.Patch:
-		b, err := g.updates(t)
-		if err != nil || !b.Limited {
-			return err
-		}
-		g.filter(place, t, b)
-	case mutation.Remove:
-		b, err := g.removes(t)
+	case mutation.Patch, mutation.Remove:
+		b, err := g.boundFor(t, m)
 		if err != nil || !b.Limited {
 			return err
 		}

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write/returning"
 )
@@ -36,8 +37,9 @@ type inserter struct {
 	values   []datum.Value
 	set      []bool
 	batch    *proposal
-	update   *patcher // makes the changes of ON CONFLICT DO UPDATE, else nil
-	mover    *mover   // not nil if update sets the key
+	update   *patcher          // makes the changes of ON CONFLICT DO UPDATE, else nil
+	mover    *mover            // not nil if update sets the key
+	allowed  *policy.Conflicts // for mover
 	arbiter  constraint.Arbiter
 	targets  map[string]bool // the values of the conflict target that are not set aside
 	programs keyPrograms

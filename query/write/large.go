@@ -153,7 +153,7 @@ func (w *writing) evaluateAside(ctx context.Context, b *proposal, searched bool,
 	x, s := w.Interactive(), *w.statement
 	s.out = held
 	b.probes = w.aside.probes
-	b.bounds = s.policies().Freeze(ctx, s.Caller, w.table, policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves})
+	b.bounds = s.policies().Freeze(ctx, s.Caller, w.table, policy.Kind{Reads: w.returning != nil || b.probes})
 	var answer writing
 	err := x.inChunks(ctx, w.aside, func() {
 		held.Close()

@@ -145,7 +145,7 @@ func (m *merger) resolve(a parse.MergeAction) ([]int, error) {
 	}
 	p := &patcher{statement: m.statement, table: m.table}
 	for _, set := range a.Sets {
-		if p.keys = a.Do == parse.MergeInsert; !p.keys && m.mayMove(m.table, set.Column) {
+		if p.keys = a.Do == parse.MergeInsert; !p.keys && mayMove(m.table, set.Column) {
 			p.keys, m.mover = true, newMover(m.statement, m.table)
 		}
 		place, err := p.place(parse.Set{Column: set.Column, Position: set.Position})

@@ -125,6 +125,7 @@ func (m *mover) draft(old mutation.Mutation) (mutation.Mutation, error) {
 	if err != nil {
 		return next, err
 	}
+	old.Moved, next.Moved = true, true
 	if next.Partition == old.Partition && slices.Equal(next.Key, old.Key) {
 		next.Op, next.Version, next.Miss = mutation.Upsert, old.Version, old.Miss
 		return next, nil

@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -22,12 +21,10 @@ import (
 // MERGE and ON CONFLICT DO UPDATE can set an added primary key. Apply cannot patch a key, so the
 // statement evaluates the patch on the current row, and expects the version of that row.
 
-// mayMove reports whether a column is part of a key that such a statement may set. Row policies
-// prevent that, because they could not tell a moved row from an inserted or deleted one.
-func (s *statement) mayMove(t *catalog.Table, column string) bool {
+// mayMove reports whether a column is part of a key that such a statement may set.
+func mayMove(t *catalog.Table, column string) bool {
 	place, ok := t.Schema().Column(column)
-	return ok && t.KeyAdded && t.Schema().IsKey(place) && column != catalog.UserColumn &&
-		!authorize.For(s.Catalog(s.Materializer), s.Caller).HasPoliciesFor(t)
+	return ok && t.KeyAdded && t.Schema().IsKey(place) && column != catalog.UserColumn
 }
 
 func evaluateOn(t *catalog.Table, n expr.Node, r *row.Row) (datum.Value, error) {
@@ -91,7 +88,7 @@ func (m *merger) moved(patch mutation.Mutation) (mutation.Mutation, error) {
 	}
 	old, err := m.currentRow(m.table, &patch)
 	if problem.Is(err, problem.KeyNotFound) { // the write finds the conflict
-		patch.Op, patch.Set = mutation.Remove, nil
+		patch.Op, patch.Set, patch.Moved = mutation.Remove, nil, true
 		return patch, nil
 	}
 	if err != nil {
@@ -102,7 +99,7 @@ func (m *merger) moved(patch mutation.Mutation) (mutation.Mutation, error) {
 
 // mayMoveRows reports whether the statement needs runMoving. BY NAME resolves its clauses only later.
 func (in *inserter) mayMoveRows() bool {
-	return in.mover != nil || in.ByName && slices.ContainsFunc(in.Update, func(set parse.Set) bool { return in.mayMove(in.table, set.Column) })
+	return in.mover != nil || in.ByName && slices.ContainsFunc(in.Update, func(set parse.Set) bool { return mayMove(in.table, set.Column) })
 }
 
 // runMoving runs an INSERT whose DO UPDATE sets the key. It tries again after a duplicate, which a
@@ -114,6 +111,9 @@ func (in *inserter) runMoving(ctx context.Context, fresh func() (*inserter, erro
 			return err
 		}
 		next.may = in.may
+		if next.allowed, err = in.policies().Conflicts(ctx, in.Caller, in.table); err != nil {
+			return err
+		}
 		if err := next.draft(ctx); err != nil {
 			return err
 		}
@@ -138,7 +138,11 @@ func (in *inserter) addMoving(m mutation.Mutation, values []datum.Value) error {
 	if err != nil && !problem.Is(err, problem.KeyNotFound) {
 		return err
 	}
+	in.batch.probes = in.Conflict != nil
 	if possible && err == nil {
+		if err := in.allowed.Check(m.Row, &old.Row); err != nil {
+			return err
+		}
 		if holds, err := in.satisfies(patch.Where, &old.Row); !holds {
 			return err
 		}

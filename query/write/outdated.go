@@ -21,7 +21,7 @@ import (
 // send writes a batch if the caller is still allowed to. If the plan is outdated and the statement
 // has written nothing yet, the error is duck.ErrCatalogChanged.
 func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.WriteReceipt, err error) {
-	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves, CatchUp: w.CatchUp}
+	kind := policy.Kind{Reads: w.returning != nil || b.probes, CatchUp: w.CatchUp}
 	b.Table, b.Authorize = w.table.ID, w.authorize
 	if b.found {
 		if err := w.authorize(ctx); err != nil {

@@ -43,7 +43,7 @@ type patcher struct {
 func newPatcher(s *statement, t *catalog.Table, sets []parse.Set, where expr.Node, excluded bool) (*patcher, error) {
 	p := &patcher{statement: s, table: t}
 	for _, set := range sets {
-		p.keys = excluded && s.mayMove(t, set.Column)
+		p.keys = excluded && mayMove(t, set.Column)
 		if err := p.add(set, excluded); err != nil {
 			return nil, err
 		}

@@ -118,7 +118,11 @@ func (s *Spool) keyOf(section byte, origin *mutation.Mutation) []byte {
 func (s *Spool) put(r *spooled, origin *mutation.Mutation) error {
 	s.table = r.Partition.Table
 	others := spool.AppendValues(nil, r.others)
-	v := binary.AppendUvarint(s.value[:0], uint64(r.line))
+	head := uint64(r.line) << 1
+	if r.Moved {
+		head |= 1
+	}
+	v := binary.AppendUvarint(s.value[:0], head)
 	v = append(binary.AppendUvarint(v, uint64(len(r.successor))), r.successor...)
 	v = append(binary.AppendUvarint(v, uint64(len(others))), others...)
 	s.value = mutation.AppendBatch(v, &mutation.Batch{Mutations: []mutation.Mutation{r.Mutation}})
@@ -170,7 +174,8 @@ func (d *spoolDecoder) decode(section byte, value []byte) error {
 	}
 	r := &d.row
 	r.size = len(value)
-	r.section, r.line, r.successor = section, int64(number()), field()
+	head := number()
+	r.section, r.line, r.successor = section, int64(head>>1), field()
 	r.others, d.err = spool.DecodeValues(nil, field())
 	if err := d.reader.Reset(value); err != nil {
 		return err
@@ -181,6 +186,7 @@ func (d *spoolDecoder) decode(section byte, value []byte) error {
 	}
 	r.Mutation = mutation.Mutation{
 		Op: m.Op, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Row: m.Row, Where: d.node(0, m.Where), Version: m.Version, Miss: m.Miss,
+		Moved: head&1 != 0,
 	}
 	for i, a := range m.Set {
 		r.Set = append(r.Set, mutation.Assignment{Column: a.Column, Expr: d.node(1+i, a.Expr)})

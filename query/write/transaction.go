@@ -144,7 +144,7 @@ func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, retu
 			x.changes.Pin(m)
 		}
 	}
-	kind := policy.Kind{Reads: returns || b.probes, Moves: b.moves, CatchUp: s.CatchUp, Frozen: b.bounds}
+	kind := policy.Kind{Reads: returns || b.probes, CatchUp: s.CatchUp, Frozen: b.bounds}
 	guarded, err := s.policies().Guard(ctx, s.Caller, &b.Batch, kind, s.Now)
 	if problem.Is(err, problem.Timeout) {
 		return err
