@@ -88,8 +88,6 @@ type Materializer struct {
 	// tables whose group lacks the newest definition
 	outdated map[log.TableID]bool
 
-	fetched sync.Map // by log.TableID; see NoteFetch
-
 	locks lock.Manager // shared by its Writers
 	pacer pacer
 	kafka kafkastate.Reader

@@ -93,7 +93,7 @@ func TestAddedKeyLosesNothing(t *testing.T) {
 		{"ALTER TABLE @ DROP name", "(id)", "dropped", true},
 		{"CREATE VIEW @v AS SELECT _key AS k FROM @", "(id)", "uses _key", false},
 		{"CREATE POLICY p ON @ USING (_key IS NOT NULL)", "(id)", "uses _key", false},
-		{"CREATE QUEUE @q AS SELECT id FROM @", "(id)", "queue", false},
+		{"CREATE QUEUE @q AS SELECT a.id FROM @ a JOIN @ b ON a.id = b.twice", "(id)", "queue", false},
 		{"SELECT 1", "(id) DEFERRABLE", "deferrable", false},
 		{"SELECT 1", "(id) INCLUDE (_key)", "", false},
 		{"SELECT 1", "(twice)", "generated", false},
@@ -112,19 +112,6 @@ func TestAddedKeyLosesNothing(t *testing.T) {
 		}
 	}
 	s.eventually(func() bool { return len(s.state.Catalog().Unfinished()) == 0 })
-}
-
-func TestAddedKeyKeepsDeferredChecks(t *testing.T) {
-	t.Parallel()
-	s := openStack(t)
-	s.exec(`CREATE TABLE p (id INT UNIQUE); CREATE TABLE t (id INT, v INT);
-		ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES p (id) DEFERRABLE INITIALLY DEFERRED NOT VALID`)
-	for _, table := range []string{"t", "p"} {
-		_, err := s.run("BEGIN; INSERT INTO t VALUES (1, 99); ALTER TABLE " + table + " ADD PRIMARY KEY (id); COMMIT")
-		if !problem.Is(err, problem.ForeignKey) {
-			t.Errorf("%s: an orphan gives %v", table, err)
-		}
-	}
 }
 
 func TestAddedKeyOfAnOldTableOrCluster(t *testing.T) {

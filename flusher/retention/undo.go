@@ -3,6 +3,7 @@ package retention
 import (
 	"context"
 	"math"
+	"time"
 
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -20,8 +21,18 @@ func (r *Enforcer) undoStart() int64 {
 func (r *Enforcer) ExpireDropped(ctx context.Context) error {
 	start := r.undoStart()
 	return r.options.Garbage.ClearDropped(ctx, func(t *catalog.Table) bool {
+		if t.IsReplaced() {
+			return r.precedesHistory(t)
+		}
 		return start == math.MaxInt64 || r.node.Log.Corrected(t.Dropped.At) <= start && !r.node.Held(t.Created)
 	})
+}
+
+// precedesHistory reports whether the history of a table no longer reaches back to its predecessor old.
+func (r *Enforcer) precedesHistory(old *catalog.Table) bool {
+	t := r.node.State.Catalog().Latest(old)
+	return t != nil && t.Options.History > 0 && !r.node.Held(t.Created) &&
+		r.node.Log.Corrected(old.Dropped.At) <= r.node.Now()-time.Duration(t.Options.History).Microseconds()
 }
 
 // keepDroppedColumns keeps the changes in the log whose old rows UNDROP COLUMN may need.

@@ -32,6 +32,14 @@ func (t *Table) Sources() (all []Source) {
 	return all
 }
 
+// sourceIDs returns the tables whose changes t receives.
+func (t *Table) sourceIDs() (all []log.TableID) {
+	for _, s := range t.Sources() {
+		all = append(append(all, s.Table), s.Former...)
+	}
+	return all
+}
+
 // AsView describes a derived table as a view, so that both follow the same dependency rules.
 func (t *Table) AsView() *StoredView {
 	if t.Derived == nil {

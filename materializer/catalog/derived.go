@@ -104,6 +104,9 @@ type Source struct {
 	Table   log.TableID `json:"table"`
 	Columns []int64     `json:"columns"` // column IDs, or the constants below
 	Events  EventTime   `json:"events,omitzero"`
+
+	// Former has the predecessors of Table that the generation has read. It needs feature.Recovery.
+	Former []log.TableID `json:"former,omitempty"`
 }
 
 // The system columns of a Source.

@@ -14,6 +14,9 @@ type Drop struct {
 	// the drop and after a restore, which orders their copies.
 	Defined log.Offset `json:"defined"`
 
+	// Successor is the table whose Predecessor this is. Such a table cannot be restored.
+	Successor log.TableID `json:"successor,omitempty"`
+
 	WithSchema bool `json:"with_schema,omitempty"` // the statement has also dropped the schema
 	Unchecked  bool `json:"unchecked,omitempty"`   // checks of deferred constraints may have been pending
 

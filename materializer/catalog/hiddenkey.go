@@ -41,3 +41,11 @@ func (c *Catalog) textsOn(t *Table) (all []string) {
 	}
 	return all
 }
+
+// FormerKey returns the position of KeyColumn if t still has it after an added primary key has replaced it.
+func (t *Table) FormerKey() (place int, ok bool) {
+	if !t.KeyAdded {
+		return 0, false
+	}
+	return t.Schema().Column(KeyColumn)
+}

@@ -57,6 +57,8 @@ type Table struct {
 	KeyComment string `json:"key_comment,omitempty"`
 	KeyAdded   bool   `json:"key_added,omitempty"` // it has replaced a hidden key, so both dialects can drop it
 
+	Predecessors []Predecessor `json:"predecessors,omitempty"` // oldest first
+
 	RowSecurity RowSecurity `json:"row_security,omitempty"`
 	// Policies that were created at or after this time, in microseconds, apply row security in
 	// their subqueries. Earlier ones, and all if it is 0, were stored by a release that did not.

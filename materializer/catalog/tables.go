@@ -61,8 +61,8 @@ func (s *tables) put(t *Table) {
 	if t.Derived != nil {
 		s.derived.Set(t.ID, t)
 	}
-	for _, source := range t.Sources() {
-		s.readers.Set(readerKey(source.Table, t.ID), t)
+	for _, source := range t.sourceIDs() {
+		s.readers.Set(readerKey(source, t.ID), t)
 	}
 	if t.isUnfinished() {
 		s.unfinished.Set(t.ID, t)
@@ -84,8 +84,8 @@ func (s *tables) remove(id log.TableID) {
 	s.byName.Delete(t.nameKey())
 	s.unfinished.Delete(id)
 	s.derived.Delete(id)
-	for _, source := range t.Sources() {
-		s.readers.Delete(readerKey(source.Table, id))
+	for _, source := range t.sourceIDs() {
+		s.readers.Delete(readerKey(source, id))
 	}
 	for _, parent := range t.parents() {
 		s.children.Delete(readerKey(parent, id))

@@ -179,7 +179,7 @@ func (f *Enforcer) Accept(log.Appender) error {
 
 // resolve returns the current definition of a key. Its Key is nil if it was dropped.
 func (f *Enforcer) resolve(id keyID) catalog.TableKey {
-	t := f.step.Candidate().TableByID(id.table)
+	t := f.step.Candidate().TableOrSuccessor(id.table)
 	return catalog.TableKey{Table: t, Key: t.KeyByID(id.key)}
 }
 

@@ -56,7 +56,7 @@ func decodeEnd(d *codec.Decoder) End {
 
 func (e End) defers(at catalog.TableKey) bool {
 	for _, m := range slices.Backward(e.Modes) {
-		if m.Table == 0 || m.Table == at.Table.ID && m.Key == at.Key.ID {
+		if m.Table == 0 || at.Table.HasHadID(m.Table) && m.Key == at.Key.ID {
 			return m.Deferred && at.Key.Deferrable
 		}
 	}

@@ -81,7 +81,8 @@ func (a *Alteration) AddColumn(c row.Column) error {
 	return nil
 }
 
-func (a *Alteration) nextColumnID() (id uint32) {
+func (a *Alteration) nextColumnID() uint32 {
+	id := a.table.Predecessor().NextColumn
 	for _, s := range append(slices.Clone(a.table.Versions), a.schema) {
 		for _, old := range s.Columns {
 			id = max(id, old.ID+1)
@@ -110,6 +111,9 @@ func (a *Alteration) checkFree(name string, place int) error {
 // DropColumn removes a column and the constraints and indexes that refer to it.
 func (a *Alteration) DropColumn(name string) error {
 	column, place, err := a.column(name)
+	if i, ok := a.schema.Column(name); ok && a.table.KeyAdded && name == catalog.KeyColumn {
+		column, place, err = &a.schema.Columns[i], i, nil
+	}
 	if err != nil {
 		return err
 	}

@@ -25,11 +25,11 @@ func (e *Editor) KeepTable(t *catalog.Table, d catalog.Drop) *Editor {
 	return e.put(mutation.Insert, catalog.SystemDroppedTables, datum.IntOf(datum.BigInt, int64(t.ID)), e.encode(kept))
 }
 
-// ClearDropped deletes the data of the dropped tables for which unwanted returns true. It skips those
-// that are restored first.
+// ClearDropped deletes the data of the dropped tables for which unwanted returns true, and of their
+// predecessors. It skips those that are restored first.
 func (e *Editor) ClearDropped(unwanted func(*catalog.Table) bool) *Editor {
 	for _, t := range e.Catalog.DroppedTables() {
-		if unwanted(t) {
+		if latest := e.Catalog.Latest(t); latest == nil || unwanted(t) || latest != t && latest.Dropped != nil && unwanted(latest) {
 			e.removeDropped(t.ID).ifExists()
 		}
 	}

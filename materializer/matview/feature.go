@@ -148,6 +148,7 @@ func (f *feature) prepare(t *catalog.Table) (*view, error) {
 			}
 		}
 		for i, in := range prepared.inputs {
+			prepared.inputs[i].former = formerTables(f.catalog, in.Table, g.Sources[i])
 			prepared.inputs[i].path = in.pathFor(prepared.program)
 			if in.Direct && in.Table.Derived != nil {
 				source, err := f.prepare(in.Table)

@@ -23,6 +23,9 @@ type Input struct {
 	places []int   // of the columns; negative for system columns, as in catalog.Source
 	path   *path   // on which a join looks up its rows during apply, or nil
 	memory inputMemory
+
+	// former has the predecessors of Table, oldest first. The transaction that replaces one can write it.
+	former []*catalog.Table
 }
 
 // inputMemory saves allocations for each row. It keeps the last rows alive.

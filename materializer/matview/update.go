@@ -109,13 +109,16 @@ func (u *update) releaseMemory() {
 }
 
 // collect converts the changes of the batch to deltas.
-func (u *update) collect() (err error) {
+func (u *update) collect() error {
 	for i := range u.generation.inputs {
 		in := &u.generation.inputs[i]
 		if !in.Direct {
 			continue
 		}
-		changes := u.feature.changes[in.Table.ID]
+		changes, err := u.collectFormer(in)
+		if err != nil {
+			return err
+		}
 		if err := u.status.Cursors[i].list.follow(in, changes, u.store); err != nil {
 			return err
 		}

@@ -96,7 +96,8 @@ func checkSchema(t *catalog.Table, s *row.Schema) error {
 
 func checkColumn(t *catalog.Table, s *row.Schema, i int) error {
 	c := s.Columns[i]
-	if c.Hidden && t.Kind == catalog.User && i == 0 && c.Name == catalog.UserColumn && c.Type.Kind == datum.Text || isServerColumn(t, c) || catalog.IsHiddenKey(&c) && s.IsKey(i) {
+	if c.Hidden && t.Kind == catalog.User && i == 0 && c.Name == catalog.UserColumn && c.Type.Kind == datum.Text || isServerColumn(t, c) ||
+		catalog.IsHiddenKey(&c) && (s.IsKey(i) || t.KeyAdded) {
 		return nil
 	}
 	if c.Hidden {

@@ -43,6 +43,9 @@ func watchMatches(st call.Statement, x parse.Purge, q *manifest.PurgeRequest) *d
 }
 
 func (d *droppedCopies) includes(c *catalog.Catalog, t *catalog.Table) bool {
+	if t.IsReplaced() {
+		return d.purged.HasHadID(t.ID)
+	}
 	namesake := t.Name == d.purged.Name || slices.ContainsFunc(t.FormerNames, func(n catalog.FormerName) bool { return n.Name == d.purged.Name })
 	return undo.Owns(c, d.caller, t) && (d.matched.Load() || !d.searches || namesake)
 }
@@ -51,9 +54,13 @@ func (d *droppedCopies) includes(c *catalog.Catalog, t *catalog.Table) bool {
 func (d *droppedCopies) warnings(c *catalog.Catalog) (all []string) {
 	var erased, kept []string
 	for _, t := range c.DroppedTables() {
-		if d.includes(c, t) {
+		switch {
+		case t.Dropped.Successor == d.purged.ID:
+			all = append(all, "the purge also erases the history from before the last change of the primary key")
+		case t.IsReplaced():
+		case d.includes(c, t):
 			erased = append(erased, t.QualifiedName())
-		} else if undo.Owns(c, d.caller, t) {
+		case undo.Owns(c, d.caller, t):
 			kept = append(kept, t.QualifiedName())
 		}
 	}

@@ -109,7 +109,7 @@ func (p *stepper) convert(ctx context.Context, a parse.Alteration) error {
 	if err := p.hideKey(ctx); err != nil {
 		return err
 	}
-	return p.rewriteColumn(ctx, place+1, a)
+	return p.rewriteColumn(ctx, p.table().Schema().ColumnByID(t.Schema().Columns[place].ID), a)
 }
 
 var errChanged = errors.New("the conversion changes a value")

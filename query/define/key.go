@@ -78,6 +78,9 @@ func (a *alteration) checkKey(ctx context.Context, unique bool) error {
 }
 
 func (a *alteration) addKey(c *catalog.Catalog, st parse.Key) (err error) {
+	if st.Index != "" {
+		return a.adoptIndex(c, st)
+	}
 	t := a.Table()
 	k := catalog.Key{
 		IsIndex: st.IsIndex, NullsEqual: st.NullsEqual, Unproven: st.NotValid,

@@ -34,7 +34,7 @@ func (s *statement) alterKeyed(ctx context.Context, c *catalog.Catalog, t *catal
 		return sum, refuseKeyChange(t, err)
 	case !s.Writer.Has(feature.Recovery) || identity.IsTemporary(t.Namespace): // only SQL sees a temporary table
 		return s.applyActions(ctx, c, st)
-	case alone && first.Kind == parse.AddKey && addsPrimaryKey(first):
+	case alone && first.Kind == parse.AddKey && addsPrimaryKey(first) && first.Keys[0].Index == "":
 		return s.addPrimaryKey(ctx, c, t, st)
 	}
 	sum, err := s.applyAnywhere(ctx, c, t, st)
@@ -103,7 +103,7 @@ func (s *statement) storeByKey(ctx context.Context, c *catalog.Catalog, keyed *c
 	if err := rekey.CheckAddedKey(c, keyed); err != nil {
 		return result.Summary{}, err
 	}
-	r.Next = ddl.StoredByPrimaryKey(keyed)
+	r.Next = ddl.StoredByPrimaryKey(keyed, !r.Lossless)
 	defer s.beginRekey(ctx, &r)()
 	return r.Run(ctx, c)
 }

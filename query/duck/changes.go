@@ -19,8 +19,8 @@ type Changes struct {
 	Until *Moment // nil: up to the present
 }
 
-// showChanges is like show, but the view has a row for each change.
-func (p *past) showChanges(ctx context.Context, s *Snapshot) (err error) {
+// ownChanges returns a query with a row for each change, without those of predecessors.
+func (p *past) ownChanges(ctx context.Context, s *Snapshot) (_ string, err error) {
 	if until := p.Changes.Until; until == nil {
 		err = p.endAtPresent()
 	} else {
@@ -37,9 +37,9 @@ func (p *past) showChanges(ctx context.Context, s *Snapshot) (err error) {
 		since, err = p.sinceClause(ctx)
 	}
 	if err != nil {
-		return err
+		return "", err
 	}
-	return p.conn.Exec(ctx, p.changesDefinition(since))
+	return p.changesDefinition(since), nil
 }
 
 // endAtPresent selects all changes, except those of an open span.
@@ -60,7 +60,7 @@ func (p *past) endAtPresent() error {
 
 // at returns the same table at a moment, which must lie within its history.
 func (p *past) at(m *Moment) (*past, error) {
-	other := &past{Past: &Past{Table: p.Table, Moment: *m, Changes: p.Changes}, step: p.step, number: p.number}
+	other := &past{Past: &Past{Table: p.Table, Moment: *m, Changes: p.Changes}, step: p.step, name: p.name}
 	if err := other.setEnds(); err != nil {
 		return nil, err
 	}
@@ -120,12 +120,12 @@ func (p *past) checkExpiredAfter(ctx context.Context) error {
 	return err
 }
 
-// changesDefinition returns the statement that creates the view. Files hold only the key of a delete,
+// changesDefinition returns the query of ownChanges. Files hold only the key of a delete,
 // so its values, which policies need too, come from the change that it replaced.
 func (p *past) changesDefinition(since string) string {
 	columns := FullColumns(p.Table)
 	after := func(columns []string) string { return "(SELECT * FROM (" + p.changes(columns) + ") " + since + ")" }
-	sql := p.createView() + "SELECT * FROM " + after(columns) + " WHERE _op <> 'delete'"
+	sql := "SELECT * FROM " + after(columns) + " WHERE _op <> 'delete'"
 	if p.Table.Kind == catalog.Stream {
 		return sql
 	}

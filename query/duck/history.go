@@ -42,9 +42,9 @@ const previousColumn = "_previous"
 type past struct {
 	*Past
 	*step
-	number int
-	ends   map[log.PartitionID]log.Offset // offsets as of the moment; of the view if ByTime
-	until  string                         // the SQL clause that selects the changes up to the moment
+	name  string                         // of the temporary table for the changes in the log
+	ends  map[log.PartitionID]log.Offset // offsets as of the moment; of the view if ByTime
+	until string                         // the SQL clause that selects the changes up to the moment
 }
 
 // showPast creates the views that PastName names, and tables for them, in the read's transaction,
@@ -61,23 +61,43 @@ func (o *opening) showPast(ctx context.Context, s *Snapshot) error {
 	defer v.Close()
 	for i := range o.Past {
 		t := o.Past[i].Table
-		p := &past{Past: &o.Past[i], number: i, step: &step{Mirrors: o.Mirrors, conn: o.conn, view: v}}
+		p := &past{Past: &o.Past[i], name: fmt.Sprint("changes_", i), step: &step{Mirrors: o.Mirrors, conn: o.conn, view: v}}
 		p.next.table = t
-		if err := p.show(ctx, s); err != nil {
+		sql, err := p.query(ctx, s)
+		if err == nil {
+			err = o.conn.Exec(ctx, "CREATE TEMP VIEW "+strings.TrimPrefix(PastName(i), "temp.main.")+" AS "+sql)
+		}
+		if err != nil {
 			return fmt.Errorf("show the past of %s: %w", t.QualifiedName(), err)
 		}
 	}
 	return nil
 }
 
-func (p *past) show(ctx context.Context, s *Snapshot) (err error) {
+// query returns the query of the view.
+func (p *past) query(ctx context.Context, s *Snapshot) (string, error) {
 	if p.Table.ID < catalog.FirstUserTable {
-		return problem.New(problem.Unsupported, "%s has no past that could be read", p.Table.QualifiedName()).
+		return "", problem.New(problem.Unsupported, "%s has no past that could be read", p.Table.QualifiedName()).
 			WithHint("only tables that users make keep all of their changes")
 	}
 	if p.Changes != nil {
-		return p.showChanges(ctx, s)
+		return p.allChanges(ctx, s)
 	}
+	if err := p.loadRows(ctx, s); err != nil {
+		return "", err
+	}
+	if earlier := p.earlier(); earlier != nil {
+		if changed, err := p.hasChanged(ctx); err != nil {
+			return "", err
+		} else if !changed {
+			return earlier.query(ctx, s)
+		}
+	}
+	return p.definition(), nil
+}
+
+// loadRows prepares the query that definition returns.
+func (p *past) loadRows(ctx context.Context, s *Snapshot) (err error) {
 	if err := p.setEnds(); err != nil {
 		return err
 	}
@@ -90,10 +110,8 @@ func (p *past) show(ctx context.Context, s *Snapshot) (err error) {
 	if err := p.load(ctx, s); err != nil {
 		return err
 	}
-	if p.until, err = p.untilClause(); err != nil {
-		return err
-	}
-	return p.conn.Exec(ctx, p.definition())
+	p.until, err = p.untilClause()
+	return err
 }
 
 // load makes the changes up to the moment available to the query that changes returns.
@@ -209,7 +227,7 @@ func (p *past) checkExpired() error {
 // checkHistory returns an error if rows that existed at the moment may have left the history.
 func (p *past) checkHistory() error {
 	starts, err := manifest.HistoryStarts(p.view, p.Table.ID)
-	since, trimmed := int64(0), false
+	since, trimmed := p.lostPredecessor()
 	for id, start := range starts {
 		since = max(since, start.Time)
 		trimmed = trimmed || p.ends[id] < start.Offset || p.ByTime && p.Time < start.Time
@@ -237,12 +255,11 @@ func (p *past) hideRemoved() (err error) {
 // copyLog copies the changes up to the moment that are in no data file to a temporary table.
 func (p *past) copyLog(ctx context.Context) error {
 	schema := p.Table.Schema()
-	name := fmt.Sprintf("changes_%d", p.number)
-	if err := p.conn.Exec(ctx, "CREATE TEMP TABLE "+name+" ("+tailColumns(schema)+", "+previousColumn+" BIGINT)"); err != nil {
+	if err := p.conn.Exec(ctx, "CREATE TEMP TABLE "+p.name+" ("+tailColumns(schema)+", "+previousColumn+" BIGINT)"); err != nil {
 		return err
 	}
 	types := append(tailTypes(schema), datum.Type{Kind: datum.BigInt})
-	app, err := newAppenderIn(p.conn, "temp", "main", name, types)
+	app, err := newAppenderIn(p.conn, "temp", "main", p.name, types)
 	if err != nil {
 		return err
 	}
@@ -301,19 +318,15 @@ func (p *past) changes(columns []string) string {
 	for _, f := range p.fileParts() {
 		parts = append(parts, p.filesPart(columns, &f))
 	}
-	parts = append(parts, fmt.Sprintf("SELECT %s FROM temp.main.changes_%d", heldColumns(p.Table, columns), p.number)+p.where(nil))
+	parts = append(parts, fmt.Sprintf("SELECT %s FROM temp.main.%s", heldColumns(p.Table, columns), p.name)+p.where(nil))
 	return "SELECT * FROM (" + strings.Join(parts, " UNION ALL ") + ") " + p.until
 }
 
-func (p *past) createView() string {
-	return "CREATE TEMP VIEW " + strings.TrimPrefix(PastName(p.number), "temp.main.") + " AS "
-}
-
-// definition returns the statement that creates the view. It shows the inserts and updates up to
+// definition returns the query that selects the inserts and updates up to
 // the moment, less those that another change up to the moment replaced.
 func (p *past) definition() string {
 	columns := append(allColumns(p.Table), SystemColumns()...)
-	sql := p.createView() + "SELECT " + sqlquote.Idents(columns) + " FROM (" + p.changes(columns) + ") c"
+	sql := "SELECT " + sqlquote.Idents(columns) + " FROM (" + p.changes(columns) + ") c"
 	if p.Table.Kind != catalog.Stream {
 		sql += " ANTI JOIN (SELECT _partition AS p, " + previousColumn + " AS o FROM (" +
 			p.changes(slices.Concat([]string{previousColumn}, SystemColumns())) + ") WHERE " + previousColumn + " IS NOT NULL) r ON c._partition = r.p AND c._offset = r.o"

@@ -75,7 +75,8 @@ func (s *Script) createTable(t *catalog.Table) {
 		line := sqlquote.Ident(c.Name) + " " + c.Type.Declared() + when(t.IsNotNull(i), " NOT NULL")
 		lines = append(lines, line+s.columnSource(t, c))
 	}
-	if key := visibleNames(t, t.Schema().Key); key != nil {
+	key, addsKey := visibleNames(t, t.Schema().Key), t.KeyAdded && s.Catalog.UsesHiddenKey(t) // only then does it get _key
+	if key != nil && !addsKey {
 		lines = append(lines, when(t.KeyName != "", "CONSTRAINT "+sqlquote.Ident(t.KeyName)+" ")+"PRIMARY KEY ("+sqlquote.Idents(key)+")")
 	}
 	for _, c := range t.Checks {
@@ -85,6 +86,9 @@ func (s *Script) createTable(t *catalog.Table) {
 	}
 	with := tableOptions(t, s.optionsOf(t))
 	s.addf("CREATE TABLE %s (\n  %s\n)%s", nameOf(t), strings.Join(lines, ",\n  "), with)
+	if addsKey {
+		s.addf("ALTER TABLE %s ADD CONSTRAINT %s PRIMARY KEY (%s)", nameOf(t), sqlquote.Ident(t.PrimaryKeyName()), sqlquote.Idents(key))
+	}
 }
 
 func (s *Script) createTopic(t *catalog.Table) {

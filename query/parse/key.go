@@ -18,6 +18,7 @@ type Key struct {
 	Styles     []PartStyle // of Parts, in an index
 	Method     string      // empty: btree
 	Include    []string
+	Index      string // of USING INDEX, which replaces Parts
 	Primary    bool
 	IsIndex    bool
 	NullsEqual bool
@@ -43,15 +44,12 @@ func isKey(k *pg.Constraint) bool {
 
 // key translates UNIQUE or FOREIGN KEY, which may be declared with a column, and appends it to keys.
 func (t *translator) key(keys *[]Key, c *pg.Constraint, column ...string) error {
-	if c.Indexname != "" {
-		return t.unsupported(c.Location, "USING INDEX is not supported")
-	}
 	if err := checkIndexOptions(c.Options); err != nil {
 		return err
 	}
 	k := Key{
 		Name: c.Conname, Primary: c.Contype == pg.ConstrType_CONSTR_PRIMARY, NullsEqual: c.NullsNotDistinct, NotValid: c.SkipValidation,
-		Deferrable: c.Deferrable, Deferred: c.Initdeferred, Position: t.at(c.Location), Include: names(c.Including),
+		Deferrable: c.Deferrable, Deferred: c.Initdeferred, Position: t.at(c.Location), Include: names(c.Including), Index: c.Indexname,
 	}
 	for _, name := range slices.Concat(column, names(c.Keys), names(c.FkAttrs)) {
 		k.Parts = append(k.Parts, expr.Column{Name: name})

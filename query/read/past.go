@@ -104,9 +104,13 @@ func (e *Engine) evaluatePast(ctx context.Context, c *call.Call, r pastRead) (du
 
 // makeWhole moves a moment within a span to before that span. m may be nil.
 func (e *Engine) makeWhole(t *catalog.Table, m *duck.Moment) (err error) {
-	if m == nil {
-		return nil
+	for ; m != nil && t != nil && err == nil; t = e.Materializer.Catalog().DroppedTable(t.Predecessor().Table) {
+		err = e.leaveSpan(t, m)
 	}
+	return err
+}
+
+func (e *Engine) leaveSpan(t *catalog.Table, m *duck.Moment) (err error) {
 	if !m.ByTime {
 		m.Position, err = e.Materializer.Readiness().LastWhole(t.ID, m.Position)
 		return err

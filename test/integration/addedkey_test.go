@@ -1,9 +1,11 @@
 package integration
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -14,7 +16,7 @@ func TestAddedKeyOnEveryInterface(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql("CREATE TABLE d (id INT, name TEXT) WITH (partitions = 1); INSERT INTO d VALUES (1, 'a'), (2, 'b')")
-	s.want(s.statement("ALTER TABLE d ADD PRIMARY KEY (id)"), "no longer has _key")
+	s.want(s.statement("ALTER TABLE d ADD PRIMARY KEY (id)"), "was copied")
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.ConsumeTopics("default.d"), kgo.DefaultProduceTopic("default.d"))
 	if err != nil {
 		t.Fatal(err)
@@ -51,22 +53,7 @@ func TestAddedKeySparesAConsumerGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.want(s.statement("ALTER TABLE d ADD PRIMARY KEY (id)"), "consumer group")
-	s.want(s.statement("ALTER TABLE d DROP COLUMN _key"), "no longer has _key")
-}
-
-func TestAddedKeySparesAConsumerWithoutAGroup(t *testing.T) {
-	t.Parallel()
-	s := start(t, testConfig(t.TempDir()))
-	s.sql("CREATE TABLE d (id INT); INSERT INTO d VALUES (1)")
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.ConsumeTopics("d"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	if err := client.PollFetches(fixture.Within(t, fixture.Patience)).Err(); err != nil {
-		t.Fatal(err)
-	}
-	s.want(s.statement("ALTER TABLE d ADD PRIMARY KEY (id)"), "a Kafka consumer has read it")
+	s.want(s.statement("ALTER TABLE d DROP COLUMN _key"), "was copied")
 }
 
 func TestChangeOfKeyEndsStoredLiveQueries(t *testing.T) {
@@ -77,10 +64,58 @@ func TestChangeOfKeyEndsStoredLiveQueries(t *testing.T) {
 	s.sql("CREATE TABLE d (id INT)")
 	subscribe()
 	s.want(s.statement("ALTER TABLE d ADD PRIMARY KEY (id)"), "live query")
-	s.want(s.statement("ALTER TABLE d DROP COLUMN _key"), "no longer has _key")
+	s.want(s.statement("ALTER TABLE d DROP COLUMN _key"), "was copied")
 	s.want(s.statement(count), "stored 0")
 	subscribe()
 	s.want(s.statement(count), "stored 1")
 	s.sql("ALTER TABLE d DROP CONSTRAINT d_pkey")
 	s.want(s.statement(count), "stored 0")
+}
+
+func TestOffsetsContinueAfterAChangeOfKey(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql("CREATE TABLE d (id INT) WITH (partitions = 1); INSERT INTO d VALUES (5), (6)")
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.ConsumeTopics("d"), kgo.MetadataMinAge(10*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx := fixture.Within(t, fixture.Patience)
+	expect := func(want ...string) {
+		var got []string
+		for len(got) < len(want) && ctx.Err() == nil {
+			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, fmt.Sprintf("%d%s", r.Offset, r.Value)) })
+		}
+		s.want(strings.Join(got, " "), strings.Join(want, " "))
+	}
+	expect(`0{"id":5}`, `1{"id":6}`)
+	s.sql("ALTER TABLE d ADD PRIMARY KEY (id); DELETE FROM d WHERE id = 5")
+	expect(`2{"id":5}`, `3{"id":6}`, "4")
+	s.sql("ALTER TABLE d DROP CONSTRAINT d_pkey; INSERT INTO d VALUES (7)")
+	expect(`5{"id":6}`, `6{"id":7}`)
+}
+
+func TestRowAPIAcceptsTheFormerKey(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	const key, rows = "01900000-0000-7000-8000-000000000001", "/v1/tables/default/d/rows"
+	s.sql("CREATE TABLE d (id INT, v INT); INSERT INTO d (_key, id) VALUES ('" + key + "', 1); ALTER TABLE d ADD PRIMARY KEY (id)")
+	for _, c := range [][2]string{{"patch", `"v":2}`}, {"upsert", `"id":1,"v":3}`}} {
+		s.body(http.MethodPost, rows+"?mode="+c[0], `{"_key":"`+key+`",`+c[1])
+		s.want(s.body(http.MethodGet, rows+"/"+key, ""), c[1])
+	}
+	s.body(http.MethodPost, rows+"?mode=delete", `{"_key":"`+key+`"}`)
+	s.want(s.statement("SELECT 'left ' || count(*) FROM d"), "left 0")
+}
+
+func TestHistoryBeforeAChangeOfKey(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE d (id INT); ALTER TABLE d ADD PRIMARY KEY (id); INSERT INTO d VALUES (1), (2); DELETE FROM d WHERE id = 1;
+		FLUSH TABLE d; ALTER TABLE d DROP CONSTRAINT d_pkey; CLEAR DROPPED`)
+	const changes = "SELECT string_agg(_op || id, ' ' ORDER BY _op, id) || '.' FROM CHANGES(d)"
+	s.want(s.statement(changes), "delete1 insert1 insert2.")
+	s.want(s.statement("PURGE FROM d WHERE id = 1"), "change of the primary key")
+	s.want(s.statement("SELECT 'changes ' || count(*) FROM CHANGES(d)"), "changes 1")
 }

@@ -1,6 +1,7 @@
 package rowapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -70,9 +71,19 @@ func (s *Handler) findRow(ctx context.Context, namespace, table string, segments
 	if err != nil {
 		return query.Row{}, err
 	}
+	var row query.Row
 	key, err := parseKey(t, segments, inBase64)
-	if err != nil {
-		return query.Row{}, err
+	if err == nil {
+		if row, err = s.Engine.LookupIn(ctx, t, may, key); !problem.Is(err, problem.KeyNotFound) {
+			return row, err
+		}
+	}
+	user, former, ok := formerKeyIn(t, segments)
+	if !ok {
+		return row, err
+	}
+	if key, err = s.locate(ctx, t, user, former); key == nil {
+		return row, cmp.Or[error](err, problem.New(problem.KeyNotFound, "%s has no row with the key %s", t.QualifiedName(), former))
 	}
 	return s.Engine.LookupIn(ctx, t, may, key)
 }

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -186,6 +187,9 @@ func (s *Handler) newDrafter(ctx context.Context, caller identity.Caller, namesp
 	}
 	d := rowjson.NewDrafter(t, caller, clock.Micros(s.Clock), s.IDs, mode, cond)
 	d.Columns = may
+	if t.KeyAdded {
+		d.Locate = func(user, former datum.Value) ([]datum.Value, error) { return s.locate(ctx, t, user, former) }
+	}
 	return d, check, nil
 }
 

@@ -35,7 +35,7 @@ type fetcher struct {
 // fetchPartition is one partition's share.
 type fetchPartition struct {
 	slot     *fetchSlot
-	request  kmsg.FetchRequestTopicPartition // a copy, since the session's next request may change it
+	request  kmsg.FetchRequestTopicPartition // a copy, with the offset in the log
 	topic    *topic.Topic                    // nil if unknown
 	batch    batches
 	scan     partitionScan // has come to the end of batch
@@ -95,7 +95,7 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 	if p.code != errcode.None {
 		return p
 	}
-	slot.topicID = t.ID
+	slot.table = t.Table.ID
 	if !t.Has(r.Partition) {
 		p.topic, p.code = nil, errcode.UnknownTopicOrPartition
 		return p
@@ -104,6 +104,7 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 		return p
 	}
 	at := t.Partition(r.Partition)
+	r.FetchOffset = t.Stored(r.Partition, r.FetchOffset)
 	f.ahead = f.ahead || r.FetchOffset > int64(f.s.o.Log.End(at))
 	p.start = f.s.o.Offsets.Start(t, at)
 	if r.FetchOffset < 0 || log.Offset(r.FetchOffset) < p.start || log.Offset(r.FetchOffset) > f.s.o.Log.End(at) {
@@ -113,8 +114,7 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 	if t.HoldsBatches() {
 		p.batch = &packedBatches{next: log.Offset(r.FetchOffset)}
 	} else {
-		f.s.o.Materializer.NoteFetch(t.Table)
-		p.batch = newRowBatches(log.Offset(r.FetchOffset), &f.s.shared)
+		p.batch = newRowBatches(log.Offset(r.FetchOffset), t.Shown(r.Partition, 0), &f.s.shared)
 	}
 	return p
 }
@@ -310,6 +310,8 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 	if p.topic.HoldsBatches() {
 		r.LastStableOffset = int64(max(p.stable, p.start))
 	}
+	base := p.topic.Shown(r.Partition, 0)
+	r.HighWatermark, r.LastStableOffset, r.LogStartOffset = base+r.HighWatermark, base+r.LastStableOffset, base+r.LogStartOffset
 	if f.q.IsolationLevel == protocol.ReadCommitted {
 		var err error
 		if r.AbortedTransactions, err = f.aborted(p); err != nil { // records without it would be taken for committed
@@ -328,7 +330,7 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 // belong to another topic.
 func (slot *fetchSlot) replacedIn(all *topic.Set) bool {
 	t := all.ByName(slot.topic)
-	return slot.topicID != topic.ID{} && (t == nil || t.ID != slot.topicID)
+	return slot.table != 0 && (t == nil || t.Table.ID != slot.table)
 }
 
 // failReplaced gives an error to the open partitions whose topic was dropped or renamed.
@@ -344,7 +346,7 @@ func (f *fetcher) failReplaced() {
 // failReplaced reports the topic as unknown. The next request looks up the name again.
 func (p *fetchPartition) failReplaced() {
 	p.topic, p.batch, p.code, p.replaced = nil, nil, errcode.UnknownTopicOrPartition, true
-	p.slot.topicID = topic.ID{}
+	p.slot.table = 0
 }
 
 // followCatalog checks all partitions after a change of the catalog, including the idle ones.

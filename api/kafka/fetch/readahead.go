@@ -49,7 +49,9 @@ func (p *Connection) gatherAhead(ctx context.Context, s *Service, q *kmsg.FetchR
 		set.update(q)
 		a.fetcher = newFetcher(ctx, s, q, set)
 		for i, to := range a.fetcher.partitions {
-			to.scan = scans[i]
+			if to.slot.table == scans[i].table { // a change of its key replaces a table
+				to.scan = scans[i]
+			}
 		}
 		a.fetcher.fillInParallel()
 	})
@@ -133,7 +135,7 @@ func (f *fetcher) nextRequest() (*kmsg.FetchRequest, []partitionScan) {
 	for _, p := range f.inTurn() {
 		if len(scans)*largest+largest/2 < f.maxBytes && p.full && p.code == errcode.None && !f.s.o.Offsets.InFiles(p.topic, p.request.Partition, p.batch.nextOffset()) {
 			part := p.request
-			part.FetchOffset = int64(p.batch.nextOffset())
+			part.FetchOffset = p.topic.Shown(part.Partition, int64(p.batch.nextOffset()))
 			q.Topics = append(q.Topics, kmsg.FetchRequestTopic{
 				Topic: p.slot.topic, Partitions: []kmsg.FetchRequestTopicPartition{part},
 			})

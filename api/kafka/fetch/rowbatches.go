@@ -23,6 +23,7 @@ type rowBatches struct {
 	shared  *sharedBatches // is offered each completed batch, unless it is nil
 	next    log.Offset     // the offset after the last record
 	key     batchKey       // of the current batch; set before its first record is added
+	base    int64          // is added to offsets; see topic.Topic.Shown
 	lastTS  int64          // the timestamp of the last record
 }
 
@@ -37,8 +38,8 @@ const (
 const recordOverhead = 64
 
 // newRowBatches starts batches at an offset.
-func newRowBatches(from log.Offset, shared *sharedBatches) *rowBatches {
-	return &rowBatches{next: from, shared: shared}
+func newRowBatches(from log.Offset, base int64, shared *sharedBatches) *rowBatches {
+	return &rowBatches{next: from, base: base, shared: shared}
 }
 
 // sealed reports whether the next record starts a batch.
@@ -88,7 +89,7 @@ func (b *rowBatches) skipTo(at log.Offset) {
 func (b *rowBatches) addEmpty(epoch int32) {
 	const afterLength, atChecksum, afterChecksum = 12, 17, 21
 	batch := (&kmsg.RecordBatch{
-		FirstOffset: int64(b.next) - 1, Length: recordbatch.HeaderSize - afterLength, PartitionLeaderEpoch: epoch, Magic: 2,
+		FirstOffset: b.base + int64(b.next) - 1, Length: recordbatch.HeaderSize - afterLength, PartitionLeaderEpoch: epoch, Magic: 2,
 		FirstTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
 	}).AppendTo(nil)
 	binary.BigEndian.PutUint32(batch[atChecksum:], crc32.Checksum(batch[afterChecksum:], crc32.MakeTable(crc32.Castagnoli)))
@@ -98,7 +99,7 @@ func (b *rowBatches) addEmpty(epoch int32) {
 // seal completes the current batch.
 func (b *rowBatches) seal() {
 	batch := b.builder.Finish(b.Bytes, b.lastTS) // the log's timestamps never decrease
-	recordbatch.Place(batch, int64(b.key.base), b.key.epoch)
+	recordbatch.Place(batch, b.base+int64(b.key.base), b.key.epoch)
 	if b.shared != nil {
 		b.shared.offer(b.key, batch, b.next)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestEmptyBatchMovesConsumerOverGap(t *testing.T) {
-	b := newRowBatches(3, nil)
+	b := newRowBatches(3, 0, nil)
 	b.skipTo(9)
 	b.addEmpty(1)
 	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: 3},

@@ -9,8 +9,9 @@ import (
 
 // partitionScan reads the changes or batches of a partition, for one response after the other.
 type partitionScan struct {
-	scan *log.Scan
-	left []log.Record // read but not yet used
+	table log.TableID
+	scan  *log.Scan
+	left  []log.Record // read but not yet used
 }
 
 // from returns records from an existing offset. They are valid until the next call. The caller
@@ -20,6 +21,7 @@ func (s *partitionScan) from(f *fetcher, at log.Partition, offset log.Offset) (r
 		return s.left, nil
 	}
 	if s.scan == nil {
+		s.table = at.Table
 		if s.scan, err = f.s.o.Log.Scan(at, offset, math.MaxUint64); err != nil {
 			return nil, err
 		}

@@ -40,7 +40,6 @@ type Materializer interface {
 	OnCatalogChange(f func(*catalog.Catalog))
 	AccessFence(caller *identity.Caller) (log.Position, bool)
 	AwaitAccess(ctx context.Context, l materializer.Progress, caller *identity.Caller) error
-	NoteFetch(t *catalog.Table)
 	Readiness() *readiness.Tracker
 	StableEnd(p log.Partition) (log.Offset, error)
 	Aborted(p log.Partition, from log.Offset, f func(kafkastate.EndedTransaction)) error

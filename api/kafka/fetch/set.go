@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -33,7 +32,7 @@ type fetchKey struct {
 // fetchSlot is a partition of a fetchSet.
 type fetchSlot struct {
 	topic    string
-	topicID  topic.ID                        // of the topic that was read last, or zero
+	table    log.TableID                     // of the topic that was read last, or zero
 	request  kmsg.FetchRequestTopicPartition // the last that the client sent
 	reported fetchBounds                     // in the last response that had the partition
 	open     *fetchPartition                 // in the current request, or nil

@@ -62,7 +62,8 @@ func (p *produced) write(ctx context.Context, r *kmsg.ProduceResponseTopicPartit
 	if p.header.ProducerID >= 0 {
 		p.memory.acknowledge(p.at(), &p.header)
 	}
-	r.BaseOffset, r.LogStartOffset = offset, int64(p.s.o.Offsets.Start(p.topic, p.topic.Partition(p.part.Partition)))
+	start := p.s.o.Offsets.Start(p.topic, p.topic.Partition(p.part.Partition))
+	r.BaseOffset, r.LogStartOffset = p.topic.Shown(p.part.Partition, offset), p.topic.Shown(p.part.Partition, int64(start))
 	if p.topic.HoldsBatches() && topicconfig.Value(p.topic.Table, topicconfig.TimestampType) == topicconfig.LogAppendTime {
 		r.LogAppendTime = clock.Micros(p.s.o.Clock) / 1000
 	}

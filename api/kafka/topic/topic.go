@@ -56,6 +56,19 @@ func (t *Topic) Partition(number int32) log.Partition {
 	return log.Partition{Table: t.Table.ID, ID: log.PartitionID(number)}
 }
 
+// Shown converts an offset of the log to the one that clients see. A negative one remains.
+func (t *Topic) Shown(partition int32, offset int64) int64 {
+	if offset < 0 {
+		return offset
+	}
+	return offset + t.Table.BaseOffset(log.PartitionID(partition))
+}
+
+// Stored is the inverse of Shown. An offset from before a change of the primary key becomes 0.
+func (t *Topic) Stored(partition int32, offset int64) int64 {
+	return min(offset, max(0, offset-t.Shown(partition, 0)))
+}
+
 // NameOf is the name under which the rows of a table are listed.
 func NameOf(m *catalog.Table) string {
 	if m.Topic != nil {
@@ -69,7 +82,7 @@ func NameOf(m *catalog.Table) string {
 // old name has a new one. So has a renamed table: the Java client fails if two names have one id.
 // suffix tells the topics of a table apart.
 func newTopicID(origin string, table *catalog.Table, suffix string) ID {
-	seed := binary.BigEndian.AppendUint32([]byte("kalam topic\x00"+origin+"\x00"), uint32(table.ID))
+	seed := binary.BigEndian.AppendUint32([]byte("kalam topic\x00"+origin+"\x00"), uint32(table.FirstID()))
 	if !table.HasFirstName() {
 		suffix += "\x00" + table.Name
 	}

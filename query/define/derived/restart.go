@@ -4,17 +4,16 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 )
 
-// CanRestart reports whether the caller may create the derived table t again, and would get the same rows.
+// CanRestart reports whether the derived table t can be created again with the same rows.
 func (s *Definer) CanRestart(c *catalog.Catalog, t *catalog.Table) bool {
 	all := t.Derived.Generations()
 	g := all[0]
 	switch {
-	case !s.Writer.Has(feature.Recovery), authorize.For(c, s.Caller).RequireOwner(t.Object()) != nil:
+	case !s.Writer.Has(feature.Recovery):
 		return false
 	case len(all) > 1, t.AppendsResults(), t.KeepsEarlierRows(), g.Outdated != nil, g.Lateness > 0, g.TTL > 0:
 		return false
@@ -24,7 +23,7 @@ func (s *Definer) CanRestart(c *catalog.Catalog, t *catalog.Table) bool {
 	return checkReplaceable(c, t) == nil && (t.Derived.Active == nil || s.checkLossless(t) == nil)
 }
 
-// Restart implements ddl.Restart for a view that CanRestart accepts. The view keeps its key if that is still unique.
+// Restart implements ddl.Substitution.Restart for a view that CanRestart accepts. The view keeps its key if that is still unique.
 func (s *Definer) Restart(c *catalog.Catalog, t *catalog.Table) (_ *catalog.Table, err error) {
 	d := s.restate(c, t)
 	d.table = ddl.Renewed(t)

@@ -33,7 +33,7 @@ func (r *Change) runAlone(ctx context.Context) (none log.Position, _ error) {
 	}
 	err := r.catchUp(ctx)
 	if err == nil {
-		r.ends, err = r.currentEnds()
+		r.ends, err = r.endsOf(r.Old)
 	}
 	if err == nil {
 		err = r.checkHistory(ctx)
@@ -58,13 +58,20 @@ func (r *Change) catchUp(ctx context.Context) error {
 	return r.Materializer.AwaitLarge(ctx, r.Old.ID)
 }
 
-func (r *Change) currentEnds() ([]log.Offset, error) {
-	v, err := r.view()
+// endsOf returns the committed end offsets of t, or nil if the transaction has created it.
+func (r *Change) endsOf(t *catalog.Table) ([]log.Offset, error) {
+	if t.IsNew() {
+		return nil, nil
+	}
+	v, err := r.Materializer.View()
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
-	return v.Ends(r.Old)
+	if v.Catalog().TableByID(t.ID) == nil {
+		return nil, duck.ErrCatalogChanged
+	}
+	return v.Ends(t)
 }
 
 // checkUnwritten makes the statement start again if the table was written in spite of the lock.
@@ -72,7 +79,7 @@ func (r *Change) checkUnwritten() error {
 	if r.ends == nil {
 		return nil
 	}
-	now, err := r.currentEnds()
+	now, err := r.endsOf(r.Old)
 	if err == nil && !slices.Equal(now, r.ends) {
 		return duck.ErrCatalogChanged
 	}

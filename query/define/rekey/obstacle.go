@@ -14,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/write"
 )
 
 // Obstacle is the reason why a table cannot be replaced. It quotes no row, and names no object that
@@ -22,6 +21,8 @@ import (
 type Obstacle string
 
 func (o Obstacle) Error() string { return string(o) }
+
+const errView = Obstacle("it has a materialized view that you cannot create again with the same rows")
 
 // ObstacleOf returns the Obstacle in err, or "".
 func ObstacleOf(err error) Obstacle {
@@ -66,15 +67,18 @@ func (r *Change) checkDependents(c *catalog.Catalog) error {
 	if err := authorize.For(c, r.Caller).RequireOwner(r.Old.Object()); err != nil {
 		return err
 	}
-	views := c.DerivedFrom(r.Old)
+	_, views := r.readers(c)
+	isLost := func(t *catalog.Table) bool { // only the owner of the table decides whether it keeps an added key
+		return !r.CanRestart(c, t) || !r.Old.KeyAdded && authorize.For(c, r.Caller).RequireOwner(t.Object()) != nil
+	}
 	switch {
 	case slices.ContainsFunc(r.Next.Checks, func(k catalog.Constraint) bool { return k.Guard != nil }),
 		slices.ContainsFunc(r.Next.Keys, func(k *catalog.Key) bool { return k.Guard != nil }):
 		return Obstacle("another statement is altering it")
 	case slices.ContainsFunc(views, (*catalog.Table).IsQueue):
-		return Obstacle("a queue reads it, which must be dropped first")
-	case slices.ContainsFunc(views, func(t *catalog.Table) bool { return !r.CanRestart(c, t) }):
-		return Obstacle("it has a materialized view that you cannot create again with the same rows")
+		return Obstacle("a queue depends on its key or is still being built")
+	case slices.ContainsFunc(views, isLost):
+		return errView
 	case r.Old.HasHiddenKey() && c.UsesHiddenKey(r.Old):
 		return Obstacle("a constraint, index, view or policy uses _key")
 	case r.Lossless && r.Transaction() != nil && slices.ContainsFunc(views, func(t *catalog.Table) bool { return !t.IsNew() }):
@@ -102,10 +106,7 @@ func (r *Change) checkReaders(c *catalog.Catalog, t *catalog.Table) error {
 	case c.StagingOf(t) != nil:
 		return Obstacle("Kafka transactions write to it")
 	}
-	if err := r.checkConsumers(t); err != nil || !r.Materializer.WasFetched(t) {
-		return err
-	}
-	return Obstacle("a Kafka consumer has read it")
+	return r.checkConsumers(t)
 }
 
 func (r *Change) checkConsumers(t *catalog.Table) error {
@@ -134,11 +135,11 @@ func (r *Change) checkHistory(ctx context.Context) error {
 	if !r.Lossless || r.Old.IsNew() {
 		return nil
 	}
-	ends, err := r.currentEnds()
+	ends, err := r.endsOf(r.Old)
 	switch {
 	case err != nil || slices.Max(ends) == 0:
 		return err
-	case r.Now-r.Old.Created > loadTime.Microseconds():
+	case r.Now-max(r.Old.Created, r.Old.Predecessor().Until) > loadTime.Microseconds():
 		return Obstacle("it has more than a day of history")
 	case hasFormerColumns(r.Old):
 		return Obstacle("its history has a dropped or converted column")
@@ -162,18 +163,4 @@ func hasFormerColumns(t *catalog.Table) bool {
 	return slices.ContainsFunc(t.Versions, func(s *row.Schema) bool {
 		return slices.ContainsFunc(s.Columns, func(c row.Column) bool { return t.Schema().ColumnByID(c.ID) < 0 })
 	})
-}
-
-// checkDeferred keeps a hidden key while checks may be pending that name the table, and that the copy
-// would not repeat.
-func (r *Change) checkDeferred(c *catalog.Catalog, x *write.Interactive) error {
-	p, err := x.Changes().Preview()
-	if err != nil || !p.HasDeferred() || !r.Old.HasHiddenKey() {
-		return err
-	}
-	if slices.ContainsFunc(r.Old.Keys, func(k *catalog.Key) bool { return k.Deferrable && k.Unproven }) ||
-		slices.ContainsFunc(c.OtherReferrers(r.Old.ID), func(by catalog.TableKey) bool { return by.Key.Deferrable }) {
-		return Obstacle("the checks of a deferred foreign key are pending")
-	}
-	return nil
 }

@@ -4,19 +4,19 @@
 //  1. A hidden table is created, with the indexes.
 //  2. The old table is locked, and its rows are copied in key order.
 //  3. The copy gets the unique constraints and foreign keys.
-//  4. One change of the catalog drops the old table and gives its name and dependents to the copy.
+//  4. One change of the catalog gives the name and dependents to the copy. The old table remains as
+//     its history; see catalog.Predecessor.
 //
 // In a transaction, all steps are part of it. Otherwise each commits by itself, so that the copy
 // works in any Raft group and does not lock the catalog. Package define removes an abandoned copy.
 package rekey
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -41,12 +41,13 @@ type Change struct {
 	Old  *catalog.Table // the current definition
 	Next *catalog.Table // from ddl.StoredByPrimaryKey or ddl.StoredByHiddenKey
 
-	// Lossless makes it an Obstacle if the history or the consumers of the table would be lost.
+	// Lossless makes it an Obstacle if the table seems to be in use with its hidden key.
 	Lossless bool
 	// Whole tells that the statement has no other effect, so the change is audited and idempotent.
 	Whole bool
 
 	hidden *catalog.Table
+	copied []log.Offset // rows in each of its partitions
 	ends   []log.Offset // of Old when it was locked; nil in a transaction
 }
 
@@ -68,6 +69,7 @@ func (r *Change) Run(ctx context.Context, c *catalog.Catalog) (sum result.Summar
 	if _, err := r.Plan(c); err != nil {
 		return sum, err
 	}
+	warning := r.warning(c)
 	if x := r.Transaction(); x != nil {
 		err = r.runIn(ctx, c, x)
 	} else {
@@ -77,7 +79,7 @@ func (r *Change) Run(ctx context.Context, c *catalog.Catalog) (sum result.Summar
 		return sum, err
 	}
 	if !r.Old.IsNew() {
-		sum.Warnings = []string{r.warning(c)}
+		sum.Warnings = []string{warning}
 	}
 	if r.Transaction() == nil {
 		r.Log.AwaitLeases(ctx)
@@ -88,12 +90,12 @@ func (r *Change) Run(ctx context.Context, c *catalog.Catalog) (sum result.Summar
 
 func (r *Change) warning(c *catalog.Catalog) string {
 	text := r.Old.QualifiedName() + " was copied to change its primary key: "
-	if r.Old.HasHiddenKey() {
-		text += "it no longer has _key, and "
+	if !r.Writer.Has(feature.Recovery) {
+		return text + "its history and its Kafka topic start again"
 	}
-	text += "its history and its Kafka topic start again"
-	if len(c.DerivedFrom(r.Old)) > 0 {
-		text += ", as do those of its materialized views"
+	text += "its Kafka topic repeats all rows with their new keys"
+	if _, restarted := r.readers(c); restarted != nil {
+		text += ", and materialized views that depend on the key are created again"
 	}
 	return text
 }
@@ -102,7 +104,7 @@ func (r *Change) runIn(ctx context.Context, c *catalog.Catalog, x *write.Interac
 	if err := x.Freeze(ctx, c, r.Old); err != nil {
 		return err
 	}
-	if err := cmp.Or(r.checkHistory(ctx), r.checkDeferred(c, x)); err != nil {
+	if err := r.checkHistory(ctx); err != nil {
 		return err
 	}
 	before := x.Savepoint()
@@ -140,7 +142,8 @@ func (r *Change) unaltered(f func(*ddl.Editor) error) proposal.Change {
 func (r *Change) create(d *ddl.Editor) (err error) {
 	def := ddl.Renewed(r.Next)
 	def.Name, def.FilledBy, def.Group = r.Name, r.Log.Node(), d.Catalog.GroupOf(log.Partition{Table: r.Old.ID})
-	def.Checks, def.Keys, def.KeyName = nil, nil, ""
+	def.Checks, def.Keys, def.KeyName, def.Predecessors = nil, nil, "", nil
+	r.copied = make([]log.Offset, def.Partitions)
 	for _, ix := range def.Indexes {
 		ix.Name = r.interimName(ix.ID)
 	}
@@ -162,7 +165,7 @@ func (r *Change) addKeys(ctx context.Context) error {
 		if k.IsUnique() {
 			keys = slices.Insert(keys, 0, &k)
 		} else {
-			k.Unproven = k.Unproven || r.Transaction() == nil // only a transaction has deferred checks
+			k.Unproven = k.Unproven || r.Writer.Has(feature.Recovery) // pending checks pass to a successor
 			keys = append(keys, &k)
 		}
 	}
@@ -191,11 +194,11 @@ func (r *Change) finish(ctx context.Context) (none log.Position, _ error) {
 		if err := d.Add(nil, r.checkDependents(d.Catalog)).Add(nil, r.checkUnwritten()).Err(); err != nil {
 			return err
 		}
-		replaced := append(d.Catalog.DerivedFrom(r.Old), r.Old)
+		_, restarted := r.readers(d.Catalog)
 		if err := r.substitute(d); err != nil {
 			return asObstacle(err)
 		}
-		return r.endLiveQueries(d, replaced)
+		return r.endLiveQueries(d, append(restarted, r.Old))
 	})
 	if r.Whole {
 		once, change = r.Once, r.Audited(change)
@@ -215,20 +218,16 @@ func (r *Change) endLiveQueries(d *ddl.Editor, replaced []*catalog.Table) error 
 	return d.Err()
 }
 
-// restart names the view in a refusal. The caller owns it.
-func (r *Change) restart(c *catalog.Catalog, view *catalog.Table) (*catalog.Table, error) {
-	def, err := r.Restart(c, view)
-	if p := problem.As(err); p != nil {
-		err = problem.New(p.Code, "materialized view %s cannot be created again: %s", view.QualifiedName(), p.Message)
-	}
-	return def, err
-}
-
 func (r *Change) substitute(d *ddl.Editor) error {
 	hidden, next := d.Catalog.TableByID(r.hidden.ID), r.Next.Copy()
 	if hidden == nil {
 		return duck.ErrCatalogChanged
 	}
 	next.ID, next.Name, next.Revision, next.Created, next.FormerNames = hidden.ID, hidden.Name, hidden.Revision, hidden.Created, nil
-	return d.Substitute(r.Old, next, r.restart, clock.Micros(r.Clock)) // offsets that were committed until now are void
+	s, now := ddl.Substitution{Old: r.Old, Next: next, Restart: r.restart}, clock.Micros(r.Clock)
+	s.Continued, _ = r.readers(d.Catalog)
+	if err := r.succeed(&s, now); err != nil {
+		return err
+	}
+	return d.Substitute(s, now)
 }

@@ -94,6 +94,7 @@ func (r *Change) inserter(emit func(mutation.Mutation) error) func(*row.Row) err
 		if err != nil {
 			return Obstacle("the key of a row is NULL or too long")
 		}
+		r.copied[m.Partition.ID]++
 		return emit(m)
 	}
 }

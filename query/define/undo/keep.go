@@ -36,7 +36,7 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 	schemas := map[string]bool{}
 	for i := range drops {
 		t := catalogstore.RedefinedBy(c, &drops[i])
-		if t == nil || drops[i].Op != mutation.Remove || !isKept(t) || t.IsNew() && !hasReplacedTable(c) {
+		if t == nil || drops[i].Op != mutation.Remove || !isKept(t) || t.IsNew() && !succeedsCommitted(c, t) {
 			continue
 		}
 		if large.IsDiskExhausted(s.Log) {
@@ -59,10 +59,9 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 	}), nil).Result()
 }
 
-// hasReplacedTable reports whether the transaction has replaced a committed table with a copy to change
-// its key. Any new table may be that copy, because it can be renamed.
-func hasReplacedTable(c *catalog.Catalog) bool {
-	return slices.ContainsFunc(c.Committed().AllTables(), func(old *catalog.Table) bool { return c.StoredTable(old.ID) == nil && isKept(old) })
+// succeedsCommitted reports whether the transaction has replaced a committed table with t to change its key.
+func succeedsCommitted(c *catalog.Catalog, t *catalog.Table) bool {
+	return slices.ContainsFunc(t.Predecessors, func(p catalog.Predecessor) bool { return c.Committed().TableByID(p.Table) != nil })
 }
 
 func isKept(t *catalog.Table) bool {

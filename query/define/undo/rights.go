@@ -70,6 +70,9 @@ func restrictedRoles(r *rights.Rights, t *catalog.Table) []byte {
 // Owns reports whether a caller may see, restore and clear a dropped table. The owner of its schema
 // must have been that at the drop, and still be it.
 func Owns(c *catalog.Catalog, caller *identity.Caller, t *catalog.Table) bool {
+	if t.IsReplaced() {
+		return false
+	}
 	if scope := caller.Login.Scope; !scope.Covers(t.Namespace) || scope != nil && scope.Access != 0 && scope.Access&identity.Own == 0 {
 		return false
 	}

@@ -1,6 +1,7 @@
 package rowjson
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -64,6 +65,10 @@ type Drafter struct {
 	// source. It is called when a row lacks part of its key. It may be nil.
 	Rest func() ([]byte, error)
 
+	// Locate returns the primary key of the row with a value in catalog.Table.FormerKey, or nil if there
+	// is none. user is NULL unless the row names one. Locate may be nil.
+	Locate func(user, former datum.Value) ([]datum.Value, error)
+
 	// Columns restricts the columns that rows may write. It is nil if the caller's privileges cover
 	// the whole table.
 	Columns *authorize.ColumnRights
@@ -121,7 +126,7 @@ func (d *Drafter) Draft(raw []byte) (m mutation.Mutation, conditional bool, err 
 	if err := d.decoder.decode(raw); err != nil {
 		return m, false, err
 	}
-	if err := d.complete(); err != nil {
+	if err := cmp.Or(d.complete(), d.followFormerKey()); err != nil {
 		return m, false, err
 	}
 	cond, err := d.precondition()
@@ -183,7 +188,7 @@ func (d *Drafter) checkColumns(cond Precondition) error {
 				return err
 			}
 		}
-		if _, isKey := keyPlace(schema, i); !isKey && (d.Mode == Patch && given || d.Mode == Upsert && !cond.Absent) {
+		if _, isKey := keyPlace(schema, i); !isKey && (d.Mode == Patch && given || d.Mode == Upsert && !cond.Absent && !schema.Columns[i].Hidden) {
 			if err := d.Columns.Require(identity.Update, &schema.Columns[i]); err != nil {
 				return err
 			}

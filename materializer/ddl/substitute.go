@@ -1,0 +1,122 @@
+package ddl
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// Substitution is the replacement of a table with a copy that has another primary key.
+type Substitution struct {
+	Old  *catalog.Table
+	Next *catalog.Table // the final definition of the hidden copy
+
+	KeepsOld bool // as the history of Next
+	// Continued are the derived tables that keep their state. The others are created again.
+	Continued []*catalog.Table
+	// Restart returns the definition with which a materialized view is created again in c.
+	Restart func(c *catalog.Catalog, view *catalog.Table) (*catalog.Table, error)
+}
+
+// Succeed makes next, a new definition, the successor of old. p needs only its time and offsets.
+func Succeed(old, next *catalog.Table, p catalog.Predecessor) {
+	p.Table, p.NextColumn = old.ID, Alter(old).nextColumnID()
+	next.Predecessors = append(slices.Clip(old.Predecessors), p)
+}
+
+// Substitute drops a table and puts its copy in its place. Privileges, policies, sequences, foreign keys,
+// views and queues pass to it.
+func (e *Editor) Substitute(s Substitution, now int64) error {
+	for _, t := range s.Continued { // nothing may use a name that is dropped
+		detached := WithGenerations(s.following(t), func(g *catalog.Generation) { g.Uses, g.Outdated = nil, nil })
+		e.check(e.ReplaceTable(detached, now).Apply())
+	}
+	before := e.Catalog
+	views := before.DependentViews(s.Old.QualifiedName(), nil)
+	err := e.dropViews(views...).switchTables(s, now)
+	for i := len(views) - 1; i >= 0 && err == nil; i-- {
+		err = e.restoreView(before, views[i], s, now)
+	}
+	for i := 0; i < len(s.Continued) && err == nil; i++ {
+		err = e.ReplaceTable(s.following(s.Continued[i]), now).Apply()
+	}
+	return err
+}
+
+// following returns a derived table that reads the copy instead of the old table.
+func (s Substitution) following(t *catalog.Table) *catalog.Table {
+	return WithGenerations(t, func(g *catalog.Generation) {
+		g.Sources = slices.Clone(g.Sources)
+		for i, source := range g.Sources {
+			if source.Table != s.Old.ID {
+				continue
+			}
+			g.Sources[i].Table = s.Next.ID
+			if !t.IsNew() {
+				g.Sources[i].Former = append(slices.Clip(source.Former), source.Table)
+			}
+		}
+	})
+}
+
+func (e *Editor) switchTables(s Substitution, now int64) error {
+	before, old, next := e.Catalog, s.Old, s.Next
+	if s.KeepsOld {
+		e.KeepTable(before.TableByID(old.ID), catalog.Drop{At: now, Successor: next.ID})
+	}
+	if err := e.removeTable(old).Apply(); err != nil {
+		return err
+	}
+	if err := e.RenameTable(next, old.Name, now).inherit(before, old, next, now); err != nil {
+		return err
+	}
+	for _, by := range before.OtherReferrers(old.ID) {
+		a := Alter(e.Catalog.TableByID(by.Table.ID))
+		a.PutKey(*redirect(by.Key, old, next))
+		e.check(e.ReplaceTable(a.Table(), now).Apply())
+	}
+	return e.changeSequencesOf(old, func(q *catalog.Sequence) { q.Table = next.ID })
+}
+
+// restoreView creates a view of before again.
+func (e *Editor) restoreView(before *catalog.Catalog, v *catalog.StoredView, s Substitution, now int64) error {
+	if v.Table == nil {
+		return e.CreateView(v, false, v.Created).copyGrants(before.Rights().GrantsOn(v.Object()), v.Object()).Apply()
+	}
+	def, err := s.Restart(e.Catalog, v.Table)
+	if err != nil {
+		return err
+	}
+	def.Group = before.GroupOf(log.Partition{Table: v.Table.ID})
+	t, _, err := e.CreateTable(def, now)
+	if err != nil {
+		return err
+	}
+	return e.inherit(before, v.Table, t, now)
+}
+
+// inherit gives next the rights that old has in before. A successor also gets its age and former names,
+// which keep the ID of its topic and the offsets of consumer groups valid.
+func (e *Editor) inherit(before *catalog.Catalog, old, next *catalog.Table, now int64) error {
+	if err := e.copyRights(before, old, next).Apply(); err != nil || !next.HasHadID(old.ID) {
+		return err
+	}
+	next = e.Catalog.TableByID(next.ID).Copy()
+	next.Created, next.FormerNames = old.Created, old.FormerNames
+	return e.ReplaceTable(next, now).Apply()
+}
+
+// copyRights repeats the grants and policies that a table has in c on another.
+func (e *Editor) copyRights(c *catalog.Catalog, from, to *catalog.Table) *Editor {
+	for _, p := range c.Rights().Policies(from.ID) {
+		moved := *p
+		moved.Table = to.ID
+		e.putEntity(mutation.Insert, catalog.SystemPolicies, &moved)
+	}
+	return e.copyGrants(slices.DeleteFunc(c.Rights().GrantsOn(from.Object()), func(g *rights.Grant) bool {
+		return from.Schema().ColumnByID(g.Column) >= 0 && to.Schema().ColumnByID(g.Column) < 0
+	}), to.Object())
+}
